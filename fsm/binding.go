@@ -12,7 +12,7 @@ import (
 const (
 	listFrom = iota // all bindings of the source exchange
 	listInto        // all bindings that lead to the destination queue or exchange
-	listSlot        // the source exchange's bindings with the same direct key or topic pattern, or by hash
+	listSlot        // the source exchange's bindings with the same key, pattern or criteria, or by hash
 	listKinds
 )
 
@@ -76,7 +76,10 @@ func (s *state) insertBinding(b *binding) {
 		b.node = e.topic.insert(b.key)
 		b.node.bindings.add(b, listSlot)
 	case headers:
-		b.criteria, _ = parseCriteria(b.arguments)
+		if e.headers == nil {
+			e.headers = new(headersIndex)
+		}
+		e.headers.add(b)
 	case consistentHash, modulusHash:
 		e.hashing.add(b)
 	}
@@ -110,6 +113,8 @@ func (s *state) removeBinding(b *binding) {
 	case topic:
 		b.node.bindings.remove(b, listSlot)
 		b.node.prune()
+	case headers:
+		e.headers.remove(b)
 	case consistentHash, modulusHash:
 		e.hashing.remove(b)
 	}

@@ -220,8 +220,8 @@ func FuzzTable(f *testing.F) {
 			t.Fatalf("Sorted(%q) = %q, want the same fields in order", b, table.Sorted(b))
 		}
 		table.IsTransient(message)
-		if c, r := parseCriteria(b); r.Code == OK {
-			c.match(sortHeaders(table.Headers(message, nil)))
+		if _, r := parseCriteria(b); r.Code == OK {
+			headersMatch(b, message)
 		} else if r.Message == "" {
 			t.Fatal("refusal has no message")
 		}

@@ -32,8 +32,13 @@ type router struct {
 	exchanges   []*exchange // work list of exchanges to visit
 	step        uint64      // incremented per word of the routing key in topic matching
 	nodes, next []*topicNode
-	headers     []table.Field
-	parsed      bool
+
+	// Matching of headers.
+	headers   conditions // of the message, if parsed is set
+	parsed    bool
+	value     []byte         // the value being parsed
+	branches  []*headersNode // work list of nodes to visit
+	positions []int          // of the matching bindings
 
 	// What the last message met besides queues. See state.route.
 	delay     int64       // the message's delay in ms; 0 if no exchange may delay it
@@ -113,6 +118,9 @@ func (r *router) mark(stamp *uint64, value uint64) (changed bool) {
 	}
 	return changed
 }
+
+// spend counts steps of matching and reports whether it may go on. Only a trace has a limit.
+func (r *router) spend(steps int) bool { return r.trace == nil || r.trace.spend(steps) }
 
 // reset prepares the router for a new message.
 func (r *router) reset(key string, properties []byte) {
@@ -199,14 +207,10 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 		if b := e.hashing.choose(r.key[0], properties); b != nil {
 			found = r.take(bindingList{b})
 		}
-	case e.routes == headers:
-		if !r.parsed {
-			r.headers, r.parsed = sortHeaders(table.Headers(properties, r.headers[:0])), true
-		}
-		for i, b := range e.from {
-			if b.criteria.match(r.headers) {
-				found = r.take(e.from[i : i+1])
-			}
+	case e.headers != nil:
+		r.parseHeaders(properties)
+		for _, at := range r.matchHeaders(e.headers) {
+			found = r.take(e.from[at : at+1])
 		}
 	}
 	return found

@@ -2,34 +2,73 @@ package fsm
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 )
 
-// BenchmarkRoute routes a message to one queue through an exchange with 100,000 bindings.
-func BenchmarkRoute(b *testing.B) {
-	const bindings, queues = 100_000, 1_000
-	for kind, pattern := range map[string]string{"amq.direct": "order.%d.new", "amq.topic": "order.%d.*"} {
-		b.Run(kind, func(b *testing.B) {
-			m := New(Options{})
-			var all []Command
-			for i := range queues {
-				all = append(all, PutQueue{Vhost: 1, Name: fmt.Sprint("q", i), Durable: true})
-			}
-			for i := range bindings {
-				all = append(all, PutBinding{Vhost: 1, Source: kind, Destination: fmt.Sprint("q", i%queues), Key: fmt.Sprintf(pattern, i)})
-			}
-			mustApply(b, m, 1, all...)
-			var keys []string
-			for i := range 1024 {
-				keys = append(keys, fmt.Sprintf("order.%d.new", i*97%bindings))
-			}
-			e, plain := m.state.vhosts[1].exchanges[kind], properties(nil, 2)
-			b.ReportAllocs()
-			for i := 0; b.Loop(); i++ {
-				if found := m.state.route(e, keys[i%len(keys)], plain, fromPublisher); len(found) != 1 {
-					b.Fatal(len(found))
-				}
-			}
-		})
+// forEachShape runs a benchmark for each shape, with 10,000 and 100,000 bindings.
+func forEachShape(b *testing.B, run func(b *testing.B, s routeShape, bindings int)) {
+	for _, s := range routeShapes() {
+		for _, n := range []int{10_000, 100_000} {
+			b.Run(fmt.Sprint(s.name, "/", n), func(b *testing.B) { run(b, s, n) })
+		}
 	}
+}
+
+func reachableBytes() float64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return float64(stats.HeapAlloc)
+}
+
+// BenchmarkRoute routes a message to one queue. It also reports the memory of a binding.
+func BenchmarkRoute(b *testing.B) {
+	forEachShape(b, func(b *testing.B, s routeShape, n int) {
+		m := New(Options{})
+		mustApply(b, m, 1, s.queues()...)
+		before := reachableBytes()
+		mustApply(b, m, 2, s.bindings(n, shapeQueues)...)
+		size := (reachableBytes() - before) / float64(n)
+		messages := make([]*Publish, 1024)
+		for i := range messages {
+			messages[i] = s.publish(i * 97 % n)
+		}
+		e := m.state.vhosts[1].exchanges["x"]
+		b.ReportAllocs()
+		for i := 0; b.Loop(); i++ {
+			p := messages[i%len(messages)]
+			if found := m.state.route(e, p.RoutingKey, p.Properties, fromPublisher); len(found) != 1 {
+				b.Fatal(len(found))
+			}
+		}
+		b.ReportMetric(size, "B/binding")
+	})
+}
+
+// BenchmarkBindings times the creation of all bindings, which lead to one queue, and three ways to
+// remove them.
+func BenchmarkBindings(b *testing.B) {
+	forEachShape(b, func(b *testing.B, s routeShape, n int) {
+		bind := s.bindings(n, 1)
+		var unbind []Command
+		for _, c := range bind {
+			unbind = append(unbind, DeleteBinding(c.(PutBinding)))
+		}
+		for name, commands := range map[string][]Command{"bind": bind, "unbind": unbind,
+			"delete-queue": {DeleteQueue{Vhost: 1, Name: "q0"}}, "delete-exchange": {DeleteExchange{Vhost: 1, Name: "x"}}} {
+			b.Run(name, func(b *testing.B) {
+				for b.Loop() {
+					b.StopTimer()
+					m := New(Options{})
+					if mustApply(b, m, 1, s.queues()...); name != "bind" {
+						mustApply(b, m, 2, bind...)
+					}
+					runtime.GC()
+					b.StartTimer()
+					mustApply(b, m, 3, commands...)
+				}
+			})
+		}
+	})
 }

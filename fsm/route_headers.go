@@ -1,16 +1,53 @@
 package fsm
 
 import (
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// criteria holds the conditions of a binding on a headers exchange.
+// condition is a header's name, with its length prefix, followed by a value in canonical form, so
+// that equal values are equal strings. A name alone requires only that the header is present.
+type condition string
+
+// name returns the condition that the header is present.
+func (c condition) name() condition { return c[:1+int(c[0])] }
+
+// conditions is a sorted list. It describes either what a binding requires or the headers of a
+// message. Lookups use binary search, because both can have tens of thousands of fields.
+type conditions []condition
+
+// find returns the first condition with the given name, or "".
+func (l conditions) find(name condition) condition {
+	if at, _ := slices.BinarySearch(l, name); at < len(l) && l[at].name() == name {
+		return l[at]
+	}
+	return ""
+}
+
+// satisfy reports whether a message with the headers l meets all the required conditions.
+func (l conditions) satisfy(required conditions) bool {
+	for _, want := range required {
+		name := want.name()
+		if have := l.find(name); have == "" || want != name && want != have {
+			return false
+		}
+	}
+	return true
+}
+
+// criteria holds the conditions of a binding on a headers exchange. Criteria that no message can
+// meet are represented as any of no conditions.
 type criteria struct {
-	any    bool
-	fields []table.Field
+	any        bool       // one condition suffices
+	conditions conditions // without duplicates; unless any is set, at most one for each name
+
+	// These fields belong to the headersIndex.
+	bindings bindingList  // the bindings that share these criteria
+	node     *headersNode // the node that lists the criteria, unless any is set
+	links    []anyLink    // one for each condition, if any is set
 }
 
 // parseCriteria parses the arguments of a headers binding, or returns a refusal if they are
@@ -20,47 +57,93 @@ func parseCriteria(arguments []byte) (*criteria, Result) {
 	if !ok {
 		return nil, refuse(PreconditionFailed, "the binding's arguments are not a field table")
 	}
-	c, withX := &criteria{}, false
+	mode := "all"
 	if xMatch := table.Find(fields, "x-match"); xMatch != nil {
 		if xMatch.Tag != 'S' {
 			return nil, refuse(PreconditionFailed,
 				"Invalid x-match field type %s (value %s); expected longstr", xMatch.TypeName(), xMatch.Text())
 		}
-		switch mode := string(xMatch.Value); mode {
-		case "all", "any", "all-with-x", "any-with-x":
-			c.any, withX = strings.HasPrefix(mode, "any"), strings.HasSuffix(mode, "-with-x")
-		default:
-			return nil, refuse(PreconditionFailed,
-				"Invalid x-match field value <<\"%s\">>; expected all, any, all-with-x, or any-with-x", mode)
-		}
+		mode = string(xMatch.Value)
 	}
-	for _, f := range fields {
-		if f.Name != "x-match" && (withX || !strings.HasPrefix(f.Name, "x-")) {
-			c.fields = append(c.fields, f)
-		}
+	if mode != "all" && mode != "any" && mode != "all-with-x" && mode != "any-with-x" {
+		return nil, refuse(PreconditionFailed,
+			"Invalid x-match field value <<\"%s\">>; expected all, any, all-with-x, or any-with-x", mode)
 	}
-	return c, Result{}
+	withX := strings.HasSuffix(mode, "-with-x")
+	fields = slices.DeleteFunc(fields, func(f table.Field) bool {
+		return f.Name == "x-match" || !withX && strings.HasPrefix(f.Name, "x-")
+	})
+	if strings.HasPrefix(mode, "any") {
+		return &criteria{any: true, conditions: conditionsOf(slices.DeleteFunc(fields, isNaN))}, Result{}
+	}
+	all, possible := withoutRepeatedNames(conditionsOf(fields))
+	if !possible || slices.ContainsFunc(fields, isNaN) {
+		return &criteria{any: true}, Result{}
+	}
+	return &criteria{conditions: all}, Result{}
 }
 
-// sortHeaders sorts headers by name for criteria.match. The sort is stable, so the first of several
-// equal names wins.
-func sortHeaders(headers []table.Field) []table.Field {
-	slices.SortStableFunc(headers, func(a, b table.Field) int { return strings.Compare(a.Name, b.Name) })
-	return headers
+// isNaN reports whether f has the only value that equals nothing, not even itself.
+func isNaN(f table.Field) bool {
+	x, _ := f.Float()
+	return math.IsNaN(x)
 }
 
-// match reports whether headers, sorted by sortHeaders, satisfy the criteria. It uses binary search
-// because both lists can have tens of thousands of fields and matching blocks Apply.
-func (c *criteria) match(headers []table.Field) bool {
-	for i := range c.fields {
-		want := &c.fields[i]
-		var have *table.Field
-		if at, ok := slices.BinarySearchFunc(headers, want.Name, func(f table.Field, name string) int { return strings.Compare(f.Name, name) }); ok {
-			have = &headers[at]
+// conditionsOf converts the fields of a binding. A void value requires only the header's presence.
+func conditionsOf(fields []table.Field) conditions {
+	list := make(conditions, len(fields))
+	encoded := make([]byte, 0, 64)
+	for i, f := range fields {
+		encoded = append(append(encoded[:0], byte(len(f.Name))), f.Name...)
+		if f.Tag != 'V' {
+			encoded = appendCanonical(encoded, f.Tag, f.Value)
 		}
-		if ok := have != nil && (want.Tag == 'V' || want.Equal(have)); ok == c.any {
-			return ok
+		list[i] = condition(encoded)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// withoutRepeatedNames drops each presence condition that a value for the same name implies.
+// possible is false if a name has two values.
+func withoutRepeatedNames(all conditions) (kept conditions, possible bool) {
+	kept = all[:0]
+	for i, c := range all {
+		if i+1 == len(all) || all[i+1].name() != c.name() {
+			kept = append(kept, c)
+		} else if c != c.name() {
+			return nil, false
 		}
 	}
-	return !c.any
+	return kept, true
+}
+
+// parseHeaders sets r.headers to the message's headers, up to the first malformed one, unless it has
+// already done so. The first of several equal names wins.
+func (r *router) parseHeaders(properties []byte) {
+	if r.parsed {
+		return
+	}
+	rest, _, _ := table.HeadersAndMode(properties)
+	var text strings.Builder     // all conditions share one allocation
+	text.Grow(len(rest) * 3 / 2) // canonical numbers have 64 bits
+	list, value := r.headers[:0], r.value
+	for len(rest) > 0 && len(rest) > 1+int(rest[0]) {
+		name := rest[:1+int(rest[0])]
+		tag, encoded, after, ok := table.CutValue(rest[len(name):])
+		if !ok {
+			break
+		}
+		from := text.Len()
+		value = appendCanonical(value[:0], tag, encoded)
+		text.Write(name)
+		text.Write(value)
+		list, rest = append(list, condition(text.String()[from:])), after
+	}
+	if len(list) < len(r.headers) {
+		clear(r.headers[len(list):]) // releases the previous message's text
+	}
+	slices.SortStableFunc(list, func(a, b condition) int { return strings.Compare(string(a.name()), string(b.name())) })
+	r.headers = slices.CompactFunc(list, func(a, b condition) bool { return a.name() == b.name() })
+	r.value, r.parsed = value, true
 }

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 func TestHeadersMatching(t *testing.T) {
@@ -33,11 +31,10 @@ func TestHeadersMatching(t *testing.T) {
 		{[]byte("\x01ff\x3f\x80\x00\x00"), encodeTable("f", int32(1)), false},
 		{[]byte("\x01nu\xff\xff"), encodeTable("n", int32(65535)), true}, {[]byte("\x01ns\xff\xff"), encodeTable("n", int32(-1)), true},
 	} {
-		criteria, r := parseCriteria(c.arguments)
-		if r.Code != OK {
+		if _, r := parseCriteria(c.arguments); r.Code != OK {
 			t.Fatal(r)
 		}
-		if got := criteria.match(sortHeaders(table.Headers(properties(c.headers, 2), nil))); got != c.want {
+		if got := headersMatch(c.arguments, properties(c.headers, 2)); got != c.want {
 			t.Errorf("%q matches %q: %v", c.arguments, c.headers, got)
 		}
 	}

@@ -150,6 +150,7 @@ type exchange struct {
 	into      bindingList // bindings with this exchange as the destination
 	direct    map[string]*bindingList
 	topic     *topicNode    // root of the trie; nil until a topic exchange has a binding
+	headers   *headersIndex // nil until a headers exchange has a binding
 	hashing   *hashRouter   // nil unless the exchange routes by hash
 	visited   uint64        // router.round at the last visit; avoids two visits per message
 	transient *list.Element // element in state.drop; nil if durable

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
@@ -10,7 +9,7 @@ import (
 // Limits of one trace.
 const (
 	// maxTraceSteps bounds the time for which a trace holds the read lock. A step is one binding, one
-	// condition of a headers binding, one key at an exchange, or one topic node for one word.
+	// header or condition examined, one key at an exchange, or one topic node for one word.
 	maxTraceSteps = 250_000
 	maxTraceKeys  = 100 // routing keys, including those in CC and BCC
 
@@ -49,7 +48,7 @@ func newTracer(p *Publish) *tracer {
 	r.trace, r.stamps = t, map[*uint64]uint64{}
 	r.reset(p.RoutingKey, p.Properties)
 	r.delay = delayOf(p.Properties)
-	r.headers, r.parsed = sortHeaders(table.Headers(p.Properties, nil)), true
+	r.parseHeaders(p.Properties)
 	return t
 }
 
@@ -114,7 +113,7 @@ func (t *tracer) begin(i int) {
 // pass routes the message through the exchange at index i of pending, unless that delays it.
 func (t *tracer) pass(i int, from origin) (delayed bool) {
 	e, r := t.pending[i], &t.router
-	if !t.spend(len(r.keys)) || !t.spendOnScan(e) {
+	if !t.spend(len(r.keys)) || e.hashing != nil && !t.spend(len(e.from)) {
 		return false
 	}
 	t.begin(i)
@@ -152,14 +151,6 @@ func (t *tracer) spend(steps int) bool {
 	t.steps += steps
 	t.result.Incomplete = t.steps > maxTraceSteps
 	return !t.result.Incomplete
-}
-
-// spendOnScan is spend for the exchange types that examine all of their bindings.
-func (t *tracer) spendOnScan(e *exchange) bool {
-	if e.routes != headers {
-		return e.hashing == nil || t.spend(len(e.from))
-	}
-	return !slices.ContainsFunc(e.from, func(b *binding) bool { return !t.spend(len(b.criteria.fields)) })
 }
 
 // take records bindings of the current exchange that match.
