@@ -72,3 +72,23 @@ func BenchmarkBindings(b *testing.B) {
 		}
 	})
 }
+
+// BenchmarkRouteToOneQueue routes a message past many bindings that all lead to one queue. Except at
+// the hash exchange, they all match.
+func BenchmarkRouteToOneQueue(b *testing.B) {
+	for _, kind := range []string{direct, fanout, topic, headers, modulusHash} {
+		for _, n := range []int{10_000, 100_000} {
+			b.Run(fmt.Sprint(kind, "/", n), func(b *testing.B) {
+				s := routeShape{kind: kind, binding: func(i int) (string, []any) { return "k", []any{"x-n", int32(i)} }}
+				m := New(Options{})
+				mustApply(b, m, 1, append(s.queues(), s.bindings(n, 1)...)...)
+				e := m.state.vhosts[1].exchanges["x"]
+				for b.Loop() {
+					if found := m.state.route(e, "k", nil, fromPublisher); len(found) != 1 {
+						b.Fatal(len(found))
+					}
+				}
+			})
+		}
+	}
+}

@@ -143,7 +143,10 @@ func (h *hashRouter) choose(routingKey string, properties []byte) *binding {
 		if lessRatio(nearest, best.weight, uint64(x), c.weight) {
 			continue
 		}
-		d := distance(x)
+		d := nearest
+		if c.seed != best.seed {
+			d = distance(x)
+		}
 		if lessRatio(d, c.weight, nearest, best.weight) ||
 			!lessRatio(nearest, best.weight, d, c.weight) && c.precedes(best) {
 			best, nearest = c, d
