@@ -25,13 +25,17 @@ const levelPluginExchanges = 3
 
 // router holds the scratch space for routing one message. It is reused for the next message.
 type router struct {
-	round       uint64 // incremented per message; stamped on the queues, exchanges and topic nodes visited
-	key         [1]string
-	keys        []string // the routing key plus any CC and BCC keys
-	queues      []*queue
-	exchanges   []*exchange // work list of exchanges to visit
-	step        uint64      // incremented per word of the routing key in topic matching
-	nodes, next []*topicNode
+	round     uint64 // incremented per message; stamped on the queues, exchanges and topic nodes visited
+	key       [1]string
+	keys      []string // the routing key plus any CC and BCC keys
+	queues    []*queue
+	exchanges []*exchange // work list of exchanges to visit
+
+	// Matching of topics.
+	step        uint64       // incremented per word of the routing key
+	firstStep   uint64       // step before the key's first word
+	nodes, next []*topicNode // the nodes that match before and after the current word
+	accepted    []*topicNode // the nodes that match whatever words follow
 
 	// Matching of headers.
 	headers   conditions // of the message, if parsed is set

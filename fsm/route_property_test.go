@@ -297,7 +297,7 @@ func checkAnyLinks(t *testing.T, e *exchange) (bindings int) {
 
 func checkTopicNode(t *testing.T, n *topicNode) int {
 	bindings := len(n.bindings)
-	for _, child := range append(slices.Collect(maps.Values(n.children)), n.star, n.hash) {
+	for _, child := range append(slices.Collect(maps.Values(n.children)), n.first, n.star, n.hash) {
 		if child != nil {
 			bindings += checkTopicNode(t, child)
 		}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -50,6 +51,11 @@ func whereBitIsSet(bits int, pairs []any) (kept []any) {
 	return kept
 }
 
+// wildcards returns 17 words, each of them '*' or '#' by one bit of bits, and a final dot.
+func wildcards(bits int) string {
+	return strings.NewReplacer("0", "#.", "1", "*.").Replace(fmt.Sprintf("%017b", bits))
+}
+
 func routeShapes() []routeShape {
 	same := func(pairs []any) []any { return pairs }
 	tenant := func(name string, others ...any) func(int) []any {
@@ -59,6 +65,8 @@ func routeShapes() []routeShape {
 		keyShape("direct", direct, 5, numbered("order.%d.new"), numbered("order.%d.new")),
 		keyShape("topic", topic, 10, numbered("order.%d.*"), numbered("order.%d.new")),
 		keyShape("topic-long", topic, 30, numbered("%d.a.b.c.d.e.f.g.h.i"), numbered("%d.a.b.c.d.e.f.g.h.i")),
+		keyShape("topic-wildcards", topic, 400, func(i int) string { return wildcards(i) + fmt.Sprint(i) },
+			numbered(strings.Repeat("a.", 17)+"%d")),
 		headersShape("last", "all", 30, tenant("tenant", "kind", "order"), same),
 		headersShape("first", "all", 30, tenant("a", "kind", "order"), same),
 		headersShape("with-x", "all-with-x", 30, tenant("x-tenant", "kind", "order"), same),
@@ -140,6 +148,19 @@ func TestEqualCriteriaAreMatchedOnce(t *testing.T) {
 	mustApply(t, m, 1, all...)
 	if trace, steps := routingSteps(m, publishWithHeaders("amq.headers", "", "kind", "order", "n", int8(2))); trace.Enqueued != 0 || steps > 10 {
 		t.Errorf("got %d queues in %d steps, want none in at most 10", trace.Enqueued, steps)
+	}
+}
+
+// A pattern that ends in '#' costs nothing for the words that follow its match.
+func TestLongKeyThatMatchesManyPatternsTakesLinearSteps(t *testing.T) {
+	const n = 300
+	key := make([]string, n)
+	for i := range key {
+		key[i] = fmt.Sprint(i + 1)
+	}
+	p := &Publish{Vhost: 1, Exchange: "x", Properties: properties(array("CC", strings.Join(key, ".")), 2)}
+	if trace, steps := routingSteps(manyBindings(t, topic, "#.N.#", n), p); trace.Enqueued != n || steps > 5*n {
+		t.Errorf("got %d queues in %d steps, want %d in at most %d", trace.Enqueued, steps, n, 5*n)
 	}
 }
 
