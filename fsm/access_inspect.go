@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 )
@@ -60,11 +61,15 @@ func (m *Machine) User(name string) (UserInfo, bool) {
 }
 
 // Users returns all stored users, sorted by name.
-func (m *Machine) Users() (list []UserInfo) {
+func (m *Machine) Users() []UserInfo {
 	m.mu.Lock() // taking a view modifies the list
 	rows := m.state.access.userRows.View()
 	m.mu.Unlock()
-	for u := range rows.All {
+	return sortedUsers(rows.All)
+}
+
+func sortedUsers(users iter.Seq[*user]) (list []UserInfo) {
+	for u := range users {
 		list = append(list, u.info())
 	}
 	slices.SortFunc(list, func(a, b UserInfo) int { return strings.Compare(a.Name, b.Name) })
@@ -105,11 +110,15 @@ func (m *Machine) Permission(vhost uint64, user string) (PermissionInfo, bool) {
 }
 
 // Permissions returns all permissions, sorted by vhost name and user.
-func (m *Machine) Permissions() (list []PermissionInfo) {
-	for _, p := range m.sortedPermissions(false) {
-		list = append(list, p.info())
-	}
-	return list
+func (m *Machine) Permissions() []PermissionInfo { return m.PermissionsWhere(nil) }
+
+// GrantFilter selects permissions by the names of their vhost and user. It is called without a
+// lock. A nil GrantFilter selects all.
+type GrantFilter func(vhost, user string) bool
+
+// PermissionsWhere returns the part of Permissions that keep selects.
+func (m *Machine) PermissionsWhere(keep GrantFilter) []PermissionInfo {
+	return sortedPermissions(m.permissionView(false), keep, (*permission).info)
 }
 
 // UserTopicPermissions returns the topic permissions of a user in a vhost, sorted by exchange.
@@ -124,19 +133,33 @@ func (m *Machine) UserTopicPermissions(vhost uint64, user string) (list []TopicP
 }
 
 // TopicPermissions returns all topic permissions, sorted by vhost name, user and exchange.
-func (m *Machine) TopicPermissions() (list []TopicPermissionInfo) {
-	for _, p := range m.sortedPermissions(true) {
-		list = append(list, p.topicInfo())
-	}
-	return list
+func (m *Machine) TopicPermissions() []TopicPermissionInfo { return m.TopicPermissionsWhere(nil) }
+
+// TopicPermissionsWhere returns the part of TopicPermissions that keep selects.
+func (m *Machine) TopicPermissionsWhere(keep GrantFilter) []TopicPermissionInfo {
+	return sortedPermissions(m.permissionView(true), keep, (*permission).topicInfo)
 }
 
-// sortedPermissions reads from a view, so that a long list does not delay Apply.
-func (m *Machine) sortedPermissions(topic bool) []*permission {
+// permissionView yields the permissions from a view, so that a long list does not delay Apply.
+func (m *Machine) permissionView(topic bool) iter.Seq[*permission] {
 	m.mu.Lock() // taking a view modifies the list
-	rows := m.state.access.permissionRows(topic).View()
-	m.mu.Unlock()
-	return slices.SortedFunc(rows.All, comparePermissions)
+	defer m.mu.Unlock()
+	return m.state.access.permissionRows(topic).View().All
+}
+
+func sortedPermissions[Row any](all iter.Seq[*permission], keep GrantFilter, describe func(*permission) Row) []Row {
+	var kept []*permission
+	for p := range all {
+		if keep == nil || keep(p.vhost.name, p.user) {
+			kept = append(kept, p)
+		}
+	}
+	slices.SortFunc(kept, comparePermissions)
+	rows := slices.Grow([]Row(nil), len(kept))
+	for _, p := range kept {
+		rows = append(rows, describe(p))
+	}
+	return rows
 }
 
 func comparePermissions(a, b *permission) int {

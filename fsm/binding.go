@@ -56,6 +56,7 @@ func (b *binding) intoList() *bindingList {
 func (s *state) insertBinding(b *binding) {
 	e := b.source
 	e.vhost.bindings[b.identity()] = b
+	e.vhost.catalog.addBinding(b)
 	e.from.add(b, listFrom)
 	b.intoList().add(b, listInto)
 	switch e.routes {
@@ -101,6 +102,7 @@ func (s *state) deleteBinding(b *binding) {
 func (s *state) removeBinding(b *binding) {
 	e := b.source
 	delete(e.vhost.bindings, b.identity())
+	e.vhost.catalog.removeBinding(b)
 	e.from.remove(b, listFrom)
 	b.intoList().remove(b, listInto)
 	switch e.routes {

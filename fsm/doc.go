@@ -50,4 +50,5 @@
 //   - wire: the primitives of the entry encoding
 //   - digest: the primitives of the state hash
 //   - cowlist: a copy-on-write list for cheap snapshots
+//   - ordered: a sorted copy-on-write list, from which listings are read by position
 package fsm

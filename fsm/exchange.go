@@ -15,6 +15,7 @@ func (s *state) insertExchange(e *exchange) {
 	e.policies = e.vhost.matchPolicies(e.policyTarget())
 	s.setExchangeRules(e)
 	e.vhost.exchanges[e.name] = e
+	e.vhost.catalog.addExchange(e)
 	s.exchangesChanged = true
 	if !e.durable {
 		e.transient = s.drop.exchanges.PushBack(e)
@@ -196,6 +197,7 @@ func (s *state) removeExchange(e *exchange) {
 	e.gone = true
 	s.exchangesChanged = true
 	delete(e.vhost.exchanges, e.name)
+	e.vhost.catalog.removeExchange(e)
 	if !e.durable {
 		s.drop.exchanges.Remove(e.transient)
 	}

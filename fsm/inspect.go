@@ -105,62 +105,25 @@ func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 // Vhosts returns all vhosts, sorted by name.
 func (m *Machine) Vhosts() []VhostInfo {
 	m.mu.RLock()
-	defer m.mu.RUnlock()
-	var list []VhostInfo
-	for _, name := range slices.Sorted(maps.Keys(m.state.vhostNames)) {
-		list = append(list, VhostInfo{Number: m.state.vhostNames[name].number, Name: name})
+	vhosts := slices.AppendSeq(make([]*vhost, 0, len(m.state.vhosts)), maps.Values(m.state.vhosts))
+	m.mu.RUnlock()
+	list := slices.Grow([]VhostInfo(nil), len(vhosts))
+	for _, v := range vhosts {
+		list = append(list, VhostInfo{Number: v.number, Name: v.name})
 	}
+	slices.SortFunc(list, func(a, b VhostInfo) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
 
 // Exchanges returns the exchanges of a vhost, sorted by name.
-func (m *Machine) Exchanges(vhost uint64) []ExchangeInfo {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	v := m.state.vhosts[vhost]
-	if v == nil {
-		return nil
-	}
-	var list []ExchangeInfo
-	for _, name := range slices.Sorted(maps.Keys(v.exchanges)) {
-		list = append(list, v.exchanges[name].info())
-	}
-	return list
-}
+func (m *Machine) Exchanges(vhost uint64) []ExchangeInfo { return allRows(m.ListExchanges(vhost, nil)) }
 
 // Queues returns the queues of a vhost, sorted by name.
-func (m *Machine) Queues(vhost uint64) []QueueInfo {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	v := m.state.vhosts[vhost]
-	if v == nil {
-		return nil
-	}
-	var list []QueueInfo
-	for _, name := range slices.Sorted(maps.Keys(v.queues)) {
-		list = append(list, v.queues[name].info())
-	}
-	return list
-}
+func (m *Machine) Queues(vhost uint64) []QueueInfo { return allRows(m.ListQueues(vhost, nil)) }
 
 // Bindings returns the bindings of a vhost, sorted by source, destination and key. The implicit
 // bindings of the default exchange are omitted.
-func (m *Machine) Bindings(vhost uint64) []BindingInfo {
-	m.mu.RLock()
-	v := m.state.vhosts[vhost]
-	var list []BindingInfo
-	if v != nil {
-		for _, b := range v.bindings {
-			list = append(list, b.info())
-		}
-	}
-	m.mu.RUnlock()
-	slices.SortFunc(list, func(a, b BindingInfo) int {
-		return cmp.Or(strings.Compare(a.Source, b.Source), strings.Compare(a.Destination, b.Destination), cmp.Compare(a.Kind, b.Kind),
-			strings.Compare(a.Key, b.Key), strings.Compare(string(a.Arguments), string(b.Arguments)))
-	})
-	return list
-}
+func (m *Machine) Bindings(vhost uint64) []BindingInfo { return allRows(m.ListBindings(vhost, nil)) }
 
 // ExchangesVersion returns a counter that changes whenever an exchange is created, deleted or
 // reconfigured. A result of Exchange may be cached while the version read before that call is
@@ -260,10 +223,22 @@ func (m *Machine) DeliveryCounts(queue uint64, sequences []uint64) []int64 {
 	return counts
 }
 
-func (e *exchange) info() ExchangeInfo {
+// declaration describes the immutable fields of an exchange, and so needs no lock.
+func (e *exchange) declaration() ExchangeInfo {
 	return ExchangeInfo{Number: e.number, Vhost: e.vhost.name, Name: e.name, Type: e.kind, Durable: e.durable,
-		AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments,
-		Duplicates: e.window.duplicateCount(), Governed: e.policies.info()}
+		AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments}
+}
+
+func (e *exchange) info() ExchangeInfo {
+	i := e.declaration()
+	i.Duplicates, i.Governed = e.window.duplicateCount(), e.policies.info()
+	return i
+}
+
+// declaration describes a queue as if it had never been used. It needs no lock.
+func (q *queue) declaration() QueueInfo {
+	return QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive,
+		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, FirstLive: 1, Next: 1}
 }
 
 func (q *queue) info() QueueInfo {
@@ -280,13 +255,10 @@ func (q *queue) info() QueueInfo {
 		UnusedSince: q.unusedSince, Duplicates: q.window.duplicateCount(), Governed: q.policyInfo()}
 }
 
+// info reads only immutable fields, and so needs no lock.
 func (b *binding) info() BindingInfo {
 	i := BindingInfo{Vhost: b.source.vhost.name, Source: b.source.name, Key: b.key, Arguments: b.arguments}
-	if b.queue != nil {
-		i.Kind, i.Destination = ToQueue, b.queue.name
-	} else {
-		i.Kind, i.Destination = ToExchange, b.exchange.name
-	}
+	i.Kind, i.Destination = b.target()
 	return i
 }
 

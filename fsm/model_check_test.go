@@ -32,6 +32,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 	if !reflect.DeepEqual(machine.state.boots, m.boots) && len(m.boots)+len(machine.state.boots) > 0 {
 		bad("boots", machine.state.boots, m.boots)
 	}
+	checkCatalogs(t, machine)
 	var messages, size uint64
 	for _, q := range m.queues {
 		i, ok := machine.QueueByNumber(q.number)

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -144,15 +143,30 @@ func (m *Machine) Parameter(vhost uint64, component, name string) (value string,
 
 // Parameters lists the global parameters, then those of each vhost in the order of creation. Within
 // a vhost they are sorted by component and name.
-func (m *Machine) Parameters() (list []ParameterInfo) {
+func (m *Machine) Parameters() []ParameterInfo {
 	m.mu.RLock()
-	defer m.mu.RUnlock()
-	for _, key := range slices.SortedFunc(maps.Keys(m.state.parameters), compareParameterKeys) {
-		p := ParameterInfo{Component: key.component, Name: key.name, Value: m.state.parameters[key]}
-		if v := m.state.vhosts[key.vhost]; v != nil {
+	list := m.state.listParameters()
+	m.mu.RUnlock()
+	sortParameters(list)
+	return list
+}
+
+// listParameters returns all parameters in no particular order.
+func (s *state) listParameters() []ParameterInfo {
+	list := slices.Grow([]ParameterInfo(nil), len(s.parameters))
+	for key, value := range s.parameters {
+		p := ParameterInfo{Component: key.component, Name: key.name, Value: value}
+		if v := s.vhosts[key.vhost]; v != nil {
 			p.Vhost = VhostInfo{Number: v.number, Name: v.name}
 		}
 		list = append(list, p)
 	}
 	return list
+}
+
+func sortParameters(list []ParameterInfo) {
+	key := func(p *ParameterInfo) parameterKey {
+		return parameterKey{vhost: p.Vhost.Number, component: p.Component, name: p.Name}
+	}
+	slices.SortFunc(list, func(a, b ParameterInfo) int { return compareParameterKeys(key(&a), key(&b)) })
 }

@@ -35,6 +35,7 @@ func (s *state) insertQueue(q *queue) {
 func (s *state) registerQueue(q *queue) {
 	if !q.isDelayQueue() {
 		q.vhost.queues[q.name] = q
+		q.vhost.catalog.addQueue(q)
 	}
 	s.queues[q.number] = q
 	s.drop.addQueue(q, q.exclusive && s.isRecorded(q.owner))
@@ -133,6 +134,7 @@ func (s *state) deleteQueue(q *queue) {
 		s.counters.delayedDiscarded += q.messages.Len()
 	} else {
 		delete(q.vhost.queues, q.name)
+		q.vhost.catalog.removeQueue(q)
 		s.churn.Deleted++
 		s.counters.discarded += q.messages.Len()
 	}
@@ -170,6 +172,7 @@ func (s *state) removeQueue(q *queue) {
 	s.removeWindow(q.window)
 	s.sum -= q.hash
 	count, size := s.totalsFor(q)
+	q.vhost.catalog.count(q, 0)
 	*count -= q.counted
 	*size -= q.countedBytes
 	s.memory.Sub(q.memoryUsage)

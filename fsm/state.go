@@ -124,6 +124,8 @@ type vhost struct {
 	limits                     resourceLimits
 	settings                   VhostSettings
 
+	catalog catalog // derived
+
 	grants map[string]*grant // derived: permissions by user name
 	bytes  uint64            // derived: exact size of all bodies, including delayed and dying messages
 
@@ -329,6 +331,7 @@ func (s *state) updateTotals(q *queue) {
 	hash := q.digest()
 	s.sum += hash - q.hash
 	count, size := s.totalsFor(q)
+	q.vhost.catalog.count(q, q.messages.Len())
 	*count += q.messages.Len() - q.counted
 	*size += q.messages.Bytes() - q.countedBytes
 	q.hash, q.counted, q.countedBytes = hash, q.messages.Len(), q.messages.Bytes()

@@ -1,0 +1,116 @@
+package fsm
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/ordered"
+)
+
+// Definitions holds the users, vhosts, parameters, policies and topology at one index. It shares
+// its contents with the state, so callers must not modify them. Safe for concurrent use.
+type Definitions struct {
+	ClusterID  string
+	Vhosts     []VhostDefinitions // sorted by name
+	Parameters []ParameterInfo    // in the order of Machine.Parameters
+
+	// These are sorted like the results of the Machine's methods, and empty for a single vhost.
+	Users            []UserInfo
+	Permissions      []PermissionInfo
+	TopicPermissions []TopicPermissionInfo
+
+	adoptions  map[string]Adoption
+	userLimits map[string]resourceLimits
+}
+
+// VhostDefinitions is the part of Definitions that belongs to a vhost.
+type VhostDefinitions struct {
+	VhostInfo
+	Settings                   VhostSettings
+	Limits                     Limits
+	Policies, OperatorPolicies []PolicyInfo // in order of precedence
+
+	queues    ordered.View[queue]
+	exchanges ordered.View[exchange]
+	bindings  ordered.View[binding]
+}
+
+// Definitions returns the definitions of the named vhost, or of the whole cluster for "". Unlike
+// Draft, it copies no queue, exchange or binding, and reads no user or permission under the lock.
+func (m *Machine) Definitions(name string) *Definitions {
+	m.mu.Lock() // taking a view modifies the lists
+	s := m.state
+	d := &Definitions{ClusterID: s.cluster, Parameters: s.listParameters()}
+	var access accessView
+	if name == "" {
+		access, d.userLimits = s.access.view(), maps.Clone(s.userLimits)
+		d.Vhosts = make([]VhostDefinitions, 0, len(s.vhosts))
+		for _, v := range s.vhosts {
+			d.Vhosts = append(d.Vhosts, v.definitions())
+		}
+	} else if v := s.vhostNames[name]; v != nil {
+		d.Vhosts = []VhostDefinitions{v.definitions()}
+	}
+	m.mu.Unlock()
+
+	slices.SortFunc(d.Vhosts, func(a, b VhostDefinitions) int { return cmp.Compare(a.Name, b.Name) })
+	sortParameters(d.Parameters)
+	d.adoptions, d.Users = access.adoptions, sortedUsers(access.users.All)
+	d.Permissions = sortedPermissions(access.permissions.All, nil, (*permission).info)
+	d.TopicPermissions = sortedPermissions(access.topicPermissions.All, nil, (*permission).topicInfo)
+	return d
+}
+
+func (v *vhost) definitions() VhostDefinitions {
+	d := VhostDefinitions{VhostInfo: VhostInfo{v.number, v.name}, Settings: v.settings, Limits: v.limits.toLimits(),
+		queues: v.catalog.queues.View(), exchanges: v.declaredExchanges(), bindings: v.catalog.bindings.View()}
+	for _, p := range v.policies {
+		d.Policies = append(d.Policies, p.info())
+	}
+	for _, p := range v.operatorPolicies {
+		d.OperatorPolicies = append(d.OperatorPolicies, p.info())
+	}
+	return d
+}
+
+// Adoption is like Machine.Adoption.
+func (d *Definitions) Adoption(name string) (Adoption, bool) {
+	a, ok := d.adoptions[name]
+	return a, ok
+}
+
+// UserLimits is like Machine.UserLimits.
+func (d *Definitions) UserLimits(user string) Limits {
+	limits := d.userLimits[user]
+	return limits.toLimits()
+}
+
+// Queues yields the queues by name, without exclusive ones. Only their declarations are set.
+func (d *VhostDefinitions) Queues() iter.Seq[QueueInfo] {
+	return describeEach(d.queues, func(q *queue) (QueueInfo, bool) { return q.declaration(), !q.exclusive })
+}
+
+// Exchanges yields the exchanges by name, without built-in ones. Only their declarations are set.
+func (d *VhostDefinitions) Exchanges() iter.Seq[ExchangeInfo] {
+	return describeEach(d.exchanges, func(e *exchange) (ExchangeInfo, bool) { return e.declaration(), true })
+}
+
+// Bindings yields the bindings in the order of Machine.ListBindings, without those to exclusive
+// queues.
+func (d *VhostDefinitions) Bindings() iter.Seq[BindingInfo] {
+	return describeEach(d.bindings, func(b *binding) (BindingInfo, bool) {
+		return b.info(), b.queue == nil || !b.queue.exclusive
+	})
+}
+
+func describeEach[Object, Row any](v ordered.View[Object], describe func(*Object) (row Row, wanted bool)) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		for o := range v.Range(0, v.Len()) {
+			if row, wanted := describe(o); wanted && !yield(row) {
+				return
+			}
+		}
+	}
+}
