@@ -44,7 +44,7 @@ func churn(ctx context.Context, driver bench.Connector, servers []int, clients i
 	var connections atomic.Int64
 	before, errBefore := usage.Of(servers)
 	begin := time.Now()
-	err := inParallel(clients, clients, func(client int) error {
+	err := bench.InParallel(clients, clients, func(client int) error {
 		for node := client; ; node++ {
 			disconnect, err := driver.Connect(ctx, "ratios", node)
 			if err != nil {

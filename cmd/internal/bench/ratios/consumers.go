@@ -85,7 +85,7 @@ func (cs *consumers) refill(ctx context.Context) error {
 
 // connect opens the connections. refill must have been called.
 func (cs *consumers) connect(ctx context.Context) error {
-	return inParallel(len(cs.all), setupGoroutines, func(i int) (err error) {
+	return bench.InParallel(len(cs.all), setupGoroutines, func(i int) (err error) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -123,7 +123,7 @@ func (cs *consumers) advance(ctx context.Context, change func() error) ([]float6
 		return nil, err
 	}
 	times := make([]float64, len(cs.all))
-	return times, inParallel(len(cs.all), len(cs.all), func(i int) error {
+	return times, bench.InParallel(len(cs.all), len(cs.all), func(i int) error {
 		c := &cs.all[i]
 		if err := c.channel.Ack(c.held, false); err != nil {
 			return err
@@ -155,14 +155,14 @@ func (cs *consumers) checkExclusiveQueues() error {
 	if !cs.exclusive {
 		return nil
 	}
-	return inParallel(len(cs.all), setupGoroutines, func(i int) error {
+	return bench.InParallel(len(cs.all), setupGoroutines, func(i int) error {
 		_, err := cs.all[i].channel.QueueDeclarePassive(cs.all[i].exclusive, false, false, true, false, nil)
 		return err
 	})
 }
 
 func (cs *consumers) close() {
-	_ = inParallel(len(cs.all), setupGoroutines, func(i int) error {
+	_ = bench.InParallel(len(cs.all), setupGoroutines, func(i int) error {
 		cs.all[i].close()
 		return nil
 	})

@@ -1,4 +1,4 @@
-package main
+package bench
 
 import (
 	"fmt"
@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// inParallel calls f for 0 to n-1 on the given number of goroutines. Its error counts the failed
+// InParallel calls f for 0 to n-1 on the given number of goroutines. Its error counts the failed
 // calls and wraps the first failure.
-func inParallel(n, goroutines int, f func(int) error) error {
+func InParallel(n, goroutines int, f func(int) error) error {
 	var next, failures atomic.Int64
 	var first error
 	var workers sync.WaitGroup
@@ -23,7 +23,7 @@ func inParallel(n, goroutines int, f func(int) error) error {
 	}
 	workers.Wait()
 	if first != nil {
-		return fmt.Errorf("%d of %d clients failed; the first: %w", failures.Load(), n, first)
+		return fmt.Errorf("%d of %d calls failed; the first: %w", failures.Load(), n, first)
 	}
 	return nil
 }
