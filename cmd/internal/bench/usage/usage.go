@@ -10,7 +10,7 @@ import (
 // each process started; Resident is the current value.
 type Usage struct {
 	Processes int
-	CPU       time.Duration // user plus system time, with a resolution of 10 ms
+	CPU       time.Duration // user plus system time
 	Written   int64         // bytes written to disk or waiting in the page cache
 	Resident  int64         // resident set size in bytes
 }
@@ -30,6 +30,13 @@ func Of(pids []int) (Usage, error) {
 	}
 	return sum, nil
 }
+
+// Peak returns the largest resident set size of a process since its start or the last ResetPeak, in
+// bytes.
+func Peak(pid int) (int64, error) { return peak(pid) }
+
+// ResetPeak lowers the peak of a process to its current resident set size.
+func ResetPeak(pid int) error { return resetPeak(pid) }
 
 // Listeners returns the IDs of the processes that listen on the given TCP addresses (HOST:PORT). It
 // fails if an address is remote or its process is not visible to the current user.

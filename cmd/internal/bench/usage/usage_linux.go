@@ -10,52 +10,67 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// tick is the unit of CPU time in /proc (USER_HZ), which is the same on all supported platforms.
-const tick = 10 * time.Millisecond
+// statResident is the index of the resident set size, in pages, in /proc/PID/stat. It counts from
+// the state field that follows the command name.
+const statResident = 21
 
-// Field indexes in /proc/PID/stat, counted from the state field that follows the command name.
-const (
-	statUser     = 11
-	statSystem   = 12
-	statResident = 21 // in pages
-)
+func procFile(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
 
 func of(pid int) (Usage, error) {
-	dir := "/proc/" + strconv.Itoa(pid)
-	stat, err := os.ReadFile(dir + "/stat")
+	stat, err := os.ReadFile(procFile(pid, "stat"))
 	if err != nil {
 		return Usage{}, err
 	}
 	// The command name may contain spaces and parentheses.
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(fields) <= statResident {
-		return Usage{}, fmt.Errorf("%s/stat has %d fields", dir, len(fields))
+		return Usage{}, fmt.Errorf("%s has %d fields", procFile(pid, "stat"), len(fields))
 	}
-	var n [3]int64
-	for i, field := range []int{statUser, statSystem, statResident} {
-		if n[i], err = strconv.ParseInt(fields[field], 10, 64); err != nil {
-			return Usage{}, err
-		}
+	pages, err := strconv.ParseInt(fields[statResident], 10, 64)
+	if err != nil {
+		return Usage{}, err
 	}
-	u := Usage{CPU: time.Duration(n[0]+n[1]) * tick, Resident: n[2] * int64(os.Getpagesize())}
-	u.Written, err = readWriteBytes(dir + "/io")
+	u := Usage{Resident: pages * int64(os.Getpagesize())}
+	if u.CPU, err = cpuTime(pid); err != nil {
+		return Usage{}, err
+	}
+	u.Written, err = readCounter(procFile(pid, "io"), "write_bytes:")
 	return u, err
 }
 
-// readWriteBytes returns the write_bytes counter from a /proc/PID/io file.
-func readWriteBytes(file string) (int64, error) {
+// cpuTime reads a process's CPU clock. The times in /proc have a resolution of only 10 ms.
+func cpuTime(pid int) (time.Duration, error) {
+	clock := int32(^pid<<3 | 2) // the ID that clock_getcpuclockid(3) returns
+	var t unix.Timespec
+	if err := unix.ClockGettime(clock, &t); err != nil {
+		return 0, fmt.Errorf("read the CPU clock: %w", err)
+	}
+	return time.Duration(t.Nano()), nil
+}
+
+func peak(pid int) (int64, error) {
+	kib, err := readCounter(procFile(pid, "status"), "VmHWM:")
+	return kib << 10, err
+}
+
+func resetPeak(pid int) error { return os.WriteFile(procFile(pid, "clear_refs"), []byte("5"), 0) }
+
+// readCounter returns the number that follows a label at the start of a line.
+func readCounter(file, label string) (int64, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return 0, err
 	}
 	for line := range strings.Lines(string(text)) {
-		if number, found := strings.CutPrefix(line, "write_bytes: "); found {
-			return strconv.ParseInt(strings.TrimSpace(number), 10, 64)
+		if fields := strings.Fields(line); len(fields) > 1 && fields[0] == label {
+			return strconv.ParseInt(fields[1], 10, 64)
 		}
 	}
-	return 0, fmt.Errorf("%s has no write_bytes", file)
+	return 0, fmt.Errorf("%s has no line %q", file, label)
 }
 
 // listeners finds the sockets that listen on the ports, and then the processes that own them.

@@ -1,12 +1,15 @@
 package usage
 
 import (
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestUsageOfOwnProcess(t *testing.T) {
@@ -28,7 +31,7 @@ func TestUsageOfOwnProcess(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if after.CPU >= before.CPU+2*tick {
+		if after.CPU >= before.CPU+20*time.Millisecond {
 			break
 		}
 		if time.Now().After(limit) {
@@ -51,13 +54,30 @@ func TestListenersFailsForUnknownAddress(t *testing.T) {
 	}
 }
 
-func TestReadWriteBytes(t *testing.T) {
+func TestPeakOutlastsMemoryUntilReset(t *testing.T) {
+	const size = 32 << 20
+	memory, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE|unix.MAP_POPULATE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Munmap(memory); err != nil {
+		t.Fatal(err)
+	}
+	before, errBefore := Peak(os.Getpid())
+	errReset := ResetPeak(os.Getpid())
+	after, errAfter := Peak(os.Getpid())
+	if err := errors.Join(errBefore, errReset, errAfter); err != nil || before-after < size/2 {
+		t.Errorf("the peak went from %d to %d, want %d bytes less (error: %v)", before, after, size, err)
+	}
+}
+
+func TestReadCounter(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "io")
 	for text, want := range map[string]int64{"wchar: 5\nwrite_bytes: 4096\ncancelled_write_bytes: 7\n": 4096, "wchar: 5\n": 0} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := readWriteBytes(file); n != want || (err == nil) != (want > 0) {
+		if n, err := readCounter(file, "write_bytes:"); n != want || (err == nil) != (want > 0) {
 			t.Errorf("%q: %d, %v", text, n, err)
 		}
 	}

@@ -195,7 +195,11 @@ var allowedImports = map[string][]string{
 		"client", "cluster/loopback", "cmd/internal/adminapi", "cmd/internal/bench", "cmd/internal/localcluster",
 	},
 	"cmd/internal/bench/ratios": {"cmd/internal/bench/...", amqp091},
-	"cmd/internal/bench/usage":  {},
+	"cmd/internal/bench/usage":  {sys},
+	"cmd/internal/bench/scale": {
+		"client", "cmd/internal/adminapi", "cmd/internal/bench/...", "cmd/internal/localcluster",
+		"protocol/native", amqp091,
+	},
 	"cmd/internal/chaos": {
 		"broker/history", "client", "cmd/internal/chaos/...", "cmd/internal/localcluster",
 		"broker/history/amqpcheck", "protocol/amqp091", "protocol/native", vfs, sys,
