@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/client"
+)
+
+const (
+	delayedPerN  = 10
+	delayedQueue = "delayed"
+
+	// publishTime is the first guess at the time that publishing one message takes.
+	publishTime = 20 * time.Microsecond
+)
+
+var delayedMessages = fixture{cases: []benchCase{
+	{"delayed", "releasing 10 N delayed messages that are due at the same time", (*cluster).releaseDelayed},
+}}
+
+// errTooEarly means that messages were due before the measurement began.
+var errTooEarly = errors.New("the messages were due too early")
+
+// releaseDelayed keeps the cost of publishing out of the measurement. If publishing takes longer
+// than the delay, it starts over with more time.
+func (c *cluster) releaseDelayed(ctx context.Context) (sample, error) {
+	if _, err := c.ch.DeclareQueue(ctx, client.Queue{Name: delayedQueue, Durable: true}); err != nil {
+		return sample{}, err
+	}
+	count := delayedPerN * c.n
+	for delay := 8*c.window + time.Duration(count)*publishTime; ; delay *= 3 {
+		s, err := c.releaseAt(ctx, count, time.Now().Add(delay))
+		if !errors.Is(err, errTooEarly) {
+			return s, err
+		}
+		if err := errors.Join(c.awaitReleased(ctx, count), c.purge(ctx, delayedQueue, count)); err != nil {
+			return sample{}, err
+		}
+	}
+}
+
+func (c *cluster) releaseAt(ctx context.Context, count int, due time.Time) (sample, error) {
+	_, err := c.publish(ctx, "", count, func(i int) publication {
+		headers := map[string]any{"x-delay": max(time.Until(due).Milliseconds(), 1)}
+		return publication{delayedQueue, client.Message{Headers: headers, Body: smallBody(i)}}
+	})
+	if err != nil {
+		return sample{}, err
+	}
+	// The measurement begins by waiting for idle nodes, which takes a window or more.
+	if err := pause(ctx, time.Until(due)-3*c.window); err != nil {
+		return sample{}, err
+	}
+	var early time.Duration
+	s, err := c.measureChange(ctx, func(ctx context.Context) error {
+		early = time.Until(due)
+		state, err := c.inspect(ctx, delayedQueue)
+		switch {
+		case err != nil:
+			return err
+		case state.Messages > 0:
+			return errTooEarly
+		}
+		return errors.Join(pause(ctx, time.Until(due)), c.awaitReleased(ctx, count))
+	})
+	if err != nil {
+		return s, err
+	}
+	s.elapsed -= early
+	return s, errors.Join(c.awaitMetric(ctx, "warren_delayed_messages", 0), c.purge(ctx, delayedQueue, count))
+}
+
+func (c *cluster) awaitReleased(ctx context.Context, count int) error {
+	return eventually(ctx, func() error {
+		state, err := c.inspect(ctx, delayedQueue)
+		return errors.Join(err, expect("messages released", int(state.Messages), count))
+	})
+}
