@@ -30,6 +30,8 @@ type machine struct {
 	halted     bool // waitSynced has failed; used only on Raft's FSM goroutine
 
 	onInstall func() // called after restoring a snapshot sent by the leader
+	// recordLevel stores the state's feature level in the identity file.
+	recordLevel func() error
 
 	logBytes atomic.Int64  // log bytes applied since the last snapshot began
 	applied  atomic.Uint64 // index of the last applied command
@@ -91,7 +93,16 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, errHalted
 	}
 	m.logBytes.Store(0)
-	return m.fsm.Snapshot()
+	s, err := m.fsm.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	// The snapshot may use the formats of a level that has only just been reached.
+	if err := m.recordLevel(); err != nil {
+		s.Release()
+		return nil, err
+	}
+	return s, nil
 }
 
 // Restore is called by Raft to install a snapshot from the leader.

@@ -136,7 +136,7 @@ func (n *Node) openDataDir() error {
 	n.log = n.log.With("node", id.NodeID)
 	n.machine = &machine{
 		fsm: c.FSM, observe: c.ObserveApply, report: c.Report, progress: c.Restoring, log: n.log,
-		fatal: n.fail, onInstall: n.checkRestoredState,
+		fatal: n.fail, onInstall: n.checkRestoredState, recordLevel: n.recordFeatureLevel,
 		// n.stores is set below, before Raft can call these two functions.
 		waitSynced:     func(index uint64) bool { return n.stores.WaitSynced(index) },
 		newestSnapshot: func() uint64 { i, _ := n.stores.NewestSnapshot(); return i },

@@ -59,6 +59,8 @@ const (
 	levelUsers = 2
 	// levelRestore is the level from which the state hash covers restores.
 	levelRestore = 4
+	// levelSharedFiles is the level from which small queues share message files.
+	levelSharedFiles = 6
 )
 
 // requiredLevel returns the lowest feature level at which c may be proposed.

@@ -55,6 +55,12 @@ func refuseNewerImage(b []byte) error {
 	return nil
 }
 
+// allowsSharedFiles reports whether the encoded state has reached levelSharedFiles.
+func allowsSharedFiles(b []byte) bool {
+	version, err := readImageVersion(b)
+	return err == nil && version >= uint64(featureLevels[levelSharedFiles].imageVersion)
+}
+
 // decodeImage is the inverse of encode, for an image that refuseNewerImage has accepted.
 func decodeImage(b []byte) (*image, error) {
 	version, err := readImageVersion(b)

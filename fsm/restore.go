@@ -21,7 +21,7 @@ func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 		}
 	}()
 	restored, err := msgstore.Restore(r, msgstore.RestoreOptions{Root: m.root, Progress: &m.progress,
-		CheckState: refuseNewerImage, LocalRecord: m.localRecord})
+		CheckState: refuseNewerImage, ShareFiles: allowsSharedFiles, LocalRecord: m.localRecord})
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}

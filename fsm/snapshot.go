@@ -13,7 +13,7 @@ import (
 type FileSink interface {
 	// Refer appends the ascending byte ranges [from, to) of an fsynced file to the stream. The sink
 	// creates its own hard link, so the data outlives path. The file's base name is unique and the
-	// ranges never change.
+	// ranges never change. A snapshot may refer to a file several times.
 	Refer(path string, ranges [][2]int64) error
 }
 
@@ -119,16 +119,19 @@ func (m *Machine) capture() *snapshot {
 		add(q)
 	}
 	s.KeepContents = m.state.memory.Contents <= m.bodyMemory()
-	s.WithQueue = func(number uint64, f func(*msgstore.Queue)) {
+	s.ShareFiles = m.state.featureLevel >= levelSharedFiles
+	s.WithQueues = func(numbers []uint64, f func(int, *msgstore.Queue)) {
 		runtime.Gosched() // let a waiting Apply take the lock first
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.files != files {
 			return // the state was replaced after the capture
 		}
-		if q := m.state.storedQueue(number); q != nil {
-			f(&q.messages)
-			m.state.updateMemoryUsage(q)
+		for i, number := range numbers {
+			if q := m.state.storedQueue(number); q != nil {
+				f(i, &q.messages)
+				m.state.updateMemoryUsage(q)
+			}
 		}
 	}
 	s.Memory = func() (used, budget uint64) {

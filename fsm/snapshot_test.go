@@ -314,7 +314,11 @@ type testSink struct {
 }
 
 func (s *testSink) Refer(file string, _ [][2]int64) error {
-	return s.fs.Link(file, path.Join(s.dir, path.Base(file)))
+	err := s.fs.Link(file, path.Join(s.dir, path.Base(file)))
+	if errors.Is(err, os.ErrExist) { // a shared file
+		return nil
+	}
+	return err
 }
 
 var sinks int

@@ -20,6 +20,9 @@ const (
 	// maxReadGap is the largest gap between two ranges, in bytes, that the reader reads through
 	// instead of seeking.
 	maxReadGap = 64 << 10
+	// maxOpenFiles is the number of linked files that a reader keeps open, because the parts of a
+	// snapshot may alternate between a few files.
+	maxOpenFiles = 16
 )
 
 // reader reads a snapshot as one stream. Only Referred is safe for concurrent use.
@@ -34,10 +37,10 @@ type reader struct {
 	left    int64  // unread bytes of the stream file
 	sum     uint32 // checksum of the stream file so far
 	want    uint32
-	file    vfs.File // linked file being read
-	bufSize int      // size of buf in bytes
+	open    map[string]vfs.File // linked files by base name
+	bufSize int                 // size of buf in bytes
 	buf     *bufio.Reader
-	at      int64 // offset in the linked file of the next byte that buf returns
+	at, end int64 // the range of the current part's file that buf has yet to return
 	closed  bool
 }
 
@@ -52,7 +55,8 @@ func (s *Store) newReader(meta *raft.SnapshotMeta) (*reader, error) {
 	if !ok {
 		return nil, &ErrDamaged{name, sealedHeaderSize, "the layout is malformed"}
 	}
-	r := &reader{store: s, id: meta.ID, dir: dir, parts: l.parts, want: l.sum, files: make(map[string]bool), bufSize: int(min(meta.Size, readBuffer))}
+	r := &reader{store: s, id: meta.ID, dir: dir, parts: l.parts, want: l.sum, files: make(map[string]bool),
+		open: make(map[string]vfs.File), bufSize: int(min(meta.Size, readBuffer))}
 	var size, streamed int64
 	for _, p := range l.parts {
 		size += p.size()
@@ -92,9 +96,7 @@ func (r *reader) Read(b []byte) (int, error) {
 	for len(r.parts) > 0 && len(b) > 0 {
 		p := &r.parts[0]
 		if p.bytes == 0 && len(p.ranges) == 0 {
-			if err := r.next(); err != nil {
-				return 0, err
-			}
+			r.parts = r.parts[1:]
 			continue
 		}
 		if p.file == "" {
@@ -122,54 +124,71 @@ func (r *reader) readStream(p *part, b []byte) (int, error) {
 	return n, classifyReadError(n, err, name, r.size-r.left)
 }
 
-// next advances past a fully read part and closes its linked file, if any.
-func (r *reader) next() error {
-	r.parts = r.parts[1:]
-	if r.file == nil {
-		return nil
-	}
-	err := r.file.Close()
-	r.file = nil
-	return err
-}
-
 func (r *reader) readRange(p *part, b []byte) (int, error) {
-	name := path.Join(r.dir, filesDir, p.file)
-	if r.file == nil {
-		f, err := r.store.fs.OpenFile(name, os.O_RDONLY, 0)
-		if errors.Is(err, fs.ErrNotExist) {
-			return 0, &ErrDamaged{name, 0, "the file is missing"}
-		} else if err != nil {
-			return 0, fmt.Errorf("read snapshot: %w", err)
-		}
-		r.file, r.at = f, 0
-		r.seek(0)
-	}
 	from, to := p.ranges[0][0], p.ranges[0][1]
-	if gap := from - r.at; gap < 0 || gap > maxReadGap {
-		r.seek(from)
-	} else if n, err := r.buf.Discard(int(gap)); err != nil {
-		return 0, classifyReadError(0, err, name, r.at)
-	} else {
-		r.at += int64(n)
+	if r.at == r.end {
+		if err := r.seek(p); err != nil {
+			return 0, err
+		}
 	}
-	n, err := r.buf.Read(b[:min(int64(len(b)), to-from)])
+	n := 0
+	skipped, err := r.buf.Discard(int(from - r.at))
+	if r.at += int64(skipped); err == nil {
+		n, err = r.buf.Read(b[:min(int64(len(b)), to-from)])
+	}
 	r.at += int64(n)
 	if p.ranges[0][0] += int64(n); p.ranges[0][0] == to {
 		p.ranges = p.ranges[1:]
 	}
-	return n, classifyReadError(n, err, name, r.at)
+	if err == nil {
+		return n, nil
+	}
+	return n, classifyReadError(n, err, path.Join(r.dir, filesDir, p.file), r.at)
 }
 
-// seek positions buf at an offset of the current linked file.
-func (r *reader) seek(offset int64) {
-	section := io.NewSectionReader(r.file, offset, 1<<62)
-	if r.buf == nil {
-		r.buf = bufio.NewReaderSize(section, r.bufSize)
-	} else {
-		r.buf.Reset(section)
+// seek makes buf read the part's next range and the ranges that closely follow it, but no further.
+func (r *reader) seek(p *part) error {
+	f, err := r.openLinked(p.file)
+	if err != nil {
+		return err
 	}
-	r.at = offset
+	r.at, r.end = p.ranges[0][0], p.ranges[0][1]
+	for _, next := range p.ranges[1:] {
+		if next[0]-r.end > maxReadGap {
+			break
+		}
+		r.end = next[1]
+	}
+	if r.buf == nil {
+		r.buf = bufio.NewReaderSize(nil, r.bufSize)
+	}
+	r.buf.Reset(io.NewSectionReader(f, r.at, r.end-r.at))
+	return nil
+}
+
+func (r *reader) openLinked(base string) (vfs.File, error) {
+	if f := r.open[base]; f != nil {
+		return f, nil
+	}
+	if len(r.open) == maxOpenFiles {
+		r.closeLinked()
+	}
+	name := path.Join(r.dir, filesDir, base)
+	f, err := r.store.fs.OpenFile(name, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, &ErrDamaged{name, 0, "the file is missing"}
+	} else if err != nil {
+		return nil, fmt.Errorf("read snapshot: %w", err)
+	}
+	r.open[base] = f
+	return f, nil
+}
+
+func (r *reader) closeLinked() {
+	for _, f := range r.open {
+		_ = f.Close() // read-only, so Close cannot lose data
+	}
+	clear(r.open)
 }
 
 // classifyReadError turns a failed read or a premature end of file into an *ErrDamaged.
@@ -190,11 +209,7 @@ func (r *reader) Close() error {
 	}
 	r.closed = true
 	err := r.stream.Close()
-	if r.file != nil {
-		if closed := r.file.Close(); err == nil {
-			err = closed
-		}
-	}
+	r.closeLinked()
 	r.store.release(r.id)
 	return err
 }

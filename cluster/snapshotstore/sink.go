@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io/fs"
 	"os"
 	"path"
 
@@ -35,7 +34,7 @@ type sink struct {
 	unsynced int    // bytes written to stream since the last fsync
 	buf      []byte
 	parts    []part
-	linked   bool
+	linked   map[string]bool // base names of the linked files
 	err      error
 	done     bool
 }
@@ -50,7 +49,7 @@ var (
 // begin creates the temporary directory for a snapshot. It cleans up after a failure, because
 // snapshots are retried repeatedly on a full disk.
 func (s *Store) begin(meta *raft.SnapshotMeta) (*sink, error) {
-	k := &sink{store: s, meta: meta, dir: path.Join(s.dir, meta.ID+tmpSuffix)}
+	k := &sink{store: s, meta: meta, linked: make(map[string]bool), dir: path.Join(s.dir, meta.ID+tmpSuffix)}
 	err := s.fs.MkdirAll(path.Join(k.dir, filesDir), 0o750)
 	if err == nil {
 		k.stream, err = s.fs.OpenFile(path.Join(k.dir, streamFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o640)
@@ -115,7 +114,7 @@ func (k *sink) put(b []byte) {
 }
 
 // Refer appends ranges of a file to the snapshot by hard-linking the file. The bytes in the ranges
-// must already be synced and must never change.
+// must already be synced and must never change. A file may be referred to several times.
 func (k *sink) Refer(file string, ranges [][2]int64) error {
 	if k.done {
 		return errSinkClosed
@@ -124,13 +123,15 @@ func (k *sink) Refer(file string, ranges [][2]int64) error {
 		return k.err
 	}
 	name := path.Base(file)
-	err := k.store.fs.Link(file, path.Join(k.dir, filesDir, name))
-	if err != nil && !errors.Is(err, fs.ErrExist) {
-		k.err = fmt.Errorf("link into snapshot: %w", err)
-		return k.err
+	if !k.linked[name] {
+		if err := k.store.fs.Link(file, path.Join(k.dir, filesDir, name)); err != nil {
+			k.err = fmt.Errorf("link into snapshot: %w", err)
+			return k.err
+		}
+		k.linked[name] = true
 	}
 	p := part{file: name, ranges: ranges}
-	k.parts, k.linked = append(k.parts, p), true
+	k.parts = append(k.parts, p)
 	k.meta.Size += p.size()
 	return nil
 }
@@ -177,7 +178,7 @@ func (k *sink) finish() error {
 	if err := s.writeSealed(path.Join(k.dir, metaFile), metaMagic, body); err != nil {
 		return err
 	}
-	if k.linked {
+	if len(k.linked) > 0 {
 		if err := files.SyncDir(path.Join(k.dir, filesDir)); err != nil {
 			return err
 		}

@@ -57,21 +57,29 @@ func NewDir(files vfs.FS, name string) (*Dir, error) {
 
 // FileName returns the base name of a queue's message file. All hard links to the file use it.
 func FileName(queue uint64, number uint32) string {
+	if IsShared(number) {
+		return sharedFileName(number)
+	}
 	return fmt.Sprintf("%016x-%08x.messages", queue, number)
 }
 
-// shard returns the subdirectory that holds a queue's files. There are 256 subdirectories, so that
-// 100,000 queues do not share one directory.
-func (d *Dir) shard(queue uint64) string { return path.Join(d.path, fmt.Sprintf("%02x", queue&0xff)) }
+// shard returns the subdirectory that holds a file. The queues' own files are spread over 256
+// subdirectories, so that 100,000 queues do not share one directory.
+func (d *Dir) shard(queue uint64, number uint32) string {
+	if IsShared(number) {
+		return path.Join(d.path, "shared")
+	}
+	return path.Join(d.path, fmt.Sprintf("%02x", queue&0xff))
+}
 
 // Path returns the path of a queue's message file.
 func (d *Dir) Path(queue uint64, number uint32) string {
-	return path.Join(d.shard(queue), FileName(queue, number))
+	return d.shard(queue, number) + "/" + FileName(queue, number)
 }
 
 // Adopt adds an existing message file, whose path is from, to the directory by hard-linking it.
 func (d *Dir) Adopt(queue uint64, number uint32, from string) error {
-	if err := d.fs.MkdirAll(d.shard(queue), 0o750); err != nil {
+	if err := d.fs.MkdirAll(d.shard(queue, number), 0o750); err != nil {
 		return err
 	}
 	return d.fs.Link(from, d.Path(queue, number))
@@ -168,17 +176,22 @@ func (d *Dir) Close() {
 }
 
 // removePending carries out deferred removals unless a lease is open. It ignores errors, because a
-// leftover file only wastes space until the next start. The caller holds mu.
+// leftover file only wastes space until the next start. The caller holds mu, which is released
+// after each file so that removing thousands does not stall reads.
 func (d *Dir) removePending() {
-	if d.leases > 0 || d.closed {
-		return
-	}
-	for _, name := range d.pendingRemovals {
+	for d.leases == 0 && !d.closed && len(d.pendingRemovals) > 0 {
+		name := d.pendingRemovals[0]
+		d.pendingRemovals = d.pendingRemovals[1:]
 		if h := d.handles[name]; h != nil && h.refs == 0 {
 			h.file.Close()
 			delete(d.handles, name)
 		}
 		_ = d.fs.Remove(name)
+		d.mu.Unlock()
+		d.mu.Lock()
+	}
+	if d.leases > 0 || d.closed {
+		return
 	}
 	d.pendingRemovals = nil
 	if d.retired {

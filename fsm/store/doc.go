@@ -27,6 +27,10 @@
 // The flags mark a transient message and the presence of extra and arrival: bits 0, 1 and 2 in a
 // record, and bits 63, 62 and 61 in an entry. An index block has one entry for each record since
 // the previous block, so a restart reads the indexes and not the bodies.
+//
+// A shared file has queue number 0 in its header, followed by one section for each of many queues.
+// A section consists of records and their index block, which points to no previous block. Only the
+// manifest tells which queue a section belongs to.
 package store
 
 import "fmt"

@@ -30,7 +30,7 @@ const (
 // Extent is the half-open byte range [From, To) of a file.
 type Extent struct{ From, To int64 }
 
-// File describes a message file in a manifest.
+// File describes a message file, or one queue's section of a shared file, in a manifest.
 type File struct {
 	Number  uint32
 	Length  int64    // bytes that belong to the snapshot; later bytes are ignored
@@ -95,9 +95,10 @@ func (w *Writer) release() {
 	bufferPool.Put(&m)
 }
 
-// Create creates a message file. It fails with fs.ErrExist if the file exists.
+// Create creates a message file. It fails with fs.ErrExist if the file exists. queue is 0 for a
+// shared file.
 func (d *Dir) Create(queue uint64, number uint32) (*Writer, error) {
-	if err := d.fs.MkdirAll(d.shard(queue), 0o750); err != nil {
+	if err := d.fs.MkdirAll(d.shard(queue, number), 0o750); err != nil {
 		return nil, fmt.Errorf("create message directory: %w", err)
 	}
 	out, err := d.fs.OpenFile(d.Path(queue, number), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o640)
@@ -157,14 +158,18 @@ func (w *Writer) closeBlock() {
 	if len(w.block) == 0 {
 		return
 	}
-	w.flush()
 	p := w.block[frameHeaderSize:]
 	p[0] = kindIndex
 	little.PutUint32(p[4:], uint32((len(p)-blockHeaderSize)/entryBytes))
 	little.PutUint64(p[8:], uint64(w.file.Index))
 	w.file.Index = w.file.Length
 	w.file.Length += int64(len(w.block))
-	w.write(sealFrame(w.block, 0))
+	if sealFrame(w.block, 0); len(w.buf)+len(w.block) <= writeBuffer {
+		w.buf = append(w.buf, w.block...)
+	} else {
+		w.flush()
+		w.write(w.block)
+	}
 	w.block = w.block[:0]
 }
 
@@ -268,19 +273,11 @@ func (d *Dir) ReadIndex(queue uint64, f File) ([]Entry, error) {
 	damage := func(offset int64, problem string) error {
 		return &Damage{File: name, Offset: offset, Queue: queue, What: problem}
 	}
-	info, err := h.file.Stat()
-	if err != nil {
-		return nil, damage(0, err.Error())
-	}
-	if info.Size() < f.Length {
-		return nil, damage(info.Size(), fmt.Sprintf("the file is truncated: expected %d bytes", f.Length))
-	}
-	first := make([]byte, fileHeaderSize)
-	if err := readFull(h.file, first, 0); err != nil {
-		return nil, damage(0, err.Error())
-	}
-	if string(first) != string(encodeFileHeader(queue, f.Number)) {
-		return nil, damage(0, "the file header does not match the queue and file number")
+	// A section relies on its own checksums, so that one corrupt header does not affect every queue.
+	if !IsShared(f.Number) {
+		if err := checkHeader(h.file, queue, f, damage); err != nil {
+			return nil, err
+		}
 	}
 	entries, err := readBlocks(h.file, f, damage)
 	if err != nil {
@@ -294,6 +291,25 @@ func (d *Dir) ReadIndex(queue uint64, f File) ([]Entry, error) {
 		return nil, err
 	}
 	return filterLive(entries, f, damage)
+}
+
+// checkHeader verifies the header and the size of a queue's own file.
+func checkHeader(file vfs.File, queue uint64, f File, damage func(int64, string) error) error {
+	info, err := file.Stat()
+	if err != nil {
+		return damage(0, err.Error())
+	}
+	if info.Size() < f.Length {
+		return damage(info.Size(), fmt.Sprintf("the file is truncated: expected %d bytes", f.Length))
+	}
+	first := make([]byte, fileHeaderSize)
+	if err := readFull(file, first, 0); err != nil {
+		return damage(0, err.Error())
+	}
+	if string(first) != string(encodeFileHeader(queue, f.Number)) {
+		return damage(0, "the file header does not match the queue and file number")
+	}
+	return nil
 }
 
 // readBlocks follows the chain of index blocks from the last to the first.

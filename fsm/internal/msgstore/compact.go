@@ -9,9 +9,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// compactionCandidates returns the files of a queue that should be compacted and whose live records
-// fit in the available disk space (rule 16). A record is dead once its message has been removed. A
-// file qualifies if:
+// compactionCandidates returns those of a queue's own files that should be compacted and whose live
+// records fit in the available disk space (rule 16). A record is dead once its message has been
+// removed. A file qualifies if:
 //
 //   - it is mostly dead, and the queue's files as a whole are large and mostly dead;
 //   - it is mostly dead and large, with a lower size threshold on a nearly full disk; or
@@ -24,11 +24,12 @@ func (f *Files) compactionCandidates(q *queueFiles) (numbers []uint32, more bool
 	if q.lowSpace = lowSpace; lowSpace {
 		large = min(large, smallFileBytes)
 	}
-	candidates := make([]candidate, 0, len(q.files))
+	own, _ := q.files.split()
+	candidates := make([]candidate, 0, len(own))
 	var all candidate
 	small := 0
-	for number, file := range q.files {
-		c := candidate{number, file.Records, file.Valid, file.Length, file.LiveBytes(), file.DeadBytes()}
+	for _, file := range own {
+		c := candidate{file.Number, file.Records, file.Valid, file.Length, file.LiveBytes(), file.DeadBytes()}
 		candidates = append(candidates, c)
 		all.records, all.valid, all.length = all.records+c.records, all.valid+c.valid, all.length+c.length
 		all.live, all.dead = all.live+c.live, all.dead+c.dead
@@ -69,69 +70,114 @@ func selectFitting(space int64, candidates []candidate) (numbers []uint32) {
 	return numbers
 }
 
-// compact compacts a queue's files as far as disk space allows. more is true if a later snapshot
-// should continue.
-func (f *Files) compact(number uint64, q *queueFiles, withQueue func(uint64, func(*Queue))) (more bool, err error) {
-	old, more := f.compactionCandidates(q)
-	if len(old) == 0 {
+// compact compacts a queue's own files as far as disk space allows. more is true if a later
+// snapshot should continue.
+func (f *Files) compact(q *queueFiles, updates *queueUpdates) (more bool, err error) {
+	numbers, more := f.compactionCandidates(q)
+	if len(numbers) == 0 {
 		return more, nil
 	}
-	err = f.copyLive(number, q, old, withQueue)
+	j := &copyJob{queue: q}
+	for _, number := range numbers {
+		file, _ := q.files.get(number)
+		j.old = append(j.old, file)
+	}
+	err = f.copyLive(j, updates)
 	if errors.Is(err, syscall.ENOSPC) {
 		return true, nil
 	}
 	return more, err
 }
 
-// copyLive copies the live records of the old files to a new file and fsyncs it. It then points the
-// index at the new file and unlinks the old ones; retained snapshots have their own hard links. A
-// crash at any point leaves the last manifest and its files intact.
-func (f *Files) copyLive(number uint64, q *queueFiles, old []uint32, withQueue func(uint64, func(*Queue))) error {
-	w, err := f.create(number, q)
+// copyJob is the work of copying the live records of some of a queue's files to one new file or
+// section. A crash at any point leaves the last manifest and its files intact.
+type copyJob struct {
+	queue *queueFiles
+	old   fileList     // the files to copy; after copyRecords, those that were copied
+	moves []recordMove // the copied records
+	file  store.File   // the new file or section
+}
+
+// copyLive runs a job whose destination is a new file of the queue's own.
+func (f *Files) copyLive(j *copyJob, updates *queueUpdates) error {
+	w, err := f.create(j.queue)
 	if err != nil {
 		return err
 	}
-	w.Gentle()
-	var moves []recordMove
-	var live []store.Extent
-	copied := old[:0:0]
-	for _, from := range old {
-		var fileMoves []recordMove
-		err := f.dir.Records(number, q.files[from], func(frame []byte, r *store.Record, _ int64) error {
+	if err := f.copyRecords(j, w.Gentle()); err != nil {
+		w.Abandon()
+		return err
+	}
+	if len(j.old) == 0 {
+		w.Abandon()
+		return nil
+	}
+	if j.file, err = w.Finish(); err != nil {
+		return err
+	}
+	f.replaceFiles([]*copyJob{j}, updates)
+	return nil
+}
+
+// copyRecords writes the live records of the old files to w. A corrupt file is reported and stays
+// in use; the records already copied from it stay unused.
+func (f *Files) copyRecords(j *copyJob, w *store.Writer) error {
+	records, _ := j.old.live()
+	j.moves = make([]recordMove, 0, records)
+	copied := j.old[:0]
+	for _, from := range j.old {
+		before := len(j.moves)
+		err := f.dir.Records(j.queue.number, from, func(frame []byte, r *store.Record, _ int64) error {
 			e, err := w.AppendFrame(frame, r)
-			fileMoves = append(fileMoves, recordMove{from: from,
+			j.moves = append(j.moves, recordMove{from: from.Number,
 				location: location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()}})
 			return err
 		})
 		var damage *store.Damage
-		if errors.As(err, &damage) {
-			f.ReportCorruption(damage) // keep the corrupt file; the records already copied from it stay unused
-			continue
-		} else if err != nil {
-			w.Abandon()
+		switch {
+		case err == nil:
+			copied = append(copied, from)
+		case errors.As(err, &damage):
+			f.ReportCorruption(damage)
+			j.moves = j.moves[:before]
+		default:
 			return err
 		}
-		copied = append(copied, from)
-		moves = append(moves, fileMoves...)
-		for _, m := range fileMoves {
-			live = append(live, store.Extent{From: m.offset, To: m.offset + int64(m.length)})
+	}
+	j.old = copied
+	return nil
+}
+
+// replaceFiles points the index at the jobs' new files, which must be fsynced, and then drops the
+// old ones. Retained snapshots have their own hard links.
+func (f *Files) replaceFiles(jobs []*copyJob, updates *queueUpdates) {
+	for _, j := range jobs {
+		f.moveRecords(j.queue.number, j.moves, updates)
+	}
+	updates.flush()
+	for _, j := range jobs {
+		if len(j.moves) == 0 {
+			continue
 		}
+		for _, m := range j.moves {
+			j.file.Live = appendExtent(j.file.Live, store.Extent{From: m.offset, To: m.offset + int64(m.length)})
+		}
+		j.file.Valid = uint64(len(j.moves))
+		for _, from := range j.old {
+			f.drop(j.queue, from.Number)
+		}
+		j.queue.files.put(j.file)
 	}
-	file, err := w.Finish()
-	if err != nil {
-		return err
-	}
-	if len(copied) == 0 {
-		f.dir.Remove(number, file.Number)
-		return nil
-	}
-	file.Live, file.Valid = mergeExtents(live), uint64(len(moves))
+}
+
+// moveRecords schedules the changes that point a queue's index at the copied records.
+func (f *Files) moveRecords(number uint64, moves []recordMove, updates *queueUpdates) {
 	n := 0
 	for part := range slices.Chunk(moves, chunkSlots) {
 		if n++; n%pageOutInterval == 0 && f.pager.exceedsHeap(len(moves)) {
-			f.pager.pageOutQueue(number, withQueue)
+			f.pager.pageOutQueue(number, updates.now)
 		}
-		withQueue(number, func(m *Queue) {
+		updates.add(number, len(part), func(m *Queue) {
 			at := part[0].sequence
 			for i := range part {
 				if (part[i].sequence-1)/chunkSlots != (at-1)/chunkSlots {
@@ -143,11 +189,6 @@ func (f *Files) copyLive(number uint64, q *queueFiles, old []uint32, withQueue f
 			m.packAt(at)
 		})
 	}
-	for _, from := range copied {
-		f.drop(number, q, from)
-	}
-	q.files[file.Number] = file
-	return nil
 }
 
 // recordMove is the source file and the new location of a compacted record.

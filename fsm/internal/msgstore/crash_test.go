@@ -16,7 +16,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// step adds and removes messages in two queues. The changes depend only on the round number n.
+// step adds and removes messages in two large queues and four small ones. The changes depend only
+// on the round number n.
 func (b *backlog) step(n int) {
 	r := rand.New(rand.NewPCG(uint64(n), 7))
 	for number := uint64(1); number <= 2; number++ {
@@ -34,6 +35,16 @@ func (b *backlog) step(n int) {
 		}
 		m.CountDelivery(m.last, false)
 	}
+	if n == 1 {
+		b.add(3, 1, 10)   // stays small, and moves when queue 4 leaves its shared file mostly dead
+		b.add(4, 1, 9000) // is consumed
+		b.add(5, 6, 10)   // shrinks until it is small
+		b.add(6, 1, 10)   // grows until it is not small
+		return
+	}
+	b.queues[4].Remove(1)
+	b.queues[5].RemoveRuns([]Run{{1, uint64(min(2*n-1, 5))}})
+	b.add(6, 1, 10)
 }
 
 // store saves a snapshot in a snapshot store, as Raft does.
@@ -54,7 +65,14 @@ func (b *backlog) store(s *snapshotstore.Store, index uint64) error {
 // system call of several snapshots with compaction. The restored snapshot must be the last
 // completed one or its successor, all its messages must be readable, and the next snapshot must
 // succeed.
-func TestRule16CrashAtAnyCallLosesNothing(t *testing.T) {
+func TestRule16CrashAtAnyCallLosesNothing(t *testing.T) { withAndWithoutSharing(t, crashAtAnyCall) }
+
+func withAndWithoutSharing(t *testing.T, test func(t *testing.T, share bool)) {
+	t.Run("own files", func(t *testing.T) { test(t, false) })
+	t.Run("shared files", func(t *testing.T) { test(t, true) })
+}
+
+func crashAtAnyCall(t *testing.T, share bool) {
 	const rounds = 4
 	want := make([]*backlog, rounds+1) // the expected state after each round
 	for n := range want {
@@ -78,7 +96,7 @@ func TestRule16CrashAtAnyCallLosesNothing(t *testing.T) {
 				complete = false
 				return
 			}
-			b := &backlog{queues: make(map[uint64]*Queue), root: NewRoot(options)}
+			b := &backlog{queues: make(map[uint64]*Queue), root: NewRoot(options), share: share}
 			if b.files, err = b.root.NewFiles(); err != nil {
 				complete = false
 				return
@@ -100,7 +118,7 @@ func TestRule16CrashAtAnyCallLosesNothing(t *testing.T) {
 			seed = nil // everything unsynced is lost
 		}
 		mem.Crash(seed)
-		if err := recovered(mem, options, want, done); err != nil {
+		if err := recovered(mem, options, share, want, done); err != nil {
 			t.Fatalf("crash at call %d after %d snapshots: %v", crash, done, err)
 		}
 	}
@@ -109,7 +127,7 @@ func TestRule16CrashAtAnyCallLosesNothing(t *testing.T) {
 	}
 }
 
-func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) error {
+func recovered(mem *vfs.Mem, options Options, share bool, want []*backlog, done uint64) error {
 	options.Files = mem
 	files, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
 	if err != nil {
@@ -133,7 +151,7 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 		if err != nil {
 			return err
 		}
-		b := &backlog{root: NewRoot(options)}
+		b := &backlog{root: NewRoot(options), share: share}
 		next, err := b.restored(r, options)
 		r.Close()
 		if err != nil {
@@ -183,7 +201,9 @@ func recovered(mem *vfs.Mem, options Options, want []*backlog, done uint64) erro
 
 // TestRule16SnapshotRecoversFromOneFailedCall fails one file system call without restarting. The
 // affected snapshot may fail, but the next one must be complete.
-func TestRule16SnapshotRecoversFromOneFailedCall(t *testing.T) {
+func TestRule16SnapshotRecoversFromOneFailedCall(t *testing.T) { withAndWithoutSharing(t, failOneCall) }
+
+func failOneCall(t *testing.T, share bool) {
 	const rounds = 4
 	want := newBacklog(t, Options{})
 	for n := 1; n <= rounds; n++ {
@@ -201,6 +221,7 @@ func TestRule16SnapshotRecoversFromOneFailedCall(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := newBacklog(t, options)
+		b.share = share
 		before := faulty.Calls()
 		faulty.Add(vfs.Rule{Nth: nth})
 		for n := 1; n < rounds; n++ {

@@ -13,8 +13,9 @@
 // refers to the log entry that published it. A [Snapshot] appends such messages to per-queue files,
 // evicts contents beyond the memory budget, packs chunks whose contents are all on disk to about
 // ten bytes per message, pages out the chunks of very long queues, and compacts mostly dead files.
-// Messages that are consumed between two snapshots are never written. [Restore] rebuilds the queues
-// in a new directory, so a failed restore leaves the current one intact.
+// Small queues share files. Messages that are consumed between two snapshots are never written.
+// [Restore] rebuilds the queues in a new directory, so a failed restore leaves the current one
+// intact.
 //
 // # Concurrency
 //
@@ -23,7 +24,7 @@
 // messages does no file reads: it returns [PendingRead] values for [Files.Load], which the caller
 // runs after releasing its lock.
 //
-// The lock order is Files.mu, then the caller's lock (taken through Snapshot.WithQueue), then
+// The lock order is Files.mu, then the caller's lock (taken through Snapshot.WithQueues), then
 // Root.mu or the lock of the corruption list. Snapshot.Persist starts goroutines to fsync files,
 // and Restore starts goroutines to link files and read indexes. Both wait for them before
 // returning.

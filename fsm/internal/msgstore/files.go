@@ -54,24 +54,27 @@ type Files struct {
 	corruptions   corruptions
 	needsSnapshot atomic.Bool // the files were repaired or copied, and no snapshot refers to them yet
 
-	mu     sync.Mutex // held while a snapshot writes; guards queues
-	queues map[uint64]*queueFiles
+	mu         sync.Mutex // held while a snapshot writes; guards the fields below
+	queues     map[uint64]*queueFiles
+	shared     map[uint32]int64 // sizes of the finished shared files, by number
+	nextShared uint32           // number of the next shared file
 }
 
 // queueFiles tracks the message files of one queue.
 type queueFiles struct {
-	next     uint32                // number of the next file
-	files    map[uint32]store.File // finished, fsynced files by number; their live ranges date from the last snapshot
-	open     uint32                // the file that the next snapshot appends to; 0 to start a new one
-	version  uint64                // the queue's change counter (Queue.version) when entry was built
-	known    bool                  // whether the cached manifest entry is valid
-	lowSpace bool                  // disk space was low at the last compaction check
-	entry    store.Queue
+	number   uint64          // the queue's number
+	next     uint32          // number of the next file
+	files    fileList        // finished, fsynced files; their live ranges date from the last snapshot
+	open     uint32          // the file that the next snapshot appends to; 0 to start a new one
+	version  uint64          // the queue's change counter (Queue.version) when entry was built
+	known    bool            // whether the cached manifest entry is valid
+	lowSpace bool            // disk space was low at the last compaction check
+	entry    store.Queue     // the manifest entry, without its files
 	spans    map[uint64]span // file ranges of the chunks in the last snapshot, cached by chunk serial
 }
 
 func newFiles(dir *store.Dir, o Options) *Files {
-	f := &Files{dir: dir, queues: make(map[uint64]*queueFiles),
+	f := &Files{dir: dir, queues: make(map[uint64]*queueFiles), shared: make(map[uint32]int64), nextShared: store.FirstShared,
 		compactRecords: uint64(o.CompactRecords), compactBytes: o.CompactBytes, rollBytes: rollBytes, space: o.Room}
 	if o.CompactRecords <= 0 {
 		f.compactRecords = defaultCompactRecords
@@ -109,7 +112,7 @@ func (f *Files) NeedsSnapshot() bool { return f.needsSnapshot.Load() }
 func (f *Files) forQueue(number uint64) *queueFiles {
 	q := f.queues[number]
 	if q == nil {
-		q = &queueFiles{next: 1, files: make(map[uint32]store.File)}
+		q = &queueFiles{number: number, next: 1}
 		f.queues[number] = q
 	}
 	return q
@@ -122,55 +125,91 @@ type writeJob struct {
 	writer    *store.Writer // the unfinished file, or nil
 	created   []uint32      // numbers of the files created by this job
 	locations []location    // where the unwritten messages were written, in order
+	section   store.File    // what writeSection wrote
 }
 
 // write appends each queue's unwritten messages to its files, compacts files that consist mostly of
 // removed messages, and returns the queues' manifest entries. Messages acknowledged before the
-// views were taken are never written. The parameters keep and withQueue are documented at
-// Snapshot.KeepContents and Snapshot.WithQueue.
-func (f *Files) write(views []QueueView, keep bool, withQueue func(uint64, func(*Queue))) ([]store.Queue, error) {
+// views were taken are never written.
+func (f *Files) write(s *Snapshot, updates *queueUpdates) ([]store.Queue, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.removeDeletedQueues(views)
 	f.compactionPending.Store(false)
-	entries := make([]store.Queue, len(views))
-	shared := newContentCopies(views, keep)
-	_, lowSpace := f.space()
-	for start := 0; start < len(views); {
-		var jobs []*writeJob
-		var at []int
-		for ; start < len(views) && len(jobs) < writeBatch; start++ {
-			v := &views[start]
-			q := f.forQueue(v.number)
-			if q.known && q.version == v.version && (q.lowSpace || !lowSpace) {
-				entries[start] = q.entry
-				continue
+	queues, own, small := f.plan(s)
+	f.removeDeletedQueues(s.Views)
+	copied := newContentCopies(s.Views, s.KeepContents)
+	commit := func(jobs []*writeJob) error {
+		for _, j := range jobs {
+			if j.section.Records > 0 {
+				j.queue.files.put(j.section)
 			}
-			jobs, at = append(jobs, &writeJob{view: v, queue: q}), append(at, start)
+			j.install(s.KeepContents, copied, updates)
 		}
+		updates.flush()
+		for _, j := range jobs {
+			if err := f.updateEntry(j, updates); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for jobs := range slices.Chunk(own, writeBatch) {
 		if err := f.append(jobs); err != nil {
 			return nil, err
 		}
-		for i, j := range jobs {
-			j.install(keep, shared, withQueue)
-			if err := f.updateEntry(j, withQueue); err != nil {
-				return nil, err
-			}
-			entries[at[i]] = j.queue.entry
+		if err := commit(jobs); err != nil {
+			return nil, err
 		}
+		clear(jobs) // free the jobs
+	}
+	err := writeSections(f, small, (*writeJob).writeSection, commit)
+	if err == nil && s.ShareFiles {
+		err = f.compactShared(queues, updates)
+	}
+	if err != nil {
+		return nil, err
+	}
+	entries := make([]store.Queue, len(queues))
+	for i, q := range queues {
+		entries[i] = q.entry
+		entries[i].Files, entries[i].NextFile = slices.Clone(q.files), q.next
 	}
 	return entries, nil
 }
 
+// plan returns the files of each of the snapshot's queues, and a job for each queue that changed:
+// in small if the job writes to a shared file, and otherwise in own.
+func (f *Files) plan(s *Snapshot) (queues []*queueFiles, own, small []*writeJob) {
+	queues = make([]*queueFiles, len(s.Views))
+	_, lowSpace := f.space()
+	for i := range s.Views {
+		v := &s.Views[i]
+		q := f.forQueue(v.number)
+		switch queues[i] = q; {
+		case q.known && q.version == v.version && (q.lowSpace || !lowSpace):
+		case s.ShareFiles && f.needsSection(v):
+			small = append(small, &writeJob{view: v, queue: q})
+		default:
+			own = append(own, &writeJob{view: v, queue: q})
+		}
+	}
+	return queues, own, small
+}
+
 // removeDeletedQueues removes the files of deleted queues, which are the queues missing from views.
+// f.queues must contain all queues of views.
 func (f *Files) removeDeletedQueues(views []QueueView) {
+	if len(f.queues) == len(views) {
+		return
+	}
 	for number, q := range f.queues {
 		_, found := slices.BinarySearchFunc(views, number, func(v QueueView, n uint64) int { return cmp.Compare(v.number, n) })
 		if found {
 			continue
 		}
-		for file := range q.files {
-			f.dir.Remove(number, file)
+		own, _ := q.files.split()
+		for _, file := range own {
+			f.dir.Remove(number, file.Number)
 		}
 		delete(f.queues, number)
 	}
@@ -186,8 +225,8 @@ func (f *Files) append(jobs []*writeJob) (err error) {
 		for _, j := range jobs {
 			j.queue.open = 0
 			for _, created := range j.created { // no message refers to these files yet
-				if _, whole := j.queue.files[created]; whole {
-					f.drop(j.view.number, j.queue, created)
+				if _, whole := j.queue.files.get(created); whole {
+					f.drop(j.queue, created)
 				}
 			}
 		}
@@ -211,22 +250,18 @@ func (f *Files) append(jobs []*writeJob) (err error) {
 // preempts a goroutine only after 10 to 20 ms, which would delay the state machine by that much on
 // a machine with few CPUs.
 func (f *Files) appendQueue(j *writeJob) error {
-	roll, rolled := f.rollSize(), false
-	unwritten := 0
-	for _, c := range j.view.chunks {
-		unwritten += c.unwritten
+	unwritten := j.view.unwritten()
+	if unwritten == 0 {
+		return nil
 	}
+	roll, rolled := f.rollSize(), false
 	j.locations = make([]location, 0, unwritten) // preallocated, because growing a huge slice cannot be preempted
 	for _, c := range j.view.chunks {
 		if c.unwritten == 0 {
 			continue
 		}
 		runtime.Gosched()
-		for i := range c.slots {
-			s := &c.slots[i]
-			if !c.contains(i) || s.file != 0 {
-				continue
-			}
+		for i := range c.unwrittenPositions {
 			if w := j.writer; w != nil && w.Length() >= roll {
 				j.writer, rolled = nil, true
 				if err := j.queue.finishFile(w); err != nil {
@@ -240,16 +275,20 @@ func (f *Files) appendQueue(j *writeJob) error {
 				}
 				j.writer = w.Gentle()
 			}
-			r := c.record(i)
-			e, err := j.writer.Append(&r)
-			if err != nil {
+			if err := j.appendRecord(j.writer, c, i); err != nil {
 				return err
 			}
-			j.locations = append(j.locations, location{sequence: e.Sequence, offset: e.Offset,
-				length: e.Length, file: j.writer.Number()})
 		}
 	}
 	return nil
+}
+
+// appendRecord writes the message at a position of c, and notes its location.
+func (j *writeJob) appendRecord(w *store.Writer, c *chunk, position int) error {
+	r := c.record(position)
+	e, err := w.Append(&r)
+	j.locations = append(j.locations, location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()})
+	return err
 }
 
 // rollSize returns the file size at which a new file is started.
@@ -262,21 +301,21 @@ func (f *Files) rollSize() int64 {
 // shorter than roll bytes. Otherwise it creates a new file.
 func (f *Files) openWriter(j *writeJob, mayContinue bool, roll int64) (*store.Writer, error) {
 	q := j.queue
-	if file, ok := q.files[q.open]; ok && mayContinue && file.Length < roll {
+	if file, ok := q.files.get(q.open); ok && mayContinue && file.Length < roll {
 		return f.dir.Continue(j.view.number, file)
 	}
-	w, err := f.create(j.view.number, q)
+	w, err := f.create(q)
 	if err == nil {
 		j.created = append(j.created, w.Number())
 	}
 	return w, err
 }
 
-func (f *Files) create(number uint64, q *queueFiles) (*store.Writer, error) {
+func (f *Files) create(q *queueFiles) (*store.Writer, error) {
 	for {
 		n := q.next
 		q.next++
-		w, err := f.dir.Create(number, n)
+		w, err := f.dir.Create(q.number, n)
 		if !errors.Is(err, fs.ErrExist) {
 			return w, err
 		}
@@ -307,53 +346,49 @@ func finishJobs(jobs []*writeJob) error {
 	wait.Wait()
 	for i, j := range jobs {
 		if j.writer != nil && errs[i] == nil {
-			j.queue.files[files[i].Number], j.queue.open = files[i], files[i].Number
+			j.queue.files.put(files[i])
+			j.queue.open = files[i].Number
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // updateEntry compacts a queue's files where worthwhile and rebuilds its manifest entry.
-func (f *Files) updateEntry(j *writeJob, withQueue func(uint64, func(*Queue))) error {
+func (f *Files) updateEntry(j *writeJob, updates *queueUpdates) error {
 	q, v := j.queue, j.view
 	q.known = false
-	entry, files, spans := manifestEntry(v, j.locations, q.spans)
+	entry, used, spans := manifestEntry(v, j.locations, q.spans)
 	q.spans = spans
-	for number := range files {
-		file, ok := q.files[number]
+	for _, live := range used {
+		at, ok := q.files.search(live.Number)
 		if !ok {
-			return fmt.Errorf("queue %d: messages refer to unknown file %d", v.number, number)
+			return fmt.Errorf("queue %d: messages refer to unknown file %d", v.number, live.Number)
 		}
-		live := files[number]
-		file.Live, file.Valid = live.Live, live.Valid
-		files[number] = file
-		q.files[number] = file
+		q.files[at].Live, q.files[at].Valid = live.Live, live.Valid
 	}
-	for number := range q.files {
-		if _, ok := files[number]; !ok { // the file has no live records
-			f.drop(v.number, q, number)
+	for at := len(q.files) - 1; at >= 0; at-- {
+		if _, ok := used.search(q.files[at].Number); !ok { // the file has no live records
+			f.drop(q, q.files[at].Number)
 		}
 	}
-	more, err := f.compact(v.number, q, withQueue)
+	more, err := f.compact(q, updates)
 	if err != nil {
 		return err
 	}
 	if more {
 		f.compactionPending.Store(true)
 	}
-	for _, file := range q.files {
-		entry.Files = append(entry.Files, file)
-	}
-	sortFiles(entry.Files)
-	entry.NextFile = q.next
 	q.entry, q.version, q.known = entry, v.version, !more
 	return nil
 }
 
-func (f *Files) drop(number uint64, q *queueFiles, file uint32) {
-	delete(q.files, file)
+// drop removes one of a queue's own files, or forgets its section of a shared file.
+func (f *Files) drop(q *queueFiles, file uint32) {
+	q.files.remove(file)
 	if q.open == file {
 		q.open = 0
 	}
-	f.dir.Remove(number, file)
+	if !store.IsShared(file) {
+		f.dir.Remove(q.number, file)
+	}
 }

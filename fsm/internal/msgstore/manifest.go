@@ -25,11 +25,14 @@ const chunksPerYield = 64
 // by the previous call, by chunk serial, and may be nil.
 //
 // It also returns the files in use, with their Live, Valid and Length fields derived from the live
-// records, and the file ranges to cache for the next call.
-func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (store.Queue, map[uint32]store.File, map[uint64]span) {
+// records, and the file ranges to cache for the next call, which are nil for a short queue.
+func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (store.Queue, fileList, map[uint64]span) {
 	d := entryBuilder{entry: store.Queue{Number: v.number, Last: v.last, Count: v.count, Bytes: v.bytes, Sum: v.sum},
-		files: make(map[uint32]*store.File), sorted: true, locations: locations}
-	spans := make(map[uint64]span, len(known))
+		sorted: true, locations: locations}
+	var spans map[uint64]span
+	if len(v.chunks) > 2 {
+		spans = make(map[uint64]span, len(known))
+	}
 	for i, c := range v.chunks {
 		if i%chunksPerYield == chunksPerYield-1 {
 			runtime.Gosched()
@@ -40,25 +43,24 @@ func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (s
 		} else {
 			s, ok = d.addChunk(c)
 		}
-		if ok {
+		if ok && spans != nil {
 			spans[c.serial] = s
 		}
 	}
-	described := make(map[uint32]store.File, len(d.files))
-	for number, file := range d.files {
+	for i := range d.files {
+		file := &d.files[i]
 		if !d.sorted {
 			file.Live = mergeExtents(file.Live)
 		}
 		file.Records, file.Length = file.Valid, file.Live[len(file.Live)-1].To
-		described[number] = *file
 	}
-	return d.entry, described, spans
+	return d.entry, d.files, spans
 }
 
 // entryBuilder accumulates a manifest entry.
 type entryBuilder struct {
 	entry     store.Queue
-	files     map[uint32]*store.File
+	files     fileList
 	file      *store.File // the file of the most recently added record
 	sorted    bool        // whether the byte ranges of every file are in ascending order
 	locations []location  // locations of the newly written messages that are still to be added
@@ -100,37 +102,34 @@ func (d *entryBuilder) addChunk(c *chunk) (whole span, ok bool) {
 
 func (d *entryBuilder) add(s span) {
 	if d.file == nil || d.file.Number != s.file {
-		if d.file = d.files[s.file]; d.file == nil {
-			d.file = &store.File{Number: s.file}
-			d.files[s.file] = d.file
+		at, ok := d.files.search(s.file)
+		if !ok {
+			d.files = slices.Insert(d.files, at, store.File{Number: s.file})
 		}
+		d.file = &d.files[at]
 	}
 	f := d.file
 	f.Valid += uint64(s.messages)
-	n := len(f.Live)
-	if n > 0 && f.Live[n-1].To == s.extent.From {
-		f.Live[n-1].To = s.extent.To
-		return
-	}
-	d.sorted = d.sorted && (n == 0 || f.Live[n-1].To < s.extent.From)
-	f.Live = append(f.Live, s.extent)
-}
-
-func sortFiles(files []store.File) {
-	slices.SortFunc(files, func(a, b store.File) int { return cmp.Compare(a.Number, b.Number) })
+	d.sorted = d.sorted && (len(f.Live) == 0 || f.Live[len(f.Live)-1].To <= s.extent.From)
+	f.Live = appendExtent(f.Live, s.extent)
 }
 
 // mergeExtents sorts extents and joins adjacent ones. Sorting is needed because compacted records
 // are not in sequence order.
 func mergeExtents(e []store.Extent) []store.Extent {
 	slices.SortFunc(e, func(a, b store.Extent) int { return cmp.Compare(a.From, b.From) })
-	out := e[:1]
-	for _, x := range e[1:] {
-		if last := &out[len(out)-1]; last.To == x.From {
-			last.To = x.To
-		} else {
-			out = append(out, x)
-		}
+	out := e[:0]
+	for _, x := range e {
+		out = appendExtent(out, x)
 	}
 	return out
+}
+
+// appendExtent appends x to extents, or extends the last one if x directly follows it.
+func appendExtent(extents []store.Extent, x store.Extent) []store.Extent {
+	if n := len(extents); n > 0 && extents[n-1].To == x.From {
+		extents[n-1].To = x.To
+		return extents
+	}
+	return append(extents, x)
 }

@@ -2,7 +2,6 @@ package msgstore
 
 import (
 	"bufio"
-	"fmt"
 	"io"
 	"sync"
 
@@ -18,6 +17,9 @@ type RestoreOptions struct {
 	// CheckState may refuse the snapshot's encoded state before any file is linked or removed. It
 	// may be nil.
 	CheckState func(state []byte) error
+	// ShareFiles reports whether small queues may share message files, given the snapshot's encoded
+	// state. It may be nil. See Snapshot.ShareFiles.
+	ShareFiles func(state []byte) bool
 	// LocalRecord returns an intact copy of a record that is corrupt in the stream, or nil if there
 	// is none. It may be nil.
 	LocalRecord func(queue uint64, corrupt []byte) []byte
@@ -34,10 +36,13 @@ type Restored struct {
 	progress      *RestoreProgress
 	localRecord   func(queue uint64, corrupt []byte) []byte // finds an intact local copy of a corrupt record; may be nil
 	needsSnapshot bool                                      // the restored files should be included in a snapshot soon
+	shareFiles    bool                                      // small queues in the stream are written to shared files
+	sharedWriter  *store.Writer                             // the unfinished shared file, or nil
 
-	mu          sync.Mutex // guards the fields below, and Files, while queues are linked
-	Queues      map[uint64]*Queue
-	Corruptions []*store.Damage
+	mu           sync.Mutex // guards the fields below, and Files, while queues are linked
+	Queues       map[uint64]*Queue
+	Corruptions  []*store.Damage
+	corruptFiles map[string]bool // the linked files that Corruptions lists
 }
 
 // Restore reads a snapshot. If the snapshot refers to local files, they are hard-linked into a new
@@ -60,7 +65,7 @@ func Restore(r io.Reader, o RestoreOptions) (_ *Restored, err error) {
 	}
 	o.Progress.begin(manifest)
 	out := &Restored{State: manifest.State, Queues: make(map[uint64]*Queue, len(manifest.Queues)),
-		root: root, progress: o.Progress, localRecord: o.LocalRecord, stored: source != nil}
+		root: root, progress: o.Progress, localRecord: o.LocalRecord, stored: source != nil, corruptFiles: make(map[string]bool)}
 	if root != nil {
 		if out.Files, err = root.NewFiles(); err != nil {
 			return nil, err
@@ -88,12 +93,9 @@ func Restore(r io.Reader, o RestoreOptions) (_ *Restored, err error) {
 			return nil, err
 		}
 	}
-	for i := range manifest.Queues {
-		q := &manifest.Queues[i]
-		out.needsSnapshot = out.needsSnapshot || out.stored && len(q.Files) > 0
-		if err := out.receive(in, q); err != nil {
-			return nil, fmt.Errorf("restore queue %d: %w", q.Number, err)
-		}
+	out.shareFiles = o.ShareFiles != nil && o.ShareFiles(manifest.State)
+	if err := out.receiveAll(in, manifest.Queues); err != nil {
+		return nil, err
 	}
 	return out, nil
 }

@@ -15,6 +15,9 @@ import (
 
 // linkAll restores all queues from the snapshot's files in parallel, longest queue first.
 func (r *Restored) linkAll(source FileSource, queues []store.Queue) error {
+	if err := r.adoptShared(source, queues); err != nil {
+		return err
+	}
 	order := make([]*store.Queue, len(queues))
 	for i := range queues {
 		order[i] = &queues[i]
@@ -39,43 +42,75 @@ func (r *Restored) linkAll(source FileSource, queues []store.Queue) error {
 	return errors.Join(errs...)
 }
 
+// adoptShared hard-links the shared files into the new directory. One that is missing is reported,
+// and left out of Files.shared.
+func (r *Restored) adoptShared(source FileSource, queues []store.Queue) error {
+	seen := make(map[uint32]bool)
+	for i := range queues {
+		_, sections := fileList(queues[i].Files).split()
+		for _, f := range sections {
+			if seen[f.Number] {
+				continue
+			}
+			seen[f.Number] = true
+			r.Files.nextShared = max(r.Files.nextShared, f.Number+1)
+			err := r.adoptFile(source, queues[i].Number, f)
+			if err == nil {
+				r.Files.shared[f.Number], err = r.Files.dir.Size(0, f.Number)
+			}
+			if err != nil && !r.noteCorruption(err) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // link hard-links a queue's files and rebuilds its messages from their indexes.
 func (r *Restored) link(source FileSource, q *store.Queue) error {
-	files, err := r.adopt(source, q)
+	r.mu.Lock()
+	queue := r.Files.forQueue(q.Number)
+	r.mu.Unlock()
+	files, err := r.adopt(source, q, queue)
 	if err != nil {
 		return err
 	}
 	b := r.newQueueBuilder(q)
-	err = r.readIndexes(q.Number, files, func(file uint32, entries []store.Entry) error {
+	queue.files = make(fileList, 0, len(files))
+	err = r.readIndexes(q.Number, files, func(file store.File, entries []store.Entry) error {
 		for i := range entries {
-			if err := b.add(&entries[i], file, nil); err != nil {
+			if err := b.add(&entries[i], file.Number, nil); err != nil {
 				return err
 			}
 		}
+		queue.files.put(file)
 		r.progress.add(entries)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+	b.lost = len(queue.files) < len(q.Files)
 	return r.finishQueue(b)
 }
 
-// adopt hard-links a queue's files into the new directory and returns those that exist.
-func (r *Restored) adopt(source FileSource, q *store.Queue) (present []store.File, err error) {
-	r.mu.Lock()
-	queue := r.Files.forQueue(q.Number)
-	r.mu.Unlock()
-	queue.next = q.NextFile
+// adopt hard-links a queue's own files into the new directory, and returns those of its files that
+// exist.
+func (r *Restored) adopt(source FileSource, q *store.Queue, queue *queueFiles) (present []store.File, err error) {
+	queue.next = max(queue.next, q.NextFile)
 	for _, f := range q.Files {
-		queue.next = max(queue.next, f.Number+1)
-		if err := r.adoptFile(source, q.Number, f); r.noteCorruption(err) {
+		if store.IsShared(f.Number) {
+			if _, ok := r.Files.shared[f.Number]; ok {
+				present = append(present, f)
+			}
 			continue
-		} else if err != nil {
+		}
+		queue.next = max(queue.next, f.Number+1)
+		if err := r.adoptFile(source, q.Number, f); err == nil {
+			present = append(present, f)
+		} else if !r.noteCorruption(err) {
 			return nil, err
 		}
-		queue.files[f.Number] = f
-		present = append(present, f)
 	}
 	return present, nil
 }
@@ -102,15 +137,16 @@ func (r *Restored) noteCorruption(err error) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !slices.ContainsFunc(r.Corruptions, func(d *store.Damage) bool { return d.File == damage.File }) {
+	if !r.corruptFiles[damage.File] {
+		r.corruptFiles[damage.File] = true
 		r.Corruptions = append(r.Corruptions, damage)
 	}
 	return true
 }
 
-// readIndexes calls yield with the index of each file while reading the next index ahead. A corrupt
-// file is removed from the queue, and its messages are lost.
-func (r *Restored) readIndexes(queue uint64, files []store.File, yield func(file uint32, entries []store.Entry) error) error {
+// readIndexes calls yield with the index of each file while reading the next index ahead, unless it
+// is a small one in a shared file. A corrupt file is skipped, and its messages are lost.
+func (r *Restored) readIndexes(queue uint64, files []store.File, yield func(store.File, []store.Entry) error) error {
 	type index struct {
 		entries []store.Entry
 		err     error
@@ -129,21 +165,18 @@ func (r *Restored) readIndexes(queue uint64, files []store.File, yield func(file
 		} else {
 			i = <-ahead
 		}
-		if ahead = nil; at+1 < len(files) {
+		if ahead = nil; at+1 < len(files) && !store.IsShared(files[at+1].Number) {
 			next := make(chan index, 1)
 			ahead = next
 			readers.Go(func() { next <- read(files[at+1]) })
 		}
 		if r.noteCorruption(i.err) {
-			r.mu.Lock()
-			delete(r.Files.forQueue(queue).files, f.Number)
-			r.mu.Unlock()
 			continue
 		}
 		if i.err != nil {
 			return i.err
 		}
-		if err := yield(f.Number, i.entries); err != nil {
+		if err := yield(f, i.entries); err != nil {
 			return err
 		}
 	}

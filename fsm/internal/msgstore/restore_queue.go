@@ -15,6 +15,7 @@ type queueBuilder struct {
 	messages *Queue
 	at       uint64 // the most recently added sequence
 	paging   restorePager
+	lost     bool // corruption has caused messages to be left out
 }
 
 func (r *Restored) newQueueBuilder(q *store.Queue) *queueBuilder {
@@ -80,13 +81,8 @@ func (r *Restored) finishQueue(b *queueBuilder) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Queues[q.Number] = m
-	if m.count+m.dying.count == q.Count && m.bytes+m.dying.bytes == q.Bytes && m.sum == q.Sum {
+	if b.lost || m.count+m.dying.count == q.Count && m.bytes+m.dying.bytes == q.Bytes && m.sum == q.Sum {
 		return nil
-	}
-	for _, d := range r.Corruptions {
-		if d.Queue == q.Number {
-			return nil
-		}
 	}
 	return fmt.Errorf("%w: restored %d messages of %d bytes with sum %x, but the manifest has %d, %d, %x", store.ErrManifest,
 		m.count+m.dying.count, m.bytes+m.dying.bytes, m.sum, q.Count, q.Bytes, q.Sum)

@@ -8,20 +8,83 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
+// receiveAll rebuilds all queues from the records in the stream.
+func (r *Restored) receiveAll(in *bufio.Reader, queues []store.Queue) error {
+	for i := range queues {
+		q := &queues[i]
+		r.needsSnapshot = r.needsSnapshot || r.stored && len(q.Files) > 0
+		if err := r.receive(in, q); err != nil {
+			if r.sharedWriter != nil {
+				r.sharedWriter.Abandon()
+			}
+			return fmt.Errorf("restore queue %d: %w", q.Number, err)
+		}
+		if w := r.sharedWriter; w != nil && (w.Length() >= sharedRollBytes || i == len(queues)-1) {
+			r.sharedWriter = nil
+			if err := r.Files.finishShared(w); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// recordWriter writes the received records of one queue.
+type recordWriter struct {
+	restored *Restored
+	queue    *queueFiles
+	small    bool          // the records form a section of the shared file
+	w        *store.Writer // nil until a file has a record of this queue
+}
+
+func (w *recordWriter) append(frame []byte, record *store.Record) (e store.Entry, file uint32, err error) {
+	r := w.restored
+	if w.w != nil && !w.small && w.w.Length() >= r.Files.rollBytes {
+		err = w.finish()
+	}
+	switch {
+	case w.w != nil || err != nil:
+	case !w.small:
+		w.w, err = r.Files.create(w.queue)
+	default:
+		if r.sharedWriter == nil {
+			r.sharedWriter, err = r.Files.createShared()
+		}
+		w.w = r.sharedWriter
+	}
+	if err != nil {
+		return e, 0, err
+	}
+	e, err = w.w.AppendFrame(frame, record)
+	return e, w.w.Number(), err
+}
+
+// finish completes the current file or section, if there is one, and adds it to the queue's files.
+func (w *recordWriter) finish() error {
+	last := w.w
+	switch w.w = nil; {
+	case last == nil:
+	case w.small:
+		w.queue.files.put(last.EndSection())
+	default:
+		return w.queue.finishFile(last)
+	}
+	return nil
+}
+
 // receive rebuilds a queue from its records in the stream, writing them to new files or keeping
 // them in memory.
-func (r *Restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
+func (r *Restored) receive(in *bufio.Reader, q *store.Queue) error {
 	b := r.newQueueBuilder(q)
-	var w *store.Writer
-	var queue *queueFiles
+	w := recordWriter{restored: r}
 	if r.Files != nil {
-		queue = r.Files.forQueue(q.Number)
-		defer func() {
-			if w != nil && err != nil {
-				w.Abandon()
-			}
-		}()
+		w.queue, w.small = r.Files.forQueue(q.Number), r.shareFiles && r.Files.isSmall(fileList(q.Files).live())
 	}
+	defer func() {
+		if w.w != nil && !w.small {
+			w.w.Abandon()
+		}
+	}()
 	var offset int64
 	var buf []byte // reused for each record, unless the message stays in memory
 	var record store.Record
@@ -49,6 +112,7 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 				// record is lost. A second failure suggests that the framing is lost, so the rest
 				// of the file is skipped.
 				r.Corruptions = append(r.Corruptions, &store.Damage{File: streamName, Offset: at, Queue: q.Number, What: problem})
+				b.lost = true
 				if corrupt++; corrupt > 1 {
 					if _, err := io.CopyN(io.Discard, in, left); err != nil {
 						return truncatedError(offset, err)
@@ -69,31 +133,17 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 				continue
 			}
 			buf = frame
-			if w != nil && w.Length() >= r.Files.rollBytes {
-				if err := queue.finishFile(w); err != nil {
-					return err
-				}
-				w = nil
-			}
-			if w == nil {
-				if w, err = r.Files.create(q.Number, queue); err != nil {
-					return err
-				}
-			}
-			e, err := w.AppendFrame(frame, &record)
+			e, file, err := w.append(frame, &record)
 			if err != nil {
 				return err
 			}
-			if err := b.add(&e, w.Number(), nil); err != nil {
+			if err := b.add(&e, file, nil); err != nil {
 				return err
 			}
 		}
 	}
-	if last := w; last != nil {
-		w = nil
-		if err := queue.finishFile(last); err != nil {
-			return err
-		}
+	if err := w.finish(); err != nil {
+		return err
 	}
 	return r.finishQueue(b)
 }
@@ -102,7 +152,7 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) (err error) {
 func (q *queueFiles) finishFile(w *store.Writer) error {
 	f, err := w.Finish()
 	if err == nil {
-		q.files[f.Number] = f
+		q.files.put(f)
 	}
 	return err
 }

@@ -14,7 +14,7 @@ import (
 type FileSink interface {
 	// Refer appends the ascending byte ranges [from, to) of an fsynced file to the stream. The sink
 	// creates its own hard link, so the data outlives path. The file's base name is unique and the
-	// ranges never change.
+	// ranges never change. A snapshot may refer to a file several times.
 	Refer(path string, ranges [][2]int64) error
 }
 
@@ -36,9 +36,11 @@ type Snapshot struct {
 	Files *Files
 	// KeepContents lets contents near the head of a queue stay in memory after they are written.
 	KeepContents bool
-	// WithQueue calls f with exclusive access to the current messages of a queue. It must not call
-	// f if the queue no longer exists.
-	WithQueue func(number uint64, f func(*Queue))
+	// ShareFiles lets small queues share message files, which older releases cannot restore.
+	ShareFiles bool
+	// WithQueues takes exclusive access to the queues once, and calls f in order with the current
+	// messages of each numbers[i]. It must skip the queues that no longer exist.
+	WithQueues func(numbers []uint64, f func(i int, q *Queue))
 	// Memory returns the bytes that all message contents use in memory, and the limit on them. If
 	// it is nil, Persist neither evicts the contents written by earlier snapshots nor moves the
 	// index to disk.
@@ -53,31 +55,21 @@ func (s *Snapshot) Persist(w io.Writer) error {
 	if !ok || s.Files == nil {
 		return s.Stream(w)
 	}
-	queues, err := s.Files.write(s.Views, s.KeepContents, s.WithQueue)
+	updates := &queueUpdates{withQueues: s.WithQueues}
+	queues, err := s.Files.write(s, updates)
 	if err != nil {
 		return fmt.Errorf("write message files: %w", err)
 	}
 	s.Files.needsSnapshot.Store(false)
 	if s.Memory != nil {
-		s.releaseMemory()
-		s.Files.pager.pageOut(s.Views, s.WithQueue)
+		s.releaseMemory(updates)
+		s.Files.pager.pageOut(s.Views, updates.now)
 	}
 	manifest := store.Manifest{State: s.State(), Queues: queues}
 	if err := manifest.Write(w); err != nil {
 		return fmt.Errorf("write snapshot manifest: %w", err)
 	}
-	for i := range queues {
-		for _, f := range queues[i].Files {
-			ranges := make([][2]int64, len(f.Live))
-			for i, e := range f.Live {
-				ranges[i] = [2]int64{e.From, e.To}
-			}
-			if err := sink.Refer(s.Files.dir.Path(queues[i].Number, f.Number), ranges); err != nil {
-				return fmt.Errorf("refer to message file: %w", err)
-			}
-		}
-	}
-	return nil
+	return s.Files.refer(sink, queues)
 }
 
 // Stream writes the manifest followed by the records of all messages. Corrupt records are reported
@@ -136,20 +128,16 @@ func (s *Snapshot) stream(w io.Writer, manifest *store.Manifest, intact bool) er
 func streamEntry(v *QueueView) store.Queue {
 	var locations []location
 	var at int64
-	v.all(func(c *chunk, i int, s *slot) bool {
-		if s.file == 0 {
+	for _, c := range v.chunks {
+		for i := range c.unwrittenPositions {
 			r := c.record(i)
 			length := r.FrameSize()
-			locations = append(locations, location{sequence: c.first() + uint64(i), offset: at, length: uint32(length)})
+			locations = append(locations, location{sequence: r.Sequence, offset: at, length: uint32(length)})
 			at += length
 		}
-		return true
-	})
-	entry, files, _ := manifestEntry(v, locations, nil)
-	for _, f := range files {
-		entry.Files = append(entry.Files, f)
 	}
-	sortFiles(entry.Files)
+	entry, files, _ := manifestEntry(v, locations, nil)
+	entry.Files = files
 	return entry
 }
 
@@ -158,21 +146,22 @@ const streamBufferBytes = 256 << 10
 
 // writeUnwritten writes the records of the messages that are not in a file yet.
 func (v *QueueView) writeUnwritten(w io.Writer, buf []byte) ([]byte, error) {
-	var err error
 	buf = buf[:0]
-	v.all(func(c *chunk, i int, s *slot) bool {
-		if s.file == 0 {
+	for _, c := range v.chunks {
+		for i := range c.unwrittenPositions {
 			r := c.record(i)
-			buf = r.AppendFrame(buf)
-		}
-		if len(buf) >= streamBufferBytes {
-			_, err = w.Write(buf)
+			if buf = r.AppendFrame(buf); len(buf) < streamBufferBytes {
+				continue
+			}
+			if _, err := w.Write(buf); err != nil {
+				return buf, err
+			}
 			buf = buf[:0]
 		}
-		return err == nil
-	})
-	if err == nil && len(buf) > 0 {
-		_, err = w.Write(buf)
 	}
+	if len(buf) == 0 {
+		return buf, nil
+	}
+	_, err := w.Write(buf)
 	return buf, err
 }

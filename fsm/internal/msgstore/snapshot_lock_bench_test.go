@@ -29,9 +29,9 @@ func BenchmarkSnapshotHold(b *testing.B) {
 			began := time.Now()
 			s := q.snapshot()
 			longest = time.Since(began)
-			s.WithQueue = func(queue uint64, f func(*Queue)) {
+			s.WithQueues = func(numbers []uint64, f func(int, *Queue)) {
 				began := time.Now()
-				q.withQueue(queue, f)
+				q.withQueues(numbers, f)
 				longest = max(longest, time.Since(began))
 			}
 			began = time.Now()

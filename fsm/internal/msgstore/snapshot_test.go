@@ -2,8 +2,10 @@ package msgstore
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -24,6 +26,7 @@ type backlog struct {
 	files   *Files
 	corrupt []*store.Damage
 	keep    bool
+	share   bool
 	numbers [3]uint64
 }
 
@@ -42,24 +45,27 @@ func newBacklog(t testing.TB, o Options) *backlog {
 func (b *backlog) snapshot() *Snapshot {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := &Snapshot{Files: b.files, KeepContents: b.keep, State: func() []byte { return []byte("state") }, WithQueue: b.withQueue}
+	s := &Snapshot{Files: b.files, KeepContents: b.keep, ShareFiles: b.share,
+		State: func() []byte { return []byte("state") }, WithQueues: b.withQueues}
 	for _, number := range slices.Sorted(maps.Keys(b.queues)) {
 		s.Views = append(s.Views, QueueView{number, b.queues[number].view()})
 	}
 	return s
 }
 
-func (b *backlog) withQueue(queue uint64, f func(*Queue)) {
+func (b *backlog) withQueues(numbers []uint64, f func(int, *Queue)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if m := b.queues[queue]; m != nil {
-		f(m)
+	for i, number := range numbers {
+		if m := b.queues[number]; m != nil {
+			f(i, m)
+		}
 	}
 }
 
 // restored returns the backlog restored from a snapshot.
 func (b *backlog) restored(r io.Reader, o Options) (*backlog, error) {
-	next := &backlog{root: b.root, keep: b.keep, numbers: b.numbers}
+	next := &backlog{root: b.root, keep: b.keep, share: b.share, numbers: b.numbers}
 	if next.root == nil {
 		next.root = NewRoot(o)
 	}
@@ -67,7 +73,7 @@ func (b *backlog) restored(r io.Reader, o Options) (*backlog, error) {
 	if o.Files == nil {
 		root = nil
 	}
-	state, err := Restore(r, RestoreOptions{Root: root, Progress: new(RestoreProgress)})
+	state, err := Restore(r, RestoreOptions{Root: root, Progress: new(RestoreProgress), ShareFiles: func([]byte) bool { return b.share }})
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +148,10 @@ type testSink struct {
 }
 
 func (s *testSink) Refer(file string, _ [][2]int64) error {
-	return s.fs.Link(file, path.Join(s.dir, path.Base(file)))
+	if err := s.fs.Link(file, path.Join(s.dir, path.Base(file))); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
 }
 
 // testSource reads the snapshot that a testSink received.
@@ -214,7 +223,8 @@ func TestRule16SnapshotEqualsReplay(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		const dir = "/data"
 		files := vfs.NewMem()
-		options := Options{Files: files, Dir: path.Join(dir, "messages"), CompactRecords: 20, CompactBytes: 8 << 10}
+		options := Options{Files: files, Dir: path.Join(dir, "messages"), CompactBytes: 8 << 10,
+			CompactRecords: rapid.SampledFrom([]int{20, 100, 400}).Draw(rt, "records")}
 		plain, b := newBacklog(t, Options{}), newBacklog(t, options)
 		defer func() { b.files.dir.Retire() }()
 		var serial uint64
@@ -227,7 +237,7 @@ func TestRule16SnapshotEqualsReplay(t *testing.T) {
 			for range rapid.IntRange(1, 20).Draw(rt, "changes") {
 				change(rt, &serial, plain, b)
 			}
-			b.keep = rapid.Bool().Draw(rt, "keep")
+			b.keep, b.share = rapid.Bool().Draw(rt, "keep"), b.share || rapid.Bool().Draw(rt, "share")
 			var want bytes.Buffer
 			if err := plain.snapshot().Persist(&want); err != nil {
 				rt.Fatal(err)

@@ -1,9 +1,6 @@
 package msgstore
 
-import (
-	"math/bits"
-	"slices"
-)
+import "slices"
 
 // messagesView is a point-in-time view of a queue's messages. Any goroutine may read it without a
 // lock.
@@ -28,20 +25,22 @@ func (q *Queue) view() messagesView {
 	return *q.viewed
 }
 
-// all calls yield for each message of the view in order, including those that await dead-lettering,
-// until yield returns false.
-func (v *messagesView) all(yield func(c *chunk, position int, s *slot) bool) {
-	var cache SlotCache
+// unwritten returns the number of messages that are not in a file yet.
+func (v *messagesView) unwritten() (n int) {
 	for _, c := range v.chunks {
-		slots := cache.slots(c)
-		for w, word := range c.occupied() {
-			for word != 0 {
-				i := w*64 + bits.TrailingZeros64(word)
-				word &= word - 1
-				if !yield(c, i, &slots[i]) {
-					return
-				}
-			}
+		n += c.unwritten
+	}
+	return n
+}
+
+// unwrittenPositions yields the positions of the messages that are not in a file yet, in order.
+func (c *chunk) unwrittenPositions(yield func(int) bool) {
+	if c.unwritten == 0 {
+		return
+	}
+	for i := range c.slots {
+		if c.contains(i) && c.slots[i].file == 0 && !yield(i) {
+			return
 		}
 	}
 }

@@ -1,0 +1,48 @@
+package msgstore
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// reference is a pending call of FileSink.Refer.
+type reference struct {
+	queue  uint64
+	file   uint32
+	ranges [][2]int64
+}
+
+// refer adds the live records of all queues to a snapshot. Consecutive sections of a shared file
+// take one call.
+func (f *Files) refer(sink FileSink, queues []store.Queue) error {
+	var r reference
+	flush := func() error {
+		if len(r.ranges) == 0 {
+			return nil
+		}
+		if err := sink.Refer(f.dir.Path(r.queue, r.file), r.ranges); err != nil {
+			return fmt.Errorf("refer to message file: %w", err)
+		}
+		return nil
+	}
+	for i := range queues {
+		for _, file := range queues[i].Files {
+			if !r.continuesWith(&file) {
+				if err := flush(); err != nil {
+					return err
+				}
+				r = reference{queues[i].Number, file.Number, make([][2]int64, 0, len(file.Live))}
+			}
+			for _, e := range file.Live {
+				r.ranges = append(r.ranges, [2]int64{e.From, e.To})
+			}
+		}
+	}
+	return flush()
+}
+
+// continuesWith reports whether next is a later section of the same shared file.
+func (r *reference) continuesWith(next *store.File) bool {
+	return store.IsShared(next.Number) && next.Number == r.file && r.ranges[len(r.ranges)-1][1] <= next.Live[0].From
+}
