@@ -18,11 +18,11 @@ func (m *Machine) Draft() (Draft, error) {
 	m.mu.Unlock()
 	v := stateView{image: full.image, exchanges: full.exchanges, bindings: full.bindings, access: full.access}
 	v.Uploads, v.v6, v.v7 = nil, sectionV6{}, sectionV7{}
-	v.Queues = slices.DeleteFunc(v.Queues, func(q queueImage) bool { return q.Lingers })
-	empty := make(map[uint64]*msgstore.Queue, len(v.Queues))
-	for n := range v.Queues {
-		q := &v.Queues[n]
-		q.arrivals, empty[q.Number] = msgstore.Arrivals{}, new(msgstore.Queue)
+	v.queues = slices.DeleteFunc(full.queues, func(q queueView) bool { return q.draining })
+	empty := make(map[uint64]*msgstore.Queue, len(v.queues))
+	for n := range v.queues {
+		q := &v.queues[n]
+		q.arrivals, empty[q.fixed.number] = msgstore.Arrivals{}, new(msgstore.Queue)
 	}
 	i, err := decodeImage(v.encode())
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
-	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the
@@ -34,8 +33,8 @@ type image struct {
 	Counters    []uint64
 	Vhosts      []vhostImage
 	Exchanges   []exchangeImage
-	Queues      []queueImage
-	Bindings    []bindingImage
+	Queues      queueImages
+	Bindings    bindingImages
 	Producers   []producerImage // least recently used first
 	Uploads     []uploadImage
 	Windows     []windowImage
@@ -130,8 +129,6 @@ type queueImage struct {
 	Awaited         uint64
 	Arrivals        []byte
 	Lingers         bool
-
-	arrivals msgstore.Arrivals // message arrival times; encoded into Arrivals after the lock is released
 }
 
 type bindingImage struct {
@@ -165,7 +162,8 @@ type uploadImage struct {
 // stateView is a point-in-time view of the state without its messages. Any goroutine may read it
 // without a lock.
 type stateView struct {
-	image     // global fields, vhosts, queues and uploads
+	image                 // global fields, vhosts and uploads
+	queues    []queueView // in ascending order of number
 	exchanges cowlist.View[exchange]
 	bindings  cowlist.View[binding]
 	producers cowlist.View[producerRecord]
@@ -176,6 +174,15 @@ type stateView struct {
 // view captures the state, sharing immutable objects and copying mutable ones such as queues. The
 // caller must hold Machine.mu.
 func (s *state) view() *stateView {
+	v := s.viewWithoutQueues()
+	v.queues = make([]queueView, 0, len(s.queues))
+	for e := s.byNumber.Front(); e != nil; e = e.Next() {
+		v.queues = append(v.queues, e.Value.(*queue).view())
+	}
+	return v
+}
+
+func (s *state) viewWithoutQueues() *stateView {
 	v := &stateView{exchanges: s.exchanges.View(), bindings: s.bindings.View(), producers: s.producers.rows.View()}
 	v.image = image{Version: featureLevels[s.featureLevel].imageVersion, HashVersion: s.hashVersion(),
 		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
@@ -203,18 +210,8 @@ func (s *state) view() *stateView {
 				ApplyTo: p.applyTo, Priority: p.priority, Definition: p.definition})
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.userLimits)) {
-		limits := s.userLimits[name]
+	for name, limits := range s.userLimits {
 		i.Users = append(i.Users, userImage{Name: name, Limits: [2]uint64{limits.connections, limits.channels}, Rate: limits.rate})
-	}
-	i.Queues = make([]queueImage, 0, len(s.queues))
-	for e := s.byNumber.Front(); e != nil; e = e.Next() {
-		q := e.Value.(*queue)
-		i.Queues = append(i.Queues, queueImage{Number: q.number, Vhost: q.vhost.number, Name: q.name, Durable: q.durable,
-			Exclusive: q.exclusive, AutoDelete: q.autoDelete, Arguments: q.arguments,
-			OwnerTerm: q.owner.Term, OwnerNumber: q.owner.Number,
-			Mark: q.mark, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse,
-			UnusedSince: q.unusedSince, Awaited: q.pendingClaims, Lingers: q.draining, arrivals: q.messages.Arrivals()})
 	}
 	for _, w := range s.windows {
 		if w.next > 0 {
@@ -239,9 +236,12 @@ func (v *stateView) encode() []byte {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,
 			Durable: e.durable, AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments})
 	}
-	i.Queues, i.v7.Records = slices.Clone(i.Queues), slices.Clone(i.v7.Records)
-	for n := range i.Queues {
-		i.Queues[n].Arrivals = i.Queues[n].arrivals.Encode()
+	i.v7.Records = slices.Clone(i.v7.Records)
+	i.v5.Parameters = slices.SortedFunc(slices.Values(i.v5.Parameters), compareParameterImages)
+	i.Users = slices.SortedFunc(slices.Values(i.Users), func(a, b userImage) int { return strings.Compare(a.Name, b.Name) })
+	i.Queues = make([]queueImage, len(v.queues))
+	for n := range v.queues {
+		i.Queues[n] = v.queues[n].image()
 	}
 	i.Bindings = make([]bindingImage, 0, v.bindings.Len())
 	for b := range v.bindings.All {
@@ -273,8 +273,10 @@ func (i *image) encode() []byte {
 	slices.SortFunc(i.Exchanges, func(a, b exchangeImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Queues, func(a, b queueImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Bindings, func(a, b bindingImage) int {
-		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Key, b.Key),
-			bytes.Compare(a.Arguments, b.Arguments))
+		if c := cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination)); c != 0 {
+			return c // without reading the keys, which are scattered in memory
+		}
+		return cmp.Or(strings.Compare(a.Key, b.Key), bytes.Compare(a.Arguments, b.Arguments))
 	})
 	slices.SortFunc(i.Producers, func(a, b producerImage) int { return cmp.Compare(a.Stamp, b.Stamp) })
 	slices.SortFunc(i.Windows, func(a, b windowImage) int { return cmp.Compare(a.Number, b.Number) })
@@ -291,7 +293,7 @@ func (i *image) encode() []byte {
 	for _, part := range append(slices.Clip(i.v6.Parts), i.v6.Image) {
 		bodies += len(part) + bytes.MinRead
 	}
-	b := bytes.NewBuffer(make([]byte, 0, bodies)) // preallocate: growing could double the memory for uploads
+	b := bytes.NewBuffer(make([]byte, 0, bodies+i.topologyBytes())) // preallocate: growing could double the memory for uploads
 	e := msgpack.NewEncoder(b)
 	e.UseCompactInts(true)
 	if err := i.eachSection(i.Version, e.Encode); err != nil {

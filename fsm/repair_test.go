@@ -163,7 +163,9 @@ func corruptBody(t *testing.T, mem *vfs.Mem, dir, body string) {
 }
 
 // A repaired state must be snapshotted soon, because the latest snapshot is still corrupt.
-func TestRepairRequestsASnapshot(t *testing.T) {
+func TestRepairRequestsASnapshot(t *testing.T) { belowAndAtSharedFiles(t, repairOneNode) }
+
+func repairOneNode(t *testing.T, level uint16) {
 	mem := vfs.NewMem()
 	options := Options{Files: mem, Dir: "/data/messages", BodyMemory: 1}
 	m, other := New(options), New(Options{})
@@ -171,7 +173,7 @@ func TestRepairRequestsASnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	applyTo(t, 1, fiveMessages(), m, other)
+	applyTo(t, 1, append(raiseTo(level), fiveMessages()...), m, other)
 	saveSnapshot(t, m, snapshots, 1)
 	corruptBody(t, mem, "/data/messages", "message 2")
 	q := m.QueueNumbers()[0]
@@ -196,7 +198,9 @@ func TestRepairRequestsASnapshot(t *testing.T) {
 
 // Two nodes each have a different corrupt record, so each has a good copy of the record that the
 // other needs.
-func TestTwoCorruptNodesRepairEachOther(t *testing.T) {
+func TestTwoCorruptNodesRepairEachOther(t *testing.T) { belowAndAtSharedFiles(t, repairEachOther) }
+
+func repairEachOther(t *testing.T, level uint16) {
 	mem := [2]*vfs.Mem{vfs.NewMem(), vfs.NewMem()}
 	var m [2]*Machine
 	for i := range m {
@@ -206,7 +210,7 @@ func TestTwoCorruptNodesRepairEachOther(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		applyTo(t, 1, fiveMessages(), m[i])
+		applyTo(t, 1, append(raiseTo(level), fiveMessages()...), m[i])
 		saveSnapshot(t, m[i], snapshots, 1)
 		corruptBody(t, mem[i], "/data/messages", fmt.Sprint("message ", 1+i))
 	}

@@ -12,7 +12,7 @@ type sectionV5 struct {
 	_msgpack struct{} `msgpack:",as_array"`
 
 	Settings   []vhostSettingsImage // sorted by vhost; only vhosts whose settings are not the defaults
-	Parameters []parameterImage     // sorted by vhost, component and name
+	Parameters []parameterImage     // sorted by vhost, component and name when encoded
 }
 
 type vhostSettingsImage struct {
@@ -34,6 +34,10 @@ type parameterImage struct {
 	Component, Name, Value string
 }
 
+func compareParameterImages(a, b parameterImage) int {
+	return compareParameterKeys(parameterKey{a.Vhost, a.Component, a.Name}, parameterKey{b.Vhost, b.Component, b.Name})
+}
+
 // sectionV5 captures the section. The result shares only immutable data with the state.
 func (s *state) sectionV5() (i sectionV5) {
 	for _, number := range slices.Sorted(maps.Keys(s.vhosts)) {
@@ -43,9 +47,9 @@ func (s *state) sectionV5() (i sectionV5) {
 				Protected: x.Protected, Tracing: x.Tracing})
 		}
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(s.parameters), compareParameterKeys) {
+	for key, value := range s.parameters {
 		i.Parameters = append(i.Parameters, parameterImage{Vhost: key.vhost, Component: key.component,
-			Name: key.name, Value: s.parameters[key]})
+			Name: key.name, Value: value})
 	}
 	return i
 }

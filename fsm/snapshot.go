@@ -83,12 +83,18 @@ func (m *Machine) Close() error {
 }
 
 // takeSnapshot captures the whole state by reference. Any goroutine may persist the result, and the
-// caller must release it. Apply is blocked only while one pointer per 256 messages and the small
-// parts of the state are copied.
+// caller must release it. Apply is blocked only while one pointer per 256 messages of the
+// changed queues, about 100 bytes per queue and the small parts of the state are copied.
 func (m *Machine) takeSnapshot() (*snapshot, error) {
 	if _, err := m.messageFiles(); err != nil {
 		return nil, err
 	}
+	// Large allocations can wait for the garbage collector, so they precede the lock.
+	m.mu.RLock()
+	n := len(m.state.queues) + len(m.state.pendingQueues())
+	m.mu.RUnlock()
+	n += n/16 + 16
+	queues, messages := make([]queueView, 0, n), make([]msgstore.QueueView, 0, n)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.failed != nil {
@@ -97,15 +103,14 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 	if err := m.files.Lost(); err != nil {
 		return nil, fmt.Errorf("cannot take a snapshot: messages are missing until the state is repaired from another node: %w", err)
 	}
-	return m.capture(), nil
+	return m.capture(queues, messages), nil
 }
 
-// capture implements takeSnapshot. The caller must hold m.mu.
-func (m *Machine) capture() *snapshot {
-	files, view := m.files, m.state.view()
+// capture implements takeSnapshot, appending to the given buffers. The caller must hold m.mu.
+func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *snapshot {
+	files, view := m.files, m.state.viewWithoutQueues()
 	s := &snapshot{index: view.Index}
-	s.State, s.Files = view.encode, files
-	s.Views = make([]msgstore.QueueView, 0, len(m.state.queues))
+	s.State, s.Files, s.Views, view.queues = view.encode, files, messages, queues
 	add := func(q *queue) {
 		s.Views = append(s.Views, q.messages.View(q.number))
 		if q.messages.MemoryUsage().Index != q.memoryUsage.Index { // taking the view freed the queue's empty index
@@ -113,7 +118,9 @@ func (m *Machine) capture() *snapshot {
 		}
 	}
 	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
-		add(e.Value.(*queue))
+		q := e.Value.(*queue)
+		view.queues = append(view.queues, q.view())
+		add(q)
 	}
 	for _, q := range m.state.pendingQueues() {
 		add(q)

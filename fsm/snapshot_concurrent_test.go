@@ -23,13 +23,15 @@ func TestSnapshotsConcurrentWithApply(t *testing.T) {
 		t.Fatal(err)
 	}
 	straight, m := New(Options{}), New(Options{Files: mem, Dir: "/data/messages", CollectRecords: 50, BodyMemory: 2000})
-	applyTo(t, 1, []Command{PutQueue{Vhost: 1, Name: "q", Durable: true}}, straight, m)
+	applyTo(t, 1, append(raiseTo(MaxFeatureLevel()), PutQueue{Vhost: 1, Name: "q", Durable: true},
+		PutQueue{Vhost: 1, Name: "small", Durable: true}), straight, m)
 	q, _ := m.Queue(1, "q")
+	small, _ := m.Queue(1, "small") // its messages move between shared files
 	const rounds = 60
 	var wait sync.WaitGroup
 	var persists sync.WaitGroup
 	done := make(chan struct{}) // closed after the last entry
-	for range 2 {
+	for _, number := range []uint64{q.Number, q.Number, small.Number} {
 		wait.Go(func() {
 			for running := true; running; {
 				select {
@@ -37,7 +39,7 @@ func TestSnapshotsConcurrentWithApply(t *testing.T) {
 					running = false
 				default:
 				}
-				out, _, err := m.Read(q.Number, 1, 1000, 1<<20, nil)
+				out, _, err := m.Read(number, 1, 1000, 1<<20, nil)
 				if err != nil {
 					t.Errorf("read: %v", err)
 					return
@@ -69,7 +71,9 @@ func TestSnapshotsConcurrentWithApply(t *testing.T) {
 		for range 20 {
 			commands = append(commands, Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0}, Body: fmt.Appendf(nil, "body %x", i)})
 		}
-		commands = append(commands, Settle{Queue: q.Number, Runs: []Run{{i * 7, i*7 + 14}}})
+		commands = append(commands, Settle{Queue: q.Number, Runs: []Run{{i * 7, i*7 + 14}}},
+			Publish{Vhost: 1, RoutingKey: "small", Properties: []byte{0, 0}, Body: fmt.Appendf(nil, "body %x", i)},
+			Settle{Queue: small.Number, Runs: []Run{{1, max(i, 8) - 7}}})
 		applyTo(t, i, commands, straight, m)
 		persists.Wait() // Raft persists one snapshot at a time, concurrently with Apply
 		taken, err := m.takeSnapshot()

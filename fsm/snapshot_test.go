@@ -117,6 +117,10 @@ func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 		straight, m := New(Options{}), New(options)
 		index := uint64(0)
 		for range rapid.IntRange(1, 8).Draw(t, "rounds") {
+			if rapid.Bool().Draw(t, "upgrade") {
+				index++
+				applyTo(t, index, raiseTo(MaxFeatureLevel()), straight, m)
+			}
 			for range rapid.IntRange(1, 10).Draw(t, "entries") {
 				index++
 				applyTo(t, index, rapid.SliceOfN(rapid.Custom(drawCommand), 1, 12).Draw(t, "commands"), straight, m)

@@ -25,6 +25,8 @@ const (
 	maxPause = 100 * time.Millisecond
 	// blockEntries is the maximum number of entries in an index block.
 	blockEntries = 1 << 16
+	// firstBlockRead is the size, in bytes, up to which an index block is read with one call.
+	firstBlockRead = 4 << 10
 )
 
 // Extent is the half-open byte range [From, To) of a file.
@@ -320,17 +322,19 @@ func readBlocks(r io.ReaderAt, f File, damage func(int64, string) error) ([]Entr
 		if at < fileHeaderSize || at+frameHeaderSize+blockHeaderSize > end {
 			return nil, damage(at, "index block offset is outside the file")
 		}
-		size := make([]byte, frameHeaderSize)
-		if err := readFull(r, size, at); err != nil {
-			return nil, damage(at, err.Error())
-		}
-		length := int64(little.Uint32(size))
-		if length > end-at-frameHeaderSize {
-			return nil, damage(at, "index block extends past the end of the file")
-		}
-		b := make([]byte, frameHeaderSize+length)
+		b := make([]byte, min(end-at, firstBlockRead))
 		if err := readFull(r, b, at); err != nil {
 			return nil, damage(at, err.Error())
+		}
+		size, read := FrameLength(b), int64(len(b))
+		if size > end-at {
+			return nil, damage(at, "index block extends past the end of the file")
+		}
+		if size > read {
+			b = append(b, make([]byte, size-read)...)
+			if err := readFull(r, b[read:], at+read); err != nil {
+				return nil, damage(at, err.Error())
+			}
 		}
 		p, problem := openFrame(b)
 		if problem != "" {

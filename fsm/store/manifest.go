@@ -47,6 +47,8 @@ const (
 	maxManifestVersion = 15
 	// maxManifest is the largest body length, in bytes, that a manifest may declare.
 	maxManifest = 8 << 30
+	// typicalQueueBytes is the encoded size of a queue with one file.
+	typicalQueueBytes = 48
 )
 
 // ErrManifest reports a corrupt or truncated manifest.
@@ -60,7 +62,7 @@ var ErrNewerFormat = errors.New("the data was written by a newer release of Warr
 func (m *Manifest) Write(w io.Writer) error {
 	front := append([]byte(manifestMagic), make([]byte, manifestHeaderSize-len(manifestMagic))...)
 	front = binary.AppendUvarint(front, uint64(len(m.State)))
-	rest := binary.AppendUvarint(nil, uint64(len(m.Queues)))
+	rest := binary.AppendUvarint(make([]byte, 0, typicalQueueBytes*len(m.Queues)), uint64(len(m.Queues)))
 	for i := range m.Queues {
 		rest = m.Queues[i].append(rest)
 	}

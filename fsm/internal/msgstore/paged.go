@@ -150,7 +150,7 @@ func (p *pager) exceedsHeap(messages int) bool { return p != nil && uint64(messa
 // pageOutQueue moves the packed index chunks of one queue to pages on disk, and rewrites the
 // queue's pages that are less than half used.
 func (p *pager) pageOutQueue(number uint64, withQueue func(uint64, func(*Queue))) {
-	var v messagesView
+	v := new(messagesView)
 	withQueue(number, func(q *Queue) { v = q.view() })
 	live := make(map[*store.Page]int)
 	for _, c := range v.chunks {

@@ -11,9 +11,9 @@ type messagesView struct {
 
 // view returns a point-in-time view of the queue. It copies one pointer per chunk, or nothing if
 // the queue has not changed since the last view. Later modifications copy the chunks they touch.
-func (q *Queue) view() messagesView {
+func (q *Queue) view() *messagesView {
 	if q.viewed != nil {
-		return *q.viewed
+		return q.viewed
 	}
 	q.epoch++
 	if q.count+q.dying.count == 0 {
@@ -22,7 +22,7 @@ func (q *Queue) view() messagesView {
 	q.viewed = &messagesView{last: q.last, version: q.version, count: q.count + q.dying.count,
 		bytes: q.bytes + q.dying.bytes, sum: q.sum,
 		chunks: slices.Clone(q.chunks)}
-	return *q.viewed
+	return q.viewed
 }
 
 // unwritten returns the number of messages that are not in a file yet.
@@ -48,7 +48,7 @@ func (c *chunk) unwrittenPositions(yield func(int) bool) {
 // QueueView is a point-in-time view of one queue's messages for a Snapshot.
 type QueueView struct {
 	number uint64
-	messagesView
+	*messagesView
 }
 
 // View captures the queue, identified by its number, for a snapshot. It may free unused parts of

@@ -1,0 +1,46 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/warrenmq/warren/cluster/snapshotstore"
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+// belowAndAtSharedFiles runs a test at the last feature level without shared files and the first
+// one with them.
+func belowAndAtSharedFiles(t *testing.T, test func(t *testing.T, level uint16)) {
+	for _, level := range []uint16{levelSharedFiles - 1, levelSharedFiles} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { test(t, level) })
+	}
+}
+
+// A node that may still be rolled back must share files neither in its own snapshots nor when it
+// receives a state, whose files its next snapshot refers to.
+func TestFilesAreSharedOnlyFromTheirFeatureLevel(t *testing.T) {
+	belowAndAtSharedFiles(t, func(t *testing.T, level uint16) {
+		want := map[bool]int{false: 20, true: 1}[level >= levelSharedFiles]
+		mem := vfs.NewMem()
+		sender, receiver := New(Options{Files: mem, Dir: "/sender"}), New(Options{Files: mem, Dir: "/receiver"})
+		snapshots, err := snapshotstore.New(mem, "/snapshots", 2, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		applyTo(t, 1, append(raiseTo(level), smallQueues(20)...), sender)
+		saveSnapshot(t, sender, snapshots, 1)
+		var export bytes.Buffer
+		_, err = sender.Export(&export)
+		_, invalid := VerifyExport(bytes.NewReader(export.Bytes()))
+		if err := errors.Join(err, invalid, receiver.Replace(&export), sameMachines(sender, receiver)); err != nil {
+			t.Fatal(err)
+		}
+		for _, dir := range []string{"/sender", "/receiver"} {
+			if files := filesUnder(mem, dir); len(files) != want {
+				t.Errorf("got %v, want %d files", files, want)
+			}
+		}
+	})
+}
