@@ -3,6 +3,7 @@ package msgstore
 import (
 	"bytes"
 	"encoding/binary"
+	"math/bits"
 )
 
 // A packed chunk encodes the slots of its messages in order. Each slot is an 8-byte hash followed
@@ -81,42 +82,64 @@ func (c *chunk) pack(slots []slot) {
 }
 
 // unpack decodes c.packed into slots. It does not write the positions of removed messages.
-func (c *chunk) unpack(slots []slot) { c.guarded(func() { c.read(slots) }) }
+func (c *chunk) unpack(slots []slot) { c.unpackOnly(slots, c.occupied()) }
 
-func (c *chunk) read(slots []slot) {
-	b := c.packed
+// unpackOnly is like unpack, but writes only the wanted positions and stops after the last of them.
+func (c *chunk) unpackOnly(slots []slot, wanted slotSet) {
+	c.guarded(func() { c.read(slots, wanted) })
+}
+
+func (c *chunk) read(slots []slot, wanted slotSet) {
+	b, last := c.packed, wanted.last()
+	var s slot
+	for w, word := range c.packedSlots {
+		for ; word != 0; word &= word - 1 {
+			i := w*64 + bits.TrailingZeros64(word)
+			if i > last {
+				return
+			}
+			hash, differs := b[:8], b[8]
+			b = b[9:]
+			if s.offset += uint64(s.length); differs != 0 {
+				b = s.readFields(differs, b)
+			}
+			if wanted[w]&word&-word != 0 {
+				slots[i] = s
+				slots[i].hash = binary.LittleEndian.Uint64(hash)
+			}
+		}
+	}
+}
+
+// readFields decodes the fields that differs names from the start of b, and returns the rest of b.
+func (s *slot) readFields(differs byte, b []byte) []byte {
 	take := func() uint64 {
 		v, n := binary.Uvarint(b)
 		b = b[n:]
 		return v
 	}
-	var s slot
-	for i := c.packedSlots.from(0); i >= 0; i = c.packedSlots.from(i + 1) {
-		s.hash = binary.LittleEndian.Uint64(b)
-		differs := b[8]
-		b = b[9:]
-		s.offset += uint64(s.length)
-		if differs != 0 {
-			if differs&packedFile != 0 {
-				s.file = uint32(take())
-			}
-			if differs&packedOffset != 0 {
-				s.offset = take()
-			}
-			if differs&packedLength != 0 {
-				s.length = uint32(take())
-			}
-			if differs&packedBody != 0 {
-				s.body = uint32(take())
-			}
-			if differs&packedState != 0 {
-				s.state = uint32(take())
-			}
-		}
-		if c.contains(i) {
-			slots[i] = s
-		}
+	if differs&packedFile != 0 {
+		s.file = uint32(take())
 	}
+	if differs&packedOffset != 0 {
+		s.offset = take()
+	}
+	if differs&packedLength != 0 {
+		s.length = uint32(take())
+	}
+	if differs&packedBody != 0 {
+		s.body = uint32(take())
+	}
+	if differs&packedState != 0 {
+		s.state = uint32(take())
+	}
+	return b
+}
+
+// repack encodes a packed chunk again, without the slots of removed messages.
+func (c *chunk) repack() {
+	var cache SlotCache
+	c.pack(cache.slots(c))
 }
 
 // length returns the number of slots in the chunk, whether or not it is packed.
@@ -131,6 +154,7 @@ func (c *chunk) length() int {
 // neighbouring messages. The zero value is ready to use.
 type SlotCache struct {
 	chunk *chunk // the chunk whose slots are in buf
+	asked *chunk // the chunk of the last call of slot
 	buf   [chunkSlots]slot
 }
 
@@ -140,11 +164,25 @@ func (o *SlotCache) slots(c *chunk) []slot {
 		return c.slots
 	}
 	if o.chunk != c {
-		if o.chunk != nil {
+		if o.chunk != nil || o.asked != nil {
 			clear(o.buf[:])
 		}
 		c.unpack(o.buf[:c.width])
 		o.chunk = c
 	}
 	return o.buf[:c.width]
+}
+
+// slot returns the slot of one message for reading. Unlike slots, it suits access in any order,
+// because it unpacks all of c only if the previous call was for c too. The result is valid until
+// the next call.
+func (o *SlotCache) slot(c *chunk, position int) *slot {
+	if c.packed == nil || o.asked == c {
+		return &o.slots(c)[position]
+	}
+	var one slotSet
+	one.add(position)
+	o.chunk, o.asked = nil, c
+	c.unpackOnly(o.buf[:], one)
+	return &o.buf[position]
 }

@@ -57,8 +57,8 @@ func (q *Queue) removeFrom(where int, which slotSet) {
 	c := q.chunks[where]
 	slots := c.slots
 	if c.packed != nil {
-		var cache SlotCache
-		slots = cache.slots(c)
+		slots = make([]slot, chunkSlots)
+		c.unpackOnly(slots, which)
 	}
 	q.tally(c, slots, which, ^uint64(0))
 	q.clearSlots(where, slots, which)
@@ -187,8 +187,8 @@ func (q *Queue) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 }
 
 // clearSlots removes the messages at the positions in which from q.chunks[where], and returns the
-// modified chunk. slots holds the chunk's decoded slots. A packed chunk is encoded again once most
-// of its messages are gone.
+// modified chunk. slots holds at least their decoded slots. A packed chunk is encoded again once
+// most of its messages are gone.
 func (q *Queue) clearSlots(where int, slots []slot, which slotSet) *chunk {
 	c := q.own(where)
 	if leveled := which.and(c.leveled); leveled != (slotSet{}) {
@@ -214,7 +214,7 @@ func (q *Queue) clearSlots(where int, slots []slot, which slotSet) *chunk {
 	c.live = c.live.without(which)
 	if c.packed != nil && 2*c.count < c.packedSlots.count() {
 		q.index -= c.heapBytes()
-		c.pack(slots)
+		c.repack()
 		q.index += c.heapBytes()
 	}
 	return c
