@@ -148,6 +148,9 @@ func (m *Machine) Stays(number uint64, msg *Message) bool { return m.WhyStays(nu
 // WhyStays is like Stays, but returns the refusal: QueueFull if a destination is full, NotFound if
 // there is none, and OK if the message would not stay.
 func (m *Machine) WhyStays(number uint64, msg *Message) Result {
+	if _, retained := m.DyingLen(number); !retained { // the usual case needs no exclusive lock
+		return Result{}
+	}
 	m.mu.Lock() // routing writes to the objects it visits
 	defer m.mu.Unlock()
 	s := m.state
@@ -163,6 +166,17 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 		RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
 	_, _, stays := s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.clock), uint64(len(msg.Body)))
 	return stays
+}
+
+// DyingLen returns the number of a queue's messages that await dead-lettering, and whether the
+// queue retains those that reach no destination.
+func (m *Machine) DyingLen(number uint64) (n uint64, retained bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.state.dying[number]; q != nil {
+		return q.messages.DyingLen(), q.rules.retainDeadLetters
+	}
+	return 0, false
 }
 
 // DyingQueues returns, in ascending order, the numbers of the queues that have messages awaiting

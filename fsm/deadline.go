@@ -28,10 +28,17 @@ func (q *queue) deadlines() (d Deadlines, ok bool) {
 	return d, d.Expiry != 0 || d.Unused != 0
 }
 
-// reportDeadlines adds the deadlines of a modified queue to the entry's effects.
+// reportDeadlines adds the deadlines of a modified queue to the entry's effects, and updates the
+// indexes that the leader's background tasks read.
 func (s *state) reportDeadlines(q *queue) {
-	if d, ok := q.deadlines(); ok {
+	d, ok := q.deadlines()
+	if ok {
 		s.entry.deadlines = append(s.entry.deadlines, d)
+	}
+	if q.isDelayQueue() {
+		q.vhost.delayOrder.set(q, d.Release)
+	} else if q.autoDelete {
+		s.indexAbandoned(q)
 	}
 }
 

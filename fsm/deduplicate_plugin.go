@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,19 +25,20 @@ const (
 	pluginArgument = "x-message-deduplication" // the queue argument and policy key
 )
 
+// pluginDeduplication reports whether a queue's settings turn on the plugin's deduplication. As in
+// the plugin, its policy key takes precedence over its argument.
+func (s *settings) pluginDeduplication() (on bool) {
+	if f := cmp.Or(table.Find(s.policy, pluginArgument), table.Find(s.arguments, pluginArgument)); f != nil {
+		on, _ = parseSwitch(f)
+	}
+	return on
+}
+
 // deduplication returns the rules of a queue. Warren's own settings take precedence over the
-// plugin's. As in the plugin, its policy key takes precedence over its argument.
-func (q *queue) deduplication(set *settings) deduplication {
-	own := set.deduplication()
-	f := table.Find(set.policy, pluginArgument)
-	if f == nil {
-		f = table.Find(set.arguments, pluginArgument)
-	}
-	if own.header != "" || f == nil {
-		return own
-	}
-	if on, _ := parseSwitch(f); !on {
-		return own
+// plugin's.
+func (q *queue) deduplication(r *resolvedRules) deduplication {
+	if r.deduplication.header != "" || !r.pluginDeduplication {
+		return r.deduplication
 	}
 	return deduplication{header: pluginHeader, queue: &q.messages}
 }

@@ -82,10 +82,14 @@ func (s *state) initDelayQueue(q *queue) {
 
 // forgetDelayQueue is called when the delay queue q is deleted. The queue of an exchange has
 // already been forgotten by discardDelayed.
-func (v *vhost) forgetDelayQueue(q *queue) {
+func (s *state) forgetDelayQueue(q *queue) {
+	v := q.vhost
 	if v.delayed == q {
 		v.delayed = nil
 	}
+	v.delayOrder.set(q, 0)
+	// Have the leader check the vhost now, so that it keeps no deadline of a deleted vhost.
+	s.entry.deadlines = append(s.entry.deadlines, Deadlines{Queue: q.number, Vhost: v.number, Release: 1})
 }
 
 // discardDelayed discards the delayed messages of an exchange that is being deleted.

@@ -48,7 +48,8 @@ type DueMessage struct {
 }
 
 // ReadDue is like ReadDelayed, but merges all delay queues of a vhost, so that messages are
-// released in order of due time whichever exchange delayed them.
+// released in order of due time whichever exchange delayed them. Its cost depends on the number
+// of messages returned, not on the number of delay queues.
 func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueMessage, err error) {
 	for number, n := range m.countDue(vhost, now, count, bytes) {
 		messages, err := m.ReadDelayed(number, now, n, math.MaxInt)
@@ -73,33 +74,29 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int) map[uint64
 	if v == nil || count <= 0 {
 		return nil
 	}
-	type due struct {
-		msgstore.Due
-		queue uint64
-	}
-	var earliest []due
-	truncate := func() {
-		slices.SortStableFunc(earliest, func(a, b due) int { return cmp.Compare(a.At, b.At) })
-		earliest = earliest[:min(len(earliest), count)]
-	}
-	for q := range v.allDelayQueues {
-		for _, d := range q.messages.PeekDue(now, count) {
-			earliest = append(earliest, due{d, q.number})
-		}
-		if len(earliest)/2 >= count { // only earlier messages of the remaining queues can still qualify
-			truncate()
-			now = earliest[count-1].At - 1
-		}
-	}
-	truncate()
 	counts := make(map[uint64]int)
-	for i, d := range earliest {
-		if bytes -= d.Bytes; bytes < 0 && i > 0 {
+	var cache msgstore.SlotCache
+	for q, sequence := range v.delayOrder.due(now) {
+		if bytes -= q.messages.CachedBodySize(&cache, sequence); bytes < 0 && len(counts) > 0 {
 			break
 		}
-		counts[d.queue]++
+		counts[q.number]++
+		if count--; count == 0 {
+			break
+		}
 	}
 	return counts
+}
+
+// NextRelease returns the time, in Unix ms, at which the first delayed message of a vhost is due,
+// or 0 if it has none.
+func (m *Machine) NextRelease(vhost uint64) int64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if v := m.state.vhosts[vhost]; v != nil && v.delayOrder.Len() > 0 {
+		return v.delayOrder.heads[0].at
+	}
+	return 0
 }
 
 // Delayed returns the number of delayed messages in a vhost, keyed by the exchange that delays

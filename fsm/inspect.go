@@ -308,8 +308,8 @@ func (m *Machine) AbandonedQueues(before int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var numbers []uint64
-	for n, q := range m.state.queues {
-		if q.autoDelete && q.hadConsumer && !q.inUse && q.unusedSince <= before {
+	for n, q := range m.state.abandoned {
+		if q.unusedSince <= before {
 			numbers = append(numbers, n)
 		}
 	}

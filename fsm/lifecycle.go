@@ -51,6 +51,11 @@ func (s *state) beginLeadership(leader string, cold bool, boots []MemberBoot) {
 // resetQueues ends the deliveries, pending claims and consumers of all queues.
 func (s *state) resetQueues(cold bool) {
 	for _, q := range s.queues {
+		// Touching a queue also prunes its deduplication window, which is replicated state.
+		if !cold && !q.inUse && q.pendingClaims == 0 && q.window == nil &&
+			q.mark == q.redeliveryMark && q.mark <= q.messages.Last() {
+			continue
+		}
 		q.redeliveryMark = min(q.mark, q.messages.Last())
 		q.mark = q.redeliveryMark
 		if q.inUse || cold { // time during which the cluster was down does not count towards x-expires
@@ -126,4 +131,14 @@ func (s *state) applyDeleteUnused(c *DeleteUnused) Result {
 	n := q.messages.Len()
 	s.deleteQueue(q)
 	return Result{Messages: n}
+}
+
+// indexAbandoned lists the auto-delete queue q in s.abandoned while it waits for its consumers to
+// return after a change of leader (rule 12).
+func (s *state) indexAbandoned(q *queue) {
+	if q.hadConsumer && !q.inUse && !q.draining {
+		s.abandoned[q.number] = q
+	} else {
+		delete(s.abandoned, q.number)
+	}
 }

@@ -174,13 +174,16 @@ func (m *model) configureExchange(e *modelExchange) {
 }
 
 // checkRules recomputes the policies of all queues and exchanges, and the rules of all queues, and
-// compares them with the stored values.
+// compares them with the stored values. It also checks the indexes of the background tasks.
 func checkRules(t *rapid.T, s *state) {
+	if err := checkBackgroundIndexes(s); err != nil {
+		t.Fatal(err)
+	}
 	for _, q := range s.queues {
 		g := q.vhost.matchPolicies(q.policyTarget())
 		set := &settings{}
 		set.arguments, _ = table.Parse(q.arguments, nil)
-		set.policy = s.policyFields(q, set.arguments)
+		set.policy = s.policySettingsFor(q, set.arguments).fields
 		if !reflect.DeepEqual(q.policies, g) || q.rules != set.rules() || (s.expiring[q.number] == q) != (q.rules.expires > 0) {
 			t.Fatalf("queue %s has %+v, %+v; want %+v, %+v", q.name, q.policies, q.rules, g, set.rules())
 		}

@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,13 +26,20 @@ type policy struct {
 
 	// Derived fields.
 	matches *pattern.Pattern
-	hash    uint64 // contribution to state.sum
+	kinds   targetKind // selected by applyTo
+	hash    uint64     // contribution to state.sum
 }
 
 func (p *policy) digest() uint64 {
 	h := digest.String(digest.Bools(digest.Mix(digest.SeedPolicy, p.vhost.number), p.operator), p.name)
 	h = digest.String(digest.String(h, p.pattern), p.applyTo)
 	return digest.Bytes(digest.Mix(h, uint64(p.priority)), p.definition)
+}
+
+// equal reports whether two policies of the same name are the same.
+func (p *policy) equal(o *policy) bool {
+	return p.pattern == o.pattern && p.applyTo == o.applyTo && p.priority == o.priority &&
+		bytes.Equal(p.definition, o.definition)
 }
 
 // compare orders policies by precedence: highest priority first, then by name.
@@ -65,21 +74,34 @@ func (s *state) insertPolicy(p *policy) {
 	list := p.vhost.policyList(p.operator)
 	at, _ := slices.BinarySearchFunc(*list, p, (*policy).compare)
 	*list = slices.Insert(*list, at, p)
-	p.hash = p.digest()
+	p.kinds, p.hash = applyToKinds[p.applyTo], p.digest()
 	s.sum += p.hash
 }
 
 func (s *state) removePolicy(p *policy) {
 	list := p.vhost.policyList(p.operator)
 	*list = slices.DeleteFunc(*list, func(x *policy) bool { return x == p })
+	maps.DeleteFunc(p.vhost.effective, func(pair policyPair, _ *effectivePolicy) bool {
+		return pair.user == p || pair.operator == p
+	})
 	s.sum -= p.hash
 }
 
-// effectivePolicy holds the policies that apply to a queue or an exchange. A nil pointer means that
-// none applies.
+// policyPair is a user policy and an operator policy, either of which may be nil.
+type policyPair struct{ user, operator *policy }
+
+// effectivePolicy holds the policies that apply to a queue or an exchange. It is immutable and
+// shared by all objects with the same policies. A nil pointer means that none applies.
 type effectivePolicy struct {
-	user, operator *policy // either may be nil
-	definition     []byte  // the merged definitions
+	policyPair
+	policySettings                // the merged definitions
+	classic        policySettings // without the settings that are meant for quorum queues
+}
+
+// policySettings is a definition and its parsed form.
+type policySettings struct {
+	definition []byte
+	fields     []table.Field
 }
 
 func (g *effectivePolicy) info() (i Governed) {
@@ -95,13 +117,12 @@ func (g *effectivePolicy) info() (i Governed) {
 	return i
 }
 
-// fields returns the effective settings.
-func (g *effectivePolicy) fields() []table.Field {
+// settings returns the effective settings.
+func (g *effectivePolicy) settings() policySettings {
 	if g == nil {
-		return nil
+		return policySettings{}
 	}
-	fields, _ := table.Parse(g.definition, nil)
-	return fields
+	return g.policySettings
 }
 
 // policyTarget is the name and kind of a queue or an exchange, as matched against policies.
@@ -126,12 +147,17 @@ var applyToKinds = map[string]targetKind{"all": toClassic | toQuorum | toStreams
 	"classic_queues": toClassic, "quorum_queues": toQuorum, "streams": toStreams, "exchanges": toExchanges}
 
 func (p *policy) selects(o policyTarget) bool {
-	return applyToKinds[p.applyTo]&o.kind != 0 && p.matches.MatchString(o.name)
+	return p.kinds&o.kind != 0 && p.matches.MatchString(o.name)
 }
 
+// first returns the first policy that selects o, or nil.
 func (l policies) first(o policyTarget) *policy {
+	if len(l) == 0 {
+		return nil
+	}
+	pairs := pattern.PairsOf(o.name)
 	for _, p := range l {
-		if p.selects(o) {
+		if p.matches.MayMatch(&pairs) && p.selects(o) {
 			return p
 		}
 	}
@@ -140,25 +166,30 @@ func (l policies) first(o policyTarget) *policy {
 
 // matchPolicies returns the effective policy of one of the vhost's queues or exchanges.
 func (v *vhost) matchPolicies(o policyTarget) *effectivePolicy {
-	if len(v.policies)+len(v.operatorPolicies) == 0 {
-		return nil
-	}
-	return mergePolicies(v.policies.first(o), v.operatorPolicies.first(o))
+	return v.effectivePolicy(policyPair{v.policies.first(o), v.operatorPolicies.first(o)})
 }
 
-func mergePolicies(user, operator *policy) *effectivePolicy {
-	if user == nil && operator == nil {
+// effectivePolicy merges a pair of the vhost's policies, the first time that it is needed.
+func (v *vhost) effectivePolicy(pair policyPair) *effectivePolicy {
+	if pair == (policyPair{}) {
 		return nil
 	}
-	g := &effectivePolicy{user: user, operator: operator}
-	switch {
-	case operator == nil:
-		g.definition = user.definition
-	case user == nil:
-		g.definition = operator.definition
-	default:
-		g.definition = mergeDefinitions(user.definition, operator.definition)
+	g := v.effective[pair]
+	if g != nil {
+		return g
 	}
+	g = &effectivePolicy{policyPair: pair}
+	switch {
+	case pair.operator == nil:
+		g.definition = pair.user.definition
+	case pair.user == nil:
+		g.definition = pair.operator.definition
+	default:
+		g.definition = mergeDefinitions(pair.user.definition, pair.operator.definition)
+	}
+	g.fields, _ = table.Parse(g.definition, nil)
+	g.classic = g.forClassicQueue(false)
+	v.effective[pair] = g
 	return g
 }
 
@@ -180,27 +211,54 @@ func mergeDefinitions(user, operator []byte) (merged []byte) {
 	return table.Sorted(merged)
 }
 
-// rematchPolicies returns the policies that apply to o after one policy changed from before to
-// after. before is nil for a new policy, and after is nil for a deleted one. g holds the policies
-// that applied so far, and is returned as is if the change does not affect o.
-func (v *vhost) rematchPolicies(g *effectivePolicy, o policyTarget, operator bool, before, after *policy) *effectivePolicy {
-	var user, op *policy
+// policyChange is the replacement of one of a vhost's policies, which has already been made in its
+// list.
+type policyChange struct {
+	vhost         *vhost
+	operator      bool
+	before, after *policy  // before is nil for a new policy, and after for a deleted one
+	successors    policies // the policies that may select an object that had before
+	sameSelection bool     // after takes the place of before for the same objects
+}
+
+func newPolicyChange(before, after *policy) policyChange {
+	p := cmp.Or(before, after)
+	c := policyChange{vhost: p.vhost, operator: p.operator, before: before, after: after}
+	if before == nil {
+		return c
+	}
+	c.sameSelection = after != nil && after.pattern == before.pattern && after.kinds == before.kinds &&
+		after.priority >= before.priority
+	for _, other := range *p.vhost.policyList(p.operator) {
+		if other == after || other.compare(before) > 0 { // the rest would have taken precedence
+			c.successors = append(c.successors, other)
+		}
+	}
+	return c
+}
+
+// rematch returns the policies that apply to o after the change. g holds those that applied so far,
+// and is returned as is if the change does not affect o.
+func (c *policyChange) rematch(g *effectivePolicy, o policyTarget) *effectivePolicy {
+	var pair policyPair
 	if g != nil {
-		user, op = g.user, g.operator
+		pair = g.policyPair
 	}
-	one := &user
-	if operator {
-		one = &op
+	one := &pair.user
+	if c.operator {
+		one = &pair.operator
 	}
-	switch {
-	case before != nil && *one == before:
-		*one = v.policyList(operator).first(o)
-	case after != nil && (*one == nil || after.compare(*one) < 0) && after.selects(o):
-		*one = after
+	switch had := c.before != nil && *one == c.before; {
+	case had && c.sameSelection:
+		*one = c.after
+	case had:
+		*one = c.successors.first(o)
+	case c.after != nil && (*one == nil || c.after.compare(*one) < 0) && (policies{c.after}).first(o) != nil:
+		*one = c.after
 	default:
 		return g
 	}
-	return mergePolicies(user, op)
+	return c.vhost.effectivePolicy(pair)
 }
 
 // isStricter reports whether both fields are integers and f is the lower limit. A negative value

@@ -43,7 +43,8 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 	}
 	after = &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name),
 		pattern: text, applyTo: strings.Clone(c.ApplyTo),
-		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition)), matches: matches}
+		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition)), matches: matches,
+		kinds: applyToKinds[c.ApplyTo]}
 	return before, after, Result{}
 }
 
@@ -52,12 +53,15 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 	if r.Code != OK {
 		return r
 	}
+	if before != nil && before.equal(after) { // as when a deployment applies its settings again
+		return Result{}
+	}
 	if before != nil {
 		s.removePolicy(before)
 	}
 	s.insertPolicy(after)
 	s.recordPolicy(before, after)
-	s.policyChanged(after.vhost, c.Operator, before, after)
+	s.policyChanged(newPolicyChange(before, after))
 	return Result{Created: before == nil}
 }
 
@@ -72,17 +76,18 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 	}
 	s.removePolicy(p)
 	s.recordPolicy(p, nil)
-	s.policyChanged(v, c.Operator, p, nil)
+	s.policyChanged(newPolicyChange(p, nil))
 	return Result{}
 }
 
 // policyChanged applies a policy change to the vhost's queues and exchanges. Each object is updated
-// independently of the others.
-func (s *state) policyChanged(v *vhost, operator bool, before, after *policy) {
-	for _, q := range sortedQueues(v.queues) {
-		if g := v.rematchPolicies(q.policies, q.policyTarget(), operator, before, after); g != q.policies {
+// independently of the others, so their order does not matter.
+func (s *state) policyChanged(c policyChange) {
+	v, resolved := c.vhost, rulesCache{known: make(map[rulesKey]*resolvedRules)}
+	for q := range s.queuesOf(v) {
+		if g := c.rematch(q.policies, q.policyTarget()); g != q.policies {
 			q.policies = g
-			s.setRules(q)
+			s.installRules(q, resolved.lookup(s, q))
 		}
 	}
 	for _, q := range s.dying {
@@ -92,7 +97,7 @@ func (s *state) policyChanged(v *vhost, operator bool, before, after *policy) {
 		}
 	}
 	for _, e := range v.exchanges {
-		if g := v.rematchPolicies(e.policies, e.policyTarget(), operator, before, after); g != e.policies {
+		if g := c.rematch(e.policies, e.policyTarget()); g != e.policies {
 			e.policies = g
 			s.setExchangeRules(e)
 			s.exchangesChanged = true
@@ -122,56 +127,11 @@ func (e *exchange) policyTarget() policyTarget {
 	return policyTarget{e.name, toExchanges}
 }
 
-// setRules recomputes a queue's rules from its arguments and policies, and updates the indexes that
-// depend on them.
-func (s *state) setRules(q *queue) {
-	before := limits{length: -1, bytes: -1} // a new queue starts without limits
-	if q.inAll != nil {
-		before = q.rules.limits
-	}
-	s.setPolicyDefinition(q)
-	set := q.settings()
-	expires := q.rules.expires
-	q.rules = set.rules()
-	q.rules.ttl, q.rules.expires = min(q.rules.ttl, maxPeriod), min(q.rules.expires, maxPeriod)
-	if q.inAll != nil && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
-		s.renewLease(q)
-	}
-	q.window = s.changeWindow(q.number, q.window, q.deduplication(set))
-	if q.messages.SetTTL(q.rules.ttl) {
-		if s.ttlChanged = true; q.inAll != nil {
-			s.touch(q)
-		}
-	}
-	if q.rules.limits != before && (q.rules.limited() || before.limited()) {
-		s.limitsChanged(q)
-	}
-	if q.rules.expires > 0 {
-		s.expiring[q.number] = q
-	} else {
-		delete(s.expiring, q.number)
-	}
-}
-
-func (q *queue) settings() *settings {
-	arguments, _ := table.Parse(q.arguments, nil)
-	policy, _ := table.Parse(q.policyDefinition, nil)
-	set := &settings{arguments: arguments, policy: policy}
-	if q.draining { // a deleted queue uses only its dead-letter settings
-		foreign := func(f table.Field) bool {
-			name := strings.TrimPrefix(f.Name, "x-")
-			return name != "dead-letter-exchange" && name != "dead-letter-routing-key"
-		}
-		set.arguments, set.policy = slices.DeleteFunc(set.arguments, foreign), slices.DeleteFunc(set.policy, foreign)
-	}
-	return set
-}
-
 // setExchangeRules recomputes an exchange's alternate exchange and deduplication from its arguments
 // and policies.
 func (s *state) setExchangeRules(e *exchange) {
 	arguments, _ := table.Parse(e.arguments, nil)
-	set := &settings{arguments: arguments, policy: e.policies.fields()}
+	set := &settings{arguments: arguments, policy: e.policies.settings().fields}
 	e.alternate, _ = set.text("alternate-exchange")
 	e.window = s.changeWindow(e.number, e.window, e.deduplication(set))
 }
@@ -215,4 +175,27 @@ func (m *Machine) Policy(vhost uint64, operator bool, name string) (PolicyInfo, 
 func (p *policy) info() PolicyInfo {
 	return PolicyInfo{Vhost: p.vhost.name, Name: p.name, Pattern: p.pattern, ApplyTo: p.applyTo,
 		Priority: p.priority, Definition: p.definition}
+}
+
+// MayLimit returns a function that tells, by a queue's name, whether a policy may give it a length
+// limit once the PutPolicy or DeletePolicy c is applied to the current state. The function takes no
+// lock.
+func (m *Machine) MayLimit(vhost uint64, c Command) func(queue string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	var limiting policies
+	if v := m.state.vhosts[vhost]; v != nil {
+		limiting = slices.Concat(v.policies, v.operatorPolicies)
+	}
+	if put, ok := c.(PutPolicy); ok {
+		if _, after, r := m.state.checkPutPolicy(&put); r.Code == OK {
+			limiting = append(limiting, after)
+		}
+	}
+	limiting = slices.DeleteFunc(limiting, func(p *policy) bool {
+		fields, _ := table.Parse(p.definition, nil)
+		limits := (&settings{policy: fields}).limits(false)
+		return !limits.limited()
+	})
+	return func(queue string) bool { return limiting.first(policyTarget{queue, toClassic | toQuorum}) != nil }
 }

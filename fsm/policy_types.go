@@ -6,26 +6,37 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// policyFields returns the policy settings that apply to q. From feature level levelTypedPolicies
-// on, it omits settings meant for quorum queues if q was declared as a classic queue.
-func (s *state) policyFields(q *queue, arguments []table.Field) []table.Field {
-	fields := q.policies.fields()
-	if s.featureLevel < levelTypedPolicies || declaredTypes(arguments) != classic {
-		return fields
+// policySettingsFor returns the policy settings that apply to q. From feature level
+// levelTypedPolicies on, it omits settings meant for quorum queues if q was declared as a classic
+// queue.
+func (s *state) policySettingsFor(q *queue, arguments []table.Field) policySettings {
+	if q.policies == nil || s.featureLevel < levelTypedPolicies || declaredTypes(arguments) != classic {
+		return q.policies.settings()
 	}
-	return slices.DeleteFunc(fields, func(f table.Field) bool {
-		switch f.Name {
-		case "consumer-timeout": // RabbitMQ 3.12 to 4.2 apply this key to classic queues too
-			return false
-		case "dead-letter-strategy":
-			if _, exempt := slices.BinarySearch(s.strategyExempt, q.number); exempt {
-				return false
-			}
+	if s.isStrategyExempt(q) {
+		return q.policies.forClassicQueue(true)
+	}
+	return q.policies.classic
+}
+
+func (s *state) isStrategyExempt(q *queue) bool {
+	_, exempt := slices.BinarySearch(s.strategyExempt, q.number)
+	return exempt
+}
+
+// forClassicQueue returns the settings without those that are meant for quorum queues. It keeps
+// dead-letter-strategy if the queue is exempt; see migrateToTypedPolicies.
+func (all policySettings) forClassicQueue(exempt bool) (kept policySettings) {
+	for _, f := range all.fields {
+		// RabbitMQ 3.12 to 4.2 apply consumer-timeout to classic queues too.
+		if f.Name == "consumer-timeout" || f.Name == "dead-letter-strategy" && exempt ||
+			!slices.ContainsFunc(queueArguments, func(a queueArgument) bool {
+				return a.types&classic == 0 && a.name[len("x-"):] == f.Name
+			}) {
+			kept.definition, kept.fields = f.Append(kept.definition), append(kept.fields, f)
 		}
-		return slices.ContainsFunc(queueArguments, func(a queueArgument) bool {
-			return a.types&classic == 0 && a.name[len("x-"):] == f.Name
-		})
-	})
+	}
+	return kept
 }
 
 // migrateToTypedPolicies makes existing classic queues ignore policy keys meant for quorum queues.
@@ -49,22 +60,4 @@ func (q *queue) policyInfo() Governed {
 	info := q.policies.info()
 	info.Definition = q.policyDefinition
 	return info
-}
-
-// setPolicyDefinition sets q.policyDefinition to the policy settings that apply to q. If all of
-// them apply, the queue shares the policy's encoded definition instead of copying it.
-func (s *state) setPolicyDefinition(q *queue) {
-	q.policyDefinition = nil
-	if q.policies == nil {
-		return
-	}
-	arguments, _ := table.Parse(q.arguments, nil)
-	fields := s.policyFields(q, arguments)
-	if len(fields) == len(q.policies.fields()) {
-		q.policyDefinition = q.policies.definition
-		return
-	}
-	for i := range fields {
-		q.policyDefinition = fields[i].Append(q.policyDefinition)
-	}
 }

@@ -2,6 +2,9 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
+	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -130,7 +133,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 // invisible to other commands, until the last of them is routed.
 func (s *state) deleteQueue(q *queue) {
 	if q.isDelayQueue() {
-		q.vhost.forgetDelayQueue(q)
+		s.forgetDelayQueue(q)
 		s.counters.delayedDiscarded += q.messages.Len()
 	} else {
 		delete(q.vhost.queues, q.name)
@@ -165,6 +168,7 @@ func (s *state) removeQueue(q *queue) {
 	s.counters.deadUnrouted += q.messages.DyingLen()
 	delete(s.expiring, q.number)
 	delete(s.timed, q.number)
+	delete(s.abandoned, q.number)
 	delete(s.dying, q.number)
 	delete(s.refusing, q.number)
 	delete(s.overfull, q.number)
@@ -221,15 +225,33 @@ func (s *state) applyMark(c *Mark) Result {
 
 // sortedQueues returns the queues of a map in ascending order of number.
 func sortedQueues[K comparable](m map[K]*queue) []*queue {
-	list := make([]*queue, 0, len(m))
-	for _, q := range m {
-		list = append(list, q)
+	type numbered struct { // sorting a copy of the number avoids two cache misses per comparison
+		number uint64
+		queue  *queue
 	}
-	slices.SortFunc(list, func(a, b *queue) int {
-		if a.number < b.number {
-			return -1
-		}
-		return 1
-	})
+	order := make([]numbered, 0, len(m))
+	for _, q := range m {
+		order = append(order, numbered{q.number, q})
+	}
+	slices.SortFunc(order, func(a, b numbered) int { return cmp.Compare(a.number, b.number) })
+	list := make([]*queue, len(order))
+	for i := range order {
+		list[i] = order[i].queue
+	}
 	return list
+}
+
+// queuesOf yields the queues of a vhost in no particular order. For a vhost that has most of the
+// queues it follows the order of creation, which is faster because it is also their order in memory.
+func (s *state) queuesOf(v *vhost) iter.Seq[*queue] {
+	if 2*len(v.queues) < s.byNumber.Len() {
+		return maps.Values(v.queues)
+	}
+	return func(yield func(*queue) bool) {
+		for e := s.byNumber.Front(); e != nil; e = e.Next() {
+			if q := e.Value.(*queue); q.vhost == v && !q.draining && !q.isDelayQueue() && !yield(q) {
+				return
+			}
+		}
+	}
 }

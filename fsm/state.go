@@ -45,6 +45,7 @@ type state struct {
 	userLimits      map[string]resourceLimits // only users that have limits
 	refusing        map[uint64]*queue         // queues that refuse messages when full
 	overfull        map[uint64]*queue         // drop-head queues that exceed their limits
+	abandoned       map[uint64]*queue         // auto-delete queues that await their consumers' return
 	sessions        map[Session]*session
 	uploads         int    // number of unfinished uploads
 	uploadBytes     uint64 // bytes received by unfinished uploads
@@ -130,6 +131,9 @@ type vhost struct {
 	bytes  uint64            // derived: exact size of all bodies, including delayed and dying messages
 
 	delayQueues map[*exchange]*queue // derived: the delay queue of each exchange that has one
+	delayOrder  delayOrder           // derived
+
+	effective map[policyPair]*effectivePolicy // derived: the pairs of current policies merged so far
 }
 
 // exchange is an AMQP exchange. The default exchange has an empty name and no bindings, and routes
@@ -200,6 +204,7 @@ type queue struct {
 	inTransient      *list.Element        // element in state.drop.queues
 	inExclusive      *list.Element
 	visited          uint64 // last routing pass that reached the queue, so several bindings enqueue one copy
+	inDelayOrder     int32  // position in vhost.delayOrder plus one; 0 if not listed
 	touched          bool   // the current entry modified the queue; listed in state.touched
 	timed            bool   // the queue has messages that may expire; listed in state.timed
 	grown            bool   // the current entry added messages; listed in applyContext.grown
@@ -246,6 +251,7 @@ func newState() *state {
 		dying:      make(map[uint64]*queue),
 		refusing:   make(map[uint64]*queue),
 		overfull:   make(map[uint64]*queue),
+		abandoned:  make(map[uint64]*queue),
 		sessions:   make(map[Session]*session),
 		records:    make(map[Session]SessionRecord),
 		windows:    make(map[uint64]*dedupWindow),

@@ -1,5 +1,7 @@
 package msgstore
 
+import "math"
+
 // NextDue returns a time before which no delayed message is due, or 0 if there is none.
 func (q *Queue) NextDue() int64 {
 	if q.schedule == nil || len(*q.schedule) == 0 {
@@ -17,12 +19,9 @@ func (q *Queue) NextExpiryAfter(now int64) (next int64) {
 		}
 		return at > now
 	}
-	for _, d := range q.expiring {
-		if consider(d.at) {
-			continue
-		}
-		if where, ok := q.find(d.chunk); ok {
-			c := q.chunks[where]
+	due := q.expiring.read()
+	for d, ok := due.next(math.MaxInt64); ok && !consider(d.at); d, ok = due.next(math.MaxInt64) {
+		if c := q.chunkOf(d); c != nil {
 			for i := c.live.from(0); i >= 0; i = c.after(i) {
 				consider(c.expiresAt(i))
 			}

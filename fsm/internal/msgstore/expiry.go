@@ -1,30 +1,11 @@
 package msgstore
 
-import (
-	"container/heap"
-	"slices"
-)
+import "slices"
 
-// chunkExpiry records that no message of a chunk expires before the time at, in Unix ms.
-type chunkExpiry struct {
-	at    int64
-	chunk uint64 // chunk index
-}
-
-// expiryHeap is a min-heap of chunk expiry times. An element that disagrees with its chunk's
-// soonest field is stale and is skipped. The heap is derived from the messages and is not
-// replicated.
-type expiryHeap []chunkExpiry
-
-func (h expiryHeap) Len() int           { return len(h) }
-func (h expiryHeap) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h expiryHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *expiryHeap) Push(x any)        { *h = append(*h, x.(chunkExpiry)) }
-func (h *expiryHeap) Pop() any {
-	last := (*h)[len(*h)-1]
-	*h = (*h)[:len(*h)-1]
-	return last
-}
+// expiryHeap is a schedule of chunks: an element holds a chunk's index in place of a sequence, and
+// a time before which no message of that chunk expires. An element that disagrees with its chunk's
+// soonest field is stale and is skipped.
+type expiryHeap = schedule
 
 // expireAt sets the expiry time that a message has from its own TTL (see Message.Expires). The
 // message's chunk c must not be shared with a snapshot.
@@ -36,7 +17,7 @@ func (q *Queue) expireAt(c *chunk, position int, at int64) {
 	}
 	if at = max(at, -at); c.soonest == 0 || at < c.soonest {
 		c.soonest = at
-		heap.Push(&q.expiring, chunkExpiry{at, c.index})
+		q.expiring.add(dueTime{at, c.index})
 		q.pruneExpiryHeap()
 	}
 }
@@ -54,14 +35,14 @@ func (q *Queue) pruneExpiryHeap() {
 	q.expiring = make(expiryHeap, 0, len(q.chunks)+expiryHeapSlack)
 	for _, c := range q.chunks {
 		if c.soonest != 0 {
-			q.expiring = append(q.expiring, chunkExpiry{c.soonest, c.index})
+			q.expiring = append(q.expiring, dueTime{c.soonest, c.index})
 		}
 	}
-	heap.Init(&q.expiring)
+	q.expiring.heapify()
 }
 
 // ListExpired returns, in ascending order, the sequence numbers of up to limit live messages that
-// have expired at time now. If more have expired, it is unspecified which of them it returns.
+// have expired at time now. If more have expired, it prefers the chunks with the earliest expiry.
 func (q *Queue) ListExpired(now int64, limit int) (sequences []uint64) {
 	defer func() { // the heap may list a chunk twice
 		slices.Sort(sequences)
@@ -72,17 +53,14 @@ func (q *Queue) ListExpired(now int64, limit int) (sequences []uint64) {
 			return sequences
 		}
 	}
-	for _, d := range q.expiring {
-		if d.at > now {
+	due := q.expiring.read()
+	for d, ok := due.next(now); ok; d, ok = due.next(now) {
+		c := q.chunkOf(d)
+		if c == nil {
 			continue
 		}
-		where, ok := q.find(d.chunk)
-		if !ok || q.chunks[where].soonest != d.at {
-			continue
-		}
-		c := q.chunks[where]
-		for i := c.live.from(0); i >= 0; i = c.after(i) {
-			if at := c.expiresAt(i); at != 0 && max(at, -at) <= now {
+		for i, at := range c.expires {
+			if at != 0 && max(at, -at) <= now && c.has(i) {
 				if sequences = append(sequences, c.first()+uint64(i)); len(sequences) >= limit {
 					return sequences
 				}
@@ -92,39 +70,62 @@ func (q *Queue) ListExpired(now int64, limit int) (sequences []uint64) {
 	return sequences
 }
 
+// chunkOf returns the chunk of an element of the expiry heap, or nil if the element is stale.
+func (q *Queue) chunkOf(d dueTime) *chunk {
+	if where, ok := q.find(d.sequence); ok && q.chunks[where].soonest == d.at {
+		return q.chunks[where]
+	}
+	return nil
+}
+
+// earliestExpiry returns the earliest time at which a live message of the chunk expires under its
+// own TTL, or 0 if none does.
+func (c *chunk) earliestExpiry() (earliest int64) {
+	for i, at := range c.expires {
+		if at = max(at, -at); at != 0 && (earliest == 0 || at < earliest) && c.has(i) {
+			earliest = at
+		}
+	}
+	return earliest
+}
+
+// refreshChunk brings the soonest field of the chunk with the given index up to date, if the chunk
+// exists, and reports whether the field changed. The chunk's earlier heap element is then stale.
+func (q *Queue) refreshChunk(index uint64) (changed bool) {
+	where, ok := q.find(index)
+	if !ok || q.chunks[where].soonest == 0 {
+		return false
+	}
+	at := q.chunks[where].earliestExpiry()
+	if at == q.chunks[where].soonest {
+		return false
+	}
+	if q.own(where).soonest = at; at != 0 {
+		q.expiring.add(dueTime{at, index})
+	}
+	return true
+}
+
 // maxStillDue is the number of chunks that still hold expired messages after which a call of
 // refreshExpiry stops.
 const maxStillDue = 256
 
-// refreshExpiry recomputes the heap elements that are due at now. It stops after maxStillDue chunks
-// that still have expired messages, so that expiring a million messages in steps does not rescan
-// all of them at each step.
+// refreshExpiry recomputes the heap elements that are due at now, whose messages may have been
+// consumed. It stops after maxStillDue chunks that still have expired messages, so that expiring a
+// million messages in steps does not rescan all of them at each step.
 func (q *Queue) refreshExpiry(now int64) {
-	var still []chunkExpiry
+	var still []dueTime
 	for len(q.expiring) > 0 && q.expiring[0].at <= now && len(still) < maxStillDue {
-		d := heap.Pop(&q.expiring).(chunkExpiry)
-		where, ok := q.find(d.chunk)
-		if !ok || q.chunks[where].soonest != d.at || slices.ContainsFunc(still, func(a chunkExpiry) bool { return a.chunk == d.chunk }) {
-			continue
-		}
-		c := q.own(where)
-		c.soonest = 0
-		for i := c.live.from(0); i >= 0; i = c.after(i) {
-			if at := c.expiresAt(i); at != 0 && (c.soonest == 0 || max(at, -at) < c.soonest) {
-				c.soonest = max(at, -at)
-			}
-		}
-		switch next := (chunkExpiry{c.soonest, c.index}); {
-		case next.at == 0:
-		case next.at > now:
-			heap.Push(&q.expiring, next)
-		default:
-			still = append(still, next)
+		d := q.expiring[0]
+		q.expiring.pop()
+		if q.chunkOf(d) != nil && !slices.Contains(still, d) && !q.refreshChunk(d.sequence) {
+			still = append(still, d)
 		}
 	}
 	for _, d := range still {
-		heap.Push(&q.expiring, d)
+		q.expiring.add(d)
 	}
+	q.pruneExpiryHeap()
 }
 
 // Expire ends the unclaimed messages in runs that have expired at time now, and returns their
@@ -140,7 +141,10 @@ func (q *Queue) Expire(runs []Run, now int64, kill func(sequence uint64)) (n uin
 		first := q.chunks[where].first()
 		var named slotSet
 		named, runs = within(runs, first)
-		n += q.expireChunk(where, named, now, kill)
+		if ended := q.expireChunk(where, named, now, kill); ended > 0 {
+			n += ended
+			q.refreshChunk((first - 1) / chunkSlots) // or ListExpired would scan the chunk again
+		}
 		at = first + chunkSlots
 	}
 	q.refreshExpiry(now)

@@ -66,26 +66,32 @@ func (h schedule) heapify() {
 	}
 }
 
-// first returns, in order, up to limit live elements that are due at now, without removing them.
-// Its cost depends on the number returned or skipped, not on the size of the heap.
-func (h schedule) first(now int64, limit int, live func(sequence uint64) bool) (due []dueTime) {
-	var frontier schedulePositions
+// scheduleReader reads a schedule in order without changing it. Its cost depends on the number of
+// elements read, not on the size of the schedule.
+type scheduleReader struct {
+	schedule schedule
+	frontier schedulePositions
+}
+
+func (h schedule) read() scheduleReader {
+	r := scheduleReader{schedule: h}
 	if len(h) > 0 {
-		frontier.add(h, 0)
+		r.frontier.add(h, 0)
 	}
-	for len(frontier) > 0 && len(due) < limit {
-		i := frontier.pop(h)
-		if h[i].at > now {
-			break
-		}
-		if live(h[i].sequence) {
-			due = append(due, h[i])
-		}
-		for child := 2*i + 1; child <= 2*i+2 && child < len(h); child++ {
-			frontier.add(h, child)
-		}
+	return r
+}
+
+// next returns the next element, unless there is none or it is not due at now.
+func (r *scheduleReader) next(now int64) (a dueTime, ok bool) {
+	h := r.schedule
+	if len(r.frontier) == 0 || h[r.frontier[0]].at > now {
+		return a, false
 	}
-	return due
+	i := r.frontier.pop(h)
+	for child := 2*i + 1; child <= 2*i+2 && child < len(h); child++ {
+		r.frontier.add(h, child)
+	}
+	return h[i], true
 }
 
 // schedulePositions is a min-heap of indexes into a schedule. While the schedule is read in order
@@ -161,21 +167,30 @@ func (q *Queue) IsDue(sequence uint64, now int64) bool {
 	return ok && q.chunks[where].expiresAt(position) <= now
 }
 
-// Due is the due time, in Unix ms, and the body size of a delayed message.
-type Due struct {
-	At    int64
-	Bytes int
+// DueReader finds the messages of a delay queue in order of due time. It is valid until the queue
+// changes.
+type DueReader struct {
+	queue    *Queue
+	schedule scheduleReader
 }
 
-// PeekDue describes the messages that ListDue would list without a byte limit. EnableSchedule must
-// have been called.
-func (q *Queue) PeekDue(now int64, count int) (due []Due) {
-	var cache SlotCache
-	for _, a := range q.schedule.first(now, count, q.isLive) {
-		where, position, _ := q.at(a.sequence)
-		due = append(due, Due{a.at, int(cache.slots(q.chunks[where])[position].body)})
+// ReadDue returns a reader at the earliest message. EnableSchedule must have been called.
+func (q *Queue) ReadDue() DueReader { return DueReader{q, q.schedule.read()} }
+
+// Next returns the next message and its due time, unless there is none or it is not due at now.
+func (r *DueReader) Next(now int64) (sequence uint64, at int64, ok bool) {
+	for {
+		if a, ok := r.schedule.next(now); !ok || r.queue.isLive(a.sequence) {
+			return a.sequence, a.at, ok
+		}
 	}
-	return due
+}
+
+// CachedBodySize is like BodySize. Reusing cache across calls avoids unpacking the same part of the
+// index repeatedly.
+func (q *Queue) CachedBodySize(cache *SlotCache, sequence uint64) int {
+	where, position, _ := q.slotOf(sequence)
+	return int(cache.slot(q.chunks[where], position).body)
 }
 
 // ListDue is like List, but lists the delayed messages that are due at time now, earliest first. It
@@ -185,10 +200,14 @@ func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []Pen
 		return nil, nil
 	}
 	var cache SlotCache
-	for _, a := range q.schedule.first(now, count, q.isLive) {
-		where, position, _ := q.at(a.sequence)
+	for due := q.ReadDue(); len(out) < count; {
+		sequence, _, ok := due.Next(now)
+		if !ok {
+			break
+		}
+		where, position, _ := q.at(sequence)
 		c := q.chunks[where]
-		s := &cache.slots(c)[position]
+		s := cache.slot(c, position)
 		if bytes -= int(s.body); bytes < 0 && len(out) > 0 {
 			break
 		}

@@ -43,7 +43,12 @@ func TestScheduleEqualsSortedSlice(t *testing.T) {
 					want = append(want, a)
 				}
 			}
-			if got := h.first(now, limit, func(uint64) bool { return true }); !slices.Equal(got, want) || len(h) != len(list) {
+			var got []dueTime
+			r := h.read()
+			for a, ok := r.next(now); ok && len(got) < limit; a, ok = r.next(now) {
+				got = append(got, a)
+			}
+			if !slices.Equal(got, want) || len(h) != len(list) {
 				t.Fatalf("first %d due by %d = %v, want %v", limit, now, got, want)
 			}
 		}

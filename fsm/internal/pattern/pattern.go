@@ -19,6 +19,7 @@ const (
 type Pattern struct {
 	plain    *regexp.Regexp // nil if the pattern is extended
 	extended *matcher
+	required Pairs // of the literal text that every match contains
 }
 
 // SyntaxError reports a pattern that is malformed or uses an unsupported construct.
@@ -47,7 +48,7 @@ func Compile(text string) (*Pattern, error) {
 	if err != nil {
 		return nil, &SyntaxError{text, err}
 	}
-	return &Pattern{plain: plain}, nil
+	return &Pattern{plain: plain, required: requiredPairs(tree)}, nil
 }
 
 func compileExtended(text string) (*Pattern, error) {

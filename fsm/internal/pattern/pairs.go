@@ -1,0 +1,44 @@
+package pattern
+
+import (
+	"regexp/syntax"
+	"slices"
+	"unicode/utf8"
+)
+
+// Pairs is a Bloom filter of the pairs of adjacent bytes in a text. Comparing the pairs of a name
+// with those that a pattern requires rules out most patterns in a nanosecond each.
+type Pairs [4]uint64
+
+// PairsOf returns the pairs in s.
+func PairsOf(s string) (p Pairs) {
+	for i := 1; i < len(s); i++ {
+		bit := (uint32(s[i-1])<<8 | uint32(s[i])) * 0x9e3779b1 >> 24
+		p[bit/64] |= 1 << (bit % 64)
+	}
+	return p
+}
+
+// MayMatch returns false only if the pattern does not match the name that has the given pairs.
+func (p *Pattern) MayMatch(name *Pairs) bool {
+	r := &p.required
+	return r[0]&^name[0]|r[1]&^name[1]|r[2]&^name[2]|r[3]&^name[3] == 0
+}
+
+// requiredPairs returns pairs that every match of an expression contains.
+func requiredPairs(re *syntax.Regexp) (p Pairs) {
+	switch re.Op {
+	case syntax.OpLiteral:
+		// U+FFFD also matches invalid bytes, and is what a surrogate would be encoded as.
+		if text := string(re.Rune); re.Flags&syntax.FoldCase == 0 && !slices.Contains([]rune(text), utf8.RuneError) {
+			p = PairsOf(text)
+		}
+	case syntax.OpCapture, syntax.OpPlus, syntax.OpConcat:
+		for _, sub := range re.Sub {
+			for w, word := range requiredPairs(sub) {
+				p[w] |= word
+			}
+		}
+	}
+	return p
+}

@@ -1,0 +1,102 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// resolvedRules is what follows from a queue's arguments and policies.
+type resolvedRules struct {
+	rules               queueRules
+	policyDefinition    []byte
+	deduplication       deduplication
+	pluginDeduplication bool
+}
+
+func (s *state) resolveRules(q *queue) (r resolvedRules) {
+	var set settings
+	set.arguments, _ = table.Parse(q.arguments, make([]table.Field, 0, 8))
+	policy := s.policySettingsFor(q, set.arguments)
+	set.policy, r.policyDefinition = policy.fields, policy.definition
+	if q.draining { // a deleted queue uses only its dead-letter settings
+		foreign := func(f table.Field) bool {
+			name := strings.TrimPrefix(f.Name, "x-")
+			return name != "dead-letter-exchange" && name != "dead-letter-routing-key"
+		}
+		set.arguments = slices.DeleteFunc(set.arguments, foreign)
+		set.policy = slices.DeleteFunc(slices.Clone(set.policy), foreign)
+	}
+	r.rules = set.rules()
+	r.rules.ttl, r.rules.expires = min(r.rules.ttl, maxPeriod), min(r.rules.expires, maxPeriod)
+	r.deduplication, r.pluginDeduplication = set.deduplication(), set.pluginDeduplication()
+	return r
+}
+
+// maxCachedRules bounds a rulesCache, because every queue may have different arguments.
+const maxCachedRules = 1024
+
+// rulesCache resolves the rules once for all queues that have the same arguments and policies. It
+// lasts for one command, and does not serve draining queues.
+type rulesCache struct {
+	known    map[rulesKey]*resolvedRules
+	uncached resolvedRules
+}
+
+type rulesKey struct {
+	arguments string
+	policies  *effectivePolicy
+	exempt    bool // see state.strategyExempt
+}
+
+// lookup returns the rules of q. The result is valid until the next call.
+func (c *rulesCache) lookup(s *state, q *queue) *resolvedRules {
+	exempt := s.isStrategyExempt(q)
+	if r := c.known[rulesKey{string(q.arguments), q.policies, exempt}]; r != nil {
+		return r
+	}
+	if c.uncached = s.resolveRules(q); len(c.known) < maxCachedRules {
+		c.known[rulesKey{string(q.arguments), q.policies, exempt}] = new(c.uncached)
+	}
+	return &c.uncached
+}
+
+// setRules recomputes a queue's rules from its arguments and policies.
+func (s *state) setRules(q *queue) {
+	r := s.resolveRules(q)
+	s.installRules(q, &r)
+}
+
+// installRules gives a queue new rules, and updates the indexes that depend on them.
+func (s *state) installRules(q *queue, r *resolvedRules) {
+	existed, before, expires := q.inAll != nil, q.rules.limits, q.rules.expires
+	if !existed {
+		before = limits{length: -1, bytes: -1}
+	}
+	q.rules, q.policyDefinition = r.rules, r.policyDefinition
+	if existed && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
+		s.renewLease(q)
+	}
+	q.window = s.changeWindow(q.number, q.window, q.deduplication(r))
+	if q.messages.SetTTL(q.rules.ttl) && existed { // no expiry times of a new queue have been read
+		s.ttlChanged = true
+		s.touch(q)
+	}
+	if q.rules.limits != before && (q.rules.limited() || before.limited()) {
+		s.limitsChanged(q)
+	}
+	if q.rules.expires > 0 {
+		s.expiring[q.number] = q
+	} else {
+		delete(s.expiring, q.number)
+	}
+}
+
+// settings returns the arguments of a queue that is not draining, and the policy settings that act
+// on it.
+func (q *queue) settings() *settings {
+	arguments, _ := table.Parse(q.arguments, nil)
+	policy, _ := table.Parse(q.policyDefinition, nil)
+	return &settings{arguments: arguments, policy: policy}
+}
