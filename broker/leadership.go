@@ -46,7 +46,9 @@ type leadership struct {
 
 	anonymous string // the mode of anonymous access that accessChanged last saw
 
-	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
+	vhostSettings sync.Mutex    // held by UpdateVhostSettings until its command is applied
+	policyTurn    chan struct{} // capacity 1; held by changePolicies until its command is applied
+	usage         usage
 
 	statistics        statistics
 	queueOffsets      queueCounters // written before ready is set; see continueQueueCounters
@@ -93,6 +95,7 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		lastSession: session,
 
 		parametersChanged: make(chan struct{}, 1),
+		policyTurn:        make(chan struct{}, 1),
 	}
 	l.context, l.cancel = context.WithCancel(context.Background())
 	l.links.context, l.links.cancel = context.WithCancel(context.Background())
@@ -310,11 +313,12 @@ func (l *leadership) closeDeleted(numbers []uint64) {
 // drop them.
 func (l *leadership) limitsChanged(number uint64) {
 	d := l.existingDispatcher(number)
-	info, ok := l.broker.machine.QueueByNumber(number)
-	if d == nil || !ok || !info.Limited {
+	if d == nil {
 		return
 	}
-	d.StartClaiming()
+	if info, ok := l.broker.machine.QueueByNumber(number); ok && info.Limited {
+		d.StartClaiming()
+	}
 }
 
 // age returns the monotonic time since the leadership began.

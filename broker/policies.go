@@ -45,22 +45,33 @@ func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) 
 
 // changePolicies applies a command that may give queues a length limit. A limit may drop any
 // message that is not claimed in the log, and queues without a limit do not claim their deliveries.
-// Each such queue that is in use therefore claims its unacknowledged messages first, and suspends
-// deliveries until the command is applied.
+// Each such queue that is in use and may get a limit therefore claims its unacknowledged messages
+// first, and suspends deliveries until the command is applied. Changes take turns, so that each
+// knows the policies that it is applied to.
 func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if err := s.submissions.Check(c); err != nil {
 		return fsm.Result{}, err
 	}
+	l, machine := s.leadership, s.leadership.broker.machine
+	select {
+	case l.policyTurn <- struct{}{}:
+	case <-l.context.Done():
+		return fsm.Result{}, errNotLeader()
+	case <-ctx.Done():
+		return fsm.Result{}, ctx.Err()
+	}
 	var frozen []*dispatch.Dispatcher
-	thaw := func() {
+	finish := func() {
 		for _, d := range frozen {
 			d.Thaw()
 		}
+		<-l.policyTurn
 	}
 	var all []proposer.Submission
-	inUse := s.leadership.dispatchersInUse(s.Vhost.Name)
+	inUse := l.dispatchersInUse(s.Vhost.Name)
+	mayLimit, lifetimes := machine.MayLimit(s.Vhost.Number, c), machine.LifetimesVersion()
 	for _, d := range inUse {
-		if d.IsLimited() {
+		if d.IsLimited() || !mayLimit(d.Queue().Name) {
 			continue
 		}
 		d.Freeze()
@@ -70,9 +81,11 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 	}
 	done := make(chan fsm.Result, 1)
 	change := proposer.NewSubmission(c, CompleterFunc(func(r fsm.Result) {
-		thaw()
-		for _, d := range inUse { // the policy may have extended the TTLs of the queues' messages
-			d.Wake()
+		finish()
+		if machine.LifetimesVersion() != lifetimes { // the policy may have extended the TTLs of messages
+			for _, d := range inUse {
+				d.Wake()
+			}
 		}
 		done <- r
 	}))
@@ -81,7 +94,7 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 	change.Last = len(frozen) > 0
 	all = append(all, change)
 	if err := s.submissions.Submit(ctx, true, all...); err != nil {
-		thaw()
+		finish()
 		return fsm.Result{}, err
 	}
 	select {

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
@@ -57,26 +58,61 @@ func (s *Session) Limits(ctx context.Context, filter string) (rows []LimitRow, e
 	return rows, nil
 }
 
+// usage counts the client connections and channels that limits apply to. The zero value is empty.
+// Safe for concurrent use.
+type usage struct {
+	vhostConnections counts[uint64]
+	userConnections  counts[string]
+	userChannels     counts[string]
+}
+
+// counts holds a number for each key, and forgets the keys whose number is 0.
+type counts[K comparable] struct {
+	mu    sync.Mutex
+	byKey map[K]int64 // guarded by mu
+}
+
+func (c *counts[K]) add(key K, by int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch n := c.byKey[key] + by; {
+	case n == 0:
+		delete(c.byKey, key)
+	case c.byKey == nil:
+		c.byKey = map[K]int64{key: n}
+	default:
+		c.byKey[key] = n
+	}
+}
+
+func (c *counts[K]) of(key K) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byKey[key]
+}
+
+func (u *usage) countConnection(s *Session, by int64) {
+	if !s.operator {
+		u.vhostConnections.add(s.Vhost.Number, by)
+		u.userConnections.add(s.Client.User, by)
+	}
+}
+
+func (u *usage) countChannel(s *Session, by int64) {
+	if !s.operator {
+		u.userChannels.add(s.Client.User, by)
+	}
+}
+
 // admitConnection refuses a connection if its vhost or user has reached the connection limit. The
 // caller holds mu.
 func (l *leadership) admitConnection(s *Session) error {
 	machine, user := l.broker.machine, s.Client.User
 	ofVhost, ofUser := machine.VhostLimits(s.Vhost.Number).Connections, machine.UserLimits(user).Connections
-	if s.operator || ofVhost < 0 && ofUser < 0 {
+	if s.operator {
 		return nil
 	}
-	var inVhost, byUser int64
-	for _, other := range l.sessions {
-		if other.operator {
-			continue
-		}
-		if other.Vhost.Number == s.Vhost.Number {
-			inVhost++
-		}
-		if other.Client.User == user {
-			byUser++
-		}
-	}
+	inVhost, byUser := l.usage.vhostConnections.of(s.Vhost.Number), l.usage.userConnections.of(user)
 	switch {
 	case ofVhost >= 0 && inVhost >= ofVhost:
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - access to vhost '%s' refused for user '%s': connection limit (%d) is reached",
@@ -93,24 +129,7 @@ func (l *leadership) admitConnection(s *Session) error {
 func (l *leadership) admitChannel(by *Session) error {
 	user := by.Client.User
 	limit := l.broker.machine.UserLimits(user).Channels
-	if limit < 0 || by.operator {
-		return nil
-	}
-	var others []*Session
-	l.mu.Lock()
-	for _, s := range l.sessions {
-		if s.Client.User == user && !s.operator {
-			others = append(others, s)
-		}
-	}
-	l.mu.Unlock()
-	var open int64
-	for _, s := range others {
-		s.mu.Lock()
-		open += int64(len(s.channels))
-		s.mu.Unlock()
-	}
-	if open >= limit {
+	if limit >= 0 && !by.operator && l.usage.userChannels.of(user) >= limit {
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
 			user, limit)
 	}

@@ -137,11 +137,13 @@ func (s *Session) Close() {
 		_ = s.submissions.Submit(context.Background(), false, gone) // or else the next leader cleans up
 	}
 	s.end("")
+	s.closeChannels() // one that was opened meanwhile would count towards the user's limit forever
 	l := s.leadership
 	l.statistics.closeSession(s)
 	l.mu.Lock()
 	if l.sessions[s.ID] == s {
 		delete(l.sessions, s.ID)
+		l.usage.countConnection(s, -1)
 		s.reportConnection(fsm.EventConnectionClosed)
 	}
 	l.mu.Unlock()
@@ -174,6 +176,7 @@ func (s *Session) addChannel(id uint32) *Channel {
 	s.channels[id] = ch
 	s.reportChannel(fsm.EventChannelCreated, id)
 	s.leadership.broker.stats.channels.Add(1)
+	s.leadership.usage.countChannel(s, 1)
 	return ch
 }
 
@@ -184,6 +187,7 @@ func (s *Session) removeChannel(ch *Channel) {
 		delete(s.channels, ch.ID)
 		s.reportChannel(fsm.EventChannelClosed, ch.ID)
 		s.leadership.broker.stats.channels.Add(-1)
+		s.leadership.usage.countChannel(s, -1)
 	}
 }
 

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -350,7 +352,8 @@ func (s *Session) PutVhost(ctx context.Context, name string) (err error) {
 }
 
 // DeleteVhost deletes a virtual host with its contents and ends its sessions, possibly including
-// this one. answer is called after the deletion and before the sessions end.
+// this one. answer is called after the deletion and before the sessions end. A large vhost is
+// emptied in steps first, so after an error it may remain with part of its contents.
 func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (err error) {
 	defer s.audit("vhost.delete", &err, slog.String("vhost", name))
 	if err := s.require(auth.Administrator); err != nil {
@@ -358,7 +361,7 @@ func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (
 	}
 	info, found := s.leadership.broker.machine.Vhost(name)
 	s.Answering(func() {
-		if _, err = s.submissions.Call(ctx, fsm.DeleteVhost{Name: name}); err == nil {
+		if err = s.deleteVhost(ctx, name, info.Number); err == nil {
 			answer()
 		}
 	})
@@ -370,4 +373,31 @@ func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (
 			func(other *Session) bool { return other.Vhost.Number == info.Number })
 	}
 	return nil
+}
+
+// deleteVhost deletes a vhost. It first deletes the objects of a large one, a log entry at a time,
+// until the rest no longer delays other clients or clients declare objects as fast.
+func (s *Session) deleteVhost(ctx context.Context, name string, number uint64) error {
+	l, queue := s.leadership, s.submissions
+	for before := math.MaxInt; ; {
+		commands, objects := l.broker.machine.DeletionStep(number)
+		if len(commands) == 0 || objects >= before {
+			_, err := queue.Call(ctx, fsm.DeleteVhost{Name: name})
+			return err
+		}
+		if before = objects; queue == s.submissions { // a client that disconnects must not leave half a vhost
+			ctx, queue = context.WithoutCancel(ctx), l.proposer.NewQueue()
+			queue.SetOwner(proposer.Owner{User: s.Client.User})
+		}
+		all := make([]proposer.Submission, len(commands))
+		for i, c := range commands {
+			all[i] = proposer.NewSubmission(c, nil)
+		}
+		if err := queue.Submit(ctx, true, all...); err != nil {
+			return err
+		}
+		if err := queue.Wait(ctx); err != nil {
+			return err
+		}
+	}
 }

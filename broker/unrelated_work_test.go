@@ -1,0 +1,97 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+func TestLargeVhostIsDeletedInSteps(t *testing.T) {
+	const queues, exchanges = 3000, 21_000
+	a := startNode(t, Config{})
+	s := a.connect().session
+	check(t, s.PutVhostSettings(testContext(t), "/", fsm.VhostSettings{Protected: true}))
+	for i := range exchanges {
+		name := fmt.Sprint(i)
+		if s.submissions.Post(fsm.PutExchange{Vhost: 1, Name: name, Type: "fanout"}); i < queues {
+			s.submissions.Post(fsm.PutQueue{Vhost: 1, Name: name, Exclusive: i%2 == 0, Owner: s.ID})
+			s.submissions.Post(fsm.PutBinding{Vhost: 1, Source: name, Destination: name, Session: s.ID})
+		}
+	}
+	check(t, s.Settled(testContext(t)))
+	wantError(t, s.DeleteVhost(testContext(t), "/", nil), fsm.PreconditionFailed,
+		"PRECONDITION_FAILED - virtual host '/' is protected from deletion")
+	if n := a.machine.Totals().Queues; n != queues {
+		t.Fatalf("a protected vhost has %d of %d queues left", n, queues)
+	}
+	check(t, s.PutVhostSettings(testContext(t), "/", fsm.VhostSettings{}))
+
+	ctx, cancel := context.WithCancel(testContext(t))
+	defer cancel()
+	left, largest := queues, 0
+	a.gate.Lock()
+	a.applied = func() {
+		if n := a.machine.Totals().Queues; n < left {
+			left, largest = n, max(largest, left-n)
+			cancel() // the deletion goes on without its client
+		}
+	}
+	a.gate.Unlock()
+	check(t, s.DeleteVhost(ctx, "/", func() {
+		a.gate.Lock()
+		defer a.gate.Unlock()
+		if _, found := a.machine.Vhost("/"); found || largest > queues/2 {
+			t.Errorf("vhost exists: %t; one entry deleted %d queues", found, largest)
+		}
+	}))
+}
+
+func TestPolicySuspendsOnlyQueuesThatItMayLimit(t *testing.T) {
+	w := startNode(t, Config{}).connect()
+	for i, name := range []string{"limited", "other"} {
+		w.declare(Queue{Name: name})
+		w.consume(w.channel(uint32(i+1)), Consumer{Queue: name, Tag: name})
+	}
+	for _, p := range []fsm.PutPolicy{
+		{Name: "ttl", ApplyTo: "all", Priority: 1, Definition: []byte("\x0bmessage-ttlb\x64")},
+		{Name: "limit", Pattern: "limited", ApplyTo: "all", Definition: []byte("\x0amax-lengthb\x01")},
+	} {
+		_, err := w.session.PutPolicy(testContext(t), p)
+		check(t, err)
+	}
+	check(t, w.session.DeletePolicy(testContext(t), false, "ttl")) // which uncovers the limit
+	for name, want := range map[string]int{"limited": 2, "other": 0} {
+		_, d, err := w.session.findQueue(testContext(t), name)
+		check(t, err)
+		eventually(t, fmt.Sprintf("%d suspensions of queue %s", want, name), func() bool { return d.Thaws() == want })
+	}
+}
+
+func TestClosedSessionsAndChannelsLeaveNoUsage(t *testing.T) {
+	s := startNode(t, Config{}).connect().session
+	u := &s.leadership.usage
+	wantUsage := func(connections, channels int64) {
+		t.Helper()
+		got := [3]int64{u.vhostConnections.of(s.Vhost.Number), u.userConnections.of(s.Client.User), u.userChannels.of(s.Client.User)}
+		if got != [3]int64{connections, connections, channels} {
+			t.Errorf("got the counts %v, want %d connections and %d channels", got, connections, channels)
+		}
+	}
+	operator, err := s.leadership.broker.Operate(s.Client, "/")
+	check(t, err)
+	for _, session := range []*Session{s, operator} {
+		for id := range uint32(3) {
+			ch, err := session.Channel(id)
+			if check(t, err); id == 0 {
+				ch.Close()
+			}
+		}
+	}
+	wantUsage(1, 2)
+	operator.Close()
+	s.Close()
+	s.Close()
+	wantUsage(0, 0)
+}
