@@ -96,7 +96,7 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 			r = new(queueProgress)
 			dr.progress[number] = r
 		}
-		if wait := time.Until(r.skipUntil); wait > 0 {
+		if wait := dr.idleFor(number, r); wait > 0 {
 			sooner(wait)
 			continue
 		}
@@ -116,6 +116,18 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 	work.Wait()
 	dr.publishRetained()
 	return next
+}
+
+// idleFor returns how long a queue needs no step, provided that no further messages die.
+func (dr *deadLetterRouter) idleFor(number uint64, r *queueProgress) time.Duration {
+	wait := time.Until(r.skipUntil)
+	if wait > 0 || r.stuck.Len() == 0 {
+		return wait
+	}
+	if n, _ := dr.env.Machine.DyingLen(number); n != uint64(r.stuck.Len()) {
+		return 0
+	}
+	return time.Until(r.retryAt)
 }
 
 // Retained describes the dead letters that stay in their queue because no destination accepts them.

@@ -2,66 +2,82 @@ package sweep
 
 import (
 	"context"
-	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// releaseDelayed routes the delayed messages that are due. An fsm.Release command carries each
-// message to the queues that it is routed to at that time. Only due messages are read, in bounded
-// steps, so that a busy vhost does not delay the others.
-func (s *Sweeper) releaseDelayed(ctx context.Context, now int64, due []uint64) (r round) {
-	rests := map[uint64]time.Duration{} // by vhost: how long its queues rest if they are still due
-	for _, number := range due {
-		d := s.env.Machine.Deadlines(number)
-		if _, done := rests[d.Vhost]; !done && d.Release != 0 && d.Release <= now {
-			released, err := s.releaseBatch(ctx, d.Vhost, now)
-			r.handled += int(released)
-			switch {
-			case err != nil:
-				s.env.Logger.Error("failed to read delayed messages; they stay delayed until the read succeeds or another node repairs them",
-					"vhost", d.Vhost, "error", err)
-				rests[d.Vhost] = corruptionRetry
-			case released == 0:
-				rests[d.Vhost] = overdueInterval
-			default:
-				rests[d.Vhost] = 0
+// release is one batch of a vhost's due messages.
+type release struct {
+	vhost   uint64
+	wasDue  bool
+	results chan fsm.Result // receives one result per message; its capacity is their number
+	err     error           // of reading the messages
+}
+
+// releaseDelayed routes the delayed messages that are due in the given vhosts. An fsm.Release
+// command carries each message to the queues that it is routed to at that time. Each vhost gets one
+// bounded batch per round, so that a busy one does not delay the others, and small batches share a
+// log entry.
+func (s *Sweeper) releaseDelayed(ctx context.Context, now int64, vhosts []uint64) (r round) {
+	for len(vhosts) > 0 && ctx.Err() == nil {
+		var batches []release
+		for n := 0; n < releaseStep && len(vhosts) > 0; vhosts = vhosts[1:] {
+			b := release{vhost: vhosts[0]}
+			if at := s.env.Machine.NextRelease(b.vhost); at != 0 && at <= now {
+				b.wasDue = true
+				b.results, b.err = s.releaseBatch(ctx, b.vhost, now)
 			}
-			d.Release = s.env.Machine.Deadlines(number).Release
+			batches, n = append(batches, b), n+cap(b.results)
 		}
-		notBefore := int64(0)
-		if d.Release != 0 && d.Release <= now {
-			notBefore = now + rests[d.Vhost].Milliseconds()
-			r.backlog = r.backlog || notBefore == now
+		for _, b := range batches {
+			s.finishRelease(ctx, now, b, &r)
 		}
-		s.release.finish(number, d.Release, notBefore)
 	}
 	return r
 }
 
-// releaseBatch routes one batch of a vhost's due messages in order of due time, and waits until
-// that is applied. It returns their number and any read error.
-func (s *Sweeper) releaseBatch(ctx context.Context, vhost uint64, now int64) (released uint64, err error) {
+// releaseBatch submits one batch of a vhost's due messages in order of due time. It returns the
+// channel for their results and any read error.
+func (s *Sweeper) releaseBatch(ctx context.Context, vhost uint64, now int64) (chan fsm.Result, error) {
 	due, err := s.env.Machine.ReadDue(vhost, now, releaseStep, dispatch.ReadAheadBytes)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	results := make(chan fsm.Result, len(due))
 	for i := range due {
 		if err := s.submitMessage(ctx, &due[i].Message, func(p fsm.Publish) fsm.Command {
 			return &fsm.Release{Queue: due[i].Queue, Sequence: due[i].Sequence, Message: p}
 		}, func(r fsm.Result) { results <- r }); err != nil {
-			return 0, nil // the leadership has ended
+			return nil, nil // the leadership has ended
 		}
 	}
-	for range due {
+	return results, nil
+}
+
+// finishRelease waits until a batch is applied, and sets the time of its vhost's next check.
+func (s *Sweeper) finishRelease(ctx context.Context, now int64, b release, r *round) {
+	released := 0
+	for range cap(b.results) {
 		select {
-		case r := <-results:
-			released += r.Messages
+		case result := <-b.results:
+			released += int(result.Messages)
 		case <-ctx.Done():
-			return 0, nil
+			return
 		}
 	}
-	return released, nil
+	r.handled += released
+	next, notBefore := s.env.Machine.NextRelease(b.vhost), int64(0)
+	switch {
+	case b.err != nil:
+		s.env.Logger.Error("failed to read delayed messages; they stay delayed until the read succeeds or another node repairs them",
+			"vhost", b.vhost, "error", b.err)
+		notBefore = now + corruptionRetry.Milliseconds()
+	case next == 0 || next > now:
+	case released == 0 && b.wasDue:
+		notBefore = now + overdueInterval.Milliseconds()
+	default:
+		r.backlog = true
+	}
+	s.release.finish(b.vhost, next, notBefore)
 }

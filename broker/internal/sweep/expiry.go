@@ -13,13 +13,19 @@ import (
 func (s *Sweeper) ExpireOnce(ctx context.Context) {
 	s.addDeadlines(s.env.Machine.AllDeadlines())
 	now := s.env.Clock.Now()
-	s.expireMessages(ctx, now, s.expiry.take(now))
+	var rounds [][]uint64
+	for due := s.expiry.take(now); len(due) > 0; due = s.expiry.take(now) {
+		rounds = append(rounds, due)
+	}
+	for _, due := range rounds {
+		s.expireMessages(ctx, now, due)
+	}
 }
 
 // expiryCheck is the check of one queue for expired messages.
 type expiryCheck struct {
 	queue    uint64
-	selected bool        // there were expired messages that no consumer holds
+	selected uint64      // expired messages that no consumer holds
 	unacked  uint64      // deliveries that the selection had to pass over
 	removed  chan uint64 // receives the number of removed messages; nil if no command was submitted
 }
@@ -28,9 +34,10 @@ type expiryCheck struct {
 // are applied. Dispatchers check TTLs themselves, so no expired message is delivered meanwhile.
 func (s *Sweeper) expireMessages(ctx context.Context, now int64, due []uint64) (r round) {
 	checks := make([]expiryCheck, len(due))
+	removals := removals{system: s.env.System}
 	for i, number := range due {
 		checks[i].queue = number
-		if err := s.beginExpiry(ctx, now, &checks[i]); err != nil {
+		if s.beginExpiry(ctx, now, &checks[i]) != nil || removals.add(ctx, checks[i].selected) != nil {
 			return r // the leadership has ended
 		}
 	}
@@ -67,8 +74,10 @@ func (s *Sweeper) beginExpiry(ctx context.Context, now int64, c *expiryCheck) er
 		c.unacked, _ = d.Counts()
 	}
 	prepare := s.prepareExpiry(c.queue, last, thaws)
-	c.selected = len(prepare().(*fsm.Expire).Runs) > 0
-	if refreshAt, ok := s.overdue[c.queue]; !c.selected && (!ok || now < refreshAt) {
+	for _, run := range prepare().(*fsm.Expire).Runs {
+		c.selected += run.To - run.From + 1
+	}
+	if refreshAt, ok := s.overdue[c.queue]; c.selected == 0 && (!ok || now < refreshAt) {
 		return nil
 	}
 	delete(s.overdue, c.queue)
@@ -90,7 +99,7 @@ func (s *Sweeper) rescheduleExpiry(now int64, c expiryCheck, removed uint64) {
 	}
 	// Every change of an overdue queue asks for another check. Limit the cost of those checks.
 	rest := min(int64(c.unacked/unackedPerMilli), overdueInterval.Milliseconds())
-	if c.selected {
+	if c.selected > 0 {
 		rest = max(rest, maxPause.Milliseconds())
 	}
 	if next = s.env.Machine.ExpiryAfter(c.queue, now); next == 0 || next > s.overdue[c.queue] {

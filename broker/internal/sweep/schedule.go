@@ -15,7 +15,8 @@ const never = math.MaxInt64
 
 // schedule holds the time at which a task must next check each queue, in Unix ms on the batch
 // clock. A time may be too early, because only the task moves it later. Operations take logarithmic
-// time per queue. Safe for concurrent use.
+// time per queue. The schedule of delayed messages lists vhosts in place of queues. Safe for
+// concurrent use.
 type schedule struct {
 	sooner chan struct{} // capacity 1; signals that the earliest time has become earlier
 
@@ -71,12 +72,12 @@ func (s *schedule) advance(c *check, at int64) {
 	}
 }
 
-// take returns the queues that are due at now, earliest first. The caller must call finish for
-// each.
+// take returns up to roundQueues queues that are due at now, earliest first. The caller must call
+// finish for each.
 func (s *schedule) take(now int64) (queues []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.order) > 0 && s.order[0].at <= now {
+	for len(s.order) > 0 && s.order[0].at <= now && len(queues) < roundQueues {
 		queues = append(queues, s.order[0].queue)
 		s.order[0].at = never
 		heap.Fix(&s.order, 0)
@@ -135,7 +136,9 @@ func (s *schedule) run(ctx context.Context, clock *proposer.Clock,
 		now := clock.Now()
 		var sooner <-chan struct{}
 		if due := s.take(now); len(due) > 0 {
-			timer.Reset(work(ctx, now, due).pause())
+			r := work(ctx, now, due)
+			r.backlog = r.backlog || len(due) == roundQueues
+			timer.Reset(r.pause())
 		} else {
 			// The batch clock may run 10% fast, so the timer covers only 90% of the remaining time.
 			left := time.Duration(min(s.earliest()-now, maxSleep.Milliseconds()))

@@ -26,7 +26,9 @@ const (
 	throttledRate       = 1 << 20 // bytes per second that are moved while publishes are blocked
 	trimStep            = 4096    // messages that one Trim command drops
 	releaseStep         = 1024    // delayed messages in flight at once
-	deleteStep          = 1000    // deletions of unused queues in flight at once
+	roundQueues         = 1000    // queues that a task checks in one round
+	maxRemoving         = 32_768  // messages after which a task waits for its Expire or Trim commands
+	minRemoval          = 16      // messages that such a command counts as at least
 	unackedPerMilli     = 100     // unacknowledged messages that delay the next check of an overdue queue by 1 ms
 	expireBytes         = 4096    // estimated size of an Expire command
 
@@ -113,7 +115,6 @@ func (s *Sweeper) Applied(a *fsm.Applied) {
 	for _, number := range a.Deleted {
 		s.expiry.expedite(number)
 		s.unused.expedite(number)
-		s.release.expedite(number)
 	}
 }
 
@@ -121,7 +122,7 @@ func (s *Sweeper) addDeadlines(deadlines []fsm.Deadlines) {
 	for _, d := range deadlines {
 		s.expiry.add(d.Queue, d.Expiry)
 		s.unused.add(d.Queue, d.Unused)
-		s.release.add(d.Queue, d.Release)
+		s.release.add(d.Vhost, d.Release)
 	}
 }
 

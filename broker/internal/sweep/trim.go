@@ -3,6 +3,7 @@ package sweep
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -10,14 +11,18 @@ import (
 // until ctx ends.
 func (s *Sweeper) trimQueues(ctx context.Context) {
 	for {
-		for _, number := range s.env.Machine.Overfull() {
-			for more := true; more; {
-				r, err := s.env.System.Call(ctx, &fsm.Trim{Queue: number, Limit: trimStep})
-				if err != nil {
-					break
-				}
-				more = r.Messages == trimStep
+		overfull, removals := s.env.Machine.Overfull(), removals{system: s.env.System}
+		for _, number := range overfull {
+			s.env.System.Post(&fsm.Trim{Queue: number, Limit: trimStep})
+			if removals.add(ctx, min(s.env.Machine.Occupancy(number).Messages, trimStep)) != nil {
+				return
 			}
+		}
+		if len(overfull) > 0 {
+			if s.env.System.Wait(ctx) != nil {
+				return
+			}
+			continue
 		}
 		select {
 		case <-s.overfull:
@@ -25,4 +30,21 @@ func (s *Sweeper) trimQueues(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// removals lets the commands of many queues share a log entry, but bounds the messages that the
+// entry removes.
+type removals struct {
+	system   *proposer.Queue
+	messages uint64 // removed by the commands since the last wait
+}
+
+// add counts a submitted command, and waits for all of them at maxRemoving messages. It fails only
+// when the leadership ends.
+func (r *removals) add(ctx context.Context, messages uint64) error {
+	if r.messages += max(messages, minRemoval); r.messages < maxRemoving {
+		return nil
+	}
+	r.messages = 0
+	return r.system.Wait(ctx)
 }

@@ -24,11 +24,12 @@ func (s *Sweeper) deleteUnused(ctx context.Context, now int64, due []uint64) (r 
 		if d.Unused != 0 && d.Unused <= now {
 			s.env.System.Post(fsm.DeleteUnused{Queue: number, Since: d.UnusedSince})
 			d.Unused = 0 // if the queue survives, the use that saved it schedules it again
-			if r.handled++; r.handled%deleteStep == 0 {
-				_ = s.env.System.Wait(ctx) // fails only when the leadership ends
-			}
+			r.handled++
 		}
 		s.unused.finish(number, d.Unused, 0)
+	}
+	if len(due) == roundQueues { // the next round follows at once
+		_ = s.env.System.Wait(ctx) // fails only when the leadership ends
 	}
 	return r
 }
