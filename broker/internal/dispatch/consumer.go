@@ -40,6 +40,9 @@ type Consumer struct {
 	cancelled bool
 	share     *creditShare // nil unless the queue has a length limit and claims messages for this consumer
 	parked    atomic.Bool  // the consumer could not take a message, and is skipped until unpark is called
+	listed    bool         // the consumer is in window.parked
+
+	block *consumerBlock // nil unless the consumer has joined; written under the dispatcher's lock too
 }
 
 // Unacked returns the number of deliveries that use the consumer's credit. The caller holds the
@@ -78,9 +81,13 @@ func (c *Consumer) ready() bool {
 	w := c.window
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	ready := !c.cancelled && c.hasCredit() && c.Sink.Writable()
-	c.parked.Store(!ready)
-	return ready
+	if !c.cancelled && c.hasCredit() && c.Sink.Writable() {
+		return true
+	}
+	c.parked.Store(true)
+	c.block.countUnparked(-1)
+	w.noteParked(c)
+	return false
 }
 
 // hasCredit reports whether the prefetch counts allow another delivery. An auto-ack consumer uses
@@ -93,7 +100,10 @@ func (c *Consumer) hasCredit() bool {
 
 // unpark makes the dispatcher consider the consumer again. The caller holds the window's lock.
 func (c *Consumer) unpark() {
-	c.parked.Store(false)
+	if c.parked.Load() {
+		c.parked.Store(false)
+		c.block.countUnparked(1)
+	}
 	c.Dispatcher.Wake()
 }
 

@@ -3,11 +3,12 @@ package dispatch
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 )
 
 // roundRobin selects the next consumer of a queue: it rotates among the highest-priority consumers
-// that can take a message. A selection takes time linear in the number of busy consumers that it
-// skips. The zero value is empty. Guarded by the dispatcher's mu.
+// that can take a message. A selection skips busy consumers a block at a time. The zero value is
+// empty. Guarded by the dispatcher's mu; add and remove also take the lock of the consumer's window.
 type roundRobin struct {
 	levels []level // consumers by priority, highest first; no level is empty
 	n      int
@@ -15,10 +16,39 @@ type roundRobin struct {
 
 // level holds the consumers of one priority in joining order.
 type level struct {
-	priority  int64
+	priority int64
+	blocks   []*consumerBlock // none is empty
+	next     position         // where pick starts; may be just past the end of a block
+	picked   position         // what pick last returned
+}
+
+// position locates a consumer in its level.
+type position struct{ block, index int }
+
+// blockConsumers is the capacity of a consumerBlock.
+const blockConsumers = 64
+
+// consumerBlock holds consumers that joined one after another.
+type consumerBlock struct {
 	consumers []*Consumer
-	next      int // index at which pick starts
-	picked    int // index that pick last returned
+	unparked  atomic.Int32 // consumers that are not parked; changed under the lock of their windows
+}
+
+// moveTo makes b, which may be nil, the block that counts the consumer.
+func (c *Consumer) moveTo(b *consumerBlock) {
+	c.window.mu.Lock()
+	defer c.window.mu.Unlock()
+	if !c.parked.Load() {
+		c.block.countUnparked(-1)
+		b.countUnparked(1)
+	}
+	c.block = b
+}
+
+func (b *consumerBlock) countUnparked(by int32) {
+	if b != nil {
+		b.unparked.Add(by)
+	}
 }
 
 func (t *roundRobin) find(priority int64) (i int, found bool) {
@@ -30,7 +60,13 @@ func (t *roundRobin) add(c *Consumer) {
 	if !found {
 		t.levels = slices.Insert(t.levels, i, level{priority: c.Priority})
 	}
-	t.levels[i].consumers = append(t.levels[i].consumers, c)
+	l := &t.levels[i]
+	if n := len(l.blocks); n == 0 || len(l.blocks[n-1].consumers) == blockConsumers {
+		l.blocks = append(l.blocks, new(consumerBlock))
+	}
+	b := l.blocks[len(l.blocks)-1]
+	b.consumers = append(b.consumers, c)
+	c.moveTo(b)
 	t.n++
 }
 
@@ -41,16 +77,26 @@ func (t *roundRobin) remove(c *Consumer) bool {
 		return false
 	}
 	l := &t.levels[i]
-	at := slices.Index(l.consumers, c)
-	if at < 0 {
+	b := c.block
+	at := position{block: slices.Index(l.blocks, b)}
+	if at.block < 0 {
 		return false
 	}
-	l.consumers = slices.Delete(l.consumers, at, at+1)
-	if l.next > at {
-		l.next--
+	at.index = slices.Index(b.consumers, c)
+	b.consumers = slices.Delete(b.consumers, at.index, at.index+1)
+	c.moveTo(nil)
+	if l.next.block == at.block && l.next.index > at.index {
+		l.next.index--
 	}
-	if len(l.consumers) == 0 {
+	if len(b.consumers) == 0 {
+		if l.blocks = slices.Delete(l.blocks, at.block, at.block+1); l.next.block > at.block {
+			l.next.block--
+		}
+	}
+	if len(l.blocks) == 0 {
 		t.levels = slices.Delete(t.levels, i, i+1)
+	} else if last := len(l.blocks) - 1; l.next.block > last {
+		l.next = position{last, len(l.blocks[last].consumers)}
 	}
 	t.n--
 	return true
@@ -60,13 +106,24 @@ func (t *roundRobin) remove(c *Consumer) bool {
 // advance is called.
 func (t *roundRobin) pick() *Consumer {
 	for i := range t.levels {
-		l := &t.levels[i]
-		for n := range l.consumers {
-			at := (l.next + n) % len(l.consumers)
-			if c := l.consumers[at]; c.ready() {
+		if c := t.levels[i].pick(); c != nil {
+			return c
+		}
+	}
+	return nil
+}
+
+func (l *level) pick() *Consumer {
+	at := l.next
+	for range len(l.blocks) + 1 { // the first block comes again, for the consumers before l.next
+		for b := l.blocks[at.block]; at.index < len(b.consumers) && b.unparked.Load() > 0; at.index++ {
+			if c := b.consumers[at.index]; c.ready() {
 				l.picked = at
 				return c
 			}
+		}
+		if at = (position{block: at.block + 1}); at.block == len(l.blocks) {
+			at.block = 0
 		}
 	}
 	return nil
@@ -75,7 +132,8 @@ func (t *roundRobin) pick() *Consumer {
 // advance moves the rotation past c, which pick has just returned.
 func (t *roundRobin) advance(c *Consumer) {
 	if i, found := t.find(c.Priority); found {
-		t.levels[i].next = t.levels[i].picked + 1
+		l := &t.levels[i]
+		l.next = position{l.picked.block, l.picked.index + 1}
 	}
 }
 
@@ -84,14 +142,16 @@ func (t *roundRobin) first() *Consumer {
 	if len(t.levels) == 0 {
 		return nil
 	}
-	return t.levels[0].consumers[0]
+	return t.levels[0].blocks[0].consumers[0]
 }
 
 // all returns every consumer.
 func (t *roundRobin) all() []*Consumer {
 	list := make([]*Consumer, 0, t.n)
 	for _, l := range t.levels {
-		list = append(list, l.consumers...)
+		for _, b := range l.blocks {
+			list = append(list, b.consumers...)
+		}
 	}
 	return list
 }

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"container/heap"
 	"context"
+	"iter"
 	"math"
 	"slices"
 
@@ -15,6 +16,27 @@ const (
 	maxMerged = 1024 // deliveries per command
 	runBytes  = 20   // maximum bytes that one more delivery adds
 )
+
+// maxSettled is the number of deliveries beyond which a settlement is split. The size of each
+// command then keeps a log entry from settling more than a few times as many.
+const maxSettled = 16_384
+
+// split yields the parts of a settlement in order of sequence, each with a share of the consumers.
+func split(sequences []uint64, consumers []*Consumer) iter.Seq2[[]uint64, []*Consumer] {
+	return func(yield func([]uint64, []*Consumer) bool) {
+		if len(sequences) > maxSettled {
+			sequences = slices.Sorted(slices.Values(sequences))
+		}
+		for len(sequences) > maxSettled {
+			n := min(len(consumers), maxSettled)
+			if !yield(sequences[:maxSettled], consumers[:n]) {
+				return
+			}
+			sequences, consumers = sequences[maxSettled:], consumers[n:]
+		}
+		yield(sequences, consumers)
+	}
+}
 
 // settlement is a settle command into which the session's later settlements of the same queue and
 // kind are merged, until it is placed in a log entry. A client that acknowledges messages one by
@@ -33,6 +55,12 @@ type settlement struct {
 // backpressure, because the number of deliveries already bounds it.
 func (d *Dispatcher) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*Consumer, sequences ...uint64) {
 	d.TrackRequeue(kind, sequences, 1)
+	for sequences, consumers := range split(sequences, consumers) {
+		d.submitSettlement(q, kind, consumers, sequences)
+	}
+}
+
+func (d *Dispatcher) submitSettlement(q *proposer.Queue, kind fsm.SettleKind, consumers []*Consumer, sequences []uint64) {
 	if q.Merge(func(open proposer.Mergeable) (bytes int, ok bool) {
 		s, ok := open.(*settlement)
 		if !ok || s.dispatcher != d || s.kind != kind || len(s.sequences) >= maxMerged {
@@ -118,17 +146,25 @@ func (d *Dispatcher) TrackRequeue(kind fsm.SettleKind, sequences []uint64, by in
 	d.balance()
 }
 
-// SettleAndNotify is like Settle, but uses a command of its own and calls done with the result. If
-// it returns an error, done is not called.
+// SettleAndNotify is like Settle, but uses commands of its own and calls done with the result of
+// the last. If it returns an error, done is not called.
 func (d *Dispatcher) SettleAndNotify(q *proposer.Queue, kind fsm.SettleKind, sequences []uint64,
 	consumers []*Consumer, done func(fsm.Result)) error {
 	d.TrackRequeue(kind, sequences, 1)
-	c := &fsm.Settle{Queue: d.queue.Number, Kind: kind, Runs: ToRuns(sequences)}
-	applied := proposer.CompleterFunc(func(r fsm.Result) {
-		d.finishSettle(r, kind, sequences, consumers)
-		done(r)
-	})
-	return q.Submit(context.Background(), false, proposer.NewSubmission(c, applied))
+	all, left := make([]proposer.Submission, 0, 1), len(sequences)
+	for sequences, consumers := range split(sequences, consumers) {
+		left -= len(sequences)
+		last := left == 0
+		s := proposer.NewSubmission(&fsm.Settle{Queue: d.queue.Number, Kind: kind, Runs: ToRuns(sequences)},
+			proposer.CompleterFunc(func(r fsm.Result) {
+				if d.finishSettle(r, kind, sequences, consumers); last {
+					done(r)
+				}
+			}))
+		s.Last = !last // a run is small however many deliveries it settles
+		all = append(all, s)
+	}
+	return q.Submit(context.Background(), false, all...)
 }
 
 // finishSettle handles the result of a settle command. If it failed, only the credit is released.

@@ -8,10 +8,10 @@ import "sync"
 // A Window is guarded by a mutex of its owner, so that a delivery updates the credit and the
 // owner's state under one lock. All methods require that lock.
 type Window struct {
-	mu        *sync.Mutex
-	limit     uint32 // shared prefetch limit; 0 for none
-	used      int    // unacknowledged deliveries to consumers, including requeues in flight
-	consumers map[*Consumer]struct{}
+	mu     *sync.Mutex
+	limit  uint32                 // shared prefetch limit; 0 for none
+	used   int                    // unacknowledged deliveries to consumers, including requeues in flight
+	parked map[*Consumer]struct{} // the consumers that have been parked since the last Unpark
 
 	shares        map[*Dispatcher]*creditShare // credit offered to each queue with a length limit
 	creditChanged map[*Dispatcher]struct{}     // queues whose credit changed since the last UnlockAndClaim
@@ -21,18 +21,12 @@ type Window struct {
 func NewWindow(mu *sync.Mutex) *Window { return &Window{mu: mu} }
 
 // Add adds a consumer that has not joined its dispatcher yet.
-func (w *Window) Add(c *Consumer) {
-	if w.consumers == nil {
-		w.consumers = map[*Consumer]struct{}{}
-	}
-	c.window = w
-	w.consumers[c] = struct{}{}
-}
+func (w *Window) Add(c *Consumer) { c.window = w }
 
 // Remove stops deliveries to a consumer immediately. Its unacknowledged deliveries keep using
 // credit. The caller must still call Dispatcher.Leave, after releasing the lock.
 func (w *Window) Remove(c *Consumer) {
-	delete(w.consumers, c)
+	delete(w.parked, c)
 	c.cancelled = true
 }
 
@@ -49,12 +43,33 @@ func (w *Window) SetLimit(limit uint32) {
 	w.Unpark()
 }
 
+// noteParked records that Unpark must resume a consumer.
+func (w *Window) noteParked(c *Consumer) {
+	if c.listed || c.cancelled {
+		return
+	}
+	if w.parked == nil {
+		w.parked = map[*Consumer]struct{}{}
+	}
+	w.parked[c], c.listed = struct{}{}, true
+}
+
+// maxReusedParked is the largest Window.parked that is reused. Iterating over a map takes time
+// proportional to the largest size that it ever had.
+const maxReusedParked = 8
+
 // Unpark makes the dispatchers consider all consumers of the window again, for example after their
-// connection has become writable. The caller holds the lock.
+// connection has become writable. It does not wake the queues that had nothing to deliver. The
+// caller holds the lock.
 func (w *Window) Unpark() {
-	for c := range w.consumers {
+	for c := range w.parked {
+		c.listed = false
 		c.unpark()
 	}
+	if len(w.parked) > maxReusedParked {
+		w.parked = nil
+	}
+	clear(w.parked)
 }
 
 // UnlockAndClaim releases the lock. For each length-limited queue whose consumers' credit changed,
