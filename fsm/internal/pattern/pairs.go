@@ -1,10 +1,6 @@
 package pattern
 
-import (
-	"regexp/syntax"
-	"slices"
-	"unicode/utf8"
-)
+import "regexp/syntax"
 
 // Pairs is a Bloom filter of the pairs of adjacent bytes in a text. Comparing the pairs of a name
 // with those that a pattern requires rules out most patterns in a nanosecond each.
@@ -29,10 +25,7 @@ func (p *Pattern) MayMatch(name *Pairs) bool {
 func requiredPairs(re *syntax.Regexp) (p Pairs) {
 	switch re.Op {
 	case syntax.OpLiteral:
-		// U+FFFD also matches invalid bytes, and is what a surrogate would be encoded as.
-		if text := string(re.Rune); re.Flags&syntax.FoldCase == 0 && !slices.Contains([]rune(text), utf8.RuneError) {
-			p = PairsOf(text)
-		}
+		p = PairsOf(exactText(re))
 	case syntax.OpCapture, syntax.OpPlus, syntax.OpConcat:
 		for _, sub := range re.Sub {
 			for w, word := range requiredPairs(sub) {

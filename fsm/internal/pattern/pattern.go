@@ -19,7 +19,8 @@ const (
 type Pattern struct {
 	plain    *regexp.Regexp // nil if the pattern is extended
 	extended *matcher
-	required Pairs // of the literal text that every match contains
+	literal  *literal // nil unless a comparison of bytes can take the place of plain
+	required Pairs    // of the literal text that every match contains
 }
 
 // SyntaxError reports a pattern that is malformed or uses an unsupported construct.
@@ -48,7 +49,7 @@ func Compile(text string) (*Pattern, error) {
 	if err != nil {
 		return nil, &SyntaxError{text, err}
 	}
-	return &Pattern{plain: plain, required: requiredPairs(tree)}, nil
+	return &Pattern{plain: plain, literal: asLiteral(tree), required: requiredPairs(tree)}, nil
 }
 
 func compileExtended(text string) (*Pattern, error) {
@@ -91,6 +92,9 @@ func (p *Pattern) Extended() bool { return p.plain == nil }
 // MatchString reports whether s contains a match of the pattern. As in package regexp, each byte of
 // invalid UTF-8 counts as U+FFFD.
 func (p *Pattern) MatchString(s string) bool {
+	if p.literal != nil && strings.IndexByte(s, '\n') < 0 {
+		return p.literal.match(s)
+	}
 	if p.plain != nil {
 		return p.plain.MatchString(s)
 	}
