@@ -129,7 +129,13 @@ func (s *Session) ownsObjects() bool {
 func (s *Session) Close() {
 	s.closeChannels()
 	s.submissions.Seal() // stop running requests from creating anything after the cleanup below
-	if owns := s.ownsObjects(); owns || s.attachment != nil {
+	owns := s.ownsObjects()
+	if owns {
+		for _, c := range s.leadership.broker.machine.ExclusiveDeletions(s.ID) {
+			s.submissions.Post(c)
+		}
+	}
+	if owns || s.attachment != nil {
 		gone := proposer.NewSubmission(fsm.ClientGone{Session: s.ID}, nil)
 		if gone.Lazy = !owns; s.attachment != nil {
 			gone.Operation = s.attachment.closeOp

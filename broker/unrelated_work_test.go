@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/warrenmq/warren/fsm"
@@ -12,6 +13,10 @@ func TestLargeVhostIsDeletedInSteps(t *testing.T) {
 	const queues, exchanges = 3000, 21_000
 	a := startNode(t, Config{})
 	s := a.connect().session
+	for level := range fsm.MaxFeatureLevel() {
+		_, err := s.submissions.Call(testContext(t), fsm.RaiseFeatureLevel{Level: level + 1})
+		check(t, err)
+	}
 	check(t, s.PutVhostSettings(testContext(t), "/", fsm.VhostSettings{Protected: true}))
 	for i := range exchanges {
 		name := fmt.Sprint(i)
@@ -30,22 +35,45 @@ func TestLargeVhostIsDeletedInSteps(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
-	left, largest := queues, 0
-	a.gate.Lock()
-	a.applied = func() {
-		if n := a.machine.Totals().Queues; n < left {
-			left, largest = n, max(largest, left-n)
-			cancel() // the deletion goes on without its client
-		}
-	}
-	a.gate.Unlock()
+	largest := a.watchDeletions(cancel) // the deletion goes on without its client
 	check(t, s.DeleteVhost(ctx, "/", func() {
-		a.gate.Lock()
-		defer a.gate.Unlock()
-		if _, found := a.machine.Vhost("/"); found || largest > queues/2 {
-			t.Errorf("vhost exists: %t; one entry deleted %d queues", found, largest)
+		if _, found := a.machine.Vhost("/"); found || largest.Load() > queues/2 {
+			t.Errorf("vhost exists: %t; one entry deleted %d queues", found, largest.Load())
 		}
 	}))
+}
+
+// watchDeletions calls deleted after each entry that deletes queues, and records the most that one
+// entry has deleted.
+func (a *testNode) watchDeletions(deleted func()) (largest *atomic.Int64) {
+	a.gate.Lock()
+	defer a.gate.Unlock()
+	left, largest := a.machine.Totals().Queues, new(atomic.Int64)
+	a.applied = func() {
+		if n := a.machine.Totals().Queues; n < left {
+			largest.Store(max(largest.Load(), int64(left-n)))
+			left = n
+			deleted()
+		}
+	}
+	return largest
+}
+
+func TestManyExclusiveQueuesAreDeletedInSteps(t *testing.T) {
+	const queues = 5000
+	a := startNode(t, Config{})
+	w := a.connect()
+	s := w.session
+	for i := range queues - 1 {
+		s.submissions.Post(fsm.PutQueue{Vhost: 1, Name: fmt.Sprint(i), Exclusive: true, Owner: s.ID})
+	}
+	w.declare(Queue{Exclusive: true})
+	largest := a.watchDeletions(func() {})
+	s.Close()
+	check(t, s.Settled(testContext(t)))
+	if left := a.machine.Totals().Queues; left > 0 || largest.Load() > queues/2 {
+		t.Errorf("%d queues are left, and one entry deleted %d", left, largest.Load())
+	}
 }
 
 func TestPolicySuspendsOnlyQueuesThatItMayLimit(t *testing.T) {

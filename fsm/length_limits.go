@@ -125,6 +125,7 @@ func (s *state) trim(q *queue, limit int) (dropped uint64) {
 // leaves excess messages for later Trim commands to drop.
 func (s *state) limitsChanged(q *queue) {
 	s.entry.limited = append(s.entry.limited, q.number)
+	q.vhost.catalog.count(q, q.counted)
 	delete(s.refusing, q.number)
 	if q.rules.refuses() {
 		s.refusing[q.number] = q

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -85,6 +86,22 @@ func (w *applyTimer) boundQueues(n int, adjust func(*PutQueue)) {
 	})
 }
 
+// request applies a command after the steps that the leader takes to keep it short.
+func (w *applyTimer) request(c Command) {
+	switch c := c.(type) {
+	case DeleteVhost:
+		v, _ := w.Vhost(c.Name)
+		for step, _ := w.DeletionStep(v.Number); len(step) > 0; step, _ = w.DeletionStep(v.Number) {
+			w.do(step...)
+		}
+	case ClientGone:
+		for step := range slices.Chunk(w.ExclusiveDeletions(c.Session), 2048) {
+			w.do(step...)
+		}
+	}
+	w.do(c)
+}
+
 // BenchmarkLongestApply reports, as apply-ms, the CPU time of the longest entry that one request
 // causes in a vhost with 10,000 and with 100,000 bound queues. Run it with -benchtime 1x.
 func BenchmarkLongestApply(b *testing.B) {
@@ -139,7 +156,7 @@ func BenchmarkLongestApply(b *testing.B) {
 					w.boundQueues(n, c.queue)
 					runtime.GC()
 					w.longest = 0
-					w.do(c.command)
+					w.request(c.command)
 					total += w.longest
 				}
 				b.ReportMetric(0, "ns/op")

@@ -183,6 +183,11 @@ func (s *state) removeQueue(q *queue) {
 	q.messages.Reset()
 }
 
+// deletion returns the command that deletes q unconditionally.
+func (q *queue) deletion() Command {
+	return DeleteQueue{Vhost: q.vhost.number, Name: q.name, Number: q.number, Session: q.owner}
+}
+
 func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 	v := s.vhosts[c.Vhost]
 	if v == nil {

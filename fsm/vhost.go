@@ -52,6 +52,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	if v.settings.Protected {
 		return refuse(PreconditionFailed, "virtual host '%s' is protected from deletion", c.Name)
 	}
+	v.catalog = catalog{} // rather than object by object
 	for _, q := range sortedQueues(v.queues) {
 		s.deleteQueue(q)
 	}
@@ -104,7 +105,7 @@ func (m *Machine) DeletionStep(vhost uint64) (commands []Command, objects int) {
 	}
 	budget := deletedPerStep
 	for _, q := range v.queues {
-		commands = append(commands, DeleteQueue{Vhost: vhost, Name: q.name, Number: q.number, Session: q.owner})
+		commands = append(commands, q.deletion())
 		if budget -= 1 + len(q.into); budget <= 0 {
 			return commands, objects
 		}
