@@ -149,17 +149,6 @@ func (s *state) filterDuplicates(queues []*queue, properties []byte, body uint64
 	return fresh, refused
 }
 
-// largestWindow returns the deduplication window with the most values. Ties go to the newest
-// exchange or queue.
-func (s *state) largestWindow() (largest *dedupWindow) {
-	for _, w := range s.windows {
-		if largest == nil || w.count() > largest.count() || w.count() == largest.count() && w.number > largest.number {
-			largest = w
-		}
-	}
-	return largest
-}
-
 // expireDedupEntries evicts a batch of expired deduplication values, so that idle exchanges and
 // queues release their memory too.
 func (s *state) expireDedupEntries() {

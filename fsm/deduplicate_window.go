@@ -9,7 +9,8 @@ import (
 )
 
 // dedupBlockSize is the number of values in one block of a deduplication window.
-const dedupBlockSize = 1024
+// It is small because each of very many queues may have a window with a few values.
+const dedupBlockSize = 32
 
 // dedupWindow holds the deduplication header values that an exchange or a queue has seen, in
 // arrival order. A duplicate does not refresh the position of its value.
@@ -25,6 +26,7 @@ type dedupWindow struct {
 	positions map[valueKey]uint64           // latest position of each value
 	sum       uint64                        // sum of the values' digests
 	heapIndex int                           // index in state.expiringWindows, if present
+	inBySize  int                           // index in state.windowsBySize plus one; 0 if not listed
 }
 
 // dedupEntry is the hash of a header value and the time at which it was seen, in Unix ms. In a
@@ -126,6 +128,7 @@ func (s *state) removeWindow(w *dedupWindow) {
 	}
 	s.dedupEntries -= w.count()
 	s.sum -= w.digest() + w.sum
+	s.windowResized(w, 0)
 }
 
 // hasExpiry reports whether the window has values that expire, and is therefore in
@@ -140,6 +143,7 @@ func (s *state) addDedupEntry(w *dedupWindow, r dedupEntry) {
 	w.sum += added
 	s.sum += w.digest() + added
 	s.dedupEntries++
+	s.windowResized(w, w.count())
 	if w.count() == 1 && w.hasExpiry() {
 		heap.Push(&s.expiringWindows, w)
 	}
@@ -165,6 +169,7 @@ func (s *state) dropOldestDedupEntry(w *dedupWindow) {
 	}
 	hadExpiry := w.hasExpiry()
 	w.first++
+	s.windowResized(w, w.count())
 	if w.first%dedupBlockSize == 0 {
 		w.blocks[0] = nil
 		w.blocks = w.blocks[1:]
@@ -187,6 +192,7 @@ func (s *state) clearWindow(w *dedupWindow) {
 	s.sum -= w.sum
 	w.blocks = slices.Delete(w.blocks, 0, int(w.next/dedupBlockSize-w.first/dedupBlockSize))
 	w.first, w.sum, w.positions = w.next, 0, map[valueKey]uint64{}
+	s.windowResized(w, 0)
 }
 
 // windowHeap is a min-heap of deduplication windows, ordered by when their oldest value expires.

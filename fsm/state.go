@@ -51,6 +51,7 @@ type state struct {
 	uploadBytes     uint64 // bytes received by unfinished uploads
 	interest        eventInterest
 	expiringWindows windowHeap
+	windowsBySize   windowsBySize
 	dedupEntries    uint64 // values in all deduplication windows
 	dedupLimit      uint64 // maxDedupEntries, unless a test lowers it
 	exchanges       cowlist.List[exchange]
