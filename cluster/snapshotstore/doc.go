@@ -11,5 +11,6 @@
 //
 // The directory's name ends in ".tmp" until all of its contents are durable, so a crash leaves
 // either a complete snapshot or none. Reading detects corruption in stream, layout and meta; linked
-// files must carry their own checksums. The package starts no goroutines.
+// files must carry their own checksums. The directory of an old snapshot with many links is reused
+// for a new one. The package starts no goroutines.
 package snapshotstore

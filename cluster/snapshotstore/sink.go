@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"os"
 	"path"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -34,7 +36,8 @@ type sink struct {
 	unsynced int    // bytes written to stream since the last fsync
 	buf      []byte
 	parts    []part
-	linked   map[string]bool // base names of the linked files
+	linked   links // the files that the snapshot refers to
+	unused   links // the links from the spare that it has not referred to yet
 	err      error
 	done     bool
 }
@@ -49,8 +52,11 @@ var (
 // begin creates the temporary directory for a snapshot. It cleans up after a failure, because
 // snapshots are retried repeatedly on a full disk.
 func (s *Store) begin(meta *raft.SnapshotMeta) (*sink, error) {
-	k := &sink{store: s, meta: meta, linked: make(map[string]bool), dir: path.Join(s.dir, meta.ID+tmpSuffix)}
-	err := s.fs.MkdirAll(path.Join(k.dir, filesDir), 0o750)
+	k := &sink{store: s, meta: meta, linked: make(links), dir: path.Join(s.dir, meta.ID+tmpSuffix)}
+	var err error
+	if k.unused, err = s.takeSpare(k.dir); err == nil {
+		err = s.fs.MkdirAll(path.Join(k.dir, filesDir), 0o750)
+	}
 	if err == nil {
 		k.stream, err = s.fs.OpenFile(path.Join(k.dir, streamFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o640)
 	}
@@ -114,7 +120,8 @@ func (k *sink) put(b []byte) {
 }
 
 // Refer appends ranges of a file to the snapshot by hard-linking the file. The bytes in the ranges
-// must already be synced and must never change. A file may be referred to several times.
+// must already be synced and must never change. A file may be referred to several times, and
+// its path must not name another file later in the life of the store.
 func (k *sink) Refer(file string, ranges [][2]int64) error {
 	if k.done {
 		return errSinkClosed
@@ -123,17 +130,33 @@ func (k *sink) Refer(file string, ranges [][2]int64) error {
 		return k.err
 	}
 	name := path.Base(file)
-	if !k.linked[name] {
-		if err := k.store.fs.Link(file, path.Join(k.dir, filesDir, name)); err != nil {
-			k.err = fmt.Errorf("link into snapshot: %w", err)
-			return k.err
-		}
-		k.linked[name] = true
+	if err := k.link(name, file); err != nil {
+		k.err = fmt.Errorf("link into snapshot: %w", err)
+		return k.err
 	}
 	p := part{file: name, ranges: ranges}
 	k.parts = append(k.parts, p)
 	k.meta.Size += p.size()
 	return nil
+}
+
+// link makes name a link to file, unless it already is one.
+func (k *sink) link(name, file string) error {
+	if k.linked[name] != "" {
+		return nil
+	}
+	from, exists := k.unused[name]
+	delete(k.unused, name)
+	if k.linked[name] = file; from == file {
+		return nil
+	}
+	to := path.Join(k.dir, filesDir, name)
+	if exists {
+		if err := k.store.fs.Remove(to); err != nil {
+			return err
+		}
+	}
+	return k.store.fs.Link(file, to)
 }
 
 // Close makes the snapshot durable and removes snapshots that are no longer retained. If it fails,
@@ -147,6 +170,9 @@ func (k *sink) Close() error {
 		_ = k.store.fs.RemoveAll(k.dir)
 		return fmt.Errorf("snapshot %s: %w", k.meta.ID, err)
 	}
+	k.store.mu.Lock()
+	k.store.links[k.meta.ID] = k.linked
+	k.store.mu.Unlock()
 	if err := k.store.reap(); err != nil { // a failed cleanup only wastes space; the new snapshot is complete
 		k.store.logger.Warn("failed to remove old snapshots", "error", err)
 	}
@@ -167,6 +193,9 @@ func (k *sink) finish() error {
 		return k.err
 	}
 	files, s := k.store.fs, k.store
+	if err := s.removeEach(path.Join(k.dir, filesDir), slices.Sorted(maps.Keys(k.unused))); err != nil {
+		return err
+	}
 	l := layout{sum: k.sum, parts: k.parts}
 	if err := s.writeSealed(path.Join(k.dir, layoutFile), layoutMagic, l.encode()); err != nil {
 		return err

@@ -36,7 +36,9 @@ type Store struct {
 
 	mu      sync.Mutex // guards the fields below
 	leases  map[string]int
-	created uint64 // number of snapshots started by this process
+	created uint64           // number of snapshots started by this process
+	links   map[string]links // of the snapshots that this process wrote, by ID
+	spare   *spare           // may be nil
 }
 
 // New opens the snapshot store in dir and cleans up after interrupted snapshots and removals. The
@@ -54,7 +56,8 @@ func New(files vfs.FS, dir string, retain int, logger hclog.Logger) (*Store, err
 	if err := files.SyncDir(path.Dir(dir)); err != nil {
 		return nil, fmt.Errorf("snapshot store: %w", err)
 	}
-	s := &Store{fs: files, dir: dir, retain: retain, logger: logger, leases: make(map[string]int)}
+	s := &Store{fs: files, dir: dir, retain: retain, logger: logger, leases: make(map[string]int),
+		links: make(map[string]links)}
 	names, err := files.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("snapshot store: %w", err)
@@ -149,6 +152,9 @@ func (s *Store) SetAside(id string) (string, error) {
 	if err := s.fs.Rename(path.Join(s.dir, id), name); err != nil {
 		return "", fmt.Errorf("set snapshot %s aside: %w", id, err)
 	}
+	s.mu.Lock()
+	delete(s.links, id)
+	s.mu.Unlock()
 	return name, s.fs.SyncDir(s.dir)
 }
 
@@ -215,21 +221,32 @@ func (s *Store) reap() error {
 	}
 	var errs []error
 	for _, meta := range metas[min(s.retain, len(metas)):] {
-		s.mu.Lock()
-		leased := s.leases[meta.ID] > 0
-		if !leased {
-			// Rename first, so that a partly removed snapshot is never listed.
-			errs = append(errs, s.fs.Rename(path.Join(s.dir, meta.ID), path.Join(s.dir, meta.ID+tmpSuffix)))
-		}
-		s.mu.Unlock()
-		if !leased {
-			errs = append(errs, s.fs.RemoveAll(path.Join(s.dir, meta.ID+tmpSuffix)))
-		}
+		errs = append(errs, s.remove(meta.ID, metas[0].ID))
 	}
 	if len(metas) >= s.retain {
 		errs = append(errs, s.reapDamaged(metas[s.retain-1].Index))
 	}
 	return errors.Join(errs...)
+}
+
+// remove removes a snapshot unless it is leased.
+func (s *Store) remove(id, newestID string) error {
+	dir := path.Join(s.dir, id+tmpSuffix)
+	s.mu.Lock()
+	if s.leases[id] > 0 {
+		s.mu.Unlock()
+		return nil
+	}
+	// Rename first, so that a partly removed snapshot is never listed. Of several concurrent calls,
+	// only the one that renames the directory may touch it, because it can become the spare.
+	err := s.fs.Rename(path.Join(s.dir, id), dir)
+	old, newest := s.links[id], s.links[newestID]
+	delete(s.links, id)
+	s.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return s.discard(dir, old, newest)
 }
 
 // reapDamaged removes the snapshots that were renamed as corrupt and whose index is at most
