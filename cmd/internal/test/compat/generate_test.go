@@ -96,6 +96,10 @@ func generate(t *testing.T, binary string, v variant) []byte {
 		t.Fatal("the scenario triggered a snapshot; raise --snapshot-log-bytes in startWriter")
 	}
 
+	if v.snapshots {
+		w.expectMessageFiles()
+	}
+
 	fixture := t.TempDir()
 	check(t, os.Rename(unpack(t, pack(t, w.dir)), filepath.Join(fixture, dataDir)))
 	check(t, w.nodes.StartAll())
@@ -174,6 +178,15 @@ func (w *writer) snapshot(s *session) uint64 {
 		return w.snapshotIndex() >= index
 	})
 	return w.snapshotIndex()
+}
+
+// expectMessageFiles checks that the snapshots have both shared files and a queue's own file.
+func (w *writer) expectMessageFiles() {
+	for _, pattern := range []string{"shared-*.messages", "0*.messages"} {
+		if names, _ := filepath.Glob(filepath.Join(w.dir, "snapshots", "*", "files", pattern)); len(names) == 0 {
+			w.t.Fatalf("no snapshot has a file named %s", pattern)
+		}
+	}
 }
 
 func (w *writer) snapshotIndex() (newest uint64) {
