@@ -189,7 +189,7 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		ch.Close()
 		delete(a.channels, n.Channel)
 	case n.Kind == link.DropUpload:
-		s.submissions.Post(&fsm.DropUpload{Session: s.ID, Upload: n.Number})
+		s.discardUpload(n.Number)
 	case n.Kind == link.Configure && ch != nil && n.Settings != nil:
 		ch.configure(n.Settings)
 	case n.Kind == link.Take && ch != nil:

@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"bytes"
-
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/fsm"
@@ -15,7 +13,7 @@ func (a *attachment) Deliver(d Delivery) {
 	delivery := linkDelivery(&d)
 	if d.consumer == 0 { // a direct reply, whose slices the link must not retain
 		delivery.Tag, delivery.Message = 0, &fsm.Message{RoutingKey: d.Message.RoutingKey,
-			Properties: d.Message.Properties, Body: bytes.Clone(d.Message.Body)}
+			Properties: d.Message.Properties, Body: connio.RetainBody(d.Message.Body)}
 	}
 	a.send(delivery)
 }

@@ -24,13 +24,15 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 	s, ch := a.session, a.channels[p.Channel]
 	scratch := submissionPool.Get().(*[]proposer.Submission)
 	subs, messages := (*scratch)[:0], 0
-	var replies []int // indexes in p.List
+	var replies []int   // indexes in p.List
+	var closed []uint64 // uploads that are published or dropped
 	for i := range p.List {
 		m, op := &p.List[i], p.First+uint64(i)
 		if refusal := a.permit(ch, op, m); refusal.Code != fsm.OK {
 			k.holder.Result(lane, op, refusal)
 			if m.Upload != 0 {
 				subs = append(subs, proposer.NewSubmission(&fsm.DropUpload{Session: s.ID, Upload: m.Upload}, nil))
+				closed = append(closed, m.Upload)
 			}
 			continue
 		}
@@ -47,12 +49,17 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 			sub := &subs[len(subs)-1]
 			sub.Publish = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey,
 				Properties: m.Properties, Body: m.Body, Upload: m.Upload, Session: s.ID}
-			sub.Size = fsm.Size(&sub.Publish)
+			if sub.Size = fsm.Size(&sub.Publish); m.Upload != 0 {
+				closed = append(closed, m.Upload)
+			}
 		}
 		messages++
 	}
 	s.countPublishes(messages)
 	_ = s.submissions.Submit(a.context, false, subs...) // fails only after the leadership has ended
+	if len(closed) > 0 {
+		s.closeUploads(closed...)
+	}
 	clear(subs)
 	*scratch = subs
 	submissionPool.Put(scratch)
@@ -72,7 +79,9 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 	}
 	var err error
 	if m.Total > 0 {
-		err = a.session.permitUpload()
+		if err = a.session.permitUpload(); err == nil {
+			err = a.session.admitUpload(context.Background(), m.Upload, m.Total, inProgress)
+		}
 	} else {
 		err = a.session.checkPublish(m)
 	}

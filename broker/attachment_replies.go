@@ -30,7 +30,7 @@ func (a *attachment) routeReply(op uint64, m Publication) {
 	switch {
 	case ch == nil || m.Upload != 0:
 		if m.Upload != 0 {
-			a.session.submissions.Post(&fsm.DropUpload{Session: a.session.ID, Upload: m.Upload})
+			a.session.discardUpload(m.Upload)
 		}
 		if ch != nil {
 			ch.session.droppedReplies(1, "the responder had too many incomplete messages")

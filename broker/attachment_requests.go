@@ -156,6 +156,10 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		if err = s.UpdateSecret(ctx, r.Name); err == nil {
 			answer.Identity, err = s.rights.identity.Load().MarshalBinary()
 		}
+	case kind == link.Admit && r.Publication != nil:
+		if err = s.permitUpload(); err == nil {
+			err = s.admitUpload(ctx, r.Publication.Upload, r.Publication.Total, fromClient)
+		}
 	case kind == link.Admit:
 		answer.Count, err = a.admit(ctx, int(r.Count), int(r.Spare))
 	case kind == link.DeclareExchange && r.Exchange != nil:

@@ -27,6 +27,12 @@ type Watermarks struct {
 	// Reclaim is called near the disk watermark to free the space of consumed messages. It may
 	// block for a long time.
 	Reclaim func() error
+	// Budget is the node's whole memory budget in bytes, from which the limits on large messages
+	// are derived.
+	Budget uint64
+	// Backlog returns the bytes of large bodies that the next snapshot moves out of memory. Unwritten
+	// does not count them: they delay further large messages, but block no other publish.
+	Backlog func() uint64
 }
 
 // Flow returns the reason why publishes are blocked, or "" if they are not, and a channel that is

@@ -189,6 +189,7 @@ func New(c Config) *Broker {
 		LoopbackUsers: c.LoopbackUsers, Anonymous: c.Anonymous})
 	b.logins = auth.NewAuthenticator(b.users, c.Tokens, b.catchUp, b.audit)
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
+	b.outgoing.Large = b.newDeliveryPool()
 	return b
 }
 
@@ -198,7 +199,7 @@ func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	b.node, b.machine = node, machine
 	b.users.Attach(machine)
 	b.repairer.Attach(node, machine)
-	b.flow.Attach(node)
+	b.flow.Attach(node, machine.FeatureLevel)
 }
 
 var errReplaced = errors.New("the replicated state was replaced while this node was the leader")

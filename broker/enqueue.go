@@ -36,13 +36,19 @@ func (s *Session) Enqueue(ctx context.Context, queue string, messages []Publicat
 		return 0, err
 	}
 	r, err := s.submissions.CallSubmission(ctx, proposer.Submission{Command: c, Size: fsm.Size(c)})
+	for i := range messages {
+		if upload := messages[i].Upload; upload != 0 {
+			s.closeUploads(upload)
+		}
+	}
 	s.countPublishes(int(r.Messages))
 	s.meters.totals.routed.Add(r.Messages)
 	return int(r.Messages), err
 }
 
 // Upload writes m's body to the log in parts if it is larger than fsm.MaxInlineBody, and changes m
-// to refer to them. The parts are kept until m is published or the session is closed.
+// to refer to them. The parts are kept until m is published or the session is closed. Upload
+// waits for memory, but accepts any size, because the caller holds the body already.
 func (s *Session) Upload(ctx context.Context, m *Publication) error {
 	if len(m.Body) <= fsm.MaxInlineBody {
 		return nil
@@ -53,8 +59,29 @@ func (s *Session) Upload(ctx context.Context, m *Publication) error {
 	if err := s.waitForFlow(ctx); err != nil {
 		return err
 	}
-	s.markOwner()
 	p := fsm.Publish{Body: m.Body}
-	m.Upload, m.Body = operatorUpload|s.moveUploads.Add(1), nil
-	return s.submissions.SendParts(ctx, &p, s.ID, m.Upload)
+	err := s.uploadStored(ctx, &p)
+	m.Upload, m.Body = p.Upload, nil
+	return err
+}
+
+// uploadStored writes p's body to the log in parts, and changes p to refer to them. Unless it
+// fails, the caller passes p.Upload to closeUploads after submitting p.
+func (s *Session) uploadStored(ctx context.Context, p *fsm.Publish) error {
+	upload := operatorUpload | s.moveUploads.Add(1)
+	if err := s.admitUpload(ctx, upload, uint64(len(p.Body)), fromStorage); err != nil {
+		return err
+	}
+	s.markOwner()
+	err := s.submissions.SendParts(ctx, p, s.ID, upload)
+	if err != nil {
+		s.discardUpload(upload)
+	}
+	return err
+}
+
+// discardUpload removes an upload without waiting.
+func (s *Session) discardUpload(upload uint64) {
+	s.submissions.Post(&fsm.DropUpload{Session: s.ID, Upload: upload})
+	s.closeUploads(upload)
 }

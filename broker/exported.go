@@ -43,6 +43,9 @@ func (o *Outgoing) impl() *connio.Outgoing { return (*connio.Outgoing)(o) }
 // Append calls add to append to the buffer. It does not block, and does nothing after Close.
 func (o *Outgoing) Append(add func(b []byte) []byte) { o.impl().Append(add) }
 
+// AppendLarge is like Append for a message whose body is not copied.
+func (o *Outgoing) AppendLarge(m connio.Large) { o.impl().AppendLarge(m) }
+
 // Pend schedules one call of p.AppendPending, which happens at the next write or call of
 // AppendBehind. The frames that p produces follow everything appended until then. Pend does not
 // block, and does nothing after Close. It does not deduplicate, so p must track whether it is

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -19,6 +20,8 @@ type headTimestamps struct {
 	mu            sync.Mutex
 	recent, older map[headKey]headTimestamp // older holds what was last used before rotated
 	rotated       time.Time
+
+	large *connio.Pool // bounds the memory for reading large messages; may be nil
 }
 
 // headKey identifies a queue's oldest message, or its oldest ready one.
@@ -34,7 +37,7 @@ type headTimestamp struct {
 }
 
 // lookup returns the timestamp property of the message with the given sequence. ok is false if it
-// has none or cannot be read.
+// has none or cannot be read now.
 func (h *headTimestamps) lookup(m *fsm.Machine, key headKey, sequence uint64) (timestamp uint64, ok bool) {
 	h.mu.Lock()
 	t, cached := h.recent[key]
@@ -43,6 +46,12 @@ func (h *headTimestamps) lookup(m *fsm.Machine, key headKey, sequence uint64) (t
 	}
 	h.mu.Unlock()
 	if t.sequence != sequence {
+		if size := m.NextKeptSize(key.queue, sequence); size > connio.LargeBody {
+			if !h.large.TryAcquire(key.queue, int64(size)) {
+				return 0, false
+			}
+			defer h.large.Release(int64(size))
+		}
 		// If the message was consumed meanwhile, Read returns its successor, which is the new head.
 		head, _, err := m.Read(key.queue, sequence, 1, 1, nil)
 		if err != nil || len(head) == 0 {

@@ -25,6 +25,7 @@ const (
 // transactions.
 type incompleteUsage struct {
 	partial atomic.Int64 // bytes buffered by the front end
+	uploads sessionUploads
 
 	// Only the maintenance goroutine uses these fields.
 	bytes uint64        // bytes buffered by the front end plus those uploaded to the replicated state

@@ -56,6 +56,7 @@ type leadership struct {
 
 	links       links
 	replies     replies
+	uploads     uploadGate
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
 }
@@ -118,7 +119,8 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		AfterResults:  l.afterResults,
 		Events:        func(e fsm.Events, user func(int) string) { l.events.Applied(e, user) },
 	})
-	l.system = l.proposer.NewSystemQueue()
+	l.system, l.uploads.pool = l.proposer.NewSystemQueue(), b.newUploadPool()
+	l.statistics.heads.large = b.outgoing.Large
 	l.dispatchEnv = &dispatch.Env{
 		Machine:          b.machine,
 		Clock:            &b.clock,
@@ -150,6 +152,7 @@ func (l *leadership) newSweeper() *sweep.Sweeper {
 		Term:       l.term,
 		Ended:      l.context.Done(),
 		Dispatcher: l.existingDispatcher,
+		Reserve:    l.reserveStored,
 	})
 }
 

@@ -37,6 +37,7 @@ func (l *leadership) maintain(ctx context.Context) {
 		}
 		sessions := l.listSessions()
 		l.endStalled(sessions)
+		l.endStalledUploads()
 		for _, s := range sessions {
 			s.submissions.Trim()
 			s.checkExpiry()

@@ -352,11 +352,11 @@ func (m *moveStep) submit(ctx context.Context, c *fsm.Move, done func(outcome)) 
 	upload := uint64(0)
 	if p := &c.Messages[0].Message; len(p.Body) > fsm.MaxInlineBody {
 		// A message this large is alone in its command.
-		upload = operatorUpload | s.moveUploads.Add(1)
-		s.markOwner()
-		if err := s.submissions.SendParts(ctx, p, s.ID, upload); err != nil {
+		if err := s.uploadStored(ctx, p); err != nil {
 			return err
 		}
+		upload = p.Upload
+		defer s.closeUploads(upload)
 	}
 	unacked := 0
 	return m.dispatcher.SubmitFrozen(ctx, s.submissions, fsm.Size(c), func(runs []fsm.Run) fsm.Command {

@@ -43,9 +43,16 @@ func (s *Session) Publish(ctx context.Context, messages []Publication, done Comp
 // Submit is Publish for messages that LetIn has already admitted. It does not wait for alarms or
 // rate limits.
 func (s *Session) Submit(ctx context.Context, messages []Publication, done Completer) error {
+	var uploads []uint64
 	for i := range messages {
 		if err := s.PermitPublish(&messages[i]); err != nil {
 			return err
+		}
+		if upload := messages[i].Upload; upload != 0 {
+			if err := s.uploadRefusal(upload); err != nil {
+				return err
+			}
+			uploads = append(uploads, upload)
 		}
 	}
 	scratch := submissionPool.Get().(*[]proposer.Submission)
@@ -73,6 +80,9 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 	if err := s.submissions.Submit(ctx, true, subs[:n]...); err != nil {
 		return err
 	}
+	if len(uploads) > 0 {
+		s.closeUploads(uploads...)
+	}
 	if n == len(messages) {
 		return nil
 	}
@@ -84,19 +94,24 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 	return nil
 }
 
-// BodyPart submits one part of a large body and passes the result to done.
+// BodyPart submits one part of a large body and passes the result to done. The first part
+// waits until the nodes have memory for the whole body. It fails with fsm.ContentTooLarge, as do
+// the later parts and the publish, if the body exceeds what their memory budgets allow.
 func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte,
 	token uint64, done Completer) error {
 	if err := s.permitUpload(); err != nil {
+		return err
+	}
+	if offset == 0 {
+		s.uploads.Add(1)
+	}
+	if err := s.admitUpload(ctx, upload, total, fromClient); err != nil {
 		return err
 	}
 	if err := s.waitForFlow(ctx); err != nil {
 		return err
 	}
 	s.markOwner()
-	if offset == 0 {
-		s.uploads.Add(1)
-	}
 	c := &fsm.BodyPart{Session: s.ID, Upload: upload, Offset: offset, Total: total, Bytes: bytes}
 	return s.submissions.Submit(ctx, true, proposer.Submission{Command: c, Size: fsm.Size(c), Done: done, Token: token})
 }
@@ -104,6 +119,7 @@ func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, by
 // DropUpload discards a large body that will not be published. Because it is not subject to
 // backpressure, it ignores calls beyond the number of uploads that the session has started.
 func (s *Session) DropUpload(upload uint64) {
+	defer s.closeUploads(upload)
 	if s.uploads.Add(-1) < 0 {
 		s.uploads.Add(1)
 		return

@@ -57,7 +57,7 @@ func (l *leadership) readWithBudget(ctx context.Context, q fsm.QueueInfo, from, 
 	count int) (kept []fsm.Kept, next uint64, reserved int, err error) {
 	for {
 		reserved = l.broker.machine.NextKeptSize(q.Number, from)
-		if l.broker.outgoing.Reserve(reserved) {
+		if l.broker.outgoing.ReserveFor(q.Number, reserved) {
 			break
 		}
 		if err := l.awaitBudgetRetry(ctx); err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -133,6 +134,9 @@ func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
 		return fsm.Result{}
 	}
 	m := &fsm.Message{Properties: p.Properties, Body: p.Body}
+	if len(m.Body) > connio.LargeBody { // it is written by reference, but the publisher may reuse its buffer
+		m.Body = bytes.Clone(m.Body)
+	}
 	if !requester.replyBudget.Acquire(ctx, s.ended, replySize(m)) {
 		requester.droppedReplies(1, "the requester's backlog is full")
 		return fsm.Result{Code: fsm.QueueFull, Message: "QUEUE_FULL - the requester is not reading its direct replies"}
@@ -146,7 +150,7 @@ func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
 	m.RoutingKey = ch.replies.address
 	ch.replies.backlog = append(ch.replies.backlog, m)
 	if ch.flushReplies(); len(ch.replies.backlog) > 0 { // copy a reply that must wait; the publisher may reuse its buffers
-		m.Properties, m.Body = bytes.Clone(m.Properties), bytes.Clone(m.Body)
+		m.Properties, m.Body = bytes.Clone(m.Properties), connio.RetainBody(m.Body)
 	}
 	return fsm.Result{Routed: 1}
 }

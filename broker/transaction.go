@@ -87,6 +87,7 @@ type transaction struct {
 	first   []int // index of each operation's first command; -1 for a direct reply
 	settled []deliverySet
 	kinds   []fsm.SettleKind // kinds[i] is how the deliveries in settled[i] are settled
+	uploads []uint64
 }
 
 // Commit applies the operations atomically (rule 8). The result has one part per operation. After
@@ -117,10 +118,15 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	case size > fsm.MaxTransactionBytes:
 		err = errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - a transaction may have at most %d bytes", fsm.MaxTransactionBytes)
+	default:
+		err = s.leadership.broker.CheckTransactionSize(uint64(size))
 	}
 	var r fsm.Result
 	if err == nil {
 		r, err = s.submissions.CallSubmission(ctx, proposer.Submission{Command: &t.command, Size: size})
+		if len(t.uploads) > 0 {
+			s.closeUploads(t.uploads...)
+		}
 	}
 	if err != nil {
 		ch.restore(t)
@@ -161,6 +167,12 @@ func (ch *Channel) collect(t *transaction, operations []Operation) error {
 			if err := s.PermitPublish(&o.Publication); err != nil {
 				return err
 			}
+		}
+		if o.Upload != 0 {
+			if err := s.uploadRefusal(o.Upload); err != nil {
+				return err
+			}
+			t.uploads = append(t.uploads, o.Upload)
 		}
 		switch {
 		case o.Settle:

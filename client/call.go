@@ -231,6 +231,9 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 // an abandoned request. The caller holds mu.
 func (c *Connection) handleOrphanReply(l *link, t native.Type, r *native.Reply, payload []byte) error {
 	if t == native.TypeBodyPart.Response() {
+		if r.Code == native.ContentTooLarge {
+			c.pub.skipParts(l, r.RID)
+		}
 		c.creditBytes(native.PartBytes)
 	}
 	if t == native.TypeCancel.Response() {

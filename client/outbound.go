@@ -38,6 +38,18 @@ func (w *window) push(l *link, p *outbound) bool {
 	return true
 }
 
+// skipParts stops sending the body of a publish after the broker has refused its part with the
+// given request ID. The publish itself is still sent, and fails with the broker's reason.
+func (w *window) skipParts(l *link, rid uint64) {
+	at := l.nextSeq - w.first // only this publish can be partly sent
+	if at >= uint64(len(w.ring)) {
+		return
+	}
+	if f := w.ring[at]; f != nil && f.upload < rid && rid <= f.lastPart {
+		f.next = max(f.next, f.last)
+	}
+}
+
 // creditBytes subtracts bytes from the amount in flight, after the broker has answered a publish,
 // transaction or body part. Paused sending resumes once at most half of maxInFlightBytes is in
 // flight. The caller holds mu.

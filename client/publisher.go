@@ -59,6 +59,8 @@ type Confirm struct {
 	mandatory     bool
 	sent          bool
 	resent        bool // the publish was also sent before a reconnection, and may have taken effect then
+	// The request IDs of the body's parts are above upload and at most lastPart.
+	upload, lastPart uint64
 	outbound
 }
 
@@ -195,7 +197,8 @@ func (w *window) drain(ctx context.Context, c *Connection) error {
 //
 // Besides the errors of [Channel.PublishAsync], Publish returns [ErrNotFound] if the exchange does
 // not exist, [ErrAccessRefused] if the user may not publish to it, [ErrReturned] if a mandatory
-// message was not routed, and [ErrQueueFull] if a length or size limit rejected it. It returns
+// message was not routed, [ErrQueueFull] if a length or size limit rejected it, and
+// [ErrContentTooLarge] if the body does not fit the nodes' memory budget. It returns
 // [ErrOutcomeUnknown] if the network connection was lost and the message cannot be resent safely.
 // That applies with [WithoutDeduplication], and to a direct reply to the ReplyTo address of an AMQP
 // request.
@@ -247,7 +250,7 @@ func (ch *Channel) PublishAsync(ctx context.Context, exchange, key string, m Mes
 	}
 	if len(m.Body) > native.MaxInlineBody && !isReply(exchange, key) {
 		f.frame = c.appendParts(f.frame, ch.number, m.Body, &p.Upload)
-		p.Body = nil
+		p.Body, f.upload, f.lastPart = nil, p.Upload, c.lastRID
 	}
 	f.last = len(f.frame)
 	f.frame = native.AppendPublish(f.frame, &p)

@@ -112,6 +112,7 @@ type Report struct {
 	ClusterID    string // cluster ID in the replicated state; "" until it is written
 	Bytes        uint64 // size of the state that snapshots store on disk
 	SnapshotDue  bool   // a snapshot would free memory that is needed soon
+	Unfinished   uint64 // bytes of partly received messages, which every snapshot writes again
 	Warning      string // describes ports that are open to other hosts without a login; "" if none is
 	Resources
 }

@@ -78,7 +78,8 @@ func (s *snapshotter) run(ctx context.Context, onTick func()) {
 
 // isDue reports whether to take a snapshot, given the log bytes applied since the last one. A
 // shrinking state also counts: acknowledging a backlog writes very little log, but its messages
-// stay on disk until the snapshots that hold them are replaced.
+// stay on disk until the snapshots that hold them are replaced. An upload in progress postpones a
+// snapshot, which would write it again and free none of it.
 func (s *snapshotter) isDue(bytes int64) bool {
 	threshold := uint64(s.maxLogBytes)
 	state := s.report()
@@ -89,7 +90,7 @@ func (s *snapshotter) isDue(bytes int64) bool {
 	switch {
 	case s.outdated.Load(), state.SnapshotDue && bytes > 0:
 		return true
-	case bytes >= s.maxLogBytes, bytes > 0 && since >= s.maxAge:
+	case bytes >= max(s.maxLogBytes, 2*int64(state.Unfinished)), bytes > 0 && since >= s.maxAge:
 		return true
 	case stateBytes+max(threshold, s.stateBytes/4) <= s.stateBytes:
 		return true

@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"strings"
+	"unsafe"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
@@ -12,6 +15,9 @@ const (
 	// smallPartBytes is the size below which a part is copied and merged with its neighbours, so
 	// that it does not pin its log entry in memory.
 	smallPartBytes = 64 << 10
+	// The memory for a whole large body is allocated once 1/trustDivisor of it has arrived, so that a
+	// declared size alone allocates nothing.
+	trustDivisor = 32
 )
 
 // upload collects the parts of a body larger than MaxInlineBody (rule 7).
@@ -22,6 +28,10 @@ type upload struct {
 	received uint64
 	parts    [][]byte // the bytes received so far; the boundaries are arbitrary
 
+	// whole holds the only part of a large body, and has the capacity for the rest. Unlike make, a
+	// strings.Builder does not clear its memory, so no single command pays for all page faults.
+	whole *strings.Builder
+
 	open   bool // the last part is a private copy and may be appended to
 	digest xxhash.Digest
 	hash   uint64 // contribution to state.sum
@@ -31,6 +41,10 @@ type upload struct {
 func (u *upload) add(b []byte) {
 	_, _ = u.digest.Write(b) // never fails
 	u.received += uint64(len(b))
+	if u.total > MaxInlineBody && u.total <= MaxBody && u.received >= u.total/trustDivisor {
+		u.addToWhole(b)
+		return
+	}
 	if len(b) >= smallPartBytes {
 		u.parts, u.open = append(u.parts, b), false
 		return
@@ -42,8 +56,25 @@ func (u *upload) add(b []byte) {
 	u.parts, u.open = append(u.parts, append([]byte(nil), b...)), true
 }
 
-// body returns the concatenated parts.
+// addToWhole copies a part to its place in the body.
+func (u *upload) addToWhole(b []byte) {
+	if u.whole == nil {
+		u.whole = new(strings.Builder)
+		u.whole.Grow(int(u.total))
+		for _, p := range u.parts {
+			u.whole.Write(p)
+		}
+		u.parts = make([][]byte, 1)
+	}
+	u.whole.Write(b)
+	u.parts[0] = unsafe.Slice(unsafe.StringData(u.whole.String()), u.whole.Len())
+}
+
+// body returns the concatenated parts, which must not be modified.
 func (u *upload) body() []byte {
+	if u.whole != nil {
+		return u.parts[0]
+	}
 	b := make([]byte, 0, u.received)
 	for _, p := range u.parts {
 		b = append(b, p...)
@@ -135,4 +166,12 @@ func (s *state) applyBodyPart(c *BodyPart) Result {
 func (s *state) applyDropUpload(c *DropUpload) Result {
 	s.dropUpload(c.Session, c.Upload)
 	return Result{}
+}
+
+// LargeUnwritten returns the bytes of message contents that are not in a file yet, as Bodies does,
+// and how many of those belong to bodies above 4 MiB.
+func (m *Machine) LargeUnwritten() (all, large uint64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.memory.Unwritten, m.state.memory.Large
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -44,9 +45,13 @@ func (c *channel) get(ctx context.Context, m *amqp091.BasicGet) error {
 		return err
 	}
 	found, err := c.Get(ctx, queue, m.NoAck, func(d *broker.Delivery, ready uint64) {
+		ok := amqp091.BasicGetOk{DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: d.Message.Exchange,
+			RoutingKey: d.Message.RoutingKey, MessageCount: clamp(ready)}
+		if len(d.Message.Body) > connio.LargeBody {
+			c.sendLarge(new(ok), deliveryProperties(d), d.Message.Body)
+			return
+		}
 		c.append(func(b []byte) []byte {
-			ok := amqp091.BasicGetOk{DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: d.Message.Exchange,
-				RoutingKey: d.Message.RoutingKey, MessageCount: clamp(ready)}
 			b = ok.AppendFrame(b, c.number)
 			return amqp091.AppendContent(b, c.number, deliveryProperties(d), d.Message.Body, c.connection.frameMax)
 		})

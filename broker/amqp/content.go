@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"bytes"
 	"errors"
 
 	"github.com/warrenmq/warren/broker"
@@ -21,6 +22,9 @@ const (
 	// received mandatory messages. The copies are kept in case the messages must be sent back with
 	// basic.return.
 	maxRetainedBytes = 256 << 20
+	// Once a connection's transactions hold Broker.InlineTransactionBytes, bodies of minTxUpload
+	// bytes or more are sent to the log in parts, so that the log entry of a commit stays small.
+	minTxUpload = 32 << 10
 )
 
 // incoming is the message being received on a channel: basic.publish, a content header, then body
@@ -29,10 +33,10 @@ type incoming struct {
 	amqp091.Content
 	exchange, key        string
 	mandatory, immediate bool
-	upload               uint64 // identifies a body that is sent to the Raft log in parts; 0 if it is sent whole
-	uploaded             uint64 // bytes sent to the log so far
-	retained             []byte // copy of a mandatory message's body parts, kept in case of basic.return
-	inArena              bool   // the message is stored in the connection's pooled memory (an arena)
+	upload               uint64   // identifies a body that is sent to the Raft log in parts; 0 if it is sent whole
+	uploaded             uint64   // bytes sent to the log so far
+	retained             [][]byte // a mandatory message's body parts, kept in case of basic.return
+	inArena              bool     // the message is stored in the connection's pooled memory (an arena)
 }
 
 // beginMessage starts receiving the message announced by basic.publish.
@@ -46,7 +50,7 @@ func (c *channel) beginMessage(p *amqp091.BasicPublish) {
 // discardMessage discards the message that is being received.
 func (c *channel) discardMessage() {
 	c.connection.partialBytes -= len(c.incoming.Body)
-	c.connection.retainedBytes -= len(c.incoming.retained)
+	c.connection.retainedBytes -= totalBytes(c.incoming.retained)
 	c.untrackArenaUse()
 	c.incoming = incoming{}
 }
@@ -74,6 +78,10 @@ func (c *channel) readContent(f amqp091.Frame) error {
 		return c.finishMessage()
 	case err != nil:
 		return c.failContent(err)
+	case f.Type == amqp091.FrameHeader && m.Size > fsm.MaxInlineBody:
+		if err := n.server.broker.CheckBodySize(m.Size); err != nil {
+			return c.failContent(publishException(err))
+		}
 	// Replies sent through direct reply-to bypass the Raft log, so they are buffered whole instead
 	// of being sent in parts.
 	case broker.IsReply(m.exchange, m.key) && n.partialBytes <= maxPartialBytes+int(m.MaxBytes):
@@ -112,7 +120,8 @@ func (c *channel) sendPart() error {
 			n.retainedBytes -= len(part)
 			return c.failContent(amqp091.Errorf(amqp091.PreconditionFailed, amqp091.BasicPublishID, "incomplete mandatory messages on this connection exceed %d bytes", maxRetainedBytes))
 		}
-		m.retained = append(m.retained, part...)
+		part = bytes.Clone(part) // without the spare capacity
+		m.retained = append(m.retained, part)
 	}
 	exchange, key := m.exchange, m.key
 	send := func() error {
@@ -120,8 +129,12 @@ func (c *channel) sendPart() error {
 		if err == nil {
 			err = c.BodyPart(c.publishing, upload, offset, total, part, 0, partCompleter{c})
 		}
-		if err != nil && broker.AsError(err).Code == fsm.AccessRefused {
-			return exceptionOf(err, amqp091.BasicPublishID)
+		if err == nil {
+			return nil
+		}
+		switch broker.AsError(err).Code {
+		case fsm.AccessRefused, fsm.ContentTooLarge, fsm.PreconditionFailed:
+			return publishException(err)
 		}
 		return err
 	}
@@ -135,7 +148,7 @@ func (c *channel) sendPart() error {
 
 // finishMessage publishes the incoming message after its last frame.
 func (c *channel) finishMessage() error {
-	if m := &c.incoming; len(m.Body) > 0 && (m.upload != 0 || len(m.Body) > fsm.MaxInlineBody && !broker.IsReply(m.exchange, m.key)) {
+	if m := &c.incoming; len(m.Body) > 0 && (m.upload != 0 || c.mustUpload(len(m.Body)) && !broker.IsReply(m.exchange, m.key)) {
 		if err := c.sendPart(); err != nil {
 			return err
 		}
@@ -147,10 +160,27 @@ func (c *channel) finishMessage() error {
 	m := c.incoming
 	n := c.connection
 	n.partialBytes -= len(m.Body)
-	n.retainedBytes -= len(m.retained)
+	n.retainedBytes -= totalBytes(m.retained)
 	c.untrackArenaUse()
 	c.incoming = incoming{}
 	return c.publish(m)
+}
+
+// mustUpload reports whether a complete body of the given size goes to the log in parts.
+func (c *channel) mustUpload(size int) bool {
+	n := c.connection
+	return size > fsm.MaxInlineBody ||
+		size >= minTxUpload && c.tx != nil && n.txBytes.Load() >= n.server.broker.InlineTransactionBytes()
+}
+
+// publishException converts the refusal of a message. One that is too large gets the code that
+// clients know from the maximum message size.
+func publishException(err error) *amqp091.Error {
+	x := exceptionOf(err, amqp091.BasicPublishID)
+	if x.Code == amqp091.ContentTooLarge {
+		x.Code = amqp091.PreconditionFailed
+	}
+	return x
 }
 
 // partCompleter closes the channel if the state machine rejects a body part. A discarded part
@@ -160,7 +190,7 @@ type partCompleter struct{ channel *channel }
 // Complete implements broker.Completer.
 func (p partCompleter) Complete(_ uint64, r fsm.Result) {
 	if r.Code != fsm.OK && r.Code != link.Discarded {
-		p.channel.failAsync(exceptionOfCode(r.Code, r.Message, amqp091.BasicPublishID))
+		p.channel.failAsync(publishException(&broker.Error{Code: r.Code, Message: r.Message}))
 	}
 }
 

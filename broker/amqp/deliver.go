@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -11,12 +12,38 @@ var _ broker.Receiver = (*connection)(nil)
 
 // Deliver appends basic.deliver and the message to the write buffer.
 func (n *connection) Deliver(d broker.Delivery) {
+	m := d.Message
+	deliver := amqp091.BasicDeliver{ConsumerTag: d.ConsumerTag, DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey}
+	if number := uint16(d.Channel); len(m.Body) > connio.LargeBody {
+		n.out.AppendLarge(n.largeMessage(number, deliver.AppendFrame(nil, number), deliveryProperties(&d), m.Body))
+		return
+	}
 	n.out.Append(func(b []byte) []byte {
-		m := d.Message
-		deliver := amqp091.BasicDeliver{ConsumerTag: d.ConsumerTag, DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey}
 		b = deliver.AppendFrame(b, uint16(d.Channel))
 		return amqp091.AppendContent(b, uint16(d.Channel), deliveryProperties(&d), m.Body, n.frameMax)
 	})
+}
+
+// largeMessage returns a message to be written without a copy of its body, which consists of the
+// given parts. method is the encoded frame that announces the message.
+func (n *connection) largeMessage(channel uint16, method []byte, properties amqp091.PropertyBytes, body ...[]byte) connio.Large {
+	return connio.Large{Head: amqp091.AppendHeader(method, channel, uint64(totalBytes(body)), properties), Body: body,
+		PieceBytes:  int(n.frameMax) - amqp091.FrameOverhead,
+		AppendPiece: func(b, piece []byte, _ int) []byte { return amqp091.AppendBody(b, channel, piece) }}
+}
+
+func totalBytes(parts [][]byte) (n int) {
+	for _, part := range parts {
+		n += len(part)
+	}
+	return n
+}
+
+// sendLarge is like channel.append for a message that is written without a copy of its body.
+func (c *channel) sendLarge(m amqp091.Method, properties amqp091.PropertyBytes, body ...[]byte) {
+	large := c.connection.largeMessage(c.number, m.AppendFrame(nil, c.number), properties, body...)
+	large.Unwanted = func() bool { return c.closeSent }
+	c.connection.out.AppendLarge(large)
 }
 
 // deliveryCount is the name of the header that counts a message's earlier deliveries.

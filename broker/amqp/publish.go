@@ -67,20 +67,16 @@ func (c *channel) publish(m incoming) error {
 }
 
 // publishInOrder publishes one message after the channel's queued requests. If isMandatory is true
-// and the body was uploaded in parts, retained is the copy to use for basic.return.
-func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retained []byte) error {
+// and the body was uploaded in parts, retained holds them for basic.return.
+func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retained [][]byte) error {
 	n := c.connection
 	n.flush()
 	if !c.is(stateOpen) { // the batch was refused, so no later message may be published
 		return nil
 	}
 	var done broker.Completer = c
-	body := p.Body
 	if isMandatory {
-		if p.Upload != 0 {
-			body = retained
-		}
-		done = &mandatory{channel: c, publication: p, body: body}
+		done = &mandatory{channel: c, publication: p, parts: retained}
 	}
 	tx := c.tx
 	if tx == nil {
@@ -107,7 +103,7 @@ func (c *channel) publishInOrder(p broker.Publication, isMandatory bool, retaine
 	if c.requests.Busy() || tx != nil && n.session.HeldUp() || tx == nil && !n.session.LetIn(1) {
 		n.queued.Add(1)
 		release := n.session.HoldPublish()
-		c.enqueueThen(len(body)+len(p.Properties), publish, func() { n.queued.Add(-1); release() })
+		c.enqueueThen(len(p.Body)+totalBytes(retained)+len(p.Properties), publish, func() { n.queued.Add(-1); release() })
 		return nil
 	}
 	send = sessionChannel.Submit
@@ -226,7 +222,7 @@ func (c *channel) answer(number uint64, r fsm.Result) {
 type mandatory struct {
 	channel     *channel
 	publication broker.Publication
-	body        []byte
+	parts       [][]byte // the body, if it was uploaded
 }
 
 // Complete implements broker.Completer.
@@ -243,8 +239,15 @@ func (m *mandatory) sendReturn() {
 	c, p := m.channel, &m.publication
 	n := c.connection
 	c.CountUnroutable(true)
-	c.append(func(b []byte) []byte {
-		b = (&amqp091.BasicReturn{ReplyCode: uint16(amqp091.NoRoute), ReplyText: "NO_ROUTE", Exchange: p.Exchange, RoutingKey: p.RoutingKey}).AppendFrame(b, c.number)
-		return amqp091.AppendContent(b, c.number, fsm.StripBCC(p.Properties), m.body, n.frameMax)
-	})
+	method := &amqp091.BasicReturn{ReplyCode: uint16(amqp091.NoRoute), ReplyText: "NO_ROUTE", Exchange: p.Exchange, RoutingKey: p.RoutingKey}
+	switch properties := fsm.StripBCC(p.Properties); {
+	case p.Upload != 0:
+		c.sendLarge(method, properties, m.parts...)
+	case len(p.Body) > fsm.MaxInlineBody: // a direct reply
+		c.sendLarge(method, properties, p.Body)
+	default:
+		c.append(func(b []byte) []byte {
+			return amqp091.AppendContent(method.AppendFrame(b, c.number), c.number, properties, p.Body, n.frameMax)
+		})
+	}
 }

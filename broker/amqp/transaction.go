@@ -17,13 +17,18 @@ type transaction struct {
 	operations []broker.Operation
 	mandatory  map[int]*mandatory // keyed by index in operations
 	publishes  int                // number of publishes in operations
+	inline     uint64             // their size, without the bodies that were uploaded
 }
 
 // publish adds a message to the transaction.
 func (t *transaction) publish(p broker.Publication, isMandatory bool, done broker.Completer) error {
 	bytes := int64(len(p.Body) + len(p.Properties) + len(p.Exchange) + len(p.RoutingKey))
-	if isMandatory && p.Upload != 0 {
-		bytes += int64(len(done.(*mandatory).body))
+	t.inline += uint64(bytes)
+	if err := t.channel.connection.server.broker.CheckTransactionSize(t.inline); err != nil {
+		return publishException(err)
+	}
+	if isMandatory {
+		bytes += int64(totalBytes(done.(*mandatory).parts))
 	}
 	t.channel.txBytes.Add(bytes)
 	t.channel.connection.session.Unfinished(bytes)
@@ -111,7 +116,7 @@ func (t *transaction) rollback() {
 }
 
 func (t *transaction) reset() {
-	t.operations, t.mandatory, t.publishes = nil, nil, 0
+	t.operations, t.mandatory, t.publishes, t.inline = nil, nil, 0, 0
 	t.channel.SetUncommitted(0)
 	t.channel.releaseTransactionBytes()
 }

@@ -19,6 +19,9 @@ func (c *call) rawBody() ([]byte, error) {
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, bodyTooLarge(large.Limit)
 	}
+	if refusal, ok := errors.AsType[*httpError](err); ok {
+		return nil, refusal
+	}
 	if err != nil {
 		return nil, badRequest("cannot read the request body")
 	}

@@ -1,9 +1,11 @@
 package management
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"io"
 	"maps"
 	"math"
 	"net/http"
@@ -36,6 +38,10 @@ func (c *call) publish() error {
 		return err
 	}
 	if c.r.ContentLength < 0 || c.r.ContentLength > maxBody {
+		if err := c.checkRequestSize(max(c.r.ContentLength, 0)); err != nil {
+			return err
+		}
+		c.r.Body = &checkedBody{ReadCloser: c.r.Body, check: c.checkRequestSize}
 		select {
 		case c.largePublishes <- struct{}{}:
 			defer func() { <-c.largePublishes }()
@@ -67,6 +73,27 @@ func (c *call) publish() error {
 		ch.CountConfirms(1, 0)
 		return c.ok(object{"routed": r.Routed > 0})
 	})
+}
+
+// checkRequestSize refuses a request that does not fit the memory budget.
+func (c *call) checkRequestSize(bytes int64) error {
+	if err := c.Broker.CheckRequestSize(uint64(bytes)); err != nil {
+		return &httpError{http.StatusRequestEntityTooLarge, errorBody{"bad_request", err.Error()}}
+	}
+	return nil
+}
+
+// checkedBody checks the size of a request body while it is read, in case none was declared.
+type checkedBody struct {
+	io.ReadCloser
+	check func(bytes int64) error
+	read  int64
+}
+
+func (b *checkedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.read += int64(n)
+	return n, cmp.Or(b.check(b.read), err)
 }
 
 // publishConfirmed publishes m and waits for its result. It refuses m during an alarm, where an

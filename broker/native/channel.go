@@ -117,9 +117,13 @@ func (n *connection) publish(c *channel, p *native.Publish, bytes int) {
 		n.fail(native.TypePublish, p.Head, err)
 		return
 	}
-	if p.Mandatory {
+	if p.Mandatory || p.Upload != 0 { // a refused upload must not fail the rest of a batch
+		var done broker.Completer = c
+		if p.Mandatory {
+			done = &mandatory{c, *p}
+		}
 		n.flush()
-		n.submit(c, bytes, []broker.Publication{m}, &mandatory{c, *p})
+		n.submit(c, bytes, []broker.Publication{m}, done)
 		return
 	}
 	if n.batch.channel != c {

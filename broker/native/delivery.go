@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -33,6 +34,12 @@ func (n *connection) deliver(head native.Head, d *native.Delivery, frame func([]
 		n.closeOversized(fmt.Sprintf("a message in queue '%s' has %d bytes of properties", clip(d.Queue), len(d.Properties)))
 		return
 	}
+	if body := d.Body; len(body) > connio.LargeBody {
+		d.Body, d.Upload = nil, n.nextUpload()
+		n.out.AppendLarge(connio.Large{Body: [][]byte{body}, Tail: frame(nil), PieceBytes: n.partBytes(),
+			AppendPiece: partEncoder(head.Channel, d.Upload, len(body))})
+		return
+	}
 	n.out.Append(func(b []byte) []byte { return frame(n.appendBodyParts(b, head, metadataBytes, &d.Body, &d.Upload)) })
 }
 
@@ -58,13 +65,27 @@ func (n *connection) appendBodyParts(b []byte, head native.Head, metadataBytes i
 	if len(whole) <= min(native.MaxInlineBody, n.frameMax-metadataBytes-deliveryOverhead) {
 		return b
 	}
-	*body, *upload = nil, 1<<63|n.uploads.Add(1) // the top bit keeps this number distinct from those the client assigns
-	size := min(native.PartBytes, n.frameMax-partOverhead)
+	*body, *upload = nil, n.nextUpload()
+	size, appendPart := n.partBytes(), partEncoder(head.Channel, *upload, len(whole))
 	for at := 0; at < len(whole); at += size {
-		part := native.BodyPart{Head: native.Head{Channel: head.Channel}, Upload: *upload, Offset: uint64(at), Total: uint64(len(whole)), Bytes: whole[at:min(at+size, len(whole))]}
-		b = native.Append(b, &part)
+		b = appendPart(b, whole[at:min(at+size, len(whole))], at)
 	}
 	return b
+}
+
+// nextUpload numbers a body that is sent in parts. The top bit keeps the number distinct from those
+// that the client assigns.
+func (n *connection) nextUpload() uint64 { return 1<<63 | n.uploads.Add(1) }
+
+// partBytes returns how many bytes of a body fit in one body part frame.
+func (n *connection) partBytes() int { return min(native.PartBytes, n.frameMax-partOverhead) }
+
+// partEncoder returns a function that appends the frame for one part of a body of total bytes.
+func partEncoder(channel uint32, upload uint64, total int) func(b, part []byte, offset int) []byte {
+	return func(b, part []byte, offset int) []byte {
+		return native.Append(b, &native.BodyPart{Head: native.Head{Channel: channel}, Upload: upload,
+			Offset: uint64(offset), Total: uint64(total), Bytes: part})
+	}
 }
 
 func (n *connection) closeOversized(what string) {

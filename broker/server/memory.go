@@ -8,6 +8,7 @@ type Memory struct {
 	Stored    int64  // limit on the body cache plus the message index; a larger index shrinks the cache
 	Unwritten int64  // limit on bodies not yet in a message file; publishing is blocked above it
 	InFlight  int64  // limit on the commands, from all connections, that are not applied yet
+	Budget    uint64 // the whole budget, which limits the size of a message
 }
 
 // snapshotsInUnwritten is the ratio of Memory.Unwritten to the amount of data that triggers a
@@ -21,5 +22,6 @@ const snapshotsInUnwritten = 4
 // three quarters of Memory.Live, the point at which publishers start to be throttled.
 func Divide(budget uint64) Memory {
 	part := func(of uint64) int64 { return int64(budget / of) }
-	return Memory{Live: budget / 4 * 3, Bodies: part(4), Stored: part(8) * 3, Unwritten: part(8), InFlight: part(16)}
+	return Memory{Live: budget / 4 * 3, Bodies: part(4), Stored: part(8) * 3, Unwritten: part(8), InFlight: part(16),
+		Budget: budget}
 }

@@ -226,8 +226,9 @@ func (s *Server) report() cluster.Report {
 	if _, missing := s.machine.Damaged(); missing { // a node that lacks messages has no comparable hash
 		hashIndex, hash = 0, 0
 	}
+	totals := s.machine.Totals()
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
-		Bytes: s.machine.Totals().MessageBytes, SnapshotDue: s.snapshotDue(), Resources: s.resources(),
+		Bytes: totals.MessageBytes, Unfinished: totals.UploadBytes, SnapshotDue: s.snapshotDue(), Resources: s.resources(),
 		Warning: s.exposure()}
 }
 

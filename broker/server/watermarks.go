@@ -11,7 +11,7 @@ import (
 func (s *Server) watermarks() broker.Watermarks {
 	m := s.config.Memory
 	return broker.Watermarks{MemoryUsed: liveHeap, MaxMemory: m.Live, Unwritten: s.unwritten, MaxUnwritten: uint64(m.Unwritten), Taken: s.ingested,
-		DiskFree: s.disk.free, MinDiskFree: s.disk.minFree, Relieve: s.freeMemory, Reclaim: s.reclaim}
+		DiskFree: s.disk.free, MinDiskFree: s.disk.minFree, Relieve: s.freeMemory, Reclaim: s.reclaim, Budget: m.Budget, Backlog: s.backlog}
 }
 
 // liveHeap returns the bytes that were reachable at the last garbage collection.
@@ -24,10 +24,28 @@ func liveHeap() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// unwritten returns the total size of the message bodies that are not in a message file yet.
+// unwritten returns the total size of the message bodies that are not in a message file yet. With a
+// budget, large bodies are left to backlog.
 func (s *Server) unwritten() uint64 {
-	_, n := s.machine.Bodies()
-	return n
+	all, large := s.machine.LargeUnwritten()
+	if s.config.Memory.Budget == 0 {
+		return all
+	}
+	return all - large
+}
+
+// backlog returns the size of the large bodies that are not in a message file yet, or 0 if they are
+// too few to cause a snapshot.
+func (s *Server) backlog() uint64 {
+	if _, large := s.machine.LargeUnwritten(); s.callsForSnapshot(large) {
+		return large
+	}
+	return 0
+}
+
+func (s *Server) callsForSnapshot(unwritten uint64) bool {
+	limit := s.config.Memory.Unwritten
+	return limit > 0 && unwritten >= uint64(limit/snapshotsInUnwritten)
 }
 
 // snapshotDue reports whether the bodies not yet in a message file are large enough to call for a
@@ -35,8 +53,8 @@ func (s *Server) unwritten() uint64 {
 // in memory than in the log. A snapshot is also due if the latest one is corrupt, or the state came
 // from another node.
 func (s *Server) snapshotDue() bool {
-	limit := s.config.Memory.Unwritten
-	return limit > 0 && s.unwritten() >= uint64(limit/snapshotsInUnwritten) || s.machine.Mended()
+	_, unwritten := s.machine.Bodies()
+	return s.callsForSnapshot(unwritten) || s.machine.Mended()
 }
 
 // ingested returns the total size of the messages received since startup.

@@ -10,7 +10,7 @@ const (
 	// 1/largeMessageShare of the budget, so that a single slow client cannot stop the others.
 	largeMessageShare = 8
 	// forceInterval is how often Reserve admits one message regardless of the limit, so that
-	// deliveries progress however slow the clients are.
+	// deliveries progress however slow the clients are. Budget.Large still applies.
 	forceInterval = time.Second
 	// ReserveRetry is how long a caller should wait after Reserve has failed.
 	ReserveRetry = 50 * time.Millisecond
@@ -23,6 +23,18 @@ type Budget struct {
 	reserved   atomic.Int64 // bytes of large messages and backlogs that count against Reserve
 	lastForced atomic.Int64 // when Reserve last exceeded the limit, in Unix ns
 	limit      int64
+
+	// Large, which may be nil, bounds the bodies above LargeBody that Reserve admits. Set it before
+	// the first call.
+	Large *Pool
+}
+
+// pool returns Large. b may be nil.
+func (b *Budget) pool() *Pool {
+	if b == nil {
+		return nil
+	}
+	return b.Large
 }
 
 // NewBudget returns an unused budget of limit bytes.
@@ -45,7 +57,25 @@ func (b *Budget) excess(bytes int64) int64 {
 //
 // Outgoing.Writable bounds each connection, but even one large message per connection can exhaust
 // memory if many clients receive one at once.
-func (b *Budget) Reserve(bytes int) bool {
+func (b *Budget) Reserve(bytes int) bool { return b.ReserveFor(0, bytes) }
+
+// ReserveFor is Reserve for a caller that keeps its place in line for a large message; see
+// Pool.TryAcquire.
+func (b *Budget) ReserveFor(waiter uint64, bytes int) bool {
+	if bytes <= LargeBody {
+		return b.reserve(bytes)
+	}
+	if !b.Large.TryAcquire(waiter, int64(bytes)) {
+		return false
+	}
+	if !b.reserve(bytes) {
+		b.Large.Release(int64(bytes))
+		return false
+	}
+	return true
+}
+
+func (b *Budget) reserve(bytes int) bool {
 	size := b.excess(int64(bytes))
 	if size == 0 || b.reserved.Add(size)-size <= b.limit {
 		return true
@@ -59,4 +89,9 @@ func (b *Budget) Reserve(bytes int) bool {
 }
 
 // Release undoes Reserve.
-func (b *Budget) Release(bytes int) { b.reserved.Add(-b.excess(int64(bytes))) }
+func (b *Budget) Release(bytes int) {
+	b.reserved.Add(-b.excess(int64(bytes)))
+	if bytes > LargeBody {
+		b.Large.Release(int64(bytes))
+	}
+}

@@ -4,9 +4,11 @@
 // that wait for the log, and a ReplyBudget bounds the direct replies that wait for a socket. Each
 // limits its own connection and charges a Budget that all connections share. Every connection may
 // use a small minimum even when the shared budget is exhausted, so slow clients cannot starve the
-// others.
+// others. Bodies above LargeBody have no such minimum: a Pool admits them in turn, and an Outgoing
+// writes them by reference.
 //
 // The owner of an Outgoing calls Run on a goroutine of its own. Requests starts a goroutine while
-// it has work. No other lock is taken while one of this package is held, with one exception:
-// Pending.AppendPending and the functions passed to Append run under the Outgoing's lock.
+// it has work. No other lock is taken while one of this package is held, except a Pool's.
+// Pending.AppendPending, Large.Unwanted and the functions passed to Append run under the Outgoing's
+// lock.
 package connio

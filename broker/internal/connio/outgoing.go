@@ -34,6 +34,8 @@ type Outgoing struct {
 	budget    *Budget // shared by all connections; may be nil
 
 	mu         sync.Mutex
+	large      []queuedLarge // messages that precede buf, oldest first
+	largeBytes int           // their total size
 	buf        []byte
 	pending    []Pending // producers whose frames are appended to buf before the next write
 	spare      []byte
@@ -52,9 +54,12 @@ func NewOutgoing(conn net.Conn, budget *Budget, drained func()) *Outgoing {
 		signal: make(chan struct{}, 1), written: make(chan struct{})}
 }
 
+// waiting returns the number of bytes that have not been written. The caller holds mu.
+func (o *Outgoing) waiting() int { return o.largeBytes + len(o.buf) + o.writing }
+
 // account charges the buffered bytes to the shared budget. The caller holds mu.
 func (o *Outgoing) account() {
-	now := len(o.buf) + o.writing
+	now := o.waiting()
 	if change := now - o.charged; o.budget != nil &&
 		(change >= accountingStep || -change >= accountingStep || now == 0 && change != 0) {
 		o.budget.bytes.Add(int64(change))
@@ -129,7 +134,7 @@ func (o *Outgoing) wake() {
 func (o *Outgoing) Writable() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	waiting := len(o.buf) + o.writing
+	waiting := o.waiting()
 	if o.closed || waiting >= highWater ||
 		waiting >= minBuffered && o.budget != nil && o.budget.bytes.Load() >= o.budget.limit {
 		o.throttled = true
@@ -143,14 +148,14 @@ func (o *Outgoing) Writable() bool {
 func (o *Outgoing) Full() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.closed || len(o.buf)+o.writing >= MaxBuffered
+	return o.closed || o.waiting() >= MaxBuffered
 }
 
 // Buffered returns the number of bytes that have not been written yet.
 func (o *Outgoing) Buffered() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.buf) + o.writing
+	return o.waiting()
 }
 
 // WaitForRoom blocks while the buffer is at its hard limit, so that a client must read before it
@@ -158,7 +163,7 @@ func (o *Outgoing) Buffered() int {
 func (o *Outgoing) WaitForRoom(done <-chan struct{}) {
 	for {
 		o.mu.Lock()
-		full, written := !o.closed && len(o.buf)+o.writing >= MaxBuffered, o.written
+		full, written := !o.closed && o.waiting() >= MaxBuffered, o.written
 		o.mu.Unlock()
 		if !full {
 			return
@@ -187,6 +192,13 @@ func (o *Outgoing) Run() error {
 	defer timer.Stop()
 	for {
 		o.mu.Lock()
+		if len(o.large) > 0 {
+			o.mu.Unlock()
+			if err := o.writeLarge(); err != nil {
+				return err
+			}
+			continue
+		}
 		o.collect()
 		b, closed, idle, heartbeat := o.buf, o.closed, o.idle, o.heartbeat
 		o.buf, o.spare, o.writing = o.spare[:0], nil, len(b)
@@ -245,9 +257,10 @@ func (o *Outgoing) finishWrite(b []byte, err error) {
 	}
 	if err != nil {
 		o.closed, o.buf, o.pending = true, nil, nil
+		o.dropLarge(len(o.large))
 	}
 	o.account()
-	drained := o.throttled && len(o.buf) < highWater
+	drained := o.throttled && o.waiting() < highWater
 	if drained {
 		o.throttled = false
 	}

@@ -74,7 +74,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			break
 		}
 		size := d.nextSize()
-		if !outgoing.Reserve(size) {
+		if !outgoing.ReserveFor(d.queue.Number, size) {
 			d.overBudget, more = true, false
 			break
 		}

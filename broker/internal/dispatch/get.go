@@ -93,7 +93,7 @@ func (d *Dispatcher) RetryRead() {
 func (d *Dispatcher) lockWithBudget(ctx context.Context, full func() bool) (reserved int, err error) {
 	for {
 		d.mu.Lock()
-		if size := d.nextSize(); !full() && d.env.Outgoing.Reserve(size) {
+		if size := d.nextSize(); !full() && d.env.Outgoing.ReserveFor(d.queue.Number, size) {
 			return size, nil
 		}
 		d.mu.Unlock()

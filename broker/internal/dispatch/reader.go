@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -15,6 +16,7 @@ type reader struct {
 	ahead    []fsm.Message // read-ahead: undelivered messages below cursor
 	buffer   *messageList  // backing array of ahead; nil while ahead is empty
 	requeued sequenceHeap  // messages that were put back after being read
+	unloaded int           // body size of ahead[0] if its content was dropped; see unloadLarge
 }
 
 // messageList is a read-ahead buffer. The buffers are pooled, because most dispatchers are idle.
@@ -96,7 +98,7 @@ func (r *reader) dropReadAhead() {
 
 // rewind discards the read-ahead and continues reading at sequence.
 func (r *reader) rewind(sequence uint64) {
-	r.cursor = sequence
+	r.cursor, r.unloaded = sequence, 0
 	if len(r.ahead) > 0 {
 		clear(r.ahead)
 		r.releaseBuffer()
@@ -222,16 +224,31 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 	m = r.ahead[0]
 	d.extendMark(m.Sequence)
 	if m.Sequence > d.mark {
+		r.unloadLarge()
 		return m, readWait
 	}
 	if claimedOnly && d.needsClaim(&m) {
+		r.unloadLarge()
 		return m, readUnclaimed
+	}
+	if r.unloaded > 0 {
+		r.dropReadAhead()
+		return d.frontOf(r, code, claimedOnly)
 	}
 	r.ahead[0] = fsm.Message{}
 	if r.ahead = r.ahead[1:]; len(r.ahead) == 0 {
 		r.releaseBuffer()
 	}
 	return m, readOK
+}
+
+// unloadLarge drops the content of a large first message that has to wait, because its memory is
+// reserved only during an attempt to deliver it. The message is read again when its turn comes.
+func (r *reader) unloadLarge() {
+	if m := &r.ahead[0]; len(m.Body) > connio.LargeBody {
+		r.unloaded = len(m.Body)
+		m.Exchange, m.RoutingKey, m.Properties, m.Body = "", "", nil, nil
+	}
 }
 
 // readLevel reads up to count messages of one priority level, like Machine.ReadLevel.
@@ -291,7 +308,7 @@ func (d *Dispatcher) nextSizeIn(r *reader, code uint8) int {
 	if len(r.requeued) > 0 && r.requeued[0] < from {
 		from = r.requeued[0]
 	} else if len(r.ahead) > 0 {
-		return len(r.ahead[0].Body)
+		return len(r.ahead[0].Body) + r.unloaded
 	}
 	return d.env.Machine.NextSize(d.queue.Number, code, from)
 }

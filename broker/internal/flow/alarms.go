@@ -38,6 +38,7 @@ type alarms struct {
 	local   pressure          // this node's memory and disk pressure; guarded by mu
 	changed chan struct{}     // closed and replaced when local changes; guarded by mu
 	others  map[string]report // reports of connected members, by server ID; guarded by mu
+	budgets map[string]budget // the last budget that each member reported; guarded by mu
 }
 
 // report is the pressure that a follower last reported.
@@ -47,7 +48,9 @@ type report struct {
 	conn     net.Conn // the connection that carried the report; only its end discards the report
 }
 
-func newAlarms() *alarms { return &alarms{changed: make(chan struct{}), others: map[string]report{}} }
+func newAlarms() *alarms {
+	return &alarms{changed: make(chan struct{}), others: map[string]report{}, budgets: map[string]budget{}}
+}
 
 // LocalAlarm returns this node's own alarm, ignoring other nodes: the reason, and the scarce
 // resources in RabbitMQ's wording. Both are empty when there is no alarm.
@@ -65,7 +68,8 @@ func (a *alarms) localPressure() pressure {
 func (a *alarms) setLocal(s pressure) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	urgent := a.local.reason != s.reason || a.local.near != s.near || s.near && s.headroom != a.local.headroom
+	urgent := a.local.reason != s.reason || a.local.near != s.near || s.near && s.headroom != a.local.headroom ||
+		a.local.budget != s.budget || a.local.backlog != s.backlog
 	a.local = s
 	if urgent {
 		close(a.changed)
@@ -84,7 +88,7 @@ func (a *alarms) next() (pressure, <-chan struct{}) {
 func (a *alarms) record(server string, r report) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.others[server] = r
+	a.others[server], a.budgets[server] = r, budget{r.node, r.pressure.budget}
 }
 
 func (a *alarms) forget(server string, c net.Conn) {
@@ -197,12 +201,14 @@ func (c *Controller) receiveAlarms(from cluster.Member, conn net.Conn) {
 }
 
 // Wire format of a pressure report: flags (1 byte), headroom (8), reason length (2), reason.
+// With flagBudget, the budget (8) and the backlog (8) follow.
 const (
 	reportHeaderBytes = 11
 	flagNear          = 1
 	flagMemory        = 2
 	flagDisk          = 4
-	knownFlags        = flagNear | flagMemory | flagDisk
+	flagBudget        = 8
+	knownFlags        = flagNear | flagMemory | flagDisk | flagBudget
 )
 
 func (p *pressure) encode() []byte {
@@ -215,7 +221,11 @@ func (p *pressure) encode() []byte {
 	}
 	binary.BigEndian.PutUint64(b[1:], p.headroom)
 	binary.BigEndian.PutUint16(b[9:], uint16(len(reason)))
-	return append(b, reason...)
+	if b = append(b, reason...); p.budget > 0 {
+		b[0] |= flagBudget
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, p.budget), p.backlog)
+	}
+	return b
 }
 
 var errMalformedReport = errors.New("malformed resource alarm report")
@@ -239,6 +249,15 @@ func readPressure(r io.Reader) (p pressure, err error) {
 	}
 	if flags&flagDisk != 0 {
 		p.low |= Disk
+	}
+	if flags&flagBudget != 0 {
+		var tail [16]byte
+		if _, err := io.ReadFull(r, tail[:]); err != nil {
+			return p, err
+		}
+		if p.budget, p.backlog = binary.BigEndian.Uint64(tail[:]), binary.BigEndian.Uint64(tail[8:]); p.budget == 0 {
+			return p, errMalformedReport
+		}
 	}
 	return p, nil
 }

@@ -112,7 +112,7 @@ func (n *followerNode) DialStream(ctx context.Context, server string, kind clust
 }
 
 func FuzzReadPressure(f *testing.F) {
-	for _, s := range []pressure{{}, {reason: "r", low: Disk, near: true, headroom: 1}, {low: Memory | Disk}} {
+	for _, s := range []pressure{{}, {reason: "r", low: Disk, near: true, headroom: 1}, {low: Memory | Disk}, {budget: 2, backlog: 1}} {
 		f.Add(s.encode())
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

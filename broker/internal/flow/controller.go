@@ -44,6 +44,10 @@ type Controller struct {
 	alarms     *alarms
 	pacer      *Pacer
 
+	featureLevel  func() uint16
+	smallest      atomic.Pointer[budget] // nil until the watermarks are first checked
+	votersBacklog atomic.Uint64
+
 	blocked atomic.Bool // publishes are blocked, that is, reason is not empty
 
 	mu      sync.Mutex
@@ -61,8 +65,8 @@ func New(log *slog.Logger, w Watermarks, leading func() bool) *Controller {
 
 // Attach connects the Controller to its node and starts to accept the alarms of other nodes. Call
 // it once, before WatchWatermarks and ReportAlarms.
-func (c *Controller) Attach(node Node) {
-	c.node = node
+func (c *Controller) Attach(node Node, featureLevel func() uint16) {
+	c.node, c.featureLevel = node, featureLevel
 	c.alarms.node = node.Self().NodeID
 	node.HandleStream(streamAlarms, c.receiveAlarms)
 }

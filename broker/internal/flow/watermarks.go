@@ -31,6 +31,8 @@ type Watermarks struct {
 	MinDiskFree  uint64
 	Relieve      func() error
 	Reclaim      func() error
+	Budget       uint64
+	Backlog      func() uint64
 }
 
 // pressure describes how close a node is to its watermarks.
@@ -42,6 +44,8 @@ type pressure struct {
 	nearDisk   bool          // the disk watermark is near
 	headroom   uint64        // bytes that may arrive within paceTime; valid only if a watermark is near
 	interval   time.Duration // time until the next check; 0 means CheckInterval
+
+	budget, backlog uint64 // see Watermarks; both are 0 if they are not reported
 }
 
 // add adds one memory watermark to the pressure and reports whether it is exceeded. The watermark
@@ -100,7 +104,11 @@ func (c *Controller) WatchWatermarks(ctx context.Context) {
 	var rates usageRates
 	for {
 		own := w.measure(&rates, c.alarms.localPressure().low)
+		if w.Budget > 0 && w.Backlog != nil && c.featureLevel() >= levelBudgets {
+			own.budget, own.backlog = w.Budget, w.Backlog()
+		}
 		c.alarms.setLocal(own)
+		c.updateBudgets()
 		p := c.clusterPressure(own)
 		if c.set(p.reason, p.low) {
 			if p.reason != "" {

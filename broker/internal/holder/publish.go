@@ -54,6 +54,12 @@ func (ch *Channel) Submit(ctx context.Context, messages []broker.Publication, do
 func (ch *Channel) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte,
 	token uint64, done broker.Completer) error {
 	s := ch.session
+	if offset == 0 {
+		r := link.Request{Kind: link.Admit, Publication: &link.Publication{Upload: upload, Total: total}}
+		if _, err := s.call(ctx, &call{request: r}); err != nil {
+			return err
+		}
+	}
 	if err := s.admit(ctx, 0); err != nil {
 		return err
 	}

@@ -113,7 +113,7 @@ func (s *Session) receiveReply(ch *Channel, d *link.Delivery) {
 		s.resolveReply(id, replyRefused)
 	default:
 		s.deferReply(arrival{id, ch,
-			&fsm.Message{RoutingKey: m.RoutingKey, Properties: bytes.Clone(m.Properties), Body: bytes.Clone(m.Body)}})
+			&fsm.Message{RoutingKey: m.RoutingKey, Properties: bytes.Clone(m.Properties), Body: connio.RetainBody(m.Body)}})
 	}
 }
 

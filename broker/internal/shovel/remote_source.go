@@ -2,7 +2,6 @@ package shovel
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,20 +15,20 @@ import (
 // from the connection.
 type remoteSource struct {
 	remoteLink
-	from       *spec.Source
-	inbox      *inbox
-	maxMessage int
-	tag        string      // of the current consumer
-	acked      uint64      // number of deliveries acknowledged
-	highest    uint64      // highest tag acknowledged
-	expecting  atomic.Bool // messages have been requested
-	gotten     chan int    // for each reply to basic.get, the messages left, or -1 if there was none
-	watching   sync.WaitGroup
+	from      *spec.Source
+	inbox     *inbox
+	checkSize func(body int) error
+	tag       string      // of the current consumer
+	acked     uint64      // number of deliveries acknowledged
+	highest   uint64      // highest tag acknowledged
+	expecting atomic.Bool // messages have been requested
+	gotten    chan int    // for each reply to basic.get, the messages left, or -1 if there was none
+	watching  sync.WaitGroup
 }
 
 func openRemoteSource(ctx context.Context, d amqpclient.Dialer, u spec.URI, from *spec.Source, in *inbox,
-	maxMessage int) (source, error) {
-	s := &remoteSource{from: from, inbox: in, maxMessage: maxMessage, gotten: make(chan int, maxGets)}
+	checkSize func(body int) error) (source, error) {
+	s := &remoteSource{from: from, inbox: in, checkSize: checkSize, gotten: make(chan int, maxGets)}
 	var err error
 	if s.conn, err = d.Open(ctx, u, s); err != nil {
 		return nil, err
@@ -51,9 +50,8 @@ func (s *remoteSource) Admit(m amqp091.Method, properties, body int) bool {
 	if m.ID() == amqp091.BasicReturnID || !s.expecting.Load() {
 		return false
 	}
-	if body > s.maxMessage {
-		s.inbox.end(unacceptable(fmt.Errorf("its body of %d bytes exceeds this cluster's limit of %d",
-			body, s.maxMessage)))
+	if err := s.checkSize(body); err != nil {
+		s.inbox.end(unacceptable(err))
 	}
 	return s.inbox.reserve(sizeOf(properties, body))
 }

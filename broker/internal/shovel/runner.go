@@ -35,6 +35,14 @@ type Config struct {
 	Memory     int    // bytes for the messages that all shovels hold
 }
 
+// checkSize refuses a body from a remote source by its declared size.
+func (c *Config) checkSize(body int) error {
+	if uint64(body) > c.MaxMessage {
+		return fmt.Errorf("its body of %d bytes exceeds this cluster's limit of %d", body, c.MaxMessage)
+	}
+	return c.Broker.CheckBodySize(uint64(body))
+}
+
 // Runner keeps one shovel running for each shovel parameter while its node is the leader. Safe for
 // concurrent use.
 type Runner struct {

@@ -101,7 +101,7 @@ func (s *shovel) openSource(in *inbox) (source, error) {
 		if u.Local {
 			return openLocalSource(s.running, s.config.Broker, u, name, from, in)
 		}
-		return openRemoteSource(s.running, s.dialer(name), u, from, in, int(s.config.MaxMessage))
+		return openRemoteSource(s.running, s.dialer(name), u, from, in, s.config.checkSize)
 	})
 	if err != nil {
 		return nil, err

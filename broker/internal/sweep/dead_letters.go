@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -104,7 +105,9 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 		work.Go(func() {
 			defer func() { <-slots }()
 			wait, err := dr.advance(ctx, number, r)
-			if err != nil {
+			if errors.Is(err, errNoMemory) {
+				wait = memoryRetry
+			} else if err != nil {
 				info, _ := dr.env.Machine.QueueByNumber(number)
 				dr.env.Logger.Error("failed to read dead letters; will retry", "queue", info.Name,
 					"vhost", info.Vhost, "error", err)
@@ -193,9 +196,14 @@ func (dr *deadLetterRouter) advance(ctx context.Context, number uint64,
 // read, or 0 if there was none.
 func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *queueProgress,
 	from uint64, without fsm.DyingSet) (last uint64, err error) {
-	if dr.env.Machine.NextDyingSize(number, from, without) > fsm.MaxInlineBody {
+	if size := dr.env.Machine.NextDyingSize(number, from, without); size > fsm.MaxInlineBody {
 		dr.large.Lock()
 		defer dr.large.Unlock()
+		release, err := dr.reserve(number, size)
+		if err != nil {
+			return 0, err
+		}
+		defer release()
 	}
 	dying, err := dr.env.Machine.ReadDying(number, from, without, dispatch.ReadAheadCount, dispatch.ReadAheadBytes)
 	if err != nil {

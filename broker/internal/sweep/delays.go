@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"context"
+	"errors"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
@@ -40,9 +41,23 @@ func (s *Sweeper) releaseDelayed(ctx context.Context, now int64, vhosts []uint64
 // releaseBatch submits one batch of a vhost's due messages in order of due time. It returns the
 // channel for their results and any read error.
 func (s *Sweeper) releaseBatch(ctx context.Context, vhost uint64, now int64) (chan fsm.Result, error) {
+	reserved := s.largeDue[vhost]
+	free, err := s.reserve(vhost, reserved)
+	if err != nil {
+		return nil, err
+	}
+	defer free()
+	delete(s.largeDue, vhost)
 	due, err := s.env.Machine.ReadDue(vhost, now, releaseStep, dispatch.ReadAheadBytes)
 	if err != nil {
 		return nil, err
+	}
+	if len(due) > 0 && len(due[0].Body) > max(reserved, fsm.MaxInlineBody) { // such a message is read alone
+		if s.largeDue == nil {
+			s.largeDue = map[uint64]int{}
+		}
+		s.largeDue[vhost] = len(due[0].Body)
+		return nil, errNoMemory
 	}
 	results := make(chan fsm.Result, len(due))
 	for i := range due {
@@ -51,6 +66,9 @@ func (s *Sweeper) releaseBatch(ctx context.Context, vhost uint64, now int64) (ch
 		}, func(r fsm.Result) { results <- r }); err != nil {
 			return nil, nil // the leadership has ended
 		}
+	}
+	if reserved > 0 {
+		_ = s.env.System.Wait(ctx) // the memory stays reserved until the message is applied
 	}
 	return results, nil
 }
@@ -69,6 +87,8 @@ func (s *Sweeper) finishRelease(ctx context.Context, now int64, b release, r *ro
 	r.handled += released
 	next, notBefore := s.env.Machine.NextRelease(b.vhost), int64(0)
 	switch {
+	case errors.Is(b.err, errNoMemory):
+		notBefore = now + memoryRetry.Milliseconds()
 	case b.err != nil:
 		s.env.Logger.Error("failed to read delayed messages; they stay delayed until the read succeeds or another node repairs them",
 			"vhost", b.vhost, "error", b.err)

@@ -2,11 +2,29 @@ package sweep
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
+
+// memoryRetry is how soon a large message asks for memory again after errNoMemory.
+const memoryRetry = 50 * time.Millisecond
+
+var errNoMemory = errors.New("a large message waits for memory")
+
+// reserve reserves the memory to read and submit a message, or fails with errNoMemory.
+func (s *Sweeper) reserve(waiter uint64, bytes int) (release func(), err error) {
+	if bytes <= fsm.MaxInlineBody || s.env.Reserve == nil {
+		return func() {}, nil
+	}
+	release, ok := s.env.Reserve(waiter, bytes)
+	if !ok {
+		return nil, errNoMemory
+	}
+	return release, nil
+}
 
 // submitMessage submits a command that carries a stored message, uploading a large body first.
 func (s *Sweeper) submitMessage(ctx context.Context, m *fsm.Message,

@@ -51,6 +51,9 @@ type Env struct {
 	Ended   <-chan struct{} // closed when the leadership ends
 	// Dispatcher returns a queue's dispatcher, or nil if the queue has none yet.
 	Dispatcher func(queue uint64) *dispatch.Dispatcher
+	// Reserve reserves the memory to read a large message and submit it, without waiting. waiter
+	// keeps the caller's place in line. A nil function means no limit.
+	Reserve func(waiter uint64, bytes int) (release func(), ok bool)
 }
 
 // Sweeper runs the background tasks of one leadership that move or remove messages. Safe for
@@ -68,6 +71,9 @@ type Sweeper struct {
 	// overdue holds the queues that have an expired deadline but no message to remove, with the time
 	// of their next command. Only expireMessages uses it.
 	overdue map[uint64]int64
+	// largeDue holds, by vhost, the size of a large delayed message that waits for memory. Only
+	// releaseBatch uses it.
+	largeDue map[uint64]int
 
 	retainedMu sync.Mutex
 	retained   map[uint64]Retained // by queue number

@@ -1,6 +1,10 @@
 package digest
 
-import "github.com/cespare/xxhash/v2"
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+)
 
 // Each kind of object starts its hash from a different seed, so that objects of different kinds
 // with equal fields hash differently.
@@ -36,7 +40,24 @@ func Mix(h, x uint64) uint64 {
 }
 
 // Bytes folds a byte slice and its length into h.
-func Bytes(h uint64, b []byte) uint64 { return Mix(Mix(h, uint64(len(b))), xxhash.Sum64(b)) }
+func Bytes(h uint64, b []byte) uint64 {
+	if h = Mix(h, uint64(len(b))); len(b) > step {
+		return Mix(h, sumInSteps(b))
+	}
+	return Mix(h, xxhash.Sum64(b))
+}
+
+// step is the most bytes that are hashed at once. The runtime cannot preempt xxhash's assembly, so
+// a garbage collection would stop the whole process for the length of a call.
+const step = 1 << 20
+
+func sumInSteps(b []byte) uint64 {
+	d := xxhash.New()
+	for part := range slices.Chunk(b, step) {
+		_, _ = d.Write(part) // never fails
+	}
+	return d.Sum64()
+}
 
 // String folds a string and its length into h.
 func String(h uint64, s string) uint64 { return Mix(Mix(h, uint64(len(s))), xxhash.Sum64String(s)) }

@@ -76,7 +76,11 @@ func newContentCopies(views []QueueView, keep bool) contentCopies {
 }
 
 // copyOf returns a deep copy of c, so that the log entry that published c can be garbage collected.
+// It returns nil for a large body, which is not kept in memory.
 func (cs contentCopies) copyOf(c *Content) *Content {
+	if len(c.Body) > largeBody {
+		return nil
+	}
 	if copied := cs[c]; copied != nil {
 		return copied
 	}

@@ -78,7 +78,7 @@ func (q *Queue) RemoveDying(sequence uint64) {
 	q.sum -= contribution(s.hash, sequence, s.state, c.times(position))
 	q.memory -= s.size()
 	if s.file == 0 {
-		q.unwritten -= s.size()
+		q.countUnwritten(s, ^uint64(0))
 	}
 	c.dying.remove(position)
 	var one slotSet

@@ -5,6 +5,7 @@ type MemoryUsage struct {
 	Contents  uint64 // message contents; a shared message counts once per queue
 	Unwritten uint64 // the part of Contents that is not in a file yet and cannot be evicted
 	Index     uint64 // the per-message index
+	Large     uint64 // the part of Unwritten that belongs to bodies above largeBody
 }
 
 // Sub subtracts other from u.
@@ -12,6 +13,7 @@ func (u *MemoryUsage) Sub(other MemoryUsage) {
 	u.Contents -= other.Contents
 	u.Unwritten -= other.Unwritten
 	u.Index -= other.Index
+	u.Large -= other.Large
 }
 
 // Add adds other to u.
@@ -19,10 +21,25 @@ func (u *MemoryUsage) Add(other MemoryUsage) {
 	u.Contents += other.Contents
 	u.Unwritten += other.Unwritten
 	u.Index += other.Index
+	u.Large += other.Large
 }
 
 // MemoryUsage returns the memory that the queue uses.
-func (q *Queue) MemoryUsage() MemoryUsage { return MemoryUsage{q.memory, q.unwritten, q.index} }
+func (q *Queue) MemoryUsage() MemoryUsage {
+	return MemoryUsage{q.memory, q.unwritten, q.index, q.large}
+}
+
+// largeBody is the size, in bytes, above which a body leaves memory as soon as it is in a file.
+const largeBody = 4 << 20
+
+// countUnwritten counts a slot's content as unwritten if sign is 1, and undoes that if sign is
+// ^uint64(0).
+func (q *Queue) countUnwritten(s *slot, sign uint64) {
+	q.unwritten += sign * s.size()
+	if s.body > largeBody {
+		q.large += sign * s.size()
+	}
+}
 
 // location is the position of a message's record in a file.
 type location struct {
@@ -48,7 +65,7 @@ func (q *Queue) setLocation(p location, from uint32, copied *Content) {
 	}
 	if from == 0 {
 		c.unwritten--
-		q.unwritten -= s.size()
+		q.countUnwritten(s, ^uint64(0))
 		if copied == nil {
 			q.evictContent(c, s)
 		} else {

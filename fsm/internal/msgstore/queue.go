@@ -33,6 +33,7 @@ type Queue struct {
 	schedule   *schedule     // due times of a delay queue's messages, used instead of expiring; else nil
 	memory     uint64        // bytes of message contents in memory
 	unwritten  uint64        // bytes of message contents that are not in a file yet
+	large      uint64        // the part of unwritten that belongs to bodies above largeBody
 	index      uint64        // heap bytes used by the chunks
 	serial     uint64        // last value assigned to chunk.serial
 	sum        uint64        // sum of the hash contributions of all messages
@@ -233,7 +234,7 @@ func (q *Queue) place(c *chunk, sequence uint64, s slot, arrived, expires int64)
 	}
 	if s.file == 0 {
 		c.unwritten++
-		q.unwritten += s.size()
+		q.countUnwritten(&s, 1)
 	}
 	if s.changed() {
 		c.changed++

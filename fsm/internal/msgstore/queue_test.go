@@ -373,7 +373,7 @@ func TestQueueMatchesModel(t *testing.T) {
 					}
 				}
 				checkLevels(t, &q, model)
-				if q.MemoryUsage() != (MemoryUsage{memory, unwritten, index}) {
+				if q.MemoryUsage() != (MemoryUsage{Contents: memory, Unwritten: unwritten, Index: index}) {
 					t.Fatalf("memory usage = %+v, want %d, %d, %d", q.MemoryUsage(), memory, unwritten, index)
 				}
 			},

@@ -102,7 +102,7 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 	recompute := removed > before/2 // recount the remaining messages instead of subtracting the removed ones
 	if recompute {
 		q.trackBytes(-q.bytes - q.dying.bytes)
-		q.count, q.bytes, q.memory, q.unwritten, q.sum = 0, 0, 0, 0, 0
+		q.count, q.bytes, q.memory, q.unwritten, q.large, q.sum = 0, 0, 0, 0, 0, 0
 		q.claims, q.census = claims{}, Census{}
 	}
 	kept := q.chunks[:0]
@@ -181,7 +181,7 @@ func (q *Queue) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 			q.claims.remove(c, i, s.body)
 		}
 		if s.file == 0 {
-			q.unwritten += sign * s.size()
+			q.countUnwritten(s, sign)
 		}
 	}
 }

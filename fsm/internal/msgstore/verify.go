@@ -47,7 +47,9 @@ func (q *Queue) VerifyMemory() error {
 			cached++
 			actual.Contents += s.size()
 			if s.file == 0 {
-				actual.Unwritten += s.size()
+				if actual.Unwritten += s.size(); s.body > largeBody {
+					actual.Large += s.size()
+				}
 			}
 		}
 		if cached != c.cached {

@@ -3,6 +3,8 @@ package stream
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"unsafe"
 )
 
 const (
@@ -136,8 +138,15 @@ func (p *splitter) finish(out *backlog, l *largeLane) {
 
 // assembler rebuilds incoming large messages.
 type assembler struct {
-	partial    map[uint64][]byte // by lane; the capacity is the announced size
+	partial    map[uint64]*partialMessage // by lane
 	inProgress [2]int
+}
+
+// partialMessage is an incoming large message. Unlike make, a strings.Builder does not clear its
+// memory, which would hold up all lanes for as long as it takes to fault in the whole message.
+type partialMessage struct {
+	size     int
+	received strings.Builder
 }
 
 func (a *assembler) begin(lane uint64, size uint32) error {
@@ -149,21 +158,22 @@ func (a *assembler) begin(lane uint64, size uint32) error {
 		return fmt.Errorf("%w: too many large messages at once", errProtocol)
 	}
 	a.inProgress[class]++
-	a.partial[lane] = make([]byte, 0, size)
+	m := &partialMessage{size: int(size)}
+	m.received.Grow(m.size)
+	a.partial[lane] = m
 	return nil
 }
 
 // add appends a piece to the lane's message, and returns the message once it is complete.
 func (a *assembler) add(lane uint64, piece []byte) ([]byte, error) {
 	m := a.partial[lane]
-	if m == nil || len(piece) > cap(m)-len(m) {
+	if m == nil || len(piece) > m.size-m.received.Len() {
 		return nil, fmt.Errorf("%w: a piece that belongs to no announced message", errProtocol)
 	}
-	if m = append(m, piece...); len(m) < cap(m) {
-		a.partial[lane] = m
+	if m.received.Write(piece); m.received.Len() < m.size {
 		return nil, nil
 	}
 	delete(a.partial, lane)
-	a.inProgress[classOf(len(m))]--
-	return m, nil
+	a.inProgress[classOf(m.size)]--
+	return unsafe.Slice(unsafe.StringData(m.received.String()), m.size), nil
 }

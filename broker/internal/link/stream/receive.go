@@ -10,7 +10,7 @@ import (
 func (s *Stream) read() {
 	buffer := chunks.Get().(*chunk) // larger than any frame
 	defer chunks.Put(buffer)
-	large := assembler{partial: map[uint64][]byte{}}
+	large := assembler{partial: map[uint64]*partialMessage{}}
 	filled := 0
 	for c := s.awaitConnection(); c != nil; c = s.awaitConnection() {
 		n, readErr := c.Read(buffer[filled:])

@@ -2,7 +2,6 @@ package amqpclient
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -157,7 +156,7 @@ func (c *Conn) Publish(ctx context.Context, messages []Publication) error {
 			Mandatory: m.Mandatory}
 		b = amqp091.AppendHeader(method.AppendFrame(b, channel), channel, uint64(len(m.Body)), m.Properties)
 		for part := range slices.Chunk(m.Body, int(c.frameMax)-amqp091.FrameOverhead) {
-			if b = appendBody(b, part); len(b) >= writeChunk {
+			if b = amqp091.AppendBody(b, channel, part); len(b) >= writeChunk {
 				if err := c.write(b); err != nil {
 					return err
 				}
@@ -169,14 +168,6 @@ func (c *Conn) Publish(ctx context.Context, messages []Publication) error {
 		return nil
 	}
 	return c.write(b)
-}
-
-// appendBody appends one body frame, so that a large body need not be encoded at once.
-func appendBody(b, part []byte) []byte {
-	const frameEnd = 0xCE
-	b = binary.BigEndian.AppendUint16(append(b, amqp091.FrameBody), channel)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(part)))
-	return append(append(b, part...), frameEnd)
 }
 
 func (c *Conn) sendHeartbeats(every time.Duration) {

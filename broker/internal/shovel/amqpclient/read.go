@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -81,6 +82,8 @@ func (r *reader) contentFrame(f amqp091.Frame) error {
 	case complete:
 		r.handler.Message(r.method, c.Properties, c.Body)
 		r.content = amqp091.Content{}
+	case f.Type == amqp091.FrameHeader: // the handler has reserved the memory, and growing would need twice as much
+		c.Body = slices.Grow(c.Body, int(c.Size))
 	}
 	return nil
 }

@@ -131,10 +131,10 @@ var allowedImports = map[string][]string{
 	},
 
 	"broker/amqp": {
-		"broker", auth, "broker/internal/holder", "broker/internal/link", netio, traffic, "cluster/ratelog", "fsm",
-		"protocol/amqp091",
+		"broker", auth, "broker/internal/connio", "broker/internal/holder", "broker/internal/link", netio, traffic,
+		"cluster/ratelog", "fsm", "protocol/amqp091",
 	},
-	"broker/native": {"broker", auth, netio, traffic, "cluster/ratelog", "fsm", "protocol/native"},
+	"broker/native": {"broker", auth, "broker/internal/connio", netio, traffic, "cluster/ratelog", "fsm", "protocol/native"},
 	"broker/management": {
 		"broker/internal/latency",
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,

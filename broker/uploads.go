@@ -1,0 +1,235 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/fsm"
+)
+
+const (
+	// maxSessionUploads limits the uploads of one session that are open or refused.
+	maxSessionUploads = fsm.MaxTransactionOperations
+	// admissionRetry is the interval at which a waiting upload asks for memory.
+	admissionRetry = 10 * time.Millisecond
+)
+
+// uploadGate admits uploads by their declared size, because every node holds an upload in memory
+// until it is published and written to a message file. Safe for concurrent use.
+//
+// A session cannot finish one upload while it waits to begin another, since they share a socket or
+// a transaction. The session with the oldest open uploads therefore never waits for other sessions.
+type uploadGate struct {
+	pool *connio.Pool // nil without a memory budget
+
+	mu       sync.Mutex // also guards every sessionUploads
+	sessions []*Session // those with open uploads, oldest first
+	applying int        // publishes of uploads that are submitted but not applied
+}
+
+// sessionUploads holds the uploads that a session has begun, and has neither published nor dropped.
+type sessionUploads struct {
+	open     map[uint64]int64 // declared sizes by upload number
+	refused  map[uint64]error
+	bytes    int64     // sum of open
+	progress time.Time // when the session last sent a part or had to wait
+}
+
+// uploadSource tells how an upload is admitted.
+type uploadSource uint8
+
+const (
+	fromClient  uploadSource = iota // waits for memory, and is refused if it can never fit
+	fromStorage                     // a stored message, which waits but is never refused
+	inProgress                      // has been admitted by another leader, if any, and cannot wait
+)
+
+// admitUpload reserves the memory for an upload. It does nothing for one that is open, and repeats
+// the error for one that it has refused.
+func (s *Session) admitUpload(ctx context.Context, upload, total uint64, source uploadSource) error {
+	g := &s.leadership.uploads
+	if g.pool == nil {
+		return nil
+	}
+	done, err := g.tryAdmit(ctx, s, upload, total, source)
+	if done {
+		return err
+	}
+	s.rateLimited.Add(1) // shows the connection's state as flow
+	defer s.rateLimited.Add(-1)
+	for ; !done; done, err = g.tryAdmit(ctx, s, upload, total, source) {
+		select {
+		case <-time.After(admissionRetry):
+		case <-s.ended:
+			return nil // the caller's submission will fail with the cause
+		case <-ctx.Done():
+		}
+	}
+	return err
+}
+
+// tryAdmit is one attempt of admitUpload. done is false if the upload must wait.
+func (g *uploadGate) tryAdmit(ctx context.Context, s *Session, upload, total uint64, source uploadSource) (done bool, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	u, b := &s.incomplete.uploads, s.leadership.broker
+	u.progress = time.Now()
+	if _, open := u.open[upload]; open || ctx.Err() != nil { // a cancelled upload may have been dropped already
+		return true, ctx.Err()
+	}
+	if err := u.check(b.sizeLimits(), upload, total, source); err != nil {
+		return true, err
+	}
+	g.releaseEnded()
+	size := int64(total)
+	switch {
+	case source == inProgress:
+		g.pool.Acquire(size)
+	case g.pool.TryAcquire(s.serial, size):
+	case len(g.sessions) > 0 && g.sessions[0] == s && g.applying == 0 && b.flow.Backlog() == 0:
+		g.pool.Acquire(size)
+	default:
+		return false, nil
+	}
+	if u.open == nil {
+		u.open, g.sessions = map[uint64]int64{}, append(g.sessions, s)
+	}
+	u.open[upload], u.bytes = size, u.bytes+size
+	return true, nil
+}
+
+// check returns why an upload is refused, and remembers that for its later parts and its publish.
+func (u *sessionUploads) check(limits sizeLimits, upload, total uint64, source uploadSource) error {
+	if err := u.refused[upload]; err != nil || source == fromStorage {
+		return err
+	}
+	if len(u.open)+len(u.refused) >= maxSessionUploads {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a connection may have at most %d unfinished uploads", maxSessionUploads)
+	}
+	err := limits.checkBody(total)
+	if err == nil {
+		err = limits.checkUploads(uint64(u.bytes) + total)
+	}
+	if err != nil {
+		if u.refused == nil {
+			u.refused = map[uint64]error{}
+		}
+		u.refused[upload] = err
+	}
+	return err
+}
+
+// uploadRefusal returns why an upload was refused, or nil. It forgets the refusal.
+func (s *Session) uploadRefusal(upload uint64) error {
+	g, u := &s.leadership.uploads, &s.incomplete.uploads
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	err := u.refused[upload]
+	delete(u.refused, upload)
+	return err
+}
+
+// closeUploads ends uploads whose publish or removal has been submitted. Their memory stays reserved
+// until that is applied; from then on, the nodes report it as their backlog.
+func (s *Session) closeUploads(uploads ...uint64) {
+	g, u := &s.leadership.uploads, &s.incomplete.uploads
+	var sizes []int64
+	g.mu.Lock()
+	for _, upload := range uploads {
+		if size, open := u.open[upload]; open {
+			sizes, u.bytes = append(sizes, size), u.bytes-size
+		}
+		delete(u.open, upload)
+		delete(u.refused, upload)
+	}
+	if len(sizes) == 0 {
+		g.mu.Unlock()
+		return
+	}
+	if g.applying++; len(u.open) == 0 {
+		u.open, g.sessions = nil, slices.DeleteFunc(g.sessions, func(other *Session) bool { return other == s })
+	}
+	g.mu.Unlock()
+	position := s.submissions.Position()
+	s.leadership.start(func() {
+		_ = s.submissions.WaitFor(s.leadership.context, position) // fails only after the leadership has ended
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.applying--
+		for _, size := range sizes {
+			g.pool.Release(size)
+		}
+	})
+}
+
+// releaseEnded frees the uploads of the sessions that have ended. The caller holds mu.
+func (g *uploadGate) releaseEnded() {
+	g.sessions = slices.DeleteFunc(g.sessions, func(s *Session) bool {
+		select {
+		case <-s.ended:
+		default:
+			return false
+		}
+		u := &s.incomplete.uploads
+		for _, size := range u.open {
+			g.pool.Release(size)
+		}
+		u.open, u.bytes = nil, 0
+		return true
+	})
+}
+
+// stalled returns the sessions whose uploads have made no progress for stallTimeout and use memory
+// that others are waiting for. No upload can progress while blocked is true.
+func (g *uploadGate) stalled(blocked bool) (list []*Session) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.releaseEnded()
+	for _, s := range g.sessions {
+		u := &s.incomplete.uploads
+		if blocked {
+			u.progress = time.Now()
+		}
+		if s.operator || time.Since(u.progress) < stallTimeout {
+			continue
+		}
+		for _, size := range u.open {
+			if g.pool.Contended(size) {
+				list = append(list, s)
+				break
+			}
+		}
+	}
+	return list
+}
+
+// endStalledUploads closes the connections that keep other clients from publishing large messages.
+func (l *leadership) endStalledUploads() {
+	for _, s := range l.uploads.stalled(l.broker.flow.Blocked()) {
+		reason := fmt.Sprintf("incomplete messages on this connection made no progress for %d s, and other clients "+
+			"need the memory that is reserved for them", stallTimeout/time.Second)
+		l.broker.log.Warn("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
+		s.end(reason)
+	}
+}
+
+// reserveStored reserves the memory to read a stored message of a queue and to upload it again. It
+// does not wait. If ok is true, the caller calls release once its command is applied.
+func (l *leadership) reserveStored(queue uint64, bytes int) (release func(), ok bool) {
+	outgoing, waiter := l.broker.outgoing, operatorUpload|queue // distinct from the numbers of sessions
+	if !outgoing.ReserveFor(waiter, bytes) {
+		return nil, false
+	}
+	if !l.uploads.pool.TryAcquire(waiter, int64(bytes)) {
+		outgoing.Release(bytes)
+		return nil, false
+	}
+	return func() {
+		l.uploads.pool.Release(int64(bytes))
+		outgoing.Release(bytes)
+	}, true
+}
