@@ -228,7 +228,13 @@ func (s *state) viewWithoutQueues() *stateView {
 }
 
 // encode returns the snapshot encoding of the view.
-func (v *stateView) encode() []byte {
+func (v *stateView) encode() []byte { return v.complete().encode() }
+
+// pieces is like encode, but refers to the bytes of uploads instead of copying them.
+func (v *stateView) pieces() [][]byte { return v.complete().pieces() }
+
+// complete returns the image of everything in the view.
+func (v *stateView) complete() *image {
 	i := v.image
 	i.v4 = v.access.section()
 	i.Exchanges = make([]exchangeImage, 0, v.exchanges.Len())
@@ -260,11 +266,13 @@ func (v *stateView) encode() []byte {
 	for n := range v.windows {
 		i.Windows = append(i.Windows, v.windows[n].image())
 	}
-	return i.encode()
+	return &i
 }
 
-// encode sorts and encodes the image. Equal states have equal encodings.
-func (i *image) encode() []byte {
+func (i *image) encode() []byte { return slices.Concat(i.pieces()...) }
+
+// pieces sorts and encodes the image. Equal states have equal encodings.
+func (i *image) pieces() [][]byte {
 	slices.SortFunc(i.Vhosts, func(a, b vhostImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Policies, func(a, b policyImage) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost),
@@ -284,20 +292,16 @@ func (i *image) encode() []byte {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})
 	slices.SortFunc(i.v7.Records, func(a, b sessionImage) int { return compareSessions(a.session(), b.session()) })
-	bodies := 0
+	b := newPieceWriter(i.topologyBytes())
 	for _, u := range i.Uploads {
-		for _, part := range u.Parts {
-			bodies += len(part) + bytes.MinRead
-		}
+		b.share(u.Parts...)
 	}
-	for _, part := range append(slices.Clip(i.v6.Parts), i.v6.Image) {
-		bodies += len(part) + bytes.MinRead
-	}
-	b := bytes.NewBuffer(make([]byte, 0, bodies+i.topologyBytes())) // preallocate: growing could double the memory for uploads
+	b.share(i.v6.Parts...)
+	b.share(i.v6.Image)
 	e := msgpack.NewEncoder(b)
 	e.UseCompactInts(true)
 	if err := i.eachSection(i.Version, e.Encode); err != nil {
 		panic(fmt.Sprintf("encode state: %v", err)) // encoding plain values to memory cannot fail
 	}
-	return b.Bytes()
+	return b.finish()
 }

@@ -110,7 +110,7 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *snapshot {
 	files, view := m.files, m.state.viewWithoutQueues()
 	s := &snapshot{index: view.Index}
-	s.State, s.Files, s.Views, view.queues = view.encode, files, messages, queues
+	s.State, s.Files, s.Views, view.queues = view.pieces, files, messages, queues
 	add := func(q *queue) {
 		s.Views = append(s.Views, q.messages.View(q.number))
 		if q.messages.MemoryUsage().Index != q.memoryUsage.Index { // taking the view freed the queue's empty index

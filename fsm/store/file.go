@@ -126,6 +126,12 @@ func (d *Dir) Continue(queue uint64, f File) (*Writer, error) {
 // Append writes a record and returns its index entry.
 func (w *Writer) Append(r *Record) (Entry, error) {
 	e := r.Entry()
+	if len(r.Body) > writeBuffer {
+		w.buf = r.AppendHead(w.buf)
+		w.flush()
+		w.write(r.Body)
+		return w.index(e, int(r.FrameSize()))
+	}
 	before := len(w.buf)
 	w.buf = r.AppendFrame(w.buf)
 	return w.index(e, len(w.buf)-before)
@@ -134,7 +140,12 @@ func (w *Writer) Append(r *Record) (Entry, error) {
 // AppendFrame writes a frame copied from another file. r is the frame's decoded record.
 func (w *Writer) AppendFrame(frame []byte, r *Record) (Entry, error) {
 	e := r.Entry()
-	w.buf = append(w.buf, frame...)
+	if len(frame) > writeBuffer {
+		w.flush()
+		w.write(frame)
+	} else {
+		w.buf = append(w.buf, frame...)
+	}
 	return w.index(e, len(frame))
 }
 

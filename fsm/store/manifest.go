@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 )
 
 // Manifest is the root of a snapshot. It holds all replicated state except the messages, and lists
@@ -14,6 +15,8 @@ import (
 type Manifest struct {
 	State  []byte // everything except messages, encoded by the state machine
 	Queues []Queue
+	// MoreState holds pieces that Write appends to State. ReadManifest returns all of them in State.
+	MoreState [][]byte
 }
 
 // Queue describes a queue's messages in a manifest.
@@ -61,18 +64,22 @@ var ErrNewerFormat = errors.New("the data was written by a newer release of Warr
 // Write encodes the manifest to w. It does not copy State, which may contain large message bodies.
 func (m *Manifest) Write(w io.Writer) error {
 	front := append([]byte(manifestMagic), make([]byte, manifestHeaderSize-len(manifestMagic))...)
-	front = binary.AppendUvarint(front, uint64(len(m.State)))
+	state, stateBytes := append([][]byte{m.State}, m.MoreState...), 0
+	for _, b := range state {
+		stateBytes += len(b)
+	}
+	front = binary.AppendUvarint(front, uint64(stateBytes))
 	rest := binary.AppendUvarint(make([]byte, 0, typicalQueueBytes*len(m.Queues)), uint64(len(m.Queues)))
 	for i := range m.Queues {
 		rest = m.Queues[i].append(rest)
 	}
 	length, sum := 0, uint32(0)
-	for _, b := range [][]byte{front[manifestHeaderSize:], m.State, rest} {
+	for _, b := range slices.Concat([][]byte{front[manifestHeaderSize:]}, state, [][]byte{rest}) {
 		length, sum = length+len(b), crc32.Update(sum, castagnoli, b)
 	}
 	little.PutUint64(front[8:], uint64(length))
 	little.PutUint32(front[16:], sum)
-	for _, b := range [][]byte{front, m.State, rest} {
+	for _, b := range slices.Concat([][]byte{front}, state, [][]byte{rest}) {
 		if _, err := w.Write(b); err != nil {
 			return err
 		}

@@ -63,6 +63,22 @@ func (r *Record) FrameSize() int64 {
 // AppendFrame appends the record's frame to b. Exchange and RoutingKey must not exceed 65,535
 // bytes; commands limit them to 255.
 func (r *Record) AppendFrame(b []byte) []byte {
+	return sealFrame(append(r.appendFields(b), r.Body...), len(b))
+}
+
+// AppendHead appends the record's frame without its last field, the body, so that the caller can
+// write a large body without copying it.
+func (r *Record) AppendHead(b []byte) []byte {
+	start := len(b)
+	b = r.appendFields(b)
+	fields := b[start+frameHeaderSize:]
+	little.PutUint32(b[start:], uint32(len(fields)+len(r.Body)))
+	little.PutUint32(b[start+4:], crc32.Update(checksum(fields), castagnoli, r.Body))
+	return b
+}
+
+// appendFields appends an empty frame header and everything that precedes the body.
+func (r *Record) appendFields(b []byte) []byte {
 	start := len(b)
 	b = append(b, make([]byte, frameHeaderSize+recordHeaderSize)...)
 	p := b[start+frameHeaderSize:]
@@ -87,9 +103,7 @@ func (r *Record) AppendFrame(b []byte) []byte {
 	}
 	b = append(b, r.Exchange...)
 	b = append(b, r.RoutingKey...)
-	b = append(b, r.Properties...)
-	b = append(b, r.Body...)
-	return sealFrame(b, start)
+	return append(b, r.Properties...)
 }
 
 func (r *Record) hasExtra() bool { return r.Priority != 0 || r.Expires != 0 || r.Deaths != 0 }

@@ -28,8 +28,8 @@ type FileSource interface {
 // Snapshot is a point-in-time capture of all queues, ready to be written to disk or to another
 // node. It holds only references, and is written without the lock that guards the queues.
 type Snapshot struct {
-	// State returns the caller's encoded state, which the manifest stores as opaque bytes.
-	State func() []byte
+	// State returns the caller's encoded state in pieces, which the manifest stores as opaque bytes.
+	State func() [][]byte
 	// Views holds all queues in ascending order of number.
 	Views []QueueView
 	// Files holds the message files of the queues. It is nil if messages are kept only in memory.
@@ -65,7 +65,7 @@ func (s *Snapshot) Persist(w io.Writer) error {
 		s.releaseMemory(updates)
 		s.Files.pager.pageOut(s.Views, updates.now)
 	}
-	manifest := store.Manifest{State: s.State(), Queues: queues}
+	manifest := store.Manifest{MoreState: s.State(), Queues: queues}
 	if err := manifest.Write(w); err != nil {
 		return fmt.Errorf("write snapshot manifest: %w", err)
 	}
@@ -84,7 +84,7 @@ func (s *Snapshot) StreamIntact(w io.Writer, manifest *store.Manifest) error {
 
 // StreamManifest returns the manifest with which the snapshot's stream begins.
 func (s *Snapshot) StreamManifest() *store.Manifest {
-	manifest := &store.Manifest{State: s.State(), Queues: make([]store.Queue, len(s.Views))}
+	manifest := &store.Manifest{MoreState: s.State(), Queues: make([]store.Queue, len(s.Views))}
 	for i := range s.Views {
 		manifest.Queues[i] = streamEntry(&s.Views[i])
 	}
@@ -150,10 +150,17 @@ func (v *QueueView) writeUnwritten(w io.Writer, buf []byte) ([]byte, error) {
 	for _, c := range v.chunks {
 		for i := range c.unwrittenPositions {
 			r := c.record(i)
-			if buf = r.AppendFrame(buf); len(buf) < streamBufferBytes {
+			var body []byte // a large body is not copied
+			if len(r.Body) > streamBufferBytes {
+				buf, body = r.AppendHead(buf), r.Body
+			} else if buf = r.AppendFrame(buf); len(buf) < streamBufferBytes {
 				continue
 			}
-			if _, err := w.Write(buf); err != nil {
+			_, err := w.Write(buf)
+			if err == nil && body != nil {
+				_, err = w.Write(body)
+			}
+			if err != nil {
 				return buf, err
 			}
 			buf = buf[:0]

@@ -46,7 +46,7 @@ func (b *backlog) snapshot() *Snapshot {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := &Snapshot{Files: b.files, KeepContents: b.keep, ShareFiles: b.share,
-		State: func() []byte { return []byte("state") }, WithQueues: b.withQueues}
+		State: func() [][]byte { return [][]byte{[]byte("sta"), []byte("te")} }, WithQueues: b.withQueues}
 	for _, number := range slices.Sorted(maps.Keys(b.queues)) {
 		s.Views = append(s.Views, QueueView{number, b.queues[number].view()})
 	}
