@@ -25,6 +25,7 @@ const (
 	maxPublishRequest = 20 << 20 // bytes of JSON; RabbitMQ's default is slightly lower
 	maxLargePublishes = 2        // concurrent requests above maxBody; each needs a multiple of its size
 	publishTimeout    = 30 * time.Second
+	discardTimeout    = 2 * time.Second
 	publishPartBytes  = 256 << 10
 	maxExpiration     = 315_360_000_000 // milliseconds: ten years
 )
@@ -39,6 +40,9 @@ func (c *call) publish() error {
 	}
 	if c.r.ContentLength < 0 || c.r.ContentLength > maxBody {
 		if err := c.checkRequestSize(max(c.r.ContentLength, 0)); err != nil {
+			if c.r.Header.Get("Expect") == "" {
+				c.discardBody()
+			}
 			return err
 		}
 		c.r.Body = &checkedBody{ReadCloser: c.r.Body, check: c.checkRequestSize}
@@ -81,6 +85,13 @@ func (c *call) checkRequestSize(bytes int64) error {
 		return &httpError{http.StatusRequestEntityTooLarge, errorBody{"bad_request", err.Error()}}
 	}
 	return nil
+}
+
+// discardBody skips a refused request's body for at most discardTimeout. Many clients read no
+// response until they have sent everything, and would report only a closed connection.
+func (c *call) discardBody() {
+	_ = http.NewResponseController(c.w).SetReadDeadline(time.Now().Add(discardTimeout))
+	_, _ = io.Copy(io.Discard, c.r.Body)
 }
 
 // checkedBody checks the size of a request body while it is read, in case none was declared.
