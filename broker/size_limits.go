@@ -38,8 +38,8 @@ func (l sizeLimits) share(divisor uint64) uint64 {
 
 // check refuses a size above 1/divisor of the budget. The text fits an AMQP reply.
 func (l sizeLimits) check(what string, size, divisor uint64, remedy string) error {
-	limit := l.share(divisor)
-	if l.budget == 0 || size <= max(limit, fsm.MaxInlineBody) {
+	limit := max(l.share(divisor), fsm.MaxInlineBody)
+	if l.budget == 0 || size <= limit {
 		return nil
 	}
 	needed := max(size*divisor, size*divisor/2+baseMemory)

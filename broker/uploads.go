@@ -28,7 +28,7 @@ type uploadGate struct {
 
 	mu       sync.Mutex // also guards every sessionUploads
 	sessions []*Session // those with open uploads, oldest first
-	applying int        // publishes of uploads that are submitted but not applied
+	applying int        // publishes of uploads above connio.MediumBody that are submitted but not applied
 }
 
 // sessionUploads holds the uploads that a session has begun, and has neither published nor dropped.
@@ -90,7 +90,8 @@ func (g *uploadGate) tryAdmit(ctx context.Context, s *Session, upload, total uin
 	case source == inProgress:
 		g.pool.Acquire(size)
 	case g.pool.TryAcquire(s.serial, size):
-	case len(g.sessions) > 0 && g.sessions[0] == s && g.applying == 0 && b.flow.Backlog() == 0:
+	case len(g.sessions) > 0 && g.sessions[0] == s &&
+		(size <= connio.MediumBody || g.applying == 0 && b.flow.Backlog() == 0):
 		g.pool.Acquire(size)
 	default:
 		return false, nil
@@ -150,7 +151,11 @@ func (s *Session) closeUploads(uploads ...uint64) {
 		g.mu.Unlock()
 		return
 	}
-	if g.applying++; len(u.open) == 0 {
+	huge := 0
+	if slices.Max(sizes) > connio.MediumBody {
+		huge = 1
+	}
+	if g.applying += huge; len(u.open) == 0 {
 		u.open, g.sessions = nil, slices.DeleteFunc(g.sessions, func(other *Session) bool { return other == s })
 	}
 	g.mu.Unlock()
@@ -159,7 +164,7 @@ func (s *Session) closeUploads(uploads ...uint64) {
 		_ = s.submissions.WaitFor(s.leadership.context, position) // fails only after the leadership has ended
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.applying--
+		g.applying -= huge
 		for _, size := range sizes {
 			g.pool.Release(size)
 		}

@@ -10,9 +10,9 @@ const (
 	// LargeBody is the size, in bytes, above which a body is written by reference and counts against
 	// a Pool.
 	LargeBody = 1 << 20
-	// Bodies up to mediumBody bytes have a further 1/mediumShare of a Pool's capacity to themselves,
+	// Bodies up to MediumBody bytes have a further 1/mediumShare of a Pool's capacity to themselves,
 	// so that they do not wait for bodies that take seconds.
-	mediumBody  = 4 << 20
+	MediumBody  = 4 << 20
 	mediumShare = 4
 	// maxTickets is the number of waiters per size class that keep their place in line.
 	maxTickets = 256
@@ -55,7 +55,7 @@ func NewPool(capacity, backlog func() int64) *Pool {
 }
 
 func (p *Pool) classOf(bytes int64) *sizeClass {
-	if bytes <= mediumBody {
+	if bytes <= MediumBody {
 		return &p.medium
 	}
 	return &p.huge
@@ -68,7 +68,7 @@ func (p *Pool) TryAcquire(waiter uint64, bytes int64) bool {
 		return true
 	}
 	capacity, ahead := p.capacity()/mediumShare, int64(0)
-	if bytes > mediumBody {
+	if bytes > MediumBody {
 		capacity, ahead = p.capacity(), p.backlog()
 	}
 	p.mu.Lock()

@@ -170,6 +170,15 @@ func TestMessageThatIsTooLargeStaysInTheSource(t *testing.T) {
 	}, func(c *server.Config) { c.AMQP.MaxMessage = 100_000 })
 }
 
+func TestMessageAboveTheMemoryBudgetStaysInTheSource(t *testing.T) {
+	onRoutes(t, []string{pull}, func(t *testing.T, r *route) {
+		r.from.Fill("in", "0", strings.Repeat("x", 1<<20+1))
+		r.start(`"reconnect-delay":0.1`)
+		r.home.awaitStatus(status{State: "terminated", Reason: "for a memory budget of 1 MiB", Forwarded: 1})
+		r.from.ExpectDepth("in", 1)
+	}, func(c *server.Config) { c.Memory.Budget = 1 << 20 })
+}
+
 func TestMessageThatTheRemoteBrokerRejectsStopsTheShovel(t *testing.T) {
 	onRoutes(t, []string{push}, func(t *testing.T, r *route) {
 		r.from.Fill("in", "0")

@@ -1,9 +1,12 @@
 package resume
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -61,9 +64,24 @@ func expectRefusal(ch *amqptest.Channel, text string) {
 
 func (c *testCluster) uploadBytes() uint64 { return c.leader().Machine().Totals().UploadBytes }
 
-func (c *testCluster) dialNative() (*client.Connection, *client.Channel) {
+// countingConn counts the bytes that are written to a connection.
+type countingConn struct {
+	net.Conn
+	written *atomic.Int64
+}
+
+func (c countingConn) Write(b []byte) (int, error) {
+	c.written.Add(int64(len(b)))
+	return c.Conn.Write(b)
+}
+
+func (c *testCluster) dialNative(written *atomic.Int64) (*client.Connection, *client.Channel) {
 	c.t.Helper()
-	conn, err := client.Dial(c.t.Context(), c.Addresses(), client.WithDialer(c.Net.Attach("native").Dial))
+	network := c.Net.Attach("native")
+	conn, err := client.Dial(c.t.Context(), c.Addresses(), client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := network.Dial(ctx, address)
+		return countingConn{conn, written}, err
+	}))
 	c.check(err)
 	ch, err := conn.Channel(c.t.Context())
 	c.check(err)
@@ -85,7 +103,8 @@ func TestMessageAboveBudgetIsRefusedFromItsHeader(t *testing.T) {
 func TestNativeMessageAboveBudgetFailsAlone(t *testing.T) {
 	skipIfShort(t)
 	onCluster(t, func(t *testing.T, c *testCluster) {
-		conn, ch := c.dialNative()
+		var written atomic.Int64
+		conn, ch := c.dialNative(&written)
 		defer conn.Close(t.Context())
 		queue := c.connect().Queue("q")
 		var confirms []*client.Confirm
@@ -101,6 +120,9 @@ func TestNativeMessageAboveBudgetFailsAlone(t *testing.T) {
 			} else if err == nil || !strings.Contains(err.Error(), tooLarge(32<<20, c.host(oldLeader), 128)) {
 				t.Errorf("got error %v", err)
 			}
+		}
+		if n := written.Load(); n > 8<<20 {
+			t.Errorf("the client sent %d bytes, although the first part was refused", n)
 		}
 		tx := ch.Tx()
 		tx.Publish("", queue, client.Message{Body: make([]byte, overHalf)})
