@@ -5,11 +5,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/listing"
 	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -70,7 +71,13 @@ func (s *Session) row() ConnectionRow {
 // Connections lists the connections of all vhosts whose client name or address contains filter.
 // Without the monitoring tag, a user sees only its own.
 func (s *Session) Connections(filter string) []ConnectionRow {
-	return s.leadership.connections(func(c *Client) bool {
+	return listing.Collect(s.ListConnections(filter))
+}
+
+// ListConnections is like Connections, but builds only the rows that are read.
+func (s *Session) ListConnections(filter string) fsm.Listing[ConnectionRow] {
+	return s.leadership.connections(func(other *Session) bool {
+		c := &other.Client
 		return (contains(c.Name, filter) || contains(c.Peer, filter)) && s.access().SeesConnectionsOf(c.User)
 	})
 }
@@ -82,17 +89,7 @@ func (b *Broker) Connections() ([]ConnectionRow, error) {
 	if l == nil {
 		return nil, b.refusal()
 	}
-	return l.connections(func(*Client) bool { return true }), nil
-}
-
-func (l *leadership) connections(wanted func(*Client) bool) []ConnectionRow {
-	var rows []ConnectionRow
-	for _, s := range l.listSessions() {
-		if !s.operator && wanted(&s.Client) {
-			rows = append(rows, s.row())
-		}
-	}
-	return rows
+	return listing.Collect(l.connections(AnyConnection)), nil
 }
 
 // CloseSession ends a connection on an operator's request. The front end sends reason to the client
@@ -110,7 +107,12 @@ func (b *Broker) CloseSession(name, reason string) error {
 	return err
 }
 
-func (s *Session) isNamed(name string) bool { return s.Name() == name || s.Client.Label() == name }
+func (s *Session) isNamed(name string) bool {
+	if strings.Contains(name, " -> ") {
+		return strings.HasPrefix(name, s.Client.Peer) && s.Client.Label() == name
+	}
+	return s.Name() == name
+}
 
 func noConnection(name string) error {
 	return errorf(fsm.NotFound, "NOT_FOUND - no connection '%s'", name)
@@ -155,7 +157,7 @@ func (s *Session) permitClosing(user string) error {
 // ones can no longer resume, or the leadership has ended.
 func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n int, err error) {
 	reason = cmp.Or(reason, "closed by an operator") // no reason would mean that the leadership has ended
-	ended := slices.DeleteFunc(l.listSessions(), func(s *Session) bool { return s.operator || !matches(s) })
+	ended := l.clientsWhere(matches)
 	for _, s := range ended {
 		l.broker.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
 		s.end(reason)
@@ -207,35 +209,23 @@ func (b *Broker) Channels() ([]ChannelRow, error) {
 	if l == nil {
 		return nil, b.refusal()
 	}
-	return l.channels(func(*Client) bool { return true }), nil
+	return listing.Collect(l.channels(AnyConnection)), nil
 }
 
-func (l *leadership) channels(wanted func(*Client) bool) []ChannelRow {
-	var rows []ChannelRow
-	for _, s := range l.listSessions() {
-		if s.operator || !wanted(&s.Client) {
-			continue
-		}
-		from, state := len(rows), s.row().State
-		if state == StateBlocking || state == StateBlocked {
-			state = StateRunning
-		}
-		for _, ch := range s.listChannels() {
-			ch.mu.Lock()
-			held := len(ch.reserved)
-			for h := range ch.held {
-				held += h.n
-			}
-			rows = append(rows, ChannelRow{Session: s.Name(), Client: s.Client, Vhost: s.Vhost.Name,
-				Number: ch.ID, Consumers: len(ch.consumers),
-				Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.n, Held: held, Mode: ch.mode,
-				State: state, Unconfirmed: ch.unconfirmed(),
-				Uncommitted: int(ch.publishes.uncommitted.Load()), channel: ch})
-			ch.mu.Unlock()
-		}
-		slices.SortFunc(rows[from:], func(a, b ChannelRow) int { return cmp.Compare(a.Number, b.Number) })
+func (ch *Channel) row() ChannelRow {
+	c := ch.session.row()
+	if c.State == StateBlocking || c.State == StateBlocked {
+		c.State = StateRunning
 	}
-	return rows
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	held := len(ch.reserved)
+	for h := range ch.held {
+		held += h.n
+	}
+	return ChannelRow{Session: c.Name, Client: c.Client, Vhost: c.Vhost, Number: ch.ID, Consumers: len(ch.consumers),
+		Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.n, Held: held, Mode: ch.mode,
+		State: c.State, Unconfirmed: ch.unconfirmed(), Uncommitted: int(ch.publishes.uncommitted.Load()), channel: ch}
 }
 
 // ConsumerRow describes a consumer.
@@ -256,18 +246,24 @@ type ConsumerRow struct {
 // Consumers lists the consumers in the session's vhost whose tag or queue name contains filter,
 // sorted by queue and tag. A row does not identify a connection that the user may not see.
 func (s *Session) Consumers(filter string) []ConsumerRow {
+	return listing.Collect(s.ListConsumers(filter))
+}
+
+// ListConsumers is like Consumers, but builds only the rows that are read.
+func (s *Session) ListConsumers(filter string) fsm.Listing[ConsumerRow] {
 	viewer := s.access()
-	rows := s.leadership.consumers(func(other *Session, c *consumer) bool {
-		return other.Vhost.Number == s.Vhost.Number && viewer.Sees(c.Dispatcher.Queue().Name) &&
-			(contains(c.tag, filter) && viewer.SeesConnectionsOf(other.Client.User) ||
-				contains(c.Dispatcher.Queue().Name, filter))
+	list := s.leadership.consumers(func(other *Session) bool { return other.Vhost.Number == s.Vhost.Number })
+	list = slices.DeleteFunc(list, func(c *consumer) bool {
+		queue := c.Dispatcher.Queue().Name
+		matchesTag := contains(c.tag, filter) && viewer.SeesConnectionsOf(c.channel.session.Client.User)
+		return !viewer.Sees(queue) || !matchesTag && !contains(queue, filter)
 	})
-	for i := range rows {
-		if !viewer.SeesConnectionsOf(rows[i].Client.User) {
-			rows[i].Client, rows[i].Session, rows[i].Channel, rows[i].Tag = Client{}, "", 0, ""
+	return listing.Map(listConsumers(list), func(row ConsumerRow) ConsumerRow {
+		if !viewer.SeesConnectionsOf(row.Client.User) {
+			row.Client, row.Session, row.Channel, row.Tag = Client{}, "", 0, ""
 		}
-	}
-	return rows
+		return row
+	})
 }
 
 // Consumers lists all consumers of the cluster, sorted by vhost, queue and tag. It fails with
@@ -277,46 +273,16 @@ func (b *Broker) Consumers() ([]ConsumerRow, error) {
 	if l == nil {
 		return nil, b.refusal()
 	}
-	return l.consumers(func(*Session, *consumer) bool { return true }), nil
+	return listing.Collect(listConsumers(l.consumers(AnyConnection))), nil
 }
 
-func (l *leadership) consumers(wanted func(*Session, *consumer) bool) []ConsumerRow {
-	var rows []ConsumerRow
-	var listed []*consumer
-	for _, s := range l.listSessions() {
-		for _, ch := range s.listChannels() {
-			ch.mu.Lock()
-			for _, c := range ch.consumers {
-				if wanted(s, c) {
-					rows = append(rows, ConsumerRow{Queue: c.Dispatcher.Queue().Name, Tag: c.tag,
-						Session: s.Name(), Vhost: s.Vhost.Name, Client: s.Client,
-						Channel: ch.ID, AutoAck: c.AutoAck, Exclusive: c.Exclusive,
-						Priority: c.Priority, Prefetch: c.Prefetch, Unacked: c.Unacked(),
-						Timeout: c.timeout, Arguments: c.arguments, SingleActive: c.Dispatcher.SingleActive()})
-					listed = append(listed, c)
-				}
-			}
-			ch.mu.Unlock()
-		}
-	}
-	// IsActive takes the dispatcher's lock, so it must be called without holding a channel's lock.
-	for i, c := range listed {
-		rows[i].Active = c.Dispatcher.IsActive(&c.Consumer)
-	}
-	slices.SortFunc(rows, func(a, b ConsumerRow) int {
-		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue),
-			cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Channel, b.Channel))
-	})
-	return rows
-}
-
-// listSessions returns the sessions in the order in which they were opened.
-func (l *leadership) listSessions() []*Session {
-	l.mu.Lock()
-	list := slices.Collect(maps.Values(l.sessions))
-	l.mu.Unlock()
-	slices.SortFunc(list, func(a, b *Session) int {
-		return cmp.Or(cmp.Compare(a.ID.Term, b.ID.Term), cmp.Compare(a.ID.Number, b.ID.Number))
-	})
-	return list
+func (c *consumer) row() ConsumerRow {
+	ch, s := c.channel, c.channel.session
+	active := c.Dispatcher.IsActive(&c.Consumer) // takes the dispatcher's lock, which precedes the channel's
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return ConsumerRow{Queue: c.Dispatcher.Queue().Name, Tag: c.tag, Session: s.Name(), Vhost: s.Vhost.Name,
+		Client: s.Client, Channel: ch.ID, AutoAck: c.AutoAck, Exclusive: c.Exclusive, Active: active,
+		Priority: c.Priority, Prefetch: c.Prefetch, Unacked: c.Unacked(), Timeout: c.timeout, Arguments: c.arguments,
+		SingleActive: c.Dispatcher.SingleActive()}
 }

@@ -51,6 +51,11 @@ func (i *Importer) Close() { <-i.leadership.broker.importing }
 // Draft returns a copy of the current definitions.
 func (i *Importer) Draft() (fsm.Draft, error) { return i.leadership.broker.machine.Draft() }
 
+// Definitions returns the current definitions of a vhost, or of the whole cluster for "".
+func (i *Importer) Definitions(vhost string) *fsm.Definitions {
+	return i.leadership.broker.machine.Definitions(vhost)
+}
+
 // User returns the name of the importing user, or "" if that is neither a stored user nor the
 // default user.
 func (i *Importer) User() string {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/listing"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -23,25 +24,76 @@ func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, e
 	}), nil
 }
 
-// QueuesOf returns the queues of any vhost with their message counts, for computing totals.
-func (s *Session) QueuesOf(vhost fsm.VhostInfo) []fsm.QueueInfo {
-	queues, viewer := s.leadership.broker.machine.Queues(vhost.Number), s.access().Principal
-	if viewer.Is(auth.Monitoring) {
-		return queues
+// WatchAccess returns a function that must approve each further use of a list that is made after
+// this call. It waits like the methods that list objects, and reports whether the user's
+// permissions are still the same.
+func (s *Session) WatchAccess() func(context.Context) (same bool, err error) {
+	before := s.access()
+	return func(ctx context.Context) (bool, error) {
+		err := s.readBarrier(ctx)
+		return s.access() == before, err
 	}
-	there := viewer.Access(vhost)
-	return slices.DeleteFunc(queues, func(q fsm.QueueInfo) bool { return !there.Sees(q.Name) })
+}
+
+// QueuesOf returns the queues of any vhost with their message counts.
+func (s *Session) QueuesOf(vhost fsm.VhostInfo) []fsm.QueueInfo {
+	return listing.Collect(s.leadership.broker.machine.ListQueues(vhost.Number, s.countedQueues(vhost)))
+}
+
+// QueueTotals returns the number of QueuesOf a vhost, and of their messages. It visits the queues
+// only if the user's permissions decide which of them count.
+func (s *Session) QueueTotals(vhost fsm.VhostInfo) (queues, messages uint64) {
+	machine, keep := s.leadership.broker.machine, s.countedQueues(vhost)
+	if keep == nil {
+		t := machine.VhostTotals(vhost.Number)
+		return uint64(t.Queues), t.Messages
+	}
+	for q := range listing.All(machine.ListQueues(vhost.Number, keep)) {
+		queues, messages = queues+1, messages+q.Messages
+	}
+	return queues, messages
+}
+
+func (s *Session) countedQueues(vhost fsm.VhostInfo) fsm.NameFilter {
+	viewer := s.access().Principal
+	if viewer.Is(auth.Monitoring) || viewer.SeesContents(vhost) {
+		return nil
+	}
+	return viewer.Access(vhost).Sees
+}
+
+// listsAll reports whether a list of the vhost's objects leaves nothing out.
+func (s *Session) listsAll(viewer *auth.Access, filter string) bool {
+	return filter == "" && viewer.SeesContents(s.Vhost)
+}
+
+// nameFilter selects the queues or exchanges that a list includes.
+func (s *Session) nameFilter(filter string) fsm.NameFilter {
+	viewer := s.access()
+	if s.listsAll(viewer, filter) {
+		return nil
+	}
+	return func(name string) bool { return contains(name, filter) && viewer.Sees(auth.ExchangeName(name)) }
+}
+
+func collect[Row any](list fsm.Listing[Row], err error) ([]Row, error) {
+	if err != nil {
+		return nil, err
+	}
+	return listing.Collect(list), nil
 }
 
 // Exchanges lists the exchanges in the session's vhost whose name contains filter.
 func (s *Session) Exchanges(ctx context.Context, filter string) ([]fsm.ExchangeInfo, error) {
+	return collect(s.ListExchanges(ctx, filter))
+}
+
+// ListExchanges is like Exchanges, but builds only the rows that are read.
+func (s *Session) ListExchanges(ctx context.Context, filter string) (fsm.Listing[fsm.ExchangeInfo], error) {
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	list := s.leadership.broker.machine.Exchanges(s.Vhost.Number)
-	return slices.DeleteFunc(list, func(e fsm.ExchangeInfo) bool {
-		return !contains(e.Name, filter) || !s.access().Sees(auth.ExchangeName(e.Name))
-	}), nil
+	return s.leadership.broker.machine.ListExchanges(s.Vhost.Number, s.nameFilter(filter)), nil
 }
 
 // QueueRow describes a queue, including the figures that only the leader knows. Held is the number
@@ -54,16 +106,16 @@ type QueueRow struct {
 
 // Queues lists the queues in the session's vhost whose name contains filter.
 func (s *Session) Queues(ctx context.Context, filter string) ([]QueueRow, error) {
+	return collect(s.ListQueues(ctx, filter))
+}
+
+// ListQueues is like Queues, but builds only the rows that are read.
+func (s *Session) ListQueues(ctx context.Context, filter string) (fsm.Listing[QueueRow], error) {
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	var rows []QueueRow
-	for _, q := range s.leadership.broker.machine.Queues(s.Vhost.Number) {
-		if contains(q.Name, filter) && s.access().Sees(q.Name) {
-			rows = append(rows, s.leadership.queueRow(q))
-		}
-	}
-	return rows, nil
+	l := s.leadership
+	return listing.Map(l.broker.machine.ListQueues(s.Vhost.Number, s.nameFilter(filter)), l.queueRow), nil
 }
 
 func (l *leadership) queueRow(q fsm.QueueInfo) QueueRow {
@@ -78,13 +130,21 @@ func (l *leadership) queueRow(q fsm.QueueInfo) QueueRow {
 // Bindings lists the bindings of the session's vhost whose source, destination or key contains the
 // filter.
 func (s *Session) Bindings(ctx context.Context, filter string) ([]fsm.BindingInfo, error) {
+	return collect(s.ListBindings(ctx, filter))
+}
+
+// ListBindings is like Bindings, but builds only the rows that are read.
+func (s *Session) ListBindings(ctx context.Context, filter string) (fsm.Listing[fsm.BindingInfo], error) {
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	list := s.leadership.broker.machine.Bindings(s.Vhost.Number)
-	return slices.DeleteFunc(list, func(b fsm.BindingInfo) bool {
-		return !contains(b.Source, filter) && !contains(b.Destination, filter) && !contains(b.Key, filter) ||
-			!s.access().Sees(auth.ExchangeName(b.Source)) || !s.access().Sees(b.Destination)
+	machine, viewer := s.leadership.broker.machine, s.access()
+	if s.listsAll(viewer, filter) {
+		return machine.ListBindings(s.Vhost.Number, nil), nil
+	}
+	return machine.ListBindings(s.Vhost.Number, func(source, destination, key string) bool {
+		return (contains(source, filter) || contains(destination, filter) || contains(key, filter)) &&
+			viewer.Sees(auth.ExchangeName(source)) && viewer.Sees(destination)
 	}), nil
 }
 
@@ -100,4 +160,17 @@ func (l *leadership) reportedUnacked(q fsm.QueueInfo, delivered uint64) uint64 {
 		return delivered
 	}
 	return max(delivered, min(q.Claimed, q.Messages-uint64(limit)))
+}
+
+// vhostUnacked returns the sum of reportedUnacked over a vhost's queues. It visits only those whose
+// reported count can differ from their deliveries.
+func (l *leadership) vhostUnacked(v fsm.VhostInfo) uint64 {
+	sum := l.dispatchEnv.Unacked(v.Name)
+	l.broker.machine.VisitOverLength(v.Number, func(q fsm.QueueInfo) {
+		if d := l.existingDispatcher(q.Number); d != nil {
+			delivered, _ := d.Counts()
+			sum += l.reportedUnacked(q, delivered) - delivered
+		}
+	})
+	return sum
 }

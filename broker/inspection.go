@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/listing"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -119,25 +119,25 @@ type VhostTotals struct {
 }
 
 // Totals counts what a vhost holds. The viewer need not see the vhost's contents.
-func (i *Inspection) Totals(v fsm.VhostInfo) (t VhostTotals) {
+func (i *Inspection) Totals(v fsm.VhostInfo) VhostTotals {
 	if !i.viewer.SeesVhost(v) {
-		return t
+		return VhostTotals{}
 	}
-	t.Queues, t.Exchanges = i.machine.ObjectCounts(v.Number)
-	values, _ := i.vhostValues(v)
-	t.Messages, t.Unacked = uint64(values.Sum(traffic.Ready, traffic.Unacked)), uint64(values[traffic.Unacked])
-	t.Delayed = i.DelayedTotal(v)
-	return t
+	return i.leadership.vhostTotals(v)
+}
+
+func (l *leadership) vhostTotals(v fsm.VhostInfo) VhostTotals {
+	unacked, t := l.vhostUnacked(v), l.broker.machine.VhostTotals(v.Number)
+	return VhostTotals{Queues: t.Queues, Exchanges: t.Exchanges, Messages: t.Messages,
+		Unacked: min(unacked, t.Messages), Delayed: t.Delayed}
 }
 
 // DelayedTotal returns VhostTotals.Delayed alone.
-func (i *Inspection) DelayedTotal(v fsm.VhostInfo) (sum uint64) {
-	if i.viewer.SeesVhost(v) {
-		for _, n := range i.machine.Delayed(v.Number) {
-			sum += n
-		}
+func (i *Inspection) DelayedTotal(v fsm.VhostInfo) uint64 {
+	if !i.viewer.SeesVhost(v) {
+		return 0
 	}
-	return sum
+	return i.machine.VhostTotals(v.Number).Delayed
 }
 
 // Stats returns the leader's metrics. They cover all vhosts and users, so without the monitoring
@@ -146,10 +146,10 @@ func (i *Inspection) Stats() (s Stats, complete bool) {
 	if i.viewer.Is(auth.Monitoring) {
 		return i.leadership.broker.Stats(), true
 	}
-	s.Connections = int64(len(i.Connections()))
-	for _, ch := range i.Channels() {
-		s.Channels++
-		s.Consumers += int64(ch.Consumers)
+	for _, own := range i.leadership.clientsWhere(i.visible(AnyConnection)) {
+		s.Connections++
+		s.Channels += int64(len(own.listChannels()))
+		s.Consumers += int64(own.consumers.Load())
 	}
 	return s, false
 }
@@ -170,18 +170,16 @@ func (i *Inspection) Delayed(v fsm.VhostInfo) map[string]uint64 {
 	return i.machine.Delayed(i.contents(v))
 }
 
-// Queues lists the queues of a vhost, sorted by name.
-func (i *Inspection) Queues(v fsm.VhostInfo) []QueueRow {
-	list := i.machine.Queues(i.contents(v))
-	rows := make([]QueueRow, len(list))
-	for n, q := range list {
-		rows[n] = i.leadership.queueRow(q)
-	}
-	return rows
+// DelayedBy returns one element of the result of Delayed.
+func (i *Inspection) DelayedBy(v fsm.VhostInfo, exchange string) uint64 {
+	return i.machine.DelayedBy(i.contents(v), exchange)
 }
 
+// Queues lists the queues of a vhost, sorted by name.
+func (i *Inspection) Queues(v fsm.VhostInfo) []QueueRow { return listing.Collect(i.ListQueues(v)) }
+
 // VisitQueues calls visit for each queue of a vhost, in no particular order. The row is valid only
-// during the call. Unlike Queues, it locks the state only for a few queues at a time.
+// during the call.
 func (i *Inspection) VisitQueues(v fsm.VhostInfo, visit func(*QueueRow)) {
 	var row QueueRow
 	i.machine.VisitQueues(i.contents(v), func(q fsm.QueueInfo) {
@@ -263,14 +261,16 @@ func (i *Inspection) PermitConnectionsOf(user string) error {
 func (i *Inspection) seesClient(c *Client) bool { return i.viewer.SeesConnectionsOf(c.User) }
 
 // Connections lists the connections of all vhosts.
-func (i *Inspection) Connections() []ConnectionRow { return i.leadership.connections(i.seesClient) }
+func (i *Inspection) Connections() []ConnectionRow {
+	return listing.Collect(i.ListConnections(AnyConnection))
+}
 
 // Channels lists the channels of all vhosts, sorted by connection and number.
-func (i *Inspection) Channels() []ChannelRow { return i.leadership.channels(i.seesClient) }
+func (i *Inspection) Channels() []ChannelRow { return listing.Collect(i.ListChannels(AnyConnection)) }
 
 // Consumers lists the consumers of all vhosts, sorted by vhost, queue and tag.
 func (i *Inspection) Consumers() []ConsumerRow {
-	return i.leadership.consumers(func(s *Session, _ *consumer) bool { return i.seesClient(&s.Client) })
+	return listing.Collect(i.ListConsumers(AnyConnection))
 }
 
 // Owner returns the Client.Label of the connection that owns an exclusive queue, or "" if that

@@ -53,15 +53,9 @@ func (i *Inspection) VhostTraffic(vhost fsm.VhostInfo) *traffic.Report {
 }
 
 func (i *Inspection) vhostValues(vhost fsm.VhostInfo) (v traffic.Values, since time.Time) {
-	l := i.leadership
-	v, since = l.statistics.vhost(vhost.Number)
-	i.machine.ScanQueues(vhost.Number, func(q fsm.QueueTraffic) {
-		if q.Messages > 0 {
-			lengths := l.queueValues(q, l.existingDispatcher(q.Number))
-			v[traffic.Ready] += lengths[traffic.Ready]
-			v[traffic.Unacked] += lengths[traffic.Unacked]
-		}
-	})
+	v, since = i.leadership.statistics.vhost(vhost.Number)
+	t := i.leadership.vhostTotals(vhost)
+	v[traffic.Ready], v[traffic.Unacked] = int64(t.Messages-t.Unacked), int64(t.Unacked)
 	return v, since
 }
 
@@ -98,14 +92,19 @@ type QueueStatistics struct {
 
 // QueueTraffic returns QueueStatistics.Traffic alone.
 func (i *Inspection) QueueTraffic(q *QueueRow) *traffic.Report {
-	var v traffic.Values
-	if d := i.leadership.existingDispatcher(q.Number); d != nil {
+	v := q.values(i.leadership.existingDispatcher(q.Number))
+	return i.report(traffic.Queue, q.Number, i.localTime(i.machine.QueueCreated(q.Number)), v)
+}
+
+// values returns the counts of a queue. d is its dispatcher, or nil if it has none.
+func (q *QueueRow) values(d *dispatch.Dispatcher) (v traffic.Values) {
+	if d != nil {
 		v = d.Traffic()
 	}
 	unacked := min(q.Held, q.Messages)
 	v[traffic.Publish] = int64(q.Next - 1)
 	v[traffic.Ready], v[traffic.Unacked] = int64(q.Messages-unacked), int64(unacked)
-	return i.report(traffic.Queue, q.Number, i.localTime(i.machine.QueueCreated(q.Number)), v)
+	return v
 }
 
 // QueueStatistics measures a queue. Its cost is proportional to the unacknowledged messages.

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"maps"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
@@ -74,9 +73,9 @@ func (l *leadership) collectTraffic(record func(traffic.Key, *traffic.Values)) {
 }
 
 func (l *leadership) dispatchersByQueue() map[uint64]*dispatch.Dispatcher {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return maps.Clone(l.dispatchers)
+	copied := map[uint64]*dispatch.Dispatcher{}
+	visitInSteps(&l.mu, l.dispatchers, func(number uint64, d *dispatch.Dispatcher) { copied[number] = d })
+	return copied
 }
 
 // totalTraffic returns the counters of the whole cluster.

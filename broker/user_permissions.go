@@ -84,33 +84,58 @@ func (s *Session) DeleteTopicPermission(ctx context.Context, vhost, user, exchan
 // Permissions lists the permissions of the users whose name contains filter, sorted by vhost and
 // user.
 func (s *Session) Permissions(ctx context.Context, filter string) ([]fsm.PermissionInfo, error) {
+	return s.PermissionsWhere(ctx, func(_, user string) bool { return contains(user, filter) })
+}
+
+// PermissionsWhere is like Permissions for those that keep selects.
+func (s *Session) PermissionsWhere(ctx context.Context, keep fsm.GrantFilter) ([]fsm.PermissionInfo, error) {
 	if err := s.beginListing(ctx); err != nil {
 		return nil, err
 	}
 	b := s.leadership.broker
 	name, active := b.users.DefaultUser()
-	rows := b.machine.Permissions()
-	if active {
-		rows = slices.DeleteFunc(rows, func(p fsm.PermissionInfo) bool { return p.User == name })
-		for _, v := range b.machine.Vhosts() {
+	rows := b.machine.PermissionsWhere(func(vhost, user string) bool { return keep(vhost, user) && !(active && user == name) })
+	if !active {
+		return rows, nil
+	}
+	for _, v := range b.machine.Vhosts() {
+		if keep(v.Name, name) {
 			rows = append(rows, fullAccess(v.Name, name))
 		}
 	}
-	rows = slices.DeleteFunc(rows, func(p fsm.PermissionInfo) bool { return !contains(p.User, filter) })
 	slices.SortFunc(rows, func(a, b fsm.PermissionInfo) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.User, b.User))
 	})
 	return rows, nil
 }
 
+// Permission looks up one row of Permissions.
+func (s *Session) Permission(ctx context.Context, vhost, user string) (p fsm.PermissionInfo, found bool, err error) {
+	if err := s.beginListing(ctx); err != nil {
+		return p, false, err
+	}
+	b := s.leadership.broker
+	v, found := b.machine.Vhost(vhost)
+	if found && b.users.IsDefaultUser(user) {
+		return fullAccess(vhost, user), true, nil
+	}
+	p, found = b.machine.Permission(v.Number, user)
+	return p, found, nil
+}
+
 // TopicPermissions lists the topic permissions of the users whose name contains filter, sorted by
 // vhost, user and exchange.
 func (s *Session) TopicPermissions(ctx context.Context, filter string) ([]fsm.TopicPermissionInfo, error) {
+	return s.TopicPermissionsWhere(ctx, func(_, user string) bool { return contains(user, filter) })
+}
+
+// TopicPermissionsWhere is like TopicPermissions for those that keep selects.
+func (s *Session) TopicPermissionsWhere(ctx context.Context, keep fsm.GrantFilter) ([]fsm.TopicPermissionInfo, error) {
 	if err := s.beginListing(ctx); err != nil {
 		return nil, err
 	}
 	b := s.leadership.broker
-	return slices.DeleteFunc(b.machine.TopicPermissions(), func(p fsm.TopicPermissionInfo) bool {
-		return !contains(p.User, filter) || b.users.IsDefaultUser(p.User)
+	return b.machine.TopicPermissionsWhere(func(vhost, user string) bool {
+		return keep(vhost, user) && !b.users.IsDefaultUser(user)
 	}), nil
 }

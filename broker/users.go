@@ -125,7 +125,7 @@ func (s *Session) Users(ctx context.Context, filter string) ([]UserRow, error) {
 	name, active := b.users.DefaultUser()
 	var rows []UserRow
 	if active && contains(name, filter) {
-		rows = append(rows, UserRow{fsm.UserInfo{Name: name, Tags: []string{auth.AdministratorTag}}, true})
+		rows = append(rows, defaultUserRow(name))
 	}
 	for _, u := range b.machine.Users() {
 		if contains(u.Name, filter) && !(active && u.Name == name) {
@@ -134,6 +134,23 @@ func (s *Session) Users(ctx context.Context, filter string) ([]UserRow, error) {
 	}
 	slices.SortFunc(rows, func(a, b UserRow) int { return cmp.Compare(a.Name, b.Name) })
 	return rows, nil
+}
+
+// User looks up one row of Users.
+func (s *Session) User(ctx context.Context, name string) (row UserRow, found bool, err error) {
+	if err := s.beginListing(ctx); err != nil {
+		return row, false, err
+	}
+	b := s.leadership.broker
+	if b.users.IsDefaultUser(name) {
+		return defaultUserRow(name), true, nil
+	}
+	row.UserInfo, found = b.machine.User(name)
+	return row, found, nil
+}
+
+func defaultUserRow(name string) UserRow {
+	return UserRow{fsm.UserInfo{Name: name, Tags: []string{auth.AdministratorTag}}, true}
 }
 
 func (s *Session) beginListing(ctx context.Context) error {

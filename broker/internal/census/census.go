@@ -7,6 +7,7 @@ package census
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/traffic"
@@ -35,7 +36,9 @@ type Broker struct {
 
 	CommitLatency time.Duration // of the latest log entry; 0 unless this node is the leader
 
-	Queues      []Queue      // in no order
+	// Queues measures the queues one by one; each is valid until the next. It ends early with the
+	// leadership, and is nil unless this node is the leader.
+	Queues      iter.Seq[*Queue]
 	Connections []Connection // oldest first
 	Channels    []Channel    // in the order of their connections
 

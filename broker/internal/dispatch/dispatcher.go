@@ -33,6 +33,8 @@ type Env struct {
 	Go func(func())
 	// ReportCorruption is called when a queue cannot be read. It must not block.
 	ReportCorruption func()
+
+	unacked unackedTotals
 }
 
 // Dispatcher delivers the messages of one queue. It tracks the queue's consumers, its
@@ -107,6 +109,7 @@ func New(env *Env, q fsm.QueueInfo) *Dispatcher {
 		d.levels = &levelReaders{}
 	}
 	d.groups = newGroups(d)
+	d.unacked.total = env.unacked.join(q.Vhost)
 	return d
 }
 
@@ -161,6 +164,7 @@ func (d *Dispatcher) Close(deleted bool) {
 			return
 		}
 		d.closed = true
+		d.env.unacked.leave(&d.unacked)
 		consumers := d.consumers.all()
 		d.consumers, d.active = roundRobin{}, nil
 		d.env.Consumers.Add(-int64(len(consumers)))

@@ -13,6 +13,7 @@ import (
 type runSet struct {
 	pages map[uint64]*runSetBits
 	n     int
+	total *unackedTotal // includes n; nil if the set counts towards none
 }
 
 const runSetPage = 1024
@@ -35,6 +36,7 @@ func (s *runSet) add(q uint64) {
 		*w |= m
 		p.n++
 		s.n++
+		s.total.add(1)
 	}
 }
 
@@ -52,6 +54,7 @@ func (s *runSet) remove(q uint64) {
 		*w &^= m
 		p.n--
 		s.n--
+		s.total.add(-1)
 	}
 	if p.n == 0 {
 		delete(s.pages, q/runSetPage)

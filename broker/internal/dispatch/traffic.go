@@ -2,6 +2,8 @@ package dispatch
 
 import (
 	"cmp"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/traffic"
@@ -61,4 +63,68 @@ func (d *Dispatcher) SoleConsumers() (exclusive, active Sink) {
 		active = c.Sink
 	}
 	return exclusive, active
+}
+
+// unackedTotals sums the unacknowledged messages of the open dispatchers, by vhost. The zero value
+// is empty. Safe for concurrent use.
+type unackedTotals struct {
+	mu      sync.Mutex
+	byVhost map[string]*unackedTotal
+}
+
+type unackedTotal struct {
+	vhost       string
+	messages    atomic.Int64
+	dispatchers int // guarded by the mu of unackedTotals
+}
+
+func (t *unackedTotal) add(n int) {
+	if t != nil {
+		t.messages.Add(int64(n))
+	}
+}
+
+// join returns the total for a new dispatcher.
+func (u *unackedTotals) join(vhost string) *unackedTotal {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	t := u.byVhost[vhost]
+	if t == nil {
+		if u.byVhost == nil {
+			u.byVhost = map[string]*unackedTotal{}
+		}
+		t = &unackedTotal{vhost: vhost}
+		u.byVhost[vhost] = t
+	}
+	t.dispatchers++
+	return t
+}
+
+// leave takes a dispatcher's unacknowledged messages out of their total, now and in future.
+func (u *unackedTotals) leave(unacked *runSet) {
+	t := unacked.total
+	t.add(-unacked.n)
+	unacked.total = nil
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if t.dispatchers--; t.dispatchers == 0 {
+		delete(u.byVhost, t.vhost)
+	}
+}
+
+// Unacked returns the number of unacknowledged messages in a vhost, without visiting its queues.
+func (e *Env) Unacked(vhost string) uint64 {
+	e.unacked.mu.Lock()
+	defer e.unacked.mu.Unlock()
+	if t := e.unacked.byVhost[vhost]; t != nil {
+		return uint64(t.messages.Load())
+	}
+	return 0
+}
+
+// Consumers returns the queue's consumers.
+func (d *Dispatcher) Consumers() []*Consumer {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.consumers.all()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -28,14 +29,16 @@ func FuzzNamesAndQuery(f *testing.F) {
 		c := &census.Broker{Channels: []census.Channel{{Vhost: vhost}},
 			HeadTimestamp: func(context.Context, *census.Queue) (uint64, bool) { return 1, true }}
 		seen := map[[2]string]bool{}
+		var queues []*census.Queue
 		for _, vhost := range []string{vhost, labelValue(vhost)} {
 			for _, name := range []string{a, b, labelValue(a), labelValue(a) + "#1"} {
 				if key := [2]string{vhost, name}; !seen[key] {
 					seen[key] = true
-					c.Queues = append(c.Queues, census.Queue{Number: uint64(len(seen)), Vhost: vhost, Name: name})
+					queues = append(queues, &census.Queue{Number: uint64(len(seen)), Vhost: vhost, Name: name})
 				}
 			}
 		}
+		c.Queues = slices.Values(queues)
 		h := NewHandler(Config{MaxObjects: len(seen), Census: func() *census.Broker { return c },
 			Node: func(context.Context) Node { return Node{ID: a, ClusterName: b, Version: vhost} }})
 		for path, series := range map[string]string{Path: "\nwarren_per_queue_consumers{", PerObjectPath: "\nrabbitmq_queue_messages{"} {

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/census"
@@ -100,9 +101,40 @@ var (
 	}
 )
 
+// queueSums holds the sums over all queues.
+type queueSums struct {
+	queues, consumers int
+	gauges            []float64 // one for each of queueGauges
+}
+
+var queueCounts = []figure[queueSums]{
+	{"rabbitmq_queues", "", "Queues.", func(s *queueSums) float64 { return float64(s.queues) }},
+	{"rabbitmq_consumers", "", "Consumers.", func(s *queueSums) float64 { return float64(s.consumers) }},
+}
+
+// adding passes queues on, and adds each to the sums, so that a scrape measures it only once.
+func (s *queueSums) adding(queues iter.Seq[*queue]) iter.Seq[*queue] {
+	return func(yield func(*queue) bool) {
+		if queues == nil {
+			return
+		}
+		for q := range queues {
+			s.queues, s.consumers = s.queues+1, s.consumers+q.Consumers
+			for i := range queueGauges {
+				s.gauges[i] += queueGauges[i].value(q)
+			}
+			if !yield(q) {
+				return
+			}
+		}
+	}
+}
+
 // queues writes the metrics of queues, with series for at most limit of them.
 func (s *scrape) queues(ctx context.Context, c *census.Broker, r *ranking, limit int) {
-	chosen, omitted := r.top(time.Now(), c.Queues, s.includesVhost, limit)
+	sums := queueSums{gauges: make([]float64, len(queueGauges))}
+	chosen, omitted := r.top(time.Now(), sums.adding(c.Queues), s.includesVhost, limit)
+	writeOne(s, queueCounts, &sums)
 	s.omitted("queue", omitted)
 	list := labelQueues(chosen)
 	counts := trafficOf(list, queueTraffic)
@@ -112,7 +144,9 @@ func (s *scrape) queues(ctx context.Context, c *census.Broker, r *ranking, limit
 	}
 	if s.endpoint == aggregated {
 		routed := float64(c.Routed[census.AMQP] + c.Routed[census.Native])
-		writeSums(s, queueGauges, c.Queues)
+		for i := range queueGauges {
+			s.single(queueGauges[i].definition(), sums.gauges[i])
+		}
 		writeOne(s, queueDeliveryCounters, allTraffic(c.Traffic[:]))
 		s.single(queuePublished, routed)
 		s.single(queueExchangePublished, routed)

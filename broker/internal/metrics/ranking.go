@@ -2,12 +2,13 @@ package metrics
 
 import (
 	"cmp"
+	"iter"
 	"math/bits"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/census"
+	"github.com/warrenmq/warren/broker/internal/listing"
 )
 
 // rankRetention is how long a queue keeps its rank after it has shrunk.
@@ -18,7 +19,7 @@ const rankRetention = 5 * time.Minute
 // zero value is empty. Safe for concurrent use.
 type ranking struct {
 	mu    sync.Mutex
-	peaks map[uint64]peak // by queue number, for sizes above 0; replaced, never modified
+	peaks map[uint64]peak // by queue number, for sizes above 0
 }
 
 type peak struct {
@@ -34,13 +35,22 @@ func roundedSize(q *census.Queue) uint64 {
 	return size >> shift << shift
 }
 
-// update records the sizes of all queues, forgets the deleted ones, and returns the peaks.
-func (r *ranking) update(now time.Time, queues []census.Queue) map[uint64]peak {
+// top returns up to limit of the highest ranking queues in the wanted vhosts, and how many others
+// those vhosts have. It records the sizes of all queues, and forgets the deleted ones.
+func (r *ranking) top(now time.Time, queues iter.Seq[*census.Queue], wanted func(vhost string) bool,
+	limit int) (chosen []*census.Queue, omitted int) {
+	type candidate struct {
+		size uint64
+		census.Queue
+	}
+	best := listing.Smallest[candidate]{Limit: limit, Compare: func(a, b *candidate) int {
+		return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.Number, b.Number))
+	}}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	peaks := make(map[uint64]peak, len(r.peaks))
-	for i := range queues {
-		q := &queues[i]
+	var c candidate // declared once, because it escapes to the heap
+	for q := range queues {
 		p := r.peaks[q.Number]
 		if size := roundedSize(q); size >= p.size || now.Sub(p.seen) >= rankRetention {
 			p = peak{size, now}
@@ -48,30 +58,15 @@ func (r *ranking) update(now time.Time, queues []census.Queue) map[uint64]peak {
 		if p.size > 0 {
 			peaks[q.Number] = p
 		}
-	}
-	r.peaks = peaks
-	return peaks
-}
-
-// top returns up to limit of the highest ranking queues in the wanted vhosts, and how many others
-// those vhosts have.
-func (r *ranking) top(now time.Time, queues []census.Queue, wanted func(vhost string) bool,
-	limit int) (chosen []*census.Queue, omitted int) {
-	type candidate struct {
-		size, number uint64
-		queue        *census.Queue
-	}
-	peaks, candidates := r.update(now, queues), make([]candidate, 0, len(queues))
-	for i := range queues {
-		if q := &queues[i]; wanted(q.Vhost) {
-			candidates = append(candidates, candidate{peaks[q.Number].size, q.Number, q})
+		if wanted(q.Vhost) {
+			c = candidate{p.size, *q}
+			best.Add(&c)
+			omitted++
 		}
 	}
-	slices.SortFunc(candidates, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.number, b.number))
-	})
-	for _, c := range candidates[:min(limit, len(candidates))] {
-		chosen = append(chosen, c.queue)
+	r.peaks = peaks
+	for _, c := range best.Sorted() {
+		chosen = append(chosen, &c.Queue)
 	}
-	return chosen, len(candidates) - len(chosen)
+	return chosen, omitted - len(chosen)
 }

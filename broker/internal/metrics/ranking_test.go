@@ -28,12 +28,12 @@ func TestRankingKeepsTheLargestQueuesWithoutFlapping(t *testing.T) {
 		{"a clear lead does", time.Second, []int64{0, 900, 1200, 5000}, []uint64{2, 3}},
 		{"deleted queues leave at once", time.Second, []int64{0, 900, 0}, []uint64{1, 2}},
 	} {
-		var queues []census.Queue
+		var queues []*census.Queue
 		for number, depth := range slices.Backward(step.depths) {
-			queues = append(queues, census.Queue{Number: uint64(number), Traffic: traffic.Values{traffic.Ready: depth}})
+			queues = append(queues, &census.Queue{Number: uint64(number), Traffic: traffic.Values{traffic.Ready: depth}})
 		}
 		now = now.Add(step.after)
-		chosen, omitted := r.top(now, queues, func(string) bool { return true }, 2)
+		chosen, omitted := r.top(now, slices.Values(queues), func(string) bool { return true }, 2)
 		var got []uint64
 		for _, q := range chosen {
 			got = append(got, q.Number)

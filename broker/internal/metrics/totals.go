@@ -24,7 +24,6 @@ var brokerFigures = []figure[census.Broker]{
 	{"rabbitmq_connections", "", "Open client connections.",
 		func(c *census.Broker) float64 { return float64(len(c.Connections)) }},
 	{"rabbitmq_channels", "", "Open channels.", func(c *census.Broker) float64 { return float64(len(c.Channels)) }},
-	{"rabbitmq_queues", "", "Queues.", func(c *census.Broker) float64 { return float64(len(c.Queues)) }},
 	{"rabbitmq_queues_declared_total", churnFamily, "Successful queue declarations.",
 		func(c *census.Broker) float64 { return float64(c.Churn.Declared) }},
 	{"rabbitmq_queues_created_total", churnFamily, "Queues created.",
@@ -35,8 +34,6 @@ var brokerFigures = []figure[census.Broker]{
 		"Time from proposing the latest log entry to applying it; 0 on a follower.",
 		func(c *census.Broker) float64 { return c.CommitLatency.Seconds() }},
 }
-
-var consumerCount = []figure[census.Queue]{{"rabbitmq_consumers", "", "Consumers.", queueConsumers}}
 
 var churnCounters = counters{
 	{"rabbitmq_connections_opened_total", churnFamily, "Client connections opened.", sumOf(traffic.ConnectionsOpened)},
@@ -64,7 +61,6 @@ var loginCounters = []figure[census.Logins]{
 // totals writes the metrics that never have series per object.
 func (s *scrape) totals(c *census.Broker) {
 	writeOne(s, brokerFigures, c)
-	writeSums(s, consumerCount, c.Queues)
 	writeOne(s, churnCounters, allTraffic(c.Traffic[:]))
 	for p := range c.Traffic {
 		s.protocol(c, census.Protocol(p))

@@ -12,6 +12,7 @@ const (
 	Retention = 10 * time.Minute
 
 	keptSamples = int(Retention/Interval) + 2
+	sweepStep   = 1024 // series that Sample checks each time it holds the lock
 )
 
 // Kind is the type of a sampled object.
@@ -54,9 +55,14 @@ func (r *Recorder) Sample(now time.Time, collect func(record func(Key, *Values))
 	collect(r.record)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	visited := 0
 	for key, s := range r.series {
 		if s.seen != r.next {
 			delete(r.series, key)
+		}
+		if visited++; visited%sweepStep == 0 { // lets a waiting Report run
+			r.mu.Unlock()
+			r.mu.Lock()
 		}
 	}
 	r.times = append(r.times[max(len(r.times)+1-keptSamples, 0):], now)

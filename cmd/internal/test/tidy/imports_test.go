@@ -110,7 +110,7 @@ var allowedImports = map[string][]string{
 		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},
 	"broker/internal/metrics": {
-		"broker/internal/census", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
+		"broker/internal/census", "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
 	},
 	"broker/internal/link/stream": {"cluster"},
@@ -134,9 +134,12 @@ var allowedImports = map[string][]string{
 		"broker", auth, "broker/internal/connio", "broker/internal/holder", "broker/internal/link", netio, traffic,
 		"cluster/ratelog", "fsm", "protocol/amqp091",
 	},
-	"broker/native": {"broker", auth, "broker/internal/connio", netio, traffic, "cluster/ratelog", "fsm", "protocol/native"},
+	"broker/native": {
+		"broker", auth, "broker/internal/connio", "broker/internal/listing", netio, traffic, "cluster/ratelog", "fsm",
+		"protocol/native",
+	},
 	"broker/management": {
-		"broker/internal/latency",
+		"broker/internal/latency", "broker/internal/listing",
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
 		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
 		"broker/internal/termhash", traffic, "fsm", "protocol/...", text,
