@@ -39,6 +39,7 @@ type connection struct {
 	frameMax int           // negotiated payload limit in bytes; constant after the handshake
 	uploads  atomic.Uint64 // counts the bodies sent to the client in parts
 	waiting  *broker.Waiting
+	cursors  listCursors
 
 	// Only the reader goroutine uses these fields.
 	hello         native.Hello
@@ -83,6 +84,7 @@ func (n *connection) run() {
 	}
 	n.out.Close()
 	n.work.Wait()
+	n.cursors.clear()
 }
 
 // reportUnfinished reports the memory held by a large incomplete frame to the session.

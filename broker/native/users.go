@@ -85,32 +85,3 @@ func (n *connection) respondToAccessRequest(ctx context.Context, head native.Hea
 		n.ok(f.FrameType(), head)
 	})
 }
-
-// userRows lists users without their password hashes.
-func userRows(ctx context.Context, s *broker.Session, filter string) (rows []native.Row, err error) {
-	list, err := s.Users(ctx, filter)
-	for _, u := range list {
-		row := &native.UserRow{Name: u.Name, Tags: u.Tags, HasPassword: u.Default || u.Hash != "", Default: u.Default}
-		if u.Hash != "" {
-			row.Algorithm = u.Algorithm
-		}
-		rows = append(rows, row)
-	}
-	return rows, err
-}
-
-func permissionRows(ctx context.Context, s *broker.Session, filter string) (rows []native.Row, err error) {
-	list, err := s.Permissions(ctx, filter)
-	for _, p := range list {
-		rows = append(rows, (*native.PermissionRow)(&p))
-	}
-	return rows, err
-}
-
-func topicPermissionRows(ctx context.Context, s *broker.Session, filter string) (rows []native.Row, err error) {
-	list, err := s.TopicPermissions(ctx, filter)
-	for _, p := range list {
-		rows = append(rows, (*native.TopicPermissionRow)(&p))
-	}
-	return rows, err
-}
