@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/listing"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -21,18 +22,14 @@ func binding(b *fsm.BindingInfo) object {
 		"routing_key": b.Key, "arguments": fromTable(b.Arguments), "properties_key": propertiesKey(b.Key, b.Arguments)}
 }
 
-// bindingsOf returns a vhost's bindings, starting with the implicit ones of the default exchange.
-func (c *call) bindingsOf(v fsm.VhostInfo) []fsm.BindingInfo {
-	var list []fsm.BindingInfo
-	for _, q := range c.inspection.Queues(v) {
-		list = append(list, fsm.BindingInfo{Vhost: v.Name, Destination: q.Name, Kind: fsm.ToQueue, Key: q.Name})
-	}
-	return append(list, c.inspection.Bindings(v)...)
-}
-
 func (c *call) bindingsIn(vhosts []fsm.VhostInfo) error {
 	hideImplicit := queryFlag(c.r.URL.Query(), "hide_implicit")
-	return c.bindingsWhere(vhosts, func(b *fsm.BindingInfo) bool { return b.Source != "" || !hideImplicit })
+	return c.bindingList(perVhost(vhosts, func(v fsm.VhostInfo) fsm.Listing[fsm.BindingInfo] {
+		if hideImplicit {
+			return c.inspection.ListBindings(v)
+		}
+		return listing.Concat(c.inspection.ListBindingsFrom(v, ""), c.inspection.ListBindings(v))
+	})...)
 }
 
 func (c *call) bindings() error { return c.bindingsIn(c.inspection.Vhosts()) }
@@ -50,7 +47,7 @@ func (c *call) queueBindings() error {
 	if err != nil {
 		return err
 	}
-	return c.bindingsWhere([]fsm.VhostInfo{v}, func(b *fsm.BindingInfo) bool { return b.Kind == fsm.ToQueue && b.Destination == q.Name })
+	return c.bindingList(c.inspection.ListBindingsTo(v, fsm.ToQueue, q.Name))
 }
 
 func (c *call) bindingsFrom() error {
@@ -58,7 +55,7 @@ func (c *call) bindingsFrom() error {
 	if err != nil {
 		return err
 	}
-	return c.bindingsWhere([]fsm.VhostInfo{v}, func(b *fsm.BindingInfo) bool { return b.Source == x.Name })
+	return c.bindingList(c.inspection.ListBindingsFrom(v, x.Name))
 }
 
 func (c *call) bindingsTo() error {
@@ -66,9 +63,7 @@ func (c *call) bindingsTo() error {
 	if err != nil {
 		return err
 	}
-	return c.bindingsWhere([]fsm.VhostInfo{v}, func(b *fsm.BindingInfo) bool {
-		return b.Kind == fsm.ToExchange && b.Destination == x.Name
-	})
+	return c.bindingList(c.inspection.ListBindingsTo(v, fsm.ToExchange, x.Name))
 }
 
 // bindingEnds is the source and destination of a binding, as named in the request path.
@@ -76,10 +71,6 @@ type bindingEnds struct {
 	vhost               fsm.VhostInfo
 	source, destination string
 	kind                fsm.DestinationKind
-}
-
-func (e *bindingEnds) matches(b *fsm.BindingInfo) bool {
-	return b.Source == e.source && b.Destination == e.destination && b.Kind == e.kind
 }
 
 // bindsExchange reports whether the destination in the request path is an exchange.
@@ -115,7 +106,7 @@ func (c *call) bindingsBetween() error {
 	if err != nil {
 		return err
 	}
-	return c.bindingsWhere([]fsm.VhostInfo{e.vhost}, e.matches)
+	return c.bindingList(c.inspection.ListBindingsBetween(e.vhost, e.source, e.kind, e.destination, nil))
 }
 
 // lookupBinding returns the binding named in the request path.
@@ -123,8 +114,9 @@ func (c *call) lookupBinding() (e bindingEnds, _ fsm.BindingInfo, err error) {
 	if e, err = c.lookupEnds(); err != nil {
 		return e, fsm.BindingInfo{}, err
 	}
-	for _, b := range c.bindingsOf(e.vhost) {
-		if e.matches(&b) && hasPropertiesKey(&b, c.args[3]) {
+	key, hash := splitPropertiesKey(c.args[3])
+	for b := range listing.All(c.inspection.ListBindingsBetween(e.vhost, e.source, e.kind, e.destination, &key)) {
+		if isArgumentsHash(hash, b.Arguments) {
 			return e, b, nil
 		}
 	}

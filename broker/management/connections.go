@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -51,7 +53,7 @@ func withProvidedName(o object, c *broker.Client) object {
 	return o
 }
 
-// providedNameKey returns a listing.key for the field that holds the providedName of a row's client.
+// providedNameKey returns a listResponse.key for the field that holds the providedName of a row's client.
 func providedNameKey[Row any](field string, client func(*Row) *broker.Client) func(string) func(*Row) sortKey {
 	return func(sort string) func(*Row) sortKey {
 		if sort != field {
@@ -78,10 +80,10 @@ func splitHostPort(address string) (host string, port int) {
 	return host, port
 }
 
-// connectionsWhere responds with the connections that satisfy keep.
-func (c *call) connectionsWhere(keep func(*broker.ConnectionRow) bool) error {
-	return listing[broker.ConnectionRow]{
-		rows:     rowsWhere(c.inspection.Connections(), keep),
+// connectionsWhere responds with the connections that keep selects.
+func (c *call) connectionsWhere(keep broker.ConnectionFilter) error {
+	return listResponse[broker.ConnectionRow]{
+		parts:    onePart(c.inspection.ListConnections(keep)),
 		name:     func(r *broker.ConnectionRow) string { return r.Client.Label() },
 		matches:  func(r *broker.ConnectionRow, match matcher) bool { return matchesClient(&r.Client, match) },
 		key:      providedNameKey("user_provided_name", func(r *broker.ConnectionRow) *broker.Client { return &r.Client }),
@@ -91,32 +93,30 @@ func (c *call) connectionsWhere(keep func(*broker.ConnectionRow) bool) error {
 }
 
 func (c *call) connections() error {
-	return c.connectionsWhere(func(*broker.ConnectionRow) bool { return true })
+	return c.connectionsWhere(broker.AnyConnection)
 }
 
 func (c *call) userConnections() error {
-	return c.connectionsWhere(func(r *broker.ConnectionRow) bool { return r.Client.User == c.args[0] })
+	return c.connectionsWhere(broker.OfUser(c.args[0]))
 }
 
 func (c *call) vhostConnections() error {
 	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
-	return c.connectionsWhere(func(r *broker.ConnectionRow) bool { return r.Vhost == c.args[0] })
+	return c.connectionsWhere(broker.InVhost(c.args[0]))
 }
 
 func (c *call) connection() error {
-	rows := c.inspection.Connections()
-	for i := range rows {
-		if rows[i].Client.Label() == c.args[0] || rows[i].Name == c.args[0] {
-			o := connection(&rows[i], c.nodeOf(&rows[i].Client))
-			if err := c.addConnectionStatistics(o, &rows[i]); err != nil {
-				return err
-			}
-			return c.one(o)
-		}
+	rows := listing.Collect(c.inspection.ListConnections(broker.Named(c.args[0])))
+	if len(rows) == 0 {
+		return errNotFound
 	}
-	return errNotFound
+	o := connection(&rows[0], c.nodeOf(&rows[0].Client))
+	if err := c.addConnectionStatistics(o, &rows[0]); err != nil {
+		return err
+	}
+	return c.one(o)
 }
 
 func (c *call) reason() string { return cmp.Or(c.r.Header.Get("X-Reason"), closedByOperator) }
@@ -147,12 +147,12 @@ func channel(r *broker.ChannelRow, node string) object {
 		"messages_unacknowledged": r.Unacked, "acks_uncommitted": r.Held, "confirm": r.Confirm, "transactional": r.Transactional}
 }
 
-// channelsWhere responds with the channels that satisfy keep.
-func (c *call) channelsWhere(keep func(*broker.ChannelRow) bool) error {
+// channelsWhere responds with the channels of the connections that keep selects.
+func (c *call) channelsWhere(keep broker.ConnectionFilter) error {
 	name := func(r *broker.ChannelRow) string { return channelName(&r.Client, r.Number) }
-	return listing[broker.ChannelRow]{
-		rows: rowsWhere(c.inspection.Channels(), keep),
-		name: name,
+	return listResponse[broker.ChannelRow]{
+		parts: onePart(c.inspection.ListChannels(keep)),
+		name:  name,
 		matches: func(r *broker.ChannelRow, match matcher) bool {
 			return match.anyOf(name(r), providedName(&r.Client), r.Client.User)
 		},
@@ -164,32 +164,30 @@ func (c *call) channelsWhere(keep func(*broker.ChannelRow) bool) error {
 }
 
 func (c *call) channels() error {
-	return c.channelsWhere(func(*broker.ChannelRow) bool { return true })
+	return c.channelsWhere(broker.AnyConnection)
 }
 
 func (c *call) vhostChannels() error {
 	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
-	return c.channelsWhere(func(r *broker.ChannelRow) bool { return r.Vhost == c.args[0] })
+	return c.channelsWhere(broker.InVhost(c.args[0]))
 }
 
 func (c *call) connectionChannels() error {
-	return c.channelsWhere(func(r *broker.ChannelRow) bool { return r.Client.Label() == c.args[0] || r.Session == c.args[0] })
+	return c.channelsWhere(broker.Named(c.args[0]))
 }
 
 func (c *call) channel() error {
-	rows := c.inspection.Channels()
-	for i := range rows {
-		if channelName(&rows[i].Client, rows[i].Number) == c.args[0] {
-			o := channel(&rows[i], c.nodeOf(&rows[i].Client))
-			if err := c.addChannelStatistics(o, &rows[i]); err != nil {
+	label := c.args[0][:max(strings.LastIndex(c.args[0], " ("), 0)]
+	for row := range listing.All(c.inspection.ListChannels(broker.Named(label))) {
+		if channelName(&row.Client, row.Number) == c.args[0] {
+			o := channel(&row, c.nodeOf(&row.Client))
+			if err := c.addChannelStatistics(o, &row); err != nil {
 				return err
 			}
 			o["publishes"], o["deliveries"] = []object{}, []object{} // filled only in RabbitMQ's detailed rates mode
-			o["consumer_details"] = c.consumersWhere(func(r *broker.ConsumerRow) bool {
-				return r.Session == rows[i].Session && r.Channel == rows[i].Number
-			})
+			o["consumer_details"] = c.consumerObjects(c.inspection.ListChannelConsumers(&row))
 			return c.one(o)
 		}
 	}
@@ -216,21 +214,18 @@ func consumer(r *broker.ConsumerRow, node string) object {
 	return o
 }
 
-func (c *call) consumersWhere(keep func(*broker.ConsumerRow) bool) []object {
-	rows := c.inspection.Consumers()
+func (c *call) consumerObjects(rows fsm.Listing[broker.ConsumerRow]) []object {
 	items := []object{}
-	for i := range rows {
-		if keep(&rows[i]) {
-			items = append(items, consumer(&rows[i], c.nodeOf(&rows[i].Client)))
-		}
+	for row := range listing.All(rows) {
+		items = append(items, consumer(&row, c.nodeOf(&row.Client)))
 	}
 	return items
 }
 
-// listConsumers responds with the consumers that satisfy keep.
-func (c *call) listConsumers(keep func(*broker.ConsumerRow) bool) error {
-	return listing[broker.ConsumerRow]{
-		rows: rowsWhere(c.inspection.Consumers(), keep),
+// listConsumers responds with the consumers of the connections that keep selects.
+func (c *call) listConsumers(keep broker.ConnectionFilter) error {
+	return listResponse[broker.ConsumerRow]{
+		parts: onePart(c.inspection.ListConsumers(keep)),
 		matches: func(r *broker.ConsumerRow, match matcher) bool {
 			return match.anyOf(r.Tag, r.Queue) || matchesClient(&r.Client, match)
 		},
@@ -245,12 +240,12 @@ func (c *call) listConsumers(keep func(*broker.ConsumerRow) bool) error {
 }
 
 func (c *call) consumers() error {
-	return c.listConsumers(func(*broker.ConsumerRow) bool { return true })
+	return c.listConsumers(broker.AnyConnection)
 }
 
 func (c *call) vhostConsumers() error {
 	if _, err := c.lookupVhost(c.args[0]); err != nil {
 		return err
 	}
-	return c.listConsumers(func(r *broker.ConsumerRow) bool { return r.Vhost == c.args[0] })
+	return c.listConsumers(broker.InVhost(c.args[0]))
 }

@@ -62,7 +62,7 @@ func (c *call) exportDefinitions() error {
 	if name := c.r.URL.Query().Get("download"); name != "" {
 		c.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	}
-	return c.ok(exported)
+	return c.stream(exported.WriteJSON)
 }
 
 // invalidDefinitions is the body of the response to a file with problems.

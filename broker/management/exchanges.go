@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -24,22 +26,41 @@ func exchange(x *fsm.ExchangeInfo, delayed uint64) object {
 		"effective_policy_definition": fromTable(x.Definition), "messages_delayed": delayed}
 }
 
+// exchangeRow is an exchange and its vhost.
+type exchangeRow struct {
+	fsm.ExchangeInfo
+	vhost fsm.VhostInfo
+}
+
 func (c *call) exchangeList(vhosts []fsm.VhostInfo) error {
-	items, hideBuiltIn := []object{}, queryFlag(c.r.URL.Query(), "hide_builtin")
-	for _, v := range vhosts {
-		rows, delayed := c.inspection.Exchanges(v), c.inspection.Delayed(v)
-		for i := range rows {
-			if hideBuiltIn && (rows[i].Name == "" || strings.HasPrefix(rows[i].Name, "amq.")) {
-				continue
-			}
-			o := exchange(&rows[i], delayed[rows[i].Name])
-			if err := c.addExchangeStatistics(o, v, rows[i].Name); err != nil {
-				return err
-			}
-			items = append(items, o)
-		}
+	list := c.inspection.ListExchanges
+	if queryFlag(c.r.URL.Query(), "hide_builtin") {
+		list = c.inspection.ListDeclaredExchanges
 	}
-	return c.list(items)
+	return listResponse[exchangeRow]{
+		parts: perVhost(vhosts, func(v fsm.VhostInfo) fsm.Listing[exchangeRow] {
+			return listing.Map(list(v), func(x fsm.ExchangeInfo) exchangeRow { return exchangeRow{x, v} })
+		}),
+		sortedBy: "name",
+		name:     func(x *exchangeRow) string { return x.Name },
+		matches:  func(x *exchangeRow, match matcher) bool { return match.anyOf(x.Name) },
+		key:      c.exchangeSortKey,
+		item:     func(x *exchangeRow) object { return exchange(&x.ExchangeInfo, c.inspection.DelayedBy(x.vhost, x.Name)) },
+		complete: func(x *exchangeRow, o object) error { return c.addExchangeStatistics(o, x.vhost, x.Name) },
+	}.respond(c)
+}
+
+// exchangeSortKey is the listResponse.key of exchanges. It covers the type, the counters and the
+// rates.
+func (c *call) exchangeSortKey(field string) func(*exchangeRow) sortKey {
+	switch {
+	case field == "type":
+		return func(x *exchangeRow) sortKey { return textKey(x.Type) }
+	case strings.HasPrefix(field, "message_stats.") && !c.figureWriter.disabled:
+		report := func(x *exchangeRow) *traffic.Report { return c.inspection.ExchangeTraffic(x.vhost, x.Name) }
+		return figureKey(field, report, exchangeFigures)
+	}
+	return nil
 }
 
 func (c *call) exchanges() error { return c.exchangeList(c.inspection.Vhosts()) }
@@ -70,7 +91,7 @@ func (c *call) exchange() error {
 	if err != nil {
 		return err
 	}
-	o := exchange(&x, c.inspection.Delayed(v)[x.Name])
+	o := exchange(&x, c.inspection.DelayedBy(v, x.Name))
 	if err := c.addExchangeStatistics(o, v, x.Name); err != nil {
 		return err
 	}

@@ -94,6 +94,11 @@ func querySeconds(q url.Values, name string) (time.Duration, error) {
 	return time.Duration(n) * time.Second, nil
 }
 
+// hasHistories reports whether the query asks for a history.
+func (w *figureWriter) hasHistories() bool {
+	return w.lengths.Step+w.messageRates.Step+w.dataRates.Step+w.churnRates.Step > 0
+}
+
 // err returns an error if the response would have too many samples.
 func (w *figureWriter) err() error {
 	if w.samples > maxSamples {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http/httptest"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/internal/listing"
 )
 
 func TestFilterStopsWithItsRequest(t *testing.T) {
@@ -16,8 +18,8 @@ func TestFilterStopsWithItsRequest(t *testing.T) {
 			cancel()
 		}
 		c := call{w: httptest.NewRecorder(), r: httptest.NewRequest(get, "/?"+query, nil), ctx: ctx}
-		err := listing[string]{
-			rows:    rowsWhere([]string{"x", "y", "z"}, func(*string) bool { return true }),
+		err := listResponse[string]{
+			parts:   onePart(listing.Of([]string{"x", "y", "z"})),
 			name:    func(name *string) string { examine(); return *name },
 			matches: func(*string, matcher) bool { examine(); return false },
 		}.respond(&c)

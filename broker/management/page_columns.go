@@ -4,7 +4,7 @@ import "strings"
 
 // one responds with a single object, reduced to the requested columns.
 func (c *call) one(o object) error {
-	return c.ok(columns([]object{o}, c.r.URL.Query().Get("columns"))[0])
+	return c.ok(columnsOf(o, c.r.URL.Query().Get("columns")))
 }
 
 // hasFields reports whether o has the top-level fields of the comma-separated names.
@@ -18,19 +18,17 @@ func hasFields(o object, names string) bool {
 	return true
 }
 
-// columns reduces each object to the comma-separated fields in names, where dots select nested
+// columnsOf reduces an object to the comma-separated fields in names, where dots select nested
 // fields. An empty names keeps all fields.
-func columns(items []object, names string) []object {
-	out := make([]object, len(items)) // non-nil, so that an empty list encodes as []
-	for i, o := range items {
-		if out[i] = o; names != "" {
-			out[i] = object{}
-			for name := range strings.SplitSeq(names, ",") {
-				copyField(out[i], o, strings.Split(name, "."))
-			}
-		}
+func columnsOf(o object, names string) object {
+	if names == "" {
+		return o
 	}
-	return out
+	reduced := object{}
+	for name := range strings.SplitSeq(names, ",") {
+		copyField(reduced, o, strings.Split(name, "."))
+	}
+	return reduced
 }
 
 func copyField(to, from object, path []string) {

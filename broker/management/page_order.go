@@ -3,7 +3,6 @@ package management
 import (
 	"cmp"
 	"reflect"
-	"slices"
 	"strings"
 )
 
@@ -72,40 +71,4 @@ func keyOf(value any) sortKey {
 		return textKey(v.String())
 	}
 	return sortKey{}
-}
-
-// smallest keeps the smallest limit values of those added, in memory for at most twice as many.
-type smallest[T any] struct {
-	limit   int
-	compare func(a, b *T) int
-
-	kept   []*T
-	cutoff *T   // limit values in kept are at most this one; nil before the first trim
-	spare  []*T // dropped values, for reuse
-}
-
-// add copies *v, unless limit smaller values are known.
-func (s *smallest[T]) add(v *T) {
-	if s.cutoff != nil && s.compare(v, s.cutoff) > 0 {
-		return
-	}
-	var kept *T
-	if last := len(s.spare) - 1; last >= 0 {
-		kept, s.spare = s.spare[last], s.spare[:last]
-	} else {
-		kept = new(T)
-	}
-	*kept = *v
-	if s.kept = append(s.kept, kept); len(s.kept)-s.limit == s.limit {
-		s.cutoff = s.sorted()[s.limit-1]
-	}
-}
-
-// sorted returns the smallest values so far, in ascending order.
-func (s *smallest[T]) sorted() []*T {
-	slices.SortFunc(s.kept, s.compare)
-	if len(s.kept) > s.limit {
-		s.kept, s.spare = s.kept[:s.limit], append(s.spare, s.kept[s.limit:]...)
-	}
-	return s.kept
 }

@@ -44,6 +44,9 @@ func parseListQuery(values url.Values) (q listQuery, err error) {
 	return q, err
 }
 
+// filters reports whether the query has a filter.
+func (q *listQuery) filters() bool { return q.name != nil || q.search != nil }
+
 // end returns the number of items up to the end of the requested page.
 func (q *listQuery) end() int {
 	if q.page == 0 {

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // queueKeys reads the fields of a queue that its row holds, as queueObject and addQueueStatistics
@@ -13,6 +15,8 @@ var queueKeys = map[string]func(*broker.QueueRow) sortKey{
 	"vhost":       func(q *broker.QueueRow) sortKey { return textKey(q.Vhost) },
 	"type":        func(q *broker.QueueRow) sortKey { return textKey(queueType(q)) },
 	"policy":      func(q *broker.QueueRow) sortKey { return textKey(q.Policy) },
+	"state":       func(*broker.QueueRow) sortKey { return sortKey{} }, // the same for all queues
+	"node":        func(*broker.QueueRow) sortKey { return sortKey{} },
 	"durable":     func(q *broker.QueueRow) sortKey { return boolKey(q.Durable) },
 	"auto_delete": func(q *broker.QueueRow) sortKey { return boolKey(q.AutoDelete) },
 	"exclusive":   func(q *broker.QueueRow) sortKey { return boolKey(q.Exclusive) },
@@ -24,8 +28,8 @@ var queueKeys = map[string]func(*broker.QueueRow) sortKey{
 	"message_bytes":           func(q *broker.QueueRow) sortKey { return integerKey(q.MessageBytes) },
 }
 
-// queueSortKey is the listing.key of queues. It covers queueKeys, the counters, the rates and the
-// severity of the drain state.
+// queueSortKey is the listResponse.key of queues. It covers queueKeys, the counters, the rates, the
+// figures on storage and the severity of the drain state.
 func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
 	if read := queueKeys[field]; read != nil {
 		return read
@@ -36,19 +40,32 @@ func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
 			return integerKey(int64(c.inspection.Drain(q, &s).State.Severity()))
 		}
 	}
+	usage := object{}
+	if addQueueUsage(usage, &broker.QueueRow{}, &fsm.QueueUsage{}); usage[field] != nil && !c.figureWriter.disabled {
+		return func(q *broker.QueueRow) sortKey {
+			s := c.inspection.QueueStatistics(q)
+			addQueueUsage(usage, q, &s.Usage)
+			return keyOf(usage[field])
+		}
+	}
+	if strings.HasPrefix(field, "message_stats.") {
+		return figureKey(field, c.inspection.QueueTraffic, enqueueFigures, deliveryFigures)
+	}
+	return figureKey(field, c.inspection.QueueTraffic, lengthFigures)
+}
+
+// figureKey returns a function that reads a figure of the groups, or its rate, from a row's report.
+// It returns nil if field names neither.
+func figureKey[Row any](field string, report func(*Row) *traffic.Report, groups ...[]figure) func(*Row) sortKey {
 	name, isRate := strings.CutSuffix(field, "_details.rate")
 	name, isCounter := strings.CutPrefix(name, "message_stats.")
-	groups := [][]figure{lengthFigures}
-	if isCounter {
-		groups = [][]figure{enqueueFigures, deliveryFigures}
-	}
 	for _, group := range groups {
 		i := slices.IndexFunc(group, func(f figure) bool { return f.name == name })
 		if i < 0 {
 			continue
 		}
-		return func(q *broker.QueueRow) sortKey {
-			switch r := c.inspection.QueueTraffic(q); {
+		return func(row *Row) sortKey {
+			switch r := report(row); {
 			case isCounter && !hasCounted(r, group):
 				return sortKey{}
 			case isRate:

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/listing"
 )
 
 func TestListCompletesOnlyItemsThatMatter(t *testing.T) {
@@ -23,10 +25,10 @@ func TestListCompletesOnlyItemsThatMatter(t *testing.T) {
 	} {
 		w, completed := httptest.NewRecorder(), ""
 		c := call{w: w, r: httptest.NewRequest(get, "/?"+test.query, nil), ctx: t.Context()}
-		err := listing[string]{
-			rows: rowsWhere([]string{"a1", "b2", "a3"}, func(*string) bool { return true }),
-			name: func(name *string) string { return *name },
-			item: func(name *string) object { return object{"name": *name} },
+		err := listResponse[string]{
+			parts: onePart(listing.Of([]string{"a1", "b2", "a3"})),
+			name:  func(name *string) string { return *name },
+			item:  func(name *string) object { return object{"name": *name} },
 			complete: func(name *string, o object) error {
 				o["rank"], completed = '0'-int((*name)[1]), completed+*name+" "
 				return nil

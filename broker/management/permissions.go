@@ -1,78 +1,63 @@
 package management
 
 import (
-	"cmp"
+	"slices"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// grant is a permission or a topic permission, with its JSON form.
+// grant is a permission or a topic permission.
 type grant struct {
-	vhost, user, exchange string
-	json                  object
+	fsm.PermissionInfo
+	exchange string // set for a topic permission, which has no Configure
+	topic    bool
 }
 
-// grantSource lists one kind of grant, for the users whose name contains filter.
-type grantSource func(c *call, filter string) ([]grant, error)
-
-func (c *call) permissions(filter string) (grants []grant, err error) {
-	err = c.withSession("", func(s *broker.Session) error {
-		rows, err := s.Permissions(c.ctx, filter)
-		for _, p := range rows {
-			grants = append(grants, grant{p.Vhost, p.User, "",
-				object{"user": p.User, "vhost": p.Vhost, "configure": p.Configure, "write": p.Write, "read": p.Read}})
-		}
-		return err
-	})
-	return grants, err
-}
-
-func (c *call) topicPermissions(filter string) (grants []grant, err error) {
-	err = c.withSession("", func(s *broker.Session) error {
-		rows, err := s.TopicPermissions(c.ctx, filter)
-		for _, p := range rows {
-			grants = append(grants, grant{p.Vhost, p.User, p.Exchange,
-				object{"user": p.User, "vhost": p.Vhost, "exchange": p.Exchange, "write": p.Write, "read": p.Read}})
-		}
-		return err
-	})
-	return grants, err
-}
-
-// where returns the source's grants that satisfy keep.
-func (source grantSource) where(c *call, filter string, keep func(*grant) bool) (items []object, err error) {
-	grants, err := source(c, filter)
-	for i := range grants {
-		if keep(&grants[i]) {
-			items = append(items, grants[i].json)
-		}
+func (g *grant) object() object {
+	o := object{"user": g.User, "vhost": g.Vhost, "write": g.Write, "read": g.Read}
+	if g.topic {
+		o["exchange"] = g.exchange
+	} else {
+		o["configure"] = g.Configure
 	}
-	return items, err
+	return o
 }
 
-func (source grantSource) list(c *call, filter string, keep func(*grant) bool) error {
-	items, err := source.where(c, filter, keep)
+// grantSource lists the grants of one kind that keep selects.
+type grantSource func(c *call, keep fsm.GrantFilter) ([]grant, error)
+
+func (c *call) permissions(keep fsm.GrantFilter) ([]grant, error) {
+	return inSession(c, func(s *broker.Session) ([]grant, error) {
+		rows, err := s.PermissionsWhere(c.ctx, keep)
+		grants := make([]grant, len(rows))
+		for i, p := range rows {
+			grants[i].PermissionInfo = p
+		}
+		return grants, err
+	})
+}
+
+func (c *call) topicPermissions(keep fsm.GrantFilter) ([]grant, error) {
+	return inSession(c, func(s *broker.Session) ([]grant, error) {
+		rows, err := s.TopicPermissionsWhere(c.ctx, keep)
+		grants := make([]grant, len(rows))
+		for i, p := range rows {
+			grants[i] = grant{fsm.PermissionInfo{Vhost: p.Vhost, User: p.User, Write: p.Write, Read: p.Read}, p.Exchange, true}
+		}
+		return grants, err
+	})
+}
+
+func (c *call) grantList(grants []grant, err error) error {
 	if err != nil {
 		return err
 	}
-	return c.list(items, "user", "vhost", "exchange")
-}
-
-// named returns the grants of the vhost, user and optional exchange in the request path. It fails
-// if there are none.
-func (source grantSource) named(c *call) ([]object, error) {
-	items, err := source.where(c, c.args[1], func(g *grant) bool {
-		return g.vhost == c.args[0] && g.user == c.args[1] && (len(c.args) < 3 || g.exchange == c.args[2])
-	})
-	if len(items) == 0 {
-		return nil, cmp.Or[error](err, errNotFound)
-	}
-	return items, nil
+	return objectList(grants, (*grant).object, "user", "vhost", "exchange").respond(c)
 }
 
 func listAll(source grantSource) handler {
-	return func(c *call) error { return source.list(c, "", func(*grant) bool { return true }) }
+	return func(c *call) error { return c.grantList(source(c, func(_, _ string) bool { return true })) }
 }
 
 func listOfUser(source grantSource) handler {
@@ -80,7 +65,7 @@ func listOfUser(source grantSource) handler {
 		if _, err := c.lookupUser(c.args[0]); err != nil {
 			return err
 		}
-		return source.list(c, c.args[0], func(g *grant) bool { return g.user == c.args[0] })
+		return c.grantList(source(c, func(_, user string) bool { return user == c.args[0] }))
 	}
 }
 
@@ -89,25 +74,25 @@ func listOfVhost(source grantSource) handler {
 		if _, err := c.lookupVhost(c.args[0]); err != nil {
 			return err
 		}
-		return source.list(c, "", func(g *grant) bool { return g.vhost == c.args[0] })
+		return c.grantList(source(c, func(vhost, _ string) bool { return vhost == c.args[0] }))
 	}
 }
 
 func (c *call) permission() error {
-	items, err := grantSource((*call).permissions).named(c)
+	p, err := inSession(c, func(s *broker.Session) (fsm.PermissionInfo, error) {
+		return existing(s.Permission(c.ctx, c.args[0], c.args[1]))
+	})
 	if err != nil {
 		return err
 	}
-	return c.one(items[0])
+	return c.one((&grant{PermissionInfo: p}).object())
 }
 
 // topicPermission responds with a list even for one exchange, as RabbitMQ does.
 func (c *call) topicPermission() error {
-	items, err := grantSource((*call).topicPermissions).named(c)
-	if err != nil {
-		return err
-	}
-	return c.list(items, "user", "vhost", "exchange")
+	grants, err := c.topicPermissions(func(vhost, user string) bool { return vhost == c.args[0] && user == c.args[1] })
+	grants = slices.DeleteFunc(grants, func(g grant) bool { return len(c.args) > 2 && g.exchange != c.args[2] })
+	return c.grantList(existing(grants, len(grants) > 0, err))
 }
 
 // requiredTexts returns the values of string fields that the body must have.

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/termhash"
-	"github.com/warrenmq/warren/fsm"
 )
 
 // propertiesKey identifies a binding among those with the same source and destination. It consists
@@ -37,14 +36,18 @@ func longArgumentsHash(arguments []byte) string {
 	return hex.EncodeToString(sum[:5])
 }
 
-// hasPropertiesKey reports whether name is a properties key of b, however its routing key is
-// escaped.
-func hasPropertiesKey(b *fsm.BindingInfo, name string) bool {
+// splitPropertiesKey returns the routing key of a properties key, however that is escaped, and the
+// hash of the arguments.
+func splitPropertiesKey(name string) (key, hash string) {
 	escaped, hash, _ := strings.Cut(name, "~")
 	key, err := url.QueryUnescape(escaped)
 	if err != nil {
 		key = escaped
 	}
-	return key == b.Key &&
-		(hash == argumentsHash(b.Arguments) || len(b.Arguments) > 0 && hash == longArgumentsHash(b.Arguments))
+	return key, hash
+}
+
+// isArgumentsHash reports whether the hash in a properties key stands for a binding's arguments.
+func isArgumentsHash(hash string, arguments []byte) bool {
+	return hash == argumentsHash(arguments) || len(arguments) > 0 && hash == longArgumentsHash(arguments)
 }

@@ -1,9 +1,7 @@
 package management
 
 import (
-	"cmp"
 	"net/http"
-	"strings"
 	"sync"
 
 	"github.com/warrenmq/warren/broker"
@@ -39,19 +37,13 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 		return err
 	}
 	node, nodes := c.nodeName(), sync.OnceValue(c.replicas)
-	l := listing[broker.QueueRow]{
-		rows: func(visit func(*broker.QueueRow)) {
-			for _, v := range vhosts {
-				c.inspection.VisitQueues(v, visit)
-			}
-		},
-		order: func(a, b *broker.QueueRow) int {
-			return cmp.Or(strings.Compare(a.Vhost, b.Vhost), strings.Compare(a.Name, b.Name))
-		},
-		name:    func(q *broker.QueueRow) string { return q.Name },
-		matches: func(q *broker.QueueRow, match matcher) bool { return match(q.Name) },
-		key:     c.queueSortKey,
-		item:    func(q *broker.QueueRow) object { return c.queueObject(q, node, w) },
+	l := listResponse[broker.QueueRow]{
+		parts:    perVhost(vhosts, c.inspection.ListQueues),
+		sortedBy: "name",
+		name:     func(q *broker.QueueRow) string { return q.Name },
+		matches:  func(q *broker.QueueRow, match matcher) bool { return match(q.Name) },
+		key:      c.queueSortKey,
+		item:     func(q *broker.QueueRow) object { return c.queueObject(q, node, w) },
 	}
 	if !w.disabled {
 		l.complete = func(q *broker.QueueRow, o object) error { return c.addQueueStatistics(o, q, w, nodes()) }
@@ -98,9 +90,7 @@ func (c *call) queue() error {
 		}
 	}
 	o["incoming"], o["deliveries"] = []object{}, []object{} // filled only in RabbitMQ's detailed rates mode
-	o["consumer_details"] = c.consumersWhere(func(r *broker.ConsumerRow) bool {
-		return r.Vhost == q.Vhost && r.Queue == q.Name
-	})
+	o["consumer_details"] = c.consumerObjects(c.inspection.ListQueueConsumers(&q))
 	return c.one(o)
 }
 

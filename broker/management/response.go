@@ -25,10 +25,19 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 	if err != nil {
 		status, data = http.StatusInternalServerError, []byte(`{"error":"internal","reason":"cannot encode the response"}`)
 	}
-	w.Header().Set("Content-Type", "application/json")
+	writeEncoded(w, status, data)
+}
+
+func setJSONHeaders(h http.Header) {
+	h.Set("Content-Type", "application/json")
+	h.Set("Cache-Control", "no-cache")
+	h.Set("X-Content-Type-Options", "nosniff")
+}
+
+// writeEncoded is writeJSON for a body that is already encoded.
+func writeEncoded(w http.ResponseWriter, status int, data []byte) {
+	setJSONHeaders(w.Header())
 	w.Header().Set("Content-Length", strconv.Itoa(len(data)))
-	w.Header().Set("Cache-Control", "no-cache")
-	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
 	_, _ = w.Write(data) // fails only if the client has disconnected
 }

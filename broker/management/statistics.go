@@ -26,21 +26,22 @@ func (c *call) overviewStatistics() (object, error) {
 	return o, w.err()
 }
 
-// vhostStatistics returns the message counts and traffic of a vhost.
-func (c *call) vhostStatistics(v fsm.VhostInfo) (object, error) {
+// addVhostStatistics adds a vhost's message counts and traffic to its object.
+func (c *call) addVhostStatistics(v *fsm.VhostInfo, o object) error {
 	w, err := c.figures()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	o, r := object{"messages_delayed": c.inspection.DelayedTotal(v)}, c.inspection.VhostTraffic(v)
+	r := c.inspection.VhostTraffic(*v)
+	o["messages_delayed"] = c.inspection.DelayedTotal(*v)
 	if w.disabled {
 		addLengths(o, uint64(r.Current.Sum(traffic.Ready, traffic.Unacked)), uint64(r.Current[traffic.Unacked]))
-		return o, nil
+		return nil
 	}
 	w.add(o, r, w.lengths, lengthFigures)
 	w.add(o, r, w.dataRates, dataFigures)
 	w.addMessageStats(o, r, publishFigures, deliveryFigures)
-	return o, w.err()
+	return w.err()
 }
 
 // addLengths sets the message counts in o, without details.

@@ -21,52 +21,61 @@ func (c *call) whoami() error {
 // tagList returns tags as a list that is never encoded as null.
 func tagList(tags []string) []string { return append([]string{}, tags...) }
 
-// usersWhere returns the users whose name contains filter and satisfies keep.
-func (c *call) usersWhere(filter string, keep func(name string) bool) (items []object, err error) {
-	err = c.withSession("", func(s *broker.Session) error {
-		rows, err := s.Users(c.ctx, filter)
-		for _, u := range rows {
-			if keep(u.Name) {
-				items = append(items, object{"name": u.Name, "tags": tagList(u.Tags),
-					"password_hash": u.Hash, "hashing_algorithm": cmp.Or(u.Algorithm, password.SHA256),
-					"limits": limitValues(c.inspection.UserLimits(u.Name))})
-			}
-		}
-		return err
-	})
-	return items, err
+func (c *call) userObject(u *broker.UserRow) object {
+	return object{"name": u.Name, "tags": tagList(u.Tags),
+		"password_hash": u.Hash, "hashing_algorithm": cmp.Or(u.Algorithm, password.SHA256),
+		"limits": limitValues(c.inspection.UserLimits(u.Name))}
 }
 
-func (c *call) users() error {
-	items, err := c.usersWhere("", func(string) bool { return true })
+// usersExcept responds with all users but the named ones.
+func (c *call) usersExcept(omitted map[string]bool) error {
+	rows, err := inSession(c, func(s *broker.Session) ([]broker.UserRow, error) { return s.Users(c.ctx, "") })
 	if err != nil {
 		return err
 	}
-	return c.list(items, "tags")
+	l := objectList(slices.DeleteFunc(rows, func(u broker.UserRow) bool { return omitted[u.Name] }), c.userObject, "tags")
+	l.name = func(u *broker.UserRow) string { return u.Name }
+	return l.respond(c)
 }
 
+// inSession returns what read finds in a session without a vhost, which is closed before the
+// response begins.
+func inSession[T any](c *call, read func(*broker.Session) (T, error)) (found T, err error) {
+	err = c.withSession("", func(s *broker.Session) error {
+		found, err = read(s)
+		return err
+	})
+	return found, err
+}
+
+// existing passes on the result of a lookup, with errNotFound for a missing object.
+func existing[T any](value T, found bool, err error) (T, error) {
+	if err == nil && !found {
+		err = errNotFound
+	}
+	return value, err
+}
+
+func (c *call) users() error { return c.usersExcept(nil) }
+
 func (c *call) usersWithoutPermissions() error {
-	permissions, err := c.permissions("")
+	permissions, err := c.permissions(func(_, _ string) bool { return true })
 	if err != nil {
 		return err
 	}
 	permitted := map[string]bool{}
 	for _, p := range permissions {
-		permitted[p.user] = true
+		permitted[p.User] = true
 	}
-	items, err := c.usersWhere("", func(name string) bool { return !permitted[name] })
-	if err != nil {
-		return err
-	}
-	return c.list(items, "tags")
+	return c.usersExcept(permitted)
 }
 
 func (c *call) lookupUser(name string) (object, error) {
-	items, err := c.usersWhere(name, func(other string) bool { return other == name })
-	if len(items) == 0 {
-		return nil, cmp.Or[error](err, errNotFound)
+	u, err := inSession(c, func(s *broker.Session) (broker.UserRow, error) { return existing(s.User(c.ctx, name)) })
+	if err != nil {
+		return nil, err
 	}
-	return items[0], nil
+	return c.userObject(&u), nil
 }
 
 func (c *call) getUser() error {

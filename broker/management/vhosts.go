@@ -1,7 +1,6 @@
 package management
 
 import (
-	"maps"
 	"net/http"
 
 	"github.com/warrenmq/warren/broker"
@@ -16,26 +15,17 @@ func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
 	return v, nil
 }
 
-func (c *call) vhostObject(v fsm.VhostInfo) (object, error) {
-	o, err := c.vhostStatistics(v)
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(o, settingsObject(c.inspection.VhostSettings(v)))
+// vhostObject returns the fields of a vhost that need no statistics.
+func (c *call) vhostObject(v *fsm.VhostInfo) object {
+	o := settingsObject(c.inspection.VhostSettings(*v))
 	o["name"], o["cluster_state"] = v.Name, object{c.nodeName(): "running"}
-	return o, nil
+	return o
 }
 
 func (c *call) vhosts() error {
-	items := []object{}
-	for _, v := range c.inspection.Vhosts() {
-		o, err := c.vhostObject(v)
-		if err != nil {
-			return err
-		}
-		items = append(items, o)
-	}
-	return c.list(items, "description", "tags")
+	l := objectList(c.inspection.Vhosts(), c.vhostObject, "description", "tags")
+	l.name, l.complete = func(v *fsm.VhostInfo) string { return v.Name }, c.addVhostStatistics
+	return l.respond(c)
 }
 
 func (c *call) vhost() error {
@@ -43,8 +33,8 @@ func (c *call) vhost() error {
 	if err != nil {
 		return err
 	}
-	o, err := c.vhostObject(v)
-	if err != nil {
+	o := c.vhostObject(&v)
+	if err := c.addVhostStatistics(&v, o); err != nil {
 		return err
 	}
 	return c.one(o)

@@ -21,53 +21,48 @@ type Origin struct {
 	Version       string // Warren's own
 }
 
-// Export returns the definitions of a vhost, or of the whole cluster if vhost is "", as a value for
-// encoding/json. They are those of one log index, and sorted. They include password hashes and the
-// passwords of shovels.
+// Export returns the definitions of a vhost, or of the whole cluster if vhost is "". They are those
+// of one log index, and sorted. They include password hashes and the passwords of shovels. The
+// result outlives the Importer.
 func Export(i *broker.Importer, vhost string, origin Origin) (_ *Exported, err error) {
 	defer func() { i.Audit("definitions.export", err, slog.String("vhost", vhost)) }()
-	state, err := i.Draft()
-	if err != nil {
-		return nil, err
-	}
 	blank, err := blankDraft()
 	if err != nil {
 		return nil, err
 	}
-	x := &Exported{blank: blank, RabbitVersion: origin.RabbitVersion, RabbitMQVersion: origin.RabbitVersion,
-		ProductName: "Warren", ProductVersion: origin.Version, Parameters: []parameterRow{},
-		Policies: []policyRow{}, Queues: []queueRow{}, Exchanges: []exchangeRow{}, Bindings: []bindingRow{}}
+	state := i.Definitions(vhost)
+	x := &Exported{vhosts: state.Vhosts, blank: blank, RabbitVersion: origin.RabbitVersion,
+		RabbitMQVersion: origin.RabbitVersion, ProductName: "Warren", ProductVersion: origin.Version,
+		Parameters: []parameterRow{}, Policies: []policyRow{}}
 	stored := map[uint64][]fsm.ParameterInfo{}
-	for _, p := range state.Parameters() {
+	for _, p := range state.Parameters {
 		stored[p.Vhost.Number] = append(stored[p.Vhost.Number], p)
 	}
-	if vhost != "" {
-		v, found := state.Vhost(vhost)
-		if !found {
-			return nil, ErrNoVhost
-		}
-		x.vhostSettings = exportSettings(state, v)
-		x.addContents(state, v.Number, "", stored[v.Number])
-		return x, nil
+	switch {
+	case vhost == "":
+		x.clusterRows = exportCluster(state, i.DefaultLogin(), stored[0])
+	case len(x.vhosts) == 0:
+		return nil, ErrNoVhost
+	default:
+		x.vhostSettings = exportSettings(&x.vhosts[0])
 	}
-	x.clusterRows = exportCluster(state, i.DefaultLogin(), stored[0])
-	for _, v := range state.Vhosts() {
-		x.Vhosts = append(x.Vhosts, vhostRow{v.Name, exportSettings(state, v)})
-		x.addContents(state, v.Number, v.Name, stored[v.Number])
+	for n := range x.vhosts {
+		x.addParameters(&x.vhosts[n], stored[x.vhosts[n].Number])
 	}
 	return x, nil
 }
 
-func exportCluster(state fsm.Draft, login broker.DefaultLogin, globals []fsm.ParameterInfo) *clusterRows {
+func exportCluster(state *fsm.Definitions, login broker.DefaultLogin, globals []fsm.ParameterInfo) *clusterRows {
 	c := &clusterRows{Users: exportUsers(state, login), Vhosts: []vhostRow{}, Permissions: []permissionRow{},
 		TopicPermissions: []topicPermissionRow{}, GlobalParameters: []parameterRow{}}
 	shadowed := func(user string) bool { return login.Active && user == login.Name }
-	for _, p := range state.Permissions() {
+	for _, p := range state.Permissions {
 		if !shadowed(p.User) {
 			c.Permissions = append(c.Permissions, permissionRow{p.User, p.Vhost, p.Configure, p.Write, p.Read})
 		}
 	}
-	for _, v := range state.Vhosts() {
+	for _, v := range state.Vhosts {
+		c.Vhosts = append(c.Vhosts, vhostRow{v.Name, exportSettings(&v)})
 		if all := auth.MatchAll; login.Active {
 			c.Permissions = append(c.Permissions, permissionRow{login.Name, v.Name, all, all, all})
 		}
@@ -75,7 +70,7 @@ func exportCluster(state fsm.Draft, login broker.DefaultLogin, globals []fsm.Par
 	slices.SortFunc(c.Permissions, func(a, b permissionRow) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.User, b.User))
 	})
-	for _, p := range state.TopicPermissions() {
+	for _, p := range state.TopicPermissions {
 		if !shadowed(p.User) {
 			c.TopicPermissions = append(c.TopicPermissions,
 				topicPermissionRow{p.User, p.Vhost, p.Exchange, p.Write, p.Read})
@@ -91,10 +86,10 @@ func exportCluster(state fsm.Draft, login broker.DefaultLogin, globals []fsm.Par
 
 // exportUsers gives the default user a hash of its configured password that RabbitMQ accepts, so
 // that an import locks no administrator out. The salt is constant within a cluster.
-func exportUsers(state fsm.Draft, login broker.DefaultLogin) []userRow {
-	salt := sha256.Sum256([]byte(state.ClusterID()))
+func exportUsers(state *fsm.Definitions, login broker.DefaultLogin) []userRow {
+	salt := sha256.Sum256([]byte(state.ClusterID))
 	configured := password.ForRabbitMQ([4]byte(salt[:]), login.Password)
-	list := state.Users()
+	list := slices.Clone(state.Users)
 	if login.Active {
 		list = slices.DeleteFunc(list, func(u fsm.UserInfo) bool { return u.Name == login.Name })
 		list = append(list, fsm.UserInfo{Name: login.Name, Tags: []string{auth.AdministratorTag}})
@@ -104,7 +99,7 @@ func exportUsers(state fsm.Draft, login broker.DefaultLogin) []userRow {
 	for n, u := range list {
 		row := userRow{Name: u.Name, Tags: append([]string{}, u.Tags...), Algorithm: password.SHA256}
 		switch {
-		case login.Active && u.Name == login.Name, hasDefaultPassword(state, login, u):
+		case login.Active && u.Name == login.Name, hasDefaultPassword(state.Adoption, login, u):
 			row.Hash = configured.Text
 		case u.Algorithm == password.Argon2id:
 			row.OwnHash = u.Hash
@@ -131,66 +126,47 @@ func splitLimits(limits fsm.Limits) (common, own map[string]int64) {
 	return common, own
 }
 
-func exportSettings(state fsm.Draft, v fsm.VhostInfo) *vhostSettings {
-	s := state.VhostSettings(v.Number)
+func exportSettings(v *fsm.VhostDefinitions) *vhostSettings {
+	s := v.Settings
 	m := vhostMetadata{Description: s.Description, Tags: append([]string{}, s.Tags...),
 		DefaultQueueType: s.DefaultQueueType, Protected: s.Protected}
 	row := &vhostSettings{vhostMetadata: m, Metadata: m, Tracing: s.Tracing}
 	if s.DelayByExchange {
 		row.DelayHeader = delayByExchange
 	}
-	_, row.OwnLimits = splitLimits(state.VhostLimits(v.Number))
+	_, row.OwnLimits = splitLimits(v.Limits)
 	return row
 }
 
-// addContents adds the contents of a vhost. name is "" in the export of one vhost.
-func (x *Exported) addContents(state fsm.Draft, vhost uint64, name string, stored []fsm.ParameterInfo) {
-	addParameter := func(component, key string, value json.RawMessage) {
-		x.Parameters = append(x.Parameters, parameterRow{name, component, key, value})
+// nameOf returns the name of a vhost in its rows, which is "" in the export of one vhost.
+func (x *Exported) nameOf(v *fsm.VhostDefinitions) string {
+	if x.clusterRows == nil {
+		return ""
 	}
-	for _, p := range sortedPolicies(state, vhost, true) {
-		addParameter(parameter.OperatorPolicy, p.Name, encode(ruleOf(p)))
+	return v.Name
+}
+
+// addParameters adds the parameters and policies of a vhost.
+func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.ParameterInfo) {
+	add := func(component, key string, value json.RawMessage) {
+		x.Parameters = append(x.Parameters, parameterRow{x.nameOf(v), component, key, value})
+	}
+	for _, p := range sortedPolicies(v.OperatorPolicies) {
+		add(parameter.OperatorPolicy, p.Name, encode(ruleOf(p)))
 	}
 	for _, p := range stored {
-		addParameter(p.Component, p.Name, json.RawMessage(p.Value))
+		add(p.Component, p.Name, json.RawMessage(p.Value))
 	}
-	if limits, _ := splitLimits(state.VhostLimits(vhost)); len(limits) > 0 {
-		addParameter(parameter.VhostLimits, "limits", encode(limits))
+	if limits, _ := splitLimits(v.Limits); len(limits) > 0 {
+		add(parameter.VhostLimits, "limits", encode(limits))
 	}
-	for _, p := range sortedPolicies(state, vhost, false) {
-		x.Policies = append(x.Policies, policyRow{name, p.Name, ruleOf(p)})
-	}
-	exclusive := map[string]bool{}
-	types := queueTyper{x.blank, state.VhostSettings(vhost).DefaultQueueType}
-	for _, q := range state.Queues(vhost) {
-		if q.Exclusive {
-			exclusive[q.Name] = true
-			continue
-		}
-		x.Queues = append(x.Queues, types.row(q, name))
-	}
-	for _, e := range state.Exchanges(vhost) {
-		if !isBuiltIn(e.Name) {
-			x.Exchanges = append(x.Exchanges,
-				exchangeRow{e.Name, name, e.Type, e.Durable, e.AutoDelete, e.Internal, jsontable.Decode(e.Arguments)})
-		}
-	}
-	for _, b := range state.Bindings(vhost) {
-		kind := queues.kind
-		if b.Kind == fsm.ToExchange {
-			kind = exchanges.kind
-		} else if exclusive[b.Destination] {
-			continue
-		}
-		x.Bindings = append(x.Bindings,
-			bindingRow{b.Source, name, b.Destination, kind, b.Key, exportBindingArguments(b.Arguments)})
+	for _, p := range sortedPolicies(v.Policies) {
+		x.Policies = append(x.Policies, policyRow{x.nameOf(v), p.Name, ruleOf(p)})
 	}
 }
 
-func sortedPolicies(state fsm.Draft, vhost uint64, operator bool) []fsm.PolicyInfo {
-	list := state.Policies(vhost, operator)
-	slices.SortFunc(list, func(a, b fsm.PolicyInfo) int { return cmp.Compare(a.Name, b.Name) })
-	return list
+func sortedPolicies(list []fsm.PolicyInfo) []fsm.PolicyInfo {
+	return slices.SortedFunc(slices.Values(list), func(a, b fsm.PolicyInfo) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 func ruleOf(p fsm.PolicyInfo) policyRule {

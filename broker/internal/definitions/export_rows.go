@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Exported is the JSON form of an export.
+// Exported is an export. Its exported fields are the start of its JSON form; see WriteJSON.
 type Exported struct {
 	RabbitVersion   string `json:"rabbit_version"`
 	RabbitMQVersion string `json:"rabbitmq_version"`
@@ -18,11 +18,9 @@ type Exported struct {
 
 	Parameters []parameterRow `json:"parameters"`
 	Policies   []policyRow    `json:"policies"`
-	Queues     []queueRow     `json:"queues"`
-	Exchanges  []exchangeRow  `json:"exchanges"`
-	Bindings   []bindingRow   `json:"bindings"`
 
-	blank fsm.Draft // see queueTyper
+	vhosts []fsm.VhostDefinitions
+	blank  fsm.Draft // see queueTyper
 }
 
 type clusterRows struct {

@@ -152,7 +152,7 @@ func (p *planner) setPassword(e *entry, c *fsm.PutUser, given credentials) {
 			c.Algorithm, c.Hash = password.Argon2id, "pending"
 			p.unhashed = append(p.unhashed, newPassword{given.secret, c})
 		}
-	case given.hash.Text == stored.Text, hasDefaultPassword(p.draft, p.defaultUser, current) && p.isDefaultPassword(given):
+	case given.hash.Text == stored.Text, hasDefaultPassword(p.draft.Adoption, p.defaultUser, current) && p.isDefaultPassword(given):
 		c.KeepPassword = true
 	case given.hash.Text == "" && e.name == p.importer:
 		c.KeepPassword = true
@@ -166,8 +166,8 @@ func (p *planner) setPassword(e *entry, c *fsm.PutUser, given credentials) {
 
 // hasDefaultPassword reports whether u is the adopted default user and still has the configured
 // password.
-func hasDefaultPassword(state fsm.Draft, login broker.DefaultLogin, u fsm.UserInfo) bool {
-	adoption, adopted := state.Adoption(u.Name)
+func hasDefaultPassword(adoptionOf func(user string) (fsm.Adoption, bool), login broker.DefaultLogin, u fsm.UserInfo) bool {
+	adoption, adopted := adoptionOf(u.Name)
 	return adopted && !login.Active && u.Name == login.Name && u.Hash == adoption.Hash
 }
 
