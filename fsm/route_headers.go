@@ -30,8 +30,8 @@ func (l conditions) find(name condition) condition {
 // satisfy reports whether a message with the headers l meets all the required conditions.
 func (l conditions) satisfy(required conditions) bool {
 	for _, want := range required {
-		name := want.name()
-		if have := l.find(name); have == "" || want != name && want != have {
+		// A header starts with the condition that it is present, so it sorts just after that.
+		if at, ok := slices.BinarySearch(l, want); !ok && (at == len(l) || l[at].name() != want) {
 			return false
 		}
 	}
@@ -91,14 +91,17 @@ func isNaN(f table.Field) bool {
 
 // conditionsOf converts the fields of a binding. A void value requires only the header's presence.
 func conditionsOf(fields []table.Field) conditions {
-	list := make(conditions, len(fields))
-	encoded := make([]byte, 0, 64)
-	for i, f := range fields {
-		encoded = append(append(encoded[:0], byte(len(f.Name))), f.Name...)
+	encoded, ends := make([]byte, 0, 128), make([]int, 0, 8)
+	for _, f := range fields {
+		encoded = append(append(encoded, byte(len(f.Name))), f.Name...)
 		if f.Tag != 'V' {
 			encoded = appendCanonical(encoded, f.Tag, f.Value)
 		}
-		list[i] = condition(encoded)
+		ends = append(ends, len(encoded))
+	}
+	list, text, from := make(conditions, len(fields)), condition(encoded), 0 // one allocation for all
+	for i, end := range ends {
+		list[i], from = text[from:end], end
 	}
 	slices.Sort(list)
 	return slices.Compact(list)

@@ -12,7 +12,8 @@ type conditionMap[V any] struct {
 // nameUse describes the keys of a conditionMap that have one name.
 type nameUse struct {
 	keys  int
-	order int // conditionMap.added when the name was added
+	order int  // conditionMap.added when the name was added
+	alone bool // one of the keys is the name itself
 }
 
 func (m *conditionMap[V]) put(key condition, value V) {
@@ -28,6 +29,7 @@ func (m *conditionMap[V]) put(key condition, value V) {
 		m.added++
 		use.order = m.added
 	}
+	use.alone = use.alone || key == key.name()
 	m.names[key.name()] = use
 }
 
@@ -41,6 +43,7 @@ func (m *conditionMap[V]) remove(key condition) {
 	case use.keys == 0:
 		delete(m.names, key.name())
 	default:
+		use.alone = use.alone && key != key.name()
 		m.names[key.name()] = use
 	}
 }
@@ -88,11 +91,12 @@ func (m *conditionMap[V]) oldest(list conditions) (oldest condition) {
 
 // satisfied calls yield, in no particular order, for the value of each key that the headers meet.
 func (m *conditionMap[V]) satisfied(headers conditions, yield func(V)) {
-	m.shared(headers, func(header condition, _ nameUse) {
-		for _, key := range [...]condition{header, header.name()} {
-			if value, ok := m.values[key]; ok {
-				yield(value)
-			}
+	m.shared(headers, func(header condition, use nameUse) {
+		if value, ok := m.values[header]; ok {
+			yield(value)
+		}
+		if use.alone {
+			yield(m.values[header.name()])
 		}
 	})
 }
