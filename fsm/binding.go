@@ -59,6 +59,40 @@ func (s *state) insertBinding(b *binding) {
 	e.vhost.catalog.addBinding(b)
 	e.from.add(b, listFrom)
 	b.intoList().add(b, listInto)
+	e.index(b)
+	b.row = s.bindings.Add(b)
+	b.hash = b.digest()
+	s.sum += b.hash
+	s.recordBinding(EventBindingCreated, b)
+}
+
+// deleteBinding removes a binding. If it was the last binding of an auto-delete source exchange,
+// the exchange is deleted too.
+func (s *state) deleteBinding(b *binding) {
+	s.removeBinding(b)
+	if b.source.shouldAutoDelete() {
+		s.deleteExchange(b.source)
+	}
+}
+
+func (s *state) removeBinding(b *binding) {
+	e := b.source
+	delete(e.vhost.bindings, b.identity())
+	e.vhost.catalog.removeBinding(b)
+	e.from.remove(b, listFrom)
+	b.intoList().remove(b, listInto)
+	if !e.gone { // the index of a deleted exchange is dropped as a whole
+		e.unindex(b)
+	}
+	if moved := s.bindings.Remove(b.row); moved != nil {
+		moved.row = b.row
+	}
+	s.sum -= b.hash
+	s.recordBinding(EventBindingDeleted, b)
+}
+
+// index adds b to the index by which e routes.
+func (e *exchange) index(b *binding) {
 	switch e.routes {
 	case direct:
 		if e.direct == nil {
@@ -84,27 +118,9 @@ func (s *state) insertBinding(b *binding) {
 	case consistentHash, modulusHash:
 		e.hashing.add(b)
 	}
-	b.row = s.bindings.Add(b)
-	b.hash = b.digest()
-	s.sum += b.hash
-	s.recordBinding(EventBindingCreated, b)
 }
 
-// deleteBinding removes a binding. If it was the last binding of an auto-delete source exchange,
-// the exchange is deleted too.
-func (s *state) deleteBinding(b *binding) {
-	s.removeBinding(b)
-	if b.source.shouldAutoDelete() {
-		s.deleteExchange(b.source)
-	}
-}
-
-func (s *state) removeBinding(b *binding) {
-	e := b.source
-	delete(e.vhost.bindings, b.identity())
-	e.vhost.catalog.removeBinding(b)
-	e.from.remove(b, listFrom)
-	b.intoList().remove(b, listInto)
+func (e *exchange) unindex(b *binding) {
 	switch e.routes {
 	case direct:
 		list := e.direct[b.key]
@@ -120,11 +136,6 @@ func (s *state) removeBinding(b *binding) {
 	case consistentHash, modulusHash:
 		e.hashing.remove(b)
 	}
-	if moved := s.bindings.Remove(b.row); moved != nil {
-		moved.row = b.row
-	}
-	s.sum -= b.hash
-	s.recordBinding(EventBindingDeleted, b)
 }
 
 // replyToPrefix starts the names of direct reply-to pseudo-queues, which the front end implements.
