@@ -27,6 +27,7 @@ const (
 	trimStep            = 4096    // messages that one Trim command drops
 	releaseStep         = 1024    // delayed messages in flight at once
 	roundQueues         = 1000    // queues that a task checks in one round
+	maxInlineDeadlines  = 2000    // deadlines of one entry that Applied schedules itself
 	maxRemoving         = 32_768  // messages after which a task waits for its Expire or Trim commands
 	minRemoval          = 16      // messages that such a command counts as at least
 	unackedPerMilli     = 100     // unacknowledged messages that delay the next check of an overdue queue by 1 ms
@@ -67,7 +68,8 @@ type Sweeper struct {
 	waiters  chan chan struct{} // carries channels to close after the next step of dead-letter routing
 
 	expiry, unused, release *schedule
-	grace                   reconnectGrace // set by Start
+	longLists               chan []fsm.Deadlines // capacity 1; deadlines that are not in those schedules yet
+	grace                   reconnectGrace       // set by Start
 	// overdue holds the queues that have an expired deadline but no message to remove, with the time
 	// of their next command. Only expireMessages uses it.
 	overdue map[uint64]int64
@@ -82,15 +84,16 @@ type Sweeper struct {
 // New returns a Sweeper that does nothing until Start is called.
 func New(env Env) *Sweeper {
 	return &Sweeper{
-		env:      env,
-		died:     make(chan struct{}, 1),
-		overfull: make(chan struct{}, 1),
-		waiters:  make(chan chan struct{}, 64),
-		expiry:   newSchedule(),
-		unused:   newSchedule(),
-		release:  newSchedule(),
-		overdue:  map[uint64]int64{},
-		retained: map[uint64]Retained{},
+		env:       env,
+		died:      make(chan struct{}, 1),
+		overfull:  make(chan struct{}, 1),
+		waiters:   make(chan chan struct{}, 64),
+		expiry:    newSchedule(),
+		unused:    newSchedule(),
+		release:   newSchedule(),
+		longLists: make(chan []fsm.Deadlines, 1),
+		overdue:   map[uint64]int64{},
+		retained:  map[uint64]Retained{},
 	}
 }
 
@@ -107,6 +110,7 @@ func (s *Sweeper) Start(ctx context.Context, spawn func(func())) {
 	spawn(func() { s.release.run(ctx, s.env.Clock, s.releaseDelayed) })
 	spawn(func() { s.routeDeadLetters(ctx) })
 	spawn(func() { s.trimQueues(ctx) })
+	spawn(func() { s.addLongLists(ctx) })
 }
 
 // Applied wakes the tasks for which an applied entry has created work. It does not block.
@@ -117,10 +121,34 @@ func (s *Sweeper) Applied(a *fsm.Applied) {
 	if len(a.Dying) > 0 {
 		signal(s.died)
 	}
-	s.addDeadlines(a.Deadlines)
+	s.addDeadlinesSoon(a.Deadlines)
 	for _, number := range a.Deleted {
 		s.expiry.expedite(number)
 		s.unused.expedite(number)
+	}
+}
+
+// addDeadlinesSoon leaves a long list, such as that of a policy change, to another goroutine,
+// because the results of all clients wait for its caller.
+func (s *Sweeper) addDeadlinesSoon(deadlines []fsm.Deadlines) {
+	if len(deadlines) > maxInlineDeadlines {
+		select {
+		case s.longLists <- deadlines:
+			return
+		default:
+		}
+	}
+	s.addDeadlines(deadlines)
+}
+
+func (s *Sweeper) addLongLists(ctx context.Context) {
+	for {
+		select {
+		case deadlines := <-s.longLists:
+			s.addDeadlines(deadlines)
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
