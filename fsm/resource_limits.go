@@ -195,6 +195,8 @@ func (m *Machine) PublishRates() (vhosts map[uint64]int64, users map[string]int6
 // LimitedUsers returns the sorted names of the users that have limits.
 func (m *Machine) LimitedUsers() []string {
 	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return slices.Sorted(maps.Keys(m.state.userLimits))
+	users := slices.Collect(maps.Keys(m.state.userLimits))
+	m.mu.RUnlock()
+	slices.Sort(users)
+	return users
 }
