@@ -57,6 +57,15 @@ func (o *delayOrder) set(q *queue, at int64) {
 	}
 }
 
+// onlyDue returns the queue that has messages due at now, or nil if none or several have.
+func (o *delayOrder) onlyDue(now int64) *queue {
+	isDue := func(i int) bool { return i < len(o.heads) && o.heads[i].at <= now }
+	if isDue(0) && !isDue(1) && !isDue(2) {
+		return o.heads[0].queue
+	}
+	return nil
+}
+
 // due yields the queue and sequence of each message that is due at now, earliest first. It opens a
 // queue only once its parent in the heap has come first.
 func (o *delayOrder) due(now int64) iter.Seq2[*queue, uint64] {

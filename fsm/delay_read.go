@@ -3,7 +3,6 @@ package fsm
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
@@ -52,10 +51,11 @@ type DueMessage struct {
 // of messages returned, not on the number of delay queues.
 func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueMessage, err error) {
 	for number, n := range m.countDue(vhost, now, count, bytes) {
-		messages, err := m.ReadDelayed(number, now, n, math.MaxInt)
+		messages, err := m.ReadDelayed(number, now, n, bytes)
 		if err != nil {
 			return nil, err
 		}
+		out = slices.Grow(out, len(messages))
 		for i := range messages {
 			out = append(out, DueMessage{messages[i], number})
 		}
@@ -66,13 +66,16 @@ func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueM
 	return out, nil
 }
 
-// countDue returns how many of the messages that ReadDue returns are in each delay queue.
+// countDue returns the most messages that ReadDue takes from each delay queue.
 func (m *Machine) countDue(vhost uint64, now int64, count, bytes int) map[uint64]int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	v := m.state.vhosts[vhost]
 	if v == nil || count <= 0 {
 		return nil
+	}
+	if q := v.delayOrder.onlyDue(now); q != nil { // there is nothing to merge
+		return map[uint64]int{q.number: count}
 	}
 	counts := make(map[uint64]int)
 	var cache msgstore.SlotCache

@@ -9,8 +9,8 @@ import (
 
 // Limits of a single read from a message file, in bytes.
 const (
-	maxReadBytes = 4 << 20  // total size of the read
-	maxReadGap   = 64 << 10 // largest gap between two records that is read instead of skipped
+	maxReadBytes = 4 << 20 // total size of the read
+	maxReadGap   = 4 << 10 // largest gap between two records that costs less to read than to skip
 )
 
 // PendingRead identifies a listed message whose content must still be read with Files.Load.
