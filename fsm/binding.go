@@ -76,14 +76,19 @@ func (s *state) deleteBinding(b *binding) {
 }
 
 func (s *state) removeBinding(b *binding) {
+	b.source.vhost.catalog.removeBinding(b)
+	if !b.source.gone { // the index of a deleted exchange is dropped as a whole
+		b.source.unindex(b)
+	}
+	s.detachBinding(b)
+}
+
+// detachBinding removes b from everything but the catalog and the index of its source.
+func (s *state) detachBinding(b *binding) {
 	e := b.source
 	delete(e.vhost.bindings, b.identity())
-	e.vhost.catalog.removeBinding(b)
 	e.from.remove(b, listFrom)
 	b.intoList().remove(b, listInto)
-	if !e.gone { // the index of a deleted exchange is dropped as a whole
-		e.unindex(b)
-	}
 	if moved := s.bindings.Remove(b.row); moved != nil {
 		moved.row = b.row
 	}

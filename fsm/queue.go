@@ -147,9 +147,7 @@ func (s *state) deleteQueue(q *queue) {
 		delete(s.session(q.owner).queues, q.number)
 		s.dropSessionIfEmpty(q.owner)
 	}
-	for len(q.into) > 0 {
-		s.deleteBinding(q.into[len(q.into)-1])
-	}
+	s.deleteBindingsInto(q)
 	s.recordQueue(EventQueueDeleted, q)
 	s.entry.deleted = append(s.entry.deleted, q.number)
 	if q.messages.DyingLen() == 0 {
