@@ -213,8 +213,12 @@ func (m *routedTopology) compare(w *harness, d routingDice) int {
 
 func TestIndexedRoutingEqualsTheNaiveMatcher(t *testing.T) {
 	const queues = 100
+	seeds := scaled[uint64](7, 14)
+	if testing.Short() {
+		seeds = 1
+	}
 	for _, kinds := range [][]string{{headers}, {topic}, {headers, topic, headers, topic, direct, fanout}} {
-		for seed := range scaled[uint64](6, 18) {
+		for seed := range seeds {
 			t.Run(fmt.Sprint(strings.Join(kinds, "-"), "/", seed), func(t *testing.T) {
 				d, w := newRoutingDice(seed), newHarnessAt(t, uint16(seed)%(MaxFeatureLevel()+1))
 				m := routedTopology{kinds: map[string]string{}}

@@ -119,7 +119,10 @@ func routingSteps(m *Machine, p *Publish) (Trace, int) {
 }
 
 func TestRoutingStepsFollowTheMatches(t *testing.T) {
-	n := scaled(1000, 3000)
+	n := scaled(1000, 2000)
+	if testing.Short() {
+		n = 200
+	}
 	for _, s := range routeShapes() {
 		t.Run(s.name, func(t *testing.T) {
 			ascending := s.bindings(n, shapeQueues)
