@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/native"
@@ -93,13 +94,28 @@ func (c *Connection) ListPage(ctx context.Context, kind, filter string, page, si
 	return ok.Total, ok.Rows, err
 }
 
-func list[T any, P interface {
+// Each page of a list costs a round trip and a check of the leadership, so lists use large pages
+// unless those exceed the frame size.
+const largePage, smallPage = 5000, 500
+
+// rowOf is the constraint for a pointer to the row type T.
+type rowOf[T any] interface {
 	*T
 	native.Row
-}](ctx context.Context, c *Connection, kind, filter string) ([]T, error) {
+}
+
+func list[T any, P rowOf[T]](ctx context.Context, c *Connection, kind, filter string) ([]T, error) {
+	all, err := listInPages[T, P](ctx, c, kind, filter, largePage)
+	if errors.Is(err, ErrPreconditionFailed) {
+		return listInPages[T, P](ctx, c, kind, filter, smallPage)
+	}
+	return all, err
+}
+
+func listInPages[T any, P rowOf[T]](ctx context.Context, c *Connection, kind, filter string, size uint32) ([]T, error) {
 	var all []T
 	for page := uint32(1); ; page++ {
-		total, raw, err := c.ListPage(ctx, kind, filter, page, 500)
+		total, raw, err := c.ListPage(ctx, kind, filter, page, size)
 		if err != nil {
 			return nil, err
 		}

@@ -2,6 +2,8 @@ package native_test
 
 import (
 	"fmt"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,4 +42,23 @@ func TestLaterPagesContinueTheListOfTheFirst(t *testing.T) {
 		expect("", 3, "7: q4=0 q5=0")
 		expect("", 1<<32-1, "7:")
 	})
+}
+
+func TestAListOfLargeRowsIsReadInSmallerPages(t *testing.T) {
+	const bindings = 600
+	conn, ch := dial(t, start(t))
+	declare(t, ch, client.Queue{Name: "q"})
+	arguments := map[string]any{"padding": strings.Repeat("x", native.DefaultFrameMax/bindings)}
+	var binding sync.WaitGroup
+	for i := range bindings {
+		binding.Go(func() {
+			if err := ch.Bind(t.Context(), "amq.direct", "q", fmt.Sprint(i), arguments); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	binding.Wait()
+	if rows, err := conn.Bindings(t.Context(), ""); len(rows) != bindings {
+		t.Errorf("got %d bindings and the error %v, want %d", len(rows), err, bindings)
+	}
 }
