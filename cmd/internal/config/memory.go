@@ -27,8 +27,8 @@ func (s *Serve) budget() uint64 {
 // programBytes estimates the memory, mostly code, that the operating system charges to the process
 // but the Go runtime does not count. The estimate is capped at 1/programDivisor of the budget.
 const (
-	programBytes   = 16 << 20
-	programDivisor = 6
+	programBytes   = 32 << 20
+	programDivisor = 4
 )
 
 // LimitMemory sets the Go runtime's memory limit so that the process stays within the budget. A
