@@ -21,7 +21,10 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-var budgetMiB = flag.Int("budget-mib", 256, "--memory for TestLargeMessagesWithinBudget: 96 to 512")
+var (
+	budgetMiB     = flag.Int("budget-mib", 256, "--memory for TestLargeMessagesWithinBudget: 128 to 512")
+	budgetClients = flag.Int("budget-clients", 6, "its number of concurrent clients")
+)
 
 // Messages of the largest size that a budget allows take every path through a cluster. No node's
 // resident memory may exceed the budget.
@@ -29,13 +32,13 @@ func TestLargeMessagesWithinBudget(t *testing.T) {
 	if !*long {
 		t.Skip("needs -long and Linux")
 	}
-	const parallel = 6
-	budget := *budgetMiB << 20
+	budget, parallel := *budgetMiB<<20, *budgetClients
 	c := startCluster(t, 3, fmt.Sprintf("--memory=%dMiB", *budgetMiB))
 	leader, follower, ctx := c.Leader(), c.Followers()[0], t.Context()
 	nodes := []*node{leader, follower, c.Followers()[1]}
 	body := randomBytes(budget / 4)
 	text := string(body)
+	oversized := append(bytes.Clone(body), 0)
 	ch, conn := amqptest.Dial(t, follower.addr.amqp).Channel(1), c.Dial()
 	nativeCh, err := conn.Channel(ctx)
 	c.check(err)
@@ -73,9 +76,9 @@ func TestLargeMessagesWithinBudget(t *testing.T) {
 			t.Error("a body changed")
 		}
 	}
-	awaitDepth := func(queue string, want uint64) {
+	awaitDepth := func(queue string, want int) {
 		await(t, 2*time.Minute, queue, func() error {
-			if got := c.Depth(queue); got != want {
+			if got := c.Depth(queue); got != uint64(want) {
 				return fmt.Errorf("%d of %d messages", got, want)
 			}
 			return nil
@@ -83,8 +86,8 @@ func TestLargeMessagesWithinBudget(t *testing.T) {
 	}
 
 	phase("refused", func() {
-		if _, err := nativeCh.Publish(ctx, "", "q", client.Message{Body: make([]byte, 400<<20)}); err == nil || !strings.Contains(err.Error(), "--memory") {
-			t.Errorf("got error %v for 400 MiB", err)
+		if _, err := nativeCh.Publish(ctx, "", "q", client.Message{Body: oversized}); err == nil || !strings.Contains(err.Error(), "--memory") {
+			t.Errorf("got error %v for one byte more", err)
 		}
 	})
 	phase("native", func() {
