@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/bench"
 )
 
 const (
@@ -18,11 +19,11 @@ var exclusiveQueues = fixture{cases: []benchCase{
 }}
 
 func (c *cluster) closeExclusive(ctx context.Context) (sample, error) {
-	conn, ch, err := c.open(ctx, vhost)
+	conn, err := c.openWith(ctx, c.n, func(ch *client.Channel, i int) error {
+		_, err := ch.DeclareQueue(ctx, client.Queue{Name: queueName(i), Exclusive: true})
+		return err
+	})
 	if err != nil {
-		return sample{}, err
-	}
-	if err := declareQueues(ctx, ch, c.n, client.Queue{Exclusive: true}); err != nil {
 		return sample{}, err
 	}
 	if err := c.awaitMetric(ctx, "warren_queues", c.n+1); err != nil {
@@ -53,9 +54,8 @@ func (c *cluster) closeSmall(ctx context.Context) (sample, error) {
 		connections[i] = conn
 	}
 	s, err := c.measureChange(ctx, func(ctx context.Context) error {
-		return forEach(len(connections), func(i int) error {
-			return errors.Join(connections[i].Close(ctx), c.awaitDeleted(ctx, name(i)))
-		})
+		err := bench.InParallel(len(connections), len(connections), func(i int) error { return connections[i].Close(ctx) })
+		return errors.Join(err, c.awaitDeleted(ctx, name(0)), c.awaitDeleted(ctx, name(len(connections)-1)))
 	})
 	if err != nil {
 		return s, err
@@ -69,14 +69,10 @@ func (c *cluster) consumerCount() int { return min(c.n/2, maxConsumers) }
 // consume opens a connection with a consumer on each of the first consumerCount queues, and calls
 // started for each.
 func (c *cluster) consume(ctx context.Context, started func(*client.Consumer) error) (*client.Connection, error) {
-	conn, ch, err := c.open(ctx, vhost)
-	if err != nil {
-		return nil, err
-	}
-	if err := ch.Qos(ctx, 1, false); err != nil {
-		return nil, err
-	}
-	return conn, forEach(c.consumerCount(), func(i int) error {
+	return c.openWith(ctx, c.consumerCount(), func(ch *client.Channel, i int) error {
+		if err := ch.Qos(ctx, 1, false); err != nil {
+			return err
+		}
 		consumer, err := ch.Consume(ctx, queueName(i), client.ConsumeOptions{})
 		if err != nil {
 			return err
@@ -101,17 +97,17 @@ func (c *cluster) closeConsumers(ctx context.Context) (sample, error) {
 	if err != nil {
 		return sample{}, err
 	}
-	awaitRequeued := func(i int) error {
+	awaitRequeued := func(ch *client.Channel, i int) error {
 		return eventually(ctx, func() error {
-			state, err := c.inspect(ctx, queueName(i))
+			state, err := inspect(ctx, ch, queueName(i))
 			return errors.Join(err, expect("queue", state, client.QueueState{Name: queueName(i), Messages: 1}))
 		})
 	}
 	s, err := c.measureChange(ctx, func(ctx context.Context) error {
-		return errors.Join(conn.Close(ctx), awaitRequeued(0), awaitRequeued(count-1))
+		return errors.Join(conn.Close(ctx), awaitRequeued(c.ch, 0), awaitRequeued(c.ch, count-1))
 	})
 	if err != nil {
 		return s, err
 	}
-	return s, forEach(count, awaitRequeued)
+	return s, c.forEach(ctx, count, awaitRequeued)
 }

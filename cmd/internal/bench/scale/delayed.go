@@ -56,7 +56,7 @@ func (c *cluster) releaseAt(ctx context.Context, count int, due time.Time) (samp
 	var early time.Duration
 	s, err := c.measureChange(ctx, func(ctx context.Context) error {
 		early = time.Until(due)
-		state, err := c.inspect(ctx, delayedQueue)
+		state, err := inspect(ctx, c.ch, delayedQueue)
 		switch {
 		case err != nil:
 			return err
@@ -74,7 +74,7 @@ func (c *cluster) releaseAt(ctx context.Context, count int, due time.Time) (samp
 
 func (c *cluster) awaitReleased(ctx context.Context, count int) error {
 	return eventually(ctx, func() error {
-		state, err := c.inspect(ctx, delayedQueue)
+		state, err := inspect(ctx, c.ch, delayedQueue)
 		return errors.Join(err, expect("messages released", int(state.Messages), count))
 	})
 }

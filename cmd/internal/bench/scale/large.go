@@ -80,7 +80,7 @@ func (c *cluster) largeNative(ctx context.Context) (sample, error) {
 			return fmt.Errorf("%w: %w", errRefused, err)
 		}
 		return err
-	}, func() ([]byte, error) { return c.take(ctx, largeQueue) })
+	}, func() ([]byte, error) { return take(ctx, c.ch, largeQueue) })
 }
 
 func (c *cluster) largeAMQP(ctx context.Context) (sample, error) {

@@ -11,11 +11,14 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/bench/usage"
 )
 
-// retainedSnapshots is the number of snapshots that a node keeps.
-const retainedSnapshots = 2
+const (
+	retainedSnapshots = 2  // by each node
+	dialers           = 64 // AMQP connections that are opened at once
+)
 
 // footprint is what a cluster occupies, in bytes.
 type footprint struct {
@@ -56,12 +59,10 @@ func measureSizing(ctx context.Context, s settings, n int) (costs []cost, err er
 	}{
 		{"", 0, c.createExchanges},
 		{"queued 256-byte message", n, c.queueMessages},
-		{"empty queue", n, func(ctx context.Context) error { return declareQueues(ctx, c.ch, n, client.Queue{Durable: true}) }},
-		{"binding, half topic and half headers", n, func(ctx context.Context) error {
-			return forEach(n/2, func(i int) error { return bindTenant(ctx, c.ch, queueName(i), i) })
-		}},
+		{"empty queue", n, c.declareQueues},
+		{"binding, half topic and half headers", n, func(ctx context.Context) error { return c.bindQueues(ctx, n/2) }},
 		{"AMQP connection to the follower, with a channel", len(connections), func(context.Context) error {
-			return forEach(len(connections), func(i int) (err error) {
+			return bench.InParallel(len(connections), dialers, func(i int) (err error) {
 				connections[i], _, err = c.openAMQP(c.follower())
 				return err
 			})

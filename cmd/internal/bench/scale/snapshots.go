@@ -67,7 +67,7 @@ func (c *cluster) awaitSnapshots(ctx context.Context) error {
 }
 
 func (c *cluster) createSmallQueues(ctx context.Context) error {
-	if err := declareQueues(ctx, c.ch, c.n, client.Queue{Durable: true}); err != nil {
+	if err := c.declareQueues(ctx); err != nil {
 		return err
 	}
 	return c.fillQueues(ctx, 0, c.n)
@@ -193,7 +193,7 @@ func (c *cluster) restart(ctx context.Context) (s sample, err error) {
 	if err := errors.Join(errSettle, errUsage, c.readPeaks(&s, [clusterSize]int64{})); err != nil {
 		return s, err
 	}
-	return s, forEach(c.n, func(i int) error { return c.expectBody(ctx, i) })
+	return s, c.forEach(ctx, c.n, func(ch *client.Channel, i int) error { return expectBody(ctx, ch, i) })
 }
 
 func (c *cluster) awaitReady(ctx context.Context) error {

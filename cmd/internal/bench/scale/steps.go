@@ -14,7 +14,7 @@ const (
 	pollInterval = 20 * time.Millisecond
 
 	// concurrency is the number of requests in flight, which lets many share a log entry.
-	concurrency = 256
+	concurrency = 1000
 
 	// publishWindow is the largest number of publishes that wait for their confirms.
 	publishWindow = 4096
@@ -33,8 +33,34 @@ func inOrder(ctx context.Context, steps ...step) error {
 	return nil
 }
 
-// forEach calls f concurrently for 0 to n-1.
-func forEach(n int, f func(int) error) error { return bench.InParallel(n, concurrency, f) }
+// request makes the requests for object i on a channel.
+type request func(ch *client.Channel, i int) error
+
+// openWith opens a connection and makes the requests for 0 to n-1 on it. It uses many channels,
+// because a channel waits for each request's commit before it starts the next.
+func (c *cluster) openWith(ctx context.Context, n int, r request) (*client.Connection, error) {
+	conn, _, err := c.open(ctx, vhost)
+	if err != nil {
+		return nil, err
+	}
+	channels := min(n, concurrency)
+	return conn, bench.InParallel(channels, channels, func(first int) error {
+		ch, err := conn.Channel(ctx)
+		for i := first; i < n && err == nil; i += channels {
+			err = r(ch, i)
+		}
+		return err
+	})
+}
+
+// forEach makes the requests for 0 to n-1 on a temporary connection.
+func (c *cluster) forEach(ctx context.Context, n int, r request) error {
+	conn, err := c.openWith(ctx, n, r)
+	if err != nil {
+		return err
+	}
+	return conn.Close(ctx)
+}
 
 // pause waits for d, unless ctx ends first.
 func pause(ctx context.Context, d time.Duration) error {
@@ -73,25 +99,23 @@ func expect[T comparable](what string, got, want T) error {
 
 func queueName(i int) string { return fmt.Sprintf("queue-%07d", i) }
 
-// declareQueues declares the first n queues, like the template but for the name.
-func declareQueues(ctx context.Context, ch *client.Channel, n int, template client.Queue) error {
-	return forEach(n, func(i int) error {
-		q := template
-		q.Name = queueName(i)
-		_, err := ch.DeclareQueue(ctx, q)
+// declareQueues declares the first N queues.
+func (c *cluster) declareQueues(ctx context.Context) error {
+	return c.forEach(ctx, c.n, func(ch *client.Channel, i int) error {
+		_, err := ch.DeclareQueue(ctx, client.Queue{Name: queueName(i), Durable: true})
 		return err
 	})
 }
 
-// inspect returns the state of a queue in vhost.
-func (c *cluster) inspect(ctx context.Context, queue string) (client.QueueState, error) {
-	return c.ch.DeclareQueue(ctx, client.Queue{Name: queue, Passive: true})
+// inspect returns the state of a queue.
+func inspect(ctx context.Context, ch *client.Channel, queue string) (client.QueueState, error) {
+	return ch.DeclareQueue(ctx, client.Queue{Name: queue, Passive: true})
 }
 
 // awaitDeleted waits until a queue in vhost does not exist.
 func (c *cluster) awaitDeleted(ctx context.Context, queue string) error {
 	return eventually(ctx, func() error {
-		if _, err := c.inspect(ctx, queue); !errors.Is(err, client.ErrNotFound) {
+		if _, err := inspect(ctx, c.ch, queue); !errors.Is(err, client.ErrNotFound) {
 			return errors.Join(fmt.Errorf("%s is not deleted", queue), err)
 		}
 		return nil
@@ -150,8 +174,8 @@ func (c *cluster) fillQueues(ctx context.Context, first, end int) error {
 }
 
 // take removes the first message of a queue, and returns its body.
-func (c *cluster) take(ctx context.Context, queue string) ([]byte, error) {
-	d, err := c.ch.Get(ctx, queue, true)
+func take(ctx context.Context, ch *client.Channel, queue string) ([]byte, error) {
+	d, err := ch.Get(ctx, queue, true)
 	switch {
 	case err != nil:
 		return nil, err

@@ -50,10 +50,15 @@ func (c *cluster) createExchanges(ctx context.Context) error {
 }
 
 func (c *cluster) createTopology(ctx context.Context) error {
-	if err := errors.Join(c.createExchanges(ctx), declareQueues(ctx, c.ch, c.n, client.Queue{Durable: true})); err != nil {
+	if err := inOrder(ctx, c.createExchanges, c.declareQueues); err != nil {
 		return err
 	}
-	return forEach(c.n, func(i int) error { return bindTenant(ctx, c.ch, queueName(i), i) })
+	return c.bindQueues(ctx, c.n)
+}
+
+// bindQueues binds each of the first n queues for the tenant with the same number.
+func (c *cluster) bindQueues(ctx context.Context, n int) error {
+	return c.forEach(ctx, n, func(ch *client.Channel, i int) error { return bindTenant(ctx, ch, queueName(i), i) })
 }
 
 // allQueues returns the number of queues in topology's cluster, with unboundQueue and probeQueue.
@@ -103,13 +108,13 @@ func (c *cluster) route(ctx context.Context, exchange string) (sample, error) {
 		if err != nil {
 			return s, err
 		}
-		return s, forEach(count, func(i int) error { return c.expectBody(ctx, tenant(i)) })
+		return s, c.forEach(ctx, count, func(ch *client.Channel, i int) error { return expectBody(ctx, ch, tenant(i)) })
 	})
 }
 
 // expectBody removes the first message of queue i, which must be the one that was meant for it.
-func (c *cluster) expectBody(ctx context.Context, i int) error {
-	body, err := c.take(ctx, queueName(i))
+func expectBody(ctx context.Context, ch *client.Channel, i int) error {
+	body, err := take(ctx, ch, queueName(i))
 	if err != nil {
 		return err
 	}
