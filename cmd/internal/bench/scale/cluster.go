@@ -44,7 +44,7 @@ type cluster struct {
 	conn        *client.Connection   // to vhost
 	ch          *client.Channel      // in vhost
 	probe       *client.Channel      // in probeVhost
-	probeCost   time.Duration        // the empty cluster's CPU time for each publish of the probe
+	probeCost   time.Duration        // the baseline: CPU time for each publish of the probe
 
 	snapshots snapshotHistory
 }
@@ -58,7 +58,7 @@ func startCluster(ctx context.Context, s settings, n int, flags []string) (*clus
 	if c.nodes, err = localcluster.New(s.warren, dir, clusterSize, flags...); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	if err := inOrder(ctx, c.nodes.Form, c.awaitFeatureLevel, c.createVhosts, c.connect, c.findLeader, c.calibrate); err != nil {
+	if err := inOrder(ctx, c.nodes.Form, c.awaitFeatureLevel, c.createVhosts, c.connect, c.findLeader); err != nil {
 		c.stop()
 		return nil, err
 	}

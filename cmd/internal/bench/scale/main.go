@@ -146,7 +146,7 @@ func (f fixture) run(ctx context.Context, s settings, n int, progress io.Writer)
 		r := result{name: bc.name, size: n, err: errSetup}
 		if errSetup == nil {
 			limited, cancel := context.WithTimeout(ctx, s.timeout)
-			if r.err = c.findLeader(limited); r.err == nil {
+			if r.err = inOrder(limited, c.findLeader, c.calibrate); r.err == nil {
 				r.sample, r.err = bc.run(c, limited)
 			}
 			cancel()

@@ -14,8 +14,8 @@ import (
 
 const (
 	// probePause is the time between a confirm and the probe's next publish. The probe can
-	// underestimate a stall by this much.
-	probePause = 10 * time.Millisecond
+	// underestimate a stall by this much. A shorter pause would raise the baseline and its noise.
+	probePause = 25 * time.Millisecond
 
 	// The nodes are idle if together they use less than 1/idleDivisor of a core beyond the baseline.
 	idleDivisor = 10
@@ -23,8 +23,8 @@ const (
 	// maxSettleWindows bounds the wait for idle nodes, so that a constant load does not hang a run.
 	maxSettleWindows = 400
 
-	// calibrationWindows is the length of the measurement of the baseline.
-	calibrationWindows = 4
+	// calibrationWindows is the length of a sample of the baseline.
+	calibrationWindows = 2
 
 	// repeatFor is the total time of a case's samples after which no further one is taken.
 	repeatFor = 2 * time.Second
@@ -89,13 +89,21 @@ func (p *probe) run(ctx context.Context, ch *client.Channel, stop <-chan struct{
 	}
 }
 
-// calibrate measures the baseline: the CPU time of an empty cluster that serves only the probe.
+// calibrate measures the baseline: the CPU time of the cluster while it serves only the probe. It
+// runs before each case, because new nodes and a busy machine are slower. The lower of two samples
+// counts, which leaves out periodic work.
 func (c *cluster) calibrate(ctx context.Context) error {
-	s, err := c.measureRead(ctx, func(ctx context.Context) error { return pause(ctx, calibrationWindows*c.window) })
-	if err == nil {
-		c.probeCost = s.cpu / time.Duration(s.probes)
+	c.probeCost = 0
+	var costs [2]time.Duration
+	for i := range costs {
+		s, err := c.measureRead(ctx, func(ctx context.Context) error { return pause(ctx, calibrationWindows*c.window) })
+		if err != nil {
+			return err
+		}
+		costs[i] = s.cpu / time.Duration(s.probes)
 	}
-	return err
+	c.probeCost = min(costs[0], costs[1])
+	return nil
 }
 
 // netCPU returns the nodes' CPU time so far, less the baseline for the publishes of a probe.

@@ -101,7 +101,7 @@ func (c *cluster) queueMessages(ctx context.Context) error {
 func (c *cluster) footprintAfter(ctx context.Context, add step) (f footprint, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	if err := add(ctx); err != nil {
+	if err := inOrder(ctx, add, c.calibrate); err != nil {
 		return f, err
 	}
 	for range retainedSnapshots {
