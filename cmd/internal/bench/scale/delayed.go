@@ -13,7 +13,7 @@ const (
 	delayedQueue = "delayed"
 
 	// publishTime is the first guess at the time that publishing one message takes.
-	publishTime = 20 * time.Microsecond
+	publishTime = 30 * time.Microsecond
 )
 
 var delayedMessages = fixture{cases: []benchCase{
@@ -30,11 +30,14 @@ func (c *cluster) releaseDelayed(ctx context.Context) (sample, error) {
 		return sample{}, err
 	}
 	count := delayedPerN * c.n
-	for delay := 8*c.window + time.Duration(count)*publishTime; ; delay *= 3 {
-		s, err := c.releaseAt(ctx, count, time.Now().Add(delay))
+	delay := 8*c.window + time.Duration(count)*publishTime
+	for {
+		began := time.Now()
+		s, err := c.releaseAt(ctx, count, began.Add(delay))
 		if !errors.Is(err, errTooEarly) {
 			return s, err
 		}
+		delay = time.Since(began) * 3 / 2
 		if err := errors.Join(c.awaitReleased(ctx, count), c.purge(ctx, delayedQueue, count)); err != nil {
 			return sample{}, err
 		}
