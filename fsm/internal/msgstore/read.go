@@ -3,6 +3,9 @@ package msgstore
 import (
 	"errors"
 	"fmt"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
 
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -94,6 +97,9 @@ func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) erro
 			}
 			to = end
 		}
+		if to-from > largeBody {
+			collectBefore(to - from)
+		}
 		b, err := dir.Read(queue, first.file, from, to)
 		if err != nil {
 			return fmt.Errorf("read messages of queue %d: %w", queue, err)
@@ -116,6 +122,20 @@ func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) erro
 		loads = loads[n:]
 	}
 	return nil
+}
+
+// collectBefore collects garbage if a buffer of the given size would bring the heap near the
+// runtime's memory limit. The runtime would do so only after the allocation, and by then the
+// previous large body and this one are both resident.
+func collectBefore(bytes int64) {
+	limit := debug.SetMemoryLimit(-1)
+	if bytes < limit/16 { // too small to matter, and too frequent to collect for
+		return
+	}
+	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	if metrics.Read(heap); int64(heap[0].Value.Uint64())+bytes > limit/2 {
+		runtime.GC()
+	}
 }
 
 // eachStored calls yield for each message, including those that await dead-lettering, starting at
