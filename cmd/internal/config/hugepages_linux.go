@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -19,7 +20,7 @@ func (s *Serve) EnableHugePages() error {
 	if size < hugePageSize {
 		return nil
 	}
-	heap := make([]byte, size+hugePageSize) // reserves address space, but no physical memory
+	heap := allocateUntouched(int(size) + hugePageSize)
 	first := hugePageSize - int(uintptr(unsafe.Pointer(&heap[0]))%hugePageSize)
 	err := unix.Madvise(heap[first:first+int(size)/hugePageSize*hugePageSize], unix.MADV_HUGEPAGE)
 	runtime.KeepAlive(heap)
@@ -28,4 +29,13 @@ func (s *Serve) EnableHugePages() error {
 		return fmt.Errorf("enable huge pages (--huge-pages): %w", err)
 	}
 	return nil
+}
+
+// allocateUntouched reserves heap address space, but no physical memory. make would clear the whole
+// range if it began in memory that was used before, and a strings.Builder never does.
+func allocateUntouched(size int) []byte {
+	var b strings.Builder
+	b.Grow(size)
+	b.WriteByte(0)
+	return unsafe.Slice(unsafe.StringData(b.String()), size)
 }
