@@ -1,5 +1,7 @@
 package amqp091
 
+import "slices"
+
 // Frame types.
 const (
 	FrameMethod    uint8 = 1
@@ -47,6 +49,9 @@ func AppendHeader(dst []byte, channel uint16, bodySize uint64, properties Proper
 func AppendContent(dst []byte, channel uint16, properties PropertyBytes, body []byte, frameMax uint32) []byte {
 	dst = AppendHeader(dst, channel, uint64(len(body)), properties)
 	maxBody := bodyMax(frameMax)
+	if len(body) > maxBody { // growing frame by frame would copy the body several times
+		dst = slices.Grow(dst, len(body)+(len(body)/maxBody+1)*FrameOverhead)
+	}
 	for len(body) > 0 {
 		n := min(len(body), maxBody)
 		from := len(dst)
