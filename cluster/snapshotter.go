@@ -22,6 +22,8 @@ const (
 	// collection. The heap would otherwise double before the memory of those entries is reused, and
 	// the page faults on fresh memory cost more than all other work on a large message.
 	gcThreshold = 32 << 20
+	// maxBurstWait is how long a snapshot waits for a burst of messages to be consumed.
+	maxBurstWait = 30 * time.Second
 )
 
 // snapshotter decides when to take snapshots and keeps statistics about the last one. It goes by
@@ -44,6 +46,7 @@ type snapshotter struct {
 	taken    uint64        // snapshots taken by this process
 	failures uint64        // snapshots that failed in this process
 	failure  error         // why the last snapshot failed; nil if it succeeded
+	waiting  time.Time     // when the next snapshot began to wait for a burst; zero if it has not
 	// The state's size at the last snapshot and at the one before, which are both retained.
 	stateBytes, prevStateBytes uint64
 }
@@ -90,13 +93,30 @@ func (s *snapshotter) isDue(bytes int64) bool {
 	switch {
 	case s.outdated.Load(), state.SnapshotDue && bytes > 0:
 		return true
-	case bytes >= max(s.maxLogBytes, 2*int64(state.Unfinished)), bytes > 0 && since >= s.maxAge:
+	case bytes > 0 && since >= s.maxAge:
 		return true
+	case bytes >= max(s.maxLogBytes, 2*int64(state.Unfinished)):
+		return !s.waitsForBurst(uint64(bytes), state)
 	case stateBytes+max(threshold, s.stateBytes/4) <= s.stateBytes:
 		return true
 	default:
 		return s.stateBytes+threshold <= s.prevStateBytes && since >= reclaimDelay
 	}
+}
+
+// waitsForBurst reports whether to postpone a snapshot because most of the log's messages are still
+// queued. The snapshot would write them a second time, which is needless if they are consumed soon.
+// A backlog that was already growing at the last snapshot is not a burst. The caller holds mu.
+func (s *snapshotter) waitsForBurst(logBytes uint64, state Report) bool {
+	growth := state.Bytes - min(state.Bytes, s.stateBytes)
+	wasGrowing := s.stateBytes >= s.prevStateBytes+uint64(s.maxLogBytes)/2
+	if growth < logBytes/2 || max(growth, logBytes) >= state.BurstBytes || wasGrowing {
+		return false
+	}
+	if s.waiting.IsZero() {
+		s.waiting = time.Now()
+	}
+	return time.Since(s.waiting) < maxBurstWait
 }
 
 // take takes a snapshot now. It is not an error if nothing was applied since the last one.
@@ -119,7 +139,7 @@ func (s *snapshotter) take(ctx context.Context) (err error) {
 	index, err := s.newest()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failure = nil
+	s.failure, s.waiting = nil, time.Time{}
 	s.index, s.at, s.took = index, time.Now(), time.Since(began)
 	s.taken++
 	s.stateBytes, s.prevStateBytes = stateBytes, s.stateBytes

@@ -31,6 +31,13 @@ const (
 // Compaction may use 1/compactionDivisor of the free disk space for its copies.
 const compactionDivisor = 2
 
+// A snapshot waits for a burst of at most maxBurstBytes, which bounds the log that a restart replays,
+// and of at most 1/burstDivisor of the disk space above MinDiskFree.
+const (
+	maxBurstBytes = 512 << 20
+	burstDivisor  = 4
+)
+
 // reserveFile is the name of the disk reserve in the data directory.
 const reserveFile = "reserve"
 
@@ -40,6 +47,8 @@ type disk struct {
 	dir     string
 	space   vfs.Spacer   // nil if the file system cannot report free space
 	reserve *vfs.Reserve // nil if minFree is 0 or space is nil
+
+	allowsBursts bool // no snapshot interval is configured
 
 	mu        sync.Mutex // guards reclaimed and settled
 	reclaimed uint64     // applied index of the last snapshot that was taken to free disk space
@@ -99,6 +108,14 @@ func (d *disk) limitLogBytes(bytes int64) int64 {
 		return bytes
 	}
 	return min(bytes, max(int64(min(d.minFree/logDivisor, math.MaxInt64)), minLogBytes))
+}
+
+// burstBytes returns cluster.Report.BurstBytes for the given free space.
+func (d *disk) burstBytes(free uint64) uint64 {
+	if !d.allowsBursts || free < d.minFree {
+		return 0
+	}
+	return min(maxBurstBytes, (free-d.minFree)/burstDivisor)
 }
 
 // limitInFlight caps the configured in-flight bytes, so that they still fit on disk after an alarm

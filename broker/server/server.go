@@ -169,6 +169,7 @@ func (s *Server) open() (err error) {
 	if c.Broker.MaxSockets == 0 {
 		c.Broker.MaxSockets = maxClientSockets(vfs.OpenFiles())
 	}
+	s.disk.allowsBursts = c.Cluster.SnapshotBytes == 0
 	if n := c.Memory.Unwritten / snapshotsInUnwritten; n > 0 && (c.Cluster.SnapshotBytes == 0 || c.Cluster.SnapshotBytes > n) {
 		c.Cluster.SnapshotBytes = n
 	}
@@ -226,10 +227,10 @@ func (s *Server) report() cluster.Report {
 	if _, missing := s.machine.Damaged(); missing { // a node that lacks messages has no comparable hash
 		hashIndex, hash = 0, 0
 	}
-	totals := s.machine.Totals()
+	totals, resources := s.machine.Totals(), s.resources()
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
-		Bytes: totals.MessageBytes, Unfinished: totals.UploadBytes, SnapshotDue: s.snapshotDue(), Resources: s.resources(),
-		Warning: s.exposure()}
+		Bytes: totals.MessageBytes, Unfinished: totals.UploadBytes, SnapshotDue: s.snapshotDue(), Resources: resources,
+		BurstBytes: s.disk.burstBytes(resources.DiskFree), Warning: s.exposure()}
 }
 
 func (s *Server) stateFailed(err error) {

@@ -86,7 +86,9 @@ func (s *Serve) Problems() []string {
 	c.oneOf("log-format", s.LogFormat, "text", "json")
 
 	c.size("segment-size", s.SegmentSize, minSegmentSize, maxSegmentSize)
-	c.size("snapshot-log-bytes", s.SnapshotLogBytes, minSnapshotBytes, 1<<50)
+	if !s.SnapshotLogBytes.Auto {
+		c.size("snapshot-log-bytes", s.SnapshotLogBytes, minSnapshotBytes, 1<<50)
+	}
 	s.checkMemory(c)
 	if s.SnapshotRate.problem != "" || s.SnapshotRate.Bytes != 0 {
 		c.size("snapshot-rate", s.SnapshotRate, cluster.MinSnapshotRate, 1<<50)

@@ -45,7 +45,7 @@ type Serve struct {
 
 	LogStore            string   `env:"WARREN_LOG_STORE" values:"segments,bolt" default:"segments" group:"Storage" help:"Raft log storage: segments (append-only files) or bolt (raft-boltdb, slower). A data directory keeps the format it was created with."`
 	SegmentSize         Size     `env:"WARREN_SEGMENT_SIZE" default:"64MiB" group:"Storage" help:"Size of each Raft log segment file."`
-	SnapshotLogBytes    Size     `env:"WARREN_SNAPSHOT_LOG_BYTES" default:"64MiB" group:"Storage" help:"Take a snapshot after the Raft log grows by this many bytes."`
+	SnapshotLogBytes    Size     `env:"WARREN_SNAPSHOT_LOG_BYTES" default:"auto" group:"Storage" help:"Take a snapshot after the Raft log grows by this many bytes. auto is 64MiB, but waits up to 30 s and 512MiB for a burst of messages to be consumed, if memory and disk space allow."`
 	SnapshotAge         Duration `env:"WARREN_SNAPSHOT_AGE" default:"1h" group:"Storage" help:"Maximum time between snapshots while the state is changing."`
 	SnapshotRate        Size     `env:"WARREN_SNAPSHOT_RATE" default:"100MiB" group:"Storage" help:"Total bytes per second for sending snapshots to followers while serving clients. The minimum is 1MiB; 0 is unlimited."`
 	CollectRecords      Count    `env:"WARREN_COLLECT_RECORDS" default:"2000" group:"Storage" help:"Compact a queue's message file when it holds more than this many records and fewer than half are live."`
