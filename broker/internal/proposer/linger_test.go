@@ -154,3 +154,21 @@ func TestFullEntriesOverlap(t *testing.T) {
 		expect("messages are consumed", 2*maxProposals+1)
 	})
 }
+
+func TestEntriesOfLargeMessagesOverlapWhileConsuming(t *testing.T) {
+	for size, want := range map[int]int{largeCommandBytes / 2: 1, 4 * largeCommandBytes: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			node, _, q := startProposer(t, Options{EntryBytes: 2 * size})
+			settle := func() fsm.Command { return &fsm.Settle{Kind: fsm.Acknowledge} }
+			check(t, q.Submit(t.Context(), true,
+				Submission{Settlement: &fixedSettlement{kind: fsm.Acknowledge}, Prepare: settle, Size: 8}))
+			for range 4 {
+				check(t, q.Submit(t.Context(), true, Submission{Publish: fsm.Publish{Vhost: 1}, Size: size}))
+				synctest.Wait()
+			}
+			if got := len(node.entries); got != want {
+				t.Errorf("messages of %d bytes: got %d proposed entries, want %d", size, got, want)
+			}
+		})
+	}
+}

@@ -21,6 +21,9 @@ const (
 	// maxLingerBytes is the total size of queued commands at which a log entry is proposed without
 	// waiting for more.
 	maxLingerBytes = 64 << 10
+	// largeCommandBytes is the average size from which an entry's time is spent mostly on the disk
+	// and the network, so that overlapping entries helps consumers too.
+	largeCommandBytes = 16 << 10
 	// TurnBytes is how much one submission queue may add to an entry before the next is served.
 	TurnBytes = 32 << 10
 )

@@ -24,6 +24,7 @@ type waiter struct {
 type proposal struct {
 	number    uint64
 	waiters   []waiter
+	large     bool // its commands average at least largeCommandBytes
 	proposed  time.Time
 	submitted time.Time   // of the publish that is timed for Stats.Confirm; zero if there is none
 	isApplied bool        // guarded by the proposer's mu
@@ -36,8 +37,8 @@ type proposal struct {
 // Normally one entry is in flight at a time, and commands that arrive meanwhile are batched into
 // the next. When none is in flight, a command that a caller waits for is proposed immediately. A
 // full entry may overlap the previous one, so that disk writes and replication run in parallel.
-// That is disabled while messages are being consumed, because acknowledgements would wait for both
-// entries and snapshots would write more bodies.
+// That is disabled while small messages are being consumed, because acknowledgements would wait for
+// both entries and snapshots would write more bodies.
 //
 // An entry is proposed only after Raft has accepted the previous one. Raft could otherwise refuse
 // the first and commit the second, and resent publishes would end up behind later ones.
@@ -135,7 +136,7 @@ func (p *Proposer) due() bool {
 	if len(p.inFlight) > 0 {
 		return len(p.inFlight) < maxProposals && p.indexed == p.number &&
 			p.uncut >= p.options.EntryBytes && p.commandLimit == maxEntryCommands &&
-			(p.options.Overlap || time.Since(p.lastSettle) > activityWindow)
+			(p.options.Overlap || p.inFlight[0].large || time.Since(p.lastSettle) > activityWindow)
 	}
 	return p.urgent > 0 || p.flushing || p.uncut >= maxLingerBytes || p.pipelinedDue()
 }
@@ -184,6 +185,7 @@ filling:
 			q.active, q.items, q.head = false, q.items[:0], 0
 		}
 	}
+	pr.large = bytes >= len(into)*largeCommandBytes
 	p.active = slices.Delete(p.active, 0, turns)
 	if len(p.active) == 0 {
 		p.flushing, p.pipelined, p.oldestAck = false, false, time.Time{}
