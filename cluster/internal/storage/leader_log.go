@@ -11,7 +11,7 @@ import (
 
 // maxUnsynced is the size in bytes of the largest batch that a leader replicates before its own
 // fsync.
-const maxUnsynced = 1 << 20
+const maxUnsynced = 4 << 20
 
 // leaderLog overlaps the leader's fsync with replication (Raft thesis, section 10.2.1).
 // hashicorp/raft makes a leader fsync an entry before sending it, so each confirm would wait for
