@@ -156,7 +156,7 @@ func (m *modelMessages) clone() *modelMessages {
 func TestQueueMatchesModel(t *testing.T) {
 	type kept struct {
 		model *modelMessages
-		view  messagesView
+		view  *messagesView
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		var q Queue
@@ -361,7 +361,7 @@ func TestQueueMatchesModel(t *testing.T) {
 			"view": func(*rapid.T) { views = append(views, kept{model.clone(), q.view()}) },
 			"": func(t *rapid.T) {
 				v := q.view()
-				model.check(t, &v)
+				model.check(t, v)
 				var memory, unwritten, index uint64
 				for _, c := range q.chunks {
 					index += c.heapBytes()
@@ -380,7 +380,7 @@ func TestQueueMatchesModel(t *testing.T) {
 		})
 		for i := range views {
 			views[i].model.hashes, views[i].model.bytes = model.hashes, model.bytes
-			views[i].model.check(t, &views[i].view)
+			views[i].model.check(t, views[i].view)
 		}
 	})
 }
