@@ -211,7 +211,7 @@ func (n *Node) storageOptions() storage.Options {
 		Disconnected:   n.disconnected,
 		Observe:        n.observeDiskOp,
 		OnCorruptFile:  c.DamagedFile,
-		OnSnapshotLost: func() { n.machine.logBytes.Add(c.SnapshotBytes) }, // makes a snapshot due
+		OnSnapshotLost: func() { n.snapshots.lost.Store(true) },
 	}
 	if fsm, ok := c.FSM.(interface{ Reset() error }); ok {
 		opt.Reset = fsm.Reset

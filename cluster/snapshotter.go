@@ -38,6 +38,7 @@ type snapshotter struct {
 	newest       func() (uint64, error)      // the last index of the newest stored snapshot
 
 	outdated atomic.Bool // a snapshot is due because the feature level rose
+	lost     atomic.Bool // a snapshot is due because a corrupt one was set aside
 
 	mu       sync.Mutex    // guards the fields below
 	index    uint64        // last index of the last snapshot
@@ -65,7 +66,7 @@ func (s *snapshotter) run(ctx context.Context, onTick func()) {
 		}
 		onTick()
 		bytes := s.logBytes.Load()
-		if !failed && !s.isDue(bytes) || time.Now().Before(retryAt) {
+		if time.Now().Before(retryAt) || !s.lost.Swap(false) && !failed && !s.isDue(bytes) {
 			continue
 		}
 		err := s.take(ctx)

@@ -57,3 +57,30 @@ func TestSnapshotWaitsForBurst(t *testing.T) {
 		})
 	}
 }
+
+// Followers that need a snapshot cannot catch up until a corrupt one is replaced.
+func TestCorruptSnapshotIsReplacedDuringAnUpload(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		for i := range configs {
+			configs[i].Report = func() Report { return Report{Unfinished: 128 << 20} }
+		}
+		leader := leaderOf(t, startThree(t, configs))
+		proposeMany(t, leader, 0, 1)
+		if err := leader.Snapshot(); err != nil {
+			t.Fatal(err)
+		}
+		store := leader.stores.RaftSnapshots()
+		before, err := store.List()
+		if err != nil {
+			t.Fatal(err)
+		}
+		corruptSnapshots(t, leader, "layout", 1)
+		if _, _, err := store.Open(before[0].ID); err == nil {
+			t.Fatal("opened a corrupt snapshot")
+		}
+		eventually(t, "a new snapshot", func() bool {
+			after, _ := store.List()
+			return len(after) == len(before)
+		})
+	})
+}
