@@ -1,27 +1,45 @@
 package client
 
-import "slices"
+// consumerName identifies a consumer to the broker.
+type consumerName struct {
+	ch  *Channel
+	tag string
+}
 
 // abandonedConsumer is a consumer that has ended in the client while its cancel request is still in
 // flight. Its deliveries are requeued only once the broker has answered that request. Otherwise the
 // broker would deliver them again at once, until they exceed the queue's delivery limit.
 type abandonedConsumer struct {
-	ch         *Channel
-	tag        string
-	cancelRID  uint64
+	consumerName
+	cancels    int      // unanswered requests; more than one if the tag was reused
 	deliveries []uint64 // delivery tags; bounded by the consumer's prefetch
+}
+
+// abandonedConsumers holds the abandoned consumers of a link. The zero value is empty.
+type abandonedConsumers struct {
+	byName   map[consumerName]*abandonedConsumer
+	byCancel map[uint64]*abandonedConsumer // by request ID
+}
+
+func (all *abandonedConsumers) add(name consumerName, cancelRID uint64) {
+	if all.byName == nil {
+		all.byName, all.byCancel = map[consumerName]*abandonedConsumer{}, map[uint64]*abandonedConsumer{}
+	}
+	a := all.byName[name]
+	if a == nil {
+		a = &abandonedConsumer{consumerName: name}
+		all.byName[name] = a
+	}
+	a.cancels++
+	all.byCancel[cancelRID] = a
 }
 
 // requeueUnwanted requeues a delivery whose consumer has ended. The caller holds the connection's
 // mu.
 func (l *link) requeueUnwanted(ch *Channel, consumerTag string, deliveryTag uint64) {
-	for _, a := range l.abandoned {
-		if a.ch == ch && a.tag == consumerTag {
-			a.deliveries = append(a.deliveries, deliveryTag)
-			return
-		}
-	}
-	if !ch.closed { // the broker itself requeues the deliveries of a closed channel
+	if a := l.abandoned.byName[consumerName{ch, consumerTag}]; a != nil {
+		a.deliveries = append(a.deliveries, deliveryTag)
+	} else if !ch.closed { // the broker itself requeues the deliveries of a closed channel
 		_, _ = (&Delivery{DeliveryTag: deliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleRequeue)
 	}
 }
@@ -29,12 +47,15 @@ func (l *link) requeueUnwanted(ch *Channel, consumerTag string, deliveryTag uint
 // cancelAnswered handles the response to the cancel request with ID rid. If that request was for an
 // abandoned consumer, it requeues the consumer's deliveries. The caller holds the connection's mu.
 func (l *link) cancelAnswered(rid uint64) {
-	i := slices.IndexFunc(l.abandoned, func(a *abandonedConsumer) bool { return a.cancelRID == rid })
-	if i < 0 {
+	a := l.abandoned.byCancel[rid]
+	if a == nil {
 		return
 	}
-	a := l.abandoned[i]
-	l.abandoned = slices.Delete(l.abandoned, i, i+1)
+	delete(l.abandoned.byCancel, rid)
+	if a.cancels--; a.cancels > 0 {
+		return
+	}
+	delete(l.abandoned.byName, a.consumerName)
 	for _, tag := range a.deliveries {
 		l.requeueUnwanted(a.ch, a.tag, tag)
 	}

@@ -143,6 +143,7 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 		s.deliveries = s.buffer
 	}
 	ch.consumers[o.Tag] = s // register first: deliveries may follow the response immediately
+	ch.conn.topology.countConsumers(queue, 1)
 	ch.conn.mu.Unlock()
 	k := &call{onSuccess: func(*call) { s.confirmed = true }}
 	err = ch.conn.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
@@ -305,7 +306,7 @@ func (s *Consumer) abandon() {
 	s.detach()
 	if l := c.link; l != nil {
 		rid := c.nextRID()
-		l.abandoned = append(l.abandoned, &abandonedConsumer{ch: s.ch, tag: s.Tag(), cancelRID: rid})
+		l.abandoned.add(consumerName{s.ch, s.Tag()}, rid)
 		l.out = native.Append(l.out, &native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()})
 		l.signal()
 	}
@@ -319,18 +320,10 @@ func (s *Consumer) detach() {
 		return
 	}
 	delete(s.ch.consumers, s.Tag())
-	c, name := s.ch.conn, s.request.Queue
-	if !s.confirmed || !c.topology.queues[name].AutoDelete {
-		return
+	t, name := &s.ch.conn.topology, s.request.Queue
+	if left := t.countConsumers(name, -1); left == 0 && s.confirmed && t.queues[name].AutoDelete {
+		t.forgetQueue(name)
 	}
-	for _, ch := range c.channels {
-		for _, other := range ch.consumers {
-			if other.request.Queue == name {
-				return
-			}
-		}
-	}
-	c.topology.forgetQueue(name)
 }
 
 func (s *Consumer) end(err error) {

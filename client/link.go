@@ -34,7 +34,7 @@ type link struct {
 	uploads     map[uint64][]byte
 	uploadBytes int // total size of the partly received bodies; accessed only by the reader goroutine
 
-	abandoned []*abandonedConsumer // guarded by the Connection's mu
+	abandoned abandonedConsumers // guarded by the Connection's mu
 
 	once  sync.Once
 	dead  chan struct{} // closed when the network connection fails or is closed

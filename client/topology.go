@@ -15,25 +15,71 @@ type topology struct {
 	exchanges map[string]native.ExchangeDeclare
 	queues    map[string]native.QueueDeclare
 	bindings  map[string]native.Binding
+
+	bindingsAt map[endpoint]map[string]struct{} // the keys in bindings, by source and by destination
+	consumers  map[string]int                   // by queue
+}
+
+// endpoint is a queue or an exchange.
+type endpoint struct {
+	kind uint8 // native.ToQueue or native.ToExchange
+	name string
+}
+
+func endpointsOf(b *native.Binding) [2]endpoint {
+	return [2]endpoint{{native.ToExchange, b.Exchange}, {b.DestinationKind, b.Destination}}
 }
 
 func (t *topology) init() {
 	if t.exchanges == nil {
 		t.exchanges, t.queues, t.bindings = map[string]native.ExchangeDeclare{}, map[string]native.QueueDeclare{},
 			map[string]native.Binding{}
+		t.bindingsAt, t.consumers = map[endpoint]map[string]struct{}{}, map[string]int{}
 	}
+}
+
+// countConsumers changes the number of a queue's consumers, and returns the new number.
+func (t *topology) countConsumers(queue string, by int) int {
+	t.init()
+	if t.consumers[queue] += by; t.consumers[queue] == 0 {
+		delete(t.consumers, queue)
+	}
+	return t.consumers[queue]
 }
 
 func bindingName(b *native.Binding) string {
 	return fmt.Sprintf("%d %q %q %q %x", b.DestinationKind, b.Destination, b.Exchange, b.BindingKey, b.Arguments)
 }
 
+func (t *topology) addBinding(b *native.Binding) {
+	t.init()
+	key := bindingName(b)
+	t.bindings[key] = *b
+	for _, end := range endpointsOf(b) {
+		if t.bindingsAt[end] == nil {
+			t.bindingsAt[end] = map[string]struct{}{}
+		}
+		t.bindingsAt[end][key] = struct{}{}
+	}
+}
+
+func (t *topology) forgetBinding(key string) {
+	b, ok := t.bindings[key]
+	if !ok {
+		return
+	}
+	delete(t.bindings, key)
+	for _, end := range endpointsOf(&b) {
+		if delete(t.bindingsAt[end], key); len(t.bindingsAt[end]) == 0 {
+			delete(t.bindingsAt, end)
+		}
+	}
+}
+
 // forget drops the bindings from and to a deleted queue or exchange.
 func (t *topology) forget(kind uint8, name string) {
-	for k, b := range t.bindings {
-		if b.DestinationKind == kind && b.Destination == name || kind == native.ToExchange && b.Exchange == name {
-			delete(t.bindings, k)
-		}
+	for key := range t.bindingsAt[endpoint{kind, name}] {
+		t.forgetBinding(key)
 	}
 }
 
@@ -177,10 +223,8 @@ func (ch *Channel) bind(ctx context.Context, kind uint8, source, destination, ke
 		return err
 	}
 	b := native.Binding{DestinationKind: kind, Destination: destination, Exchange: source, BindingKey: key, Arguments: args}
-	return ch.do(ctx, &call{onSuccess: func(*call) {
-		ch.conn.topology.init()
-		ch.conn.topology.bindings[bindingName(&b)] = b
-	}}, func(rid uint64) native.Frame { return &native.Bind{Head: ch.head(rid), Binding: b} })
+	return ch.do(ctx, &call{onSuccess: func(*call) { ch.conn.topology.addBinding(&b) }},
+		func(rid uint64) native.Frame { return &native.Bind{Head: ch.head(rid), Binding: b} })
 }
 
 // Unbind removes the binding that [Channel.Bind] created with the same parameters.
@@ -199,6 +243,6 @@ func (ch *Channel) unbind(ctx context.Context, kind uint8, source, destination, 
 		return err
 	}
 	b := native.Binding{DestinationKind: kind, Destination: destination, Exchange: source, BindingKey: key, Arguments: args}
-	return ch.do(ctx, &call{deletes: true, onSuccess: func(*call) { delete(ch.conn.topology.bindings, bindingName(&b)) }},
+	return ch.do(ctx, &call{deletes: true, onSuccess: func(*call) { ch.conn.topology.forgetBinding(bindingName(&b)) }},
 		func(rid uint64) native.Frame { return &native.Unbind{Head: ch.head(rid), Binding: b} })
 }
