@@ -125,15 +125,14 @@ func (s *Session) ownsObjects() bool {
 }
 
 // Close ends the session. It closes the channels, requeues their unacknowledged deliveries, and
-// deletes the session's exclusive queues and uploads.
+// deletes the session's exclusive queues and uploads. It waits for the log only if the session has
+// at least dropStep exclusive queues.
 func (s *Session) Close() {
 	s.closeChannels()
 	s.submissions.Seal() // stop running requests from creating anything after the cleanup below
 	owns := s.ownsObjects()
 	if owns {
-		for _, c := range s.leadership.broker.machine.ExclusiveDeletions(s.ID) {
-			s.submissions.Post(c)
-		}
+		s.deleteExclusiveQueues()
 	}
 	if owns || s.attachment != nil {
 		gone := proposer.NewSubmission(fsm.ClientGone{Session: s.ID}, nil)

@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 	"strings"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -99,8 +97,8 @@ func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool
 	if err := s.permitExchange(auth.Configure, name); err != nil {
 		return err
 	}
-	_, err = s.submissions.Call(ctx, fsm.DeleteExchange{Vhost: s.Vhost.Number, Name: name, IfUnused: ifUnused})
-	return err
+	c := fsm.DeleteExchange{Vhost: s.Vhost.Number, Name: name, IfUnused: ifUnused}
+	return s.deleteInSteps(ctx, func() ([]fsm.Command, int) { return s.leadership.broker.machine.ExchangeDeletionStep(c) }, c)
 }
 
 // QueueState is the result of a queue declaration.
@@ -361,7 +359,8 @@ func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (
 	}
 	info, found := s.leadership.broker.machine.Vhost(name)
 	s.Answering(func() {
-		if err = s.deleteVhost(ctx, name, info.Number); err == nil {
+		step := func() ([]fsm.Command, int) { return s.leadership.broker.machine.VhostDeletionStep(info.Number) }
+		if err = s.deleteInSteps(ctx, step, fsm.DeleteVhost{Name: name}); err == nil {
 			answer()
 		}
 	})
@@ -373,31 +372,4 @@ func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (
 			func(other *Session) bool { return other.Vhost.Number == info.Number })
 	}
 	return nil
-}
-
-// deleteVhost deletes a vhost. It first deletes the objects of a large one, a log entry at a time,
-// until the rest no longer delays other clients or clients declare objects as fast.
-func (s *Session) deleteVhost(ctx context.Context, name string, number uint64) error {
-	l, queue := s.leadership, s.submissions
-	for before := math.MaxInt; ; {
-		commands, objects := l.broker.machine.DeletionStep(number)
-		if len(commands) == 0 || objects >= before {
-			_, err := queue.Call(ctx, fsm.DeleteVhost{Name: name})
-			return err
-		}
-		if before = objects; queue == s.submissions { // a client that disconnects must not leave half a vhost
-			ctx, queue = context.WithoutCancel(ctx), l.proposer.NewQueue()
-			queue.SetOwner(proposer.Owner{User: s.Client.User})
-		}
-		all := make([]proposer.Submission, len(commands))
-		for i, c := range commands {
-			all[i] = proposer.NewSubmission(c, nil)
-		}
-		if err := queue.Submit(ctx, true, all...); err != nil {
-			return err
-		}
-		if err := queue.Wait(ctx); err != nil {
-			return err
-		}
-	}
 }

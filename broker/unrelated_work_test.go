@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -35,12 +36,45 @@ func TestLargeVhostIsDeletedInSteps(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
-	largest := a.watchDeletions(cancel) // the deletion goes on without its client
+	largest := a.watchDeletions(func() { cancel(); s.submissions.Seal() }) // the deletion goes on without its client
 	check(t, s.DeleteVhost(ctx, "/", func() {
 		if _, found := a.machine.Vhost("/"); found || largest.Load() > queues/2 {
 			t.Errorf("vhost exists: %t; one entry deleted %d queues", found, largest.Load())
 		}
 	}))
+}
+
+func TestLargeExchangeIsDeletedInSteps(t *testing.T) {
+	const bindings = 25_000
+	a := startNode(t, Config{})
+	s, owner := a.connect().session, a.connect().session
+	s.submissions.Post(fsm.PutExchange{Vhost: 1, Name: "x", Type: "direct", AutoDelete: true})
+	s.submissions.Post(fsm.PutQueue{Vhost: 1, Name: "q", Exclusive: true, Owner: owner.ID})
+	for i := range bindings {
+		s.submissions.Post(fsm.PutBinding{Vhost: 1, Source: "x", Destination: "q", Key: fmt.Sprint(i), Session: owner.ID})
+	}
+	check(t, s.Settled(testContext(t)))
+	wantError(t, s.DeleteExchange(testContext(t), "x", true), fsm.PreconditionFailed,
+		"PRECONDITION_FAILED - exchange 'x' in vhost '/' in use")
+
+	a.gate.Lock()
+	sizes := []int{a.machine.Totals().Bindings}
+	a.applied = func() { sizes = append(sizes, a.machine.Totals().Bindings) }
+	a.gate.Unlock()
+	const earlier = 5000 // more than one entry holds
+	for range earlier {
+		s.submissions.Post(&fsm.Publish{Vhost: 1, Exchange: "x", RoutingKey: fmt.Sprint(bindings - 1)})
+	}
+	check(t, s.DeleteExchange(testContext(t), "x", false))
+
+	a.gate.Lock()
+	defer a.gate.Unlock()
+	if sizes = slices.Compact(sizes); sizes[len(sizes)-1] != 0 || sizes[len(sizes)-2] > 20_000 || sizes[1] < bindings-2000 {
+		t.Errorf("the entries left %v bindings", sizes)
+	}
+	if q, _ := a.machine.Queue(1, "q"); q.Messages != earlier {
+		t.Errorf("%d of %d earlier publishes were routed", q.Messages, earlier)
+	}
 }
 
 // watchDeletions calls deleted after each entry that deletes queues, and records the most that one
@@ -71,7 +105,7 @@ func TestManyExclusiveQueuesAreDeletedInSteps(t *testing.T) {
 	largest := a.watchDeletions(func() {})
 	s.Close()
 	check(t, s.Settled(testContext(t)))
-	if left := a.machine.Totals().Queues; left > 0 || largest.Load() > queues/2 {
+	if left := a.machine.Totals().Queues; left > 0 || largest.Load() > dropStep {
 		t.Errorf("%d queues are left, and one entry deleted %d", left, largest.Load())
 	}
 }

@@ -18,24 +18,6 @@ func (s *state) applyClientGone(c *ClientGone) Result {
 	return Result{}
 }
 
-// maxDeletedWithSession is the number of exclusive queues that ExclusiveDeletions leaves to
-// ClientGone. It is small because thousands of sessions may end in one entry.
-const maxDeletedWithSession = 4
-
-// ExclusiveDeletions returns the commands that delete a session's exclusive queues, unless it has
-// only a few. Unlike a ClientGone, they can be spread over several entries.
-func (m *Machine) ExclusiveDeletions(id Session) (commands []Command) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if c := m.state.sessions[id]; c != nil && len(c.queues) > maxDeletedWithSession {
-		commands = make([]Command, 0, len(c.queues))
-		for _, q := range c.queues {
-			commands = append(commands, q.deletion())
-		}
-	}
-	return commands
-}
-
 func (s *state) dropUploads(id Session, c *session) {
 	for number := range c.uploads {
 		s.dropUpload(id, number)

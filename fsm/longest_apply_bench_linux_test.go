@@ -91,7 +91,7 @@ func (w *applyTimer) request(c Command) {
 	switch c := c.(type) {
 	case DeleteVhost:
 		v, _ := w.Vhost(c.Name)
-		for step, _ := w.DeletionStep(v.Number); len(step) > 0; step, _ = w.DeletionStep(v.Number) {
+		for step, _ := w.VhostDeletionStep(v.Number); len(step) > 0; step, _ = w.VhostDeletionStep(v.Number) {
 			w.do(step...)
 		}
 	case ClientGone:

@@ -84,47 +84,6 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	return Result{}
 }
 
-// Sizes of the deletion of a vhost, in queues, exchanges and bindings.
-const (
-	maxDeletedAtOnce = 20_000 // by DeleteVhost
-	deletedPerStep   = 2000   // by the commands of one DeletionStep
-)
-
-// DeletionStep returns commands that delete some of a vhost's queues or exchanges, and the number
-// of its objects. It returns no commands if the vhost is small enough for DeleteVhost to be quick,
-// or if DeleteVhost would be refused.
-func (m *Machine) DeletionStep(vhost uint64) (commands []Command, objects int) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	v := m.state.vhosts[vhost]
-	if v == nil || v.settings.Protected {
-		return nil, 0
-	}
-	if objects = len(v.queues) + len(v.exchanges) + len(v.bindings); objects <= maxDeletedAtOnce {
-		return nil, objects
-	}
-	budget := deletedPerStep
-	for _, q := range v.queues {
-		commands = append(commands, q.deletion())
-		if budget -= 1 + len(q.into); budget <= 0 {
-			return commands, objects
-		}
-	}
-	if len(commands) > 0 {
-		return commands, objects
-	}
-	for _, e := range v.exchanges {
-		if e.name == "" || strings.HasPrefix(e.name, "amq.") {
-			continue
-		}
-		commands = append(commands, DeleteExchange{Vhost: vhost, Name: e.name})
-		if budget -= 1 + len(e.from) + len(e.into); budget <= 0 {
-			break
-		}
-	}
-	return commands, objects
-}
-
 // A vhost with max-bytes refuses publishes that would take the total size of its bodies over the
 // limit, like a queue with reject-publish overflow. The message is then refused for all queues.
 // Messages already in the vhost can still be dead-lettered, released after a delay, or moved.

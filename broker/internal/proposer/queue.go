@@ -114,7 +114,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 		}
 		return p.options.NewError(NotLeader, NotLeaderText)
 	case wait && q.sealed:
-		return errSealed
+		return ErrSealed
 	}
 	now := time.Now()
 	for i := range subs {
@@ -212,8 +212,8 @@ func (q *Queue) Trim() {
 	q.peak = len(q.items)
 }
 
-// errSealed is the error for requests that are still running when their client disconnects.
-var errSealed = errors.New("the client has disconnected")
+// ErrSealed is the error for requests that are still running when their client disconnects.
+var ErrSealed = errors.New("the client has disconnected")
 
 // Seal rejects the further requests of a disconnected client: Submit fails from now on if its wait
 // argument is set. Cleanup commands, which are submitted without waiting, are still accepted.

@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// deletionStep returns the commands of one log entry that remove part of a large object, and the
+// size of the object. It returns no commands once the object is small.
+type deletionStep func() (commands []fsm.Command, size int)
+
+// deleteInSteps applies steps until the rest of an object no longer delays other clients, or clients
+// add to it as fast, and then applies last.
+func (s *Session) deleteInSteps(ctx context.Context, step deletionStep, last fsm.Command) error {
+	if commands, _ := step(); len(commands) == 0 {
+		_, err := s.submissions.Call(ctx, last)
+		return err
+	}
+	// The client's earlier publishes must be routed before a binding is removed.
+	if err := s.submissions.WaitVisible(ctx); err != nil {
+		return err
+	}
+	// The queue and the context outlive the client, which must not leave half an object behind.
+	ctx, queue := context.WithoutCancel(ctx), s.leadership.proposer.NewQueue()
+	queue.SetOwner(proposer.Owner{User: s.Client.User})
+	for before := math.MaxInt; ; {
+		commands, size := step()
+		if len(commands) == 0 || size >= before {
+			break
+		}
+		before = size
+		if err := queue.Submit(ctx, true, submissionsOf(commands)...); err != nil {
+			return err
+		}
+		if err := queue.Wait(ctx); err != nil {
+			return err
+		}
+	}
+	_, err := s.submissions.Call(ctx, last) // leaves a receipt for a resumable session
+	if errors.Is(err, proposer.ErrSealed) {
+		_, err = queue.Call(ctx, last)
+	}
+	return err
+}
+
+// deleteExclusiveQueues submits the deletion of the session's exclusive queues, unless ClientGone
+// can delete them. It waits between steps, because the submissions for very many queues would take
+// much memory.
+func (s *Session) deleteExclusiveQueues() {
+	if s.attachment != nil && s.attachment.closeOp == 0 {
+		return // the session could resume between two steps (rule 27)
+	}
+	wait := s.attachment == nil // otherwise the caller serves all sessions of a member
+	for step := range slices.Chunk(s.leadership.broker.machine.ExclusiveDeletions(s.ID), dropStep) {
+		if s.submissions.Submit(context.Background(), false, submissionsOf(step)...) != nil ||
+			wait && len(step) == dropStep && s.submissions.Wait(s.leadership.context) != nil {
+			return // the next leader cleans up
+		}
+	}
+}
+
+func submissionsOf(commands []fsm.Command) []proposer.Submission {
+	all := make([]proposer.Submission, len(commands))
+	for i, c := range commands {
+		all[i] = proposer.NewSubmission(c, nil)
+	}
+	return all
+}
