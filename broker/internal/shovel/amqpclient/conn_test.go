@@ -98,7 +98,7 @@ func TestBrokenServersEndTheConnection(t *testing.T) {
 		"unexpected basic.deliver":  {slices.Concat(start, delivery("early"))},
 		"heartbeats have stopped":   {greeting, delivery("truncated")[:30]},
 		"FRAME_ERROR":               {greeting, hugeFrame},
-		"UNEXPECTED_FRAME":          {greeting, appendBody(nil, []byte("no header"))},
+		"UNEXPECTED_FRAME":          {greeting, amqp091.AppendBody(nil, channel, []byte("no header"))},
 		"channel 2":                 {greeting, frames(2, &amqp091.BasicAck{})},
 		"unexpected basic.qos-ok":   {greeting, frames(channel, &amqp091.BasicQosOk{})},
 		`406 "timeout"`:             {greeting, frames(channel, &amqp091.ChannelClose{ReplyCode: 406, ReplyText: "timeout"})},
