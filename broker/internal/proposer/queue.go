@@ -136,7 +136,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 			q.visible = q.sent
 		}
 	}
-	q.compact(len(subs))
+	q.reserve(len(subs))
 	q.items = append(q.items, subs...)
 	q.peak = max(q.peak, len(q.items))
 	q.unfinished += len(subs)
@@ -185,17 +185,20 @@ func (q *Queue) Flush() {
 	}
 }
 
-// compact reuses the space of commands that are already in log entries if appending n more would
-// reallocate items. A queue that never runs empty thus uses memory only for its waiting commands.
-// The caller holds mu.
-func (q *Queue) compact(n int) {
-	waiting := len(q.items) - q.head
-	if len(q.items)+n <= cap(q.items) || q.head < waiting {
-		return
+// reserve makes room in items for n more commands. It reuses the space of commands that are already
+// in log entries, so that a queue that never runs empty uses memory only for its waiting commands.
+// Otherwise it doubles the space, because all clients wait for each copy. The caller holds mu.
+func (q *Queue) reserve(n int) {
+	waiting := q.items[q.head:]
+	switch {
+	case len(q.items)+n <= cap(q.items):
+	case q.head < len(waiting):
+		q.items, q.head = append(make([]Submission, 0, 2*len(waiting)+n), waiting...), 0
+	default:
+		copy(q.items, waiting)
+		clear(q.items[len(waiting):])
+		q.items, q.head = q.items[:len(waiting)], 0
 	}
-	copy(q.items, q.items[q.head:])
-	clear(q.items[waiting:])
-	q.items, q.head = q.items[:waiting], 0
 }
 
 // spareCommands is the capacity that an idle queue may always keep.
