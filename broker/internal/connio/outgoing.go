@@ -192,6 +192,7 @@ func (o *Outgoing) Run() error {
 	defer timer.Stop()
 	for {
 		o.mu.Lock()
+		o.collect() // even before a large message, since more of them may follow without a gap
 		if len(o.large) > 0 {
 			o.mu.Unlock()
 			if err := o.writeLarge(); err != nil {
@@ -199,7 +200,6 @@ func (o *Outgoing) Run() error {
 			}
 			continue
 		}
-		o.collect()
 		b, closed, idle, heartbeat := o.buf, o.closed, o.idle, o.heartbeat
 		o.buf, o.spare, o.writing = o.spare[:0], nil, len(b)
 		o.mu.Unlock()

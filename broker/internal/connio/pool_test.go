@@ -96,6 +96,27 @@ func TestLargeBodyIsWrittenByReference(t *testing.T) {
 	}
 }
 
+type pendingText string
+
+func (p pendingText) AppendPending(b []byte) []byte { return append(b, p...) }
+
+func TestPendingFramesDoNotWaitForLaterLargeBodies(t *testing.T) {
+	here, there := net.Pipe()
+	o := NewOutgoing(here, nil, nil)
+	first := largeOf([]byte("a"))
+	first.AppendPiece = func(b, piece []byte, _ int) []byte {
+		o.AppendLarge(largeOf([]byte("b")))
+		o.Close()
+		return append(b, piece...)
+	}
+	o.AppendLarge(first)
+	o.Pend(pendingText("confirm"))
+	go func() { _ = o.Run(); _ = here.Close() }()
+	if got, _ := io.ReadAll(there); string(got) != "<a>confirm<b>" {
+		t.Errorf("read %q", got)
+	}
+}
+
 func TestFailedWriteReleasesLargeBodies(t *testing.T) {
 	here, there := net.Pipe()
 	_ = there.Close()
