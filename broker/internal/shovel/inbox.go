@@ -28,6 +28,7 @@ type message struct {
 	body                 []byte
 	size                 int // bytes charged to the inbox
 	confirmed            bool
+	unreserve            func() // ends the effect of Broker.ReserveIncoming; may be nil
 }
 
 // memory accounts for the messages of all shovels. Only half of it is used to read ahead, so that

@@ -32,6 +32,9 @@ func (d *localDestination) blocked() bool { return d.broker.Blocked() }
 
 func (d *localDestination) send(ctx context.Context, batch []*message) error {
 	batch = batch[:prefixLength(batch, commandBytes)]
+	if unreserve := batch[0].unreserve; unreserve != nil {
+		defer unreserve() // even after a refusal, so that the destination's consumers can make room
+	}
 	list := make([]broker.Publication, len(batch))
 	for i, m := range batch {
 		list[i] = broker.Publication{Exchange: m.exchange, RoutingKey: m.routingKey, Properties: m.properties,

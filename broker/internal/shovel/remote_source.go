@@ -18,6 +18,8 @@ type remoteSource struct {
 	from      *spec.Source
 	inbox     *inbox
 	checkSize func(body int) error
+	reserve   reserveFunc // may be nil
+	unreserve func()      // for the message that is being read; may be nil
 	tag       string      // of the current consumer
 	acked     uint64      // number of deliveries acknowledged
 	highest   uint64      // highest tag acknowledged
@@ -26,9 +28,12 @@ type remoteSource struct {
 	watching  sync.WaitGroup
 }
 
+// reserveFunc is the type of Broker.ReserveIncoming.
+type reserveFunc func(ctx context.Context, body int) (release func())
+
 func openRemoteSource(ctx context.Context, d amqpclient.Dialer, u spec.URI, from *spec.Source, in *inbox,
-	checkSize func(body int) error) (source, error) {
-	s := &remoteSource{from: from, inbox: in, checkSize: checkSize, gotten: make(chan int, maxGets)}
+	checkSize func(body int) error, reserve reserveFunc) (source, error) {
+	s := &remoteSource{from: from, inbox: in, checkSize: checkSize, reserve: reserve, gotten: make(chan int, maxGets)}
 	var err error
 	if s.conn, err = d.Open(ctx, u, s); err != nil {
 		return nil, err
@@ -53,12 +58,16 @@ func (s *remoteSource) Admit(m amqp091.Method, properties, body int) bool {
 	if err := s.checkSize(body); err != nil {
 		s.inbox.end(unacceptable(err))
 	}
-	return s.inbox.reserve(sizeOf(properties, body))
+	admitted := s.inbox.reserve(sizeOf(properties, body))
+	if admitted && s.reserve != nil {
+		s.unreserve = s.reserve(s.life(), body)
+	}
+	return admitted
 }
 
 // Message implements amqpclient.Handler.
 func (s *remoteSource) Message(method amqp091.Method, properties amqp091.PropertyBytes, body []byte) {
-	m := &message{properties: properties, body: body}
+	m := &message{properties: properties, body: body, unreserve: s.unreserve}
 	switch d := method.(type) {
 	case *amqp091.BasicDeliver:
 		m.tag, m.redelivered, m.exchange, m.routingKey = d.DeliveryTag, d.Redelivered, d.Exchange, d.RoutingKey

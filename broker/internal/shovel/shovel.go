@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -97,11 +98,15 @@ func (s *shovel) dialer(name string) amqpclient.Dialer {
 
 func (s *shovel) openSource(in *inbox) (source, error) {
 	from, name := &s.spec.Source, s.connectionName("source")
+	var reserve reserveFunc // only an upload copies the body
+	if !slices.ContainsFunc(s.spec.Destination.URIs, func(u spec.URI) bool { return !u.Local }) {
+		reserve = s.config.Broker.ReserveIncoming
+	}
 	opened, u, err := openFirst(from.URIs, func(u spec.URI) (source, error) {
 		if u.Local {
 			return openLocalSource(s.running, s.config.Broker, u, name, from, in)
 		}
-		return openRemoteSource(s.running, s.dialer(name), u, from, in, s.config.checkSize)
+		return openRemoteSource(s.running, s.dialer(name), u, from, in, s.config.checkSize, reserve)
 	})
 	if err != nil {
 		return nil, err
