@@ -16,6 +16,8 @@ const (
 	maxSessionUploads = fsm.MaxTransactionOperations
 	// admissionRetry is the interval at which a waiting upload asks for memory.
 	admissionRetry = 10 * time.Millisecond
+	// finishTimeout is how long after a session's last part its open uploads may still be finishing.
+	finishTimeout = 2 * time.Second
 )
 
 // uploadGate admits uploads by their declared size, because every node holds an upload in memory
@@ -23,6 +25,7 @@ const (
 //
 // A session cannot finish one upload while it waits to begin another, since they share a socket or
 // a transaction. The session with the oldest open uploads therefore never waits for other sessions.
+// It passes that right on if it stalls.
 type uploadGate struct {
 	pool *connio.Pool // nil without a memory budget
 
@@ -37,6 +40,7 @@ type sessionUploads struct {
 	refused  map[uint64]error
 	bytes    int64     // sum of open
 	progress time.Time // when the session last sent a part or had to wait
+	lastPart time.Time // when it last sent a part, or could not because of an alarm
 }
 
 // uploadSource tells how an upload is admitted.
@@ -78,10 +82,24 @@ func (g *uploadGate) tryAdmit(ctx context.Context, s *Session, upload, total uin
 	defer g.mu.Unlock()
 	u, b := &s.incomplete.uploads, s.leadership.broker
 	u.progress = time.Now()
-	if _, open := u.open[upload]; open || ctx.Err() != nil { // a cancelled upload may have been dropped already
+	if ctx.Err() != nil { // a cancelled upload may have been dropped already
 		return true, ctx.Err()
 	}
-	if err := u.check(b.sizeLimits(), upload, total, source); err != nil {
+	if size, open := u.open[upload]; open {
+		if u.lastPart = u.progress; total > uint64(size) {
+			err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - upload %d was begun with a total of %d bytes, not %d",
+				upload, size, total)
+		}
+		return true, err
+	}
+	if b.flow.Blocked() { // an alarm is not the session's fault
+		u.lastPart = u.progress
+	}
+	limits := b.sizeLimits()
+	if source == fromClient && u.mustFinishOthers(limits, upload, total) {
+		return false, nil
+	}
+	if err := u.check(limits, upload, total, source); err != nil {
 		return true, err
 	}
 	g.releaseEnded()
@@ -99,8 +117,16 @@ func (g *uploadGate) tryAdmit(ctx context.Context, s *Session, upload, total uin
 	if u.open == nil {
 		u.open, g.sessions = map[uint64]int64{}, append(g.sessions, s)
 	}
-	u.open[upload], u.bytes = size, u.bytes+size
+	u.open[upload], u.bytes, u.lastPart = size, u.bytes+size, u.progress
 	return true, nil
+}
+
+// mustFinishOthers reports whether an upload would fit without the session's open ones, and those are
+// making progress. Channels submit independently, so a message can begin here before one that
+// preceded it on the socket has ended.
+func (u *sessionUploads) mustFinishOthers(limits sizeLimits, upload, total uint64) bool {
+	return time.Since(u.lastPart) < finishTimeout && u.refused[upload] == nil &&
+		limits.checkBody(total) == nil && limits.checkUploads(uint64(u.bytes)+total) != nil
 }
 
 // check returns why an upload is refused, and remembers that for its later parts and its publish.
@@ -189,7 +215,8 @@ func (g *uploadGate) releaseEnded() {
 }
 
 // stalled returns the sessions whose uploads have made no progress for stallTimeout and use memory
-// that others are waiting for. No upload can progress while blocked is true.
+// that others are waiting for. No upload can progress while blocked is true. If the oldest session
+// has stalled, it becomes the newest.
 func (g *uploadGate) stalled(blocked bool) (list []*Session) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -208,6 +235,10 @@ func (g *uploadGate) stalled(blocked bool) (list []*Session) {
 				break
 			}
 		}
+	}
+	// The others may be waiting for each other, in a size class that the oldest session does not use.
+	if len(g.sessions) > 1 && time.Since(g.sessions[0].incomplete.uploads.progress) >= stallTimeout {
+		g.sessions = slices.Concat(g.sessions[1:], g.sessions[:1])
 	}
 	return list
 }

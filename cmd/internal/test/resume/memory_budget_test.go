@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -206,6 +207,104 @@ func TestInterleavedUploadsDoNotDeadlock(t *testing.T) {
 		}
 		publishers.Wait()
 		c.connect().ExpectDepth("q", 4)
+	}, smallBudgets)
+}
+
+// The oldest upload is idle, but in another size class, so nobody needs its memory.
+func TestIdleUploadDoesNotDeadlockOthers(t *testing.T) {
+	skipIfShort(t)
+	const size = 1<<20 + 1
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		idle, first := c.connect(), c.connect()
+		announce(idle, idle.Queue("q"), overHalf)
+		sendBody(idle, 512<<10)
+		c.pass(time.Second)
+		announce(first, "q", size)
+		sendBody(first, size/2)
+		c.pass(time.Second)
+		second := first.Conn.Channel(2)
+		second.Put("", "q", strings.Repeat("x", size))
+		c.pass(15 * time.Second)
+		idle.Conn.Channel(2).ExpectDepth("q", 1)
+	}, smallBudgets)
+}
+
+// The messages exceed the connection's limit together, but the first ends soon after the second begins.
+func TestLargeMessagesOnTwoChannelsTakeTurns(t *testing.T) {
+	skipIfShort(t)
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		for _, r := range []role{oldLeader, third} {
+			first := c.connectTo(r)
+			second := first.Conn.Channel(2)
+			first.Confirm()
+			second.Confirm()
+			announce(first, first.Queue("q"), overHalf)
+			sendBody(first, overHalf-1)
+			c.pass(time.Second)
+			announce(second, "q", overHalf)
+			sendBody(second, 512<<10)
+			c.pass(100 * time.Millisecond)
+			sendBody(first, 1)
+			sendBody(second, overHalf-512<<10)
+			first.Settled(1, 1)
+			second.Settled(1, 1)
+		}
+	}, smallBudgets)
+}
+
+// The second upload fits once the first has ended, which an alarm delays.
+func TestAlarmDoesNotRefuseUploads(t *testing.T) {
+	var u usage
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		s := c.operate()
+		defer s.Close()
+		u.node.Store(c.host(oldLeader))
+		u.memory.Store(2 * watermark)
+		c.await("the alarm", c.leader().Broker().Blocked)
+		var uploads sync.WaitGroup
+		for upload := uint64(1); upload <= 2; upload++ {
+			uploads.Go(func() {
+				defer s.DropUpload(upload)
+				ignore := broker.CompleterFunc(func(fsm.Result) {})
+				if err := s.BodyPart(t.Context(), upload, 0, overHalf, []byte("x"), 0, ignore); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		c.pass(5 * time.Second)
+		u.memory.Store(0)
+		uploads.Wait()
+	}, u.configure, func(config *server.Config) { config.Broker.Watermarks.Budget = smallBudget })
+}
+
+func TestUploadCannotOutgrowItsReservation(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		s := c.operate()
+		defer s.Close()
+		ignore := broker.CompleterFunc(func(fsm.Result) {})
+		c.check(s.BodyPart(t.Context(), 1, 1, 2, []byte("x"), 0, ignore)) // the state refuses the offset
+		if s.BodyPart(t.Context(), 1, 0, 4*maxMessage, []byte("x"), 0, ignore) == nil {
+			t.Error("an upload above the limit was accepted")
+		}
+	}, smallBudgets)
+}
+
+// A shovel's message is in memory twice while it is uploaded, so the next one must not be read yet.
+func TestShovelDelaysLargeDeliveries(t *testing.T) {
+	skipIfShort(t)
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch := c.connect()
+		ch.Put("", ch.Queue("q"), strings.Repeat("x", overHalf))
+		ch.ExpectDepth("q", 1)
+		release := c.leader().Broker().ReserveIncoming(t.Context(), maxMessage)
+		consumer := c.connect()
+		consumer.Send(&amqp091.BasicConsume{Queue: "q", NoWait: true})
+		c.pass(5 * time.Second)
+		ch.ExpectDepth("q", 1)
+		release()
+		c.pass(time.Second)
+		ch.ExpectDepth("q", 0)
+		consumer.Deliver()
 	}, smallBudgets)
 }
 
