@@ -65,6 +65,15 @@ func (b *Broker) authorizeOnLeader(ctx context.Context, id *auth.Identity,
 	return l, user, require(user, role)
 }
 
+// Err returns an error if the leadership has ended. The figures that were read since then are
+// wrong: every queue appears to have no consumers, for example.
+func (i *Inspection) Err() error {
+	if i.leadership.isCounted() {
+		return nil
+	}
+	return errorf(LeadershipLost, "LEADERSHIP_LOST - the leader changed during the request; try again")
+}
+
 // Viewer returns the user whose view this is.
 func (i *Inspection) Viewer() *auth.Principal { return i.viewer }
 

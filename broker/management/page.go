@@ -84,6 +84,11 @@ func (l listResponse[Row]) respond(c *call) error {
 			if err := l.build(e, q.columns); err != nil {
 				return err
 			}
+			if c.inspection != nil {
+				if err := c.inspection.Err(); err != nil {
+					return err
+				}
+			}
 			if err := use(columnsOf(e.item, q.columns)); err != nil {
 				return err
 			}

@@ -28,27 +28,31 @@ func topology(first, end int, padding string) string {
 	return `{"queues":[` + strings.Join(queues, ",") + `],"bindings":[` + strings.Join(bindings, ",") + `]}`
 }
 
+// open requests a streamed response from a node, and returns its unread body.
+func (w *world) open(node *webtest.Node, path string) io.Reader {
+	w.t.Helper()
+	dial := w.Dialer("192.0.2.3")
+	transport := &http.Transport{DialContext: func(ctx context.Context, _, to string) (net.Conn, error) { return dial(ctx, to) }}
+	w.t.Cleanup(transport.CloseIdleConnections)
+	r, err := http.NewRequest("GET", "http://"+node.HTTPAddr()+"/api/"+path, nil)
+	w.check(err)
+	r.SetBasicAuth(webtest.Root, webtest.Password)
+	response, err := transport.RoundTrip(r)
+	w.check(err)
+	w.t.Cleanup(func() { _ = response.Body.Close() })
+	if response.ContentLength != -1 || response.Header.Get("Content-Type") != "application/json" {
+		w.t.Fatalf("%s from %s is not streamed: %s %v", path, node.ID, response.Status, response.Header)
+	}
+	return response.Body
+}
+
 func TestAStalledReaderDelaysNobodyAndGetsTheWholeList(t *testing.T) {
 	const queues = 400
 	inWorld(t, func(t *testing.T, w *world) {
 		w.root.Must("POST", "/api/definitions", topology(0, queues, strings.Repeat("k", 250)))
-		dial := w.Dialer("192.0.2.3")
-		transport := &http.Transport{DialContext: func(ctx context.Context, _, to string) (net.Conn, error) { return dial(ctx, to) }}
-		defer transport.CloseIdleConnections()
-		var bodies []io.ReadCloser
+		var bodies []io.Reader
 		for _, node := range []*webtest.Node{w.leader, w.followers[0]} {
-			for _, path := range []string{"queues", "definitions"} {
-				r, err := http.NewRequest("GET", "http://"+node.HTTPAddr()+"/api/"+path, nil)
-				w.check(err)
-				r.SetBasicAuth(webtest.Root, webtest.Password)
-				response, err := transport.RoundTrip(r)
-				w.check(err)
-				defer response.Body.Close()
-				if response.ContentLength != -1 || response.Header.Get("Content-Type") != "application/json" {
-					t.Fatalf("%s from %s is not streamed: %s %v", path, node.ID, response.Status, response.Header)
-				}
-				bodies = append(bodies, response.Body)
-			}
+			bodies = append(bodies, w.open(node, "queues"), w.open(node, "definitions"))
 		}
 		w.root.Must("DELETE", "/api/queues/%2F/orders.99", "")
 		w.root.Must("POST", "/api/definitions", topology(queues, queues+2, ""))
@@ -68,6 +72,25 @@ func TestAStalledReaderDelaysNobodyAndGetsTheWholeList(t *testing.T) {
 		}
 		// The limit is reached only after more than the stream's buffer.
 		w.root.Expect("GET", "/api/queues?lengths_age=600&lengths_incr=1", "", http.StatusBadRequest, "samples")
+	})
+}
+
+// A former leader knows no consumers, so the rest of its list would show queues in use as unused.
+//
+// The lists exceed the network's buffer, so that the server blocks. They do not pass a follower:
+// a blocked httputil.ReverseProxy holds a mutex that its timer waits for, which stops virtual time.
+func TestABlockedListLastsAsLongAsItsLeadership(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.root.Must("POST", "/api/definitions", topology(0, 1500, ""))
+		before, after := w.open(w.leader, "queues"), w.open(w.leader, "queues")
+		advance(30 * time.Second)
+		_, err := io.ReadAll(before)
+		w.check(err)
+		w.check(w.leader.Broker().HandOver(t.Context()))
+		advance(time.Second)
+		if text, err := io.ReadAll(after); err == nil {
+			t.Errorf("the response ended normally after %d bytes", len(text))
+		}
 	})
 }
 
