@@ -30,7 +30,10 @@ func (l *leadership) isCounted() bool { return l.broker.serving() == l && !l.res
 func (l *leadership) listForCensus(c *census.Broker) {
 	i := &Inspection{leadership: l, machine: l.broker.machine} // the methods used here need no viewer
 	c.CommitLatency = time.Duration(l.broker.stats.log.LastCommit.Load())
-	c.Queues = i.censusQueues
+	c.Queues = func(yield func(*census.Queue) bool) {
+		i.censusQueues(yield)
+		c.Interrupted = !l.isCounted()
+	}
 	c.HeadTimestamp = func(ctx context.Context, q *census.Queue) (uint64, bool) {
 		info := fsm.QueueInfo{Number: q.Number, Messages: q.Messages(), FirstLive: q.FirstLive}
 		return i.HeadTimestamp(ctx, &QueueRow{QueueInfo: info}, &q.Usage)
@@ -55,7 +58,7 @@ func (l *leadership) listForCensus(c *census.Broker) {
 	}
 }
 
-// censusQueues is census.Broker.Queues.
+// censusQueues yields the queues of all vhosts while the leadership lasts.
 func (i *Inspection) censusQueues(yield func(*census.Queue) bool) {
 	l := i.leadership
 	var q census.Queue // declared once, because it escapes to the heap

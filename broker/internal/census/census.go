@@ -36,9 +36,11 @@ type Broker struct {
 
 	CommitLatency time.Duration // of the latest log entry; 0 unless this node is the leader
 
-	// Queues measures the queues one by one; each is valid until the next. It ends early with the
-	// leadership, and is nil unless this node is the leader.
+	// Queues measures the queues one by one; each is valid until the next. It is nil unless this node
+	// is the leader. If the leadership ends, it sets Interrupted and ends early.
 	Queues      iter.Seq[*Queue]
+	Interrupted bool
+
 	Connections []Connection // oldest first
 	Channels    []Channel    // in the order of their connections
 

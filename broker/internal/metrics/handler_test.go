@@ -60,6 +60,23 @@ func TestValidNameKeepsItsLabelInACollision(t *testing.T) {
 	}
 }
 
+func TestAnInterruptedScrapeReportsNoQueues(t *testing.T) {
+	c := new(census.Broker)
+	c.Queues = func(yield func(*census.Queue) bool) {
+		yield(&census.Queue{Number: 1, Vhost: "/", Name: "first", Consumers: 1, Bytes: 1})
+		c.Interrupted = true
+	}
+	text := get(NewHandler(Config{MaxObjects: 1, Census: func() *census.Broker { return c }}), Path, "").Body.String()
+	for _, name := range []string{"rabbitmq_queues", "rabbitmq_consumers", "rabbitmq_queue_messages_bytes"} {
+		if !strings.Contains(text, "\n"+name+" 0\n") {
+			t.Errorf("%s is not 0", name)
+		}
+	}
+	if strings.Contains(text, `queue="first"`) {
+		t.Error("a queue has a series")
+	}
+}
+
 func TestConcurrentScrapesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})

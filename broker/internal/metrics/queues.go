@@ -134,6 +134,10 @@ func (s *queueSums) adding(queues iter.Seq[*queue]) iter.Seq[*queue] {
 func (s *scrape) queues(ctx context.Context, c *census.Broker, r *ranking, limit int) {
 	sums := queueSums{gauges: make([]float64, len(queueGauges))}
 	chosen, omitted := r.top(time.Now(), sums.adding(c.Queues), s.includesVhost, limit)
+	if c.Interrupted { // report no queues, like any follower, rather than some of them
+		clear(sums.gauges)
+		chosen, omitted, sums.queues, sums.consumers = nil, 0, 0, 0
+	}
 	writeOne(s, queueCounts, &sums)
 	s.omitted("queue", omitted)
 	list := labelQueues(chosen)
