@@ -57,6 +57,7 @@ type connection struct {
 
 func newConnection(s *Server, c net.Conn) *connection {
 	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), quit: make(chan struct{}), channels: map[uint32]*channel{}, closing: map[uint32]*channel{}, opened: make(chan struct{})}
+	n.cursors.keptRows = &s.keptRows
 	n.socket = &traffic.Socket{Conn: c}
 	n.reads = netio.NewDeadlineReader(n.socket, n.reportUnfinished)
 	n.reader = native.NewReader(n.reads, helloFrameMax)

@@ -4,13 +4,15 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // A client reads a list page by page, in separate requests. The connection keeps the list between
 // them, so that it is filtered and sorted only once, and no object is skipped or repeated.
 const (
-	maxListCursors = 4 // for each connection
+	maxListCursors = 4         // for each connection
+	maxKeptRows    = 4_000_000 // for all connections; a filtered list holds a pointer for each row
 	listCursorTTL  = 10 * time.Second
 )
 
@@ -27,9 +29,10 @@ type listCursor struct {
 	sameAccess func(context.Context) (bool, error) // see broker.Session.WatchAccess
 }
 
-// listCursors holds the cursors that wait for their next request. The zero value is empty. Safe for
-// concurrent use.
+// listCursors holds the cursors that wait for their next request. Safe for concurrent use.
 type listCursors struct {
+	keptRows *atomic.Int64 // in the waiting cursors of all connections
+
 	mu      sync.Mutex
 	waiting []*waitingCursor // oldest first
 }
@@ -39,12 +42,17 @@ type waitingCursor struct {
 	expiry *time.Timer
 }
 
-// put keeps a cursor for listCursorTTL. At the limit, it drops the oldest one.
+// put keeps a cursor for listCursorTTL, unless that would exceed maxKeptRows. At maxListCursors, it
+// drops the oldest one.
 func (l *listCursors) put(c listCursor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.waiting) == maxListCursors {
 		l.remove(l.waiting[0])
+	}
+	if n := int64(c.rows.Len()); l.keptRows.Add(n) > max(maxKeptRows, n) { // a single list may be longer
+		l.keptRows.Add(-n)
+		return
 	}
 	w := &waitingCursor{listCursor: c}
 	w.expiry = time.AfterFunc(listCursorTTL, func() {
@@ -79,6 +87,9 @@ func (l *listCursors) clear() {
 
 // remove drops a cursor, unless that has happened. The caller holds mu.
 func (l *listCursors) remove(w *waitingCursor) {
-	w.expiry.Stop()
-	l.waiting = slices.DeleteFunc(l.waiting, func(other *waitingCursor) bool { return other == w })
+	if at := slices.Index(l.waiting, w); at >= 0 {
+		w.expiry.Stop()
+		l.waiting = slices.Delete(l.waiting, at, at+1)
+		l.keptRows.Add(-int64(w.rows.Len()))
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -27,6 +28,7 @@ type Server struct {
 	log    *slog.Logger
 
 	acceptWarning ratelog.Limiter // rate-limits warnings about failed accepts
+	keptRows      atomic.Int64    // see listCursors
 
 	mu          sync.Mutex
 	connections map[*connection]struct{} // guarded by mu
