@@ -12,8 +12,9 @@ const (
 	delayedPerN  = 10
 	delayedQueue = "delayed"
 
-	// publishTime is the first guess at the time that publishing one message takes.
-	publishTime = 30 * time.Microsecond
+	// publishTime is the first guess at the time that publishing one message takes. It is generous,
+	// because an attempt that must be repeated takes minutes at the larger size.
+	publishTime = 60 * time.Microsecond
 )
 
 var delayedMessages = fixture{cases: []benchCase{
