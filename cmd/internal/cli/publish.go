@@ -24,7 +24,7 @@ type publish struct {
 	Exchange   string            `arg:"" help:"Exchange to publish to. An empty name selects the default exchange, which routes by queue name."`
 	RoutingKey string            `arg:"" optional:"" help:"Routing key."`
 	Body       *string           `xor:"source" binary:"" help:"Message body. Without --body or --file, each line of standard input (up to 16 MiB) is a message."`
-	File       string            `xor:"source" type:"existingfile" placeholder:"FILE" help:"Read the body from this file, or - for standard input. The limit is 512 MiB, or a quarter of the memory budget of the nodes if that is less."`
+	File       string            `xor:"source" type:"existingfile" placeholder:"FILE" help:"Read the body from this file, or - for standard input. The limit is 512 MiB (128 MiB for AMQP clients), or a quarter of the memory budget of the nodes if that is less."`
 	Count      int               `default:"1" help:"Number of times to publish --body or --file."`
 	Property   map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message property (repeatable): content-type, content-encoding, priority, correlation-id, reply-to, expiration, message-id, timestamp, type, user-id or app-id."`
 	Header     map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message header (repeatable). Unquoted true, false and integers without a leading 0 or + are typed. x-delay takes milliseconds or a duration such as 5s."`
