@@ -104,7 +104,12 @@ type checkedBody struct {
 func (b *checkedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.read += int64(n)
-	return n, cmp.Or(b.check(b.read), err)
+	if b.check(b.read) == nil {
+		return n, err
+	}
+	// Skip the rest, so that the refusal names the whole size and the client reads it.
+	rest, err := io.Copy(io.Discard, b.ReadCloser)
+	return n, cmp.Or(err, b.check(b.read+rest))
 }
 
 // publishConfirmed publishes m and waits for its result. It refuses m during an alarm, where an

@@ -19,8 +19,10 @@ func TestPublishAboveMemoryBudgetIsRefused(t *testing.T) {
 		for _, c := range []webtest.Client{w.root, w.relayed.As(webtest.Root)} {
 			c.Expect("POST", publishPath, request(2<<20), 413, refusal)
 		}
-		undeclared := io.MultiReader(strings.NewReader(request(2 << 20)))
-		if got := w.root.Stream("POST", publishPath, undeclared); got.Status != 413 || !strings.Contains(got.Body, refusal) {
+		// The advice must cover the whole request, not the part that had arrived.
+		undeclared := io.MultiReader(strings.NewReader(request(10<<20 - 1000)))
+		if got := w.root.Stream("POST", publishPath, undeclared); got.Status != 413 || !strings.Contains(got.Body, refusal) ||
+			!strings.Contains(got.Body, "raise --memory to 160MiB") {
 			t.Errorf("without a declared size: %d %s", got.Status, got.Body)
 		}
 		w.root.Expect("POST", takePath, takeAll, 200, "[]")
