@@ -55,6 +55,11 @@ func (s shovelStatus) running() bool { return s.State == "running" }
 // refused reports whether the queue in Warren refuses the shovel's messages.
 func (s shovelStatus) refused() bool { return s.Flow == "flow" }
 
+// tooLarge reports whether the shovel has stopped at a message that exceeds Warren's size limit.
+func (s shovelStatus) tooLarge() bool {
+	return !s.running() && strings.Contains(s.Reason, "CONTENT_TOO_LARGE")
+}
+
 // shovels manages a migration's shovels in Warren.
 type shovels struct {
 	api    *adminapi.Client

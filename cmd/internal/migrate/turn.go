@@ -36,7 +36,7 @@ type turn struct {
 // messages moved since the last call.
 func (t *turn) observe(now time.Time, status shovelStatus, d depth) (moved int64) {
 	moved = t.count(status)
-	t.attached = t.attached || status.running() && (t.polls || d.consumers > 0)
+	t.attached = t.attached || status.tooLarge() || status.running() && (t.polls || d.consumers > 0)
 	t.depth = d
 	idle := d.missing || status.running() && d.refusal == "" && d.ready == 0 && status.Pending == 0
 	if !idle || moved > 0 {
@@ -81,6 +81,8 @@ func (t *turn) stalled(now time.Time, limit time.Duration, consumed bool) string
 	switch full := t.status.Pending > 0 && t.status.refused(); {
 	case full && (waited >= limit || waited >= fullTime && !consumed):
 		return queueFull
+	case t.status.tooLarge(): // waiting would not help
+		return t.status.Reason
 	case waited < limit:
 		return ""
 	case t.status.running() && !t.attached:

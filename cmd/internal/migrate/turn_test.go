@@ -13,6 +13,7 @@ func TestTurn(t *testing.T) {
 	refused := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated", Reason: "connection refused"}
 	missing := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated", Pending: 1,
 		Reason: `queue "full": the queue does not exist`}
+	tooLarge := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated", Reason: "CONTENT_TOO_LARGE - a message of…"}
 	type sight struct {
 		second int
 		status shovelStatus
@@ -27,6 +28,7 @@ func TestTurn(t *testing.T) {
 		stalled  string
 	}{
 		{"all moved", []sight{{0, running(10, 0), empty}}, 10, true, ""},
+		{"message too large", []sight{{0, tooLarge, filled}}, 0, false, "CONTENT_TOO_LARGE"},
 		{"deliveries on the wire", []sight{{0, running(4, 0), empty}}, 4, false, ""},
 		{"others took the rest", []sight{{0, running(4, 0), empty}, {1, running(4, 0), empty}}, 4, true, ""},
 		{"unconfirmed", []sight{{0, running(4, 6), empty}, {9, running(4, 6), empty}}, 4, false, ""},
