@@ -21,8 +21,11 @@ func TestConnectionsShareOneLimitOfKeptRows(t *testing.T) {
 		put := func(rows int, want bool) *listCursors {
 			t.Helper()
 			l := &listCursors{keptRows: &keptRows}
-			if l.put(listCursor{rows: unreadRows{n: rows}}); len(l.waiting) == 1 != want {
-				t.Fatalf("keeping %d rows: got %v, want %v", rows, !want, want)
+			l.put(listCursor{rows: unreadRows{n: rows}})
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if kept := len(l.waiting) == 1; kept != want {
+				t.Fatalf("keeping %d rows: got %v, want %v", rows, kept, want)
 			}
 			return l
 		}
