@@ -234,6 +234,12 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyEnqueue(c)
 	case *PublishEvent:
 		return s.applyPublishEvent(c)
+	case *PutCursor:
+		return s.applyPutCursor(c)
+	case *AdvanceCursor:
+		s.applyAdvanceCursor(c)
+	case *DeleteCursor:
+		return s.applyDeleteCursor(c)
 	case *BeginRestore:
 		return s.applyBeginRestore()
 	case *RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:

@@ -47,7 +47,7 @@ func (d *decoder) decodeClaim() *Claim {
 
 func (s *state) applyClaim(c *Claim) Result {
 	q := s.queues[c.Queue]
-	if q == nil {
+	if q == nil || q.stream != nil {
 		return Result{}
 	}
 	s.touch(q)

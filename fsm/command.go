@@ -69,6 +69,10 @@ const (
 	OpMarkLate      Opcode = 86
 	OpLeaderResumed Opcode = 87
 	OpSteps         Opcode = 88
+
+	OpPutCursor     Opcode = 89
+	OpAdvanceCursor Opcode = 90
+	OpDeleteCursor  Opcode = 91
 )
 
 // Command is one state change, implemented by the command structs of this package. A Batch carries

@@ -62,6 +62,8 @@ func (d *decoder) decodeTransaction() *Transaction {
 			s := new(Settle)
 			d.decodeSettle(s)
 			t.Operations = append(t.Operations, s)
+		case OpAdvanceCursor:
+			t.Operations = append(t.Operations, d.decodeCursorCommand(OpAdvanceCursor))
 		default:
 			d.Fail()
 		}
@@ -269,6 +271,8 @@ func (d *decoder) command(op Opcode) (Command, error) {
 		c = d.decodePublishEvent()
 	case OpBeginRestore, OpRestorePart, OpRestoreImage, OpRestoreMessages, OpFinishRestore:
 		c = d.decodeRestore(op)
+	case OpPutCursor, OpAdvanceCursor, OpDeleteCursor:
+		c = d.decodeCursorCommand(op)
 	case OpRaiseFeatureLevel:
 		c = d.decodeRaiseFeatureLevel()
 	case OpFoundCluster:

@@ -162,9 +162,9 @@ func (s *state) expireDedupEntries() {
 
 // deduplicationArguments lists the deduplication arguments that both exchanges and queues accept.
 var deduplicationArguments = []queueArgument{
-	{"x-deduplication-header", classic | quorum, checkHeaderName},
-	{"x-deduplication-window", classic | quorum, requires("x-deduplication-header", integerIn(0, maxPeriod))},
-	{"x-deduplication-size", classic | quorum, requires("x-deduplication-header", integerIn(1, maxDeduplicationSize))},
+	{"x-deduplication-header", classic | quorum | stream, checkHeaderName},
+	{"x-deduplication-window", classic | quorum | stream, requires("x-deduplication-header", integerIn(0, maxPeriod))},
+	{"x-deduplication-size", classic | quorum | stream, requires("x-deduplication-header", integerIn(1, maxDeduplicationSize))},
 }
 
 // checkHeaderName accepts a string that is a valid header name.

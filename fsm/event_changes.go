@@ -64,7 +64,7 @@ func (s *state) recordQueue(kind EventKind, q *queue) {
 		return
 	}
 	if c := s.record(kind, q.vhost.name, q.name); c != nil {
-		c.Queue, c.Quorum = new(q.info()), q.alwaysPersistent
+		c.Queue, c.Quorum = new(q.info()), q.alwaysPersistent && q.stream == nil
 	}
 }
 

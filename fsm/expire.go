@@ -26,6 +26,10 @@ func (s *state) applyExpire(c *Expire) Result {
 		kill = func(sequence uint64) { s.kill(q, sequence, Expired) }
 	}
 	n := q.messages.Expire(toStoreRuns(c.Runs), s.clock, kill)
+	if q.stream != nil {
+		s.trimmed += n
+		return Result{Messages: n}
+	}
 	if kill == nil {
 		s.countDeaths(q, Expired, n)
 	}

@@ -36,6 +36,7 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	c := imageCheck{image: i, vhostOf: map[uint64]uint64{}, names: map[objectName]bool{}}
 	c.checkGlobals()
 	c.checkTopology(totals)
+	c.checkStreams(totals)
 	c.checkProducers()
 	c.checkUsers()
 	if c.err != nil {
@@ -206,6 +207,23 @@ func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 		c.require(!seen[key] && c.vhostOf[b.Source] == c.vhostOf[b.Destination] && wellFormed(b.Key, b.Arguments),
 			"binding", b.Key, "is invalid")
 		seen[key] = true
+	}
+}
+
+func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
+	for _, q := range c.Queues {
+		if fields, _ := table.Parse(q.Arguments, nil); declaredTypes(fields) == stream {
+			c.require(c.v3.FeatureLevel >= LevelStreams && q.Name != "" && q.Durable && !q.AutoDelete && !q.Lingers &&
+				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
+		}
+	}
+	counts := map[uint64]int{}
+	for _, x := range c.v9.Cursors {
+		c.object("cursor", x.Number, c.vhostOf[x.Queue], x.Name, nil)
+		c.unique("cursor", x.Queue, x.Name)
+		counts[x.Queue]++
+		c.require(CheckCursorName(x.Name).Code == OK && x.Next > 0 && x.Next-1 <= totals[x.Queue].Last &&
+			counts[x.Queue] <= MaxCursors, "cursor", x.Name, "is invalid")
 	}
 }
 

@@ -73,6 +73,9 @@ func (s *state) hash() uint64 {
 			h = s.pending.mix(h)
 		}
 	}
+	if s.featureLevel >= LevelStreams {
+		h = digest.Mix(h, s.trimmed)
+	}
 	return h + s.sum
 }
 

@@ -46,6 +46,7 @@ type image struct {
 	v5 sectionV5 // and for version 5
 	v6 sectionV6 // and for version 6
 	v7 sectionV7 // and for version 7
+	v9 sectionV9 // and for version 9; version 8 adds none
 }
 
 type bootImage struct {
@@ -191,7 +192,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	v.access = s.access.view()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
-	i.v5, i.v6, i.v7 = s.sectionV5(), s.sectionV6(), s.sectionV7()
+	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}
@@ -243,6 +244,7 @@ func (v *stateView) complete() *image {
 			Durable: e.durable, AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments})
 	}
 	i.v7.Records = slices.Clone(i.v7.Records)
+	i.v9.Cursors = slices.SortedFunc(slices.Values(i.v9.Cursors), compareCursorImages)
 	i.v5.Parameters = slices.SortedFunc(slices.Values(i.v5.Parameters), compareParameterImages)
 	i.Users = slices.SortedFunc(slices.Values(i.Users), func(a, b userImage) int { return strings.Compare(a.Name, b.Name) })
 	i.Queues = make([]queueImage, len(v.queues))

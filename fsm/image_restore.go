@@ -108,6 +108,9 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	for _, u := range i.Uploads {
 		s.insertUpload(Session{u.Term, u.Session}, u.Number, u.Total, u.Parts...)
 	}
+	if err := s.restoreSectionV9(&i.v9); err != nil {
+		return err
+	}
 	return s.restoreSectionV6(&i.v6, queues)
 }
 

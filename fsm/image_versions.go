@@ -42,7 +42,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v6); err != nil || version < 7 {
 		return err
 	}
-	return code(&i.v7)
+	if err := code(&i.v7); err != nil || version < 9 {
+		return err
+	}
+	return code(&i.v9)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

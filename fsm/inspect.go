@@ -76,7 +76,8 @@ func (m *Machine) Totals() Totals {
 		Delayed: s.counters.delayed, Released: s.counters.released,
 		ReleasedUnrouted: s.counters.releasedUnrouted, DelayedDiscarded: s.counters.delayedDiscarded,
 		DroppedMaxLength: s.counters.droppedMaxLength, RefusedMaxLength: s.counters.refusedMaxLength,
-		RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploadBytes}
+		RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploadBytes,
+		Streams: len(s.streams), StreamTrimmed: s.trimmed}
 }
 
 // UploadBytes returns the bytes that a session has uploaded as body parts but not yet published.
@@ -242,14 +243,10 @@ func (q *queue) declaration() QueueInfo {
 }
 
 func (q *queue) info() QueueInfo {
-	first, ok := q.messages.First()
-	if !ok {
-		first = q.messages.NextSequence()
-	}
 	claimed, _ := q.messages.Claimed()
 	return QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive,
 		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.Len(),
-		MessageBytes: q.messages.Bytes(), Limited: q.rules.limited(), Claimed: claimed, FirstLive: first,
+		MessageBytes: q.messages.Bytes(), Limited: q.rules.limited(), Claimed: claimed, FirstLive: q.firstRetained(),
 		Next: q.messages.NextSequence(), Mark: q.mark,
 		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse,
 		UnusedSince: q.unusedSince, Duplicates: q.window.duplicateCount(), Governed: q.policyInfo()}

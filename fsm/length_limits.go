@@ -228,11 +228,14 @@ func (s *state) applyTrim(c *Trim) Result {
 		return Result{}
 	}
 	s.touch(q)
+	if q.stream != nil {
+		return Result{Messages: s.trimStream(q, uint64(c.Limit))}
+	}
 	return Result{Messages: s.trim(q, int(c.Limit))}
 }
 
-// Overfull returns, in ascending order, the numbers of the drop-head queues that exceed their
-// length limits.
+// Overfull returns, in ascending order, the numbers of the drop-head queues and the streams that
+// exceed their length limits.
 func (m *Machine) Overfull() (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -154,6 +154,9 @@ type Totals struct {
 	UploadBytes                                                     uint64 // current size of unpublished body parts
 	Deduplicated                                                    uint64 // messages dropped by header deduplication
 	Delayed, Released, ReleasedUnrouted, DelayedDiscarded           uint64
+
+	Streams       int    // included in Queues
+	StreamTrimmed uint64 // messages that the retention of streams has removed
 }
 
 // Machine is the replicated state machine. One goroutine calls Apply. All other methods are safe

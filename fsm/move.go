@@ -83,6 +83,8 @@ func (s *state) applyMove(c *Move) Result {
 	r := Result{Parts: make([]Result, len(c.Messages))}
 	if q == nil {
 		r = refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
+	} else if q.stream != nil {
+		q, r = nil, notForStreams(q)
 	} else {
 		s.touch(q)
 	}
@@ -214,6 +216,9 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 	q := s.queues[c.Queue]
 	if q == nil {
 		return refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
+	}
+	if q.stream != nil {
+		return notForStreams(q)
 	}
 	s.touch(q)
 	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(toStoreRuns(c.Runs)))

@@ -111,6 +111,8 @@ func (q *queue) policyTarget() policyTarget {
 	switch {
 	case q.isDelayQueue():
 		return policyTarget{}
+	case q.stream != nil:
+		return policyTarget{q.name, toStreams}
 	case q.alwaysPersistent:
 		return policyTarget{q.name, toQuorum}
 	}

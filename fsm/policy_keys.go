@@ -63,6 +63,7 @@ var policyKeys = []policyKey{
 	{"deduplication-window", inUserPolicy, isIntegerIn(0, maxPeriod), "deduplication window", ""},
 	{"deduplication-size", inUserPolicy, isIntegerIn(1, maxDeduplicationSize), "deduplication size", ""},
 	{"x-message-deduplication", inUserLater, isBoolean, "boolean", ""},
+	{"max-age", inUserLater, isInterval, "max age; use a number and one of Y, M, D, h, m and s", ""},
 
 	{"consumer-disconnected-timeout", inAnyPolicy, isIntegerIn(0, unlimited), "consumer disconnected timeout", noDisconnect},
 	{"max-in-memory-length", inAnyPolicy, isIntegerIn(0, unlimited), "maximum memory in messages", noStorage},
@@ -81,10 +82,9 @@ var policyKeys = []policyKey{
 	{"federation-upstream", inUserLater, anyValue, "", noFederation},
 	{"federation-upstream-set", inUserLater, anyValue, "", noFederation},
 	{"federation-upstream-pattern", inUserLater, anyValue, "", noFederation},
-	{"max-age", inUserLater, anyValue, "", noStreams},
-	{"stream-max-segment-size-bytes", inUserLater, anyValue, "", noStreams},
-	{"stream-filter-size-bytes", inUserLater, anyValue, "", noStreams},
-	{"initial-cluster-size", inUserLater, anyValue, "", noStreams},
+	{"stream-max-segment-size-bytes", inUserLater, anyValue, "", noSegments},
+	{"stream-filter-size-bytes", inUserLater, anyValue, "", noBloomFilter},
+	{"initial-cluster-size", inUserLater, anyValue, "", noPlacement},
 	{"shards-per-node", inUserLater, anyValue, "", noSharding},
 	{"routing-key", inUserLater, anyValue, "", noSharding},
 }
@@ -155,6 +155,7 @@ func checkPolicySetting(f *table.Field, operator bool, level uint16) Result {
 	case required > level:
 		return refuse(PreconditionFailed, "Validation failed: the setting '%s' needs feature level %d, but the "+
 			"cluster is at level %d: upgrade every node and unset --max-feature-level", f.Name, required, level)
+	case f.Name == "max-age" && level < LevelStreams: // earlier levels accept any value
 	case !k.valid(f) || longPeriod && level < levelPluginKeys:
 		return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s", f.Text(), k.description)
 	}

@@ -86,6 +86,9 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if q.rules.limits != before && (q.rules.limited() || before.limited()) {
 		s.limitsChanged(q)
 	}
+	if q.stream != nil {
+		s.noteStreamSize(q)
+	}
 	if q.rules.expires > 0 {
 		s.expiring[q.number] = q
 	} else {

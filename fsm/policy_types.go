@@ -8,8 +8,11 @@ import (
 
 // policySettingsFor returns the policy settings that apply to q. From feature level
 // levelTypedPolicies on, it omits settings meant for quorum queues if q was declared as a classic
-// queue.
+// queue. A stream gets only its own settings.
 func (s *state) policySettingsFor(q *queue, arguments []table.Field) policySettings {
+	if q.stream != nil {
+		return q.policies.settings().forStream()
+	}
 	if q.policies == nil || s.featureLevel < levelTypedPolicies || declaredTypes(arguments) != classic {
 		return q.policies.settings()
 	}

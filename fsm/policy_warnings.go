@@ -8,12 +8,13 @@ import (
 
 // Reasons why a policy key has no effect.
 const (
-	noFederation = "Warren has no federation, so nothing is federated; use a shovel"
-	noStreams    = "Warren has no streams"
-	noSharding   = "Warren does not shard queues; use an x-consistent-hash exchange"
-	noPlacement  = "Warren replicates every queue to all nodes"
-	noStorage    = "Warren decides by itself how messages are stored"
-	noDisconnect = "Warren requeues a consumer's messages when its connection ends"
+	noFederation  = "Warren has no federation, so nothing is federated; use a shovel"
+	noSegments    = "Warren applies a stream's retention to each message, not to segments"
+	noBloomFilter = "Warren filters a stream's messages exactly"
+	noSharding    = "Warren does not shard queues; use an x-consistent-hash exchange"
+	noPlacement   = "Warren replicates every queue to all nodes"
+	noStorage     = "Warren decides by itself how messages are stored"
+	noDisconnect  = "Warren requeues a consumer's messages when its connection ends"
 )
 
 // PolicyWarnings returns one sentence for each key of a policy's definition that is accepted but has

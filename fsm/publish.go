@@ -176,6 +176,11 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 		if hasPriority && q.rules.highest > 0 {
 			code = q.rules.code(priority)
 		}
+		expires := expires
+		if q.stream != nil { // a message's own TTL would leave a gap
+			expires = 0
+			q.stream.appended++
+		}
 		if c.Transient && q.alwaysPersistent {
 			if persistent == nil {
 				persistent = s.newContent(len(c.Body))
@@ -227,7 +232,7 @@ func (s *state) newContent(body int) *msgstore.Content {
 
 func (s *state) applySettle(c *Settle) Result {
 	q := s.queues[c.Queue]
-	if q == nil {
+	if q == nil || q.stream != nil {
 		return Result{}
 	}
 	s.touch(q)

@@ -14,8 +14,9 @@ import (
 // insertQueue adds q, including any messages it has, to the state and computes its derived fields.
 func (s *state) insertQueue(q *queue) {
 	fields, _ := table.Parse(q.arguments, nil)
-	if f := table.Find(fields, "x-queue-type"); f != nil {
-		q.alwaysPersistent = string(f.Value) == "quorum"
+	types := declaredTypes(fields)
+	if q.alwaysPersistent = types == quorum || types == stream; types == stream {
+		s.initStream(q)
 	}
 	q.policies = q.vhost.matchPolicies(q.policyTarget())
 	s.setRules(q)
@@ -76,9 +77,9 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	arguments, defaulted := s.resolveArguments(c, v, q)
 	received, _ := table.Parse(arguments, nil)
 	if q == nil {
-		if r := checkQueueArguments(c, v, received, lenient); r.Code != OK {
-			if defaulted == "quorum" {
-				r.Message += " (quorum is the vhost's default queue type)"
+		if r := checkQueueArguments(c, v, received, s.featureLevel); r.Code != OK {
+			if defaulted == "quorum" || defaulted == "stream" {
+				r.Message += " (" + defaulted + " is the vhost's default queue type)"
 			}
 			return v, nil, r
 		}
@@ -172,6 +173,9 @@ func (s *state) removeQueue(q *queue) {
 	delete(s.overfull, q.number)
 	s.byNumber.Remove(q.inAll)
 	s.removeWindow(q.window)
+	if q.stream != nil {
+		s.forgetStream(q)
+	}
 	s.sum -= q.hash
 	count, size := s.totalsFor(q)
 	q.vhost.catalog.count(q, 0)
@@ -211,6 +215,9 @@ func (s *state) applyPurge(c *Purge) Result {
 	q := s.queues[c.Queue]
 	if q == nil {
 		return refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
+	}
+	if q.stream != nil {
+		return notForStreams(q)
 	}
 	s.touch(q)
 	n := q.messages.RemoveExcept(q.messages.WithClaimed(toStoreRuns(c.Held)))

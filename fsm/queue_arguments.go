@@ -26,19 +26,19 @@ type queueTypes uint8
 const (
 	classic queueTypes = 1 << iota
 	quorum
-	stream // not supported
+	stream
 )
 
 // queueArguments lists the recognized arguments in the order in which RabbitMQ validates them.
 var queueArguments = append([]queueArgument{
-	{"x-queue-type", classic | quorum, oneOf(`"unsupported queue type '%s'"`, "classic", "quorum")},
+	{"x-queue-type", classic | quorum | stream, oneOf(`"unsupported queue type '%s'"`, "classic", "quorum", "stream")},
 	{"x-expires", classic | quorum, integerIn(1, maxPeriod)},
 	{"x-message-ttl", classic | quorum, integerIn(0, maxPeriod)},
 	{"x-dead-letter-exchange", classic | quorum, anyText},
 	{"x-dead-letter-routing-key", classic | quorum, checkDeadLetterKey},
 	{"x-dead-letter-strategy", quorum, oneOf("invalid_dlx_strategy", "at-most-once", "at-least-once")},
 	{"x-max-length", classic | quorum, integerIn(0, unlimited)},
-	{"x-max-length-bytes", classic | quorum, integerIn(0, unlimited)},
+	{"x-max-length-bytes", classic | quorum | stream, integerIn(0, unlimited)},
 	{"x-max-in-memory-length", quorum, integerIn(0, unlimited)},
 	{"x-max-in-memory-bytes", quorum, integerIn(0, unlimited)},
 	{"x-max-priority", classic, checkMaxPriority},
@@ -47,7 +47,7 @@ var queueArguments = append([]queueArgument{
 	{"x-queue-version", classic, checkQueueVersion},
 	{"x-single-active-consumer", classic | quorum, boolean},
 	{"x-queue-master-locator", classic, anyText},
-	{"x-queue-leader-locator", classic | quorum, oneOf("invalid_queue_locator_arg", "client-local", "balanced", "random", "least-leaders")},
+	{"x-queue-leader-locator", classic | quorum | stream, oneOf("invalid_queue_locator_arg", "client-local", "balanced", "random", "least-leaders")},
 	{"x-quorum-initial-group-size", quorum, integerIn(1, unlimited)},
 	{"x-delivery-limit", quorum, anything},
 	{"x-consumer-timeout", quorum, integerIn(0, unlimited)},
@@ -56,8 +56,8 @@ var queueArguments = append([]queueArgument{
 	{"x-delayed-retry-min", quorum, integerIn(0, unlimited)},
 	{"x-delayed-retry-max", quorum, integerIn(0, unlimited)},
 	{"x-delayed-retry-multiplier", quorum, integerIn(1, maxRetryMultiplier)},
-	{"x-max-age", stream, anything},
-	{"x-stream-max-segment-size-bytes", stream, anything},
+	{"x-max-age", stream, checkMaxAge},
+	{"x-stream-max-segment-size-bytes", stream, integerIn(0, unlimited)},
 	{"x-stream-filter-size-bytes", stream, anything},
 	{"x-group-key", classic | quorum, checkGroupKey},
 }, deduplicationArguments...)
@@ -77,6 +77,8 @@ func declaredTypes(fields []table.Field) queueTypes {
 			return classic
 		case "quorum":
 			return quorum
+		case "stream":
+			return stream
 		}
 	}
 	return classic | quorum
@@ -91,15 +93,18 @@ func inequivalentArgument(name string, c *PutQueue, v *vhost, received, current 
 	return inequivalent(name, "queue", c.Name, v, is, was)
 }
 
-// checkQueueArguments validates the arguments and flags of a new queue. lenient selects the rules of
-// levelLenientDeclare.
-func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, lenient bool) Result {
+// checkQueueArguments validates the arguments and flags of a new queue at a feature level.
+func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, level uint16) Result {
+	lenient := level >= levelLenientDeclare
 	invalid := func(kind, name, detail string) Result { return invalidForQueue(kind, name, c, v, detail) }
 	types, typeName := declaredTypes(fields), "classic"
-	if types == quorum {
-		typeName = "quorum"
+	if types == stream && level < LevelStreams {
+		return needsStreams(level)
+	}
+	if types&classic == 0 {
+		typeName = string(table.Find(fields, "x-queue-type").Value)
 		if strings.HasPrefix(c.Name, "amq.gen-") {
-			return refuse(PreconditionFailed, "Cannot declare a server-named queue for type rabbit_quorum_queue")
+			return refuse(PreconditionFailed, "Cannot declare a server-named queue for type rabbit_%s_queue", typeName)
 		}
 	}
 	if f := table.Find(fields, "x-dead-letter-exchange"); f != nil && f.Tag != 'S' {
@@ -126,13 +131,15 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, lenient bo
 		}
 	}
 	switch {
-	case types != quorum:
+	case types&classic != 0:
 	case c.AutoDelete:
 		return invalid("property", "auto-delete", "")
 	case c.Exclusive:
 		return invalid("property", "exclusive-owner", "")
 	case !c.Durable:
 		return invalid("property", "non-durable", "")
+	case types == stream:
+		return checkStreamArguments(c, v, fields)
 	}
 	return Result{}
 }
@@ -154,6 +161,10 @@ func firstInequivalent(received, current []table.Field, lenient bool) string {
 		if !sameArgument(x, y) {
 			return a.name
 		}
+	}
+	// Other queue types store this argument unchecked.
+	if name := "x-initial-cluster-size"; types == stream && !sameArgument(table.Find(received, name), table.Find(current, name)) {
+		return name
 	}
 	return ""
 }

@@ -38,7 +38,7 @@ func (a *queueArgument) toleratesValue(f *table.Field) bool {
 func (a *queueArgument) toleratesChange(types queueTypes, current *table.Field) bool {
 	// RabbitMQ compares only a classic queue's own arguments, and a queue without a type is one.
 	foreign := a.types&classic == 0 || a.name == "x-queue-leader-locator"
-	return a.isRecent() || foreign && types != quorum && current == nil
+	return a.isRecent() || foreign && types&classic != 0 && current == nil
 }
 
 // disguisedInteger returns the value of a recent argument that is a whole number in the form of

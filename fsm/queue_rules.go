@@ -9,7 +9,8 @@ import (
 // queueRules is the behaviour of a queue, derived from its arguments and policies.
 type queueRules struct {
 	priorities
-	ttl               int64 // message TTL in ms; -1 if none
+	ttl               int64 // message TTL, or a stream's x-max-age, in ms; -1 if none
+	retainBytes       int64 // only for a stream: its x-max-length-bytes; -1 if none
 	expires           int64 // ms without use after which the queue is deleted; -1 if never
 	deliveryLimit     int64 // number of requeues that a message survives; -1 if unlimited
 	deadLetter        bool  // the queue has a dead-letter exchange
@@ -67,6 +68,9 @@ func (s *settings) integer(argument string) int64 {
 
 func (s *settings) rules() (r queueRules) {
 	kind, _ := s.text("x-queue-type")
+	if kind == "stream" {
+		return s.streamRules()
+	}
 	quorum := kind == "quorum"
 	if highest := s.integer("x-max-priority"); highest > 0 {
 		r.priorities = priorities{highest: uint8(min(highest, 255))}

@@ -9,13 +9,13 @@ import (
 // defaultType returns the x-queue-type that a declaration without one gets from its vhost, or "" if
 // it stays without a type. q is the existing queue, or nil.
 func (v *vhost) defaultType(c *PutQueue, fields []table.Field, q *queue) string {
-	asQuorum := v.settings.DefaultQueueType == "quorum" && c.Durable && !c.Exclusive && !c.AutoDelete
+	kind := v.settings.DefaultQueueType
 	switch {
 	case q != nil && !q.alwaysPersistent:
 		return "" // a queue from before the default changed can still be declared as it was then
-	case asQuorum:
-		return "quorum"
-	case v.settings.DefaultQueueType == "" || slices.ContainsFunc(fields, refusedByClassic):
+	case (kind == "quorum" || kind == "stream") && c.Durable && !c.Exclusive && !c.AutoDelete:
+		return kind
+	case kind == "" || slices.ContainsFunc(fields, refusedByClassic):
 		return ""
 	}
 	return "classic"

@@ -97,6 +97,10 @@ func (i *image) renumber(base, userBase uint64) {
 			i.v5.Parameters[n].Vhost += base
 		}
 	}
+	for n := range i.v9.Cursors {
+		i.v9.Cursors[n].Queue += base
+		i.v9.Cursors[n].Number += base
+	}
 	i.v4.LastUser += userBase
 	for n := range i.v4.Users {
 		i.v4.Users[n].Number += userBase

@@ -20,6 +20,7 @@ type state struct {
 	lastStamp   uint64       // last value assigned to producerRecord.stamp, which orders producers by use
 	cursor      dropCursor   // where DropTransient resumes
 	counters    counters
+	trimmed     uint64 // messages that the retention of streams has removed
 
 	featureLevel   uint16   // see feature_level.go
 	strategyExempt []uint64 // sorted numbers of the classic queues that still follow dead-letter-strategy
@@ -44,8 +45,9 @@ type state struct {
 	dying           map[uint64]*queue         // queues, deleted or not, with messages awaiting dead-lettering
 	userLimits      map[string]resourceLimits // only users that have limits
 	refusing        map[uint64]*queue         // queues that refuse messages when full
-	overfull        map[uint64]*queue         // drop-head queues that exceed their limits
+	overfull        map[uint64]*queue         // drop-head queues and streams that exceed their limits
 	abandoned       map[uint64]*queue         // auto-delete queues that await their consumers' return
+	streams         map[uint64]*queue
 	sessions        map[Session]*session
 	uploads         int    // number of unfinished uploads
 	uploadBytes     uint64 // bytes received by unfinished uploads
@@ -186,6 +188,7 @@ type queue struct {
 	pendingClaims  uint64 // number of future messages reserved for waiting consumers; see Claim
 	draining       bool   // deleted, but still has messages awaiting dead-lettering
 	messages       msgstore.Queue
+	stream         *streamState // nil unless the queue is a stream
 
 	// Derived fields.
 	policyDefinition []byte // the policy settings that act on this queue
@@ -193,7 +196,7 @@ type queue struct {
 	policies         *effectivePolicy
 	rules            queueRules
 	window           *dedupWindow // nil unless deduplication is on
-	alwaysPersistent bool         // the delivery mode is ignored, as on a quorum queue (rule 9)
+	alwaysPersistent bool         // the delivery mode is ignored, as on a quorum queue or a stream (rule 9)
 	into             bindingList
 	created          int64  // creation time in Unix ms; 0 if the queue was loaded from a snapshot
 	fixed            uint64 // cached hash of the queue's immutable fields
@@ -253,6 +256,7 @@ func newState() *state {
 		refusing:   make(map[uint64]*queue),
 		overfull:   make(map[uint64]*queue),
 		abandoned:  make(map[uint64]*queue),
+		streams:    make(map[uint64]*queue),
 		sessions:   make(map[Session]*session),
 		records:    make(map[Session]SessionRecord),
 		windows:    make(map[uint64]*dedupWindow),
@@ -308,6 +312,9 @@ func (s *state) flushDirty() {
 	for _, q := range s.touched {
 		q.touched = false
 		if !q.gone {
+			if q.stream != nil {
+				s.retain(q)
+			}
 			s.pruneQueued(q, dedupEvictBatch)
 			s.updateTotals(q)
 		}

@@ -21,7 +21,7 @@ type VhostSettings struct {
 	Description string
 	Tags        []string
 	// DefaultQueueType is the x-queue-type of queues that are declared without one: "classic",
-	// "quorum" or "" for none.
+	// "quorum", "stream" or "" for none.
 	DefaultQueueType string
 	// DelayByExchange restricts the x-delay header to x-delayed-message exchanges.
 	DelayByExchange bool
@@ -70,8 +70,8 @@ func (v VhostSettings) Check() Result {
 		return refuse(PreconditionFailed, "a vhost's description must be valid UTF-8")
 	case len(v.Tags) > MaxVhostTags:
 		return refuse(PreconditionFailed, "a vhost may have at most %d tags, not %d", MaxVhostTags, len(v.Tags))
-	case !slices.Contains([]string{"", "classic", "quorum"}, v.DefaultQueueType):
-		return refuse(PreconditionFailed, "unsupported default queue type %.40q: use classic or quorum",
+	case !slices.Contains([]string{"", "classic", "quorum", "stream"}, v.DefaultQueueType):
+		return refuse(PreconditionFailed, "unsupported default queue type %.40q: use classic, quorum or stream",
 			v.DefaultQueueType)
 	}
 	return checkTags(v.Tags)
@@ -84,6 +84,9 @@ func (s *state) applyPutVhostSettings(c *PutVhostSettings) Result {
 	}
 	if r := c.Settings.Check(); r.Code != OK {
 		return r
+	}
+	if c.Settings.DefaultQueueType == "stream" && s.featureLevel < LevelStreams {
+		return needsStreams(s.featureLevel)
 	}
 	if !v.settings.Equal(c.Settings) {
 		defer s.recordVhost(EventVhostUpdated, v)

@@ -50,14 +50,21 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 // FrameSize returns the size of the record's frame in bytes.
 func (r *Record) FrameSize() int64 {
-	size := int64(frameHeaderSize + recordHeaderSize)
-	if r.hasExtra() {
+	return FrameSize(len(r.Exchange)+len(r.RoutingKey)+len(r.Properties)+len(r.Body), r.hasExtra(), r.Came != 0)
+}
+
+// FrameSize returns the frame size of a record whose names, properties and body take content bytes.
+// extra says that it has a priority, an expiry time or deaths, and arrival that it has an arrival
+// time.
+func FrameSize(content int, extra, arrival bool) int64 {
+	size := int64(frameHeaderSize + recordHeaderSize + content)
+	if extra {
 		size += extraBytes
 	}
-	if r.Came != 0 {
+	if arrival {
 		size += arrivalBytes
 	}
-	return size + int64(len(r.Exchange)) + int64(len(r.RoutingKey)) + int64(len(r.Properties)) + int64(len(r.Body))
+	return size
 }
 
 // AppendFrame appends the record's frame to b. Exchange and RoutingKey must not exceed 65,535

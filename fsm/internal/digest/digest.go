@@ -30,6 +30,7 @@ const (
 	SeedSettings   = 0xa54ff53a5f1d36f1
 	SeedParameter  = 0x510e527fade682d1
 	SeedSession    = 0x9b05688c2b3e6c1f
+	SeedCursor     = 0x5be0cd19137e2179
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

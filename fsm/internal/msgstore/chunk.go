@@ -93,6 +93,7 @@ type chunk struct {
 	packedSlots slotSet     // positions of the slots that are encoded in packed
 	width       int         // length that slots had before the chunk was packed
 	arrived     []int64     // arrival times, negated if the queue's TTL was 0; 0 means see Queue.arrivals
+	packedTimes packedTimes // replaces arrived while the chunk is packed, if it is not nil
 	expires     []int64     // per-message expiry times; 0 means never; allocated on demand
 	soonest     int64       // no time in expires is earlier than this; 0 if no message expires
 	deferred    []int64     // earliest redelivery times; allocated on demand
@@ -118,6 +119,9 @@ func (c *chunk) occupied() slotSet { return c.live.or(c.dying) }
 // arrivedAt returns the arrival time stored for the message at position i, or 0 if none is stored.
 // The time is negated if the queue's TTL was 0 when the message arrived.
 func (c *chunk) arrivedAt(i int) int64 {
+	if c.packedTimes != nil {
+		return c.packedTimes.at(i)
+	}
 	if i >= len(c.arrived) {
 		return 0
 	}
@@ -167,7 +171,8 @@ func (c *chunk) heapBytes() uint64 {
 	if c.page != nil {
 		heap = 0
 	}
-	return chunkBytes + uint64(cap(c.slots))*uint64(unsafe.Sizeof(slot{})) + uint64(heap) + 8*uint64(cap(c.arrived)+cap(c.expires)+cap(c.deferred))
+	heap += len(c.packedTimes) + 8*(cap(c.arrived)+cap(c.expires)+cap(c.deferred))
+	return chunkBytes + uint64(cap(c.slots))*uint64(unsafe.Sizeof(slot{})) + uint64(heap)
 }
 
 // liveBetween returns the number of the chunk's live messages within r.

@@ -37,6 +37,12 @@ func (c *Content) Digest() uint64 {
 // MemorySize returns the estimated bytes of memory that the content uses.
 func (c *Content) MemorySize() uint64 { return contentBytes + uint64(len(c.Body)+len(c.Properties)) }
 
+// recordBytes returns the size of the file record of a message with this content.
+func (c *Content) recordBytes(level uint8, arrived, expires int64) uint32 {
+	return uint32(store.FrameSize(len(c.Exchange)+len(c.RoutingKey)+len(c.Properties)+len(c.Body),
+		level != 0 || expires != 0 || c.Deaths != 0, arrived != 0))
+}
+
 // copyTo sets the fields of msg that come from the content.
 func (c *Content) copyTo(msg *Message) {
 	msg.Exchange, msg.RoutingKey = c.Exchange, c.RoutingKey

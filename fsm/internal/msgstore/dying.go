@@ -71,6 +71,7 @@ func (q *Queue) RemoveDying(sequence uint64) {
 	q.version++
 	q.dying.count--
 	q.dying.bytes -= uint64(s.body)
+	q.stored -= uint64(s.length)
 	q.trackBytes(-uint64(s.body))
 	if q.dying.from == sequence {
 		q.dying.from++

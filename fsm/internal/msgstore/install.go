@@ -42,7 +42,7 @@ func (j *writeJob) install(keep bool, copied contentCopies, updates *queueUpdate
 	var ahead uint64 // bytes of messages ahead of this chunk, estimated from the average size
 	rest := j.locations
 	for _, c := range j.view.chunks {
-		near := ahead < headCacheBytes
+		near := ahead < headCacheBytes && !j.view.stream
 		ahead += uint64(c.count) * (contentBytes + j.view.bytes/max(j.view.count, 1))
 		if c.unwritten == 0 {
 			continue

@@ -33,6 +33,9 @@ func (q *Queue) pack(where int) {
 		packed := *c
 		packed.width, packed.slots = len(c.slots), nil
 		packed.pack(c.slots)
+		if packed.packedTimes = packTimes(c.arrived, c.occupied()); packed.packedTimes != nil {
+			packed.arrived = nil
+		}
 		q.replace(where, &packed)
 	}
 }
@@ -42,6 +45,9 @@ func (q *Queue) unpack(where int) {
 	c := *q.chunks[where]
 	c.slots = make([]slot, c.width)
 	c.unpack(c.slots)
+	if c.packedTimes != nil {
+		c.arrived, c.packedTimes = c.packedTimes.unpack(c.width, c.occupied()), nil
+	}
 	c.packed, c.page, c.packedSlots, c.width = nil, nil, slotSet{}, 0
 	q.replace(where, &c)
 }

@@ -22,6 +22,8 @@ type Queue struct {
 	version    uint64        // incremented by each change
 	count      uint64        // number of live messages
 	bytes      uint64        // total body size of the live messages
+	stored     uint64        // total record size of the messages, whether or not they are written yet
+	stream     bool          // see MarkStream
 	totalBytes *uint64       // body bytes of all queues that share this counter, or nil; see TrackBytes
 	dying      dying         // messages awaiting dead-lettering
 	levels     []*level      // non-default priority levels that have messages, ascending by code
@@ -206,6 +208,10 @@ func (q *Queue) place(c *chunk, sequence uint64, s slot, arrived, expires int64)
 	if position >= len(c.slots) {
 		q.extend(c, position+1)
 	}
+	if s.file == 0 {
+		s.length = s.content.recordBytes(levelCode(s.state), arrived, expires)
+	}
+	q.stored += uint64(s.length)
 	c.slots[position] = s
 	if s.state&slotDying != 0 {
 		c.dying.add(position)

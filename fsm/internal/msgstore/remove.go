@@ -103,7 +103,7 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 	if recompute {
 		q.trackBytes(-q.bytes - q.dying.bytes)
 		q.count, q.bytes, q.memory, q.unwritten, q.large, q.sum = 0, 0, 0, 0, 0, 0
-		q.claims, q.census = claims{}, Census{}
+		q.claims, q.census, q.stored = claims{}, Census{}, 0
 	}
 	kept := q.chunks[:0]
 	var cache SlotCache
@@ -169,6 +169,7 @@ func (q *Queue) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 		s := &slots[i]
 		q.count += sign
 		q.bytes += sign * uint64(s.body)
+		q.stored += sign * uint64(s.length)
 		q.trackBytes(sign * uint64(s.body))
 		q.sum += sign * contribution(s.hash, c.first()+uint64(i), s.state, c.times(i))
 		q.memory += sign * s.size()

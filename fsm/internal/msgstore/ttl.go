@@ -18,10 +18,13 @@ func (q *Queue) SetTTL(ttl int64) (changed bool) {
 }
 
 // noteArrival records that the next message arrives at time now, and returns the arrival time to
-// store with the message, negated if the queue's TTL is 0. In a queue without a TTL it returns 0
-// and records only an approximate time in q.arrivals, which costs no memory per message.
+// store with the message, negated if the queue's TTL is 0. In a queue without a TTL, other than a
+// stream, it returns 0 and records only an approximate time in q.arrivals, which costs no memory per
+// message.
 func (q *Queue) noteArrival(now int64) (arrived int64) {
 	switch {
+	case q.stream:
+		return now
 	case !q.ttl.limited:
 		q.recordArrival(now)
 		return 0

@@ -7,6 +7,7 @@ import "slices"
 type messagesView struct {
 	last, version, count, bytes, sum uint64 // count and bytes include messages awaiting dead-lettering
 	chunks                           []*chunk
+	stream                           bool
 }
 
 // view returns a point-in-time view of the queue. It copies one pointer per chunk, or nothing if
@@ -20,7 +21,7 @@ func (q *Queue) view() *messagesView {
 		q.chunks, q.index = nil, 0
 	}
 	q.viewed = &messagesView{last: q.last, version: q.version, count: q.count + q.dying.count,
-		bytes: q.bytes + q.dying.bytes, sum: q.sum,
+		bytes: q.bytes + q.dying.bytes, sum: q.sum, stream: q.stream,
 		chunks: slices.Clone(q.chunks)}
 	return q.viewed
 }

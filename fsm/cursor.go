@@ -1,0 +1,196 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/wire"
+)
+
+// MaxCursors is the maximum number of cursors of a stream.
+const MaxCursors = 1024
+
+// cursor is a named position in a stream.
+type cursor struct {
+	name    string
+	number  uint64 // changes when the cursor is reset, so that earlier consumers cannot move it
+	next    uint64 // every message below this sequence is acknowledged or was not wanted
+	updated int64  // Unix ms
+}
+
+func (c cursor) digest(queue uint64) uint64 {
+	h := digest.String(digest.Mix(digest.Mix(digest.SeedCursor, queue), c.number), c.name)
+	return digest.Mix(digest.Mix(h, c.next), uint64(c.updated))
+}
+
+// PutCursor creates a cursor of a stream at the sequence Next, or moves the existing one there. Next
+// is clamped to the retained messages. With IfMissing, an existing cursor stays unchanged.
+type PutCursor struct {
+	Queue     uint64
+	Name      string
+	Next      uint64
+	IfMissing bool
+}
+
+// AdvanceCursor moves a cursor forward to the sequence Next. It has no effect unless the cursor
+// still has the given Number. It may be part of a Transaction.
+type AdvanceCursor struct {
+	Queue        uint64
+	Name         string
+	Number, Next uint64
+}
+
+// DeleteCursor deletes a cursor. It fails with NotFound if there is none.
+type DeleteCursor struct {
+	Queue uint64
+	Name  string
+}
+
+func (PutCursor) opcode() Opcode     { return OpPutCursor }
+func (AdvanceCursor) opcode() Opcode { return OpAdvanceCursor }
+func (DeleteCursor) opcode() Opcode  { return OpDeleteCursor }
+
+func (c PutCursor) appendTo(b []byte) []byte {
+	b = wire.AppendString(wire.AppendUint(wire.AppendArray(b, 4), c.Queue), c.Name)
+	return wire.AppendBool(wire.AppendUint(b, c.Next), c.IfMissing)
+}
+
+func (c AdvanceCursor) appendTo(b []byte) []byte {
+	b = wire.AppendString(wire.AppendUint(wire.AppendArray(b, 4), c.Queue), c.Name)
+	return wire.AppendUint(wire.AppendUint(b, c.Number), c.Next)
+}
+
+func (c DeleteCursor) appendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Name)
+}
+
+func (d *decoder) decodeCursorCommand(op Opcode) Command {
+	switch op {
+	case OpPutCursor:
+		d.ExpectArray(4)
+		return &PutCursor{Queue: d.Uint(), Name: d.Str(), Next: d.Uint(), IfMissing: d.Bool()}
+	case OpAdvanceCursor:
+		d.ExpectArray(4)
+		return &AdvanceCursor{Queue: d.Uint(), Name: d.Str(), Number: d.Uint(), Next: d.Uint()}
+	}
+	d.ExpectArray(2)
+	return &DeleteCursor{Queue: d.Uint(), Name: d.Str()}
+}
+
+// CheckCursorName returns the refusal that PutCursor would get for an invalid name.
+func CheckCursorName(name string) Result {
+	switch {
+	case name == "" || len(name) > MaxNameBytes:
+		return refuse(PreconditionFailed, "a cursor's name must be 1 to %d bytes long, got %d", MaxNameBytes, len(name))
+	case !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }):
+		return refuse(PreconditionFailed, "a cursor's name must be valid UTF-8 without control characters")
+	case name == "." || name == "..": // no URL could name it
+		return refuse(PreconditionFailed, "a cursor's name must not be '%s'", name)
+	}
+	return Result{}
+}
+
+// storeCursor adds a cursor to a stream, or replaces the one of the same name.
+func (s *state) storeCursor(q *queue, c cursor) {
+	if old, ok := q.stream.cursors[c.name]; ok {
+		s.sum -= old.digest(q.number)
+	}
+	q.stream.cursors[c.name] = c
+	s.sum += c.digest(q.number)
+}
+
+func noStream(number uint64) Result {
+	return refuse(NotFound, "no stream with number %d: it was deleted", number)
+}
+
+func (s *state) applyPutCursor(c *PutCursor) Result {
+	q := s.streams[c.Queue]
+	if q == nil {
+		return noStream(c.Queue)
+	}
+	if r := CheckCursorName(c.Name); r.Code != OK {
+		return r
+	}
+	_, exists := q.stream.cursors[c.Name]
+	switch {
+	case exists && c.IfMissing:
+		return Result{}
+	case !exists && len(q.stream.cursors) >= MaxCursors:
+		return refuse(PreconditionFailed, "cannot create cursor '%s': stream '%s' in vhost '%s' has reached the "+
+			"limit of %d cursors", c.Name, q.name, q.vhost.name, MaxCursors)
+	}
+	s.storeCursor(q, cursor{name: strings.Clone(c.Name), number: s.nextNumber(), updated: s.clock,
+		next: min(max(c.Next, q.firstRetained()), q.messages.NextSequence())})
+	return Result{Created: !exists}
+}
+
+func (s *state) applyAdvanceCursor(c *AdvanceCursor) {
+	q := s.streams[c.Queue]
+	if q == nil {
+		return
+	}
+	next := min(c.Next, q.messages.NextSequence())
+	if now, ok := q.stream.cursors[c.Name]; ok && now.number == c.Number && next > now.next {
+		now.next, now.updated = next, s.clock
+		s.storeCursor(q, now)
+	}
+}
+
+func (s *state) applyDeleteCursor(c *DeleteCursor) Result {
+	q := s.streams[c.Queue]
+	if q == nil {
+		return noStream(c.Queue)
+	}
+	old, ok := q.stream.cursors[c.Name]
+	if !ok {
+		return refuse(NotFound, "no cursor '%s' of stream '%s' in vhost '%s'", c.Name, q.name, q.vhost.name)
+	}
+	s.sum -= old.digest(q.number)
+	delete(q.stream.cursors, c.Name)
+	return Result{}
+}
+
+// CursorInfo describes a cursor of a stream.
+type CursorInfo struct {
+	Name    string
+	Number  uint64 // see AdvanceCursor
+	Next    uint64 // sequence at which a consumer resumes, unless retention has removed it
+	Lag     uint64 // retained messages from Next on
+	Missed  uint64 // messages from Next on that retention has removed
+	Oldest  int64  // arrival of the first of the Lag messages in Unix ms; 0 if there is none
+	Updated int64  // when the cursor last moved, in Unix ms
+}
+
+func (c cursor) info(q *queue) CursorInfo {
+	from := max(c.next, q.firstRetained())
+	oldest, _ := q.messages.Next(from)
+	return CursorInfo{Name: c.name, Number: c.number, Next: c.next, Missed: from - c.next, Updated: c.updated,
+		Lag: min(q.messages.NextSequence()-from, q.messages.Len()), Oldest: q.messages.ArrivalOf(oldest)}
+}
+
+// Cursor looks up a cursor of a stream.
+func (m *Machine) Cursor(stream uint64, name string) (CursorInfo, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.stream(stream); q != nil {
+		if c, ok := q.stream.cursors[name]; ok {
+			return c.info(q), true
+		}
+	}
+	return CursorInfo{}, false
+}
+
+// Cursors returns the cursors of a stream, sorted by name.
+func (m *Machine) Cursors(stream uint64) (list []CursorInfo) {
+	m.mu.RLock()
+	if q := m.stream(stream); q != nil {
+		for _, c := range q.stream.cursors {
+			list = append(list, c.info(q))
+		}
+	}
+	m.mu.RUnlock()
+	slices.SortFunc(list, func(a, b CursorInfo) int { return strings.Compare(a.Name, b.Name) })
+	return list
+}

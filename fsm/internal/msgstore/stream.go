@@ -1,0 +1,64 @@
+package msgstore
+
+import "sort"
+
+// MarkStream makes the queue a stream, whose messages are read repeatedly and removed only from the
+// head. Each new message stores its exact arrival time. The head is not kept in memory, because
+// most readers are at the tail.
+func (q *Queue) MarkStream() { q.stream, q.viewed = true, nil }
+
+// StoredBytes returns the size of the messages' file records, including those not written yet. It
+// is the same on every node.
+func (q *Queue) StoredBytes() uint64 { return q.stored }
+
+// ArrivalOf returns the arrival time of a stream's message, or 0 if the message is not live.
+func (q *Queue) ArrivalOf(sequence uint64) int64 {
+	where, position, ok := q.at(sequence)
+	if !ok {
+		return 0
+	}
+	return q.chunks[where].arrivedAt(position)
+}
+
+// SeekTime returns the first message of a stream that arrived at or after a time, or NextSequence if
+// there is none. It takes logarithmic time and reads no file.
+func (q *Queue) SeekTime(at int64) uint64 {
+	where := sort.Search(len(q.chunks), func(i int) bool {
+		last := q.chunks[i].live.last()
+		return last < 0 || q.chunks[i].arrivedAt(last) >= at
+	})
+	if where < len(q.chunks) {
+		c := q.chunks[where]
+		for i := c.from(0); i >= 0; i = c.after(i) {
+			if c.arrivedAt(i) >= at {
+				return c.first() + uint64(i)
+			}
+		}
+	}
+	return q.NextSequence()
+}
+
+// Exceeds reports whether TrimTo would remove a message.
+func (q *Queue) Exceeds(bytes uint64) bool { return q.stored > bytes && q.count > 1 }
+
+// TrimTo removes up to limit of a stream's oldest messages, until StoredBytes is at most bytes, and
+// returns their number. It keeps the newest message whatever its size.
+func (q *Queue) TrimTo(bytes, limit uint64) uint64 {
+	if !q.Exceeds(bytes) {
+		return 0
+	}
+	var cache SlotCache
+	var upto uint64
+	stored, left := q.stored, min(limit, q.count-1)
+	for _, c := range q.chunks {
+		if stored <= bytes || left == 0 {
+			break
+		}
+		slots := cache.slots(c)
+		for i := c.from(0); i >= 0 && stored > bytes && left > 0; i = c.after(i) {
+			stored, left, upto = stored-uint64(slots[i].length), left-1, c.first()+uint64(i)
+		}
+	}
+	first, _ := q.First()
+	return q.RemoveRuns(NormalizeRuns([]Run{{first, upto}}))
+}

@@ -1,0 +1,149 @@
+package fsm
+
+import "github.com/warrenmq/warren/fsm/internal/msgstore"
+
+// A stream is a queue whose messages stay when they are acknowledged. Only retention removes them,
+// oldest first. Clients see a message's sequence minus one as its offset.
+
+// LevelStreams is the feature level from which a queue can be a stream.
+const LevelStreams = 7
+
+// streamState is what a stream has in addition to a queue.
+type streamState struct {
+	cursors map[string]cursor // by name
+
+	appended uint64 // scratch: messages that the current entry added
+}
+
+// initStream makes a queue that is being inserted a stream.
+func (s *state) initStream(q *queue) {
+	q.stream = &streamState{cursors: map[string]cursor{}}
+	q.messages.MarkStream()
+	s.streams[q.number] = q
+}
+
+// forgetStream drops the cursors of a deleted stream.
+func (s *state) forgetStream(q *queue) {
+	for _, c := range q.stream.cursors {
+		s.sum -= c.digest(q.number)
+	}
+	delete(s.streams, q.number)
+}
+
+// notForStreams refuses a command that would remove messages from a stream.
+func notForStreams(q *queue) Result {
+	return refuse(PreconditionFailed, "queue '%s' in vhost '%s' is a stream, from which only retention removes messages",
+		q.name, q.vhost.name)
+}
+
+// minTrimmed is how many messages an entry may remove from each stream that it modified, in addition
+// to twice the number that it appended. Trim commands remove the rest.
+const minTrimmed = 256
+
+// retain enforces a stream's size limit at the end of an entry.
+func (s *state) retain(q *queue) {
+	s.trimStream(q, 2*q.stream.appended+minTrimmed)
+	q.stream.appended = 0
+}
+
+// trimStream removes up to limit messages from a stream that exceeds its size limit, and returns
+// their number.
+func (s *state) trimStream(q *queue, limit uint64) (removed uint64) {
+	if q.rules.retainBytes >= 0 {
+		removed = q.messages.TrimTo(uint64(q.rules.retainBytes), limit)
+		s.trimmed += removed
+	}
+	s.noteStreamSize(q)
+	return removed
+}
+
+// noteStreamSize lists a stream in s.overfull while it exceeds its size limit.
+func (s *state) noteStreamSize(q *queue) {
+	if q.rules.retainBytes >= 0 && q.messages.Exceeds(uint64(q.rules.retainBytes)) {
+		s.overfull[q.number], s.entry.overfull = q, true
+	} else {
+		delete(s.overfull, q.number)
+	}
+}
+
+// firstRetained returns the sequence of the first message, or the next one if there is none.
+func (q *queue) firstRetained() uint64 {
+	if first, ok := q.messages.First(); ok {
+		return first
+	}
+	return q.messages.NextSequence()
+}
+
+// Stream reports whether the queue was declared with x-queue-type stream.
+func (q *QueueInfo) Stream() bool {
+	f := q.argument("x-queue-type")
+	return f != nil && string(f.Value) == "stream"
+}
+
+// StreamInfo describes the messages that a stream retains.
+type StreamInfo struct {
+	First, Next         uint64 // sequences of the first and the next message; equal if there is none
+	Messages            uint64
+	FirstTime, LastTime int64  // arrival of the oldest and the newest message in Unix ms; 0 if empty
+	StoredBytes         uint64 // size of the messages on disk, which MaxBytes limits
+	MaxAge              int64  // in ms; -1 for no limit
+	MaxBytes            int64  // -1 for no limit
+	Cursors             int
+}
+
+// stream returns the stream with the given number, or nil. The caller holds mu.
+func (m *Machine) stream(number uint64) *queue { return m.state.streams[number] }
+
+// Stream describes a stream in constant time. ok is false if there is no such stream.
+func (m *Machine) Stream(number uint64) (info StreamInfo, ok bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q := m.stream(number)
+	if q == nil {
+		return info, false
+	}
+	first := q.firstRetained()
+	return StreamInfo{First: first, Next: q.messages.NextSequence(), Messages: q.messages.Len(),
+		FirstTime: q.messages.ArrivalOf(first), LastTime: q.messages.ArrivalOf(q.messages.Last()),
+		StoredBytes: q.messages.StoredBytes(), MaxAge: q.rules.ttl, MaxBytes: q.rules.retainBytes,
+		Cursors: len(q.stream.cursors)}, true
+}
+
+// SeekStream returns the sequence of a stream's first message that arrived at or after a time in
+// Unix ms, or of its next message if there is none. It reads no file. It returns 0 if there is no
+// such stream.
+func (m *Machine) SeekStream(number uint64, at int64) uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.stream(number); q != nil {
+		return q.messages.SeekTime(at)
+	}
+	return 0
+}
+
+// StreamRead is the result of ReadStream.
+type StreamRead struct {
+	Messages []Message
+	First    uint64 // see StreamInfo; 0 if the stream does not exist
+	Behind   uint64 // sequences after Messages that the stream has assigned
+	// Oversized is the body size of the next message if that alone exceeds the limit of the read.
+	// Messages is then empty.
+	Oversized int
+}
+
+// ReadStream is like Read into an empty slice, but never reads more than the given bytes of bodies.
+func (m *Machine) ReadStream(number, from uint64, count, bytes int, into []Message) (r StreamRead, err error) {
+	list := func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead) {
+		out, next, loads := q.messages.List(from, count, max(bytes, 1), into)
+		r.First, r.Behind, r.Oversized = q.firstRetained(), q.messages.NextSequence()-min(next, q.messages.NextSequence()), 0
+		if len(out) == 1 {
+			if size := q.messages.BodySize(out[0].Sequence); size > bytes {
+				out[0], r.Oversized = msgstore.Message{}, size
+				return into, from, nil
+			}
+		}
+		return out, next, loads
+	}
+	r.Messages, _, err = m.read(number, from, into[:0], list)
+	return r, err
+}

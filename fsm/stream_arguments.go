@@ -1,0 +1,100 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// intervalUnits holds the length in ms of each unit of RabbitMQ's intervals.
+var intervalUnits = map[byte]int64{'s': 1000, 'm': 60_000, 'h': 3_600_000, 'D': 86_400_000,
+	'M': 30 * 86_400_000, 'Y': 365 * 86_400_000}
+
+// ParseInterval returns the length in ms of a value of x-max-age: a positive whole number followed
+// by Y, M, D, h, m or s. Intervals above ten years count as ten years.
+func ParseInterval(text string) (ms int64, ok bool) {
+	if text == "" {
+		return 0, false
+	}
+	var n int64
+	for _, digit := range []byte(text[:len(text)-1]) {
+		if digit < '0' || digit > '9' {
+			return 0, false
+		}
+		n = min(10*n+int64(digit-'0'), maxPeriod)
+	}
+	unit := intervalUnits[text[len(text)-1]]
+	if n == 0 || unit == 0 {
+		return 0, false
+	}
+	return min(min(n, maxPeriod/unit+1)*unit, maxPeriod), true
+}
+
+// intervalOf returns the ms of an interval setting, or -1 if f is nil or invalid.
+func intervalOf(f *table.Field) int64 {
+	if f != nil && f.Tag == 'S' {
+		if ms, ok := ParseInterval(string(f.Value)); ok {
+			return ms
+		}
+	}
+	return -1
+}
+
+func isInterval(f *table.Field) bool { return intervalOf(f) > 0 }
+
+func checkMaxAge(f *table.Field, all []table.Field) string {
+	if f.Tag == 'S' && !isInterval(f) {
+		return "invalid_max_age"
+	}
+	return anyText(f, all)
+}
+
+// RabbitMQ's bounds for two arguments that have no effect in Warren.
+const (
+	maxSegmentBytes                = 3_000_000_000
+	minFilterBytes, maxFilterBytes = 16, 255
+)
+
+// checkStreamArguments validates what RabbitMQ checks only for a new stream, with its error texts.
+func checkStreamArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
+	if f := table.Find(fields, "x-initial-cluster-size"); f != nil {
+		if reason := integerIn(1, unlimited)(f, fields); reason != "" {
+			return invalidForQueue("arg", f.Name, c, v, ": "+reason)
+		}
+	}
+	if f := table.Find(fields, "x-stream-max-segment-size-bytes"); f != nil && !isIntegerIn(0, maxSegmentBytes)(f) {
+		return refuse(PreconditionFailed, "Exceeded max value for %s", f.Name)
+	}
+	if f := table.Find(fields, "x-stream-filter-size-bytes"); f != nil && !isIntegerIn(minFilterBytes, maxFilterBytes)(f) {
+		return refuse(PreconditionFailed, "Invalid value for  %s", f.Name)
+	}
+	return Result{}
+}
+
+func needsStreams(level uint16) Result {
+	return refuse(PreconditionFailed, "streams need feature level %d, but the cluster is at level %d: upgrade "+
+		"every node and unset --max-feature-level", LevelStreams, level)
+}
+
+// streamRules returns the rules of a stream. If both an argument and the policy set a retention
+// limit, the smaller one applies.
+func (s *settings) streamRules() queueRules {
+	age, byPolicy := intervalOf(table.Find(s.arguments, "x-max-age")), intervalOf(s.fromPolicy("x-max-age"))
+	if age < 0 || byPolicy > 0 && byPolicy < age {
+		age = byPolicy
+	}
+	return queueRules{ttl: age, retainBytes: s.integer("x-max-length-bytes"), expires: -1, deliveryLimit: -1,
+		limits: limits{length: -1, bytes: -1}}
+}
+
+// forStream returns the policy settings that are meant for streams.
+func (all policySettings) forStream() (kept policySettings) {
+	for _, f := range all.fields {
+		if slices.Contains([]string{"max-age", "max-length-bytes", "consumer-timeout", "initial-cluster-size",
+			"queue-leader-locator"}, f.Name) || strings.HasPrefix(f.Name, "stream-") || strings.Contains(f.Name, "deduplication") {
+			kept.definition, kept.fields = f.Append(kept.definition), append(kept.fields, f)
+		}
+	}
+	return kept
+}
