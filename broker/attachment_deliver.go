@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -107,6 +108,10 @@ func (ch *Channel) settleRuns(kind fsm.SettleKind, runs []fsm.Run, auto bool) {
 	}
 	for i := range t.list {
 		p := &t.list[i]
-		p.dispatcher.Settle(ch.session.submissions, kind, nil, p.sequences()...)
+		var later []*dispatch.Consumer
+		if !releasesCreditEarly(kind) {
+			later = p.consumers()
+		}
+		p.settler.Settle(ch.session.submissions, kind, later, p.sequences()...)
 	}
 }

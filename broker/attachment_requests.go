@@ -226,7 +226,7 @@ func (a *attachment) get(ctx context.Context, ch *Channel, r *link.Request) (*li
 // dispatcher's lock, which orders the stamps of a queue.
 func (c *consumer) subscription() *link.Subscription {
 	q := c.Dispatcher.Queue()
-	return &link.Subscription{ID: c.id, Number: q.Number, Prefetch: c.Prefetch,
+	return &link.Subscription{ID: c.id, Number: q.Number, Prefetch: c.Prefetch, Stream: streamState(c.Reader),
 		Stamp: c.channel.session.leadership.links.nextStamp(),
 		Consumer: link.Consumer{Queue: q.Name, Tag: c.tag, AutoAck: c.AutoAck, Exclusive: c.Exclusive,
 			Priority: c.Priority, Timeout: c.timeout, Arguments: c.arguments}}

@@ -126,6 +126,9 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 	if err != nil {
 		return false, err
 	}
+	if d.IsStream() {
+		return false, notForStreams("basic.get", d)
+	}
 	if d.SingleActive() && d.Quorum() {
 		return false, errorf(fsm.ResourceLocked,
 			"RESOURCE_LOCKED - cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by quorum queues with single active consumer",
@@ -227,7 +230,7 @@ func (ch *Channel) Close() {
 	// Requeue the deliveries before removing the consumers. The next single active consumer then
 	// waits for the requeues, which preserves message order.
 	for _, t := range requeued.list {
-		t.dispatcher.Settle(ch.session.submissions, fsm.Return, nil, t.sequences()...)
+		t.settler.Settle(ch.session.submissions, fsm.Return, nil, t.sequences()...)
 	}
 	for _, c := range consumers {
 		ch.session.leave(c)

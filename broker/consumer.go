@@ -20,7 +20,9 @@ type Consumer struct {
 	Exclusive bool
 	Priority  int64         // the highest-priority consumer with credit gets each message
 	Timeout   time.Duration // acknowledgement timeout; 0 uses the queue's or the broker's
-	Arguments []byte        // shown in listings only; a field table without its length prefix
+	// Arguments is a field table without its length prefix. Consume reads only those that start with
+	// x-stream-; listings show all.
+	Arguments []byte
 }
 
 // ReadArguments sets Priority and Timeout from x-priority and x-consumer-timeout in Arguments.
@@ -131,6 +133,10 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if err != nil {
 		return err
 	}
+	options, err := ch.streamOptions(d, &want)
+	if err != nil {
+		return err
+	}
 	if err := ch.session.deliverPublished(ctx, d); err != nil {
 		return err
 	}
@@ -145,7 +151,12 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if err != nil {
 		return err
 	}
-	if err := d.Join(ctx, &c.Consumer, func() { started(c) }); err != nil {
+	if d.IsStream() {
+		err = d.JoinStream(ctx, &c.Consumer, options, ch.session.submissions, func() { started(c) })
+	} else {
+		err = d.Join(ctx, &c.Consumer, func() { started(c) })
+	}
+	if err != nil {
 		ch.mu.Lock()
 		ch.removeConsumer(c)
 		ch.mu.Unlock()
@@ -167,8 +178,9 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 // newConsumer returns a consumer without a prefetch count or timeout.
 func (ch *Channel) newConsumer(d *dispatch.Dispatcher, want Consumer, id uint64) *consumer {
 	c := &consumer{
-		Consumer: dispatch.Consumer{Dispatcher: d, AutoAck: want.AutoAck, Exclusive: want.Exclusive,
-			Priority: want.Priority, RemoteAck: want.AutoAck && ch.session.attachment != nil},
+		Consumer: dispatch.Consumer{Dispatcher: d, AutoAck: want.AutoAck,
+			Exclusive: want.Exclusive && !d.IsStream(), // RabbitMQ's streams ignore the flag
+			Priority:  want.Priority, RemoteAck: want.AutoAck && ch.session.attachment != nil},
 		id:        id,
 		tag:       want.Tag,
 		channel:   ch,
@@ -348,7 +360,7 @@ func (ch *Channel) expire(now time.Duration) {
 	// Requeue the deliveries before removing the consumers. The next single active consumer then
 	// waits for the requeues, which preserves message order.
 	for _, t := range late.list {
-		t.dispatcher.Settle(ch.session.submissions, fsm.Return, t.consumers(), t.sequences()...)
+		t.settler.Settle(ch.session.submissions, fsm.Return, t.consumers(), t.sequences()...)
 	}
 	for _, c := range gone {
 		ch.session.leave(c)

@@ -129,6 +129,7 @@ func newLeadership(b *Broker, term uint64) *leadership {
 		System:           l.system,
 		Claims:           l.proposer.NewPriorityQueue(),
 		Consumers:        &b.stats.consumers,
+		Missed:           &b.stats.streamMissed,
 		Began:            l.began,
 		Ended:            l.context.Done(),
 		NotLeader:        errNotLeader,

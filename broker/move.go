@@ -86,6 +86,10 @@ func (s *Session) move(ctx context.Context, m Move) (*Moved, error) {
 	if err != nil {
 		return nil, err
 	}
+	if d.IsStream() {
+		return nil, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - queue '%s' in vhost '%s' is a stream, from "+
+			"which only retention removes messages", info.Name, info.Vhost)
+	}
 	mv := &moveStep{Move: m, session: s, dispatcher: d, number: info.Number,
 		targets: map[string]uint64{}, deadline: time.Now().Add(maxStepTime)}
 	if err := mv.resolveTarget(info); err != nil {

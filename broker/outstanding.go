@@ -36,6 +36,14 @@ type unacked struct {
 	since time.Duration
 }
 
+// settler returns what settles the delivery.
+func (u *unacked) settler() dispatch.Settler {
+	if c := u.consumer; c != nil && c.Reader != nil {
+		return c.Reader
+	}
+	return u.dispatcher
+}
+
 // outstandingSlack is the number of tombstones allowed beyond the number of live entries.
 const outstandingSlack = 64
 

@@ -31,6 +31,7 @@ type adoptedConsumer struct {
 	queue    *adoptedQueue
 	stamp    link.Stamp
 	timedOut bool // the previous leader requeued one of its deliveries
+	gone     bool // its cursor was reset or deleted, or its queue is being deleted
 }
 
 // adopt gives the sessions their channels, and the dispatchers their consumers and deliveries. It
@@ -62,7 +63,7 @@ func (l *leadership) rejoin(sessions []resumed) {
 		case errors.Is(err, dispatch.ErrExclusive):
 			s.end(reasonLate)
 		case err != nil:
-			c.queue.deleted = true
+			c.gone = true
 		default:
 			s.attachment.event(&link.Event{Kind: link.Restamped, Channel: c.channel.ID, Number: c.id,
 				Stamp: l.links.nextStamp()})
@@ -96,7 +97,7 @@ func (t *adoption) finish(sessions []resumed) {
 		c.joined = true
 		ch.mu.Unlock()
 		switch {
-		case c.queue.deleted:
+		case c.queue.deleted || c.gone:
 			ch.cancelConsumer(c.consumer, Cancellation{Cause: QueueGone})
 		case !ch.session.access().Allows(auth.Read, c.Dispatcher.Queue().Name):
 			ch.revoke(c.consumer, true)
@@ -131,9 +132,7 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 	s.mu.Unlock()
 	a.channels[ch.ID] = &attachedChannel{Channel: ch, refused: state.Refused}
 	ch.configure(&state.Settings)
-	for i := range state.Consumers { // create the dispatchers before taking the channel's lock
-		t.queue(state.Consumers[i].Number)
-	}
+	resumed := t.resumeConsumers(ch, state)
 	counts := t.deliveryCounts(state.Holdings)
 
 	ch.mu.Lock()
@@ -144,8 +143,9 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 		l.replies.put(state.ReplyAddress, ch)
 	}
 	consumers := make(map[uint64]*consumer, len(state.Consumers))
-	for i := range state.Consumers {
-		consumers[state.Consumers[i].ID] = t.addConsumer(ch, &state.Consumers[i])
+	for i := range resumed {
+		consumers[resumed[i].id] = resumed[i].consumer
+		resumed[i].addTo(ch, &state.Consumers[i])
 	}
 	var expired []uint64
 	timedOut := map[uint64]bool{}
@@ -169,36 +169,34 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 			holding.Consumer = &c.Consumer
 			c.UseCredit()
 		}
-		if counts[i] >= 0 {
+		if counts[i] >= 0 && !q.dispatcher.IsStream() {
 			q.held = append(q.held, holding)
 		}
 	}
 	a.expired(ch.ID, expired)
-	for _, sub := range state.Consumers {
-		if timedOut[sub.ID] {
-			ch.window.Remove(&consumers[sub.ID].Consumer)
+	for i, c := range resumed {
+		if c.timedOut = timedOut[c.id]; c.timedOut {
+			ch.window.Remove(&c.Consumer)
 		}
-		if !sub.Retired {
-			t.consumers = append(t.consumers, adoptedConsumer{consumers[sub.ID], t.queues[sub.Number], sub.Stamp, timedOut[sub.ID]})
+		if !state.Consumers[i].Retired {
+			t.consumers = append(t.consumers, c)
 		}
 	}
 }
 
-// addConsumer recreates a consumer. One that is leaving or retired receives nothing. The caller holds
-// the channel's mu.
-func (t *adoption) addConsumer(ch *Channel, sub *link.Subscription) *consumer {
-	c := ch.newConsumer(t.queues[sub.Number].dispatcher, Consumer(sub.Consumer), sub.ID)
+// addTo adds the consumer to its channel. One that is leaving, retired or gone receives nothing. The
+// caller holds the channel's mu.
+func (c *adoptedConsumer) addTo(ch *Channel, sub *link.Subscription) {
 	c.Prefetch, c.timeout = sub.Prefetch, sub.Consumer.Timeout
 	if sub.Retired {
 		ch.window.Add(&c.Consumer)
 		ch.noteTimeout(c.timeout)
 	} else {
-		ch.addConsumer(c)
+		ch.addConsumer(c.consumer)
 	}
-	if sub.Retired || sub.Leaving || !ch.session.access().Allows(auth.Read, sub.Consumer.Queue) {
+	if sub.Retired || sub.Leaving || c.gone || !ch.session.access().Allows(auth.Read, sub.Consumer.Queue) {
 		ch.window.Remove(&c.Consumer)
 	}
-	return c
 }
 
 // deliveryCounts returns the current delivery count of each holding's message, or -1 if it is gone.

@@ -13,10 +13,11 @@ import (
 // Range is an inclusive range of delivery tags.
 type Range struct{ From, To uint64 }
 
-// queueDeliveries holds deliveries of one queue that were removed from a channel's outstanding
-// list.
+// queueDeliveries holds deliveries of one queue, or of one consumer of a stream, that were removed
+// from a channel's outstanding list.
 type queueDeliveries struct {
 	dispatcher *dispatch.Dispatcher
+	settler    dispatch.Settler
 	entries    []entry
 	numbers    []uint64 // scratch space for sequences
 }
@@ -44,7 +45,7 @@ func (t *queueDeliveries) consumers() []*dispatch.Consumer {
 // deliverySet holds deliveries grouped by queue.
 type deliverySet struct {
 	list  []queueDeliveries
-	at    map[*dispatch.Dispatcher]int // index into list; nil while list has at most one element
+	at    map[dispatch.Settler]int // index into list; nil while list has at most one element
 	n     int
 	spare queueDeliveries // recycled memory for the first element
 }
@@ -69,28 +70,28 @@ func (t *deliverySet) recycle() {
 }
 
 // addQueue appends an empty element for a queue.
-func (t *deliverySet) addQueue(d *dispatch.Dispatcher) {
-	t.spare.dispatcher = d
+func (t *deliverySet) addQueue(d *dispatch.Dispatcher, settler dispatch.Settler) {
+	t.spare.dispatcher, t.spare.settler = d, settler
 	t.list = append(t.list, t.spare)
 	t.spare = queueDeliveries{}
 }
 
 func (t *deliverySet) add(e entry) {
 	t.n++
-	last := len(t.list) - 1
-	if last >= 0 && t.list[last].dispatcher == e.dispatcher {
+	last, settler := len(t.list)-1, e.settler()
+	if last >= 0 && t.list[last].settler == settler {
 		t.list[last].entries = append(t.list[last].entries, e)
 		return
 	}
 	if last == 0 {
-		t.at = map[*dispatch.Dispatcher]int{t.list[0].dispatcher: 0}
+		t.at = map[dispatch.Settler]int{t.list[0].settler: 0}
 	}
-	i, known := t.at[e.dispatcher]
+	i, known := t.at[settler]
 	if !known {
 		i = len(t.list)
-		t.addQueue(e.dispatcher)
+		t.addQueue(e.dispatcher, settler)
 		if t.at != nil {
-			t.at[e.dispatcher] = i
+			t.at[settler] = i
 		}
 	}
 	t.list[i].entries = append(t.list[i].entries, e)
@@ -217,7 +218,11 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 	}
 	ch.window.UnlockAndClaim()
 	ch.countSettled(kind, found.dispatcher, 1)
-	found.dispatcher.Settle(ch.session.submissions, kind, later, found.sequence)
+	if c := found.consumer; c != nil && c.Reader != nil { // not through Settler, whose arguments escape
+		c.Reader.Settle(ch.session.submissions, kind, later, found.sequence)
+	} else {
+		found.dispatcher.Settle(ch.session.submissions, kind, later, found.sequence)
+	}
 	return nil
 }
 
@@ -231,7 +236,7 @@ func (ch *Channel) settle(kind fsm.SettleKind, t *deliverySet) {
 		if !releasesCreditEarly(kind) {
 			later = p.consumers()
 		}
-		p.dispatcher.Settle(ch.session.submissions, kind, later, p.sequences()...)
+		p.settler.Settle(ch.session.submissions, kind, later, p.sequences()...)
 	}
 }
 
@@ -284,7 +289,7 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 		if !releasesCreditEarly(kind) {
 			later = p.consumers()
 		}
-		if err := p.dispatcher.SettleAndNotify(ch.session.submissions, kind, p.sequences(), later,
+		if err := p.settler.SettleAndNotify(ch.session.submissions, kind, p.sequences(), later,
 			finished); err != nil {
 			e := AsError(err)
 			finished(fsm.Result{Code: e.Code, Message: e.Message})

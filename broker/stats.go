@@ -34,6 +34,9 @@ type Stats struct {
 	RepliesDropped                        uint64
 	EventsDropped                         uint64 // events that did not fit in the leader's buffer
 	ConnectionsOpened, ConnectionsRefused uint64
+	// StreamMissed counts the messages that retention removed before a stream's consumer read them,
+	// once for each consumer.
+	StreamMissed uint64
 
 	Resumable ResumableStats
 
@@ -72,7 +75,7 @@ func snapshot(h *latency.Histogram) Histogram {
 type counters struct {
 	connections, channels, consumers               atomic.Int64
 	publishes, returned, repliesDropped            atomic.Uint64
-	eventsDropped                                  atomic.Uint64
+	eventsDropped, streamMissed                    atomic.Uint64
 	deliveries, redeliveries, acks, nacks          atomic.Uint64
 	refused, connectionsOpened, connectionsRefused atomic.Uint64
 	apply                                          latency.Histogram
@@ -105,6 +108,7 @@ func (b *Broker) Stats() Stats {
 		ConnectionsOpened: c.connectionsOpened.Load(), ConnectionsRefused: c.connectionsRefused.Load(),
 		RepliesDropped: c.repliesDropped.Load(),
 		EventsDropped:  c.eventsDropped.Load(),
+		StreamMissed:   c.streamMissed.Load(),
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
 	s.Blocked = b.flow.Blocked()

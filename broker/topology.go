@@ -257,6 +257,9 @@ func (s *Session) Purge(ctx context.Context, name string) (_ uint64, err error) 
 	if err != nil {
 		return 0, err
 	}
+	if d.IsStream() {
+		return 0, notForStreams("queue.purge", d)
+	}
 	if err := d.Flush(ctx); err != nil {
 		return 0, err
 	}

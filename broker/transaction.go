@@ -187,7 +187,30 @@ func (ch *Channel) collect(t *transaction, operations []Operation) error {
 					Properties: o.Properties, Body: o.Body, Upload: o.Upload, Session: s.ID})
 		}
 	}
+	t.advanceCursors()
 	return nil
+}
+
+// advanceCursors appends a command for each cursor whose deliveries the transaction acknowledges or
+// rejects. The settle commands of a stream have no effect.
+func (t *transaction) advanceCursors() {
+	var finished deliverySet
+	for i := range t.settled {
+		for _, p := range t.settled[i].list {
+			if t.kinds[i] != fsm.Return && p.dispatcher.IsStream() {
+				for _, e := range p.entries {
+					finished.add(e)
+				}
+			}
+		}
+	}
+	for _, p := range finished.list {
+		if r, ok := p.settler.(*dispatch.StreamReader); ok {
+			if c := r.AdvanceAfter(p.sequences()); c != nil {
+				t.command.Operations = append(t.command.Operations, c)
+			}
+		}
+	}
 }
 
 func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
@@ -204,7 +227,7 @@ func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
 	t.settled, t.kinds = append(t.settled, selected), append(t.kinds, o.Kind)
 	for i := range selected.list {
 		p := &selected.list[i]
-		p.dispatcher.TrackRequeue(o.Kind, p.sequences(), 1)
+		p.settler.TrackRequeue(o.Kind, p.sequences(), 1)
 		t.command.Operations = append(t.command.Operations,
 			&fsm.Settle{Queue: p.dispatcher.Queue().Number, Kind: o.Kind, Runs: dispatch.ToRuns(p.sequences())})
 	}
@@ -222,7 +245,7 @@ func (ch *Channel) finishCommit(t *transaction) {
 	for i := range t.settled {
 		for _, p := range t.settled[i].list {
 			ch.countSettled(t.kinds[i], p.dispatcher, len(p.entries))
-			p.dispatcher.Settled(t.kinds[i], p.sequences(), p.consumers())
+			p.settler.Settled(t.kinds[i], p.sequences(), p.consumers())
 			if p.dispatcher.IsLimited() {
 				// Claim messages for the credit that Settled released. Settled may run
 				// asynchronously, but has finished by now, because IsLimited takes the dispatcher's
@@ -241,7 +264,7 @@ func (ch *Channel) restore(t *transaction) {
 	var all []entry
 	for i := range t.settled {
 		for _, p := range t.settled[i].list {
-			p.dispatcher.TrackRequeue(t.kinds[i], p.sequences(), -1)
+			p.settler.TrackRequeue(t.kinds[i], p.sequences(), -1)
 			all = append(all, p.entries...)
 		}
 	}
@@ -254,7 +277,7 @@ func (ch *Channel) restore(t *transaction) {
 	for i := range t.settled {
 		for _, p := range t.settled[i].list {
 			if closed {
-				p.dispatcher.Settle(ch.session.submissions, fsm.Return, nil, p.sequences()...)
+				p.settler.Settle(ch.session.submissions, fsm.Return, nil, p.sequences()...)
 			}
 		}
 	}

@@ -65,7 +65,7 @@ func (d *Dispatcher) Adopt(consumers []*Consumer, held []Holding) {
 	if len(consumers) > 0 {
 		d.env.Consumers.Add(int64(len(consumers)))
 		d.announce()
-		d.startLoop()
+		d.startDeliveries(consumers...)
 	}
 }
 
@@ -83,7 +83,7 @@ func (d *Dispatcher) Rejoin(c *Consumer) error {
 	}
 	d.enlist(c)
 	d.env.Consumers.Add(1)
-	d.startLoop()
+	d.startDeliveries(c)
 	return nil
 }
 

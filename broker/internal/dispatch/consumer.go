@@ -26,7 +26,8 @@ type Sink interface {
 type Consumer struct {
 	Sink       Sink
 	Dispatcher *Dispatcher
-	AutoAck    bool // the dispatcher acknowledges each delivery itself
+	Reader     *StreamReader // nil unless the queue is a stream; set by JoinStream or ResumeReader
+	AutoAck    bool          // the dispatcher acknowledges each delivery itself
 	// RemoteAck, with AutoAck, leaves the acknowledgement to the caller, which settles each delivery
 	// like any other. The deliveries still use no credit.
 	RemoteAck bool
@@ -104,7 +105,11 @@ func (c *Consumer) unpark() {
 		c.parked.Store(false)
 		c.block.countUnparked(1)
 	}
-	c.Dispatcher.Wake()
+	if c.Reader != nil {
+		c.Reader.wake()
+	} else {
+		c.Dispatcher.Wake()
+	}
 }
 
 // acksItself reports whether the dispatcher acknowledges the consumer's deliveries.

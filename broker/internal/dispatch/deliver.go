@@ -127,6 +127,9 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 // claims of departed consumers are released. Its work is bounded; the delivery loop handles the
 // rest.
 func (d *Dispatcher) Flush(ctx context.Context) error {
+	if d.stream != nil {
+		return nil // no request can overtake a stream's consumers
+	}
 	for range maxFlushBatches {
 		d.mu.Lock()
 		if d.closed || !d.env.LeaseValid() {
@@ -157,7 +160,7 @@ func (d *Dispatcher) Flush(ctx context.Context) error {
 
 // pick returns the next consumer that can take a message, or nil. The caller holds mu.
 func (d *Dispatcher) pick() *Consumer {
-	if d.frozen > 0 {
+	if d.frozen > 0 || d.stream != nil {
 		return nil
 	}
 	if d.single {

@@ -21,7 +21,8 @@ type Env struct {
 	System *proposer.Queue // submission queue for delivery marks, consumer presence and auto-acks
 	Claims *proposer.Queue // submission queue for claims; must come from NewPriorityQueue
 
-	Consumers *atomic.Int64 // gauge of the joined consumers
+	Consumers *atomic.Int64  // gauge of the joined consumers
+	Missed    *atomic.Uint64 // counter of Dispatcher.Missed over all streams
 
 	Began time.Time       // start of the leadership
 	Ended <-chan struct{} // closed when the leadership ends
@@ -34,7 +35,8 @@ type Env struct {
 	// ReportCorruption is called when a queue cannot be read. It must not block.
 	ReportCorruption func()
 
-	unacked unackedTotals
+	unacked     unackedTotals
+	keptBatches atomic.Int64 // bytes; see streamBatch.keep
 }
 
 // Dispatcher delivers the messages of one queue. It tracks the queue's consumers, its
@@ -45,6 +47,7 @@ type Dispatcher struct {
 	queue  fsm.QueueInfo // the queue when the dispatcher was created; use only its immutable fields
 	single bool          // x-single-active-consumer is set
 	quorum bool          // x-queue-type is quorum
+	stream *stream       // nil unless x-queue-type is stream
 	signal chan struct{} // capacity 1; wakes the delivery loop
 
 	mu        combiningLock
@@ -108,6 +111,9 @@ func New(env *Env, q fsm.QueueInfo) *Dispatcher {
 	if q.Prioritized() {
 		d.levels = &levelReaders{}
 	}
+	if q.Stream() {
+		d.stream = newStream()
+	}
 	d.groups = newGroups(d)
 	d.unacked.total = env.unacked.join(q.Vhost)
 	return d
@@ -169,6 +175,11 @@ func (d *Dispatcher) Close(deleted bool) {
 		d.consumers, d.active = roundRobin{}, nil
 		d.env.Consumers.Add(-int64(len(consumers)))
 		d.Wake()
+		for _, c := range consumers {
+			if c.Reader != nil {
+				close(c.Reader.stopped)
+			}
+		}
 		if deleted {
 			for _, c := range consumers {
 				c.leavePool()

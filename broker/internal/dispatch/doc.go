@@ -12,10 +12,14 @@
 // as redelivered. On a queue with a length limit, a claim (rule 3) exempts each delivered message
 // from the limit.
 //
+// The consumers of a stream read independently. Each has a StreamReader with its own position and
+// goroutine, and the Dispatcher only tracks them. A named cursor replicates a reader's position.
+//
 // When connections survive a leader change, Adopt gives the new leader's Dispatcher their consumers
 // and unacknowledged deliveries.
 //
 // Each Dispatcher runs one goroutine while it has consumers. Locks are taken in this order: the
-// dispatcher's, a window's, the proposer's. A dispatcher may hold its lock during a disk read, so
-// methods that run when a result arrives queue their work instead of waiting for the lock.
+// dispatcher's, a stream reader's, a window's, the proposer's. A dispatcher may hold its lock during
+// a disk read, so methods that run when a result arrives queue their work instead of waiting for the
+// lock.
 package dispatch

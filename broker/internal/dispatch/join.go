@@ -52,7 +52,7 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 	}
 	d.enlist(c)
 	started()
-	d.startLoop()
+	d.startDeliveries(c)
 	d.mu.Unlock()
 	d.env.Consumers.Add(1)
 	return nil
@@ -60,7 +60,7 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 
 // admit checks that a consumer may join, and if so announces it. The caller holds mu.
 func (d *Dispatcher) admit(c *Consumer) error {
-	if d.closed {
+	if d.closed || c.Reader != nil && !c.Reader.cursor.isCurrent() {
 		return ErrClosed
 	}
 	if d.exclusive != nil || c.Exclusive && (d.single || d.consumers.n+d.joining > 0) {
@@ -79,7 +79,9 @@ func (d *Dispatcher) announce() {
 		d.present = true
 		d.submitPresence(true)
 	}
-	d.extendMark(max(d.cursor, d.lastAdopted))
+	if d.stream == nil {
+		d.extendMark(max(d.cursor, d.lastAdopted))
+	}
 }
 
 // enlist makes an admitted consumer eligible for deliveries. The caller holds mu.
@@ -90,11 +92,19 @@ func (d *Dispatcher) enlist(c *Consumer) {
 	d.balance()
 }
 
-// startLoop starts or wakes the delivery loop. The caller holds mu.
-func (d *Dispatcher) startLoop() {
+// startDeliveries starts or wakes the delivery loop for consumers that were just added. The caller
+// holds mu.
+func (d *Dispatcher) startDeliveries(added ...*Consumer) {
+	loop := d.run
+	if d.stream != nil {
+		loop = d.runStream
+		for _, c := range added {
+			d.addReader(c.Reader)
+		}
+	}
 	if !d.running {
 		d.running = true
-		d.env.Go(d.run)
+		d.env.Go(loop)
 	}
 	d.Wake()
 }
@@ -120,6 +130,9 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 	}
 	if d.single {
 		d.Wake() // the active consumer may change or resume
+	}
+	if c.Reader != nil {
+		d.removeReader(c.Reader, client)
 	}
 	c.leavePool()
 	d.balance()

@@ -21,6 +21,13 @@ const (
 	skippedSpare  = 1024
 	deferredSpare = 1024
 
+	streamBatchBytes  = 256 << 10 // bodies in one read of a stream
+	maxKeptBatchBytes = 16 << 20  // undelivered batches of all streams' waiting consumers
+	messageBytes      = 256       // estimated memory of a message in a batch, without properties and body
+
+	keptBatchTime = time.Second // how long a stream's consumer may wait before its batch is dropped
+	saveInterval  = time.Second // least interval between advances of a cursor over skipped messages
+
 	leaseRetry      = 5 * time.Millisecond   // interval between checks of an expired leader lease
 	corruptionRetry = 5 * time.Second        // interval between reads of a corrupt queue
 	maxDeferredWait = 200 * time.Millisecond // longest interval between checks for ended retry delays

@@ -157,10 +157,16 @@ func (t *roundRobin) all() []*Consumer {
 }
 
 // IsActive reports whether a consumer is eligible for deliveries. It is false for one that waits
-// behind a single active consumer.
+// behind a single active consumer, or behind another consumer of its cursor.
 func (d *Dispatcher) IsActive(c *Consumer) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.stream != nil {
+		c.window.mu.Lock()
+		r := c.Reader
+		c.window.mu.Unlock()
+		return r != nil && (r.cursor == nil || slices.Index(r.cursor.readers, r) == 0)
+	}
 	if d.single && d.active == nil {
 		return d.consumers.first() == c
 	}

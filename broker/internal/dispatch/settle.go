@@ -11,6 +11,16 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
+// Settler settles deliveries: a Dispatcher those of its queue, and a StreamReader those of its
+// consumer. See the methods of Dispatcher.
+type Settler interface {
+	Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*Consumer, sequences ...uint64)
+	SettleAndNotify(q *proposer.Queue, kind fsm.SettleKind, sequences []uint64, consumers []*Consumer,
+		done func(fsm.Result)) error
+	TrackRequeue(kind fsm.SettleKind, sequences []uint64, by int)
+	Settled(kind fsm.SettleKind, sequences []uint64, consumers []*Consumer)
+}
+
 // Limits of a merged settle command.
 const (
 	maxMerged = 1024 // deliveries per command

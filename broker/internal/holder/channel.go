@@ -25,9 +25,6 @@ type Channel struct {
 	replies   replyConsumer
 }
 
-// consumer is a subscription that the leader has started.
-type consumer struct{ link.Subscription }
-
 // Channel opens a channel. Its number can be reused once Close and then Session.Settled have
 // returned.
 func (s *Session) Channel(number uint32) (*Channel, error) {
@@ -104,7 +101,7 @@ func (ch *Channel) Consume(ctx context.Context, want broker.Consumer, started fu
 		if ch.consumers == nil {
 			ch.consumers, ch.byTag = map[uint64]*consumer{}, map[string]*consumer{}
 		}
-		c := &consumer{*a.Subscription}
+		c := &consumer{Subscription: *a.Subscription}
 		ch.consumers[c.ID], ch.byTag[c.Consumer.Tag] = c, c
 		started(c.Consumer.Tag)
 	}})

@@ -43,6 +43,7 @@ func (s *Session) deliver(d *link.Delivery) {
 func (ch *Channel) track(d *link.Delivery, c *consumer, autoAck bool) broker.Delivery {
 	s, m := ch.session, d.Message
 	ch.lastTag++
+	c.received(m.Sequence)
 	entry := delivery{tag: ch.lastTag, leaderTag: d.Tag, queue: d.Queue, sequence: m.Sequence,
 		count: m.DeliveryCount, consumer: c}
 	if autoAck {

@@ -176,7 +176,7 @@ func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelSt
 		if c := d.consumer; c != nil {
 			if h.Consumer = c.ID; c.Retired && !retired[c] {
 				retired[c] = true
-				state.Consumers = append(state.Consumers, c.Subscription)
+				state.Consumers = append(state.Consumers, c.state())
 			}
 		}
 		state.Holdings = append(state.Holdings, h)
@@ -193,7 +193,7 @@ func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelSt
 	}
 	slices.SortFunc(state.Holdings, func(a, b link.Holding) int { return cmp.Compare(a.Tag, b.Tag) })
 	for _, c := range ch.consumers {
-		subscription := c.Subscription
+		subscription := c.state()
 		subscription.Leaving = subscription.Leaving || ch.closed
 		state.Consumers = append(state.Consumers, subscription)
 	}

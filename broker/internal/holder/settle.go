@@ -47,6 +47,7 @@ func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) err
 // is a like settlement that no leader has seen. The caller holds the session's mu.
 func (ch *Channel) pushSettlement(kind fsm.SettleKind, auto bool, d delivery) {
 	s := ch.session
+	d.consumer.settled(kind, d.sequence)
 	last := s.log.tail() - 1
 	op := s.log.at(last)
 	if op == nil || last < s.sent || op.answered ||

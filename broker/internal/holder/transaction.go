@@ -89,6 +89,7 @@ func (ch *Channel) Commit(ctx context.Context, operations []broker.Operation) (f
 			for _, o := range logged {
 				for d := range ch.takenIn(o.Ranges) {
 					delete(ch.taken, d.tag)
+					d.consumer.settled(o.Kind, d.sequence)
 				}
 			}
 		},
@@ -130,12 +131,16 @@ func (ch *Channel) linkOperations(operations []*broker.Operation) []link.Operati
 }
 
 // finishApplied completes a transaction that an earlier leader has applied. It returns the outcome of
-// each operation, given those of the commands, of which a settlement has one for each of its queues.
-// The deliveries were reported to the new leader, so they are settled again to free their credit.
-// The caller holds the session's mu.
+// each operation, given those of the commands, of which a settlement has one for each of its queues
+// and for each of its consumers of streams. The deliveries were reported to the new leader, so they
+// are settled again to free their credit. The caller holds the session's mu.
 func (ch *Channel) finishApplied(operations []*broker.Operation, commands []link.Outcome) []link.Outcome {
 	list := make([]link.Outcome, len(operations))
-	next, queues := 0, map[uint64]bool{}
+	type source struct {
+		queue  uint64
+		reader *consumer // nil unless the queue is a stream
+	}
+	next, sources := 0, map[source]bool{}
 	var settled []broker.Range
 	for _, o := range operations {
 		settled = append(settled, o.Ranges...)
@@ -146,13 +151,17 @@ func (ch *Channel) finishApplied(operations []*broker.Operation, commands []link
 			list[i] = commands[next]
 			next++
 		}
-		clear(queues)
+		clear(sources)
 		for d := range ch.takenIn(o.Ranges) {
-			if queues[d.queue] = true; !ch.closed {
-				ch.pushSettlement(fsm.Acknowledge, true, d)
+			from, kind := source{queue: d.queue}, fsm.Acknowledge
+			if d.consumer.readsStream() { // the log does not record a stream's requeues
+				from.reader, kind = d.consumer, o.Kind
+			}
+			if sources[from] = true; !ch.closed {
+				ch.pushSettlement(kind, true, d)
 			}
 		}
-		next += len(queues)
+		next += len(sources)
 	}
 	return list
 }

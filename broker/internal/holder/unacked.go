@@ -86,12 +86,13 @@ func (u *unacked) takeUpTo(last uint64, found func(delivery)) {
 	u.compactIfSparse()
 }
 
-// removeLeaderTags removes the deliveries whose leader's tags are in ascending runs.
+// removeLeaderTags removes the deliveries that the leader has requeued, whose leader's tags are in ascending runs.
 func (u *unacked) removeLeaderTags(runs []fsm.Run) {
 	for i := range u.list {
 		d := &u.list[i]
 		n, _ := slices.BinarySearchFunc(runs, d.leaderTag, func(r fsm.Run, tag uint64) int { return cmp.Compare(r.To, tag) })
 		if !d.removed && n < len(runs) && runs[n].From <= d.leaderTag {
+			d.consumer.settled(fsm.Return, d.sequence)
 			u.remove(i)
 		}
 	}

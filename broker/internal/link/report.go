@@ -59,8 +59,20 @@ type Subscription struct {
 	Consumer Consumer
 	Prefetch uint32
 	Stamp    Stamp
-	Leaving  bool // an unanswered operation cancels the consumer
-	Retired  bool // the consumer was cancelled, but still has deliveries
+	Leaving  bool         // an unanswered operation cancels the consumer
+	Retired  bool         // the consumer was cancelled, but still has deliveries
+	Stream   *StreamState `msgpack:",omitempty"` // nil unless the queue is a stream
+}
+
+// StreamState is the position and the options of a stream's consumer. The leader sets it when the
+// consumer starts, and the holder keeps it current.
+type StreamState struct {
+	Next            uint64 // sequence after the last delivery; 0 if the cursor decides
+	Filter          []string
+	MatchUnfiltered bool
+	Cursor          string
+	CursorNumber    uint64
+	Requeued        []uint64 // only in a report: a cursor's requeued messages that were not delivered again
 }
 
 // Stamp orders consumers by when they joined their queues, across leaders.

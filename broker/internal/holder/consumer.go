@@ -1,0 +1,52 @@
+package holder
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// consumer is a subscription that the leader has started. Guarded by the session's mu.
+type consumer struct {
+	link.Subscription
+
+	// requeued holds the messages that a consumer with a cursor has requeued and not received again.
+	// The log does not record them, so a new leader would let the cursor pass them.
+	requeued map[uint64]struct{}
+}
+
+// received records a delivery. c may be nil.
+func (c *consumer) received(sequence uint64) {
+	if c.readsStream() {
+		c.Stream.Next = max(c.Stream.Next, sequence+1)
+		delete(c.requeued, sequence)
+	}
+}
+
+// readsStream reports whether the consumer's queue is a stream. c may be nil.
+func (c *consumer) readsStream() bool { return c != nil && c.Stream != nil }
+
+// settled records how a delivery was settled. c may be nil.
+func (c *consumer) settled(kind fsm.SettleKind, sequence uint64) {
+	switch {
+	case !c.readsStream() || c.Stream.Cursor == "":
+	case kind != fsm.Return:
+		delete(c.requeued, sequence)
+	case c.requeued == nil:
+		c.requeued = map[uint64]struct{}{sequence: {}}
+	default:
+		c.requeued[sequence] = struct{}{}
+	}
+}
+
+// state describes the consumer for a report.
+func (c *consumer) state() link.Subscription {
+	s := c.Subscription
+	if s.Stream != nil {
+		s.Stream = new(*s.Stream)
+		s.Stream.Requeued = slices.Sorted(maps.Keys(c.requeued))
+	}
+	return s
+}

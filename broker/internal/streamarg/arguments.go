@@ -1,0 +1,152 @@
+// Package streamarg interprets the consumer arguments and message headers of streams.
+package streamarg
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// The names of consumer arguments. OffsetName is also the header that carries a delivery's offset.
+const (
+	OffsetName          = "x-stream-offset"
+	CursorName          = "x-stream-cursor"
+	FilterName          = "x-stream-filter"
+	MatchUnfilteredName = "x-stream-match-unfiltered"
+)
+
+// filterHeader is the message header that filters compare.
+const filterHeader = "x-stream-filter-value"
+
+// Options holds the arguments of a stream's consumer.
+type Options struct {
+	Start  Position // ignored if the cursor exists
+	Cursor string   // empty for none
+	Filter Filter
+}
+
+// Error describes an invalid argument.
+type Error struct{ Argument, Reason string }
+
+func (e *Error) Error() string { return e.Argument + ": " + e.Reason }
+
+// Find returns the name of an argument that only a stream's consumer may have, or "".
+func Find(arguments amqp091.Table) string {
+	for _, name := range [...]string{OffsetName, CursorName, FilterName, MatchUnfilteredName} {
+		if _, found := arguments.Lookup(name); found {
+			return name
+		}
+	}
+	return ""
+}
+
+// Parse reads a consumer's arguments. The result shares no memory with them. An error is an *Error.
+func Parse(arguments amqp091.Table) (o Options, err error) {
+	var ok bool
+	if v, found := arguments.Lookup(OffsetName); found {
+		if o.Start, ok = positionOf(v); !ok {
+			return o, &Error{OffsetName, invalidOffset(v)}
+		}
+	}
+	if v, found := arguments.Lookup(CursorName); found {
+		name, ok := textOf(v)
+		if !ok {
+			return o, wrongType(CursorName, "a string", v)
+		}
+		if o.Cursor = string(name); fsm.CheckCursorName(o.Cursor).Code != fsm.OK {
+			return o, &Error{CursorName, fmt.Sprintf("expected a name of 1 to %d bytes of UTF-8 without control "+
+				"characters, other than . and ..", fsm.MaxNameBytes)}
+		}
+	}
+	if v, found := arguments.Lookup(MatchUnfilteredName); found {
+		if o.Filter.MatchUnfiltered, ok = v.Bool(); !ok {
+			return o, wrongType(MatchUnfilteredName, "a boolean", v)
+		}
+	}
+	if v, found := arguments.Lookup(FilterName); found {
+		o.Filter.Values, err = filterValues(v)
+	}
+	return o, err
+}
+
+// invalidOffset returns RabbitMQ's reason for an invalid x-stream-offset.
+func invalidOffset(v amqp091.Value) string {
+	if text, ok := textOf(v); ok {
+		return fmt.Sprintf("{invalid_stream_offset_arg,{%s,<<%.40q>>}}", v.TypeName(), text)
+	}
+	return fmt.Sprintf("{invalid_stream_offset_arg,{unacceptable_type,%s}}", v.TypeName())
+}
+
+func wrongType(argument, expected string, v amqp091.Value) error {
+	return &Error{argument, fmt.Sprintf("expected %s, got %s", expected, v.TypeName())}
+}
+
+// Filter selects messages by their x-stream-filter-value header. The zero value selects all.
+type Filter struct {
+	Values          []string // sorted
+	MatchUnfiltered bool     // also select the messages without a value
+}
+
+// Limits of a filter, which each consumer keeps in memory.
+const (
+	maxFilterValues = 4096
+	maxFilterBytes  = 64 << 10
+)
+
+func filterValues(v amqp091.Value) (values []string, err error) {
+	elements := slices.Values([]amqp091.Value{v})
+	if list, ok := v.Array(); ok {
+		elements = list.All()
+	}
+	size := 0
+	for e := range elements {
+		text, ok := textOf(e)
+		if !ok {
+			return nil, wrongType(FilterName, "a string or an array of strings", e)
+		}
+		if size += len(text); size > maxFilterBytes || len(values) == maxFilterValues {
+			return nil, &Error{FilterName, fmt.Sprintf("expected at most %d values of %d bytes in total",
+				maxFilterValues, maxFilterBytes)}
+		}
+		values = append(values, string(text))
+	}
+	if len(values) == 0 {
+		return nil, &Error{FilterName, "expected at least one value"}
+	}
+	slices.Sort(values)
+	return values, nil
+}
+
+// Matches reports whether the filter selects a message. A value that is not a string counts as none.
+func (f *Filter) Matches(properties amqp091.PropertyBytes) bool {
+	if len(f.Values) == 0 {
+		return true
+	}
+	v, _ := properties.Headers().Lookup(filterHeader)
+	text, ok := textOf(v)
+	if !ok {
+		return f.MatchUnfiltered
+	}
+	_, found := slices.BinarySearch(f.Values, string(text))
+	return found
+}
+
+// offsetField is the start of the encoded offset header, whose value is a signed 64-bit integer.
+const offsetField = "\x0f" + OffsetName + "l"
+
+// OffsetBytes bounds the bytes by which AppendWithOffset extends properties.
+const OffsetBytes = 2 + 4 + len(offsetField) + 8
+
+// AppendWithOffset appends a message's properties to dst, with its offset in the x-stream-offset
+// header. A header of that name from the publisher is replaced.
+func AppendWithOffset(dst []byte, properties amqp091.PropertyBytes, sequence uint64) []byte {
+	var field [len(offsetField) + 8]byte
+	binary.BigEndian.PutUint64(field[copy(field[:], offsetField):], Offset(sequence))
+	return properties.AppendWithField(dst, field[:])
+}
+
+// textOf returns a string or a byte array, which some clients send for a string.
+func textOf(v amqp091.Value) (text []byte, ok bool) { return v.Raw, v.Tag == 'S' || v.Tag == 'x' }
