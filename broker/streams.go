@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -17,6 +18,16 @@ import (
 func notForStreams(method string, d *dispatch.Dispatcher) error {
 	return errorf(fsm.NotImplemented, "NOT_IMPLEMENTED - %s not supported by stream queues queue '%s' in vhost '%s'",
 		method, d.Queue().Name, d.Queue().Vhost)
+}
+
+// explainStreamRefusal adds the cause to the error of a declaration that a feature level without
+// streams has refused. It returns other errors unchanged.
+func explainStreamRefusal(err error, level uint16) error {
+	if !strings.HasSuffix(err.Error(), `"unsupported queue type 'stream'"`) {
+		return err
+	}
+	return errorf(fsm.PreconditionFailed, "%v; streams need feature level %d, but the cluster is at level %d: "+
+		"upgrade every node and unset --max-feature-level", err, fsm.LevelStreams, level)
 }
 
 // streamOptions checks a new consumer against the type of its queue, and returns its options if that

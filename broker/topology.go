@@ -138,7 +138,7 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	}
 	r, err := s.submissions.Call(ctx, c)
 	if err != nil {
-		return QueueState{}, err
+		return QueueState{}, explainStreamRefusal(err, b.machine.FeatureLevel())
 	}
 	if ignored != nil {
 		b.ignoredArguments.Warn(b.log, "ignored a queue argument, as RabbitMQ does", "reason", ignored)

@@ -77,7 +77,8 @@ func (m *Machine) Totals() Totals {
 		ReleasedUnrouted: s.counters.releasedUnrouted, DelayedDiscarded: s.counters.delayedDiscarded,
 		DroppedMaxLength: s.counters.droppedMaxLength, RefusedMaxLength: s.counters.refusedMaxLength,
 		RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploadBytes,
-		Streams: len(s.streams), StreamTrimmed: s.trimmed}
+		Streams: len(s.streams), StreamTrimmed: s.trimmed, StreamMessages: s.streamMessages,
+		StreamMessageBytes: s.streamBytes}
 }
 
 // UploadBytes returns the bytes that a session has uploaded as body parts but not yet published.

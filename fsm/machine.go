@@ -155,8 +155,9 @@ type Totals struct {
 	Deduplicated                                                    uint64 // messages dropped by header deduplication
 	Delayed, Released, ReleasedUnrouted, DelayedDiscarded           uint64
 
-	Streams       int    // included in Queues
-	StreamTrimmed uint64 // messages that the retention of streams has removed
+	Streams                            int    // included in Queues
+	StreamMessages, StreamMessageBytes uint64 // included in Messages and MessageBytes
+	StreamTrimmed                      uint64 // messages that the retention of streams has removed
 }
 
 // Machine is the replicated state machine. One goroutine calls Apply. All other methods are safe

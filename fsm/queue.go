@@ -177,10 +177,7 @@ func (s *state) removeQueue(q *queue) {
 		s.forgetStream(q)
 	}
 	s.sum -= q.hash
-	count, size := s.totalsFor(q)
-	q.vhost.catalog.count(q, 0)
-	*count -= q.counted
-	*size -= q.countedBytes
+	s.count(q, 0, 0)
 	s.memory.Sub(q.memoryUsage)
 	q.messages.Reset()
 }

@@ -99,7 +99,7 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, level uint
 	invalid := func(kind, name, detail string) Result { return invalidForQueue(kind, name, c, v, detail) }
 	types, typeName := declaredTypes(fields), "classic"
 	if types == stream && level < LevelStreams {
-		return needsStreams(level)
+		return invalid("arg", "x-queue-type", `: "unsupported queue type 'stream'"`)
 	}
 	if types&classic == 0 {
 		typeName = string(table.Find(fields, "x-queue-type").Value)

@@ -60,6 +60,8 @@ type state struct {
 	bindings        cowlist.List[binding]
 	messages        uint64               // messages in all queues, excluding delayed ones and dead letters
 	bytes           uint64               // total body size of the messages counted in state.messages
+	streamMessages  uint64               // the part of messages that is in streams
+	streamBytes     uint64               // the part of bytes that is in streams
 	delayedMessages uint64               // delayed messages, as of the last entry
 	delayedBytes    uint64               // total body size of the delayed messages
 	memory          msgstore.MemoryUsage // memory used by all queues
@@ -332,23 +334,27 @@ func (s *state) flushDirty() {
 	s.dirtyProducers = s.dirtyProducers[:0]
 }
 
-// totalsFor returns the message and byte totals that q counts towards.
-func (s *state) totalsFor(q *queue) (messages, bytes *uint64) {
+// count sets the messages and body bytes that q contributes to the totals.
+func (s *state) count(q *queue, messages, bytes uint64) {
+	q.vhost.catalog.count(q, messages)
+	more, moreBytes := messages-q.counted, bytes-q.countedBytes // may wrap around
+	q.counted, q.countedBytes = messages, bytes
 	if q.isDelayQueue() {
-		return &s.delayedMessages, &s.delayedBytes
+		s.delayedMessages, s.delayedBytes = s.delayedMessages+more, s.delayedBytes+moreBytes
+		return
 	}
-	return &s.messages, &s.bytes
+	s.messages, s.bytes = s.messages+more, s.bytes+moreBytes
+	if q.stream != nil {
+		s.streamMessages, s.streamBytes = s.streamMessages+more, s.streamBytes+moreBytes
+	}
 }
 
 // updateTotals refreshes q's contribution to the state hash, the totals and the expiry index.
 func (s *state) updateTotals(q *queue) {
 	hash := q.digest()
 	s.sum += hash - q.hash
-	count, size := s.totalsFor(q)
-	q.vhost.catalog.count(q, q.messages.Len())
-	*count += q.messages.Len() - q.counted
-	*size += q.messages.Bytes() - q.countedBytes
-	q.hash, q.counted, q.countedBytes = hash, q.messages.Len(), q.messages.Bytes()
+	q.hash = hash
+	s.count(q, q.messages.Len(), q.messages.Bytes())
 	if q.timed != (q.messages.MayExpire() && !q.draining) {
 		if q.timed = !q.timed; q.timed {
 			s.timed[q.number] = q

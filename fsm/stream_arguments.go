@@ -72,11 +72,6 @@ func checkStreamArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
 	return Result{}
 }
 
-func needsStreams(level uint16) Result {
-	return refuse(PreconditionFailed, "streams need feature level %d, but the cluster is at level %d: upgrade "+
-		"every node and unset --max-feature-level", LevelStreams, level)
-}
-
 // streamRules returns the rules of a stream. If both an argument and the policy set a retention
 // limit, the smaller one applies.
 func (s *settings) streamRules() queueRules {

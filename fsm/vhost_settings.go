@@ -86,7 +86,8 @@ func (s *state) applyPutVhostSettings(c *PutVhostSettings) Result {
 		return r
 	}
 	if c.Settings.DefaultQueueType == "stream" && s.featureLevel < LevelStreams {
-		return needsStreams(s.featureLevel)
+		return refuse(PreconditionFailed, "streams need feature level %d, but the cluster is at level %d: use "+
+			"classic or quorum, or upgrade every node and unset --max-feature-level", LevelStreams, s.featureLevel)
 	}
 	if !v.settings.Equal(c.Settings) {
 		defer s.recordVhost(EventVhostUpdated, v)

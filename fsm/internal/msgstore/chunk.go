@@ -20,7 +20,7 @@ type slot struct {
 	hash    uint64   // Content.Hash, retained after the content is evicted
 	offset  uint64   // offset of the record in the file
 	file    uint32   // message file number; 0 if not written yet
-	length  uint32   // record size in bytes, including its header
+	length  uint32   // record size in bytes, including its header; set before the record is written
 	body    uint32   // body size in bytes
 	state   uint32   // delivery count and slot* flags
 }

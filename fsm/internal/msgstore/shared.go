@@ -44,10 +44,7 @@ func (f *Files) needsSection(v *QueueView) bool {
 	for _, c := range v.chunks {
 		slots, kept := cache.slots(c), c.occupied()
 		for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
-			if bytes += int64(slots[i].length); slots[i].file == 0 {
-				r := c.record(i)
-				bytes += r.FrameSize()
-			}
+			bytes += int64(slots[i].length)
 		}
 	}
 	return f.isSmall(v.count, bytes)
