@@ -235,12 +235,13 @@ type ConsumerRow struct {
 	Client              Client
 	Channel             uint32
 	AutoAck, Exclusive  bool
-	Active              bool // false while another consumer is the queue's single active consumer
-	SingleActive        bool // the queue delivers to one consumer at a time
+	Active              bool // false while another consumer is the single active one of the queue or cursor
+	SingleActive        bool // the queue or cursor delivers to one consumer at a time
 	Priority            int64
 	Prefetch, Unacked   uint32
 	Timeout             time.Duration
 	Arguments           []byte
+	Stream              *StreamProgress // nil unless the queue is a stream
 }
 
 // Consumers lists the consumers in the session's vhost whose tag or queue name contains filter,
@@ -279,10 +280,11 @@ func (b *Broker) Consumers() ([]ConsumerRow, error) {
 func (c *consumer) row() ConsumerRow {
 	ch, s := c.channel, c.channel.session
 	active := c.Dispatcher.IsActive(&c.Consumer) // takes the dispatcher's lock, which precedes the channel's
+	stream := c.streamProgress()
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	return ConsumerRow{Queue: c.Dispatcher.Queue().Name, Tag: c.tag, Session: s.Name(), Vhost: s.Vhost.Name,
 		Client: s.Client, Channel: ch.ID, AutoAck: c.AutoAck, Exclusive: c.Exclusive, Active: active,
 		Priority: c.Priority, Prefetch: c.Prefetch, Unacked: c.Unacked(), Timeout: c.timeout, Arguments: c.arguments,
-		SingleActive: c.Dispatcher.SingleActive()}
+		SingleActive: c.Dispatcher.SingleActive() || stream != nil && stream.Cursor != "", Stream: stream}
 }

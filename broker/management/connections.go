@@ -211,6 +211,9 @@ func consumer(r *broker.ConsumerRow, node string) object {
 	if r.Timeout > 0 {
 		o["consumer_timeout"] = r.Timeout.Milliseconds()
 	}
+	if r.Stream != nil {
+		o["stream"] = progressObject(r.Stream)
+	}
 	return o
 }
 

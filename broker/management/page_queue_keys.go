@@ -29,7 +29,7 @@ var queueKeys = map[string]func(*broker.QueueRow) sortKey{
 }
 
 // queueSortKey is the listResponse.key of queues. It covers queueKeys, the counters, the rates, the
-// figures on storage and the severity of the drain state.
+// figures on storage and streams, and the severity of the drain state.
 func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
 	if read := queueKeys[field]; read != nil {
 		return read
@@ -39,6 +39,9 @@ func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
 			s := c.inspection.QueueStatistics(q)
 			return integerKey(int64(c.inspection.Drain(q, &s).State.Severity()))
 		}
+	}
+	if name, ok := strings.CutPrefix(field, "stream."); ok {
+		return func(q *broker.QueueRow) sortKey { return keyOf(c.streamObject(q)[name]) }
 	}
 	usage := object{}
 	if addQueueUsage(usage, &broker.QueueRow{}, &fsm.QueueUsage{}); usage[field] != nil && !c.figureWriter.disabled {

@@ -45,8 +45,11 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 		key:      c.queueSortKey,
 		item:     func(q *broker.QueueRow) object { return c.queueObject(q, node, w) },
 	}
-	if !w.disabled {
-		l.complete = func(q *broker.QueueRow, o object) error { return c.addQueueStatistics(o, q, w, nodes()) }
+	l.complete = func(q *broker.QueueRow, o object) error {
+		if c.addStream(o, q); w.disabled {
+			return nil
+		}
+		return c.addQueueStatistics(o, q, w, nodes())
 	}
 	return l.respond(c)
 }
@@ -84,6 +87,7 @@ func (c *call) queue() error {
 		return err
 	}
 	o := c.queueObject(&q, c.nodeName(), w)
+	c.addStream(o, &q)
 	if !w.disabled {
 		if err := c.addQueueStatistics(o, &q, w, c.replicas()); err != nil {
 			return err
