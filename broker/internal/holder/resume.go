@@ -165,7 +165,7 @@ func (s *Session) state(now time.Duration) link.SessionState {
 func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelState {
 	state := link.ChannelState{Number: ch.number, Settings: ch.settings, LastTag: ch.lastTag, Refused: ch.refused,
 		ReplyTag: ch.replies.tag, ReplyAddress: ch.replies.address}
-	retired := map[*consumer]bool{}
+	retired, cursors := map[*consumer]bool{}, map[uint64]bool{}
 	hold := func(d *delivery, is link.HoldingState) {
 		if ch.closed {
 			is = link.Settling
@@ -174,6 +174,9 @@ func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelSt
 		h := link.Holding{Tag: d.tag, Queue: d.queue, Sequence: d.sequence, Count: d.count, Age: now - d.at,
 			State: is}
 		if c := d.consumer; c != nil {
+			if is != link.Unacked && c.readsStream() && c.Stream.Cursor != "" {
+				cursors[c.ID] = true
+			}
 			if h.Consumer = c.ID; c.Retired && !retired[c] {
 				retired[c] = true
 				state.Consumers = append(state.Consumers, c.state())
@@ -192,10 +195,26 @@ func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelSt
 		hold(d, link.Settling)
 	}
 	slices.SortFunc(state.Holdings, func(a, b link.Holding) int { return cmp.Compare(a.Tag, b.Tag) })
+	state.Holdings = withoutRedelivered(state.Holdings, cursors)
 	for _, c := range ch.consumers {
 		subscription := c.state()
 		subscription.Leaving = subscription.Leaving || ch.closed
 		state.Consumers = append(state.Consumers, subscription)
 	}
 	return state
+}
+
+// withoutRedelivered removes the holdings of the given consumers whose messages were delivered again.
+// Their requeues have taken effect, and a stream has no delivery counts that would show it.
+func withoutRedelivered(holdings []link.Holding, consumers map[uint64]bool) []link.Holding {
+	if len(consumers) == 0 {
+		return holdings
+	}
+	latest := map[[2]uint64]uint64{} // tags by consumer and sequence
+	for _, h := range holdings {
+		if consumers[h.Consumer] {
+			latest[[2]uint64{h.Consumer, h.Sequence}] = h.Tag
+		}
+	}
+	return slices.DeleteFunc(holdings, func(h link.Holding) bool { return latest[[2]uint64{h.Consumer, h.Sequence}] > h.Tag })
 }
