@@ -200,6 +200,13 @@ func (h *History) ClockSet() {
 	h.clockSet = time.Now()
 }
 
+// ClockSetAt returns the time of the last call of ClockSet, or zero.
+func (h *History) ClockSetAt() time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.clockSet
+}
+
 // Ranked records a message's priority. Order is only checked among messages of equal priority. Call
 // it before the message is sent.
 func (h *History) Ranked(id string, level uint8) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // The AMQP clients are slow, to keep a run cheap, except in a burst around the start of a fault.
@@ -59,11 +60,31 @@ func startAMQP(c *Cluster, h *history.History, origin time.Time, seed uint64) *a
 		h.Violation("%v", err)
 		return nil
 	}
+	a.watchStreams()
 	return a
+}
+
+// watchStreams starts the clients of streams once the feature level allows it, and shows the checker
+// the cursors that each node has applied.
+func (a *amqpClients) watchStreams() {
+	for _, i := range a.cluster.Up() {
+		m := a.cluster.Server(i).Machine()
+		if m.FeatureLevel() < fsm.LevelStreams {
+			continue
+		}
+		a.StartStreams()
+		vhost, _ := m.Vhost("/")
+		for _, q := range m.Queues(vhost.Number) {
+			for _, c := range m.Cursors(q.Number) {
+				a.CursorAt(q.Name, c.Name, c.Next-1) // the state machine counts from 1
+			}
+		}
+	}
 }
 
 // beforeFault lets the next fault find operations in flight, if a burst is due.
 func (a *amqpClients) beforeFault(ctx context.Context) {
+	a.watchStreams()
 	if a.faults++; a.cluster.failovers || a.faults%burstEvery == 1 {
 		a.Burst(burstLength)
 		pause(ctx, burstLead)

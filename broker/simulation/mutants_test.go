@@ -14,7 +14,7 @@ import (
 // mutant is a deliberate bug. It replaces the text original in file with mutated.
 type mutant struct{ name, file, original, mutated string }
 
-// sessionMutants break the resumption of AMQP connections. TestFailovers must detect them.
+// sessionMutants break AMQP connections, mostly their resumption. TestFailovers must detect them.
 var sessionMutants = []mutant{
 	{"publish is resent despite a receipt", "broker/internal/holder/resume.go",
 		"s.completePublish(number, r.Outcome)", ""},
@@ -30,6 +30,14 @@ var sessionMutants = []mutant{
 		"late && holdsAnything(state)", "false"},
 	{"new leader does not wait for other nodes", "broker/resume.go",
 		"= 2 * time.Second", "= 2 * time.Millisecond"},
+	{"holder does not track a stream's position", "broker/internal/holder/consumer.go",
+		"c.Stream.Next = max(c.Stream.Next, sequence+1)", ""},
+	{"cursor passes a pending message", "broker/internal/dispatch/stream_settle.go",
+		"r.pending.firstExcept(settled); ok {", "r.pending.firstExcept(settled); ok && false {"},
+	{"transaction does not move the cursor", "broker/transaction.go",
+		"	t.advanceCursors()\n", ""},
+	{"size limit removes too much", "fsm/stream.go",
+		"q.messages.TrimTo(uint64(q.rules.retainBytes), limit)", "q.messages.TrimTo(uint64(q.rules.retainBytes)-200, limit)"},
 }
 
 // mutants must be detected by TestDirected or TestSeeds.

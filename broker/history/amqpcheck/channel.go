@@ -30,6 +30,7 @@ type channel struct {
 	onDelivery func(delivery) // handles basic.deliver
 	lastTag    uint64
 	closing    bool
+	onClosed   func() // if not nil, called after channel.close-ok
 
 	onConfirm  func(number uint64, multiple, nack bool) // confirm, unless the script replaces it
 	confirming bool
@@ -46,6 +47,7 @@ type delivery struct {
 	id, replyTo string
 	tag         uint64
 	redelivered bool
+	offset      int // see event
 }
 
 // open opens a channel. generation distinguishes the channels that use the same number.
@@ -68,6 +70,9 @@ func (ch *channel) close() {
 	ch.held, ch.closing = nil, true
 	if ch.call(&amqp091.ChannelClose{ReplyCode: uint16(amqp091.ReplySuccess)}); !ch.failed {
 		ch.w.ledger.committed(ch.acked)
+		if ch.onClosed != nil {
+			ch.onClosed()
+		}
 	}
 }
 
@@ -185,7 +190,7 @@ func (ch *channel) handle(e event) {
 		if ch.onDelivery == nil {
 			ch.violation("got message %s without a consumer", id)
 		} else if !ch.closing && !ch.failed {
-			ch.onDelivery(delivery{id, e.replyTo, m.DeliveryTag, m.Redelivered})
+			ch.onDelivery(delivery{id, e.replyTo, m.DeliveryTag, m.Redelivered, e.offset})
 		}
 	case *amqp091.BasicGetOk:
 		ch.checkDelivery(m.DeliveryTag, e.body)

@@ -45,6 +45,7 @@ type conn struct {
 type event struct {
 	method  amqp091.Method
 	replyTo string
+	offset  int // in a stream; -1 if there is none
 	body    []byte
 }
 
@@ -152,7 +153,7 @@ func (c *conn) read(frames *amqp091.Reader) (last amqp091.Method, err error) {
 			}
 			if complete {
 				replyTo, _ := p.content.Properties.Value(amqp091.PropertyReplyTo)
-				c.post(f.Channel, event{p.method, string(replyTo), p.content.Body})
+				c.post(f.Channel, event{p.method, string(replyTo), offsetOf(p.content.Properties), p.content.Body})
 				*p = partial{}
 			}
 			continue
@@ -166,6 +167,14 @@ func (c *conn) read(frames *amqp091.Reader) (last amqp091.Method, err error) {
 			c.post(f.Channel, event{method: p.method})
 		}
 	}
+}
+
+func offsetOf(properties amqp091.PropertyBytes) int {
+	v, _ := properties.Headers().Lookup("x-stream-offset")
+	if offset, ok := v.Int(); ok {
+		return int(offset)
+	}
+	return -1
 }
 
 func (c *conn) post(number uint16, e event) {

@@ -32,6 +32,7 @@ type publish struct {
 
 	id          string   // set by channel.publish if empty
 	message     *message // nil unless the message goes to a shared queue
+	entry       *entry   // nil unless the message goes to the streams
 	sent        time.Time
 	wasReturned bool
 }
@@ -71,8 +72,11 @@ func (ch *channel) publish(p *publish) {
 	p.properties.DeliveryMode, p.sent = amqp091.Persistent, time.Now()
 	mandatory := p.want == returned || !isReplyAddress(p.key) && ch.rand.IntN(4) == 0
 	m := amqp091.BasicPublish{Exchange: []byte(p.exchange), RoutingKey: []byte(p.key), Mandatory: mandatory}
-	ch.conn.write(amqp091.AppendContent(m.AppendFrame(nil, ch.number), ch.number,
-		must(amqp091.AppendProperties(nil, &p.properties)), history.Small(p.id, size), frameMax))
+	properties, body := must(amqp091.AppendProperties(nil, &p.properties)), history.Small(p.id, size)
+	if p.entry != nil {
+		ch.w.streams.publishing(p.entry, len(body)+len(properties)+len(p.exchange)+len(p.key)+recordOverhead)
+	}
+	ch.conn.write(amqp091.AppendContent(m.AppendFrame(nil, ch.number), ch.number, properties, body, frameMax))
 }
 
 // toShared returns a publish to a shared queue, which is recorded in the ledger.
@@ -112,6 +116,8 @@ func (ch *channel) confirm(number uint64, multiple, nack bool) {
 			ch.violation("got the wrong confirm for message %s to %s: nack is %t", p.id, p.key, nack)
 		case p.message != nil:
 			ch.w.ledger.answered(p.message, !nack)
+		case p.entry != nil:
+			ch.w.streams.confirmed(p.entry)
 		}
 		if nack {
 			ch.w.count(func(c *Counts) { c.Nacked++ })

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
@@ -52,6 +53,8 @@ type Counts struct {
 	Transactions int `json:"transactions"`
 	Replies      int `json:"replies"`
 	Requests     int `json:"requests"` // methods with a reply
+
+	Streams StreamCounts `json:"streams,omitzero"` // zero without StartStreams
 }
 
 // Result describes a finished run. Violations are in the history.
@@ -62,8 +65,10 @@ type Result struct {
 
 // Workload is a set of AMQP clients. Call Start once, and then Finish or Stop.
 type Workload struct {
-	config Config
-	ledger *ledger
+	config    Config
+	ledger    *ledger
+	streams   *streamLedger
+	streaming atomic.Bool // StartStreams was called
 
 	running, producing, consuming      context.Context // the end of running closes all sockets
 	stop, stopProducing, stopConsuming context.CancelFunc
@@ -102,8 +107,8 @@ var roles = []role{
 
 // New returns a workload that has not started.
 func New(c Config) *Workload {
-	w := &Workload{config: c, ledger: newLedger(c.History), burstBegan: make(chan struct{}),
-		open: make([]int, c.Nodes), unused: map[string]bool{}}
+	w := &Workload{config: c, ledger: newLedger(c.History), streams: newStreamLedger(c.History),
+		burstBegan: make(chan struct{}), open: make([]int, c.Nodes), unused: map[string]bool{}}
 	w.running, w.stop = context.WithCancel(context.Background())
 	w.producing, w.stopProducing = context.WithCancel(w.running)
 	w.consuming, w.stopConsuming = context.WithCancel(w.running)
@@ -159,6 +164,7 @@ func (w *Workload) Finish() Result {
 	}
 	w.stopConsuming()
 	w.consumers.Wait()
+	w.finishStreams()
 	ctx, cancel := context.WithTimeout(w.running, w.config.Patience)
 	defer cancel()
 	deleted := w.administer(ctx, "ac-cleanup", deleteShared)
