@@ -34,6 +34,8 @@ func richState(t failer) *Machine {
 		Publish{Vhost: 1, RoutingKey: "retry", Producer: []byte("p"), Sequence: 1},
 		Settle{Queue: first, Kind: Return, Runs: []Run{{1, 1}}}, Settle{Queue: first, Kind: Reject, Runs: []Run{{2, 2}}},
 		PutPolicy{Vhost: 1, Name: "p", Pattern: "once", ApplyTo: "all", Definition: encodeTable("max-length", int32(9))},
+		streamNamed("stream", "x-max-age", "1s", "x-max-length-bytes", int32(200)), PutCursor{Queue: first + 5, Name: "c"},
+		Publish{Vhost: 1, RoutingKey: "stream"},
 		PutUser{Name: "u"}, PutPermission{Vhost: 1, User: "u", Read: ".*"}, PutParameter{Name: "n", Value: "1"},
 		PutVhost{Name: "v"}, OpenSession{Session{1, 1}, "n1"})
 	for n, r := range applyNextEntry(t, 1, 1000, commands, m) {
@@ -128,6 +130,11 @@ func TestInconsistentExportsAreRefused(t *testing.T) {
 		{"binding", func(i *image) { i.Bindings[2].Key = "0" }},
 		{"binding", func(i *image) { i.Bindings = append(i.Bindings, i.Bindings[0]) }},
 		{"producer", func(i *image) { i.Producers[0].Highest = 0 }},
+		{"stream", func(i *image) { i.Queues[3].AutoDelete = true }},
+		{"cursor", func(i *image) { i.v9.Cursors[0].Next = 3 }},
+		{"cursor", func(i *image) { i.v9.Cursors[0].Name = "" }},
+		{"cursor", func(i *image) { i.v9.Cursors[0].Queue = i.Queues[0].Number }},
+		{"cursor", func(i *image) { i.v9.Cursors = append(i.v9.Cursors, i.v9.Cursors[0]) }},
 		{"invalid permission", func(i *image) { i.v4.Permissions[0].Read = "(" }},
 	} {
 		i, err := decodeImage(m.state.view().encode())

@@ -142,6 +142,11 @@ func checkHash(t interface {
 	for _, r := range s.records {
 		sum += r.digest()
 	}
+	for _, q := range s.streams {
+		for _, c := range q.stream.cursors {
+			sum += c.digest(q.number)
+		}
+	}
 	for _, c := range s.sessions {
 		for _, u := range c.uploads {
 			sum += u.sum()
