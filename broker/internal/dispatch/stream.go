@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/streamarg"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // stream is the part of a Dispatcher that only a stream has. Such a dispatcher delivers nothing
@@ -119,14 +120,15 @@ func (d *Dispatcher) ResumeReader(c *Consumer, state ReaderState, unacked []uint
 // mu.
 func (d *Dispatcher) addReader(r *StreamReader) {
 	if c := r.cursor; c != nil {
-		if c.readers = append(c.readers, r); len(c.readers) > 1 {
-			return
-		}
+		c.readers = append(c.readers, r)
+		c.activate()
+	} else {
+		r.start()
 	}
-	r.start()
 }
 
-// removeReader stops a reader, and starts the next one of its cursor. The caller holds mu.
+// removeReader stops a reader, and starts the next one of its cursor. client is the submission queue
+// of the reader's session. The caller holds mu.
 func (d *Dispatcher) removeReader(r *StreamReader, client *proposer.Queue) {
 	close(r.stopped)
 	d.Wake() // runStream may have to end
@@ -134,11 +136,26 @@ func (d *Dispatcher) removeReader(r *StreamReader, client *proposer.Queue) {
 	if c == nil {
 		return
 	}
+	c.readers = slices.DeleteFunc(c.readers, func(x *StreamReader) bool { return x == r })
 	r.mu.Lock()
 	r.advance(client)
+	_, pending := r.pending.firstExcept(nil)
 	r.mu.Unlock()
-	at := slices.Index(c.readers, r)
-	if c.readers = slices.Delete(c.readers, at, at+1); at == 0 && len(c.readers) > 0 {
-		c.readers[0].start()
+	if !pending {
+		c.activate()
+		return
 	}
+	// A transaction of the session may yet acknowledge the pending messages. The next reader would
+	// repeat its work, so it waits for a command without effect that follows the transaction.
+	c.leaving++
+	done := proposer.CompleterFunc(func(result fsm.Result) {
+		d.mu.Do(func() {
+			if c.leaving--; result.Code == fsm.OK && !d.closed && c.isCurrent() {
+				d.loadCursor(c)
+				c.activate()
+			}
+		})
+	})
+	// Submit fails only after the leadership has ended.
+	_ = client.Submit(context.Background(), false, proposer.NewSubmission(r.advanceTo(0), done))
 }

@@ -18,9 +18,21 @@ type cursor struct {
 	name     string
 	number   uint64          // see fsm.CursorInfo; 0 until the cursor is known to exist, and then fixed
 	next     atomic.Uint64   // the highest position submitted, possibly not applied yet
-	readers  []*StreamReader // in joining order; only the first is active
+	readers  []*StreamReader // in joining order; only the first runs
+	active   *StreamReader   // the reader that was started last
+	leaving  int             // readers that have left, and whose sessions' commands may still move the cursor
 	opening  int             // consumers that are waiting in JoinStream
 	changing chan struct{}   // closed when a pending reset or deletion ends; nil if there is none
+}
+
+// activate starts the first reader, unless it is running or has to wait for one that has left.
+func (c *cursor) activate() {
+	if len(c.readers) == 0 {
+		c.active = nil
+	} else if c.leaving == 0 && c.active != c.readers[0] {
+		c.active = c.readers[0]
+		c.active.start()
+	}
 }
 
 // raise moves next forward, and reports whether it did.
