@@ -50,7 +50,7 @@ func TestVerifyExportSummarizes(t *testing.T) {
 	m := richState(t)
 	got, err := VerifyExport(bytes.NewReader(exportOf(t, m)))
 	want := ExportSummary{Index: 1, Term: 1, Clock: 1000, FeatureLevel: MaxFeatureLevel(), Hash: m.state.hash(), Vhosts: 2, Exchanges: 17,
-		Queues: 2, Bindings: 3, Policies: 1, Users: 1, Parameters: 1, Messages: 6, MessageBytes: 20}
+		Queues: 3, Bindings: 3, Policies: 1, Users: 1, Parameters: 1, Messages: 7, MessageBytes: 20}
 	if err != nil || got != want {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
