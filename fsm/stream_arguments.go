@@ -72,14 +72,18 @@ func checkStreamArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
 	return Result{}
 }
 
-// streamRules returns the rules of a stream. If both an argument and the policy set a retention
-// limit, the smaller one applies.
+// streamRules returns the rules of a stream. As in RabbitMQ, a policy's retention limit replaces the
+// argument's, so that an operator can also extend retention.
 func (s *settings) streamRules() queueRules {
-	age, byPolicy := intervalOf(table.Find(s.arguments, "x-max-age")), intervalOf(s.fromPolicy("x-max-age"))
-	if age < 0 || byPolicy > 0 && byPolicy < age {
-		age = byPolicy
+	age := intervalOf(s.fromPolicy("x-max-age"))
+	if age < 0 {
+		age = intervalOf(table.Find(s.arguments, "x-max-age"))
 	}
-	return queueRules{ttl: age, retainBytes: s.integer("x-max-length-bytes"), expires: -1, deliveryLimit: -1,
+	bytes := (&settings{policy: s.policy}).integer("x-max-length-bytes")
+	if bytes < 0 {
+		bytes = s.integer("x-max-length-bytes")
+	}
+	return queueRules{ttl: age, retainBytes: bytes, expires: -1, deliveryLimit: -1,
 		limits: limits{length: -1, bytes: -1}}
 }
 

@@ -96,13 +96,14 @@ func TestSizeRetention(t *testing.T) {
 	w.publish("s", "d")
 	w.is("above the limit", w.bodies(s), "b c d")
 	w.do(catchAll(encodeTable("max-length-bytes", int64(9*recordBytes))))
-	w.is("the smaller limit", w.streamInfo(s).MaxBytes, int64(3*recordBytes))
+	w.publish("s", "e")
+	w.is("under a policy with a higher limit", w.bodies(s), "b c d e")
 	large := strings.Repeat("l", 1000)
 	w.publish("s", large)
 	w.is("the newest message stays", w.bodies(s), large)
 	totals := w.Totals()
 	w.is("totals", []uint64{totals.StreamTrimmed, totals.StreamMessages, totals.StreamMessageBytes, totals.DroppedMaxLength},
-		[]uint64{4, 1, 1000, 0})
+		[]uint64{5, 1, 1000, 0})
 }
 
 func TestLoweredSizeLimitIsEnforcedInSteps(t *testing.T) {
