@@ -38,6 +38,7 @@ func (l *leadership) listForCensus(c *census.Broker) {
 		info := fsm.QueueInfo{Number: q.Number, Messages: q.Messages(), FirstLive: q.FirstLive}
 		return i.HeadTimestamp(ctx, &QueueRow{QueueInfo: info}, &q.Usage)
 	}
+	c.Cursors = func(stream *census.Queue) []census.Cursor { return l.censusCursors(stream.Number) }
 	for row := range listing.All(l.connections(AnyConnection)) {
 		connection := census.Connection{Name: row.Name, Vhost: row.Vhost, Channels: row.Channels}
 		if socket := row.session.meters.socket.Load(); socket != nil {
@@ -66,7 +67,7 @@ func (i *Inspection) censusQueues(yield func(*census.Queue) bool) {
 		for info := range listing.All(i.machine.ListQueues(vhost.Number, nil)) {
 			row := l.queueRow(info)
 			q = census.Queue{Number: row.Number, Vhost: row.Vhost, Name: row.Name, Consumers: row.Consumers,
-				Bytes: row.MessageBytes, FirstLive: row.FirstLive}
+				Bytes: row.MessageBytes, FirstLive: row.FirstLive, Stream: l.censusStream(row.Number)}
 			if row.Consumers == 0 && row.Held == 0 { // the capacity is 0, so no history is needed
 				q.Traffic, q.Usage = row.values(l.existingDispatcher(q.Number)), i.machine.QueueUsage(q.Number, nil)
 			} else {

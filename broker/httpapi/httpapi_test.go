@@ -208,7 +208,7 @@ warren_raft_state{state="candidate"} 0
 warren_raft_state{state="follower"} 0
 warren_raft_state{state="leader"} 1
 warren_raft_state{state="shutdown"} 0
-# HELP warren_queue_messages Messages in all queues, including unacknowledged ones.
+# HELP warren_queue_messages Messages in all queues except streams, including unacknowledged ones.
 # TYPE warren_queue_messages gauge
 warren_queue_messages 11
 # HELP warren_publishes_total Messages published by clients of this node.

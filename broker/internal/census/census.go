@@ -47,6 +47,8 @@ type Broker struct {
 	// HeadTimestamp returns the timestamp property at the head of one of Queues. It may read from
 	// disk, unless ctx has ended.
 	HeadTimestamp func(ctx context.Context, q *Queue) (timestamp uint64, ok bool)
+	// Cursors measures the cursors of one of Queues that is a stream.
+	Cursors func(stream *Queue) []Cursor
 }
 
 // Logins counts login attempts by outcome.
@@ -62,6 +64,7 @@ type Queue struct {
 	Traffic     traffic.Values
 	Usage       fsm.QueueUsage
 	Capacity    float64 // share of the recent time in which a consumer could take a message
+	Stream      *Stream // nil unless the queue is a stream
 }
 
 // Messages returns the number of ready and unacknowledged messages.

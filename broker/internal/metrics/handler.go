@@ -30,17 +30,17 @@ func IsPath(path string) bool { return path == Path || path == PerObjectPath || 
 type Config struct {
 	Node   func(context.Context) Node
 	Census func() *census.Broker
-	// MaxObjects limits the queues that get series of their own, and separately the connections and
-	// the channels.
+	// MaxObjects limits the queues that get series of their own, and separately the connections, the
+	// channels and the cursors.
 	MaxObjects int
 }
 
 // Handler serves the three paths. It checks no login. Safe for concurrent use.
 type Handler struct {
-	config  Config
-	others  []prometheus.Collector
-	ranking ranking
-	scrapes chan struct{} // semaphore
+	config   Config
+	others   []prometheus.Collector
+	rankings rankings
+	scrapes  chan struct{} // semaphore
 
 	duration, size *prometheus.SummaryVec
 }
@@ -87,7 +87,7 @@ func (h *Handler) collect(ctx context.Context, s *scrape) {
 	if h.config.Census != nil {
 		c := h.config.Census()
 		s.totals(c)
-		s.queues(ctx, c, &h.ranking, h.config.MaxObjects)
+		s.queues(ctx, c, &h.rankings, h.config.MaxObjects)
 		s.clients(c, h.config.MaxObjects)
 	}
 }

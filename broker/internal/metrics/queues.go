@@ -105,6 +105,7 @@ var (
 type queueSums struct {
 	queues, consumers int
 	gauges            []float64 // one for each of queueGauges
+	streams           streamSums
 }
 
 var queueCounts = []figure[queueSums]{
@@ -123,6 +124,10 @@ func (s *queueSums) adding(queues iter.Seq[*queue]) iter.Seq[*queue] {
 			for i := range queueGauges {
 				s.gauges[i] += queueGauges[i].value(q)
 			}
+			if q.Stream != nil {
+				s.streams.storedBytes += q.Stream.StoredBytes
+				s.streams.cursors.Add(q.Stream.Cursors)
+			}
 			if !yield(q) {
 				return
 			}
@@ -131,20 +136,21 @@ func (s *queueSums) adding(queues iter.Seq[*queue]) iter.Seq[*queue] {
 }
 
 // queues writes the metrics of queues, with series for at most limit of them.
-func (s *scrape) queues(ctx context.Context, c *census.Broker, r *ranking, limit int) {
+func (s *scrape) queues(ctx context.Context, c *census.Broker, r *rankings, limit int) {
 	sums := queueSums{gauges: make([]float64, len(queueGauges))}
-	chosen, omitted := r.top(time.Now(), sums.adding(c.Queues), s.includesVhost, limit)
+	chosen, omitted := r.queues.top(time.Now(), sums.adding(c.Queues), s.includesVhost, limit)
 	if c.Interrupted { // report no queues, like any follower, rather than some of them
 		clear(sums.gauges)
-		chosen, omitted, sums.queues, sums.consumers = nil, 0, 0, 0
+		chosen, omitted, sums.queues, sums.consumers, sums.streams = nil, 0, 0, 0, streamSums{}
 	}
 	writeOne(s, queueCounts, &sums)
 	s.omitted("queue", omitted)
 	list := labelQueues(chosen)
-	counts := trafficOf(list, queueTraffic)
 	if s.endpoint != detailed {
-		writeEach(s, perQueueGauges, list, "vhost", "queue")
-		writeEach(s, perQueueCounters, counts, "vhost", "queue")
+		others, streams := splitStreams(list)
+		writeEach(s, perQueueGauges, others, "vhost", "queue")
+		writeEach(s, perQueueCounters, trafficOf(others, queueTraffic), "vhost", "queue")
+		s.streams(c, &sums.streams, streams, &r.cursors, limit)
 	}
 	if s.endpoint == aggregated {
 		routed := float64(c.Routed[census.AMQP] + c.Routed[census.Native])
@@ -156,6 +162,7 @@ func (s *scrape) queues(ctx context.Context, c *census.Broker, r *ranking, limit
 		s.single(queueExchangePublished, routed)
 		return
 	}
+	counts := trafficOf(list, queueTraffic)
 	writeEach(s, queueGauges, list, "vhost", "queue")
 	writeEach(s, queueDeliveryCounters, counts, "vhost", "queue")
 	published, _ := s.metric(queuePublished, "vhost", "queue_vhost", "queue")
