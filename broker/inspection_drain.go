@@ -12,9 +12,10 @@ import (
 const maxOtherDeliveries = 1024
 
 // Drain explains why a queue's messages are not leaving it. s is the queue's QueueStatistics. The
-// cost depends on the consumers and their prefetch counts, but not on the ready messages.
+// cost depends on the consumers, their prefetch counts and a stream's cursors, but not on the ready
+// messages.
 func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
-	if q.Messages == 0 && s.Usage.Dying.Messages == 0 {
+	if q.Messages == 0 && s.Usage.Dying.Messages == 0 && !q.Stream() {
 		return drain.Report{State: drain.Empty}
 	}
 	l := i.leadership
@@ -25,6 +26,9 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 		f.NextRetry = i.localTime(f.Obstacles.NextDue)
 		f.Consumers = i.describeConsumers(f.Obstacles.Eligible)
 		f.GroupHolders = i.describeConsumers(f.Obstacles.GroupHolders)
+	}
+	if q.Stream() {
+		return drain.DiagnoseStream(&f, l.censusCursors(q.Number))
 	}
 	return drain.Diagnose(&f)
 }

@@ -59,7 +59,8 @@ func (c Cluster) judgeMember(m native.MemberStatus) Result {
 			As(Fail, "start the node; if it is running, read its log, and check that "+c.Status.NodeID+
 				" can reach the Raft and gossip addresses that it advertises")
 	case m.Alarm != "":
-		return Found(Peers, "%s", trouble).As(Fail, "publishing is blocked; consume messages, or give the node more memory or disk")
+		return Found(Peers, "%s", trouble).As(Fail,
+			"publishing is blocked; consume messages, lower the retention of streams, or give the node more memory or disk")
 	case trouble != "":
 		return Found(Peers, "%s", trouble).As(Warn, "keep the other nodes running until it has recovered; see its log")
 	}

@@ -22,6 +22,7 @@ type drainReason struct {
 	Messages       uint64          `json:"messages"`
 	Consumers      int             `json:"consumers,omitempty"`
 	Groups         int             `json:"groups,omitempty"`
+	Cursors        int             `json:"cursors,omitempty"`
 	NextRetry      int64           `json:"next_retry,omitempty"` // Unix ms
 	Detail         string          `json:"detail,omitempty"`
 	StuckConsumers []stuckConsumer `json:"stuck_consumers,omitempty"`
@@ -34,7 +35,7 @@ type stuckConsumer struct {
 
 func newDrainReason(r drain.Reason) drainReason {
 	out := drainReason{Reason: r.Cause, Stuck: r.Stuck, Messages: r.Messages, Consumers: r.Consumers,
-		Groups: r.Groups, Detail: r.Detail}
+		Groups: r.Groups, Cursors: r.Cursors, Detail: r.Detail}
 	if !r.RetryAt.IsZero() {
 		out.NextRetry = r.RetryAt.UnixMilli()
 	}

@@ -29,6 +29,9 @@ func (d *Dispatcher) Obstacles() (o Obstacles) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	o.OverBudget, o.Unreadable = d.overBudget && d.consumers.n > 0, d.readErr != nil
+	if d.stream != nil { // its readers do not report a successful read
+		o.Unreadable = d.backingOff()
+	}
 	if !d.single {
 		o.Eligible = d.consumers.all()
 	} else if d.consumers.n > 0 {

@@ -50,6 +50,8 @@ const (
 	DeadLetterTargetFull Cause = "dead_letter_target_full"
 	DeadLetterUnroutable Cause = "dead_letter_unroutable"
 	RetryPending         Cause = "retry_pending"
+	CursorBehind         Cause = "cursor_behind"
+	CursorOvertaken      Cause = "cursor_overtaken"
 )
 
 // Reason is one thing that holds messages back. Fields that do not apply to its cause are zero.
@@ -59,6 +61,7 @@ type Reason struct {
 	Messages  uint64
 	Consumers int
 	Groups    int
+	Cursors   int
 	RetryAt   time.Time
 	Detail    string
 	Examples  []Name // up to maxExamples of the consumers concerned, if they are stuck
