@@ -85,6 +85,11 @@ func (c *cluster) awaitLeader(t *testing.T) (node int) {
 // open declares a queue through a node, on a new connection that lasts until the end of the test.
 func (c *cluster) open(t *testing.T, node int, queue string) *amqp.Channel {
 	t.Helper()
+	return c.openWith(t, node, queue, nil)
+}
+
+func (c *cluster) openWith(t *testing.T, node int, queue string, arguments amqp.Table) *amqp.Channel {
+	t.Helper()
 	var conn *amqp.Connection
 	eventually(t, func() (err error) {
 		conn, err = amqp.Dial(c.nodes.Access().AMQPURL(c.nodes.AMQP()[node]))
@@ -95,7 +100,7 @@ func (c *cluster) open(t *testing.T, node int, queue string) *amqp.Channel {
 	check(t, err)
 	check(t, ch.Confirm(false))
 	check(t, ch.Qos(prefetch, 0, false))
-	_, err = ch.QueueDeclare(queue, true, false, false, false, nil)
+	_, err = ch.QueueDeclare(queue, true, false, false, false, arguments)
 	check(t, err)
 	return ch
 }
@@ -117,6 +122,20 @@ func (c *cluster) fill(t *testing.T, queue string, messages int) {
 	ch := c.open(t, 0, queue)
 	for range messages {
 		check(t, publish(t.Context(), ch, queue))
+	}
+}
+
+// fillStream adds messages to a stream that retains ten of them, after creating the named cursors.
+// The stream has no consumers.
+func (c *cluster) fillStream(t *testing.T, stream string, messages int, cursors ...string) {
+	ch := c.openWith(t, 0, stream, amqp.Table{"x-queue-type": "stream", "x-max-length-bytes": 1700})
+	for _, name := range cursors {
+		_, err := ch.Consume(stream, name, false, false, false, false, amqp.Table{"x-stream-cursor": name})
+		check(t, err)
+		check(t, ch.Cancel(name, false))
+	}
+	for range messages {
+		check(t, publish(t.Context(), ch, stream))
 	}
 }
 

@@ -29,6 +29,8 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	loaded.fill(t, "held", 40)
 	loaded.hold(t, 1, "held")
 	loaded.load(t, 2)
+	loaded.fillStream(t, "unread", 5)
+	loaded.fillStream(t, "events", 5, "billing")
 	idle.fill(t, "held", 3)
 	idle.hold(t, 0, "held")
 	p := startPrometheus(t, loaded, idle)
@@ -46,6 +48,15 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	loaded.fill(t, "abandoned", 7)
 	const abandoned = "WarrenQueueWithoutConsumer loaded abandoned"
 	p.awaitAlerts(t, held, idleHeld, abandoned)
+
+	t.Log("retention overtakes a cursor")
+	loaded.fillStream(t, "events", 8)
+	const overtaken = "WarrenCursorOvertaken loaded events"
+	p.awaitAlerts(t, held, idleHeld, abandoned, overtaken)
+	eventually(t, func() error {
+		return v.compare(t, figure{"Cursors furthest behind", "billing of events (/)", 10, 0},
+			figure{"Cursors overtaken by retention", "billing of events (/)", 3, 0})
+	})
 	v.awaitData(t)
 
 	t.Log("the leader is killed")
@@ -55,7 +66,7 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	loaded.load(t, survivor)
 	v.awaitFigures(t, 2)
 	v.awaitData(t)
-	p.awaitAlerts(t, held, idleHeld, abandoned, "WarrenNodeDown loaded "+first, "WarrenRedundancyLost loaded")
+	p.awaitAlerts(t, held, idleHeld, abandoned, overtaken, "WarrenNodeDown loaded "+first, "WarrenRedundancyLost loaded")
 
 	t.Log("the majority is lost")
 	second := loaded.killLeader(t)
@@ -75,7 +86,7 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	leader := loaded.awaitLeader(t)
 	loaded.hold(t, leader, "held")
 	loaded.load(t, leader)
-	p.awaitAlerts(t, held, idleHeld, abandoned)
+	p.awaitAlerts(t, held, idleHeld, abandoned, overtaken)
 }
 
 // checkMetrics checks the nodes' output with promtool, and that it has every metric of the rules.
@@ -194,7 +205,6 @@ func (c *cluster) figures(t *testing.T, running int) ([]figure, error) {
 	type details struct{ Rate float64 }
 	var overview struct {
 		Objects struct{ Queues, Connections, Consumers float64 } `json:"object_totals"`
-		Totals  struct{ Messages float64 }                       `json:"queue_totals"`
 		Stats   struct {
 			Publish details `json:"publish_details"`
 			Deliver details `json:"deliver_get_details"`
@@ -204,9 +214,20 @@ func (c *cluster) figures(t *testing.T, running int) ([]figure, error) {
 		Ready   float64 `json:"messages_ready"`
 		Unacked float64 `json:"messages_unacknowledged"`
 	}
+	var queues []struct {
+		Type     string
+		Messages float64
+	}
 	leader, err := c.leader()
-	err = errors.Join(err, c.api.Get(t.Context(), adminapi.Path("overview"), &overview),
+	err = errors.Join(err, c.api.Get(t.Context(), adminapi.Path("queues"), &queues),
+		c.api.Get(t.Context(), adminapi.Path("overview"), &overview),
 		c.api.Get(t.Context(), adminapi.Path("queues", "/", "held"), &held))
+	backlog := 0.0
+	for _, q := range queues {
+		if q.Type != "stream" {
+			backlog += q.Messages
+		}
+	}
 	size := len(c.nodes.HTTP())
 	figures := []figure{
 		{"Leader", c.nodes.HTTP()[leader], 1, math.Inf(1)}, // any term
@@ -216,7 +237,7 @@ func (c *cluster) figures(t *testing.T, running int) ([]figure, error) {
 		{"Queues", "Queues", overview.Objects.Queues, 0},
 		{"Connections", "Connections", overview.Objects.Connections, 0},
 		{"Consumers", "Consumers", overview.Objects.Consumers, 0},
-		{"Messages", "Messages", overview.Totals.Messages, 0},
+		{"Messages", "Messages", backlog, 0},
 		{"Most unacknowledged messages", "held (/)", held.Unacked, 0},
 	}
 	if size == 1 {

@@ -233,3 +233,38 @@ groups:
           summary: Warren cluster {{ $labels.warren_cluster }} drops messages
           description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
+
+  # The rules above ignore streams, which warren_queue_messages and warren_per_queue_* leave out.
+  - name: warren-streams
+    rules:
+      # The second term keeps a cursor quiet while it catches up, as during a replay. To exempt cursors,
+      # add a matcher such as {cursor!="nightly"} to the first metric.
+      - alert: WarrenCursorFallingBehind
+        expr: |-
+          max by (warren_cluster, vhost, queue, cursor) (warren_per_cursor_lag_seconds) > 15 * 60
+          and max by (warren_cluster, vhost, queue, cursor) (warren_per_cursor_lag_seconds)
+          >= max by (warren_cluster, vhost, queue, cursor) (warren_per_cursor_lag_seconds offset 10m)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Cursor {{ $labels.cursor }} of stream {{ $labels.queue }} in Warren cluster {{ $labels.warren_cluster }} is falling behind
+          description: The cursor is {{ $value | humanizeDuration }} behind in virtual host {{ $labels.vhost }}, and is not catching up.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-cursor-falls-behind
+
+      - alert: WarrenCursorOvertaken
+        expr: max by (warren_cluster, vhost, queue, cursor) (warren_per_cursor_missed_messages) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Retention has overtaken cursor {{ $labels.cursor }} of stream {{ $labels.queue }} in Warren cluster {{ $labels.warren_cluster }}
+          description: '{{ $value }} messages in virtual host {{ $labels.vhost }} were removed before the cursor passed them.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#retention-overtakes-a-reader
+
+      # Each node counts what was missed while it was the leader.
+      - alert: WarrenStreamMessagesMissed
+        expr: sum by (warren_cluster) (increase(warren_stream_missed_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Stream consumers in Warren cluster {{ $labels.warren_cluster }} miss messages
+          description: In the last 10 minutes, consumers skipped messages that retention had already removed.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#retention-overtakes-a-reader
