@@ -27,7 +27,7 @@ export interface Vhost {
   description: string;
   tags: string[];
   /** Also classic if the vhost has no default. */
-  default_queue_type: 'classic' | 'quorum';
+  default_queue_type: 'classic' | 'quorum' | 'stream';
   delay_header: 'any-exchange' | 'delayed-exchanges';
   protected_from_deletion: boolean;
   messages?: number;

@@ -14,14 +14,29 @@ export const consumerKey = (consumer) =>
   `${consumer.channel_details.name} ${consumer.consumer_tag}`;
 
 /** @param {Consumer} consumer */
-function status({ activity_status, ack_required, prefetch_count, messages_unacknowledged }) {
+function status({
+  activity_status,
+  ack_required,
+  prefetch_count,
+  messages_unacknowledged,
+  stream,
+}) {
   if (activity_status === 'waiting') {
-    return badge('Waiting', 'neutral', 'Another consumer is the single active consumer.');
+    const role = stream ? 'active consumer of its cursor' : 'single active consumer';
+    return badge('Waiting', 'neutral', `Another consumer is the ${role}.`);
   }
   if (ack_required && prefetch_count > 0 && messages_unacknowledged >= prefetch_count) {
     return badge('Prefetch full', 'warning', 'It gets no message until it acknowledges one.');
   }
   return badge(activity_status === 'single_active' ? 'Single active' : 'Active', 'good');
+}
+
+/** @param {Consumer} consumer */
+function tagCell({ consumer_tag, stream }) {
+  if (!stream) return consumer_tag;
+  const missed = stream.missed > 0 && `, missed ${count(stream.missed)}`;
+  const position = `Offset ${stream.offset}, ${count(stream.lag)} behind`;
+  return [consumer_tag, h('div', { class: 'muted' }, h('small', {}, position, missed))];
 }
 
 /** @param {Consumer} consumer */
@@ -45,7 +60,7 @@ function options({ ack_required, exclusive, arguments: table }) {
 export function consumerColumns(within) {
   /** @type {(Column<Consumer> | false)[]} */
   const columns = [
-    { label: 'Tag', sort: 'consumer_tag', cell: (c) => c.consumer_tag },
+    { label: 'Tag', sort: 'consumer_tag', cell: tagCell },
     within !== 'queue' && {
       label: 'Queue',
       sort: 'queue.name',

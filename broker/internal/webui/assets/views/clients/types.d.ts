@@ -70,5 +70,7 @@ export interface Consumer {
   messages_unacknowledged: number;
   /** Milliseconds. */
   consumer_timeout?: number;
+  /** Only for a consumer of a stream. offset is that of its next delivery. */
+  stream?: { offset: number; lag: number; missed: number; cursor: string | null };
   arguments: JsonObject;
 }

@@ -16,19 +16,18 @@ import { queueHeading, redriveNote } from '../queues/heading.js';
 import { detailDialog } from './detail.js';
 import { NO_FILTER, filterField } from './filter.js';
 import { moveDialog } from './move.js';
-import { findMessage } from './peek.js';
+import { findMessage, nameOf } from './peek.js';
 import { publishDialog } from './publish.js';
 import { filterIn, messageResults, sequenceIn } from './results.js';
 
 /** @type {View} */
 export default async function browserView(page) {
   const [vhost, queue] = page.params;
-  const source = { vhost, queue };
-  /** @type {Promise<{exclusive: boolean}>} */
+  /** @type {Promise<{exclusive: boolean, type: string}>} */
   const info = get(path`api/queues/${vhost}/${queue}`, {
-    query: { columns: 'exclusive', disable_stats: true },
+    query: { columns: 'exclusive,type', disable_stats: true },
   });
-  const [{ exclusive }, { read }, { write }] = await Promise.all([
+  const [{ exclusive, type }, { read }, { write }] = await Promise.all([
     info,
     rightsOn('queues', vhost, queue),
     rightsOn('exchanges', vhost, exchangeName('')),
@@ -38,26 +37,29 @@ export default async function browserView(page) {
       ? 'The queue is exclusive to the connection that declared it.'
       : 'Browsing needs the read permission on this queue.';
     return [
-      queueHeading(page, vhost, queue),
+      queueHeading(type, vhost, queue),
       emptyState('You may not read these messages', advice),
     ];
   }
 
+  const source = { vhost, queue, stream: type === 'stream' };
   const onDone = () => page.refresh();
   /** @param {MoveMode} mode */
   const moveMatching = (mode) => () =>
     moveDialog({ ...source, mode, filter: filterIn(page), onDone });
   const actions = [
     write && button('Publish message', () => publishDialog({ ...source, onDone })),
-    write ? button('Redrive', moveMatching('redrive')) : redriveNote(),
-    button('Move messages', moveMatching('move')),
-    button('Delete messages', moveMatching('delete'), { kind: 'danger' }),
+    !source.stream && [
+      write ? button('Redrive', moveMatching('redrive')) : redriveNote(),
+      button('Move messages', moveMatching('move')),
+      button('Delete messages', moveMatching('delete'), { kind: 'danger' }),
+    ],
   ];
   /** @param {Message} message */
   const open = (message) => openMessage(page, source, message, write);
   void openLinkedMessage(page, source, open);
   return [
-    queueHeading(page, vhost, queue, actions),
+    queueHeading(type, vhost, queue, actions),
     h('div', { class: 'list stack' }, filterForm(page), messageResults(page, source, open)),
   ];
 }
@@ -108,11 +110,12 @@ function openMessage(page, source, message, mayRedrive) {
     dialog.close();
     moveDialog({ ...source, mode, sequence, onDone: () => page.refresh() });
   };
-  const actions = (state === 'ready' || state === 'deferred') && [
-    button('Delete', moveThis('delete'), { kind: 'danger' }),
-    button('Move', moveThis('move')),
-    mayRedrive && deaths > 0 && button('Redrive', moveThis('redrive')),
-  ];
+  const actions = !source.stream &&
+    (state === 'ready' || state === 'deferred') && [
+      button('Delete', moveThis('delete'), { kind: 'danger' }),
+      button('Move', moveThis('move')),
+      mayRedrive && deaths > 0 && button('Redrive', moveThis('redrive')),
+    ];
   const dialog = detailDialog(source, message, actions);
   page.setQuery({ message: sequence });
   dialog.addEventListener('close', () => page.setQuery({ message: '' }));
@@ -129,7 +132,7 @@ async function openLinkedMessage(page, source, open) {
   try {
     const message = await findMessage(source, sequence, page.signal);
     if (message) open(message);
-    else toast(`Message #${sequence} is not in the queue.`, 'warning');
+    else toast(`Message ${nameOf(source, sequence)} is not in the queue.`, 'warning');
   } catch (error) {
     if (!page.signal.aborted) toast(errorText(error), 'danger');
   }

@@ -12,6 +12,7 @@ import { channelLink, connectionLink, exchangeLink } from '../../ui/links.js';
 import { bodyViewer } from './body.js';
 import { deathReason, deathTable, isDeathHistory } from './deaths.js';
 import { PROPERTY_LABELS } from './properties.js';
+import { nameOf } from './peek.js';
 import { deliveries, stateBadge } from './rows.js';
 import { visible } from './visible.js';
 
@@ -42,11 +43,11 @@ export function detailDialog(source, message, actions) {
       h(
         'h2',
         { id: titleId, tabindex: -1, autofocus: true },
-        `Message #${message.sequence} `,
-        stateBadge(message),
+        `Message ${nameOf(source, message.sequence)} `,
+        !source.stream && stateBadge(message),
       ),
       grid(
-        part('Delivery', deliveryFacts(source.vhost, message)),
+        part('Delivery', deliveryFacts(source, message)),
         part('Properties', propertyFacts(properties)),
       ),
       part('Body', bodyViewer(source, message, closed.signal)),
@@ -75,21 +76,21 @@ const part = (title, content) =>
   );
 
 /**
- * @param {string} vhost
+ * @param {Source} source
  * @param {Message} message
  */
-function deliveryFacts(vhost, message) {
+function deliveryFacts({ vhost, stream }, message) {
   const { routing_key, holder, expires, not_before, reason, priority_level } = message;
   return facts([
     ['Exchange', exchangeLink(vhost, message.exchange)],
     ['Routing key', routing_key ? visible(routing_key) : h('span', { class: 'muted' }, 'Empty')],
-    ['Deliveries', count(deliveries(message))],
+    ['Deliveries', !stream && count(deliveries(message))],
     ['Redelivered flag', message.redelivered && 'Set'],
     ['Priority level', priority_level > 0 && priority_level],
     ...(holder ? holderFacts(holder) : []),
     ['Retry at', not_before && timeAndDistance(not_before)],
     ['Dead-letter reason', reason && deathReason(reason)],
-    ['Expires', expires ? timeAndDistance(expires) : 'Never'],
+    ['Expires', expires ? timeAndDistance(expires) : !stream && 'Never'],
   ]);
 }
 

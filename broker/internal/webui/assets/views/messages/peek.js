@@ -9,8 +9,22 @@ const PAGE_SIZE = 50;
 /** Bounds the search for one page. A request scans up to 100,000 messages or 64 MiB. */
 const MAX_REQUESTS = 10;
 
-/** @typedef {{vhost: string, queue: string}} Source */
+/** @typedef {{vhost: string, queue: string, stream?: boolean}} Source */
 /** @typedef {Peeked & {gaveUp: boolean}} Found gaveUp: the search ended before the page was full */
+
+/**
+ * Returns how users know a message's place: "#3" in a queue, and "offset 2" in a stream.
+ * @type {(source: Source, sequence: number) => string}
+ */
+export const placeOf = ({ stream }, sequence) =>
+  stream ? `offset ${sequence - 1}` : `#${sequence}`;
+
+/**
+ * Returns what follows the word "message" to name one.
+ * @type {(source: Source, sequence: number) => string}
+ */
+export const nameOf = (source, sequence) =>
+  (source.stream ? 'at ' : '') + placeOf(source, sequence);
 
 /**
  * @param {Source} source

@@ -8,7 +8,7 @@ import { count, dateTime, plural } from '../../lib/format.js';
 import { button, notice } from '../../ui/layout.js';
 import { emptyState } from '../../ui/states.js';
 import { isFiltered } from './filter.js';
-import { findMessages } from './peek.js';
+import { findMessages, nameOf, placeOf } from './peek.js';
 import { messageTable } from './rows.js';
 
 /**
@@ -51,7 +51,7 @@ export function messageResults(page, source, open) {
         if (!stopped && !signal.aborted)
           update(
             progress,
-            searchProgress(soFar, start, () => (stopped = true)),
+            searchProgress(source, soFar, start, () => (stopped = true)),
           );
         return !stopped;
       });
@@ -101,9 +101,10 @@ export function messageResults(page, source, open) {
     );
     return [
       pager,
-      gaveUp && notice('info', `The search paused ${position(found)}. Later messages may match.`),
+      gaveUp &&
+        notice('info', `The search paused ${position(source, found)}. Later messages may match.`),
       messages.length > 0
-        ? messageTable(messages, open)
+        ? messageTable(source, messages, open)
         : !gaveUp && nothingFound(filterIn(page), from),
     ];
   };
@@ -111,15 +112,17 @@ export function messageResults(page, source, open) {
   return [progress, page.live(load, render, { poll: false })];
 }
 
-/** @param {Peeked} found */
-const position = ({ next, last }) => `at #${next} (the newest message is #${last})`;
+/** @type {(source: Source, found: Peeked) => string} */
+const position = (source, { next, last }) =>
+  `at ${placeOf(source, next)} (the newest message is ${nameOf(source, last)})`;
 
 /**
+ * @param {Source} source
  * @param {Peeked} soFar
  * @param {number} start the sequence at which the bar is empty
  * @param {() => void} stop
  */
-function searchProgress(soFar, start, stop) {
+function searchProgress(source, soFar, start, stop) {
   return h(
     'div',
     { class: 'toolbar', role: 'status' },
@@ -128,7 +131,7 @@ function searchProgress(soFar, start, stop) {
       max: soFar.last + 1 - start,
       'aria-label': 'Search',
     }),
-    `Searching ${position(soFar)}: ${count(soFar.messages.length)} found`,
+    `Searching ${position(source, soFar)}: ${count(soFar.messages.length)} found`,
     button('Stop', stop),
   );
 }

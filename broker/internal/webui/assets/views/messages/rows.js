@@ -1,13 +1,14 @@
 // The table of a page of messages.
 
-/** @import { Tone } from '../../lib/types.js' */
+/** @import { Column, Tone } from '../../lib/types.js' */
+/** @import { Source } from './peek.js' */
 /** @import { Message } from './types.js' */
 import { h } from '../../lib/dom.js';
 import { MISSING, bytes, count } from '../../lib/format.js';
 import { badge, button } from '../../ui/layout.js';
 import { table } from '../../ui/table.js';
 import { decodeText, hexBytes, isBinary } from './formats.js';
-import { payloadOf } from './peek.js';
+import { nameOf, payloadOf, placeOf } from './peek.js';
 import { visible } from './visible.js';
 
 const PREVIEW_BYTES = 200;
@@ -30,47 +31,50 @@ export const stateBadge = ({ state }) => badge(...STATES[state]);
 export const deliveries = ({ delivery_count, state }) => delivery_count + Number(state === 'held');
 
 /**
+ * @param {Source} source
  * @param {Message[]} messages
  * @param {(message: Message) => void} open
  */
-export function messageTable(messages, open) {
+export function messageTable(source, messages, open) {
   /** @param {Message} message */
   const opener = (message) =>
-    button(`#${message.sequence}`, () => open(message), {
+    button(placeOf(source, message.sequence), () => open(message), {
       kind: 'quiet',
-      name: `Open message #${message.sequence}`,
+      name: `Open message ${nameOf(source, message.sequence)}`,
     });
+  /** @type {(Column<Message> | false)[]} */
+  const columns = [
+    { label: 'Message', cell: opener },
+    !source.stream && { label: 'State', cell: stateBadge },
+    {
+      label: 'Routing key',
+      optional: true,
+      cell: ({ routing_key }) => (routing_key ? oneLine(routing_key) : MISSING),
+    },
+    {
+      label: 'Size',
+      numeric: true,
+      optional: true,
+      cell: (message) => bytes(message.payload_bytes),
+    },
+    !source.stream && {
+      label: 'Deliveries',
+      numeric: true,
+      optional: true,
+      cell: (message) => count(deliveries(message)),
+    },
+    { label: 'Deaths', numeric: true, optional: true, cell: (message) => count(message.deaths) },
+    {
+      label: 'Body',
+      cell: (message) =>
+        h('div', { class: 'message-preview', onclick: () => open(message) }, preview(message)),
+    },
+  ];
   const element = table({
     label: 'Messages',
     rows: messages,
     key: ({ sequence }) => String(sequence),
-    columns: [
-      { label: 'Message', cell: opener },
-      { label: 'State', cell: stateBadge },
-      {
-        label: 'Routing key',
-        optional: true,
-        cell: ({ routing_key }) => (routing_key ? oneLine(routing_key) : MISSING),
-      },
-      {
-        label: 'Size',
-        numeric: true,
-        optional: true,
-        cell: (message) => bytes(message.payload_bytes),
-      },
-      {
-        label: 'Deliveries',
-        numeric: true,
-        optional: true,
-        cell: (message) => count(deliveries(message)),
-      },
-      { label: 'Deaths', numeric: true, optional: true, cell: (message) => count(message.deaths) },
-      {
-        label: 'Body',
-        cell: (message) =>
-          h('div', { class: 'message-preview', onclick: () => open(message) }, preview(message)),
-      },
-    ],
+    columns: columns.filter((column) => column !== false),
   });
   element.classList.add('message-rows');
   return element;

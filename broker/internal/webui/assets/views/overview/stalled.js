@@ -10,7 +10,7 @@ import { link, queueLink } from '../../ui/links.js';
 import { table } from '../../ui/table.js';
 import { drainBadge } from '../queues/drain.js';
 
-/** @typedef {Pick<QueueRow, 'name' | 'vhost' | 'consumers'> & {messages: number, drain?: Drain}} Row */
+/** @typedef {Pick<QueueRow, 'name' | 'vhost' | 'type' | 'consumers'> & {messages: number, drain?: Drain}} Row */
 
 /** Sorting by severity makes the leader examine every queue. */
 const INTERVAL_MS = 30_000;
@@ -19,7 +19,7 @@ const SHOWN = 5;
 const LOADED = 50;
 
 const QUERY = {
-  columns: 'name,vhost,consumers,messages,drain',
+  columns: 'name,vhost,type,consumers,messages,drain',
   sort: 'drain.severity',
   sort_reverse: true,
   page: 1,
@@ -30,7 +30,7 @@ const QUERY = {
 const COLUMNS = [
   { label: 'Queue', cell: (q) => [queueLink(q.vhost, q.name), vhostOnPhone(q.vhost)] },
   { label: 'Vhost', optional: true, cell: (q) => q.vhost },
-  { label: 'State', cell: (q) => drainBadge(q.drain) },
+  { label: 'State', cell: (q) => drainBadge(q) },
   { label: 'Messages', numeric: true, optional: true, cell: (q) => count(q.messages) },
 ];
 

@@ -18,6 +18,7 @@ export const TARGETS = new Map([
   ['queues', 'queues'],
   ['classic_queues', 'classic queues'],
   ['quorum_queues', 'quorum queues'],
+  ['streams', 'streams'],
   ['exchanges', 'exchanges'],
   ['all', 'queues and exchanges'],
 ]);
@@ -107,6 +108,8 @@ function losses(definition) {
       `Beyond ${plural(number('max-length'), 'message')}, the oldest ${removed}, ${unless}.`,
     'max-length-bytes': () =>
       `Beyond ${plural(number('max-length-bytes'), 'byte')}, the oldest messages ${removed}, ${unless}.`,
+    'max-age': () =>
+      `Streams lose their messages that are older than ${asText(definition['max-age'])}.`,
     expires: () =>
       `A queue that is unused for ${duration(number('expires'))} is deleted with its messages.`,
   };

@@ -18,6 +18,7 @@ export const OPERATOR_KEYS = [
 // prettier-ignore
 export const POLICY_KEYS = [
   ...OPERATOR_KEYS,
+  { key: 'max-age', type: 'string', label: 'Max age (streams)', example: '7D, 12h, 90m' },
   { key: 'dead-letter-exchange', type: 'string', label: 'Dead-letter exchange', example: 'exchange name' },
   { key: 'dead-letter-routing-key', type: 'string', label: 'Dead-letter key', example: 'routing key' },
   { key: 'dead-letter-strategy', type: 'string', label: 'Dead-letter strategy', example: 'at-most-once, at-least-once' },

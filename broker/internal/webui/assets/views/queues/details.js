@@ -43,13 +43,16 @@ export function charts(queue) {
     ['Acked', stats?.ack_details],
     ['Redelivered', stats?.redeliver_details],
   ];
+  const ready = gaugePoints(queue.messages_ready_details);
   return [
     chart({
-      title: 'Backlog',
-      series: [
-        { name: 'Ready', points: gaugePoints(queue.messages_ready_details) },
-        { name: 'Unacked', points: gaugePoints(queue.messages_unacknowledged_details) },
-      ],
+      title: queue.stream ? 'Retained messages' : 'Backlog',
+      series: queue.stream
+        ? [{ name: 'Retained', points: ready }]
+        : [
+            { name: 'Ready', points: ready },
+            { name: 'Unacked', points: gaugePoints(queue.messages_unacknowledged_details) },
+          ],
     }),
     chart({
       title: 'Message rates',

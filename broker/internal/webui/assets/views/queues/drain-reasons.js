@@ -16,6 +16,10 @@ import { dateTime, plural } from '../../lib/format.js';
  */
 const subject = (n = 0, noun, one, many) => `${plural(n, noun)} ${n === 1 ? one : many}`;
 
+/** @param {DrainReason} reason */
+const otherCursors = ({ cursors = 1 }) =>
+  cursors > 1 ? ` This also concerns ${plural(cursors - 1, 'other cursor')}.` : '';
+
 const FASTER = 'Add consumers if the backlog keeps growing.';
 const UNSTICK =
   'Unless a message takes this long to process, check that the application acknowledges every ' +
@@ -134,6 +138,24 @@ const WORDINGS = [
       label: 'Retry pending',
       cause: `${subject(r.messages, 'requeued message', 'waits', 'wait')} for a retry delay.`,
       advice: `The next one is due at ${dateTime(r.next_retry)}.`,
+    }),
+  ],
+  [
+    'cursor_behind',
+    (r) => ({
+      label: 'Cursor behind',
+      cause: `Cursor ${r.detail} is ${plural(r.messages, 'message')} and at least 30 s behind.${otherCursors(r)}`,
+      advice: 'A cursor does not hold back retention, so its consumer must catch up in time.',
+    }),
+  ],
+  [
+    'cursor_overtaken',
+    (r) => ({
+      label: 'Cursor overtaken',
+      cause: `Retention removed ${plural(r.messages, 'message')} before cursor ${r.detail} passed them.${otherCursors(r)}`,
+      advice:
+        'Its consumer continues at the first retained message. Start that consumer, or reset or ' +
+        'delete the cursor.',
     }),
   ],
   [

@@ -1,7 +1,7 @@
 // Shows why a queue is not draining.
 
 /** @import { Tone } from '../../lib/types.js' */
-/** @import { Drain } from './types.js' */
+/** @import { Drain, QueueRow } from './types.js' */
 import { h } from '../../lib/dom.js';
 import { MISSING } from '../../lib/format.js';
 import { badge } from '../../ui/layout.js';
@@ -20,11 +20,16 @@ const STATES = {
 
 /**
  * Returns the label and tone of a state. A queue without consumers is often intended, as for dead
- * letters, so it is only a warning.
+ * letters, so it is only a warning. A stream is not meant to drain.
  * @param {Drain} drain
+ * @param {string} type of the queue
  * @returns {[label: string, tone: Tone]}
  */
-function appearance({ state, reasons }) {
+function appearance({ state, reasons }, type) {
+  if (type === 'stream' && state === 'draining') return ['Retaining', 'good'];
+  if (reasons.length > 0 && reasons.every((r) => r.reason.startsWith('cursor_'))) {
+    return [explain(reasons[0]).label, reasons[0].stuck ? 'danger' : 'info'];
+  }
   const [label, tone] = STATES[state] ?? [state, 'neutral'];
   const unconsumed = reasons.length === 1 && reasons[0].reason === 'no_consumer';
   return unconsumed ? ['Not draining', 'warning'] : [label, tone];
@@ -33,11 +38,11 @@ function appearance({ state, reasons }) {
 /**
  * Returns a queue's state for a list. The reason is named only if nothing is being processed, so
  * that a busy queue does not look like a stuck one.
- * @param {Drain | undefined} drain
+ * @param {Pick<QueueRow, 'drain' | 'type'>} queue
  */
-export function drainBadge(drain) {
+export function drainBadge({ drain, type }) {
   if (!drain) return MISSING;
-  const [label, tone] = appearance(drain);
+  const [label, tone] = appearance(drain, type);
   if (drain.state === 'empty') return h('span', { class: 'muted' }, label);
   const wordings = drain.reasons.map(explain);
   const named = ['stalled', 'waiting'].includes(drain.state) && wordings.length > 0;
@@ -48,10 +53,11 @@ export function drainBadge(drain) {
 /**
  * Returns a notice with a queue's state, each reason for it, and what to do.
  * @param {Drain} drain
+ * @param {string} type of the queue
  * @param {string} calm is shown if there is no reason
  */
-export function drainNotice(drain, calm) {
-  const [label, tone] = appearance(drain);
+export function drainNotice(drain, type, calm) {
+  const [label, tone] = appearance(drain, type);
   const wordings = drain.reasons.map(explain);
   const causes = wordings.map(({ cause }) => cause).join(' ') || calm;
   const advice = [...new Set(wordings.map((wording) => wording.advice))].join(' ');

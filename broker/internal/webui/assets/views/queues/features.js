@@ -21,6 +21,7 @@ export const ARGUMENTS = [
   { key: 'x-expires', type: 'number', label: 'Delete when unused', example: 'Milliseconds', feature: 'Expires' },
   { key: 'x-max-length', type: 'number', label: 'Max length', example: 'Ready messages', feature: 'Length limit' },
   { key: 'x-max-length-bytes', type: 'number', label: 'Max bytes', example: 'Bytes of ready messages', feature: 'Length limit' },
+  { key: 'x-max-age', type: 'string', label: 'Max age (streams)', example: '7D, 12h, 90m', feature: 'Age limit' },
   { key: 'x-overflow', type: 'string', label: 'Overflow', example: 'drop-head or reject-publish' },
   { key: 'x-max-priority', type: 'number', label: 'Max priority', example: '1 to 255', feature: 'Priorities' },
   { key: 'x-single-active-consumer', type: 'boolean', label: 'Single active consumer', example: 'true', feature: 'Single active' },
@@ -53,6 +54,7 @@ export function featureBadges(queue) {
   }
   return [
     queue.type === 'quorum' && badge('Quorum'),
+    queue.type === 'stream' && badge('Stream', 'neutral', 'Only retention removes its messages.'),
     !queue.durable && badge('Transient', 'neutral', 'A restart of the whole cluster deletes it.'),
     queue.exclusive && badge('Exclusive', 'neutral', 'It belongs to one connection.'),
     queue.auto_delete && badge('Auto-delete', 'neutral', 'It is deleted after its last consumer.'),

@@ -1,4 +1,3 @@
-/** @import { Page } from '../../lib/page.js' */
 /** @import { Child } from '../../lib/types.js' */
 import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
@@ -6,17 +5,18 @@ import { heading, tabs } from '../../ui/layout.js';
 
 /**
  * Returns the heading and tabs of a queue's views.
- * @param {Page} _page
+ * @param {string} type of the queue
  * @param {string} vhost
  * @param {string} name
  * @param {Child} [actions]
  */
-export function queueHeading(_page, vhost, name, actions) {
+export function queueHeading(type, vhost, name, actions) {
   const overview = path`#/queues/${vhost}/${name}`;
   // The path has a fifth segment only on the second tab; a queue may be named "messages" too.
   const browsing = location.hash.split('?')[0].split('/')[4] === 'messages';
+  const subtitle = `${type === 'stream' ? 'Stream' : 'Queue'} in vhost ${vhost}`;
   return [
-    heading(name, { parent: ['Queues', '#/queues'], subtitle: `Queue in vhost ${vhost}`, actions }),
+    heading(name, { parent: ['Queues', '#/queues'], subtitle, actions }),
     tabs(
       [
         ['Overview', overview],

@@ -63,7 +63,7 @@ function nameCell(queue) {
 const columns = [
   { label: 'Name', sort: 'name', cell: (q) => [nameCell(q), vhostOnPhone(q.vhost)] },
   { label: 'Vhost', sort: 'vhost', optional: true, cell: (q) => q.vhost },
-  { label: 'State', sort: 'drain.severity', descending: true, cell: (q) => drainBadge(q.drain) },
+  { label: 'State', sort: 'drain.severity', descending: true, cell: (q) => drainBadge(q) },
   countColumn('Ready', 'messages_ready'),
   countColumn('Unacked', 'messages_unacknowledged'),
   countColumn('Consumers', 'consumers'),

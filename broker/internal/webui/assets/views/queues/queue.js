@@ -10,17 +10,19 @@ import { button, grid } from '../../ui/layout.js';
 import { bindingsSection } from '../bindings/section.js';
 import { moveDialog } from '../messages/move.js';
 import { publishDialog } from '../messages/publish.js';
+import { cursorsSection, loadCursors } from './cursors.js';
 import { charts, consumers, settings, storage, totals } from './details.js';
 import { drainNotice } from './drain.js';
 import { queueHeading, redriveNote } from './heading.js';
 import { deleteDialog, purgeDialog } from './remove.js';
+import { streamContents, streamTotals } from './stream.js';
 
 /** @type {View} */
 export default async function queueView(page) {
   const [vhost, name] = page.params;
-  const query = { columns: 'exclusive', disable_stats: true };
-  /** @type {[Pick<Queue, 'exclusive'>, Rights, Rights]} */
-  const [{ exclusive }, rights, onDefaultExchange] = await Promise.all([
+  const query = { columns: 'exclusive,type', disable_stats: true };
+  /** @type {[Pick<Queue, 'exclusive' | 'type'>, Rights, Rights]} */
+  const [{ exclusive, type }, rights, onDefaultExchange] = await Promise.all([
     get(path`api/queues/${vhost}/${name}`, { query, signal: page.signal }),
     rightsOn('queues', vhost, name),
     rightsOn('exchanges', vhost, 'amq.default'),
@@ -28,15 +30,19 @@ export default async function queueView(page) {
   // Only its connection may change an exclusive queue, but anyone may publish to it.
   const allowed = exclusive ? { configure: false, write: false, read: false } : rights;
   return [
-    queueHeading(page, vhost, name, buttons(page, allowed, onDefaultExchange.write)),
+    queueHeading(type, vhost, name, buttons(page, type, allowed, onDefaultExchange.write)),
     page.live(
-      (signal) => load(vhost, name, signal),
-      ({ queue, delayed }) => [
-        queue.drain && drainNotice(queue.drain, outlook(queue, delayed)),
-        totals(queue),
+      async (signal) => {
+        const loaded = await load(vhost, name, signal);
+        return { ...loaded, cursors: loaded.queue.stream ? await loadCursors(page, signal) : [] };
+      },
+      ({ queue, delayed, cursors }) => [
+        queue.drain && drainNotice(queue.drain, queue.type, outlook(queue, delayed)),
+        queue.stream ? streamTotals(queue, queue.stream) : totals(queue),
         grid(charts(queue)),
+        queue.stream && cursorsSection(page, cursors, allowed.read),
         consumers(queue),
-        grid(settings(queue), storage(queue)),
+        grid(settings(queue), queue.stream ? streamContents(queue, queue.stream) : storage(queue)),
       ],
     ),
     bindingsSection(page, { vhost, name, kind: 'queue', rights: allowed }),
@@ -69,32 +75,36 @@ async function load(vhost, name, signal) {
  * @param {Queue} queue
  * @param {number} delayed
  */
-function outlook({ messages }, delayed) {
+function outlook({ messages, stream }, delayed) {
   if (delayed > 0) {
     return `This vhost has ${plural(delayed, 'delayed message')}. A delayed message reaches its queues when it is due.`;
   }
+  if (stream) return 'A stream keeps its messages until retention removes them.';
   if (messages === 0) return 'No message is waiting.';
   return 'Nothing holds its messages back.';
 }
 
 /**
  * @param {Page} page
+ * @param {string} type of the queue
  * @param {Rights} rights
  * @param {boolean} mayPublish
  */
-function buttons(page, rights, mayPublish) {
+function buttons(page, type, rights, mayPublish) {
   const [vhost, queue] = page.params;
+  const noun = type === 'stream' ? 'stream' : 'queue';
   const target = { vhost, queue, onDone: () => page.refresh() };
   return [
     mayPublish && button('Publish message', () => publishDialog(target), { kind: 'primary' }),
-    rights.read && [
-      mayPublish
-        ? button('Redrive', () => moveDialog({ ...target, mode: 'redrive' }))
-        : redriveNote(),
-      button('Move messages', () => moveDialog({ ...target, mode: 'move' })),
-      button('Purge', () => purgeDialog(page, vhost, queue), { kind: 'danger' }),
-    ],
+    rights.read &&
+      type !== 'stream' && [
+        mayPublish
+          ? button('Redrive', () => moveDialog({ ...target, mode: 'redrive' }))
+          : redriveNote(),
+        button('Move messages', () => moveDialog({ ...target, mode: 'move' })),
+        button('Purge', () => purgeDialog(page, vhost, queue), { kind: 'danger' }),
+      ],
     rights.configure &&
-      button('Delete queue', () => deleteDialog(page, vhost, queue), { kind: 'danger' }),
+      button(`Delete ${noun}`, () => deleteDialog(page, vhost, queue, noun), { kind: 'danger' }),
   ];
 }

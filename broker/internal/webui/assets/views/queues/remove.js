@@ -67,24 +67,28 @@ export async function purgeDialog(page, vhost, name) {
  * @param {Page} page
  * @param {string} vhost
  * @param {string} name
+ * @param {'queue' | 'stream'} noun
  */
-export async function deleteDialog(page, vhost, name) {
+export async function deleteDialog(page, vhost, name, noun) {
   const target = path`api/queues/${vhost}/${name}`;
   const counts = await currentCounts(page, target);
   if (!counts) return;
   const { messages_ready: ready, messages_unacknowledged: unacked, consumers } = counts;
   const messages = ready + unacked + counts.messages_dlx;
-  const ifEmpty = checkField('Only if it has no ready messages', { value: ready === 0 });
+  const ifEmpty = checkField(
+    `Only if it has no ${noun === 'queue' ? 'ready messages' : 'messages'}`,
+    { value: ready === 0 },
+  );
   const ifUnused = checkField('Only if it has no consumers', { value: consumers === 0 });
   confirmDialog({
-    title: `Delete queue ${name}?`,
+    title: `Delete ${noun} ${name}?`,
     submit: 'Delete',
     typeName: messages > 0 ? name : undefined,
     content: [
       h(
         'p',
         {},
-        'This permanently deletes the queue, its bindings and ',
+        `This permanently deletes the ${noun}, its ${noun === 'stream' ? 'cursors, its ' : ''}bindings and `,
         h('strong', {}, plural(messages, 'message')),
         consumers > 0 ? `, and cancels ${plural(consumers, 'consumer')}.` : '.',
       ),
@@ -94,7 +98,7 @@ export async function deleteDialog(page, vhost, name) {
     action: async () => {
       await del(target, { query: { 'if-empty': ifEmpty.value(), 'if-unused': ifUnused.value() } });
       location.hash = '#/queues';
-      return `Deleted queue ${name}.`;
+      return `Deleted ${noun} ${name}.`;
     },
   });
 }

@@ -8,6 +8,7 @@ export interface DrainReason {
   messages: number;
   consumers?: number;
   groups?: number;
+  cursors?: number;
   /** Unix time in milliseconds. */
   next_retry?: number;
   detail?: string;
@@ -41,7 +42,33 @@ export interface QueueRow {
   drain?: Drain;
 }
 
+/** What only a stream has. Times are Unix milliseconds, and null while it is empty. */
+export interface Stream {
+  first_offset: number;
+  next_offset: number;
+  first_timestamp: number | null;
+  last_timestamp: number | null;
+  stored_bytes: number;
+  max_age_ms: number | null;
+  max_bytes: number | null;
+  cursors: number;
+  max_cursor_lag: number;
+  missed: number;
+}
+
+/** A named position in a stream. Times are Unix milliseconds. */
+export interface Cursor {
+  name: string;
+  offset: number;
+  lag: number;
+  missed: number;
+  oldest_timestamp: number | null;
+  updated_timestamp: number;
+  consumers: number;
+}
+
 export interface Queue extends QueueRow {
+  stream?: Stream;
   messages: number;
   messages_ready_details?: Details;
   messages_unacknowledged_details?: Details;

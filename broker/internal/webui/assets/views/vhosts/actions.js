@@ -28,7 +28,7 @@ export function editVhost(page, existing) {
     value: existing?.tags.join(', '),
     hint: 'Separated by commas.',
   });
-  const queueType = selectField('Default queue type', ['classic', 'quorum'], {
+  const queueType = selectField('Default queue type', ['classic', 'quorum', 'stream'], {
     value: existing?.default_queue_type,
     hint: 'For new queues that are declared without a type.',
   });
@@ -51,8 +51,8 @@ export function editVhost(page, existing) {
         description: description.value(),
         tags: splitTags(tags.value()),
         delay_header: delay.value(),
-        // The API shows "no default" as classic. Omitting the type keeps either, and resets quorum.
-        ...(queueType.value() === 'quorum' && { default_queue_type: 'quorum' }),
+        // The API shows "no default" as classic. Omitting the type keeps either, and resets others.
+        ...(queueType.value() !== 'classic' && { default_queue_type: queueType.value() }),
       });
       if (!existing) leaveFor(page, path`#/vhosts/${vhost}`);
       return `${existing ? 'Saved' : 'Added'} the vhost ${vhost}.`;
