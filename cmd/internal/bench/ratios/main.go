@@ -1,7 +1,7 @@
-// Command ratios compares the AMQP connections of a Warren binary with those of an earlier binary
-// and of RabbitMQ, on local three-node clusters. The systems take turns in every round, because
-// only ratios from one run are meaningful on a shared machine. .ci/ratios builds and runs it, and
-// docs/performance.md describes the measurements.
+// Command ratios compares the AMQP connections and streams of a Warren binary with those of an
+// earlier binary and of RabbitMQ, on local three-node clusters. The systems take turns in every
+// round, because only ratios from one run are meaningful on a shared machine. .ci/ratios builds and
+// runs it, and docs/performance.md describes the measurements.
 package main
 
 import (
@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -44,6 +45,10 @@ type settings struct {
 	backlog          int
 	connections      int
 	exclusive        bool
+	messages         int   // length of a stream; 0 for the measurement's default
+	sizes            []int // body sizes in a stream; nil for the measurement's default
+	readers          int
+	serveFlags       []string // added to Warren's serve command
 }
 
 // measurement is one subcommand, with the defaults of -rounds and -duration.
@@ -58,6 +63,12 @@ var measurements = map[string]measurement{
 	"resume": {measureResume, 3, 0},
 	"load":   {measureLoad, 5, 2 * time.Second},
 	"churn":  {measureChurn, 5, 500 * time.Millisecond},
+
+	"stream":           {measureStream, 3, 0},
+	"stream-isolation": {measureIsolation, 5, 2 * time.Second},
+	"stream-long":      {measureLongStream, 5, 0},
+	"stream-readers":   {measureReaders, 1, 0},
+	"stream-retention": {measureRetention, 1, 30 * time.Second},
 }
 
 func main() {
@@ -73,6 +84,9 @@ func main() {
 }
 
 func run(ctx context.Context, args []string) error {
+	if len(args) == 3 && args[0] == replayCommand {
+		return runReplayCommand(ctx, args[1], args[2])
+	}
 	if len(args) == 0 || measurements[args[0]].run == nil {
 		return fmt.Errorf("the first argument must be one of %s", strings.Join(slices.Sorted(maps.Keys(measurements)), ", "))
 	}
@@ -83,9 +97,9 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&s.baseline, "baseline", "", "earlier Warren binary to compare with")
 	flags.BoolVar(&s.rabbitMQ, "rabbitmq", false, "compare with RabbitMQ")
 	flags.IntVar(&s.rounds, "rounds", m.rounds, "number of samples of each system")
-	flags.DurationVar(&s.duration, "duration", m.duration, "length of one sample, except in resume")
+	flags.DurationVar(&s.duration, "duration", m.duration, "length of one sample, if the measurement has a default")
 	flags.StringVar(&s.workloads, "workloads", "w1,w2,w4,w8", "load: workloads of warren bench")
-	flags.Func("clients", "load, churn: connect only to the leader or to followers", func(name string) error {
+	flags.Func("clients", "load, churn, stream-isolation: connect only to the leader or to followers", func(name string) error {
 		i := slices.Index([]string{"leader", "followers"}, name)
 		if i < 0 {
 			return errors.New("must be leader or followers")
@@ -96,14 +110,23 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&s.backlog, "backlog", 200_000, "load: messages in a workload that has a backlog")
 	flags.IntVar(&s.connections, "connections", 10_000, "resume: number of connections")
 	flags.BoolVar(&s.exclusive, "exclusive", false, "resume: give each connection an exclusive queue")
+	flags.IntVar(&s.messages, "messages", 0, "streams: number of messages, instead of the measurement's own")
+	flags.Func("size", "streams: body size in bytes, instead of the measurement's own; repeatable", func(text string) error {
+		size, err := strconv.ParseUint(text, 10, 24)
+		s.sizes = append(s.sizes, int(size))
+		return err
+	})
+	flags.IntVar(&s.readers, "readers", 1000, "stream-readers: number of consumers")
 	_ = flags.Parse(args[1:]) // exits on error
 	switch {
 	case flags.NArg() > 0:
 		return fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	case s.warren == "":
 		return errors.New("-warren is required")
-	case s.rounds < 1 || s.backlog < 1 || s.connections < 1:
-		return errors.New("-rounds, -backlog and -connections must be at least 1")
+	case s.rounds < 1 || s.backlog < 1 || s.connections < 1 || s.readers < 1:
+		return errors.New("-rounds, -backlog, -connections and -readers must be at least 1")
+	case s.messages != 0 && s.messages < shortLength:
+		return fmt.Errorf("-messages must be at least %d", shortLength)
 	}
 	t := &table{progress: os.Stderr}
 	err := m.run(ctx, s, t)
@@ -121,7 +144,7 @@ func (s settings) systems() ([]systems.System, error) {
 		if err != nil {
 			return nil, err
 		}
-		start := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true}).Start
+		start := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true, Flags: s.serveFlags}).Start
 		all = append(all, systems.System{Name: w.name, Start: start})
 	}
 	if !s.rabbitMQ {

@@ -74,6 +74,9 @@ func (c *Cluster) Processes() []int {
 	return pids
 }
 
+// Dir returns the directory that holds a node's files.
+func (c *Cluster) Dir(node int) string { return c.nodes[node].Dir }
+
 // Leader finds the node that leads a queue and returns a function that kills it with SIGKILL.
 func (c *Cluster) Leader(ctx context.Context, queue string) (kill func() error, err error) {
 	node, err := c.LeaderNode(ctx, queue)

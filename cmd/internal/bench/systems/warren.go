@@ -107,20 +107,27 @@ func (c *Cluster) Transfer(ctx context.Context, node int) error {
 // Allocations returns the number of heap objects that the nodes of such a cluster have allocated,
 // or 0 for another broker.
 func (c *Cluster) Allocations(ctx context.Context) (sum float64, err error) {
-	const series = "go_memstats_mallocs_total"
 	for node := range c.HTTP {
-		page, err := c.request(ctx, node, http.MethodGet, "/metrics", "")
+		n, err := c.Metric(ctx, node, "go_memstats_mallocs_total")
 		if err != nil {
 			return 0, err
-		}
-		var n float64
-		_, value, _ := strings.Cut(page, "\n"+series+" ")
-		if _, err := fmt.Sscan(value, &n); err != nil {
-			return 0, fmt.Errorf("read %s: %w", series, err)
 		}
 		sum += n
 	}
 	return sum, nil
+}
+
+// Metric returns the value of a series without labels on a node of such a cluster.
+func (c *Cluster) Metric(ctx context.Context, node int, series string) (n float64, err error) {
+	page, err := c.request(ctx, node, http.MethodGet, "/metrics", "")
+	if err != nil {
+		return 0, err
+	}
+	_, value, _ := strings.Cut(page, "\n"+series+" ")
+	if _, err := fmt.Sscan(value, &n); err != nil {
+		return 0, fmt.Errorf("read %s: %w", series, err)
+	}
+	return n, nil
 }
 
 func (c *Cluster) request(ctx context.Context, node int, method, path, body string) (string, error) {

@@ -38,6 +38,12 @@ func Peak(pid int) (int64, error) { return peak(pid) }
 // ResetPeak lowers the peak of a process to its current resident set size.
 func ResetPeak(pid int) error { return resetPeak(pid) }
 
+// Disk returns the bytes that the files below a directory occupy. Hard links count once.
+func Disk(dir string) (int64, error) { return disk(dir) }
+
+// Evict fsyncs the files below a directory and removes them from the page cache.
+func Evict(dir string) error { return evict(dir) }
+
 // Listeners returns the IDs of the processes that listen on the given TCP addresses (HOST:PORT). It
 // fails if an address is remote or its process is not visible to the current user.
 func Listeners(addresses []string) ([]int, error) {

@@ -13,3 +13,7 @@ func peak(int) (int64, error) { return 0, errLinuxOnly }
 func resetPeak(int) error { return errLinuxOnly }
 
 func listeners(map[uint16]bool) ([]int, error) { return nil, errLinuxOnly }
+
+func disk(string) (int64, error) { return 0, errLinuxOnly }
+
+func evict(string) error { return errLinuxOnly }
