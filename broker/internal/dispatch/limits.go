@@ -25,6 +25,18 @@ const (
 	maxKeptBatchBytes = 16 << 20  // undelivered batches of all streams' waiting consumers
 	messageBytes      = 256       // estimated memory of a message in a batch, without properties and body
 
+	// Replays; see replayLimits. A read costs the bytes of its bodies, plus a charge for each message.
+	maxReplayReads   = 4                    // concurrent reads
+	replayRatePerCPU = 32 << 20             // cost per second
+	deliveredCost    = 1024                 // charge for a message that is delivered
+	skippedCost      = 128                  // charge for a message that a filter skips
+	pacedCount       = 64                   // messages in a read at the rate
+	pacedBytes       = 64 << 10             // bodies in such a read
+	catchUpFactor    = 2                    // exempt messages for each new one
+	maxExempt        = 16384                // exempt messages that a reader can save up
+	busyTime         = time.Second          // how long the rate applies after a publish
+	replaySlack      = 2 * time.Millisecond // lateness of a timer that the next reads make up for
+
 	keptBatchTime = time.Second // how long a stream's consumer may wait before its batch is dropped
 	saveInterval  = time.Second // least interval between advances of a cursor over skipped messages
 
