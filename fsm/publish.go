@@ -200,9 +200,11 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 			q.claimNext(q.messages.Last())
 			s.entry.dropped += int(s.trim(q, minDropped))
 		}
-		if longest == nil || q.messages.Bytes() > longest.messages.Bytes() {
+		switch {
+		case q.stream != nil && q.exceedsRetention(): // it has stopped growing, and must not hide a queue that grows
+		case longest == nil || q.messages.Bytes() > longest.messages.Bytes():
 			longest = q
-		} else if q.messages.Bytes() == longest.messages.Bytes() {
+		case q.messages.Bytes() == longest.messages.Bytes():
 			longest = older(longest, q)
 		}
 		if !q.grown {

@@ -87,6 +87,11 @@ func (s *settings) streamRules() queueRules {
 		limits: limits{length: -1, bytes: -1}}
 }
 
+// exceedsRetention reports whether a stream's size limit requires removing a message.
+func (q *queue) exceedsRetention() bool {
+	return q.rules.retainBytes >= 0 && q.messages.Exceeds(uint64(q.rules.retainBytes))
+}
+
 // forStream returns the policy settings that are meant for streams.
 func (all policySettings) forStream() (kept policySettings) {
 	for _, f := range all.fields {

@@ -106,6 +106,14 @@ func TestSizeRetention(t *testing.T) {
 		[]uint64{5, 1, 1000, 0})
 }
 
+func TestFullStreamIsNotTheLongestBacklog(t *testing.T) {
+	w, _ := newStreamHarness(t, "x-max-length-bytes", int64(2*recordBytes))
+	q := w.queue("q")
+	w.publish("s", "a", "b")
+	w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "s"}, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "q"})
+	w.is("longest", w.one(Publish{Vhost: 1, Exchange: "amq.fanout", Body: []byte("c")}).Longest, Backlog{q, 1})
+}
+
 func TestLoweredSizeLimitIsEnforcedInSteps(t *testing.T) {
 	w, s := newStreamHarness(t)
 	w.do(slices.Repeat([]Command{Publish{Vhost: 1, RoutingKey: "s"}}, 5000)...)

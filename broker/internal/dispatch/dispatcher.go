@@ -37,6 +37,7 @@ type Env struct {
 
 	unacked     unackedTotals
 	keptBatches atomic.Int64 // bytes; see streamBatch.keep
+	replays     replayLimits
 }
 
 // Dispatcher delivers the messages of one queue. It tracks the queue's consumers, its
