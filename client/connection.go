@@ -35,7 +35,7 @@ type Connection struct {
 	producer []byte
 	ctx      context.Context // cancelled by Close
 	cancel   context.CancelCauseFunc
-	wg       sync.WaitGroup // counts the goroutines of Connection.run and Consumer.release
+	wg       sync.WaitGroup // counts the goroutines of Connection.run, Consumer.release and Consumer.resumed
 
 	mu            sync.Mutex // guards the fields below
 	closing       bool       // once set, new publishes are rejected
@@ -267,7 +267,7 @@ func (c *Connection) linkLost(l *link) {
 	c.admitWaiters()
 	c.mu.Unlock()
 	for _, consumer := range consumers {
-		consumer.dropStale()
+		consumer.disconnected()
 	}
 }
 
@@ -296,7 +296,7 @@ func (c *Connection) Close(ctx context.Context) error {
 	c.mu.Unlock()
 	for _, s := range consumers {
 		s.abandon() // otherwise acks of new deliveries could prolong the wait below forever
-		if s.autoAck() {
+		if s.autoAck {
 			s.end(ErrClosed)
 		}
 	}

@@ -24,6 +24,8 @@ type ConsumeOptions struct {
 	Exclusive bool
 	// Arguments are consumer arguments, such as x-priority or x-consumer-timeout.
 	Arguments map[string]any
+	// Stream selects what the consumer of a stream reads.
+	Stream StreamOptions
 }
 
 // autoAckBuffer is the prefetch of an AutoAck consumer. It is large enough to keep the consumer
@@ -52,7 +54,12 @@ type Delivery struct {
 	lost  <-chan struct{} // closed when the network connection that carried the delivery has ended
 	auto  bool            // the delivery is acknowledged automatically, so Ack and Nack do nothing
 
+	offset     uint64
+	fromStream bool
+	once       bool // from a stream without a cursor, so the broker does not deliver it again
+
 	handled    bool        // Channel.Handle acks or requeues the delivery, unless its handler does
+	decided    bool        // an ack or nack was requested, even if it could not be sent; guarded by conn.mu
 	settlement *settlement // the ack or nack requested so far; set only if handled is true; guarded by conn.mu
 }
 
@@ -93,12 +100,14 @@ func decodeMessage(properties, body []byte) (Message, error) {
 type Consumer struct {
 	ch        *Channel
 	request   native.Consume
+	autoAck   bool
 	confirmed bool // guarded by conn.mu
+	stream    streamState
 
 	mu         sync.Mutex     // held while sending to or closing buffer
 	buffer     chan *Delivery // received deliveries, up to the prefetch; closed when the consumer ends
-	deliveries chan *Delivery // read by the application; the same channel as buffer unless AutoAck is set
-	forwarder  sync.WaitGroup // counts the goroutine that passes on AutoAck deliveries
+	deliveries chan *Delivery // read by the application; the same channel as buffer unless forwards is true
+	forwarder  sync.WaitGroup // counts the goroutine that runs forward
 	ended      chan struct{}  // closed when the consumer ends, before buffer is closed
 	once       sync.Once
 	err        error // why the consumer ended; set before the ended channel is closed
@@ -109,7 +118,8 @@ type Consumer struct {
 // consumer does not stall the connection. ctx only limits this call, not the consumer's lifetime.
 //
 // Consume returns [ErrNotFound] if the queue does not exist, [ErrNotAllowed] if the tag is in use
-// on this channel, and [ErrAccessRefused] if the consumer conflicts with an exclusive one.
+// on this channel, and [ErrAccessRefused] if the consumer conflicts with an exclusive one. For
+// streams, see [StreamOptions].
 //
 // [Channel.Handle] is simpler to use when each delivery is processed by a function.
 func (ch *Channel) Consume(ctx context.Context, queue string, o ConsumeOptions) (*Consumer, error) {
@@ -117,15 +127,15 @@ func (ch *Channel) Consume(ctx context.Context, queue string, o ConsumeOptions) 
 }
 
 func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, minPrefetch uint32) (*Consumer, error) {
-	args, err := native.EncodeTable(nil, o.Arguments)
-	if err != nil {
-		return nil, err
-	}
 	if o.Tag == "" {
 		o.Tag = "ctag-" + rand.Text()
 	}
-	s := &Consumer{ch: ch, ended: make(chan struct{}), request: native.Consume{Head: ch.head(0), ConsumerTag: o.Tag, Queue: queue,
-		Exclusive: o.Exclusive, Arguments: args}}
+	s := &Consumer{ch: ch, autoAck: o.AutoAck, ended: make(chan struct{})}
+	args, err := s.stream.prepare(&o)
+	if err != nil {
+		return nil, err
+	}
+	s.request = native.Consume{Head: ch.head(0), ConsumerTag: o.Tag, Queue: queue, Exclusive: o.Exclusive, Arguments: args}
 	ch.conn.mu.Lock()
 	if ch.closed || ch.consumers[o.Tag] != nil {
 		closed := ch.closed
@@ -136,8 +146,8 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 		return nil, fmt.Errorf("%w: consumer tag %q is in use", ErrNotAllowed, o.Tag)
 	}
 	if o.AutoAck {
-		s.buffer, s.deliveries = make(chan *Delivery, autoAckBuffer), make(chan *Delivery)
-		s.forwarder.Go(s.forward)
+		s.buffer = make(chan *Delivery, autoAckBuffer)
+		s.startForwarding()
 	} else {
 		s.buffer = make(chan *Delivery, max(ch.prefetch, minPrefetch))
 		s.deliveries = s.buffer
@@ -145,7 +155,8 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 	ch.consumers[o.Tag] = s // register first: deliveries may follow the response immediately
 	ch.conn.topology.countConsumers(queue, 1)
 	ch.conn.mu.Unlock()
-	k := &call{onSuccess: func(*call) { s.confirmed = true }}
+	var ok native.ConsumeOK
+	k := &call{response: &ok, onSuccess: func(*call) { s.confirm(&ok) }}
 	err = ch.conn.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
 		if ch.closed {
 			k.err = ErrClosed
@@ -162,6 +173,9 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 		}
 		return b
 	})
+	if err == nil && s.stream.required && ok.Stream == 0 { // an older server ignores the arguments
+		err = fmt.Errorf("%w: queue %q is not a stream; the server is too old for streams", ErrPreconditionFailed, queue)
+	}
 	if err != nil {
 		s.abandon()
 		s.end(err)
@@ -172,8 +186,6 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 	}
 	return s, nil
 }
-
-func (s *Consumer) autoAck() bool { return s.deliveries != s.buffer }
 
 // Tag returns the consumer tag, which is either [ConsumeOptions.Tag] or a generated one.
 func (s *Consumer) Tag() string { return s.request.ConsumerTag }
@@ -231,8 +243,8 @@ func (s *Consumer) All(ctx context.Context) iter.Seq2[*Delivery, error] {
 // anyway.
 //
 // Deliveries that have already arrived, including those still buffered in the closed channel, stay
-// unacknowledged until they are settled or the [Channel] is closed. With AutoAck, buffered
-// deliveries are requeued.
+// unacknowledged until they are settled or the [Channel] is closed. With AutoAck, or on a stream
+// without a cursor, buffered deliveries are requeued instead.
 func (s *Consumer) Cancel(ctx context.Context) error {
 	// Remove the consumer from its channel as soon as the response is read. If the removal waited
 	// for this goroutine to resume, a reconnection in between would restore the consumer.
@@ -297,9 +309,13 @@ func (s *Consumer) remove() {
 // abandon removes a consumer from its channel although it may still exist on the broker. If the
 // client is connected, it also sends a cancel request, without waiting for the response.
 func (s *Consumer) abandon() {
+	s.ch.conn.mu.Lock()
+	defer s.ch.conn.mu.Unlock()
+	s.abandonLocked()
+}
+
+func (s *Consumer) abandonLocked() {
 	c := s.ch.conn
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if s.ch.consumers[s.Tag()] != s {
 		return
 	}
@@ -329,44 +345,17 @@ func (s *Consumer) detach() {
 func (s *Consumer) end(err error) {
 	s.once.Do(func() {
 		s.err = err
-		close(s.ended) // unblocks the goroutine that passes on AutoAck deliveries
+		close(s.ended) // unblocks forward
 		s.mu.Lock()
 		// Discard the buffered deliveries of a closed channel, since they cannot be acknowledged.
-		// With AutoAck, the forward goroutine requeues them instead.
-		if errors.Is(err, ErrClosed) && !s.autoAck() {
+		// The forward goroutine, if there is one, requeues them instead.
+		if errors.Is(err, ErrClosed) && !s.forwards() {
 			s.dropStale()
 		}
 		close(s.buffer)
 		s.mu.Unlock()
 		s.forwarder.Wait()
 	})
-}
-
-// forward passes an AutoAck consumer's deliveries to the application and acknowledges each one that
-// is received. It has its own goroutine so that reading from the network never waits for the
-// application.
-func (s *Consumer) forward() {
-	defer close(s.deliveries)
-	for d := range s.buffer {
-		select {
-		case <-d.lost: // the delivery's network connection is gone, so the broker will redeliver it
-			continue
-		default:
-		}
-		// Copy the fields needed for settling, because the application owns d once it is received.
-		own := Delivery{DeliveryTag: d.DeliveryTag, ch: d.ch, epoch: d.epoch}
-		d.auto = true
-		select {
-		case s.deliveries <- d:
-			own.acknowledgeTaken()
-		case <-d.lost:
-		case <-s.ended:
-			_, _ = own.enqueue(settleRequeue)
-			for d := range s.buffer {
-				_, _ = d.enqueue(settleRequeue)
-			}
-		}
-	}
 }
 
 // push buffers a delivery without blocking. The goroutine that reads from the network calls it.
@@ -430,6 +419,9 @@ func (c *Connection) deliver(l *link, f *native.Deliver) error {
 		return nil
 	}
 	d, err := newDelivery(ch, l.epoch, &f.Delivery, body)
+	if err == nil {
+		err = s.stream.label(d)
+	}
 	if err != nil { // end only the consumer: reconnecting would bring the same undecodable message
 		s.abandon()
 		s.end(fmt.Errorf("%w: message %d of queue %s: %w", ErrProtocol, f.DeliveryTag, f.Queue, err))
@@ -442,7 +434,7 @@ func (c *Connection) deliver(l *link, f *native.Deliver) error {
 
 // Get fetches one message from a queue. It waits for the broker's response but not for a message:
 // if none is ready, it returns a nil delivery and a nil error. It returns [ErrNotFound] if the
-// queue does not exist.
+// queue does not exist, and [ErrNotImplemented] if it is a stream.
 //
 // If autoAck is true, the message is acknowledged as Get returns it. If the network connection is
 // lost at that moment, the message may be delivered again with Redelivered set.

@@ -24,6 +24,8 @@
 //     so the broker applies it only once.
 //   - Unacknowledged messages are delivered again, so delivery is at least once. Settling the
 //     earlier delivery fails with [ErrStaleDelivery].
+//   - The consumer of a stream continues at its cursor or, if it has none, behind the last message
+//     that the application has received. See [StreamOptions].
 //   - Other pending requests are resent, except for those that are unsafe to repeat, such as
 //     [Tx.Commit]. These fail with [ErrOutcomeUnknown].
 //
@@ -53,8 +55,8 @@ package client
 // Implementation notes:
 //
 // A link is one network connection. The supervisor goroutine (Connection.run) establishes one link
-// at a time, and each link has a reader and a writer goroutine. An AutoAck consumer has one more
-// goroutine, Consumer.forward.
+// at a time, and each link has a reader and a writer goroutine. Some consumers have one more
+// goroutine; see forward.go.
 //
 // Connection.mu guards the state of the connection and of all its channels. Consumer.mu may be held
 // while acquiring Connection.mu, but not the other way round.

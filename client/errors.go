@@ -48,12 +48,14 @@ var (
 	// resend it.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 	// ErrStaleDelivery means that a delivery cannot be settled because it arrived before the last
-	// reconnection. The broker delivers the message again.
+	// reconnection. The broker delivers the message again, unless it is from a stream without a
+	// cursor.
 	ErrStaleDelivery = errors.New("stale delivery")
 	// ErrReturned means that a mandatory message was not routed to any queue. See [ReturnError].
 	ErrReturned = errors.New("message returned")
 	// ErrCancelled means that the broker ended a consumer, because its queue was deleted, its
-	// consumer timeout expired, or its user may no longer read the queue.
+	// consumer timeout expired, or its user may no longer read the queue. A consumer also ends with it
+	// if its stream was deleted and declared again during a reconnection.
 	ErrCancelled = errors.New("consumer cancelled by the broker")
 	// ErrBlocked means that the context ended while a memory or disk alarm blocked publishing. The
 	// message was not sent.

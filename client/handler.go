@@ -24,6 +24,7 @@ type HandleOptions struct {
 	Tag       string         // consumer tag; generated when empty
 	Exclusive bool           // require that the queue has no other consumer
 	Arguments map[string]any // consumer arguments, such as x-priority
+	Stream    StreamOptions  // what to read from a stream
 }
 
 const (
@@ -55,6 +56,10 @@ const (
 // Handle continues across reconnections and leader changes. Messages that were unacknowledged at
 // that moment are delivered again, possibly while their first handler is still running.
 //
+// A stream without a cursor delivers each message once. Handle itself therefore repeats a failed
+// call, with Redelivered set, until the handler succeeds or settles the delivery. The message counts
+// towards the concurrency meanwhile.
+//
 // The prefetch is that of [Channel.Qos], raised to the concurrency if it is lower.
 func (ch *Channel) Handle(ctx context.Context, queue string, o HandleOptions, handler Handler) error {
 	if handler == nil {
@@ -64,7 +69,8 @@ func (ch *Channel) Handle(ctx context.Context, queue string, o HandleOptions, ha
 		return fmt.Errorf("%w: concurrency %d is not between 0 and %d", ErrPreconditionFailed, o.Concurrency, MaxPrefetch)
 	}
 	concurrency := max(o.Concurrency, 1)
-	consumer, err := ch.consume(ctx, queue, ConsumeOptions{Tag: o.Tag, Exclusive: o.Exclusive, Arguments: o.Arguments}, uint32(concurrency))
+	consumer, err := ch.consume(ctx, queue, ConsumeOptions{Tag: o.Tag, Exclusive: o.Exclusive, Arguments: o.Arguments,
+		Stream: o.Stream}, uint32(concurrency))
 	if err != nil {
 		return err
 	}
@@ -139,6 +145,22 @@ func (p *handlerPool) handle(ctx context.Context, d *Delivery) {
 	d.handled = true
 	how := settleRequeue
 	defer func() {
+		<-p.running
+		p.settle(ctx, d, how)
+		<-p.inFlight
+	}()
+	for !p.call(ctx, d) {
+		if !d.once || !awaitRetry(ctx, d) {
+			return
+		}
+		d.Redelivered = true
+	}
+	how = settleAck
+}
+
+// call runs the handler, and reports whether it succeeded.
+func (p *handlerPool) call(ctx context.Context, d *Delivery) (ok bool) {
+	defer func() {
 		if value := recover(); value != nil {
 			log := p.log
 			if log == noLogger {
@@ -146,15 +168,28 @@ func (p *handlerPool) handle(ctx context.Context, d *Delivery) {
 			}
 			log.Error("handler panicked", "queue", d.Queue, "message_id", d.MessageID, "panic", value, "stack", string(debug.Stack()))
 		}
-		<-p.running
-		p.settle(ctx, d, how)
-		<-p.inFlight
 	}()
-	if err := p.handler(ctx, d); err != nil {
+	err := p.handler(ctx, d)
+	if err != nil {
 		p.log.Warn("handler failed", "queue", d.Queue, "message_id", d.MessageID, "error", err)
-		return
 	}
-	how = settleAck
+	return err == nil
+}
+
+// awaitRetry waits until a failed handler may be called again. It returns false if the handler has
+// settled the delivery, or if ctx ends.
+func awaitRetry(ctx context.Context, d *Delivery) bool {
+	d.ch.conn.mu.Lock()
+	decided := d.decided
+	d.ch.conn.mu.Unlock()
+	if decided {
+		return false
+	}
+	select {
+	case <-time.After(requeueDelay):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
 func (p *handlerPool) settle(ctx context.Context, d *Delivery, how int) {

@@ -15,12 +15,13 @@ func (c *Connection) restore(l *link) <-chan error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var steps []restoreStep
-	send := func(what string, f native.Frame, head *native.Head, consumer *Consumer) {
+	send := func(what string, f native.Frame, head *native.Head, consumer *Consumer) *call {
 		k := &call{rid: c.nextRID(), restoring: true, sentEpoch: l.epoch, done: make(chan struct{})}
 		head.RID = k.rid
 		c.calls[k.rid] = k
 		l.out = native.Append(l.out, f)
 		steps = append(steps, restoreStep{k, what, consumer})
+		return k
 	}
 	qos := func(ch *Channel, prefetch uint32, perChannel bool) {
 		f := &native.Qos{Head: ch.head(0), PrefetchCount: prefetch, PerChannel: perChannel}
@@ -63,8 +64,9 @@ func (c *Connection) restore(l *link) <-chan error {
 				if ch := consumer.ch; ch.opened && consumer.confirmed && ch.consumers[consumer.Tag()] == consumer {
 					// Use the consumer's original prefetch, which is the capacity of its buffer.
 					qos(ch, uint32(cap(consumer.buffer)), false)
-					f := consumer.request
-					send("consumer "+f.ConsumerTag, &f, &f.Head, consumer)
+					f, ok := consumer.resumption(), new(native.ConsumeOK)
+					k := send("consumer "+f.ConsumerTag, &f, &f.Head, consumer)
+					k.response, k.onSuccess = ok, func(*call) { consumer.resumed(ok) }
 				}
 			}
 			c.mu.Unlock()

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -50,7 +51,8 @@ func (s *settlement) done(err error) {
 // still sent.
 //
 // For a delivery that was acknowledged automatically, Ack and the other settling methods do nothing
-// and return nil.
+// and return nil. For one from a stream without a cursor, a lost network connection is not an error,
+// because the message is not delivered again.
 func (d *Delivery) Ack(ctx context.Context) error { return d.settle(ctx, settleAck) }
 
 // Nack returns the message to its queue for redelivery if requeue is true. Otherwise it is the same
@@ -71,13 +73,22 @@ func (d *Delivery) Reject(ctx context.Context) error { return d.settle(ctx, sett
 // is committed, the message is delivered again.
 func (d *Delivery) AckAsync() error {
 	_, err := d.enqueue(settleAck)
+	return d.relevant(err)
+}
+
+// relevant returns the error of a settlement, or nil if the settlement would only have returned
+// credit to a network connection that is gone.
+func (d *Delivery) relevant(err error) error {
+	if d.once && (errors.Is(err, ErrStaleDelivery) || errors.Is(err, ErrOutcomeUnknown)) {
+		return nil
+	}
 	return err
 }
 
 func (d *Delivery) settle(ctx context.Context, how int) error {
 	s, err := d.enqueue(how)
 	if err != nil || s == nil {
-		return err
+		return d.relevant(err)
 	}
 	return d.await(ctx, s)
 }
@@ -101,7 +112,7 @@ func (d *Delivery) await(ctx context.Context, s *settlement) error {
 		if s.err == nil && slices.ContainsFunc(s.unknown, func(r native.Range) bool { return r.From <= d.DeliveryTag && d.DeliveryTag <= r.To }) {
 			return fmt.Errorf("%w: delivery %d was already settled, or its consumer timed out", ErrPreconditionFailed, d.DeliveryTag)
 		}
-		return s.err
+		return d.relevant(s.err)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -132,6 +143,7 @@ func (d *Delivery) acknowledgeTaken() {
 // selected by how, and wakes the writer goroutine. The caller holds the connection's mu.
 func (d *Delivery) enqueueLocked(how int) (*settlement, error) {
 	c := d.ch.conn
+	d.decided = true
 	if c.closed {
 		return nil, c.closedError()
 	}

@@ -193,7 +193,8 @@ func (ch *Channel) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmp
 }
 
 // Purge deletes the ready messages of a queue and returns their number. Unacknowledged messages are
-// kept. It returns [ErrNotFound] if the queue does not exist.
+// kept. It returns [ErrNotFound] if the queue does not exist, and [ErrNotImplemented] if it is a
+// stream.
 //
 // A purge that is resent after a reconnection also deletes messages that arrived in between.
 func (ch *Channel) Purge(ctx context.Context, queue string) (uint64, error) {

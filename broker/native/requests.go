@@ -361,8 +361,8 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 		if err := consumer.ReadArguments(s.Vhost.Name); err != nil {
 			return nil, err
 		}
-		return alreadySent, c.Consume(ctx, consumer, func(tag string) {
-			n.send(&native.ConsumeOK{Reply: reply, ConsumerTag: tag})
+		return alreadySent, c.StartConsumer(ctx, consumer, func(start broker.ConsumerStart) {
+			n.send(&native.ConsumeOK{Reply: reply, ConsumerTag: start.Tag, Stream: start.Stream, Offset: start.Offset})
 		})
 	case *native.Get:
 		return n.get(ctx, c, f, reply)

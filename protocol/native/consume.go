@@ -28,15 +28,27 @@ func (f *Consume) fields(c *codec) {
 type ConsumeOK struct {
 	Reply
 	ConsumerTag string
+	// Stream identifies the consumer's stream within the cluster, and is 0 for any other queue. A
+	// stream that is deleted and declared again gets a new number.
+	Stream uint64
+	Offset uint64 // where the consumer of a stream starts reading
 }
 
 // FrameType returns the response type for TypeConsume.
 func (*ConsumeOK) FrameType() Type { return TypeConsume.Response() }
 
 func (f *ConsumeOK) fields(c *codec) {
-	c.begin(5)
+	elements := 5
+	if f.Stream != 0 {
+		elements += 2
+	}
+	c.begin(elements)
 	f.reply(c)
 	c.string(&f.ConsumerTag)
+	if !c.encoding || f.Stream != 0 {
+		c.uint64(&f.Stream)
+		c.uint64(&f.Offset)
+	}
 	c.end()
 }
 
