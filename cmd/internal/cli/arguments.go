@@ -14,6 +14,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/units"
 )
 
+const queueTypeArgument = "x-queue-type"
+
 // arguments is the --argument flag, shared by the commands that take AMQP arguments.
 type arguments struct {
 	Argument map[string]string `placeholder:"KEY=VALUE" mapsep:"none" help:"AMQP argument (repeatable). Unquoted true, false and integers without a leading 0 or + are typed; other values are strings. Times are in milliseconds."`
@@ -66,15 +68,15 @@ const (
 func typeOfArgument(name string) argumentType {
 	switch name {
 	case "alternate-exchange", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-dead-letter-strategy",
-		"x-deduplication-header", "x-group-key", "x-overflow", "x-queue-type", "x-delayed-retry-type",
-		"hash-header", "hash-property", "x-cache-persistence":
+		"x-deduplication-header", "x-group-key", "x-overflow", queueTypeArgument, "x-delayed-retry-type",
+		"hash-header", "hash-property", "x-cache-persistence", "x-max-age":
 		return textArgument
 	case "x-single-active-consumer", "x-message-deduplication":
 		return booleanArgument
 	case "x-max-length", "x-max-in-memory-length", "x-max-priority", "x-delivery-limit", "x-delayed-retry-multiplier",
 		"x-deduplication-size", "x-queue-version", "x-quorum-initial-group-size", "x-target-group-size", "x-cache-size":
 		return countArgument
-	case "x-max-length-bytes", "x-max-in-memory-bytes":
+	case "x-max-length-bytes", "x-max-in-memory-bytes", "x-stream-max-segment-size-bytes":
 		return sizeArgument
 	case "x-message-ttl", "x-expires", "x-consumer-timeout", "x-consumer-disconnected-timeout",
 		"x-delayed-retry-min", "x-delayed-retry-max", "x-deduplication-window", "x-cache-ttl":

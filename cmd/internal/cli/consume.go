@@ -12,11 +12,12 @@ import (
 type consume struct {
 	target
 	outputFlags
-	Queue   string        `arg:"" help:"Queue name."`
+	Queue   string        `arg:"" help:"Queue or stream name."`
 	Count   int           `placeholder:"N" help:"Stop after N messages (default: run until interrupted)."`
 	NoAck   bool          `xor:"settle" help:"Acknowledge messages before printing them; messages in flight may be lost."`
 	Requeue bool          `xor:"settle" help:"Requeue all messages on exit instead of acknowledging them."`
 	Wait    time.Duration `help:"Stop after this long without a message, and fail if --count was not reached."`
+	streamFlags
 }
 
 // Run prints messages until --count or --wait is reached or the command is interrupted.
@@ -29,6 +30,10 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 	case c.Requeue && c.Count > client.MaxPrefetch:
 		return usageErrorf("--count %d: --requeue supports at most %d messages", c.Count, client.MaxPrefetch)
 	}
+	stream, err := c.streamOptions()
+	if err != nil {
+		return err
+	}
 	return c.withConnection(ctx, func(conn *client.Connection) error {
 		starting, cancel := context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
@@ -39,11 +44,15 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 		if err := ch.Qos(starting, c.prefetch(), false); err != nil {
 			return c.explain(err)
 		}
-		consumer, err := ch.Consume(starting, c.Queue, client.ConsumeOptions{AutoAck: c.NoAck})
+		consumer, err := ch.Consume(starting, c.Queue, client.ConsumeOptions{AutoAck: c.NoAck, Stream: stream})
 		if err != nil {
-			return c.explain(err)
+			return c.explain(explainNotStream(err, c.Queue))
 		}
-		out := &messagePrinter{outputFlags: c.outputFlags, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out), ack: !c.NoAck && !c.Requeue}
+		if offset, isStream := consumer.StartOffset(); isStream && c.Offset == "" && c.Cursor == "" {
+			_ = printLine(std.Err, "reading stream %s from offset %d; --offset selects earlier messages", c.Queue, offset)
+		}
+		out := &messagePrinter{outputFlags: c.outputFlags, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out),
+			ack: !c.NoAck && !c.Requeue, offsets: c.PrintOffset}
 		err = c.receive(ctx, consumer, out)
 		if failed := out.flush(); err == nil {
 			err = failed
@@ -131,7 +140,7 @@ func (g *get) Run(ctx context.Context, std Streams) error {
 	return g.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		d, err := ch.Get(ctx, g.Queue, false)
 		if err != nil {
-			return err
+			return explainStream(err, g.Queue, "which get cannot read: use warren consume with --offset and --count 1")
 		}
 		if d == nil {
 			return fmt.Errorf("queue %s is empty", g.Queue)

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/warrenmq/warren/client"
 )
@@ -9,6 +11,7 @@ import (
 type declare struct {
 	Exchange declareExchange `cmd:"" help:"Declare an exchange."`
 	Queue    declareQueue    `cmd:"" help:"Declare a queue."`
+	Stream   declareStream   `cmd:"" help:"Declare a stream: a queue that keeps its messages for any number of readers."`
 	Vhost    declareVhost    `cmd:"" help:"Create a virtual host."`
 }
 
@@ -52,6 +55,46 @@ func (d *declareQueue) Run(ctx context.Context, std Streams) error {
 			return err
 		}
 		return printLine(std.Out, "declared queue %s: %d messages ready, %d consumers", q.Name, q.Messages, q.Consumers)
+	})
+}
+
+type declareStream struct {
+	target
+	arguments
+	Name     string `arg:"" help:"Stream name."`
+	MaxAge   string `nonempty:"" placeholder:"AGE" help:"Remove messages that are older than this, such as 12h or 7D (default: no limit)."`
+	MaxBytes int64  `type:"size" placeholder:"SIZE" help:"Remove the oldest messages while the stream is larger than this, such as 10GiB (default: no limit)."`
+}
+
+// Run declares the stream.
+func (d *declareStream) Run(ctx context.Context, std Streams) error {
+	if d.Name == "" {
+		return usageErrorf("the name of the stream is empty")
+	}
+	own := map[string]any{queueTypeArgument: "stream"}
+	if d.MaxAge != "" {
+		_, interval, ok := parseAge(d.MaxAge)
+		if !ok {
+			return usageErrorf("--max-age %s: must be a positive age such as 90m, 12h or 7D", d.MaxAge)
+		}
+		own["x-max-age"] = interval
+	}
+	if d.MaxBytes > 0 {
+		own["x-max-length-bytes"] = d.MaxBytes
+	}
+	args := d.definition()
+	for _, name := range slices.Sorted(maps.Keys(args.table)) {
+		if value, set := own[name]; set && value != args.table[name] {
+			return usageErrorf("--argument %s=%s: the command already sets it to %v", name, d.Argument[name], value)
+		}
+		own[name] = args.table[name]
+	}
+	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
+		q, err := ch.DeclareQueue(ctx, client.Queue{Name: d.Name, Durable: true, Arguments: own})
+		if err := args.explain(err, std.Err); err != nil {
+			return err
+		}
+		return printLine(std.Out, "declared stream %s: %d messages, %d consumers", q.Name, q.Messages, q.Consumers)
 	})
 }
 

@@ -13,7 +13,7 @@ func TestDefinitionsCommands(t *testing.T) {
 	t.Setenv("WARREN_SERVERS", p.native)
 	t.Setenv("WARREN_VHOST", "absent") // does not narrow the commands
 	const file = `{"users":[{"name":"app","password":"pw"}],"vhosts":[{"name":"v"}],
-"queues":[{"vhost":"v","name":"q"},{"vhost":"v","name":"log\u001b","type":"stream"}],
+"queues":[{"vhost":"v","name":"q"},{"vhost":"v","name":"log\u001b","type":"rabbit_mqtt_qos0_queue"}],
 "policies":[{"vhost":"v","name":"p","pattern":"","definition":{"deduplication-header":"id"}}]}`
 	expect := func(stdin, args string, wantStatus int, parts ...string) {
 		t.Helper()

@@ -78,7 +78,8 @@ func (p *purge) Run(ctx context.Context, std Streams) error {
 	return p.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		n, err := ch.Purge(ctx, p.Queue)
 		if err != nil {
-			return err
+			return explainStream(err, p.Queue, "from which only retention removes messages: "+
+				"set a policy with max-age or max-length-bytes, or delete the stream")
 		}
 		return printLine(std.Out, "purged %d messages from queue %s", n, p.Queue)
 	})

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -15,7 +16,7 @@ import (
 )
 
 type list struct {
-	Queues      listQueues      `cmd:"" help:"List queues."`
+	Queues      listQueues      `cmd:"" help:"List queues and streams."`
 	Exchanges   listExchanges   `cmd:"" help:"List exchanges."`
 	Bindings    listBindings    `cmd:"" help:"List bindings."`
 	Vhosts      listVhosts      `cmd:"" help:"List virtual hosts."`
@@ -65,12 +66,29 @@ func rowPrinter[T any](l *listFlags, out io.Writer, fetch func(*client.Connectio
 
 type listQueues struct{ listFlags }
 
+// queueRow is a queue with its type: classic, quorum or stream.
+type queueRow struct {
+	native.QueueRow
+	Type string `json:"type"`
+}
+
+func fetchQueues(conn *client.Connection, ctx context.Context, filter string) (list []queueRow, err error) {
+	got, err := conn.Queues(ctx, filter)
+	for _, r := range got {
+		arguments, _ := native.DecodeTable(r.Arguments) // the column ARGUMENTS reports an error
+		kind, _ := arguments[queueTypeArgument].(string)
+		list = append(list, queueRow{r, cmp.Or(kind, "classic")})
+	}
+	return list, err
+}
+
 // Run lists queues.
 func (l *listQueues) Run(ctx context.Context, std Streams) error {
-	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Queues,
-		[]string{"NAME", "READY", "UNACKED", "BYTES", "CONSUMERS", "FLAGS", "ARGUMENTS"}, func(r native.QueueRow) []any {
+	return printRows(ctx, &l.listFlags, std.Out, fetchQueues,
+		[]string{"NAME", "READY", "UNACKED", "BYTES", "CONSUMERS", "FLAGS", "ARGUMENTS"}, func(r queueRow) []any {
 			return []any{r.Name, r.Ready, r.Unacknowledged, r.MessageBytes, r.Consumers,
-				joinFlags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete), argumentText(r.Arguments)}
+				joinFlags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete, "stream", r.Type == "stream"),
+				argumentText(r.Arguments)}
 		})
 }
 

@@ -25,18 +25,19 @@ type Streams struct {
 type commands struct {
 	Serve   serve          `cmd:"" help:"Run a broker node."`
 	Cluster cluster        `cmd:"" destructive:"" help:"Show the cluster's status, remove a node, move the leader, or run a local cluster."`
-	Declare declare        `cmd:"" help:"Create an exchange, queue or virtual host unless an identical one exists."`
+	Declare declare        `cmd:"" help:"Create an exchange, queue, stream or virtual host unless an identical one exists."`
 	Set     set            `cmd:"" destructive:"" help:"Set a policy, limit, user or permission."`
 	Delete  deleteCommand  `cmd:"" destructive:"" help:"Delete an exchange, queue, policy, limit, user, permission, virtual host or selected messages."`
 	Bind    bind           `cmd:"" help:"Bind a queue or exchange to an exchange."`
 	Unbind  unbind         `cmd:"" destructive:"" help:"Remove a binding."`
 	Publish publish        `cmd:"" help:"Publish messages, and fail unless all are confirmed."`
-	Consume consume        `cmd:"" destructive:"" help:"Print and acknowledge a queue's messages as they arrive."`
+	Consume consume        `cmd:"" destructive:"" help:"Print and acknowledge the messages of a queue or stream as they arrive."`
 	Get     get            `cmd:"" destructive:"" help:"Print and acknowledge one message from a queue."`
 	Purge   purge          `cmd:"" destructive:"" help:"Delete all ready messages from a queue."`
 	Peek    peek           `cmd:"" help:"Show a queue's messages without consuming them."`
 	Move    move           `cmd:"" destructive:"" help:"Move messages to another queue or an exchange."`
 	Redrive redrive        `cmd:"" destructive:"" help:"Move dead letters back to the queues that first dead-lettered them."`
+	Cursors cursorsCommand `cmd:"" destructive:"" help:"List, reset or delete the cursors of a stream."`
 	List    list           `cmd:"" help:"List queues, exchanges and other objects."`
 	Migrate migrateCommand `cmd:"" destructive:"" help:"Copy the definitions of RabbitMQ or another cluster, and move its messages here."`
 	Backup  backupCommand  `cmd:"" destructive:"" help:"Back up a running cluster with --to FILE, or verify a backup."`

@@ -23,7 +23,7 @@ type setPolicy struct {
 	Name     string            `arg:"" help:"Policy name."`
 	Pattern  string            `arg:"" help:"Unanchored regular expression for queue and exchange names."`
 	Settings map[string]string `arg:"" mapsep:"none" placeholder:"KEY=VALUE" help:"Arguments to apply, without the x- prefix, such as message-ttl=60000."`
-	ApplyTo  string            `default:"all" enum:"all,queues,classic_queues,quorum_queues,exchanges" help:"Objects the policy applies to: all, queues, classic_queues, quorum_queues or exchanges."`
+	ApplyTo  string            `default:"all" enum:"all,queues,classic_queues,quorum_queues,streams,exchanges" help:"Objects the policy applies to: all, queues, classic_queues, quorum_queues, streams or exchanges."`
 	Priority int64             `placeholder:"N" help:"Policy priority. The highest-priority matching policy applies."`
 	Operator bool              `help:"Set an operator policy, which caps ordinary policies and queue arguments."`
 }

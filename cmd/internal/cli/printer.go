@@ -25,10 +25,14 @@ type messagePrinter struct {
 	w        *bufio.Writer
 	terminal bool // w is a terminal, so control characters in bodies are escaped
 	ack      bool
+	offsets  bool // a message's offset precedes its body
 	pending  []*client.Delivery
 }
 
 func (p *messagePrinter) print(d *client.Delivery) error {
+	if offset, ok := d.Offset(); ok && p.offsets && !p.JSON {
+		fmt.Fprintf(p.w, "%d\t", offset)
+	}
 	if p.JSON {
 		b, err := json.Marshal(describe(d))
 		if err != nil {
@@ -67,6 +71,7 @@ func (p *messagePrinter) flush() error {
 // messageJSON is a message as printed by --json. A body that is not valid UTF-8 is base64-encoded.
 type messageJSON struct {
 	Queue       string         `json:"queue"`
+	Offset      *uint64        `json:"offset,omitempty"` // only from a stream
 	Exchange    string         `json:"exchange"`
 	RoutingKey  string         `json:"routing_key"`
 	Redelivered bool           `json:"redelivered"`
@@ -86,6 +91,9 @@ func describe(d *client.Delivery) messageJSON {
 		if text != "" {
 			s.Properties[name] = text
 		}
+	}
+	if offset, ok := d.Offset(); ok {
+		s.Offset = &offset
 	}
 	if d.Priority != 0 {
 		s.Properties["priority"] = d.Priority

@@ -21,15 +21,16 @@ const (
 
 type publish struct {
 	target
-	Exchange   string            `arg:"" help:"Exchange to publish to. An empty name selects the default exchange, which routes by queue name."`
-	RoutingKey string            `arg:"" optional:"" help:"Routing key."`
-	Body       *string           `xor:"source" binary:"" help:"Message body. Without --body or --file, each line of standard input (up to 16 MiB) is a message."`
-	File       string            `xor:"source" type:"existingfile" placeholder:"FILE" help:"Read the body from this file, or - for standard input. The limit is 512 MiB (128 MiB for AMQP clients), or a quarter of the memory budget of the nodes if that is less."`
-	Count      int               `default:"1" help:"Number of times to publish --body or --file."`
-	Property   map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message property (repeatable): content-type, content-encoding, priority, correlation-id, reply-to, expiration, message-id, timestamp, type, user-id or app-id."`
-	Header     map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message header (repeatable). Unquoted true, false and integers without a leading 0 or + are typed. x-delay takes milliseconds or a duration such as 5s."`
-	Transient  bool              `help:"Publish transient messages, which a full cluster restart may discard."`
-	Mandatory  bool              `help:"Fail if a message is not routed to any queue."`
+	Exchange    string            `arg:"" help:"Exchange to publish to. An empty name selects the default exchange, which routes by queue name."`
+	RoutingKey  string            `arg:"" optional:"" help:"Routing key."`
+	Body        *string           `xor:"source" binary:"" help:"Message body. Without --body or --file, each line of standard input (up to 16 MiB) is a message."`
+	File        string            `xor:"source" type:"existingfile" placeholder:"FILE" help:"Read the body from this file, or - for standard input. The limit is 512 MiB (128 MiB for AMQP clients), or a quarter of the memory budget of the nodes if that is less."`
+	Count       int               `default:"1" help:"Number of times to publish --body or --file."`
+	Property    map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message property (repeatable): content-type, content-encoding, priority, correlation-id, reply-to, expiration, message-id, timestamp, type, user-id or app-id."`
+	Header      map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message header (repeatable). Unquoted true, false and integers without a leading 0 or + are typed. x-delay takes milliseconds or a duration such as 5s."`
+	FilterValue *string           `placeholder:"VALUE" help:"Value by which the consumers of a stream can filter the messages."`
+	Transient   bool              `help:"Publish transient messages, which a full cluster restart may discard."`
+	Mandatory   bool              `help:"Fail if a message is not routed to any queue."`
 }
 
 // Run publishes the messages and fails unless all of them are confirmed.
@@ -134,11 +135,19 @@ func (p *publish) message() (client.Message, error) {
 	if p.Count < 1 {
 		return m, usageErrorf("--count %d: must be at least 1", p.Count)
 	}
-	if len(p.Header) > 0 {
+	if len(p.Header) > 0 || p.FilterValue != nil {
 		m.Headers = map[string]any{}
 	}
 	for k, v := range p.Header {
 		m.Headers[k] = inferType(v)
+	}
+	switch value, given := p.Header[client.FilterValueHeader]; {
+	case given && p.FilterValue != nil:
+		return m, usageErrorf("--filter-value and --header %s cannot be used together", client.FilterValueHeader)
+	case given: // filters match only strings
+		m.Headers[client.FilterValueHeader] = unquoted(value)
+	case p.FilterValue != nil:
+		m.Headers[client.FilterValueHeader] = *p.FilterValue
 	}
 	if ms, ok := parseMilliseconds(p.Header[delayHeader]); ok {
 		m.Headers[delayHeader] = ms

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/fsm"
 )
 
 type setVhost struct {
@@ -14,7 +15,7 @@ type setVhost struct {
 	Name             string  `arg:"" help:"Virtual host name."`
 	Description      *string `placeholder:"TEXT" help:"Description of the virtual host."`
 	Tags             *string `placeholder:"TAG,..." help:"Comma-separated tags, which replace the current ones."`
-	DefaultQueueType *string `enum:"classic,quorum,none" placeholder:"TYPE" help:"Type of new queues that are declared without x-queue-type: classic, quorum or none."`
+	DefaultQueueType *string `enum:"classic,quorum,stream,none" placeholder:"TYPE" help:"Type of new queues that are declared without x-queue-type: classic, quorum, stream or none."`
 	DelayHeader      *string `enum:"any-exchange,delayed-exchanges" placeholder:"WHERE" help:"Where the x-delay header acts: any-exchange, or delayed-exchanges for x-delayed-message exchanges only."`
 	Protected        *bool   `negatable:"" help:"Refuse to delete the virtual host; --no-protected allows it again."`
 }
@@ -58,6 +59,10 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 		return fmt.Errorf("the settings of virtual host %s were not stored: they need feature level 3; "+
 			"upgrade every node and unset --max-feature-level", s.Name)
 	}
+	if wanted.DefaultQueueType == "stream" && after.DefaultQueueType != "stream" {
+		return fmt.Errorf("the default queue type of virtual host %s was not stored: streams need feature level %d; "+
+			"upgrade every node and unset --max-feature-level", s.Name, fsm.LevelStreams)
+	}
 	return printLine(std.Out, "%s virtual host %s", done, s.Name)
 }
 
@@ -81,8 +86,8 @@ func (s *setVhost) merge(current vhostSettings) vhostSettings {
 		v.DefaultQueueType = "undefined"
 	case s.DefaultQueueType != nil:
 		v.DefaultQueueType = *s.DefaultQueueType
-	case current.DefaultQueueType == "quorum": // classic also stands for none, so it is not sent back
-		v.DefaultQueueType = "quorum"
+	case current.DefaultQueueType == "quorum", current.DefaultQueueType == "stream": // classic also stands for none
+		v.DefaultQueueType = current.DefaultQueueType
 	}
 	return v
 }

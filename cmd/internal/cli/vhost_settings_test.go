@@ -4,7 +4,7 @@ import "testing"
 
 func TestSetVhostChangesOnlyWhatIsGiven(t *testing.T) {
 	nodeWithQueue(t)
-	expectOutput(t, "set vhost v --default-queue-type stream", 2, "must be one of")
+	expectOutput(t, "set vhost v --default-queue-type lazy", 2, "must be one of")
 	expectOutput(t, "set vhost ", 2, "is empty") // the last argument is ""
 	expectOutput(t, "set vhost v --default-queue-type quorum --tags a,b --protected", 0, "created virtual host v")
 	expectOutput(t, "set vhost v --description orders --delay-header delayed-exchanges", 0, "set virtual host v")
