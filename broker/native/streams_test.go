@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/brokertest"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
 // AMQP closes the connection for most of these requests.
 func TestStreamRefusalsLeaveTheChannelOpen(t *testing.T) {
-	node := start(t)
+	node := &fakeNode{address: brokertest.Start(t).NativeAddr()} // start gives feature level 0
 	_, ch := dial(t, node)
 	declare(t, ch, client.Queue{Name: "s", Durable: true, Arguments: map[string]any{"x-queue-type": "stream"}})
 	r := connect(t, node)
