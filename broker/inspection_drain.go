@@ -28,9 +28,17 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 		f.GroupHolders = i.describeConsumers(f.Obstacles.GroupHolders)
 	}
 	if q.Stream() {
-		return drain.DiagnoseStream(&f, l.censusCursors(q.Number))
+		return drain.DiagnoseStream(&f, i.describeCursors(q.Number))
 	}
 	return drain.Diagnose(&f)
+}
+
+func (i *Inspection) describeCursors(stream uint64) (described []drain.Cursor) {
+	for _, c := range i.machine.Cursors(stream) {
+		described = append(described, drain.Cursor{Name: c.Name, Lag: c.Lag, Missed: c.Missed,
+			Age: i.leadership.sinceArrival(c.Oldest)})
+	}
+	return described
 }
 
 func (i *Inspection) describeConsumers(list []*dispatch.Consumer) []drain.Consumer {

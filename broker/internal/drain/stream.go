@@ -2,14 +2,22 @@ package drain
 
 import (
 	"slices"
+	"time"
 
-	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 )
 
+// Cursor is the state of a stream's cursor.
+type Cursor struct {
+	Name   string
+	Lag    uint64        // retained messages that it has not passed
+	Age    time.Duration // of the first of those; 0 if there is none
+	Missed uint64        // messages that retention removed before it passed them
+}
+
 // DiagnoseStream is Diagnose for a stream. Its retained messages wait for nobody, and its consumers
 // are independent, so the reasons concern single cursors and consumers.
-func DiagnoseStream(f *Facts, cursors []census.Cursor) (r Report) {
+func DiagnoseStream(f *Facts, cursors []Cursor) (r Report) {
 	retained := uint64(f.Traffic.Current.Sum(traffic.Ready, traffic.Unacked))
 	unreadable := Reason{Cause: Unreadable, Stuck: true}
 	if f.Obstacles.Unreadable {

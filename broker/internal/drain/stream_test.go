@@ -4,7 +4,6 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 )
@@ -14,18 +13,18 @@ func TestStreamReportsOnlyItsCursorsAndConsumers(t *testing.T) {
 	for _, c := range []struct {
 		why     string
 		facts   Facts
-		cursors []census.Cursor
+		cursors []Cursor
 		want    Report
 	}{
 		{why: "nobody reads it", want: Report{State: Draining}},
 		{why: "a consumer replays it", facts: Facts{Consumers: []Consumer{{Block: dispatch.PrefetchFull, Unacked: 5}}},
 			want: Report{State: Draining}},
-		{why: "a cursor lags briefly", cursors: []census.Cursor{{Lag: 90, Age: Window - 1}}, want: Report{State: Draining}},
+		{why: "a cursor lags briefly", cursors: []Cursor{{Lag: 90, Age: Window - 1}}, want: Report{State: Draining}},
 		{why: "cursors are behind",
-			cursors: []census.Cursor{{Name: "a", Lag: 3, Age: Window}, {Name: "b", Lag: 7, Age: Window}, {Name: "c"}},
+			cursors: []Cursor{{Name: "a", Lag: 3, Age: Window}, {Name: "b", Lag: 7, Age: Window}, {Name: "c"}},
 			want:    Report{State: Busy, Reasons: []Reason{{Cause: CursorBehind, Messages: 7, Cursors: 2, Detail: "b"}}}},
 		{why: "a cursor is overtaken",
-			cursors: []census.Cursor{{Name: "a", Lag: 3, Age: Window}, {Name: "b", Lag: 100, Age: Window, Missed: 4}},
+			cursors: []Cursor{{Name: "a", Lag: 3, Age: Window}, {Name: "b", Lag: 100, Age: Window, Missed: 4}},
 			want: Report{State: Stalled, Reasons: []Reason{
 				{Cause: CursorOvertaken, Stuck: true, Messages: 4, Cursors: 1, Detail: "b"},
 				{Cause: CursorBehind, Messages: 3, Cursors: 1, Detail: "a"}}}},
