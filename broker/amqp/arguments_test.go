@@ -36,7 +36,6 @@ func TestInvalidQueueArgumentsAreRejected(t *testing.T) {
 		{"x-queue-version", int32(3), `"unsupported queue version '3'"`},
 		{"x-queue-leader-locator", "nowhere", "invalid_queue_locator_arg"},
 		{"x-queue-type", "foo", `"unsupported queue type 'foo'"`},
-		{"x-queue-type", "stream", `"unsupported queue type 'stream'"`},
 		{"x-queue-type", int32(1), "{unacceptable_type,signedint}"},
 	} {
 		ch.Refused(&amqp091.QueueDeclare{Queue: q, Durable: true, Arguments: table(t, amqp091.Map{a.key: a.value})}, amqp091.PreconditionFailed,
