@@ -21,13 +21,15 @@ func (t queueTyper) row(q fsm.QueueInfo, vhost string) queueRow {
 	if _, typed := row.Arguments[queueTypeArgument]; typed {
 		if q.Quorum() {
 			row.Type = "quorum"
+		} else if q.Stream() {
+			row.Type = "stream"
 		}
 		return row
 	}
 	if !t.accepts(q, "classic") && t.accepts(q, "quorum") {
 		row.Type = "quorum"
 	}
-	if row.Untyped = row.Type == "quorum" || t.defaultType == "quorum"; row.Untyped {
+	if row.Untyped = row.Type == "quorum" || t.defaultType == "quorum" || t.defaultType == "stream"; row.Untyped {
 		row.Arguments[queueTypeArgument] = row.Type
 	}
 	return row

@@ -30,7 +30,7 @@ type planner struct {
 	broken        map[reference]bool // entries with problems, whose dependants are not reported too
 	unserved      map[reference]bool // queues and exchanges that were skipped
 	limited       map[reference]bool // vhost limits that an entry has set
-	streamDefault map[string]bool    // vhosts whose default queue type is stream
+	streamDefault map[string]bool    // vhosts whose default type stream needs a higher feature level
 	origins       map[string]bool    // vhosts that the entries name in an import for one vhost
 
 	exported map[uint64]map[bindingIdentity]bool // by vhost; see isExported

@@ -111,7 +111,11 @@ func (p *planner) putPolicy(e *entry, o *object, operator bool) {
 	o.require("pattern", "definition")
 	c := fsm.PutPolicy{Operator: operator, Name: e.name, Pattern: o.text("pattern", ""),
 		ApplyTo: o.keyword("apply-to", "all"), Priority: o.integer("priority")}
-	c.Definition = o.table("definition", o.settings("definition"))
+	definition := o.settings("definition")
+	if !operator && p.dropInvalidMaxAge(e, c, definition) {
+		return
+	}
+	c.Definition = o.table("definition", definition)
 	if p.change(e, e.vhost, func(vhost uint64) fsm.Command { c.Vhost = vhost; return c }); e.ok() {
 		for _, warning := range fsm.PolicyWarnings(c.Definition) {
 			e.warn("%s", warning)

@@ -77,10 +77,10 @@ func (p *planner) planQueue(e *entry) {
 	exclusive := e.flag("exclusive", false)
 	switch {
 	case !e.ok():
-	case kind == "stream" && exists:
+	case kind == "stream" && !p.hasStreams() && exists:
 		e.skip("it is a stream in the file; the existing queue is kept as it is")
-	case kind == "stream":
-		p.skipObject(e, "Warren has no streams")
+	case kind == "stream" && !p.hasStreams():
+		p.skipObject(e, "%s", p.whyNoStreams())
 	case strings.HasPrefix(kind, "rabbit_"):
 		p.skipObject(e, "Warren has no queue type %.60q", kind)
 	case !exists && (exclusive || strings.HasPrefix(e.name, reservedPrefix)):
@@ -109,7 +109,7 @@ func (p *planner) resolveQueueType(e *entry, v fsm.VhostInfo, arguments map[stri
 	}
 	kind := e.keyword("type", "")
 	defaultKind := cmp.Or(p.draft.VhostSettings(v.Number).DefaultQueueType, "classic")
-	// Under a quorum default, a new queue cannot be without a type, so it takes the exported one.
+	// Under any other default, a new queue cannot be without a type, so it takes the exported one.
 	if _, exists := p.draft.Queue(v.Number, e.name); e.flag(ownUntyped, false) && (exists || defaultKind == "classic") {
 		delete(arguments, queueTypeArgument)
 		return ""
@@ -127,7 +127,7 @@ func (p *planner) resolveQueueType(e *entry, v fsm.VhostInfo, arguments map[stri
 	case "rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue":
 		kind = strings.Split(kind, "_")[1]
 	}
-	if kind != defaultKind {
+	if kind != defaultKind || kind == "stream" { // a default would make a transient stream a classic queue
 		arguments[queueTypeArgument] = kind
 	}
 	return kind

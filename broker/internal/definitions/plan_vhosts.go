@@ -54,9 +54,9 @@ func (p *planner) planVhostSettings(e *entry) {
 	for _, o := range []*object{&metadata, &e.object} {
 		s.Description, s.Tags = o.text("description", s.Description), o.tags("tags", s.Tags)
 		s.Tracing, s.Protected = o.flag("tracing", s.Tracing), o.flag("protected_from_deletion", s.Protected)
-		switch kind := o.keyword("default_queue_type", ""); kind {
-		case "", "undefined": // RabbitMQ exports "undefined" for a vhost without a default
-		case "stream":
+		switch kind := o.keyword("default_queue_type", ""); {
+		case kind == "", kind == "undefined": // RabbitMQ exports "undefined" for a vhost without a default
+		case kind == "stream" && !p.hasStreams():
 			p.streamDefault[e.name] = true
 		default:
 			s.DefaultQueueType = kind
@@ -71,7 +71,7 @@ func (p *planner) planVhostSettings(e *entry) {
 	}
 	metadata.warnOfUnknownKeys()
 	if p.streamDefault[e.name] {
-		e.warn("the default queue type stream is ignored, because Warren has no streams")
+		e.warn("the default queue type stream is ignored: %s", p.whyNoStreams())
 	}
 	if !s.Equal(current) {
 		p.change(e, e.name, func(vhost uint64) fsm.Command { return fsm.PutVhostSettings{Vhost: vhost, Settings: s} })
