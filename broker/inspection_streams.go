@@ -72,3 +72,6 @@ func (c *consumer) streamProgress() *StreamProgress {
 	return &StreamProgress{Offset: streamarg.Offset(from), Lag: min(info.Next-min(from, info.Next), info.Messages),
 		Missed: missed + from - next, Cursor: r.Cursor()}
 }
+
+// StreamOffset returns the offset of a message that was peeked in a stream.
+func (m *PeekedMessage) StreamOffset() uint64 { return streamarg.Offset(m.Sequence) }

@@ -23,6 +23,9 @@ func (s *Session) DeclareVhost(ctx context.Context, name string, change func(*fs
 		if refusal = nil; wanted.Protected || wanted.DelayByExchange {
 			refusal = tooEarly
 		}
+	} else if level := b.machine.FeatureLevel(); wanted.DefaultQueueType == "stream" && level < fsm.LevelStreams {
+		refusal = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the default queue type stream needs feature level "+
+			"%d, but the cluster is at level %d: upgrade every node and unset --max-feature-level", fsm.LevelStreams, level)
 	}
 	if err := firstError(s.require(auth.Administrator), refusal); err != nil {
 		s.audit("vhost.put", &err, slog.String("vhost", name))

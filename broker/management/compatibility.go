@@ -22,7 +22,8 @@ var featureFlags = []featureFlag{
 	{"feature_flags_v2", "All nodes agree on the enabled features"},
 	{"implicit_default_bindings", "Every queue is bound to the default exchange"},
 	{"quorum_queue", "Queues of type quorum; every queue is replicated with Raft"},
-	{"stream_queue", "Queues of type stream can be declared by frameworks that probe for them, but not used"},
+	{"stream_filtering", "Consumers of a stream can select messages with x-stream-filter"},
+	{"stream_queue", "Queues of type stream, from feature level 7; there is no binary stream protocol"},
 	{"user_limits", "Limits on the connections and channels of a user"},
 	{"virtual_host_metadata", "Descriptions, tags and default queue types of virtual hosts"},
 }

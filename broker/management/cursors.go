@@ -3,6 +3,7 @@ package management
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/listing"
@@ -98,7 +99,7 @@ func (b body) position(name string) (string, error) {
 	const expected = "first, last, next, an offset, an RFC 3339 time, or an interval such as 90m"
 	switch v := b[name].(type) {
 	case json.Number:
-		return v.String(), nil
+		return strings.TrimSuffix(v.String(), ".0"), nil
 	case string:
 		return v, nil
 	case nil:

@@ -217,7 +217,9 @@ func (c *call) peekMessages() error {
 		}
 		items := make([]object, len(got.Messages))
 		for i := range got.Messages {
-			items[i] = peekedObject(&got.Messages[i])
+			if items[i] = peekedObject(&got.Messages[i]); isStream(&q) {
+				items[i]["stream_offset"] = got.Messages[i].StreamOffset()
+			}
 		}
 		return c.ok(object{"messages": items, "skipped": got.Skipped, "next": got.Next, "last": got.Last})
 	})

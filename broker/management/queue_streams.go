@@ -4,10 +4,24 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // isStream reports whether a queue is a stream, without asking the state machine.
 func isStream(q *broker.QueueRow) bool { return queueType(q) == "stream" }
+
+// queueArguments returns the arguments of a queue's declaration. Unless they give a type, the key
+// "type" can select a stream. RabbitMQ ignores that key, but another type would delete the messages
+// that the client expects to read again.
+func (b body) queueArguments() ([]byte, error) {
+	const name = "x-queue-type"
+	arguments, err := b.arguments()
+	kind, _ := b.keyword("type", "") // any other value is ignored
+	if _, typed := amqp091.Table(arguments).Lookup(name); err != nil || typed || kind != "stream" {
+		return arguments, err
+	}
+	return amqp091.AppendField(arguments, name, kind)
+}
 
 // streamObject returns the field "stream" of a queue, or nil unless the queue is a stream.
 func (c *call) streamObject(q *broker.QueueRow) object {

@@ -114,7 +114,7 @@ func (c *call) putQueue() error {
 	if q.AutoDelete, err = b.flag("auto_delete"); err != nil {
 		return err
 	}
-	if q.Arguments, err = b.arguments(); err != nil {
+	if q.Arguments, err = b.queueArguments(); err != nil {
 		return err
 	}
 	if q.Name == "" {

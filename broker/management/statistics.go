@@ -77,6 +77,9 @@ func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter,
 		o["delivery_limit"] = s.Usage.DeliveryLimit
 	}
 	o["leader"], o["members"], o["online"] = o["node"], nodes.members, nodes.online
+	if isStream(q) {
+		o["readers"] = object{c.nodeName(): q.Consumers} // the leader reads for all consumers
+	}
 	if timestamp, ok := c.inspection.HeadTimestamp(c.ctx, q, &s.Usage); ok {
 		o["head_message_timestamp"] = timestamp
 	}

@@ -12,7 +12,7 @@ func TestVhostSettings(t *testing.T) {
 		const v = "/api/vhosts/v"
 		const shown = v + "?columns=default_queue_type,delay_header,description,tags,tracing"
 		w.stepsThroughFollower([]step{
-			{"PUT", v, `{"default_queue_type":"stream"}`, 400, "use classic or quorum"},
+			{"PUT", v, `{"default_queue_type":"lazy"}`, 400, "use classic, quorum or stream"},
 			{"PUT", v, `{"delay_header":"never"}`, 400, "any-exchange or delayed-exchanges"},
 			{"PUT", v, `{"tags":5}`, 400, "tags must be"},
 			{"PUT", v, `{"default-queue-type":"quorum"}`, 400, "write default_queue_type"},

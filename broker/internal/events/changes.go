@@ -90,6 +90,8 @@ func queueHeaders(q *fsm.QueueInfo, quorum bool) amqp091.Map {
 		"exclusive": q.Exclusive, "arguments": terms(q.Arguments), "owner_pid": ""}
 	if quorum {
 		h["type"] = "rabbit_quorum_queue"
+	} else if q.Stream() {
+		h["type"] = "rabbit_stream_queue"
 	}
 	if q.Exclusive {
 		h["owner_pid"] = connectionID(q.Owner)
