@@ -240,6 +240,10 @@ func (s *state) dispatch(c Command) Result {
 		s.applyAdvanceCursor(c)
 	case *DeleteCursor:
 		return s.applyDeleteCursor(c)
+	case *CopyToStream:
+		return s.applyCopyToStream(c)
+	case *PutShovelPosition:
+		return s.applyPutShovelPosition(c)
 	case *BeginRestore:
 		return s.applyBeginRestore()
 	case *RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:

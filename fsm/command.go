@@ -73,6 +73,9 @@ const (
 	OpPutCursor     Opcode = 89
 	OpAdvanceCursor Opcode = 90
 	OpDeleteCursor  Opcode = 91
+
+	OpCopyToStream      Opcode = 92
+	OpPutShovelPosition Opcode = 93
 )
 
 // Command is one state change, implemented by the command structs of this package. A Batch carries

@@ -273,6 +273,10 @@ func (d *decoder) command(op Opcode) (Command, error) {
 		c = d.decodeRestore(op)
 	case OpPutCursor, OpAdvanceCursor, OpDeleteCursor:
 		c = d.decodeCursorCommand(op)
+	case OpCopyToStream:
+		c = d.decodeCopyToStream()
+	case OpPutShovelPosition:
+		c = d.decodePutShovelPosition()
 	case OpRaiseFeatureLevel:
 		c = d.decodeRaiseFeatureLevel()
 	case OpFoundCluster:

@@ -216,6 +216,10 @@ func Size(c Command) int {
 		return fixed + c.size()
 	case Enqueue:
 		return Size(&c)
+	case *CopyToStream:
+		return fixed + c.size()
+	case CopyToStream:
+		return Size(&c)
 	case RestorePart:
 		return fixed + len(c.Bytes)
 	case RestoreMessages:

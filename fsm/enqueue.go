@@ -94,12 +94,19 @@ func (q *queue) fitsWithoutDropping(bytes uint64) bool {
 	return !q.rules.exceeded(count+1, size+bytes)
 }
 
-func (s *state) applyEnqueue(c *Enqueue) (r Result) {
+func (s *state) applyEnqueue(c *Enqueue) Result { return s.enqueueAll(c, nil, Result{}) }
+
+// enqueueAll appends the messages, each at or above its entry in sequences if that is not nil. If r
+// is a refusal, it only drops their uploads.
+func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
 	for i := range c.Messages {
 		p := &c.Messages[i]
 		if r.Code == OK {
 			q, refusal := s.checkEnqueue(c.Queue, p)
 			if r.Code, r.Message = refusal.Code, refusal.Message; r.Code == OK {
+				if sequences != nil {
+					q.messages.SkipTo(sequences[i])
+				}
 				s.enqueueRouted(q, p)
 				r.Messages++
 				r.Routed, r.Longest = 1, Backlog{q.number, q.messages.Bytes()}

@@ -35,7 +35,8 @@ var featureLevels = []featureLevel{
 		OpBeginRestore, OpRestorePart, OpRestoreImage, OpRestoreMessages, OpFinishRestore}},
 	5: {imageVersion: 7, hashVersion: 8, opcodes: []Opcode{OpOpenSession, OpMarkLate, OpLeaderResumed, OpSteps}},
 	6: {imageVersion: 8, hashVersion: 9},
-	7: {imageVersion: 9, hashVersion: 10, opcodes: []Opcode{OpPutCursor, OpAdvanceCursor, OpDeleteCursor}},
+	7: {imageVersion: 9, hashVersion: 10, opcodes: []Opcode{
+		OpPutCursor, OpAdvanceCursor, OpDeleteCursor, OpCopyToStream, OpPutShovelPosition}},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From

@@ -94,10 +94,13 @@ func (s *state) applyPutParameter(c *PutParameter) Result {
 
 func (s *state) applyDeleteParameter(c *DeleteParameter) Result {
 	key := parameterKey{c.Vhost, c.Component, c.Name}
-	if value, ok := s.parameters[key]; !ok || c.IfValue != "" && c.IfValue != value {
+	if value, ok := s.parameters[key]; !ok || key.isPosition() || c.IfValue != "" && c.IfValue != value {
 		return refuse(NotFound, "no parameter '%.255s'", c.Name)
 	}
 	s.removeParameter(key)
+	if c.Component == shovelComponent {
+		s.removeParameter(parameterKey{vhost: c.Vhost, name: c.Name}) // its position
+	}
 	s.recordParameter(EventParameterCleared, key)
 	return Result{}
 }
@@ -121,8 +124,9 @@ func (s *state) removeParameter(key parameterKey) {
 func (s *state) removeVhostParameters(v *vhost) {
 	for key := range s.parameters {
 		if key.vhost == v.number {
-			s.removeParameter(key)
-			s.recordParameter(EventParameterCleared, key)
+			if s.removeParameter(key); !key.isPosition() {
+				s.recordParameter(EventParameterCleared, key)
+			}
 		}
 	}
 }
@@ -155,6 +159,9 @@ func (m *Machine) Parameters() []ParameterInfo {
 func (s *state) listParameters() []ParameterInfo {
 	list := slices.Grow([]ParameterInfo(nil), len(s.parameters))
 	for key, value := range s.parameters {
+		if key.isPosition() {
+			continue
+		}
 		p := ParameterInfo{Component: key.component, Name: key.name, Value: value}
 		if v := s.vhosts[key.vhost]; v != nil {
 			p.Vhost = VhostInfo{Number: v.number, Name: v.name}
