@@ -13,6 +13,12 @@ import (
 // many were appended even if it fails. Alarms and rate limits apply as for Publish. A body larger
 // than fsm.MaxInlineBody must have been passed to Upload.
 func (s *Session) Enqueue(ctx context.Context, queue string, messages []Publication) (int, error) {
+	return s.enqueue(ctx, queue, messages, func(c *fsm.Enqueue) fsm.Command { return c })
+}
+
+// enqueue is Enqueue with the command that wrap returns.
+func (s *Session) enqueue(ctx context.Context, queue string, messages []Publication,
+	wrap func(*fsm.Enqueue) fsm.Command) (int, error) {
 	if err := s.permitQueue(auth.Write, queue); err != nil {
 		return 0, err
 	}
@@ -35,7 +41,8 @@ func (s *Session) Enqueue(ctx context.Context, queue string, messages []Publicat
 	if err := s.waitForRate(ctx, len(messages)); err != nil {
 		return 0, err
 	}
-	r, err := s.submissions.CallSubmission(ctx, proposer.Submission{Command: c, Size: fsm.Size(c)})
+	command := wrap(c)
+	r, err := s.submissions.CallSubmission(ctx, proposer.Submission{Command: command, Size: fsm.Size(command)})
 	for i := range messages {
 		if upload := messages[i].Upload; upload != 0 {
 			s.closeUploads(upload)

@@ -1,6 +1,10 @@
 package broker
 
-import "github.com/warrenmq/warren/fsm"
+import (
+	"context"
+
+	"github.com/warrenmq/warren/fsm"
+)
 
 // ParameterWatch follows the parameters for the duration of one leadership. It checks no
 // permissions and is for the node's shovel runner, which must be the only receiver from Changed.
@@ -24,6 +28,23 @@ func (w ParameterWatch) Changed() <-chan struct{} {
 		return nil
 	}
 	return w.leadership.parametersChanged
+}
+
+// ShovelPosition returns the stored position of a listed shovel, or "" if it has none.
+func (w ParameterWatch) ShovelPosition(shovel *fsm.ParameterInfo) string {
+	value, _ := w.leadership.broker.machine.ShovelPosition(shovel.Vhost.Number, shovel.Name)
+	return value
+}
+
+// PutShovelPosition stores the position of a listed shovel: see fsm.PutShovelPosition. It does
+// nothing below fsm.LevelStreams.
+func (w ParameterWatch) PutShovelPosition(ctx context.Context, shovel *fsm.ParameterInfo, value string, create bool) error {
+	if w.leadership.broker.machine.FeatureLevel() < fsm.LevelStreams {
+		return nil
+	}
+	_, err := w.leadership.system.Call(ctx,
+		fsm.PutShovelPosition{Vhost: shovel.Vhost.Number, Name: shovel.Name, Value: value, Create: create})
+	return err
 }
 
 func (l *leadership) notifyParameters() {

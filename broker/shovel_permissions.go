@@ -104,6 +104,8 @@ func (s *Session) permitDestination(to *spec.Destination) error {
 		sample.Properties = amqp091.PropertyBytes(sample.Properties).AppendWith(nil, o.Property, o.Value)
 	}
 	switch {
+	case to.StreamCursor != "":
+		return firstError(s.permitQueue(auth.Write, to.Queue), s.permitQueue(auth.Read, to.Queue), s.PermitPublish(&sample))
 	case to.KeepRoute:
 		return firstError(s.permitQueue(auth.Write, to.Queue), s.PermitPublish(&sample))
 	case to.Queue != "":

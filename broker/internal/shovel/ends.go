@@ -24,7 +24,9 @@ type link interface {
 type source interface {
 	link
 	bind(ctx context.Context, queue, exchange, key string) error
-	consume(ctx context.Context, queue string, prefetch int) error
+	// inspect returns what is known about a queue without a request, and the next offset of a stream.
+	inspect(queue string) (kind sourceKind, end uint64)
+	consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error
 	// cancel ends what consume began, without waiting. The inbox is paused after the last delivery.
 	cancel(ctx context.Context) error
 	// get takes up to n messages. It returns how many it took and how many are left in the queue.
@@ -66,16 +68,16 @@ func unacceptable(reason error) error {
 }
 
 // ensureQueue declares an end's queue unless it exists, whatever its arguments. It returns the
-// number of ready messages.
-func ensureQueue(ctx context.Context, l link, e *spec.End) (uint64, error) {
-	n, err := l.count(ctx, e.Queue)
-	if errors.Is(err, errNoQueue) && !e.Predeclared {
+// number of ready messages and, even with an error, whether the queue was missing.
+func ensureQueue(ctx context.Context, l link, e *spec.End) (n uint64, missing bool, err error) {
+	n, err = l.count(ctx, e.Queue)
+	if missing = errors.Is(err, errNoQueue); missing && !e.Predeclared {
 		_, err = l.declare(ctx, e.Queue, e.QueueArguments)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("queue %q: %w", e.Queue, err)
+		return 0, missing, fmt.Errorf("queue %q: %w", e.Queue, err)
 	}
-	return n, nil
+	return n, missing, nil
 }
 
 // openFirst returns a link to the first of the URIs that can be opened, or else the last error.

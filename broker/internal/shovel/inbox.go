@@ -26,7 +26,8 @@ type message struct {
 	exchange, routingKey string
 	properties           amqp091.PropertyBytes
 	body                 []byte
-	size                 int // bytes charged to the inbox
+	size                 int    // bytes charged to the inbox
+	offset, after        uint64 // in a source stream: its own offset, and the position before it
 	confirmed            bool
 	unreserve            func() // ends the effect of Broker.ReserveIncoming; may be nil
 }

@@ -47,7 +47,9 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 		return err
 	}
 	publish := d.publish
-	if d.to.KeepRoute {
+	if d.to.StreamCursor != "" {
+		publish = d.copy
+	} else if d.to.KeepRoute {
 		publish = d.enqueue
 	}
 	switch err := publish(ctx, batch, list); {
@@ -81,6 +83,37 @@ func (d *localDestination) enqueue(ctx context.Context, batch []*message, list [
 	n, err := d.session.Enqueue(ctx, d.to.Queue, list)
 	for _, m := range batch[:n] {
 		m.confirmed = true
+	}
+	return err
+}
+
+// copied returns the offset of dest-stream-cursor, or 0 if that cursor does not exist.
+func (d *localDestination) copied(ctx context.Context) (uint64, error) {
+	if r := fsm.CheckCursorName(d.to.StreamCursor); r.Code != fsm.OK {
+		return 0, fatalError{errors.New("dest-stream-cursor: " + r.Message)}
+	}
+	cursors, err := d.session.Cursors(ctx, d.to.Queue)
+	for _, c := range cursors {
+		if c.Name == d.to.StreamCursor {
+			return c.Offset, nil
+		}
+	}
+	return 0, err
+}
+
+// copy fails with errStartOver if the cursor is not where the batch continues, as after an earlier
+// copy whose result was lost.
+func (d *localDestination) copy(ctx context.Context, batch []*message, list []broker.Publication) error {
+	c := broker.StreamCopy{Cursor: d.to.StreamCursor, From: batch[0].after}
+	for _, m := range batch {
+		c.Offsets = append(c.Offsets, m.offset)
+	}
+	n, err := d.session.CopyToStream(ctx, d.to.Queue, list, c)
+	for _, m := range batch[:n] {
+		m.confirmed = true
+	}
+	if hasCode(err, fsm.ResourceLocked) {
+		return errStartOver
 	}
 	return err
 }

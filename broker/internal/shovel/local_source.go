@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 var errCancelled = errors.New("the broker cancelled the consumer, probably because its queue was deleted")
@@ -79,8 +80,15 @@ func (s *localSource) bind(ctx context.Context, queue, exchange, key string) err
 	return s.session.Bind(ctx, broker.Binding{Kind: fsm.ToQueue, Destination: queue, Source: exchange, Key: key})
 }
 
-func (s *localSource) consume(ctx context.Context, queue string, prefetch int) error {
-	c := broker.Consumer{Queue: queue, Tag: s.from.ConsumerTag, Arguments: s.from.ConsumerArguments}
+func (s *localSource) inspect(queue string) (sourceKind, uint64) {
+	if end, ok := s.session.StreamEnd(queue); ok {
+		return isStream, end
+	}
+	return notStream, 0
+}
+
+func (s *localSource) consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {
+	c := broker.Consumer{Queue: queue, Tag: s.from.ConsumerTag, Arguments: arguments}
 	if err := c.ReadArguments(s.session.Vhost.Name); err != nil {
 		return err
 	}

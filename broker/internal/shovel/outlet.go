@@ -85,6 +85,8 @@ func (o *outlet) send(l lifetime, batch []*message) error {
 		switch {
 		case err == nil:
 			o.limit, o.suspects = min(2*o.limit, maxBatch), max(o.suspects-1, 0)
+		case errors.Is(err, errStartOver):
+			return err
 		case refused:
 			o.limit = max(len(part)/4, 1)
 		case isFatal(err) && len(part) == 1:

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 const (
@@ -28,7 +30,7 @@ func newPoller(s source, in *inbox) *poller {
 	return &poller{source: s, inbox: in, acked: make(chan struct{}, 1), abort: func() {}}
 }
 
-func (p *poller) consume(ctx context.Context, queue string, prefetch int) error {
+func (p *poller) consume(ctx context.Context, queue string, prefetch int, _ amqp091.Table) error {
 	p.abort()
 	var running context.Context
 	ctx, p.abort = context.WithCancel(ctx)

@@ -103,14 +103,16 @@ func (s *remoteSource) bind(ctx context.Context, queue, exchange, key string) er
 	return err
 }
 
-func (s *remoteSource) consume(ctx context.Context, queue string, prefetch int) error {
+func (s *remoteSource) inspect(string) (sourceKind, uint64) { return maybeStream, 0 }
+
+func (s *remoteSource) consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {
 	qos := &amqp091.BasicQos{PrefetchCount: uint16(prefetch)}
 	if _, err := amqpclient.Call[*amqp091.BasicQosOk](ctx, s.conn, qos); err != nil {
 		return err
 	}
 	s.expecting.Store(true)
 	ok, err := amqpclient.Call[*amqp091.BasicConsumeOk](ctx, s.conn,
-		&amqp091.BasicConsume{Queue: queue, ConsumerTag: s.from.ConsumerTag, Arguments: s.from.ConsumerArguments})
+		&amqp091.BasicConsume{Queue: queue, ConsumerTag: s.from.ConsumerTag, Arguments: arguments})
 	if err == nil {
 		s.tag = ok.ConsumerTag
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/broker/internal/streamarg"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -23,6 +24,8 @@ type rewriter struct {
 func (r *rewriter) apply(m *message) {
 	to := r.to
 	switch {
+	case to.StreamCursor != "":
+		m.properties = withoutHeader(m.properties, streamarg.OffsetName)
 	case to.KeepRoute:
 		m.properties = withoutDeliveryCounts(m.properties, m.redelivered)
 	case to.Queue != "":
@@ -56,10 +59,16 @@ func withoutDeliveryCounts(p amqp091.PropertyBytes, redelivered bool) amqp091.Pr
 			continue
 		}
 		if n, isCount := v.Int(); isCount && (redelivered || n == 0) {
-			if p = p.AppendWithoutHeader(nil, name); len(p.Headers()) == 0 {
-				p = p.AppendWith(nil, amqp091.PropertyHeaders, nil)
-			}
+			p = withoutHeader(p, name)
 		}
+	}
+	return p
+}
+
+// withoutHeader removes a header, and the headers property if no other one is left.
+func withoutHeader(p amqp091.PropertyBytes, name string) amqp091.PropertyBytes {
+	if p = p.AppendWithoutHeader(nil, name); len(p.Headers()) == 0 {
+		return p.AppendWith(nil, amqp091.PropertyHeaders, nil)
 	}
 	return p
 }

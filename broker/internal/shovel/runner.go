@@ -188,6 +188,11 @@ func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spe
 	})
 	s := &shovel{lifetime: lifetime{running, draining}, config: &r.config, memory: &r.memory,
 		parameter: j.parameter, spec: definition, status: j.status}
+	var store *positionStore
+	if definition.Destination.StreamCursor == "" {
+		store = &positionStore{watch: j.watch, parameter: &j.parameter}
+	}
+	s.stream = newStreamReader(&definition.Source, store)
 	if finished = s.run(); finished {
 		s.deleteParameter()
 	}

@@ -3,6 +3,7 @@ package shovel
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -35,6 +36,7 @@ type shovel struct {
 	parameter fsm.ParameterInfo
 	spec      *spec.Spec
 	status    *tracker
+	stream    *streamReader
 }
 
 // run forwards messages, reconnecting after failures, and reports whether it reached its limit.
@@ -46,6 +48,9 @@ func (s *shovel) run() (finished bool) {
 		err := s.attempt()
 		if err == nil || s.running.Err() != nil {
 			return err == nil
+		}
+		if errors.Is(err, errStartOver) {
+			continue
 		}
 		s.status.failed(err)
 		if isFatal(err) || s.reconnectDelay() == 0 || sleep(s.running, s.reconnectDelay()) != nil {
@@ -69,6 +74,13 @@ func (s *shovel) attempt() error {
 	if err := out.connect(s.lifetime); err != nil {
 		return err
 	}
+	if to, ok := out.current.(*localDestination); ok && s.stream.copies() {
+		cursor, err := to.copied(s.running)
+		if err != nil {
+			return fmt.Errorf("destination: %w", err)
+		}
+		s.stream.resumeCopy(cursor)
+	}
 	progress := s.status.progress
 	defer progress.pending.Store(0)
 	in := newInbox(s.memory, &progress.pending)
@@ -78,7 +90,7 @@ func (s *shovel) attempt() error {
 	}
 	hop := func() amqp091.Map { return describeHop(s.status.snapshot(), s.config.Broker.ClusterName()) }
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
-		rewriter: &rewriter{to: &s.spec.Destination, hop: hop}}
+		stream: s.stream, rewriter: &rewriter{to: &s.spec.Destination, hop: hop}}
 	if err = t.prepare(); err == nil {
 		err = t.run(func() { s.status.setConsuming(true) })
 	}
@@ -130,7 +142,7 @@ func (s *shovel) openDestination() (destination, error) {
 		return nil, err
 	}
 	if to.Queue != "" {
-		if _, err := ensureQueue(s.running, opened, &to.End); err != nil {
+		if _, _, err := ensureQueue(s.running, opened, &to.End); err != nil {
 			_ = opened.close(s.draining)
 			return nil, err
 		}

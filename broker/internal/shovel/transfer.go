@@ -29,6 +29,7 @@ type transfer struct {
 	outlet   *outlet
 	rewriter *rewriter
 	progress *progress
+	stream   *streamReader
 
 	queue    string
 	ackable  uint64   // acknowledgements that this round may still send
@@ -37,16 +38,31 @@ type transfer struct {
 
 // prepare declares the source's queue and fixes the number of messages to move.
 func (t *transfer) prepare() (err error) {
-	from, ready := &t.spec.Source, uint64(0)
+	from, ready, missing := &t.spec.Source, uint64(0), false
 	if t.queue = from.Queue; t.queue != "" {
-		ready, err = ensureQueue(t.running, t.source, &from.End)
+		if ready, missing, err = ensureQueue(t.running, t.source, &from.End); missing {
+			t.stream.restart()
+		}
 	} else if t.queue, err = t.source.declare(t.running, "", nil); err == nil {
 		err = t.source.bind(t.running, t.queue, from.Exchange, from.Key)
 	}
-	if err == nil && from.DeleteAfter == spec.AfterQueueLength {
+	if err == nil {
+		err = t.stream.open(t.source)
+	}
+	if err != nil {
+		return sourceError(err)
+	}
+	if t.stream.needsEnd() {
+		end, err := t.findEnd(ready)
+		if err != nil {
+			return sourceError(err)
+		}
+		t.stream.End = &end
+	}
+	if from.DeleteAfter == spec.AfterQueueLength && !t.stream.bounded() {
 		t.progress.setLimit(ready)
 	}
-	return sourceError(err)
+	return t.stream.begin(t.running)
 }
 
 func sourceError(err error) error {
@@ -58,13 +74,16 @@ func sourceError(err error) error {
 
 // run returns nil when the shovel has reached its limit. It calls started when it consumes.
 func (t *transfer) run(started func()) error {
-	for t.progress.remaining() > 0 {
+	for t.progress.remaining() > 0 && !t.stream.reached {
 		err := t.round(started)
 		if err = cmp.Or(err, t.ack(len(t.withheld))); err != nil {
 			return err
 		}
 		if t.spec.Source.DeleteAfter != spec.AfterQueueLength || t.progress.remaining() == 0 {
 			continue
+		}
+		if t.stream.bounded() && !t.stream.expectsMore() {
+			break
 		}
 		// Counted messages may have expired or gone to other consumers.
 		ready, err := t.source.count(t.running, t.queue)
@@ -82,7 +101,7 @@ func (t *transfer) run(started func()) error {
 func (t *transfer) round(started func()) error {
 	prefetch := int(min(uint64(t.spec.Source.Prefetch), t.progress.remaining()))
 	t.ackable = t.progress.remaining() - uint64(prefetch)
-	if err := t.source.consume(t.running, t.queue, prefetch); err != nil {
+	if err := t.stream.consume(t.running, t.source, t.queue, prefetch); err != nil {
 		return sourceError(err)
 	}
 	started()
@@ -104,7 +123,7 @@ func (t *transfer) round(started func()) error {
 		if err := t.forward(batch); err != nil {
 			return err
 		}
-		if !cancelled && (errors.Is(err, errIdle) || t.wanted() == 0) {
+		if !cancelled && (errors.Is(err, errIdle) || t.wanted() == 0 || t.stream.reached) {
 			if err := t.source.cancel(t.draining); err != nil {
 				return sourceError(err)
 			}
@@ -118,6 +137,8 @@ func (t *transfer) idleTimeout(cancelled bool) time.Duration {
 	switch {
 	case cancelled:
 		return confirmTimeout
+	case t.stream.bounded():
+		return streamIdleAfter
 	case len(t.withheld) > 0 || t.spec.Source.DeleteAfter == spec.AfterQueueLength:
 		return idleAfter
 	}
@@ -129,9 +150,14 @@ func (t *transfer) wanted() uint64 { return t.progress.remaining() - uint64(len(
 
 // forward sends a batch, and acknowledges its messages as they are confirmed.
 func (t *transfer) forward(batch []*message) error {
-	for ; uint64(len(batch)) > t.wanted(); batch = batch[:len(batch)-1] { // closing the source requeues it
-		t.inbox.release(batch[len(batch)-1].size)
+	n, err := t.stream.admit(t.draining, batch[:min(uint64(len(batch)), t.wanted())])
+	if err != nil {
+		return sourceError(err)
 	}
+	for _, m := range batch[n:] { // closing the source requeues it
+		t.discard(m)
+	}
+	batch = batch[:n]
 	early := t.spec.AckMode == spec.NoAck
 	for _, m := range batch {
 		t.rewriter.apply(m)
@@ -159,12 +185,25 @@ func (t *transfer) forward(batch []*message) error {
 	}
 }
 
+// discard drops a delivery that is not forwarded.
+func (t *transfer) discard(m *message) {
+	if m.unreserve != nil {
+		m.unreserve()
+	}
+	t.inbox.release(m.size)
+	t.progress.pending.Add(-1)
+}
+
 // ack acknowledges the first n withheld messages.
 func (t *transfer) ack(n int) error {
 	if n == 0 {
 		return nil
 	}
-	if err := t.source.ack(t.draining, t.withheld[:n]); err != nil {
+	err := t.stream.ack(t.draining, t.withheld[:n])
+	if err == nil {
+		err = t.source.ack(t.draining, t.withheld[:n])
+	}
+	if err != nil {
 		t.withheld = nil
 		return sourceError(err)
 	}

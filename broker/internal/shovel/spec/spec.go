@@ -77,6 +77,7 @@ type Destination struct {
 	End
 	Exchange, Key   *string // nil keeps the message's own
 	KeepRoute       bool    // messages enter Queue with their original exchange and routing key
+	StreamCursor    string  // if set, Queue is a copy of the source stream, whose progress this cursor records
 	ForwardHeaders  bool
 	TimestampHeader bool
 	Properties      []Override
@@ -150,6 +151,7 @@ func (f *fields) source() Source {
 func (f *fields) destination() Destination {
 	d := Destination{End: f.end("dest"), Exchange: f.optionalName("dest-exchange"),
 		Key: f.optionalName("dest-exchange-key"), KeepRoute: f.flag("dest-keep-route"),
+		StreamCursor:    f.name("dest-stream-cursor"),
 		ForwardHeaders:  f.flag(f.spelling("dest-add-forward-headers", "add-forward-headers")),
 		TimestampHeader: f.flag(f.spelling("dest-add-timestamp-header", "add-timestamp-header")),
 		Properties:      f.overrides(f.spelling("dest-publish-properties", "publish-properties"))}
@@ -188,6 +190,8 @@ func (s *Spec) check() error {
 		return errors.New("src-poll uses no consumer; remove src-consumer-args and src-consumer-name")
 	case to.KeepRoute && to.Queue == "":
 		return errors.New("dest-keep-route needs dest-queue")
+	case to.StreamCursor != "" && (!to.KeepRoute || from.Queue == "" || from.Poll || s.AckMode == NoAck):
+		return errors.New("dest-stream-cursor needs src-queue and dest-keep-route, and excludes src-poll and no-ack")
 	}
 	for i := range to.URIs {
 		if to.KeepRoute && !to.URIs[i].Local {

@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/streamarg"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// StreamCopy describes messages that come from another stream. All offsets are that stream's.
+type StreamCopy struct {
+	Cursor  string   // the cursor of the target that records the copy's progress
+	From    uint64   // the offset that Cursor must have; 0 if it does not exist
+	Offsets []uint64 // of the messages, ascending
+}
+
+// CopyToStream is Enqueue for messages from another stream, which keep their offsets if those are
+// unused. It fails with ResourceLocked unless the cursor is at c.From: see fsm.CopyToStream.
+func (s *Session) CopyToStream(ctx context.Context, stream string, messages []Publication, c StreamCopy) (int, error) {
+	if err := s.permitQueue(auth.Read, stream); err != nil { // for the cursor
+		return 0, err
+	}
+	sequences := make([]uint64, len(c.Offsets))
+	for i, offset := range c.Offsets {
+		sequences[i] = streamarg.Sequence(offset)
+	}
+	return s.enqueue(ctx, stream, messages, func(e *fsm.Enqueue) fsm.Command {
+		return &fsm.CopyToStream{Enqueue: *e, Sequences: sequences, Cursor: c.Cursor, From: streamarg.Sequence(c.From)}
+	})
+}
+
+// StreamEnd returns the offset of a stream's next message, as this node has applied it. ok is false
+// if there is no stream of that name.
+func (s *Session) StreamEnd(name string) (offset uint64, ok bool) {
+	machine := s.leadership.broker.machine
+	q, _ := machine.Queue(s.Vhost.Number, name)
+	info, ok := machine.Stream(q.Number)
+	if !ok {
+		return 0, false
+	}
+	return streamarg.Offset(info.Next), true
+}
