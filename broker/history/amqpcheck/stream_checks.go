@@ -233,10 +233,10 @@ func (p *checkpoint) applied() time.Time {
 	return p.answered
 }
 
-// follows reports whether a subscription became active after a checkpoint's settlements were applied.
-// For a standby consumer, that is certain only if both consumers were still subscribed and served.
+// follows reports whether a subscription must have begun at or after a checkpoint. A consumer that
+// takes over must also respect a transaction that its predecessor left in flight.
 func (s *subscription) follows(p *checkpoint) bool {
 	began := s.spans[0].at
-	return p.applied().Before(s.asked) || p.active && !p.answered.IsZero() &&
-		p.sent.Before(began) && (s.left.IsZero() || s.left.After(began)) && s.conn.aliveAt(began)
+	return p.applied().Before(s.asked) ||
+		p.active && p.sent.Before(began) && (s.left.IsZero() || s.left.After(began)) && s.conn.aliveAt(began)
 }

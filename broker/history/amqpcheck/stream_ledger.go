@@ -78,7 +78,7 @@ type checkpoint struct {
 	sent     time.Time // no settlement was sent later
 	active   bool      // the consumer had not been cancelled
 	output   *entry    // the message of their transaction, or nil
-	answered time.Time // when commit-ok or close-ok showed that they were applied; may be zero
+	answered time.Time // without a transaction: when close-ok showed that they were applied; may be zero
 }
 
 // sighting shows that a cursor had reached an offset.
@@ -247,7 +247,7 @@ func (l *streamLedger) checkpoint(s *subscription, offset int, output *entry) *c
 	return p
 }
 
-// answered records the commit-ok or close-ok that follows a checkpoint. p may be nil.
+// answered records the close-ok that follows a checkpoint. p may be nil.
 func (l *streamLedger) answered(p *checkpoint) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

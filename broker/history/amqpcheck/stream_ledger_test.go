@@ -108,6 +108,15 @@ func TestStreamLedger(t *testing.T) {
 			s.leave(active, 2, 0, 1)
 			s.read(standby, 1).conn.served(time.Now())
 		}},
+		{"standby overtook a transaction", "REWOUND", func(s streamStory) {
+			active, standby := s.read(forward.subscription(), 0), s.read(forward.subscription())
+			output := &entry{id: "5", number: 5, label: outputLabel, offset: -1}
+			s.publishing(output, 1)
+			s.checkpoint(active, 1, output)
+			time.Sleep(time.Millisecond)
+			s.read(standby, 0).conn.served(time.Now())
+			s.read(from(fullStream, atLast), 5)
+		}},
 		{"standby replaces a lost consumer", "", func(s streamStory) {
 			s.read(all.subscription(), 0)
 			s.read(all.subscription(), 0).conn.served(time.Now())

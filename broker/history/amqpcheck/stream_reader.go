@@ -159,10 +159,9 @@ func (r *reader) settleInTransaction(h *reading, how settlement) {
 		return
 	}
 	r.ledger.finishing(r.sub, r.take(h, how), output.entry)
-	p := r.checkpoint(output.entry)
+	r.checkpoint(output.entry)
 	if ch.call(&amqp091.TxCommit{}); !ch.failed {
 		r.ledger.confirmed(output.entry)
-		r.ledger.answered(p)
 		ch.w.count(func(c *Counts) { c.Transactions++ })
 	}
 }
