@@ -23,45 +23,48 @@ const messages = 200
 // withMessages runs do against a cluster with messages in the queue "q". The nodes have taken
 // snapshots, so they read the messages from disk.
 func withMessages(t *testing.T, do func(ctx context.Context, c *Cluster, conn *client.Connection, ch *client.Channel)) {
-	synctest.Test(t, func(t *testing.T) {
-		c := NewCluster(1, logger())
-		for i := range Nodes {
-			if err := c.Start(i); err != nil {
-				t.Fatal(err)
-			}
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) { withMessagesInBubble(t, do) })
+}
+
+// withMessagesInBubble is withMessages for a test that already runs in virtual time.
+func withMessagesInBubble(t *testing.T, do func(context.Context, *Cluster, *client.Connection, *client.Channel)) {
+	c := NewCluster(1, logger())
+	for i := range Nodes {
+		if err := c.Start(i); err != nil {
 			t.Fatal(err)
 		}
-		ch, err := conn.Channel(ctx)
-		if err != nil {
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ch, err := conn.Channel(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "q", Durable: true}); err != nil {
+		t.Fatal(err)
+	}
+	for i := range messages {
+		if _, err := ch.Publish(ctx, "", "q", client.Message{Body: fmt.Appendf(nil, "body %03d %s", i, strings.Repeat("x", 2000))}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "q", Durable: true}); err != nil {
-			t.Fatal(err)
-		}
-		for i := range messages {
-			if _, err := ch.Publish(ctx, "", "q", client.Message{Body: fmt.Appendf(nil, "body %03d %s", i, strings.Repeat("x", 2000))}); err != nil {
-				t.Fatal(err)
-			}
-			if i%50 == 49 {
-				for j := range Nodes {
-					_ = c.Server(j).Node().Snapshot()
-				}
+		if i%50 == 49 {
+			for j := range Nodes {
+				_ = c.Server(j).Node().Snapshot()
 			}
 		}
-		do(ctx, c, conn, ch)
-		_ = conn.Close(ctx)
-		for i := range Nodes {
-			if err := c.Stop(i); err != nil {
-				t.Error(err)
-			}
+	}
+	do(ctx, c, conn, ch)
+	_ = conn.Close(ctx)
+	for i := range Nodes {
+		if err := c.Stop(i); err != nil {
+			t.Error(err)
 		}
-		c.Wait()
-	})
+	}
+	c.Wait()
 }
 
 // If the leader sends a snapshot with a corrupt record, the receiver must still start, also after a

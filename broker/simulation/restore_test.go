@@ -6,14 +6,18 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // faultReader runs a fault once the bytes before it have been read and proposed.
@@ -42,13 +46,50 @@ func (c *Cluster) awaitServing(t *testing.T) (leader int) {
 	return leader
 }
 
-// hasRestored reports whether a node has all messages of withMessages and agrees with the leader.
+// Offsets in the stream of addStream, whose size limit fits 10 messages.
+const streamFirst, streamCursor, streamNext = 20, 25, 30
+
+func streamBody(offset int) string { return fmt.Sprintf("%1000d", offset) }
+
+// addStream adds the stream "log", which retention has shortened, with the cursor "c".
+func (c *Cluster) addStream(t *testing.T) {
+	socket, err := c.DialAMQP(t.Context(), "c2", c.Leader())
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn := amqptest.On(t, socket)
+	conn.Open(amqptest.Options{})
+	defer conn.Close()
+	ch := conn.Channel(1)
+	ch.Declare(&amqp091.QueueDeclare{Queue: "log", Durable: true,
+		Arguments: amqptest.Table(t, amqp091.Map{"x-queue-type": "stream", "x-max-length-bytes": 11_000})})
+	for offset := range streamNext {
+		conn.Fill("log", streamBody(offset))
+	}
+	ch.Qos(1, false)
+	ch.ConsumeWith(&amqp091.BasicConsume{Queue: "log",
+		Arguments: amqptest.Table(t, amqp091.Map{"x-stream-cursor": "c", "x-stream-offset": streamCursor})})
+	ch.ExpectBodies(streamBody(streamCursor))
+}
+
+// hasStream reports whether a state has the messages and the cursor of addStream at their offsets.
+func hasStream(m *fsm.Machine) bool {
+	v, _ := m.Vhost("/")
+	q, _ := m.Queue(v.Number, "log")
+	cursor, _ := m.Cursor(q.Number, "c")
+	read, err := m.ReadStream(q.Number, 1, streamNext, 1<<30, nil)
+	return err == nil && cursor.Next == streamCursor+1 && len(read.Messages) == streamNext-streamFirst &&
+		!slices.ContainsFunc(read.Messages, func(m fsm.Message) bool { return string(m.Body) != streamBody(int(m.Sequence)-1) })
+}
+
+// hasRestored reports whether a node has all messages of withMessages and the stream of addStream, and
+// agrees with the leader.
 func (c *Cluster) hasRestored(i int) bool {
 	m, leader := c.Server(i).Machine(), c.Leader()
 	v, _ := m.Vhost("/")
 	q, _ := m.Queue(v.Number, "q")
 	out, _, err := m.Read(q.Number, 1, 2*messages, 1<<30, nil)
-	if err != nil || len(out) != messages || leader < 0 {
+	if err != nil || len(out) != messages || !hasStream(m) || leader < 0 {
 		return false
 	}
 	_, hash := m.Hash()
@@ -60,10 +101,13 @@ func (c *Cluster) hasRestored(i int) bool {
 // empty, and a second restore must succeed. Either result must survive a power cut.
 func TestRestoreUnderFaults(t *testing.T) {
 	var export bytes.Buffer
-	withMessages(t, func(_ context.Context, c *Cluster, _ *client.Connection, _ *client.Channel) {
-		if _, err := c.Server(c.Leader()).Machine().Export(&export); err != nil {
-			t.Fatal(err)
-		}
+	synctest.Test(t, func(t *testing.T) {
+		withMessagesInBubble(t, func(_ context.Context, c *Cluster, _ *client.Connection, _ *client.Channel) {
+			c.addStream(t)
+			if _, err := c.Server(c.Leader()).Machine().Export(&export); err != nil {
+				t.Fatal(err)
+			}
+		})
 	})
 	for name, f := range map[string]restoreFault{
 		"client connects": {survives: true, run: func(t *testing.T, c *Cluster, _ int) {
