@@ -59,7 +59,7 @@ func (s *state) trimStream(q *queue, limit uint64) (removed uint64) {
 
 // noteStreamSize lists a stream in s.overfull while it exceeds its size limit.
 func (s *state) noteStreamSize(q *queue) {
-	if q.rules.retainBytes >= 0 && q.messages.Exceeds(uint64(q.rules.retainBytes)) {
+	if q.exceedsRetention() {
 		s.overfull[q.number], s.entry.overfull = q, true
 	} else {
 		delete(s.overfull, q.number)
@@ -119,6 +119,17 @@ func (m *Machine) SeekStream(number uint64, at int64) uint64 {
 		return q.messages.SeekTime(at)
 	}
 	return 0
+}
+
+// StreamEnd returns the sequence of a stream's next message, or 0 if there is no such stream, and
+// the number of messages that were published to any exchange so far.
+func (m *Machine) StreamEnd(number uint64) (next, published uint64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if q := m.stream(number); q != nil {
+		next = q.messages.NextSequence()
+	}
+	return next, m.state.counters.published
 }
 
 // StreamRead is the result of ReadStream.

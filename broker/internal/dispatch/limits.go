@@ -27,6 +27,8 @@ const (
 
 	// Replays; see replayLimits. A read costs the bytes of its bodies, plus a charge for each message.
 	maxReplayReads   = 4                    // concurrent reads
+	replayBytes      = 8 << 20              // bodies in one read of each replay together
+	minReplayBytes   = 8 << 10              // least share of that
 	replayRatePerCPU = 32 << 20             // cost per second
 	deliveredCost    = 1024                 // charge for a message that is delivered
 	skippedCost      = 128                  // charge for a message that a filter skips

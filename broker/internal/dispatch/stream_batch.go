@@ -12,6 +12,7 @@ type streamBatch struct {
 	messages []fsm.Message // those that match the filter, with their offset headers
 	end      uint64        // sequence after the last message read; 0 if none was
 	behind   uint64        // see fsm.StreamRead
+	cost     int64         // of the last read; see replayRatePerCPU
 	count    int           // messages to read next time
 
 	buffer *messageList // backing array of messages; nil while there is no batch
@@ -20,10 +21,10 @@ type streamBatch struct {
 }
 
 // read reads the next batch of a stream, from a sequence on.
-func (b *streamBatch) read(env *Env, stream, from uint64, filter *streamarg.Filter) (fsm.StreamRead, error) {
+func (b *streamBatch) read(env *Env, stream, from uint64, plan readPlan, filter *streamarg.Filter) (fsm.StreamRead, error) {
 	buffer := messageLists.Get().(*messageList)
-	read, err := env.Machine.ReadStream(stream, from, b.count, streamBatchBytes, *buffer)
-	if b.end, b.behind = 0, 0; err != nil || len(read.Messages) == 0 {
+	read, err := env.Machine.ReadStream(stream, from, min(b.count, plan.count), plan.bytes, *buffer)
+	if b.end, b.behind, b.cost = 0, 0, 0; err != nil || len(read.Messages) == 0 {
 		messageLists.Put(buffer)
 		return read, err
 	}
@@ -33,7 +34,9 @@ func (b *streamBatch) read(env *Env, stream, from uint64, filter *streamarg.Filt
 	size := 0
 	for i := range all {
 		b.bytes += int64(messageBytes + 2*len(all[i].Properties) + len(all[i].Body))
+		b.cost += int64(skippedCost + len(all[i].Body))
 		if filter.Matches(all[i].Properties) {
+			b.cost += deliveredCost - skippedCost
 			b.messages = append(b.messages, all[i])
 			size += len(all[i].Properties) + streamarg.OffsetBytes
 		}

@@ -3,14 +3,15 @@ package dispatch
 import (
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // A reader is live while it reads only messages that arrived since it joined and keeps up with
 // them. Any other reader replays. A replay would use all the CPU time and disk bandwidth that it can
-// get, so the replays of a leadership share maxReplayReads concurrent reads and, while clients
-// publish, one rate limit. Each reader is exempt from that rate for catchUpFactor messages per new
-// message of its stream, so that it always gains on the publishers.
+// get, so the replays of a leadership share maxReplayReads concurrent reads, replayBytes for the
+// sizes of their reads and, while clients publish, one rate limit. Each reader is exempt from that
+// rate for catchUpFactor messages per new message of its stream, so that it gains on the publishers.
 
 // replayLimits is what the replays of all streams share. The zero value is ready for use. Safe for
 // concurrent use; mu is a leaf. Times count from Env.Began.
@@ -18,6 +19,8 @@ type replayLimits struct {
 	once  sync.Once
 	reads chan struct{} // has an element for each read in progress
 	rate  int64         // cost per second
+
+	readers atomic.Int64 // readers that replay
 
 	mu        sync.Mutex
 	published uint64        // publishes of all clients at the last observation
@@ -31,6 +34,13 @@ func (l *replayLimits) init() {
 	l.once.Do(func() {
 		l.reads, l.rate = make(chan struct{}, maxReplayReads), replayRatePerCPU*int64(runtime.GOMAXPROCS(0))
 	})
+}
+
+// share returns the plan of a replay's read without the rate. A read passes through its connection's
+// output buffer, which keeps its size, so many replays must each read little.
+func (l *replayLimits) share() readPlan {
+	bytes := int(min(max(replayBytes/max(l.readers.Load(), 1), minReplayBytes), streamBatchBytes))
+	return readPlan{count: min(bytes/messageBytes, ReadAheadCount), bytes: bytes, replay: true}
 }
 
 // observe takes the number of publishes so far, and returns for how much longer the rate applies.
@@ -59,9 +69,20 @@ func (l *replayLimits) book(cost int64, now time.Duration) time.Duration {
 
 // replayPace is one reader's use of the replayLimits. Only its goroutine uses it.
 type replayPace struct {
-	end    uint64        // the stream's next sequence at the last call of plan; 0 before the first
-	exempt uint64        // messages that the reader may read regardless of the rate
-	turn   time.Duration // earliest time of its next read at the rate
+	end     uint64        // the stream's next sequence at the last call of plan; 0 before the first
+	exempt  uint64        // messages that the reader may read regardless of the rate
+	turn    time.Duration // earliest time of its next read at the rate
+	counted bool          // the reader counts towards replayLimits.readers
+}
+
+// count records whether the reader replays. It must be called with false when the reader ends.
+func (p *replayPace) count(l *replayLimits, replays bool) {
+	if replays && !p.counted {
+		l.readers.Add(1)
+	} else if !replays && p.counted {
+		l.readers.Add(-1)
+	}
+	p.counted = replays
 }
 
 // readPlan says how a reader may read next.
@@ -79,27 +100,26 @@ func (p *replayPace) plan(l *replayLimits, next, end, published uint64, now time
 		p.exempt = min(p.exempt+catchUpFactor*(end-p.end), maxExempt)
 	}
 	p.end = end
-	full := readPlan{count: ReadAheadCount, bytes: streamBatchBytes}
-	switch {
-	case next >= end:
+	behind := end - min(next, end)
+	switch p.count(l, behind > p.exempt); {
+	case behind == 0:
 		return readPlan{}
-	case p.exempt >= end-next:
-		return full
+	case behind <= p.exempt:
+		return readPlan{count: ReadAheadCount, bytes: streamBatchBytes}
 	}
 	l.init()
-	full.replay = true
+	plan := l.share()
 	switch busy := l.observe(published, now); {
 	case busy == 0:
 		p.turn = 0
-		return full
 	case p.exempt >= pacedCount:
-		full.count = min(full.count, int(p.exempt))
-		return full
+		plan.count = min(plan.count, int(p.exempt))
 	case now >= p.turn:
-		return readPlan{count: pacedCount, bytes: pacedBytes, replay: true, charged: true}
+		plan.count, plan.bytes, plan.charged = min(plan.count, pacedCount), min(plan.bytes, pacedBytes), true
 	default:
 		return readPlan{wait: min(p.turn-now, busy)}
 	}
+	return plan
 }
 
 // record accounts for a planned read of some messages, at a cost in the unit of the rate.

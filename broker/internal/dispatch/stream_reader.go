@@ -31,6 +31,7 @@ type StreamReader struct {
 
 	// Only the goroutine uses these fields.
 	batch   streamBatch
+	pace    replayPace
 	savedAt time.Duration // when the goroutine last advanced the cursor, since Env.Began
 }
 
@@ -94,11 +95,15 @@ type readerWait struct {
 func (r *StreamReader) run() {
 	d := r.dispatcher
 	defer r.batch.drop(d.env)
+	defer r.pace.count(&d.env.replays, false)
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		grown := *d.stream.grown.Load() // before the read, so that no append is missed
-		more, wait := r.step()
+		more, wait, err := r.step()
+		if err != nil {
+			wait = r.readFailed(err)
+		}
 		if save := r.saveSkipped(); save > 0 && (wait.timeout == 0 || save < wait.timeout) {
 			wait.timeout = save
 		}
@@ -128,13 +133,13 @@ func (r *StreamReader) run() {
 
 // step delivers one requeued message or one batch. more is true if it should be called again at
 // once.
-func (r *StreamReader) step() (more bool, wait readerWait) {
+func (r *StreamReader) step() (more bool, wait readerWait, err error) {
 	env := r.dispatcher.env
 	switch {
 	case !env.LeaseValid():
-		return false, readerWait{timeout: leaseRetry}
+		return false, readerWait{timeout: leaseRetry}, nil
 	case !r.consumer.ready():
-		return false, readerWait{timeout: r.batch.keep(env)}
+		return false, readerWait{timeout: r.batch.keep(env)}, nil
 	}
 	r.mu.Lock()
 	requeued := len(r.requeued) > 0
@@ -142,20 +147,60 @@ func (r *StreamReader) step() (more bool, wait readerWait) {
 	if requeued {
 		return r.redeliver()
 	}
-	if len(r.batch.messages) == 0 {
-		read, err := r.batch.read(env, r.dispatcher.queue.Number, r.next, &r.filter)
-		if err != nil {
-			return false, r.readFailed(err)
-		}
-		r.skipRemoved(read.First)
-		if read.Oversized > 0 {
-			return r.deliverOversized(read.Oversized)
+	if len(r.batch.messages) > 0 {
+		more, wait = r.deliverRead()
+		return more, wait, nil
+	}
+	end, published := env.Machine.StreamEnd(r.dispatcher.queue.Number)
+	plan := r.pace.plan(&env.replays, r.next, end, published, time.Since(env.Began))
+	if plan.count == 0 {
+		return false, readerWait{messages: true, timeout: plan.wait}, nil
+	}
+	return r.readAndDeliver(plan)
+}
+
+// readAndDeliver reads a batch and delivers as much of it as the consumer can take.
+func (r *StreamReader) readAndDeliver(plan readPlan) (more bool, wait readerWait, err error) {
+	env := r.dispatcher.env
+	if plan.replay {
+		select {
+		case env.replays.reads <- struct{}{}:
+			defer func() { <-env.replays.reads }()
+		case <-r.stopped:
+			return false, wait, nil
+		case <-env.Ended:
+			return false, wait, nil
 		}
 	}
-	if !r.deliverBatch() {
+	read, err := r.batch.read(env, r.dispatcher.queue.Number, r.next, plan, &r.filter)
+	if err != nil {
+		return false, wait, err
+	}
+	r.skipRemoved(read.First)
+	messages, cost := max(len(read.Messages), 1), r.batch.cost+int64(read.Oversized)
+	r.pace.record(&env.replays, plan, uint64(messages), cost, time.Since(env.Began))
+	if read.Behind == 0 {
+		r.pace.count(&env.replays, false)
+	}
+	if !env.LeaseValid() { // the wait and the read can be long
+		r.batch.drop(env)
+		return false, readerWait{timeout: leaseRetry}, nil
+	}
+	if read.Oversized > 0 {
+		return r.deliverOversized(read.Oversized)
+	}
+	more, wait = r.deliverRead()
+	return more, wait, nil
+}
+
+// deliverRead delivers from the batch, and counts what remains of it as kept.
+func (r *StreamReader) deliverRead() (more bool, wait readerWait) {
+	covered := r.deliverBatch()
+	remains := len(r.batch.messages) > 0
+	if r.batch.keep(r.dispatcher.env); !covered {
 		return false, readerWait{timeout: connio.ReserveRetry}
 	}
-	return len(r.batch.messages) > 0 || r.batch.behind > 0, readerWait{messages: true}
+	return remains || r.batch.behind > 0, readerWait{messages: true}
 }
 
 // skipRemoved moves the reader to the first retained message, if retention has overtaken it.
@@ -216,15 +261,15 @@ func (r *StreamReader) deliverNext(m *fsm.Message, age time.Duration) bool {
 // withMessage reads the first message from a sequence on, whose body has the given size, and calls
 // use with mu held. m is nil if there is none. The message is in memory only while the output budget
 // covers it.
-func (r *StreamReader) withMessage(from uint64, size int, use func(m *fsm.Message)) (more bool, wait readerWait) {
+func (r *StreamReader) withMessage(from uint64, size int, use func(m *fsm.Message)) (more bool, wait readerWait, err error) {
 	d := r.dispatcher
 	if !d.env.Outgoing.ReserveFor(d.queue.Number, size) {
-		return false, readerWait{timeout: connio.ReserveRetry}
+		return false, readerWait{timeout: connio.ReserveRetry}, nil
 	}
 	defer d.env.Outgoing.Release(size)
 	read, err := d.env.Machine.ReadStream(d.queue.Number, from, 1, size, nil)
 	if err != nil {
-		return false, r.readFailed(err)
+		return false, wait, err
 	}
 	var m *fsm.Message
 	if len(read.Messages) > 0 && read.First <= from { // retention may have removed it meanwhile
@@ -234,11 +279,11 @@ func (r *StreamReader) withMessage(from uint64, size int, use func(m *fsm.Messag
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	use(m)
-	return true, wait
+	return true, wait, nil
 }
 
 // deliverOversized delivers the next message, which is too large for a batch.
-func (r *StreamReader) deliverOversized(size int) (more bool, wait readerWait) {
+func (r *StreamReader) deliverOversized(size int) (more bool, wait readerWait, err error) {
 	return r.withMessage(r.next, size, func(m *fsm.Message) {
 		switch {
 		case m == nil:
@@ -251,7 +296,7 @@ func (r *StreamReader) deliverOversized(size int) (more bool, wait readerWait) {
 }
 
 // redeliver delivers the first requeued message.
-func (r *StreamReader) redeliver() (more bool, wait readerWait) {
+func (r *StreamReader) redeliver() (more bool, wait readerWait, err error) {
 	d := r.dispatcher
 	r.mu.Lock()
 	sequence := r.requeued[0]

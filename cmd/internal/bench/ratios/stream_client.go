@@ -27,7 +27,7 @@ type stream struct {
 
 // withChannel calls use with a channel of a new connection, which is closed if ctx ends.
 func withChannel(ctx context.Context, url string, use func(*amqp091.Channel) error) error {
-	conn, err := amqp091.Dial(url)
+	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: requestTimeout}) // a thousand clients delay each other
 	if err != nil {
 		return err
 	}
@@ -35,13 +35,17 @@ func withChannel(ctx context.Context, url string, use func(*amqp091.Channel) err
 	defer disconnect()
 	defer context.AfterFunc(ctx, disconnect)()
 	ch, err := conn.Channel()
-	if err == nil {
-		err = use(ch)
-	}
 	if err != nil {
 		return errors.Join(ctx.Err(), err)
 	}
-	return nil
+	closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
+	if err = use(ch); err == nil {
+		return nil
+	}
+	if len(closed) > 0 {
+		err = fmt.Errorf("%w: %w", err, <-closed)
+	}
+	return errors.Join(ctx.Err(), err)
 }
 
 // declare creates the stream. RabbitMQ places its leader on the stream's node.
