@@ -43,6 +43,9 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	if err := r.declare(ctx); err != nil {
 		return report, fmt.Errorf("declare queues: %w", err)
 	}
+	if err := r.declareStreams(ctx); err != nil {
+		return report, fmt.Errorf("declare streams: %w", err)
+	}
 	if r.resumable, err = r.startResumable(ctx); err != nil {
 		return report, err
 	}
@@ -56,6 +59,7 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	}
 	r.reportError("", r.awaitResourcesReleased(ctx, before))
 	report = r.report(r.injector.nemesis)
+	report.Streams = r.streamCounts()
 	report.Stall, report.Survival = r.injector.stalls.summary(), r.survival
 	return report, ctx.Err()
 }
@@ -85,6 +89,7 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 		}
 	}
 	r.start(&r.publishers, "prober", 1, (*agent).probe)
+	r.startStreamClients()
 
 	faultCtx, cancel := context.WithTimeout(ctx, r.Duration)
 	defer cancel()
@@ -116,6 +121,9 @@ func (r *run) drain(ctx context.Context) {
 		r.start(&r.consumers, "keeper", i, func(a *agent) { a.consume(queue) })
 	}
 	r.reportError("", r.awaitDrained(ctx))
+	for _, s := range r.streams {
+		r.reportError("", r.finishStream(ctx, s))
+	}
 	if !r.external {
 		r.reportError("", r.awaitTemporaryQueuesDeleted(ctx))
 	}

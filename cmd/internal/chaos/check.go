@@ -114,9 +114,9 @@ func (r *run) checkLogsForDivergence() error {
 type resources struct{ goroutines, files, memory float64 }
 
 // leakTolerance is how far a node's resource use may grow between the start and the end of a run,
-// both measured with no clients connected. It allows 32 small files for each queue that retains
-// messages, because every restart of a node creates new files.
-var leakTolerance = resources{goroutines: 40, files: 40 + 4*32, memory: memoryFactor * 300 << 20}
+// both measured with no clients connected. It allows 32 small files for each queue or stream that
+// retains messages, because every restart of a node creates new files.
+var leakTolerance = resources{goroutines: 40, files: 40 + 6*32, memory: memoryFactor * 300 << 20}
 
 func (c *cluster) resources(ctx context.Context, i int) (r resources, err error) {
 	body, err := c.get(ctx, i, "/metrics")

@@ -160,6 +160,9 @@ func (r *run) awaitTemporaryQueuesDeleted(ctx context.Context) error {
 	}
 	defer s.Close(ctx)
 	known := queueNames(r.queues, func(queueSpec) bool { return true })
+	for _, l := range r.streams {
+		known = append(known, l.name)
+	}
 	return await(ctx, drainTimeout, "temporary queues to be deleted", func(ctx context.Context) error {
 		for _, q := range r.leftovers.all() {
 			_, err := s.DeleteQueue(ctx, q)

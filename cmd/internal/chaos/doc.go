@@ -5,9 +5,9 @@
 // three nodes that it starts or, through shell hooks, into an existing [Target]. [Failover] kills
 // the leader repeatedly and measures how long clients wait. [Abuse] sends bad input to every port
 // and checks that healthy clients are unaffected. Packages history, amqpcheck and closes decide what
-// is a violation.
+// is a violation, and for streams a streamLedger does.
 //
 // The calling goroutine controls the cluster and injects one fault at a time. Each client runs in
 // its own goroutine, and all of them have returned when a run ends. Each mutex in this package
-// guards one small structure and is never held while another is acquired.
+// guards one small structure, and only the history's is acquired while another is held.
 package chaos

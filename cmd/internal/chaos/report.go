@@ -28,6 +28,8 @@ type Report struct {
 	Stall Summary `json:"standstill"`
 	// Survival is nil for a Target, and for a cluster whose connections are not resumable.
 	Survival *Survival `json:"survival,omitempty"`
+	// Streams is empty for a Target, and for a cluster whose feature level has no streams.
+	Streams []StreamCounts `json:"streams,omitempty"`
 }
 
 // FailoverReport is the result of Failover.

@@ -82,6 +82,9 @@ func (r *run) startResumable(ctx context.Context) (*amqpcheck.Workload, error) {
 	if err := w.Start(ctx); err != nil {
 		return nil, err
 	}
+	if len(r.streams) > 0 {
+		w.StartStreams()
+	}
 	return w, nil
 }
 

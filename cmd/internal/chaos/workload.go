@@ -17,6 +17,7 @@ type workload struct {
 	history   *history.History
 	protocols []clients.Protocol
 	queues    []queueSpec
+	streams   []*streamLedger // empty unless the cluster has streams
 	seed      uint64
 	rate      float64 // messages per second of each publisher
 	external  bool    // the broker may not be Warren: no transactions or temporary queues
@@ -27,7 +28,7 @@ type workload struct {
 	firstDeliveries durations     // how long new consumers waited for a message while no fault was active
 	confirmed       atomic.Uint64 // number of confirmed publishes and transactions of all clients
 	delivered       atomic.Uint64
-	streams         uint64 // number of random number generators given to clients so far
+	generators      uint64 // number of random number generators given to clients so far
 }
 
 // agent is one client of the workload, with its own name, protocol and random number generator.
@@ -41,9 +42,9 @@ type agent struct {
 
 // start runs work as a new client in group. The client's number selects its protocol.
 func (w *workload) start(group *sync.WaitGroup, kind string, number int, work func(*agent)) {
-	w.streams++
+	w.generators++
 	protocol := w.protocols[number%len(w.protocols)]
-	a := &agent{workload: w, name: fmt.Sprintf("%s%d-%s", kind, number+1, protocol), protocol: protocol, rand: rand.New(rand.NewPCG(w.seed, w.streams))}
+	a := &agent{workload: w, name: fmt.Sprintf("%s%d-%s", kind, number+1, protocol), protocol: protocol, rand: rand.New(rand.NewPCG(w.seed, w.generators))}
 	group.Go(func() { work(a) })
 }
 

@@ -150,15 +150,31 @@ func printFaults(std Streams, r runner.Report) error {
 	if w := r.Stall; w.Count > 0 {
 		fmt.Fprintf(std.Out, "\nlongest gap between confirms with one node down or partitioned: median %.0f ms, max %.0f ms (%d samples)\n", w.Median, w.Max, w.Count)
 	}
-	if r.Survival == nil {
-		return nil
+	if err := printStreamCounts(std, r.Streams); err != nil || r.Survival == nil {
+		return err
 	}
 	return printSurvival(std, r.Survival)
+}
+
+func printStreamCounts(std Streams, streams []runner.StreamCounts) error {
+	if len(streams) == 0 {
+		return nil
+	}
+	fmt.Fprintln(std.Out)
+	t := newTable(std.Out, "STREAM", "CONFIRMED", "OFFSETS", "DELIVERED", "SUBSCRIPTIONS", "AT CURSOR", "REQUEUED", "OVERTAKEN")
+	for _, s := range streams {
+		t.row(s.Name, s.Confirmed, s.Offsets, s.Delivered, s.Subscriptions, s.AtCursor, s.Requeued, s.Overtaken)
+	}
+	return t.flush()
 }
 
 func printSurvival(std Streams, s *runner.Survival) error {
 	fmt.Fprintf(std.Out, "\n%d AMQP connections that never resend made %d publishes and %d transactions, and got %d deliveries\n",
 		s.Connections, s.Counts.Published, s.Counts.Transactions, s.Counts.Delivered)
+	if c := s.Counts.Streams; c.Subscriptions > 0 {
+		fmt.Fprintf(std.Out, "their streams had %d messages, %d subscriptions (%d resumed at a cursor) and %d deliveries\n",
+			c.Messages, c.Subscriptions, c.Resumed, c.Delivered)
+	}
 	fmt.Fprintf(std.Out, "leader changes: %d; connections survived one %d times (at most %d by one connection)\n",
 		s.LeaderChanges, s.Survived, s.MostSurvived)
 	if len(s.Closed) == 0 {

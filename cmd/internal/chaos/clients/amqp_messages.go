@@ -49,10 +49,15 @@ func (p amqpPending) Wait(ctx context.Context) (Outcome, error) {
 }
 
 func (s *amqp) delivery(d amqp091.Delivery, queue string) *Delivery {
-	return &Delivery{ID: d.MessageId, Queue: queue, Body: d.Body, Redelivered: d.Redelivered, Opened: s.opened, raw: d}
+	return &Delivery{ID: d.MessageId, Queue: queue, Body: d.Body, Headers: d.Headers, Redelivered: d.Redelivered,
+		Opened: s.opened, raw: d}
 }
 
 func (s *amqp) Consume(ctx context.Context, queue string, prefetch int) (Consumer, error) {
+	return s.ConsumeWith(ctx, queue, prefetch, nil)
+}
+
+func (s *amqp) ConsumeWith(ctx context.Context, queue string, prefetch int, arguments map[string]any) (Consumer, error) {
 	defer context.AfterFunc(ctx, s.Break)()
 	ch, err := s.channel(forConsuming, nil)
 	if err == nil {
@@ -62,7 +67,7 @@ func (s *amqp) Consume(ctx context.Context, queue string, prefetch int) (Consume
 		return nil, s.unexpected(err)
 	}
 	cancelled := ch.NotifyCancel(make(chan string, 1))
-	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
+	deliveries, err := ch.Consume(queue, "", false, false, false, false, arguments)
 	if err != nil {
 		return nil, s.unexpected(err)
 	}

@@ -32,6 +32,8 @@ type Session interface {
 	Begin(ctx context.Context) (Transaction, bool)
 	// Consume starts a consumer. It returns nil if the session has ended.
 	Consume(ctx context.Context, queue string, prefetch int) (Consumer, error)
+	// ConsumeWith is Consume with consumer arguments.
+	ConsumeWith(ctx context.Context, queue string, prefetch int, arguments map[string]any) (Consumer, error)
 	// Get fetches one message. It returns nil if the queue is empty or the session has ended.
 	Get(ctx context.Context, queue string) (*Delivery, error)
 	// Settle acknowledges, rejects or requeues a delivery without waiting for the broker.
@@ -122,6 +124,7 @@ const (
 type Delivery struct {
 	ID, Queue   string
 	Body        []byte
+	Headers     map[string]any
 	Redelivered bool
 	// Opened is when the connection that carried the delivery was opened. It may be earlier than
 	// the true time, but never later.

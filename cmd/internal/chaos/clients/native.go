@@ -215,10 +215,14 @@ func (t *nativeTransaction) Rollback() {
 }
 
 func (s *native) Consume(ctx context.Context, queue string, prefetch int) (Consumer, error) {
+	return s.ConsumeWith(ctx, queue, prefetch, nil)
+}
+
+func (s *native) ConsumeWith(ctx context.Context, queue string, prefetch int, arguments map[string]any) (Consumer, error) {
 	if err := s.ch.Qos(ctx, uint32(prefetch), false); err != nil {
 		return nil, unexpected(err)
 	}
-	c, err := s.ch.Consume(ctx, queue, client.ConsumeOptions{})
+	c, err := s.ch.Consume(ctx, queue, client.ConsumeOptions{Arguments: arguments})
 	if err != nil {
 		return nil, unexpected(err)
 	}
@@ -246,7 +250,8 @@ func (c *nativeConsumer) Next(ctx context.Context) (*Delivery, error) {
 }
 
 func delivery(d *client.Delivery, via socket) *Delivery {
-	return &Delivery{ID: d.MessageID, Queue: d.Queue, Body: d.Body, Redelivered: d.Redelivered, Opened: via.opened, raw: d}
+	return &Delivery{ID: d.MessageID, Queue: d.Queue, Body: d.Body, Headers: d.Headers, Redelivered: d.Redelivered,
+		Opened: via.opened, raw: d}
 }
 
 func (s *native) Get(ctx context.Context, queue string) (*Delivery, error) {

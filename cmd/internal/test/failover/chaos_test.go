@@ -30,6 +30,9 @@ func TestChaos(t *testing.T) {
 				if len(r.Violations) > 0 || r.Counts.Confirmed == 0 {
 					t.Errorf("%d messages confirmed; %d violations: %q", r.Counts.Confirmed, len(r.Violations), r.Violations)
 				}
+				if len(r.Streams) == 0 || r.Streams[0].AtCursor == 0 {
+					t.Errorf("no stream was read at its cursor: %+v", r.Streams)
+				}
 			})
 		}
 	}
