@@ -99,6 +99,7 @@ func (c *testCluster) createFixture() {
 		&native.QueueDeclare{Name: "jobs", Durable: true}, deadLetter("jobs"),
 		&native.QueueDeclare{Name: "done", Durable: true},
 		&native.QueueDeclare{Name: "other.q", Durable: true},
+		&native.QueueDeclare{Name: stream, Durable: true, Arguments: streamArguments()},
 		&native.Bind{Binding: toQueue("orders", "done", "k")},
 		&native.Bind{Binding: toQueue("events", "done", "#")},
 		&native.Bind{Binding: toQueue("other.x", "other.q", "")},
@@ -179,6 +180,10 @@ func (c *testCluster) state() (s state) {
 			create = append(create, deadLetter(q.Name))
 		}
 		add(&native.QueueDelete{Name: q.Name}, create...)
+		for _, cursor := range m.Cursors(q.Number) { // the native protocol removes one only with its stream
+			add(&native.QueueDelete{Name: q.Name},
+				&native.Consume{Queue: q.Name, Arguments: table(amqp091.Map{"x-stream-cursor": cursor.Name})})
+		}
 	}
 	for _, b := range m.Bindings(v.Number) {
 		binding := native.Binding{DestinationKind: uint8(b.Kind), Destination: b.Destination,

@@ -55,7 +55,7 @@ var listings = []listing{
 		func(p *profile) []string { // the totals count only queues that the user sees
 			inHome := *p
 			inHome.noVhost = false
-			own := fmt.Sprintf("%s %d %d", home, len(inHome.seen("jobs", "done", "other.q")), len(inHome.seen("jobs")))
+			own := fmt.Sprintf("%s %d %d", home, len(inHome.seen("jobs", "done", "other.q", stream)), len(inHome.seen("jobs")))
 			return append(when(p.is("monitoring"), "/ 0 0", "foreign 1 1", "spare 0 0"), own)
 		}},
 	{native.ListExchanges, "", rowText(func(r *native.ExchangeRow) string { return exchangeName(r.Name) }),
@@ -64,7 +64,7 @@ var listings = []listing{
 				"amq.rabbitmq.trace", "orders", "events", "sink", "other.x", "later", "later.bytes")
 		}},
 	{native.ListQueues, "", rowText(func(r *native.QueueRow) string { return r.Name }),
-		func(p *profile) []string { return p.seen("jobs", "done", "other.q") }},
+		func(p *profile) []string { return p.seen("jobs", "done", "other.q", stream) }},
 	{native.ListBindings, "", rowText(func(r *native.BindingRow) string { return r.Source + " " + r.Destination }),
 		func(p *profile) (rows []string) {
 			for _, ends := range [][2]string{{"orders", "done"}, {"events", "done"}, {"other.x", "other.q"},

@@ -77,7 +77,7 @@ func (r *request) keys(p permission, keys ...string) *request {
 // requests returns all rows. Clients modify the frames, so each test needs its own.
 func requests() []*request {
 	return slices.Concat(queueRequests(), exchangeRequests(), bindingRequests(), publishRequests(),
-		consumeRequests(), channelRequests(), moveRequests(), administrationRequests(), listRequests())
+		consumeRequests(), streamRequests(), channelRequests(), moveRequests(), administrationRequests(), listRequests())
 }
 
 // exchangeName returns the name under which an exchange is checked.
