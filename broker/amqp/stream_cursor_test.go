@@ -363,6 +363,7 @@ func TestInvalidCursorsAreRefused(t *testing.T) {
 }
 
 func TestCursorsWorkDuringAnAlarm(t *testing.T) {
+	t.Parallel()
 	node := startAlarmNode(t)
 	c := amqptest.Dial(t, node.AMQPAddr())
 	ch := c.Channel(1)
@@ -382,7 +383,7 @@ func TestCursorLimit(t *testing.T) {
 	t.Parallel()
 	ch, admin := dial(t).Channel(1), operator(t).session
 	stream := ch.Declare(durableQueue(t, name(t, "s"), "stream", nil)).Queue
-	defer ch.Call(&amqp091.QueueDelete{Queue: stream})
+	defer ch.Pass(&amqp091.QueueDelete{Queue: stream})
 	consumer := func(cursor string) *amqp091.BasicConsume {
 		return &amqp091.BasicConsume{Queue: stream, Arguments: table(t, withCursor(cursor))}
 	}
