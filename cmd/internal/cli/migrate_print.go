@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -114,6 +115,9 @@ func (r *migrateReport) counts(result *migrate.Result) {
 	}
 	if len(rows) > 1 {
 		r.table(rows)
+	}
+	if slices.ContainsFunc(result.Queues, func(q migrate.QueueResult) bool { return q.Stream }) {
+		r.line("Streams keep their messages at the source. Their SOURCE columns count what is not copied.")
 	}
 	r.findings("Left at the source", left, 0)
 	r.findings("Warnings", result.Warnings, maxExamples)

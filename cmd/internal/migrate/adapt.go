@@ -70,7 +70,7 @@ func adapt(d definitions, from overview, queues []*queue, r *remarks) {
 			continue
 		}
 		kind := cmp.Or(defaultQueueType(v), from.DefaultQueueType, "classic")
-		if kind != "classic" && kind != "quorum" {
+		if kind != "classic" && kind != "quorum" && kind != "stream" {
 			r.differences.add("Warren lacks the default queue type "+kind+", and uses classic.", describe("vhosts", v))
 			kind = "classic"
 		}

@@ -16,12 +16,14 @@ import (
 
 const (
 	countChannels = 8  // passive declares in flight on one connection
+	probeChannels = 32 // streams that are read at a time on one connection
 	maxOpenVhosts = 32 // connections that stay open between counts
 )
 
 // depth is the state of a source queue at the moment of a passive declare.
 type depth struct {
-	ready     int64
+	copyState       // zero unless the queue is a stream
+	ready     int64 // for a stream, what is left to copy: see streams.count
 	consumers int
 	missing   bool   // the queue does not exist
 	denied    bool   // the user may not use the queue or its vhost

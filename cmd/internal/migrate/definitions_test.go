@@ -111,6 +111,7 @@ var rabbitResponses = map[string]string{
 
 func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	_, to, o := startPair(t)
+	to.awaitStreams()
 	rabbit := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write([]byte(rabbitResponses[r.URL.Path]))
 	}))
@@ -118,7 +119,7 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	o.From, _ = ParseManagementURL(rabbit.URL)
 	o.DefinitionsOnly = true
 	plan, _ := migrate(t, o)
-	for text, object := range map[string]string{"no streams": `"log" in vhost "v" (messages: 9)`, "amq.": "amq.gen-1",
+	for text, object := range map[string]string{"amq.": "amq.gen-1",
 		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_mqtt",
 		"protocols": "MQTT 3.1.1", "cluster name": "prod", "x-message-ttl": `"invalid"`} {
 		wantFinding(t, plan.Skipped, text, object)
@@ -134,7 +135,8 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 		t.Errorf("the vhost is %s", v)
 	}
 	ch := to.channel("v")
-	for name, arguments := range map[string]amqp.Table{"transient": nil, "replicated": {"x-queue-type": "quorum"}} {
+	for name, arguments := range map[string]amqp.Table{"transient": nil, "replicated": {"x-queue-type": "quorum"},
+		"log": {"x-queue-type": "stream"}} {
 		_, err := ch.QueueDeclare(name, arguments != nil, false, false, false, arguments) // as at the source
 		must(t, err)
 	}
@@ -142,7 +144,7 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	if _, ok, err := ch.Get("transient", true); !ok {
 		t.Errorf("the transient exchange or its binding is missing: %v", err)
 	}
-	if n := plan.Definitions["queues"]; n.Created != 2 || n.Skipped != 1 || plan.Definitions["bindings"].Skipped != 0 {
+	if n := plan.Definitions["queues"]; n.Created != 3 || n.Skipped != 1 || plan.Definitions["bindings"].Skipped != 0 {
 		t.Errorf("got the counts %+v", plan.Definitions)
 	}
 }

@@ -63,7 +63,8 @@ type Migration struct {
 	to       *broker
 	copier   *copier
 	change   change
-	route    route // zero with DefinitionsOnly
+	route    route    // zero with DefinitionsOnly
+	streams  *streams // nil with DefinitionsOnly
 	remarks  remarks
 }
 
@@ -203,6 +204,9 @@ func (m *Migration) planTransfer(ctx context.Context, queues []*queue, permissio
 	if err := checkAccess(m.route.shovels.User.Username(), permissions, queues, depths); err != nil {
 		return atSource(err)
 	}
+	if err := m.planStreams(ctx, queues, depths); err != nil {
+		return err
+	}
 	for _, q := range queues {
 		d := depths[q.queueID]
 		if d.ready > 0 {
@@ -211,6 +215,10 @@ func (m *Migration) planTransfer(ctx context.Context, queues []*queue, permissio
 		}
 		if d.refusal != "" {
 			m.remarks.skipped.add(d.refusal, q.String())
+		}
+		if q.isStream() {
+			m.remarks.noteStream(q, d)
+			continue
 		}
 		if leftovers[shovelFor(q.queueID)].running() {
 			d.consumers--
@@ -223,6 +231,23 @@ func (m *Migration) planTransfer(ctx context.Context, queues []*queue, permissio
 	}
 	m.remarks.noteDelayed(delayed)
 	return nil
+}
+
+// planStreams replaces the depths of streams with what is left to copy.
+func (m *Migration) planStreams(ctx context.Context, queues []*queue, depths map[queueID]depth) error {
+	cursor, err := cursorFor(ctx, m.from.broker)
+	if err != nil {
+		return atSource(err)
+	}
+	m.streams = &streams{counter: m.route.counter, warren: m.to.api, cursor: cursor}
+	if !slices.ContainsFunc(queues, (*queue).isStream) {
+		return nil
+	}
+	existing, err := m.to.queues(ctx)
+	if err != nil {
+		return inWarren(err)
+	}
+	return m.streams.count(ctx, queues, byID(existing), depths)
 }
 
 func (m *Migration) noteLeftovers(leftovers map[shovelID]shovelStatus) {
@@ -306,8 +331,8 @@ func (m *Migration) Run(ctx context.Context, observer Observer) (*Result, error)
 		return &Result{Definitions: counts, Queues: []QueueResult{}, Complete: true}, nil
 	}
 	t := &transfer{options: m.options, from: m.from, to: m.to, copier: m.copier, counter: m.route.counter,
-		shovels: &shovels{api: m.to.api, from: m.route.shovels, window: m.options.Window},
-		notices: notices, observer: observer, started: m.prepared, tasks: map[queueID]*task{}}
+		shovels: &shovels{api: m.to.api, from: m.route.shovels, window: m.options.Window, cursor: m.streams.cursor},
+		streams: m.streams, notices: notices, observer: observer, started: m.prepared, tasks: map[queueID]*task{}}
 	result, err := t.run(ctx)
 	result.Definitions = counts
 	return result, err

@@ -41,6 +41,22 @@ type queue struct {
 	Messages   *int64 `json:"messages"` // nil without statistics
 	Unacked    int64  `json:"messages_unacknowledged"`
 	Consumers  int    `json:"consumers"`
+	Stream     struct {
+		Next int64 `json:"next_offset"`
+	} `json:"stream"` // only from Warren
+}
+
+func (q *queue) isStream() bool {
+	return q.Type == "stream" || q.Arguments.text("x-queue-type") == "stream"
+}
+
+// byID indexes a list of queues.
+func byID(queues []*queue) map[queueID]*queue {
+	index := make(map[queueID]*queue, len(queues))
+	for _, q := range queues {
+		index[q.queueID] = q
+	}
+	return index
 }
 
 func (q *queue) messages() int64 {
@@ -85,8 +101,6 @@ func (q *queue) excluded() string {
 		return "Exclusive queues belong to a connection; their clients declare them again."
 	case strings.HasPrefix(q.Name, "amq."):
 		return "Only a broker can choose a name that starts with amq.; clients declare such queues again."
-	case q.Type == "stream" || q.Arguments.text("x-queue-type") == "stream":
-		return "Warren has no streams."
 	case strings.HasPrefix(q.Name, "mqtt-subscription-") || strings.Contains(strings.ToLower(q.Type), "mqtt"):
 		return "Warren has no MQTT, so it does not need the queues of MQTT sessions."
 	case q.Arguments.text("x-internal-purpose") == "federation":
@@ -107,6 +121,10 @@ func obstacle(from *queue, consumers int, to *queue) string {
 	switch {
 	case to == nil:
 		return "the queue does not exist in Warren; declare it, or run the command again"
+	case from.isStream() && !to.isStream():
+		return "the queue in Warren is not a stream; delete it there, and run the command again"
+	case from.isStream():
+		return ""
 	case to.Exclusive:
 		return "the queue in Warren is exclusive; close its connection"
 	case consumers > 0 && from.singleActiveConsumer():

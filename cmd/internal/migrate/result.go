@@ -30,6 +30,8 @@ type QueueResult struct {
 	Moved    int64  `json:"moved"`
 	Left     int64  `json:"source_after"`
 	InWarren int64  `json:"warren_after"`
+	// Stream is true if the messages were copied. Before and Left then count the offsets still to copy.
+	Stream   bool   `json:"stream,omitempty"`
 	Excluded bool   `json:"excluded,omitempty"` // the queue is not migrated
 	Reason   string `json:"reason,omitempty"`   // why messages are left
 }
@@ -50,7 +52,13 @@ func (t *transfer) result(counted bool) *Result {
 		if k.depth.consumers > 0 {
 			warnings.add("These queues still have consumers at the source.", k.from.String())
 		}
-		if k.listed && k.from.Messages == nil {
+		if k.shifted {
+			warnings.add(offsetsShifted, k.from.String())
+		}
+		if k.overtaken {
+			warnings.add(copyOvertaken, k.from.String())
+		}
+		if k.listed && k.from.Messages == nil && !q.Stream {
 			warnings.add("The source has no statistics for some queues, so their unacknowledged messages " +
 				"are not counted. Run the command again once all its clients have disconnected.")
 		}
@@ -78,7 +86,7 @@ func (t *transfer) result(counted bool) *Result {
 // result counts a queue. The source's statistics are used only if they have settled.
 func (k *task) result(settled bool) QueueResult {
 	q := QueueResult{Vhost: k.from.Vhost, Name: k.from.Name, Before: k.before, Moved: k.moved,
-		Left: k.depth.ready}
+		Left: k.depth.ready, Stream: k.from.isStream()}
 	if settled {
 		q.Left += k.unaccounted()
 	}

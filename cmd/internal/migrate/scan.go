@@ -63,8 +63,12 @@ func (t *transfer) scan(ctx context.Context, mayBeFinal bool) error {
 	if err != nil {
 		return inWarren(err)
 	}
+	counterparts := byID(inWarrenNow)
+	if err := t.streams.count(ctx, movable, counterparts, depths); err != nil {
+		return err
+	}
 	t.excluded = excluded
-	t.record(movable, depths, inWarrenNow)
+	t.record(movable, depths, counterparts)
 	pause := scanInterval
 	if t.options.Follow { // limits the load on a source that is still in production
 		pause = max(2*scanInterval, 4*time.Since(began))
@@ -79,11 +83,7 @@ func (c *copier) isNew(q *queue) bool {
 }
 
 // record updates the tasks with the result of a scan.
-func (t *transfer) record(source []*queue, depths map[queueID]depth, warren []*queue) {
-	counterparts := make(map[queueID]*queue, len(warren))
-	for _, q := range warren {
-		counterparts[q.queueID] = q
-	}
+func (t *transfer) record(source []*queue, depths map[queueID]depth, counterparts map[queueID]*queue) {
 	for _, q := range source {
 		k := t.tasks[q.queueID]
 		if k == nil {
@@ -98,7 +98,9 @@ func (t *transfer) record(source []*queue, depths map[queueID]depth, warren []*q
 	t.progress.Left, t.expiring = 0, nil
 	for id, k := range t.tasks {
 		k.to = counterparts[id]
-		if k.depth, k.listed = depths[id]; !k.listed && k.turns == 0 && k.before == 0 {
+		d, listed := depths[id]
+		k.setDepth(d)
+		if k.listed = listed; !k.listed && k.turns == 0 && k.before == 0 {
 			delete(t.tasks, id)
 			continue
 		}
@@ -114,7 +116,7 @@ func (t *transfer) record(source []*queue, depths map[queueID]depth, warren []*q
 // because an overloaded quorum queue answers a passive declare with 0.
 func (k *task) unaccounted() int64 {
 	switch {
-	case !k.listed:
+	case !k.listed || k.from.isStream():
 		return 0
 	case k.depth.ready == 0:
 		return k.from.messages()

@@ -65,6 +65,7 @@ type shovels struct {
 	api    *adminapi.Client
 	from   url.URL // the source's AMQP address, with credentials
 	window int
+	cursor string // see streams
 }
 
 // start creates or replaces the shovel of a source queue.
@@ -79,14 +80,19 @@ func (s *shovels) start(ctx context.Context, q *queue) error {
 		Queue             string `json:"dest-queue"`
 		Predeclared       bool   `json:"dest-predeclared"`
 		KeepRoute         bool   `json:"dest-keep-route"`
+		StreamCursor      string `json:"dest-stream-cursor,omitempty"`
 		AckMode           string `json:"ack-mode"`
 		ReconnectDelay    int    `json:"reconnect-delay"`
+	}
+	var cursor string
+	if q.isStream() {
+		cursor = s.cursor
 	}
 	return s.api.Do(ctx, http.MethodPut, shovelFor(q.queueID).path(), map[string]definition{"value": {
 		SourceURI: inVhost(s.from, q.Vhost), SourceQueue: q.Name, SourcePredeclared: true, Prefetch: s.window,
 		Poll: q.AutoDelete, // the source deletes such a queue when its last consumer leaves
 		URI:  inVhost(url.URL{Scheme: "amqp"}, q.Vhost), Queue: q.Name, Predeclared: true, KeepRoute: true,
-		AckMode: "on-confirm", ReconnectDelay: 1,
+		StreamCursor: cursor, AckMode: "on-confirm", ReconnectDelay: 1,
 	}}, nil)
 }
 

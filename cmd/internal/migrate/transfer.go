@@ -43,6 +43,7 @@ type task struct {
 	turns, stalls        int
 	ended                time.Time // when the last shovel was removed
 	problem              string    // why messages are not being moved
+	shifted, overtaken   bool      // see offsetsShifted and copyOvertaken
 	renewed              time.Time // when the queue in Warren was last declared
 }
 
@@ -53,6 +54,7 @@ type transfer struct {
 	to       *broker
 	copier   *copier
 	counter  *counter
+	streams  *streams
 	shovels  *shovels
 	notices  *notifier
 	observer Observer
@@ -202,6 +204,13 @@ func (t *transfer) observe(ctx context.Context) error {
 	if err != nil {
 		return atSource(err)
 	}
+	for _, k := range t.active {
+		if id := k.from.queueID; k.from.isStream() {
+			if depths[id], err = t.streams.recount(ctx, k.to, k.depth, depths[id]); err != nil {
+				return err
+			}
+		}
+	}
 	statuses, err := t.shovels.statuses(ctx)
 	if err != nil {
 		return inWarren(err)
@@ -209,7 +218,9 @@ func (t *transfer) observe(ctx context.Context) error {
 	for _, k := range t.active {
 		id := k.from.queueID
 		t.progress.Left -= k.left()
-		k.depth = depths[id]
+		if k.setDepth(depths[id]); k.shifted {
+			t.notices.once(id.String() + ": other messages have entered it in Warren, so offsets can differ from the source's")
+		}
 		moved := k.turn.observe(time.Now(), statuses[shovelFor(id)], k.depth)
 		k.moved += moved
 		t.progress.Moved += moved
@@ -221,7 +232,7 @@ func (t *transfer) observe(ctx context.Context) error {
 
 // left returns the messages that are ready at the source or in the queue's shovel.
 func (k *task) left() int64 {
-	if k.turn == nil {
+	if k.turn == nil || k.from.isStream() {
 		return k.depth.ready
 	}
 	return k.depth.ready + k.turn.status.Pending
@@ -339,10 +350,12 @@ func (t *transfer) begin(k *task, status shovelStatus) {
 	if k.turn != nil {
 		return
 	}
-	k.turn = &turn{quota: k.depth.ready + status.Pending, polls: k.from.AutoDelete, status: status,
+	t.progress.Left -= k.left()
+	k.turn = &turn{polls: k.from.AutoDelete, copies: k.from.isStream(), status: status, depth: k.depth,
 		quiet: quietTime << min(k.turns, maxTurns), progressed: time.Now()}
+	k.turn.quota = k.left()
 	k.turns++
-	t.progress.Left += status.Pending
+	t.progress.Left += k.left()
 	t.active = append(t.active, k)
 }
 

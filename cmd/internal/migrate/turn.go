@@ -18,9 +18,10 @@ const (
 
 // turn follows one shovel from its start to its removal, and decides when it has finished.
 type turn struct {
-	quota int64         // messages at the source when the turn began
-	polls bool          // the shovel is not a consumer
-	quiet time.Duration // see quietTime
+	quota  int64         // messages at the source when the turn began
+	polls  bool          // the shovel is not a consumer
+	copies bool          // the queue is a stream, whose depth is exact and whose consumers are not counted
+	quiet  time.Duration // see quietTime
 
 	created    bool         // Warren has accepted the shovel
 	status     shovelStatus // as last seen
@@ -36,7 +37,7 @@ type turn struct {
 // messages moved since the last call.
 func (t *turn) observe(now time.Time, status shovelStatus, d depth) (moved int64) {
 	moved = t.count(status)
-	t.attached = t.attached || status.tooLarge() || status.running() && (t.polls || d.consumers > 0)
+	t.attached = t.attached || status.tooLarge() || status.running() && (t.polls || t.copies || d.consumers > 0)
 	t.depth = d
 	idle := d.missing || status.running() && d.refusal == "" && d.ready == 0 && status.Pending == 0
 	if !idle || moved > 0 {
@@ -68,6 +69,9 @@ func (t *turn) count(status shovelStatus) (moved int64) {
 
 // finished reports whether the shovel has moved what there was to move.
 func (t *turn) finished(now time.Time) bool {
+	if t.copies { // later messages are left to the next scan
+		return t.depth.ready == 0
+	}
 	if !t.idleSince.IsZero() {
 		return !t.quotaMet.IsZero() || now.Sub(t.idleSince) >= t.quiet
 	}

@@ -37,6 +37,8 @@ func TestWithRabbitMQ(t *testing.T) {
 	t.Log("RabbitMQ", overview.Version)
 	t.Run("migration with failures", func(t *testing.T) { testMigration(t, rabbit) })
 	t.Run("queues that need care", func(t *testing.T) { testSpecialQueues(t, rabbit) })
+	t.Run("copy of streams", func(t *testing.T) { testStreamCopy(t, rabbit) })
+	t.Run("shovels from a stream", func(t *testing.T) { testStreamShovels(t, rabbit) })
 	t.Run("import of Warren's export", func(t *testing.T) { testExport(t, rabbit) })
 }
 

@@ -211,8 +211,8 @@ func testSpecialQueues(t *testing.T, rabbit *broker) {
 	args := []string{"migrate", "--from", "http://guest:guest@" + rabbit.http, "--only-vhost", "special", "--yes"}
 	output := w.run(t, 1, args...)
 	t.Log(output)
-	wantText(t, output, "Warren has no streams", "Exclusive queues belong",
-		`1 in queue "held" in vhost "special": unacknowledged`, `3 in queue "expiring"`, "moved 11 messages")
+	wantText(t, output, "Streams are copied", "Exclusive queues belong",
+		`1 in queue "held" in vhost "special": unacknowledged`, `3 in queue "expiring"`, "moved 14 messages")
 
 	must(t, holder.Close())
 	_, err = w.channel(t, "guest", "guest", "special").Consume("expiring", "", false, false, false, false, nil)

@@ -1,0 +1,119 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+const (
+	// emptyTime is how long a stream that counts no message must deliver none to be taken as empty.
+	// If that is wrong, a later scan sees the count.
+	emptyTime = 500 * time.Millisecond
+	// deliveryTime is how long a stream that counts messages may take to deliver one.
+	deliveryTime = 10 * time.Second
+	offsetHeader = "x-stream-offset"
+)
+
+// extent is the range of a source stream's offsets, of which some may have no message. It is zero if
+// the stream is empty.
+type extent struct{ first, end int64 }
+
+var errSilent = errors.New("it counts messages, but delivers none; check its replicas")
+
+// measure finds the extent of a stream by reading its ends, since AMQP reports no offsets and
+// RabbitMQ's counts are late. It reads the first message only if the last one is at or above the offset
+// needed. count is the stream's message count.
+func (v *vhostConnection) measure(ctx context.Context, stream string, count, needed int64) (e extent, err error) {
+	wait := deliveryTime
+	if count == 0 {
+		wait = emptyTime
+	}
+	// RabbitMQ starts at the last chunk, whose messages all fit into this prefetch count.
+	_, last, err := v.peek(ctx, stream, "last", math.MaxUint16, wait)
+	if errors.Is(err, errSilent) && count == 0 {
+		return e, nil
+	}
+	if e.end = last + 1; err != nil || e.end <= needed {
+		return e, err
+	}
+	e.first, _, err = v.peek(ctx, stream, "first", 1, deliveryTime)
+	return e, err
+}
+
+// peek consumes from a position until the first delivery. It returns the lowest and the highest
+// offset that arrive before the broker has cancelled the consumer.
+func (v *vhostConnection) peek(ctx context.Context, stream, position string, prefetch int,
+	wait time.Duration) (lowest, highest int64, err error) {
+	ch, err := v.Channel()
+	if err != nil {
+		return 0, 0, err
+	}
+	defer ch.Close()
+	if err := ch.Qos(prefetch, 0, false); err != nil {
+		return 0, 0, err
+	}
+	const tag = "warren migrate"
+	deliveries, err := ch.Consume(stream, tag, false, false, false, false, amqp.Table{offsetHeader: position})
+	if err != nil {
+		return 0, 0, err
+	}
+	var first amqp.Delivery
+	select {
+	case first = <-deliveries:
+	case <-time.After(wait):
+		return 0, 0, errSilent
+	case <-ctx.Done():
+		return 0, 0, ctx.Err()
+	}
+	if err := ch.Cancel(tag, false); err != nil {
+		return 0, 0, err
+	}
+	lowest, ok := first.Headers[offsetHeader].(int64)
+	if !ok {
+		return 0, 0, errors.New("its consumer received no offset")
+	}
+	highest = lowest
+	for d := range deliveries {
+		offset, _ := d.Headers[offsetHeader].(int64)
+		highest = max(highest, offset)
+	}
+	if ch.IsClosed() { // deliveries may be missing
+		return 0, 0, amqp.ErrClosed
+	}
+	return lowest, highest, nil
+}
+
+// measure sets the extents of streams whose depths hold their message counts and copied offsets. A
+// stream that cannot be read gets a refusal.
+func (c *counter) measure(ctx context.Context, vhost string, names []string, depths []depth) error {
+	conn, err := c.connect(ctx, vhost)
+	if err != nil {
+		return fmt.Errorf("%w at %s: %w", errAMQP, c.address.Host, err)
+	}
+	abort := func() { conn.socket.Close() }
+	defer context.AfterFunc(ctx, abort)()
+	errs := concurrently(min(probeChannels, len(names)), func(worker int) error {
+		for i := worker; i < len(names); i += probeChannels {
+			d, silence := &depths[i], time.AfterFunc(c.timeout+2*deliveryTime, abort)
+			e, err := conn.measure(ctx, names[i], d.ready, d.copied)
+			switch silence.Stop(); {
+			case err == nil:
+				d.extent = e
+			case conn.IsClosed() || ctx.Err() != nil:
+				return err
+			default:
+				d.refusal = "the stream cannot be read at the source: " + err.Error()
+			}
+		}
+		return nil
+	})
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("%w at %s: %w", errAMQP, c.address.Host, err)
+	}
+	return nil
+}
