@@ -87,7 +87,7 @@ func TestSelectedVhostsBringTheirUsers(t *testing.T) {
 var rabbitResponses = map[string]string{
 	"/api/whoami":      `{"name": "admin", "tags": "administrator"}`,
 	"/api/overview":    `{"rabbitmq_version": "4.1.0", "cluster_name": "rabbit@host"}`,
-	"/api/nodes":       `[{"enabled_plugins": ["rabbitmq_management", "rabbitmq_mqtt", "rabbitmq_prometheus"]}]`,
+	"/api/nodes":       `[[], {"enabled_plugins": ["rabbitmq_management", "rabbitmq_mqtt", "rabbitmq_prometheus"]}]`,
 	"/api/connections": `[{"vhost": "v", "protocol": "AMQP 0-9-1"}, {"vhost": "v", "protocol": "MQTT 3.1.1"}]`,
 	"/api/vhosts": `[{"name": "v", "description": "listed", "default_queue_type": "undefined",
 		"messages": 9, "cluster_state": {"rabbit@host": "running"}}]`,

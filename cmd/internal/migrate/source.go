@@ -226,23 +226,23 @@ type usage struct {
 }
 
 func (s *source) usage(ctx context.Context) (u usage, err error) {
-	var nodes []struct {
-		Plugins []string `json:"enabled_plugins"`
-	}
-	var connections []struct{ Vhost, Protocol string }
+	var nodes []object // a node without statistics yet is listed as []
+	var connections []object
 	err = errors.Join(s.list(ctx, "nodes", "?columns=enabled_plugins", &nodes),
 		s.list(ctx, "connections", "?columns=vhost,protocol", &connections))
 	if adminapi.Status(err) == http.StatusBadRequest { // statistics are turned off
 		err = nil
 	}
 	for _, n := range nodes {
-		u.plugins = append(u.plugins, n.Plugins...)
+		var plugins []string
+		_ = json.Unmarshal(n["enabled_plugins"], &plugins) // stays nil if there is no list
+		u.plugins = append(u.plugins, plugins...)
 	}
 	slices.Sort(u.plugins)
 	u.plugins, u.protocols = slices.Compact(u.plugins), map[string]int{}
 	for _, c := range connections {
-		if s.selects(c.Vhost) {
-			u.protocols[c.Protocol]++
+		if s.selects(c.text("vhost")) {
+			u.protocols[c.text("protocol")]++
 		}
 	}
 	return u, err
