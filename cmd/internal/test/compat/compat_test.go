@@ -90,12 +90,14 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkAccess(t, n, level)
 	n.inEachVhost(t, checkNewUser)
 	n.inEachImported(t, level, func(s *session) { checkImported(n.Machine(), s) })
+	n.inEachWithStreams(t, level, func(s *session) { checkStreams(n.Machine(), s) })
 	n.stop()
 
 	n = openAt(61 * time.Minute)
 	n.serve()
 	n.inEachVhost(t, checkTimersFired)
 	n.inEachImported(t, level, checkImportedDelays)
+	n.inEachWithStreams(t, level, checkStreamsAged)
 }
 
 // checkReplay compares the state hashes with those that the fixture's binary reported.

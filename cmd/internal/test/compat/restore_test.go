@@ -86,6 +86,7 @@ func testRestore(t *testing.T, name string, v variant) {
 		n.inEachVhost(t, checkLogins)
 	}
 	n.inEachImported(t, level, func(s *session) { checkImported(n.Machine(), s) })
+	n.inEachWithStreams(t, level, func(s *session) { checkStreams(n.Machine(), s) })
 	n.stop()
 
 	time.Sleep(time.Until(r.Written.Add(61 * time.Minute)))
@@ -93,6 +94,7 @@ func testRestore(t *testing.T, name string, v variant) {
 	n.serve()
 	n.inEachVhost(t, checkTimersFired)
 	n.inEachImported(t, level, checkImportedDelays)
+	n.inEachWithStreams(t, level, checkStreamsAged)
 }
 
 func (n *node) restore(t *testing.T, file io.Reader) {

@@ -46,6 +46,7 @@ var scenario = []struct {
 	{"users and permissions", writeUsers},
 	{"adoption of the default user", writeAdoption},
 	{"imported definitions", writeImported},
+	{"streams", writeStreams},
 }
 
 func writeRouting(s *session) {
