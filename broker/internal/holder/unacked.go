@@ -86,7 +86,8 @@ func (u *unacked) takeUpTo(last uint64, found func(delivery)) {
 	u.compactIfSparse()
 }
 
-// removeLeaderTags removes the deliveries that the leader has requeued, whose leader's tags are in ascending runs.
+// removeLeaderTags removes the deliveries that the leader has requeued, whose leader's tags are in
+// ascending runs.
 func (u *unacked) removeLeaderTags(runs []fsm.Run) {
 	for i := range u.list {
 		d := &u.list[i]
