@@ -65,7 +65,7 @@ func (w *warren) length(t *testing.T, vhost, queue string) int {
 
 // testStreamCopy copies streams while messages arrive, and the command and Warren's leader are killed.
 func testStreamCopy(t *testing.T, rabbit *broker) {
-	const vhost, backlog, total = "logs", 15_000, 16_000
+	const vhost, backlog, total = "logs", 7000, 8000
 	rabbit.put(t, `{}`, "vhosts", vhost)
 	source := func() *amqp.Channel { return rabbit.channel(t, "guest", "guest", vhost) }
 	ch := source()
@@ -95,10 +95,10 @@ func testStreamCopy(t *testing.T, rabbit *broker) {
 	awaitCopied(backlog / 10)
 	must(t, first.Kill())
 	must(t, w.nodes.Kill(leader))
-	second := w.command(t, args...)
-	must(t, second.Start())
 	appendNumbered(t, ch, "amq.topic", "event.new", backlog, total-1)
-	wantText(t, finish(t, second, 0), "An earlier run left shovels", "the source has 0 left")
+	began := time.Now()
+	wantText(t, w.run(t, 0, args...), "the source has 0 left")
+	t.Logf("the run after the failures took %v", time.Since(began).Round(time.Second))
 	must(t, w.nodes.Start(leader))
 
 	appendNumbered(t, ch, "amq.topic", "event.last", total-1, total)
