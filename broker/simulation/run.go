@@ -92,6 +92,8 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		admin = w.administer("u1", next())
 		n.clients = append(n.clients, "i1")
 		imports = w.importDefinitions("i1", next())
+		n.clients = append(n.clients, "r1", "r2")
+		w.replay("r1", "r2", next())
 	}
 	if duration > 0 {
 		if !c.nativeOnly {
