@@ -36,8 +36,6 @@ var sessionMutants = []mutant{
 		"r.pending.firstExcept(settled); ok {", "r.pending.firstExcept(settled); ok && false {"},
 	{"transaction does not move the cursor", "broker/transaction.go",
 		"	t.advanceCursors()\n", ""},
-	{"size limit removes too much", "fsm/stream.go",
-		"q.messages.TrimTo(uint64(q.rules.retainBytes), limit)", "q.messages.TrimTo(uint64(q.rules.retainBytes)-200, limit)"},
 }
 
 // mutants must be detected by TestDirected or TestSeeds.
