@@ -15,7 +15,7 @@ import (
 
 // measureStream publishes to a new stream and replays it from disk, with all clients on its leader.
 func measureStream(ctx context.Context, s settings, t *table) error {
-	count := cmp.Or(s.messages, 500_000)
+	count := cmp.Or(s.messages, 200_000)
 	return onRunningClusters(ctx, s, func(c cluster) error {
 		for _, size := range s.sizesOr(16, 1024) {
 			// RabbitMQ deletes a stream in the background, so a name is not used twice.

@@ -38,7 +38,7 @@ func measureIsolation(ctx context.Context, s settings, t *table) error {
 	if err != nil {
 		return err
 	}
-	count, filled := cmp.Or(s.messages, 200_000), map[string]bool{}
+	count, filled := cmp.Or(s.messages, 100_000), map[string]bool{}
 	return onRunningClusters(ctx, s, func(c cluster) error {
 		if !filled[c.name] {
 			filled[c.name] = true
