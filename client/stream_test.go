@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/client"
@@ -80,6 +81,7 @@ func TestStreamStartPositions(t *testing.T) {
 		s.declare("s", asStream)
 		s.send("s", "0", "1")
 		time.Sleep(3 * time.Second)
+		synctest.Wait()
 		between := time.Now()
 		s.send("s", "2", "3")
 		for i, c := range []struct {

@@ -49,8 +49,8 @@ func (r *remarks) noteUsage(u usage) {
 // noteBehaviour reports where Warren treats RabbitMQ's definitions differently.
 func (r *remarks) noteBehaviour(from overview, d definitions, queues []*queue) {
 	note := r.differences.add
-	note("A leader change closes all client connections, and unacknowledged deliveries do not time out " +
-		"unless --consumer-timeout is set. Settings in rabbitmq.conf are not copied.")
+	note("Unacknowledged deliveries do not time out unless --consumer-timeout is set. Settings in " +
+		"rabbitmq.conf are not copied.")
 	major, _, _ := strings.Cut(from.RabbitMQVersion, ".")
 	version, _ := strconv.Atoi(major)
 	for _, q := range queues {

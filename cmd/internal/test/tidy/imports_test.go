@@ -126,7 +126,7 @@ var allowedImports = map[string][]string{
 	shovel + "/spec":            {jsontable, "protocol/amqp091"},
 
 	// These two use broker as the front ends do.
-	shovel: {"broker", auth, shovel + "/...", "cluster/ratelog", "fsm", "protocol/amqp091"},
+	shovel: {"broker", auth, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091"},
 	"broker/internal/definitions": {
 		"broker", auth, auth + "/password", jsontable, "broker/internal/parameter", shovel + "/spec", "fsm", text,
 	},
