@@ -28,8 +28,9 @@ func (s *state) resolveRules(q *queue) (r resolvedRules) {
 		set.arguments = slices.DeleteFunc(set.arguments, foreign)
 		set.policy = slices.DeleteFunc(slices.Clone(set.policy), foreign)
 	}
-	r.rules = set.rules()
-	r.rules.ttl, r.rules.expires = min(r.rules.ttl, maxPeriod), min(r.rules.expires, maxPeriod)
+	if r.rules = set.rules(); q.stream == nil {
+		r.rules.ttl, r.rules.expires = min(r.rules.ttl, maxPeriod), min(r.rules.expires, maxPeriod)
+	}
 	r.deduplication, r.pluginDeduplication = set.deduplication(), set.pluginDeduplication()
 	return r
 }

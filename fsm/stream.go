@@ -142,9 +142,14 @@ type StreamRead struct {
 	Oversized int
 }
 
+// minPropertyBytes is the least that a read of a stream may spend on properties and record headers.
+const minPropertyBytes = 64 << 10
+
 // ReadStream is like Read into an empty slice, but never reads more than the given bytes of bodies.
+// It also stops at about as many bytes of properties.
 func (m *Machine) ReadStream(number, from uint64, count, bytes int, into []Message) (r StreamRead, err error) {
 	list := func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead) {
+		count := q.messages.CountFitting(from, count, max(bytes, minPropertyBytes))
 		out, next, loads := q.messages.List(from, count, max(bytes, 1), into)
 		r.First, r.Behind, r.Oversized = q.firstRetained(), q.messages.NextSequence()-min(next, q.messages.NextSequence()), 0
 		if len(out) == 1 {

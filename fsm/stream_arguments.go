@@ -11,8 +11,11 @@ import (
 var intervalUnits = map[byte]int64{'s': 1000, 'm': 60_000, 'h': 3_600_000, 'D': 86_400_000,
 	'M': 30 * 86_400_000, 'Y': 365 * 86_400_000}
 
+// maxInterval is the longest interval, in ms.
+const maxInterval = 10 * maxPeriod
+
 // ParseInterval returns the length in ms of a value of x-max-age: a positive whole number followed
-// by Y, M, D, h, m or s. Intervals above ten years count as ten years.
+// by Y, M, D, h, m or s. Intervals above 100 years count as 100 years.
 func ParseInterval(text string) (ms int64, ok bool) {
 	if text == "" {
 		return 0, false
@@ -22,13 +25,13 @@ func ParseInterval(text string) (ms int64, ok bool) {
 		if digit < '0' || digit > '9' {
 			return 0, false
 		}
-		n = min(10*n+int64(digit-'0'), maxPeriod)
+		n = min(10*n+int64(digit-'0'), maxInterval)
 	}
 	unit := intervalUnits[text[len(text)-1]]
 	if n == 0 || unit == 0 {
 		return 0, false
 	}
-	return min(min(n, maxPeriod/unit+1)*unit, maxPeriod), true
+	return min(min(n, maxInterval/unit+1)*unit, maxInterval), true
 }
 
 // intervalOf returns the ms of an interval setting, or -1 if f is nil or invalid.

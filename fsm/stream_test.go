@@ -151,16 +151,31 @@ func TestReadStreamNeverExceedsItsLimit(t *testing.T) {
 	}
 }
 
+func TestReadStreamAlsoLimitsProperties(t *testing.T) {
+	w, s := newStreamHarness(t)
+	heavy := Publish{Vhost: 1, RoutingKey: "s", Properties: properties(encodeTable("h", strings.Repeat("v", 100_000)), 2)}
+	w.do(heavy, heavy, heavy, heavy)
+	for bytes, want := range map[int]int{1: 1, 250_000: 2} {
+		r, _ := w.ReadStream(s, 1, 10, bytes, nil)
+		w.is(fmt.Sprint("messages in ", bytes, " bytes"), len(r.Messages), want)
+	}
+}
+
+func TestRetentionMayExceedTheLongestTTL(t *testing.T) {
+	w, s := newStreamHarness(t, "x-max-age", "20Y")
+	w.is("age", w.streamInfo(s).MaxAge, int64(2*maxPeriod))
+}
+
 func FuzzParseInterval(f *testing.F) {
 	for text, want := range map[string]int64{"1s": 1000, "90m": 5_400_000, "007D": 604_800_000, "1M": 2_592_000_000,
-		"99999999999999999999Y": maxPeriod, "0s": 0, "1d": 0, "s": 0, "": 0, "-1s": 0, "1h30m": 0, "1 s": 0} {
+		"99999999999999999999Y": 10 * maxPeriod, "0s": 0, "1d": 0, "s": 0, "": 0, "-1s": 0, "1h30m": 0, "1 s": 0} {
 		if ms, _ := ParseInterval(text); ms != want {
 			f.Errorf("%q is %d ms, want %d", text, ms, want)
 		}
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if ms, ok := ParseInterval(text); ok != (ms >= 1000) || ms > maxPeriod || ms%1000 != 0 {
+		if ms, ok := ParseInterval(text); ok != (ms >= 1000) || ms > 10*maxPeriod || ms%1000 != 0 {
 			t.Errorf("%q is %d ms, valid: %t", text, ms, ok)
 		}
 	})

@@ -38,6 +38,21 @@ func (q *Queue) SeekTime(at int64) uint64 {
 	return q.NextSequence()
 }
 
+// CountFitting returns how many messages from a sequence on, up to count, have records that take at
+// most the given bytes without their bodies. The first message always fits.
+func (q *Queue) CountFitting(from uint64, count, bytes int) (n int) {
+	var cache SlotCache
+	q.eachStored(from, func(c *chunk, position int) bool {
+		s := &cache.slots(c)[position]
+		if bytes -= int(s.length - s.body); bytes < 0 && n > 0 {
+			return false
+		}
+		n++
+		return n < count
+	})
+	return n
+}
+
 // Exceeds reports whether TrimTo would remove a message.
 func (q *Queue) Exceeds(bytes uint64) bool { return q.stored > bytes && q.count > 1 }
 
