@@ -47,9 +47,23 @@ func parsePosition(text string) (position, error) {
 func parseAge(text string) (age time.Duration, interval string, ok bool) {
 	if d, err := units.Duration(text); err == nil && d > 0 {
 		if _, ok := fsm.ParseInterval(text); !ok {
-			text = strconv.FormatInt(int64((d-1)/time.Second)+1, 10) + "s"
+			text = formatInterval(int64((d-1)/time.Second) + 1)
 		}
 	}
 	ms, ok := fsm.ParseInterval(text)
 	return time.Duration(ms) * time.Millisecond, text, ok
+}
+
+// formatInterval uses the largest unit that fits, as an application would. A redeclaration compares
+// the text.
+func formatInterval(seconds int64) string {
+	for _, unit := range []struct {
+		name    string
+		seconds int64
+	}{{"D", 86_400}, {"h", 3600}, {"m", 60}} {
+		if seconds%unit.seconds == 0 {
+			return strconv.FormatInt(seconds/unit.seconds, 10) + unit.name
+		}
+	}
+	return strconv.FormatInt(seconds, 10) + "s"
 }

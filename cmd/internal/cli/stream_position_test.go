@@ -17,7 +17,7 @@ var positions = map[string]position{
 	"1m":                   {client.FromAge(time.Minute), "1m"},
 	"1M":                   {client.FromAge(30 * day), "1M"},
 	"7D":                   {client.FromAge(7 * day), "7D"},
-	"7d":                   {client.FromAge(7 * day), "604800s"},
+	"7d":                   {client.FromAge(7 * day), "7D"},
 	"1500ms":               {client.FromAge(2 * time.Second), "2s"},
 }
 
