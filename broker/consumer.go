@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -186,7 +187,12 @@ func (ch *Channel) newConsumer(d *dispatch.Dispatcher, want Consumer, id uint64)
 		channel:   ch,
 		arguments: listedArguments(want.Arguments),
 	}
-	c.Sink = c
+	if c.Sink = c; d.IsStream() {
+		c.StreamUnacked = &ch.session.streamUnacked
+		if a := ch.session.attachment; a != nil {
+			c.Skipped = func(next uint64) { a.event(&link.Event{Kind: link.Skipped, Channel: ch.ID, Number: id, Next: next}) }
+		}
+	}
 	return c
 }
 

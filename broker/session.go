@@ -62,8 +62,9 @@ type Session struct {
 	// change. They are then neither reported nor counted as new.
 	resuming atomic.Bool
 
-	consumers   atomic.Int64  // consumers on all channels
-	moveUploads atomic.Uint64 // counter that numbers the large bodies uploaded by Move
+	consumers     atomic.Int64  // consumers on all channels
+	streamUnacked atomic.Int64  // see dispatch.Consumer
+	moveUploads   atomic.Uint64 // counter that numbers the large bodies uploaded by Move
 
 	meters      sessionMeters
 	incomplete  incompleteUsage

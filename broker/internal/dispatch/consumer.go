@@ -31,9 +31,15 @@ type Consumer struct {
 	// RemoteAck, with AutoAck, leaves the acknowledgement to the caller, which settles each delivery
 	// like any other. The deliveries still use no credit.
 	RemoteAck bool
-	Exclusive bool
-	Priority  int64
-	Prefetch  uint32 // limit on unacknowledged deliveries; 0 for none
+	// Skipped, unless nil, receives a stream reader's next sequence after it has skipped messages. It
+	// is called in order with Sink.Deliver, at most once a second, and must not block.
+	Skipped func(next uint64)
+	// StreamUnacked, unless nil, counts the unacknowledged deliveries from streams of all consumers
+	// that share it. Their readers pause at MaxStreamUnacked.
+	StreamUnacked *atomic.Int64
+	Exclusive     bool
+	Priority      int64
+	Prefetch      uint32 // limit on unacknowledged deliveries; 0 for none
 
 	// The window's lock guards these fields, but parked may be read without it.
 	window    *Window
@@ -131,6 +137,13 @@ func (c *Consumer) UseCredit() {
 	c.unacked++
 	c.window.used++
 	c.addCredit(-1)
+	c.countStreamUnacked(1)
+}
+
+func (c *Consumer) countStreamUnacked(n int) {
+	if c.StreamUnacked != nil {
+		c.StreamUnacked.Add(int64(n))
+	}
 }
 
 // ReleaseCredit returns the credit for one delivery. If the window's shared limit had been reached,

@@ -9,6 +9,9 @@ const (
 	// MaxAside is how many messages may wait for their group's busy consumer before a dispatcher
 	// stops reading the queue.
 	MaxAside = 16384
+	// MaxStreamUnacked bounds a client's unacknowledged deliveries from streams, apart from one batch
+	// per consumer. Prefetch counts do not, because each new consumer may get the same messages again.
+	MaxStreamUnacked = 1 << 20
 	// ExpireStep is the number of messages that one Expire command removes.
 	ExpireStep = 4096
 
@@ -25,7 +28,7 @@ const (
 	maxKeptBatchBytes = 16 << 20  // undelivered batches of all streams' waiting consumers
 	messageBytes      = 256       // estimated memory of a message in a batch, without properties and body
 
-	// Replays; see replayLimits. A read costs the bytes of its bodies, plus a charge for each message.
+	// Replays; see replayLimits. A read costs its properties and bodies, plus a charge per message.
 	maxReplayReads   = 4                    // concurrent reads
 	replayBytes      = 8 << 20              // bodies in one read of each replay together
 	minReplayBytes   = 8 << 10              // least share of that
@@ -40,8 +43,9 @@ const (
 	replaySlack      = 2 * time.Millisecond // lateness of a timer that the next reads make up for
 
 	keptBatchTime = time.Second // how long a stream's consumer may wait before its batch is dropped
-	saveInterval  = time.Second // least interval between advances of a cursor over skipped messages
+	saveInterval  = time.Second // least interval between saves of a position after skipped messages
 
+	unackedRetry    = 250 * time.Millisecond // interval between checks of MaxStreamUnacked
 	leaseRetry      = 5 * time.Millisecond   // interval between checks of an expired leader lease
 	corruptionRetry = 5 * time.Second        // interval between reads of a corrupt queue
 	maxDeferredWait = 200 * time.Millisecond // longest interval between checks for ended retry delays

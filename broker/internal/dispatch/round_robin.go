@@ -165,7 +165,7 @@ func (d *Dispatcher) IsActive(c *Consumer) bool {
 		c.window.mu.Lock()
 		r := c.Reader
 		c.window.mu.Unlock()
-		return r != nil && (r.cursor == nil || slices.Index(r.cursor.readers, r) == 0)
+		return r != nil && (r.cursor == nil || len(r.cursor.readers) > 0 && r.cursor.readers[0] == r)
 	}
 	if d.single && d.active == nil {
 		return d.consumers.first() == c

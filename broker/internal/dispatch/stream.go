@@ -82,7 +82,7 @@ func (d *Dispatcher) JoinStream(ctx context.Context, c *Consumer, o streamarg.Op
 
 // ReaderState is what a new leader needs to continue a stream's consumer.
 type ReaderState struct {
-	Next         uint64 // sequence after the last delivery; 0 if the cursor decides
+	Next         uint64 // sequence after the last message delivered or skipped; 0 if the cursor decides
 	Filter       streamarg.Filter
 	Cursor       string
 	CursorNumber uint64

@@ -34,7 +34,7 @@ func (b *streamBatch) read(env *Env, stream, from uint64, plan readPlan, filter 
 	size := 0
 	for i := range all {
 		b.bytes += int64(messageBytes + 2*len(all[i].Properties) + len(all[i].Body))
-		b.cost += int64(skippedCost + len(all[i].Body))
+		b.cost += int64(skippedCost + len(all[i].Properties) + len(all[i].Body))
 		if filter.Matches(all[i].Properties) {
 			b.cost += deliveredCost - skippedCost
 			b.messages = append(b.messages, all[i])

@@ -13,11 +13,12 @@ import (
 var ErrCursorInUse = errors.New("the cursor has consumers")
 
 // cursor is the leader's view of a replicated cursor. A reset or a deletion replaces it. Guarded by
-// the dispatcher's mu, except for next.
+// the dispatcher's mu, except for the atomic fields.
 type cursor struct {
 	name     string
 	number   uint64          // see fsm.CursorInfo; 0 until the cursor is known to exist, and then fixed
 	next     atomic.Uint64   // the highest position submitted, possibly not applied yet
+	filter   atomic.Uint64   // fingerprint of the reader that was started last; 0 if none was
 	readers  []*StreamReader // in joining order; only the first runs
 	active   *StreamReader   // the reader that was started last
 	leaving  int             // readers that have left, and whose sessions' commands may still move the cursor
@@ -31,6 +32,7 @@ func (c *cursor) activate() {
 		c.active = nil
 	} else if c.leaving == 0 && c.active != c.readers[0] {
 		c.active = c.readers[0]
+		c.filter.Store(c.active.fingerprint)
 		c.active.start()
 	}
 }

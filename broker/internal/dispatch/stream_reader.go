@@ -14,13 +14,14 @@ import (
 // StreamReader delivers a stream's messages to one consumer, in order. It has its own goroutine, so
 // a consumer that reads from disk does not delay the others. Safe for concurrent use.
 type StreamReader struct {
-	dispatcher *Dispatcher
-	consumer   *Consumer
-	filter     streamarg.Filter
-	cursor     *cursor       // nil unless the consumer named one
-	signal     chan struct{} // capacity 1; wakes the goroutine
-	stopped    chan struct{} // closed when the consumer leaves
-	missed     atomic.Uint64 // messages that retention removed before they were read
+	dispatcher  *Dispatcher
+	consumer    *Consumer
+	filter      streamarg.Filter // cleared when the goroutine ends, because deliveries may keep the reader
+	fingerprint uint64           // of filter
+	cursor      *cursor          // nil unless the consumer named one
+	signal      chan struct{}    // capacity 1; wakes the goroutine
+	stopped     chan struct{}    // closed when the consumer leaves
+	missed      atomic.Uint64    // messages that retention removed before they were read
 
 	// mu guards these fields. It is not held during a disk read. While the reader runs, only its
 	// goroutine writes next.
@@ -32,15 +33,16 @@ type StreamReader struct {
 	// Only the goroutine uses these fields.
 	batch   streamBatch
 	pace    replayPace
-	savedAt time.Duration // when the goroutine last advanced the cursor, since Env.Began
+	known   uint64        // the position that the consumer's owner has learned from deliveries or Skipped
+	savedAt time.Duration // when saveSkipped last saved the position, since Env.Began
 }
 
 func (d *Dispatcher) newReader(c *Consumer, filter streamarg.Filter) *StreamReader {
-	return &StreamReader{dispatcher: d, consumer: c, filter: filter, signal: make(chan struct{}, 1),
-		stopped: make(chan struct{}), batch: streamBatch{count: ReadAheadCount}}
+	return &StreamReader{dispatcher: d, consumer: c, filter: filter, fingerprint: filter.Fingerprint(),
+		signal: make(chan struct{}, 1), stopped: make(chan struct{}), batch: streamBatch{count: ReadAheadCount}}
 }
 
-// State returns the state of a reader that has not delivered anything yet.
+// State returns the state of a reader that has not started yet.
 func (r *StreamReader) State() ReaderState {
 	if c := r.cursor; c != nil {
 		return ReaderState{Filter: r.filter, Cursor: c.name, CursorNumber: c.number}
@@ -94,8 +96,10 @@ type readerWait struct {
 // run delivers until the consumer leaves or the leadership ends.
 func (r *StreamReader) run() {
 	d := r.dispatcher
+	defer func() { r.filter = streamarg.Filter{} }()
 	defer r.batch.drop(d.env)
 	defer r.pace.count(&d.env.replays, false)
+	r.known = r.next
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -140,6 +144,8 @@ func (r *StreamReader) step() (more bool, wait readerWait, err error) {
 		return false, readerWait{timeout: leaseRetry}, nil
 	case !r.consumer.ready():
 		return false, readerWait{timeout: r.batch.keep(env)}, nil
+	case r.consumer.StreamUnacked != nil && r.consumer.StreamUnacked.Load() >= MaxStreamUnacked:
+		return false, readerWait{timeout: unackedRetry}, nil
 	}
 	r.mu.Lock()
 	requeued := len(r.requeued) > 0
@@ -252,7 +258,7 @@ func (r *StreamReader) deliverNext(m *fsm.Message, age time.Duration) bool {
 		return false
 	}
 	r.dispatcher.meter.CountDelivery(false, false)
-	if r.next = m.Sequence + 1; r.cursor != nil {
+	if r.next, r.known = m.Sequence+1, m.Sequence+1; r.cursor != nil {
 		r.pending.add(m.Sequence)
 	}
 	return true

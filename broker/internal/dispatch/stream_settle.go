@@ -16,6 +16,7 @@ import (
 
 // Settle implements Settler.
 func (r *StreamReader) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*Consumer, sequences ...uint64) {
+	r.consumer.countStreamUnacked(-len(sequences))
 	if r.cursor != nil {
 		r.mu.Lock()
 		r.settle(kind, sequences)
@@ -28,6 +29,7 @@ func (r *StreamReader) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers 
 // SettleAndNotify implements Settler. With a cursor, done is called once its position is applied.
 func (r *StreamReader) SettleAndNotify(q *proposer.Queue, kind fsm.SettleKind, sequences []uint64,
 	consumers []*Consumer, done func(fsm.Result)) error {
+	r.consumer.countStreamUnacked(-len(sequences))
 	if r.cursor == nil {
 		releaseCredit(consumers)
 		done(fsm.Result{})
@@ -47,6 +49,7 @@ func (r *StreamReader) TrackRequeue(fsm.SettleKind, []uint64, int) {}
 
 // Settled implements Settler.
 func (r *StreamReader) Settled(kind fsm.SettleKind, sequences []uint64, consumers []*Consumer) {
+	r.consumer.countStreamUnacked(-len(sequences))
 	if c, d := r.cursor, r.dispatcher; c != nil {
 		if info, _ := d.env.Machine.Cursor(d.queue.Number, c.name); info.Number == c.number {
 			c.raise(info.Next) // the transaction has advanced it
@@ -84,6 +87,9 @@ func (r *StreamReader) settle(kind fsm.SettleKind, sequences []uint64) {
 // position returns where the cursor belongs once the sorted sequences in settled are no longer
 // pending. The caller holds mu.
 func (r *StreamReader) position(settled []uint64) uint64 {
+	if active := r.cursor.filter.Load(); active != 0 && active != r.fingerprint {
+		return 0 // a successor wants messages that this reader has skipped
+	}
 	if first, ok := r.pending.firstExcept(settled); ok {
 		return first
 	}
@@ -112,15 +118,14 @@ func (r *StreamReader) advance(q *proposer.Queue) {
 		Prepare: func() fsm.Command { return new(a.AdvanceCursor) }})
 }
 
-// saveSkipped advances the cursor over messages that the filter or retention skipped, at most once
-// per saveInterval. It returns how soon it must be called again, or 0 if it need not.
+// saveSkipped advances the cursor, or else calls Consumer.Skipped, after the filter or retention has
+// skipped messages, at most once per saveInterval. It returns how soon it must be called again, or 0
+// if it need not.
 func (r *StreamReader) saveSkipped() time.Duration {
-	if r.cursor == nil {
-		return 0
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.position(nil) <= r.cursor.next.Load() {
+	if r.cursor == nil && (r.next <= r.known || r.consumer.Skipped == nil) ||
+		r.cursor != nil && r.position(nil) <= r.cursor.next.Load() {
 		return 0
 	}
 	env := r.dispatcher.env
@@ -128,8 +133,11 @@ func (r *StreamReader) saveSkipped() time.Duration {
 	if wait := r.savedAt + saveInterval - now; wait > 0 {
 		return wait
 	}
-	r.savedAt = now
-	r.advance(env.System)
+	if r.savedAt, r.known = now, r.next; r.cursor != nil {
+		r.advance(env.System)
+	} else {
+		r.consumer.Skipped(r.next)
+	}
 	return 0
 }
 

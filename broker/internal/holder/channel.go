@@ -131,7 +131,9 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 // retire removes a consumer that the leader has cancelled. The caller holds the session's mu.
 func (ch *Channel) retire(c *consumer) {
 	if !c.Retired {
-		c.Retired = true
+		if c.Retired = true; c.Stream != nil {
+			c.Stream.Filter = nil // its deliveries may keep the consumer for long
+		}
 		delete(ch.consumers, c.ID)
 		delete(ch.byTag, c.Consumer.Tag)
 	}

@@ -25,6 +25,13 @@ func (c *consumer) received(sequence uint64) {
 	}
 }
 
+// skippedTo records that the consumer wants no undelivered message below a sequence. c may be nil.
+func (c *consumer) skippedTo(next uint64) {
+	if c.readsStream() {
+		c.Stream.Next = max(c.Stream.Next, next)
+	}
+}
+
 // readsStream reports whether the consumer's queue is a stream. c may be nil.
 func (c *consumer) readsStream() bool { return c != nil && c.Stream != nil }
 

@@ -230,6 +230,8 @@ func (s *Session) handleEvent(e *link.Event) {
 		ch.cancelled(e)
 	case e.Kind == link.Expired:
 		ch.unacked.removeLeaderTags(e.Tags)
+	case e.Kind == link.Skipped:
+		ch.consumers[e.Number].skippedTo(e.Next)
 	case e.Kind == link.Restamped && ch.consumers[e.Number] != nil:
 		ch.consumers[e.Number].Stamp = e.Stamp
 	}

@@ -78,6 +78,7 @@ const (
 	Restamped                       // Channel, Number (the consumer's ID), Stamp
 	Recorded                        // the session's record is written
 	Receipts                        // Receipts: all that SessionState.After asked for
+	Skipped                         // Channel, Number (the consumer's ID), Next: a stream's consumer has skipped messages
 )
 
 // Event is a message that the leader sends on its own initiative.
@@ -95,4 +96,5 @@ type Event struct {
 	Stamp         Stamp
 	Receipts      []Receipt
 	Loss          Loss
+	Next          uint64 // see StreamState
 }

@@ -67,7 +67,7 @@ type Subscription struct {
 // StreamState is the position and the options of a stream's consumer. The leader sets it when the
 // consumer starts, and the holder keeps it current.
 type StreamState struct {
-	Next            uint64 // sequence after the last delivery; 0 if the cursor decides
+	Next            uint64 // sequence after the last message delivered or skipped; 0 if the cursor decides
 	Filter          []string
 	MatchUnfiltered bool
 	Cursor          string

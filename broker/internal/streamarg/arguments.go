@@ -4,6 +4,7 @@ package streamarg
 import (
 	"encoding/binary"
 	"fmt"
+	"hash/maphash"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm"
@@ -119,6 +120,17 @@ func filterValues(v amqp091.Value) (values []string, err error) {
 	slices.Sort(values)
 	return values, nil
 }
+
+// Fingerprint returns a number other than 0 that tells different filters apart within this process.
+func (f *Filter) Fingerprint() uint64 {
+	sum := maphash.Comparable(filterSeed, f.MatchUnfiltered && len(f.Values) > 0)
+	for _, value := range f.Values {
+		sum += maphash.String(filterSeed, value)
+	}
+	return sum | 1
+}
+
+var filterSeed = maphash.MakeSeed()
 
 // Matches reports whether the filter selects a message. A value that is not a string counts as none.
 func (f *Filter) Matches(properties amqp091.PropertyBytes) bool {
