@@ -13,7 +13,7 @@ func streamState(r *dispatch.StreamReader) *link.StreamState {
 	}
 	s := r.State()
 	return &link.StreamState{Next: s.Next, Filter: s.Filter.Values, MatchUnfiltered: s.Filter.MatchUnfiltered,
-		Cursor: s.Cursor, CursorNumber: s.CursorNumber}
+		Fingerprint: s.Fingerprint, Cursor: s.Cursor, CursorNumber: s.CursorNumber}
 }
 
 // resumeConsumers recreates a channel's consumers, in the order of state.Consumers, without adding them
@@ -42,7 +42,7 @@ func (t *adoption) resumeConsumers(ch *Channel, state *link.ChannelState) []adop
 		var reader dispatch.ReaderState
 		if s := sub.Stream; s != nil {
 			reader = dispatch.ReaderState{Next: s.Next, Cursor: s.Cursor, CursorNumber: s.CursorNumber, Requeued: s.Requeued,
-				Filter: streamarg.Filter{Values: s.Filter, MatchUnfiltered: s.MatchUnfiltered}}
+				Fingerprint: s.Fingerprint, Filter: streamarg.Filter{Values: s.Filter, MatchUnfiltered: s.MatchUnfiltered}}
 		}
 		list[i].gone = !q.dispatcher.ResumeReader(&c.Consumer, reader, unacked[sub.ID])
 	}

@@ -84,6 +84,7 @@ func (d *Dispatcher) JoinStream(ctx context.Context, c *Consumer, o streamarg.Op
 type ReaderState struct {
 	Next         uint64 // sequence after the last message delivered or skipped; 0 if the cursor decides
 	Filter       streamarg.Filter
+	Fingerprint  uint64 // of the original Filter, which a cancelled consumer no longer has
 	Cursor       string
 	CursorNumber uint64
 	Requeued     []uint64 // requeued messages of a cursor that were not delivered again
@@ -94,7 +95,7 @@ type ReaderState struct {
 // deleted meanwhile, in which case the consumer must not receive messages.
 func (d *Dispatcher) ResumeReader(c *Consumer, state ReaderState, unacked []uint64) bool {
 	r := d.newReader(c, state.Filter)
-	c.Reader, r.next = r, state.Next
+	c.Reader, r.next, r.fingerprint = r, state.Next, state.Fingerprint
 	if state.Cursor == "" {
 		return true
 	}

@@ -45,7 +45,7 @@ func (d *Dispatcher) newReader(c *Consumer, filter streamarg.Filter) *StreamRead
 // State returns the state of a reader that has not started yet.
 func (r *StreamReader) State() ReaderState {
 	if c := r.cursor; c != nil {
-		return ReaderState{Filter: r.filter, Cursor: c.name, CursorNumber: c.number}
+		return ReaderState{Filter: r.filter, Fingerprint: r.fingerprint, Cursor: c.name, CursorNumber: c.number}
 	}
 	next, _ := r.Progress()
 	return ReaderState{Filter: r.filter, Next: next}

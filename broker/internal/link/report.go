@@ -70,6 +70,7 @@ type StreamState struct {
 	Next            uint64 // sequence after the last message delivered or skipped; 0 if the cursor decides
 	Filter          []string
 	MatchUnfiltered bool
+	Fingerprint     uint64 // of the filter; it outlives Filter when the consumer is retired
 	Cursor          string
 	CursorNumber    uint64
 	Requeued        []uint64 // only in a report: a cursor's requeued messages that were not delivered again

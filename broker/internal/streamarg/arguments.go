@@ -4,7 +4,7 @@ package streamarg
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/maphash"
+	"hash/fnv"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm"
@@ -121,16 +121,15 @@ func filterValues(v amqp091.Value) (values []string, err error) {
 	return values, nil
 }
 
-// Fingerprint returns a number other than 0 that tells different filters apart within this process.
+// Fingerprint returns a number other than 0 that tells different filters apart. It is the same on
+// every node.
 func (f *Filter) Fingerprint() uint64 {
-	sum := maphash.Comparable(filterSeed, f.MatchUnfiltered && len(f.Values) > 0)
-	for _, value := range f.Values {
-		sum += maphash.String(filterSeed, value)
+	h := fnv.New64a()
+	if len(f.Values) > 0 {
+		fmt.Fprintf(h, "%t %q", f.MatchUnfiltered, f.Values)
 	}
-	return sum | 1
+	return max(h.Sum64(), 1)
 }
-
-var filterSeed = maphash.MakeSeed()
 
 // Matches reports whether the filter selects a message. A value that is not a string counts as none.
 func (f *Filter) Matches(properties amqp091.PropertyBytes) bool {

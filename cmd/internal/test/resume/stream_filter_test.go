@@ -33,3 +33,20 @@ func TestFilteredConsumerDoesNotRereadWhatItSkipped(t *testing.T) {
 		}
 	})
 }
+
+// The holder drops a cancelled consumer's filter, which must not make it look like another filter.
+func TestCancelledFilteredConsumerStillMovesItsCursor(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		first, second := c.connect(), c.connectTo(newLeader)
+		arguments := amqp091.Map{"x-stream-offset": "first", "x-stream-cursor": "c", "x-stream-filter": "red",
+			"x-stream-match-unfiltered": true}
+		streamOf(first, 2)
+		read(first, 1, arguments, 0)
+		first.Send(&amqp091.BasicCancel{ConsumerTag: "s"})
+		first.Expect(amqp091.BasicCancelOkID)
+		read(second, 1, arguments, 0)
+		c.failOver()
+		first.Ack(1, false)
+		c.expectCursor(1)
+	})
+}
