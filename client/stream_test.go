@@ -274,6 +274,45 @@ func TestHandleRetriesOnAStreamWithoutACursor(t *testing.T) {
 	})
 }
 
+// Handle would otherwise retry the handler forever, because the broker does not repeat the message.
+func TestTxWithoutACursorCommitsAfterAReconnection(t *testing.T) {
+	simulate(t, func(s *simulated) {
+		s.declare("s", asStream)
+		s.send("s", "0", "1")
+		c := s.read(from(client.FromFirst()))
+		stale := s.take(c, 0)
+		s.whileAway(func(*simulated) {})
+		current := s.take(c, 1)
+		tx := s.ch.Tx()
+		tx.Ack(stale)
+		tx.Publish("", "s", client.Message{})
+		_, err := tx.Commit(s.ctx)
+		s.check(err)
+		s.check(current.Ack(s.ctx)) // it may have the same delivery tag
+		s.expectOnly(c, 2)
+	})
+}
+
+func TestHandleDoesNotRetryAfterATxSettledTheDelivery(t *testing.T) {
+	simulate(t, func(s *simulated) {
+		s.declare("s", asStream)
+		s.send("s", "0")
+		ctx, stop := context.WithTimeout(s.ctx, time.Second)
+		defer stop()
+		calls, options := 0, client.HandleOptions{Stream: client.StreamOptions{Start: client.FromFirst()}}
+		_ = s.ch.Handle(ctx, "s", options, func(ctx context.Context, d *client.Delivery) error {
+			calls++
+			tx := s.ch.Tx()
+			tx.Ack(d)
+			_, err := tx.Commit(ctx)
+			return errors.Join(err, errors.New("failed afterwards"))
+		})
+		if calls != 1 {
+			s.Errorf("the handler was called %d times", calls)
+		}
+	})
+}
+
 func TestStreamRefusalsLeaveTheChannelOpen(t *testing.T) {
 	simulate(t, func(s *simulated) {
 		s.declare("s", asStream)

@@ -16,6 +16,10 @@ type Tx struct {
 	ops   []native.Operation
 	epoch uint64 // number of the network connection that carried the deliveries to settle; 0 if there are none
 	err   error
+
+	// once holds, by index in ops, the deliveries from streams without a cursor. Their settlements only
+	// return credit, so they do not bind the transaction to a network connection.
+	once map[int]*Delivery
 }
 
 // Tx starts a transaction on the channel. Nothing is sent before [Tx.Commit].
@@ -47,12 +51,36 @@ func (t *Tx) settle(d *Delivery, op native.Operation) {
 	if t.err == nil && d.ch != t.ch {
 		t.err = fmt.Errorf("%w: delivery %d belongs to another channel", ErrPreconditionFailed, d.DeliveryTag)
 	}
-	if t.epoch != 0 && t.epoch != d.epoch && t.err == nil {
+	switch {
+	case d.once && t.once == nil:
+		t.once = map[int]*Delivery{len(t.ops): d}
+	case d.once:
+		t.once[len(t.ops)] = d
+	case t.epoch != 0 && t.epoch != d.epoch && t.err == nil:
 		t.err = ErrStaleDelivery
+	default:
+		t.epoch = d.epoch
 	}
-	t.epoch = d.epoch
 	op.Ranges = []native.Range{{From: d.DeliveryTag, To: d.DeliveryTag}}
 	t.ops = append(t.ops, op)
+}
+
+// current returns the operations without the settlements in t.once that belong to an earlier network
+// connection than l, which may be nil. epoch is the only connection that may carry them, or 0.
+func (t *Tx) current(l *link) (ops []native.Operation, epoch uint64) {
+	if epoch = t.epoch; t.once == nil {
+		return t.ops, epoch
+	}
+	for i, op := range t.ops {
+		if d := t.once[i]; d != nil {
+			if l == nil || d.epoch != l.epoch {
+				continue
+			}
+			epoch = l.epoch
+		}
+		ops = append(ops, op)
+	}
+	return ops, epoch
 }
 
 // maxTxInline limits the total size of the bodies in a transaction's frame. Further bodies are sent
@@ -65,9 +93,9 @@ const maxTxInline = 8 << 20
 //
 // The client never resends a transaction: Commit returns [ErrOutcomeUnknown] if the network
 // connection is lost before the response arrives, and the outcome is also unknown if ctx ends
-// first. It returns [ErrStaleDelivery] if a delivery arrived before the last reconnection, and
-// [ErrPreconditionFailed] if one belongs to another channel or there are more than
-// [native.MaxTxOperations] operations.
+// first. It returns [ErrStaleDelivery] if a delivery arrived before the last reconnection, unless that
+// is from a stream without a cursor, and [ErrPreconditionFailed] if one belongs to another channel or
+// there are more than [native.MaxTxOperations] operations.
 //
 // Commit does not reset the Tx, so a second call submits the same operations again.
 func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
@@ -79,7 +107,7 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 	}
 	c := t.ch.conn
 	var ok native.TxOK
-	k := &call{response: &ok, noRetry: true, onlyEpoch: t.epoch}
+	k := &call{response: &ok, noRetry: true}
 	err := c.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
 		if t.ch.closed {
 			k.err = ErrClosed
@@ -91,9 +119,11 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 			k.err = ErrStaleDelivery
 			return nil
 		}
+		ops, epoch := t.current(c.link)
+		k.onlyEpoch = epoch
 		inline := 0
-		for i := range t.ops {
-			op := &t.ops[i]
+		for i := range ops {
+			op := &ops[i]
 			k.publishes = k.publishes || op.Kind == native.TypePublish
 			if inline += len(op.Body); !isReply(op.Exchange, op.RoutingKey) && (len(op.Body) > native.MaxInlineBody || len(op.Body) > 0 && inline > maxTxInline) {
 				inline -= len(op.Body)
@@ -101,12 +131,19 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 			}
 		}
 		k.last = len(b)
-		b = native.Append(b, &native.Tx{Head: t.ch.head(rid), Operations: t.ops})
+		b = native.Append(b, &native.Tx{Head: t.ch.head(rid), Operations: ops})
 		if size := len(b) - k.last - native.HeaderBytes; size > native.DefaultFrameMax {
 			k.err = fmt.Errorf("%w: transaction of %d bytes, excluding bodies, exceeds the limit of %d", ErrContentTooLarge, size-inline, native.DefaultFrameMax-inline)
 			return nil
 		}
 		return b
 	})
+	if err == nil && t.once != nil {
+		c.mu.Lock()
+		for _, d := range t.once {
+			d.decided = true
+		}
+		c.mu.Unlock()
+	}
 	return ok.Routed, err
 }
