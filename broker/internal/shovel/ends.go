@@ -24,8 +24,9 @@ type link interface {
 type source interface {
 	link
 	bind(ctx context.Context, queue, exchange, key string) error
-	// inspect returns what is known about a queue without a request, and the next offset of a stream.
-	inspect(queue string) (kind sourceKind, end uint64)
+	// inspect returns what is known about a queue without a request, and for a local stream its next
+	// offset and its queue number.
+	inspect(queue string) (kind sourceKind, end, number uint64)
 	consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error
 	// cancel ends what consume began, without waiting. The inbox is paused after the last delivery.
 	cancel(ctx context.Context) error
@@ -47,8 +48,9 @@ type destination interface {
 }
 
 var (
-	errNoQueue = errors.New("the queue does not exist")
-	errRefused = errors.New("the destination refuses messages, probably because a queue is full")
+	errNoQueue     = errors.New("the queue does not exist")
+	errUnavailable = fmt.Errorf("%w or is unavailable", errNoQueue)
+	errRefused     = errors.New("the destination refuses messages, probably because a queue is full")
 )
 
 // fatalError is a failure that a retry cannot cure, so it stops the shovel.
@@ -68,10 +70,11 @@ func unacceptable(reason error) error {
 }
 
 // ensureQueue declares an end's queue unless it exists, whatever its arguments. It returns the
-// number of ready messages and, even with an error, whether the queue was missing.
+// number of ready messages and, even with an error, whether the queue was certainly missing.
 func ensureQueue(ctx context.Context, l link, e *spec.End) (n uint64, missing bool, err error) {
 	n, err = l.count(ctx, e.Queue)
-	if missing = errors.Is(err, errNoQueue); missing && !e.Predeclared {
+	missing = errors.Is(err, errNoQueue) && !errors.Is(err, errUnavailable)
+	if errors.Is(err, errNoQueue) && !e.Predeclared {
 		_, err = l.declare(ctx, e.Queue, e.QueueArguments)
 	}
 	if err != nil {

@@ -80,11 +80,11 @@ func (s *localSource) bind(ctx context.Context, queue, exchange, key string) err
 	return s.session.Bind(ctx, broker.Binding{Kind: fsm.ToQueue, Destination: queue, Source: exchange, Key: key})
 }
 
-func (s *localSource) inspect(queue string) (sourceKind, uint64) {
-	if end, ok := s.session.StreamEnd(queue); ok {
-		return isStream, end
+func (s *localSource) inspect(queue string) (kind sourceKind, end, number uint64) {
+	if end, number = s.session.StreamEnd(queue); number == 0 {
+		return notStream, 0, 0
 	}
-	return notStream, 0
+	return isStream, end, number
 }
 
 func (s *localSource) consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {

@@ -50,16 +50,22 @@ func (s *positionStore) load(from *spec.Source) (p position) {
 	return p
 }
 
-// save waits until a changed position is committed.
+// save waits until a changed position is committed. It fails with errStartOver if the stored one is
+// gone, as after the shovel was deleted and set again before its job was stopped.
 func (s *positionStore) save(ctx context.Context, p position) error {
 	value, _ := json.Marshal(p) // numbers and strings always encode
 	if string(value) == s.stored {
 		return nil
 	}
 	err := s.watch.PutShovelPosition(ctx, s.parameter, string(value), s.stored == "")
+	if hasCode(err, fsm.NotFound) && s.stored != "" {
+		return errStartOver
+	}
 	if err != nil && !hasCode(err, fsm.NotFound) { // a deleted shovel needs no position
 		return fmt.Errorf("store the position in the stream: %w", err)
 	}
-	s.stored = string(value)
+	if err == nil {
+		s.stored = string(value)
+	}
 	return nil
 }

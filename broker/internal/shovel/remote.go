@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/shovel/amqpclient"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -34,8 +35,18 @@ func (l *remoteLink) count(ctx context.Context, queue string) (uint64, error) {
 	if serverCode(err) != amqp091.NotFound {
 		return 0, err
 	}
+	missing := errNoQueue
+	if !saysNoQueue(err.Error()) {
+		missing = errUnavailable
+	}
 	_, err = amqpclient.Call[*amqp091.ChannelOpenOk](ctx, l.conn, &amqp091.ChannelOpen{})
-	return 0, cmp.Or(err, errNoQueue)
+	return 0, cmp.Or(err, missing)
+}
+
+// saysNoQueue reports whether the text of a 404 means that the queue does not exist. RabbitMQ also
+// answers 404 for a queue whose node is down.
+func saysNoQueue(text string) bool {
+	return strings.Contains(text, "NOT_FOUND - no queue ")
 }
 
 func (l *remoteLink) declare(ctx context.Context, queue string, arguments amqp091.Table) (string, error) {

@@ -103,7 +103,9 @@ func (s *remoteSource) bind(ctx context.Context, queue, exchange, key string) er
 	return err
 }
 
-func (s *remoteSource) inspect(string) (sourceKind, uint64) { return maybeStream, 0 }
+func (s *remoteSource) inspect(string) (kind sourceKind, end, number uint64) {
+	return maybeStream, 0, 0
+}
 
 func (s *remoteSource) consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {
 	qos := &amqp091.BasicQos{PrefetchCount: uint16(prefetch)}

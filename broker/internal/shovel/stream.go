@@ -36,7 +36,9 @@ type streamReader struct {
 	from  *spec.Source
 	store *positionStore // nil for a copy, whose position is a cursor of its destination
 	position
-	refused bool // the broker has refused x-stream-offset
+	refused bool    // the broker has refused x-stream-offset
+	number  uint64  // queue number of a local stream at the last connection; 0 if unknown
+	first   *uint64 // the offset that the definition's start stood for; nil if unknown
 
 	// These fields belong to the current connection.
 	kind     sourceKind
@@ -64,15 +66,16 @@ func (r *streamReader) copies() bool { return r.store == nil }
 
 // resumeCopy sets the position of a copy to its destination's cursor, which is 0 if there is none.
 func (r *streamReader) resumeCopy(cursor uint64) {
-	if r.after, r.Next = cursor, nil; cursor > 0 {
+	if r.after, r.Next = cursor, r.first; cursor > 0 {
 		r.Next = &cursor
 	}
 }
 
 // restart discards the position in a stream that was deleted, whose successor counts from 0.
 func (r *streamReader) restart() {
-	if !r.copies() && (r.Next != nil || r.Since != 0) {
+	if r.after == 0 && r.first != nil && r.copies() || !r.copies() && (r.Next != nil || r.Since != 0) {
 		r.Next, r.End = new(uint64(0)), nil
+		r.first = r.Next
 	}
 }
 
@@ -84,7 +87,7 @@ func (r *streamReader) hasArgument(name string) bool {
 // open prepares the reader for a new connection, and fixes where it starts.
 func (r *streamReader) open(s source) error {
 	r.inFlight, r.reached, r.fresh = nil, false, false
-	kind, end := s.inspect(r.from.Queue)
+	kind, end, number := s.inspect(r.from.Queue)
 	local := kind != maybeStream
 	declared, _ := r.from.QueueArguments.Lookup("x-queue-type")
 	switch {
@@ -99,7 +102,8 @@ func (r *streamReader) open(s source) error {
 	if kind != isStream {
 		return nil
 	}
-	if local && r.Next != nil && *r.Next > end {
+	replaced := r.number != 0 && number != r.number
+	if r.number = number; replaced || local && r.Next != nil && *r.Next > end {
 		if r.copies() && r.after > 0 {
 			return wentBack(end, r.after)
 		}
@@ -107,6 +111,7 @@ func (r *streamReader) open(s source) error {
 	}
 	if r.Next == nil && r.Since == 0 {
 		r.fixStart(local, end)
+		r.first = r.Next
 	}
 	if local && r.needsEnd() {
 		r.End = &end
@@ -147,6 +152,10 @@ func (r *streamReader) fixStart(local bool, end uint64) {
 		r.Next = &end
 	case name == "next" || name == "last":
 		r.Since, r.fresh = time.Now().Unix(), true
+	default:
+		if ms, ok := fsm.ParseInterval(string(text)); ok {
+			r.Since, r.fresh = max(time.Now().Unix()-ms/1000, 1), true
+		}
 	}
 }
 
@@ -183,7 +192,11 @@ func (r *streamReader) save(ctx context.Context) error {
 	if r.copies() {
 		return nil
 	}
-	return r.store.save(ctx, r.position)
+	err := r.store.save(ctx, r.position)
+	if errors.Is(err, errStartOver) {
+		r.position = r.store.load(r.from)
+	}
+	return err
 }
 
 // consume starts a consumer at the position.

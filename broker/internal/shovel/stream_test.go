@@ -23,7 +23,11 @@ var streamType = amqp091.Map{"x-queue-type": "stream"}
 
 // onStreams runs a test in which the source "in" is a local stream, and one in which it is remote.
 func onStreams(t *testing.T, test func(*testing.T, *route)) {
-	onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
+	onStreamRoutes(t, []string{local, pull}, test)
+}
+
+func onStreamRoutes(t *testing.T, routes []string, test func(*testing.T, *route)) {
+	onRoutes(t, routes, func(t *testing.T, r *route) {
 		r.home.Await("streams", func() bool {
 			leader, _ := r.home.Roles()
 			return leader.Machine().FeatureLevel() >= fsm.LevelStreams
