@@ -183,7 +183,7 @@ func TestAdminDefinitions(t *testing.T) {
 	b.visit("#/definitions")
 	check("good.json", "\uFEFF"+`{"vhosts":[{"name":"shop"}],"queues":[
 		{"vhost":"shop","name":"big","arguments":{"x-max-length":9007199254740993}},
-		{"vhost":"shop","name":`+quote(markup)+`,"type":"stream"}]}`)
+		{"vhost":"shop","name":`+quote(markup)+`,"exclusive":true}]}`)
 	b.see("Skipped entries", markup)
 	c.wantMissing("vhosts/shop")
 	b.submit("Import")
