@@ -65,8 +65,22 @@ func (d *Dispatcher) Adopt(consumers []*Consumer, held []Holding) {
 	if len(consumers) > 0 {
 		d.env.Consumers.Add(int64(len(consumers)))
 		d.announce()
-		d.startDeliveries(consumers...)
+		d.startDeliveries(busyFirst(consumers)...)
 	}
+}
+
+// busyFirst moves the consumers that have deliveries to the front. One of them stays the active
+// consumer of its cursor, even if an older one was absent under the previous leader.
+func busyFirst(consumers []*Consumer) []*Consumer {
+	var busy, idle []*Consumer
+	for _, c := range consumers {
+		if c.Reader == nil || c.idle() {
+			idle = append(idle, c)
+		} else {
+			busy = append(busy, c)
+		}
+	}
+	return append(busy, idle...)
 }
 
 // Rejoin adds a consumer of an earlier leadership, which has no deliveries, as the newest consumer.
