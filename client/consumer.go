@@ -155,7 +155,7 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 	ch.consumers[o.Tag] = s // register first: deliveries may follow the response immediately
 	ch.conn.topology.countConsumers(queue, 1)
 	ch.conn.mu.Unlock()
-	var ok native.ConsumeOK
+	var ok native.StreamConsumeOK
 	k := &call{response: &ok, onSuccess: func(*call) { s.confirm(&ok) }}
 	err = ch.conn.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
 		if ch.closed {

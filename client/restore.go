@@ -64,7 +64,7 @@ func (c *Connection) restore(l *link) <-chan error {
 				if ch := consumer.ch; ch.opened && consumer.confirmed && ch.consumers[consumer.Tag()] == consumer {
 					// Use the consumer's original prefetch, which is the capacity of its buffer.
 					qos(ch, uint32(cap(consumer.buffer)), false)
-					f, ok := consumer.resumption(), new(native.ConsumeOK)
+					f, ok := consumer.resumption(), new(native.StreamConsumeOK)
 					k := send("consumer "+f.ConsumerTag, &f, &f.Head, consumer)
 					k.response, k.onSuccess = ok, func(*call) { consumer.resumed(ok) }
 				}

@@ -17,7 +17,7 @@ type streamState struct {
 	arguments []byte // the consumer's arguments other than x-stream-offset
 
 	// The broker's first confirmation sets these fields.
-	id    uint64 // see native.ConsumeOK.Stream
+	id    uint64 // see native.StreamConsumeOK.Stream
 	start uint64
 
 	// next is the offset after the last delivery that the application has received. Consumer.forward
@@ -60,7 +60,7 @@ func (t *streamState) label(d *Delivery) error {
 
 // confirm handles the broker's first confirmation of the consumer. The caller holds the connection's
 // mu.
-func (s *Consumer) confirm(ok *native.ConsumeOK) {
+func (s *Consumer) confirm(ok *native.StreamConsumeOK) {
 	s.confirmed = true
 	if s.ch.consumers[s.Tag()] != s { // the consumer is ending
 		return
@@ -86,7 +86,7 @@ func (s *Consumer) resumption() native.Consume {
 // resumed handles the confirmation of a restored consumer, before its first delivery. It ends a
 // consumer whose stream was replaced, because the offsets now belong to other messages. The caller
 // holds the connection's mu.
-func (s *Consumer) resumed(ok *native.ConsumeOK) {
+func (s *Consumer) resumed(ok *native.StreamConsumeOK) {
 	c, t := s.ch.conn, &s.stream
 	switch next := t.next.Load(); {
 	case s.ch.consumers[s.Tag()] != s:

@@ -362,7 +362,11 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 			return nil, err
 		}
 		return alreadySent, c.StartConsumer(ctx, consumer, func(start broker.ConsumerStart) {
-			n.send(&native.ConsumeOK{Reply: reply, ConsumerTag: start.Tag, Stream: start.Stream, Offset: start.Offset})
+			if ok := (native.ConsumeOK{Reply: reply, ConsumerTag: start.Tag}); start.Stream == 0 {
+				n.send(&ok)
+			} else {
+				n.send(&native.StreamConsumeOK{ConsumeOK: ok, Stream: start.Stream, Offset: start.Offset})
+			}
 		})
 	case *native.Get:
 		return n.get(ctx, c, f, reply)

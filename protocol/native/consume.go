@@ -28,27 +28,34 @@ func (f *Consume) fields(c *codec) {
 type ConsumeOK struct {
 	Reply
 	ConsumerTag string
-	// Stream identifies the consumer's stream within the cluster, and is 0 for any other queue. A
-	// stream that is deleted and declared again gets a new number.
-	Stream uint64
-	Offset uint64 // where the consumer of a stream starts reading
 }
 
 // FrameType returns the response type for TypeConsume.
 func (*ConsumeOK) FrameType() Type { return TypeConsume.Response() }
 
 func (f *ConsumeOK) fields(c *codec) {
-	elements := 5
-	if f.Stream != 0 {
-		elements += 2
-	}
-	c.begin(elements)
+	c.begin(5)
 	f.reply(c)
 	c.string(&f.ConsumerTag)
-	if !c.encoding || f.Stream != 0 {
-		c.uint64(&f.Stream)
-		c.uint64(&f.Offset)
-	}
+	c.end()
+}
+
+// StreamConsumeOK is the response to Consume for a stream. It extends ConsumeOK, so each decodes the
+// other's frames.
+type StreamConsumeOK struct {
+	ConsumeOK
+	// Stream identifies the stream within the cluster, and is 0 for any other queue. A stream that is
+	// deleted and declared again gets a new number.
+	Stream uint64
+	Offset uint64 // where the consumer starts reading
+}
+
+func (f *StreamConsumeOK) fields(c *codec) {
+	c.begin(7)
+	f.reply(c)
+	c.string(&f.ConsumerTag)
+	c.uint64(&f.Stream)
+	c.uint64(&f.Offset)
 	c.end()
 }
 
