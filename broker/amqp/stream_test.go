@@ -288,32 +288,27 @@ func (e entryPoint) servers() []*member {
 }
 
 func TestStalledStreamReadersDoNotDelayOthers(t *testing.T) {
-	t.Parallel()
-	const messages = 64
-	body := func(offset int) string { return fmt.Sprintf("%-250000d", offset) } // in total, more than a socket buffers
-	node := start(t, server.Config{})
-	open := func() *amqptest.Channel { return amqptest.Dial(t, node.AMQPAddr()).Channel(1) }
-	publisher, live, withoutCredit, notReading := open(), open(), open(), open()
-	publisher.Declare(durableQueue(t, "s", "stream", nil))
-	publisher.Confirm()
-	readStream(live, 1, nil)
-	readStream(withoutCredit, 1, nil)
-	readStream(notReading, messages, nil)
-	for offset := range messages {
-		publisher.Put("", "s", body(offset))
-		live.Ack(nextAt(live, offset).Tag, false)
-	}
-	publisher.Settled(1, messages)
-
-	for _, ch := range []*amqptest.Channel{withoutCredit, notReading} {
+	const messages = 48
+	padding := strings.Repeat(" ", 250_000) // in total, more than a connection buffers
+	withStream(t, nil, func(t *testing.T, s *streamTest) {
+		live, withoutCredit, notReading := s.reader(1, nil), s.reader(1, nil), s.reader(messages, nil)
 		for offset := range messages {
-			d := nextAt(ch, offset)
-			if d.Text() != body(offset) {
-				t.Fatalf("offset %d has the body %.20q", offset, d.Text())
-			}
-			ch.Ack(d.Tag, false)
+			s.put(strconv.Itoa(offset)+padding, amqp091.Properties{})
+			live.Ack(nextAt(live, offset).Tag, false)
 		}
-	}
+		if n := s.leader.Stats().Deliveries; n >= 2*messages {
+			t.Fatalf("%d deliveries: the consumer that does not read has not stalled", n)
+		}
+		for _, ch := range []*amqptest.Channel{withoutCredit, notReading} {
+			for offset := range messages {
+				d := nextAt(ch, offset)
+				if d.Text() != strconv.Itoa(offset)+padding {
+					t.Fatalf("offset %d has the body %.20q", offset, d.Text())
+				}
+				ch.Ack(d.Tag, false)
+			}
+		}
+	})
 }
 
 func TestStreamSurvivesSnapshotAndRestart(t *testing.T) {
