@@ -37,7 +37,7 @@ func (l *replayLimits) init() {
 }
 
 // share returns the plan of a replay's read without the rate. A read passes through its connection's
-// output buffer, which keeps its size, so many replays must each read little.
+// output buffer, which does not shrink, so the read size decreases with the number of replays.
 func (l *replayLimits) share() readPlan {
 	bytes := int(min(max(replayBytes/max(l.readers.Load(), 1), minReplayBytes), streamBatchBytes))
 	return readPlan{count: min(bytes/messageBytes, ReadAheadCount), bytes: bytes, replay: true}
