@@ -1,24 +1,47 @@
-# Sourced, after retry.sh, by the scripts that need pika or Node.js.
+# Sourced, after retry.sh, by the scripts that need other programs.
 
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/warren-console
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/warren-ci
 
-# need_pika DIR makes pika importable. Unless it is installed, Debian's package is unpacked in DIR.
+# apt_get ARGUMENT… runs apt-get with fresh package lists. Concurrent steps take turns.
+apt_get() (
+	mkdir -p "$cache"
+	exec 9>"$cache/apt.lock"
+	flock 9
+	[ "$(id -u)" != 0 ] || retry apt-get update -q
+	DEBIAN_FRONTEND=noninteractive retry apt-get -qy --no-install-recommends "$@"
+)
+
+# need_packages PACKAGE… installs the Debian packages that are missing.
+need_packages() {
+	local package missing=()
+	for package; do
+		[ "$(dpkg-query -Wf '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
+	done
+	[ ${#missing[@]} -gt 0 ] || return 0
+	if ! command -v apt-get >/dev/null || [ "$(id -u)" != 0 ]; then
+		echo "this step needs the Debian packages ${missing[*]}, or their equivalents" >&2
+		exit 1
+	fi
+	apt_get install "${missing[@]}"
+}
+
+# unpack_package PACKAGE unpacks a Debian package in $cache/PACKAGE. This needs no root and starts no
+# service.
+unpack_package() {
+	[ ! -d "$cache/$1" ] || return 0
+	command -v apt-get >/dev/null || { echo "this step needs $1" >&2; exit 1; }
+	local dir=$cache/$1.$$
+	mkdir -p "$dir"
+	(cd "$dir" && apt_get download "$1" && dpkg-deb --extract ./*.deb root && mv -T root "$cache/$1")
+	rm -rf "$dir"
+}
+
+# need_pika makes pika importable.
 need_pika() {
-	local dir=$1
+	command -v python3 >/dev/null || need_packages python3
 	if ! python3 -c 'import pika' 2>/dev/null; then
-		if ! command -v apt-get >/dev/null || { [ "$(id -u)" != 0 ] && ! command -v python3 >/dev/null; }; then
-			echo "these tests need Python: install python3 and pika 1.2 or later"
-			exit 1
-		fi
-		download() { (cd "$dir" && apt-get download -qq python3-pika); }
-		if [ "$(id -u)" = 0 ] && ! { command -v python3 >/dev/null && download 2>/dev/null; }; then
-			retry apt-get update -q
-		fi
-		command -v python3 >/dev/null ||
-			DEBIAN_FRONTEND=noninteractive retry apt-get install -qy --no-install-recommends python3
-		retry download
-		dpkg-deb --extract "$dir"/python3-pika_*.deb "$dir/pika"
-		export PYTHONPATH=$dir/pika/usr/lib/python3/dist-packages
+		unpack_package python3-pika
+		export PYTHONPATH=$cache/python3-pika/usr/lib/python3/dist-packages
 	fi
 	python3 -c 'import pika; print("pika", pika.__version__)'
 }
