@@ -244,6 +244,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyCopyToStream(c)
 	case *PutShovelPosition:
 		return s.applyPutShovelPosition(c)
+	case *Once:
+		return s.applyOnce(c)
 	case *BeginRestore:
 		return s.applyBeginRestore()
 	case *RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:

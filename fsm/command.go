@@ -76,6 +76,8 @@ const (
 
 	OpCopyToStream      Opcode = 92
 	OpPutShovelPosition Opcode = 93
+
+	OpOnce Opcode = 94
 )
 
 // Command is one state change, implemented by the command structs of this package. A Batch carries

@@ -277,6 +277,8 @@ func (d *decoder) command(op Opcode) (Command, error) {
 		c = d.decodeCopyToStream()
 	case OpPutShovelPosition:
 		c = d.decodePutShovelPosition()
+	case OpOnce:
+		c = d.decodeOnce()
 	case OpRaiseFeatureLevel:
 		c = d.decodeRaiseFeatureLevel()
 	case OpFoundCluster:

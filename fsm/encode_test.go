@@ -54,6 +54,7 @@ func samples() []Command {
 		&CopyToStream{Enqueue{"q", []Publish{{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}},
 			[]uint64{1 << 33}, "c", 300},
 		&PutShovelPosition{1, "p", "{}", true},
+		&Once{[]byte("c"), 300, &Purge{9, runs}},
 	}
 }
 

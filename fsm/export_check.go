@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -216,6 +217,9 @@ func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 			c.require(c.v3.FeatureLevel >= LevelStreams && q.Name != "" && q.Durable && !q.AutoDelete && !q.Lingers &&
 				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
 		}
+	}
+	for _, k := range c.v10.Kept {
+		c.require(len(k.Streams) > 0 && slices.Max(k.Streams) <= c.LastNumber, "policy", k.Policy, "has invalid streams")
 	}
 	counts := map[uint64]int{}
 	for _, x := range c.v9.Cursors {

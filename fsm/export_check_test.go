@@ -200,3 +200,13 @@ func useEverything(t *testing.T, w *harness) {
 		apply(DropTransient{Limit: 100}, DeleteVhost{Name: v.Name})
 	}
 }
+
+func TestRestoreRefusesOverlongRoutingKeys(t *testing.T) {
+	source := newTarget(t)
+	from, to := source.queue("from"), source.queue("to")
+	source.publish("from", "m")
+	source.do(Move{from, []Moved{{1, to, Publish{RoutingKey: strings.Repeat("k", MaxNameBytes+1)}}}})
+	if _, err := VerifyExport(bytes.NewReader(exportOf(t, source.Machine))); !errors.Is(err, ErrInvalidExport) {
+		t.Errorf("got %v, want an invalid export", err)
+	}
+}

@@ -37,6 +37,7 @@ var featureLevels = []featureLevel{
 	6: {imageVersion: 8, hashVersion: 9},
 	7: {imageVersion: 9, hashVersion: 10, opcodes: []Opcode{
 		OpPutCursor, OpAdvanceCursor, OpDeleteCursor, OpCopyToStream, OpPutShovelPosition}},
+	8: {imageVersion: 10, hashVersion: 11, migrate: (*state).migrateToStreamPolicies, opcodes: []Opcode{OpOnce}},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
@@ -63,6 +64,9 @@ const (
 	levelRestore = 4
 	// levelSharedFiles is the level from which small queues share message files.
 	levelSharedFiles = 6
+	// levelRestoredNames is the level from which a restore refuses a message whose exchange or
+	// routing key is longer than MaxNameBytes.
+	levelRestoredNames = 8
 )
 
 // requiredLevel returns the lowest feature level at which c may be proposed.

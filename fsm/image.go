@@ -41,12 +41,13 @@ type image struct {
 	Policies    []policyImage
 	Users       []userImage // only users that have limits
 
-	v3 sectionV3 // fields added by image version 3, encoded as a separate array
-	v4 sectionV4 // likewise for version 4
-	v5 sectionV5 // and for version 5
-	v6 sectionV6 // and for version 6
-	v7 sectionV7 // and for version 7
-	v9 sectionV9 // and for version 9; version 8 adds none
+	v3  sectionV3  // fields added by image version 3, encoded as a separate array
+	v4  sectionV4  // likewise for version 4
+	v5  sectionV5  // and for version 5
+	v6  sectionV6  // and for version 6
+	v7  sectionV7  // and for version 7
+	v9  sectionV9  // and for version 9; version 8 adds none
+	v10 sectionV10 // and for version 10
 }
 
 type bootImage struct {
@@ -193,6 +194,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
+	i.v10 = s.sectionV10()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}

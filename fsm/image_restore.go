@@ -59,6 +59,9 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		s.insertPolicy(&policy{vhost: v, operator: p.Operator, name: p.Name, pattern: p.Pattern,
 			applyTo: p.ApplyTo, priority: p.Priority, definition: p.Definition, matches: matches})
 	}
+	if err := s.restoreSectionV10(&i.v10); err != nil {
+		return err
+	}
 	for _, e := range i.Exchanges {
 		v := s.vhosts[e.Vhost]
 		if v == nil {

@@ -45,7 +45,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v7); err != nil || version < 9 {
 		return err
 	}
-	return code(&i.v9)
+	if err := code(&i.v9); err != nil || version < 10 {
+		return err
+	}
+	return code(&i.v10)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -24,15 +24,20 @@ type policy struct {
 	priority   int64
 	definition []byte // field table of argument names without the "x-" prefix
 
+	keptStreams []uint64 // sorted queue numbers; see migrateToStreamPolicies
+
 	// Derived fields.
 	matches *pattern.Pattern
-	kinds   targetKind // selected by applyTo
+	kinds   targetKind // see selectedKinds
 	hash    uint64     // contribution to state.sum
 }
 
 func (p *policy) digest() uint64 {
 	h := digest.String(digest.Bools(digest.Mix(digest.SeedPolicy, p.vhost.number), p.operator), p.name)
 	h = digest.String(digest.String(h, p.pattern), p.applyTo)
+	for _, number := range p.keptStreams {
+		h = digest.Mix(h, number)
+	}
 	return digest.Bytes(digest.Mix(h, uint64(p.priority)), p.definition)
 }
 
@@ -74,7 +79,7 @@ func (s *state) insertPolicy(p *policy) {
 	list := p.vhost.policyList(p.operator)
 	at, _ := slices.BinarySearchFunc(*list, p, (*policy).compare)
 	*list = slices.Insert(*list, at, p)
-	p.kinds, p.hash = applyToKinds[p.applyTo], p.digest()
+	p.kinds, p.hash = s.selectedKinds(p), p.digest()
 	s.sum += p.hash
 }
 
@@ -127,8 +132,9 @@ func (g *effectivePolicy) settings() policySettings {
 
 // policyTarget is the name and kind of a queue or an exchange, as matched against policies.
 type policyTarget struct {
-	name string
-	kind targetKind
+	name   string
+	kind   targetKind
+	stream uint64 // the number of a stream; 0 for other objects
 }
 
 // targetKind is a bit set of the object kinds that a policy applies to.
@@ -147,7 +153,7 @@ var applyToKinds = map[string]targetKind{"all": toClassic | toQuorum | toStreams
 	"classic_queues": toClassic, "quorum_queues": toQuorum, "streams": toStreams, "exchanges": toExchanges}
 
 func (p *policy) selects(o policyTarget) bool {
-	return p.kinds&o.kind != 0 && p.matches.MatchString(o.name)
+	return (p.kinds&o.kind != 0 || o.stream != 0 && p.keeps(o.stream)) && p.matches.MatchString(o.name)
 }
 
 // first returns the first policy that selects o, or nil.
@@ -228,7 +234,7 @@ func newPolicyChange(before, after *policy) policyChange {
 		return c
 	}
 	c.sameSelection = after != nil && after.pattern == before.pattern && after.kinds == before.kinds &&
-		after.priority >= before.priority
+		after.applyTo == before.applyTo && after.priority >= before.priority
 	for _, other := range *p.vhost.policyList(p.operator) {
 		if other == after || other.compare(before) > 0 { // the rest would have taken precedence
 			c.successors = append(c.successors, other)

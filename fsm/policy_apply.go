@@ -58,6 +58,7 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 	}
 	if before != nil {
 		s.removePolicy(before)
+		after.keptStreams = before.keptStreams
 	}
 	s.insertPolicy(after)
 	s.recordPolicy(before, after)
@@ -112,11 +113,11 @@ func (q *queue) policyTarget() policyTarget {
 	case q.isDelayQueue():
 		return policyTarget{}
 	case q.stream != nil:
-		return policyTarget{q.name, toStreams}
+		return policyTarget{name: q.name, kind: toStreams, stream: q.number}
 	case q.alwaysPersistent:
-		return policyTarget{q.name, toQuorum}
+		return policyTarget{name: q.name, kind: toQuorum}
 	}
-	return policyTarget{q.name, toClassic}
+	return policyTarget{name: q.name, kind: toClassic}
 }
 
 // policyTarget returns the name and kind by which policies select the exchange. No policy applies
@@ -126,7 +127,7 @@ func (e *exchange) policyTarget() policyTarget {
 	if e.name == "" || e.isEventExchange() {
 		return policyTarget{}
 	}
-	return policyTarget{e.name, toExchanges}
+	return policyTarget{name: e.name, kind: toExchanges}
 }
 
 // setExchangeRules recomputes an exchange's alternate exchange and deduplication from its arguments
@@ -199,5 +200,7 @@ func (m *Machine) MayLimit(vhost uint64, c Command) func(queue string) bool {
 		limits := (&settings{policy: fields}).limits(false)
 		return !limits.limited()
 	})
-	return func(queue string) bool { return limiting.first(policyTarget{queue, toClassic | toQuorum}) != nil }
+	return func(queue string) bool {
+		return limiting.first(policyTarget{name: queue, kind: toClassic | toQuorum}) != nil
+	}
 }

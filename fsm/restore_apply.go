@@ -205,7 +205,8 @@ func (s *state) addPendingQueue(number uint64, messages *msgstore.Queue) {
 
 // exportLimits bounds the messages of an export. Dead-lettering adds headers to properties that may
 // already have their maximum size.
-var exportLimits = msgstore.Limits{Properties: 16 * maxPropertyBytes, Body: MaxBody, Deaths: maxDeaths}
+var exportLimits = msgstore.Limits{Properties: 16 * maxPropertyBytes, Body: MaxBody, Name: MaxNameBytes,
+	Deaths: maxDeaths}
 
 func (s *state) applyRestoreMessages(number uint64, b []byte) error {
 	q := s.storedQueue(s.pending.base + number) // the state itself has no queues
@@ -213,7 +214,11 @@ func (s *state) applyRestoreMessages(number uint64, b []byte) error {
 		return fmt.Errorf("it has messages for the unknown queue %d", number)
 	}
 	s.pending.sum -= pendingDigest(q)
-	memory, err := q.messages.Import(b, exportLimits)
+	limits := exportLimits
+	if s.featureLevel < levelRestoredNames {
+		limits.Name = 0
+	}
+	memory, err := q.messages.Import(b, limits)
 	s.pending.sum += pendingDigest(q)
 	s.enqueuedBytes += memory
 	s.updateMemoryUsage(q)

@@ -101,6 +101,12 @@ func (i *image) renumber(base, userBase uint64) {
 		i.v9.Cursors[n].Queue += base
 		i.v9.Cursors[n].Number += base
 	}
+	for n, k := range i.v10.Kept {
+		i.v10.Kept[n].Vhost += base
+		for at := range k.Streams {
+			k.Streams[at] += base
+		}
+	}
 	i.v4.LastUser += userBase
 	for n := range i.v4.Users {
 		i.v4.Users[n].Number += userBase

@@ -21,6 +21,7 @@ const maxSequence = 1 << 62
 // Limits bounds the fields of a portable message.
 type Limits struct {
 	Properties, Body int // bytes
+	Name             int // bytes of the exchange name and of the routing key; 0 for no limit
 	Deaths           uint8
 }
 
@@ -81,7 +82,8 @@ func (p *portable) decode(b []byte, last uint64, limits Limits) (rest []byte, er
 	case state&slotFixed != 0, dying && state&slotClaimed != 0, !dying && state>>slotReason != 0,
 		notBefore != 0 && state&slotDeferred == 0:
 		problem = "has an invalid state"
-	case len(p.Properties) > limits.Properties, len(p.Body) > limits.Body, p.Deaths > limits.Deaths:
+	case len(p.Properties) > limits.Properties, len(p.Body) > limits.Body, p.Deaths > limits.Deaths,
+		limits.Name > 0 && max(len(p.Exchange), len(p.RoutingKey)) > limits.Name:
 		problem = "exceeds a size limit"
 	case contentOf(&p.Record).Digest() != p.Hash:
 		problem = "does not match its hash"
