@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -33,10 +34,29 @@ type replyInbox struct {
 	taken    []*link.Notice      // unsent outcomes of a closing session, whose log ends with its close
 }
 
-// lastReply holds the highest operations of a sender that have arrived, and that were refused.
+// lastReply holds the outcomes of a sender's replies up to op. Those not listed were routed.
 type lastReply struct {
-	op, refused uint64
-	at          time.Time
+	op        uint64
+	failed    []failedReply // the latest maxFailedReplies
+	forgotten uint64        // replies up to this operation count as refused, since that loses none
+	at        time.Time
+}
+
+type failedReply struct {
+	op      uint64
+	refused bool // or else unroutable
+}
+
+const maxFailedReplies = 256
+
+func (l *lastReply) outcome(op uint64) link.Outcome {
+	switch at := slices.IndexFunc(l.failed, func(f failedReply) bool { return f.op == op }); {
+	case at >= 0 && !l.failed[at].refused:
+		return link.Outcome{}
+	case at >= 0 || op <= l.forgotten:
+		return replyRefused
+	}
+	return replyRouted
 }
 
 type replyID struct {
@@ -100,12 +120,10 @@ func (s *Session) receiveReply(ch *Channel, d *link.Delivery) {
 			ch.deliverReply(m)
 		}
 	case in.waiting[id]: // a repetition, which admitReplies will answer
-	case d.Op <= last.refused:
-		s.confirmReply(id, replyRefused)
 	case d.Op <= last.op:
-		s.confirmReply(id, replyRouted)
+		s.confirmReply(id, last.outcome(d.Op))
 	case !wanted:
-		s.confirmReply(id, link.Outcome{})
+		s.resolveReply(id, link.Outcome{})
 	case in.arrivals.len()+ch.replies.backlog.len() == 0 && s.receiver.Writable():
 		ch.deliverReply(m)
 		s.resolveReply(id, replyRouted)
@@ -163,8 +181,12 @@ func (s *Session) resolveReply(id replyID, o link.Outcome) {
 		in.senders = map[fsm.Session]lastReply{}
 	}
 	last := in.senders[id.origin]
-	if last.op, last.at = max(last.op, id.op), time.Now(); o.Code != fsm.OK {
-		last.refused = max(last.refused, id.op)
+	last.op, last.at = max(last.op, id.op), time.Now()
+	if o.Routed == 0 {
+		last.failed = append(last.failed, failedReply{id.op, o.Code != fsm.OK})
+	}
+	if len(last.failed) > maxFailedReplies {
+		last.forgotten, last.failed = max(last.forgotten, last.failed[0].op), last.failed[1:]
 	}
 	in.senders[id.origin] = last
 	s.confirmReply(id, o)
