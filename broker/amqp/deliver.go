@@ -49,10 +49,20 @@ func (c *channel) sendLarge(m amqp091.Method, properties amqp091.PropertyBytes, 
 // deliveryCount is the name of the header that counts a message's earlier deliveries.
 const deliveryCount = "x-delivery-count"
 
+// streamOffset is the name of the header that the broker adds to a stream's messages.
+const streamOffset = "x-stream-offset"
+
+// maxPropertyBytes is the most that fits in a content header frame of 128 KiB.
+const maxPropertyBytes = 128<<10 - amqp091.FrameOverhead - 12
+
 // deliveryProperties returns the message's properties, adding x-delivery-count for a redelivery
-// from a quorum queue.
+// from a quorum queue. It omits that header, or a stream's offset, if the result would exceed the
+// largest frame, because a client that checks the size could never receive the message.
 func deliveryProperties(d *broker.Delivery) amqp091.PropertyBytes {
 	m := d.Message
+	if len(m.Properties) > maxPropertyBytes {
+		return amqp091.PropertyBytes(m.Properties).AppendWithoutHeader(nil, streamOffset)
+	}
 	if !d.Quorum || m.DeliveryCount == 0 {
 		return m.Properties
 	}
@@ -60,7 +70,10 @@ func deliveryProperties(d *broker.Delivery) amqp091.PropertyBytes {
 	if err != nil { // unreachable: a short name and an integer always encode
 		return m.Properties
 	}
-	return amqp091.PropertyBytes(m.Properties).AppendWithField(nil, field)
+	if counted := amqp091.PropertyBytes(m.Properties).AppendWithField(nil, field); len(counted) <= maxPropertyBytes {
+		return counted
+	}
+	return m.Properties
 }
 
 // Writable reports whether the write buffer has capacity for more deliveries.
