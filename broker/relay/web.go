@@ -82,6 +82,9 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)
 			r.Out.Header.Set(extendHeader, "1")
+			// The transport would resend a request with either header after a lost response.
+			r.Out.Header.Del("Idempotency-Key")
+			r.Out.Header.Del("X-Idempotency-Key")
 			r.Out.Header.Del(tlsHeader)
 			if info := netio.TLSFrom(r.In.Context()); info != nil {
 				r.Out.Header.Set(tlsHeader, base64.StdEncoding.EncodeToString(appendTLSInfo(nil, info)))
@@ -93,9 +96,13 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 		},
 		Transport: &http.Transport{DialContext: w.dial, MaxConnsPerHost: webConnections, MaxIdleConnsPerHost: webConnections,
 			IdleConnTimeout: webIdleTimeout, DisableCompression: true},
-		ErrorHandler: func(rw http.ResponseWriter, _ *http.Request, err error) {
+		ErrorHandler: func(rw http.ResponseWriter, r *http.Request, err error) {
 			l.Debug("failed to proxy HTTP request to the leader", "error", err)
-			writeUnavailable(rw, "the leader is unreachable from this node")
+			reason := "the leader is unreachable from this node"
+			if r.Method != http.MethodGet && r.Method != http.MethodHead {
+				reason += "; the request may have taken effect"
+			}
+			writeUnavailable(rw, reason)
 		},
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
