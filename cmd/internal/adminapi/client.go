@@ -96,7 +96,35 @@ func (c *Client) Get(ctx context.Context, path string, result any) error {
 //
 // If a node is unreachable or has no leader, Do sends the request to the next node, so the request
 // must be safe to repeat. A response with a status other than 2xx is returned as an *Error.
-func (c *Client) Do(ctx context.Context, method, path string, body, result any) (err error) {
+func (c *Client) Do(ctx context.Context, method, path string, body, result any) error {
+	return c.do(ctx, method, path, body, result, c.retry)
+}
+
+// Change is like Do for a request whose repetition could undo a newer change. It waits until a node
+// reaches the leader, and then sends the request once.
+func (c *Client) Change(ctx context.Context, method, path string, body, result any) error {
+	return c.do(ctx, method, path, body, result, c.once)
+}
+
+// once makes one attempt, at the first node that answers a harmless request.
+func (c *Client) once(ctx context.Context, attempt func(base *url.URL) error) error {
+	var reached *url.URL
+	err := c.retry(ctx, func(base *url.URL) error {
+		reached = base
+		_, err := c.attempt(ctx, base, http.MethodGet, Path("whoami"), nil)
+		return err
+	})
+	if Temporary(err) || Status(err) == http.StatusUnauthorized || err != nil && Status(err) == 0 {
+		return err
+	}
+	if err = attempt(reached); Temporary(err) {
+		return fmt.Errorf("%w (the request may have taken effect; check before repeating it)", err)
+	}
+	return err
+}
+
+func (c *Client) do(ctx context.Context, method, path string, body, result any,
+	send func(context.Context, func(base *url.URL) error) error) (err error) {
 	content, isRaw := body.([]byte)
 	if !isRaw && body != nil {
 		if content, err = json.Marshal(body); err != nil {
@@ -104,7 +132,7 @@ func (c *Client) Do(ctx context.Context, method, path string, body, result any) 
 		}
 	}
 	var data []byte
-	err = c.retry(ctx, func(base *url.URL) (err error) {
+	err = send(ctx, func(base *url.URL) (err error) {
 		data, err = c.attempt(ctx, base, method, path, content)
 		return err
 	})

@@ -63,11 +63,12 @@ func (c *Client) Export(ctx context.Context, vhost string) (file []byte, err err
 // Import sends definitions to Warren, for one vhost or, if vhost is "", for the whole cluster. An
 // invalid file yields an *Error with Problems.
 func (c *Client) Import(ctx context.Context, vhost string, file []byte, dryRun bool) (r Report, err error) {
-	query := "?report=true"
+	c = c.forDefinitions()
+	query, send := "?report=true", c.Change
 	if dryRun {
-		query = "?dry_run=true"
+		query, send = "?dry_run=true", c.Do
 	}
-	err = c.forDefinitions().Do(ctx, http.MethodPost, definitionsPath(vhost)+query, file, &r)
+	err = send(ctx, http.MethodPost, definitionsPath(vhost)+query, file, &r)
 	return r, err
 }
 

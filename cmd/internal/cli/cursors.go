@@ -49,7 +49,11 @@ func (t *streamTarget) call(ctx context.Context, method string, body, result any
 		return err
 	}
 	path := adminapi.Path(append([]string{"queues", t.Vhost, t.Stream, "cursors"}, cursor...)...)
-	if err = api.Do(ctx, method, path, body, result); adminapi.Status(err) != http.StatusNotFound {
+	send := api.Change
+	if method == http.MethodGet {
+		send = api.Do
+	}
+	if err = send(ctx, method, path, body, result); adminapi.Status(err) != http.StatusNotFound {
 		return err
 	}
 	// The response does not always say what is missing.

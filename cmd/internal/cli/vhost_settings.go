@@ -47,7 +47,7 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 		return err
 	}
 	wanted := s.merge(before)
-	if err := api.Do(ctx, http.MethodPut, path, wanted, nil); err != nil {
+	if err := api.Change(ctx, http.MethodPut, path, wanted, nil); err != nil {
 		return err
 	}
 	if err := api.Get(ctx, path, &after); err != nil {
