@@ -104,8 +104,12 @@ func splitWords(key string) []string {
 type deathOrigin struct {
 	queue, exchange string
 	key             string
-	hasKey          bool // the x-death header contains the routing key
+	hasKey          bool     // the x-death header contains the routing key
+	keys            []string // key and the first CC keys
 }
+
+// maxOriginKeys bounds the routes that are traced for one message of a redrive.
+const maxOriginKeys = 64
 
 func (f *deathOrigin) keyOr(other string) string {
 	if f.hasKey {
@@ -134,12 +138,14 @@ func firstDeath(properties []byte) (f deathOrigin, ok bool) {
 		}
 		keys, _ := death.Lookup("routing-keys")
 		array, _ := keys.Array()
+		f.keys = nil
 		for value := range array.All() {
 			key, isText := value.Text()
-			if isText && len(key) <= fsm.MaxNameBytes {
-				f.key, f.hasKey = string(key), true
+			if !isText || len(key) > fsm.MaxNameBytes || len(f.keys) == maxOriginKeys {
+				break
 			}
-			break
+			f.keys = append(f.keys, string(key))
+			f.key, f.hasKey = f.keys[0], true
 		}
 	}
 	return f, true

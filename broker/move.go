@@ -327,6 +327,7 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 			return moved, "NOT_FOUND - a message has no x-first-death-queue header, so its origin is unknown"
 		}
 		p.Exchange, p.RoutingKey, p.Properties = first.exchange, first.keyOr(k.RoutingKey), fsm.StripBCC(p.Properties)
+		p.RoutingKey = m.keyToOrigin(*p, &first)
 	}
 	if m.Target == TargetExchange || m.Target == TargetFirstExchange {
 		if err := m.session.permitRouting(p.Exchange, p.RoutingKey, p.Properties); err != nil {
@@ -334,6 +335,26 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 		}
 	}
 	return moved, ""
+}
+
+// keyToOrigin returns the routing key with which p returns to the queue that it died in. That is not
+// p's own key if p got there by a CC or BCC header that it no longer has.
+func (m *moveStep) keyToOrigin(p fsm.Publish, origin *deathOrigin) string {
+	own, keys := p.RoutingKey, origin.keys
+	if p.Exchange == "" && own != origin.queue {
+		own, keys = origin.queue, []string{own, origin.queue}
+	}
+	if len(keys) < 2 {
+		return own
+	}
+	p.Vhost = m.session.Vhost.Number
+	for _, p.RoutingKey = range keys {
+		t, _ := m.session.leadership.broker.machine.TraceUnique(&p, 0)
+		if slices.ContainsFunc(t.Queues, func(q fsm.TracedQueue) bool { return q.Name == origin.queue }) {
+			return p.RoutingKey
+		}
+	}
+	return own
 }
 
 // queueNumber returns the number of the named queue, or 0 if it does not exist or is exclusive to
