@@ -12,6 +12,9 @@ import (
 // levelPollInterval is how often the leader polls the members while the feature level can rise.
 const levelPollInterval = time.Second
 
+// FeatureLevel returns the cluster's feature level as far as this node has applied the log.
+func (b *Broker) FeatureLevel() uint16 { return b.machine.FeatureLevel() }
+
 // watchFeatureLevel raises the feature level as members allow it. It returns at this release's
 // highest level or when ctx ends.
 func (l *leadership) watchFeatureLevel(ctx context.Context) {

@@ -81,3 +81,9 @@ func (l *leadership) awaitBudgetRetry(ctx context.Context) error {
 		return ctx.Err()
 	}
 }
+
+// State returns the state machine for reading, once it reflects the session's earlier requests and
+// everything confirmed to any client. It checks no permission.
+func (s *Session) State(ctx context.Context) (*fsm.Machine, error) {
+	return s.leadership.broker.machine, s.readBarrier(ctx)
+}

@@ -28,10 +28,13 @@ type call struct {
 	err       error
 	done      chan struct{} // closed by finish
 	onSuccess func(*call)   // runs with mu held when the call succeeds
-	// deletes marks a request that deletes a queue, exchange or binding. If its context ends after
-	// it was sent, onSuccess runs anyway, so that a reconnection does not redeclare an object that
-	// may be gone.
-	deletes bool
+	guard     *native.Guard // precedes the request; nil unless set by Connection.protect
+	// forget is set for a request that deletes a queue, exchange or binding. It removes that object
+	// from the recorded topology when the call succeeds or, unless the deletion is conditional, when
+	// its outcome is unknown.
+	forget      func(*topology)
+	conditional bool
+	onlyCreates bool // the request changes nothing that exists, so it is resent even without a guard
 	// recent marks a request that older servers do not know. They reject it and disconnect.
 	recent      bool
 	disconnects int // see keepsDisconnecting
@@ -130,9 +133,7 @@ func (c *Connection) doBytes(ctx context.Context, k *call, build func(b []byte, 
 			k.response, k.onlyEpoch = nil, c.epoch
 		default:
 			delete(c.calls, k.rid)
-			if k.deletes && k.sentEpoch != 0 {
-				k.onSuccess(k)
-			}
+			c.outcomeUnknown(k)
 		}
 		err := c.lastErr
 		c.mu.Unlock()
@@ -293,7 +294,11 @@ func (c *Connection) handleReply(l *link, t native.Type, payload []byte) error {
 	if err == nil && k.onSuccess != nil {
 		k.onSuccess(k)
 	}
-	if r.Code == native.LeadershipLost {
+	if err == nil && k.forget != nil {
+		k.forget(&c.topology)
+	}
+	if r.Code == native.LeadershipLost || r.Code == native.SequenceTooOld && k.guard != nil {
+		c.outcomeUnknown(k)
 		err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
 	k.finish(l, err)

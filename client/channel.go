@@ -61,11 +61,14 @@ func (c *Connection) Channel(ctx context.Context) (*Channel, error) {
 
 func (ch *Channel) head(rid uint64) native.Head { return native.Head{RID: rid, Channel: ch.number} }
 
-func (ch *Channel) do(ctx context.Context, k *call, frame func(rid uint64) native.Frame) error {
+func (ch *Channel) isClosed() bool {
 	ch.conn.mu.Lock()
-	closed := ch.closed
-	ch.conn.mu.Unlock()
-	if closed {
+	defer ch.conn.mu.Unlock()
+	return ch.closed
+}
+
+func (ch *Channel) do(ctx context.Context, k *call, frame func(rid uint64) native.Frame) error {
+	if ch.isClosed() {
 		return ErrClosed
 	}
 	return ch.conn.do(ctx, k, frame)

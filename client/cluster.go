@@ -68,7 +68,7 @@ func StatusOf(ctx context.Context, server string, opts ...Option) (native.Cluste
 
 // PutVhost creates a virtual host. It is not an error if the virtual host already exists.
 func (c *Connection) PutVhost(ctx context.Context, name string) error {
-	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{onlyCreates: true}, func(rid uint64) native.Frame {
 		return &native.VhostPut{Head: native.Head{RID: rid, Channel: controlChannel}, Name: name}
 	})
 }
@@ -76,7 +76,7 @@ func (c *Connection) PutVhost(ctx context.Context, name string) error {
 // DeleteVhost deletes a virtual host with all its exchanges, queues and messages. The broker closes
 // the connections that use it.
 func (c *Connection) DeleteVhost(ctx context.Context, name string) error {
-	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{}, func(rid uint64) native.Frame {
 		return &native.VhostDelete{Head: native.Head{RID: rid, Channel: controlChannel}, Name: name}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/native"
@@ -31,11 +32,13 @@ const (
 //
 // A Connection is safe for concurrent use.
 type Connection struct {
-	o        options
-	producer []byte
-	ctx      context.Context // cancelled by Close
-	cancel   context.CancelCauseFunc
-	wg       sync.WaitGroup // counts the goroutines of Connection.run, Consumer.release and Consumer.resumed
+	o         options
+	producer  []byte
+	requester []byte          // the client ID in guards
+	guarded   atomic.Uint64   // counts the guarded requests
+	ctx       context.Context // cancelled by Close
+	cancel    context.CancelCauseFunc
+	wg        sync.WaitGroup // counts the goroutines of Connection.run, Consumer.release and Consumer.resumed
 
 	mu            sync.Mutex // guards the fields below
 	closing       bool       // once set, new publishes are rejected
@@ -45,6 +48,7 @@ type Connection struct {
 	link          *link      // the current network connection, ready or not; nil while reconnecting
 	ready         *link      // equals link once channels and consumers are restored on it; otherwise nil
 	epoch         uint64
+	guards        bool   // the cluster has reached native.GuardLevel
 	lastRID       uint64 // last request ID given to a call; these are even, and those of publishes odd
 	calls         map[uint64]*call
 	settling      map[uint64]*settlement
@@ -82,7 +86,8 @@ func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, e
 	for _, opt := range opts {
 		opt(&c.o)
 	}
-	c.login = c.o.login
+	c.login, c.requester = c.o.login, make([]byte, 16)
+	rand.Read(c.requester)
 	if c.o.deduplicate {
 		c.producer = make([]byte, 16)
 		rand.Read(c.producer)
@@ -172,6 +177,7 @@ func (c *Connection) serve(l *link) {
 	c.epoch++
 	l.epoch = c.epoch
 	c.link = l
+	c.guards = c.guards || l.hello.FeatureLevel >= native.GuardLevel
 	c.blocked = l.blocked
 	c.mu.Unlock()
 	l.wg.Add(2)
@@ -247,7 +253,8 @@ func (c *Connection) linkLost(l *link) {
 			k.finish(nil, ErrStaleDelivery)
 		case k.restoring || k.noRetry && k.sentEpoch != 0:
 			delete(c.calls, rid)
-			k.finish(nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, l.cause))
+			c.outcomeUnknown(k)
+			k.finish(nil, k.interrupted(l))
 		case k.keepsDisconnecting(l):
 			delete(c.calls, rid)
 			k.finish(nil, errDisconnects)

@@ -90,7 +90,7 @@ func decodeMessage(properties, body []byte) (Message, error) {
 	return Message{ContentType: p.ContentType, ContentEncoding: p.ContentEncoding, Headers: p.Headers, Priority: p.Priority,
 		CorrelationID: p.CorrelationID, ReplyTo: p.ReplyTo, Expiration: p.Expiration, MessageID: p.MessageID,
 		Timestamp: p.Timestamp, Type: p.Type, UserID: p.UserID, AppID: p.AppID, Body: body,
-		Transient: p.DeliveryMode == native.Transient}, nil
+		Transient: p.DeliveryMode != native.Persistent}, nil
 }
 
 // A Consumer is a subscription to a queue, created by [Channel.Consume]. It continues across

@@ -26,8 +26,10 @@
 //     earlier delivery fails with [ErrStaleDelivery].
 //   - The consumer of a stream continues at its cursor or, if it has none, behind the last message
 //     that the application has received. See [StreamOptions].
-//   - Other pending requests are resent, except for those that are unsafe to repeat, such as
-//     [Tx.Commit]. These fail with [ErrOutcomeUnknown].
+//   - A resent purge, move, deletion or change of a setting takes effect once, and leaves newer
+//     messages, objects and values alone. If that is not possible, as below feature level 8, it
+//     fails with [ErrOutcomeUnknown]. So does [Tx.Commit], which is never resent.
+//   - Other pending requests are resent.
 //
 // A connection ends for good if its user loses access; see [Connection.Err]. For TLS and logins,
 // see [WithTLS], [WithCredentials], [WithExternalAuth] and [WithToken].

@@ -95,7 +95,7 @@ func (e *Error) Unwrap() error {
 		return ErrNotLeader
 	case native.NoLeader:
 		return ErrNoLeader
-	case native.LeadershipLost:
+	case native.LeadershipLost, native.TargetChanged:
 		return ErrOutcomeUnknown
 	case native.Overloaded:
 		return ErrOverloaded

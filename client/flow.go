@@ -66,7 +66,7 @@ func (c *Connection) send(l *link, k *call) {
 	case waits:
 		return
 	default:
-		l.out = append(l.out, k.frame...)
+		l.out = append(k.appendGuard(l.out), k.frame...)
 	}
 	k.sentEpoch = l.epoch
 }

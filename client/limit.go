@@ -17,7 +17,7 @@ type Limit struct {
 // PutLimit sets or replaces a limit. Connections, queues and messages that already exceed it are
 // kept. A negative value removes the limit.
 func (c *Connection) PutLimit(ctx context.Context, l Limit) error {
-	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{}, func(rid uint64) native.Frame {
 		return &native.LimitPut{Head: native.Head{RID: rid, Channel: controlChannel}, User: l.User, Name: l.Name, Value: l.Value}
 	})
 }

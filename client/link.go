@@ -20,7 +20,7 @@ type link struct {
 	frames   *native.Reader
 	addr     string
 	epoch    uint64 // ordinal number of this network connection within its Connection, from 1
-	hello    native.HelloOK
+	hello    native.LevelHelloOK
 	blocked  string // why the broker blocks publishes, if it said so during the handshake
 	began    time.Time
 	lastSent atomic.Int64 // time of the last write, in nanoseconds since the network connection was opened

@@ -24,6 +24,14 @@ func upgradeError(request string) error {
 		Message: fmt.Sprintf("NOT_IMPLEMENTED - the server is too old for %q; upgrade the server", request)}
 }
 
+// interrupted returns the result of a call that is not resent after the end of l.
+func (k *call) interrupted(l *link) error {
+	if k.recent {
+		return fmt.Errorf("%w: %w; if it is too old for this request, upgrade the server", ErrOutcomeUnknown, l.cause)
+	}
+	return fmt.Errorf("%w: %w", ErrOutcomeUnknown, l.cause)
+}
+
 // keepsDisconnecting counts the end of l against the call, and reports whether the call has reached
 // maxDisconnects. A change of leader does not count. The caller holds the connection's mu.
 func (k *call) keepsDisconnecting(l *link) bool {

@@ -73,6 +73,7 @@ func newPeeked(r *native.PeekRow) (*Peeked, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.Transient = m.Transient && !r.Cut
 	p := &Peeked{Message: m, Sequence: r.Sequence, ID: r.ID, State: states[r.State], Reason: r.Reason, Deliveries: r.Deliveries,
 		Redelivered: r.Redeliver, Deaths: r.Deaths, Level: r.Priority, Exchange: r.Exchange, RoutingKey: r.RoutingKey, BodyBytes: r.BodyBytes, Cut: r.Cut}
 	if r.Expires != 0 {
@@ -161,21 +162,30 @@ type Tally struct {
 // A message leaves its queue and enters the destination in one log entry, so an interrupted move
 // neither loses nor duplicates messages. Move continues across a change of leader, although the
 // totals then omit the interrupted batch. If [Move.Limit] is set, it returns [ErrOutcomeUnknown]
-// instead, because repeating the batch could exceed the limit.
+// instead, because repeating the batch could exceed the limit. Move never affects a message that
+// arrives after it has started.
 func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Tally, error) {
 	var sum Tally
-	from, upto := uint64(0), uint64(0)
+	f := native.Move{Head: controlHead(0), Queue: m.Queue, Target: m.Target, To: m.To, RoutingKey: m.Key,
+		Restore: m.Restore, Filter: m.Filter, DryRun: m.DryRun}
+	seen, err := c.observe(ctx, &f)
+	if err != nil {
+		return sum, err
+	}
 	for {
-		limit := m.Limit
-		if limit > 0 {
-			limit -= sum.Moved
+		if m.Limit > 0 {
+			f.Limit = m.Limit - sum.Moved
 		}
 		var ok native.MoveOK
-		once := m.Limit > 0 && !m.DryRun
-		if err := c.do(ctx, &call{response: &ok, noRetry: once}, func(rid uint64) native.Frame {
-			return &native.Move{Head: native.Head{RID: rid, Channel: controlChannel}, Queue: m.Queue, Target: m.Target, To: m.To, RoutingKey: m.Key,
-				Restore: m.Restore, Filter: m.Filter, From: from, Upto: upto, Limit: limit, DryRun: m.DryRun}
-		}); err != nil {
+		k := &call{response: &ok}
+		if !m.DryRun {
+			k.noRetry = m.Limit > 0
+			c.protect(k, seen)
+		}
+		if k.guard != nil {
+			k.guard.Repeat = true // every batch is limited to the observed queue and messages
+		}
+		if err := c.do(ctx, k, func(rid uint64) native.Frame { f.RID = rid; return &f }); err != nil {
 			return sum, err
 		}
 		sum.Matched += ok.Matched
@@ -184,11 +194,11 @@ func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Ta
 		if sum.Kept += ok.Kept; sum.Reason == "" {
 			sum.Reason = ok.Reason
 		}
-		from, upto = ok.Next, ok.Upto
+		f.From, f.Upto = ok.Next, ok.Upto
 		if progress != nil {
 			progress(sum)
 		}
-		if from == 0 || m.Limit > 0 && sum.Moved >= m.Limit {
+		if f.From == 0 || m.Limit > 0 && sum.Moved >= m.Limit {
 			return sum, nil
 		}
 	}

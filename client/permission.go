@@ -20,7 +20,7 @@ type Permission struct {
 // PutPermission sets or replaces a user's permissions on a virtual host, also for open connections.
 // It returns [ErrNotFound] if the user or the virtual host does not exist.
 func (c *Connection) PutPermission(ctx context.Context, p Permission) error {
-	return c.do(ctx, &call{recent: true}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{recent: true}, func(rid uint64) native.Frame {
 		return &native.PermissionPut{Head: controlHead(rid), Vhost: cmp.Or(p.Vhost, c.o.vhost), User: p.User,
 			Configure: p.Configure, Write: p.Write, Read: p.Read}
 	})
@@ -30,7 +30,7 @@ func (c *Connection) PutPermission(ctx context.Context, p Permission) error {
 // empty, and ends the user's connections to it. It returns [ErrNotFound] if the user has no
 // permissions there.
 func (c *Connection) DeletePermission(ctx context.Context, vhost, user string) error {
-	return c.do(ctx, &call{recent: true}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{recent: true}, func(rid uint64) native.Frame {
 		return &native.PermissionDelete{Head: controlHead(rid), Vhost: cmp.Or(vhost, c.o.vhost), User: user}
 	})
 }
@@ -53,7 +53,7 @@ type TopicPermission struct {
 // PutTopicPermission sets or replaces a topic permission, also for open connections. It returns
 // [ErrNotFound] if the user or the virtual host does not exist.
 func (c *Connection) PutTopicPermission(ctx context.Context, p TopicPermission) error {
-	return c.do(ctx, &call{recent: true}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{recent: true}, func(rid uint64) native.Frame {
 		return &native.TopicPermissionPut{Head: controlHead(rid), Vhost: cmp.Or(p.Vhost, c.o.vhost), User: p.User,
 			Exchange: p.Exchange, Write: p.Write, Read: p.Read}
 	})
@@ -63,7 +63,7 @@ func (c *Connection) PutTopicPermission(ctx context.Context, p TopicPermission) 
 // exchange is empty. An empty vhost means the connection's. It returns [ErrNotFound] if there is no
 // such permission.
 func (c *Connection) DeleteTopicPermission(ctx context.Context, vhost, user, exchange string) error {
-	return c.do(ctx, &call{recent: true}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{recent: true}, func(rid uint64) native.Frame {
 		return &native.TopicPermissionDelete{Head: controlHead(rid), Vhost: cmp.Or(vhost, c.o.vhost), User: user,
 			Exchange: exchange}
 	})

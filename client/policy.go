@@ -26,7 +26,7 @@ func (c *Connection) PutPolicy(ctx context.Context, p Policy) error {
 	if p.ApplyTo == "" {
 		p.ApplyTo = "all"
 	}
-	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{}, func(rid uint64) native.Frame {
 		return &native.PolicyPut{Head: native.Head{RID: rid, Channel: controlChannel}, Operator: p.Operator, Name: p.Name, Pattern: p.Pattern,
 			ApplyTo: p.ApplyTo, Priority: p.Priority, Definition: definition}
 	})
@@ -35,7 +35,7 @@ func (c *Connection) PutPolicy(ctx context.Context, p Policy) error {
 // DeletePolicy deletes the named policy or, if operator is true, the named operator policy. It
 // returns [ErrNotFound] if the policy does not exist.
 func (c *Connection) DeletePolicy(ctx context.Context, operator bool, name string) error {
-	return c.do(ctx, &call{}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{}, func(rid uint64) native.Frame {
 		return &native.PolicyDelete{Head: native.Head{RID: rid, Channel: controlChannel}, Operator: operator, Name: name}
 	})
 }

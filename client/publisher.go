@@ -28,7 +28,8 @@ type Message struct {
 	// Mandatory makes a publish fail with [ErrReturned] if the message is not routed to any queue.
 	Mandatory bool
 	// Transient allows the broker to drop the message after the whole cluster has been down. By
-	// default messages are persistent.
+	// default messages are persistent. A received message is transient unless its publisher set
+	// delivery mode 2, although quorum queues and streams keep it anyway.
 	Transient bool
 }
 

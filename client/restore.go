@@ -37,15 +37,16 @@ func (c *Connection) restore(l *link) <-chan error {
 			qos(ch, ch.channelPrefetch, true)
 		}
 	}
-	for _, f := range c.topology.exchanges {
+	recorded := c.topologyToRestore()
+	for _, f := range recorded.exchanges {
 		f.Channel = controlChannel
 		send("exchange "+f.Name, &f, &f.Head, nil)
 	}
-	for _, f := range c.topology.queues {
+	for _, f := range recorded.queues {
 		f.Channel = controlChannel
 		send("queue "+f.Name, &f, &f.Head, nil)
 	}
-	for _, b := range c.topology.bindings {
+	for _, b := range recorded.bindings {
 		f := &native.Bind{Head: native.Head{Channel: controlChannel}, Binding: b}
 		send("binding of "+b.Destination+" to "+b.Exchange, f, &f.Head, nil)
 	}

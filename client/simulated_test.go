@@ -24,12 +24,18 @@ type simulated struct {
 }
 
 func simulate(t *testing.T, test func(s *simulated), opts ...client.Option) {
+	simulateWith(t, func(*server.Config) {}, 2*time.Minute, test, opts...)
+}
+
+func simulateWith(t *testing.T, configure func(*server.Config), limit time.Duration, test func(s *simulated),
+	opts ...client.Option) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
 		s := &simulated{fixture: fixture{T: t, ctx: ctx}, cluster: simulation.NewCluster(1, slog.New(slog.DiscardHandler))}
 		s.cluster.Configure = func(c *server.Config) {
 			c.Broker.Watermarks.MemoryUsed, c.Broker.Watermarks.MaxMemory = s.memoryUsed.Load, maxMemory
+			configure(c)
 		}
 		defer func() {
 			s.stopNodes()
@@ -47,6 +53,12 @@ func simulate(t *testing.T, test func(s *simulated), opts ...client.Option) {
 		test(s)
 		s.check(ctx.Err())
 	})
+}
+
+// advance lets a second of virtual time pass.
+func (s *simulated) advance() {
+	time.Sleep(time.Second)
+	s.check(s.ctx.Err())
 }
 
 func (s *simulated) startNodes() {

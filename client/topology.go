@@ -170,9 +170,9 @@ func (ch *Channel) DeclareQueue(ctx context.Context, q Queue) (QueueState, error
 // DeleteExchange deletes an exchange and its bindings. If ifUnused is true and the exchange is the
 // source of any binding, it returns [ErrPreconditionFailed] instead.
 func (ch *Channel) DeleteExchange(ctx context.Context, name string, ifUnused bool) error {
-	return ch.do(ctx, &call{deletes: !ifUnused, onSuccess: func(*call) {
-		delete(ch.conn.topology.exchanges, name)
-		ch.conn.topology.forget(native.ToExchange, name)
+	return ch.change(ctx, &call{conditional: ifUnused, forget: func(t *topology) {
+		delete(t.exchanges, name)
+		t.forget(native.ToExchange, name)
 	}}, func(rid uint64) native.Frame {
 		return &native.ExchangeDelete{Head: ch.head(rid), Name: name, IfUnused: ifUnused}
 	})
@@ -180,12 +180,11 @@ func (ch *Channel) DeleteExchange(ctx context.Context, name string, ifUnused boo
 
 // DeleteQueue deletes a queue and returns the number of ready messages that it held. It returns
 // [ErrPreconditionFailed] instead if ifUnused is true and the queue has consumers, or if ifEmpty is
-// true and it has ready messages. The count is 0 if the request took effect and was then resent
-// after a reconnection.
+// true and it has ready messages.
 func (ch *Channel) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (uint64, error) {
 	var ok native.QueueDeleteOK
-	err := ch.do(ctx, &call{response: &ok, deletes: !ifUnused && !ifEmpty, onSuccess: func(*call) {
-		ch.conn.topology.forgetQueue(name)
+	err := ch.change(ctx, &call{response: &ok, conditional: ifUnused || ifEmpty, forget: func(t *topology) {
+		t.forgetQueue(name)
 	}}, func(rid uint64) native.Frame {
 		return &native.QueueDelete{Head: ch.head(rid), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
 	})
@@ -195,11 +194,9 @@ func (ch *Channel) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmp
 // Purge deletes the ready messages of a queue and returns their number. Unacknowledged messages are
 // kept. It returns [ErrNotFound] if the queue does not exist, and [ErrNotImplemented] if it is a
 // stream.
-//
-// A purge that is resent after a reconnection also deletes messages that arrived in between.
 func (ch *Channel) Purge(ctx context.Context, queue string) (uint64, error) {
 	var ok native.PurgeOK
-	err := ch.do(ctx, &call{response: &ok}, func(rid uint64) native.Frame {
+	err := ch.change(ctx, &call{response: &ok}, func(rid uint64) native.Frame {
 		return &native.Purge{Head: ch.head(rid), Name: queue}
 	})
 	return ok.Messages, err
@@ -244,6 +241,6 @@ func (ch *Channel) unbind(ctx context.Context, kind uint8, source, destination, 
 		return err
 	}
 	b := native.Binding{DestinationKind: kind, Destination: destination, Exchange: source, BindingKey: key, Arguments: args}
-	return ch.do(ctx, &call{deletes: true, onSuccess: func(*call) { ch.conn.topology.forgetBinding(bindingName(&b)) }},
+	return ch.change(ctx, &call{forget: func(t *topology) { t.forgetBinding(bindingName(&b)) }},
 		func(rid uint64) native.Frame { return &native.Unbind{Head: ch.head(rid), Binding: b} })
 }

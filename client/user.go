@@ -27,17 +27,16 @@ func (c *Connection) PutUser(ctx context.Context, u User) error {
 	if len(u.Tags) > native.MaxTags {
 		return fmt.Errorf("%w: %d tags exceed the limit of %d", ErrContentTooLarge, len(u.Tags), native.MaxTags)
 	}
-	return c.do(ctx, &call{recent: true}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{recent: true}, func(rid uint64) native.Frame {
 		return &native.UserPut{Head: controlHead(rid), Name: u.Name, Tags: u.Tags, KeepTags: u.KeepTags,
 			KeepPassword: u.KeepPassword, Password: u.Password, Algorithm: u.HashAlgorithm, Hash: u.PasswordHash}
 	})
 }
 
 // DeleteUser deletes a user with its permissions and limits, and ends its connections. It returns
-// [ErrNotFound] if the user does not exist, which includes a request that took effect and was then
-// resent after a reconnection.
+// [ErrNotFound] if the user does not exist.
 func (c *Connection) DeleteUser(ctx context.Context, name string) error {
-	return c.do(ctx, &call{recent: true}, func(rid uint64) native.Frame {
+	return c.change(ctx, &call{recent: true}, func(rid uint64) native.Frame {
 		return &native.UserDelete{Head: controlHead(rid), Name: name}
 	})
 }

@@ -48,7 +48,8 @@ type connection struct {
 	channels      map[uint32]*channel // open channels
 	closing       map[uint32]*channel // channels whose close request may not have been answered yet
 	batch         publishBatch
-	reportedBytes int // bytes of an incomplete frame, as last reported to the session
+	guard         *native.Guard // the previous frame, if it was a guard
+	reportedBytes int           // bytes of an incomplete frame, as last reported to the session
 
 	mu      sync.Mutex
 	current *broker.Session // the same value as the session field, for goroutines other than the reader; guarded by mu
@@ -144,8 +145,9 @@ func (n *connection) handshake() bool {
 	self, cluster := n.server.broker.Self()
 	where := n.server.broker.Where()
 	n.members = addresses(where)
-	n.send(&native.HelloOK{Reply: native.Reply{Head: h.Head, Of: native.TypeHello}, NodeID: self.NodeID, ClusterID: cluster,
-		Leader: where.Leader.Native, Members: n.members, FrameMax: frameMax, Heartbeat: heartbeat})
+	n.send(&native.LevelHelloOK{FeatureLevel: n.server.broker.FeatureLevel(), HelloOK: native.HelloOK{
+		Reply: native.Reply{Head: h.Head, Of: native.TypeHello}, NodeID: self.NodeID, ClusterID: cluster,
+		Leader: where.Leader.Native, Members: n.members, FrameMax: frameMax, Heartbeat: heartbeat}})
 	// Report an alarm before the client can open a channel and resend unconfirmed publishes.
 	n.sendFlow()
 	interval := time.Duration(heartbeat) * time.Second

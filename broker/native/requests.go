@@ -4,12 +4,15 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/guard"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
 // serve handles one frame. It returns false if the connection must close.
 func (n *connection) serve(t native.Type, payload []byte) bool {
+	g := n.guard
+	n.guard = nil
 	if t == native.TypePublish { // fast path for the most frequent frame
 		var p native.Publish
 		if err := native.DecodePublish(payload, &p); err != nil {
@@ -37,6 +40,10 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	if err != nil {
 		return n.refuse(t, payload, native.SyntaxError, "SYNTAX_ERROR - "+err.Error())
 	}
+	if next, ok := f.(*native.Guard); ok {
+		n.guard = next
+		return true
+	}
 	if t == native.TypeChannelOpen {
 		n.openChannel(head, len(payload))
 		return true
@@ -45,7 +52,7 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	if c == nil {
 		return n.serveWithoutChannel(t, head)
 	}
-	if err := firstError(check(f), checkAccessRequest(f)); err != nil {
+	if err := firstError(check(f), checkAccessRequest(f), n.checkGuard(g, t, head)); err != nil {
 		c.runOrEnqueue(len(payload), func() {
 			if tx, ok := f.(*native.Tx); ok {
 				n.abandonUploads(tx)
@@ -78,7 +85,7 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 		delete(n.channels, head.Channel)
 		n.trackClosing(c)
 	}
-	c.requests.Do(len(payload), func() { n.respond(c, t, head, f) })
+	c.requests.Do(len(payload), func() { n.respond(c, head, f, g) })
 	return true
 }
 
@@ -160,6 +167,10 @@ func newRequest(t native.Type) native.Frame {
 		return &native.PolicyDelete{}
 	case native.TypeLimitPut:
 		return &native.LimitPut{}
+	case native.TypeObserve:
+		return &native.Observe{}
+	case native.TypeGuard:
+		return &native.Guard{}
 	}
 	return newAccessRequest(t)
 }
@@ -282,9 +293,28 @@ func ranges(list []native.Range) []broker.Range {
 	return out
 }
 
-// respond executes a request from the channel's request queue and sends the response.
-func (n *connection) respond(c *channel, t native.Type, head native.Head, f native.Frame) {
-	response, err := n.execute(n.context, c, head, f)
+// respond executes a request from the channel's request queue and sends the response. g is the
+// request's guard, or nil.
+func (n *connection) respond(c *channel, head native.Head, f native.Frame, g *native.Guard) {
+	execute := func(ctx context.Context) (native.Frame, error) { return n.execute(ctx, c, head, f) }
+	respond := func() {
+		var response native.Frame
+		var err error
+		if g == nil {
+			response, err = execute(n.context)
+		} else {
+			response, err = guard.Execute(n.context, n.session, g, f, execute)
+		}
+		n.sendResult(f.FrameType(), head, response, err)
+	}
+	if isAccessRequest(f) { // it may revoke the session's own access, which then ends after the response
+		n.session.Answering(respond)
+		return
+	}
+	respond()
+}
+
+func (n *connection) sendResult(t native.Type, head native.Head, response native.Frame, err error) {
 	switch {
 	case err != nil:
 		n.fail(t, head, err)
@@ -374,7 +404,8 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 		return n.peek(ctx, f, reply)
 	case *native.Move:
 		return n.move(ctx, f, reply)
+	case *native.Observe:
+		return n.observe(ctx, f, reply)
 	}
-	n.respondToAccessRequest(ctx, head, f)
-	return alreadySent, nil
+	return nil, executeAccessRequest(ctx, s, f)
 }

@@ -74,14 +74,4 @@ func executeAccessRequest(ctx context.Context, s *broker.Session, f native.Frame
 	return err
 }
 
-// respondToAccessRequest executes a request of newAccessRequest and sends the response. The request
-// may revoke the session's own access, in which case the session ends after the response.
-func (n *connection) respondToAccessRequest(ctx context.Context, head native.Head, f native.Frame) {
-	n.session.Answering(func() {
-		if err := executeAccessRequest(ctx, n.session, f); err != nil {
-			n.fail(f.FrameType(), head, err)
-			return
-		}
-		n.ok(f.FrameType(), head)
-	})
-}
+func isAccessRequest(f native.Frame) bool { return newAccessRequest(f.FrameType()) != nil }

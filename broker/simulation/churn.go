@@ -2,9 +2,11 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
@@ -52,18 +54,20 @@ func (w *Workload) checkEmptying(a *agent, queue string) error {
 	if err := declare(); err != nil {
 		return fmt.Errorf("declare: %w", err)
 	}
-	for range 1 + a.rand.IntN(5) {
+	published := uint64(1 + a.rand.IntN(5))
+	for range published {
 		c, err := a.ch.Publish(ctx, "", queue, client.Message{Body: history.Body(a.rand, queue)})
 		if err != nil || c.Routed != 1 {
 			return fmt.Errorf("publish: routed to %d queues, %w", c.Routed, err)
 		}
 	}
+	deleteQueue := func() (uint64, error) { return a.ch.DeleteQueue(ctx, queue, false, false) }
 	if a.rand.IntN(2) == 0 {
-		if _, err := a.ch.Purge(ctx, queue); err != nil {
+		if err := removes(published, func() (uint64, error) { return a.ch.Purge(ctx, queue) }); err != nil {
 			return fmt.Errorf("purge: %w", err)
 		}
 	} else {
-		if _, err := a.ch.DeleteQueue(ctx, queue, false, false); err != nil {
+		if err := removes(published, deleteQueue); err != nil {
 			return fmt.Errorf("delete: %w", err)
 		}
 		if err := declare(); err != nil {
@@ -73,10 +77,28 @@ func (w *Workload) checkEmptying(a *agent, queue string) error {
 	if d, err := a.ch.Get(ctx, queue, false); err != nil || d != nil {
 		return fmt.Errorf("get from an emptied queue: %v, %w", d, err)
 	}
-	if _, err := a.ch.DeleteQueue(ctx, queue, false, false); err != nil {
+	if err := removes(0, deleteQueue); err != nil {
 		return fmt.Errorf("delete: %w", err)
 	}
 	return nil
+}
+
+// removes runs a request that must report a number of messages, even if the client has resent it.
+func removes(want uint64, request func() (uint64, error)) error {
+	got, err := request()
+	if err == nil && got != want {
+		return fmt.Errorf("removed %d messages, want %d", got, want)
+	}
+	for wasNotResent(err) {
+		_, err = request()
+	}
+	return err
+}
+
+// wasNotResent reports whether the client gave up a request because the feature level had no guards.
+// No simulated client changes another's objects, so a changed target is a violation.
+func wasNotResent(err error) bool {
+	return errors.Is(err, client.ErrOutcomeUnknown) && !strings.Contains(err.Error(), "TARGET_CHANGED")
 }
 
 // abandonQueues creates an exclusive queue and an auto-delete queue with a consumer. The broker
@@ -93,7 +115,7 @@ func (w *Workload) abandonQueues(a *agent) (left int) {
 	}
 	consumer, err := a.ch.Consume(ctx, auto, client.ConsumeOptions{})
 	if err != nil { // an auto-delete queue that never had a consumer is not deleted
-		_, _ = a.ch.DeleteQueue(ctx, auto, false, false)
+		_ = removes(0, func() (uint64, error) { return a.ch.DeleteQueue(ctx, auto, false, false) })
 		return left
 	}
 	_, _ = a.ch.Publish(ctx, "", auto, client.Message{Body: history.Body(a.rand, auto)})

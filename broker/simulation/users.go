@@ -79,41 +79,62 @@ func (a *administrator) change(name, value string) (err error) {
 	ctx, exchange := a.workload.waiting, fmt.Sprint("e", a.rand.IntN(2))
 	u, exists := a.confirmed[name]
 	u.topics = maps.Clone(u.topics)
+	var request func() error
 	switch kind := a.rand.IntN(9); {
 	case !exists:
+		exists = true
 		u = account{tag: value, hash: importedHash(value), topics: map[string]string{}}
-		err = a.conn.PutUser(ctx, client.User{Name: name, Tags: []string{u.tag}, PasswordHash: u.hash})
-	case kind == 0:
-		if err = deletion(a.conn.DeleteUser(ctx, name)); err == nil {
-			delete(a.confirmed, name)
+		request = func() error {
+			return a.conn.PutUser(ctx, client.User{Name: name, Tags: []string{u.tag}, PasswordHash: u.hash})
 		}
-		return err
+	case kind == 0:
+		exists = false
+		request = func() error {
+			return deletion(a.conn.DeleteUser(ctx, name))
+		}
 	case kind == 1:
 		u.tag = value
-		err = a.conn.PutUser(ctx, client.User{Name: name, Tags: []string{u.tag}, KeepPassword: true})
+		request = func() error {
+			return a.conn.PutUser(ctx, client.User{Name: name, Tags: []string{u.tag}, KeepPassword: true})
+		}
 	case kind == 2:
 		u.hash = importedHash(value)
-		err = a.conn.PutUser(ctx, client.User{Name: name, KeepTags: true, PasswordHash: u.hash})
+		request = func() error {
+			return a.conn.PutUser(ctx, client.User{Name: name, KeepTags: true, PasswordHash: u.hash})
+		}
 	case kind == 3:
 		u.permission = ""
-		err = deletion(a.conn.DeletePermission(ctx, "", name))
+		request = func() error {
+			return deletion(a.conn.DeletePermission(ctx, "", name))
+		}
 	case kind == 4:
 		delete(u.topics, exchange)
-		err = deletion(a.conn.DeleteTopicPermission(ctx, "", name, exchange))
+		request = func() error {
+			return deletion(a.conn.DeleteTopicPermission(ctx, "", name, exchange))
+		}
 	case kind <= 6:
 		u.topics[exchange] = value
-		err = a.conn.PutTopicPermission(ctx, client.TopicPermission{User: name, Exchange: exchange, Read: value})
+		request = func() error {
+			return a.conn.PutTopicPermission(ctx, client.TopicPermission{User: name, Exchange: exchange, Read: value})
+		}
 	default:
 		u.permission = "^(?!" + value + ")"
-		err = a.conn.PutPermission(ctx, client.Permission{User: name, Read: u.permission})
+		request = func() error {
+			return a.conn.PutPermission(ctx, client.Permission{User: name, Read: u.permission})
+		}
 	}
-	if err == nil {
+	for err = request(); wasNotResent(err); {
+		err = request()
+	}
+	if err == nil && exists {
 		a.confirmed[name] = u
+	} else if err == nil {
+		delete(a.confirmed, name)
 	}
 	return err
 }
 
-// deletion ignores ErrNotFound, which a deletion also gets if it took effect and was then resent.
+// deletion ignores ErrNotFound, which a deletion also gets if it took effect and was then repeated.
 func deletion(err error) error {
 	if errors.Is(err, client.ErrNotFound) {
 		return nil

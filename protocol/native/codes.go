@@ -44,4 +44,7 @@ const (
 	// QueueFull means that a full queue rejected the publish; other queues may have accepted it. It
 	// is also returned when the vhost is at its size limit, in which case no queue has the message.
 	QueueFull Code = 612
+	// TargetChanged means that a repeated request had no effect, because its target has changed since
+	// it was observed. An earlier attempt may still take effect.
+	TargetChanged Code = 613
 )

@@ -46,6 +46,11 @@ func (*HelloOK) FrameType() Type { return TypeHello.Response() }
 
 func (h *HelloOK) fields(c *codec) {
 	c.begin(10)
+	h.hello(c)
+	c.end()
+}
+
+func (h *HelloOK) hello(c *codec) {
 	h.reply(c)
 	c.string(&h.NodeID)
 	c.string(&h.ClusterID)
@@ -53,7 +58,6 @@ func (h *HelloOK) fields(c *codec) {
 	c.strings(&h.Members, MaxMembers)
 	c.uint32(&h.FrameMax)
 	c.uint32(&h.Heartbeat)
-	c.end()
 }
 
 // Redirect tells the client where the leader is. A follower pushes it after HelloOK and whenever

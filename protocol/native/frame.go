@@ -54,6 +54,9 @@ const (
 	TypeTopicPermissionDelete Type = 0x27
 	TypeUpdateSecret          Type = 0x28
 
+	TypeObserve Type = 0x29
+	TypeGuard   Type = 0x2a // precedes a request; has no response
+
 	// ResponseBit is added to a request's type to form the type of its response.
 	ResponseBit Type = 0x8000_0000
 )
@@ -81,7 +84,7 @@ var typeNames = [...]string{
 	TypeLimitPut: "limit put", TypeUserPut: "user put", TypeUserDelete: "user delete",
 	TypePermissionPut: "permission put", TypePermissionDelete: "permission delete",
 	TypeTopicPermissionPut: "topic permission put", TypeTopicPermissionDelete: "topic permission delete",
-	TypeUpdateSecret: "update secret",
+	TypeUpdateSecret: "update secret", TypeObserve: "observe", TypeGuard: "guard",
 }
 
 // String returns the name that docs/native-protocol.md uses for the type.

@@ -67,6 +67,10 @@ var golden = []struct {
 	{&TopicPermissionPut{head, "/", "u", "x", "w", "r"}, "97 07 01 a12f a175 a178 a177 a172"},
 	{&TopicPermissionDelete{head, "/", "u", "x"}, "95 07 01 a12f a175 a178"},
 	{&UpdateSecret{head, "s"}, "93 07 01 a173"},
+	{&Observe{head, TypePurge, []byte{1}}, "94 07 01 14 c40101"},
+	{&ObserveOK{Reply{Head: head}, Observation{2, 3}}, "96 07 01 00 a0 02 03"},
+	{&Guard{head, []byte{1}, 4, true, Observation{2, 3}}, "97 07 01 c40101 04 c3 02 03"},
+	{&LevelHelloOK{HelloOK{Reply: Reply{Head: head}}, 8}, "9b 07 01 00 a0 a0 a0 a0 90 00 00 08"},
 	{&Move{head, "q", MoveToExchange, "x", "k", true, Filter{Key: "a"}, 3, 4, 5, true}, "9d 07 01 a171 01 a178 a16b c3 a161 90 03 04 05 c3"},
 
 	{&Reply{Head: head, Code: 404, Message: "NF", Of: TypeBind}, "94 07 01 cd0194 a24e46"},

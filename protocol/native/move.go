@@ -11,7 +11,7 @@ const (
 
 // Move moves one bounded batch of messages out of a queue. To move the rest, the client repeats the
 // request with From set to MoveOK.Next and Upto set to MoveOK.Upto, until MoveOK.Next is 0.
-// Retrying a request is safe.
+// Retrying a request is safe if a Guard precedes it.
 type Move struct {
 	Head
 	Queue      string

@@ -96,6 +96,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 	}
 	if wait {
 		q.numberFrom(ctx, subs)
+		rewriteFrom(ctx, subs)
 	}
 	p.mu.Lock()
 	for wait && !p.closed && !q.sealed && !q.hasCapacity() {

@@ -75,6 +75,7 @@ func TestEveryAMQPMethodHasAnEntry(t *testing.T) {
 func TestEveryNativeFrameTypeHasAnEntry(t *testing.T) {
 	covered := []native.Type{
 		native.TypeHello, native.TypeChannelOpen, native.TypeChannelClose, // sent around the requests
+		native.TypeObserve, native.TypeGuard, // they only precede other requests; see client/repeat_test.go
 	}
 	covered = append(covered, brokerFrames...)
 	for _, r := range requests() {

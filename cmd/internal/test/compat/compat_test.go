@@ -91,6 +91,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkNewUser)
 	n.inEachImported(t, level, func(s *session) { checkImported(n.Machine(), s) })
 	n.inEachWithStreams(t, level, func(s *session) { checkStreams(n.Machine(), s) })
+	if level >= levelStreamPolicies {
+		n.inEachVhost(t, checkStreamPolicy)
+	}
 	n.stop()
 
 	n = openAt(61 * time.Minute)

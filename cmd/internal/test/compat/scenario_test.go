@@ -47,6 +47,7 @@ var scenario = []struct {
 	{"adoption of the default user", writeAdoption},
 	{"imported definitions", writeImported},
 	{"streams", writeStreams},
+	{"policy for queues that matches a stream", writeStreamPolicy},
 }
 
 func writeRouting(s *session) {
