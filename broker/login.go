@@ -19,6 +19,9 @@ const (
 func (b *Broker) Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError) {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
+	// A node that has not replayed its log may accept a deleted user. A native client is exempt, so
+	// that it can ask why there is no leader: it gets a session only after the leader has checked it.
+	l.UsersOutdated = l.Protocol != "native" && !b.replayed()
 	id, failure := b.logins.Authenticate(ctx, l)
 	b.reportLogin(&l, id, failure)
 	b.stats.totals.countLogin(&l, failure == nil)
@@ -98,6 +101,13 @@ func (b *Broker) AnonymousAccess() string { return b.users.Anonymous() }
 // GuestExposed reports whether other hosts can log in as the default user with the password
 // "guest".
 func (b *Broker) GuestExposed() bool { return b.users.GuestExposed() }
+
+// AnonymousBypassesPasswords reports whether any client has full access without a login only because
+// Config.Anonymous is unset, although the password "guest" no longer gives that access.
+func (b *Broker) AnonymousBypassesPasswords() bool {
+	return b.config.Anonymous == "" && b.machine.ClusterID() != "" && b.replayed() &&
+		b.users.Anonymous() == auth.AnonymousAny && !b.users.HasGuestPassword()
+}
 
 // markNewCluster records that the cluster was formed by a release with access control, which
 // restricts anonymous access by default. It does nothing until the feature level allows that.

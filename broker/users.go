@@ -113,6 +113,10 @@ func (s *Session) DeleteUser(ctx context.Context, name string) (err error) {
 		return err
 	}
 	_, err = s.changeUser(ctx, name, &fsm.DeleteUser{Name: name})
+	b := s.leadership.broker
+	if mode := b.users.Anonymous(); err == nil && name == b.config.DefaultUser && mode != auth.AnonymousNone {
+		b.log.Warn("the default user is deleted, but anonymous access remains; set --anonymous none", "anonymous", mode)
+	}
 	return err
 }
 

@@ -134,11 +134,13 @@ func (d *Directory) IsDefaultUser(name string) bool {
 
 // GuestExposed reports whether other hosts can log in with the well-known password.
 func (d *Directory) GuestExposed() bool {
+	return !slices.Contains(d.settings.LoopbackUsers, d.settings.DefaultUser) && d.HasGuestPassword()
+}
+
+// HasGuestPassword reports whether the default user exists and has the well-known password.
+func (d *Directory) HasGuestPassword() bool {
 	s := &d.settings
-	if s.DefaultPassword != Guest || slices.Contains(s.LoopbackUsers, s.DefaultUser) {
-		return false
-	}
-	return d.IsDefaultUser(s.DefaultUser) || !d.adoptedUserChanged()
+	return s.DefaultPassword == Guest && (d.IsDefaultUser(s.DefaultUser) || !d.adoptedUserChanged())
 }
 
 // adoptedUserChanged reports whether the adopted default user has since been deleted or given

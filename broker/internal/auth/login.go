@@ -31,6 +31,8 @@ type Login struct {
 	User, Secret string
 	Peer         string // the client's address, as HOST:PORT
 	Protocol     string // for the audit log
+	// UsersOutdated means that the node has not replayed its log, and so cannot tell which users exist.
+	UsersOutdated bool
 
 	// These fields only describe the login in events. They may be zero.
 	Local, Mechanism string
@@ -146,9 +148,12 @@ func (a *Authenticator) checkCredentials(ctx context.Context, l Login) (id *Iden
 	if err := a.awaitTurn(ctx, attempt); err != nil {
 		return nil, err
 	}
-	if l.Method == ByToken {
+	switch {
+	case l.Method == ByToken:
 		id, err = a.checkToken(ctx, l.Secret)
-	} else {
+	case l.UsersOutdated && errors.Is(a.catchUp(ctx), ErrOutdated):
+		return nil, explain(Unavailable, noLeader)
+	default:
 		id, err = a.checkUser(ctx, l, attempt)
 	}
 	if err != nil && err.Outcome == Refused {
@@ -173,7 +178,7 @@ func (a *Authenticator) recheckUser(ctx context.Context, l Login, attempt thrott
 	case a.directory.IsDefaultUser(l.User) && !errors.Is(err, ErrOutdated):
 		return nil, refusal
 	}
-	return nil, explain(Unavailable, "this node cannot check the login because it cannot reach a leader")
+	return nil, explain(Unavailable, noLeader)
 }
 
 func (a *Authenticator) checkToken(ctx context.Context, raw string) (*Identity, *LoginError) {
@@ -191,7 +196,10 @@ func (a *Authenticator) checkToken(ctx context.Context, raw string) (*Identity, 
 	return &Identity{Name: token.User, kind: tokenUser, token: token}, nil
 }
 
-const wrongPassword = "wrong user name or password"
+const (
+	wrongPassword = "wrong user name or password"
+	noLeader      = "this node cannot check the login because it cannot reach a leader"
+)
 
 // checkUser checks a login with a password or a certificate against the local state.
 func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle.Attempt) (*Identity, *LoginError) {

@@ -28,6 +28,24 @@ type Node struct {
 	*server.Server
 	ID   string
 	Stop func() // stops the node gracefully and waits for it
+
+	t      *testing.T
+	config server.Config
+}
+
+// Restart stops the node if it runs, and starts it on the same data.
+func (n *Node) Restart() {
+	n.t.Helper()
+	n.Stop()
+	s, err := server.New(n.config)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var work sync.WaitGroup
+	work.Go(func() { _ = s.Run(ctx) })
+	n.Server, n.Stop = s, func() { cancel(); work.Wait() }
+	n.t.Cleanup(n.Stop)
 }
 
 // Start starts a cluster whose default user is Root, without waiting for a leader. Each function in
@@ -47,15 +65,8 @@ func Start(t *testing.T, configure ...func(*server.Config)) *Cluster {
 		for _, f := range configure {
 			f(&config)
 		}
-		s, err := server.New(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(context.Background())
-		var work sync.WaitGroup
-		work.Go(func() { _ = s.Run(ctx) })
-		n := &Node{s, id, func() { cancel(); work.Wait() }}
-		t.Cleanup(n.Stop)
+		n := &Node{ID: id, Stop: func() {}, t: t, config: config}
+		n.Restart()
 		c.Nodes = append(c.Nodes, n)
 	}
 	return c
