@@ -151,6 +151,7 @@ func (c *call) bind() error {
 		if err := s.Bind(c.ctx, m); err != nil {
 			return err
 		}
+		c.warn(c.declared(e.vhost, m.Arguments).BindingWarnings()...)
 		// The key is escaped twice, because tools unescape the last segment once and compare the
 		// result with properties_key.
 		c.w.Header().Set("Location", url.PathEscape(e.destination)+"/"+url.PathEscape(propertiesKey(m.Key, m.Arguments)))

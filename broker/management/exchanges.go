@@ -125,6 +125,7 @@ func (c *call) putExchange() error {
 		if err := s.DeclareExchange(c.ctx, x); err != nil {
 			return err
 		}
+		c.warn(c.declared(v, x.Arguments).ExchangeWarnings()...)
 		return c.put(existed)
 	})
 }

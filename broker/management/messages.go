@@ -1,8 +1,10 @@
 package management
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -131,17 +133,36 @@ func (c *call) getMessages() error {
 				return err // closing the session requeues the messages taken so far
 			}
 		}
-		if last > 0 {
-			c.settle(ch, kind, 1, last)
-		}
 		if oversizedBytes > 0 {
 			c.settle(ch, fsm.Return, last+1, last+1)
 		}
 		if oversizedBytes > 0 && last == 0 {
 			return badRequest("the message has %d bytes, but a response is limited to %d; set truncate, or fetch the message over AMQP", oversizedBytes, truncate)
 		}
+		if last > 0 && kind != fsm.Return {
+			return c.sendAndRemove(items, func() { c.settle(ch, kind, 1, last) })
+		}
+		if last > 0 {
+			c.settle(ch, kind, 1, last)
+		}
 		return c.ok(items)
 	})
+}
+
+// sendAndRemove calls remove only once the items are written to the connection. A newline follows,
+// so that the client sees the end of the response only after the removal.
+func (c *call) sendAndRemove(items []object, remove func()) error {
+	data, err := json.Marshal(items)
+	if err = cmp.Or(err, c.r.Context().Err()); err != nil {
+		return err
+	}
+	setJSONHeaders(c.w.Header())
+	c.w.Header().Set("Content-Length", strconv.Itoa(len(data)+1))
+	if _, err := c.w.Write(data); err == nil && http.NewResponseController(c.w).Flush() == nil {
+		remove()
+		_, _ = c.w.Write([]byte{'\n'})
+	}
+	return nil
 }
 
 // checkDestructiveGet checks the options of a get that does not requeue. Clients that support old
@@ -158,14 +179,14 @@ func checkDestructiveGet(rawQuery string, b body) error {
 }
 
 // settle acknowledges, rejects or requeues a range of delivery tags, and waits until that is
-// applied or the request times out. It reports no error: the HTTP response must include the
-// messages in any case, since they may already be gone from the queue.
+// applied or requestTimeout has passed. It reports no error: messages that are not settled return to
+// the queue.
 func (c *call) settle(ch *broker.Channel, kind fsm.SettleKind, from, to uint64) {
 	settled := make(chan struct{})
 	ch.Settle(kind, []broker.Range{{From: from, To: to}}, func(fsm.Result, []broker.Range) { close(settled) })
 	select {
 	case <-settled:
-	case <-c.ctx.Done():
+	case <-time.After(requestTimeout): // the request's own time may have gone into sending the response
 	}
 }
 

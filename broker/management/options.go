@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/broker/diagnosis"
 )
 
 // options lists the query parameters and body keys that a destructive request may carry. Anything
@@ -156,11 +158,16 @@ var separators = strings.NewReplacer("-", "", "_", "", " ", "")
 
 // declaration returns the body of a request that only creates something. Unknown keys are ignored,
 // as in RabbitMQ. The exception is a likely misspelling, which is an error: a key that differs only
-// in case or separators from a known key that the body lacks.
+// in case or separators from a known key that the body lacks. Other near misses get a warning.
 func (c *call) declaration(known ...string) (body, error) {
 	b, err := c.body()
 	if err != nil {
 		return nil, err
+	}
+	for _, key := range slices.Sorted(maps.Keys(b)) {
+		if intended := diagnosis.Misspelled(key, known); intended != "" && b[intended] == nil {
+			c.warn("the key " + key + " is ignored: write " + intended)
+		}
 	}
 	return b, b.checkSpelling(known)
 }

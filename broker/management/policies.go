@@ -118,6 +118,7 @@ func (c *call) storePolicy(v fsm.VhostInfo, operator bool, name string, b body) 
 		if err != nil {
 			return err
 		}
+		c.warn(append(c.declared(v, p.Definition).PolicyWarnings(p.ApplyTo), fsm.PolicyWarnings(p.Definition)...)...)
 		return c.put(!created)
 	})
 }

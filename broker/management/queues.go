@@ -125,6 +125,7 @@ func (c *call) putQueue() error {
 		if _, err := s.DeclareQueue(c.ctx, q); err != nil {
 			return err
 		}
+		c.warn(c.declared(v, q.Arguments).QueueWarnings(c.inspection.VhostSettings(v).DefaultQueueType)...)
 		return c.put(existed)
 	})
 }

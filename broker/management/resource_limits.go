@@ -101,6 +101,7 @@ func (c *call) deleteVhostLimit() error {
 	if err != nil {
 		return err
 	}
+	c.warnIfUnset(c.inspection.VhostLimits(v), c.args[1])
 	return c.setLimit(v.Name, fsm.PutLimit{Name: c.args[1], Value: -1})
 }
 
@@ -147,5 +148,6 @@ func (c *call) putUserLimit() error {
 }
 
 func (c *call) deleteUserLimit() error {
+	c.warnIfUnset(c.inspection.UserLimits(c.args[0]), c.args[1])
 	return c.setLimit("", fsm.PutLimit{User: c.args[0], Name: c.args[1], Value: -1})
 }

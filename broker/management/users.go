@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/internal/auth/password"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -22,9 +23,13 @@ func (c *call) whoami() error {
 func tagList(tags []string) []string { return append([]string{}, tags...) }
 
 func (c *call) userObject(u *broker.UserRow) object {
-	return object{"name": u.Name, "tags": tagList(u.Tags),
+	o := object{"name": u.Name, "tags": tagList(u.Tags),
 		"password_hash": u.Hash, "hashing_algorithm": cmp.Or(u.Algorithm, password.SHA256),
 		"limits": limitValues(c.inspection.UserLimits(u.Name))}
+	if warnings := diagnosis.TagWarnings(u.Tags); len(warnings) > 0 {
+		o["warnings"] = warnings
+	}
+	return o
 }
 
 // usersExcept responds with all users but the named ones.
@@ -120,6 +125,7 @@ func (c *call) putUser() error {
 				return err
 			}
 		}
+		c.warn(diagnosis.TagWarnings(u.Tags)...)
 		return c.put(!created)
 	})
 }
@@ -207,7 +213,15 @@ func (b body) userLimits(user string) (limits []fsm.PutLimit, err error) {
 }
 
 func (c *call) deleteUser() error {
-	return c.change(func(s *broker.Session) error { return s.DeleteUser(c.ctx, c.args[0]) })
+	return c.change(func(s *broker.Session) error { return c.removeUser(s, c.args[0]) })
+}
+
+func (c *call) removeUser(s *broker.Session, name string) error {
+	err := s.DeleteUser(c.ctx, name)
+	if err == nil {
+		c.warnIfAnonymousRemains(name)
+	}
+	return err
 }
 
 // deleteUsers deletes the listed users one by one, and skips those that do not exist.
@@ -229,7 +243,9 @@ func (c *call) deleteUsers() error {
 	}
 	return c.change(func(s *broker.Session) error {
 		for _, name := range names {
-			if err := s.DeleteUser(c.ctx, name); err != nil && !isNotFound(err) {
+			if err := c.removeUser(s, name); isNotFound(err) {
+				c.warn("there is no user " + name)
+			} else if err != nil {
 				return err
 			}
 		}
