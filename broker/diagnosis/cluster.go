@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/httpapi"
@@ -99,5 +100,11 @@ func (c Cluster) judgeFigures(id string, now time.Time) []Result {
 	case i == 0:
 		clock = Found(Clock, "the reference for the other nodes")
 	}
-	return append([]Result{fsync, files, clock}, JudgeCertificates(d.Certificates, now)...)
+	results := append([]Result{fsync, files, clock}, JudgeCertificates(d.Certificates, now)...)
+	if len(d.DifferentSettings) > 0 {
+		results = append(results, Found("access settings", "%s and %s differ in %s", c.Diagnostics[0].NodeID, id,
+			strings.Join(d.DifferentSettings, ", ")).
+			As(Warn, "give every node the same value; only the leader's counts, so a failover changes who may log in"))
+	}
+	return results
 }

@@ -16,6 +16,8 @@ type Diagnostics struct {
 	Syncs         uint64        `json:"syncs"`        // fsyncs of the Raft log since the process started
 	SyncSeconds   float64       `json:"sync_seconds"` // their total duration
 	Certificates  []Certificate `json:"certificates,omitempty"`
+	// DifferentSettings names the access settings in which the node differs from the responding one.
+	DifferentSettings []string `json:"different_settings,omitempty"`
 }
 
 // Clock compares a node's wall clock with that of the responding node.

@@ -3,14 +3,19 @@ package server
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/binary"
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig"
 	"github.com/warrenmq/warren/broker/management"
@@ -28,9 +33,12 @@ const (
 // diagnostics returns the function that collects the figures of node and of the other members.
 func (s *Server) diagnostics(node management.Node) func(context.Context) []httpapi.Diagnostics {
 	return cacheDiagnostics(func(ctx context.Context) []httpapi.Diagnostics {
-		all, others := []httpapi.Diagnostics{diagnose(s.node.Self().NodeID, node.Report())}, node.Others(ctx)
+		own := node.Report()
+		all, others := []httpapi.Diagnostics{diagnose(s.node.Self().NodeID, own)}, node.Others(ctx)
 		for _, id := range slices.Sorted(maps.Keys(others)) {
-			all = append(all, diagnose(id, others[id]))
+			d := diagnose(id, others[id])
+			d.DifferentSettings = differentSettings(own.Access, others[id].Access)
+			all = append(all, d)
 		}
 		return all
 	})
@@ -65,6 +73,35 @@ func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
 		d.Clock = &httpapi.Clock{OffsetSeconds: r.ClockOffset.Seconds(), ErrorSeconds: r.ClockError.Seconds()}
 	}
 	return d
+}
+
+// accessDigests summarizes the settings that decide who may log in, of which only the leader's count.
+// Sixteen bits reveal a difference, but cannot identify a password.
+func accessDigests(c *broker.Config) map[string]uint16 {
+	digest := func(value string) uint16 {
+		sum := sha256.Sum256([]byte(value))
+		return binary.BigEndian.Uint16(sum[:])
+	}
+	local := c.LoopbackUsers
+	if local == nil {
+		local = []string{auth.Guest}
+	}
+	return map[string]uint16{
+		"--default-user":     digest(cmp.Or(c.DefaultUser, auth.Guest)),
+		"--default-password": digest(cmp.Or(c.DefaultPassword, auth.Guest)),
+		"--loopback-users":   digest(strings.Join(slices.Sorted(slices.Values(local)), ",")),
+		"--anonymous":        digest(c.Anonymous),
+	}
+}
+
+// differentSettings returns the settings that both nodes report, with different digests.
+func differentSettings(own, other map[string]uint16) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(own)) {
+		if digest, reported := other[name]; reported && digest != own[name] {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func asCertificates(list []nodeinfo.Validity) (certificates []httpapi.Certificate) {

@@ -23,6 +23,11 @@ type reachability struct {
 	anonymous                               bool   // clients on any host may act without a login
 	guest                                   bool   // the default user has the password "guest", also for other hosts
 	clusterTLS                              cluster.TLSMode
+	proxied                                 bool // a load balancer forwards other hosts to the client ports, wherever they listen
+
+	// These two are likely oversights, and are reported even if every port is on loopback.
+	bypass  bool // anonymous access is only the default, and bypasses the cluster's passwords
+	renamed bool // the default user is not called guest, so --loopback-users does not confine it
 }
 
 // exposure returns one line that names the ports that are open to other hosts without a login, and
@@ -38,6 +43,8 @@ func (s *Server) exposure() string {
 		raft: cmp.Or(c.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.GossipAddr, cluster.DefaultGossipAddr),
 		anonymous: s.broker.AnonymousAccess() == "any", guest: s.broker.GuestExposed(),
 		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode),
+		proxied:    len(s.config.ClientTLS.ProxyFrom) > 0, bypass: s.broker.AnonymousBypassesPasswords(),
+		renamed: cmp.Or(s.config.Broker.DefaultUser, auth.Guest) != auth.Guest,
 	}.exposure()
 }
 
@@ -57,6 +64,7 @@ func (c Config) Exposure() string {
 		anonymous:  b.Anonymous == auth.AnonymousAny || b.Anonymous == "" && guest,
 		guest:      guest && !slices.Contains(local, cmp.Or(b.DefaultUser, auth.Guest)),
 		clusterTLS: cmp.Or(c.NodeTLS.mode(), c.Cluster.TLS.Mode),
+		proxied:    len(c.ClientTLS.ProxyFrom) > 0, renamed: cmp.Or(b.DefaultUser, auth.Guest) != auth.Guest,
 	}
 	if c.ClientTLS.Enabled() {
 		p.amqps = c.ClientTLS.AMQPSAddr
@@ -66,15 +74,24 @@ func (c Config) Exposure() string {
 
 func (p reachability) exposure() string {
 	var problems []string
-	open := remotePorts(port{"the native port", p.native}, port{"the HTTP port's /v1 routes", p.http})
-	if open != "" && p.anonymous {
+	reachable := func(address string) bool { return isRemote(address) || p.proxied && address != "" }
+	open := openPorts(reachable, port{"the native port", p.native}, port{"the HTTP port's /v1 routes", p.http})
+	switch {
+	case open != "" && p.anonymous:
 		problems = append(problems, "other hosts can make changes without a login through "+open+
 			" (set --anonymous loopback or none)")
+	case p.bypass && p.native+p.http != "":
+		problems = append(problems, "any client that reaches this node, also through a proxy, has full access "+
+			"without a login (set --anonymous none)")
 	}
-	if p.guest && slices.ContainsFunc([]string{p.native, p.amqp, p.amqps, p.http}, isRemote) {
+	switch {
+	case p.guest && slices.ContainsFunc([]string{p.native, p.amqp, p.amqps, p.http}, reachable):
 		problems = append(problems, "other hosts can log in with the password guest (set --default-password)")
+	case p.guest && p.renamed:
+		problems = append(problems, "the default user has the password guest and is not confined to this host "+
+			"(set --default-password)")
 	}
-	open = remotePorts(port{"the Raft port", p.raft}, port{"the gossip port", p.gossip})
+	open = openPorts(isRemote, port{"the Raft port", p.raft}, port{"the gossip port", p.gossip})
 	if open != "" && p.clusterTLS != cluster.TLSRequire {
 		problems = append(problems, "other hosts can join the cluster and read all messages through "+open+
 			" ("+nextTLSStep(p.clusterTLS)+")")
@@ -95,11 +112,11 @@ func nextTLSStep(mode cluster.TLSMode) string {
 
 type port struct{ name, address string }
 
-// remotePorts joins the names of the ports that other hosts can reach.
-func remotePorts(all ...port) string {
+// openPorts joins the names of the ports that other hosts can reach.
+func openPorts(reachable func(address string) bool, all ...port) string {
 	var names []string
 	for _, p := range all {
-		if isRemote(p.address) {
+		if reachable(p.address) {
 			names = append(names, p.name)
 		}
 	}

@@ -22,6 +22,7 @@ func (s *Server) managedNode() management.Node {
 		r := meter.Report(listeners, s.figures())
 		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self().Clients)
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
+		r.Access = accessDigests(&s.config.Broker)
 		return r
 	}
 	s.node.SetDescription(func() []byte { return report().Encode() })

@@ -14,6 +14,9 @@ import (
 // timelineInterval is how often a node asks the members for their status to find events.
 const timelineInterval = 5 * time.Second
 
+// dropsInterval is how often a node checks whether unroutable messages were dropped.
+const dropsInterval = time.Second
+
 // problems returns the function that diagnoses the cluster from this node's view.
 func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) func(context.Context) httpapi.Problems {
 	return cacheDiagnostics(func(ctx context.Context) httpapi.Problems {
@@ -31,8 +34,31 @@ func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) f
 		if c.Status.Members == nil {
 			c.Status.Members = []native.MemberStatus{}
 		}
-		return httpapi.Problems{Problems: c.Problems(time.Now(), notReady), Cluster: c.Status}
+		s.observeDrops()
+		return httpapi.Problems{Problems: append(c.Problems(time.Now(), notReady), s.drops.Problems()...),
+			Cluster: c.Status}
 	})
+}
+
+// observeDrops passes the totals of unroutable messages to s.drops.
+func (s *Server) observeDrops() {
+	current := s.machine.ClusterID() != "" && s.node.Replayed() && s.node.CaughtUp()
+	t := s.machine.Totals()
+	s.drops.Observe(time.Now(), t.DeadUnrouted, t.ReleasedUnrouted, current)
+}
+
+// watchDrops logs the loss of unroutable messages until ctx ends.
+func (s *Server) watchDrops(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed := s.broker.Changed() // take the first count before the first client is served
+		s.observeDrops()
+		s.drops.Log(time.Now(), s.log)
+		select {
+		case <-time.After(dropsInterval):
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // isComplete reports whether there is a leader and all members answer.

@@ -87,6 +87,7 @@ type Server struct {
 	web        *http.Server
 	management *relay.Web // forwards management requests to the leader
 	timeline   *timeline.Timeline
+	drops      timeline.Drops
 
 	loader *definitions.Loader // nil without Config.Definitions
 
@@ -252,6 +253,7 @@ func (s *Server) Run(ctx context.Context) error {
 	work.Go(func() { s.holder.Run(holding) })
 	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
+	work.Go(func() { s.watchDrops(serving) })
 	work.Go(func() { s.watchDefinitions(serving) })
 	work.Go(func() { s.ports.watchCertificates(serving) })
 	if s.ports.native != nil {

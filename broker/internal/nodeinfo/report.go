@@ -26,6 +26,10 @@ type Report struct {
 	SyncSeconds float64    `json:"sync_seconds,omitempty"` // total duration of the figure io_sync_count
 	Validity    []Validity `json:"validity,omitempty"`
 
+	// Access holds a short digest of each access setting that all nodes should share, by the name of
+	// its flag. Older releases omit it.
+	Access map[string]uint16 `json:"access,omitempty"`
+
 	// Collect sets ClockOffset to how far Time is ahead of the local clock, within ClockError.
 	ClockOffset, ClockError time.Duration `json:"-"`
 }
