@@ -117,3 +117,14 @@ func TestMetricsPortServesOnlyMetricsUnderTheSameRule(t *testing.T) {
 		}
 	}, func(c *server.Config) { c.Metrics.Addr, c.Broker.StatusLogin = c.Cluster.NodeID+":15692", true })
 }
+
+func TestCapOfZeroRevealsNothingAboutAVhost(t *testing.T) {
+	monitor(t, 0, func(t *testing.T, m monitored) {
+		leader, _ := m.Roles()
+		m.amqp().Channel(1).Declare(&amqp091.QueueDeclare{Queue: "q", Durable: true})
+		for _, vhost := range []string{"%2F", "unknown"} {
+			m.scrape(leader, "/metrics/detailed?vhost="+vhost).expect(t, samples{
+				`warren_metrics_omitted_objects{kind="queue"}`: 1, `warren_metrics_omitted_objects{kind="connection"}`: 1})
+		}
+	})
+}

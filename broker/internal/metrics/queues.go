@@ -137,6 +137,9 @@ func (s *queueSums) adding(queues iter.Seq[*queue]) iter.Seq[*queue] {
 
 // queues writes the metrics of queues, with series for at most limit of them.
 func (s *scrape) queues(ctx context.Context, c *census.Broker, r *rankings, limit int) {
+	if limit == 0 { // the number of omitted objects must not reveal a vhost or its size
+		s.vhosts = nil
+	}
 	sums := queueSums{gauges: make([]float64, len(queueGauges))}
 	chosen, omitted := r.queues.top(time.Now(), sums.adding(c.Queues), s.includesVhost, limit)
 	if c.Interrupted { // report no queues, like any follower, rather than some of them
