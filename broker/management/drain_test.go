@@ -301,3 +301,19 @@ func TestDrainWithRetainedDeadLetters(t *testing.T) {
 		o.drain("q", "empty")
 	})
 }
+
+func TestDrainDoesNotCountDeletedRetries(t *testing.T) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
+		ch := o.amqp("/").Channel(1)
+		o.backlog(ch, "q", 3, amqp091.Map{"x-delayed-retry-min": 60000})
+		ch.Consume("q", "retrying")
+		for _, tag := range []uint64{ch.Deliver().Tag, ch.Deliver().Tag, ch.Deliver().Tag} {
+			ch.Nack(tag, false, true)
+			advance(time.Second)
+		}
+		o.api.Must(http.MethodPost, "/api/queues/%2F/q/move", `{"target":"nowhere","next":2}`)
+		ch.Call(&amqp091.BasicCancel{ConsumerTag: "retrying"})
+		ch.Put("", "q", "new")
+		o.drain("q", "stalled no_consumer retry_pending", "@.messages=2 drain.reasons.1.messages=1")
+	})
+}

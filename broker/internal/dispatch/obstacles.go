@@ -1,7 +1,5 @@
 package dispatch
 
-import "container/heap"
-
 // Obstacles is a snapshot of what keeps a dispatcher from delivering. It does not tell whether any
 // message is waiting.
 type Obstacles struct {
@@ -17,14 +15,15 @@ type Obstacles struct {
 	GroupHolders []*Consumer // those recipients, except gets; they may have been cancelled
 	Aside        int         // messages that were read and wait for their group
 
-	Deferred int   // requeued messages whose retry delay has not ended; may include removed ones
+	Deferred int   // requeued messages whose retry delay has not ended
 	NextDue  int64 // when the first delay ends, in Unix ms on the log's clock
 
 	OverBudget bool // the next message waits for the output budget
 	Unreadable bool // the last read of the queue failed
 }
 
-// Obstacles takes the snapshot. Its cost is proportional to the number of consumers.
+// Obstacles takes the snapshot. Its cost is proportional to the number of consumers and, after
+// deferred messages were removed, once to the number of those.
 func (d *Dispatcher) Obstacles() (o Obstacles) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -50,23 +49,26 @@ func (d *Dispatcher) Obstacles() (o Obstacles) {
 			}
 		}
 	}
-	if at, ok := d.firstDeferred(); ok && at > d.env.Clock.Now() {
-		o.Deferred, o.NextDue = len(d.deferred), at
+	if d.hasRemovedDeferred() {
+		d.pruneDeferred()
+	}
+	if len(d.deferred) > 0 && d.deferred[0].at > d.env.Clock.Now() {
+		o.Deferred, o.NextDue = len(d.deferred), d.deferred[0].at
 	}
 	return o
 }
 
-// firstDeferred returns the due time of the first deferred message that is still in the queue. It
-// drops at most deferredSpare removed messages on the way; ok is false if it finds none within
-// those. The caller holds mu.
-func (d *Dispatcher) firstDeferred() (at int64, ok bool) {
-	for range min(len(d.deferred), deferredSpare) {
-		if first := d.deferred[0]; !d.isGone(first.sequence) {
-			return first.at, true
+// hasRemovedDeferred reports whether a deferred message has left the queue. Of more than
+// deferredSpare messages it checks that many, evenly spread and including the first that is due. The
+// caller holds mu.
+func (d *Dispatcher) hasRemovedDeferred() bool {
+	step := (len(d.deferred) + deferredSpare - 1) / deferredSpare
+	for i := 0; i < len(d.deferred); i += step {
+		if d.isGone(d.deferred[i].sequence) {
+			return true
 		}
-		heap.Pop(&d.deferred)
 	}
-	return 0, false
+	return false
 }
 
 // Block is the reason why a consumer cannot take a message.
