@@ -44,12 +44,15 @@ func (w *world) bindings(unbind bool, arguments ...amqp091.Map) {
 func TestImportOfOwnExportAddsNoBinding(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.root.Must("PUT", "/api/queues/%2F/q", `{"durable":true}`)
-		for _, v := range []any{int8(1), int32(2), float32(0.1), 3.0, 1e30, math.NaN(), []byte("bytes"), "\xff",
+		for _, v := range []any{int8(1), int32(2), float32(0.1), 3.0, 1e30, math.NaN(), []byte("bytes"),
 			time.Unix(7, 0), amqp091.Decimal{Scale: 1, Value: 15}, []any{int16(1)}, amqp091.Map{"a": int32(1)}} {
 			w.bindings(false, amqp091.Map{"v": v})
 		}
 		exported := w.export()
 		w.withoutCommands(func() { w.root.Expect("POST", "/api/definitions", exported, 204, "") })
+		w.bindings(false, amqp091.Map{"v": "\xff"})
+		exported = w.export()
+		w.withoutCommands(func() { w.root.Expect("POST", "/api/definitions", exported, 200, "not UTF-8") })
 	})
 }
 

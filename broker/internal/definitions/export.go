@@ -15,6 +15,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
+const productName = "Warren"
+
 // Origin describes the exporting broker.
 type Origin struct {
 	RabbitVersion string // the version of RabbitMQ whose format the export has
@@ -32,7 +34,7 @@ func Export(i *broker.Importer, vhost string, origin Origin) (_ *Exported, err e
 	}
 	state := i.Definitions(vhost)
 	x := &Exported{vhosts: state.Vhosts, blank: blank, RabbitVersion: origin.RabbitVersion,
-		RabbitMQVersion: origin.RabbitVersion, ProductName: "Warren", ProductVersion: origin.Version,
+		RabbitMQVersion: origin.RabbitVersion, ProductName: productName, ProductVersion: origin.Version,
 		Parameters: []parameterRow{}, Policies: []policyRow{}}
 	stored := map[uint64][]fsm.ParameterInfo{}
 	for _, p := range state.Parameters {
@@ -152,7 +154,9 @@ func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.Parameter
 		x.Parameters = append(x.Parameters, parameterRow{x.nameOf(v), component, key, value})
 	}
 	for _, p := range sortedPolicies(v.OperatorPolicies) {
-		add(parameter.OperatorPolicy, p.Name, encode(ruleOf(p)))
+		if rule := ruleOf(p); x.admits(parameters, x.nameOf(v), p.Name, rule.Definition, rule.Pattern) {
+			add(parameter.OperatorPolicy, p.Name, encode(rule))
+		}
 	}
 	for _, p := range stored {
 		add(p.Component, p.Name, json.RawMessage(p.Value))
@@ -161,7 +165,9 @@ func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.Parameter
 		add(parameter.VhostLimits, "limits", encode(limits))
 	}
 	for _, p := range sortedPolicies(v.Policies) {
-		x.Policies = append(x.Policies, policyRow{x.nameOf(v), p.Name, ruleOf(p)})
+		if rule := ruleOf(p); x.admits(policies, x.nameOf(v), p.Name, rule.Definition, rule.Pattern) {
+			x.Policies = append(x.Policies, policyRow{x.nameOf(v), p.Name, rule})
+		}
 	}
 }
 
@@ -173,7 +179,7 @@ func ruleOf(p fsm.PolicyInfo) policyRule {
 	return policyRule{p.Pattern, p.ApplyTo, jsontable.Decode(p.Definition), p.Priority}
 }
 
-func encode[T policyRule | map[string]int64 | map[string]any | loadRecord](v T) json.RawMessage {
+func encode[T policyRule | map[string]int64 | map[string]any | loadRecord | []exportNote](v T) json.RawMessage {
 	text, _ := json.Marshal(v) // these types always encode
 	return text
 }

@@ -20,7 +20,8 @@ type Exported struct {
 	Policies   []policyRow    `json:"policies"`
 
 	vhosts []fsm.VhostDefinitions
-	blank  fsm.Draft // see queueTyper
+	blank  fsm.Draft    // see queueTyper
+	notes  []exportNote // complete once the rows are written
 }
 
 type clusterRows struct {

@@ -11,7 +11,7 @@ import (
 )
 
 // WriteJSON writes the export as one JSON object. It builds the rows of queues, exchanges and
-// bindings one at a time, and holds no lock.
+// bindings one at a time, and holds no lock. Call it only once.
 func (x *Exported) WriteJSON(w io.Writer) error {
 	start, err := json.Marshal(x)
 	if err != nil {
@@ -29,20 +29,30 @@ func (x *Exported) WriteJSON(w io.Writer) error {
 	if err := writeRows(w, x, "bindings", (*fsm.VhostDefinitions).Bindings, x.bindingRow); err != nil {
 		return err
 	}
+	if len(x.notes) > 0 {
+		if _, err := fmt.Fprintf(w, ",%q:%s", ownNotes, encode(x.notes)); err != nil {
+			return err
+		}
+	}
 	_, err = io.WriteString(w, "}")
 	return err
 }
 
-// writeRows writes a field that lists the objects of all exported vhosts.
+// writeRows writes a field that lists the objects of all exported vhosts, except those that row
+// rejects.
 func writeRows[Object, Row any](w io.Writer, x *Exported, field string,
-	objects func(*fsm.VhostDefinitions) iter.Seq[Object], row func(*fsm.VhostDefinitions, Object) Row) error {
+	objects func(*fsm.VhostDefinitions) iter.Seq[Object], row func(*fsm.VhostDefinitions, Object) (Row, bool)) error {
 	if _, err := fmt.Fprintf(w, ",%q:", field); err != nil {
 		return err
 	}
 	array := jsontable.NewArrayWriter[Row](w)
 	for n := range x.vhosts {
 		for o := range objects(&x.vhosts[n]) {
-			if err := array.Add(row(&x.vhosts[n], o)); err != nil {
+			r, ok := row(&x.vhosts[n], o)
+			if !ok {
+				continue
+			}
+			if err := array.Add(r); err != nil {
 				return err
 			}
 		}
@@ -50,18 +60,21 @@ func writeRows[Object, Row any](w io.Writer, x *Exported, field string,
 	return array.Close()
 }
 
-func (x *Exported) queueRow(v *fsm.VhostDefinitions, q fsm.QueueInfo) queueRow {
-	return queueTyper{x.blank, v.Settings.DefaultQueueType}.row(q, x.nameOf(v))
+func (x *Exported) queueRow(v *fsm.VhostDefinitions, q fsm.QueueInfo) (queueRow, bool) {
+	r := queueTyper{x.blank, v.Settings.DefaultQueueType}.row(q, x.nameOf(v))
+	return r, x.admits(queues, r.Vhost, r.Name, r.Arguments)
 }
 
-func (x *Exported) exchangeRow(v *fsm.VhostDefinitions, e fsm.ExchangeInfo) exchangeRow {
-	return exchangeRow{e.Name, x.nameOf(v), e.Type, e.Durable, e.AutoDelete, e.Internal, jsontable.Decode(e.Arguments)}
+func (x *Exported) exchangeRow(v *fsm.VhostDefinitions, e fsm.ExchangeInfo) (exchangeRow, bool) {
+	r := exchangeRow{e.Name, x.nameOf(v), e.Type, e.Durable, e.AutoDelete, e.Internal, jsontable.Decode(e.Arguments)}
+	return r, x.admits(exchanges, r.Vhost, r.Name, r.Arguments)
 }
 
-func (x *Exported) bindingRow(v *fsm.VhostDefinitions, b fsm.BindingInfo) bindingRow {
+func (x *Exported) bindingRow(v *fsm.VhostDefinitions, b fsm.BindingInfo) (bindingRow, bool) {
 	kind := queues.kind
 	if b.Kind == fsm.ToExchange {
 		kind = exchanges.kind
 	}
-	return bindingRow{b.Source, x.nameOf(v), b.Destination, kind, b.Key, exportBindingArguments(b.Arguments)}
+	r := bindingRow{b.Source, x.nameOf(v), b.Destination, kind, b.Key, exportBindingArguments(b.Arguments)}
+	return r, x.admits(bindings, r.Vhost, r.Source+" -> "+r.Destination, r.Arguments, r.Key)
 }

@@ -125,6 +125,18 @@ func (s *source) valueAt(start int) value {
 
 func (v value) raw() []byte { return v.source.text[v.start:v.end] }
 
+// compactLen returns the length of the value without white space between its tokens.
+func (v value) compactLen() (n int) {
+	for i := v.start; i < v.end; {
+		next := i + 1
+		if v.source.text[i] == '"' {
+			next = v.source.skipString(i)
+		}
+		n, i = n+next-i, v.source.skipSpace(next)
+	}
+	return n
+}
+
 // first returns the value's first byte, which tells its type. An absent value counts as null.
 func (v value) first() byte {
 	if v.source == nil {

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/internal/auth/password"
+	"github.com/warrenmq/warren/broker/internal/jsontable"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -21,6 +23,11 @@ type planner struct {
 	// assume makes the planner create the users and vhosts that entries refer to, so that a document
 	// can be checked without knowing the cluster.
 	assume bool
+
+	// ownExport means that Warren wrote the document, so its queues existed whatever their limit.
+	ownExport bool
+	lifted    map[string]int64 // max-queues by vhost, while it is lifted for such queues
+	reviews   []func()         // run once all objects are planned; see review
 
 	findings
 	counts  map[string]*Counts
@@ -46,7 +53,7 @@ func newPlanner(ctx context.Context, d *Document, draft fsm.Draft, vhost string)
 	p := &planner{ctx: ctx, document: d, draft: draft, vhost: vhost, counts: map[string]*Counts{},
 		broken: map[reference]bool{}, unserved: map[reference]bool{}, limited: map[reference]bool{},
 		streamDefault: map[string]bool{}, origins: map[string]bool{},
-		exported: map[uint64]map[bindingIdentity]bool{}}
+		lifted: map[string]int64{}, exported: map[uint64]map[bindingIdentity]bool{}}
 	p.hasher = password.NewHasher()
 	p.problems.limit, p.skipped.limit, p.warnings.limit = maxProblems, maxNotes, maxNotes
 	for _, s := range sections {
@@ -100,8 +107,28 @@ func (p *planner) planContents(vhostEntries []*entry) {
 		p.finish(e)
 	}
 	p.resume(untyped, p.planQueue)
+	p.restoreQueueLimits()
 	p.each(bindings, p.planBinding)
 	p.resume(shovels, p.planStoredParameter)
+	for _, review := range p.reviews {
+		review()
+	}
+}
+
+// review adds the warnings about an entry's arguments, once the objects that they name are planned.
+func (p *planner) review(e *entry, arguments []byte, check func(diagnosis.Declaration) []string) {
+	if !e.ok() || len(arguments) == 0 {
+		return
+	}
+	note := e.note(e.at, "")
+	p.reviews = append(p.reviews, func() {
+		v, _ := p.draft.Vhost(note.Vhost)
+		for _, note.Reason = range check(diagnosis.Declaration{Arguments: jsontable.Decode(arguments),
+			HasExchange: func(name string) bool { _, found := p.draft.Exchange(v.Number, name); return found },
+			HasQueue:    func(name string) bool { _, found := p.draft.Queue(v.Number, name); return found }}) {
+			p.warnings.add(note)
+		}
+	})
 }
 
 // planRoot checks the top object of a file. In an import for one vhost, that object may hold the
@@ -110,6 +137,10 @@ func (p *planner) planRoot(root value) (vhostEntries []*entry) {
 	e := &entry{findings: &p.findings}
 	e.object = e.open(root, "the file")
 	e.ignore(headerKeys...)
+	if product := e.get("product_name"); product.isText() && product.text() == productName {
+		p.ownExport = true
+	}
+	p.reportNotes(e.get(ownNotes))
 	for _, s := range sections {
 		e.ignore(s.name)
 	}
@@ -158,7 +189,7 @@ func (p *planner) eachOrLater(s section, later *[]*entry, plan func(*entry) (don
 		switch e.at = it.value; {
 		case !it.isObject():
 			e.fail("a %s must be an object", s.kind)
-		case len(it.raw()) > maxEntryBytes:
+		case len(it.raw()) > maxEntryBytes && it.compactLen() > maxEntryBytes:
 			e.fail("a %s must be at most %d MiB long", s.kind, maxEntryBytes>>20)
 		default:
 			e.object = e.open(it.value, "a "+s.kind)

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/internal/parameter"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
@@ -58,7 +59,13 @@ func (p *planner) storeParameter(e *entry, component string) {
 	}
 	var compact bytes.Buffer
 	_ = json.Compact(&compact, e.get("value").raw()) // the syntax is valid
-	name, value := e.name, compact.String()
+	if compact.Len() > fsm.MaxParameterBytes {       // an export escapes characters such as <
+		decoded, encoder := decodeJSON[any](compact.Bytes()), json.NewEncoder(&compact)
+		compact.Reset()
+		encoder.SetEscapeHTML(false)
+		_ = encoder.Encode(decoded) // decoded JSON always encodes
+	}
+	name, value := e.name, string(bytes.TrimSpace(compact.Bytes()))
 	v, _ := p.draft.Vhost(e.vhost)
 	stored, exists := p.draft.Parameter(v.Number, component, name)
 	if exists && component == spec.Component {
@@ -121,4 +128,5 @@ func (p *planner) putPolicy(e *entry, o *object, operator bool) {
 			e.warn("%s", warning)
 		}
 	}
+	p.review(e, c.Definition, func(d diagnosis.Declaration) []string { return d.PolicyWarnings(c.ApplyTo) })
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -44,6 +45,7 @@ func (p *planner) planExchange(e *entry) {
 	default:
 		e.record(r, changed)
 	}
+	p.review(e, c.Arguments, diagnosis.Declaration.ExchangeWarnings)
 }
 
 // skipObject skips a queue or an exchange that Warren cannot serve.
@@ -88,6 +90,9 @@ func (p *planner) planQueue(e *entry) {
 	default:
 		c.Vhost = v.Number
 		ignored := p.draft.CheckIgnoredArguments(&c)
+		if !exists {
+			p.liftQueueLimit(v, c)
+		}
 		switch r, changed := p.try(e.vhost, func(vhost uint64) fsm.Command { c.Vhost = vhost; return c }); {
 		case exists && r.Code != fsm.OK:
 			e.keepExisting(r)
@@ -99,6 +104,8 @@ func (p *planner) planQueue(e *entry) {
 			}
 		}
 	}
+	defaultType := p.draft.VhostSettings(v.Number).DefaultQueueType
+	p.review(e, c.Arguments, func(d diagnosis.Declaration) []string { return d.QueueWarnings(defaultType) })
 }
 
 // resolveQueueType returns the type that an entry asks for, or "". If that comes from the key
@@ -166,4 +173,5 @@ func (p *planner) planBinding(e *entry) {
 	default:
 		e.record(r, changed)
 	}
+	p.review(e, c.Arguments, diagnosis.Declaration.BindingWarnings)
 }

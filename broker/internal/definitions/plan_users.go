@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/password"
 	"github.com/warrenmq/warren/fsm"
@@ -92,6 +93,9 @@ func (p *planner) planUser(e *entry) {
 	limits := slices.Concat(e.limits(e.child("limits")), e.limits(e.child(ownLimits)))
 	if !e.ok() {
 		return
+	}
+	for _, warning := range diagnosis.TagWarnings(c.Tags) {
+		e.warn("%s", warning)
 	}
 	if !p.isDefault(e.name) || !slices.Equal(c.Tags, current.Tags) || !p.isDefaultPassword(given) ||
 		p.restrictsDefault() {

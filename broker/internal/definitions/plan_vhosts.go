@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -107,4 +108,28 @@ func (p *planner) limitVhost(e *entry, name string, limits []limit) {
 			})
 		}
 	}
+}
+
+const maxQueues = "max-queues"
+
+// liftQueueLimit removes the max-queues that Warren's own export has set, if it would refuse a queue
+// of that export. A limit may be lowered below the number of existing queues.
+func (p *planner) liftQueueLimit(v fsm.VhostInfo, c fsm.PutQueue) {
+	if !p.ownExport || !p.limited[reference{vhosts, v.Name, maxQueues}] || p.draft.Check(c).Code == fsm.OK {
+		return
+	}
+	if limit, set := maps.Collect(p.draft.VhostLimits(v.Number).All)[maxQueues]; set {
+		p.lifted[v.Name] = limit
+		p.setQueueLimit(v.Name, -1)
+	}
+}
+
+func (p *planner) restoreQueueLimits() {
+	for _, vhost := range slices.Sorted(maps.Keys(p.lifted)) {
+		p.setQueueLimit(vhost, p.lifted[vhost])
+	}
+}
+
+func (p *planner) setQueueLimit(vhost string, limit int64) {
+	p.try(vhost, func(number uint64) fsm.Command { return fsm.PutLimit{Vhost: number, Name: maxQueues, Value: limit} })
 }
