@@ -18,10 +18,14 @@ import (
 // builtInLogin is the name and password of the default user unless the operator changes them.
 const builtInLogin = "guest"
 
+var errNotAdministrator = errors.New("this command needs a user with the administrator tag")
+
 // adminTarget holds the connection flags of the commands that use the management API.
 type adminTarget struct {
 	target
 	HTTP []string `name:"http" sep:"," overridable:"" placeholder:"HOST:PORT" help:"Comma-separated HTTP addresses of nodes (default: the addresses that the nodes in --servers advertise)."`
+
+	tag string // the tag that the command needs, if not administrator
 }
 
 // admin returns a client of the cluster's management API. Its requests move to another node, for up
@@ -98,9 +102,12 @@ func checkHTTPAddress(address string) error {
 func (t *adminTarget) advertisedHTTP(ctx context.Context, order nodeOrder) (list []string, err error) {
 	var status native.ClusterStatus
 	err = t.administer(ctx, func(ctx context.Context, conn *client.Connection) (err error) {
-		status, err = conn.ClusterStatus(ctx)
+		status, err = statusForChange(ctx, conn)
 		return err
 	})
+	if errors.Is(err, errNotAdministrator) && t.tag != "" {
+		return nil, fmt.Errorf("this command needs a user with the monitoring tag, or --http and the %s tag", t.tag)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -122,6 +129,22 @@ func (t *adminTarget) advertisedHTTP(ctx context.Context, order nodeOrder) (list
 	return list, nil
 }
 
+// statusForChange asks for the status as the first step of an administrator's command. A refusal names
+// the tag that the whole command needs.
+func statusForChange(ctx context.Context, conn *client.Connection) (native.ClusterStatus, error) {
+	status, err := conn.ClusterStatus(ctx)
+	if errors.Is(err, client.ErrAccessRefused) && strings.Contains(err.Error(), "monitoring tag") {
+		err = errNotAdministrator
+	}
+	return status, err
+}
+
+// AfterApply is Kong's hook. The commands for cursors need no administrator.
+func (t *streamTarget) AfterApply() error {
+	t.tag = "management"
+	return nil
+}
+
 // explainHTTP names the flags that can fix a failed request.
 func (t *adminTarget) explainHTTP(err error) error {
 	status := adminapi.Status(err)
@@ -134,8 +157,9 @@ func (t *adminTarget) explainHTTP(err error) error {
 			err, builtInLogin)
 	case badLogin && t.login.user != "" && t.login.password == "":
 		return fmt.Errorf("%w: give the password in WARREN_PASSWORD or with --password-file", err)
-	case status == http.StatusUnauthorized && strings.HasPrefix(err.Error(), "Not administrator"):
-		return fmt.Errorf("%w: this command needs a user with the administrator tag", err)
+	case status == http.StatusUnauthorized && (strings.HasPrefix(err.Error(), "Not administrator") ||
+		strings.HasPrefix(err.Error(), "Not management")):
+		return fmt.Errorf("%w: this command needs a user with the %s tag", err, cmp.Or(t.tag, "administrator"))
 	case status != 0 && t.login.tls == nil && strings.Contains(err.Error(), "TLS"):
 		return fmt.Errorf("%w: connect with --tls or --tls-ca", err)
 	case status == 0 && adminapi.Temporary(err):

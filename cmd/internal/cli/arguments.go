@@ -133,6 +133,8 @@ func parseMilliseconds(word string) (ms int64, ok bool) {
 type definition struct {
 	table map[string]any
 	hints []string
+	// misspelled holds hints that only explain a rejection; see diagnosis.Declaration for the warnings.
+	misspelled []string
 }
 
 func (d *definition) add(name, word string, t argumentType) {
@@ -150,7 +152,7 @@ func (a arguments) definition() (d definition) {
 	for _, name := range slices.Sorted(maps.Keys(a.Argument)) {
 		d.add(name, a.Argument[name], typeOfArgument(name))
 		if intended := argumentName(strings.ReplaceAll(strings.ToLower(name), "_", "-")); intended != name && typeOfArgument(intended) != "" {
-			d.hints = append(d.hints, fmt.Sprintf("%s has no effect: write %s", name, intended))
+			d.misspelled = append(d.misspelled, fmt.Sprintf("%s has no effect: write %s", name, intended))
 		}
 	}
 	return d
@@ -175,10 +177,10 @@ func argumentName(key string) string {
 // explain appends the hints about likely mistakes to the broker's error, or prints them as warnings
 // if err is nil.
 func (d *definition) explain(err error, warnings io.Writer) error {
-	for _, hint := range d.hints {
-		if err == nil {
-			warn(warnings, hint)
-		} else if errors.Is(err, client.ErrPreconditionFailed) {
+	if err == nil {
+		warnAll(warnings, d.hints)
+	} else if errors.Is(err, client.ErrPreconditionFailed) {
+		for _, hint := range slices.Concat(d.hints, d.misspelled) {
 			err = fmt.Errorf("%w; %s", err, hint)
 		}
 	}

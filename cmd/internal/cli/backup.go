@@ -121,7 +121,7 @@ type backupOutput struct {
 // open prepares --to. It follows a symbolic link, and writes to a device or a pipe directly.
 func (c *createBackup) open(stdout io.Writer) (backupOutput, error) {
 	if c.To == standardStream {
-		return backupOutput{stdout, func() error { return nil }, func() {}}, refuseTerminal(stdout)
+		return backupOutput{stdout, func() error { return syncFile(stdout) }, func() {}}, refuseTerminal(stdout)
 	}
 	path := c.To
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {

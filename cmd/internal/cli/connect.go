@@ -72,12 +72,17 @@ func (t *target) withAnyVhost(ctx context.Context, do func(*client.Connection) e
 
 // withChannel is like request, but passes do an open channel.
 func (t *target) withChannel(ctx context.Context, do func(context.Context, *client.Channel) error) error {
+	return t.withBoth(ctx, func(ctx context.Context, _ *client.Connection, ch *client.Channel) error { return do(ctx, ch) })
+}
+
+// withBoth is like withChannel, but also passes the connection.
+func (t *target) withBoth(ctx context.Context, do func(context.Context, *client.Connection, *client.Channel) error) error {
 	return t.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		ch, err := conn.Channel(ctx)
 		if err != nil {
 			return err
 		}
-		return do(ctx, ch)
+		return do(ctx, conn, ch)
 	})
 }
 

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"time"
@@ -14,7 +13,7 @@ type consume struct {
 	outputFlags
 	Queue   string        `arg:"" help:"Queue or stream name."`
 	Count   int           `placeholder:"N" help:"Stop after N messages (default: run until interrupted)."`
-	NoAck   bool          `xor:"settle" help:"Acknowledge messages before printing them; messages in flight may be lost."`
+	NoAck   bool          `xor:"settle" help:"Acknowledge messages before printing them, unless --count is given; messages in flight may be lost."`
 	Requeue bool          `xor:"settle" help:"Requeue all messages on exit instead of acknowledging them."`
 	Wait    time.Duration `help:"Stop after this long without a message, and fail if --count was not reached."`
 	streamFlags
@@ -44,16 +43,22 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 		if err := ch.Qos(starting, c.prefetch(), false); err != nil {
 			return c.explain(err)
 		}
-		consumer, err := ch.Consume(starting, c.Queue, client.ConsumeOptions{AutoAck: c.NoAck, Stream: stream})
+		autoAck := c.NoAck && c.Count == 0 // see limitDeliveries
+		consumer, err := ch.Consume(starting, c.Queue, client.ConsumeOptions{AutoAck: autoAck, Stream: stream})
 		if err != nil {
 			return c.explain(explainNotStream(err, c.Queue))
 		}
-		if offset, isStream := consumer.StartOffset(); isStream && c.Offset == "" && c.Cursor == "" {
+		offset, isStream := consumer.StartOffset()
+		if isStream && c.Offset == "" && c.Cursor == "" {
 			_ = printLine(std.Err, "reading stream %s from offset %d; --offset selects earlier messages", c.Queue, offset)
 		}
-		out := &messagePrinter{outputFlags: c.outputFlags, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out),
-			ack: !c.NoAck && !c.Requeue, offsets: c.PrintOffset}
-		err = c.receive(ctx, consumer, out)
+		out := &messagePrinter{outputFlags: c.outputFlags, w: newDurableWriter(std.Out), terminal: isTerminal(std.Out),
+			ack: !autoAck && !c.Requeue, offsets: c.PrintOffset}
+		beforeAck := func(int) {}
+		if c.Count > 0 && out.ack && !isStream {
+			beforeAck = func(printed int) { c.limitDeliveries(ctx, ch, consumer, c.Count-printed) }
+		}
+		err = c.receive(ctx, consumer, out, beforeAck)
 		if failed := out.flush(); err == nil {
 			err = failed
 		}
@@ -62,6 +67,19 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 		}
 		return err
 	})
+}
+
+// limitDeliveries keeps acknowledgements from fetching more than the remaining messages. Others would
+// be requeued unseen, which counts towards their delivery limit.
+func (c *consume) limitDeliveries(ctx context.Context, ch *client.Channel, consumer *client.Consumer, remaining int) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Timeout)
+	defer cancel()
+	// These requests fail only with the connection, whose messages are then requeued anyway.
+	if remaining == 0 {
+		_ = consumer.Cancel(ctx)
+	} else if remaining < int(c.prefetch()) {
+		_ = ch.Qos(ctx, uint32(remaining), true)
+	}
 }
 
 // closeChannel closes the channel and waits for the response, so that unacknowledged messages are
@@ -85,7 +103,8 @@ func (c *consume) prefetch() uint32 {
 	return uint32(min(c.Count, client.DefaultPrefetch))
 }
 
-func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *messagePrinter) error {
+// receive prints deliveries. Before out acknowledges any, it passes the number so far to beforeAck.
+func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *messagePrinter, beforeAck func(printed int)) error {
 	var idle <-chan time.Time
 	var timer *time.Timer
 	if c.Wait > 0 {
@@ -98,8 +117,14 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *m
 		select { // flush the output only when no delivery is waiting
 		case d = <-consumer.Deliveries():
 		default:
+			if len(out.pending) > 0 {
+				beforeAck(n)
+			}
 			if err := out.flush(); err != nil {
 				return err
+			}
+			if timer != nil { // time spent on a slow output does not count
+				timer.Reset(c.Wait)
 			}
 			select {
 			case d = <-consumer.Deliveries():
@@ -118,11 +143,11 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *m
 		if d == nil {
 			return c.explain(consumer.Err())
 		}
+		if len(out.pending)+1 == ackBatch || n+1 == c.Count {
+			beforeAck(n + 1)
+		}
 		if err := out.print(d); err != nil {
 			return err
-		}
-		if timer != nil {
-			timer.Reset(c.Wait)
 		}
 	}
 	return nil
@@ -145,13 +170,16 @@ func (g *get) Run(ctx context.Context, std Streams) error {
 		if d == nil {
 			return fmt.Errorf("queue %s is empty", g.Queue)
 		}
-		out := &messagePrinter{outputFlags: g.outputFlags, w: bufio.NewWriter(std.Out), terminal: isTerminal(std.Out)}
+		out := &messagePrinter{outputFlags: g.outputFlags, w: newDurableWriter(std.Out), terminal: isTerminal(std.Out)}
 		if err := out.print(d); err != nil {
 			return err
 		}
 		if err := out.flush(); err != nil {
 			return err
 		}
+		// A slow output may have used up the time for the request.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)
+		defer cancel()
 		if g.Requeue {
 			return d.Nack(ctx, true)
 		}

@@ -29,11 +29,14 @@ type declareExchange struct {
 func (d *declareExchange) Run(ctx context.Context, std Streams) error {
 	args := d.definition()
 	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
+		before := findExchange(ctx, ch, d.Name)
 		err := ch.DeclareExchange(ctx, client.Exchange{Name: d.Name, Kind: d.Type, Durable: d.Durable, AutoDelete: d.AutoDelete,
 			Internal: d.Internal, Arguments: args.table})
 		if err := args.explain(err, std.Err); err != nil {
 			return err
 		}
+		warnAll(std.Err, declared(ctx, ch, args.table).ExchangeWarnings())
+		noteIfPresent(std.Err, before, "the exchange already exists")
 		return printLine(std.Out, "declared exchange %s", d.Name)
 	})
 }
@@ -49,11 +52,24 @@ type declareQueue struct {
 // Run declares the queue.
 func (d *declareQueue) Run(ctx context.Context, std Streams) error {
 	args := d.definition()
-	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
+	return d.withBoth(ctx, func(ctx context.Context, conn *client.Connection, ch *client.Channel) error {
+		before := undetermined
+		if d.Name != "" { // otherwise the broker names the queue
+			before = findQueue(ctx, ch, d.Name)
+		}
 		q, err := ch.DeclareQueue(ctx, client.Queue{Name: d.Name, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: args.table})
 		if err := args.explain(err, std.Err); err != nil {
 			return err
 		}
+		kind := ""
+		if args.table["x-overflow"] != nil { // its effect depends on the type, which may be the vhost's default
+			rows, _ := fetchQueues(conn, ctx, q.Name)
+			if at := slices.IndexFunc(rows, func(r queueRow) bool { return r.Name == q.Name }); at >= 0 {
+				kind = rows[at].Type
+			}
+		}
+		warnAll(std.Err, declared(ctx, ch, args.table).QueueWarnings(kind))
+		noteIfPresent(std.Err, before, "the queue already exists")
 		return printLine(std.Out, "declared queue %s: %d messages ready, %d consumers", q.Name, q.Messages, q.Consumers)
 	})
 }
@@ -90,10 +106,13 @@ func (d *declareStream) Run(ctx context.Context, std Streams) error {
 		own[name] = args.table[name]
 	}
 	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
+		before := findQueue(ctx, ch, d.Name)
 		q, err := ch.DeclareQueue(ctx, client.Queue{Name: d.Name, Durable: true, Arguments: own})
 		if err := args.explain(err, std.Err); err != nil {
 			return err
 		}
+		warnAll(std.Err, declared(ctx, ch, own).QueueWarnings(""))
+		noteIfPresent(std.Err, before, "the stream already exists")
 		return printLine(std.Out, "declared stream %s: %d messages, %d consumers", q.Name, q.Messages, q.Consumers)
 	})
 }
@@ -106,9 +125,11 @@ type declareVhost struct {
 // Run creates the virtual host.
 func (d *declareVhost) Run(ctx context.Context, std Streams) error {
 	return d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
+		before := findVhost(ctx, conn, d.Name)
 		if err := conn.PutVhost(ctx, d.Name); err != nil {
 			return err
 		}
+		noteIfPresent(std.Err, before, "the virtual host already exists")
 		return printLine(std.Out, "declared virtual host %s", d.Name)
 	})
 }

@@ -42,8 +42,10 @@ func (t *definitionsTarget) scope(command *kong.Context) (string, error) {
 }
 
 // hasVhostFlag reports whether the command line has --vhost.
-func hasVhostFlag(command *kong.Context) bool {
-	return slices.ContainsFunc(command.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "vhost" })
+func hasVhostFlag(command *kong.Context) bool { return hasFlag(command, "vhost") }
+
+func hasFlag(command *kong.Context, name string) bool {
+	return slices.ContainsFunc(command.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == name })
 }
 
 // explainScope rewrites the API's errors for a missing vhost and a missing route.
@@ -134,8 +136,10 @@ func (c *importDefinitions) invalid(out io.Writer, problems []adminapi.Note) err
 
 func (c *importDefinitions) printReport(out io.Writer, r adminapi.Report) error {
 	t := newTable(out, "SECTION", "CREATED", "UPDATED", "UNCHANGED", "SKIPPED")
+	changed, skipped := 0, 0
 	for _, section := range adminapi.Sections {
 		if n := r.Counts[section]; n != (adminapi.Counts{}) {
+			changed, skipped = changed+n.Created+n.Updated, skipped+n.Skipped
 			t.row(section, n.Created, n.Updated, n.Unchanged, n.Skipped)
 		}
 	}
@@ -152,5 +156,12 @@ func (c *importDefinitions) printReport(out io.Writer, r adminapi.Report) error 
 	if r.DryRun {
 		return printLine(out, "%s is valid; this dry run changed nothing", c.name())
 	}
-	return printLine(out, "imported %s", c.name())
+	summary := "imported " + c.name()
+	if skipped > 0 {
+		summary += fmt.Sprintf(", except for %d skipped entries", skipped)
+	}
+	if changed == 0 {
+		summary += "; nothing was changed"
+	}
+	return printLine(out, "%s", summary)
 }

@@ -2,9 +2,11 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -39,16 +41,28 @@ func (c *exportDefinitions) Run(ctx context.Context, command *kong.Context, std 
 	}
 	file := append(escapeJSON(bytes.TrimSpace(indented.Bytes())), '\n')
 	if c.File == "" || c.File == standardStream {
-		_, err = std.Out.Write(file)
+		if _, err = std.Out.Write(file); err == nil {
+			err = syncFile(std.Out)
+		}
 	} else if err = writePrivateFile(c.File, file); err == nil {
 		err = printLine(std.Err, "exported definitions to %s", c.File)
 	}
 	if err != nil {
 		return err
 	}
-	for _, warning := range content.warnings() {
-		warn(std.Err, warning)
+	for _, n := range content.Notes {
+		effect := "changes"
+		if n.Omitted {
+			effect = "omits"
+		}
+		warn(std.Err, fmt.Sprintf("the export %s %q in the %s of virtual host %q: %s", effect, n.Name, n.Section,
+			cmp.Or(n.Vhost, vhost), n.Reason))
 	}
+	if len(file) > maxDefinitionsBytes {
+		warn(std.Err, fmt.Sprintf("the export exceeds the %d MiB that an import takes: export each virtual host with "+
+			"--vhost, or use warren backup", maxDefinitionsBytes>>20))
+	}
+	warnAll(std.Err, content.warnings())
 	return nil
 }
 

@@ -16,6 +16,12 @@ type portability struct {
 	Version string `json:"rabbit_version"`
 	portableEntry
 	Users, Vhosts, Parameters, Policies, Queues, Exchanges []portableEntry
+
+	// Notes names the objects that JSON cannot represent.
+	Notes []struct {
+		Section, Vhost, Name, Reason string
+		Omitted                      bool
+	} `json:"warren_notes"`
 }
 
 type portableEntry struct {

@@ -28,8 +28,12 @@ type deleteExchange struct {
 // Run deletes the exchange.
 func (d *deleteExchange) Run(ctx context.Context, std Streams) error {
 	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
+		before := findExchange(ctx, ch, d.Name)
 		if err := ch.DeleteExchange(ctx, d.Name, d.IfUnused); err != nil {
 			return err
+		}
+		if before == absent {
+			return printLine(std.Out, "virtual host %s has no exchange %s; nothing was deleted", d.Vhost, d.Name)
 		}
 		return printLine(std.Out, "deleted exchange %s", d.Name)
 	})
@@ -45,9 +49,13 @@ type deleteQueue struct {
 // Run deletes the queue.
 func (d *deleteQueue) Run(ctx context.Context, std Streams) error {
 	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
+		before := findQueue(ctx, ch, d.Name)
 		n, err := ch.DeleteQueue(ctx, d.Name, d.IfUnused, d.IfEmpty)
 		if err != nil {
 			return err
+		}
+		if before == absent && n == 0 {
+			return printLine(std.Out, "virtual host %s has no queue %s; nothing was deleted", d.Vhost, d.Name)
 		}
 		return printLine(std.Out, "deleted queue %s with %d ready messages", d.Name, n)
 	})

@@ -9,4 +9,4 @@
 // node.
 package cli
 
-//go:generate go test -run TestReferenceIsCurrent -update .
+//go:generate go test -run ReferenceIsCurrent -update .

@@ -60,6 +60,7 @@ func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Stre
 func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) []diagnosis.Result {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
+	d.AssumeService()
 	problems := d.Problems()
 	results, settings := doctor.Settings(problems, d.Warnings()), d.Config(nil, "")
 	running := len(problems) == 0 && isNode(ctx, dialAddress(d.HTTPAddr))

@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/units"
@@ -18,6 +21,11 @@ func (l *limitScope) describe(vhost string) string {
 		return "user " + l.ForUser
 	}
 	return "virtual host " + vhost
+}
+
+// holds reports whether a row is the named limit of the user or the virtual host.
+func (l *limitScope) holds(r native.LimitRow, vhost, name string) bool {
+	return r.Name == name && r.User == l.ForUser && (l.ForUser != "" || r.Vhost == vhost)
 }
 
 type setLimit struct {
@@ -40,9 +48,14 @@ func (s *setLimit) Run(ctx context.Context, std Streams) error {
 		return usageErrorf("%d: a limit cannot be negative; use warren delete limit to remove one", value)
 	}
 	return s.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+		before := findRow(ctx, conn.Limits, "", func(r native.LimitRow) bool { return s.holds(r, s.Vhost, s.Name) && r.Value == value })
 		if err := conn.PutLimit(ctx, client.Limit{User: s.ForUser, Name: s.Name, Value: value}); err != nil {
 			return err
 		}
+		if s.ForUser != "" && findRow(ctx, conn.Users, s.ForUser, isUser(s.ForUser)) == absent {
+			warn(std.Err, "there is no user "+s.ForUser+"; the limit applies only to a token or a later user of that name")
+		}
+		noteIfPresent(std.Err, before, "the limit already has this value")
 		return printLine(std.Out, "set %s of %s to %d", s.Name, s.describe(s.Vhost), value)
 	})
 }
@@ -56,8 +69,12 @@ type deleteLimit struct {
 // Run removes the limit.
 func (d *deleteLimit) Run(ctx context.Context, std Streams) error {
 	return d.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+		before := findRow(ctx, conn.Limits, "", func(r native.LimitRow) bool { return d.holds(r, d.Vhost, d.Name) })
 		if err := conn.DeleteLimit(ctx, d.ForUser, d.Name); err != nil {
 			return err
+		}
+		if before == absent {
+			return printLine(std.Out, "%s has no limit %s; nothing was removed", d.describe(d.Vhost), d.Name)
 		}
 		return printLine(std.Out, "removed %s of %s", d.Name, d.describe(d.Vhost))
 	})
@@ -66,8 +83,11 @@ func (d *deleteLimit) Run(ctx context.Context, std Streams) error {
 type listLimits struct{ listFlags }
 
 // Run lists limits.
-func (l *listLimits) Run(ctx context.Context, std Streams) error {
-	return printRows(ctx, &l.listFlags, std.Out, (*client.Connection).Limits, []string{"SCOPE", "NAME", "LIMIT", "VALUE"}, func(r native.LimitRow) []any {
+func (l *listLimits) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).Limits, func(r native.LimitRow) string {
+		return cmp.Or(r.Vhost, l.Vhost) // a user's limit applies in every virtual host
+	})
+	return printRows(ctx, &l.listFlags, std.Out, fetch, []string{"SCOPE", "NAME", "LIMIT", "VALUE"}, func(r native.LimitRow) []any {
 		if r.User != "" {
 			return []any{"user", r.User, r.Name, r.Value}
 		}

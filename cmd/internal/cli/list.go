@@ -7,9 +7,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"
@@ -21,13 +24,13 @@ type list struct {
 	Bindings    listBindings    `cmd:"" help:"List bindings."`
 	Vhosts      listVhosts      `cmd:"" help:"List virtual hosts."`
 	Consumers   listConsumers   `cmd:"" help:"List consumers."`
-	Connections listConnections `cmd:"" help:"List client connections."`
+	Connections listConnections `cmd:"" help:"List client connections to all virtual hosts, or to the one in --vhost."`
 	Policies    listPolicies    `cmd:"" help:"List policies."`
 	Limits      listLimits      `cmd:"" help:"List virtual host and user limits."`
 
 	Users            listUsers            `cmd:"" help:"List users."`
-	Permissions      listPermissions      `cmd:"" help:"List users' permissions on all virtual hosts."`
-	TopicPermissions listTopicPermissions `cmd:"" help:"List users' topic permissions on all virtual hosts."`
+	Permissions      listPermissions      `cmd:"" help:"List users' permissions on all virtual hosts, or on the one in --vhost."`
+	TopicPermissions listTopicPermissions `cmd:"" help:"List users' topic permissions on all virtual hosts, or on the one in --vhost."`
 }
 
 type listFlags struct {
@@ -61,6 +64,24 @@ func rowPrinter[T any](l *listFlags, out io.Writer, fetch func(*client.Connectio
 			t.row(line(row)...)
 		}
 		return t.flush()
+	}
+}
+
+// fetchFunc lists the rows whose name contains a filter.
+type fetchFunc[T any] = func(*client.Connection, context.Context, string) ([]T, error)
+
+// inVhost limits a list of all virtual hosts to the one in the flag --vhost, if that is given.
+func inVhost[T any](l *listFlags, command *kong.Context, std Streams, fetch fetchFunc[T], vhostOf func(T) string) fetchFunc[T] {
+	if !hasVhostFlag(command) || l.Vhost == "" {
+		return fetch
+	}
+	return func(conn *client.Connection, ctx context.Context, filter string) ([]T, error) {
+		rows, err := fetch(conn, ctx, filter)
+		rows = slices.DeleteFunc(rows, func(r T) bool { return vhostOf(r) != l.Vhost })
+		if err == nil && len(rows) == 0 && findVhost(ctx, conn, l.Vhost) == absent {
+			warn(std.Err, "there is no virtual host "+l.Vhost)
+		}
+		return rows, err
 	}
 }
 
@@ -139,8 +160,9 @@ func (l *listConsumers) Run(ctx context.Context, std Streams) error {
 type listConnections struct{ listFlags }
 
 // Run lists client connections.
-func (l *listConnections) Run(ctx context.Context, std Streams) error {
-	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, (*client.Connection).Connections,
+func (l *listConnections) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).Connections, func(r native.ConnectionRow) string { return r.Vhost })
+	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, fetch,
 		[]string{"ID", "CLIENT", "PEER", "VHOST", "USER", "PROTOCOL", "CHANNELS", "SINCE"}, func(r native.ConnectionRow) []any {
 			return []any{r.ID, r.ClientName, r.Peer, r.Vhost, r.User, r.Protocol, r.Channels,
 				time.UnixMilli(int64(r.ConnectedAt)).UTC().Format(time.RFC3339)}

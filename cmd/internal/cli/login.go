@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net/http"
 	"os"
 	"strings"
@@ -57,7 +58,7 @@ func (t *target) readLogin() (err error) {
 	case anyToken != notGiven && anyToken == user:
 		return usageErrorf("both a user and a token are given: a token names its user, so omit --user or unset WARREN_USER")
 	case anyToken > user && token == tokenFile:
-		return usageErrorf("both a token and a token file are given: use only one of --token and --token-file")
+		return usageErrorf("both a token and a token file are given: use only one of %s", bothNames(token, "token"))
 	case anyToken > user && token > tokenFile:
 		c.token = strings.TrimSpace(t.Token)
 	case anyToken > user:
@@ -70,9 +71,11 @@ func (t *target) readLogin() (err error) {
 		}
 	case user == notGiven && passwordFile == fromFlag:
 		return usageErrorf("--password-file requires --user")
+	case user == notGiven && password == fromFlag:
+		return usageErrorf("--password requires --user")
 	case user == notGiven:
 	case passwordFile != notGiven && password == passwordFile:
-		return usageErrorf("both a password and a password file are given: use only one of --password and --password-file")
+		return usageErrorf("both a password and a password file are given: use only one of %s", bothNames(password, "password"))
 	case passwordFile > password:
 		c.user = t.User
 		c.password, err = readSecretFile("--password-file", t.PasswordFile)
@@ -83,6 +86,14 @@ func (t *target) readLogin() (err error) {
 		return usageErrorf("the token is blank")
 	}
 	return err
+}
+
+// bothNames names a setting and its variant for a file, as they were given.
+func bothNames(source int, setting string) string {
+	if source == fromVariable {
+		return fmt.Sprintf("the variables WARREN_%s and WARREN_%[1]s_FILE", strings.ToUpper(setting))
+	}
+	return fmt.Sprintf("--%s and --%[1]s-file", setting)
 }
 
 // external reports whether the client certificate is the login.

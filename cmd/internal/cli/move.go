@@ -26,7 +26,9 @@ type moveFlags struct {
 func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb, route string) error {
 	want.DryRun = m.DryRun
 	if m.Limit != nil {
-		want.Limit = *m.Limit
+		if want.Limit = *m.Limit; want.Limit == 0 {
+			warn(std.Err, "--limit 0 sets no limit")
+		}
 	}
 	return m.withConnection(ctx, func(conn *client.Connection) error {
 		steps, touch, stop := m.idleTimeout(ctx)

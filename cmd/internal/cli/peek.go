@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/warrenmq/warren/client"
 )
 
@@ -44,7 +46,10 @@ type peek struct {
 }
 
 // Run prints messages without consuming them.
-func (p *peek) Run(ctx context.Context, std Streams) error {
+func (p *peek) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	if hasFlag(command, "truncate") && !p.JSON {
+		warn(std.Err, "--truncate has no effect without --json")
+	}
 	return p.withConnection(ctx, func(conn *client.Connection) error {
 		ctx, touch, stop := p.idleTimeout(ctx)
 		defer stop()

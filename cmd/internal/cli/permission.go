@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -22,9 +24,13 @@ func (s *setPermission) Run(ctx context.Context, std Streams) error {
 	}
 	p := client.Permission{Vhost: s.Vhost, User: s.Name, Configure: orEmpty(s.Configure), Write: orEmpty(s.Write), Read: orEmpty(s.Read)}
 	return s.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
+		before := findRow(ctx, conn.Permissions, p.User, func(r native.PermissionRow) bool {
+			return p == client.Permission{Vhost: r.Vhost, User: r.User, Configure: r.Configure, Write: r.Write, Read: r.Read}
+		})
 		if err := conn.PutPermission(ctx, p); err != nil {
 			return err
 		}
+		noteIfPresent(std.Err, before, "the user already has these permissions")
 		return printLine(std.Out, "set permissions of user %s on virtual host %s: configure %s, write %s, read %s",
 			p.User, p.Vhost, patternLabel(p.Configure), patternLabel(p.Write), patternLabel(p.Read))
 	})
@@ -45,9 +51,13 @@ func (s *setTopicPermission) Run(ctx context.Context, std Streams) error {
 	}
 	p := client.TopicPermission{Vhost: s.Vhost, User: s.Name, Exchange: s.Exchange, Write: orEmpty(s.Write), Read: orEmpty(s.Read)}
 	return s.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
+		before := findRow(ctx, conn.TopicPermissions, p.User, func(r native.TopicPermissionRow) bool {
+			return p == client.TopicPermission{Vhost: r.Vhost, User: r.User, Exchange: r.Exchange, Write: r.Write, Read: r.Read}
+		})
 		if err := conn.PutTopicPermission(ctx, p); err != nil {
 			return err
 		}
+		noteIfPresent(std.Err, before, "the user already has this topic permission")
 		return printLine(std.Out, "set topic permission of user %s for exchange %s on virtual host %s: write %s, read %s",
 			p.User, p.Exchange, p.Vhost, patternLabel(p.Write), patternLabel(p.Read))
 	})
@@ -109,9 +119,10 @@ func (d *deleteTopicPermission) Run(ctx context.Context, std Streams) error {
 
 type listPermissions struct{ listFlags }
 
-// Run lists the permissions on all virtual hosts.
-func (l *listPermissions) Run(ctx context.Context, std Streams) error {
-	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, (*client.Connection).Permissions,
+// Run lists the permissions.
+func (l *listPermissions) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).Permissions, func(r native.PermissionRow) string { return r.Vhost })
+	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, fetch,
 		[]string{"VHOST", "USER", "CONFIGURE", "WRITE", "READ"}, func(r native.PermissionRow) []any {
 			return []any{r.Vhost, r.User, patternLabel(r.Configure), patternLabel(r.Write), patternLabel(r.Read)}
 		}))
@@ -119,9 +130,10 @@ func (l *listPermissions) Run(ctx context.Context, std Streams) error {
 
 type listTopicPermissions struct{ listFlags }
 
-// Run lists the topic permissions on all virtual hosts.
-func (l *listTopicPermissions) Run(ctx context.Context, std Streams) error {
-	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, (*client.Connection).TopicPermissions,
+// Run lists the topic permissions.
+func (l *listTopicPermissions) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).TopicPermissions, func(r native.TopicPermissionRow) string { return r.Vhost })
+	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, fetch,
 		[]string{"VHOST", "USER", "EXCHANGE", "WRITE", "READ"}, func(r native.TopicPermissionRow) []any {
 			return []any{r.Vhost, r.User, r.Exchange, patternLabel(r.Write), patternLabel(r.Read)}
 		}))

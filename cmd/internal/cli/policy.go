@@ -31,19 +31,26 @@ type setPolicy struct {
 // Run sets the policy.
 func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 	settings := policyDefinition(s.Settings)
-	return s.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+	encoded, err := native.EncodeTable(nil, settings.table)
+	if err != nil {
+		return err
+	}
+	return s.withBoth(ctx, func(ctx context.Context, conn *client.Connection, ch *client.Channel) error {
+		list := conn.Policies
+		if s.Operator {
+			list = conn.OperatorPolicies
+		}
+		before := findRow(ctx, list, s.Name, func(r native.PolicyRow) bool {
+			return r.Name == s.Name && r.Pattern == s.Pattern && r.ApplyTo == s.ApplyTo && r.Priority == s.Priority &&
+				argumentText(r.Definition) == argumentText(encoded)
+		})
 		err := conn.PutPolicy(ctx, client.Policy{Name: s.Name, Operator: s.Operator, Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority,
 			Definition: settings.table})
 		if err := settings.explain(err, std.Err); err != nil {
 			return err
 		}
-		encoded, err := native.EncodeTable(nil, settings.table)
-		if err != nil {
-			return err
-		}
-		for _, warning := range fsm.PolicyWarnings(encoded) {
-			warn(std.Err, warning)
-		}
+		warnAll(std.Err, append(fsm.PolicyWarnings(encoded), declared(ctx, ch, settings.table).PolicyWarnings(s.ApplyTo)...))
+		noteIfPresent(std.Err, before, "the policy already has these settings")
 		return printLine(std.Out, "set policy %s", s.Name)
 	})
 }

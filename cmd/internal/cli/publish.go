@@ -73,6 +73,8 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 	note := ""
 	if sum.unrouted > 0 {
 		note = fmt.Sprintf(" (%d not routed to any queue)", sum.unrouted)
+		warn(std.Err, fmt.Sprintf("%d of %d messages reached no queue: check the exchange and the routing key; "+
+			"--mandatory makes this an error", sum.unrouted, sum.confirmed))
 	}
 	_, err = fmt.Fprintf(std.Out, "confirmed %d%s\n", sum.confirmed, note)
 	return err

@@ -90,7 +90,7 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	change(&config)
 	node, err := server.New(config)
 	if err != nil {
-		return nil, exitError{server.ExitCode(err), err}
+		return nil, startFailure(err)
 	}
 	amqps := node.AMQPSAddr()
 	if amqps != "" {
@@ -99,6 +99,13 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s\n", versionText(),
 		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir, amqps)
 	return node, nil
+}
+
+func startFailure(err error) error {
+	if advice := config.PermissionAdvice(err.Error()); advice != "" {
+		err = fmt.Errorf("%w; %s", err, advice)
+	}
+	return exitError{server.ExitCode(err), err}
 }
 
 // faultyServe is the hidden command that chaos starts. It runs a node whose disk and clock faults

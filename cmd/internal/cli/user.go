@@ -2,10 +2,13 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/cmd/internal/config"
 
@@ -27,24 +30,30 @@ type setUser struct {
 }
 
 // Run creates or changes the user. Whatever is not given stays as it is.
-func (s *setUser) Run(ctx context.Context, std Streams) error {
+func (s *setUser) Run(ctx context.Context, command *kong.Context, std Streams) error {
 	user := client.User{Name: s.Name, KeepTags: s.Tags == nil}
 	if s.Tags != nil {
 		user.Tags = parseTags(*s.Tags)
+	}
+	loginFlag := max(origin(s.Password, "WARREN_PASSWORD"), origin(s.PasswordFile, "WARREN_PASSWORD_FILE")) == fromFlag
+	if loginFlag && s.User == "" {
+		return usageErrorf("--password and --password-file are for logging in, and need --user; " + newPasswordHint)
 	}
 	if err := s.readPassword(&user, std); err != nil {
 		return err
 	}
 	// Only a lookup shows whether a password is needed. The prompt is not limited by --timeout.
-	return s.withAnyVhost(ctx, func(conn *client.Connection) error {
-		exists := false
+	err := s.withAnyVhost(ctx, func(conn *client.Connection) error {
+		var current *native.UserRow
 		err := s.timed(ctx, conn, func(ctx context.Context, conn *client.Connection) error {
 			users, err := conn.Users(ctx, s.Name)
-			exists = slices.ContainsFunc(users, func(r native.UserRow) bool { return r.Name == s.Name })
+			if at := slices.IndexFunc(users, isUser(s.Name)); at >= 0 {
+				current = &users[at]
+			}
 			return err
 		})
 		if err == nil && user.KeepPassword {
-			err = s.askPassword(&user, exists, std)
+			err = s.askPassword(&user, current != nil, std)
 		}
 		if err != nil {
 			return err
@@ -53,17 +62,49 @@ func (s *setUser) Run(ctx context.Context, std Streams) error {
 			if err := conn.PutUser(ctx, user); err != nil {
 				return err
 			}
-			for _, tag := range user.Tags {
-				if !slices.Contains(roles, tag) && tag != "impersonator" {
-					warn(std.Err, fmt.Sprintf("the tag %s grants no rights; those that do are %s", tag, strings.Join(roles, ", ")))
-				}
-			}
-			if exists {
-				return printLine(std.Out, "updated user %s", s.Name)
-			}
-			return printLine(std.Out, "created user %s", s.Name)
+			warnOfVhostFlag(command, std)
+			return s.report(ctx, conn, current, &user, std)
 		})
 	})
+	if errors.Is(err, client.ErrAccessRefused) && user.KeepPassword && loginFlag && s.Tags == nil {
+		return fmt.Errorf("%w; --password is for logging in; %s", err, newPasswordHint)
+	}
+	return err
+}
+
+const newPasswordHint = "give a new password with --new-password-file (- for standard input) or WARREN_NEW_PASSWORD"
+
+func isUser(name string) func(native.UserRow) bool {
+	return func(r native.UserRow) bool { return r.Name == name }
+}
+
+// warnOfVhostFlag follows a change of a user, which --vhost may have been meant to limit.
+func warnOfVhostFlag(command *kong.Context, std Streams) {
+	if hasVhostFlag(command) {
+		warn(std.Err, "--vhost does not limit this command: a user belongs to the whole cluster, "+
+			"and permissions give it access to a virtual host")
+	}
+}
+
+// report says what a successful request has changed. before is nil for a new user.
+func (s *setUser) report(ctx context.Context, conn *client.Connection, before *native.UserRow, user *client.User, std Streams) error {
+	for _, tag := range user.Tags {
+		if !slices.Contains(roles, tag) && tag != "impersonator" {
+			warn(std.Err, fmt.Sprintf("the tag %s grants no rights; those that do are %s", tag, strings.Join(roles, ", ")))
+		}
+	}
+	if before == nil {
+		return printLine(std.Out, "created user %s", s.Name)
+	}
+	if user.KeepPassword && isRedirected(std.In) {
+		warn(std.Err, "the password stays as it is; "+newPasswordHint)
+	}
+	same := (user.KeepTags || slices.Equal(user.Tags, before.Tags)) && (user.KeepPassword || s.NoPassword && !before.HasPassword)
+	// Any change turns the default user into a stored one.
+	if same || before.Default && findRow(ctx, conn.Users, s.Name, func(r native.UserRow) bool { return r.Name == s.Name && r.Default }) == present {
+		return printLine(std.Out, "user %s already has these settings; nothing was changed", s.Name)
+	}
+	return printLine(std.Out, "updated user %s", s.Name)
 }
 
 // readPassword sets the user's password from the flags or the environment, or sets KeepPassword if
@@ -97,7 +138,9 @@ func (s *setUser) readPassword(user *client.User, std Streams) (err error) {
 // otherwise change nothing.
 func (s *setUser) askPassword(user *client.User, exists bool, std Streams) (err error) {
 	switch terminal := keyboard(std.In); {
-	case exists && (terminal == nil || s.Tags != nil):
+	case exists && s.Tags != nil:
+	case exists && terminal == nil:
+		return usageErrorf("nothing to change for user %s: %s, or use --tags", s.Name, newPasswordHint)
 	case terminal == nil:
 		return usageErrorf("user %s is new and needs a password: use --new-password-file, WARREN_NEW_PASSWORD, "+
 			"--password-hash or --no-password", s.Name)
@@ -128,13 +171,37 @@ type deleteUser struct {
 }
 
 // Run deletes the user.
-func (d *deleteUser) Run(ctx context.Context, std Streams) error {
-	return d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
+func (d *deleteUser) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	wasDefault := d.Name == builtInLogin
+	err := d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
+		wasDefault = wasDefault || findRow(ctx, conn.Users, d.Name, func(r native.UserRow) bool { return r.Name == d.Name && r.Default }) == present
 		if err := conn.DeleteUser(ctx, d.Name); err != nil {
 			return err
 		}
+		warnOfVhostFlag(command, std)
 		return printLine(std.Out, "deleted user %s", d.Name)
 	})
+	if err == nil && wasDefault && d.admitsAnonymous(ctx) {
+		warn(std.Err, "anonymous access remains, so clients have full access without a login: "+
+			"restart the nodes with --anonymous none")
+	}
+	return err
+}
+
+// admitsAnonymous reports whether the cluster accepts this host without a login.
+func (t *target) admitsAnonymous(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	servers, _ := t.servers() // already validated
+	options := []client.Option{client.WithVhost("")}
+	if t.login.tls != nil {
+		options = append(options, client.WithTLS(t.login.tls))
+	}
+	conn, err := client.Dial(ctx, servers, options...)
+	if err == nil {
+		_ = conn.Close(ctx)
+	}
+	return err == nil
 }
 
 type listUsers struct{ listFlags }

@@ -44,7 +44,9 @@ func (s *Serve) checkAccess(c *check) {
 		c.add("default-password-file", "cannot be combined with --default-password; remove one of them")
 	} else if s.filePassword, err = ReadSecret(s.DefaultPasswordFile); err != nil {
 		// The path is left out because it may be the password itself.
-		if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		if failed, ok := errors.AsType[*fs.PathError](err); errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("cannot read the file: %w", fs.ErrPermission)
+		} else if ok {
 			err = fmt.Errorf("cannot read the file: %w; give the path of a file that holds the password", failed.Err)
 		}
 		c.add("default-password-file", "%v", err)

@@ -100,6 +100,11 @@ func (s *Serve) Problems() []string {
 	c.duration("snapshot-age", s.SnapshotAge, minSnapshotAge)
 	c.duration("disk-timeout", s.DiskTimeout, minDiskTimeout)
 	c.duration("close-within", s.CloseWithin, time.Millisecond)
+	for i, problem := range c.problems {
+		if advice := PermissionAdvice(problem); advice != "" {
+			c.problems[i] += "; " + advice
+		}
+	}
 	return c.problems
 }
 

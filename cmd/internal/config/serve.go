@@ -60,6 +60,7 @@ type Serve struct {
 	CloseWithin Duration `env:"WARREN_CLOSE_WITHIN" default:"10s" group:"Operation" help:"Time limit for a graceful shutdown on SIGTERM or SIGINT, which transfers leadership and notifies clients. A second signal exits immediately."`
 
 	problems         []string // errors found while reading the settings file
+	dataDirChosen    bool     // by a setting or by systemd
 	diskTimeoutGiven bool     // an explicit value also sets the timeout for other files
 	warnings         []string // messages about ignored input
 

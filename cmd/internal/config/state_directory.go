@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,10 +18,11 @@ const stateVariable = "STATE_DIRECTORY"
 // ignored the state directory, and their unit overrode data-dir in the settings file.
 func (s *Serve) applyStateDirectory(ctx *kong.Context) {
 	dirs := filepath.SplitList(os.Getenv(stateVariable))
+	given := IsGiven(ctx, "data-dir")
+	s.dataDirChosen = given || len(dirs) > 0
 	if len(dirs) == 0 {
 		return
 	}
-	given := IsGiven(ctx, "data-dir")
 	fromFile := slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool {
 		return p.Resolved && p.Flag != nil && p.Flag.Name == "data-dir"
 	})
@@ -30,10 +32,30 @@ func (s *Serve) applyStateDirectory(ctx *kong.Context) {
 		return
 	}
 	for _, dir := range dirs {
-		if holdsNode(dir) && !sameDirectory(dir, s.DataDir) {
+		if holdsNode(dir) && !sameFile(dir, s.DataDir) {
 			s.problems = append(s.problems, "--data-dir: "+explainOtherDirectory(dir, s.DataDir))
 		}
 	}
+}
+
+// The settings file and the state directory of deploy/systemd/warren.service.
+const (
+	serviceSettings = "/etc/warren/warren.toml"
+	serviceDataDir  = "/var/lib/warren"
+)
+
+// AssumeService applies the defaults of the systemd unit if the settings file is the unit's. It is
+// for a command that examines the service from outside.
+func (s *Serve) AssumeService() { s.assumeService(serviceSettings) }
+
+func (s *Serve) assumeService(settings string) {
+	if !sameFile(s.File, settings) {
+		return
+	}
+	if !s.dataDirChosen {
+		s.DataDir = serviceDataDir
+	}
+	s.AnonymousDefault = cmp.Or(s.AnonymousDefault, "none")
 }
 
 func explainOtherDirectory(state, chosen string) string {
@@ -52,7 +74,7 @@ func holdsNode(dir string) bool {
 	return err == nil
 }
 
-func sameDirectory(a, b string) bool {
+func sameFile(a, b string) bool {
 	x, errA := os.Stat(a)
 	y, errB := os.Stat(b)
 	return errA == nil && errB == nil && os.SameFile(x, y)

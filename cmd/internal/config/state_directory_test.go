@@ -69,3 +69,14 @@ func TestAnonymousDefaultYieldsToTheSettingsFile(t *testing.T) {
 		t.Errorf("got problems %q, want one", problems)
 	}
 }
+
+func TestServiceSettingsImplyItsDataDir(t *testing.T) {
+	packaged, other := write(t, "warren.toml", "anonymous = 'none'"), write(t, "warren.toml", "anonymous = 'none'")
+	for want, args := range map[string][]string{serviceDataDir: {"--config", packaged}, "./warren-data": {"--config", other},
+		"chosen": {"--config", packaged, "--data-dir", "chosen"}} {
+		s := parse(t, args...)
+		if s.assumeService(packaged); s.DataDir != want {
+			t.Errorf("%q: got %q, want %q", args, s.DataDir, want)
+		}
+	}
+}

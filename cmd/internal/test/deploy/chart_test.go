@@ -42,6 +42,7 @@ func TestInvalidValuesAreExplained(t *testing.T) {
 		`definitions: {inline: "{}", existingSecret: b}`:  "only one of definitions.inline",
 		`tls: {required: true}`:                           "need tls.enabled",
 		`settings: {Bootstrap_Expect: 1}`:                 "use the value replicaCount",
+		`settings: {status-acess: login}`:                 "settings.status-acess is not a setting",
 		`settings: {amqp-addr: ":1"}`:                     "cannot be changed",
 		`resources: {limits: {memory: 512m}}`:             "less than the 64Mi",
 		`resources: {limits: {memory: 1GB}}`:              "not a quantity",
