@@ -2,10 +2,13 @@ package server
 
 import (
 	"context"
+	"math"
 	"net"
+	"path/filepath"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/shovel"
+	"github.com/warrenmq/warren/broker/internal/shovel/spool"
 )
 
 // shovels runs the node's shovel runner, which stops before the other components.
@@ -22,8 +25,16 @@ func newShovels(b *broker.Broker, c *Config) *shovels {
 	if c.Cluster.Network != nil {
 		dial = c.Cluster.Network.Dial
 	}
+	spare := func() uint64 {
+		free, err := c.Cluster.DiskFree()
+		if err != nil { // the file system does not report it
+			return math.MaxUint64
+		}
+		return free - min(free, 2*c.MinDiskFree) // the node reclaims space below that
+	}
 	return &shovels{done: make(chan struct{}), runner: shovel.New(shovel.Config{Broker: b, Dial: dial,
-		Logger: c.Logger, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Memory: int(c.Memory.InFlight)})}
+		Logger: c.Logger, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Memory: int(c.Memory.InFlight),
+		Spool: spool.New(c.Cluster.Files, filepath.Join(c.Cluster.DataDir, "shovel-spool"), spare)})}
 }
 
 func (s *shovels) start() {

@@ -6,6 +6,10 @@
 // a time. If the destination refuses messages or fails, the outlet retries while the source stays
 // connected, because each requeue counts against the delivery limit of a quorum queue.
 //
+// A local source delivers only while the inbox has room. A remote one cannot be paused, so its
+// prefetch count follows the size of its messages, and deliveries that still exceed the inbox wait in
+// the spool.
+//
 // A stream does not remember acknowledgements, so a streamReader tells each consumer where to start.
 // It replicates its position before each acknowledgement. With dest-stream-cursor, the position is a
 // cursor of the destination instead, which moves in the same command as the messages.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,6 +52,7 @@ func (g gateway) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	conn, err := dial(ctx)
 	if err == nil {
+		conn = &mutable{Conn: conn}
 		s.mu.Lock()
 		s.conns = append(s.conns, conn)
 		s.mu.Unlock()
@@ -87,6 +89,39 @@ func (s *site) cutLinks() {
 	defer s.mu.Unlock()
 	for _, c := range s.conns {
 		_ = c.Close()
+	}
+}
+
+// mutable is a connection that can delay its writes, or discard all traffic without an error.
+type mutable struct {
+	net.Conn
+	silent, slow atomic.Bool
+}
+
+func (m *mutable) Write(p []byte) (int, error) {
+	if m.slow.Load() {
+		advance(time.Second)
+	}
+	if m.silent.Load() {
+		return len(p), nil
+	}
+	return m.Conn.Write(p)
+}
+
+func (m *mutable) Read(p []byte) (int, error) {
+	for {
+		if n, err := m.Conn.Read(p); err != nil || !m.silent.Load() {
+			return n, err
+		}
+	}
+}
+
+// changeLinks calls change for the connections that the site's shovels have opened.
+func (s *site) changeLinks(change func(*mutable)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.conns {
+		change(c.(*mutable))
 	}
 }
 
@@ -149,6 +184,7 @@ func (s *site) awaitStatus(want status) (got status) {
 type route struct {
 	t              *testing.T
 	home           *site
+	source         *site
 	from, to       *amqptest.Channel
 	fromURI, toURI string
 	members        string
@@ -190,10 +226,10 @@ func onRoutes(t *testing.T, kinds []string, test func(*testing.T, *route), atHom
 					other = newSite(t) // first, so that it outlives the shovel
 				}
 				home := newSite(t, atHome...)
-				r := &route{t: t, home: home, from: home.channel(), to: home.channel(), fromURI: "amqp://", toURI: "amqp://"}
+				r := &route{t: t, home: home, source: home, from: home.channel(), to: home.channel(), fromURI: "amqp://", toURI: "amqp://"}
 				switch kind {
 				case pull, migration:
-					r.from, r.fromURI = other.channel(), home.linkTo(other)
+					r.source, r.from, r.fromURI = other, other.channel(), home.linkTo(other)
 				case push:
 					r.to, r.toURI = other.channel(), home.linkTo(other)
 				}

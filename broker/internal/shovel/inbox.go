@@ -3,11 +3,11 @@ package shovel
 import (
 	"context"
 	"errors"
-	"slices"
+	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/shovel/spool"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -23,6 +23,7 @@ const (
 type message struct {
 	tag                  uint64
 	redelivered          bool
+	deliveries           uint64 // earlier ones, if the source counts them
 	exchange, routingKey string
 	properties           amqp091.PropertyBytes
 	body                 []byte
@@ -30,6 +31,9 @@ type message struct {
 	offset, after        uint64 // in a source stream: its own offset, and the position before it
 	confirmed            bool
 	unreserve            func() // ends the effect of Broker.ReserveIncoming; may be nil
+
+	file     *spool.File // holds the body and then the properties, while they are not in memory
+	bodySize int         // in file
 }
 
 // memory accounts for the messages of all shovels. Only half of it is used to read ahead, so that
@@ -42,6 +46,14 @@ type memory struct {
 	freed chan struct{} // closed when used drops; nil if no goroutine waits; guarded by mu
 }
 
+// changed returns a channel that is closed when memory is freed. The caller holds mu.
+func (m *memory) changed() <-chan struct{} {
+	if m.freed == nil {
+		m.freed = make(chan struct{})
+	}
+	return m.freed
+}
+
 // Results of inbox.take other than messages and failures.
 var (
 	errIdle   = errors.New("no message has arrived")
@@ -50,18 +62,23 @@ var (
 
 // inbox holds the deliveries of one connection to a source until they are confirmed.
 type inbox struct {
-	memory  *memory
-	pending *atomic.Int64 // counts arrivals
-	arrived chan struct{} // capacity 1
+	memory   *memory
+	progress *progress
+	prefetch int           // the shovel's src-prefetch-count
+	arrived  chan struct{} // capacity 1
+	// incoming is called before a body is read into memory; may be nil. See Broker.ReserveIncoming.
+	incoming func(body int) (release func())
 
-	queue  []*message
-	bytes  int   // reserved and not released
-	paused bool  // take has yet to return errPaused
-	err    error // why no more messages arrive
+	queue    []*message
+	spooled  int // messages at the end of queue that are in files
+	arrivals arrivals
+	bytes    int   // reserved and not released
+	paused   bool  // take has yet to return errPaused
+	err      error // why no more messages arrive
 }
 
-func newInbox(m *memory, pending *atomic.Int64) *inbox {
-	return &inbox{memory: m, pending: pending, arrived: make(chan struct{}, 1)}
+func newInbox(m *memory, p *progress, prefetch int) *inbox {
+	return &inbox{memory: m, progress: p, prefetch: prefetch, arrived: make(chan struct{}, 1)}
 }
 
 // update runs change under the lock and wakes take.
@@ -97,44 +114,77 @@ func (in *inbox) charge(bytes int) {
 	}
 }
 
+// wantsMore reports whether another message may be requested. The caller holds the lock.
+func (in *inbox) wantsMore() bool {
+	return in.spooled == 0 && in.fits(0) && (in.bytes == 0 || !in.arrivals.requeued)
+}
+
 func (in *inbox) hasRoom() bool {
 	in.memory.mu.Lock()
 	defer in.memory.mu.Unlock()
-	return in.err == nil && in.fits(0)
+	return in.err == nil && in.wantsMore()
 }
 
-// reserve waits until size bytes fit and charges them. It returns false if the inbox has ended.
-func (in *inbox) reserve(size int) bool {
+// awaitRoom waits until hasRoom is true. It returns false if the inbox has ended.
+func (in *inbox) awaitRoom() bool {
 	m := in.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for in.err == nil && !in.fits(size) {
-		if m.freed == nil {
-			m.freed = make(chan struct{})
-		}
-		freed := m.freed
+	for in.err == nil && !in.wantsMore() {
+		freed := m.changed()
 		m.mu.Unlock()
 		<-freed
 		m.mu.Lock()
 	}
-	if in.err == nil && size > 0 {
-		in.charge(size)
-	}
 	return in.err == nil
 }
 
-// put adds a message, for which reserved bytes have been charged already.
+// reserve charges size bytes if they fit. Otherwise it returns a channel that is closed when they
+// may, or nil if the inbox has ended.
+func (in *inbox) reserve(size int) (reserved bool, retry <-chan struct{}) {
+	in.memory.mu.Lock()
+	defer in.memory.mu.Unlock()
+	switch {
+	case in.err != nil:
+		return false, nil
+	case in.spooled > 0: // a later message must not take the memory that an earlier one needs
+		return false, in.memory.changed()
+	}
+	fits := in.fits(size)
+	if in.progress.starved.Store(!fits && in.bytes == 0); !fits {
+		return false, in.memory.changed()
+	}
+	in.charge(size)
+	return true, nil
+}
+
+// put adds a message, for which reserved bytes have been charged already. A message in a file must
+// have its size set.
 func (in *inbox) put(m *message, reserved int) {
+	refused := false
 	in.update(func() {
-		if in.err != nil {
+		if refused = in.err != nil; refused {
 			return
 		}
-		if m.size = sizeOf(len(m.properties), len(m.body)); m.size != reserved {
+		if m.file != nil {
+			in.spooled++
+		} else if m.size = sizeOf(len(m.properties), len(m.body)); m.size != reserved {
 			in.charge(m.size - reserved)
 		}
+		in.arrivals.record(m, in.prefetch)
 		in.queue = append(in.queue, m)
-		in.pending.Add(1)
+		in.progress.pending.Add(1)
 	})
+	if refused {
+		m.removeFile()
+	}
+}
+
+func (m *message) removeFile() {
+	if m.file != nil {
+		m.file.Remove()
+		m.file = nil
+	}
 }
 
 func sizeOf(properties, body int) int { return properties + body + messageOverhead }
@@ -160,15 +210,35 @@ func (in *inbox) end(err error) {
 }
 
 // fail is end for a source that has requeued its deliveries, so it discards the waiting messages.
+// It keeps the first if that had been requeued before, because the source may have dropped it now.
 func (in *inbox) fail(err error) {
 	in.end(err)
-	in.update(func() { in.queue = nil })
+	in.discard(true)
 }
 
-// close frees all memory. It must not be followed by release.
-func (in *inbox) close() {
-	in.fail(context.Canceled)
-	in.update(func() { in.charge(-in.bytes) })
+func (in *inbox) discard(keepRequeued bool) {
+	var discarded []*message
+	in.update(func() {
+		discarded, in.queue, in.spooled = in.queue, nil, 0
+		if keepRequeued && len(discarded) > 0 && discarded[0].deliveries > 0 && discarded[0].file == nil {
+			in.queue, discarded = discarded[:1:1], discarded[1:]
+		}
+	})
+	for _, m := range discarded {
+		m.removeFile()
+	}
+}
+
+// close frees all memory and files, and returns what has arrived. It must not be followed by release.
+func (in *inbox) close() (a arrivals) {
+	in.end(context.Canceled)
+	in.discard(false)
+	in.update(func() {
+		in.charge(-in.bytes)
+		in.progress.starved.Store(false)
+		a = in.arrivals
+	})
+	return a
 }
 
 // take waits for messages and returns up to limit of them. It returns none if interrupt is closed,
@@ -179,10 +249,15 @@ func (in *inbox) take(ctx context.Context, limit int, idle time.Duration, interr
 		timeout = time.After(idle)
 	}
 	for ctx.Err() == nil {
-		if batch, err := in.poll(limit); len(batch) > 0 || err != nil {
-			return batch, err
+		batch, freed, err := in.poll(limit)
+		if len(batch) > 0 || err != nil {
+			return in.load(batch, err)
+		}
+		if freed != nil { // a message has arrived
+			timeout = nil
 		}
 		select {
+		case <-freed:
 		case <-in.arrived:
 		case <-ctx.Done():
 		case <-interrupt:
@@ -194,21 +269,58 @@ func (in *inbox) take(ctx context.Context, limit int, idle time.Duration, interr
 	return nil, ctx.Err()
 }
 
-func (in *inbox) poll(limit int) ([]*message, error) {
+// poll removes the next batch from the queue, and charges those of its messages that are in files.
+// If the first one does not fit, it returns a channel that is closed when it may.
+func (in *inbox) poll(limit int) (batch []*message, freed <-chan struct{}, err error) {
 	in.memory.mu.Lock()
 	defer in.memory.mu.Unlock()
 	switch {
 	case len(in.queue) > 0:
 		n := prefixLength(in.queue[:min(limit, len(in.queue))], batchBytes)
-		batch := slices.Clone(in.queue[:n])
-		clear(in.queue[:n])
-		in.queue = in.queue[n:]
-		return batch, nil
+		batch = make([]*message, 0, n)
+		for _, m := range in.queue[:n] {
+			if m.file != nil {
+				if !in.fits(m.size) {
+					break
+				}
+				in.charge(m.size)
+				in.spooled--
+			}
+			batch = append(batch, m)
+		}
+		if in.progress.starved.Store(len(batch) == 0); len(batch) == 0 {
+			return nil, in.memory.changed(), nil
+		}
+		clear(in.queue[:len(batch)])
+		in.queue = in.queue[len(batch):]
+		return batch, nil, nil
 	case in.paused && in.err == nil:
 		in.paused = false
-		return nil, errPaused
+		return nil, nil, errPaused
 	}
-	return nil, in.err
+	return nil, nil, in.err
+}
+
+// load reads the messages of a batch that are in files, unless there is an error already.
+func (in *inbox) load(batch []*message, err error) ([]*message, error) {
+	for _, m := range batch {
+		if m.file != nil && err == nil {
+			if in.incoming != nil {
+				m.unreserve = in.incoming(m.bodySize)
+			}
+			var contents []byte
+			if contents, err = m.file.Read(); err != nil {
+				err = fmt.Errorf("read a delivery from disk: %w", err)
+			} else {
+				m.body, m.properties = contents[:m.bodySize:m.bodySize], contents[m.bodySize:]
+			}
+		}
+		m.removeFile()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return batch, nil
 }
 
 // prefixLength returns how many of the first messages fit into the given bytes, but at least one.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
@@ -32,6 +33,12 @@ func (d *localDestination) blocked() bool { return d.broker.Blocked() }
 
 func (d *localDestination) send(ctx context.Context, batch []*message) error {
 	batch = batch[:prefixLength(batch, commandBytes)]
+	// A publish would also go to the queues in CC and BCC, so such messages are enqueued instead.
+	queue, direct := d.onlyQueue()
+	enqueues := func(m *message) bool { return d.to.KeepRoute || direct && hasCC(m) }
+	if i := slices.IndexFunc(batch, func(m *message) bool { return enqueues(m) != enqueues(batch[0]) }); i > 0 {
+		batch = batch[:i]
+	}
 	if unreserve := batch[0].unreserve; unreserve != nil {
 		defer unreserve() // even after a refusal, so that the destination's consumers can make room
 	}
@@ -39,6 +46,9 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 	for i, m := range batch {
 		list[i] = broker.Publication{Exchange: m.exchange, RoutingKey: m.routingKey, Properties: m.properties,
 			Body: m.body}
+		if !direct && d.to.Key != nil && hasCC(m) { // dest-exchange-key replaces all of the message's keys
+			list[i].Properties = withoutHeader(withoutHeader(m.properties, "CC"), "BCC")
+		}
 		if err := d.check(&list[i]); err != nil {
 			return err
 		}
@@ -46,13 +56,16 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 	if err := d.session.Upload(ctx, &list[0]); err != nil {
 		return err
 	}
-	publish := d.publish
-	if d.to.StreamCursor != "" {
-		publish = d.copy
-	} else if d.to.KeepRoute {
-		publish = d.enqueue
+	var err error
+	switch {
+	case d.to.StreamCursor != "":
+		err = d.copy(ctx, batch, list)
+	case enqueues(batch[0]):
+		err = d.enqueue(ctx, queue, batch, list)
+	default:
+		err = d.publish(ctx, batch, list)
 	}
-	switch err := publish(ctx, batch, list); {
+	switch {
 	case hasCode(err, fsm.QueueFull):
 		return errRefused
 	case hasCode(err, fsm.ContentTooLarge):
@@ -60,6 +73,24 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 	default:
 		return err
 	}
+}
+
+// onlyQueue returns the queue that the shovel's definition names for all messages, if there is one.
+func (d *localDestination) onlyQueue() (name string, ok bool) {
+	if to := d.to; to.Exchange != nil && *to.Exchange == "" && to.Key != nil {
+		return *to.Key, true
+	}
+	return d.to.Queue, d.to.Queue != ""
+}
+
+// hasCC reports whether a message has further routing keys in its headers.
+func hasCC(m *message) bool { return len(fsm.RoutingKeysInHeaders(m.properties)) > 0 }
+
+// mayMissQueue reports whether a publish can be confirmed although its queue does not exist.
+func mayMissQueue(m *message) bool {
+	delay, _ := m.properties.Headers().Lookup("x-delay")
+	ms, isNumber := delay.Int()
+	return hasCC(m) || delay.Tag != 0 && (!isNumber || ms > 0)
 }
 
 // check refuses what the protocol front ends refuse.
@@ -79,8 +110,8 @@ func (d *localDestination) check(p *broker.Publication) error {
 	return nil
 }
 
-func (d *localDestination) enqueue(ctx context.Context, batch []*message, list []broker.Publication) error {
-	n, err := d.session.Enqueue(ctx, d.to.Queue, list)
+func (d *localDestination) enqueue(ctx context.Context, queue string, batch []*message, list []broker.Publication) error {
+	n, err := d.session.Enqueue(ctx, queue, list)
 	for _, m := range batch[:n] {
 		m.confirmed = true
 	}
@@ -121,6 +152,11 @@ func (d *localDestination) copy(ctx context.Context, batch []*message, list []br
 // publish uses a transaction, so that a full queue leaves no copies in other queues for the retry
 // to duplicate.
 func (d *localDestination) publish(ctx context.Context, batch []*message, list []broker.Publication) error {
+	if d.to.Queue != "" && slices.ContainsFunc(batch, mayMissQueue) {
+		if _, err := d.count(ctx, d.to.Queue); err != nil {
+			return fmt.Errorf("queue %q: %w", d.to.Queue, err)
+		}
+	}
 	operations := make([]broker.Operation, len(list))
 	for i := range list {
 		operations[i].Publication = list[i]

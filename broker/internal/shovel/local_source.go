@@ -34,8 +34,8 @@ func openLocalSource(ctx context.Context, b *broker.Broker, u spec.URI, name str
 // Deliver implements broker.Receiver.
 func (s *localSource) Deliver(d broker.Delivery) {
 	m := d.Message
-	s.inbox.put(&message{tag: d.Tag, exchange: m.Exchange, routingKey: m.RoutingKey,
-		properties: m.Properties, body: m.Body}, 0)
+	s.inbox.put(&message{tag: d.Tag, deliveries: uint64(m.DeliveryCount), exchange: m.Exchange,
+		routingKey: m.RoutingKey, properties: m.Properties, body: m.Body}, 0)
 }
 
 // Writable implements broker.Receiver.
@@ -47,7 +47,7 @@ func (s *localSource) Writable() bool {
 	return room
 }
 
-// Full implements broker.Receiver. get waits for room itself.
+// Full implements broker.Receiver. A poller waits for room itself.
 func (s *localSource) Full() bool { return false }
 
 // Cancelled implements broker.Receiver.
@@ -69,7 +69,7 @@ func (s *localSource) resumeDeliveries() {
 		case <-s.ended.Done():
 			return
 		}
-		if !s.inbox.reserve(0) {
+		if !s.inbox.awaitRoom() {
 			return
 		}
 		s.session.Drained()
@@ -102,12 +102,10 @@ func (s *localSource) cancel(ctx context.Context) error {
 }
 
 func (s *localSource) get(ctx context.Context, queue string, _ int) (taken, left int, err error) {
-	if s.inbox.reserve(0) {
-		_, err = s.channel.Get(ctx, queue, false, func(d *broker.Delivery, ready uint64) {
-			s.Deliver(*d)
-			taken, left = 1, int(min(ready, maxGets))
-		})
-	}
+	_, err = s.channel.Get(ctx, queue, false, func(d *broker.Delivery, ready uint64) {
+		s.Deliver(*d)
+		taken, left = 1, int(min(ready, maxGets))
+	})
 	return taken, left, err
 }
 

@@ -55,7 +55,10 @@ func (p *poller) poll(ctx, running context.Context, queue string, prefetch int) 
 			}
 			continue
 		}
-		taken, ready, err := p.get(ctx, queue, min(credit, max(left, 1)))
+		if !p.inbox.awaitRoom() || running.Err() != nil {
+			break
+		}
+		taken, ready, err := p.get(ctx, queue, max(min(credit, left, p.inbox.window()), 1))
 		if err != nil {
 			return err
 		}

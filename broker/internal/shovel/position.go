@@ -19,6 +19,9 @@ type position struct {
 	Next   *uint64 `json:"next,omitempty"`  // offset of the first message that is not forwarded
 	Since  int64   `json:"since,omitempty"` // where to resume while Next is unknown, in Unix seconds
 	End    *uint64 `json:"end,omitempty"`   // offset at which src-delete-after queue-length is met
+	// Number identifies a local stream: its queue number less that of its vhost, which unlike the
+	// number itself is the same after a restore. It is 0 if unknown.
+	Number uint64 `json:"queue,omitempty"`
 }
 
 // identify returns a digest of the keys that give a position its meaning. A position that was stored
@@ -38,13 +41,18 @@ func identify(from *spec.Source) string {
 type positionStore struct {
 	watch     broker.ParameterWatch
 	parameter *fsm.ParameterInfo
+	copies    bool   // the shovel has dest-stream-cursor, so that Next is only where the copy starts
 	stored    string // "" if there is no position
 }
 
 // load returns the stored position if it belongs to the source, and otherwise an empty one.
 func (s *positionStore) load(from *spec.Source) (p position) {
 	s.stored = s.watch.ShovelPosition(s.parameter)
-	if source := identify(from); json.Unmarshal([]byte(s.stored), &p) != nil || p.Source != source {
+	source := identify(from)
+	if s.copies {
+		source += " copy"
+	}
+	if json.Unmarshal([]byte(s.stored), &p) != nil || p.Source != source {
 		return position{Source: source}
 	}
 	return p

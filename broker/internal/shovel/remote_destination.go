@@ -2,6 +2,7 @@ package shovel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -110,7 +111,35 @@ func (d *remoteDestination) Method(m amqp091.Method) {
 	}
 }
 
+// send checks that dest-queue exists before and after a batch with CC or delay headers. The server
+// confirms, and does not return, a message that it has only delayed or copied to other queues.
 func (d *remoteDestination) send(ctx context.Context, batch []*message) error {
+	if d.to.Queue == "" || !slices.ContainsFunc(batch, mayMissQueue) {
+		return d.sendConfirmed(ctx, batch)
+	}
+	if err := d.checkQueue(ctx); err != nil {
+		return err
+	}
+	err := d.sendConfirmed(ctx, batch)
+	if missing := d.checkQueue(ctx); missing != nil {
+		for _, m := range batch[slices.IndexFunc(batch, mayMissQueue):] {
+			m.confirmed = false
+		}
+		if err == nil || errors.Is(err, errRefused) {
+			return missing
+		}
+	}
+	return err
+}
+
+func (d *remoteDestination) checkQueue(ctx context.Context) error {
+	if _, err := d.count(ctx, d.to.Queue); err != nil {
+		return fmt.Errorf("queue %q: %w", d.to.Queue, err)
+	}
+	return nil
+}
+
+func (d *remoteDestination) sendConfirmed(ctx context.Context, batch []*message) error {
 	if !d.confirming {
 		if _, err := amqpclient.Call[*amqp091.ConfirmSelectOk](ctx, d.conn, &amqp091.ConfirmSelect{}); err != nil {
 			return err

@@ -2,6 +2,7 @@ package shovel
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// remoteSource consumes from a queue of another broker. While the inbox is full, it does not read
-// from the connection.
+// remoteSource consumes from a queue of another broker. It keeps reading while the inbox is full,
+// into files, because RabbitMQ closes a connection whose socket blocks and counts that as a delivery
+// of every prefetched message. It stops reading only if the disk is full too.
 type remoteSource struct {
 	remoteLink
 	from      *spec.Source
 	inbox     *inbox
-	checkSize func(body int) error
-	reserve   reserveFunc // may be nil
-	unreserve func()      // for the message that is being read; may be nil
+	config    *Config
+	next      *message    // the one that is being read; nil between messages
 	tag       string      // of the current consumer
 	acked     uint64      // number of deliveries acknowledged
 	highest   uint64      // highest tag acknowledged
@@ -32,8 +33,11 @@ type remoteSource struct {
 type reserveFunc func(ctx context.Context, body int) (release func())
 
 func openRemoteSource(ctx context.Context, d amqpclient.Dialer, u spec.URI, from *spec.Source, in *inbox,
-	checkSize func(body int) error, reserve reserveFunc) (source, error) {
-	s := &remoteSource{from: from, inbox: in, checkSize: checkSize, reserve: reserve, gotten: make(chan int, maxGets)}
+	c *Config, reserve reserveFunc) (source, error) {
+	s := &remoteSource{from: from, inbox: in, config: c, gotten: make(chan int, maxGets)}
+	if reserve != nil {
+		in.incoming = func(body int) func() { return reserve(s.life(), body) }
+	}
 	var err error
 	if s.conn, err = d.Open(ctx, u, s); err != nil {
 		return nil, err
@@ -47,7 +51,11 @@ func openRemoteSource(ctx context.Context, d amqpclient.Dialer, u spec.URI, from
 
 func (s *remoteSource) close(ctx context.Context) error {
 	defer s.watching.Wait()
-	return s.conn.Close(ctx)
+	err := s.conn.Close(ctx)
+	if s.next != nil {
+		s.next.removeFile()
+	}
+	return err
 }
 
 // Admit implements amqpclient.Handler.
@@ -55,19 +63,41 @@ func (s *remoteSource) Admit(m amqp091.Method, properties, body int) bool {
 	if m.ID() == amqp091.BasicReturnID || !s.expecting.Load() {
 		return false
 	}
-	if err := s.checkSize(body); err != nil {
+	if err := s.config.checkSize(body); err != nil {
 		s.inbox.end(unacceptable(err))
 	}
-	admitted := s.inbox.reserve(sizeOf(properties, body))
-	if admitted && s.reserve != nil {
-		s.unreserve = s.reserve(s.life(), body)
+	next := &message{size: sizeOf(properties, body), bodySize: body}
+	for {
+		reserved, retry := s.inbox.reserve(next.size)
+		switch {
+		case reserved && s.inbox.incoming != nil:
+			next.unreserve = s.inbox.incoming(body)
+		case reserved:
+		case retry == nil:
+			return false
+		default:
+			if next.file = s.config.Spool.Create(properties + body); next.file == nil {
+				<-retry
+				continue
+			}
+		}
+		s.next = next
+		return true
 	}
-	return admitted
+}
+
+// Divert implements amqpclient.Diverter.
+func (s *remoteSource) Divert() func(part []byte) {
+	if s.next.file == nil {
+		return nil
+	}
+	return s.next.file.Append
 }
 
 // Message implements amqpclient.Handler.
 func (s *remoteSource) Message(method amqp091.Method, properties amqp091.PropertyBytes, body []byte) {
-	m := &message{properties: properties, body: body, unreserve: s.unreserve}
+	m := s.next
+	s.next = nil
 	switch d := method.(type) {
 	case *amqp091.BasicDeliver:
 		m.tag, m.redelivered, m.exchange, m.routingKey = d.DeliveryTag, d.Redelivered, d.Exchange, d.RoutingKey
@@ -75,7 +105,15 @@ func (s *remoteSource) Message(method amqp091.Method, properties amqp091.Propert
 		m.tag, m.redelivered, m.exchange, m.routingKey = d.DeliveryTag, d.Redelivered, d.Exchange, d.RoutingKey
 		defer s.answerGet(int(min(d.MessageCount, maxGets)))
 	}
-	s.inbox.put(m, sizeOf(len(properties), len(body)))
+	if m.deliveries = deliveryCount(properties, m.redelivered); m.file == nil {
+		m.properties, m.body = properties, body
+	} else {
+		m.file.Append(properties)
+		if err := m.file.Close(); err != nil {
+			s.inbox.end(fmt.Errorf("write a delivery to disk: %w", err))
+		}
+	}
+	s.inbox.put(m, m.size)
 }
 
 // Method implements amqpclient.Handler.
@@ -108,17 +146,42 @@ func (s *remoteSource) inspect(string) (kind sourceKind, end, number uint64) {
 }
 
 func (s *remoteSource) consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {
-	qos := &amqp091.BasicQos{PrefetchCount: uint16(prefetch)}
-	if _, err := amqpclient.Call[*amqp091.BasicQosOk](ctx, s.conn, qos); err != nil {
+	return s.subscribe(ctx, queue, s.from.ConsumerTag, prefetch, arguments)
+}
+
+func (s *remoteSource) qos(ctx context.Context, prefetch int) error {
+	_, err := amqpclient.Call[*amqp091.BasicQosOk](ctx, s.conn, &amqp091.BasicQos{PrefetchCount: uint16(prefetch)})
+	return err
+}
+
+func (s *remoteSource) subscribe(ctx context.Context, queue, tag string, prefetch int, arguments amqp091.Table) error {
+	if err := s.qos(ctx, prefetch); err != nil {
 		return err
 	}
 	s.expecting.Store(true)
 	ok, err := amqpclient.Call[*amqp091.BasicConsumeOk](ctx, s.conn,
-		&amqp091.BasicConsume{Queue: queue, ConsumerTag: s.from.ConsumerTag, Arguments: arguments})
+		&amqp091.BasicConsume{Queue: queue, ConsumerTag: tag, Arguments: arguments})
 	if err == nil {
 		s.tag = ok.ConsumerTag
 	}
 	return err
+}
+
+// replace starts a consumer with another prefetch count, and only then cancels the current one, so
+// that an auto-delete queue survives. It does not pause the inbox.
+func (s *remoteSource) replace(ctx context.Context, queue string, prefetch int) error {
+	previous, tag := s.tag, s.from.ConsumerTag
+	if tag == previous {
+		const maxTag = 255 - len(".2")
+		tag = tag[:min(len(tag), maxTag)] + ".2"
+	}
+	if err := s.subscribe(ctx, queue, tag, prefetch, s.from.ConsumerArguments); err != nil {
+		return err
+	}
+	if err := s.conn.Send(ctx, &amqp091.BasicCancel{ConsumerTag: previous, NoWait: true}); err != nil {
+		return err
+	}
+	return s.qos(ctx, prefetch) // its reply follows the cancellation, which acknowledgements could overtake
 }
 
 func (s *remoteSource) cancel(ctx context.Context) error {

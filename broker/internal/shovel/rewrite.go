@@ -15,6 +15,9 @@ const (
 	maxHops         = 64 // entries of forwardHeader, which would otherwise grow in a cycle of shovels
 )
 
+// deliveryCountHeaders are added to a delivery by a quorum queue.
+var deliveryCountHeaders = [...]string{"x-delivery-count", "x-acquired-count"}
+
 // rewriter changes a delivery into the message to publish. It does not modify the delivery's bytes.
 type rewriter struct {
 	to  *spec.Destination
@@ -53,7 +56,7 @@ func (r *rewriter) apply(m *message) {
 // make the first delivery from the destination look like a repeated one. On a first delivery, a
 // count other than 0 is the publisher's and stays.
 func withoutDeliveryCounts(p amqp091.PropertyBytes, redelivered bool) amqp091.PropertyBytes {
-	for _, name := range []string{"x-delivery-count", "x-acquired-count"} {
+	for _, name := range deliveryCountHeaders {
 		v, found := p.Headers().Lookup(name)
 		if !found {
 			continue

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/broker/internal/shovel/spool"
 	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -31,8 +32,9 @@ type Config struct {
 	Dial       func(ctx context.Context, address string) (net.Conn, error)
 	Logger     *slog.Logger
 	Version    string
-	MaxMessage uint64 // largest body that is taken from a remote source, in bytes
-	Memory     int    // bytes for the messages that all shovels hold
+	MaxMessage uint64       // largest body that is taken from a remote source, in bytes
+	Memory     int          // bytes for the messages that all shovels hold
+	Spool      *spool.Spool // for deliveries beyond Memory; may be nil
 }
 
 // checkSize refuses a body from a remote source by its declared size.
@@ -188,11 +190,8 @@ func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spe
 	})
 	s := &shovel{lifetime: lifetime{running, draining}, config: &r.config, memory: &r.memory,
 		parameter: j.parameter, spec: definition, status: j.status}
-	var store *positionStore
-	if definition.Destination.StreamCursor == "" {
-		store = &positionStore{watch: j.watch, parameter: &j.parameter}
-	}
-	s.stream = newStreamReader(&definition.Source, store)
+	s.stream = newStreamReader(&definition.Source,
+		&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""})
 	if finished = s.run(); finished {
 		s.deleteParameter()
 	}

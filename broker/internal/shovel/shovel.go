@@ -37,6 +37,9 @@ type shovel struct {
 	spec      *spec.Spec
 	status    *tracker
 	stream    *streamReader
+
+	returns     returns
+	oneConsumer bool // the source has refused a second consumer
 }
 
 // run forwards messages, reconnecting after failures, and reports whether it reached its limit.
@@ -83,20 +86,22 @@ func (s *shovel) attempt() error {
 	}
 	progress := s.status.progress
 	defer progress.pending.Store(0)
-	in := newInbox(s.memory, &progress.pending)
+	in := newInbox(s.memory, progress, s.spec.Source.Prefetch)
 	from, err := s.openSource(in)
 	if err != nil {
 		return sourceError(err)
 	}
 	hop := func() amqp091.Map { return describeHop(s.status.snapshot(), s.config.Broker.ClusterName()) }
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
-		stream: s.stream, rewriter: &rewriter{to: &s.spec.Destination, hop: hop}}
+		stream: s.stream, rewriter: &rewriter{to: &s.spec.Destination, hop: hop}, openSource: s.openSource,
+		oneConsumer: &s.oneConsumer}
+	t.remote, _ = from.(*remoteSource)
 	if err = t.prepare(); err == nil {
 		err = t.run(func() { s.status.setConsuming(true) })
 	}
 	s.status.setConsuming(false)
-	in.close()
-	return cmp.Or(err, sourceError(from.close(s.draining)))
+	arrivals := in.close()
+	return s.returns.check(arrivals, cmp.Or(err, sourceError(from.close(s.draining))))
 }
 
 // connectionName names an end in lists of connections.
@@ -118,7 +123,7 @@ func (s *shovel) openSource(in *inbox) (source, error) {
 		if u.Local {
 			return openLocalSource(s.running, s.config.Broker, u, name, from, in)
 		}
-		return openRemoteSource(s.running, s.dialer(name), u, from, in, s.config.checkSize, reserve)
+		return openRemoteSource(s.running, s.dialer(name), u, from, in, s.config, reserve)
 	})
 	if err != nil {
 		return nil, err

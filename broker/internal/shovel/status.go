@@ -62,6 +62,8 @@ func (t *tracker) snapshot() Status {
 		s.Flow, s.Reason = "blocked", "the destination has a memory or disk alarm"
 	case t.refused:
 		s.Flow, s.Reason = "flow", errRefused.Error()
+	case p.starved.Load():
+		s.Reason = "the next message waits for memory that other shovels hold; check their destinations"
 	}
 	s.Forwarded, s.Pending = p.forwarded.Load(), uint64(max(p.pending.Load(), 0))
 	if limit := p.limit.Load(); limit != nil {

@@ -34,11 +34,12 @@ const (
 // reader lasts across connections.
 type streamReader struct {
 	from  *spec.Source
-	store *positionStore // nil for a copy, whose position is a cursor of its destination
+	store *positionStore
 	position
-	refused bool    // the broker has refused x-stream-offset
-	number  uint64  // queue number of a local stream at the last connection; 0 if unknown
-	first   *uint64 // the offset that the definition's start stood for; nil if unknown
+	refused  bool    // the broker has refused x-stream-offset
+	accepted bool    // the broker has accepted it on the current connection
+	number   uint64  // queue number of a local stream at the last connection; 0 if unknown
+	first    *uint64 // the offset that the definition's start stood for; nil if unknown
 
 	// These fields belong to the current connection.
 	kind     sourceKind
@@ -53,16 +54,21 @@ type offsetRecord struct {
 	acked       bool
 }
 
-// newStreamReader returns a reader at the stored position. store may be nil.
+// newStreamReader returns a reader at the stored position.
 func newStreamReader(from *spec.Source, store *positionStore) *streamReader {
 	r := &streamReader{from: from, store: store}
-	if store != nil {
-		r.position = store.load(from)
-	}
+	r.load()
 	return r
 }
 
-func (r *streamReader) copies() bool { return r.store == nil }
+func (r *streamReader) load() {
+	if r.position = r.store.load(r.from); r.copies() {
+		r.first = r.Next
+	}
+}
+
+// copies reports whether the position is a cursor of the destination.
+func (r *streamReader) copies() bool { return r.store.copies }
 
 // resumeCopy sets the position of a copy to its destination's cursor, which is 0 if there is none.
 func (r *streamReader) resumeCopy(cursor uint64) {
@@ -86,7 +92,7 @@ func (r *streamReader) hasArgument(name string) bool {
 
 // open prepares the reader for a new connection, and fixes where it starts.
 func (r *streamReader) open(s source) error {
-	r.inFlight, r.reached, r.fresh = nil, false, false
+	r.inFlight, r.reached, r.fresh, r.accepted = nil, false, false, false
 	kind, end, number := s.inspect(r.from.Queue)
 	local := kind != maybeStream
 	declared, _ := r.from.QueueArguments.Lookup("x-queue-type")
@@ -102,8 +108,12 @@ func (r *streamReader) open(s source) error {
 	if kind != isStream {
 		return nil
 	}
-	replaced := r.number != 0 && number != r.number
-	if r.number = number; replaced || local && r.Next != nil && *r.Next > end {
+	var relative uint64
+	if l, ok := s.(*localSource); ok {
+		relative = number - l.session.Vhost.Number
+	}
+	replaced := r.number != 0 && number != r.number || r.Number != 0 && relative != r.Number
+	if r.number, r.Number = number, relative; replaced || local && r.Next != nil && *r.Next > end {
 		if r.copies() && r.after > 0 {
 			return wentBack(end, r.after)
 		}
@@ -189,12 +199,16 @@ func (r *streamReader) expectsMore() bool {
 }
 
 func (r *streamReader) save(ctx context.Context) error {
+	p := r.position
 	if r.copies() {
-		return nil
+		p.Next = r.first
+		if r.store.stored == "" && p.Number == 0 && p.Since == 0 && (p.Next == nil || *p.Next == 0) {
+			return nil // the definition and the cursor say as much
+		}
 	}
-	err := r.store.save(ctx, r.position)
+	err := r.store.save(ctx, p)
 	if errors.Is(err, errStartOver) {
-		r.position = r.store.load(r.from)
+		r.load()
 	}
 	return err
 }
@@ -211,12 +225,17 @@ func (r *streamReader) consume(ctx context.Context, s source, queue string, pref
 	}
 	r.fresh = false
 	err := s.consume(ctx, queue, prefetch, arguments)
-	if r.kind == maybeStream && serverCode(err) == amqp091.PreconditionFailed &&
-		strings.Contains(err.Error(), streamarg.OffsetName) {
+	if r.kind == maybeStream && refusesOffset(err) {
 		r.refused = true
 		return errStartOver
 	}
+	_, positioned := arguments.Lookup(streamarg.OffsetName)
+	r.accepted = err == nil && positioned
 	return err
+}
+
+func refusesOffset(err error) bool {
+	return serverCode(err) == amqp091.PreconditionFailed && strings.Contains(err.Error(), streamarg.OffsetName)
 }
 
 // withOffset returns consumer arguments with another x-stream-offset.
@@ -252,7 +271,7 @@ func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error)
 			r.reached = true
 			return i, nil
 		case r.Next == nil:
-			r.Next, r.Since = new(offset), 0
+			r.Next, r.Since, r.first = new(offset), 0, new(offset)
 			if err := r.save(ctx); err != nil {
 				return 0, err
 			}

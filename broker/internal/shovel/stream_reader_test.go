@@ -27,7 +27,8 @@ type streamAt struct {
 func (s streamAt) inspect(string) (kind sourceKind, end, number uint64) { return isStream, s.end, 1 }
 
 func TestCopyFromNextKeepsItsStartUntilItHasACursor(t *testing.T) {
-	r := newStreamReader(&spec.Source{End: spec.End{Queue: "in"}, ConsumerArguments: withOffset(nil, "next")}, nil)
+	r := &streamReader{store: &positionStore{copies: true},
+		from: &spec.Source{End: spec.End{Queue: "in"}, ConsumerArguments: withOffset(nil, "next")}}
 	for _, end := range []uint64{3, 8} {
 		r.resumeCopy(0)
 		if err := r.open(streamAt{end: end}); err != nil || *r.Next != 3 {

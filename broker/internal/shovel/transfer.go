@@ -31,6 +31,15 @@ type transfer struct {
 	progress *progress
 	stream   *streamReader
 
+	remote      *remoteSource // source, if it is a consumer of another broker
+	openSource  func(*inbox) (source, error)
+	oneConsumer *bool // see shovel.oneConsumer
+
+	prefetch  int  // of the current consumer
+	inherited int  // unacknowledged deliveries of the consumer that it has replaced
+	cancelled bool // it has been told to end
+	resized   bool // it was cancelled only to change the prefetch count
+
 	queue    string
 	ackable  uint64   // acknowledgements that this round may still send
 	withheld []uint64 // tags of messages that are forwarded but not acknowledged
@@ -79,7 +88,7 @@ func (t *transfer) run(started func()) error {
 		if err = cmp.Or(err, t.ack(len(t.withheld))); err != nil {
 			return err
 		}
-		if t.spec.Source.DeleteAfter != spec.AfterQueueLength || t.progress.remaining() == 0 {
+		if t.resized || t.spec.Source.DeleteAfter != spec.AfterQueueLength || t.progress.remaining() == 0 {
 			continue
 		}
 		if t.stream.bounded() && !t.stream.expectsMore() {
@@ -99,23 +108,23 @@ func (t *transfer) run(started func()) error {
 
 // round starts a consumer and forwards messages until it has been cancelled.
 func (t *transfer) round(started func()) error {
-	prefetch := int(min(uint64(t.spec.Source.Prefetch), t.progress.remaining()))
-	t.ackable = t.progress.remaining() - uint64(prefetch)
-	if err := t.stream.consume(t.running, t.source, t.queue, prefetch); err != nil {
+	t.prefetch = int(min(uint64(max(t.wantedPrefetch(), 1)), t.progress.remaining()))
+	t.ackable, t.inherited, t.cancelled, t.resized = t.progress.remaining()-uint64(t.prefetch), 0, false, false
+	if err := t.stream.consume(t.running, t.source, t.queue, t.prefetch); err != nil {
 		return sourceError(err)
 	}
 	started()
-	for cancelled := false; ; {
+	for {
 		if err := t.outlet.connect(t.lifetime); err != nil {
 			return err
 		}
 		// With half of the window in a batch, the source refills while the destination works.
-		batch, err := t.inbox.take(t.running, min((prefetch+1)/2, maxBatch), t.idleTimeout(cancelled),
+		batch, err := t.inbox.take(t.running, min((max(t.prefetch, t.inherited)+1)/2, maxBatch), t.idleTimeout(),
 			t.outlet.current.life().Done())
 		switch {
-		case errors.Is(err, errPaused) && cancelled:
+		case errors.Is(err, errPaused) && t.cancelled:
 			return nil
-		case errors.Is(err, errIdle) && cancelled:
+		case errors.Is(err, errIdle) && t.cancelled:
 			return sourceError(errors.New("the broker did not confirm the end of the consumer"))
 		case err != nil && !errors.Is(err, errIdle):
 			return sourceError(err)
@@ -123,19 +132,23 @@ func (t *transfer) round(started func()) error {
 		if err := t.forward(batch); err != nil {
 			return err
 		}
-		if !cancelled && (errors.Is(err, errIdle) || t.wanted() == 0 || t.stream.reached) {
-			if err := t.source.cancel(t.draining); err != nil {
+		if !t.cancelled && (errors.Is(err, errIdle) || t.wanted() == 0 || t.stream.reached) {
+			if err := t.cancel(); err != nil {
 				return sourceError(err)
 			}
-			cancelled = true
 		}
 	}
 }
 
+func (t *transfer) cancel() error {
+	t.cancelled = true
+	return t.source.cancel(t.draining)
+}
+
 // idleTimeout returns how long to wait for the next message, or 0 for no limit.
-func (t *transfer) idleTimeout(cancelled bool) time.Duration {
+func (t *transfer) idleTimeout() time.Duration {
 	switch {
-	case cancelled:
+	case t.cancelled:
 		return confirmTimeout
 	case t.stream.bounded():
 		return streamIdleAfter
@@ -166,6 +179,11 @@ func (t *transfer) forward(batch []*message) error {
 		}
 	}
 	for {
+		if len(t.withheld) > 0 {
+			if err := t.resize(); err != nil {
+				return sourceError(err)
+			}
+		}
 		if err := t.ack(int(min(t.ackable, uint64(len(t.withheld))))); err != nil || len(batch) == 0 {
 			return err
 		}
@@ -209,6 +227,7 @@ func (t *transfer) ack(n int) error {
 	}
 	t.withheld = slices.Delete(t.withheld, 0, n)
 	t.ackable -= min(t.ackable, uint64(n))
+	t.inherited -= min(t.inherited, n)
 	t.progress.forwarded.Add(uint64(n))
 	t.progress.pending.Add(-int64(n))
 	return nil
@@ -219,6 +238,7 @@ type progress struct {
 	forwarded atomic.Uint64          // acknowledged at the source
 	pending   atomic.Int64           // received over the current connection and not acknowledged
 	limit     atomic.Pointer[uint64] // messages to move in total; nil if unlimited or not known yet
+	starved   atomic.Bool            // the next message waits for memory that other shovels hold
 }
 
 // setLimit has no effect if there is a limit already.

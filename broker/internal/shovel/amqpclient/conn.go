@@ -33,6 +33,13 @@ type Handler interface {
 	Method(m amqp091.Method)
 }
 
+// Diverter is a Handler that can take a body in parts.
+type Diverter interface {
+	// Divert is called after Admit has returned true. If it returns a function, that receives the
+	// parts, which it must not retain, and Message receives no body.
+	Divert() func(part []byte)
+}
+
 // ServerError is the reason that the server gave for closing the channel or the connection.
 type ServerError struct {
 	Code amqp091.Code

@@ -18,6 +18,9 @@ type reader struct {
 	content  amqp091.Content
 	method   amqp091.Method // whose content is being read
 	skipping bool           // the remaining frames of that content are discarded
+
+	divert   func([]byte) // takes the body of that content; nil if it is collected
+	diverted uint64       // bytes that divert has taken
 }
 
 // next returns the next method that has no content. It passes messages to the handler.
@@ -44,6 +47,8 @@ func (r *reader) frame() (amqp091.Method, error) {
 		return nil, fmt.Errorf("the server used channel %d, which is not open", f.Channel)
 	case f.Type == amqp091.FrameHeartbeat, f.Type == amqp091.FrameBody && r.skipping:
 		return nil, r.frames.Skip()
+	case f.Type == amqp091.FrameBody && r.divert != nil:
+		return nil, r.divertFrame()
 	case f.Channel == channel || f.Type != amqp091.FrameMethod:
 		r.skipping = false
 		if err := r.content.Expect(f.Type); err != nil {
@@ -82,8 +87,28 @@ func (r *reader) contentFrame(f amqp091.Frame) error {
 	case complete:
 		r.handler.Message(r.method, c.Properties, c.Body)
 		r.content = amqp091.Content{}
-	case f.Type == amqp091.FrameHeader: // the handler has reserved the memory, and growing would need twice as much
-		c.Body = slices.Grow(c.Body, int(c.Size))
+	case f.Type == amqp091.FrameHeader:
+		if d, ok := r.handler.(Diverter); ok {
+			r.divert, r.diverted = d.Divert(), 0
+		}
+		if r.divert == nil { // the handler has reserved the memory, and growing would need twice as much
+			c.Body = slices.Grow(c.Body, int(c.Size))
+		}
+	}
+	return nil
+}
+
+func (r *reader) divertFrame() error {
+	part, err := r.frames.Payload()
+	if err != nil {
+		return err
+	}
+	if r.diverted += uint64(len(part)); r.diverted > r.content.Size {
+		return errors.New("the server sent a longer body than it had announced")
+	}
+	if r.divert(part); r.diverted == r.content.Size {
+		r.handler.Message(r.method, r.content.Properties, nil)
+		r.content, r.divert = amqp091.Content{}, nil
 	}
 	return nil
 }

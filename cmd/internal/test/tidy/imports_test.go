@@ -123,6 +123,7 @@ var allowedImports = map[string][]string{
 	jsontable:                   {"protocol/amqp091"},
 	traffic:                     {},
 	shovel + "/amqpclient":      {netio, shovel + "/spec", "protocol/amqp091"},
+	shovel + "/spool":           {vfs},
 	shovel + "/spec":            {jsontable, "protocol/amqp091"},
 
 	// These two use broker as the front ends do.
@@ -157,7 +158,8 @@ var allowedImports = map[string][]string{
 		"broker/diagnosis", "broker/internal/timeline",
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
 		auth, auth + "/oauth", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
-		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, "cluster", "fsm", "protocol/...", vfs,
+		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, shovel + "/spool", "cluster", "fsm",
+		"protocol/...", vfs,
 	},
 
 	auth + "/oauth/oauthtest":           {jose},
@@ -186,7 +188,7 @@ var allowedImports = map[string][]string{
 	},
 	"cmd/internal/adminapi":   {},
 	"cmd/internal/atomicfile": {},
-	"cmd/internal/migrate":    {"cmd/internal/adminapi", amqp091},
+	"cmd/internal/migrate":    {"cmd/internal/adminapi", "fsm", amqp091},
 	"cmd/internal/config": {
 		"broker/server", "cluster", "cmd/internal/units", kong, sys, text,
 		"github.com/BurntSushi/toml", "github.com/agnivade/levenshtein", "go.yaml.in/yaml/v3",

@@ -1,0 +1,102 @@
+// Package spool keeps deliveries on disk that a shovel has to read but has no memory for. The files
+// are not synced and do not outlast the process, because their messages are still unacknowledged at
+// the source.
+package spool
+
+import (
+	"cmp"
+	"io"
+	"path/filepath"
+	"strconv"
+	"sync"
+
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+// blockBytes is charged for each file in addition to its contents.
+const blockBytes = 4 << 10
+
+// Spool is a directory of temporary files. A nil Spool has no capacity. Safe for concurrent use.
+type Spool struct {
+	files vfs.FS
+	dir   string
+	spare func() uint64
+
+	mu   sync.Mutex
+	used uint64 // bytes; guarded by mu
+	last uint64 // number of the newest file; guarded by mu
+}
+
+// New returns a spool in dir, and removes what an earlier process left there. spare returns the
+// free disk space in bytes that is not needed otherwise, of which the spool uses at most half.
+func New(files vfs.FS, dir string, spare func() uint64) *Spool {
+	_ = files.RemoveAll(dir) // Create overwrites what remains
+	return &Spool{files: files, dir: dir, spare: spare}
+}
+
+// File is written once, closed, and then read or removed.
+type File struct {
+	spool *Spool
+	name  string
+	size  int
+	out   vfs.File // nil once closed
+	err   error    // of the first failed write
+}
+
+// Create returns a file for size bytes, or nil if the disk cannot take it.
+func (s *Spool) Create(size int) *File {
+	if s == nil {
+		return nil
+	}
+	spare := s.spare()
+	s.mu.Lock()
+	s.used, s.last = s.used+uint64(size)+blockBytes, s.last+1
+	f := &File{spool: s, name: filepath.Join(s.dir, strconv.FormatUint(s.last, 10)), size: size}
+	fits := s.used <= spare
+	s.mu.Unlock()
+	if fits && s.files.MkdirAll(s.dir, 0o700) == nil {
+		if out, err := vfs.Create(s.files, f.name); err == nil {
+			f.out = out
+			return f
+		}
+	}
+	f.Remove()
+	return nil
+}
+
+// Append writes to the file. Close reports a failure.
+func (f *File) Append(p []byte) {
+	if f.err == nil {
+		_, f.err = f.out.Write(p)
+	}
+}
+
+// Close ends the writing, and returns its first error.
+func (f *File) Close() error {
+	if f.out != nil {
+		f.err, f.out = cmp.Or(f.err, f.out.Close()), nil
+	}
+	return f.err
+}
+
+// Read returns the contents of a closed file.
+func (f *File) Read() ([]byte, error) {
+	in, err := vfs.Open(f.spool.files, f.name)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	contents := make([]byte, f.size)
+	_, err = io.ReadFull(in, contents)
+	return contents, err
+}
+
+// Remove deletes the file. It must be called once.
+func (f *File) Remove() {
+	s := f.spool
+	_ = f.Close()
+	_ = s.files.Remove(f.name) // the next start tries again
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.used -= uint64(f.size) + blockBytes
+}
