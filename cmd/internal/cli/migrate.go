@@ -94,11 +94,13 @@ func unlessInterrupted(ctx context.Context, err error) error {
 	return err
 }
 
-// incomplete returns an error if messages that should have moved are left at the source.
+// incomplete returns an error if messages that should have moved are left at the source or missing.
 func incomplete(r *migrate.Result) error {
 	switch {
 	case r == nil || r.Complete:
 		return nil
+	case r.Missing > 0:
+		return fmt.Errorf("%d messages are missing in Warren, and %d are left at the source", r.Missing, r.Left)
 	case r.Left == 0:
 		return errors.New("some queues of the source could not be counted")
 	case r.Interrupted:

@@ -98,7 +98,7 @@ func (c *migrateCommand) printOutcome(w io.Writer, plan migrate.Plan, result *mi
 
 func (r *migrateReport) counts(result *migrate.Result) {
 	rows := []string{"VHOST\tQUEUE\tSOURCE BEFORE\tMOVED\tSOURCE NOW\tWARREN NOW"}
-	var left []migrate.Finding
+	var left, missing []migrate.Finding
 	var inWarren int64
 	for _, q := range result.Queues {
 		inWarren += q.InWarren
@@ -107,6 +107,10 @@ func (r *migrateReport) counts(result *migrate.Result) {
 		if q.Reason != "" {
 			left = append(left, migrate.Finding{Text: fmt.Sprintf("%d in queue %q in vhost %q: %s",
 				q.Left, q.Name, q.Vhost, q.Reason)})
+		}
+		if q.Missing > 0 {
+			missing = append(missing, migrate.Finding{Text: fmt.Sprintf("%d of queue %q in vhost %q: %s",
+				q.Missing, q.Name, q.Vhost, q.MissingReason)})
 		}
 	}
 	for _, x := range result.Delayed {
@@ -120,11 +124,15 @@ func (r *migrateReport) counts(result *migrate.Result) {
 		r.line("Streams keep their messages at the source. Their SOURCE columns count what is not copied.")
 	}
 	r.findings("Left at the source", left, 0)
+	r.findings("Missing in Warren", missing, 0)
 	r.findings("Warnings", result.Warnings, maxExamples)
 	summary := fmt.Sprintf("moved %d messages; Warren has %d in these queues, and the source has %d left",
 		result.Moved, inWarren, result.Left)
 	if result.Excluded > 0 {
 		summary += fmt.Sprintf(", plus %d in queues that are not migrated", result.Excluded)
+	}
+	if result.Missing > 0 {
+		summary += fmt.Sprintf("; %d are missing", result.Missing)
 	}
 	r.line("")
 	r.line("%s", summary)

@@ -22,7 +22,7 @@ type route struct {
 // findRoute chooses the AMQP addresses, and checks that they lead to the source: behind a port
 // mapping, the port that the source lists may belong to another broker, such as Warren. One of
 // vhosts must be open to the user.
-func findRoute(ctx context.Context, o Options, from, to overview, vhosts []string) (route, error) {
+func findRoute(ctx context.Context, o Options, secure sourceTLS, from, to overview, vhosts []string) (route, error) {
 	candidates := slices.DeleteFunc([]*url.URL{o.AMQP, deriveAMQP(o.From, from)},
 		func(u *url.URL) bool { return u == nil })
 	if len(candidates) == 0 {
@@ -35,13 +35,14 @@ func findRoute(ctx context.Context, o Options, from, to overview, vhosts []strin
 		}
 		r.shovels.User = o.From.User
 	}
-	if query := r.shovels.Query(); r.shovels.Scheme == "amqps" && o.CAFile != "" && !query.Has("cacertfile") {
+	if query := parameters(&r.shovels); r.shovels.Scheme == "amqps" && o.CAFile != "" && !query.Has("cacertfile") {
 		query.Set("cacertfile", o.CAFile)
 		r.shovels.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20")
 	}
 	var failure error
 	for _, address := range candidates {
-		r.counter = &counter{address: *address, tls: o.TLS, timeout: o.Timeout}
+		r.counter = &counter{address: *address, tls: secure.amqp, timeout: o.Timeout,
+			mechanisms: parameters(o.AMQP)["auth_mechanism"]}
 		r.counter.address.User = r.shovels.User
 		err := r.counter.verify(ctx, from, to, vhosts)
 		if err == nil {
@@ -53,7 +54,7 @@ func findRoute(ctx context.Context, o Options, from, to overview, vhosts []strin
 			break // only an address that this host cannot reach may be meant for the nodes alone
 		}
 	}
-	return route{}, fmt.Errorf("%w (see --from-amqp)", failure)
+	return route{}, errors.Join(fmt.Errorf("%w (see --from-amqp)", failure), secure.unread)
 }
 
 // verify checks that the counter's address leads to the source.

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -32,10 +33,11 @@ type depth struct {
 
 // counter counts the source's queues over AMQP, with one connection per vhost.
 type counter struct {
-	address url.URL // with credentials
-	tls     *tls.Config
-	timeout time.Duration // for connecting, and for each response
-	open    map[string]*vhostConnection
+	address    url.URL // with credentials
+	tls        *tls.Config
+	timeout    time.Duration // for connecting, and for each response
+	mechanisms []string      // values of auth_mechanism, best first
+	open       map[string]*vhostConnection
 }
 
 type vhostConnection struct {
@@ -66,12 +68,11 @@ func (c *counter) connect(ctx context.Context, vhost string) (*vhostConnection, 
 		if c.tls != nil {
 			config = c.tls.Clone()
 		}
-		config.ServerName = c.address.Hostname()
+		config.ServerName = cmp.Or(config.ServerName, c.address.Hostname())
 		stream = tls.Client(socket, config)
 	}
-	password, _ := c.address.User.Password()
 	conn, err := amqp.Open(stream, amqp.Config{Vhost: vhost, Locale: "en_US", Heartbeat: 10 * time.Second,
-		SASL:       []amqp.Authentication{&amqp.PlainAuth{Username: c.address.User.Username(), Password: password}},
+		SASL:       c.logins(),
 		Properties: amqp.Table{"connection_name": "warren migrate"}})
 	if err != nil {
 		socket.Close()
@@ -82,6 +83,28 @@ func (c *counter) connect(ctx context.Context, vhost string) (*vhostConnection, 
 	}
 	c.open[vhost] = &vhostConnection{Connection: conn, socket: socket}
 	return c.open[vhost], nil
+}
+
+func isExternal(mechanism string) bool { return strings.EqualFold(mechanism, "external") }
+
+func (c *counter) logins() (list []amqp.Authentication) {
+	user := c.address.User.Username()
+	password, _ := c.address.User.Password()
+	mechanisms := c.mechanisms
+	if len(mechanisms) == 0 {
+		mechanisms = []string{"plain", "amqplain"}
+	}
+	for _, name := range mechanisms {
+		switch strings.ToLower(name) {
+		case "external":
+			list = append(list, &amqp.ExternalAuth{})
+		case "amqplain":
+			list = append(list, &amqp.AMQPlainAuth{Username: user, Password: password})
+		default:
+			list = append(list, &amqp.PlainAuth{Username: user, Password: password})
+		}
+	}
+	return list
 }
 
 // clusterName returns the name that the broker announces to its clients, or "" if it has none.
@@ -98,7 +121,8 @@ func (c *counter) clusterName(ctx context.Context, vhost string) (string, error)
 // library returns ErrVhost instead of the broker's reply if the socket closes first.
 func deniesVhost(err error) bool {
 	refused, ok := errors.AsType[*amqp.Error](err)
-	return ok && (refused == amqp.ErrVhost || refused.Code == amqp.NotAllowed && strings.Contains(refused.Reason, "refused for user"))
+	return ok && (refused == amqp.ErrVhost || refused.Code == amqp.NotAllowed &&
+		strings.Contains(refused.Reason, "refused for user") && !strings.Contains(refused.Reason, "connection limit"))
 }
 
 // count returns the depths of queues.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -47,19 +46,17 @@ func (r *remarks) noteUsage(u usage) {
 }
 
 // noteBehaviour reports where Warren treats RabbitMQ's definitions differently.
-func (r *remarks) noteBehaviour(from overview, d definitions, queues []*queue) {
+func (r *remarks) noteBehaviour(d definitions, queues []*queue) {
 	note := r.differences.add
 	note("Unacknowledged deliveries do not time out unless --consumer-timeout is set. Settings in " +
 		"rabbitmq.conf are not copied.")
-	major, _, _ := strings.Cut(from.RabbitMQVersion, ".")
-	version, _ := strconv.Atoi(major)
 	for _, q := range queues {
 		if q.Type != "quorum" {
 			continue
 		}
 		note("Quorum queues have strict priorities, and a message without one counts as 4. Messages with "+
 			"different priorities can change their order.", q.String())
-		if version >= 4 && !q.has("delivery-limit") {
+		if q.defaultLimit && !q.has("delivery-limit") {
 			note("RabbitMQ 4 limits these queues to 20 deliveries of a message. Warren has no default "+
 				"limit; set a delivery-limit policy.", q.String())
 		}
@@ -90,13 +87,13 @@ func (r *remarks) noteBehaviour(from overview, d definitions, queues []*queue) {
 }
 
 // noteTransfer reports what affects the moving of one queue's messages.
-func (r *remarks) noteTransfer(q *queue, d depth) {
+func (r *remarks) noteTransfer(q *queue, d depth, follow bool) {
 	note := func(text string) { r.differences.add(text, q.String()) }
 	switch {
 	case d.consumers > 0 && q.singleActiveConsumer():
 		note("Messages are not moved while the source has a single active consumer. Stop it first.")
 	case d.consumers > 0:
-		note("Consumers at the source compete for messages, and keep those that they receive.")
+		note("Consumers at the source compete for messages, and keep those that they receive. The command then ends with status 1.")
 	}
 	if q.Unacked > 0 {
 		note("Unacknowledged messages at the source can be moved only after their consumer has stopped.")
@@ -108,6 +105,10 @@ func (r *remarks) noteTransfer(q *queue, d depth) {
 		note("These queues expire without a consumer. The command keeps them while it runs; after that, " +
 			"connect consumers in time, or Warren deletes them with their messages.")
 	}
+	if limit, limited := q.deliveryLimit(); limited && (d.ready > 0 || follow) {
+		note(fmt.Sprintf("Each interruption counts as a delivery of the messages in flight, which the source drops "+
+			"or dead-letters at its delivery limit of %d. Delivery counts start again in Warren.", limit))
+	}
 	if d.ready == 0 {
 		return
 	}
@@ -116,10 +117,6 @@ func (r *remarks) noteTransfer(q *queue, d depth) {
 	}
 	if q.has("max-length") || q.has("max-length-bytes") {
 		note("Length limits are exact in Warren. Messages that do not fit stay at the source.")
-	}
-	if limit, ok := q.number("delivery-limit"); ok && limit >= 0 && q.Type == "quorum" {
-		note("Each interruption counts as a delivery of the messages in flight, which the source drops or " +
-			"dead-letters at its delivery limit. Delivery counts start again in Warren.")
 	}
 	if !q.Durable || q.AutoDelete {
 		note("These queues are transient or auto-delete, in Warren too. Their messages go when they do.")

@@ -22,6 +22,7 @@ type copier struct {
 
 	seen    map[entryID]object // the source's entries that need no further import
 	refused map[queueID]string // why Warren did not import a queue
+	skipped map[string]bool    // labels of the entries that Warren did not import
 }
 
 // change is a set of definitions to import.
@@ -116,6 +117,7 @@ func (c *copier) drop(d definitions, problems []adminapi.Note, removed map[strin
 
 func (c *copier) skip(n adminapi.Note, r *remarks) {
 	r.skipped.add(n.Reason, subject(n)...)
+	c.skipped[label(n.Kind, n.Vhost, n.Name)] = true
 	if n.Kind == "queue" {
 		c.refused[queueID{n.Vhost, n.Name}] = "Warren did not import the queue: " + n.Reason
 	}
@@ -139,5 +141,8 @@ func (c *copier) update(ctx context.Context, queues []*queue, r *remarks) error 
 	if err == nil {
 		_, err = c.apply(ctx, ch, false, r)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return c.notePolicies(ctx, queues, r)
 }

@@ -58,6 +58,7 @@ type Migration struct {
 	Plan Plan
 
 	options  Options
+	tls      sourceTLS
 	prepared time.Time
 	from     *source
 	to       *broker
@@ -74,7 +75,10 @@ func inWarren(err error) error { return fmt.Errorf("destination: %w", err) }
 // Prepare reads both brokers and checks that the migration can run. It changes neither.
 func Prepare(ctx context.Context, o Options) (*Migration, error) {
 	m := &Migration{options: o, prepared: time.Now()}
-	err := m.open(ctx)
+	var err error
+	if m.tls, err = newSourceTLS(o); err == nil {
+		err = m.open(ctx)
+	}
 	if err == nil {
 		err = m.plan(ctx)
 	}
@@ -95,7 +99,7 @@ func (m *Migration) Close() {
 func (m *Migration) open(ctx context.Context) error {
 	o := m.options
 	password, _ := o.From.User.Password()
-	api, err := adminapi.New(adminapi.Config{URLs: []string{withoutSecrets(o.From)}, TLS: o.TLS,
+	api, err := adminapi.New(adminapi.Config{URLs: []string{withoutSecrets(o.From)}, TLS: m.tls.management,
 		User: o.From.User.Username(), Password: password, Timeout: o.Timeout, Explain: explainSource})
 	if err != nil {
 		return atSource(err)
@@ -103,6 +107,9 @@ func (m *Migration) open(ctx context.Context) error {
 	from, err := openBroker(ctx, api)
 	if adminapi.Status(err) == http.StatusNotFound {
 		err = fmt.Errorf("%s is not a management API: check the port and the path", withoutSecrets(o.From))
+	}
+	if err != nil && o.From.Scheme == "https" {
+		err = errors.Join(err, m.tls.unread)
 	}
 	if err != nil {
 		return atSource(err)
@@ -167,17 +174,19 @@ func (m *Migration) plan(ctx context.Context) error {
 			return atSource(err)
 		}
 		r.noteUsage(u)
-		r.noteBehaviour(m.from.overview, d, queues)
+		r.noteBehaviour(d, queues)
 	}
 	if err := m.planTransfer(ctx, queues, d["permissions"]); err != nil {
 		return err
 	}
 	m.copier = &copier{from: m.from, to: m.to, overwrite: o.Overwrite, withShovels: o.WithShovels,
-		refused: map[queueID]string{}}
+		refused: map[queueID]string{}, skipped: map[string]bool{}}
 	if m.change, err = m.copier.plan(ctx, d, queues, r); err != nil {
 		return err
 	}
-	m.Plan.Definitions, err = m.copier.apply(ctx, m.change, true, r)
+	if m.Plan.Definitions, err = m.copier.apply(ctx, m.change, true, r); err == nil {
+		err = m.copier.notePolicies(ctx, queues, r)
+	}
 	m.Plan.Skipped, m.Plan.Differences = r.skipped.all(), r.differences.all()
 	return err
 }
@@ -192,7 +201,7 @@ func (m *Migration) planTransfer(ctx context.Context, queues []*queue, permissio
 	if m.options.DefinitionsOnly {
 		return nil
 	}
-	if m.route, err = findRoute(ctx, m.options, m.from.overview, m.to.overview, m.Plan.Vhosts); err != nil {
+	if m.route, err = findRoute(ctx, m.options, m.tls, m.from.overview, m.to.overview, m.Plan.Vhosts); err != nil {
 		return atSource(err)
 	}
 	m.noteRoute()
@@ -200,6 +209,9 @@ func (m *Migration) planTransfer(ctx context.Context, queues []*queue, permissio
 	depths, err := m.route.counter.count(ctx, idsOf(queues))
 	if err != nil {
 		return atSource(err)
+	}
+	if slices.ContainsFunc(parameters(m.options.AMQP)["auth_mechanism"], isExternal) {
+		permissions = nil // the certificate decides the user
 	}
 	if err := checkAccess(m.route.shovels.User.Username(), permissions, queues, depths); err != nil {
 		return atSource(err)
@@ -223,7 +235,7 @@ func (m *Migration) planTransfer(ctx context.Context, queues []*queue, permissio
 		if leftovers[shovelFor(q.queueID)].running() {
 			d.consumers--
 		}
-		m.remarks.noteTransfer(q, d)
+		m.remarks.noteTransfer(q, d, m.options.Follow)
 	}
 	delayed, err := m.from.delayed(ctx)
 	if err != nil {
@@ -277,6 +289,9 @@ func (m *Migration) noteRoute() {
 	if file := address.Query().Get("cacertfile"); file != "" {
 		note("Every Warren node needs the source's CA in " + file + ". For another path, add " +
 			"?cacertfile=PATH to --from-amqp.")
+	}
+	if file := parameters(address).Get("certfile"); file != "" {
+		note("Every Warren node needs the client certificate in " + file + ", and its key.")
 	}
 }
 

@@ -31,23 +31,68 @@ func label(kind, vhost, name string) string {
 // queue is a row of a management API's list of queues.
 type queue struct {
 	queueID
-	Type       string `json:"type"`
-	Durable    bool   `json:"durable"`
-	AutoDelete bool   `json:"auto_delete"`
-	Exclusive  bool   `json:"exclusive"`
-	Arguments  object `json:"arguments"`
-	Policy     string `json:"policy"`
-	Effective  object `json:"effective_policy_definition"`
-	Messages   *int64 `json:"messages"` // nil without statistics
-	Unacked    int64  `json:"messages_unacknowledged"`
-	Consumers  int    `json:"consumers"`
-	Stream     struct {
+	Type           string `json:"type"`
+	Durable        bool   `json:"durable"`
+	AutoDelete     bool   `json:"auto_delete"`
+	Exclusive      bool   `json:"exclusive"`
+	Arguments      object `json:"arguments"`
+	Policy         string `json:"policy"`
+	OperatorPolicy string `json:"operator_policy"`
+	Effective      object `json:"effective_policy_definition"`
+	Messages       *int64 `json:"messages"` // nil without statistics
+	Unacked        int64  `json:"messages_unacknowledged"`
+	Consumers      int    `json:"consumers"`
+	Stream         struct {
 		Next int64 `json:"next_offset"`
 	} `json:"stream"` // only from Warren
+
+	defaultLimit bool // without a setting, the queue has RabbitMQ's default delivery limit
 }
 
 func (q *queue) isStream() bool {
 	return q.Type == "stream" || q.Arguments.text("x-queue-type") == "stream"
+}
+
+// kind returns the queue's type: classic, quorum or stream.
+func (q *queue) kind() string {
+	switch {
+	case q.isStream():
+		return "stream"
+	case q.Type == "quorum":
+		return "quorum"
+	}
+	return "classic"
+}
+
+// defaultDeliveryLimit applies to the quorum queues of RabbitMQ 4.
+const defaultDeliveryLimit = 20
+
+// deliveryLimit returns how often the queue requeues a message before it drops it.
+func (q *queue) deliveryLimit() (limit int64, limited bool) {
+	for _, raw := range []json.RawMessage{q.Arguments["x-delivery-limit"], q.Effective["delivery-limit"]} {
+		var n int64
+		if json.Unmarshal(raw, &n) == nil && n >= 0 && (!limited || n < limit) {
+			limit, limited = n, true
+		}
+	}
+	if q.defaultLimit && !q.has("delivery-limit") {
+		return defaultDeliveryLimit, true
+	}
+	return limit, limited
+}
+
+// fragile reports whether the few requeues that removing stalled shovels causes can drop messages.
+func (q *queue) fragile() bool {
+	limit, limited := q.deliveryLimit()
+	return limited && limit <= maxStalls
+}
+
+// retainedBytes returns a stream's size limit, for which a policy overrides the argument.
+func (q *queue) retainedBytes() (n int64, ok bool) {
+	if json.Unmarshal(q.Effective["max-length-bytes"], &n) == nil {
+		return n, true
+	}
+	return q.number("max-length-bytes")
 }
 
 // byID indexes a list of queues.
@@ -124,6 +169,11 @@ func obstacle(from *queue, consumers int, to *queue) string {
 	case from.isStream() && !to.isStream():
 		return "the queue in Warren is not a stream; delete it there, and run the command again"
 	case from.isStream():
+		limit, limited := to.retainedBytes()
+		if before, had := from.retainedBytes(); limited && (!had || limit < before) {
+			return fmt.Sprintf("the stream in Warren retains fewer bytes (%d) than at the source, by its "+
+				"arguments or its policy (%s); raise or remove the limit", limit, cmp.Or(to.Policy, to.OperatorPolicy, "none"))
+		}
 		return ""
 	case to.Exclusive:
 		return "the queue in Warren is exclusive; close its connection"

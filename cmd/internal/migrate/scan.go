@@ -125,7 +125,7 @@ func (k *task) unaccounted() int64 {
 }
 
 // settled reports whether the last scan is final: the source's statistics are recent and show
-// nothing but ready messages, or they have had enough time to.
+// nothing but ready messages and none is missing, or they have had enough time to.
 func (t *transfer) settled() bool {
 	limit := quietTime
 	if !t.from.isWarren() {
@@ -137,11 +137,20 @@ func (t *transfer) settled() bool {
 		return true
 	}
 	for _, k := range t.tasks {
-		if k.unaccounted() > 0 {
+		if k.unaccounted() > 0 || k.vanished(0) > 0 {
 			return false
 		}
 	}
 	return true
+}
+
+func (t *transfer) anyVanished() bool {
+	for _, k := range t.tasks {
+		if k.vanished(0) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // recount scans both sides after the shovels were stopped early. With Follow, it also imports the
@@ -156,7 +165,7 @@ func (t *transfer) recount(ctx context.Context) error {
 		if err := t.scan(ctx, true); err != nil {
 			return false, err
 		}
-		return t.progress.Left > 0 || t.settled(), t.renew(ctx, true)
+		return t.progress.Left > 0 && !t.anyVanished() || t.settled(), t.renew(ctx, true)
 	})
 }
 

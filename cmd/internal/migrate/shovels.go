@@ -43,6 +43,7 @@ func (id shovelID) path() string { return adminapi.Path("parameters", "shovel", 
 // shovelStatus is a row of Warren's list of shovels.
 type shovelStatus struct {
 	shovelID
+	Node      string `json:"node"`
 	State     string `json:"state"`
 	Reason    string `json:"reason"`
 	Flow      string `json:"blocked_status"`
@@ -84,12 +85,16 @@ func (s *shovels) start(ctx context.Context, q *queue) error {
 		AckMode           string `json:"ack-mode"`
 		ReconnectDelay    int    `json:"reconnect-delay"`
 	}
+	window := s.window
+	if limit, limited := q.deliveryLimit(); limited && limit == 0 { // an interruption drops all that is in flight
+		window = 1
+	}
 	var cursor string
 	if q.isStream() {
 		cursor = s.cursor
 	}
 	return s.api.Do(ctx, http.MethodPut, shovelFor(q.queueID).path(), map[string]definition{"value": {
-		SourceURI: inVhost(s.from, q.Vhost), SourceQueue: q.Name, SourcePredeclared: true, Prefetch: s.window,
+		SourceURI: inVhost(s.from, q.Vhost), SourceQueue: q.Name, SourcePredeclared: true, Prefetch: window,
 		Poll: q.AutoDelete, // the source deletes such a queue when its last consumer leaves
 		URI:  inVhost(url.URL{Scheme: "amqp"}, q.Vhost), Queue: q.Name, Predeclared: true, KeepRoute: true,
 		StreamCursor: cursor, AckMode: "on-confirm", ReconnectDelay: 1,

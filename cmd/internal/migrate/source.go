@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
@@ -26,6 +27,13 @@ type overview struct {
 }
 
 func (o overview) isWarren() bool { return o.Product == "Warren" }
+
+// hasDefaultLimit reports whether the broker's quorum queues have a delivery limit by default.
+func (o overview) hasDefaultLimit() bool {
+	major, _, _ := strings.Cut(o.RabbitMQVersion, ".")
+	version, _ := strconv.Atoi(major)
+	return version >= 4 && !o.isWarren()
+}
 
 func (o overview) String() string {
 	return cmp.Or(o.Product, "RabbitMQ") + " " + cmp.Or(o.Version, o.RabbitMQVersion)
@@ -71,7 +79,7 @@ func (b *broker) list(ctx context.Context, name, query string, rows any) error {
 func (b *broker) queues(ctx context.Context) (rows []*queue, err error) {
 	query := "?disable_stats=true&enable_queue_totals=true"
 	if b.isWarren() {
-		query = "?columns=vhost,name,type,durable,auto_delete,exclusive,arguments,policy," +
+		query = "?columns=vhost,name,type,durable,auto_delete,exclusive,arguments,policy,operator_policy," +
 			"effective_policy_definition,messages,messages_unacknowledged,consumers,stream"
 	}
 	err = b.list(ctx, "queues", query, &rows)
@@ -88,8 +96,8 @@ func (b *broker) clusterID(ctx context.Context) (string, error) {
 // source is the broker to migrate from, restricted to the selected vhosts.
 type source struct {
 	*broker
-	only     []string           // the selected vhosts; empty for all
-	policies map[queueID]object // definitions by vhost and policy name, as of the last export
+	only     []string // the selected vhosts; empty for all
+	policies policies // as of the last export
 }
 
 func (s *source) selects(vhost string) bool {
@@ -109,8 +117,9 @@ func (s *source) selectedQueues(ctx context.Context) ([]*queue, error) {
 func (s *source) resolvePolicies(queues []*queue) {
 	for _, q := range queues {
 		if len(q.Effective) == 0 {
-			q.Effective = s.policies[queueID{q.Vhost, q.Policy}]
+			q.Effective = combine(s.governing(q))
 		}
+		q.defaultLimit = q.Type == "quorum" && s.hasDefaultLimit()
 	}
 }
 
@@ -123,10 +132,11 @@ func (s *source) export(ctx context.Context, queues []*queue) (definitions, erro
 	if err != nil {
 		return nil, err
 	}
-	s.policies = map[queueID]object{}
-	for _, p := range d["policies"] {
-		s.policies[queueID{p.text("vhost"), p.text("name")}] = p.child("definition")
+	all, err := s.listPolicies(ctx)
+	if err != nil {
+		return nil, err
 	}
+	s.policies = all
 	s.resolvePolicies(queues)
 	return d, s.restrict(d)
 }

@@ -15,7 +15,8 @@ type copyState struct {
 	extent
 	copied int64 // where the copy continues; 0 if it has not begun
 	// crowded is true if other messages in Warren have offsets that the copy has yet to reach.
-	crowded bool
+	crowded  bool
+	retained int64 // messages at the source, which RabbitMQ counts late
 }
 
 // remaining returns the number of offsets to copy, which exceeds that of messages if there are gaps.
@@ -55,6 +56,7 @@ func (s *streams) count(ctx context.Context, source []*queue, warren map[queueID
 			continue
 		}
 		d := depths[q.queueID]
+		d.retained = d.ready
 		if d.consumers = 0; !d.missing && d.refusal == "" { // a stream's consumers take nothing away
 			if err := s.readCursor(ctx, warren[q.queueID], &d); err != nil {
 				return err
@@ -146,6 +148,9 @@ func (r *remarks) noteStream(q *queue, d depth) {
 func (k *task) setDepth(d depth) {
 	advanced := k.turns > 0 && d.copied > k.depth.copied
 	k.shifted = k.shifted || advanced && (d.crowded || k.depth.crowded)
-	k.overtaken = k.overtaken || d.overtaken()
+	if d.overtaken() && d.ready > 0 {
+		k.overtaken = max(k.overtaken, d.first-d.copied)
+	}
+	k.seen = max(k.seen, k.moved+d.ready) // moved is the older count, so no message is in both
 	k.depth = d
 }

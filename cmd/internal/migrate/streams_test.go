@@ -85,7 +85,10 @@ func TestStreamsAreCopiedOnceWithTheirOffsets(t *testing.T) {
 	to.wantStream("log", from.stream("log"))
 
 	publish(t, from.channel("/"), "", "log", 100, nil)
-	plan, result = wantCopied(t, o, from.messages("log"))
+	plan, result = migrate(t, o)
+	if n := int64(from.messages("log")); result.Moved != n || result.Missing != 100-n || result.Complete {
+		t.Errorf("the source retains %d of 100 new messages, and the result is %+v", n, result)
+	}
 	wantFinding(t, plan.Differences, "retention has passed", `"log"`)
 	wantFinding(t, result.Warnings, "retention has passed", `"log"`)
 }

@@ -39,12 +39,16 @@ type task struct {
 
 	before, warrenBefore int64 // messages on each side when the queue was first seen
 	moved                int64
-	turn                 *turn // nil unless the queue has a shovel
-	turns, stalls        int
-	ended                time.Time // when the last shovel was removed
-	problem              string    // why messages are not being moved
-	shifted, overtaken   bool      // see offsetsShifted and copyOvertaken
-	renewed              time.Time // when the queue in Warren was last declared
+	undercounted         bool // see turn.undercounted
+	// seen is a lower bound on the messages that have been in the source queue during the run.
+	seen          int64
+	overtaken     int64 // offsets of a stream that the source removed before they were copied
+	turn          *turn // nil unless the queue has a shovel
+	turns, stalls int
+	ended         time.Time // when the last shovel was removed
+	problem       string    // why messages are not being moved
+	shifted       bool      // see offsetsShifted
+	renewed       time.Time // when the queue in Warren was last declared
 }
 
 // transfer moves messages with a bounded number of shovels.
@@ -121,7 +125,7 @@ func (t *transfer) repeat(ctx context.Context, step func(context.Context) (done 
 		}
 		if err != nil {
 			for _, k := range t.active { // an outage is not the shovel's stall
-				k.turn.progressed = time.Now()
+				k.turn.progressed, k.turn.undercounted = time.Now(), true
 			}
 		}
 		select {
@@ -185,6 +189,9 @@ func (t *transfer) watch(ctx context.Context) error {
 		if t.options.Follow && len(t.waiting) == 0 && !k.depth.missing && (k.problem != "" || t.obstacle(k, 0) == "") {
 			continue // no other queue needs the place
 		}
+		if t.options.Follow && k.from.fragile() && k.turn.status.Pending > 0 && !k.depth.missing {
+			continue // the source could drop what the shovel holds
+		}
 		over = append(over, k)
 	}
 	return t.stop(ctx, over)
@@ -243,7 +250,15 @@ func (t *transfer) obstacle(k *task, consumers int) string {
 	if reason, ok := t.copier.refused[k.from.queueID]; ok && k.to == nil {
 		return reason
 	}
-	return obstacle(k.from, consumers, k.to)
+	reason := obstacle(k.from, consumers, k.to)
+	if reason != "" || t.options.Follow || !k.from.fragile() || k.to.Consumers > 0 {
+		return reason
+	}
+	if limit, ok := k.to.number("max-length"); ok && k.to.messages()-k.to.Unacked+k.depth.ready > limit {
+		return "the messages do not fit into the queue in Warren, and the source's delivery limit is too low " +
+			"to return some; raise either limit, or use --follow"
+	}
+	return ""
 }
 
 // enqueue adds the queues that need a shovel to the waiting list, those that waited longest first.
@@ -283,7 +298,11 @@ func (t *transfer) adopt(ctx context.Context) error {
 		return inWarren(err)
 	}
 	for id, k := range t.tasks {
-		if status, ok := leftovers[shovelFor(id)]; ok && t.obstacle(k, 0) == "" {
+		status, ok := leftovers[shovelFor(id)]
+		if ok { // it has moved messages since they were counted
+			k.seen, k.undercounted = 0, true
+		}
+		if ok && t.obstacle(k, 0) == "" {
 			delete(leftovers, status.shovelID)
 			t.begin(k, status)
 		}
@@ -384,6 +403,7 @@ func (t *transfer) end(k *task, final shovelStatus) {
 	k.moved += moved
 	t.progress.Moved += moved
 	t.progress.Left -= min(moved, left)
+	k.undercounted = k.undercounted || k.turn.undercounted
 	if k.turn.moved > 0 {
 		k.stalls = 0
 	}

@@ -175,7 +175,7 @@ func TestShovelsOfAKilledRunAreTakenOver(t *testing.T) {
 
 func TestMessagesOfARemovedShovelAreCounted(t *testing.T) {
 	from, to, o := startPair(t)
-	from.fill("jobs", 3, nil)
+	from.fill("jobs", 1, nil)
 	to.fill("jobs", 1, amqp.Table{"x-max-length": int32(1)})
 	o.From = intercept(t, o.From, func(r *http.Request) { // the source has no statistics
 		if strings.HasSuffix(r.URL.Path, "/queues") {
@@ -188,11 +188,11 @@ func TestMessagesOfARemovedShovelAreCounted(t *testing.T) {
 	must(t, killed.start(t.Context(), &queue{queueID: id}))
 	await(t, "the shovel to hold every message", func() bool {
 		statuses, err := killed.statuses(t.Context())
-		return err == nil && statuses[shovelFor(id)].Pending == 3
+		return err == nil && statuses[shovelFor(id)].Pending == 1
 	})
 	result, err := m.Run(t.Context(), new(recorder))
 	must(t, err)
-	if wantLeft(t, result, "jobs", 3, "is full"); result.Complete {
+	if wantLeft(t, result, "jobs", 1, "is full"); result.Complete {
 		t.Errorf("got %+v", result)
 	}
 }

@@ -23,14 +23,15 @@ type turn struct {
 	copies bool          // the queue is a stream, whose depth is exact and whose consumers are not counted
 	quiet  time.Duration // see quietTime
 
-	created    bool         // Warren has accepted the shovel
-	status     shovelStatus // as last seen
-	depth      depth        // as last seen
-	moved      int64
-	attached   bool      // the shovel has been seen running, and consuming from the source
-	progressed time.Time // when the turn began, was last idle, or last moved a message
-	idleSince  time.Time // zero unless both the source queue and the shovel are empty
-	quotaMet   time.Time
+	created      bool         // Warren has accepted the shovel
+	status       shovelStatus // as last seen
+	depth        depth        // as last seen
+	moved        int64
+	undercounted bool      // moved may be too low, because a count or an acknowledgement was lost
+	attached     bool      // the shovel has been seen running, and consuming from the source
+	progressed   time.Time // when the turn began, was last idle, or last moved a message
+	idleSince    time.Time // zero unless both the source queue and the shovel are empty
+	quotaMet     time.Time
 }
 
 // observe records the state of the shovel and of its source queue, and returns the number of
@@ -58,11 +59,13 @@ func (t *turn) observe(now time.Time, status shovelStatus, d depth) (moved int64
 // count records the shovel's status, and returns the messages moved since the last one.
 func (t *turn) count(status shovelStatus) (moved int64) {
 	if status.Name == "" { // the leader does not list the shovel
-		status.Forwarded = t.status.Forwarded
+		t.undercounted = t.undercounted || t.created
+		status.Forwarded, status.Node = t.status.Forwarded, t.status.Node
 	}
-	if moved = status.Forwarded - t.status.Forwarded; moved < 0 { // a new leader counts from 0
-		moved = status.Forwarded
+	if moved = status.Forwarded - t.status.Forwarded; moved < 0 || t.status.Node != "" && status.Node != t.status.Node {
+		moved, t.undercounted = status.Forwarded, true // a new leader counts from 0
 	}
+	t.undercounted = t.undercounted || status.State == "terminated"
 	t.status, t.moved = status, t.moved+moved
 	return moved
 }
