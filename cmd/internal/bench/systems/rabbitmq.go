@@ -46,8 +46,8 @@ type ManagedRabbitMQ struct {
 }
 
 // StartManagedRabbitMQ starts a node from the scripts in a directory, or if that is "", from the
-// installation that RabbitMQ uses.
-func StartManagedRabbitMQ(ctx context.Context, scripts string) (ManagedRabbitMQ, error) {
+// installation that RabbitMQ uses. settings are further lines of rabbitmq.conf.
+func StartManagedRabbitMQ(ctx context.Context, scripts string, settings ...string) (ManagedRabbitMQ, error) {
 	installed, err := findRabbitMQ(scripts)
 	if err != nil {
 		return ManagedRabbitMQ{}, err
@@ -59,7 +59,8 @@ func StartManagedRabbitMQ(ctx context.Context, scripts string) (ManagedRabbitMQ,
 	node := ManagedRabbitMQ{AMQP: addresses[0], HTTP: addresses[1]}
 	host, port, _ := net.SplitHostPort(node.HTTP)
 	installed.plugins = "rabbitmq_management"
-	installed.config = "management.tcp.ip = " + host + "\nmanagement.tcp.port = " + port + "\n"
+	installed.config = "management.tcp.ip = " + host + "\nmanagement.tcp.port = " + port + "\n" +
+		strings.Join(settings, "\n") + "\n"
 	c, err := installed.launch(ctx, func(r *rabbitMQ, ctx context.Context) error {
 		if err := r.configureNode(0, node.AMQP, addresses[2]); err != nil {
 			return err

@@ -24,7 +24,10 @@ const patience = 5 * time.Minute
 
 // TestWithRabbitMQ shares one RabbitMQ server, because it takes long to start.
 func TestWithRabbitMQ(t *testing.T) {
-	node, err := systems.StartManagedRabbitMQ(t.Context(), os.Getenv("RABBITMQ_SCRIPTS"))
+	t.Parallel()
+	secure := newTLSListener(t)
+	node, err := systems.StartManagedRabbitMQ(t.Context(), os.Getenv("RABBITMQ_SCRIPTS"),
+		append(secure.settings(), "tcp_listen_options.send_timeout = 3000")...)
 	must(t, err)
 	defer node.Stop()
 	rabbit := newBroker(t, node.AMQP, node.HTTP)
@@ -35,10 +38,23 @@ func TestWithRabbitMQ(t *testing.T) {
 		return rabbit.api.Get(t.Context(), adminapi.Path("overview"), &overview) == nil
 	})
 	t.Log("RabbitMQ", overview.Version)
-	t.Run("migration with failures", func(t *testing.T) { testMigration(t, rabbit) })
-	t.Run("queues that need care", func(t *testing.T) { testSpecialQueues(t, rabbit) })
-	t.Run("copy of streams", func(t *testing.T) { testStreamCopy(t, rabbit) })
-	t.Run("shovels from a stream", func(t *testing.T) { testStreamShovels(t, rabbit) })
+	t.Run("in separate vhosts", func(t *testing.T) {
+		for name, test := range map[string]func(*testing.T, *broker){
+			"migration with failures":          testMigration,
+			"queues that need care":            testSpecialQueues,
+			"copy of streams":                  testStreamCopy,
+			"shovels from a stream":            testStreamShovels,
+			"slow shovel":                      testSlowShovel,
+			"slow migration":                   testSlowMigration,
+			"policies and client certificates": secure.testPolicies,
+		} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				test(t, rabbit)
+			})
+		}
+	})
+	// The import changes the cluster's name, which a migration checks.
 	t.Run("import of Warren's export", func(t *testing.T) { testExport(t, rabbit) })
 }
 

@@ -1,5 +1,6 @@
 // Package rabbitmq tests Warren with a real RabbitMQ server and with rabbitmqadmin. The tests need
 // the build tag rabbitmq; .ci/rabbitmq installs what they use and runs them.
 //
-// WARREN_BINARY is the binary to test. RABBITMQ_SCRIPTS may name the directory of rabbitmq-server.
+// WARREN_BINARY is the binary to test, and RABBITMQADMIN the Python script of that name. RABBITMQ_SCRIPTS
+// may name the directory of rabbitmq-server.
 package rabbitmq

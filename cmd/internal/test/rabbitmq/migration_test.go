@@ -125,6 +125,9 @@ func testMigration(t *testing.T, rabbit *broker) {
 	w := startWarren(t, 3)
 	args := []string{"migrate", "--from", "http://guest:guest@" + rabbit.http, "--window", strconv.Itoa(window),
 		"--parallel", strconv.Itoa(parallel)}
+	for _, v := range vhosts {
+		args = append(args, "--only-vhost", v)
+	}
 	wantText(t, w.run(t, 0, append(args, "--dry-run")...), "100000 messages in 50 queues")
 
 	began := time.Now()

@@ -19,7 +19,8 @@ import (
 func (b *broker) admin(t *testing.T, args ...string) string {
 	t.Helper()
 	host, port, _ := net.SplitHostPort(b.http)
-	c := exec.CommandContext(t.Context(), "rabbitmqadmin", append([]string{"--host", host, "--port", port}, args...)...)
+	c := exec.CommandContext(t.Context(), "python3",
+		append([]string{os.Getenv("RABBITMQADMIN"), "--host", host, "--port", port}, args...)...)
 	c.Env = append(os.Environ(), "HOME="+t.TempDir()) // without the user's configuration
 	output, err := c.CombinedOutput()
 	if err != nil {
@@ -69,6 +70,7 @@ func checkOffice(t *testing.T, b *broker) {
 }
 
 func TestRabbitmqadmin(t *testing.T) {
+	t.Parallel()
 	first, second := startWarren(t, 1), startWarren(t, 1)
 	declareOffice(t, first.broker)
 	checkOffice(t, first.broker)
