@@ -52,7 +52,7 @@ func (c *clientSocket) pending() int {
 	if c.out == nil {
 		return int(c.reported.Load())
 	}
-	return c.out.impl().Buffered()
+	return c.out.Buffered()
 }
 
 // openSession starts to count a new session's traffic.

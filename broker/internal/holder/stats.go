@@ -65,7 +65,7 @@ type socket struct {
 
 // MeterSocket is broker.Session.MeterSocket.
 func (s *Session) MeterSocket(conn *traffic.Socket, out *broker.Outgoing) {
-	s.socket.Store(&socket{meter: &conn.Meter, out: (*connio.Outgoing)(out)})
+	s.socket.Store(&socket{meter: &conn.Meter, out: out})
 }
 
 // meterSockets has the sessions send their counts if the leader's are out of date.
