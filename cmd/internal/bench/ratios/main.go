@@ -1,6 +1,6 @@
 // Command ratios compares the AMQP connections and streams of a Warren binary with those of an
 // earlier binary and of RabbitMQ, on local three-node clusters. The systems take turns in every
-// round, because only ratios from one run are meaningful on a shared machine. .ci/ratios builds and
+// round, because only ratios from one run are meaningful on a shared machine. ../scripts/ratios builds and
 // runs it, and docs/performance.md describes the measurements.
 package main
 

@@ -1,6 +1,6 @@
 // Command scale looks for costs that grow faster than the work, and for work that stalls unrelated
 // clients. It runs each case on a local three-node cluster at a base size and at ten times that
-// size, and checks the case's result. .ci/scale builds and runs it, and CONTRIBUTING.md describes
+// size, and checks the case's result. ../scripts/scale builds and runs it, and CONTRIBUTING.md describes
 // its output.
 package main
 
@@ -55,7 +55,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	flags.IntVar(&s.rounds, "rounds", 3, "number of samples of a case that is quick and can be repeated")
 	flags.DurationVar(&s.timeout, "timeout", 5*time.Minute, "limit for each case and each setup")
 	flags.Usage = func() {
-		fmt.Fprint(flags.Output(), "Usage: .ci/scale [FLAG…] [CASE… | sizing]\n\nFlags:\n")
+		fmt.Fprint(flags.Output(), "Usage: scale [FLAG…] [CASE… | sizing]\n\nFlags:\n")
 		flags.PrintDefaults()
 		printCases(flags.Output())
 	}
