@@ -103,7 +103,7 @@ func (s *staleLeader) VerifyLeader(context.Context) error { return nil }
 // The simulation must detect a deposed leader that keeps delivering messages.
 func TestPlantedStaleLeader(t *testing.T) {
 	expectDetected(t, "was known", func(c *Cluster) {
-		c.Harm = scaled(deposeLeaders, nil) // random faults can take dozens of seeds to expose this bug
+		c.Harm = deposeLeaders // random faults take dozens of seeds to expose this bug
 		c.Configure = func(s *server.Config) {
 			s.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node { return &staleLeader{Node: n} }
 		}
