@@ -118,6 +118,7 @@ func New(c Config) (*Server, error) {
 	if c.Broker.Logger == nil {
 		c.Broker.Logger = c.Logger
 	}
+	c.Cluster.Version = cmp.Or(c.Cluster.Version, Version())
 	s := &Server{config: c, log: c.Logger, fatal: make(chan error, 1)}
 	if err := s.openDefinitions(); err != nil {
 		return nil, err

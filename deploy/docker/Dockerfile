@@ -6,9 +6,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-# Without VERSION the binary reports the tag or commit of the checkout.
-ARG VERSION=
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/warrenmq/warren/cmd/internal/cli.Version=${VERSION}" -o /warren ./cmd/warren \
+RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /warren ./cmd/warren \
  && mkdir /data && chown 65532:65532 /data
 
 FROM scratch

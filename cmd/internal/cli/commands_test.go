@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/server"
 	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/demo"
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
@@ -228,7 +229,7 @@ func TestInvalidFlagStartsNoNodes(t *testing.T) {
 
 func TestVersion(t *testing.T) {
 	want := warren(t, "", "version")
-	if got := warren(t, "", "--version"); got != want || !strings.HasPrefix(got, "warren ") {
+	if got := warren(t, "", "--version"); got != want || got != "warren "+server.Version()+"\n" {
 		t.Errorf("--version printed %q, want %q", got, want)
 	}
 }

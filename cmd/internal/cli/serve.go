@@ -86,7 +86,7 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	if err := s.EnableHugePages(); err != nil {
 		log.Warn("cannot enable huge pages; continuing without them", "error", err)
 	}
-	config := s.Config(log, versionText())
+	config := s.Config(log, server.Version())
 	change(&config)
 	node, err := server.New(config)
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	if amqps != "" {
 		amqps = "; amqps " + amqps
 	}
-	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s\n", versionText(),
+	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s\n", server.Version(),
 		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir, amqps)
 	return node, nil
 }

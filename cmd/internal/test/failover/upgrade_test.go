@@ -19,7 +19,10 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-var released = flag.String("released", "", "binary of release a4ee144, for the upgrade tests")
+var (
+	released      = flag.String("released", "", "binary of an earlier release, for the upgrade tests")
+	releasedLevel = flag.Uint("released-level", 0, "highest feature level of that release")
+)
 
 // upgrade is a cluster that was started on the released binary and is under load from confirming
 // publishers.
@@ -34,12 +37,14 @@ func startReleased(t *testing.T, flags ...string) *upgrade {
 	if *released == "" {
 		t.Skip("needs -released; .ci/upgrade builds that binary from git and runs this test")
 	}
+	overlap(t)
 	c := newCluster(t, 3, append(flags, "--snapshot-log-bytes", "1MiB", "--segment-size", "1MiB")...)
 	for _, n := range c.nodes {
 		n.binary = *released
 	}
 	c.Start(c.nodes...)
 	c.Ready()
+	c.awaitLevel(uint16(*releasedLevel))
 	c.declareFanout()
 	c.Declare("filler")
 	return &upgrade{c, c.nodes[0].args, c.startLoad("all", "", 2, 300, 2), c.startCounter("live")}
@@ -147,8 +152,8 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 	followers := slices.DeleteFunc(u.running(), func(n *node) bool { return n == leader })
 	u.restartFromSnapshot(followers[0], warren) // the snapshot comes from the released binary
 	u.restart(followers[1], warren)
-	u.awaitLevel(0)
-	u.awaitStatus(warren, "feature level 0")
+	u.awaitLevel(uint16(*releasedLevel))
+	u.awaitStatus(warren, fmt.Sprint("feature level ", *releasedLevel))
 	u.restart(leader, warren)
 	u.awaitLevel(fsm.MaxFeatureLevel())
 	u.awaitStatus(*released, "leads in term")
@@ -162,7 +167,7 @@ func TestUpgradeUnderANewLeader(t *testing.T) {
 	u.electUpgraded()
 	u.restart(u.nodes[1], warren)
 	u.restartFromSnapshot(u.nodes[2], *released) // the snapshot comes from the new binary
-	u.awaitLevel(0)
+	u.awaitLevel(uint16(*releasedLevel))
 	u.restart(u.nodes[2], warren)
 	u.awaitLevel(fsm.MaxFeatureLevel())
 	u.expectAMQPToSurviveATransfer()
@@ -171,7 +176,7 @@ func TestUpgradeUnderANewLeader(t *testing.T) {
 
 func TestUpgradeIsRolledBackWhileTheLevelIsHeld(t *testing.T) {
 	u := startReleased(t)
-	u.restart(u.nodes[0], warren, "--max-feature-level", "0")
+	u.restart(u.nodes[0], warren, "--max-feature-level", fmt.Sprint(*releasedLevel))
 	u.restart(u.nodes[1], warren)
 	u.restart(u.nodes[2], warren)
 	u.awaitStatus(warren, "n1 has --max-feature-level set")
@@ -180,7 +185,7 @@ func TestUpgradeIsRolledBackWhileTheLevelIsHeld(t *testing.T) {
 		u.restart(n, *released)
 	}
 	u.restart(u.nodes[0], warren) // the final hashes then compare the two releases
-	u.awaitLevel(0)
+	u.awaitLevel(uint16(*releasedLevel))
 	u.verify()
 }
 
@@ -196,8 +201,12 @@ func TestUpgradedClusterRefusesTheOldRelease(t *testing.T) {
 	before := n.checksums()
 	n.binary = *released
 	n.Start()
-	// The version is that of the newest snapshot, which may precede the last rise of the level.
-	n.AwaitLog("its format is version", "this release reads version 2")
+	if *releasedLevel == 0 {
+		// The version is that of the newest snapshot, which may precede the last rise of the level.
+		n.AwaitLog("its format is version", "this release reads version 2")
+	} else {
+		n.AwaitLog("is at feature level", fmt.Sprint("this release supports up to ", *releasedLevel))
+	}
 	<-n.done
 	n.Kill()
 	if after := n.checksums(); len(before) == 0 || !maps.Equal(before, after) {

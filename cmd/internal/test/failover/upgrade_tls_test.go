@@ -62,7 +62,7 @@ func (s shell) awaitClusterTLS(mode string) {
 
 // A released cluster with a password reaches TLS everywhere and refuses anonymous clients, while
 // native and AMQP publishers keep receiving confirms.
-func TestUpgradeToTLSAndUsers(t *testing.T) {
+func TestFirstReleaseAdoptsTLSAndUsers(t *testing.T) {
 	u := startReleased(t, adminFlags...)
 	a := newAuthority(t)
 	tlsFlags := []string{"--tls-ca", a.path("ca.pem")}
