@@ -102,6 +102,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/link": {
 		auth, "broker/internal/link/stream", "fsm", "protocol/amqp091", "github.com/vmihailenco/msgpack/v5",
 	},
+	"broker/internal/guard":   {"broker", "broker/internal/proposer", "fsm", "protocol/native"},
 	"broker/internal/receipt": {"broker/internal/link", "fsm"},
 	"broker/internal/holder": {
 		"broker", auth, "broker/internal/connio", "broker/internal/link/...", traffic, "cluster", "fsm", "protocol/amqp091",
@@ -130,6 +131,7 @@ var allowedImports = map[string][]string{
 	shovel: {"broker", auth, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091"},
 	"broker/internal/definitions": {
 		"broker", auth, auth + "/password", jsontable, "broker/internal/parameter", shovel + "/spec", "fsm", text,
+		"broker/diagnosis",
 	},
 
 	"broker/amqp": {
@@ -138,10 +140,10 @@ var allowedImports = map[string][]string{
 	},
 	"broker/native": {
 		"broker", auth, "broker/internal/connio", "broker/internal/listing", netio, traffic, "cluster/ratelog", "fsm",
-		"protocol/native",
+		"broker/internal/guard", "protocol/native",
 	},
 	"broker/management": {
-		"broker/internal/latency", "broker/internal/listing",
+		"broker/diagnosis", "broker/internal/latency", "broker/internal/listing",
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
 		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
 		"broker/internal/termhash", traffic, "fsm", "protocol/...", text,
@@ -178,7 +180,7 @@ var allowedImports = map[string][]string{
 
 	"client": {"protocol/native"},
 
-	"broker/diagnosis": {"broker/httpapi", "protocol/native"},
+	"broker/diagnosis": {"broker/httpapi", "fsm", "protocol/native", "github.com/agnivade/levenshtein"},
 
 	"cmd/warren": {"cmd/internal/cli"},
 	"cmd/internal/cli": {
