@@ -130,12 +130,12 @@ func TestPurgeAndDelete(t *testing.T) {
 	w := newHarness(t)
 	q := w.queue("q")
 	w.publish("q", "a", "b", "c")
-	w.is("purged, excluding unacknowledged messages", w.one(Purge{Queue: q, Held: []Run{{1, 1}}}).Messages, uint64(2))
+	w.is("purged, excluding unacknowledged messages", w.one(Purge{Queue: q, Held: []Run{{From: 1, To: 1}}}).Messages, uint64(2))
 	w.publish("q", "d")
 	w.expect(outcomeCase{DeleteQueue{Vhost: 1, Name: "none"}, ""}, outcomeCase{DeleteQueue{Vhost: 1, Name: "none", IfEmpty: true}, ""},
-		outcomeCase{DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{1, 1}}}, failed406 + "queue 'q' in vhost '/' not empty"})
-	w.is("ready messages deleted", w.one(DeleteQueue{Vhost: 1, Name: "q", Held: []Run{{1, 1}}}).Messages, uint64(1))
-	w.is("ack for a deleted queue", w.one(Settle{Queue: q, Runs: []Run{{1, 1}}}), Result{})
+		outcomeCase{DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{From: 1, To: 1}}}, failed406 + "queue 'q' in vhost '/' not empty"})
+	w.is("ready messages deleted", w.one(DeleteQueue{Vhost: 1, Name: "q", Held: []Run{{From: 1, To: 1}}}).Messages, uint64(1))
+	w.is("ack for a deleted queue", w.one(Settle{Queue: q, Runs: []Run{{From: 1, To: 1}}}), Result{})
 	w.is("deleting a missing queue", w.one(DeleteQueue{Vhost: 1, Name: "q"}), Result{})
 }
 

@@ -104,7 +104,7 @@ func BenchmarkApplySettle(b *testing.B) {
 				}
 				var runs []Run
 				for s := last + 1; s <= last+n*gap; s += gap {
-					runs = append(runs, Run{s, s})
+					runs = append(runs, Run{From: s, To: s})
 				}
 				last += n * gap
 				index++

@@ -134,7 +134,7 @@ func expireStep(w *applyTimer) int {
 	in, _ := w.Queue(1, "in")
 	c := &Expire{Queue: in.Number}
 	for _, sequence := range w.ExpiredIn(in.Number, w.now, 4096) {
-		c.Runs = append(c.Runs, Run{sequence, sequence})
+		c.Runs = append(c.Runs, Run{From: sequence, To: sequence})
 	}
 	return int(w.do(c)[0].Messages)
 }

@@ -11,7 +11,7 @@ func TestCheckRejectsUndecodableCommands(t *testing.T) {
 			t.Errorf("Check(%+v) = %v, want ErrEntry", c, err)
 		}
 	}
-	for _, c := range []Command{PutBinding{Kind: ToExchange, Key: "k"}, PutQueue{Name: "q"}, MemberBoots{}, Purge{Held: []Run{{1, 2}, {4, 4}}}} {
+	for _, c := range []Command{PutBinding{Kind: ToExchange, Key: "k"}, PutQueue{Name: "q"}, MemberBoots{}, Purge{Held: []Run{{From: 1, To: 2}, {From: 4, To: 4}}}} {
 		if err := Check(c); err != nil {
 			t.Errorf("Check(%+v) = %v, want nil", c, err)
 		}

@@ -30,7 +30,7 @@ func TestResultsDoNotDependOnBindingOrder(t *testing.T) {
 	longest(to("long", "", "8 bytes."), "d", 16) // queue c had 18 bytes until its limit dropped the oldest message
 
 	from := mustQueue(t, m, "from")
-	l.apply(to("", "from", "1"), to("", "from", "2"), &Settle{Queue: from, Kind: Reject, Runs: []Run{{2, 2}}})
+	l.apply(to("", "from", "1"), to("", "from", "2"), &Settle{Queue: from, Kind: Reject, Runs: []Run{{From: 2, To: 2}}})
 	for _, c := range []Command{
 		&Transaction{Operations: []Command{to("full", "", "")}},
 		Move{Queue: from, Messages: []Moved{{Sequence: 1, Message: *to("full", "", "1")}}},

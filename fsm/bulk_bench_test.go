@@ -10,10 +10,10 @@ import (
 // Apply on a queue of 1,000,000 messages. Run it with -benchtime 3x.
 func BenchmarkMillionMessages(b *testing.B) {
 	const count = 1_000_000
-	all := []Run{{1, count}}
+	all := []Run{{From: 1, To: count}}
 	var half []Run
 	for s := uint64(2); s <= count; s += 2 {
-		half = append(half, Run{s, s})
+		half = append(half, Run{From: s, To: s})
 	}
 	for _, c := range []struct {
 		name    string
@@ -21,8 +21,8 @@ func BenchmarkMillionMessages(b *testing.B) {
 		removed uint64
 	}{
 		{"purge", func(q uint64) Command { return Purge{Queue: q} }, count},
-		{"purge-few-held", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{1, 1}, {500, 2500}}} }, count - 2002},
-		{"purge-all-but-one-held", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{1, count - 1}}} }, 1},
+		{"purge-few-held", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{From: 1, To: 1}, {From: 500, To: 2500}}} }, count - 2002},
+		{"purge-all-but-one-held", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{From: 1, To: count - 1}}} }, 1},
 		{"purge-every-other-held", func(q uint64) Command { return Purge{Queue: q, Held: half} }, count / 2},
 		{"delete", func(uint64) Command { return DeleteQueue{Vhost: 1, Name: "q"} }, count},
 		{"delete-every-other-held", func(uint64) Command { return DeleteQueue{Vhost: 1, Name: "q", Held: half} }, count / 2},

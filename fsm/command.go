@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/warrenmq/warren/fsm/internal/msgstore"
+
 // Opcode identifies a command in a log entry. Opcodes are assigned explicitly and never reused.
 type Opcode uint8
 
@@ -95,7 +97,7 @@ type Session struct {
 }
 
 // Run is an inclusive range of sequence numbers.
-type Run struct{ From, To uint64 }
+type Run = msgstore.Run
 
 // PutVhost creates a virtual host. It also succeeds if the virtual host already exists.
 type PutVhost struct{ Name string }

@@ -196,12 +196,12 @@ func (m *Machine) DyingQueues() (numbers []uint64) {
 // if there is one. It skips the messages in without, which must all be dying, and does not read
 // their bodies. Properties are as published, including BCC. Errors are the same as for Read.
 func (m *Machine) ReadDying(number, from uint64, without DyingSet, count, bytes int) (out []Message, err error) {
-	var listed []msgstore.Message
+	var listed []Message
 	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
 		listed, loads = q.messages.ListDying(from, without.set, count, max(bytes, 1))
 		return loads
 	})
-	return fromStoreMessages(listed), err
+	return listed, err
 }
 
 // Reason tells why a message is dead-lettered, as recorded in its x-death header.

@@ -22,7 +22,7 @@ func TestDeadLettersSurviveQueueDeletion(t *testing.T) {
 		c.put.Vhost, c.put.Name, c.put.Durable, c.put.Arguments = 1, "q", true, arguments
 		q := w.one(c.put).Queue
 		w.publish("q", "a", "b", "c")
-		w.do(ConsumerPresence{Queue: q, Present: true}, &Settle{Queue: q, Kind: Reject, Runs: []Run{{1, 2}}})
+		w.do(ConsumerPresence{Queue: q, Present: true}, &Settle{Queue: q, Kind: Reject, Runs: []Run{{From: 1, To: 2}}})
 		if !c.put.AutoDelete {
 			w.do(ConsumerPresence{Queue: q})
 		}

@@ -311,7 +311,7 @@ func (d *decoder) runs(into []Run) []Run {
 			d.Fail()
 			return into
 		}
-		into, after, b = append(into, Run{from, to}), to, b[n+m:]
+		into, after, b = append(into, Run{From: from, To: to}), to, b[n+m:]
 	}
 	return into
 }

@@ -25,7 +25,7 @@ func TestQueueDeduplicationMemoryFollowsTheQueue(t *testing.T) {
 	w := newHarnessAt(t, levelQueueDeduplication)
 	q := w.do(durableQueue("q", pluginArgument, true), publishIdentified("q", 0))[0].Queue
 	for n := uint64(1); n <= 3*dedupBlockSize; n++ {
-		w.do(publishIdentified("q", int32(n)), &Settle{Queue: q, Runs: []Run{{n + 1, n + 1}}})
+		w.do(publishIdentified("q", int32(n)), &Settle{Queue: q, Runs: []Run{{From: n + 1, To: n + 1}}})
 		if got := w.Totals().Remembered; got > 2 {
 			t.Fatalf("%d values are remembered for one message", got)
 		}

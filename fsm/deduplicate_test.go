@@ -94,7 +94,7 @@ func TestExchangeAndQueueDeduplication(t *testing.T) {
 		t.Fatalf("publish that is a duplicate in one of two queues: got %+v, want Routed 2", r[0])
 	}
 	expect(1, 1, 2, 2)
-	l.apply(publishWithHeaders("", "d", "id", "1"), Settle{Queue: mustQueue(t, m, "d"), Kind: Reject, Runs: []Run{{1, 1}}})
+	l.apply(publishWithHeaders("", "d", "id", "1"), Settle{Queue: mustQueue(t, m, "d"), Kind: Reject, Runs: []Run{{From: 1, To: 1}}})
 	if r := l.apply(&DeadLetter{Queue: mustQueue(t, m, "d"), Sequence: 1, Message: *publishWithHeaders("", "d", "id", "1")}); r[0].Routed != 2 {
 		t.Fatalf("dead letter: got %+v, want Routed 2", r[0])
 	}

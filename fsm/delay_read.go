@@ -32,12 +32,12 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 // if there is one. Properties are as published, including BCC, and Expires holds the due time.
 // Errors are the same as for Read.
 func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out []Message, err error) {
-	var listed []msgstore.Message
+	var listed []Message
 	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
 		listed, loads = q.messages.ListDue(now, count, bytes)
 		return loads
 	})
-	return fromStoreMessages(listed), err
+	return listed, err
 }
 
 // DueMessage is a delayed message and the number of the delay queue that holds it.

@@ -277,4 +277,4 @@ func appendRuns(b []byte, runs []Run) []byte {
 func uvarintLen(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
 
 // ascending returns runs sorted and disjoint, as the encoding requires.
-func ascending(runs []Run) []Run { return fromStoreRuns(msgstore.NormalizeRuns(toStoreRuns(runs))) }
+func ascending(runs []Run) []Run { return msgstore.NormalizeRuns(runs) }

@@ -16,7 +16,7 @@ import (
 
 // samples returns every command at least once, with each field set in at least one sample.
 func samples() []Command {
-	s, runs := Session{3, 300}, []Run{{1, 4}, {7, 7}, {70_000, 1 << 40}}
+	s, runs := Session{3, 300}, []Run{{From: 1, To: 4}, {From: 7, To: 7}, {From: 70_000, To: 1 << 40}}
 	boots := []MemberBoot{{"n1", [16]byte{1}}, {"n2", [16]byte{2}}}
 	return []Command{
 		&PutVhost{"v"}, &DeleteVhost{"v"}, &PutExchange{1, "e", "topic", true, false, true, []byte{1}},
@@ -30,7 +30,7 @@ func samples() []Command {
 		&Transaction{[]Command{&Publish{Vhost: 1, Exchange: "e", Properties: []byte{0, 0}, Body: []byte("b")}, &Settle{9, Reject, runs}}},
 		&ClientGone{s}, &LeaderStarted{"n1", true, boots}, &MemberBoots{boots}, &DropExclusive{7}, &DropTransient{8},
 		&ConsumerPresence{9, true}, &DeleteUnused{9, 1 << 41}, &UseQueue{9},
-		&Expire{9, []Run{{1, 2}, {5, 5}}}, &DeadLetter{9, 8, 7, Publish{Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("body")}},
+		&Expire{9, []Run{{From: 1, To: 2}, {From: 5, To: 5}}}, &DeadLetter{9, 8, 7, Publish{Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("body")}},
 		&Move{9, []Moved{{8, 7, Publish{Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("body")}},
 			{300, 0, Publish{0, "e", "k", []byte{0, 0}, []byte{}, 5, s, []byte{}, 0}}}}, &DeleteMessages{9, runs}, &Release{9, 8, Publish{Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("body")}},
 		&BodyPart{s, 5, 10, 20, []byte("part")}, &DropUpload{s, 5},
@@ -181,8 +181,8 @@ func FuzzEntry(f *testing.F) {
 }
 
 func FuzzRuns(f *testing.F) {
-	f.Add(appendRuns(nil, []Run{{1, 4}, {7, 7}, {70_000, 1 << 40}}))
-	f.Add(appendRuns(nil, []Run{{0, 0}, {1, 1<<64 - 1}}))
+	f.Add(appendRuns(nil, []Run{{From: 1, To: 4}, {From: 7, To: 7}, {From: 70_000, To: 1 << 40}}))
+	f.Add(appendRuns(nil, []Run{{From: 0, To: 0}, {From: 1, To: 1<<64 - 1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := newDecoder(b)
 		runs := d.runs(nil)
@@ -196,7 +196,7 @@ func FuzzRuns(f *testing.F) {
 		for range 10 {
 			q.Append(&msgstore.Content{}, 0)
 		}
-		if live := q.CountLive(toStoreRuns(runs)); live != q.RemoveRuns(toStoreRuns(runs)) || live+q.Len() != 10 {
+		if live := q.CountLive(runs); live != q.RemoveRuns(runs) || live+q.Len() != 10 {
 			t.Fatalf("%v: %d live, %d left", runs, live, q.Len())
 		}
 	})

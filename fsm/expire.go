@@ -25,7 +25,7 @@ func (s *state) applyExpire(c *Expire) Result {
 	if q.rules.deadLetter {
 		kill = func(sequence uint64) { s.kill(q, sequence, Expired) }
 	}
-	n := q.messages.Expire(toStoreRuns(c.Runs), s.clock, kill)
+	n := q.messages.Expire(c.Runs, s.clock, kill)
 	if q.stream != nil {
 		s.trimmed += n
 		return Result{Messages: n}

@@ -32,7 +32,7 @@ func richState(t failer) *Machine {
 		publish("amq.fanout", nil), publish("amq.fanout", nil), publish("hash", nil), publish("amq.match", nil),
 		publish("later", encodeTable("x-delay", int32(5000))),
 		Publish{Vhost: 1, RoutingKey: "retry", Producer: []byte("p"), Sequence: 1},
-		Settle{Queue: first, Kind: Return, Runs: []Run{{1, 1}}}, Settle{Queue: first, Kind: Reject, Runs: []Run{{2, 2}}},
+		Settle{Queue: first, Kind: Return, Runs: []Run{{From: 1, To: 1}}}, Settle{Queue: first, Kind: Reject, Runs: []Run{{From: 2, To: 2}}},
 		PutPolicy{Vhost: 1, Name: "p", Pattern: "once", ApplyTo: "all", Definition: encodeTable("max-length", int32(9))},
 		streamNamed("stream", "x-max-age", "1s", "x-max-length-bytes", int32(200)), PutCursor{Queue: first + 5, Name: "c"},
 		Publish{Vhost: 1, RoutingKey: "stream"},
@@ -192,8 +192,8 @@ func useEverything(t *testing.T, w *harness) {
 				Properties: properties(encodeTable("x-delay", int32(n%2)), 2), Producer: []byte("p"), Sequence: uint64(n)})
 		}
 		for _, q := range w.Queues(v.Number) {
-			commands = append(commands, Settle{Queue: q.Number, Kind: Return, Runs: []Run{{1, 9}}},
-				DeadLetter{Queue: q.Number, Sequence: 2}, Expire{Queue: q.Number, Runs: []Run{{1, 9}}})
+			commands = append(commands, Settle{Queue: q.Number, Kind: Return, Runs: []Run{{From: 1, To: 9}}},
+				DeadLetter{Queue: q.Number, Sequence: 2}, Expire{Queue: q.Number, Runs: []Run{{From: 1, To: 9}}})
 		}
 		apply(commands...)
 		describe(t, w.Machine)

@@ -1,14 +1,11 @@
 package fsm
 
 import (
-	"unsafe"
-
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// This file connects public types to their counterparts in internal packages. The public types must
-// stay defined in this package, because turning one into an alias is an incompatible API change.
+// This file connects public types to their counterparts in internal packages.
 
 // These assertions check that the public FileSink and FileSource satisfy the interfaces that the
 // message store looks for.
@@ -16,25 +13,6 @@ var (
 	_ msgstore.FileSink   = FileSink(nil)
 	_ msgstore.FileSource = FileSource(nil)
 )
-
-// The slice conversions below share their memory with the argument, so they cost nothing on the
-// hot path. Their pointer conversions compile only while both element types have identical fields.
-
-func toStoreRuns(s []Run) []msgstore.Run {
-	return unsafe.Slice((*msgstore.Run)(unsafe.SliceData(s)), len(s))
-}
-
-func fromStoreRuns(s []msgstore.Run) []Run {
-	return unsafe.Slice((*Run)(unsafe.SliceData(s)), len(s))
-}
-
-func toStoreMessages(s []Message) []msgstore.Message {
-	return unsafe.Slice((*msgstore.Message)(unsafe.SliceData(s)), cap(s))[:len(s)]
-}
-
-func fromStoreMessages(s []msgstore.Message) []Message {
-	return unsafe.Slice((*Message)(unsafe.SliceData(s)), cap(s))[:len(s)]
-}
 
 // DyingSet is a set of messages of one queue that await dead-lettering and that ReadDying should
 // skip. A million consecutive sequences take about half a megabyte. The zero value is an empty set.

@@ -59,7 +59,7 @@ func benchmarkFanOut(b *testing.B, count, size, queues, consumed int) {
 	b.ReportMetric(float64(time.Since(began).Nanoseconds())/float64(count), "apply-ns/message")
 	for _, q := range numbers[:consumed] {
 		index++
-		mustApply(b, m, index, Settle{Queue: q, Kind: Acknowledge, Runs: []Run{{1, uint64(count)}}})
+		mustApply(b, m, index, Settle{Queue: q, Kind: Acknowledge, Runs: []Run{{From: 1, To: uint64(count)}}})
 	}
 	memory, _ := m.Bodies()
 	began = time.Now()

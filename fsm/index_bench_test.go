@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/snapshotstore"
-	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -101,13 +100,13 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 	per("list-ns/message", count, began)
 	began = time.Now()
 	for n := uint64(1); n < 100_000; n += 100 { // interleaved, as two consumers would acknowledge
-		var runs []msgstore.Run
+		var runs []Run
 		for at := n; at < n+100; at += 2 {
-			runs = append(runs, msgstore.Run{From: at, To: at})
+			runs = append(runs, Run{From: at, To: at})
 		}
 		messages.RemoveRuns(runs)
 		for i := range runs {
-			runs[i] = msgstore.Run{From: runs[i].From + 1, To: runs[i].To + 1}
+			runs[i] = Run{From: runs[i].From + 1, To: runs[i].To + 1}
 		}
 		messages.RemoveRuns(runs)
 	}

@@ -207,7 +207,7 @@ func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return q.messages.CountLive(toStoreRuns(runs))
+		return q.messages.CountLive(runs)
 	}
 	return 0
 }

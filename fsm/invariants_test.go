@@ -23,7 +23,7 @@ func TestRule1StaleBatchHasNoEffectAndMovesNoClock(t *testing.T) {
 	w.publish("q", "a")
 	var b Batch
 	b.Begin(1, 9, 1<<40, 0)
-	b.Append(Settle{Queue: q, Runs: []Run{{1, 1}}})
+	b.Append(Settle{Queue: q, Runs: []Run{{From: 1, To: 1}}})
 	b.Append(&Publish{Vhost: 1, RoutingKey: "q"})
 	w.index++
 	r, err := w.Apply(w.index, 2, b.Finish())
@@ -53,7 +53,7 @@ func TestRule2NumbersAreNeverReused(t *testing.T) {
 		t.Fatal("the queue number was reused")
 	}
 	w.publish("q", "c")
-	for _, c := range []Command{Settle{Queue: old, Runs: []Run{{1, 9}}}, Settle{Queue: old, Kind: Return, Runs: []Run{{1, 9}}}, Purge{Queue: old},
+	for _, c := range []Command{Settle{Queue: old, Runs: []Run{{From: 1, To: 9}}}, Settle{Queue: old, Kind: Return, Runs: []Run{{From: 1, To: 9}}}, Purge{Queue: old},
 		Mark{Queue: old, Upto: 9}, ConsumerPresence{Queue: old, Present: true}, DeleteUnused{Queue: old, Since: 1 << 40},
 		DeleteQueue{Vhost: 1, Name: "q", Number: old}} {
 		w.do(c)
@@ -65,8 +65,8 @@ func TestRule2NumbersAreNeverReused(t *testing.T) {
 	if next := w.queue("r"); next <= q {
 		t.Errorf("queue number %d was reused after a restore", next)
 	}
-	w.is("settled", w.one(Settle{Queue: q, Runs: []Run{{1, 1}}}).Messages, uint64(1))
-	w.is("settled again", w.one(Settle{Queue: q, Runs: []Run{{1, 1}}}).Messages, uint64(0))
+	w.is("settled", w.one(Settle{Queue: q, Runs: []Run{{From: 1, To: 1}}}).Messages, uint64(1))
+	w.is("settled again", w.one(Settle{Queue: q, Runs: []Run{{From: 1, To: 1}}}).Messages, uint64(0))
 	w.is("acknowledged", w.Totals().Acknowledged, uint64(1))
 }
 
@@ -74,12 +74,12 @@ func TestRule3UnacknowledgedMessagesAreNotReady(t *testing.T) {
 	w := newHarness(t)
 	q := w.queue("q")
 	w.publish("q", "a", "b", "c", "d")
-	r := w.one(Purge{Queue: q, Held: []Run{{2, 2}, {4, 9}}})
+	r := w.one(Purge{Queue: q, Held: []Run{{From: 2, To: 2}, {From: 4, To: 9}}})
 	w.is("purged", r.Messages, uint64(2))
 	w.is("left", w.bodies(q), "b d")
-	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{2, 2}}})
+	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{From: 2, To: 2}}})
 	w.is("if-empty with a ready message", r, Result{Code: PreconditionFailed, Message: "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty"})
-	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{4, 4}, {2, 2}}}) // Held need not be sorted
+	r = w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true, Held: []Run{{From: 4, To: 4}, {From: 2, To: 2}}}) // Held need not be sorted
 	w.is("if-empty with only unacknowledged messages", r, Result{})
 	w.is("queues", w.Totals().Queues, 0)
 }
@@ -230,14 +230,14 @@ func TestRule8TransactionsAreAllOrNone(t *testing.T) {
 	w := newHarness(t)
 	q := w.queue("q")
 	w.publish("q", "a", "b")
-	w.do(Settle{Queue: q, Runs: []Run{{1, 1}}})
+	w.do(Settle{Queue: q, Runs: []Run{{From: 1, To: 1}}})
 	publish := func(exchange, body string) *Publish {
 		return &Publish{Vhost: 1, Exchange: exchange, RoutingKey: "q", Properties: properties(nil, 2), Body: []byte(body)}
 	}
-	r := w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{2, 2}}}, publish("none", "d")}})
+	r := w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{From: 2, To: 2}}}, publish("none", "d")}})
 	w.is("refused", r, Result{Code: NotFound, Message: "NOT_FOUND - no exchange 'none' in vhost '/'"})
 	w.is("queue", w.bodies(q), "b")
-	r = w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{1, 2}}}, &Settle{Queue: 999, Runs: []Run{{1, 1}}}, publish("", "d")}})
+	r = w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{From: 1, To: 2}}}, &Settle{Queue: 999, Runs: []Run{{From: 1, To: 1}}}, publish("", "d")}})
 	// Acknowledging a missing message does not fail the transaction.
 	w.is("committed", r, Result{Parts: []Result{{Routed: 1}, {Messages: 1}, {}, {Routed: 1}}})
 	w.is("queue", w.bodies(q), "c d")
@@ -290,7 +290,7 @@ func TestRule11RedeliveryWatermark(t *testing.T) {
 	w.is("term after", w.bodies(q), "a! b! c! d! e")
 	i, _ := w.QueueByNumber(q)
 	w.is("mark and redelivery watermark", []uint64{i.Mark, i.Suspicion}, []uint64{4, 4})
-	w.do(Settle{Queue: q, Kind: Return, Runs: []Run{{5, 5}}})
+	w.do(Settle{Queue: q, Kind: Return, Runs: []Run{{From: 5, To: 5}}})
 	w.is("returned", w.bodies(q), "a! b! c! d! e!")
 }
 

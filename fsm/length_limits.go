@@ -270,7 +270,7 @@ func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return fromStoreRuns(q.messages.ClaimedRuns())
+		return q.messages.ClaimedRuns()
 	}
 	return nil
 }

@@ -114,30 +114,7 @@ type BindingInfo struct {
 }
 
 // Message is a message as read from a queue. Callers must not modify its slices.
-type Message struct {
-	Sequence      uint64
-	Exchange      string
-	RoutingKey    string
-	Properties    []byte // without the BCC header
-	Body          []byte
-	DeliveryCount uint32
-	Redelivered   bool      // DeliveryCount > 0, or possibly delivered in an earlier term
-	ID            [2]uint64 // log index (offset after a restore) and position in the entry; unique in the cluster
-	// Expires is the time at which the message expires, in Unix ms, or 0 for never. A negative
-	// value stands for a TTL of 0: the message expires at -Expires unless it is delivered
-	// immediately.
-	Expires int64
-	Deaths  uint8 // number of leading x-death entries that the broker wrote; see DeadLetter
-	Claimed bool  // reserved for delivery; see Claim
-	// NotBefore is the time, in Unix ms, before which the message must not be redelivered. It is 0
-	// if there is no retry delay.
-	NotBefore int64
-}
-
-// ExpiredAt reports whether the message has expired at time now, in Unix ms.
-func (m *Message) ExpiredAt(now int64) bool {
-	return m.Expires != 0 && max(m.Expires, -m.Expires) <= now
-}
+type Message = msgstore.Message
 
 // Totals holds object counts and counters for the whole state.
 type Totals struct {

@@ -176,7 +176,7 @@ func TestDeclareBindPublishSettle(t *testing.T) {
 	if err != nil || len(out) != 2 || string(out[0].Body) != "one" || string(out[1].Body) != "two" {
 		t.Fatalf("read %+v, %v", out, err)
 	}
-	r = l.apply(&Settle{Queue: q, Kind: Return, Runs: []Run{{2, 2}}}, &Settle{Queue: q, Runs: []Run{{1, 1}}})
+	r = l.apply(&Settle{Queue: q, Kind: Return, Runs: []Run{{From: 2, To: 2}}}, &Settle{Queue: q, Runs: []Run{{From: 1, To: 1}}})
 	if msg, ok, _ := m.Get(q, 2); !ok || msg.DeliveryCount != 1 || r[1].Messages != 1 {
 		t.Fatalf("got message %+v and results %+v", msg, r)
 	}

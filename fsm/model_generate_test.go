@@ -103,7 +103,7 @@ func (d drawer) runs() (runs []Run) {
 	for range rapid.IntRange(0, 3).Draw(d.T, "runs") {
 		at += rapid.Uint64Range(0, 12).Draw(d.T, "gap")
 		to := at + rapid.Uint64Range(0, 9).Draw(d.T, "length")
-		runs = append(runs, Run{at, to})
+		runs = append(runs, Run{From: at, To: to})
 		at = to + 1
 	}
 	return runs
@@ -161,7 +161,7 @@ func (d drawer) settle() *Settle {
 	c := &Settle{Queue: d.queue(), Kind: drawOf(d, "kind", Acknowledge, Reject, Return, Return, Unclaim), Runs: d.runs()}
 	if q := d.m.queueByNumber(c.Queue); q != nil && len(q.live) > 0 && d.bool("live") {
 		from := q.live[rapid.IntRange(0, min(2, len(q.live)-1)).Draw(d.T, "which")].Sequence
-		c.Runs = []Run{{from, from + rapid.Uint64Range(0, 3).Draw(d.T, "length")}}
+		c.Runs = []Run{{From: from, To: from + rapid.Uint64Range(0, 3).Draw(d.T, "length")}}
 	}
 	return c
 }
@@ -270,7 +270,7 @@ func (d drawer) command() Command {
 		return &DropUpload{Session: d.session(), Upload: rapid.Uint64Range(0, 2).Draw(d.T, "upload")}
 	case 43, 44:
 		if d.bool("all") {
-			return &Expire{Queue: d.queue(), Runs: []Run{{1, 1000}}}
+			return &Expire{Queue: d.queue(), Runs: []Run{{From: 1, To: 1000}}}
 		}
 		return &Expire{Queue: d.queue(), Runs: d.runs()}
 	case 45, 46, 47, 48:

@@ -101,11 +101,11 @@ func TestVhostMaxBytes(t *testing.T) {
 		outcomeCase{to("", "b", 0), ""}, outcomeCase{to("", "nowhere", 50), ""}, // empty and unroutable messages add no bytes
 		outcomeCase{&Transaction{Operations: []Command{to("", "a", 0), to("", "a", 1)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"})
 	a, b := w.queueNumber("a"), w.queueNumber("b")
-	w.do(&Settle{Queue: b, Kind: Reject, Runs: []Run{{1, 1}}}) // a message awaiting dead-lettering still counts
+	w.do(&Settle{Queue: b, Kind: Reject, Runs: []Run{{From: 1, To: 1}}}) // a message awaiting dead-lettering still counts
 	w.expect(outcomeCase{to("", "a", 1), full(100, 100)})
 	w.do(&DeadLetter{Queue: b, Sequence: 1, Message: *to("amq.fanout", "", 10)}) // the unroutable dead letter frees its bytes
 	w.expect(outcomeCase{to("", "a", 11), full(90, 100)}, outcomeCase{to("", "a", 10), ""})
-	w.do(&Settle{Queue: a, Runs: []Run{{1, 1}}})
+	w.do(&Settle{Queue: a, Runs: []Run{{From: 1, To: 1}}})
 	w.expect(outcomeCase{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 31)}}, "612 QUEUE_FULL - the transaction's messages would exceed the limit of vhost '/' (max-bytes)"},
 		outcomeCase{&Transaction{Operations: []Command{to("", "a", 30), to("", "b", 30)}}, ""})
 	w.do(PutLimit{Vhost: 1, Name: "max-bytes", Value: 10}) // existing messages are kept

@@ -221,7 +221,7 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 		return notForStreams(q)
 	}
 	s.touch(q)
-	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(toStoreRuns(c.Runs)))
+	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(c.Runs))
 	s.counters.discarded += n
 	return Result{Messages: n}
 }

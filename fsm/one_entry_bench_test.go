@@ -44,7 +44,7 @@ func BenchmarkOneEntry(b *testing.B) {
 			due := m.ExpiredIn(q, m.Clock()+1000, 4096)
 			var runs []Run
 			for _, sequence := range due {
-				runs = append(runs, Run{sequence, sequence})
+				runs = append(runs, Run{From: sequence, To: sequence})
 			}
 			b.StartTimer()
 			mustApply(b, m, index, &Expire{Queue: q, Runs: runs})

@@ -133,7 +133,7 @@ func TestLongQueueIndexIsPaged(t *testing.T) {
 	// Acknowledge six of every seven index chunks, which leaves one or two chunks in every page.
 	var runs []Run
 	for from := uint64(1); from < messages; from += 7 * msgstore.ChunkSlots {
-		runs = append(runs, Run{from, from + 6*msgstore.ChunkSlots - 1})
+		runs = append(runs, Run{From: from, To: from + 6*msgstore.ChunkSlots - 1})
 	}
 	again.apply(Settle{Queue: p.queue, Runs: runs})
 	_, _, before := again.chunks()
@@ -141,7 +141,7 @@ func TestLongQueueIndexIsPaged(t *testing.T) {
 	if _, paged, pages := again.chunks(); paged == 0 || pages > before/3 {
 		t.Errorf("%d chunks occupy %d pages, want at most a third of the previous %d", paged, pages, before)
 	}
-	again.apply(Settle{Queue: p.queue, Runs: []Run{{1, messages - 300}}})
+	again.apply(Settle{Queue: p.queue, Runs: []Run{{From: 1, To: messages - 300}}})
 	again.snapshot()
 	if _, paged, _ := again.chunks(); paged > 1 {
 		t.Errorf("got %d paged chunks for %d messages, want at most 1", paged, 300)
@@ -166,7 +166,7 @@ func TestPageWriteFailureIsTolerated(t *testing.T) {
 	p.publish(20_000)
 	p.snapshot()
 	p.snapshot()
-	p.apply(Settle{Queue: p.queue, Runs: []Run{{5000, 6000}}})
+	p.apply(Settle{Queue: p.queue, Runs: []Run{{From: 5000, To: 6000}}})
 	p.snapshot()
 	if heap, paged, _ := p.chunks(); paged > 0 || heap == 0 {
 		t.Errorf("got %d chunks on the heap and %d in pages, want all on the heap", heap, paged)

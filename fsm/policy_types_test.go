@@ -27,7 +27,7 @@ func TestDeliveryLimitPolicySparesClassicQueuesFromLevel1(t *testing.T) {
 			w.publish("q", "m")
 			w.do(policy, RaiseFeatureLevel{Level: tc.level})
 			for range 6 {
-				w.do(Settle{Queue: q, Kind: Return, Runs: []Run{{1, 1}}})
+				w.do(Settle{Queue: q, Kind: Return, Runs: []Run{{From: 1, To: 1}}})
 			}
 			if got := w.bodies(q); got != tc.want {
 				t.Errorf("%+v, operator policy %t: the queue holds %q", tc, operator, got)
@@ -54,7 +54,7 @@ func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
 		"overflow", "reject-publish")))
 	retaining, empty := w.typedQueue("retaining", "classic"), w.typedQueue("empty", "classic")
 	w.publish("retaining", "m")
-	w.do(Settle{Queue: retaining, Kind: Reject, Runs: []Run{{1, 1}}}, RaiseFeatureLevel{Level: 1})
+	w.do(Settle{Queue: retaining, Kind: Reject, Runs: []Run{{From: 1, To: 1}}}, RaiseFeatureLevel{Level: 1})
 	for range 2 {
 		w.do(&DeadLetter{Queue: retaining, Sequence: 1,
 			Message: Publish{RoutingKey: "retaining", Properties: properties(nil, 2), Body: []byte("m")}})

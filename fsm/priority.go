@@ -68,7 +68,7 @@ func (m *Machine) LevelOf(number, sequence uint64) uint8 {
 
 // ReadLevel is like Read, but returns only the messages of one priority level.
 func (m *Machine) ReadLevel(number uint64, code uint8, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
-	return m.read(number, from, into, func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead) {
+	return m.read(number, from, into, func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
 		return q.messages.ListLevel(code, from, count, max(bytes, 1), into)
 	})
 }

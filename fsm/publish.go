@@ -241,13 +241,13 @@ func (s *state) applySettle(c *Settle) Result {
 	var n uint64
 	switch c.Kind {
 	case Acknowledge:
-		n = q.messages.RemoveRuns(toStoreRuns(c.Runs))
+		n = q.messages.RemoveRuns(c.Runs)
 		s.counters.acknowledged += n
 	case Reject:
 		if q.rules.deadLetter {
 			n = s.rejectRuns(q, c.Runs)
 		} else {
-			n = q.messages.RemoveRuns(toStoreRuns(c.Runs))
+			n = q.messages.RemoveRuns(c.Runs)
 			s.countDeaths(q, Rejected, n)
 		}
 		s.counters.rejected += n

@@ -199,9 +199,9 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 	if q.exclusive && q.owner != c.Session {
 		return locked(v, c.Name)
 	}
-	ready := q.messages.CountReadyOutside(toStoreRuns(c.Held))
+	ready := q.messages.CountReadyOutside(c.Held)
 	// Messages that are reserved for delivery but not yet delivered also make the queue non-empty.
-	if c.IfEmpty && q.messages.Len() > q.messages.CountLive(toStoreRuns(c.Held)) {
+	if c.IfEmpty && q.messages.Len() > q.messages.CountLive(c.Held) {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
 	s.deleteQueue(q)
@@ -217,7 +217,7 @@ func (s *state) applyPurge(c *Purge) Result {
 		return notForStreams(q)
 	}
 	s.touch(q)
-	n := q.messages.RemoveExcept(q.messages.WithClaimed(toStoreRuns(c.Held)))
+	n := q.messages.RemoveExcept(q.messages.WithClaimed(c.Held))
 	s.counters.discarded += n
 	return Result{Messages: n}
 }

@@ -33,8 +33,8 @@ func (m *Machine) QueueUsage(number uint64, held []Run) (u QueueUsage) {
 	q, measured := m.state.queues[number], uint64(0)
 	for _, r := range held {
 		for ; q != nil && r.From <= r.To; r.From += measureStep {
-			step := msgstore.Run{From: r.From, To: min(r.To, r.From+measureStep-1)}
-			q.messages.Measure([]msgstore.Run{step}, &all, &census)
+			step := Run{From: r.From, To: min(r.To, r.From+measureStep-1)}
+			q.messages.Measure([]Run{step}, &all, &census)
 			if measured += step.To - step.From + 1; measured >= measureStep {
 				m.mu.RUnlock() // lets a waiting Apply run
 				m.mu.RLock()

@@ -16,19 +16,19 @@ const readAttempts = 5
 // record yields an error that names the file and offset. The BCC header is removed from the
 // properties.
 func (m *Machine) Read(number, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
-	return m.read(number, from, into, func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead) {
+	return m.read(number, from, into, func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
 		return q.messages.List(from, count, max(bytes, 1), into)
 	})
 }
 
 // listFunc appends messages of q to into, in the manner of msgstore.Queue.List.
-type listFunc func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead)
+type listFunc func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead)
 
 // read implements Read and ReadLevel.
 func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out []Message, next uint64, err error) {
-	listed, next := toStoreMessages(into), from
+	listed, next := into, from
 	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
-		listed, next, loads = list(q, toStoreMessages(into))
+		listed, next, loads = list(q, into)
 		for i := len(into); i < len(listed); i++ {
 			listed[i].Redelivered = listed[i].Redelivered || listed[i].Sequence <= q.redeliveryMark
 		}
@@ -40,13 +40,13 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 	for i := len(into); i < len(listed); i++ {
 		listed[i].Properties = StripBCC(listed[i].Properties)
 	}
-	return fromStoreMessages(listed), next, nil
+	return listed, next, nil
 }
 
 // listAndLoad calls list with the read lock held to fill out, then releases the lock and loads the
 // message contents that are only on disk. It retries if compaction removed a file in between. If
 // the queue does not exist, or is deleted before a retry, out keeps its original length.
-func (m *Machine) listAndLoad(number uint64, out *[]msgstore.Message, list func(*queue) []msgstore.PendingRead) (err error) {
+func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) []msgstore.PendingRead) (err error) {
 	original := len(*out)
 	for range readAttempts {
 		m.mu.RLock()
@@ -126,7 +126,7 @@ type Kept struct {
 // least one message if there is one. next is the sequence at which to continue, or 0 at the end. A
 // missing queue yields no messages. Errors are the same as for Read.
 func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kept, next uint64, err error) {
-	var messages []msgstore.Message
+	var messages []Message
 	var statuses []msgstore.Status
 	var redeliveryMark uint64
 	var levels priorities

@@ -121,7 +121,7 @@ func TestReturnChangesTheHighestDeliveryCount(t *testing.T) {
 	w.do(raiseTo(LevelSessions - 1)...)
 	q := w.queue("q")
 	w.publish("q", "a")
-	requeue := &Settle{Queue: q, Kind: Return, Runs: []Run{{1, 1}}}
+	requeue := &Settle{Queue: q, Kind: Return, Runs: []Run{{From: 1, To: 1}}}
 	w.do(slices.Repeat([]Command{requeue}, highest+1)...)
 	w.is("below the level", w.DeliveryCounts(q, []uint64{1}), []int64{highest})
 	w.do(RaiseFeatureLevel{LevelSessions}, &Transaction{[]Command{requeue}})

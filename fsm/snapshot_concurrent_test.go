@@ -71,9 +71,9 @@ func TestSnapshotsConcurrentWithApply(t *testing.T) {
 		for range 20 {
 			commands = append(commands, Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0}, Body: fmt.Appendf(nil, "body %x", i)})
 		}
-		commands = append(commands, Settle{Queue: q.Number, Runs: []Run{{i * 7, i*7 + 14}}},
+		commands = append(commands, Settle{Queue: q.Number, Runs: []Run{{From: i * 7, To: i*7 + 14}}},
 			Publish{Vhost: 1, RoutingKey: "small", Properties: []byte{0, 0}, Body: fmt.Appendf(nil, "body %x", i)},
-			Settle{Queue: small.Number, Runs: []Run{{1, max(i, 8) - 7}}})
+			Settle{Queue: small.Number, Runs: []Run{{From: 1, To: max(i, 8) - 7}}})
 		applyTo(t, i, commands, straight, m)
 		persists.Wait() // Raft persists one snapshot at a time, concurrently with Apply
 		taken, err := m.takeSnapshot()

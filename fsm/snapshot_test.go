@@ -93,7 +93,7 @@ func drawCommand(t *rapid.T) Command {
 		return BodyPart{Session: Session{1, 1}, Upload: 3, Offset: 0, Total: 100, Bytes: make([]byte, 10)}
 	case 9:
 		from := rapid.Uint64Range(1, 30).Draw(t, "from")
-		return Settle{Queue: queue.Draw(t, "queue"), Kind: rapid.SampledFrom([]SettleKind{Acknowledge, Return}).Draw(t, "kind"), Runs: []Run{{from, from + 6}}}
+		return Settle{Queue: queue.Draw(t, "queue"), Kind: rapid.SampledFrom([]SettleKind{Acknowledge, Return}).Draw(t, "kind"), Runs: []Run{{From: from, To: from + 6}}}
 	case 10:
 		return LeaderStarted{Leader: "n1", Boots: []MemberBoot{{Server: "n1", Boot: [16]byte{1}}}}
 	default:

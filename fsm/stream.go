@@ -148,13 +148,13 @@ const minPropertyBytes = 64 << 10
 // ReadStream is like Read into an empty slice, but never reads more than the given bytes of bodies.
 // It also stops at about as many bytes of properties.
 func (m *Machine) ReadStream(number, from uint64, count, bytes int, into []Message) (r StreamRead, err error) {
-	list := func(q *queue, into []msgstore.Message) ([]msgstore.Message, uint64, []msgstore.PendingRead) {
+	list := func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
 		count := q.messages.CountFitting(from, count, max(bytes, minPropertyBytes))
 		out, next, loads := q.messages.List(from, count, max(bytes, 1), into)
 		r.First, r.Behind, r.Oversized = q.firstRetained(), q.messages.NextSequence()-min(next, q.messages.NextSequence()), 0
 		if len(out) == 1 {
 			if size := q.messages.BodySize(out[0].Sequence); size > bytes {
-				out[0], r.Oversized = msgstore.Message{}, size
+				out[0], r.Oversized = Message{}, size
 				return into, from, nil
 			}
 		}

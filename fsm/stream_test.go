@@ -70,7 +70,7 @@ func TestVhostCanDefaultToStreams(t *testing.T) {
 
 func TestOnlyRetentionRemovesMessagesFromAStream(t *testing.T) {
 	w, s := newStreamHarness(t)
-	other, all := w.queue("other"), []Run{{1, 9}}
+	other, all := w.queue("other"), []Run{{From: 1, To: 9}}
 	w.do(catchAll(encodeTable("max-length", int32(1), "message-ttl", int32(1), "expires", int32(1))))
 	const transientWithTTL = "\x11\x00\x01\x011" // delivery mode 1, expiration "1"
 	w.do(Publish{Vhost: 1, RoutingKey: "s", Properties: []byte(transientWithTTL), Body: []byte("a")})
@@ -136,7 +136,7 @@ func TestAgeRetentionAppliesToExistingMessagesExactly(t *testing.T) {
 	w.is("deadline", w.Deadlines(s).Expiry, int64(61_000))
 	w.now = 61_001
 	w.is("expired", w.ExpiredIn(s, w.now, 9), []uint64{1, 2})
-	w.do(Expire{s, []Run{{1, 3}}})
+	w.do(Expire{s, []Run{{From: 1, To: 3}}})
 	w.is("left", w.bodies(s), "c")
 	w.is("counters", []uint64{w.Totals().StreamTrimmed, w.Totals().Expired}, []uint64{2, 0})
 }

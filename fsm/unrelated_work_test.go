@@ -95,7 +95,7 @@ func TestExpiryStepsFollowTheQueue(t *testing.T) {
 	for next := uint64(1); next <= messages; next += step {
 		due, last := w.ExpiredIn(q, w.now, step), min(next+step-1, messages)
 		w.is("step", fmt.Sprint(len(due), due[0], due[len(due)-1]), fmt.Sprint(last-next+1, next, last))
-		w.do(&Expire{Queue: q, Runs: []Run{{next, last}}})
+		w.do(&Expire{Queue: q, Runs: []Run{{From: next, To: last}}})
 	}
 	w.is("deadline", w.Deadlines(q).Expiry, int64(0))
 }

@@ -6,26 +6,34 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Run is an inclusive range of sequence numbers. It has the same fields as fsm.Run.
+// Run is an inclusive range of sequence numbers. It is public as fsm.Run.
 type Run struct{ From, To uint64 }
 
-// Message is a message as listed from a queue. It has the same fields as fsm.Message, which
-// documents them. Its slices must not be modified.
+// Message is a message as read from a queue. Callers must not modify its slices. It is public as
+// fsm.Message, with every exported method.
 type Message struct {
 	Sequence      uint64
 	Exchange      string
 	RoutingKey    string
-	Properties    []byte
+	Properties    []byte // without the BCC header
 	Body          []byte
 	DeliveryCount uint32
-	Redelivered   bool
-	ID            [2]uint64
-	// Expires is the time, in Unix ms, at which the message expires, or 0 for never. It is negated
-	// for a TTL of 0, which still allows immediate delivery.
-	Expires   int64
-	Deaths    uint8
-	Claimed   bool
+	Redelivered   bool      // DeliveryCount > 0, or possibly delivered in an earlier term
+	ID            [2]uint64 // log index (offset after a restore) and position in the entry; unique in the cluster
+	// Expires is the time at which the message expires, in Unix ms, or 0 for never. A negative
+	// value stands for a TTL of 0: the message expires at -Expires unless it is delivered
+	// immediately.
+	Expires int64
+	Deaths  uint8 // number of leading x-death entries that the broker wrote; see fsm.DeadLetter
+	Claimed bool  // reserved for delivery; see fsm.Claim
+	// NotBefore is the time, in Unix ms, before which the message must not be redelivered. It is 0
+	// if there is no retry delay.
 	NotBefore int64
+}
+
+// ExpiredAt reports whether the message has expired at time now, in Unix ms.
+func (m *Message) ExpiredAt(now int64) bool {
+	return m.Expires != 0 && max(m.Expires, -m.Expires) <= now
 }
 
 // Status is the state of a stored message, as returned by Queue.ListStored.
