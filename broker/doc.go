@@ -2,6 +2,8 @@
 // The front ends, such as broker/amqp and broker/native, translate their protocols into calls on a
 // Session and its Channels.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // The broker keeps no durable state. Every change is a command in the Raft log, and takes effect
 // only when the state machine (package fsm) has applied it. Sessions, consumers and unacknowledged
 // deliveries last for one leadership: a change of term ends every session (rule 1).

@@ -1,4 +1,5 @@
-// Package client is the Go client for Warren's native protocol.
+// Package client is the Go client for Warren's native protocol. It is the package for applications;
+// broker/server embeds a node, and broker/brokertest runs one in a test.
 //
 // [Dial] connects to a cluster, and [Connection.Channel] opens a [Channel] on which to declare
 // queues, publish and consume:

@@ -2,6 +2,8 @@
 // the disk watchdog. It knows nothing about messaging. The state machine is a raft.FSM, and a log
 // entry is opaque bytes.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // # Guarantees
 //
 //   - A proposal that succeeds is fsynced on a majority of the voters, including the leader. One

@@ -2,6 +2,8 @@
 // bindings, policies, users, permissions and messages, and defines how each committed log entry
 // changes them.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // The leader encodes commands into a log entry with a [Batch]. Once Raft has committed the entry,
 // every node passes it to [Machine.Apply], which gives each command a [Result] and notifies the
 // [Observer]. The other methods of [Machine] read the state, or save and restore it.

@@ -2,6 +2,8 @@
 // state machines, and the translation between frames and calls to package broker. Behaviour that
 // all protocols share belongs in package broker. Reply codes and error texts follow RabbitMQ.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // A connection has one of two backends. With [Server.ServeConn], it has a broker.Session, which
 // exists only on the leader and ends with the leadership. With [Server.ServeHeld], it has a
 // holder.Session, which works on any node and sees a leader change as a pause. Package relay makes

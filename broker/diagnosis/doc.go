@@ -3,5 +3,7 @@
 // that the two agree. Likewise, the command line, imports and the management API share its warnings
 // about declarations.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // The package is outside internal only because both cmd and broker import it.
 package diagnosis

@@ -3,6 +3,8 @@
 // console's files never need a login; [Access] decides that for the others. The read-only endpoints
 // respond even if there is no leader.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // The package gets all data through the functions in [Config], so it can be tested without a
 // broker. It has no goroutines or locks of its own.
 package httpapi

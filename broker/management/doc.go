@@ -1,6 +1,8 @@
 // Package management implements RabbitMQ's management HTTP API, except federation, plus
 // Warren's endpoints for peeking at and moving messages.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // Every request requires a user with a management tag, and the routing table states what else each
 // route requires. Handlers read through a broker.Inspection and write through a broker.Session,
 // which decide what the user may see and do.

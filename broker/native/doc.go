@@ -2,6 +2,8 @@
 // requests, translates between frames and calls to package broker, and redirects the clients of a
 // follower to the leader. Behaviour that all protocols share belongs in package broker.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // # Guarantees
 //
 // The requests of a channel take effect in order, except that acks and nacks overtake publishes

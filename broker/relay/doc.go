@@ -4,6 +4,8 @@
 // the leader through the Raft port. A connection that arrives while no leader is known waits for
 // one before this choice is made. [Web] forwards HTTP requests to the leader.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // # Guarantees
 //
 // The front end sees the original client's addresses and TLS details; the client's TLS connection

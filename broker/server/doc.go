@@ -1,6 +1,6 @@
 // Package server assembles a complete Warren node: the state machine, the Raft node, the broker,
-// the protocol front ends and the HTTP server. The serve command, tests and the simulation all use
-// it.
+// the protocol front ends and the HTTP server. Use it to embed Warren in a program, as the
+// serve command does, and broker/brokertest in tests.
 //
 // [New] opens a node and [Server.Run] serves it. The package also owns the node's process-level
 // resources: the data directory lock, the disk reserve, the memory budget and the disk watchdog.

@@ -3,6 +3,8 @@
 // torn write, which it discards, from lost or corrupt acknowledged data, which it reports
 // (rule 17).
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // # Files
 //
 // The log directory holds the segments (seg-<generation>), a few emptied segments kept for reuse

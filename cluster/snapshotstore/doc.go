@@ -2,6 +2,8 @@
 // existing files to a snapshot, at the cost of one hard link per file. A reader sees the bytes and
 // the ranges as a single stream.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // Each snapshot is a directory that contains:
 //
 //	stream  the bytes that were written

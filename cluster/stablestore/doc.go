@@ -3,6 +3,8 @@
 // to it, and survives the loss of either (rule 18). Raft writes a vote as two values; the store
 // commits them atomically (rule 4).
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // A write goes to the copy and then to the database, and returns when both are durable. Every value
 // starts with a number that never decreases, so Open can tell which file has the newer version.
 // That version may never have been acknowledged, but remembering an unused term or vote is safe.

@@ -1,6 +1,8 @@
 // Package store keeps live messages in append-only files, one or a few per queue, and encodes the
 // manifest that lists the file ranges belonging to a snapshot.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // Written bytes never change. Deleting a message only drops its range from the next manifest.
 // The package does not depend on the state machine or on Raft, performs all I/O through a vfs.FS,
 // and starts no goroutines.

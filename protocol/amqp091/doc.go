@@ -2,6 +2,8 @@
 // opens no sockets and starts no goroutines. The front end decides which methods are valid in
 // which connection state.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // # Reading
 //
 // A Reader reads frames from a stream. Method frames decode into structs generated from

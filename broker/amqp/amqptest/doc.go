@@ -2,6 +2,8 @@
 // invalid ones, and exposes everything that the broker sends back. Its methods fail the test on an
 // unexpected reply or a timeout instead of returning errors.
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 // The package starts no goroutines. A [Conn] and its channels must be used by one goroutine at a
 // time.
 package amqptest

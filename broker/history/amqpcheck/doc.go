@@ -1,6 +1,8 @@
 // Package amqpcheck runs AMQP clients on every node of a cluster under faults, and checks what a
 // connection may rely on for as long as it stays open:
 //
+// The package is exported for Warren's own use. Applications use client and broker/server.
+//
 //   - Delivery tags and confirm numbers are consecutive.
 //   - Each publish, transaction and request takes effect exactly once, in order.
 //   - A message that the connection holds or has acknowledged goes to no other consumer. Neither
