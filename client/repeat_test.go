@@ -73,6 +73,7 @@ type subject struct {
 	remove func(name string) error
 	read   func(name string) []string
 	queue  bool
+	opaque bool // the broker cannot tell which of its messages are newer than a request
 }
 
 // repetition is a request with its effect on the model of a subject.
@@ -91,6 +92,7 @@ const (
 	appends
 	appendsOrNot // is never resent
 	keeps
+	creates // an absent subject, empty or with the value "9"
 )
 
 // harmlessRepetitions are the frames that have no entry in repetitions.
@@ -99,8 +101,6 @@ var harmlessRepetitions = slices.Concat(
 	[]native.Type{native.TypeHello, native.TypeHeartbeat, native.TypeChannelOpen, native.TypeChannelClose, native.TypeQos,
 		native.TypeConsume, native.TypeCancel, native.TypeList, native.TypeClusterStatus, native.TypePeek,
 		native.TypeBodyPart, native.TypeUpdateSecret, native.TypeObserve, native.TypeGuard},
-	// They change nothing that exists, and each reconnection repeats them anyway.
-	[]native.Type{native.TypeExchangeDeclare, native.TypeQueueDeclare, native.TypeBind},
 	// They are never resent, or only the broker sends them.
 	[]native.Type{native.TypeAck, native.TypeNack, native.TypeDeliver, native.TypeRedirect, native.TypeReturn, native.TypeFlow})
 
@@ -127,8 +127,8 @@ func repetitions(s *simulated) map[native.Type][]repetition {
 		return err
 	}
 	// briefly declares on a connection that will not do so again after a failover.
-	briefly := func(f func(H) error) error {
-		conn, err := client.Dial(ctx, s.cluster.Addresses(), client.WithDialer(dial))
+	briefly := func(f func(H) error, options ...client.Option) error {
+		conn, err := client.Dial(ctx, s.cluster.Addresses(), append(options, client.WithDialer(dial))...)
 		s.check(err)
 		ch, err := conn.Channel(ctx)
 		s.check(err)
@@ -163,24 +163,51 @@ func repetitions(s *simulated) map[native.Type][]repetition {
 				return []string{values[n]}
 			}}
 	}
-	exchange := object(func(n string) error {
-		return briefly(func(ch H) error { return ch.DeclareExchange(ctx, client.Exchange{Name: n, Kind: "direct"}) })
-	},
+	declareExchange := func(_ C, ch H, n string) error {
+		return ch.DeclareExchange(ctx, client.Exchange{Name: n, Kind: "direct"})
+	}
+	exchange := object(func(n string) error { return briefly(func(ch H) error { return declareExchange(nil, ch, n) }) },
 		func(n string) error { return s.ch.DeleteExchange(ctx, n, false) },
 		func(n string) bool {
 			return rowsOf(s, s.conn.Exchanges, n, func(r native.ExchangeRow) string { return r.Name }) != nil
 		})
-	binding := object(func(n string) error {
-		return briefly(func(ch H) error { return errors.Join(declare(ch, n), ch.Bind(ctx, "amq.direct", n, n, nil)) })
-	},
-		queue.remove,
-		func(n string) bool {
+	bind := func(_ C, ch H, n string) error { return ch.Bind(ctx, "amq.direct", n, n, nil) }
+	unbind := func(_ C, ch H, n string) error { return ch.Unbind(ctx, "amq.direct", n, n, nil) }
+	binding := func(remove func(string) error) subject {
+		return object(func(n string) error {
+			return briefly(func(ch H) error { return errors.Join(declare(ch, n), bind(nil, ch, n)) })
+		}, remove, func(n string) bool {
 			return slices.Contains(rowsOf(s, s.conn.Bindings, n, func(r native.BindingRow) string { return r.Source }), "amq.direct")
 		})
+	}
 	vhost := object(func(n string) error { return s.conn.PutVhost(ctx, n) }, func(n string) error { return s.conn.DeleteVhost(ctx, n) },
 		func(n string) bool {
 			return rowsOf(s, s.conn.Vhosts, n, func(r native.VhostRow) string { return r.Name }) != nil
 		})
+	// tenant is a vhost that reads as the messages that were confirmed in it.
+	tenant := func(headers map[string]any) subject {
+		sent := map[string][]string{}
+		return subject{queue: true, opaque: headers != nil,
+			add: func(n, v string) error {
+				if vhost.read(n) == nil {
+					sent[n] = nil
+				}
+				sent[n] = append(sent[n], v)
+				return errors.Join(s.conn.PutVhost(ctx, n), briefly(func(ch H) error {
+					s.check(declare(ch, n))
+					_, err := ch.Publish(ctx, "", n, client.Message{Body: []byte(v), Headers: headers})
+					return err
+				}, client.WithVhost(n)))
+			},
+			remove: vhost.remove,
+			read: func(n string) []string {
+				if vhost.read(n) == nil {
+					return nil
+				}
+				return sent[n]
+			}}
+	}
+	deleteVhost := func(c C, _ H, n string) error { return c.DeleteVhost(ctx, n) }
 	putPolicy := func(c C, n, v string) error {
 		return c.PutPolicy(ctx, client.Policy{Name: n, Pattern: v, ApplyTo: "streams", Definition: map[string]any{"max-age": "1h"}})
 	}
@@ -212,9 +239,13 @@ func repetitions(s *simulated) map[native.Type][]repetition {
 		}, appendsOrNot}},
 		native.TypeGet:            {{queue, func(_ C, ch H, n string) error { _, err := ch.Get(ctx, n, false); return err }, keeps}},
 		native.TypeExchangeDelete: {{exchange, func(_ C, ch H, n string) error { return ch.DeleteExchange(ctx, n, false) }, deletes}},
-		native.TypeUnbind:         {{binding, func(_ C, ch H, n string) error { return ch.Unbind(ctx, "amq.direct", n, n, nil) }, deletes}},
-		native.TypeVhostPut:       {{vhost, func(c C, _ H, n string) error { return c.PutVhost(ctx, n) }, keeps}},
-		native.TypeVhostDelete:    {{vhost, func(c C, _ H, n string) error { return c.DeleteVhost(ctx, n) }, deletes}},
+		native.TypeUnbind:         {{binding(queue.remove), unbind, deletes}},
+		native.TypeVhostPut:       {{vhost, func(c C, _ H, n string) error { return c.PutVhost(ctx, n) }, creates}},
+		native.TypeVhostDelete: {{vhost, deleteVhost, deletes}, {tenant(nil), deleteVhost, deletes},
+			{tenant(map[string]any{"x-delay": (24 * time.Hour).Milliseconds()}), deleteVhost, deletes}},
+		native.TypeQueueDeclare:    {{queue, func(_ C, ch H, n string) error { return declare(ch, n) }, creates}},
+		native.TypeExchangeDeclare: {{exchange, declareExchange, creates}},
+		native.TypeBind:            {{binding(func(n string) error { return unbind(nil, s.ch, n) }), bind, creates}},
 	}
 	for _, target := range []uint8{native.MoveToNowhere, native.MoveToQueue} {
 		all[native.TypeMove] = append(all[native.TypeMove], repetition{queue, func(c C, _ H, n string) error {
@@ -265,6 +296,12 @@ func (r repetition) apply(state, old []string) []string {
 		return []string{"9"}
 	case appends, appendsOrNot:
 		return append(slices.Clone(state), "9")
+	case creates:
+		if state == nil && r.queue {
+			return []string{}
+		} else if state == nil {
+			return []string{"9"}
+		}
 	}
 	return state
 }
@@ -276,6 +313,7 @@ const (
 	nothing interference = iota
 	adding
 	replacing
+	removing // only for requests that create
 )
 
 func (s *simulated) dialThroughCutter(name string) (*cutter, *client.Connection, *client.Channel) {
@@ -309,11 +347,11 @@ func (s *simulated) interrupt(r repetition, name string, lose native.Type, betwe
 	if lose.IsResponse() {
 		model = r.apply(model, old)
 	}
-	if between == replacing && model != nil {
+	if between >= replacing && model != nil {
 		s.check(r.remove(name))
 		model = nil
 	}
-	if between != nothing {
+	if between == adding || between == replacing {
 		if s.check(r.add(name, "2")); !r.queue {
 			model = nil
 		}
@@ -327,9 +365,11 @@ func (s *simulated) interrupt(r repetition, name string, lose native.Type, betwe
 	network.set(0)
 	err := <-result
 
-	overwrites := between != nothing && (r.effect == deletes || r.effect == sets)
-	resent := r.effect != appendsOrNot && (guarded || r.effect == appends || r.effect == keeps)
-	if resent && !lose.IsResponse() && !overwrites {
+	overwrites := (between != nothing || r.opaque) && (r.effect == deletes || r.effect == sets)
+	resent := r.effect != appendsOrNot && (guarded || r.effect == appends || r.effect >= keeps)
+	// A declaration has no guard, because each reconnection repeats it anyway.
+	again := r.effect == creates && (!guarded || lose != native.TypeVhostPut.Response())
+	if resent && !lose.IsResponse() && !overwrites || again {
 		model = r.apply(model, old)
 	}
 	switch unknown := errors.Is(err, client.ErrOutcomeUnknown); {
@@ -354,7 +394,10 @@ func TestRepeatedRequestsAffectOnlyWhatTheFirstCould(t *testing.T) {
 				}
 				for _, r := range all[typ] {
 					for _, lose := range []native.Type{typ, typ.Response()} {
-						for between := range replacing + 1 {
+						for between := range removing + 1 {
+							if between == removing && r.effect != creates {
+								continue
+							}
 							if guarded := level >= native.GuardLevel; guarded || random.IntN(3) == 0 {
 								n++
 								s.interrupt(r, fmt.Sprintf("case-%03d", n), lose, between, guarded && random.IntN(8) == 0, guarded)

@@ -37,7 +37,7 @@ func (f *Observe) fields(c *codec) {
 // Observation is the state of a request's target. Clients only pass it on in a Guard.
 type Observation struct {
 	Version uint64 // identifies the object, or the value of a setting
-	Next    uint64 // for a queue, the sequence number of its next message
+	Next    uint64 // for a queue, the sequence number of its next message; for a vhost, a sum over its queues
 }
 
 // ObserveOK is the response to Observe.

@@ -80,7 +80,12 @@ func Execute(ctx context.Context, s *broker.Session, g *native.Guard, request na
 		if !same { // the observed object is gone
 			return response(g, request, 0), nil
 		}
-		if now.Next != g.Next && m.HasMessageFrom(g.Version, keepFrom) {
+		if _, vhost := f.(*native.VhostDelete); vhost {
+			// The observation does not cover delayed messages, so any of them may be newer.
+			if now.Next != g.Next || m.VhostTotals(g.Version).Delayed > 0 {
+				return nil, changed("the vhost may have received queues or messages")
+			}
+		} else if now.Next != g.Next && m.HasMessageFrom(g.Version, keepFrom) {
 			return nil, changed("the queue has received messages")
 		}
 	case *native.Unbind:

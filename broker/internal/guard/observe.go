@@ -12,6 +12,10 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
+// queueWeight spreads queue numbers over 64 bits, so that new messages do not offset a deleted queue
+// in the sum that describes a vhost's contents.
+const queueWeight = 0x9e3779b97f4a7c15
+
 // Observe returns the state of a request's target, after the session's earlier requests.
 func Observe(ctx context.Context, s *broker.Session, request native.Frame) (native.Observation, error) {
 	m, err := s.State(ctx)
@@ -66,7 +70,9 @@ func observe(ctx context.Context, s *broker.Session, m *fsm.Machine, request nat
 			return versionOf(0, err)
 		}
 		v, _ := m.Vhost(f.Name)
-		return native.Observation{Version: v.Number}, nil
+		seen := native.Observation{Version: v.Number}
+		m.VisitQueues(v.Number, func(q fsm.QueueInfo) { seen.Next += q.Number*queueWeight + q.Next })
+		return seen, nil
 	case *native.PolicyPut:
 		return policy(f.Operator, f.Name)
 	case *native.PolicyDelete:
