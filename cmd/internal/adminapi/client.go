@@ -100,6 +100,9 @@ func (c *Client) Do(ctx context.Context, method, path string, body, result any) 
 	return c.do(ctx, method, path, body, result, c.retry)
 }
 
+// ErrMayHaveChanged marks a temporary failure of a request that Change has sent.
+var ErrMayHaveChanged = errors.New("the request may have taken effect; check before repeating it")
+
 // Change is like Do for a request whose repetition could undo a newer change. It waits until a node
 // reaches the leader, and then sends the request once.
 func (c *Client) Change(ctx context.Context, method, path string, body, result any) error {
@@ -118,7 +121,7 @@ func (c *Client) once(ctx context.Context, attempt func(base *url.URL) error) er
 		return err
 	}
 	if err = attempt(reached); Temporary(err) {
-		return fmt.Errorf("%w (the request may have taken effect; check before repeating it)", err)
+		return fmt.Errorf("%w (%w)", err, ErrMayHaveChanged)
 	}
 	return err
 }

@@ -21,6 +21,7 @@ type copier struct {
 	overwrite, withShovels bool
 
 	seen    map[entryID]object // the source's entries that need no further import
+	sent    map[entryID]bool   // entries of imports with an unknown outcome since the last successful one
 	refused map[queueID]string // why Warren did not import a queue
 	skipped map[string]bool    // labels of the entries that Warren did not import
 }
@@ -46,7 +47,28 @@ func (c *copier) plan(ctx context.Context, d definitions, queues []*queue, r *re
 		return ch, inWarren(err)
 	}
 	ch.unchanged = newMerge(warren, c.to.user, c.overwrite, r).reduce(d)
+	c.withholdSent(d, warren, r)
 	return ch, nil
+}
+
+// withholdSent removes the entries that an interrupted import may have created and the operator may
+// have deleted or changed since, if importing them again could grant access or discard messages.
+func (c *copier) withholdSent(d, warren definitions, r *remarks) {
+	if len(c.sent) == 0 {
+		return
+	}
+	existing := warren.index()
+	for _, section := range []string{"global_parameters", "users", "permissions", "topic_permissions", "policies", "parameters"} {
+		d.remove(section, func(e object) bool {
+			id := identify(section, e)
+			if !c.sent[id] || section == "topic_permissions" && existing[id] == nil { // a new one only restricts
+				return false
+			}
+			r.skipped.add("The outcome of their import is unknown, and Warren now lacks them or has another version. "+
+				"Run the command again to copy them.", describe(section, e))
+			return true
+		})
+	}
 }
 
 // apply imports a change, or only tries it. An entry that Warren refuses is skipped and reported.
@@ -60,6 +82,14 @@ func (c *copier) apply(ctx context.Context, ch change, dryRun bool, r *remarks) 
 			break
 		}
 		report, err = c.send(ctx, d, dryRun)
+	}
+	if errors.Is(err, adminapi.ErrMayHaveChanged) {
+		if c.sent == nil {
+			c.sent = map[entryID]bool{}
+		}
+		for id := range d.index() {
+			c.sent[id] = true
+		}
 	}
 	if err != nil {
 		return nil, inWarren(fmt.Errorf("import definitions: %w", err))
@@ -78,7 +108,7 @@ func (c *copier) apply(ctx context.Context, ch change, dryRun bool, r *remarks) 
 		counts[section] = n
 	}
 	if !dryRun {
-		c.seen = ch.considers
+		c.seen, c.sent = ch.considers, nil
 	}
 	return counts, nil
 }
