@@ -2,6 +2,7 @@ package broker
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -108,8 +109,33 @@ type deathOrigin struct {
 	keys            []string // key and the first CC keys
 }
 
-// maxOriginKeys bounds the routes that are traced for one message of a redrive.
+// maxOriginKeys bounds the CC keys, and the binding keys, that are traced for one message of a redrive.
 const maxOriginKeys = 64
+
+// keysLeadingTo returns the distinct keys of the nearest bindings on the paths to a queue. A topic
+// pattern matches itself, so each key can serve as a routing key.
+func keysLeadingTo(machine *fsm.Machine, vhost uint64, queue string) (keys []string) {
+	const maxBindings = 1024
+	var sources []string
+	visited := 0
+	visit := func(kind fsm.DestinationKind, name string) {
+		list := machine.ListBindingsTo(vhost, kind, name)
+		for b := range list.Range(0, min(list.Len(), maxBindings-visited)) {
+			visited++
+			if len(keys) < maxOriginKeys && !slices.Contains(keys, b.Key) {
+				keys = append(keys, b.Key)
+			}
+			if b.Source != "" && !slices.Contains(sources, b.Source) {
+				sources = append(sources, b.Source)
+			}
+		}
+	}
+	visit(fsm.ToQueue, queue)
+	for i := 0; i < len(sources) && visited < maxBindings; i++ {
+		visit(fsm.ToExchange, sources[i])
+	}
+	return keys
+}
 
 func (f *deathOrigin) keyOr(other string) string {
 	if f.hasKey {

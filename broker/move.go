@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
@@ -91,7 +92,7 @@ func (s *Session) move(ctx context.Context, m Move) (*Moved, error) {
 			"which only retention removes messages", info.Name, info.Vhost)
 	}
 	mv := &moveStep{Move: m, session: s, dispatcher: d, number: info.Number,
-		targets: map[string]uint64{}, deadline: time.Now().Add(maxStepTime)}
+		targets: map[string]uint64{}, boundKeys: map[string][]string{}, deadline: time.Now().Add(maxStepTime)}
 	if err := mv.resolveTarget(info); err != nil {
 		return nil, err
 	}
@@ -124,7 +125,8 @@ type moveStep struct {
 	session    *Session
 	dispatcher *dispatch.Dispatcher
 	number     uint64
-	targets    map[string]uint64 // queue numbers by name; 0 if the queue is unavailable
+	targets    map[string]uint64   // queue numbers by name; 0 if the queue is unavailable
+	boundKeys  map[string][]string // results of keysLeadingTo by queue name
 	deadline   time.Time
 	out        Moved
 }
@@ -307,6 +309,7 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 	if dead && m.Restore {
 		p.Exchange, p.RoutingKey = first.exchange, first.keyOr(k.RoutingKey)
 	}
+	key := m.Key // for the permission check
 	switch m.Target {
 	case TargetQueue:
 		moved.To = m.targets[m.To]
@@ -327,34 +330,49 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 			return moved, "NOT_FOUND - a message has no x-first-death-queue header, so its origin is unknown"
 		}
 		p.Exchange, p.RoutingKey, p.Properties = first.exchange, first.keyOr(k.RoutingKey), fsm.StripBCC(p.Properties)
-		p.RoutingKey = m.keyToOrigin(*p, &first)
+		var copied bool
+		if key, copied = m.copyKey(*p, &first); !copied {
+			key = p.RoutingKey
+		} else if moved.To = m.queueNumber(first.queue); moved.To == 0 || moved.To == m.number {
+			return moved, "PRECONDITION_FAILED - a copy cannot return to its original queue '" + first.queue + "'"
+		}
 	}
 	if m.Target == TargetExchange || m.Target == TargetFirstExchange {
-		if err := m.session.permitRouting(p.Exchange, p.RoutingKey, p.Properties); err != nil {
+		if err := m.session.permitRouting(p.Exchange, key, p.Properties); err != nil {
 			return moved, err.Error()
 		}
 	}
 	return moved, ""
 }
 
-// keyToOrigin returns the routing key with which p returns to the queue that it died in. That is not
-// p's own key if p got there by a CC or BCC header that it no longer has.
-func (m *moveStep) keyToOrigin(p fsm.Publish, origin *deathOrigin) string {
-	own, keys := p.RoutingKey, origin.keys
-	if p.Exchange == "" && own != origin.queue {
-		own, keys = origin.queue, []string{own, origin.queue}
-	}
-	if len(keys) < 2 {
-		return own
-	}
+// copyKey reports whether p seems to have reached the queue that it died in by a CC or BCC key that
+// it no longer has, and returns such a key. BCC keys are not recorded, so those of the queue's
+// bindings stand in for them.
+func (m *moveStep) copyKey(p fsm.Publish, origin *deathOrigin) (key string, ok bool) {
+	machine := m.session.leadership.broker.machine
 	p.Vhost = m.session.Vhost.Number
+	isOrigin := func(q fsm.TracedQueue) bool { return q.Name == origin.queue }
+	t, _ := machine.TraceUnique(&p, 0)
+	if slices.ContainsFunc(t.Queues, isOrigin) || t.Incomplete || len(t.Queues) < t.Enqueued+t.Full {
+		return "", false
+	}
+	if p.Exchange == "" {
+		return origin.queue, p.RoutingKey != origin.queue
+	}
+	keys := origin.keys
+	// An exchange that hashes the key ignores BCC, and chooses other queues when its bindings change.
+	if !slices.ContainsFunc(t.Exchanges, func(e fsm.TracedExchange) bool { return strings.HasSuffix(e.RoutesAs, "-hash") }) {
+		if _, known := m.boundKeys[origin.queue]; !known {
+			m.boundKeys[origin.queue] = keysLeadingTo(machine, p.Vhost, origin.queue)
+		}
+		keys = slices.Concat(keys, m.boundKeys[origin.queue])
+	}
 	for _, p.RoutingKey = range keys {
-		t, _ := m.session.leadership.broker.machine.TraceUnique(&p, 0)
-		if slices.ContainsFunc(t.Queues, func(q fsm.TracedQueue) bool { return q.Name == origin.queue }) {
-			return p.RoutingKey
+		if t, _ := machine.TraceUnique(&p, 0); slices.ContainsFunc(t.Queues, isOrigin) {
+			return p.RoutingKey, true
 		}
 	}
-	return own
+	return "", false
 }
 
 // queueNumber returns the number of the named queue, or 0 if it does not exist or is exclusive to

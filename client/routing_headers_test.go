@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"errors"
 	"maps"
 	"testing"
 
@@ -37,19 +38,84 @@ func TestRedriveReturnsACopyToTheQueueThatItDiedIn(t *testing.T) {
 		for _, queue := range []string{"q", "audit"} {
 			s.check(s.ch.Bind(s.ctx, "amq.direct", queue, queue, nil))
 		}
-		for _, c := range []struct{ exchange, header string }{{"", "CC"}, {"", "BCC"}, {"amq.direct", "CC"}} {
-			for _, target := range []uint8{native.MoveToFirstQueue, native.MoveToFirstExchange} {
-				s.sendWith(c.exchange, "q", "m", map[string]any{c.header: []any{"audit"}})
-				s.reject("audit")
-				s.move(client.Move{Queue: "dead", Target: target, Restore: true}, client.Tally{Matched: 1, Moved: 1})
-				for _, queue := range []string{"q", "audit"} {
-					s.expectReady(queue, "m")
-					_, err := s.ch.Purge(s.ctx, queue)
-					s.check(err)
+		s.check(s.ch.Bind(s.ctx, "amq.topic", "q", "q", nil))
+		s.check(s.ch.Bind(s.ctx, "amq.topic", "audit", "audit.#", nil))
+		// The exchange "front" reaches audit through a fanout exchange, and "entry" is followed by "front".
+		for name, kind := range map[string]string{"entry": "fanout", "front": "direct", "copies": "fanout"} {
+			s.check(s.ch.DeclareExchange(s.ctx, client.Exchange{Name: name, Kind: kind}))
+		}
+		s.check(errors.Join(s.ch.BindExchange(s.ctx, "entry", "front", "", nil), s.ch.Bind(s.ctx, "front", "q", "q", nil),
+			s.ch.BindExchange(s.ctx, "front", "copies", "audit", nil), s.ch.Bind(s.ctx, "copies", "audit", "", nil)))
+		for _, exchange := range []string{"", "amq.direct", "amq.topic", "front", "entry"} {
+			for _, header := range []string{"CC", "BCC"} {
+				for _, target := range []uint8{native.MoveToFirstQueue, native.MoveToFirstExchange} {
+					s.sendWith(exchange, "q", "m", map[string]any{header: []any{"audit"}})
+					s.reject("audit")
+					s.move(client.Move{Queue: "dead", Target: target, Restore: true}, client.Tally{Matched: 1, Moved: 1})
+					for _, queue := range []string{"q", "audit"} {
+						got := s.peek(queue, client.Peek{})
+						if len(got) != 1 || got[0].Exchange != exchange || got[0].RoutingKey != "q" {
+							s.Errorf("%s through %q, target %d: %s has %d messages, want one with its first route",
+								header, exchange, target, queue, len(got))
+						}
+						_, err := s.ch.Purge(s.ctx, queue)
+						s.check(err)
+					}
 				}
 			}
 		}
+
+		// A queue that has been unbound is replaced by the one that now has its key.
+		s.sendWith("amq.direct", "audit", "m", nil)
+		s.reject("audit")
+		s.check(errors.Join(s.ch.Unbind(s.ctx, "amq.direct", "audit", "audit", nil), s.ch.Bind(s.ctx, "amq.direct", "q", "audit", nil)))
+		s.move(client.Move{Queue: "dead", Target: native.MoveToFirstExchange}, client.Tally{Matched: 1, Moved: 1})
+		s.expectReady("q", "m")
+		s.expectReady("audit")
 	})
+}
+
+// expectGroups checks that a queue holds a1, a2 and b1, of which the first two form a group.
+func (s *simulated) expectGroups(queue string) {
+	s.Helper()
+	s.expectReady(queue, "a1", "a2", "b1")
+	for _, want := range []string{"a1", "b1", ""} {
+		ch, err := s.conn.Channel(s.ctx)
+		s.check(err)
+		defer ch.Close(s.ctx)
+		d, err := ch.Get(s.ctx, queue, false)
+		if s.check(err); d == nil && want != "" || d != nil && string(d.Body) != want {
+			s.Fatalf("a new channel got %+v from %s, want %q", d, queue, want)
+		}
+	}
+}
+
+func TestGroupsSurviveDeadLettersMovesAndRedrives(t *testing.T) {
+	for _, key := range []string{"account", "routing-key"} {
+		simulate(t, func(s *simulated) {
+			grouped := map[string]any{"x-group-key": key}
+			s.declare("work", deadLetteringTo("dead", grouped))
+			s.declare("dead", map[string]any{"x-group-key": "account"})
+			s.declare("moved", grouped)
+			s.check(s.ch.Bind(s.ctx, "amq.direct", "work", "work", nil))
+			for _, body := range []string{"a1", "a2", "b1"} {
+				s.sendWith("amq.direct", body[:1], body, map[string]any{"account": body[:1], "CC": []any{"work"}})
+			}
+			for _, target := range []uint8{native.MoveToFirstQueue, native.MoveToFirstExchange} {
+				for range 3 {
+					s.reject("work")
+				}
+				s.expectGroups("dead")
+				s.move(client.Move{Queue: "dead", Target: target, Restore: true}, client.Tally{Matched: 3, Moved: 3})
+				s.expectGroups("work")
+			}
+			s.move(client.Move{Queue: "work", To: "moved"}, client.Tally{Matched: 3, Moved: 3})
+			s.expectGroups("moved")
+			for _, queue := range []string{"q", "work", "dead"} {
+				s.expectReady(queue)
+			}
+		})
+	}
 }
 
 func TestHeadersDoNotDivertDeadLettersOrMoves(t *testing.T) {
