@@ -188,6 +188,11 @@ func (s *Session) closeUploads(uploads ...uint64) {
 	position := s.submissions.Position()
 	s.leadership.start(func() {
 		_ = s.submissions.WaitFor(s.leadership.context, position) // fails only after the leadership has ended
+		for _, size := range sizes {
+			if size > connio.MediumBody {
+				s.leadership.broker.flow.ExpectBacklog(size)
+			}
+		}
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.applying -= huge

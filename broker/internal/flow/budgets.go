@@ -1,7 +1,13 @@
 package flow
 
+import "time"
+
 // levelBudgets is the feature level from which every node can read reports with a budget.
 const levelBudgets = 6
+
+// reportDelay is how long a follower's backlog takes to count on the leader: each of them checks its
+// watermarks once, and the commit and the report cross the network.
+const reportDelay = 2*CheckInterval + 50*time.Millisecond
 
 // budget is a node's memory budget, in bytes.
 type budget struct {
@@ -20,13 +26,22 @@ func (c *Controller) SmallestBudget() (node string, bytes uint64) {
 }
 
 // Backlog returns the largest Watermarks.Backlog among this node and, on the leader, the connected
-// voters.
+// voters. It is at least what ExpectBacklog has announced.
 func (c *Controller) Backlog() uint64 {
-	backlog := c.votersBacklog.Load()
+	backlog := max(c.votersBacklog.Load(), uint64(c.unreported.Load()))
 	if c.watermarks.Backlog != nil {
 		backlog = max(backlog, c.watermarks.Backlog())
 	}
 	return backlog
+}
+
+// ExpectBacklog assumes that the followers hold a body that the leader has just applied, until they
+// have had time to report it. The leader may write its own copy sooner.
+func (c *Controller) ExpectBacklog(bytes int64) {
+	if len(c.node.Voters()) > 1 {
+		c.unreported.Add(bytes)
+		time.AfterFunc(reportDelay, func() { c.unreported.Add(-bytes) })
+	}
 }
 
 // updateBudgets recomputes SmallestBudget and Backlog from the followers' reports.

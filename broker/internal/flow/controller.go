@@ -47,6 +47,7 @@ type Controller struct {
 	featureLevel  func() uint16
 	smallest      atomic.Pointer[budget] // nil until the watermarks are first checked
 	votersBacklog atomic.Uint64
+	unreported    atomic.Int64 // bytes; see ExpectBacklog
 
 	blocked atomic.Bool // publishes are blocked, that is, reason is not empty
 
