@@ -1,13 +1,15 @@
 package httpapi
 
 import (
+	"context"
 	"io"
 	"log"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/connlimit"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 )
 
 // Limits on the resources that HTTP clients can occupy.
@@ -22,10 +24,11 @@ const (
 
 // NewServer returns an HTTP server that slow or idle clients cannot exhaust. Every phase of a
 // request has a timeout, and headers have a size limit. At the connection limit, the server closes
-// the connection that has been idle or in one request the longest, so health probes always get
-// through.
+// a connection for each new one, so health probes always get through: first those without a login,
+// then those of the user that has the most, and a backup or restore last.
 func NewServer(handler http.Handler) *http.Server {
-	connections := connlimit.New(maxConnections)
+	connections := fairshare.New(maxConnections)
+	var open sync.Map // net.Conn to *fairshare.Slot
 	return &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: readHeaderTimeout,
@@ -33,10 +36,19 @@ func NewServer(handler http.Handler) *http.Server {
 		WriteTimeout:      writeTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			slot := connections.Take(fairshare.Owner{}, func() { _ = c.Close() })
+			open.Store(c, slot)
+			return fairshare.WithConnection(ctx, slot)
+		},
 		ConnState: func(c net.Conn, now http.ConnState) {
-			connections.Remove(c)
-			if now != http.StateClosed && now != http.StateHijacked {
-				connections.Add(c)
+			value, _ := open.Load(c)
+			slot, _ := value.(*fairshare.Slot)
+			if now == http.StateClosed || now == http.StateHijacked {
+				open.Delete(c)
+				slot.Release()
+			} else {
+				slot.Assign(fairshare.Owner{}) // a login lasts for one request
 			}
 		},
 		ErrorLog: log.New(io.Discard, "", 0), // client errors are not worth logging

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
@@ -61,7 +62,7 @@ func (c *call) backup() error {
 		case <-ctx.Done():
 		}
 	})
-	response := &backupResponse{w: c.w}
+	response := &backupResponse{w: c.w, slot: fairshare.Connection(ctx)}
 	err := c.Broker.Backup(ctx, c.identity, c.client(), response)
 	if err != nil && response.begun {
 		panic(http.ErrAbortHandler) // an incomplete response makes any HTTP client report the failure
@@ -72,6 +73,7 @@ func (c *call) backup() error {
 // backupResponse begins a successful response at its first write.
 type backupResponse struct {
 	w     http.ResponseWriter
+	slot  *fairshare.Slot
 	begun bool
 }
 
@@ -80,6 +82,7 @@ func (r *backupResponse) Write(b []byte) (int, error) {
 	_ = connection.SetWriteDeadline(time.Now().Add(transferStallTimeout)) // if it fails, so does Write
 	if !r.begun {
 		r.begun = true
+		r.slot.Protect()
 		r.w.Header().Set("Content-Type", "application/octet-stream")
 		r.w.Header().Set("Content-Disposition", `attachment; filename="warren.backup"`)
 		r.w.Header().Set("Cache-Control", "no-store")
@@ -124,6 +127,7 @@ func (c *call) load(upload io.Reader) error {
 	if err := c.Broker.CheckRestore(c.identity, c.client()); err != nil {
 		return restoreError(err)
 	}
+	fairshare.Connection(c.ctx).Protect()
 	file, err := backupfile.NewReader(upload)
 	if err != nil {
 		return badRequest("%v", err)

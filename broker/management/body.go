@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/jsontable"
 )
 
@@ -21,6 +22,10 @@ func (c *call) rawBody() ([]byte, error) {
 	}
 	if refusal, ok := errors.AsType[*httpError](err); ok {
 		return nil, refusal
+	}
+	if errors.Is(err, fairshare.ErrEvicted) {
+		c.w.Header().Set("Connection", "close") // the rest of the body is not read
+		return nil, unavailable(err.Error() + ", and its message was not enqueued")
 	}
 	if err != nil {
 		return nil, badRequest("cannot read the request body")

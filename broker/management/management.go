@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/shovel"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -41,7 +42,7 @@ type api struct {
 	Config
 	routes         []route
 	origin         *http.CrossOriginProtection
-	largePublishes chan struct{} // semaphore; see maxLargePublishes
+	largePublishes *fairshare.Slots
 }
 
 // New returns the handler for all paths under /api, and for those that Local names. It is safe for
@@ -54,7 +55,7 @@ func New(c Config) http.Handler {
 		c.Node = bareNode(c.Broker)
 	}
 	return &api{Config: c, routes: routes(), origin: http.NewCrossOriginProtection(),
-		largePublishes: make(chan struct{}, maxLargePublishes)}
+		largePublishes: fairshare.New(maxLargePublishes)}
 }
 
 // call is the state of one request.

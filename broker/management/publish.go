@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"
@@ -45,13 +46,14 @@ func (c *call) publish() error {
 			}
 			return err
 		}
-		c.r.Body = &checkedBody{ReadCloser: c.r.Body, check: c.checkRequestSize}
-		select {
-		case c.largePublishes <- struct{}{}:
-			defer func() { <-c.largePublishes }()
-		case <-c.ctx.Done():
+		slot := c.largePublishes.Wait(c.ctx, fairshare.Owner{User: c.identity.Name}, func() {
+			_ = http.NewResponseController(c.w).SetReadDeadline(time.Now())
+		})
+		if slot == nil {
 			return unavailable("too many large messages are being published over HTTP; try again or use AMQP")
 		}
+		defer slot.Release()
+		c.r.Body = slot.Body(&checkedBody{ReadCloser: c.r.Body, check: c.checkRequestSize})
 	}
 	m, err := c.publication(x.Name)
 	if err != nil {

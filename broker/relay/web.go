@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"io"
 	"log"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/cluster"
 )
@@ -67,6 +69,7 @@ type Web struct {
 	queue      *streamListener
 	dials      chan struct{} // semaphore for dials in progress
 	tlsStreams *tlsDialer
+	slots      leaderSlots
 	work       sync.WaitGroup
 }
 
@@ -99,6 +102,10 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 		ErrorHandler: func(rw http.ResponseWriter, r *http.Request, err error) {
 			l.Debug("failed to proxy HTTP request to the leader", "error", err)
 			reason := "the leader is unreachable from this node"
+			if rw.(*waitingWriter).evicted.Load() {
+				rw.Header().Set("Connection", "close") // the rest of the body is not read
+				reason = fairshare.ErrEvicted.Error()
+			}
 			if r.Method != http.MethodGet && r.Method != http.MethodHead {
 				reason += "; the request may have taken effect"
 			}
@@ -129,15 +136,36 @@ func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	case server == "":
 		writeUnavailable(rw, "the cluster has no leader; a majority of the nodes must be up")
 	default:
-		ctx, cancel := context.WithCancel(r.Context())
-		defer cancel()
-		giveUp := time.AfterFunc(webResponseTimeout, cancel)
-		defer giveUp.Stop()
-		r = r.Clone(ctx)
-		// The transport pools connections by host, so the host name encodes the leader's server ID.
-		r.URL.Scheme, r.URL.Host = "http", hex.EncodeToString([]byte(server))
-		w.proxy.ServeHTTP(&waitingWriter{ResponseWriter: rw, giveUp: giveUp}, r)
+		w.forward(rw, r, server)
 	}
+}
+
+// forward proxies a request to the leader, once it has one of the connections.
+func (w *Web) forward(rw http.ResponseWriter, r *http.Request, server string) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	user, _, _ := r.BasicAuth() // unverified, so it divides only the share of the client's host
+	out := &waitingWriter{ResponseWriter: rw, giveUp: time.AfterFunc(webResponseTimeout, cancel),
+		user: user, connection: fairshare.Connection(ctx), readOnly: r.Method == http.MethodGet}
+	defer out.giveUp.Stop()
+	began := time.Now()
+	out.slot = w.slots.of(server).Wait(ctx, fairshare.Owner{Host: fairshare.HostOf(r.RemoteAddr), User: user}, out.evict)
+	if out.slot == nil {
+		writeUnavailable(rw, fmt.Sprintf("all %d connections from this node to the leader are busy with other "+
+			"requests; try again, or use another node", webConnections))
+		return
+	}
+	defer out.slot.Release()
+	if time.Since(began) > webLeaderWait { // otherwise a timeout would blame the leader for the wait
+		out.allow(webResponseTimeout)
+	}
+	r = r.Clone(ctx)
+	if r.ContentLength != 0 {
+		r.Body = out.slot.Body(r.Body)
+	}
+	// The transport pools connections by host, so the host name encodes the leader's server ID.
+	r.URL.Scheme, r.URL.Host = "http", hex.EncodeToString([]byte(server))
+	w.proxy.ServeHTTP(out, r)
 }
 
 // findLeader waits up to webLeaderWait for a leader. It returns here == true if this node serves

@@ -1,9 +1,13 @@
 package relay
 
 import (
+	"cmp"
 	"net/http"
 	"strconv"
+	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 )
 
 // extendHeader lets the leader give a proxied request more time, which it does only for a user who
@@ -11,6 +15,9 @@ import (
 // an interim 102 response, it holds the time granted, in milliseconds. An older node does not send
 // the header, and so gets no interim response, which it would pass on to its client.
 const extendHeader = "Warren-Extend"
+
+// transferGrant is the time that the leader grants at least to a restore, and to no other request.
+const transferGrant = time.Hour
 
 // grantingWriter is the leader's ResponseWriter for a proxied request.
 type grantingWriter struct{ http.ResponseWriter }
@@ -32,6 +39,12 @@ type waitingWriter struct {
 	http.ResponseWriter
 	giveUp   *time.Timer // cancels the request unless the leader's response begins first
 	extended bool        // the leader has granted more time
+
+	user       string          // the name in the request's credentials
+	connection *fairshare.Slot // of the client's connection
+	slot       *fairshare.Slot // of the connection to the leader
+	readOnly   bool            // the request is a GET
+	evicted    atomic.Bool
 }
 
 // Unwrap returns the underlying writer, for http.ResponseController.
@@ -39,6 +52,9 @@ func (w *waitingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // WriteHeader passes a status to the client, unless the status grants more time.
 func (w *waitingWriter) WriteHeader(status int) {
+	if status < http.StatusBadRequest && status != http.StatusContinue { // the leader accepted the login
+		w.connection.Assign(fairshare.Owner{User: cmp.Or(w.user, "a token")})
+	}
 	if status != http.StatusProcessing {
 		if status >= http.StatusOK {
 			w.giveUp.Stop()
@@ -55,8 +71,17 @@ func (w *waitingWriter) WriteHeader(status int) {
 		return
 	}
 	granted := time.Duration(milliseconds) * time.Millisecond
-	w.giveUp.Reset(granted)
+	w.allow(granted)
 	w.extended = true
+	if granted >= transferGrant {
+		w.connection.Protect()
+		w.slot.Protect()
+	}
+}
+
+// allow gives the leader that much time from now to begin its response.
+func (w *waitingWriter) allow(granted time.Duration) {
+	w.giveUp.Reset(granted)
 	// These calls fail only if the client has disconnected.
 	client, deadline := http.NewResponseController(w.ResponseWriter), time.Now().Add(granted+webGrace)
 	_ = client.SetReadDeadline(deadline)

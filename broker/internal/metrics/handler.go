@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -10,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/warrenmq/warren/broker/internal/census"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 )
 
 // The paths that a Handler serves.
@@ -19,8 +22,13 @@ const (
 	DetailedPath  = "/metrics/detailed"
 )
 
-// maxScrapes limits concurrent requests. Further requests get status 503.
-const maxScrapes = 4
+const (
+	// maxScrapes limits the requests that are collecting metrics. Further requests get status 503.
+	maxScrapes = 4
+	// maxResponses limits the responses that are in memory until their clients have read them. A
+	// further one ends the oldest of the host that has the most.
+	maxResponses = 2 * maxScrapes
+)
 
 // IsPath reports whether a Handler serves path.
 func IsPath(path string) bool { return path == Path || path == PerObjectPath || path == DetailedPath }
@@ -37,10 +45,11 @@ type Config struct {
 
 // Handler serves the three paths. It checks no login. Safe for concurrent use.
 type Handler struct {
-	config   Config
-	others   []prometheus.Collector
-	rankings rankings
-	scrapes  chan struct{} // semaphore
+	config    Config
+	others    []prometheus.Collector
+	rankings  rankings
+	scrapes   chan struct{} // semaphore
+	responses *fairshare.Slots
 
 	duration, size *prometheus.SummaryVec
 }
@@ -51,12 +60,26 @@ func NewHandler(c Config, others ...prometheus.Collector) *Handler {
 		return prometheus.NewSummaryVec(prometheus.SummaryOpts{Name: name, Help: help}, []string{"registry"})
 	}
 	return &Handler{config: c, others: others, scrapes: make(chan struct{}, maxScrapes),
-		duration: summary("telemetry_scrape_duration_seconds", "Time taken by earlier scrapes."),
-		size:     summary("telemetry_scrape_size_bytes", "Size of earlier scrapes as sent, after any compression.")}
+		responses: fairshare.New(maxResponses),
+		duration:  summary("telemetry_scrape_duration_seconds", "Time taken by earlier scrapes."),
+		size:      summary("telemetry_scrape_size_bytes", "Size of earlier scrapes as sent, after any compression.")}
 }
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	response := &bufferedResponse{ResponseWriter: w}
+	h.render(response, r)
+	if response.status != http.StatusServiceUnavailable { // a refusal must not end another response
+		slot := h.responses.Take(fairshare.Owner{Host: fairshare.HostOf(r.RemoteAddr)}, func() {
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now())
+		})
+		defer slot.Release()
+	}
+	w.WriteHeader(cmp.Or(response.status, http.StatusOK))
+	_, _ = w.Write(response.body.Bytes()) // fails only if the client has disconnected or is too slow
+}
+
+func (h *Handler) render(w *bufferedResponse, r *http.Request) {
 	select {
 	case h.scrapes <- struct{}{}:
 		defer func() { <-h.scrapes }()
@@ -73,10 +96,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if v.endpoint != detailed {
 		registry.MustRegister(h.others...)
 	}
-	counted := &countingWriter{ResponseWriter: w}
-	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(counted, r)
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 	h.duration.WithLabelValues(v.registry()).Observe(time.Since(began).Seconds())
-	h.size.WithLabelValues(v.registry()).Observe(float64(counted.bytes))
+	h.size.WithLabelValues(v.registry()).Observe(float64(w.body.Len()))
 }
 
 func (h *Handler) collect(ctx context.Context, s *scrape) {
@@ -98,14 +120,12 @@ type collectorFunc func(chan<- prometheus.Metric)
 func (collectorFunc) Describe(chan<- *prometheus.Desc)       {}
 func (f collectorFunc) Collect(out chan<- prometheus.Metric) { f(out) }
 
-// countingWriter counts the bytes of a response body.
-type countingWriter struct {
+// bufferedResponse holds back the status and the body of a response.
+type bufferedResponse struct {
 	http.ResponseWriter
-	bytes int
+	status int
+	body   bytes.Buffer
 }
 
-func (w *countingWriter) Write(b []byte) (int, error) {
-	n, err := w.ResponseWriter.Write(b)
-	w.bytes += n
-	return n, err
-}
+func (w *bufferedResponse) WriteHeader(status int)      { w.status = status }
+func (w *bufferedResponse) Write(b []byte) (int, error) { return w.body.Write(b) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 )
 
 // Protocol names HTTP in sessions and in the audit log.
@@ -92,6 +93,7 @@ func authenticate(a Authenticator, r *http.Request, l auth.Login) (*auth.Identit
 	id, err := a.Authenticate(r.Context(), l)
 	switch {
 	case err == nil:
+		fairshare.Connection(r.Context()).Assign(fairshare.Owner{User: id.Name})
 		return id, nil
 	case err.Outcome == auth.Throttled:
 		return nil, &Failure{Status: http.StatusTooManyRequests, Code: "too_many_requests",

@@ -17,6 +17,7 @@ const (
 	text      = "golang.org/x/text/..."
 	vfs       = "fsm/store/vfs"
 	auth      = "broker/internal/auth"
+	fairshare = "broker/internal/fairshare"
 	netio     = "broker/internal/netio"
 	traffic   = "broker/internal/traffic"
 	shovel    = "broker/internal/shovel"
@@ -80,6 +81,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/streamarg": {"fsm", "protocol/amqp091"},
 	"broker/internal/drain":     {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
 	"broker/internal/flow":      {"cluster", "fsm"},
+	fairshare:                   {},
 	"broker/internal/latency":   {},
 	"broker/internal/listing":   {"fsm"},
 	"broker/internal/netio":     {},
@@ -89,7 +91,7 @@ var allowedImports = map[string][]string{
 
 	auth:                        {auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
 	auth + "/strlist":           {},
-	auth + "/httpauth":          {auth},
+	auth + "/httpauth":          {auth, fairshare},
 	auth + "/websession":        {"broker", auth, auth + "/httpauth", netio},
 	"broker/internal/webui":     {},
 	auth + "/oauth":             {auth + "/strlist", "cluster/ratelog", "github.com/coreos/go-oidc/v3/oidc", jose},
@@ -112,7 +114,7 @@ var allowedImports = map[string][]string{
 		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},
 	"broker/internal/metrics": {
-		"broker/internal/census", "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
+		"broker/internal/census", fairshare, "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
 	},
 	"broker/internal/link/stream": {"cluster"},
@@ -143,15 +145,15 @@ var allowedImports = map[string][]string{
 		"broker/internal/guard", "protocol/native",
 	},
 	"broker/management": {
-		"broker/diagnosis", "broker/internal/latency", "broker/internal/listing",
+		"broker/diagnosis", fairshare, "broker/internal/latency", "broker/internal/listing",
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
 		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
 		"broker/internal/termhash", traffic, "fsm", "protocol/...", text,
 	},
-	"broker/relay": {"broker", netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
+	"broker/relay": {"broker", fairshare, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
 		"broker/internal/webui",
-		"broker", auth, auth + "/httpauth", "cluster", "cluster/connlimit", "fsm", "protocol/native",
+		"broker", auth, auth + "/httpauth", fairshare, "cluster", "fsm", "protocol/native",
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
