@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
@@ -180,5 +181,34 @@ func TestRestoreThroughAFollower(t *testing.T) {
 			t.Errorf("slow restore: %d %s", r.Status, r.Body)
 		}
 		root.Expect("GET", "/api/queues/%2F/backlog", "", 200, `"messages":6`)
+	})
+}
+
+func TestRestoreKeepsGroupsAndRoutesNothingAgain(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.root.Must("PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-group-key":"group"}}`)
+		for _, body := range []string{"a1", "a2", "b1"} {
+			w.root.Must("POST", "/api/exchanges/%2F/amq.default/publish", fmt.Sprintf(`{"routing_key":"q","payload":%q,
+				"payload_encoding":"string","properties":{"delivery_mode":2,"headers":{"group":%q,"CC":["later"]}}}`, body, body[:1]))
+		}
+		w.root.Must("PUT", "/api/queues/%2F/later", `{"durable":true}`)
+		file := w.root.Must("GET", "/api/backup", "").Body
+		w.root.Must("DELETE", "/api/queues/%2F/q", "")
+		w.root.Must("DELETE", "/api/queues/%2F/later", "")
+		w.root.Expect("POST", "/api/restore", file, 200, `"messages":3`)
+		w.Await("the restored queues", func() bool { return w.root.Do("GET", "/api/queues/%2F/later", "").Status == 200 })
+		w.root.Expect("GET", "/api/queues/%2F/later", "", 200, `"messages":0`)
+		w.leader, _ = w.Roles()
+		s := w.connect(webtest.Root, "peer", "/")
+		defer s.Close()
+		for i, want := range []string{"a1", "b1", ""} {
+			ch, err := s.Channel(uint32(i + 1))
+			w.check(err)
+			got := ""
+			_, err = ch.Get(t.Context(), "q", false, func(d *broker.Delivery, _ uint64) { got = string(d.Message.Body) })
+			if w.check(err); got != want {
+				t.Errorf("channel %d got %q, want %q", i+1, got, want)
+			}
+		}
 	})
 }

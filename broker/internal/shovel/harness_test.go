@@ -185,6 +185,7 @@ type route struct {
 	t              *testing.T
 	home           *site
 	source         *site
+	destination    *site
 	from, to       *amqptest.Channel
 	fromURI, toURI string
 	members        string
@@ -226,12 +227,13 @@ func onRoutes(t *testing.T, kinds []string, test func(*testing.T, *route), atHom
 					other = newSite(t) // first, so that it outlives the shovel
 				}
 				home := newSite(t, atHome...)
-				r := &route{t: t, home: home, source: home, from: home.channel(), to: home.channel(), fromURI: "amqp://", toURI: "amqp://"}
+				r := &route{t: t, home: home, source: home, destination: home, from: home.channel(), to: home.channel(),
+					fromURI: "amqp://", toURI: "amqp://"}
 				switch kind {
 				case pull, migration:
 					r.source, r.from, r.fromURI = other, other.channel(), home.linkTo(other)
 				case push:
-					r.to, r.toURI = other.channel(), home.linkTo(other)
+					r.destination, r.to, r.toURI = other, other.channel(), home.linkTo(other)
 				}
 				r.members = map[string]string{localPoll: `"src-poll":true,`,
 					migration: `"src-poll":true,"dest-keep-route":true,`}[kind]

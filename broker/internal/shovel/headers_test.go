@@ -104,3 +104,21 @@ func TestDelayDeduplicationAndGroupHeaders(t *testing.T) {
 		expectQueue(t, r.to, "out", want)
 	})
 }
+
+func TestGroupsStayApartAndInOrder(t *testing.T) {
+	onRoutes(t, everyRoute, func(t *testing.T, r *route) {
+		declare(t, r.to, "out", amqp091.Map{"x-group-key": "group"})
+		// The CC header takes a1 on another path through a local destination.
+		r.from.PutWith("", "in", "a1", withHeaders(amqp091.Map{"group": "a", "CC": []any{"nowhere"}}))
+		for _, body := range []string{"a2", "b1"} {
+			r.from.PutWith("", "in", body, withHeaders(amqp091.Map{"group": body[:1]}))
+		}
+		r.start()
+		r.home.awaitStatus(status{State: "running", Forwarded: 3})
+		if d := r.to.Get("out", false); d.Text() != "a1" {
+			t.Fatalf("got %q, want a1", d.Text())
+		}
+		expectQueue(t, r.destination.channel(), "out", []string{"b1"})
+		expectQueue(t, r.to, "out", []string{"a2"})
+	})
+}

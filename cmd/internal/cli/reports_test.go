@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -109,6 +110,16 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 		}
 		runSteps(t, step{line: "list permissions --vhost quorum", out: "app"},
 			step{"list permissions --vhost nosuch", 0, "", "no virtual host nosuch"})
+	})
+
+	t.Run("export names what it omits", func(t *testing.T) {
+		arguments := []string{"declare", "queue", "many", "--durable"}
+		for i := range 300 {
+			arguments = append(arguments, "--argument", strconv.Itoa(i)+"=1")
+		}
+		warren(t, "", arguments...)
+		runSteps(t, step{"definitions export", 0, "warren_notes", `omits "many" in the queues`},
+			step{line: "delete queue many"})
 	})
 
 	t.Run("missing tag", func(t *testing.T) {
