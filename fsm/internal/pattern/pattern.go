@@ -38,14 +38,15 @@ func Compile(text string) (*Pattern, error) {
 	if len(text) > MaxBytes {
 		return nil, fmt.Errorf("a pattern of %d bytes is longer than %d", len(text), MaxBytes)
 	}
-	tree, err := syntax.Parse(text, syntax.Perl)
+	source := prefold(text)
+	tree, err := syntax.Parse(source, syntax.Perl)
 	if err != nil {
 		return compileExtended(text)
 	}
 	if _, err := newBudget(text).compile(tree); err != nil {
 		return nil, err
 	}
-	plain, err := regexp.Compile(text)
+	plain, err := regexp.Compile(source)
 	if err != nil {
 		return nil, &SyntaxError{text, err}
 	}
@@ -57,7 +58,7 @@ func compileExtended(text string) (*Pattern, error) {
 	if err != nil {
 		return nil, &SyntaxError{text, err}
 	}
-	tree, err := syntax.Parse(translated, syntax.Perl)
+	tree, err := syntax.Parse(prefold(translated), syntax.Perl)
 	if err != nil {
 		return nil, &SyntaxError{text, explain(err, text)}
 	}
