@@ -125,5 +125,9 @@ func TestUpgradeByRecoveryStopsFormerMembersOfTheReleasedVersion(t *testing.T) {
 		t.Skip("needs -released; .ci/upgrade builds that binary from git and runs this test")
 	}
 	overlap(t)
-	expectFormerMembersToStop(t, *released, "old copy")
+	logged := "is a former member"
+	if *releasedLevel == 0 { // the first release does not know of recoveries
+		logged = "old copy"
+	}
+	expectFormerMembersToStop(t, *released, logged)
 }
