@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -29,9 +30,10 @@ const (
 type uploadGate struct {
 	pool *connio.Pool // nil without a memory budget
 
-	mu       sync.Mutex // also guards every sessionUploads
-	sessions []*Session // those with open uploads, oldest first
-	applying int        // publishes of uploads above connio.MediumBody that are submitted but not applied
+	mu       sync.Mutex      // also guards every sessionUploads
+	sessions []*Session      // those with open uploads, oldest first
+	waiting  []*uploadWaiter // oldest first
+	applying int             // publishes of uploads above connio.MediumBody that are submitted but not applied
 }
 
 // sessionUploads holds the uploads that a session has begun, and has neither published nor dropped.
@@ -39,9 +41,20 @@ type sessionUploads struct {
 	open     map[uint64]int64 // declared sizes by upload number
 	refused  map[uint64]error
 	bytes    int64     // sum of open
+	since    time.Time // when open ceased to be empty; restarted by an alarm
 	progress time.Time // when the session last sent a part or had to wait
 	lastPart time.Time // when it last sent a part, or could not because of an alarm
 }
+
+// uploadWaiter is an upload that the pool has no memory for. Only the oldest waiter of each vhost
+// and size class has a place in the pool's line, so vhosts take turns.
+type uploadWaiter struct {
+	vhost uint64
+	size  int64
+	since time.Time // zero until it has to wait
+}
+
+func sameSizeClass(a, b int64) bool { return a > connio.MediumBody == (b > connio.MediumBody) }
 
 // uploadSource tells how an upload is admitted.
 type uploadSource uint8
@@ -59,13 +72,19 @@ func (s *Session) admitUpload(ctx context.Context, upload, total uint64, source 
 	if g.pool == nil {
 		return nil
 	}
-	done, err := g.tryAdmit(ctx, s, upload, total, source)
+	w := &uploadWaiter{vhost: s.Vhost.Number, size: int64(total)}
+	done, err := g.tryAdmit(ctx, s, w, upload, source)
 	if done {
 		return err
 	}
+	defer func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.waiting = slices.DeleteFunc(g.waiting, func(other *uploadWaiter) bool { return other == w })
+	}()
 	s.rateLimited.Add(1) // shows the connection's state as flow
 	defer s.rateLimited.Add(-1)
-	for ; !done; done, err = g.tryAdmit(ctx, s, upload, total, source) {
+	for ; !done; done, err = g.tryAdmit(ctx, s, w, upload, source) {
 		select {
 		case <-time.After(admissionRetry):
 		case <-s.ended:
@@ -77,10 +96,10 @@ func (s *Session) admitUpload(ctx context.Context, upload, total uint64, source 
 }
 
 // tryAdmit is one attempt of admitUpload. done is false if the upload must wait.
-func (g *uploadGate) tryAdmit(ctx context.Context, s *Session, upload, total uint64, source uploadSource) (done bool, err error) {
+func (g *uploadGate) tryAdmit(ctx context.Context, s *Session, w *uploadWaiter, upload uint64, source uploadSource) (done bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	u, b := &s.incomplete.uploads, s.leadership.broker
+	u, b, total := &s.incomplete.uploads, s.leadership.broker, uint64(w.size)
 	u.progress = time.Now()
 	if ctx.Err() != nil { // a cancelled upload may have been dropped already
 		return true, ctx.Err()
@@ -107,18 +126,27 @@ func (g *uploadGate) tryAdmit(ctx context.Context, s *Session, upload, total uin
 	switch {
 	case source == inProgress:
 		g.pool.Acquire(size)
-	case g.pool.TryAcquire(s.serial, size):
+	case g.isNext(w) && g.pool.TryAcquire(s.serial, size):
 	case len(g.sessions) > 0 && g.sessions[0] == s &&
 		(size <= connio.MediumBody || g.applying == 0 && b.flow.Backlog() == 0):
 		g.pool.Acquire(size)
 	default:
+		if w.since.IsZero() {
+			w.since, g.waiting = u.progress, append(g.waiting, w)
+		}
 		return false, nil
 	}
 	if u.open == nil {
-		u.open, g.sessions = map[uint64]int64{}, append(g.sessions, s)
+		u.open, u.since, g.sessions = map[uint64]int64{}, u.progress, append(g.sessions, s)
 	}
 	u.open[upload], u.bytes, u.lastPart = size, u.bytes+size, u.progress
 	return true, nil
+}
+
+// isNext reports whether no older upload of w's vhost and size class waits. The caller holds mu.
+func (g *uploadGate) isNext(w *uploadWaiter) bool {
+	i := slices.IndexFunc(g.waiting, func(o *uploadWaiter) bool { return o.vhost == w.vhost && sameSizeClass(o.size, w.size) })
+	return i < 0 || g.waiting[i] == w
 }
 
 // mustFinishOthers reports whether an upload would fit without the session's open ones, and those are
@@ -248,13 +276,59 @@ func (g *uploadGate) stalled(blocked bool) (list []*Session) {
 	return list
 }
 
+// overShare returns a session that must give way to another vhost's upload, or nil. The upload has
+// waited for stallTimeout, and the session's uploads have been open that long. The session's vhost
+// holds more than the other will with the upload, so two slow clients cannot displace each other in turn.
+// Nothing gives way while blocked is true, nor to a body that waits for the nodes' backlog.
+func (g *uploadGate) overShare(blocked, backlog bool) *Session {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.releaseEnded()
+	type share struct {
+		vhost uint64
+		huge  bool
+	}
+	held := map[share]int64{}
+	for _, s := range g.sessions {
+		if blocked {
+			s.incomplete.uploads.since = time.Now()
+		}
+		for _, size := range s.incomplete.uploads.open {
+			held[share{s.Vhost.Number, size > connio.MediumBody}] += size
+		}
+	}
+	for _, w := range g.waiting {
+		huge := w.size > connio.MediumBody
+		if time.Since(w.since) < stallTimeout || huge && backlog || !g.isNext(w) {
+			continue
+		}
+		for _, s := range g.sessions {
+			u := &s.incomplete.uploads
+			if !s.operator && time.Since(u.since) >= stallTimeout &&
+				held[share{s.Vhost.Number, huge}] > held[share{w.vhost, huge}]+w.size &&
+				slices.ContainsFunc(slices.Collect(maps.Values(u.open)), func(size int64) bool { return sameSizeClass(size, w.size) }) {
+				return s
+			}
+		}
+	}
+	return nil
+}
+
 // endStalledUploads closes the connections that keep other clients from publishing large messages.
 func (l *leadership) endStalledUploads() {
-	for _, s := range l.uploads.stalled(l.broker.flow.Blocked()) {
-		reason := fmt.Sprintf("incomplete messages on this connection made no progress for %d s, and other clients "+
-			"need the memory that is reserved for them", stallTimeout/time.Second)
+	end := func(s *Session, format string) {
+		reason := fmt.Sprintf(format, stallTimeout/time.Second)
 		l.broker.log.Warn("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
 		s.end(reason)
+	}
+	blocked := l.broker.flow.Blocked()
+	for _, s := range l.uploads.stalled(blocked) {
+		end(s, "incomplete messages on this connection made no progress for %d s, and other clients "+
+			"need the memory that is reserved for them")
+	}
+	if s := l.uploads.overShare(blocked, l.broker.flow.Backlog() > 0); s != nil {
+		end(s, "large messages on this connection were incomplete for %d s, and another virtual host needs the "+
+			"memory that is reserved for them; send them faster or raise --memory")
 	}
 }
 
