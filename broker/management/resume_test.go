@@ -55,7 +55,7 @@ func TestResumedConnectionIsNotNew(t *testing.T) {
 		events, conn := o.watchClients(), o.holdDelivery()
 		expectKeys(t, events(), "channel.created connection.created consumer.created")
 		node := fmt.Sprintf(`node="warren@%s"`, o.followers[0].ID)
-		before := o.get("connections").expect("0." + node + " 0.recv_oct>10000 0.send_oct>10000 0.send_pend=0")
+		before := o.getCounted("connections").expect("0." + node + " 0.recv_oct>10000 0.send_oct>10000 0.send_pend=0")
 
 		o.check(o.leader.Broker().HandOver(t.Context()))
 		advance(time.Second)

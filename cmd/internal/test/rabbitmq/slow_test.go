@@ -66,7 +66,8 @@ func (c *deafConn) Read(p []byte) (int, error) {
 
 // outlastSendTimeout returns when RabbitMQ has disconnected a new consumer that does not read.
 func outlastSendTimeout(t *testing.T, rabbit *broker) {
-	const vhost = "witness"
+	// A vhost is never shared: RabbitMQ reports that it exists before its creator has permissions.
+	vhost := "witness of " + t.Name()
 	rabbit.put(t, `{}`, "vhosts", vhost)
 	ch := rabbit.channel(t, "guest", "guest", vhost)
 	q, err := ch.QueueDeclare(t.Name(), true, false, false, false, nil)
