@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/clustertest"
@@ -61,7 +61,7 @@ func (t *recordingFSM) Snapshot() (raft.FSMSnapshot, error) {
 
 func (t *recordingFSM) Restore(r io.ReadCloser) error {
 	var s recordingSnapshot
-	if err := errors.Join(json.NewDecoder(r).Decode(&s), r.Close()); err != nil {
+	if err := errors.Join(msgpack.NewDecoder(r).Decode(&s), r.Close()); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -76,7 +76,7 @@ type recordingSnapshot struct {
 }
 
 func (s *recordingSnapshot) Persist(sink raft.SnapshotSink) error {
-	return errors.Join(json.NewEncoder(sink).Encode(s), sink.Close())
+	return errors.Join(msgpack.NewEncoder(sink).Encode(s), sink.Close())
 }
 
 func (s *recordingSnapshot) Release() {}

@@ -34,7 +34,9 @@ func TestInterruptedSnapshotTransferRestarts(t *testing.T) {
 			puts++
 		}
 		for cut := false; puts < 32 || !cut && puts < 64; {
-			put()
+			for range 8 {
+				put()
+			}
 			if err := leader.node.Snapshot(); err != nil {
 				t.Fatal(err)
 			}
