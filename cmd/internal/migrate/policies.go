@@ -145,8 +145,8 @@ func (c *copier) expectedPolicies(ctx context.Context) (policies, error) {
 
 const (
 	policyChanges = "These queues get another policy in Warren, which can expire or drop their messages differently. " +
-		"RabbitMQ passes over a policy with a key that the queue's type does not support; Warren does so only " +
-		"for streams, from feature level 8. Restrict the policy with apply-to or its pattern."
+		"Either the policies in Warren differ, or RabbitMQ passes over a policy with a key that the queue's type " +
+		"does not support, which Warren does only for streams. Restrict the policy with apply-to or its pattern."
 	untypedFollowLimit = "Queues without a type follow a policy's delivery-limit in Warren, and drop or dead-letter " +
 		"messages at it. Apply the policy to quorum_queues only."
 )
