@@ -344,6 +344,19 @@ func TestIsolatedLeaderDoesNotAnswerGet(t *testing.T) {
 	})
 }
 
+// The majority may have declared an exchange that an isolated leader does not know.
+func TestIsolatedLeaderDoesNotReportAMissingExchange(t *testing.T) {
+	withBothClusters(t, func(t *testing.T, c *testCluster) {
+		_, ch, _ := isolateLeader(c, func(*amqptest.Channel, string) {})
+		ch.Put("unknown", "", "m")
+		for _, m := range readUntilClosed(ch.Conn) {
+			if m.ID() == amqp091.ChannelCloseID {
+				t.Errorf("the isolated leader replied with %s", amqptest.Describe(m))
+			}
+		}
+	})
+}
+
 // An isolated leader must not deliver messages that the majority may have consumed. All nodes
 // converge after the partition heals.
 func TestIsolatedLeaderDoesNotDeliver(t *testing.T) {

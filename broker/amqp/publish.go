@@ -139,7 +139,13 @@ func (c *channel) preparePublish(p *broker.Publication) *amqp091.Error {
 	if err := n.session.permitPublish(p.Exchange, p.RoutingKey, p.Properties); err != nil {
 		return exceptionOf(err, amqp091.BasicPublishID)
 	}
-	switch found, internal, err := n.session.LookupExchange(p.Exchange); {
+	found, internal, err := n.session.LookupExchange(p.Exchange)
+	if err == nil && !found { // a deposed leader may not know the exchange, but fails this request
+		if err = c.topology().ExchangeExists(c.context, p.Exchange); err == nil {
+			found, internal, err = n.session.LookupExchange(p.Exchange)
+		}
+	}
+	switch {
 	case err != nil:
 		return exceptionOf(err, amqp091.BasicPublishID)
 	case !found:
