@@ -345,15 +345,18 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 	return moved, ""
 }
 
-// copyKey reports whether p seems to have reached the queue that it died in by a CC or BCC key that
-// it no longer has, and returns such a key. BCC keys are not recorded, so those of the queue's
-// bindings stand in for them.
+// copyKey reports whether p is one of several copies, and returns the key for the permission check.
+// It is if it has a CC header, or seems to have reached the queue that it died in by a CC or BCC key
+// that it no longer has. BCC keys are not recorded, so those of the queue's bindings stand in for them.
 func (m *moveStep) copyKey(p fsm.Publish, origin *deathOrigin) (key string, ok bool) {
 	machine := m.session.leadership.broker.machine
 	p.Vhost = m.session.Vhost.Number
 	isOrigin := func(q fsm.TracedQueue) bool { return q.Name == origin.queue }
 	t, _ := machine.TraceUnique(&p, 0)
-	if slices.ContainsFunc(t.Queues, isOrigin) || t.Incomplete || len(t.Queues) < t.Enqueued+t.Full {
+	if slices.ContainsFunc(t.Queues, isOrigin) {
+		return p.RoutingKey, len(fsm.RoutingKeysInHeaders(p.Properties)) > 0
+	}
+	if t.Incomplete || len(t.Queues) < t.Enqueued+t.Full {
 		return "", false
 	}
 	if p.Exchange == "" {

@@ -75,6 +75,33 @@ func TestRedriveReturnsACopyToTheQueueThatItDiedIn(t *testing.T) {
 	})
 }
 
+// A dead letter keeps its CC header unless its queue has a dead-letter routing key.
+func TestRedriveOfADeadLetterWithCCReachesNoOtherQueue(t *testing.T) {
+	simulate(t, func(s *simulated) {
+		s.declare("dead", nil)
+		s.check(s.ch.Bind(s.ctx, "amq.fanout", "dead", "", nil))
+		queues := []string{"first", "copy", "blind"}
+		for _, queue := range queues {
+			s.declare(queue, map[string]any{"x-dead-letter-exchange": "amq.fanout"})
+			s.check(s.ch.Bind(s.ctx, "amq.direct", queue, queue, nil))
+		}
+		for _, exchange := range []string{"", "amq.direct"} {
+			s.sendWith(exchange, "first", "m", map[string]any{"CC": []any{"copy"}, "BCC": []any{"blind"}})
+			for _, rejecting := range queues {
+				s.reject(rejecting)
+				s.move(client.Move{Queue: "dead", Target: native.MoveToFirstExchange}, client.Tally{Matched: 1, Moved: 1})
+				for _, queue := range queues {
+					s.expectReady(queue, "m")
+				}
+			}
+			for _, queue := range queues {
+				_, err := s.ch.Purge(s.ctx, queue)
+				s.check(err)
+			}
+		}
+	})
+}
+
 // expectGroups checks that a queue holds a1, a2 and b1, of which the first two form a group.
 func (s *simulated) expectGroups(queue string) {
 	s.Helper()
