@@ -20,6 +20,7 @@ type call struct {
 	detached  bool         // the call is sent even if the caller's context has ended
 	restoring bool         // the call recreates state after a reconnection, and is never resent
 	sentEpoch uint64       // number of the network connection that the call was last sent on; 0 if unsent
+	resent    bool         // the call was sent on more than one network connection
 	response  native.Frame // the response is decoded into this frame; nil if it has no fields
 	reply     native.Reply
 	body      []byte // message body, for a get

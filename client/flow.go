@@ -68,7 +68,7 @@ func (c *Connection) send(l *link, k *call) {
 	default:
 		l.out = append(k.appendGuard(l.out), k.frame...)
 	}
-	k.sentEpoch = l.epoch
+	k.resent, k.sentEpoch = k.sentEpoch != 0, l.epoch
 }
 
 // hasUnsentBefore reports whether an earlier publish or publishing transaction on the call's

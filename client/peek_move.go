@@ -153,6 +153,8 @@ type Tally struct {
 	Held    uint64 // not moved, because they are delivered and unacknowledged
 	Kept    uint64 // not moved, because they would have reached no queue
 	Reason  string // why the first of the Kept messages was not moved
+	// Incomplete is true if a response was lost, so that the counts may omit a batch.
+	Incomplete bool
 }
 
 // Move moves or deletes the selected messages of a queue in batches, and blocks until it is done.
@@ -161,7 +163,7 @@ type Tally struct {
 //
 // A message leaves its queue and enters the destination in one log entry, so an interrupted move
 // neither loses nor duplicates messages. Move continues across a change of leader, although the
-// totals then omit the interrupted batch. If [Move.Limit] is set, it returns [ErrOutcomeUnknown]
+// totals are then [Tally.Incomplete]. If [Move.Limit] is set, it returns [ErrOutcomeUnknown]
 // instead, because repeating the batch could exceed the limit. Move never affects a message that
 // arrives after it has started.
 func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Tally, error) {
@@ -188,6 +190,7 @@ func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Ta
 		if err := c.do(ctx, k, func(rid uint64) native.Frame { f.RID = rid; return &f }); err != nil {
 			return sum, err
 		}
+		sum.Incomplete = sum.Incomplete || k.resent && !m.DryRun
 		sum.Matched += ok.Matched
 		sum.Moved += ok.Moved
 		sum.Held += ok.Occupied

@@ -425,3 +425,21 @@ func TestRepeatedPurgeReportsItsFirstCount(t *testing.T) {
 		}
 	})
 }
+
+func TestRepeatedMoveReportsThatItsCountIsIncomplete(t *testing.T) {
+	simulate(t, func(s *simulated) {
+		network, conn, _ := s.dialThroughCutter("cut")
+		defer conn.Close(s.ctx)
+		s.declare("other", nil)
+		s.send("q", "a", "b", "c")
+		network.set(native.TypeMove.Response())
+		go func() {
+			<-network.cut
+			network.set(0)
+		}()
+		if got, err := conn.Move(s.ctx, client.Move{Queue: "q", To: "other"}, nil); !got.Incomplete || err != nil {
+			s.Errorf("got %+v, %v; want an incomplete count", got, err)
+		}
+		s.expectReady("other", "a", "b", "c")
+	})
+}

@@ -70,6 +70,9 @@ func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb
 }
 
 func printTally(std Streams, t client.Tally, action, route string) error {
+	if t.Incomplete {
+		warn(std.Err, "the connection was interrupted; the command has finished, but its count may be too low")
+	}
 	line := fmt.Sprintf("%s %d messages %s", action, t.Moved, route)
 	if t.Held > 0 {
 		line += fmt.Sprintf("; skipped %d unacknowledged", t.Held)
