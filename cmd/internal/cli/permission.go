@@ -57,6 +57,9 @@ func (s *setTopicPermission) Run(ctx context.Context, std Streams) error {
 		if err := conn.PutTopicPermission(ctx, p); err != nil {
 			return err
 		}
+		if ch, err := conn.Channel(ctx); err == nil && findExchange(ctx, ch, p.Exchange) == absent {
+			warn(std.Err, "there is no exchange "+p.Exchange+"; the permission restricts only a later exchange of that name")
+		}
 		noteIfPresent(std.Err, before, "the user already has this topic permission")
 		return printLine(std.Out, "set topic permission of user %s for exchange %s on virtual host %s: write %s, read %s",
 			p.User, p.Exchange, p.Vhost, patternLabel(p.Write), patternLabel(p.Read))

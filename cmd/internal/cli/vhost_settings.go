@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"reflect"
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
@@ -62,6 +63,9 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 	if wanted.DefaultQueueType == "stream" && after.DefaultQueueType != "stream" {
 		return fmt.Errorf("the default queue type of virtual host %s was not stored: streams need feature level %d; "+
 			"upgrade every node and unset --max-feature-level", s.Name, fsm.LevelStreams)
+	}
+	if done == "set" && reflect.DeepEqual(before, after) {
+		noteIfPresent(std.Err, present, "the virtual host already has these settings")
 	}
 	return printLine(std.Out, "%s virtual host %s", done, s.Name)
 }

@@ -14,6 +14,7 @@ func TestSetVhostChangesOnlyWhatIsGiven(t *testing.T) {
 
 	expectOutput(t, "set vhost v --default-queue-type none", 0, "set virtual host v")
 	expectOutput(t, "set vhost v --no-protected", 0, "set virtual host v")
+	expectOutput(t, "set vhost v --no-protected", 0, "nothing changed")
 	expectOutput(t, "declare queue plain --durable --vhost v --argument x-max-length=1", 0, "declared")
 	expectOutput(t, "list queues plain --vhost v", 0, `{"x-max-length":1}`)
 	expectOutput(t, "delete vhost v", 0, "deleted")
@@ -23,6 +24,7 @@ func TestSettingsWithoutEffectAreReported(t *testing.T) {
 	nodeWithQueue(t)
 	expectOutput(t, "set policy p ^z federation-upstream-set=all message-ttl=60000", 0,
 		"warning: federation-upstream-set has no effect: Warren has no federation")
+	expectOutput(t, "set topic-permission guest amq.topc --write a", 0, "warning: there is no exchange amq.topc")
 	expectOutput(t, "declare queue r --argument x-delayed-retry-min=5s", 1, "write x-delayed-retry-min=5000")
 	expectOutput(t, "declare queue q --argument x-consumer-timeout=1000", 1, "inequivalent arg 'x-consumer-timeout'")
 }
