@@ -34,6 +34,8 @@ var allowedImports = map[string][]string{
 	"protocol/native":           {"protocol/amqp091", msgpack},
 
 	"fsm":                   {"fsm/internal/...", "fsm/store", vfs, msgpack, xxhash, raft},
+	"fsm/internal/command":  {"fsm/internal/wire"},
+	"fsm/internal/route":    {"fsm/internal/table"},
 	"fsm/internal/cowlist":  {},
 	"fsm/internal/digest":   {xxhash},
 	"fsm/internal/msgstore": {"fsm/internal/digest", "fsm/store", vfs},
@@ -170,6 +172,10 @@ var allowedImports = map[string][]string{
 	"broker/internal/tlsconfig/tlstest": {"broker/internal/tlsconfig"},
 	"broker/internal/webtest":           {"broker", "broker/server", "cluster", "cluster/clustertest", vfs},
 
+	"broker/internal/nodetest": {
+		"broker", "broker/server", "cluster", "cluster/clustertest", "cluster/stablestore", "fsm", vfs,
+	},
+
 	"broker/amqp/amqptest": {"protocol/amqp091"},
 	"broker/brokertest":    {"broker/server", "cluster"},
 	"broker/faults":        {},
@@ -232,7 +238,7 @@ var allowedImports = map[string][]string{
 
 func TestImportsAreAllowed(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test() || within(s.name, "cmd/internal/test") {
+		if s.test() || within(s.name, "cmd/internal/test") || within(s.name, "broker/internal/test") {
 			continue
 		}
 		allowed, known := allowedImports[s.dir()]
