@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -22,14 +23,14 @@ func TestLeaderAlarmBlocksFollowerClients(t *testing.T) {
 		config.Broker.Watermarks = broker.Watermarks{MemoryUsed: memory.Load, MaxMemory: 1000}
 	}
 	withCluster(t, limit, func(t *testing.T, c *testCluster) {
-		conn, ch := c.dial(c.followers()[0])
+		conn, ch := c.dial(c.Followers()[0])
 		q := ch.Queue("q")
 		ch.Confirm()
 		memory.Store(2000)
-		for !c.leader().process.Broker().Blocked() {
-			advance(networkDelay)
+		for !c.Leader().Broker().Blocked() {
+			advance(nodetest.Latency)
 		}
-		advance(10 * networkDelay) // publishes pass until the follower has heard of the alarm
+		advance(10 * nodetest.Latency) // publishes pass until the follower has heard of the alarm
 		ch.Put("", q, "m")
 		expectBlocked(conn)
 		ch.Nothing(100 * time.Millisecond)
@@ -44,7 +45,7 @@ func withChannelPerNode(t *testing.T, test func(t *testing.T, channels []*amqpte
 	t.Helper()
 	withBothClusters(t, func(t *testing.T, c *testCluster) {
 		var channels []*amqptest.Channel
-		for _, m := range c.members {
+		for _, m := range c.Nodes {
 			_, ch := c.dial(m)
 			channels = append(channels, ch)
 		}
@@ -113,7 +114,7 @@ func TestChangesAreVisibleThroughAllNodes(t *testing.T) {
 // Clients of other nodes are unaffected.
 func TestFollowerCrashReleasesItsClients(t *testing.T) {
 	withBothClusters(t, func(t *testing.T, c *testCluster) {
-		followers := c.followers()
+		followers := c.Followers()
 		lost, inside := c.dial(followers[0])
 		_, safe := c.dial(followers[1])
 		inside.Declare(&amqp091.QueueDeclare{Queue: "lost", Exclusive: true})
@@ -121,7 +122,7 @@ func TestFollowerCrashReleasesItsClients(t *testing.T) {
 		q := safe.Queue("q")
 		lost.Fill(q, "m")
 		inside.MustGet(q)
-		c.kill(followers[0])
+		followers[0].Kill()
 		safe.ExpectGone("lost")
 		safe.Look("kept")
 		safe.ExpectDepth(q, 1)
@@ -179,24 +180,24 @@ func eventMethod(e *amqptest.Event) amqp091.Method {
 
 func TestConfirmedMessagesSurviveFollowerCrash(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		leader := c.leader()
+		leader := c.Leader()
 		_, ch := c.dial(leader)
 		q := ch.Declare(amqptest.Quorum("q")).Queue
 		ch.Confirm()
 		for n := range 300 {
 			if n == 100 {
-				c.kill(c.followers()[0])
+				c.Followers()[0].Kill()
 			}
 			ch.PutWith("", q, fmt.Sprint(n), amqp091.Properties{})
 		}
 		ch.Settled(1, 300)
-		c.stop(leader) // restore a majority by restarting the killed follower
-		for _, m := range c.members {
-			if m.process == nil && m != leader {
-				c.start(m)
+		leader.Stop() // restore a majority by restarting the killed follower
+		for _, m := range c.Nodes {
+			if !m.Running() && m != leader {
+				m.Restart()
 			}
 		}
-		_, again := c.dial(c.leader())
+		_, again := c.dial(c.Leader())
 		for n := range 300 {
 			if d := again.MustGet(q); d.Text() != fmt.Sprint(n) {
 				t.Fatalf("message %d is %s", n, d.Text())
@@ -207,12 +208,12 @@ func TestConfirmedMessagesSurviveFollowerCrash(t *testing.T) {
 
 func TestConfirmedMessagesSurviveLeaderCrash(t *testing.T) {
 	withCluster(t, relayed, func(t *testing.T, c *testCluster) {
-		leader, through := c.leader(), c.followers()[0]
+		leader, through := c.Leader(), c.Followers()[0]
 		_, ch := c.dial(through)
 		q := ch.Declare(amqptest.Quorum("q")).Queue
 		sent, confirmed := publishUntilClosed(ch, q, func(n int) {
 			if n == 300 {
-				c.kill(leader)
+				leader.Kill()
 			}
 		})
 		t.Logf("%d sent, %d confirmed", sent, confirmed)
@@ -233,13 +234,13 @@ func TestConfirmedMessagesSurviveLeaderCrash(t *testing.T) {
 // unacknowledged messages again.
 func TestLeaderChangeClosesRelayedConnections(t *testing.T) {
 	withCluster(t, relayed, func(t *testing.T, c *testCluster) {
-		leader, through := c.leader(), c.followers()[0]
+		leader, through := c.Leader(), c.Followers()[0]
 		conn, ch := c.dial(through)
 		q := ch.Queue("q")
 		conn.Fill(q, "1", "2")
 		ch.Consume(q, "t")
 		ch.ExpectBodies("1", "2")
-		c.stop(leader)
+		leader.Stop()
 		if code := conn.ExpectEnd(); code != amqp091.ConnectionForced {
 			t.Errorf("got close code %d, want 320", code)
 		}
@@ -257,14 +258,14 @@ func TestLeaderChangeClosesRelayedConnections(t *testing.T) {
 
 func TestAcksSurviveLeaderCrash(t *testing.T) {
 	withBothClusters(t, func(t *testing.T, c *testCluster) {
-		leader, through := c.leader(), c.followers()[0]
+		leader, through := c.Leader(), c.Followers()[0]
 		conn, ch := c.dial(through)
 		q := ch.Queue("q")
 		conn.Fill(q, "1", "2", "3", "4")
 		ch.Consume(q, "t")
 		ch.Ack(ch.ExpectBodies("1", "2", "3", "4")[1].Tag, true)
 		ch.Leave() // close-ok means that the acks are applied
-		c.kill(leader)
+		leader.Kill()
 		_, again := c.dial(through)
 		if got := again.Drain(q); !slices.Equal(got, []string{"3", "4"}) {
 			t.Errorf("got %q, want [3 4]", got)
@@ -290,21 +291,16 @@ func readUntilClosed(c *amqptest.Conn) (all []amqp091.Method) {
 
 // isolateLeader creates a queue with the message "before", calls prepare with a channel to the
 // leader, and then partitions the leader from the other nodes.
-func isolateLeader(c *testCluster, prepare func(ch *amqptest.Channel, q string)) (leader *member, ch *amqptest.Channel, q string) {
+func isolateLeader(c *testCluster, prepare func(ch *amqptest.Channel, q string)) (leader *nodetest.Node, ch *amqptest.Channel, q string) {
 	c.t.Helper()
-	leader = c.leader()
+	leader = c.Leader()
 	var conn *amqptest.Conn
 	conn, ch = c.dial(leader)
 	q = ch.Declare(amqptest.Quorum("q")).Queue
 	conn.Fill(q, "before")
 	prepare(ch, q)
-	c.isolate(leader)
+	c.Partition(leader)
 	return leader, ch, q
-}
-
-// others returns all members except the given one.
-func (c *testCluster) others(excluded *member) []*member {
-	return slices.DeleteFunc(slices.Clone(c.members[:]), func(m *member) bool { return m == excluded })
 }
 
 func TestIsolatedLeaderDoesNotConfirm(t *testing.T) {
@@ -316,14 +312,14 @@ func TestIsolatedLeaderDoesNotConfirm(t *testing.T) {
 				t.Error("the isolated leader confirmed a publish")
 			}
 		}
-		rest := c.others(leader)
-		c.leaderOf(rest...)
+		rest := c.Others(leader)
+		c.LeaderOf(rest...)
 		_, other := c.dial(rest[0])
 		other.Confirm()
 		other.PutWith("", q, "majority", persistent)
 		other.Settled(1, 1)
-		c.net.Heal()
-		c.leader()
+		c.Net.Heal()
+		c.Leader()
 		_, after := c.dial(leader)
 		got := after.Drain(q)
 		if !slices.Equal(got, []string{"before", "majority"}) && !slices.Equal(got, []string{"before", "cut off", "majority"}) {
@@ -366,8 +362,8 @@ func TestIsolatedLeaderDoesNotDeliver(t *testing.T) {
 			ch.Consume(q, "t")
 			ch.ExpectBodies("before")
 		})
-		rest := c.others(leader)
-		c.leaderOf(rest...)
+		rest := c.Others(leader)
+		c.LeaderOf(rest...)
 		_, other := c.dial(rest[0])
 		for _, text := range []string{"1", "2", "3"} {
 			other.PutWith("", q, text, persistent)
@@ -382,11 +378,11 @@ func TestIsolatedLeaderDoesNotDeliver(t *testing.T) {
 		if got := other.Drain(q); !slices.Equal(got, []string{"before", "1", "2", "3"}) {
 			t.Errorf("got %q from the majority, want [before 1 2 3]", got)
 		}
-		c.net.Heal()
-		c.leader()
+		c.Net.Heal()
+		c.Leader()
 		_, after := c.dial(leader)
 		after.ExpectDepth(q, 0)
-		c.awaitConvergence()
+		c.AwaitConvergence()
 	})
 }
 

@@ -177,7 +177,7 @@ func TestShutdownSendsConnectionClose(t *testing.T) {
 	node := start(t, server.Config{})
 	c := amqptest.Dial(t, node.AMQPAddr())
 	c.Channel(1)
-	node.stopEntry()
+	node.entry().BeginStop()
 	c.ReceiveClose(amqp091.ConnectionForced, 0, "")
 	c.Send(0, &amqp091.ConnectionCloseOk{})
 	c.ExpectClosed(amqptest.Patience)

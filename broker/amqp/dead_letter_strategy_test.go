@@ -13,7 +13,7 @@ import (
 func TestDeadLettersSurviveFailover(t *testing.T) {
 	const messages = 2000
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		leader := c.leader()
+		leader := c.Leader()
 		conn, ch := c.dial(leader)
 		dead := ch.Queue("dead")
 		q := ch.Declare(&amqp091.QueueDeclare{Queue: "q", Durable: true, Arguments: table(t, amqp091.Map{"x-queue-type": "quorum", "x-dead-letter-exchange": "",
@@ -30,9 +30,9 @@ func TestDeadLettersSurviveFailover(t *testing.T) {
 		ch.Nack(last, true, false)
 		for ch.Look(dead).MessageCount == 0 { // wait for the first dead letter
 		}
-		c.kill(leader)
+		leader.Kill()
 		conn.ExpectEnd()
-		_, again := c.dial(c.leaderOf(c.others(leader)...))
+		_, again := c.dial(c.LeaderOf(c.Others(leader)...))
 		// Messages that are still ready in q are those whose reject was not committed.
 		again.ExpectDepth(dead, messages-again.Look(q).MessageCount)
 		got := append(again.Drain(dead), again.Drain(q)...)

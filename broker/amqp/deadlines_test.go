@@ -5,15 +5,16 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // deadlineSlack covers the network delays of a request and its answer in virtual time.
 func deadlineSlack() time.Duration {
 	if *via == "follower" {
-		return 15 * networkDelay
+		return 15 * nodetest.Latency
 	}
-	return 10 * networkDelay
+	return 10 * nodetest.Latency
 }
 
 // expectAfter fails unless the next delivery has the given body and arrives d after start.
@@ -92,7 +93,7 @@ func TestUnusedQueueIsDeletedOnTime(t *testing.T) {
 			advance(100*time.Millisecond - deadlineSlack())
 			ch.Look("q")
 		}
-		advance(100*time.Millisecond + networkDelay)
+		advance(100*time.Millisecond + nodetest.Latency)
 		if ch.Exists("q") {
 			t.Error("the queue outlived its period")
 		}

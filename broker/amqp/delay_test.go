@@ -170,7 +170,7 @@ func TestRetryDelayGrowsExponentially(t *testing.T) {
 func TestDelaysSurviveFailover(t *testing.T) {
 	const messages, every, slack = 100, 100 * time.Millisecond, 200 * time.Millisecond
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		leader, through := c.leader(), c.followers()[0]
+		leader, through := c.Leader(), c.Followers()[0]
 		_, ch := c.dial(through)
 		q := ch.Queue("q")
 		ch.Confirm()
@@ -191,8 +191,8 @@ func TestDelaysSurviveFailover(t *testing.T) {
 				t.Fatalf("message %d arrived after %v, want %v", next, at, due)
 			}
 			if next++; next == messages/2 {
-				c.kill(leader)
-				c.leader()
+				leader.Kill()
+				c.Leader()
 				leads = time.Since(began)
 			}
 		}

@@ -48,7 +48,7 @@ func (w eventWatcher) expect(key string, headers amqp091.Map) amqp091.Map {
 
 // operate opens an administrator's session on the leader.
 func (c *testCluster) operate(vhost string) *broker.Session {
-	s, err := c.leader().process.Broker().Operate(broker.Client{User: "admin"}, vhost)
+	s, err := c.Leader().Broker().Operate(broker.Client{User: "admin"}, vhost)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -62,16 +62,16 @@ func TestEventsOfAClient(t *testing.T) {
 		if err := c.operate("").PutVhost(t.Context(), "v"); err != nil {
 			t.Fatal(err)
 		}
-		follower := c.followers()[0]
+		follower := c.Followers()[0]
 		_, ch := c.dial(follower)
 		w := watchEvents(ch, "#")
 		w.expect("binding.created", amqp091.Map{"source_name": fsm.EventExchange, "routing_key": "#"})
 
-		conn := amqptest.On(t, c.connect(follower))
+		conn := amqptest.On(t, c.Dial(follower.AMQPAddr()))
 		conn.Open(amqptest.Options{Vhost: "v"})
 		w.expect("user.authentication.success", amqp091.Map{"name": "guest", "auth_mechanism": "PLAIN", "ssl": false})
 		created := w.expect("connection.created", amqp091.Map{"user": "guest", "vhost": "v",
-			"protocol": "{0,9,1}", "node": "warren@" + follower.name})
+			"protocol": "{0,9,1}", "node": "warren@" + follower.ID})
 		ch = conn.Channel(7)
 		channel := w.expect("channel.created", amqp091.Map{"number": int64(7), "connection": created["pid"],
 			"name": fmt.Sprint(created["name"], " (7)")})
@@ -105,7 +105,7 @@ func TestEventsOfAClient(t *testing.T) {
 		w.expect("exchange.deleted", amqp091.Map{"name": "x", "vhost": "v"})
 		w.expect("queue.deleted", amqp091.Map{"name": "q", "vhost": "v"})
 
-		conn = amqptest.On(t, c.connect(follower))
+		conn = amqptest.On(t, c.Dial(follower.AMQPAddr()))
 		conn.Start()
 		conn.SendStartOk(amqptest.Options{Response: "\x00guest\x00hunter2"})
 		failure := w.expect("user.authentication.failure", amqp091.Map{"name": "guest"})
@@ -118,16 +118,16 @@ func TestEventsOfAClient(t *testing.T) {
 
 func TestEventsContinueUnderANewLeader(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		_, ch := c.dial(c.leader())
+		_, ch := c.dial(c.Leader())
 		watchEvents(ch, "queue.*")
-		survivors := c.followers()
-		c.kill(c.leader())
-		_, ch = c.dial(c.leaderOf(survivors...))
+		survivors := c.Followers()
+		c.Leader().Kill()
+		_, ch = c.dial(c.LeaderOf(survivors...))
 		w := watchEvents(ch)
 		ch.Conn.Channel(2).Declare(&amqp091.QueueDeclare{Queue: "q", Arguments: amqptest.Table(t, amqp091.Map{"x-expires": int32(50)})})
 		w.expect("queue.created", amqp091.Map{"name": "q", "vhost": "/"})
 		w.expect("queue.deleted", amqp091.Map{"name": "q", "user_who_performed_action": "rmq-internal"})
-		c.awaitConvergence()
+		c.AwaitConvergence()
 	})
 }
 
@@ -137,15 +137,15 @@ func TestUnwantedEventsWriteNoLogEntry(t *testing.T) {
 		relayed(c) // a resumable connection would write its record
 	}
 	withCluster(t, quiet, func(t *testing.T, c *testCluster) {
-		_, ch := c.dial(c.leader())
+		_, ch := c.dial(c.Leader())
 		watchEvents(ch, "queue.*", "#")
 		ch.Conn.Channel(2).Call(&amqp091.QueueUnbind{Queue: "events", Exchange: fsm.EventExchange, RoutingKey: "#"})
 		advance(5 * time.Second)
-		before, _ := c.leader().process.Machine().Hash()
-		conn, _ := c.dial(c.leader())
+		before, _ := c.Leader().Machine().Hash()
+		conn, _ := c.dial(c.Leader())
 		conn.Close()
 		advance(time.Second)
-		if after, _ := c.leader().process.Machine().Hash(); after != before {
+		if after, _ := c.Leader().Machine().Hash(); after != before {
 			t.Errorf("a connection caused %d log entries, want none", after-before)
 		}
 	})
@@ -157,8 +157,8 @@ func TestEventsWaitDuringAnAlarm(t *testing.T) {
 	withCluster(t, func(c *server.Config) {
 		c.Broker.Watermarks = broker.Watermarks{MemoryUsed: used[c.Cluster.NodeID].Load, MaxMemory: 1000}
 	}, func(t *testing.T, c *testCluster) {
-		conn, ch := c.dial(c.leader())
-		w, follower := watchEvents(ch, "alarm.*", "queue.created"), c.followers()[0].name
+		conn, ch := c.dial(c.Leader())
+		w, follower := watchEvents(ch, "alarm.*", "queue.created"), c.Followers()[0].ID
 		alarm := amqp091.Map{"node": "warren@" + follower, "source": "memory"}
 		used[follower].Store(2000)
 		w.expect("alarm.set", alarm)

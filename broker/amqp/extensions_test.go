@@ -122,7 +122,7 @@ func TestGetReservesRoutingKeyGroup(t *testing.T) {
 // When the active consumer cancels, the next one takes over immediately.
 func TestConsumerRolesResetAfterLeaderChange(t *testing.T) {
 	withCluster(t, relayed, func(t *testing.T, c *testCluster) {
-		leader, through := c.leader(), c.followers()[0]
+		leader, through := c.Leader(), c.Followers()[0]
 		conn, ch := c.dial(through)
 		single := ch.Declare(&amqp091.QueueDeclare{Queue: "single", Durable: true, Arguments: table(t, singleActive)}).Queue
 		alone, ranked := ch.Queue("alone"), ch.Queue("ranked")
@@ -133,7 +133,7 @@ func TestConsumerRolesResetAfterLeaderChange(t *testing.T) {
 		ch.ConsumeWith(&amqp091.BasicConsume{Queue: alone, ConsumerTag: "alone", Exclusive: true})
 		conn.Fill(single, "1", "2")
 		ch.ExpectBodies("1", "2")
-		c.kill(leader)
+		leader.Kill()
 		conn.ExpectEnd()
 
 		back, two := c.dial(through) // the previously inactive consumer reconnects first

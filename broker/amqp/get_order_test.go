@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -15,10 +16,10 @@ import (
 // published without confirms.
 func TestGetSeesPublishesOfOtherConnections(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		for _, m := range []*member{c.leader(), c.followers()[0]} {
+		for _, m := range []*nodetest.Node{c.Leader(), c.Followers()[0]} {
 			_, publisher := c.dial(m)
 			_, getter := c.dial(m)
-			q := publisher.Queue(m.name)
+			q := publisher.Queue(m.ID)
 			for i := range 10 {
 				body := fmt.Sprint(i)
 				if i%2 == 1 { // the publish waits in the front end for these requests
@@ -27,14 +28,14 @@ func TestGetSeesPublishesOfOtherConnections(t *testing.T) {
 					}
 				}
 				publisher.Put("", q, body)
-				advance(networkDelay / 2)
+				advance(nodetest.Latency / 2)
 				if i%4 < 2 {
 					if ready := getter.Look(q).MessageCount; ready != 1 {
-						t.Fatalf("try %d through %s: the queue has %d messages, want 1", i, m.name, ready)
+						t.Fatalf("try %d through %s: the queue has %d messages, want 1", i, m.ID, ready)
 					}
 				}
 				if d := getter.Get(q, true); d == nil || d.Text() != body {
-					t.Fatalf("try %d through %s: got %v, want %s", i, m.name, d, body)
+					t.Fatalf("try %d through %s: got %v, want %s", i, m.ID, d, body)
 				}
 			}
 		}

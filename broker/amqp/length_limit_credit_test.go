@@ -10,19 +10,16 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
-	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cluster/clustertest"
-	"github.com/warrenmq/warren/cluster/stablestore"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // entryPoint is the node that a test's clients connect to, in a cluster that runs in virtual time.
 type entryPoint struct {
 	cluster *testCluster
-	node    *member
+	node    *nodetest.Node
 	leader  *broker.Broker
 }
 
@@ -30,27 +27,16 @@ type entryPoint struct {
 // cluster.
 func onNodeAndFollower(t *testing.T, test func(t *testing.T, e entryPoint)) {
 	t.Parallel()
-	configure := func(c *server.Config) {
-		c.NativeAddr = c.Cluster.NodeID + ":5670"
-		c.Cluster.Files, c.Cluster.Stable, c.Cluster.SegmentBytes = vfs.NewMem(), stablestore.NewMem(), 4<<20
-	}
 	t.Run("single node", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			c := &testCluster{t: t, net: clustertest.NewNetwork(), gossip: clustertest.NewDirectory()}
-			c.net.Delay(networkDelay)
-			m := &member{name: "n1", dir: t.TempDir(), config: func(c *server.Config) {
-				configure(c)
-				c.Cluster.BootstrapExpect = 1
-			}}
-			c.start(m)
-			t.Cleanup(m.end)
-			test(t, entryPoint{c, m, c.leaderOf(m).process.Broker()})
+			c := startCluster(t, 1, nil)
+			test(t, entryPoint{c, c.Leader(), c.Leader().Broker()})
 		})
 	})
 	t.Run("follower", func(t *testing.T) {
-		withCluster(t, configure, func(t *testing.T, c *testCluster) {
-			test(t, entryPoint{c, c.followers()[0], c.leader().process.Broker()})
-			c.awaitConvergence()
+		withCluster(t, nil, func(t *testing.T, c *testCluster) {
+			test(t, entryPoint{c, c.Followers()[0], c.Leader().Broker()})
+			c.AwaitConvergence()
 		})
 	})
 }
@@ -61,7 +47,7 @@ func (e entryPoint) channel() *amqptest.Channel {
 }
 
 func (e entryPoint) nativeChannel(t *testing.T) *client.Channel {
-	c, err := client.Dial(t.Context(), []string{e.node.name + ":5670"}, client.WithDialer(e.cluster.net.Machine("client").Dial))
+	c, err := client.Dial(t.Context(), []string{e.node.NativeAddr()}, client.WithDialer(e.cluster.Dialer("client")))
 	noError(t, err)
 	t.Cleanup(func() { _ = c.Close(t.Context()) })
 	ch, err := c.Channel(t.Context())

@@ -67,17 +67,6 @@ func fuzzing() bool {
 	return flag.Lookup("test.fuzz").Value.String() != "" || flag.Lookup("test.fuzzworker").Value.String() == "true"
 }
 
-// launch starts a node on loopback ports and waits until it serves.
-func launch(way string, config server.Config) (*node, error) {
-	config.Cluster.DiskTimeout = amqptest.Patience
-	if way != "" {
-		config.Cluster.Timing = stableTiming
-	}
-	return launchVia(way, config, func(c *server.Config, _ string) {
-		c.AMQPAddr, c.Cluster.RaftAddr, c.Cluster.GossipAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	})
-}
-
 // start starts a dedicated node that stops when the test ends.
 func start(t testing.TB, config server.Config) *node {
 	t.Helper()

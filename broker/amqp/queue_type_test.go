@@ -30,15 +30,15 @@ type defaultTypeTest struct {
 
 func withDefaultType(t *testing.T, test func(*testing.T, *defaultTypeTest)) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		d := &defaultTypeTest{t: t, leader: c.leader().process.Broker()}
-		_, d.Channel = c.dial(c.followers()[0])
+		d := &defaultTypeTest{t: t, leader: c.Leader().Broker()}
+		_, d.Channel = c.dial(c.Followers()[0])
 		var err error
 		if d.admin, err = d.leader.Operate(broker.Client{}, "/"); err != nil {
 			t.Fatal(err)
 		}
 		defer d.admin.Close()
 		test(t, d)
-		c.awaitConvergence()
+		c.AwaitConvergence()
 	})
 }
 
@@ -161,7 +161,7 @@ func TestConsumerTimeoutActsOnClassicQueue(t *testing.T) {
 
 func TestHandshakeHasTheClusterName(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		admin, err := c.leader().process.Broker().Operate(broker.Client{}, "")
+		admin, err := c.Leader().Broker().Operate(broker.Client{}, "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -169,8 +169,8 @@ func TestHandshakeHasTheClusterName(t *testing.T) {
 		if _, err := admin.PutParameter(t.Context(), "", "cluster_name", `"east"`); err != nil {
 			t.Fatal(err)
 		}
-		c.awaitConvergence() // a node announces the name that it has applied
-		start := amqptest.On(t, c.connect(c.followers()[0])).Start()
+		c.AwaitConvergence() // a node announces the name that it has applied
+		start := amqptest.On(t, c.Dial(c.Followers()[0].AMQPAddr())).Start()
 		if got, _ := start.ServerProperties.Lookup("cluster_name"); string(got.Raw) != "east" {
 			t.Errorf("cluster_name is %q, want east", got.Raw)
 		}

@@ -38,7 +38,7 @@ func TestRandomWalkThroughFollowers(t *testing.T) {
 	}
 	withCluster(t, func(config *server.Config) { config.CloseWithin = 5 * time.Second }, func(t *testing.T, c *testCluster) {
 		t.Logf("-seed %d", seed)
-		_, ch := c.dial(c.members[0])
+		_, ch := c.dial(c.Nodes[0])
 		ch.Declare(amqptest.Quorum("healthy"))
 		end := make(chan struct{})
 		var walking sync.WaitGroup
@@ -54,7 +54,7 @@ func TestRandomWalkThroughFollowers(t *testing.T) {
 					var life sync.WaitGroup
 					life.Go(func() { // a separate goroutine, because the walk may call runtime.Goexit
 						w := &walker{chooser: random, prefix: fmt.Sprint("walk", random.IntN(2))}
-						conn := amqptest.On(disconnectTolerantTB{t}, c.connect(c.members[i]))
+						conn := amqptest.On(disconnectTolerantTB{t}, c.Dial(c.Nodes[i].AMQPAddr()))
 						w.walk(conn, 1+random.IntN(100))
 						conn.Cut()
 					})
@@ -68,8 +68,8 @@ func TestRandomWalkThroughFollowers(t *testing.T) {
 		}
 		close(end)
 		walking.Wait()
-		c.leader()
-		_, ch = c.dial(c.followers()[0])
+		c.Leader()
+		_, ch = c.dial(c.Followers()[0])
 		if n := ch.Look("healthy").MessageCount; int(n) != confirmed {
 			t.Errorf("%d messages were confirmed, but the queue has %d", confirmed, n)
 		}
@@ -77,15 +77,15 @@ func TestRandomWalkThroughFollowers(t *testing.T) {
 			deleteEventually(ch, q)
 		}
 		ch.Call(&amqp091.ChannelFlow{Active: true})
-		c.awaitConvergence()
+		c.AwaitConvergence()
 	})
 }
 
 // publishDuringTransfer publishes through a follower until the leadership has moved, and returns the
 // number of messages once all are confirmed.
 func publishDuringTransfer(c *testCluster, queue string) (sent int) {
-	leader := c.leader().process
-	_, ch := c.dial(c.followers()[0])
+	leader := c.Leader()
+	_, ch := c.dial(c.Followers()[0])
 	ch.Confirm()
 	var trying atomic.Bool
 	var moving sync.WaitGroup

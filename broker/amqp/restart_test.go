@@ -59,7 +59,7 @@ func TestOnlyDurableStateSurvivesRestart(t *testing.T) {
 
 func TestPersistentMessagesSurviveClusterCrash(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		through := c.followers()[0]
+		through := c.Followers()[0]
 		conn, ch := c.dial(through)
 		q := ch.Queue("q")
 		ch.Confirm()
@@ -73,15 +73,15 @@ func TestPersistentMessagesSurviveClusterCrash(t *testing.T) {
 		ch.Qos(3, false)
 		ch.Consume(q, "t")
 		ch.ExpectBodies("0", "1", "2")
-		for _, m := range c.members {
-			c.kill(m)
+		for _, m := range c.Nodes {
+			m.Kill()
 		}
 		conn.ExpectEnd()
-		c.net.Heal()
-		for _, m := range c.members {
-			c.start(m)
+		c.Net.Heal()
+		for _, m := range c.Nodes {
+			m.Restart()
 		}
-		c.leader()
+		c.Leader()
 		_, again := c.dial(through)
 		for i, text := range want {
 			if d := again.MustGet(q); d.Text() != text || i < 3 && !d.Redelivered {
@@ -91,6 +91,6 @@ func TestPersistentMessagesSurviveClusterCrash(t *testing.T) {
 		if again.Get(q, true) != nil {
 			t.Error("the queue has more messages than were published")
 		}
-		c.awaitConvergence()
+		c.AwaitConvergence()
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -18,23 +19,23 @@ const slowNetwork = 20 * time.Millisecond
 
 // stopDuringRequest begins to stop a follower just after its clients' frames have arrived. The
 // caller must call wait.
-func stopDuringRequest(m *member) (wait func()) {
+func stopDuringRequest(m *nodetest.Node) (wait func()) {
 	advance(slowNetwork + slowNetwork/2)
 	var stopping sync.WaitGroup
-	stopping.Go(m.end)
+	stopping.Go(m.Stop)
 	return stopping.Wait
 }
 
 // A shutdown interrupts the bind. The publish behind it must not be confirmed as unroutable.
 func TestNoRequestRunsAfterAnInterruptedOne(t *testing.T) {
 	withCluster(t, defaultCloseWithin, func(t *testing.T, c *testCluster) {
-		through := c.followers()[0]
+		through := c.Followers()[0]
 		conn, ch := c.dial(through)
 		q := ch.Queue("q")
 		ch.Confirm()
 		ch.Put("amq.fanout", "", "unroutable")
 		ch.Settled(1, 1)
-		c.net.Delay(slowNetwork)
+		c.Net.Delay(slowNetwork)
 		ch.Send(&amqp091.QueuePurge{Queue: q, NoWait: true}, &amqp091.QueueBind{Queue: q, Exchange: "amq.fanout", NoWait: true})
 		ch.Put("amq.fanout", "", "m")
 		defer stopDuringRequest(through)()
@@ -47,11 +48,11 @@ func TestNoRequestRunsAfterAnInterruptedOne(t *testing.T) {
 
 func TestShutdownConfirmsPublishesInFlight(t *testing.T) {
 	withCluster(t, defaultCloseWithin, func(t *testing.T, c *testCluster) {
-		through := c.followers()[0]
+		through := c.Followers()[0]
 		conn, ch := c.dial(through)
 		conn.Fill(ch.Queue("q"), "first")
 		ch.Confirm()
-		c.net.Delay(slowNetwork)
+		c.Net.Delay(slowNetwork)
 		ch.Put("", "q", "in flight")
 		defer stopDuringRequest(through)()
 		ch.Settled(1, 1)
@@ -74,9 +75,9 @@ func TestShutdownIsTheReasonForInterruptedRequests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, defaultCloseWithin, func(t *testing.T, c *testCluster) {
-				through := c.followers()[0]
+				through := c.Followers()[0]
 				conn, ch := c.dial(through)
-				c.net.Delay(slowNetwork)
+				c.Net.Delay(slowNetwork)
 				wait(ch)
 				defer stopDuringRequest(through)()
 				conn.ExpectClose(amqp091.ConnectionForced, 0, "broker forced connection closure with reason 'shutdown'")
@@ -89,33 +90,33 @@ func TestShutdownIsTheReasonForInterruptedRequests(t *testing.T) {
 func TestShutdownIsQuick(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		stops  func(c *testCluster) []*member
+		stops  func(c *testCluster) []*nodetest.Node
 		within time.Duration
 	}{
-		"follower":  {func(c *testCluster) []*member { return c.followers()[:1] }, 500 * time.Millisecond},
-		"leader":    {func(c *testCluster) []*member { return []*member{c.leader()} }, 500 * time.Millisecond},
-		"followers": {(*testCluster).followers, 3 * time.Second},
-		"last node": {func(c *testCluster) []*member { return []*member{c.followers()[0]} }, 3 * time.Second},
-		"all nodes": {func(c *testCluster) []*member { return c.members[:] }, 3 * time.Second},
+		"follower":  {func(c *testCluster) []*nodetest.Node { return c.Followers()[:1] }, 500 * time.Millisecond},
+		"leader":    {func(c *testCluster) []*nodetest.Node { return []*nodetest.Node{c.Leader()} }, 500 * time.Millisecond},
+		"followers": {(*testCluster).Followers, 3 * time.Second},
+		"last node": {func(c *testCluster) []*nodetest.Node { return []*nodetest.Node{c.Followers()[0]} }, 3 * time.Second},
+		"all nodes": {func(c *testCluster) []*nodetest.Node { return c.Nodes }, 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, defaultCloseWithin, func(t *testing.T, c *testCluster) {
 				stops, clients := test.stops(c), []*amqptest.Conn{}
 				for _, m := range stops {
 					conn, ch := c.dial(m)
-					conn.Fill(ch.Queue(m.name), "m")
-					ch.MustGet(m.name)
+					conn.Fill(ch.Queue(m.ID), "m")
+					ch.MustGet(m.ID)
 					clients = append(clients, conn)
 				}
 				if name == "last node" {
-					for _, m := range c.others(stops[0]) {
-						c.kill(m)
+					for _, m := range c.Others(stops[0]) {
+						m.Kill()
 					}
 				}
 				began := time.Now()
 				var stopping sync.WaitGroup
 				for i, m := range stops {
-					stopping.Go(func() { c.stop(m) })
+					stopping.Go(m.Stop)
 					stopping.Go(func() { clients[i].ExpectClose(amqp091.ConnectionForced, 0, "") })
 				}
 				stopping.Wait()

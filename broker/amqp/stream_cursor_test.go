@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -192,7 +193,7 @@ func TestNextConsumerOfACursorWaitsForACommit(t *testing.T) {
 			active.Ack(tag, false)
 			active.Put("", "out", "result")
 			active.Send(&amqp091.TxCommit{})
-			advance(time.Duration(delay) * networkDelay / 2)
+			advance(time.Duration(delay) * nodetest.Latency / 2)
 			active.Conn.Cut()
 			advance(100 * time.Millisecond)
 			offset = int(s.Look("out").MessageCount)
@@ -420,8 +421,8 @@ func TestCursorLimit(t *testing.T) {
 // reconnects.
 func TestStreamConsumersSurviveFailover(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		leader := c.leader()
-		s := entryPoint{c, c.followers()[0], leader.process.Broker()}.stream(t, nil)
+		leader := c.Leader()
+		s := entryPoint{c, c.Followers()[0], leader.Broker()}.stream(t, nil)
 		s.fill(6)
 		plain, active, standby := s.reader(3, startingAt("first")), s.reader(3, withCursor("c")), s.reader(3, withCursor("c"))
 		idle := s.reader(3, nil)
@@ -433,7 +434,7 @@ func TestStreamConsumersSurviveFailover(t *testing.T) {
 		expectOnly(active, 3)
 		s.expectCursor("lost", 4)
 
-		c.kill(leader)
+		leader.Kill()
 		s.fill(1)
 		s.admin = c.operate("/")
 		expectOnly(idle, 6)
@@ -448,6 +449,6 @@ func TestStreamConsumersSurviveFailover(t *testing.T) {
 		s.expectCursor("c", 2)
 		active.Leave()
 		expectOnly(standby, 2, 3, 4)
-		c.awaitConvergence()
+		c.AwaitConvergence()
 	})
 }

@@ -155,16 +155,16 @@ func TestStreamDeclaredAsAProbe(t *testing.T) {
 func TestStreamsNeedTheirFeatureLevel(t *testing.T) {
 	below := func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelStreams - 1)) }
 	withCluster(t, below, func(t *testing.T, c *testCluster) {
-		_, ch := c.dial(c.followers()[0])
+		_, ch := c.dial(c.Followers()[0])
 		ch.Send(durableQueue(t, "s", "stream", nil))
 		refusal := ch.Expect(amqp091.ChannelCloseID).Method.(*amqp091.ChannelClose)
 		if refusal.ReplyCode != uint16(amqp091.PreconditionFailed) || !strings.Contains(refusal.ReplyText, "streams need feature level 7") {
 			t.Errorf("got %s, want 406 with the feature level", amqptest.Describe(refusal))
 		}
-		if _, other := c.dial(c.leader()); other.Exists("s") {
+		if _, other := c.dial(c.Leader()); other.Exists("s") {
 			t.Error("the refused declaration created a queue")
 		}
-		c.awaitConvergence()
+		c.AwaitConvergence()
 	})
 }
 
@@ -268,7 +268,7 @@ func TestStreamDeliversLargeMessages(t *testing.T) {
 			s.put(bodies[i], labelled(strconv.Itoa(i%2)))
 			live.Ack(expect(live, i).Tag, false)
 		}
-		noError(t, s.cluster.leaderOf(s.servers()...).process.Node().Snapshot())
+		noError(t, s.cluster.Leader().Node().Snapshot())
 
 		ch := s.reader(1, with(withCursor("c"), amqp091.Map{"x-stream-filter": "0"}))
 		for _, offset := range []int{0, 2, 4, 6} {
@@ -277,14 +277,6 @@ func TestStreamDeliversLargeMessages(t *testing.T) {
 		}
 		s.expectCursor("c", 7)
 	})
-}
-
-// servers returns the members of the entry point's cluster, which may be a single node.
-func (e entryPoint) servers() []*member {
-	if e.cluster.members[0] == nil {
-		return []*member{e.node}
-	}
-	return e.cluster.members[:]
 }
 
 func TestStalledStreamReadersDoNotDelayOthers(t *testing.T) {
@@ -313,7 +305,7 @@ func TestStalledStreamReadersDoNotDelayOthers(t *testing.T) {
 
 func TestStreamSurvivesSnapshotAndRestart(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		s := entryPoint{c, c.followers()[0], c.leader().process.Broker()}.stream(t, nil)
+		s := entryPoint{c, c.Followers()[0], c.Leader().Broker()}.stream(t, nil)
 		s.fill(300)
 		advance(2 * time.Second)
 		between := time.Now().Truncate(time.Second)
@@ -321,19 +313,19 @@ func TestStreamSurvivesSnapshotAndRestart(t *testing.T) {
 		readStream(s.Channel, 3, withCursor("c"))
 		s.Ack(expectOffsets(s.Channel, 0, 1, 2)[1], true)
 		s.expectCursor("c", 2)
-		c.awaitConvergence()
-		for _, m := range c.members {
-			noError(t, m.process.Node().Snapshot())
+		c.AwaitConvergence()
+		for _, m := range c.Nodes {
+			noError(t, m.Node().Snapshot())
 		}
 		s.fill(3, "a", "b", "c") // these are only in the log
-		for _, m := range c.members {
-			c.kill(m)
+		for _, m := range c.Nodes {
+			m.Kill()
 		}
-		c.net.Heal()
-		for _, m := range c.members {
-			c.start(m)
+		c.Net.Heal()
+		for _, m := range c.Nodes {
+			m.Restart()
 		}
-		if memory, _ := c.leader().process.Machine().Bodies(); memory > 2000 {
+		if memory, _ := c.Leader().Machine().Bodies(); memory > 2000 {
 			t.Fatalf("%d bytes of messages are in memory, so the readers would not use the disk", memory)
 		}
 
@@ -345,7 +337,7 @@ func TestStreamSurvivesSnapshotAndRestart(t *testing.T) {
 		expectOnly(filtered, slices.DeleteFunc(offsetRange(300, 603), func(offset int) bool { return offset%3 != 0 })...)
 		s.channel().PutWith("", "s", "603", labelled("a"))
 		expectOnly(filtered, 603)
-		c.awaitConvergence()
+		c.AwaitConvergence()
 	})
 }
 
@@ -381,7 +373,7 @@ func TestRevokedReadPermissionCancelsAStreamConsumer(t *testing.T) {
 		}
 		grant("^s$")
 		advance(time.Second) // until the follower knows the user
-		conn := amqptest.On(t, s.cluster.connect(s.node))
+		conn := amqptest.On(t, s.cluster.Dial(s.node.AMQPAddr()))
 		conn.Open(amqptest.Options{Response: "\x00app\x00password-of-app"})
 		ch := conn.Channel(1)
 		readStream(ch, 10, withCursor("c"))

@@ -1,16 +1,13 @@
 package amqp_test
 
 import (
-	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/clustertest"
@@ -27,57 +24,38 @@ var stableTiming = cluster.Timing{Heartbeat: 30 * time.Second, Election: 30 * ti
 
 // node is a running leader and, with -via, its follower.
 type node struct {
-	*server.Server
-	follower  *server.Server // nil for a single node
-	dir       string
-	cancel    context.CancelFunc // starts stopping all nodes at once
-	stopEntry context.CancelFunc // starts stopping the node that clients connect to
-	running   sync.WaitGroup
-	failures  chan error // receives the errors of Run
+	*nodetest.Process
+	follower *nodetest.Process // nil for a single node
+	dir      string
 }
 
-// launchVia starts a node and waits until it serves. Unless way is empty, it adds a follower.
-// locate fills in the addresses of each, whose names are n1 and n2.
-func launchVia(way string, config server.Config, locate func(c *server.Config, name string)) (*node, error) {
-	ctx, cancel := context.WithCancel(context.Background())
-	n := &node{dir: config.Cluster.DataDir, cancel: cancel, failures: make(chan error, 2)}
-	config.Cluster.BootstrapExpect = 1
+// launch starts the node n1 on loopback ports and waits until it serves. Unless way is empty, it
+// adds the follower n2.
+func launch(way string, config server.Config) (n *node, err error) {
+	const free = "127.0.0.1:0"
+	config.AMQPAddr, config.Cluster.RaftAddr, config.Cluster.GossipAddr = free, free, free
+	config.Cluster.NodeID, config.Cluster.BootstrapExpect = "n1", 1
 	if way != "" {
-		config.Cluster.Discovery = clustertest.NewDirectory().Join
+		config.Cluster.Timing, config.Cluster.Discovery = stableTiming, clustertest.NewDirectory().Join
 	}
-	run := func(c server.Config, name string) (*server.Server, error) {
-		c.Cluster.NodeID = name
-		locate(&c, name)
-		s, err := server.New(c)
-		if err == nil {
-			ctx, stop := context.WithCancel(ctx)
-			if name == "n1" || way == "follower" {
-				n.stopEntry = stop
-			}
-			n.running.Go(func() { defer stop(); n.failures <- s.Run(ctx) })
-		}
-		return s, err
+	n = &node{dir: config.Cluster.DataDir}
+	if n.Process, err = nodetest.Launch(config); err != nil {
+		return nil, err
 	}
-	var err error
-	if n.Server, err = run(config, "n1"); err == nil {
-		err = n.await("serve", func() bool { return n.Broker().Where().Serving })
+	ready := nodetest.Poll(n.Serving)
+	if ready && way != "" {
+		n.follower, err = nodetest.Launch(followerOf(config))
+		ready = err == nil && nodetest.Poll(n.joined)
 	}
-	if err == nil && way != "" {
-		if n.follower, err = run(followerOf(config), "n2"); err == nil {
-			err = n.await("add its follower", func() bool {
-				return len(n.Node().Voters()) == 2 && n.follower.Node().CaughtUp()
-			})
-		}
-	}
-	if err != nil {
-		return nil, errors.Join(err, n.stop())
+	if !ready {
+		return nil, errors.Join(errors.New("the nodes did not become ready"), err, n.stop())
 	}
 	return n, nil
 }
 
 // followerOf returns the configuration of a follower that has no alarm of its own.
 func followerOf(c server.Config) server.Config {
-	c.Cluster.BootstrapExpect = 0
+	c.Cluster.NodeID, c.Cluster.BootstrapExpect = "n2", 0
 	c.Cluster.DataDir = filepath.Join(c.Cluster.DataDir, "follower")
 	if c.Cluster.Files != nil {
 		c.Cluster.Files, c.Cluster.Stable = vfs.NewMem(), stablestore.NewMem()
@@ -86,33 +64,24 @@ func followerOf(c server.Config) server.Config {
 	return c
 }
 
-// await polls until the node has done what the condition checks.
-func (n *node) await(what string, done func() bool) error {
-	for until := time.Now().Add(amqptest.Patience); !done(); <-time.After(time.Millisecond) {
-		if len(n.failures) > 0 || time.Now().After(until) {
-			return fmt.Errorf("the node did not %s", what)
-		}
-	}
-	return nil
-}
+// joined reports whether the follower is a voter and has caught up.
+func (n *node) joined() bool { return len(n.Node().Voters()) == 2 && n.follower.Node().CaughtUp() }
 
 // entry returns the node that AMQP clients connect to.
-func (n *node) entry() *server.Server {
+func (n *node) entry() *nodetest.Process {
 	if n.follower != nil && *via == "follower" {
 		return n.follower
 	}
-	return n.Server
+	return n.Process
 }
 
 // AMQPAddr returns the address that clients connect to.
 func (n *node) AMQPAddr() string { return n.entry().AMQPAddr() }
 
 // stop stops the nodes and returns their errors. It may be called repeatedly.
-func (n *node) stop() (err error) {
-	n.cancel()
-	n.running.Wait()
-	for len(n.failures) > 0 {
-		err = errors.Join(err, <-n.failures)
+func (n *node) stop() error {
+	if n.follower == nil {
+		return nodetest.StopAll(n.Process)
 	}
-	return err
+	return nodetest.StopAll(n.Process, n.follower)
 }

@@ -7,16 +7,9 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
-	"github.com/warrenmq/warren/cluster"
-	"github.com/warrenmq/warren/cluster/clustertest"
-	"github.com/warrenmq/warren/cluster/stablestore"
-	"github.com/warrenmq/warren/fsm/store/vfs"
 )
-
-// networkDelay is the latency of each write in virtual time. Virtual time advances only while all
-// goroutines are blocked, so this delay lets it advance while a test polls.
-const networkDelay = time.Millisecond
 
 // inVirtualTime runs a timing test in parallel against a dedicated node in a synctest bubble, so
 // that machine load cannot affect the measured durations.
@@ -34,25 +27,19 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, connect func() *amqptes
 func inVirtualTimeWith(t *testing.T, watermarks broker.Watermarks, test func(t *testing.T, connect func() *amqptest.Conn)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		network := clustertest.NewNetwork()
-		network.Delay(networkDelay)
-		config := server.Config{Cluster: cluster.Config{DataDir: "data", Files: vfs.NewMem(), Stable: stablestore.NewMem(),
-			SegmentBytes: 1 << 20, Discovery: clustertest.NewDirectory().Join},
-			Broker: broker.Config{LoopbackUsers: []string{}, Watermarks: watermarks}}
-		n, err := launchVia(*via, config, func(c *server.Config, name string) {
-			c.AMQPAddr, c.Cluster.RaftAddr, c.Cluster.GossipAddr = name+":5672", name+":5680", name+":5690"
-			c.Cluster.Network = network.Machine(name)
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := nodetest.Start(t, 1, func(c *server.Config) { c.Broker.Watermarks = watermarks })
 		t.Cleanup(func() {
-			if err := n.stop(); err != nil {
+			if err := c.Stop(); err != nil {
 				t.Error(err)
 			}
 		})
+		n := &node{Process: c.Leader().Process}
+		if *via != "" {
+			n.follower = c.Add().Process
+			c.Await("the follower to join", n.joined)
+		}
 		test(t, func() *amqptest.Conn {
-			conn, err := network.Machine("localhost").Dial(t.Context(), n.AMQPAddr())
+			conn, err := c.Dialer("localhost")(t.Context(), n.AMQPAddr())
 			if err != nil {
 				t.Fatal(err)
 			}
