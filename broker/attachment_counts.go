@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -29,7 +29,7 @@ func (a *attachment) count(ch *attachedChannel, c *link.Counts) {
 func (l *leadership) countAfterClose(vhost uint64, c *link.Counts) {
 	if account := l.statistics.account(vhost); account != nil && c != nil {
 		var meter traffic.Meter
-		account.OpenAlsoIn(&l.broker.stats.totals.protocols[census.AMQP].traffic, &meter)
+		account.OpenAlsoIn(&l.broker.stats.totals.Of(protocols.AMQP091).Traffic, &meter)
 		l.countOutcomes(&meter, c)
 		account.Close(&meter)
 	}
@@ -78,5 +78,5 @@ func (a *attachment) refuse(state *link.SessionState, recorded bool, reason stri
 		s.reportChannel(fsm.EventChannelClosed, state.Channels[i].Number)
 	}
 	s.reportConnection(fsm.EventConnectionClosed)
-	l.statistics.countClosed(l.broker.stats.totals.of(s.Client.Protocol), 1, len(state.Channels))
+	l.statistics.countClosed(l.broker.stats.totals.Of(s.Client.protocol()), 1, len(state.Channels))
 }

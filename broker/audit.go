@@ -18,10 +18,10 @@ func (s *Session) audit(action string, err *error, details ...slog.Attr) {
 	}
 }
 
-// auditRemoval logs the deletion of a queue, an exchange or a queue's messages. It leaves out AMQP
-// clients, which do that routinely.
+// auditRemoval logs the deletion of a queue, an exchange or a queue's messages, unless the
+// clients of the protocol do that routinely.
 func (s *Session) auditRemoval(action, name string, err *error) {
-	if s.Client.Protocol != "AMQP 0-9-1" {
+	if s.Client.protocol().AuditsDeletions() {
 		s.audit(action, err, slog.String("vhost", s.Vhost.Name), slog.String("name", name))
 	}
 }

@@ -208,7 +208,7 @@ var errReplaced = errors.New("the replicated state was replaced while this node 
 // waiting callers. It may be called before Attach.
 func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	b.clock.NoteApplied()
-	b.stats.totals.countEntry(&a)
+	b.stats.totals.CountEntry(&a)
 	if a.Suspect != nil {
 		b.repairer.Suspect(*a.Suspect)
 	}

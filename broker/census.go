@@ -19,7 +19,7 @@ func (b *Broker) Census() *census.Broker {
 			*c = census.Broker{}
 		}
 	}
-	b.stats.totals.read(c)
+	b.stats.totals.Read(c)
 	return c
 }
 
@@ -51,7 +51,7 @@ func (l *leadership) listForCensus(c *census.Broker) {
 	for row := range listing.All(l.channels(AnyConnection)) {
 		if v := row.channel.values(); !row.channel.meter.Closed() {
 			c.Channels = append(c.Channels, census.Channel{Connection: row.Session, Vhost: row.Vhost,
-				Number: row.Number, Protocol: protocolOf(row.Client.Protocol), Traffic: v,
+				Number: row.Number, Protocol: census.Protocol(row.Client.protocol().TrafficCountsAs()), Traffic: v,
 				Consumers: row.Consumers, Unacked: row.Unacked, Unconfirmed: row.Unconfirmed,
 				UncommittedPublishes: row.Uncommitted, UncommittedAcks: row.Held,
 				ConsumerPrefetch: row.Prefetch, ChannelPrefetch: row.Limit})

@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/census"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 )
 
 // A move is not counted as a publish, so its copies must not be counted as routed.
@@ -18,7 +18,7 @@ func TestCensusDoesNotCountMovesAsRouted(t *testing.T) {
 	_, err = w.channel(1).Commit(testContext(t), []Operation{{Publication: Publication{RoutingKey: "q"}}})
 	check(t, err)
 	c := a.broker.Census()
-	if routed := c.Routed[census.AMQP] + c.Routed[census.Native]; moved.Moved != 2 || routed != 3 {
+	if routed := c.Routed[protocols.AMQP091] + c.Routed[protocols.Native]; moved.Moved != 2 || routed != 3 {
 		t.Errorf("moved %d messages and counted %d as routed, want 2 and 3", moved.Moved, routed)
 	}
 }

@@ -49,7 +49,7 @@ func (s *Session) enqueue(ctx context.Context, queue string, messages []Publicat
 		}
 	}
 	s.countPublishes(int(r.Messages))
-	s.meters.totals.routed.Add(r.Messages)
+	s.meters.totals.Routed.Add(r.Messages)
 	return int(r.Messages), err
 }
 

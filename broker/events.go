@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/events"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -68,17 +68,17 @@ func (c *consumer) reportJoined() {
 	}
 }
 
-// reportLogin reports a login that the leader has checked. Every HTTP request is a login, so only
+// reportLogin reports a login that the leader has checked. Where every request is a login, only
 // those with wrong credentials are reported.
 func (b *Broker) reportLogin(login *auth.Login, id *auth.Identity, failure *auth.LoginError) {
-	l, overHTTP := b.serving(), login.Protocol == httpauth.Protocol
+	l, perRequest := b.serving(), protocols.Named(login.Protocol).LogsInPerRequest()
 	switch {
 	case l == nil:
 	case failure == nil:
-		if !overHTTP && l.events.Wants(fsm.EventLoginSucceeded) {
+		if !perRequest && l.events.Wants(fsm.EventLoginSucceeded) {
 			l.events.Login(fsm.EventLoginSucceeded, login, id.Name)
 		}
-	case failure.Outcome == auth.Refused && !(overHTTP && login.Method == auth.Anonymously):
+	case failure.Outcome == auth.Refused && !(perRequest && login.Method == auth.Anonymously):
 		// The name is cloned because it may share its memory with the password.
 		l.events.Login(fsm.EventLoginFailed, login, strings.Clone(login.ClaimedUser()))
 	}

@@ -85,7 +85,7 @@ func (n *lastNumbers) set(term, batch, session uint64) {
 
 func newLeadership(b *Broker, term uint64) *leadership {
 	batch, session := b.lastNumbers.get(term)
-	b.stats.totals.ledTerm.Store(term)
+	b.stats.totals.Lead(term)
 	l := &leadership{
 		broker:      b,
 		term:        term,

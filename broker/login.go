@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -19,12 +20,14 @@ const (
 func (b *Broker) Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError) {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
-	// A node that has not replayed its log may accept a deleted user. A native client is exempt, so
-	// that it can ask why there is no leader: it gets a session only after the leader has checked it.
-	l.UsersOutdated = l.Protocol != "native" && !b.replayed()
+	protocol := protocols.Named(l.Protocol)
+	// A node that has not replayed its log may accept a deleted user.
+	l.UsersOutdated = !protocol.LogsInBeforeReplay() && !b.replayed()
 	id, failure := b.logins.Authenticate(ctx, l)
 	b.reportLogin(&l, id, failure)
-	b.stats.totals.countLogin(&l, failure == nil)
+	if l.Method != auth.Anonymously {
+		b.stats.totals.CountLogin(protocol, failure == nil)
+	}
 	return id, failure
 }
 

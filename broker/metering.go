@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 )
 
@@ -12,9 +13,7 @@ import (
 type ledger struct {
 	recorder traffic.Recorder
 
-	// These counters leave out operator sessions.
-	connectionsOpened, connectionsClosed atomic.Int64
-	channelsOpened, channelsClosed       atomic.Int64
+	churn census.ClientChurn
 
 	lastChannel atomic.Uint64 // the last value assigned to Channel.serial
 
@@ -33,7 +32,7 @@ type vhostAccount struct {
 // sessionMeters holds the counts of a session.
 type sessionMeters struct {
 	account *vhostAccount
-	totals  *protocolTotals
+	totals  *census.SessionTotals
 	// publishes counts the messages that the session submits, with or without a channel.
 	publishes traffic.Meter
 	socket    atomic.Pointer[clientSocket] // nil unless the front end has called MeterSocket
@@ -68,11 +67,11 @@ func (g *ledger) openSession(s *Session) {
 		g.accounts[s.Vhost.Number] = a
 	}
 	a.sessions++
-	s.meters.totals = s.leadership.broker.stats.totals.of(s.Client.Protocol)
-	a.OpenAlsoIn(&s.meters.totals.traffic, &s.meters.publishes)
+	s.meters.totals = s.leadership.broker.stats.totals.Of(s.Client.protocol())
+	a.OpenAlsoIn(&s.meters.totals.Traffic, &s.meters.publishes)
 	if s.meters.account = a; s.countsAsOpened() {
-		g.connectionsOpened.Add(1)
-		s.meters.totals.connectionsOpened.Add(1)
+		g.churn.ConnectionsOpened.Add(1)
+		s.meters.totals.Churn.ConnectionsOpened.Add(1)
 		s.leadership.broker.stats.connectionsOpened.Add(1)
 	}
 }
@@ -105,20 +104,20 @@ func (g *ledger) closeSession(s *Session) {
 	}
 }
 
-func (g *ledger) countClosed(totals *protocolTotals, connections, channels int) {
-	g.connectionsClosed.Add(int64(connections))
-	totals.connectionsClosed.Add(int64(connections))
-	g.channelsClosed.Add(int64(channels))
-	totals.channelsClosed.Add(int64(channels))
+func (g *ledger) countClosed(totals *census.SessionTotals, connections, channels int) {
+	g.churn.ConnectionsClosed.Add(int64(connections))
+	totals.Churn.ConnectionsClosed.Add(int64(connections))
+	g.churn.ChannelsClosed.Add(int64(channels))
+	totals.Churn.ChannelsClosed.Add(int64(channels))
 }
 
 // openChannel starts to count a new channel's traffic.
 func (g *ledger) openChannel(ch *Channel) {
 	ch.serial, ch.opened = g.lastChannel.Add(1), time.Now()
 	m := &ch.session.meters
-	if m.account.OpenAlsoIn(&m.totals.traffic, &ch.meter); ch.session.countsAsOpened() {
-		g.channelsOpened.Add(1)
-		m.totals.channelsOpened.Add(1)
+	if m.account.OpenAlsoIn(&m.totals.Traffic, &ch.meter); ch.session.countsAsOpened() {
+		g.churn.ChannelsOpened.Add(1)
+		m.totals.Churn.ChannelsOpened.Add(1)
 	}
 }
 
@@ -157,10 +156,7 @@ func (g *ledger) total() traffic.Values {
 		v := a.Values()
 		sum.Add(&v)
 	}
-	// Reading the closed counts first keeps them from exceeding the opened ones, except by the
-	// connections that an earlier leader opened.
-	sum[traffic.ConnectionsClosed], sum[traffic.ChannelsClosed] = g.connectionsClosed.Load(), g.channelsClosed.Load()
-	sum[traffic.ConnectionsOpened], sum[traffic.ChannelsOpened] = g.connectionsOpened.Load(), g.channelsOpened.Load()
+	g.churn.Read(&sum)
 	return sum
 }
 
@@ -181,7 +177,7 @@ func (g *ledger) dropDeleted(exists map[uint64]bool, listed time.Time) {
 // MeterSocket adds the counts of the session's network connection to the statistics. out is the
 // connection's output buffer. A front end calls it once, before it can call Close.
 func (s *Session) MeterSocket(socket *traffic.Socket, out *Outgoing) {
-	s.meters.account.OpenAlsoIn(&s.meters.totals.traffic, &socket.Meter)
+	s.meters.account.OpenAlsoIn(&s.meters.totals.Traffic, &socket.Meter)
 	s.meters.socket.Store(&clientSocket{meter: &socket.Meter, out: out})
 }
 

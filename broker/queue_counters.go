@@ -35,7 +35,7 @@ func (c queueCounters) set(number uint64, v *traffic.Values) {
 // of this node's last leadership.
 func (l *leadership) continueQueueCounters() {
 	b := l.broker
-	if l.queueOffsets, b.stats.totals.queues = b.stats.totals.queues, nil; l.queueOffsets == nil {
+	if l.queueOffsets, b.stats.queues = b.stats.queues, nil; l.queueOffsets == nil {
 		l.queueOffsets = queueCounters{}
 	}
 	for _, vhost := range b.machine.Vhosts() {
@@ -65,5 +65,5 @@ func (l *leadership) saveQueueCounters() {
 			}
 		})
 	}
-	b.stats.totals.queues = saved
+	b.stats.queues = saved
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -37,6 +38,8 @@ type Client struct {
 	// Node is the ID of the node that holds a resumable connection, and "" for other connections.
 	Node string
 }
+
+func (c *Client) protocol() protocols.Protocol { return protocols.Named(c.Protocol) }
 
 // Session is one client connection on the leader. It ends with the leadership that accepted it.
 // Methods that take a context block until the state machine has applied their request. Safe for

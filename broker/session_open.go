@@ -121,7 +121,7 @@ func (l *leadership) register(s *Session) {
 	l.statistics.openSession(s)
 	l.sessions[s.ID] = s
 	l.usage.countConnection(s, 1)
-	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.totals.routed}
+	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.totals.Routed}
 	if a := s.attachment; a != nil {
 		a.context, a.cancel = context.WithCancel(l.links.context)
 		owner.Session, owner.Progress = s.ID, a.progress

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/latency"
 	"github.com/warrenmq/warren/broker/internal/link"
@@ -80,7 +81,8 @@ type counters struct {
 	refused, connectionsOpened, connectionsRefused atomic.Uint64
 	apply                                          latency.Histogram
 	log                                            proposer.Stats
-	totals                                         nodeTotals
+	totals                                         census.Totals
+	queues                                         queueCounters // at the end of the last leadership; only leadership.run uses it
 }
 
 // countSettled counts n deliveries from one queue that the client settled.

@@ -130,7 +130,7 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	if len(q.Arguments) > 0 {
 		ignored = resultError(b.machine.CheckIgnoredArguments(&c))
 	}
-	if ignored != nil && s.Client.Protocol == "native" { // no native client was written for RabbitMQ
+	if ignored != nil && s.Client.protocol().RefusesIgnoredArguments() {
 		return QueueState{}, ignored
 	}
 	if q.Exclusive {

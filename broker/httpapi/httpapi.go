@@ -11,8 +11,8 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/metrics"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/webui"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
@@ -209,7 +209,7 @@ func (a *api) remove(w http.ResponseWriter, r *http.Request, id *auth.Identity) 
 	defer cancel()
 	switch node := r.PathValue("node"); {
 	case a.Access != nil:
-		err = a.Access.RemoveAs(ctx, id, broker.Client{Peer: r.RemoteAddr, Protocol: httpauth.Protocol}, node, force)
+		err = a.Access.RemoveAs(ctx, id, broker.Client{Peer: r.RemoteAddr, Protocol: protocols.HTTP.Name()}, node, force)
 	case a.Remove != nil:
 		err = a.Remove(ctx, node)
 	default:

@@ -12,7 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -48,7 +48,7 @@ func (a *api) transferLeader(w http.ResponseWriter, r *http.Request, id *auth.Id
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), transferTimeout)
 	defer cancel()
-	result, err := access.TransferLeaderAs(ctx, id, broker.Client{Peer: r.RemoteAddr, Protocol: httpauth.Protocol}, node)
+	result, err := access.TransferLeaderAs(ctx, id, broker.Client{Peer: r.RemoteAddr, Protocol: protocols.HTTP.Name()}, node)
 	switch {
 	case err == nil:
 		writeJSON(w, http.StatusOK, result)

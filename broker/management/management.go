@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/shovel"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -157,7 +158,7 @@ func (c *call) auditRefusal(err error) {
 }
 
 func (c *call) client() broker.Client {
-	return broker.Client{Peer: c.r.RemoteAddr, Protocol: httpauth.Protocol}
+	return broker.Client{Peer: c.r.RemoteAddr, Protocol: protocols.HTTP.Name()}
 }
 
 // withSession runs f in a temporary broker session of the user. vhost may be "".

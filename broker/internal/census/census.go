@@ -10,29 +10,26 @@ import (
 	"iter"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Protocol is how a client reaches the broker.
+// Protocol is the number of a protocols.Protocol.
 type Protocol uint8
-
-// The protocols. HTTP applies only to logins: as in RabbitMQ, the messages of HTTP clients and
-// shovels count as AMQP.
-const (
-	AMQP Protocol = iota
-	Native
-	HTTP
-)
 
 // Broker is one node's share.
 type Broker struct {
-	// Traffic holds the counters of all sessions, open or closed, by Protocol.
-	Traffic [Native + 1]traffic.Values
-	Routed  [Native + 1]uint64 // queues that their publishes reached
-	Logins  [HTTP + 1]Logins   // checked on this node, also as a follower
-	Churn   fsm.QueueChurn
-	Deaths  fsm.Deaths
+	byProtocol [protocols.Count]ProtocolCounts
+
+	// These arrays repeat the start of ByProtocol. Their lengths are released, so they omit newer
+	// protocols.
+	Traffic [2]traffic.Values
+	Routed  [2]uint64
+	Logins  [3]Logins
+
+	Churn  fsm.QueueChurn
+	Deaths fsm.Deaths
 
 	CommitLatency time.Duration // of the latest log entry; 0 unless this node is the leader
 
@@ -49,6 +46,27 @@ type Broker struct {
 	HeadTimestamp func(ctx context.Context, q *Queue) (timestamp uint64, ok bool)
 	// Cursors measures the cursors of one of Queues that is a stream.
 	Cursors func(stream *Queue) []Cursor
+}
+
+// ProtocolCounts holds the counters of one protocol.
+type ProtocolCounts struct {
+	Traffic traffic.Values // of all sessions, open or closed
+	Routed  uint64         // queues that their publishes reached
+	Logins  Logins         // checked on this node, also as a follower
+}
+
+// ByProtocol returns the counters of each protocol. It and AllProtocols are functions because
+// Broker's methods would be part of the public API.
+func ByProtocol(c *Broker) *[protocols.Count]ProtocolCounts { return &c.byProtocol }
+
+// AllProtocols returns the sums of Traffic and Routed over ByProtocol.
+func AllProtocols(c *Broker) (sum *traffic.Values, routed uint64) {
+	sum = new(traffic.Values)
+	for p := range c.byProtocol {
+		sum.Add(&c.byProtocol[p].Traffic)
+		routed += c.byProtocol[p].Routed
+	}
+	return sum, routed
 }
 
 // Logins counts login attempts by outcome.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -22,10 +23,7 @@ type Endpoints struct {
 func (e *Endpoints) label() string { return e.Peer + " -> " + e.Local }
 
 func (e *Endpoints) headers() amqp091.Map {
-	h := amqp091.Map{"protocol": e.Protocol, "auth_mechanism": e.Mechanism, "ssl": e.TLS}
-	if e.Protocol == "AMQP 0-9-1" {
-		h["protocol"] = "{0,9,1}"
-	}
+	h := amqp091.Map{"protocol": protocols.EventName(e.Protocol), "auth_mechanism": e.Mechanism, "ssl": e.TLS}
 	h["host"], h["port"] = splitAddress(e.Local)
 	h["peer_host"], h["peer_port"] = splitAddress(e.Peer)
 	return h

@@ -52,7 +52,7 @@ func (s *scrape) clients(c *census.Broker, limit int) {
 	if s.endpoint == aggregated {
 		writeSums(s, connectionGauges, c.Connections)
 		writeSums(s, channelGauges, c.Channels)
-		all := allTraffic(c.Traffic[:])
+		all, _ := census.AllProtocols(c)
 		writeOne(s, connectionCounters, all)
 		writeOne(s, channelCounters, all)
 		return

@@ -156,13 +156,13 @@ func (s *scrape) queues(ctx context.Context, c *census.Broker, r *rankings, limi
 		s.streams(c, &sums.streams, streams, &r.cursors, limit)
 	}
 	if s.endpoint == aggregated {
-		routed := float64(c.Routed[census.AMQP] + c.Routed[census.Native])
+		all, routed := census.AllProtocols(c)
 		for i := range queueGauges {
 			s.single(queueGauges[i].definition(), sums.gauges[i])
 		}
-		writeOne(s, queueDeliveryCounters, allTraffic(c.Traffic[:]))
-		s.single(queuePublished, routed)
-		s.single(queueExchangePublished, routed)
+		writeOne(s, queueDeliveryCounters, all)
+		s.single(queuePublished, float64(routed))
+		s.single(queueExchangePublished, float64(routed))
 		return
 	}
 	counts := trafficOf(list, queueTraffic)

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"github.com/warrenmq/warren/broker/internal/census"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -14,8 +15,7 @@ const queueType = "rabbit_quorum_queue"
 const churnFamily = "connection_churn_metrics"
 
 var (
-	protocolLabels = [...]string{census.AMQP: "amqp091", census.Native: "native", census.HTTP: "http"}
-	reasonNames    = [...]string{fsm.Rejected: "rejected", fsm.Expired: "expired", fsm.MaxLength: "maxlen",
+	reasonNames = [...]string{fsm.Rejected: "rejected", fsm.Expired: "expired", fsm.MaxLength: "maxlen",
 		fsm.DeliveryLimit: "delivery_limit"}
 	strategyLabels = [...]string{fsm.Discard: "disabled", fsm.AtMostOnce: "at_most_once", fsm.AtLeastOnce: "at_least_once"}
 )
@@ -61,24 +61,29 @@ var loginCounters = []figure[census.Logins]{
 // totals writes the metrics that never have series per object.
 func (s *scrape) totals(c *census.Broker) {
 	writeOne(s, brokerFigures, c)
-	writeOne(s, churnCounters, allTraffic(c.Traffic[:]))
-	for p := range c.Traffic {
-		s.protocol(c, census.Protocol(p))
-	}
-	for p := range c.Logins {
-		writeEach(s, loginCounters, []labelled[census.Logins]{{&c.Logins[p], []string{protocolLabels[p]}}}, "protocol")
+	all, _ := census.AllProtocols(c)
+	writeOne(s, churnCounters, all)
+	for p := range protocols.Count {
+		if p.TrafficCountsAs() == p {
+			s.protocol(c, p)
+		}
+		if p.LoginsCountAs() == p {
+			logins := &census.ByProtocol(c)[p].Logins
+			writeEach(s, loginCounters, []labelled[census.Logins]{{logins, []string{p.Label()}}}, "protocol")
+		}
 	}
 	s.deaths(&c.Deaths)
 }
 
 // protocol writes the global metrics of one protocol.
-func (s *scrape) protocol(c *census.Broker, p census.Protocol) {
-	v, label := &c.Traffic[p], protocolLabels[p]
+func (s *scrape) protocol(c *census.Broker, p protocols.Protocol) {
+	counts := &census.ByProtocol(c)[p]
+	v, label := &counts.Traffic, p.Label()
 	writeEach(s, globalPublishCounters, []labelled[traffic.Values]{{v, []string{label}}}, "protocol")
 	writeEach(s, globalDeliveryCounters, []labelled[traffic.Values]{{v, []string{label, queueType}}}, "protocol", "queue_type")
 	var publishers, consumers float64
 	for i := range c.Channels {
-		if ch := &c.Channels[i]; ch.Protocol == p {
+		if ch := &c.Channels[i]; protocols.Protocol(ch.Protocol) == p {
 			publishers += oneIf(ch.Traffic[traffic.Publish] > 0)
 			consumers += float64(ch.Consumers)
 		}
@@ -87,7 +92,7 @@ func (s *scrape) protocol(c *census.Broker, p census.Protocol) {
 		write, _ := s.metric(definition{name, "", help}, "protocol")
 		write(value, label)
 	}
-	put("rabbitmq_global_messages_routed_total", "Copies of clients' messages that reached a queue.", float64(c.Routed[p]))
+	put("rabbitmq_global_messages_routed_total", "Copies of clients' messages that reached a queue.", float64(counts.Routed))
 	put("rabbitmq_global_publishers", "Open channels that have published.", publishers)
 	put("rabbitmq_global_consumers", "Consumers on open channels.", consumers)
 }

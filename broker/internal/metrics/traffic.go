@@ -57,12 +57,3 @@ func trafficOf[T any](objects []labelled[T], of func(*T) *traffic.Values) []labe
 	}
 	return list
 }
-
-// allTraffic returns the sum of the given values.
-func allTraffic(values []traffic.Values) *traffic.Values {
-	var sum traffic.Values
-	for i := range values {
-		sum.Add(&values[i])
-	}
-	return &sum
-}

@@ -9,10 +9,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 )
-
-// Protocol names HTTP in sessions and in the audit log.
-const Protocol = "HTTP"
 
 // loginFailed is RabbitMQ's reason for missing or wrong credentials.
 const loginFailed = "Login failed"
@@ -89,7 +87,7 @@ func credentials(r *http.Request) (l auth.Login, ok bool) {
 }
 
 func authenticate(a Authenticator, r *http.Request, l auth.Login) (*auth.Identity, *Failure) {
-	l.Peer, l.Protocol = r.RemoteAddr, Protocol
+	l.Peer, l.Protocol = r.RemoteAddr, protocols.HTTP.Name()
 	id, err := a.Authenticate(r.Context(), l)
 	switch {
 	case err == nil:

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 )
 
 // Path is where a browser logs in (POST), reads its session (GET) and logs out (DELETE).
@@ -117,7 +118,7 @@ func (e *endpoint) user(r *http.Request) (*auth.Principal, *httpauth.Failure) {
 	case err != nil:
 		return nil, httpauth.Unauthorized(err.Error())
 	case !user.Is(auth.Management):
-		e.Access.AuditRefusal(id, broker.Client{Peer: r.RemoteAddr, Protocol: httpauth.Protocol}, r.Method+" "+Path, errNoTag)
+		e.Access.AuditRefusal(id, broker.Client{Peer: r.RemoteAddr, Protocol: protocols.HTTP.Name()}, r.Method+" "+Path, errNoTag)
 		return nil, httpauth.Unauthorized(errNoTag.Error())
 	}
 	return user, nil

@@ -22,6 +22,7 @@ const (
 	traffic   = "broker/internal/traffic"
 	shovel    = "broker/internal/shovel"
 	jsontable = "broker/internal/jsontable"
+	protocols = "broker/internal/protocols"
 	jose      = "github.com/go-jose/go-jose/v4"
 )
 
@@ -77,7 +78,8 @@ var allowedImports = map[string][]string{
 	"cluster/watchdog":      {raft},
 
 	"broker":                    {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
-	"broker/internal/census":    {traffic, "fsm"},
+	protocols:                   {},
+	"broker/internal/census":    {protocols, traffic, "fsm"},
 	"broker/internal/connio":    {},
 	"broker/internal/dispatch":  {"broker/internal/connio", "broker/internal/proposer", "broker/internal/streamarg", traffic, "fsm"},
 	"broker/internal/streamarg": {"fsm", "protocol/amqp091"},
@@ -93,8 +95,8 @@ var allowedImports = map[string][]string{
 
 	auth:                        {auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
 	auth + "/strlist":           {},
-	auth + "/httpauth":          {auth, fairshare},
-	auth + "/websession":        {"broker", auth, auth + "/httpauth", netio},
+	auth + "/httpauth":          {auth, fairshare, protocols},
+	auth + "/websession":        {"broker", auth, auth + "/httpauth", netio, protocols},
 	"broker/internal/webui":     {},
 	auth + "/oauth":             {auth + "/strlist", "cluster/ratelog", "github.com/coreos/go-oidc/v3/oidc", jose},
 	auth + "/password":          {"golang.org/x/crypto/argon2"},
@@ -113,9 +115,11 @@ var allowedImports = map[string][]string{
 	},
 
 	"broker/internal/events": {
+		protocols,
 		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},
 	"broker/internal/metrics": {
+		protocols,
 		"broker/internal/census", fairshare, "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
 	},
@@ -132,21 +136,24 @@ var allowedImports = map[string][]string{
 	shovel + "/spec":            {jsontable, "protocol/amqp091"},
 
 	// These two use broker as the front ends do.
-	shovel: {"broker", auth, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091"},
+	shovel: {"broker", auth, protocols, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091"},
 	"broker/internal/definitions": {
 		"broker", auth, auth + "/password", jsontable, "broker/internal/parameter", shovel + "/spec", "fsm", text,
 		"broker/diagnosis",
 	},
 
 	"broker/amqp": {
+		protocols,
 		"broker", auth, "broker/internal/connio", "broker/internal/holder", "broker/internal/link", netio, traffic,
 		"cluster/ratelog", "fsm", "protocol/amqp091",
 	},
 	"broker/native": {
+		protocols,
 		"broker", auth, "broker/internal/connio", "broker/internal/listing", netio, traffic, "cluster/ratelog", "fsm",
 		"broker/internal/guard", "protocol/native",
 	},
 	"broker/management": {
+		protocols,
 		"broker/diagnosis", fairshare, "broker/internal/latency", "broker/internal/listing",
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
 		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
@@ -154,6 +161,7 @@ var allowedImports = map[string][]string{
 	},
 	"broker/relay": {"broker", fairshare, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
+		protocols,
 		"broker/internal/webui",
 		"broker", auth, auth + "/httpauth", fairshare, "cluster", "fsm", "protocol/native",
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",

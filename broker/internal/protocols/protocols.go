@@ -1,0 +1,91 @@
+// Package protocols is the table of the ways in which clients reach the broker. Code that treats
+// protocols differently reads a column of this table, and never compares names.
+//
+// A new protocol needs a constant and its row. Its front end passes Protocol.Name in broker.Client
+// and auth.Login.
+package protocols
+
+import "cmp"
+
+// Protocol identifies a row of the table.
+type Protocol uint8
+
+// The protocols. The first three numbers are released, as the indexes of census.Broker's arrays.
+const (
+	AMQP091 Protocol = iota
+	Native
+	HTTP
+	Direct  // the local end of a shovel
+	Unknown // any other name, which a program that embeds the broker may use
+
+	Count // the number of protocols
+)
+
+var table = [Count]struct {
+	name      string
+	label     string // "" counts the protocol as AMQP091, as RabbitMQ does
+	eventName string // "" if it equals name
+
+	auditsDeletions         bool
+	refusesIgnoredArguments bool
+	logsInBeforeReplay      bool
+	logsInPerRequest        bool
+}{
+	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
+	Native:  {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true},
+	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true},
+	Direct:  {name: "Direct 0-9-1", auditsDeletions: true},
+	Unknown: {auditsDeletions: true},
+}
+
+// Named returns the protocol with the given Name, or Unknown.
+func Named(name string) Protocol {
+	for p := range Count {
+		if table[p].name == name {
+			return p
+		}
+	}
+	return Unknown
+}
+
+// EventName returns how events spell a protocol's Name. It returns an unknown name unchanged.
+func EventName(name string) string { return cmp.Or(table[Named(name)].eventName, name) }
+
+// Name returns the protocol's name in listings, the audit log and messages between nodes.
+func (p Protocol) Name() string { return table[p].name }
+
+// Label returns the value of the metric label "protocol", or "" if p has no series of its own.
+func (p Protocol) Label() string { return table[p].label }
+
+// LoginsCountAs returns the protocol whose metrics include p's logins.
+func (p Protocol) LoginsCountAs() Protocol {
+	if p.Label() == "" {
+		return AMQP091
+	}
+	return p
+}
+
+// TrafficCountsAs returns the protocol whose metrics include p's sessions and messages. As in
+// RabbitMQ, a protocol without connections has no such metrics of its own.
+func (p Protocol) TrafficCountsAs() Protocol {
+	if p.LogsInPerRequest() {
+		return AMQP091
+	}
+	return p.LoginsCountAs()
+}
+
+// AuditsDeletions reports whether deleting or purging a queue or exchange is audited. It is false
+// for protocols whose clients do that routinely.
+func (p Protocol) AuditsDeletions() bool { return table[p].auditsDeletions }
+
+// RefusesIgnoredArguments reports whether a queue argument without effect is an error. Clients that
+// were written for RabbitMQ expect it to be accepted.
+func (p Protocol) RefusesIgnoredArguments() bool { return table[p].refusesIgnoredArguments }
+
+// LogsInBeforeReplay reports whether a node accepts logins while its users may be outdated, so that
+// a client can ask why there is no leader. That is safe only if the client gets no session before
+// the leader has checked it.
+func (p Protocol) LogsInBeforeReplay() bool { return table[p].logsInBeforeReplay }
+
+// LogsInPerRequest reports whether every request is a login, because there are no connections.
+func (p Protocol) LogsInPerRequest() bool { return table[p].logsInPerRequest }
