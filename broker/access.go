@@ -26,18 +26,14 @@ func (s *Session) access() *auth.Access { return s.rights.access.Load() }
 
 // grantAccess sets the permissions of a new session. It fails if the user may not open it.
 func (s *Session) grantAccess(id *auth.Identity) error {
-	users := s.leadership.broker.users
-	user, err := users.Resolve(id)
-	if err == nil {
-		err = users.CheckPassword(id)
-	}
+	user, err := s.control.verifiedPrincipal(id)
 	if err != nil {
-		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - %v", err)
+		return err
 	}
 	access := user.Access(s.Vhost)
 	if !s.mayStay(access) {
 		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - %s", s.vhostRefusal())
-		s.leadership.broker.audit.Refusal(s.actor(), err)
+		s.control.audit.Refusal(s.actor(), err)
 		return err
 	}
 	s.rights.identity.Store(id)
@@ -65,7 +61,7 @@ func (l *leadership) accessChanged(users []string) {
 	for _, name := range users {
 		changed[name] = true
 	}
-	mode := l.broker.users.Anonymous()
+	mode := l.control.users.Anonymous()
 	changed[""], l.anonymous = mode != l.anonymous, mode
 	var affected []*Session
 	l.mu.Lock()
@@ -83,17 +79,17 @@ func (l *leadership) accessChanged(users []string) {
 // refreshAccess applies the user's current permissions. It cancels the consumers of queues that the
 // user may no longer read, and ends the session if the user may no longer have it.
 func (s *Session) refreshAccess() {
-	b, r := s.leadership.broker, &s.rights
+	r := &s.rights
 	if r.identity.Load().IsEmbedded() {
 		return
 	}
 	r.mu.Lock()
 	access := auth.Revoked(s.Client.User)
-	if user, err := b.users.Resolve(r.identity.Load()); err != nil {
+	if user, err := s.control.users.Resolve(r.identity.Load()); err != nil {
 		r.lost = cmp.Or(r.lost, err.Error())
 	} else if current := user.Access(s.Vhost); s.mayStay(current) && r.lost == "" {
 		access = current
-	} else if _, exists := b.machine.Vhost(s.Vhost.Name); !exists && s.Vhost.Number != 0 {
+	} else if _, exists := s.machine.Vhost(s.Vhost.Name); !exists && s.Vhost.Number != 0 {
 		r.lost = cmp.Or(r.lost, fmt.Sprintf("vhost '%s' is deleted", s.Vhost.Name))
 	} else {
 		r.lost = cmp.Or(r.lost, s.vhostRefusal())
@@ -146,7 +142,7 @@ func (s *Session) endIfLost() {
 	select {
 	case <-s.ended:
 	default:
-		s.leadership.broker.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
+		s.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
 		s.end(reason)
 	}
 }
@@ -180,8 +176,7 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 	if !s.rights.identity.Load().IsToken() {
 		return nil
 	}
-	b := s.leadership.broker
-	id, failure := b.Authenticate(ctx, auth.Login{Method: auth.ByToken, User: s.Client.User, Secret: secret,
+	id, failure := s.control.authenticate(ctx, auth.Login{Method: auth.ByToken, User: s.Client.User, Secret: secret,
 		Peer: s.Client.Peer, Protocol: s.Client.Protocol})
 	if failure != nil {
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - New secret was refused: %v", failure)
@@ -189,7 +184,7 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 	if id.Name != s.Client.User {
 		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - New secret was refused: it is for user '%s', not '%s'",
 			id.Name, s.Client.User)
-		b.audit.Refusal(s.actor(), err)
+		s.control.audit.Refusal(s.actor(), err)
 		return err
 	}
 	s.rights.identity.Store(id)

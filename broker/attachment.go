@@ -58,7 +58,7 @@ func (k *memberLink) newAttachment(lane uint64) *attachment {
 	a := &attachment{link: k, lane: lane, channels: map[uint32]*attachedChannel{},
 		requests: map[uint64]context.CancelFunc{}}
 	if k.stream != nil { // the buffers of this node's clients charge the budget themselves
-		a.spent.Budget = k.leadership.broker.outgoing
+		a.spent.Budget = k.leadership.links.outgoing
 	}
 	return a
 }
@@ -227,7 +227,8 @@ func (a *attachment) close(op uint64) {
 	a.closeOp = op
 	s.closeChannels()
 	if !s.ownsObjects() { // the client need not wait for the removal of the record
-		if a.answerWhenApplied(op); s.submissions.Position() != a.recordPosition {
+		a.answerWhenApplied(op)
+		if s.submissions.Position() != a.recordPosition {
 			s.submissions.Flush()
 		}
 		a.releaseLocked()

@@ -11,32 +11,30 @@ import (
 // channel, or one that has closed since.
 func (a *attachment) count(ch *attachedChannel, c *link.Counts) {
 	s := a.session
-	s.incomplete.partial.Store(c.Unfinished)
+	s.uploads.Buffered.Store(c.Unfinished)
 	if c.Socket != nil {
 		s.countSocket(c.Socket)
 	}
-	meter := &s.meters.publishes
+	meter := &s.meters.Publishes
 	if ch != nil {
 		meter = &ch.meter
 		ch.publishes.published.Add(c.Published + c.WithConfirms)
 		ch.publishes.answered.Add(c.Confirmed + c.Refused)
 		ch.publishes.uncommitted.Store(c.Uncommitted)
 	}
-	s.leadership.countOutcomes(meter, c)
+	s.stats.countOutcomes(meter, c)
 }
 
-// countAfterClose adds the counts of a session that has closed to the totals of its vhost.
+// countAfterClose adds the counts of a session that has closed to the totals of its vhost. The notice
+// does not name the session's protocol.
 func (l *leadership) countAfterClose(vhost uint64, c *link.Counts) {
-	if account := l.statistics.account(vhost); account != nil && c != nil {
-		var meter traffic.Meter
-		account.OpenAlsoIn(&l.broker.stats.totals.Of(protocols.AMQP091).Traffic, &meter)
-		l.countOutcomes(&meter, c)
-		account.Close(&meter)
+	if c != nil {
+		l.ledger.CountLate(vhost, l.stats.totals.Of(protocols.AMQP091), func(m *traffic.Meter) { l.stats.countOutcomes(m, c) })
 	}
 }
 
-func (l *leadership) countOutcomes(meter *traffic.Meter, c *link.Counts) {
-	l.broker.stats.returned.Add(uint64(c.Returned))
+func (s *counters) countOutcomes(meter *traffic.Meter, c *link.Counts) {
+	s.returned.Add(uint64(c.Returned))
 	meter.Add(traffic.ConfirmRequested, int(c.WithConfirms))
 	meter.Add(traffic.Confirm, int(c.Confirmed))
 	meter.Add(traffic.ReturnUnroutable, int(c.Returned))
@@ -46,15 +44,15 @@ func (l *leadership) countOutcomes(meter *traffic.Meter, c *link.Counts) {
 // countSocket counts the traffic of a resumable session's socket. The caller holds the attachment's
 // handling.
 func (s *Session) countSocket(counts *link.Socket) {
-	if s.meters.socket.Load() == nil {
+	if s.meters.Socket() == nil {
 		s.MeterSocket(new(traffic.Socket), nil)
 	}
-	socket := s.meters.socket.Load()
-	socket.meter.Add(traffic.Reads, int(counts.Reads))
-	socket.meter.Add(traffic.ReceivedBytes, int(counts.Received))
-	socket.meter.Add(traffic.Writes, int(counts.Writes))
-	socket.meter.Add(traffic.SentBytes, int(counts.Sent))
-	socket.reported.Store(counts.Pending)
+	socket := s.meters.Socket()
+	socket.Meter.Add(traffic.Reads, int(counts.Reads))
+	socket.Meter.Add(traffic.ReceivedBytes, int(counts.Received))
+	socket.Meter.Add(traffic.Writes, int(counts.Writes))
+	socket.Meter.Add(traffic.SentBytes, int(counts.Sent))
+	socket.Reported.Store(counts.Pending)
 }
 
 // refuse ends a reported session that may not resume. If it is still recorded, no leader has
@@ -72,11 +70,12 @@ func (a *attachment) refuse(state *link.SessionState, recorded bool, reason stri
 		return
 	}
 	l := a.link.leadership
-	s := &Session{ID: state.ID, Client: Client(state.Client), Vhost: state.Vhost, Connected: state.Connected, leadership: l}
+	s := l.unopenedSession(Client(state.Client), state.Vhost)
+	s.ID, s.Connected = state.ID, state.Connected
 	s.Client.Node = a.link.member.nodeID
 	for i := range state.Channels {
 		s.reportChannel(fsm.EventChannelClosed, state.Channels[i].Number)
 	}
 	s.reportConnection(fsm.EventConnectionClosed)
-	l.statistics.countClosed(l.broker.stats.totals.Of(s.Client.protocol()), 1, len(state.Channels))
+	l.ledger.CountClosed(l.stats.totals.Of(s.Client.protocol()), 1, len(state.Channels))
 }

@@ -2,8 +2,8 @@ package broker
 
 import (
 	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -92,26 +92,23 @@ func (k *memberLink) Credit(lane uint64, bytes int) {
 // holder has checked them, so they have timed out since or were settled under an earlier leader.
 // Automatic acknowledgements are not counted as the client's.
 func (ch *Channel) settleRuns(kind fsm.SettleKind, runs []fsm.Run, auto bool) {
-	t := deliverySetPool.Get().(*deliverySet)
-	defer t.recycle()
+	t := unacked.PooledSet()
+	defer t.Recycle()
 	ch.mu.Lock()
 	for _, r := range runs {
-		ch.unacked.take(r.From, r.To, t.add)
+		ch.unacked.Take(r.From, r.To, t.Add)
 	}
 	if releasesCreditEarly(kind) {
-		t.releaseCredit()
+		t.ReleaseCredit()
 	}
 	ch.window.UnlockAndClaim()
 	if !auto {
 		ch.settle(kind, t)
 		return
 	}
-	for i := range t.list {
-		p := &t.list[i]
-		var later []*dispatch.Consumer
-		if !releasesCreditEarly(kind) {
-			later = p.consumers()
-		}
-		p.settler.Settle(ch.session.submissions, kind, later, p.sequences()...)
+	for i := range t.Groups {
+		p := &t.Groups[i]
+		later := creditedLater(kind, p)
+		p.Settler.Settle(ch.session.submissions, kind, later, p.Sequences()...)
 	}
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
@@ -58,7 +59,7 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 	s.countPublishes(messages)
 	_ = s.submissions.Submit(a.context, false, subs...) // fails only after the leadership has ended
 	if len(closed) > 0 {
-		s.closeUploads(closed...)
+		s.uploads.Finish(closed...)
 	}
 	clear(subs)
 	*scratch = subs
@@ -80,7 +81,7 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 	var err error
 	if m.Total > 0 {
 		if err = a.session.permitUpload(); err == nil {
-			err = a.session.admitUpload(context.Background(), m.Upload, m.Total, inProgress)
+			err = a.session.uploads.Admit(context.Background(), m.Upload, m.Total, largebody.InProgress)
 		}
 	} else {
 		err = a.session.checkPublish(m)
@@ -147,7 +148,7 @@ func (a *attachment) updateGate(mayOpen bool) {
 		return
 	}
 	ofUser, ofVhost := s.rateLimiters()
-	gated := ofUser != nil || ofVhost != nil || s.leadership.broker.flow.Pacer().Throttles(s.submissions.Account())
+	gated := ofUser != nil || ofVhost != nil || s.flow.Pacer().Throttles(s.submissions.Account())
 	if gated != a.gated {
 		a.gated = gated
 		a.event(&link.Event{Kind: link.Gate, On: gated})

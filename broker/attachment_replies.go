@@ -82,7 +82,7 @@ func (a *attachment) forwardReply(ch *Channel, sender *attachment, op uint64, m 
 		return
 	}
 	ch.meter.CountDelivery(true, false)
-	a.session.leadership.broker.stats.deliveries.Add(1)
+	a.session.stats.deliveries.Add(1)
 	a.link.holder.Deliver(a.lane, link.Delivery{Channel: ch.ID, Op: op, Origin: id.origin,
 		Message: &fsm.Message{RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
@@ -45,7 +46,7 @@ func (k *memberLink) login(lane uint64, r *link.Request) {
 	l, answer := k.leadership, new(link.Answer)
 	var id *auth.Identity
 	var err error
-	if id, answer.LoginError = l.broker.Authenticate(l.links.context, *r.Login); id != nil {
+	if id, answer.LoginError = l.control.authenticate(l.links.context, *r.Login); id != nil {
 		answer.Identity, err = id.MarshalBinary()
 	}
 	k.answer(lane, r.Op, answer, err)
@@ -158,7 +159,7 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		}
 	case kind == link.Admit && r.Publication != nil:
 		if err = s.permitUpload(); err == nil {
-			err = s.admitUpload(ctx, r.Publication.Upload, r.Publication.Total, fromClient)
+			err = s.uploads.Admit(ctx, r.Publication.Upload, r.Publication.Total, largebody.FromClient)
 		}
 	case kind == link.Admit:
 		answer.Count, err = a.admit(ctx, int(r.Count), int(r.Spare))
@@ -173,7 +174,7 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 	case kind == link.QueueExists:
 		return queueAnswer(s.QueueExists(ctx, r.Name))
 	case kind == link.CountQueue:
-		q, _ := s.leadership.broker.machine.QueueByNumber(r.Number)
+		q, _ := s.machine.QueueByNumber(r.Number)
 		return queueAnswer(s.queueState(q.Name, r.Number, r.Count), nil)
 	case kind == link.DeleteQueue:
 		answer.Count, err = s.DeleteQueue(ctx, r.Name, r.IfUnused, r.IfEmpty)

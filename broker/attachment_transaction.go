@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -13,16 +14,16 @@ func (ch *Channel) reserve(runs []fsm.Run) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	for _, r := range runs {
-		ch.unacked.take(r.From, r.To, ch.addReserved)
+		ch.unacked.Take(r.From, r.To, ch.addReserved)
 	}
 }
 
 // addReserved records a reserved delivery. The caller holds mu.
-func (ch *Channel) addReserved(e entry) {
+func (ch *Channel) addReserved(e unacked.Delivery) {
 	if ch.reserved == nil {
-		ch.reserved = map[uint64]entry{}
+		ch.reserved = map[uint64]unacked.Delivery{}
 	}
-	ch.reserved[e.tag] = e
+	ch.reserved[e.Tag] = e
 }
 
 // takeReserved returns the reserved deliveries in runs of tags, as Take would have.
@@ -34,7 +35,7 @@ func (ch *Channel) takeReserved(runs []fsm.Run) *Held {
 		for tag := r.From; tag <= min(r.To, ch.lastTag) && len(ch.reserved) > 0; tag++ {
 			if e, ok := ch.reserved[tag]; ok {
 				delete(ch.reserved, tag)
-				h.add(e)
+				h.deliveries.Add(e)
 			}
 		}
 	}
@@ -58,7 +59,7 @@ func commitOperations(ctx context.Context, ch *Channel, list []link.Operation) (
 			continue
 		}
 		operations[i] = Operation{Settle: true, Kind: min(o.Kind, fsm.Return), Held: ch.takeReserved(o.Tags)}
-		if operations[i].Held.n != countTags(o.Tags) { // some timed out before the holder took them
+		if operations[i].Held.deliveries.Len() != countTags(o.Tags) { // some timed out before the holder took them
 			return nil, errRequeued()
 		}
 	}

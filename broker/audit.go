@@ -14,7 +14,7 @@ func (s *Session) actor() auth.Actor {
 // it can be deferred.
 func (s *Session) audit(action string, err *error, details ...slog.Attr) {
 	if !s.rights.identity.Load().IsEmbedded() {
-		s.leadership.broker.audit.Action(action, s.actor(), *err, details...)
+		s.control.audit.Action(action, s.actor(), *err, details...)
 	}
 }
 

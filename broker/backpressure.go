@@ -54,16 +54,15 @@ func (b *Broker) Alarm() (reason, short string) { return b.flow.LocalAlarm() }
 
 // waitForFlow waits while the session is throttled near a watermark or publishes are blocked.
 func (s *Session) waitForFlow(ctx context.Context) error {
-	control := s.leadership.broker.flow
-	if err := control.Pacer().Wait(ctx, s.submissions.Account(), s.ended); err != nil {
+	if err := s.flow.Pacer().Wait(ctx, s.submissions.Account(), s.ended); err != nil {
 		return err
 	}
-	if !control.Blocked() {
+	if !s.flow.Blocked() {
 		return nil
 	}
 	s.blocked.Add(1)
 	defer s.blocked.Add(-1)
-	return control.Wait(ctx, s.ended)
+	return s.flow.Wait(ctx, s.ended)
 }
 
 // HeldUp reports whether Publish would wait because of an alarm, throttling or a rate limit. The
@@ -72,8 +71,7 @@ func (s *Session) HeldUp() bool { return s.underPressure() || !s.rateAllows() }
 
 // underPressure reports whether the session's publishes would wait for memory or disk space.
 func (s *Session) underPressure() bool {
-	control := s.leadership.broker.flow
-	return control.Blocked() || control.Pacer().Throttles(s.submissions.Account())
+	return s.flow.Blocked() || s.flow.Pacer().Throttles(s.submissions.Account())
 }
 
 // LetIn reports whether n messages may be published now. If so, they count against the rate limits
@@ -83,7 +81,7 @@ func (s *Session) LetIn(n int) bool { return !s.underPressure() && s.takeRate(n)
 // updateRateLimits loads the publish rate limits from the replicated state.
 func (l *leadership) updateRateLimits() {
 	l.mu.Lock()
-	rates := l.rates.Load().Update(l.broker.machine.PublishRates())
+	rates := l.rates.Load().Update(l.machine.PublishRates())
 	l.rates.Store(rates)
 	l.mu.Unlock()
 	if rates == nil {

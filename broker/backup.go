@@ -28,7 +28,7 @@ const (
 func (b *Broker) Backup(ctx context.Context, id *auth.Identity, client Client, w io.Writer) (err error) {
 	var header backupfile.Header
 	defer func() {
-		b.audit.Action("backup", actorOf(id, client), err, slog.Uint64("index", header.Index),
+		b.control.audit.Action("backup", actorOf(id, client), err, slog.Uint64("index", header.Index),
 			slog.Uint64("messages", header.Messages), slog.Uint64("bytes", header.ExportBytes))
 	}()
 	if err := b.permitBackup(ctx, id); err != nil {
@@ -67,12 +67,9 @@ func (b *Broker) permitBackup(ctx context.Context, id *auth.Identity) error {
 		return errorf(NoLeader, "NO_LEADER - this node has no leader or has not caught up with it; "+
 			"a backup needs a majority of the nodes")
 	}
-	user, err := b.Principal(id)
+	user, err := b.control.verifiedPrincipal(id)
 	if err != nil {
 		return err
-	}
-	if err := b.users.CheckPassword(id); err != nil {
-		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - %v", err)
 	}
 	return require(user, auth.Administrator)
 }

@@ -14,9 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/flow"
-	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/proposer"
-	"github.com/warrenmq/warren/broker/internal/receipt"
 	"github.com/warrenmq/warren/broker/internal/repair"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/connlimit"
@@ -116,26 +115,20 @@ type Broker struct {
 	preHandshake  *connlimit.Set
 	socketWarning ratelog.Limiter // rate-limits warnings about rejected sockets
 
-	ignoredArguments ratelog.Limiter // rate-limits warnings about queue arguments without effect
-
-	users  *auth.Directory
-	logins *auth.Authenticator
-	audit  *auth.Audit
+	control    accessControl
+	sessionLog sessionLog
 
 	waiting  *connio.Budget // memory budget for requests that wait to run
 	outgoing *connio.Budget // memory budget for data that waits to be written to clients
 
 	replyBacklog *connio.Budget // memory budget for direct replies that requesters have not read
-	replyDrops   ratelog.Limiter
 
 	node    Node
 	machine *fsm.Machine
 
 	current     atomic.Pointer[leadership] // the leadership that is starting or serving; nil on a follower
 	lastNumbers lastNumbers
-	holder      atomic.Pointer[link.Local] // of this node's resumable sessions; nil without SetHolder
-	receipts    receipt.Log
-	lastLink    atomic.Uint64 // the last stream.ID.Serial
+	resumption  resumption
 	importing   chan struct{} // semaphore for the one open Importer
 	backups     atomic.Int32  // backups in progress; see maxBackups
 
@@ -177,7 +170,7 @@ func New(c Config) *Broker {
 		log:          c.Logger,
 		clock:        proposer.Clock{Offset: c.ClockError},
 		preHandshake: connlimit.New(maxPreHandshake),
-		audit:        auth.NewAudit(c.Logger),
+		sessionLog:   sessionLog{Logger: c.Logger},
 		waiting:      connio.NewBudget(c.MaxInFlight),
 		outgoing:     connio.NewBudget(c.MaxInFlight),
 		replyBacklog: connio.NewBudget(c.ReplyMemory),
@@ -185,19 +178,24 @@ func New(c Config) *Broker {
 		importing:    make(chan struct{}, 1),
 		repairer:     repair.New(c.Logger),
 	}
-	b.users = auth.NewDirectory(auth.Settings{DefaultUser: c.DefaultUser, DefaultPassword: c.DefaultPassword,
-		LoopbackUsers: c.LoopbackUsers, Anonymous: c.Anonymous})
-	b.logins = auth.NewAuthenticator(b.users, c.Tokens, b.catchUp, b.audit)
+	settings := auth.Settings{DefaultUser: c.DefaultUser, DefaultPassword: c.DefaultPassword,
+		LoopbackUsers: c.LoopbackUsers, Anonymous: c.Anonymous}
+	users, audit := auth.NewDirectory(settings), auth.NewAudit(c.Logger)
+	b.control = accessControl{users: users, audit: audit, logins: auth.NewAuthenticator(users, c.Tokens, b.catchUp, audit),
+		totals: &b.stats.totals, reportLogin: b.reportLogin,
+		settings: settings, statusLogin: c.StatusLogin, eventsWithoutTag: c.EventsWithoutTag}
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
-	b.outgoing.Large = b.newDeliveryPool()
+	if c.Watermarks.Budget > 0 {
+		b.outgoing.Large = largebody.NewDeliveryPool(b.flow)
+	}
 	return b
 }
 
 // Attach connects the broker to its node and state machine. Call it once, before Run and before any
 // front end starts.
 func (b *Broker) Attach(node Node, machine *fsm.Machine) {
-	b.node, b.machine = node, machine
-	b.users.Attach(machine)
+	b.node, b.machine, b.control.node = node, machine, node
+	b.control.users.Attach(machine)
 	b.repairer.Attach(node, machine)
 	b.flow.Attach(node, machine.FeatureLevel)
 }
@@ -212,8 +210,8 @@ func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	if a.Suspect != nil {
 		b.repairer.Suspect(*a.Suspect)
 	}
-	b.receipts.Add(&a)
-	if h := b.holder.Load(); h != nil {
+	b.resumption.receipts.Add(&a)
+	if h := b.resumption.holder.Load(); h != nil {
 		(*h).NoteApplied(a.Index)
 	}
 	l := b.current.Load()
@@ -268,17 +266,18 @@ func (b *Broker) Run(ctx context.Context) {
 // leaderless is how long the cluster had none.
 func (b *Broker) lead(ctx context.Context, at cluster.Leadership, predecessor string,
 	leaderless time.Duration) (clean bool) {
-	l := newLeadership(b, at.Term)
+	l := b.newLeadership(at.Term)
 	l.predecessor, l.leaderless = predecessor, leaderless
 	b.current.Store(l)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		l.run()
+		l.run(b.config.Prepare, b.announce)
 	}()
 	clean = b.watchLeadership(ctx, at, l.failed)
 	l.close()
 	<-ended
+	l.ready.Store(false) // run may have set it after close
 	b.current.CompareAndSwap(l, nil)
 	b.announce()
 	return clean
@@ -358,7 +357,7 @@ func (b *Broker) HandOver(ctx context.Context) error {
 // NotLeader or NoLeader on a follower.
 func (b *Broker) Remove(ctx context.Context, nodeID string) error {
 	if !b.node.Leadership().Local {
-		return b.refusal()
+		return b.Refusal()
 	}
 	return b.node.Remove(ctx, nodeID)
 }
@@ -366,6 +365,9 @@ func (b *Broker) Remove(ctx context.Context, nodeID string) error {
 // Self returns this node's member record and the cluster ID that clients see, which a recovery does
 // not change.
 func (b *Broker) Self() (cluster.Member, string) { return b.node.Self(), b.originalClusterID() }
+
+// FeatureLevel returns the cluster's feature level as far as this node has applied the log.
+func (b *Broker) FeatureLevel() uint16 { return b.machine.FeatureLevel() }
 
 // serving returns the current leadership if it accepts clients, and nil otherwise.
 func (b *Broker) serving() *leadership {
@@ -377,11 +379,11 @@ func (b *Broker) serving() *leadership {
 
 // Refusal returns the error for a request to a node that is not serving: NotLeader if another node
 // is the leader, and NoLeader otherwise.
-func (b *Broker) Refusal() error { return b.refusal() }
+func (b *Broker) Refusal() error { return notServing(b.node) }
 
-// refusal is Refusal with a concrete result type.
-func (b *Broker) refusal() *Error {
-	if at := b.node.Leadership(); !at.Local && at.Server != "" {
+// notServing implements Broker.Refusal.
+func notServing(node Node) error {
+	if at := node.Leadership(); !at.Local && at.Server != "" {
 		return errorf(NotLeader, "NOT_LEADER - the leader is node '%s' at %s", at.Leader.NodeID,
 			at.Leader.Clients.Native)
 	}

@@ -14,7 +14,7 @@ import (
 func (b *Broker) Census() *census.Broker {
 	c := new(census.Broker)
 	if l := b.serving(); l != nil {
-		l.listForCensus(c)
+		b.newInspection(l, nil).listForCensus(c)
 		if !l.isCounted() {
 			*c = census.Broker{}
 		}
@@ -25,11 +25,12 @@ func (b *Broker) Census() *census.Broker {
 
 // isCounted reports whether the counts that were just read are this leadership's. Later ones may
 // include the next leader's.
-func (l *leadership) isCounted() bool { return l.broker.serving() == l && !l.restoring.Load() }
+func (l *leadership) isCounted() bool { return l.ready.Load() && !l.restoring.Load() }
 
-func (l *leadership) listForCensus(c *census.Broker) {
-	i := &Inspection{leadership: l, machine: l.broker.machine} // the methods used here need no viewer
-	c.CommitLatency = time.Duration(l.broker.stats.log.LastCommit.Load())
+// listForCensus needs no viewer.
+func (i *Inspection) listForCensus(c *census.Broker) {
+	l := i.leadership
+	c.CommitLatency = time.Duration(i.logStats.LastCommit.Load())
 	c.Queues = func(yield func(*census.Queue) bool) {
 		i.censusQueues(yield)
 		c.Interrupted = !l.isCounted()
@@ -38,13 +39,13 @@ func (l *leadership) listForCensus(c *census.Broker) {
 		info := fsm.QueueInfo{Number: q.Number, Messages: q.Messages(), FirstLive: q.FirstLive}
 		return i.HeadTimestamp(ctx, &QueueRow{QueueInfo: info}, &q.Usage)
 	}
-	c.Cursors = func(stream *census.Queue) []census.Cursor { return l.censusCursors(stream.Number) }
+	c.Cursors = func(stream *census.Queue) []census.Cursor { return l.queues.Cursors(stream.Number) }
 	for row := range listing.All(l.connections(AnyConnection)) {
 		connection := census.Connection{Name: row.Name, Vhost: row.Vhost, Channels: row.Channels}
-		if socket := row.session.meters.socket.Load(); socket != nil {
-			connection.Traffic = socket.meter.Values()
+		if socket := row.session.meters.Socket(); socket != nil {
+			connection.Traffic = socket.Meter.Values()
 		}
-		if !row.session.meters.publishes.Closed() { // closing resets the meters, this one first
+		if !row.session.meters.Publishes.Closed() { // closing resets the meters, this one first
 			c.Connections = append(c.Connections, connection)
 		}
 	}
@@ -67,14 +68,14 @@ func (i *Inspection) censusQueues(yield func(*census.Queue) bool) {
 		for info := range listing.All(i.machine.ListQueues(vhost.Number, nil)) {
 			row := l.queueRow(info)
 			q = census.Queue{Number: row.Number, Vhost: row.Vhost, Name: row.Name, Consumers: row.Consumers,
-				Bytes: row.MessageBytes, FirstLive: row.FirstLive, Stream: l.censusStream(row.Number)}
+				Bytes: row.MessageBytes, FirstLive: row.FirstLive, Stream: l.queues.Stream(row.Number)}
 			if row.Consumers == 0 && row.Held == 0 { // the capacity is 0, so no history is needed
 				q.Traffic, q.Usage = row.values(l.existingDispatcher(q.Number)), i.machine.QueueUsage(q.Number, nil)
 			} else {
 				s := i.QueueStatistics(&row)
 				q.Traffic, q.Usage, q.Capacity = s.Traffic.Current, s.Usage, s.Capacity
 			}
-			l.queueOffsets.addTo(&q.Traffic, q.Number)
+			l.queueOffsets.AddTo(&q.Traffic, q.Number)
 			_, exists := i.machine.QueueByNumber(q.Number) // deletion resets the counters
 			if !l.isCounted() || exists && !yield(&q) {
 				return

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/browse"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -75,24 +77,24 @@ type Channel struct {
 
 	// mu guards the following fields, including window. A dispatcher's lock must not be taken while
 	// it is held.
-	mu         sync.Mutex
-	closed     bool
-	lastTag    uint64
-	unacked    outstanding        // bounded only by the client's prefetch counts
-	held       map[*Held]struct{} // deliveries settled in an uncommitted transaction
-	reserved   map[uint64]entry   // like held, for the open transaction of a resumable session; by tag
-	window     *dispatch.Window   // tracks how many more deliveries the prefetch counts allow
-	consumers  map[string]*consumer
-	replies    replyConsumer
-	prefetch   uint32        // prefetch count for new consumers
-	minTimeout time.Duration // shortest ack timeout of any consumer so far; 0 if none
-	mode       Mode
+	mu          sync.Mutex
+	closed      bool
+	lastTag     uint64
+	unacked     unacked.List                // bounded only by the client's prefetch counts
+	uncommitted map[*Held]struct{}          // deliveries settled in an uncommitted transaction
+	reserved    map[uint64]unacked.Delivery // like uncommitted, for the open transaction of a resumable session; by tag
+	window      *dispatch.Window            // tracks how many more deliveries the prefetch counts allow
+	consumers   map[string]*consumer
+	replies     replyConsumer
+	prefetch    uint32        // prefetch count for new consumers
+	minTimeout  time.Duration // shortest ack timeout of any consumer so far; 0 if none
+	mode        Mode
 }
 
 func newChannel(id uint32, s *Session) *Channel {
 	ch := &Channel{ID: id, session: s, consumers: map[string]*consumer{}}
 	ch.window = dispatch.NewWindow(&ch.mu)
-	s.leadership.statistics.openChannel(ch)
+	ch.serial, ch.opened = s.leadership.ledger.OpenChannel(&s.meters, &ch.meter, s.countsAsOpened()), time.Now()
 	return ch
 }
 
@@ -134,7 +136,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 			"RESOURCE_LOCKED - cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by quorum queues with single active consumer",
 			queue, s.Vhost.Name)
 	}
-	if s.leadership.broker.machine.Expires(info.Number) {
+	if s.machine.Expires(info.Number) {
 		s.leadership.system.Post(fsm.UseQueue{Queue: info.Number})
 	}
 	if err := s.leadership.verify(ctx); err != nil {
@@ -153,9 +155,9 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 		case err != nil || r.ReadErr == nil:
 			return r.Found, err
 		case repaired:
-			return false, corruptionError(info.Name, info.Vhost, r.ReadErr)
+			return false, browse.CorruptionError(info.Name, info.Vhost, r.ReadErr)
 		}
-		if err := s.leadership.awaitRepair(ctx, info.Name, info.Vhost, r.ReadErr); err != nil {
+		if err := s.leadership.reader.AwaitRepair(ctx, info.Name, info.Vhost, r.ReadErr); err != nil {
 			return false, err
 		}
 		d.RetryRead()
@@ -178,10 +180,10 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 		if autoAck && s.attachment == nil { // before the answer, so that it precedes what the client publishes in response
 			d.Settle(s.submissions, fsm.Acknowledge, nil, m.Sequence)
 		} else {
-			ch.unacked.add(ch.lastTag, unacked{dispatcher: d, sequence: m.Sequence, since: l.age()})
+			ch.unacked.Add(unacked.Delivery{Tag: ch.lastTag, Dispatcher: d, Sequence: m.Sequence, Since: l.age()})
 		}
-		ready := q.Messages - min(q.Messages, l.reportedUnacked(q, delivered))
-		l.broker.stats.deliveries.Add(1)
+		ready := q.Messages - min(q.Messages, l.queues.ReportedUnacked(q, delivered))
+		s.stats.deliveries.Add(1)
 		ch.meter.CountGet(autoAck, m.Redelivered)
 		d.Meter().CountGet(autoAck, m.Redelivered)
 		answer(&Delivery{Channel: ch.ID, Tag: ch.lastTag, Queue: d.Queue().Name, Quorum: d.Quorum(),
@@ -212,29 +214,29 @@ func (ch *Channel) Close() {
 	// A concurrent Consume sees that the channel is closed and removes its own consumer.
 	ch.consumers = map[string]*consumer{}
 	ch.endReplies()
-	var requeued deliverySet
-	for e := range ch.unacked.all {
-		requeued.add(e)
+	var requeued unacked.Set
+	for e := range ch.unacked.All {
+		requeued.Add(e)
 	}
-	for h := range ch.held { // also requeue deliveries settled in an uncommitted transaction
+	for h := range ch.uncommitted { // also requeue deliveries settled in an uncommitted transaction
 		h.owner = nil
-		for e := range h.all {
-			requeued.add(e)
+		for e := range h.deliveries.All {
+			requeued.Add(e)
 		}
 	}
 	for _, e := range ch.reserved {
-		requeued.add(e)
+		requeued.Add(e)
 	}
-	ch.unacked, ch.held, ch.reserved = outstanding{}, nil, nil
+	ch.unacked, ch.uncommitted, ch.reserved = unacked.List{}, nil, nil
 	ch.mu.Unlock()
 	// Requeue the deliveries before removing the consumers. The next single active consumer then
 	// waits for the requeues, which preserves message order.
-	for _, t := range requeued.list {
-		t.settler.Settle(ch.session.submissions, fsm.Return, nil, t.sequences()...)
+	for _, t := range requeued.Groups {
+		t.Settler.Settle(ch.session.submissions, fsm.Return, nil, t.Sequences()...)
 	}
 	for _, c := range consumers {
 		ch.session.leave(c)
 	}
 	ch.session.removeChannel(ch)
-	ch.session.leadership.statistics.closeChannel(ch)
+	ch.session.leadership.ledger.CloseChannel(&ch.session.meters, &ch.meter, ch.session.countsAsClosed())
 }

@@ -59,9 +59,9 @@ func (s *Session) row() ConnectionRow {
 		state = StateClosing
 	case s.blocked.Load() > 0:
 		state = StateBlocked
-	case s.leadership.broker.flow.Blocked():
+	case s.flow.Blocked():
 		state = StateBlocking
-	case s.rateLimited.Load() > 0, s.leadership.broker.flow.Pacer().Throttles(s.submissions.Account()):
+	case s.rateLimited.Load() > 0, s.flow.Pacer().Throttles(s.submissions.Account()):
 		state = StateFlow
 	}
 	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state,
@@ -87,7 +87,7 @@ func (s *Session) ListConnections(filter string) fsm.Listing[ConnectionRow] {
 func (b *Broker) Connections() ([]ConnectionRow, error) {
 	l := b.serving()
 	if l == nil {
-		return nil, b.refusal()
+		return nil, b.Refusal()
 	}
 	return listing.Collect(l.connections(AnyConnection)), nil
 }
@@ -98,7 +98,7 @@ func (b *Broker) Connections() ([]ConnectionRow, error) {
 func (b *Broker) CloseSession(name, reason string) error {
 	l := b.serving()
 	if l == nil {
-		return b.refusal()
+		return b.Refusal()
 	}
 	n, err := l.endSessions(reason, func(s *Session) bool { return s.isNamed(name) })
 	if n == 0 {
@@ -159,7 +159,7 @@ func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n 
 	reason = cmp.Or(reason, "closed by an operator") // no reason would mean that the leadership has ended
 	ended := l.clientsWhere(matches)
 	for _, s := range ended {
-		l.broker.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
+		l.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
 		s.end(reason)
 	}
 	for _, s := range ended {
@@ -207,7 +207,7 @@ type ChannelRow struct {
 func (b *Broker) Channels() ([]ChannelRow, error) {
 	l := b.serving()
 	if l == nil {
-		return nil, b.refusal()
+		return nil, b.Refusal()
 	}
 	return listing.Collect(l.channels(AnyConnection)), nil
 }
@@ -219,12 +219,12 @@ func (ch *Channel) row() ChannelRow {
 	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	held := len(ch.reserved)
-	for h := range ch.held {
-		held += h.n
+	uncommitted := len(ch.reserved)
+	for h := range ch.uncommitted {
+		uncommitted += h.deliveries.Len()
 	}
 	return ChannelRow{Session: c.Name, Client: c.Client, Vhost: c.Vhost, Number: ch.ID, Consumers: len(ch.consumers),
-		Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.n, Held: held, Mode: ch.mode,
+		Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.Len(), Held: uncommitted, Mode: ch.mode,
 		State: c.State, Unconfirmed: ch.unconfirmed(), Uncommitted: int(ch.publishes.uncommitted.Load()), channel: ch}
 }
 
@@ -272,7 +272,7 @@ func (s *Session) ListConsumers(filter string) fsm.Listing[ConsumerRow] {
 func (b *Broker) Consumers() ([]ConsumerRow, error) {
 	l := b.serving()
 	if l == nil {
-		return nil, b.refusal()
+		return nil, b.Refusal()
 	}
 	return listing.Collect(listConsumers(l.consumers(AnyConnection))), nil
 }

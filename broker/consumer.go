@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -67,24 +68,31 @@ type consumer struct {
 	joined    bool // the dispatcher has accepted the consumer; guarded by the channel's mu
 }
 
+// consumerOf returns the consumer that c is part of, or nil if c is nil.
+func consumerOf(c *dispatch.Consumer) *consumer {
+	if c == nil {
+		return nil
+	}
+	return c.Sink.(*consumer)
+}
+
 // Writable implements dispatch.Sink.
 func (c *consumer) Writable() bool { return c.channel.session.receiver.Writable() }
 
 // Deliver implements dispatch.Sink. It assigns the delivery tag. The channel's mu is held.
 func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
 	ch, d := c.channel, c.Dispatcher
-	l := ch.session.leadership
 	ch.lastTag++
 	if !c.AutoAck || c.RemoteAck {
 		if c.timeout > 0 {
-			age = l.age()
+			age = ch.session.leadership.age()
 		}
-		ch.unacked.add(ch.lastTag, unacked{dispatcher: d, consumer: c, sequence: m.Sequence, since: age})
+		ch.unacked.Add(unacked.Delivery{Tag: ch.lastTag, Dispatcher: d, Consumer: &c.Consumer, Sequence: m.Sequence, Since: age})
 	}
 	ch.meter.CountDelivery(c.AutoAck, m.Redelivered)
-	l.broker.stats.deliveries.Add(1)
+	ch.session.stats.deliveries.Add(1)
 	if m.Redelivered {
-		l.broker.stats.redeliveries.Add(1)
+		ch.session.stats.redeliveries.Add(1)
 	}
 	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: c.tag, Tag: ch.lastTag,
 		Queue: d.Queue().Name, Quorum: d.Quorum(), Redelivered: m.Redelivered, Message: m,
@@ -142,7 +150,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 		return err
 	}
 	c := ch.newConsumer(d, want, id)
-	c.timeout = ch.session.leadership.broker.ackTimeout(d.Queue().Number, want.Timeout)
+	c.timeout = ch.session.leadership.ackTimeout(d.Queue().Number, want.Timeout)
 	ch.mu.Lock()
 	if err = ch.checkNewConsumer(want.Tag); err == nil {
 		c.Prefetch = ch.prefetch
@@ -305,14 +313,14 @@ func (ch *Channel) dropConsumer(c *consumer) bool {
 
 // ackTimeout returns the acknowledgement timeout for a consumer of the queue: the consumer's own,
 // else the queue's, else the broker's. Zero means no timeout.
-func (b *Broker) ackTimeout(queue uint64, own time.Duration) time.Duration {
+func (l *leadership) ackTimeout(queue uint64, own time.Duration) time.Duration {
 	if own > 0 {
 		return own
 	}
-	if ms, ok := b.machine.ConsumerTimeout(queue); ok {
+	if ms, ok := l.machine.ConsumerTimeout(queue); ok {
 		return time.Duration(min(ms, maxAckTimeout.Milliseconds())) * time.Millisecond
 	}
-	return b.config.ConsumerTimeout
+	return l.consumerTimeout
 }
 
 // expireDeliveries requeues the deliveries on all channels whose acknowledgement timeout has
@@ -332,41 +340,42 @@ func (l *leadership) expireDeliveries() {
 // expire requeues overdue deliveries and cancels their consumers. Outstanding deliveries are
 // ordered by age, so the scan stops at the first one younger than the channel's shortest timeout.
 func (ch *Channel) expire(now time.Duration) {
-	var late deliverySet
+	var late unacked.Set
 	ch.mu.Lock()
 	if ch.minTimeout == 0 || ch.closed {
 		ch.mu.Unlock()
 		return
 	}
 	var tags []uint64
-	for e := range ch.unacked.all {
-		if e.consumer == nil || e.consumer.timeout == 0 || e.consumer.AutoAck {
+	for e := range ch.unacked.All {
+		c := consumerOf(e.Consumer)
+		if c == nil || c.timeout == 0 || c.AutoAck {
 			continue
 		}
-		if now-e.since < ch.minTimeout {
+		if now-e.Since < ch.minTimeout {
 			break
 		}
-		if now-e.since >= e.consumer.timeout {
-			tags = append(tags, e.tag)
+		if now-e.Since >= c.timeout {
+			tags = append(tags, e.Tag)
 		}
 	}
 	for _, tag := range tags {
-		ch.unacked.take(tag, tag, late.add)
+		ch.unacked.Take(tag, tag, late.Add)
 	}
 	if a := ch.session.attachment; a != nil {
 		a.expired(ch.ID, tags)
 	}
 	ch.mu.Unlock()
 	var gone []*consumer
-	for e := range late.all {
-		if ch.dropConsumer(e.consumer) {
-			gone = append(gone, e.consumer)
+	for e := range late.All {
+		if c := consumerOf(e.Consumer); ch.dropConsumer(c) {
+			gone = append(gone, c)
 		}
 	}
 	// Requeue the deliveries before removing the consumers. The next single active consumer then
 	// waits for the requeues, which preserves message order.
-	for _, t := range late.list {
-		t.settler.Settle(ch.session.submissions, fsm.Return, t.consumers(), t.sequences()...)
+	for _, t := range late.Groups {
+		t.Settler.Settle(ch.session.submissions, fsm.Return, t.Consumers(), t.Sequences()...)
 	}
 	for _, c := range gone {
 		ch.session.leave(c)

@@ -33,9 +33,8 @@ func (s *Session) CopyToStream(ctx context.Context, stream string, messages []Pu
 // StreamEnd returns the offset of a stream's next message, as this node has applied it, and the
 // stream's queue number. The number is 0 if there is no stream of that name.
 func (s *Session) StreamEnd(name string) (offset, number uint64) {
-	machine := s.leadership.broker.machine
-	q, _ := machine.Queue(s.Vhost.Number, name)
-	info, ok := machine.Stream(q.Number)
+	q, _ := s.machine.Queue(s.Vhost.Number, name)
+	info, ok := s.machine.Stream(q.Number)
 	if !ok {
 		return 0, 0
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/term"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -56,9 +57,9 @@ func (s *Session) deleteExclusiveQueues() {
 		return // the session could resume between two steps (rule 27)
 	}
 	wait := s.attachment == nil // otherwise the caller serves all sessions of a member
-	for step := range slices.Chunk(s.leadership.broker.machine.ExclusiveDeletions(s.ID), dropStep) {
+	for step := range slices.Chunk(s.machine.ExclusiveDeletions(s.ID), term.DropStep) {
 		if s.submissions.Submit(context.Background(), false, submissionsOf(step)...) != nil ||
-			wait && len(step) == dropStep && s.submissions.Wait(s.leadership.context) != nil {
+			wait && len(step) == term.DropStep && s.submissions.Wait(s.leadership.context) != nil {
 			return // the next leader cleans up
 		}
 	}

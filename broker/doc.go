@@ -22,7 +22,13 @@
 //   - repair replaces a diverged or corrupt state with another node's.
 //   - connio bounds the memory of client connections.
 //   - link carries the messages between holders and the leader, and receipt the outcomes to return.
-//   - traffic counts messages and bytes, and derives rates and histories.
+//   - term submits the leader's own commands: a term's first ones, feature levels and audits.
+//   - unacked holds a channel's unacknowledged deliveries.
+//   - largebody limits message sizes and admits uploads, and quota limits connections and channels.
+//   - browse and redrive read, filter and trace messages for peek and move.
+//   - metering measures sessions and queues, and traffic derives rates and histories.
+//
+// Broker.newLeadership gives each component what it uses, instead of the Broker.
 //
 // # Concurrency
 //

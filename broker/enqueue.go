@@ -45,50 +45,10 @@ func (s *Session) enqueue(ctx context.Context, queue string, messages []Publicat
 	r, err := s.submissions.CallSubmission(ctx, proposer.Submission{Command: command, Size: fsm.Size(command)})
 	for i := range messages {
 		if upload := messages[i].Upload; upload != 0 {
-			s.closeUploads(upload)
+			s.uploads.Finish(upload)
 		}
 	}
 	s.countPublishes(int(r.Messages))
-	s.meters.totals.Routed.Add(r.Messages)
+	s.meters.Totals.Routed.Add(r.Messages)
 	return int(r.Messages), err
-}
-
-// Upload writes m's body to the log in parts if it is larger than fsm.MaxInlineBody, and changes m
-// to refer to them. The parts are kept until m is published or the session is closed. Upload
-// waits for memory, but accepts any size, because the caller holds the body already.
-func (s *Session) Upload(ctx context.Context, m *Publication) error {
-	if len(m.Body) <= fsm.MaxInlineBody {
-		return nil
-	}
-	if err := s.permitUpload(); err != nil {
-		return err
-	}
-	if err := s.waitForFlow(ctx); err != nil {
-		return err
-	}
-	p := fsm.Publish{Body: m.Body}
-	err := s.uploadStored(ctx, &p)
-	m.Upload, m.Body = p.Upload, nil
-	return err
-}
-
-// uploadStored writes p's body to the log in parts, and changes p to refer to them. Unless it
-// fails, the caller passes p.Upload to closeUploads after submitting p.
-func (s *Session) uploadStored(ctx context.Context, p *fsm.Publish) error {
-	upload := operatorUpload | s.moveUploads.Add(1)
-	if err := s.admitUpload(ctx, upload, uint64(len(p.Body)), fromStorage); err != nil {
-		return err
-	}
-	s.markOwner()
-	err := s.submissions.SendParts(ctx, p, s.ID, upload)
-	if err != nil {
-		s.discardUpload(upload)
-	}
-	return err
-}
-
-// discardUpload removes an upload without waiting.
-func (s *Session) discardUpload(upload uint64) {
-	s.submissions.Post(&fsm.DropUpload{Session: s.ID, Upload: upload})
-	s.closeUploads(upload)
 }

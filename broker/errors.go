@@ -2,8 +2,8 @@ package broker
 
 import (
 	"errors"
-	"fmt"
 
+	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -16,16 +16,12 @@ const (
 	Overloaded     fsm.Code = 603                     // the node is at its connection limit, or is restoring
 )
 
-// Error is a refused request, with the reply code and text that the client receives.
-type Error struct {
-	Code    fsm.Code
-	Message string
-}
-
-func (e *Error) Error() string { return e.Message }
+// Error is a refused request. Its fields Code and Message are the reply code and text that the client
+// receives.
+type Error = failure.Error
 
 func errorf(code fsm.Code, format string, args ...any) *Error {
-	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+	return failure.Errorf(code, format, args...)
 }
 
 // resultError converts a failed result to an *Error. It returns nil for a successful one.
@@ -44,6 +40,3 @@ func AsError(err error) *Error {
 	}
 	return errorf(fsm.InternalError, "INTERNAL_ERROR - %v", err)
 }
-
-// errNotLeader returns the error for a request whose leadership has ended.
-func errNotLeader() error { return errorf(NotLeader, "%s", proposer.NotLeaderText) }

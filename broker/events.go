@@ -12,12 +12,6 @@ import (
 // This file reports the events about clients. The state machine reports all changes of replicated
 // state.
 
-func (l *leadership) newEventPublisher() *events.Publisher {
-	b := l.broker
-	return events.New(events.Env{Logger: b.log, Flow: b.flow, Queue: l.proposer.NewSystemQueue(),
-		NodeID: b.node.Self().NodeID, Dropped: &b.stats.eventsDropped})
-}
-
 func (s *Session) eventConnection() events.Connection {
 	c := &s.Client
 	return events.Connection{
@@ -63,7 +57,8 @@ func (c *consumer) report(kind fsm.EventKind) {
 // reportJoined reports a consumer that has just joined its queue, and its end if it was removed
 // during the join. The caller holds the channel's mu.
 func (c *consumer) reportJoined() {
-	if c.report(fsm.EventConsumerCreated); c.channel.consumers[c.tag] != c {
+	c.report(fsm.EventConsumerCreated)
+	if c.channel.consumers[c.tag] != c {
 		c.report(fsm.EventConsumerDeleted)
 	}
 }
@@ -87,7 +82,7 @@ func (b *Broker) reportLogin(login *auth.Login, id *auth.Identity, failure *auth
 // permitEvents checks a binding from the event exchange, whose events concern every vhost.
 func (s *Session) permitEvents(source string) error {
 	if source != fsm.EventExchange || s.Vhost.Name != fsm.EventVhost ||
-		s.leadership.broker.config.EventsWithoutTag || s.access().Is(auth.Monitoring) {
+		s.control.eventsWithoutTag || s.access().Is(auth.Monitoring) {
 		return nil
 	}
 	return errorf(fsm.AccessRefused, "ACCESS_REFUSED - exchange '%s' reveals all vhosts: give user '%s' "+

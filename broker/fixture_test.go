@@ -100,6 +100,7 @@ func (a *testNode) DialStream(context.Context, string, cluster.StreamKind) (net.
 // testClient is a session's Receiver that records what the broker sends.
 type testClient struct {
 	t         testing.TB
+	broker    *Broker
 	session   *Session
 	delivered chan Delivery // copies of the deliveries
 	cancelled chan Cancellation
@@ -110,7 +111,7 @@ func (a *testNode) connect() *testClient {
 	w := &testClient{t: a.t, delivered: make(chan Delivery, 10_000), cancelled: make(chan Cancellation, 100)}
 	s, err := a.broker.Open(Client{Name: "test", Peer: "127.0.0.1:1", Local: "127.0.0.1:5672", User: "guest"}, "/", w)
 	check(a.t, err)
-	w.session = s
+	w.broker, w.session = a.broker, s
 	a.t.Cleanup(s.Close)
 	return w
 }

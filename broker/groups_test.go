@@ -125,7 +125,7 @@ func (w *testClient) awaitFullyRead(queue string) {
 	eventually(w.t, "all messages are read", func() bool {
 		disp.Probe().Lock()
 		defer disp.Probe().Unlock()
-		return disp.Probe().State().Cursor > w.session.leadership.broker.machine.LastSequence(info.Number) &&
+		return disp.Probe().State().Cursor > w.session.machine.LastSequence(info.Number) &&
 			disp.Probe().State().ReadAhead == 0
 	})
 }

@@ -19,9 +19,16 @@ const importWindow = 512
 // not safe for concurrent use.
 type Importer struct {
 	leadership  *leadership
+	machine     *fsm.Machine
+	control     *accessControl
+	turn        <-chan struct{} // Broker.importing; nil for the node itself
 	submissions *proposer.Queue
 	user        *auth.Principal // nil for the node itself
 	actor       auth.Actor
+}
+
+func (l *leadership) newImporter(submissions *proposer.Queue) *Importer {
+	return &Importer{leadership: l, machine: l.machine, control: l.control, submissions: submissions}
 }
 
 // ImportAs waits until no other Importer is open and returns one, which the caller must close. It
@@ -37,7 +44,8 @@ func (b *Broker) ImportAs(ctx context.Context, id *auth.Identity, client Client)
 		<-b.importing
 		return nil, err
 	}
-	i := &Importer{leadership: l, submissions: l.proposer.NewQueue(), actor: actorOf(id, client)}
+	i := l.newImporter(l.proposer.NewQueue())
+	i.turn, i.actor = b.importing, actorOf(id, client)
 	if !id.IsEmbedded() {
 		i.user = user
 		i.submissions.SetOwner(proposer.Owner{User: id.Name})
@@ -46,20 +54,20 @@ func (b *Broker) ImportAs(ctx context.Context, id *auth.Identity, client Client)
 }
 
 // Close lets the next Importer open.
-func (i *Importer) Close() { <-i.leadership.broker.importing }
+func (i *Importer) Close() { <-i.turn }
 
 // Draft returns a copy of the current definitions.
-func (i *Importer) Draft() (fsm.Draft, error) { return i.leadership.broker.machine.Draft() }
+func (i *Importer) Draft() (fsm.Draft, error) { return i.machine.Draft() }
 
 // Definitions returns the current definitions of a vhost, or of the whole cluster for "".
 func (i *Importer) Definitions(vhost string) *fsm.Definitions {
-	return i.leadership.broker.machine.Definitions(vhost)
+	return i.machine.Definitions(vhost)
 }
 
 // User returns the name of the importing user, or "" if that is neither a stored user nor the
 // default user.
 func (i *Importer) User() string {
-	if i.user == nil || !i.user.IsStored() && !i.leadership.broker.users.IsDefaultUser(i.user.Name) {
+	if i.user == nil || !i.user.IsStored() && !i.control.users.IsDefaultUser(i.user.Name) {
 		return ""
 	}
 	return i.user.Name
@@ -73,15 +81,13 @@ type DefaultLogin struct {
 
 // DefaultLogin returns the default user's settings.
 func (i *Importer) DefaultLogin() DefaultLogin {
-	b := i.leadership.broker
-	name, active := b.users.DefaultUser()
-	return DefaultLogin{Name: name, Password: b.config.DefaultPassword, Active: active}
+	name, active := i.control.users.DefaultUser()
+	return DefaultLogin{Name: name, Password: i.control.settings.DefaultPassword, Active: active}
 }
 
 // Adoption returns the command that turns the default user into a stored user, or nil if it is one.
 func (i *Importer) Adoption(ctx context.Context) (*fsm.AdoptDefaultUser, error) {
-	b := i.leadership.broker
-	return b.users.Adopt(ctx, b.config.DefaultUser)
+	return i.control.users.Adopt(ctx, i.control.settings.DefaultUser)
 }
 
 // Check returns the error that PutUser gives for an invalid password.
@@ -101,12 +107,12 @@ func (i *Importer) Apply(ctx context.Context, changes []Change) error {
 		return i.applyTogether(ctx, window)
 	}
 	for _, change := range changes {
-		v, found := i.leadership.broker.machine.Vhost(change.Vhost)
+		v, found := i.machine.Vhost(change.Vhost)
 		if change.Vhost != "" && !found || len(window) == importWindow { // the window may create the vhost
 			if err := flush(); err != nil {
 				return err
 			}
-			if v, found = i.leadership.broker.machine.Vhost(change.Vhost); change.Vhost != "" && !found {
+			if v, found = i.machine.Vhost(change.Vhost); change.Vhost != "" && !found {
 				return errorf(fsm.NotFound, "NOT_FOUND - vhost '%s' was deleted", change.Vhost)
 			}
 		}
@@ -166,8 +172,7 @@ func (i *Importer) applyTogether(ctx context.Context, window []pendingChange) (f
 // applyAlone applies a command that needs more than a place in the log.
 func (i *Importer) applyAlone(ctx context.Context, v fsm.VhostInfo, c fsm.Command) (err error) {
 	if _, isPolicy := c.(fsm.PutPolicy); isPolicy {
-		in := Session{Vhost: v, leadership: i.leadership, submissions: i.submissions}
-		_, err = in.changePolicies(ctx, c)
+		_, err = i.leadership.changePolicies(ctx, i.submissions, v, c)
 		return err
 	}
 	i.leadership.vhostSettings.Lock()
@@ -195,19 +200,11 @@ func (i *Importer) auditChange(p pendingChange, err error) {
 // Audit logs an action of the importing user. details must not contain secrets.
 func (i *Importer) Audit(action string, err error, details ...slog.Attr) {
 	if i.user != nil {
-		i.leadership.broker.audit.Action(action, i.actor, err, details...)
+		i.control.audit.Action(action, i.actor, err, details...)
 	}
 }
 
 // RaiseFeatureLevel polls the members once and raises the feature level as far as they allow.
 func (i *Importer) RaiseFeatureLevel(ctx context.Context) error {
-	return i.leadership.raiseFeatureLevel(ctx)
-}
-
-// prepare runs Config.Prepare, if there is one.
-func (l *leadership) prepare(ctx context.Context, cold bool) error {
-	if l.broker.config.Prepare == nil {
-		return nil
-	}
-	return l.broker.config.Prepare(ctx, &Importer{leadership: l, submissions: l.system}, cold)
+	return i.leadership.duties.RaiseFeatureLevel(ctx)
 }

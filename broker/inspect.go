@@ -18,7 +18,7 @@ func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, e
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	list := s.leadership.broker.machine.Vhosts()
+	list := s.machine.Vhosts()
 	return slices.DeleteFunc(list, func(v fsm.VhostInfo) bool {
 		return !contains(v.Name, filter) || !s.access().SeesVhost(v)
 	}), nil
@@ -37,18 +37,18 @@ func (s *Session) WatchAccess() func(context.Context) (same bool, err error) {
 
 // QueuesOf returns the queues of any vhost with their message counts.
 func (s *Session) QueuesOf(vhost fsm.VhostInfo) []fsm.QueueInfo {
-	return listing.Collect(s.leadership.broker.machine.ListQueues(vhost.Number, s.countedQueues(vhost)))
+	return listing.Collect(s.machine.ListQueues(vhost.Number, s.countedQueues(vhost)))
 }
 
 // QueueTotals returns the number of QueuesOf a vhost, and of their messages. It visits the queues
 // only if the user's permissions decide which of them count.
 func (s *Session) QueueTotals(vhost fsm.VhostInfo) (queues, messages uint64) {
-	machine, keep := s.leadership.broker.machine, s.countedQueues(vhost)
+	keep := s.countedQueues(vhost)
 	if keep == nil {
-		t := machine.VhostTotals(vhost.Number)
+		t := s.machine.VhostTotals(vhost.Number)
 		return uint64(t.Queues), t.Messages
 	}
-	for q := range listing.All(machine.ListQueues(vhost.Number, keep)) {
+	for q := range listing.All(s.machine.ListQueues(vhost.Number, keep)) {
 		queues, messages = queues+1, messages+q.Messages
 	}
 	return queues, messages
@@ -93,7 +93,7 @@ func (s *Session) ListExchanges(ctx context.Context, filter string) (fsm.Listing
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	return s.leadership.broker.machine.ListExchanges(s.Vhost.Number, s.nameFilter(filter)), nil
+	return s.machine.ListExchanges(s.Vhost.Number, s.nameFilter(filter)), nil
 }
 
 // QueueRow describes a queue, including the figures that only the leader knows. Held is the number
@@ -114,15 +114,14 @@ func (s *Session) ListQueues(ctx context.Context, filter string) (fsm.Listing[Qu
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	l := s.leadership
-	return listing.Map(l.broker.machine.ListQueues(s.Vhost.Number, s.nameFilter(filter)), l.queueRow), nil
+	return listing.Map(s.machine.ListQueues(s.Vhost.Number, s.nameFilter(filter)), s.leadership.queueRow), nil
 }
 
 func (l *leadership) queueRow(q fsm.QueueInfo) QueueRow {
 	row := QueueRow{QueueInfo: q}
 	if d := l.existingDispatcher(q.Number); d != nil {
 		row.Held, row.Consumers = d.Counts()
-		row.Held = l.reportedUnacked(q, row.Held)
+		row.Held = l.queues.ReportedUnacked(q, row.Held)
 	}
 	return row
 }
@@ -138,39 +137,18 @@ func (s *Session) ListBindings(ctx context.Context, filter string) (fsm.Listing[
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	machine, viewer := s.leadership.broker.machine, s.access()
+	viewer := s.access()
 	if s.listsAll(viewer, filter) {
-		return machine.ListBindings(s.Vhost.Number, nil), nil
+		return s.machine.ListBindings(s.Vhost.Number, nil), nil
 	}
-	return machine.ListBindings(s.Vhost.Number, func(source, destination, key string) bool {
+	return s.machine.ListBindings(s.Vhost.Number, func(source, destination, key string) bool {
 		return (contains(source, filter) || contains(destination, filter) || contains(key, filter)) &&
 			viewer.Sees(auth.ExchangeName(source)) && viewer.Sees(destination)
 	}), nil
 }
 
-// reportedUnacked returns how many messages of q to report as unacknowledged, given how many were
-// delivered. Messages that are claimed (reserved for a consumer) but not delivered yet are reported
-// as ready, as long as the ready count stays within the queue's length limit.
-func (l *leadership) reportedUnacked(q fsm.QueueInfo, delivered uint64) uint64 {
-	if q.Claimed <= delivered {
-		return delivered
-	}
-	limit := l.broker.machine.Occupancy(q.Number).MaxLength
-	if limit < 0 || q.Messages <= uint64(limit) {
-		return delivered
-	}
-	return max(delivered, min(q.Claimed, q.Messages-uint64(limit)))
-}
-
-// vhostUnacked returns the sum of reportedUnacked over a vhost's queues. It visits only those whose
-// reported count can differ from their deliveries.
-func (l *leadership) vhostUnacked(v fsm.VhostInfo) uint64 {
-	sum := l.dispatchEnv.Unacked(v.Name)
-	l.broker.machine.VisitOverLength(v.Number, func(q fsm.QueueInfo) {
-		if d := l.existingDispatcher(q.Number); d != nil {
-			delivered, _ := d.Counts()
-			sum += l.reportedUnacked(q, delivered) - delivered
-		}
-	})
-	return sum
+// State returns the state machine for reading, once it reflects the session's earlier requests and
+// everything confirmed to any client. It checks no permission.
+func (s *Session) State(ctx context.Context) (*fsm.Machine, error) {
+	return s.machine, s.readBarrier(ctx)
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/broker/internal/metering"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -13,9 +15,19 @@ import (
 // confirmed to any client before Inspect returned. Its methods leave out what the operator's user
 // may not see, as if it did not exist. Safe for concurrent use.
 type Inspection struct {
-	leadership *leadership
-	machine    *fsm.Machine
-	viewer     *auth.Principal
+	leadership  *leadership
+	machine     *fsm.Machine
+	clock       *proposer.Clock
+	sampler     *metering.Sampler
+	logStats    *proposer.Stats
+	nodeStats   interface{ Stats() Stats }
+	defaultUser string
+	viewer      *auth.Principal
+}
+
+func (b *Broker) newInspection(l *leadership, viewer *auth.Principal) *Inspection {
+	return &Inspection{leadership: l, machine: b.machine, clock: &b.clock, sampler: l.sampler, logStats: &b.stats.log,
+		nodeStats: b, defaultUser: b.config.DefaultUser, viewer: viewer}
 }
 
 // Inspect verifies that this node is still the leader and returns an Inspection that sees
@@ -31,7 +43,7 @@ func (b *Broker) InspectAs(ctx context.Context, id *auth.Identity) (*Inspection,
 	if err != nil {
 		return nil, err
 	}
-	return &Inspection{l, b.machine, viewer}, nil
+	return b.newInspection(l, viewer), nil
 }
 
 // permitOnLeader is authorizeOnLeader for a request that is refused during a restore.
@@ -50,17 +62,14 @@ func (b *Broker) authorizeOnLeader(ctx context.Context, id *auth.Identity,
 	role auth.Role) (*leadership, *auth.Principal, error) {
 	l := b.serving()
 	if l == nil {
-		return nil, nil, b.refusal()
+		return nil, nil, b.Refusal()
 	}
 	if err := l.verify(ctx); err != nil {
 		return nil, nil, err
 	}
-	user, err := b.Principal(id)
+	user, err := b.control.verifiedPrincipal(id)
 	if err != nil {
 		return nil, nil, err
-	}
-	if err := b.users.CheckPassword(id); err != nil {
-		return nil, nil, errorf(fsm.AccessRefused, "ACCESS_REFUSED - %v", err)
 	}
 	return l, user, require(user, role)
 }
@@ -80,7 +89,7 @@ func (i *Inspection) Viewer() *auth.Principal { return i.viewer }
 // IsDefaultUserName reports whether name is Config.DefaultUser, even if that user has been changed
 // or deleted. It is false for all viewers but administrators.
 func (i *Inspection) IsDefaultUserName(name string) bool {
-	return i.viewer.Is(auth.Administrator) && name == i.leadership.broker.config.DefaultUser
+	return i.viewer.Is(auth.Administrator) && name == i.defaultUser
 }
 
 // Vhosts lists the vhosts, sorted by name. A viewer with the monitoring tag sees all of them, but
@@ -136,7 +145,7 @@ func (i *Inspection) Totals(v fsm.VhostInfo) VhostTotals {
 }
 
 func (l *leadership) vhostTotals(v fsm.VhostInfo) VhostTotals {
-	unacked, t := l.vhostUnacked(v), l.broker.machine.VhostTotals(v.Number)
+	unacked, t := l.queues.VhostUnacked(v), l.machine.VhostTotals(v.Number)
 	return VhostTotals{Queues: t.Queues, Exchanges: t.Exchanges, Messages: t.Messages,
 		Unacked: min(unacked, t.Messages), Delayed: t.Delayed}
 }
@@ -153,7 +162,7 @@ func (i *Inspection) DelayedTotal(v fsm.VhostInfo) uint64 {
 // tag complete is false and only the viewer's own connections, channels and consumers are counted.
 func (i *Inspection) Stats() (s Stats, complete bool) {
 	if i.viewer.Is(auth.Monitoring) {
-		return i.leadership.broker.Stats(), true
+		return i.nodeStats.Stats(), true
 	}
 	for _, own := range i.leadership.clientsWhere(i.visible(AnyConnection)) {
 		s.Connections++
@@ -300,4 +309,10 @@ func (i *Inspection) OwnerClient(q fsm.QueueInfo) (c Client, ok bool) {
 		return s.Client, true
 	}
 	return c, false
+}
+
+// Members returns the node IDs of the cluster's members, and of those that were reachable a few
+// seconds ago at most. If a member is slow to answer, the previous finding about it is returned.
+func (i *Inspection) Members(ctx context.Context) (all, online []string) {
+	return i.leadership.online.List(ctx)
 }

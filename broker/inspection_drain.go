@@ -36,7 +36,7 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 func (i *Inspection) describeCursors(stream uint64) (described []drain.Cursor) {
 	for _, c := range i.machine.Cursors(stream) {
 		described = append(described, drain.Cursor{Name: c.Name, Lag: c.Lag, Missed: c.Missed,
-			Age: i.leadership.sinceArrival(c.Oldest)})
+			Age: i.leadership.queues.SinceArrival(c.Oldest)})
 	}
 	return described
 }
@@ -44,7 +44,7 @@ func (i *Inspection) describeCursors(stream uint64) (described []drain.Cursor) {
 func (i *Inspection) describeConsumers(list []*dispatch.Consumer) []drain.Consumer {
 	described, now := make([]drain.Consumer, len(list)), i.leadership.age()
 	for n, dc := range list {
-		c := dc.Sink.(*consumer)
+		c := consumerOf(dc)
 		described[n] = c.describe(now)
 		if client := &c.channel.session.Client; i.seesClient(client) {
 			described[n].Name = drain.Name{Tag: c.tag, Connection: client.Label()}
@@ -61,15 +61,15 @@ func (c *consumer) describe(now time.Duration) drain.Consumer {
 	d := drain.Consumer{Block: c.Block(), Unacked: uint64(c.Unacked())}
 	var old uint64 // the consumer's deliveries from before the window
 	others := 0
-	for e := range ch.unacked.all { // oldest first
+	for e := range ch.unacked.All { // oldest first
 		if old == d.Unacked || others == maxOtherDeliveries {
 			break
 		}
-		if e.consumer != c {
+		if e.Consumer != &c.Consumer {
 			others++
 			continue
 		}
-		age := now - e.since
+		age := now - e.Since
 		if d.Oldest = max(d.Oldest, age); age < drain.Window || d.Block != dispatch.PrefetchFull {
 			break
 		}

@@ -13,5 +13,5 @@ func (i *Inspection) ConfirmLatency() []latency.Sample {
 	if !i.viewer.Is(auth.Monitoring) {
 		return nil
 	}
-	return i.leadership.broker.stats.log.Confirm.Samples(time.Now())
+	return i.logStats.Confirm.Samples(time.Now())
 }

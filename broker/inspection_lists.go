@@ -80,7 +80,7 @@ func (i *Inspection) ListQueueConsumers(q *QueueRow) fsm.Listing[ConsumerRow] {
 	var list []*consumer
 	if d := i.leadership.existingDispatcher(q.Number); d != nil {
 		for _, joined := range d.Consumers() {
-			if c := joined.Sink.(*consumer); i.seesClient(&c.channel.session.Client) {
+			if c := consumerOf(joined); i.seesClient(&c.channel.session.Client) {
 				list = append(list, c)
 			}
 		}

@@ -63,7 +63,7 @@ func (c *consumer) streamProgress() *StreamProgress {
 		return nil
 	}
 	next, missed := r.Progress()
-	info, ok := c.channel.session.leadership.broker.machine.Stream(c.Dispatcher.Queue().Number)
+	info, ok := c.channel.session.machine.Stream(c.Dispatcher.Queue().Number)
 	if !ok || next == 0 { // the stream or the cursor is gone, so the consumer is being cancelled
 		return nil
 	}

@@ -14,7 +14,7 @@ func (i *Inspection) Trace(v fsm.VhostInfo, exchange, key string, properties []b
 	if i.viewer.Access(v).Allows(auth.Write, auth.ExchangeName(exchange)) {
 		run = i.machine.Trace
 	}
-	trace, r := run(p, i.leadership.broker.clock.Now())
+	trace, r := run(p, i.clock.Now())
 	if r.Code != fsm.OK {
 		return fsm.Trace{}, &Error{Code: r.Code, Message: r.Message}
 	}

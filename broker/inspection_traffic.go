@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/metering"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -13,7 +14,7 @@ import (
 // The methods in this file that take a row expect one that the same Inspection returned.
 
 func (i *Inspection) report(kind traffic.Kind, number uint64, born time.Time, v traffic.Values) *traffic.Report {
-	return i.leadership.statistics.recorder.Report(time.Now(), born, v, traffic.Key{Kind: kind, Number: number})
+	return i.sampler.Recorder.Report(time.Now(), born, v, traffic.Key{Kind: kind, Number: number})
 }
 
 // localTime converts a replicated time in Unix ms to this node's clock. 0 becomes the zero Time.
@@ -21,7 +22,7 @@ func (i *Inspection) localTime(ms int64) time.Time {
 	if ms == 0 {
 		return time.Time{}
 	}
-	return time.Now().Add(time.Duration(ms-i.leadership.broker.clock.Now()) * time.Millisecond)
+	return time.Now().Add(time.Duration(ms-i.clock.Now()) * time.Millisecond)
 }
 
 // TotalTraffic reports the traffic and queue lengths of the cluster. Without the monitoring tag,
@@ -35,9 +36,9 @@ func (i *Inspection) TotalTraffic() (r *traffic.Report, complete bool) {
 		keys = append(keys, traffic.Key{Kind: traffic.Vhost, Number: vhost.Number})
 	}
 	if !i.viewer.Is(auth.Monitoring) {
-		return i.leadership.statistics.recorder.Report(time.Now(), time.Time{}, sum, keys...), false
+		return i.sampler.Recorder.Report(time.Now(), time.Time{}, sum, keys...), false
 	}
-	v := i.leadership.totalTraffic()
+	v := i.sampler.Total()
 	v[traffic.Ready], v[traffic.Unacked] = sum[traffic.Ready], sum[traffic.Unacked]
 	return i.report(traffic.Total, 0, time.Time{}, v), true
 }
@@ -53,7 +54,7 @@ func (i *Inspection) VhostTraffic(vhost fsm.VhostInfo) *traffic.Report {
 }
 
 func (i *Inspection) vhostValues(vhost fsm.VhostInfo) (v traffic.Values, since time.Time) {
-	v, since = i.leadership.statistics.vhost(vhost.Number)
+	v, since = i.leadership.ledger.Vhost(vhost.Number)
 	t := i.leadership.vhostTotals(vhost)
 	v[traffic.Ready], v[traffic.Unacked] = int64(t.Messages-t.Unacked), int64(t.Unacked)
 	return v, since
@@ -62,7 +63,7 @@ func (i *Inspection) vhostValues(vhost fsm.VhostInfo) (v traffic.Values, since t
 // ExchangeTraffic reports the messages that entered and left an exchange.
 func (i *Inspection) ExchangeTraffic(vhost fsm.VhostInfo, name string) *traffic.Report {
 	x := i.machine.ExchangeTraffic(i.contents(vhost), name)
-	return i.report(traffic.Exchange, x.Number, i.localTime(x.Since), exchangeValues(x))
+	return i.report(traffic.Exchange, x.Number, i.localTime(x.Since), metering.ExchangeValues(x))
 }
 
 // ConnectionTraffic reports the reads and writes of a connection's socket. pending is the number of
@@ -70,8 +71,8 @@ func (i *Inspection) ExchangeTraffic(vhost fsm.VhostInfo, name string) *traffic.
 func (i *Inspection) ConnectionTraffic(row *ConnectionRow) (r *traffic.Report, pending int) {
 	s := row.session
 	var v traffic.Values
-	if socket := s.meters.socket.Load(); socket != nil {
-		v, pending = socket.meter.Values(), socket.pending()
+	if socket := s.meters.Socket(); socket != nil {
+		v, pending = socket.Meter.Values(), socket.Pending()
 	}
 	return i.report(traffic.Connection, s.serial, s.Connected, v), pending
 }
@@ -109,11 +110,11 @@ func (q *QueueRow) values(d *dispatch.Dispatcher) (v traffic.Values) {
 
 // QueueStatistics measures a queue. Its cost is proportional to the unacknowledged messages.
 func (i *Inspection) QueueStatistics(q *QueueRow) QueueStatistics {
-	var held []fsm.Run
+	var unacked []fsm.Run
 	if d := i.leadership.existingDispatcher(q.Number); d != nil {
-		held = d.HeldRuns()
+		unacked = d.HeldRuns()
 	}
-	s := QueueStatistics{Traffic: i.QueueTraffic(q), Usage: i.machine.QueueUsage(q.Number, held)}
+	s := QueueStatistics{Traffic: i.QueueTraffic(q), Usage: i.machine.QueueUsage(q.Number, unacked)}
 	switch {
 	case q.Consumers == 0:
 	case s.Traffic.Current[traffic.Ready] == 0 && s.Traffic.Previous()[traffic.Ready] == 0: // no message had to wait
@@ -151,13 +152,5 @@ func (i *Inspection) HeadTimestamp(ctx context.Context, q *QueueRow, u *fsm.Queu
 	if q.Messages == 0 || ctx.Err() != nil {
 		return 0, false
 	}
-	heads := &i.leadership.statistics.heads
-	timestamp, ok = heads.lookup(i.machine, headKey{queue: q.Number}, q.FirstLive)
-	if u.FirstUnheld > q.FirstLive {
-		ready, found := heads.lookup(i.machine, headKey{q.Number, true}, u.FirstUnheld)
-		if found && (!ok || ready < timestamp) {
-			return ready, true
-		}
-	}
-	return timestamp, ok
+	return i.leadership.heads.Timestamp(q.Number, q.FirstLive, u.FirstUnheld)
 }

@@ -29,7 +29,7 @@ type LeaderTransfer struct {
 func (b *Broker) TransferLeaderAs(ctx context.Context, id *auth.Identity, client Client,
 	nodeID string) (result LeaderTransfer, err error) {
 	defer func() {
-		b.audit.Action("leader.transfer", actorOf(id, client), err,
+		b.control.audit.Action("leader.transfer", actorOf(id, client), err,
 			slog.String("name", nodeID), slog.String("leader", result.Leader))
 	}()
 	l, err := b.permitClusterChange(ctx, id)

@@ -2,17 +2,25 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/browse"
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/events"
 	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/largebody"
+	"github.com/warrenmq/warren/broker/internal/members"
+	"github.com/warrenmq/warren/broker/internal/metering"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/quota"
 	"github.com/warrenmq/warren/broker/internal/sweep"
+	"github.com/warrenmq/warren/broker/internal/term"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -20,7 +28,18 @@ import (
 // proposer, the dispatchers and the sessions. Any change of term ends it (rule 1). Resumable
 // sessions then continue under the next leadership, and other connections are closed.
 type leadership struct {
-	broker      *Broker
+	// These outlive the leadership.
+	node            Node
+	machine         *fsm.Machine
+	log             *sessionLog
+	clock           *proposer.Clock
+	flow            *flow.Controller
+	stats           *counters
+	control         *accessControl
+	lastNumbers     *lastNumbers
+	replyBacklog    *connio.Budget
+	consumerTimeout time.Duration // see Config
+
 	term        uint64
 	began       time.Time
 	predecessor string        // Raft server ID of the previous leader; "" if unknown
@@ -30,6 +49,9 @@ type leadership struct {
 	dispatchEnv *dispatch.Env
 	sweeper     *sweep.Sweeper
 	events      *events.Publisher
+	duties      *term.Duties
+	auditor     *term.Auditor
+	reader      *browse.Reader
 	ready       atomic.Bool
 	restoring   atomic.Bool     // a restore has begun, so no client is served until the leadership restarts
 	context     context.Context // ends with the leadership
@@ -48,15 +70,20 @@ type leadership struct {
 
 	vhostSettings sync.Mutex    // held by UpdateVhostSettings until its command is applied
 	policyTurn    chan struct{} // capacity 1; held by changePolicies until its command is applied
-	usage         usage
+	usage         quota.Usage
 
-	statistics        statistics
-	queueOffsets      queueCounters // written before ready is set; see continueQueueCounters
+	ledger       metering.Ledger
+	queues       *metering.Queues
+	heads        *metering.Heads
+	sampler      *metering.Sampler
+	online       *members.Online
+	queueOffsets metering.QueueCounters // written before ready is set
+
 	parametersChanged chan struct{} // capacity 1; see ParameterWatch
 
 	links       links
 	replies     replies
-	uploads     uploadGate
+	uploads     *largebody.Gate
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
 }
@@ -83,87 +110,13 @@ func (n *lastNumbers) set(term, batch, session uint64) {
 	n.term, n.batch, n.session = term, batch, session
 }
 
-func newLeadership(b *Broker, term uint64) *leadership {
-	batch, session := b.lastNumbers.get(term)
-	b.stats.totals.Lead(term)
-	l := &leadership{
-		broker:      b,
-		term:        term,
-		began:       time.Now(),
-		failed:      make(chan struct{}),
-		dispatchers: map[uint64]*dispatch.Dispatcher{},
-		sessions:    map[fsm.Session]*Session{},
-		lastSession: session,
-
-		parametersChanged: make(chan struct{}, 1),
-		policyTurn:        make(chan struct{}, 1),
-	}
-	l.context, l.cancel = context.WithCancel(context.Background())
-	l.links.context, l.links.cancel = context.WithCancel(context.Background())
-	l.links.serving, l.links.members = make(chan struct{}), map[string]*member{}
-	l.proposer = proposer.New(proposer.Options{
-		Node:          b.node,
-		Machine:       b.machine,
-		Clock:         &b.clock,
-		Pacer:         b.flow.Pacer(),
-		Stats:         &b.stats.log,
-		Term:          term,
-		LastBatch:     batch,
-		EntryBytes:    b.config.EntryBytes,
-		MaxInFlight:   b.config.MaxInFlight,
-		Overlap:       b.config.Overlap,
-		Fail:          l.fail,
-		Failed:        l.failed,
-		NewError:      func(code fsm.Code, text string) error { return &Error{Code: code, Message: text} },
-		BeforeResults: l.beforeResults,
-		AfterResults:  l.afterResults,
-		Events:        func(e fsm.Events, user func(int) string) { l.events.Applied(e, user) },
-	})
-	l.system, l.uploads.pool = l.proposer.NewSystemQueue(), b.newUploadPool()
-	l.statistics.heads.large = b.outgoing.Large
-	l.dispatchEnv = &dispatch.Env{
-		Machine:          b.machine,
-		Clock:            &b.clock,
-		Logger:           b.log,
-		Outgoing:         b.outgoing,
-		System:           l.system,
-		Claims:           l.proposer.NewPriorityQueue(),
-		Consumers:        &b.stats.consumers,
-		Missed:           &b.stats.streamMissed,
-		Began:            l.began,
-		Ended:            l.context.Done(),
-		NotLeader:        errNotLeader,
-		LeaseValid:       b.node.LeaseValid,
-		Go:               l.start,
-		ReportCorruption: b.repairer.ReportCorruption,
-	}
-	l.sweeper = l.newSweeper()
-	l.events = l.newEventPublisher()
-	return l
-}
-
-func (l *leadership) newSweeper() *sweep.Sweeper {
-	b := l.broker
-	return sweep.New(sweep.Env{
-		Machine:    b.machine,
-		Clock:      &b.clock,
-		Logger:     b.log,
-		Flow:       b.flow,
-		System:     l.system,
-		Term:       l.term,
-		Ended:      l.context.Done(),
-		Dispatcher: l.existingDispatcher,
-		Reserve:    l.reserveStored,
-	})
-}
-
 // beforeResults puts the permissions, rate limits and length limits that a log entry changed into
 // effect, before the client that set them is answered.
 func (l *leadership) beforeResults(a *fsm.Applied) {
 	if a.Access {
 		l.accessChanged(a.Users)
 	}
-	l.links.invalidateTargets(a.Access, l.broker.machine.ExchangesVersion())
+	l.links.invalidateTargets(a.Access, l.machine.ExchangesVersion())
 	if a.Resources {
 		l.updateRateLimits()
 	}
@@ -182,37 +135,63 @@ func (l *leadership) afterResults(a *fsm.Applied) {
 	}
 }
 
-// run starts the leadership and performs maintenance until it is closed.
-func (l *leadership) run() {
+// run starts the leadership and performs maintenance until it is closed. It calls announce once
+// clients are served.
+func (l *leadership) run(prepare prepareFunc, announce func()) {
 	l.work.Go(l.proposer.Run)
 	l.work.Go(l.proposer.DeliverResults)
 	defer l.work.Wait()
-	if err := l.begin(l.context); err != nil {
+	if err := l.begin(l.context, prepare); err != nil {
 		if l.context.Err() == nil {
-			l.broker.log.Error("failed to start leadership", "term", l.term, "error", err)
+			l.log.Error("failed to start leadership", "term", l.term, "error", err)
 			l.fail(err)
 		}
 		return
 	}
 	l.updateRateLimits()
-	l.continueQueueCounters()
-	defer l.saveQueueCounters()
-	l.start(func() { l.sampleTraffic(l.context) })
+	l.queueOffsets = l.queues.Offsets(l.stats.queues)
+	defer func() { l.stats.queues = l.queues.Save(l.queueOffsets, l.restoring.Load()) }()
+	l.start(func() { l.sampler.Run(l.context) })
 	l.ready.Store(true)
 	close(l.links.serving)
-	l.broker.log.Info("serving clients", "term", l.term)
-	l.broker.announce()
+	l.log.Info("serving clients", "term", l.term)
+	announce()
 	l.sweeper.Start(l.context, l.start)
 	l.start(func() { l.events.Run(l.context) })
-	l.start(func() { l.watchFeatureLevel(l.context) })
+	l.start(func() { l.duties.WatchFeatureLevel(l.context) })
 	l.maintain(l.context)
+}
+
+// prepareFunc is the type of Config.Prepare.
+type prepareFunc func(ctx context.Context, i *Importer, cold bool) error
+
+// begin prepares the replicated state for this term (rules 11 to 14), and resumes sessions. No client
+// is served before it returns. prepare may be nil.
+func (l *leadership) begin(ctx context.Context, prepare prepareFunc) error {
+	records, cold, err := l.duties.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	sessions, err := l.collectSessions(ctx, records)
+	if err != nil {
+		return fmt.Errorf("collect the sessions of other nodes: %w", err)
+	}
+	if err := l.duties.CleanUp(ctx, cold); err != nil {
+		return err
+	}
+	l.adopt(sessions)
+	l.duties.RenewUnused(l.leaderless)
+	if prepare == nil {
+		return nil
+	}
+	return prepare(ctx, l.newImporter(l.system), cold)
 }
 
 // fail marks the leadership as failed because an entry's outcome is unknown. The broker then closes
 // it.
 func (l *leadership) fail(err error) {
 	l.failOnce.Do(func() {
-		l.broker.log.Warn("outcome of a log entry is unknown; restarting the leadership", "term", l.term, "error", err)
+		l.log.Warn("outcome of a log entry is unknown; restarting the leadership", "term", l.term, "error", err)
 		close(l.failed)
 	})
 }
@@ -234,7 +213,7 @@ func (l *leadership) close() {
 	l.mu.Unlock()
 	l.ready.Store(false)
 	l.proposer.Close()
-	l.broker.lastNumbers.set(l.term, l.proposer.LastBatch(), session)
+	l.lastNumbers.set(l.term, l.proposer.LastBatch(), session)
 	for _, s := range sessions {
 		s.end("")
 	}
@@ -270,7 +249,7 @@ func (l *leadership) dispatcher(number uint64) *dispatch.Dispatcher {
 	}
 	d := l.dispatchers[number]
 	if d == nil {
-		if info, ok := l.broker.machine.QueueByNumber(number); ok {
+		if info, ok := l.machine.QueueByNumber(number); ok {
 			d = dispatch.New(l.dispatchEnv, info)
 			l.dispatchers[number] = d
 		}
@@ -320,10 +299,22 @@ func (l *leadership) limitsChanged(number uint64) {
 	if d == nil {
 		return
 	}
-	if info, ok := l.broker.machine.QueueByNumber(number); ok && info.Limited {
+	if info, ok := l.machine.QueueByNumber(number); ok && info.Limited {
 		d.StartClaiming()
 	}
 }
 
 // age returns the monotonic time since the leadership began.
 func (l *leadership) age() time.Duration { return time.Since(l.began) }
+
+func (l *leadership) dispatchersByQueue() map[uint64]*dispatch.Dispatcher {
+	copied := map[uint64]*dispatch.Dispatcher{}
+	visitInSteps(&l.mu, l.dispatchers, func(number uint64, d *dispatch.Dispatcher) { copied[number] = d })
+	return copied
+}
+
+func (l *leadership) allDispatchers() []*dispatch.Dispatcher {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Values(l.dispatchers))
+}

@@ -20,10 +20,8 @@ const (
 	maxAckTimeout      = 365 * 24 * time.Hour
 )
 
-// Step sizes and intervals of a leadership.
+// Intervals of a leadership.
 const (
-	dropStep            = 1000                  // objects deleted per command or maintenance round
-	bootsRetry          = 10 * time.Millisecond // interval between checks for the boot IDs of a majority of voters
 	leadRetry           = 50 * time.Millisecond // delay before a failed leadership restarts in the same term
 	verifyTimeout       = 5 * time.Second       // time allowed for a majority to confirm the leadership
 	idleInterval        = 10 * time.Second      // interval at which idle dispatchers free their read-ahead buffers

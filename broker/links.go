@@ -10,8 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/link/stream"
+	"github.com/warrenmq/warren/broker/internal/receipt"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -23,10 +25,20 @@ const (
 )
 
 // SetHolder connects the broker to the holder of its node's resumable sessions. Call it before Run.
-func (b *Broker) SetHolder(h link.Local) { b.holder.Store(&h) }
+func (b *Broker) SetHolder(h link.Local) { b.resumption.holder.Store(&h) }
+
+// resumption holds what resumable sessions need from a node across leaderships.
+type resumption struct {
+	holder   atomic.Pointer[link.Local] // of this node's sessions; nil without SetHolder
+	receipts receipt.Log
+	lastLink atomic.Uint64 // the last stream.ID.Serial
+}
 
 // links holds a leadership's links to the members, each of which may hold sessions.
 type links struct {
+	resumption *resumption
+	outgoing   *connio.Budget // charged with the deliveries in flight to other nodes
+
 	// context ends after the proposer has closed, so that the cleanup of sessions that continue under
 	// the next leader cannot reach the log.
 	context context.Context
@@ -59,9 +71,9 @@ type member struct {
 func (l *leadership) startLinks() {
 	ls := &l.links
 	ls.mu.Lock()
-	started := ls.fence != 0 || l.broker.machine.FeatureLevel() < fsm.LevelSessions
+	started := ls.fence != 0 || l.machine.FeatureLevel() < fsm.LevelSessions
 	if !started {
-		ls.fence, _ = l.broker.machine.Applied()
+		ls.fence, _ = l.machine.Applied()
 	}
 	ls.mu.Unlock()
 	if started {
@@ -85,7 +97,7 @@ func (l *leadership) startLinks() {
 // updateMembers starts links to new members and ends those to removed ones.
 func (l *leadership) updateMembers() {
 	ls, current := &l.links, map[string]bool{}
-	members := l.broker.node.Members()
+	members := l.node.Members()
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for _, node := range members {
@@ -132,7 +144,7 @@ func (ls *links) invalidateTargets(access bool, exchanges uint64) {
 // keepLink runs successive links to a member until ctx ends.
 func (l *leadership) keepLink(ctx context.Context, m *member) {
 	for ctx.Err() == nil {
-		id := stream.ID{Term: l.term, Fence: l.links.fence, Serial: l.broker.lastLink.Add(1)}
+		id := stream.ID{Term: l.term, Fence: l.links.fence, Serial: l.links.resumption.lastLink.Add(1)}
 		k := &memberLink{leadership: l, member: m, reported: make(chan struct{}), attachments: map[uint64]*attachment{}}
 		wait, ended := k.connect(ctx, id), make(chan struct{})
 		m.current.Store(k)
@@ -173,16 +185,16 @@ var errNoHolder = errors.New("this node holds no sessions")
 
 // connect creates the link. The caller must call wait, which returns when the link has ended.
 func (k *memberLink) connect(ctx context.Context, id stream.ID) (wait func() error) {
-	b := k.leadership.broker
-	if k.member.server != b.node.Self().Server {
+	node := k.leadership.node
+	if k.member.server != node.Self().Server {
 		k.stream, k.holder = link.NewLeaderStream(id, k, k.drained)
 		return func() error {
 			return k.stream.Dial(ctx, func(ctx context.Context) (net.Conn, error) {
-				return b.node.DialStream(ctx, k.member.server, link.StreamKind)
+				return node.DialStream(ctx, k.member.server, link.StreamKind)
 			}, maxHolderSilence)
 		}
 	}
-	local := b.holder.Load()
+	local := k.leadership.links.resumption.holder.Load()
 	if local == nil {
 		k.holder = link.Nobody{}
 		k.Report(&link.Report{})
@@ -235,8 +247,9 @@ func (k *memberLink) serve(ended <-chan struct{}) {
 		return
 	}
 	for ready := false; ; ready = true {
-		reason, changed := l.broker.Flow()
-		if k.holder.Event(0, &link.Event{Kind: link.Alarm, Reason: reason, Short: l.broker.ShortOf()}); !ready {
+		reason, changed := l.flow.State()
+		k.holder.Event(0, &link.Event{Kind: link.Alarm, Reason: reason, Short: l.flow.Low().String()})
+		if !ready {
 			k.holder.Event(0, &link.Event{Kind: link.Ready, Number: l.links.version.Load()})
 		}
 		select {
@@ -273,7 +286,7 @@ func (k *memberLink) close(cause error) {
 		a.awaitEnd()
 	}
 	if len(attachments) > 0 && l.context.Err() == nil { // otherwise the holder has only found a later leader
-		l.broker.log.Warn("closed the connections of a node that the leader has lost contact with", "node", m.nodeID,
+		l.log.Warn("closed the connections of a node that the leader has lost contact with", "node", m.nodeID,
 			"connections", len(attachments), "error", cause)
 	}
 }

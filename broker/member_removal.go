@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/members"
 	"github.com/warrenmq/warren/cluster"
 )
 
@@ -20,7 +21,7 @@ var ErrMemberRunning = errors.New("the node is running")
 func (b *Broker) RemoveAs(ctx context.Context, id *auth.Identity, client Client, nodeID string,
 	force bool) (err error) {
 	defer func() {
-		b.audit.Action("member.remove", actorOf(id, client), err,
+		b.control.audit.Action("member.remove", actorOf(id, client), err,
 			slog.String("name", nodeID), slog.Bool("force", force))
 	}()
 	if _, err := b.permitClusterChange(ctx, id); err != nil {
@@ -48,10 +49,8 @@ func (b *Broker) permitClusterChange(ctx context.Context, id *auth.Identity) (*l
 
 // isRunningFollower leaves out the leader, whose removal is refused even with force.
 func (b *Broker) isRunningFollower(ctx context.Context, nodeID string) bool {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
 	self := b.node.Self().Server
-	return slices.ContainsFunc(b.node.Status(ctx), func(m cluster.MemberStatus) bool {
+	return slices.ContainsFunc(members.Poll(ctx, b.node), func(m cluster.MemberStatus) bool {
 		return m.NodeID == nodeID && m.Reachable && m.Server != self
 	})
 }

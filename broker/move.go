@@ -3,10 +3,11 @@ package broker
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/browse"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/redrive"
 	"github.com/warrenmq/warren/broker/internal/sweep"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -92,7 +93,8 @@ func (s *Session) move(ctx context.Context, m Move) (*Moved, error) {
 			"which only retention removes messages", info.Name, info.Vhost)
 	}
 	mv := &moveStep{Move: m, session: s, dispatcher: d, number: info.Number,
-		targets: map[string]uint64{}, boundKeys: map[string][]string{}, deadline: time.Now().Add(maxStepTime)}
+		targets: map[string]uint64{}, tracer: redrive.NewTracer(s.machine, s.Vhost.Number),
+		deadline: time.Now().Add(maxStepTime)}
 	if err := mv.resolveTarget(info); err != nil {
 		return nil, err
 	}
@@ -116,7 +118,7 @@ func (m *Move) check() error {
 		return errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - a routing key of %d bytes is longer than %d", len(m.Key), fsm.MaxNameBytes)
 	}
-	return m.Filter.check()
+	return browse.Check(&m.Filter)
 }
 
 // moveStep is the state of one step of a Move.
@@ -125,8 +127,8 @@ type moveStep struct {
 	session    *Session
 	dispatcher *dispatch.Dispatcher
 	number     uint64
-	targets    map[string]uint64   // queue numbers by name; 0 if the queue is unavailable
-	boundKeys  map[string][]string // results of keysLeadingTo by queue name
+	targets    map[string]uint64 // queue numbers by name; 0 if the queue is unavailable
+	tracer     *redrive.Tracer
 	deadline   time.Time
 	out        Moved
 }
@@ -146,7 +148,7 @@ func (m *moveStep) resolveTarget(from fsm.QueueInfo) error {
 		}
 		m.targets[m.To] = to.Number
 	case TargetExchange:
-		e, ok := s.leadership.broker.machine.Exchange(s.Vhost.Number, m.To)
+		e, ok := s.machine.Exchange(s.Vhost.Number, m.To)
 		if !ok {
 			return errorf(fsm.NotFound, "NOT_FOUND - no exchange '%s' in vhost '%s'", m.To, s.Vhost.Name)
 		}
@@ -168,7 +170,7 @@ func (m *moveStep) run(ctx context.Context) error {
 				return err
 			}
 		}
-		kept, next, reserved, err := m.session.leadership.readWithBudget(ctx, *m.dispatcher.Queue(),
+		kept, next, reserved, err := m.session.leadership.reader.Read(ctx, *m.dispatcher.Queue(),
 			m.out.Next, m.out.Upto, maxMoveMessages)
 		if err != nil {
 			return err
@@ -176,7 +178,7 @@ func (m *moveStep) run(ctx context.Context) error {
 		var matched []fsm.Kept
 		for i := range kept {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
-			if !kept[i].Dying && m.Filter.matches(&kept[i].Message) {
+			if !kept[i].Dying && browse.Matches(&m.Filter, &kept[i].Message) {
 				if matched = append(matched, kept[i]); m.Limit > 0 && m.out.Moved+uint64(len(matched)) >= m.Limit {
 					next = kept[i].Sequence + 1
 					break
@@ -184,7 +186,7 @@ func (m *moveStep) run(ctx context.Context) error {
 			}
 		}
 		err = m.moveMatched(ctx, matched)
-		m.session.leadership.broker.outgoing.Release(reserved)
+		m.session.leadership.reader.Release(reserved)
 		if err != nil {
 			return err
 		}
@@ -297,7 +299,7 @@ func (m *moveStep) predictRefusal(k *fsm.Kept) string {
 		return reason
 	}
 	moved.Message.Vhost = m.session.Vhost.Number
-	return m.session.leadership.broker.machine.CheckMoveRoute(&moved.Message).Message
+	return m.session.machine.CheckMoveRoute(&moved.Message).Message
 }
 
 // destination returns the moved form of a message, or the reason why it cannot be moved.
@@ -305,9 +307,9 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 	p := &moved.Message
 	moved.Sequence = k.Sequence
 	*p = fsm.Publish{Exchange: k.Exchange, RoutingKey: k.RoutingKey, Properties: k.Properties, Body: k.Body}
-	first, dead := firstDeath(k.Properties)
+	first, dead := redrive.FirstDeath(k.Properties)
 	if dead && m.Restore {
-		p.Exchange, p.RoutingKey = first.exchange, first.keyOr(k.RoutingKey)
+		p.Exchange, p.RoutingKey = first.Exchange, first.KeyOr(k.RoutingKey)
 	}
 	key := m.Key // for the permission check
 	switch m.Target {
@@ -319,22 +321,22 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 		if !dead {
 			return moved, "NOT_FOUND - a message has no x-first-death-queue header, so its origin is unknown"
 		}
-		if moved.To = m.queueNumber(first.queue); moved.To == 0 {
-			return moved, "NOT_FOUND - no queue '" + first.queue + "' in vhost '" + m.session.Vhost.Name + "'"
+		if moved.To = m.queueNumber(first.Queue); moved.To == 0 {
+			return moved, "NOT_FOUND - no queue '" + first.Queue + "' in vhost '" + m.session.Vhost.Name + "'"
 		}
 		if moved.To == m.number {
-			return moved, "PRECONDITION_FAILED - a message is already in its original queue '" + first.queue + "'"
+			return moved, "PRECONDITION_FAILED - a message is already in its original queue '" + first.Queue + "'"
 		}
 	case TargetFirstExchange:
 		if !dead {
 			return moved, "NOT_FOUND - a message has no x-first-death-queue header, so its origin is unknown"
 		}
-		p.Exchange, p.RoutingKey, p.Properties = first.exchange, first.keyOr(k.RoutingKey), fsm.StripBCC(p.Properties)
+		p.Exchange, p.RoutingKey, p.Properties = first.Exchange, first.KeyOr(k.RoutingKey), fsm.StripBCC(p.Properties)
 		var copied bool
-		if key, copied = m.copyKey(*p, &first); !copied {
+		if key, copied = m.tracer.CopyKey(*p, &first); !copied {
 			key = p.RoutingKey
-		} else if moved.To = m.queueNumber(first.queue); moved.To == 0 || moved.To == m.number {
-			return moved, "PRECONDITION_FAILED - a copy cannot return to its original queue '" + first.queue + "'"
+		} else if moved.To = m.queueNumber(first.Queue); moved.To == 0 || moved.To == m.number {
+			return moved, "PRECONDITION_FAILED - a copy cannot return to its original queue '" + first.Queue + "'"
 		}
 	}
 	if m.Target == TargetExchange || m.Target == TargetFirstExchange {
@@ -343,39 +345,6 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 		}
 	}
 	return moved, ""
-}
-
-// copyKey reports whether p is one of several copies, and returns the key for the permission check.
-// It is if it has a CC header, or seems to have reached the queue that it died in by a CC or BCC key
-// that it no longer has. BCC keys are not recorded, so those of the queue's bindings stand in for them.
-func (m *moveStep) copyKey(p fsm.Publish, origin *deathOrigin) (key string, ok bool) {
-	machine := m.session.leadership.broker.machine
-	p.Vhost = m.session.Vhost.Number
-	isOrigin := func(q fsm.TracedQueue) bool { return q.Name == origin.queue }
-	t, _ := machine.TraceUnique(&p, 0)
-	if slices.ContainsFunc(t.Queues, isOrigin) {
-		return p.RoutingKey, len(fsm.RoutingKeysInHeaders(p.Properties)) > 0
-	}
-	if t.Incomplete || len(t.Queues) < t.Enqueued+t.Full {
-		return "", false
-	}
-	if p.Exchange == "" {
-		return origin.queue, p.RoutingKey != origin.queue
-	}
-	keys := origin.keys
-	// An exchange that hashes the key ignores BCC, and chooses other queues when its bindings change.
-	if !slices.ContainsFunc(t.Exchanges, func(e fsm.TracedExchange) bool { return strings.HasSuffix(e.RoutesAs, "-hash") }) {
-		if _, known := m.boundKeys[origin.queue]; !known {
-			m.boundKeys[origin.queue] = keysLeadingTo(machine, p.Vhost, origin.queue)
-		}
-		keys = slices.Concat(keys, m.boundKeys[origin.queue])
-	}
-	for _, p.RoutingKey = range keys {
-		if t, _ := machine.TraceUnique(&p, 0); slices.ContainsFunc(t.Queues, isOrigin) {
-			return p.RoutingKey, true
-		}
-	}
-	return "", false
 }
 
 // queueNumber returns the number of the named queue, or 0 if it does not exist or is exclusive to
@@ -402,7 +371,7 @@ func (m *moveStep) submit(ctx context.Context, c *fsm.Move, done func(outcome)) 
 			return err
 		}
 		upload = p.Upload
-		defer s.closeUploads(upload)
+		defer s.uploads.Finish(upload)
 	}
 	unacked := 0
 	return m.dispatcher.SubmitFrozen(ctx, s.submissions, fsm.Size(c), func(runs []fsm.Run) fsm.Command {

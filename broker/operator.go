@@ -39,7 +39,7 @@ func (s *Session) PermitExchange(p auth.Permission, name string) error {
 // AuditRefusal logs that a front end refused a request for lack of a tag or permission. request
 // describes it and must not contain secrets.
 func (b *Broker) AuditRefusal(id *auth.Identity, client Client, request string, err error) {
-	b.audit.Action("request.refused", actorOf(id, client), err, slog.String("request", request))
+	b.control.audit.Action("request.refused", actorOf(id, client), err, slog.String("request", request))
 }
 
 func actorOf(id *auth.Identity, c Client) auth.Actor {

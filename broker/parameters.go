@@ -21,7 +21,7 @@ func (s *Session) PutParameter(ctx context.Context, component, name, value strin
 		return false, err
 	}
 	var passwordsFrom string
-	if stored, ok := s.leadership.broker.machine.Parameter(vhost, component, name); ok && component == spec.Component {
+	if stored, ok := s.machine.Parameter(vhost, component, name); ok && component == spec.Component {
 		if restored := spec.KeepPasswords(value, stored); restored != value {
 			value, passwordsFrom = restored, stored
 		}

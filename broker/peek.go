@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/browse"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/redrive"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -19,6 +22,13 @@ const (
 	maxScannedBytes = 64 << 20 // approximate body bytes scanned, also in one step of a Move
 	peekOverhead    = 256      // bytes counted per returned message besides its contents
 )
+
+// Filter selects the messages that match all of its Headers and its Key, which is a routing key or a
+// topic pattern. The zero value matches every message.
+type Filter = browse.Filter
+
+// HeaderFilter matches the header Name if its text form is Value or, with Exists, if it is present.
+type HeaderFilter = browse.HeaderFilter
 
 // Peek is a request to read messages of a queue without changing them.
 type Peek struct {
@@ -67,7 +77,7 @@ type PeekedMessage struct {
 }
 
 // Died returns how often the message was dead-lettered, according to its x-death header.
-func (m *PeekedMessage) Died() uint32 { return countDeaths(m.Properties) }
+func (m *PeekedMessage) Died() uint32 { return redrive.CountDeaths(m.Properties) }
 
 // Peeked is the result of a Peek.
 type Peeked struct {
@@ -85,7 +95,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	if err := s.permitQueue(auth.Read, p.Queue); err != nil {
 		return nil, err
 	}
-	if err := p.Filter.check(); err != nil {
+	if err := browse.Check(&p.Filter); err != nil {
 		return nil, err
 	}
 	if err := s.readBarrier(ctx); err != nil {
@@ -102,16 +112,15 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	if p.Room > 0 {
 		r.budget = min(p.Room, maxPeekBytes)
 	}
-	machine := s.leadership.broker.machine
-	if p.Filter.empty() && p.Skip > 0 {
-		r.out.Next, r.out.Skipped = machine.SkipKept(info.Number, r.out.Next, p.Skip)
+	if browse.MatchesAll(&p.Filter) && p.Skip > 0 {
+		r.out.Next, r.out.Skipped = s.machine.SkipKept(info.Number, r.out.Next, p.Skip)
 	}
 	count := dispatch.ReadAheadCount
-	if p.Filter.empty() {
+	if browse.MatchesAll(&p.Filter) {
 		count = min(count, r.limit)
 	}
 	for scanned, bytes, full := 0, 0, false; scanned < maxScanned && bytes < maxScannedBytes; {
-		kept, next, reserved, err := s.leadership.readWithBudget(ctx, info, r.out.Next, math.MaxUint64, count)
+		kept, next, reserved, err := s.leadership.reader.Read(ctx, info, r.out.Next, math.MaxUint64, count)
 		if err != nil {
 			return nil, err
 		}
@@ -119,7 +128,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
 			full = !r.add(&kept[i])
 		}
-		s.leadership.broker.outgoing.Release(reserved)
+		s.leadership.reader.Release(reserved)
 		if full {
 			break
 		}
@@ -145,7 +154,7 @@ type peekScan struct {
 
 // add adds a message to the answer if it matches. It returns false when the answer is full.
 func (r *peekScan) add(m *fsm.Kept) bool {
-	if !r.p.Filter.matches(&m.Message) {
+	if !browse.Matches(&r.p.Filter, &m.Message) {
 		return true
 	}
 	if r.out.Skipped < r.p.Skip {
@@ -179,38 +188,38 @@ func (l *leadership) findHolders(number uint64, messages []PeekedMessage) {
 	if d == nil {
 		return
 	}
-	held := map[uint64]*PeekedMessage{}
+	bySequence := map[uint64]*PeekedMessage{}
 	sequences := make([]uint64, len(messages))
 	for i := range messages {
 		sequences[i] = messages[i].Sequence
 	}
-	for i, unacked := range d.AreUnacked(sequences) {
-		if m := &messages[i]; !m.Dying && unacked {
+	for i, isUnacked := range d.AreUnacked(sequences) {
+		if m := &messages[i]; !m.Dying && isUnacked {
 			m.State = HeldBack
-			held[m.Sequence] = m
+			bySequence[m.Sequence] = m
 		}
 	}
-	if len(held) == 0 {
+	if len(bySequence) == 0 {
 		return
 	}
 	now, age := time.Now(), l.age()
 	for _, s := range l.listSessions() {
 		for _, ch := range s.listChannels() {
-			note := func(e entry) {
-				if m := held[e.sequence]; e.dispatcher == d && m != nil {
+			note := func(e unacked.Delivery) {
+				if m := bySequence[e.Sequence]; e.Dispatcher == d && m != nil {
 					m.Holder = &Holder{Connection: s.Name(), Client: s.Client, Channel: ch.ID,
-						Since: now.Add(e.since - age).UnixMilli()}
-					if e.consumer != nil {
-						m.Holder.ConsumerTag = e.consumer.tag
+						Since: now.Add(e.Since - age).UnixMilli()}
+					if e.Consumer != nil {
+						m.Holder.ConsumerTag = consumerOf(e.Consumer).tag
 					}
 				}
 			}
 			ch.mu.Lock()
-			for e := range ch.unacked.all {
+			for e := range ch.unacked.All {
 				note(e)
 			}
-			for h := range ch.held {
-				for e := range h.all {
+			for h := range ch.uncommitted {
+				for e := range h.deliveries.All {
 					note(e)
 				}
 			}

@@ -181,7 +181,7 @@ func (s *Session) permitPolicy(operator bool) error {
 
 // PermitStatus is Broker.PermitStatus for the session's user.
 func (s *Session) PermitStatus() error {
-	return s.leadership.broker.PermitStatus(s.rights.identity.Load())
+	return s.control.permitStatus(s.rights.identity.Load())
 }
 
 func firstError(errs ...error) error {

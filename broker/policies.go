@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -20,13 +19,13 @@ func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool,
 		return false, err
 	}
 	p.Vhost = s.Vhost.Number
-	if r := s.leadership.broker.machine.Check(&p); r.Code != fsm.OK {
+	if r := s.machine.Check(&p); r.Code != fsm.OK {
 		return false, resultError(r)
 	}
-	r, err := s.changePolicies(ctx, p)
+	r, err := s.leadership.changePolicies(ctx, s.submissions, s.Vhost, p)
 	if warnings := fsm.PolicyWarnings(p.Definition); err == nil && len(warnings) > 0 {
 		// Each change of a policy is audited anyway, so a rate limit would not bound the log.
-		s.leadership.broker.log.Warn("a policy has settings without effect", "vhost", s.Vhost.Name,
+		s.log.Warn("a policy has settings without effect", "vhost", s.Vhost.Name,
 			"policy", p.Name, "operator", p.Operator, "reason", strings.Join(warnings, ". "))
 	}
 	return r.Created, err
@@ -39,7 +38,8 @@ func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) 
 	if err := s.permitPolicy(operator); err != nil {
 		return err
 	}
-	_, err = s.changePolicies(ctx, fsm.DeletePolicy{Vhost: s.Vhost.Number, Operator: operator, Name: name})
+	_, err = s.leadership.changePolicies(ctx, s.submissions, s.Vhost,
+		fsm.DeletePolicy{Vhost: s.Vhost.Number, Operator: operator, Name: name})
 	return err
 }
 
@@ -48,15 +48,15 @@ func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) 
 // Each such queue that is in use and may get a limit therefore claims its unacknowledged messages
 // first, and suspends deliveries until the command is applied. Changes take turns, so that each
 // knows the policies that it is applied to.
-func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	if err := s.submissions.Check(c); err != nil {
+func (l *leadership) changePolicies(ctx context.Context, submissions *proposer.Queue, vhost fsm.VhostInfo,
+	c fsm.Command) (fsm.Result, error) {
+	if err := submissions.Check(c); err != nil {
 		return fsm.Result{}, err
 	}
-	l, machine := s.leadership, s.leadership.broker.machine
 	select {
 	case l.policyTurn <- struct{}{}:
 	case <-l.context.Done():
-		return fsm.Result{}, errNotLeader()
+		return fsm.Result{}, proposer.NotLeaderError()
 	case <-ctx.Done():
 		return fsm.Result{}, ctx.Err()
 	}
@@ -68,8 +68,8 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 		<-l.policyTurn
 	}
 	var all []proposer.Submission
-	inUse := l.dispatchersInUse(s.Vhost.Name)
-	mayLimit, lifetimes := machine.MayLimit(s.Vhost.Number, c), machine.LifetimesVersion()
+	inUse := l.dispatchersInUse(vhost.Name)
+	mayLimit, ttlVersion := l.machine.MayLimit(vhost.Number, c), l.machine.LifetimesVersion()
 	for _, d := range inUse {
 		if d.IsLimited() || !mayLimit(d.Queue().Name) {
 			continue
@@ -82,7 +82,7 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 	done := make(chan fsm.Result, 1)
 	change := proposer.NewSubmission(c, CompleterFunc(func(r fsm.Result) {
 		finish()
-		if machine.LifetimesVersion() != lifetimes { // the policy may have extended the TTLs of messages
+		if l.machine.LifetimesVersion() != ttlVersion { // the policy may have extended the TTLs of messages
 			for _, d := range inUse {
 				d.Wake()
 			}
@@ -93,7 +93,7 @@ func (s *Session) changePolicies(ctx context.Context, c fsm.Command) (fsm.Result
 	// entry, so the new limit could drop a publish that followed in this one.
 	change.Last = len(frozen) > 0
 	all = append(all, change)
-	if err := s.submissions.Submit(ctx, true, all...); err != nil {
+	if err := submissions.Submit(ctx, true, all...); err != nil {
 		finish()
 		return fsm.Result{}, err
 	}
@@ -113,12 +113,6 @@ func (l *leadership) dispatchersInUse(vhost string) []*dispatch.Dispatcher {
 	})
 }
 
-func (l *leadership) allDispatchers() []*dispatch.Dispatcher {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Collect(maps.Values(l.dispatchers))
-}
-
 // Policies lists the policies in the session's vhost whose name contains filter, in order of
 // precedence.
 func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([]fsm.PolicyInfo, error) {
@@ -129,7 +123,7 @@ func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([
 		return nil, err
 	}
 	var rows []fsm.PolicyInfo
-	for _, p := range s.leadership.broker.machine.Policies(s.Vhost.Number, operator) {
+	for _, p := range s.machine.Policies(s.Vhost.Number, operator) {
 		if contains(p.Name, filter) {
 			rows = append(rows, p)
 		}

@@ -20,7 +20,7 @@ func TestZeroTTLSurvivesFreeze(t *testing.T) {
 	disp := w.session.leadership.dispatcher(info.Number)
 	disp.Freeze()
 	w.publish("q", "now")
-	w.session.leadership.newSweeper().ExpireOnce(testContext(t))
+	a.broker.newSweeper(w.session.leadership).ExpireOnce(testContext(t))
 	other := a.connect()
 	// A joining consumer triggers expireZeroTTL.
 	other.consume(other.channel(1), Consumer{Queue: "q", Tag: "t", AutoAck: true})

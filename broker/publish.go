@@ -49,7 +49,7 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 			return err
 		}
 		if upload := messages[i].Upload; upload != 0 {
-			if err := s.uploadRefusal(upload); err != nil {
+			if err := s.uploads.Refusal(upload); err != nil {
 				return err
 			}
 			uploads = append(uploads, upload)
@@ -81,7 +81,7 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 		return err
 	}
 	if len(uploads) > 0 {
-		s.closeUploads(uploads...)
+		s.uploads.Finish(uploads...)
 	}
 	if n == len(messages) {
 		return nil
@@ -92,38 +92,4 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 		}
 	}
 	return nil
-}
-
-// BodyPart submits one part of a large body and passes the result to done. The first part
-// waits until the nodes have memory for the whole body. It fails with fsm.ContentTooLarge, as do
-// the later parts and the publish, if the body exceeds what their memory budgets allow.
-func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte,
-	token uint64, done Completer) error {
-	if err := s.permitUpload(); err != nil {
-		return err
-	}
-	if offset == 0 {
-		s.uploads.Add(1)
-	}
-	if err := s.admitUpload(ctx, upload, total, fromClient); err != nil {
-		return err
-	}
-	if err := s.waitForFlow(ctx); err != nil {
-		return err
-	}
-	s.markOwner()
-	c := &fsm.BodyPart{Session: s.ID, Upload: upload, Offset: offset, Total: total, Bytes: bytes}
-	return s.submissions.Submit(ctx, true, proposer.Submission{Command: c, Size: fsm.Size(c), Done: done, Token: token})
-}
-
-// DropUpload discards a large body that will not be published. Because it is not subject to
-// backpressure, it ignores calls beyond the number of uploads that the session has started.
-func (s *Session) DropUpload(upload uint64) {
-	defer s.closeUploads(upload)
-	if s.uploads.Add(-1) < 0 {
-		s.uploads.Add(1)
-		return
-	}
-	c := &fsm.DropUpload{Session: s.ID, Upload: upload}
-	s.submissions.Post(c)
 }

@@ -149,7 +149,8 @@ func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
 	}
 	m.RoutingKey = ch.replies.address
 	ch.replies.backlog = append(ch.replies.backlog, m)
-	if ch.flushReplies(); len(ch.replies.backlog) > 0 { // copy a reply that must wait; the publisher may reuse its buffers
+	ch.flushReplies()
+	if len(ch.replies.backlog) > 0 { // copy a reply that must wait; the publisher may reuse its buffers
 		m.Properties, m.Body = bytes.Clone(m.Properties), connio.RetainBody(m.Body)
 	}
 	return fsm.Result{Routed: 1}
@@ -173,15 +174,14 @@ func (ch *Channel) flushReplies() {
 func (ch *Channel) deliverReply(m *fsm.Message) {
 	ch.lastTag++
 	ch.meter.CountDelivery(true, false)
-	ch.session.leadership.broker.stats.deliveries.Add(1)
+	ch.session.stats.deliveries.Add(1)
 	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: ch.replies.tag, Tag: ch.lastTag,
 		Queue: ReplyQueue, Message: m})
 }
 
 // droppedReplies counts and logs n direct replies to this session that were dropped.
 func (s *Session) droppedReplies(n int, reason string) {
-	b := s.leadership.broker
-	b.stats.repliesDropped.Add(uint64(n))
-	b.replyDrops.Warn(b.log, "dropped direct replies", "count", n, "reason", reason, "requester",
+	s.stats.repliesDropped.Add(uint64(n))
+	s.log.replyDrops.Warn(s.log.Logger, "dropped direct replies", "count", n, "reason", reason, "requester",
 		s.Client.Peer, "vhost", s.Vhost.Name)
 }

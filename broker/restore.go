@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/term"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -33,7 +34,7 @@ func errRestoring() error {
 func (b *Broker) CheckRestore(id *auth.Identity, client Client) error {
 	_, err := b.permitRestore(context.Background(), id)
 	if err != nil {
-		b.audit.Action("cluster.restore", actorOf(id, client), err)
+		b.control.audit.Action("cluster.restore", actorOf(id, client), err)
 	}
 	return err
 }
@@ -44,7 +45,7 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity) (*leaders
 		return nil, err
 	}
 	if b.machine.CheckFeatureLevel(fsm.BeginRestore{}).Code != fsm.OK { // a new cluster may not have raised it yet
-		if err := l.raiseFeatureLevel(ctx); err != nil {
+		if err := l.duties.RaiseFeatureLevel(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -60,7 +61,7 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity) (*leaders
 // but Restore returns only when the pending Read does.
 func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, export io.Reader) (s fsm.ExportSummary, err error) {
 	defer func() {
-		b.audit.Action("cluster.restore", actorOf(id, client), err,
+		b.control.audit.Action("cluster.restore", actorOf(id, client), err,
 			slog.String("from_cluster", s.Cluster), slog.Uint64("index", s.Index))
 	}()
 	l, err := b.permitRestore(ctx, id)
@@ -79,7 +80,7 @@ func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, 
 	if ctx.Err() != nil {
 		return x.Summary, context.Cause(ctx)
 	}
-	r := restore{leadership: l, flow: b.flow, submissions: l.proposer.NewQueue(), abort: abort}
+	r := restore{ended: l.context.Done(), flow: b.flow, submissions: l.proposer.NewQueue(), abort: abort}
 	if _, err := r.submissions.Call(context.Background(), fsm.BeginRestore{}); err != nil {
 		return x.Summary, abortedByLeader(err)
 	}
@@ -105,7 +106,7 @@ func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, 
 
 // defaultUserOf returns the identity's name if the node's settings define that user, or else "".
 func (b *Broker) defaultUserOf(id *auth.Identity) string {
-	if id.IsToken() || !b.users.IsDefaultUser(id.Name) {
+	if id.IsToken() || !b.control.users.IsDefaultUser(id.Name) {
 		return ""
 	}
 	return id.Name
@@ -118,7 +119,7 @@ func (b *Broker) logRestore(s fsm.ExportSummary, err error) {
 	}
 	b.log.Info("restore finished", "queues", s.Queues, "messages", s.Messages, "users", s.Users)
 	if ahead := time.Duration(s.Clock-b.clock.Now()) * time.Millisecond; ahead > time.Minute {
-		b.log.Error(clockAheadText, "ahead", ahead)
+		b.log.Error(term.ClockAheadText, "ahead", ahead)
 	}
 }
 
@@ -190,7 +191,7 @@ func exportError(err error) error {
 
 // restore proposes the commands of one restore.
 type restore struct {
-	leadership  *leadership
+	ended       <-chan struct{} // closed when the leadership ends
 	flow        *flow.Controller
 	submissions *proposer.Queue
 	abort       context.CancelCauseFunc // ends the restore's context with the error to report
@@ -230,13 +231,12 @@ func (r *restore) send(ctx context.Context, x *fsm.ExportReader) error {
 // waitForFlow applies the backpressure that publishers get. No consumer can clear an alarm during a
 // restore, so one that lasts is an error.
 func (r *restore) waitForFlow(ctx context.Context) error {
-	ended := r.leadership.context.Done()
-	if err := r.flow.Pacer().Wait(ctx, r.submissions.Account(), ended); err != nil || !r.flow.Blocked() {
+	if err := r.flow.Pacer().Wait(ctx, r.submissions.Account(), r.ended); err != nil || !r.flow.Blocked() {
 		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, restoreStallLimit)
 	defer cancel()
-	_ = r.flow.Wait(limited, ended) // the alarm or ctx tells the outcome
+	_ = r.flow.Wait(limited, r.ended) // the alarm or ctx tells the outcome
 	if reason, _ := r.flow.State(); reason != "" && limited.Err() != nil {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the restore was aborted because an alarm "+
 			"lasted %v: %s", restoreStallLimit, reason)

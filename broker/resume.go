@@ -57,7 +57,7 @@ func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionR
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case late:
-			l.broker.log.Warn("serving without a node that has not reported its connections", "node", m.nodeID,
+			l.log.Warn("serving without a node that has not reported its connections", "node", m.nodeID,
 				"connections", len(records))
 			l.system.Post(fsm.MarkLate{Holder: server, Late: true})
 		case k == nil:
@@ -99,14 +99,14 @@ func (l *leadership) hasHeard(m *member) bool {
 	if k := m.current.Load(); k != nil && (k.stream == nil || !k.stream.Heard().IsZero()) {
 		return true
 	}
-	node, knows := l.broker.node.(interface{ Heard(server string) time.Time })
+	node, knows := l.node.(interface{ Heard(server string) time.Time })
 	return knows && node.Heard(m.server).After(l.began)
 }
 
 // resumeLate resumes the sessions of a holder that has reported after the leadership began to serve.
 // Their deliveries may have gone to other consumers by then.
 func (l *leadership) resumeLate(k *memberLink) error {
-	records := slices.DeleteFunc(l.broker.machine.SessionRecords(),
+	records := slices.DeleteFunc(l.machine.SessionRecords(),
 		func(r fsm.SessionRecord) bool { return r.Holder != k.member.server })
 	sessions := k.readmit(records, true)
 	if len(records) > 0 {
@@ -133,7 +133,7 @@ func (k *memberLink) readmit(records []fsm.SessionRecord, late bool) (sessions [
 			after[state.ID] = state.After
 		}
 	}
-	found := l.broker.receipts.Find(after)
+	found := l.links.resumption.receipts.Find(after)
 	for i := range report.Sessions {
 		state := &report.Sessions[i]
 		receipts, complete := found[state.ID]
@@ -156,7 +156,7 @@ func (k *memberLink) readmit(records []fsm.SessionRecord, late bool) (sessions [
 			reason = a.readmit(state, recorded)
 		}
 		if reason != "" {
-			l.broker.log.Info("closing connection", "connection", sessionName(state.ID), "peer", state.Client.Peer,
+			l.log.Info("closing connection", "connection", sessionName(state.ID), "peer", state.Client.Peer,
 				"reason", reason)
 			a.refuse(state, recorded, reason)
 			continue
@@ -214,7 +214,7 @@ func holdsAnything(s *link.SessionState) bool {
 
 // endRecords ends the recorded sessions that match.
 func (l *leadership) endRecords(matches func(*fsm.SessionRecord) bool) {
-	for _, r := range l.broker.machine.SessionRecords() {
+	for _, r := range l.machine.SessionRecords() {
 		if matches(&r) {
 			l.system.Post(fsm.ClientGone{Session: r.Session})
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -23,7 +24,7 @@ type adoptedQueue struct {
 	dispatcher *dispatch.Dispatcher // closed if the queue was deleted
 	deleted    bool
 	consumers  []*dispatch.Consumer
-	held       []dispatch.Holding
+	holdings   []dispatch.Holding
 }
 
 type adoptedConsumer struct {
@@ -38,7 +39,7 @@ type adoptedConsumer struct {
 // runs before the leadership serves clients.
 func (l *leadership) adopt(sessions []resumed) {
 	t := l.rebuild(sessions)
-	for _, number := range l.broker.machine.ClaimedQueues() {
+	for _, number := range l.machine.ClaimedQueues() {
 		t.queue(number)
 	}
 	for _, c := range t.consumers {
@@ -46,7 +47,7 @@ func (l *leadership) adopt(sessions []resumed) {
 	}
 	for _, number := range sortedKeys(t.queues) {
 		if q := t.queues[number]; !q.deleted {
-			q.dispatcher.Adopt(q.consumers, q.held)
+			q.dispatcher.Adopt(q.consumers, q.holdings)
 		}
 	}
 	t.finish(sessions)
@@ -142,9 +143,9 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 		ch.replies = replyConsumer{tag: state.ReplyTag, address: state.ReplyAddress}
 		l.replies.put(state.ReplyAddress, ch)
 	}
-	consumers := make(map[uint64]*consumer, len(state.Consumers))
+	consumers := make(map[uint64]*dispatch.Consumer, len(state.Consumers))
 	for i := range resumed {
-		consumers[resumed[i].id] = resumed[i].consumer
+		consumers[resumed[i].id] = &resumed[i].Consumer
 		resumed[i].addTo(ch, &state.Consumers[i])
 	}
 	var expired []uint64
@@ -159,18 +160,18 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 		}
 		q, c := t.queues[h.Queue], consumers[h.Consumer]
 		since = max(since, now-h.Age) // outstanding deliveries must be ordered by age
-		if u := (unacked{dispatcher: q.dispatcher, consumer: c, sequence: h.Sequence, since: since}); h.State == link.Uncommitted {
-			ch.addReserved(entry{h.Tag, u})
+		e := unacked.Delivery{Tag: h.Tag, Dispatcher: q.dispatcher, Consumer: c, Sequence: h.Sequence, Since: since}
+		if h.State == link.Uncommitted {
+			ch.addReserved(e)
 		} else {
-			ch.unacked.add(h.Tag, u)
+			ch.unacked.Add(e)
 		}
-		holding := dispatch.Holding{Sequence: h.Sequence, Window: ch.window}
+		holding := dispatch.Holding{Sequence: h.Sequence, Window: ch.window, Consumer: c}
 		if c != nil {
-			holding.Consumer = &c.Consumer
 			c.UseCredit()
 		}
 		if counts[i] >= 0 && !q.dispatcher.IsStream() {
-			q.held = append(q.held, holding)
+			q.holdings = append(q.holdings, holding)
 		}
 	}
 	a.expired(ch.ID, expired)
@@ -214,7 +215,7 @@ func (t *adoption) deliveryCounts(holdings []link.Holding) []int64 {
 			sequences = append(sequences, holdings[order[len(sequences)]].Sequence)
 		}
 		t.queue(number)
-		for i, count := range t.leadership.broker.machine.DeliveryCounts(number, sequences) {
+		for i, count := range t.leadership.machine.DeliveryCounts(number, sequences) {
 			counts[order[i]] = count
 		}
 		order = order[len(sequences):]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -13,8 +14,12 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/largebody"
+	"github.com/warrenmq/warren/broker/internal/metering"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -50,6 +55,12 @@ type Session struct {
 	Vhost     fsm.VhostInfo
 	Connected time.Time
 
+	machine *fsm.Machine
+	flow    *flow.Controller
+	control *accessControl
+	stats   *counters
+	log     *sessionLog
+
 	leadership  *leadership
 	operator    bool   // opened by Operate; not counted as a connection
 	serial      uint64 // unique within the leadership
@@ -67,10 +78,11 @@ type Session struct {
 
 	consumers     atomic.Int64  // consumers on all channels
 	streamUnacked atomic.Int64  // see dispatch.Consumer
+	begunUploads  atomic.Int64  // uploads begun and not dropped
 	moveUploads   atomic.Uint64 // counter that numbers the large bodies uploaded by Move
 
-	meters      sessionMeters
-	incomplete  incompleteUsage
+	meters      metering.Session
+	uploads     largebody.Account
 	replyBudget *connio.ReplyBudget
 
 	mu       sync.Mutex
@@ -78,10 +90,16 @@ type Session struct {
 	reason   string              // why the broker or an operator ended the session; guarded by mu
 	channels map[uint32]*Channel // guarded by mu
 	owns     bool                // the session may own exclusive queues or uploads; guarded by mu
-	uploads  atomic.Int64        // uploads started and not dropped
 	// autoAcked is the position in the broker's own submission queue up to which commands must be
 	// applied to cover the auto-acks of the session's former consumers. Guarded by mu.
 	autoAcked uint64
+}
+
+// sessionLog is the logger that all sessions share, with the rate limits of the warnings that a client
+// can cause at will.
+type sessionLog struct {
+	*slog.Logger
+	ignoredArguments, replyDrops ratelog.Limiter
 }
 
 // Ended returns a channel that is closed when the session ends: because the leadership ended, an
@@ -130,7 +148,7 @@ func (s *Session) ownsObjects() bool {
 
 // Close ends the session. It closes the channels, requeues their unacknowledged deliveries, and
 // deletes the session's exclusive queues and uploads. It waits for the log only if the session has
-// at least dropStep exclusive queues.
+// at least term.DropStep exclusive queues.
 func (s *Session) Close() {
 	s.closeChannels()
 	s.submissions.Seal() // stop running requests from creating anything after the cleanup below
@@ -148,29 +166,29 @@ func (s *Session) Close() {
 	s.end("")
 	s.closeChannels() // one that was opened meanwhile would count towards the user's limit forever
 	l := s.leadership
-	l.statistics.closeSession(s)
+	l.ledger.CloseSession(&s.meters, s.countsAsClosed())
 	l.mu.Lock()
 	if l.sessions[s.ID] == s {
 		delete(l.sessions, s.ID)
-		l.usage.countConnection(s, -1)
+		s.countConnection(-1)
 		s.reportConnection(fsm.EventConnectionClosed)
 	}
 	l.mu.Unlock()
 	if !s.operator {
-		l.broker.stats.connections.Add(-1)
+		s.stats.connections.Add(-1)
 	}
 }
 
 // Channel opens the channel with the given number.
 func (s *Session) Channel(id uint32) (*Channel, error) {
-	if err := s.leadership.admitChannel(s); err != nil {
+	if err := s.leadership.usage.AdmitChannel(s.machine, s.Client.User); err != nil && !s.operator {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
-		return nil, s.leadership.broker.refusal()
+		return nil, notServing(s.leadership.node)
 	case s.channels[id] != nil:
 		return nil, errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is already open", id)
 	case len(s.channels) >= maxChannels:
@@ -184,8 +202,7 @@ func (s *Session) addChannel(id uint32) *Channel {
 	ch := newChannel(id, s)
 	s.channels[id] = ch
 	s.reportChannel(fsm.EventChannelCreated, id)
-	s.leadership.broker.stats.channels.Add(1)
-	s.leadership.usage.countChannel(s, 1)
+	s.countChannel(1)
 	return ch
 }
 
@@ -195,8 +212,7 @@ func (s *Session) removeChannel(ch *Channel) {
 	if s.channels[ch.ID] == ch {
 		delete(s.channels, ch.ID)
 		s.reportChannel(fsm.EventChannelClosed, ch.ID)
-		s.leadership.broker.stats.channels.Add(-1)
-		s.leadership.usage.countChannel(s, -1)
+		s.countChannel(-1)
 	}
 }
 
@@ -261,26 +277,26 @@ func (l *leadership) verify(ctx context.Context) error {
 	attempt := func() error {
 		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 		defer cancel()
-		return l.broker.node.VerifyLeader(ctx)
+		return l.node.VerifyLeader(ctx)
 	}
 	err := attempt()
 	// Raft does not answer while it waits for the disk, and a stall must not fail the request.
 	for errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && !l.isClosed() &&
-		l.broker.node.Stats().DiskStalled {
+		l.node.Stats().DiskStalled {
 		err = attempt()
 	}
 	if err != nil {
 		return errorf(NoLeader, "NO_LEADER - this node could not confirm its leadership: %v", err)
 	}
 	if l.isClosed() {
-		return errNotLeader()
+		return proposer.NotLeaderError()
 	}
 	return nil
 }
 
 // queue looks up a queue and checks that it is not exclusive to another session.
 func (s *Session) queue(name string) (fsm.QueueInfo, error) {
-	q, ok := s.leadership.broker.machine.Queue(s.Vhost.Number, name)
+	q, ok := s.machine.Queue(s.Vhost.Number, name)
 	if !ok {
 		return q, s.noQueue(name)
 	}
@@ -316,7 +332,7 @@ func (s *Session) noQueue(name string) error { return s.leadership.noQueue(name,
 // because the queue may still exist in the cluster.
 func (l *leadership) noQueue(name, vhost string) error {
 	if l.context.Err() != nil {
-		return errNotLeader()
+		return proposer.NotLeaderError()
 	}
 	return errorf(fsm.NotFound, "NOT_FOUND - no queue '%s' in vhost '%s'", name, vhost)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -41,7 +42,7 @@ const (
 func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver, kind sessionKind) (*Session, error) {
 	l := b.serving()
 	if l == nil {
-		return nil, b.refusal()
+		return nil, b.Refusal()
 	}
 	s := l.newSession(client, r, kind)
 	if err := l.admit(s, id, vhost, kind); err != nil {
@@ -50,28 +51,35 @@ func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver
 	return s, nil
 }
 
+// unopenedSession returns a Session that can only check permissions and report events.
+func (l *leadership) unopenedSession(client Client, vhost fsm.VhostInfo) *Session {
+	return &Session{Client: client, Vhost: vhost, leadership: l,
+		machine: l.machine, flow: l.flow, control: l.control, stats: l.stats, log: l.log}
+}
+
 // newSession returns a session that the caller passes to admit or readmit.
 func (l *leadership) newSession(client Client, r Receiver, kind sessionKind) *Session {
-	return &Session{Client: client, Connected: time.Now(), operator: kind == operatorSession, leadership: l,
-		receiver: r, replyBudget: connio.NewReplyBudget(l.broker.replyBacklog),
-		submissions: l.proposer.NewQueue(), ended: make(chan struct{}), channels: map[uint32]*Channel{}}
+	s := l.unopenedSession(client, fsm.VhostInfo{})
+	s.Connected, s.operator, s.receiver = time.Now(), kind == operatorSession, r
+	s.submissions, s.replyBudget = l.proposer.NewQueue(), connio.NewReplyBudget(l.replyBacklog)
+	s.ended, s.channels = make(chan struct{}), map[uint32]*Channel{}
+	return s
 }
 
 // admit starts a new session, unless the user may not have it or a limit is reached.
 func (l *leadership) admit(s *Session, id *auth.Identity, vhost string, kind sessionKind) error {
-	b := l.broker
 	s.Client.User = id.Name
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
-		return b.refusal()
+		return notServing(l.node)
 	}
 	if l.restoring.Load() { // under mu, so that a restore that begins later sees the session
 		return errRestoring()
 	}
 	var ok bool
 	// Look up the vhost and the permissions under mu, so that a concurrent change sees the session.
-	if s.Vhost, ok = b.machine.Vhost(vhost); !ok && (kind == clientSession || vhost != "") {
+	if s.Vhost, ok = l.machine.Vhost(vhost); !ok && (kind == clientSession || vhost != "") {
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - vhost %s not found", vhost)
 	}
 	if err := s.grantAccess(id); err != nil {
@@ -80,7 +88,7 @@ func (l *leadership) admit(s *Session, id *auth.Identity, vhost string, kind ses
 	if len(l.sessions) >= maxSessions {
 		return errorf(Overloaded, "OVERLOADED - this node serves at most %d connections", maxSessions)
 	}
-	if err := l.admitConnection(s); err != nil {
+	if err := l.usage.AdmitConnection(l.machine, s.Vhost, s.Client.User); err != nil && !s.operator {
 		return err
 	}
 	l.register(s)
@@ -95,10 +103,10 @@ func (l *leadership) readmit(s *Session, id *auth.Identity) error {
 	if l.closed || l.restoring.Load() || l.sessions[s.ID] != nil {
 		return errors.New(reasonEnded)
 	}
-	if v, _ := l.broker.machine.Vhost(s.Vhost.Name); v != s.Vhost {
+	if v, _ := l.machine.Vhost(s.Vhost.Name); v != s.Vhost {
 		return fmt.Errorf("vhost '%s' is deleted", s.Vhost.Name)
 	}
-	user, err := l.broker.users.Resolve(id)
+	user, err := l.control.users.Resolve(id)
 	if err != nil {
 		return err
 	}
@@ -118,10 +126,12 @@ func (l *leadership) register(s *Session) {
 	if s.serial = l.lastSession; s.ID == (fsm.Session{}) {
 		s.ID = fsm.Session{Term: l.term, Number: s.serial}
 	}
-	l.statistics.openSession(s)
+	s.startMetering(&l.ledger)
+	l.uploads.Register(&s.uploads, largebody.Owner{ID: s.ID, Serial: s.serial, Vhost: s.Vhost.Number,
+		Operator: s.operator, Submissions: s.submissions, Throttled: &s.rateLimited, Ended: s.ended, Evict: s.evict})
 	l.sessions[s.ID] = s
-	l.usage.countConnection(s, 1)
-	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.totals.Routed}
+	s.countConnection(1)
+	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.Totals.Routed}
 	if a := s.attachment; a != nil {
 		a.context, a.cancel = context.WithCancel(l.links.context)
 		owner.Session, owner.Progress = s.ID, a.progress
@@ -129,6 +139,6 @@ func (l *leadership) register(s *Session) {
 	s.submissions.SetOwner(owner)
 	s.reportConnection(fsm.EventConnectionCreated)
 	if !s.operator {
-		l.broker.stats.connections.Add(1)
+		l.stats.connections.Add(1)
 	}
 }

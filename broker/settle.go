@@ -3,110 +3,15 @@ package broker
 import (
 	"context"
 	"math"
-	"slices"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 
 // Range is an inclusive range of delivery tags.
 type Range struct{ From, To uint64 }
-
-// queueDeliveries holds deliveries of one queue, or of one consumer of a stream, that were removed
-// from a channel's outstanding list.
-type queueDeliveries struct {
-	dispatcher *dispatch.Dispatcher
-	settler    dispatch.Settler
-	entries    []entry
-	numbers    []uint64 // scratch space for sequences
-}
-
-// sequences returns the deliveries' sequence numbers. The slice is valid until the next call.
-func (t *queueDeliveries) sequences() []uint64 {
-	t.numbers = slices.Grow(t.numbers[:0], len(t.entries))
-	for i := range t.entries {
-		t.numbers = append(t.numbers, t.entries[i].sequence)
-	}
-	return t.numbers
-}
-
-// consumers returns the consumer of each delivery, omitting gets.
-func (t *queueDeliveries) consumers() []*dispatch.Consumer {
-	var list []*dispatch.Consumer
-	for i := range t.entries {
-		if c := t.entries[i].consumer; c != nil {
-			list = append(list, &c.Consumer)
-		}
-	}
-	return list
-}
-
-// deliverySet holds deliveries grouped by queue.
-type deliverySet struct {
-	list  []queueDeliveries
-	at    map[dispatch.Settler]int // index into list; nil while list has at most one element
-	n     int
-	spare queueDeliveries // recycled memory for the first element
-}
-
-// deliverySetPool holds deliverySets for reuse by later acknowledgements.
-var deliverySetPool = sync.Pool{New: func() any { return new(deliverySet) }}
-
-// maxPooledDeliveries is the largest capacity that is returned to deliverySetPool.
-const maxPooledDeliveries = 4096
-
-// recycle returns the set to the pool if it is small and covers one queue, which is the usual case.
-func (t *deliverySet) recycle() {
-	if len(t.list) != 1 || cap(t.list[0].entries) > maxPooledDeliveries {
-		return
-	}
-	first := &t.list[0]
-	clear(first.entries)
-	t.spare = queueDeliveries{entries: first.entries[:0], numbers: first.numbers[:0]}
-	*first = queueDeliveries{}
-	t.list, t.n = t.list[:0], 0
-	deliverySetPool.Put(t)
-}
-
-// addQueue appends an empty element for a queue.
-func (t *deliverySet) addQueue(d *dispatch.Dispatcher, settler dispatch.Settler) {
-	t.spare.dispatcher, t.spare.settler = d, settler
-	t.list = append(t.list, t.spare)
-	t.spare = queueDeliveries{}
-}
-
-func (t *deliverySet) add(e entry) {
-	t.n++
-	last, settler := len(t.list)-1, e.settler()
-	if last >= 0 && t.list[last].settler == settler {
-		t.list[last].entries = append(t.list[last].entries, e)
-		return
-	}
-	if last == 0 {
-		t.at = map[dispatch.Settler]int{t.list[0].settler: 0}
-	}
-	i, known := t.at[settler]
-	if !known {
-		i = len(t.list)
-		t.addQueue(e.dispatcher, settler)
-		if t.at != nil {
-			t.at[settler] = i
-		}
-	}
-	t.list[i].entries = append(t.list[i].entries, e)
-}
-
-// all yields every delivery.
-func (t *deliverySet) all(yield func(entry) bool) {
-	for _, p := range t.list {
-		for _, e := range p.entries {
-			if !yield(e) {
-				return
-			}
-		}
-	}
-}
 
 // unknownTag returns AMQP's error for a tag that is not outstanding.
 func unknownTag(tag uint64) error {
@@ -115,9 +20,9 @@ func unknownTag(tag uint64) error {
 
 // take removes the deliveries that an AMQP acknowledgement names: tag and, with multiple, all
 // earlier ones. Tag 0 with multiple names all of them. If tag is not outstanding, nothing is
-// removed. The deliveries count against the prefetch limits until releaseCredit is called. The
+// removed. The deliveries count against the prefetch limits until ReleaseCredit is called. The
 // caller holds mu.
-func (ch *Channel) take(tag uint64, multiple bool, into *deliverySet) error {
+func (ch *Channel) take(tag uint64, multiple bool, into *unacked.Set) error {
 	from, to := tag, tag
 	if multiple {
 		from = 0
@@ -125,10 +30,10 @@ func (ch *Channel) take(tag uint64, multiple bool, into *deliverySet) error {
 	switch {
 	case tag == 0 && multiple:
 		to = math.MaxUint64
-	case tag == 0 || !ch.unacked.has(tag):
+	case tag == 0 || !ch.unacked.Has(tag):
 		return unknownTag(tag)
 	}
-	ch.unacked.take(from, to, into.add)
+	ch.unacked.Take(from, to, into.Add)
 	return nil
 }
 
@@ -138,23 +43,23 @@ const maxUnknown = 1024
 
 // takeRanges removes the deliveries in the given ranges. A range without any delivery is an error,
 // but the other ranges are still removed. unknown lists the tags that were not outstanding, or is
-// nil if there are too many. The deliveries count against the prefetch limits until releaseCredit
+// nil if there are too many. The deliveries count against the prefetch limits until ReleaseCredit
 // is called. The caller holds mu.
-func (ch *Channel) takeRanges(ranges []Range, into *deliverySet) (unknown []Range, err error) {
+func (ch *Channel) takeRanges(ranges []Range, into *unacked.Set) (unknown []Range, err error) {
 	next := uint64(0) // first tag of the current range that is not accounted for
 	miss := func(to uint64) {
 		if next <= to && len(unknown) <= maxUnknown {
 			unknown = append(unknown, Range{next, to})
 		}
 	}
-	found := func(e entry) {
-		miss(e.tag - 1)
-		next = e.tag + 1
-		into.add(e)
+	found := func(e unacked.Delivery) {
+		miss(e.Tag - 1)
+		next = e.Tag + 1
+		into.Add(e)
 	}
 	for _, r := range ranges {
 		next = r.From
-		if r.To < r.From || r.To > ch.lastTag || ch.unacked.take(r.From, r.To, found) == 0 {
+		if r.To < r.From || r.To > ch.lastTag || ch.unacked.Take(r.From, r.To, found) == 0 {
 			err = unknownTag(r.To)
 		}
 		miss(r.To)
@@ -165,20 +70,18 @@ func (ch *Channel) takeRanges(ranges []Range, into *deliverySet) (unknown []Rang
 	return unknown, err
 }
 
-// releaseCredit returns the deliveries' credit to their consumers. The caller holds the channel's
-// mu.
-func (t *deliverySet) releaseCredit() {
-	for e := range t.all {
-		if e.consumer != nil {
-			e.consumer.ReleaseCredit()
-		}
-	}
-}
-
 // releasesCreditEarly reports whether this kind of settlement frees the consumer's prefetch credit
 // before it is applied. A requeue does not, so that the requeued message is delivered before later
 // ones.
 func releasesCreditEarly(kind fsm.SettleKind) bool { return kind != fsm.Return }
+
+// creditedLater returns the consumers whose credit is released only when the settlement is applied.
+func creditedLater(kind fsm.SettleKind, g *unacked.Group) []*dispatch.Consumer {
+	if releasesCreditEarly(kind) {
+		return nil
+	}
+	return g.Consumers()
+}
 
 // SettleTag acknowledges, rejects or requeues a delivery and, with multiple, all earlier
 // outstanding ones. Tag 0 with multiple settles all of them and never fails. A tag that is not
@@ -188,12 +91,12 @@ func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) err
 	if !multiple {
 		return ch.settleOne(kind, tag)
 	}
-	t := deliverySetPool.Get().(*deliverySet)
-	defer t.recycle()
+	t := unacked.PooledSet()
+	defer t.Recycle()
 	ch.mu.Lock()
 	err := ch.take(tag, true, t)
 	if releasesCreditEarly(kind) {
-		t.releaseCredit()
+		t.ReleaseCredit()
 	}
 	ch.window.UnlockAndClaim()
 	if err == nil {
@@ -202,41 +105,38 @@ func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) err
 	return err
 }
 
-// settleOne is the fast path of SettleTag for a single tag. It needs no deliverySet.
+// settleOne is the fast path of SettleTag for a single tag. It needs no unacked.Set.
 func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
-	var found entry
+	var found unacked.Delivery
 	ch.mu.Lock()
-	if ch.unacked.take(tag, tag, func(e entry) { found = e }) == 0 {
+	if ch.unacked.Take(tag, tag, func(e unacked.Delivery) { found = e }) == 0 {
 		ch.mu.Unlock()
 		return unknownTag(tag)
 	}
 	var later []*dispatch.Consumer
-	if c := found.consumer; c != nil && releasesCreditEarly(kind) {
+	if c := found.Consumer; c != nil && releasesCreditEarly(kind) {
 		c.ReleaseCredit()
 	} else if c != nil {
-		later = []*dispatch.Consumer{&c.Consumer}
+		later = []*dispatch.Consumer{c}
 	}
 	ch.window.UnlockAndClaim()
-	ch.countSettled(kind, found.dispatcher, 1)
-	if c := found.consumer; c != nil && c.Reader != nil { // not through Settler, whose arguments escape
-		c.Reader.Settle(ch.session.submissions, kind, later, found.sequence)
+	ch.countSettled(kind, found.Dispatcher, 1)
+	if c := found.Consumer; c != nil && c.Reader != nil { // not through Settler, whose arguments escape
+		c.Reader.Settle(ch.session.submissions, kind, later, found.Sequence)
 	} else {
-		found.dispatcher.Settle(ch.session.submissions, kind, later, found.sequence)
+		found.Dispatcher.Settle(ch.session.submissions, kind, later, found.Sequence)
 	}
 	return nil
 }
 
 // settle submits the settlement of deliveries that were removed from the channel. The caller must
 // already have released their prefetch credit, unless they are being requeued.
-func (ch *Channel) settle(kind fsm.SettleKind, t *deliverySet) {
-	for i := range t.list {
-		p := &t.list[i]
-		ch.countSettled(kind, p.dispatcher, len(p.entries))
-		var later []*dispatch.Consumer
-		if !releasesCreditEarly(kind) {
-			later = p.consumers()
-		}
-		p.settler.Settle(ch.session.submissions, kind, later, p.sequences()...)
+func (ch *Channel) settle(kind fsm.SettleKind, t *unacked.Set) {
+	for i := range t.Groups {
+		p := &t.Groups[i]
+		ch.countSettled(kind, p.Dispatcher, len(p.Deliveries))
+		later := creditedLater(kind, p)
+		p.Settler.Settle(ch.session.submissions, kind, later, p.Sequences()...)
 	}
 }
 
@@ -253,23 +153,23 @@ func (ch *Channel) Recover(ctx context.Context) error {
 // is a PreconditionFailed, but the other ranges are still settled. done also receives the tags that
 // were not outstanding, unless there are too many.
 func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.Result, unknown []Range)) {
-	var t deliverySet
+	var t unacked.Set
 	ch.mu.Lock()
 	unknown, err := ch.takeRanges(ranges, &t)
 	if releasesCreditEarly(kind) {
-		t.releaseCredit()
+		t.ReleaseCredit()
 	}
 	ch.window.UnlockAndClaim()
 	outcome := fsm.Result{}
 	if err != nil {
 		outcome = fsm.Result{Code: AsError(err).Code, Message: err.Error()}
 	}
-	if len(t.list) == 0 {
+	if len(t.Groups) == 0 {
 		done(outcome, unknown)
 		return
 	}
 	var mu sync.Mutex
-	left := len(t.list)
+	left := len(t.Groups)
 	finished := func(r fsm.Result) {
 		mu.Lock()
 		if r.Code != fsm.OK && outcome.Code == fsm.OK {
@@ -282,14 +182,11 @@ func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.R
 			done(outcome, unknown)
 		}
 	}
-	for i := range t.list {
-		p := &t.list[i]
-		ch.countSettled(kind, p.dispatcher, len(p.entries))
-		var later []*dispatch.Consumer
-		if !releasesCreditEarly(kind) {
-			later = p.consumers()
-		}
-		if err := p.settler.SettleAndNotify(ch.session.submissions, kind, p.sequences(), later,
+	for i := range t.Groups {
+		p := &t.Groups[i]
+		ch.countSettled(kind, p.Dispatcher, len(p.Deliveries))
+		later := creditedLater(kind, p)
+		if err := p.Settler.SettleAndNotify(ch.session.submissions, kind, p.Sequences(), later,
 			finished); err != nil {
 			e := AsError(err)
 			finished(fsm.Result{Code: e.Code, Message: e.Message})

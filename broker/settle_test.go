@@ -2,10 +2,12 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -195,13 +197,13 @@ func TestSettledFailsAfterLeadershipEnds(t *testing.T) {
 
 // BenchmarkSettleTag measures an acknowledgement until it is in the submission queue.
 func BenchmarkSettleTag(b *testing.B) {
-	l := &leadership{broker: New(Config{}), term: 1}
 	newQueue := func() *proposer.Queue { return proposer.New(proposer.Options{}).NewQueue() }
-	ch := newChannel(1, &Session{leadership: l, submissions: newQueue()})
+	ch := &Channel{session: &Session{stats: new(counters), submissions: newQueue()}}
+	ch.window = dispatch.NewWindow(&ch.mu)
 	disp := dispatch.New(&dispatch.Env{}, fsm.QueueInfo{Number: 1})
 	b.ReportAllocs()
 	for tag := uint64(1); b.Loop(); tag++ {
-		ch.unacked.add(tag, unacked{dispatcher: disp, sequence: tag})
+		ch.unacked.Add(unacked.Delivery{Tag: tag, Dispatcher: disp, Sequence: tag})
 		if err := ch.SettleTag(fsm.Acknowledge, tag, false); err != nil {
 			b.Fatal(err)
 		}
@@ -209,4 +211,47 @@ func BenchmarkSettleTag(b *testing.B) {
 			ch.session.submissions = newQueue()
 		}
 	}
+}
+
+// Clients batch acknowledgements, so one duplicate must not fail the others.
+func TestUnknownRangeDoesNotFailOthers(t *testing.T) {
+	ch := &Channel{lastTag: 5}
+	for tag := uint64(2); tag <= 5; tag++ {
+		ch.unacked.Add(unacked.Delivery{Tag: tag, Dispatcher: &dispatch.Dispatcher{}})
+	}
+	var taken unacked.Set
+	unknown, err := ch.takeRanges([]Range{{1, 1}, {3, 3}, {5, 5}}, &taken)
+	if err == nil || taken.Len() != 2 || ch.unacked.Len() != 2 || !slices.Equal(unknown, []Range{{1, 1}}) {
+		t.Errorf("%d taken, %d left, %v unknown, error %v", taken.Len(), ch.unacked.Len(), unknown, err)
+	}
+	if unknown, err = ch.takeRanges([]Range{{1, 5}, {7, 7}}, &taken); err == nil ||
+		!slices.Equal(unknown, []Range{{1, 1}, {3, 3}, {5, 5}, {7, 7}}) {
+		t.Errorf("%v unknown, error %v", unknown, err)
+	}
+}
+
+// BenchmarkAckSparseRanges acknowledges 65,536 overlapping ranges among 655,360 tags. Scanning the
+// outstanding deliveries for each range would be quadratic.
+func BenchmarkAckSparseRanges(b *testing.B) {
+	disp := &dispatch.Dispatcher{}
+	const ranges = 65_536
+	for b.Loop() {
+		b.StopTimer()
+		ch := &Channel{}
+		for i := range uint64(ranges * 10) {
+			if i%10 == 5 || i%2 == 0 {
+				ch.unacked.Add(unacked.Delivery{Tag: i + 1, Dispatcher: disp, Sequence: i})
+			}
+		}
+		ch.lastTag = ranges * 10
+		frame := make([]Range, ranges)
+		for i := range frame { // each range overlaps the previous one
+			frame[i] = Range{From: uint64(i) + 1, To: uint64(i+1) * 10}
+		}
+		b.StartTimer()
+		if _, err := ch.takeRanges(frame, &unacked.Set{}); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/ranges, "ns/range")
 }

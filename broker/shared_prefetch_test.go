@@ -54,7 +54,7 @@ func TestManyLimitedQueuesShareOnePrefetchCount(t *testing.T) {
 			check(t, ch.SettleTag(fsm.Acknowledge, w.next("", "").Tag, false))
 		}
 		time.Sleep(time.Second)
-		if left := w.session.leadership.broker.machine.Totals().Messages; left != 0 {
+		if left := w.session.machine.Totals().Messages; left != 0 {
 			t.Errorf("%d messages are left beyond the limits", left)
 		}
 	})

@@ -43,7 +43,7 @@ func (s *Session) permitShovelEnd(e *spec.End, permit func(in *Session) error) e
 			return s.refuseShovel("only an administrator may name cacertfile, certfile or keyfile")
 		case !u.Local || u.HasPassword: // the shovel logs in
 			// Any host name may lead to the leader's loopback address.
-			if user, _ := u.Login(); !s.isUser(user) && slices.Contains(s.leadership.broker.config.LoopbackUsers, user) {
+			if user, _ := u.Login(); !s.isUser(user) && slices.Contains(s.control.settings.LoopbackUsers, user) {
 				return s.refuseShovel(fmt.Sprintf("only an administrator may use the login '%s', which is "+
 					"restricted to loopback addresses; put another user into the URI", user))
 			}
@@ -76,13 +76,13 @@ func (s *Session) isUser(name string) bool {
 // permissionsIn returns the user's permissions in any vhost, as a Session that is not open and
 // serves only for permission checks.
 func (s *Session) permissionsIn(vhost string) (*Session, error) {
-	v, _ := s.leadership.broker.machine.Vhost(vhost)
+	v, _ := s.machine.Vhost(vhost)
 	access := s.access().Principal.Access(v)
 	if !access.Connects {
 		return nil, errorf(fsm.AccessRefused, "ACCESS_REFUSED - access to vhost '%s' refused for user '%s'",
 			vhost, s.Client.User)
 	}
-	in := &Session{Client: s.Client, Vhost: v, leadership: s.leadership}
+	in := s.leadership.unopenedSession(s.Client, v)
 	in.rights.identity.Store(s.rights.identity.Load())
 	in.rights.access.Store(access)
 	return in, nil
@@ -122,10 +122,9 @@ func (s *Session) permitDestination(to *spec.Destination) error {
 
 // publishesAnywhere reports whether the user's stored permissions allow every publish in the vhost.
 func (s *Session) publishesAnywhere() bool {
-	machine := s.leadership.broker.machine
-	p, _ := machine.Permission(s.Vhost.Number, s.Client.User)
+	p, _ := s.machine.Permission(s.Vhost.Number, s.Client.User)
 	return s.access().IsStored() && p.Write == auth.MatchAll &&
-		len(machine.UserTopicPermissions(s.Vhost.Number, s.Client.User)) == 0
+		len(s.machine.UserTopicPermissions(s.Vhost.Number, s.Client.User)) == 0
 }
 
 func (s *Session) refuseShovel(reason string) error {

@@ -1,4 +1,38 @@
 package broker
 
+import "net"
+
+// Each client socket uses a file descriptor, and a node that runs out of them can neither write its
+// log nor reach its peers. Config.MaxSockets therefore limits them. At the limit, pre-handshake
+// connections are closed in favor of new ones.
+
+// Enter reserves the given number of sockets for a client, until Leave is called with the same
+// number. It returns false if the limit is reached, and the caller must then reject the client.
+func (b *Broker) Enter(sockets int) bool {
+	if b.sockets.Add(int64(sockets)) <= int64(b.config.MaxSockets) || b.preHandshake.CloseOldest() {
+		// If a connection was closed in its favor, its socket is released shortly.
+		return true
+	}
+	b.Leave(sockets)
+	b.Rejected()
+	b.socketWarning.Warn(b.log, "rejected a client because the socket limit is reached; raise the open file limit (ulimit -n, LimitNOFILE)",
+		"most", b.config.MaxSockets)
+	return false
+}
+
+// Leave releases the sockets that Enter reserved.
+func (b *Broker) Leave(sockets int) { b.sockets.Add(-int64(sockets)) }
+
+// Await registers a connection that has not completed its handshake. Until Greeted is called, it
+// may be closed in favor of a newer one.
+func (b *Broker) Await(c net.Conn) {
+	if b.preHandshake.Add(c) {
+		b.Rejected()
+	}
+}
+
+// Greeted records that a connection passed to Await has completed its handshake or was closed.
+func (b *Broker) Greeted(c net.Conn) { b.preHandshake.Remove(c) }
+
 // Sockets returns the number of sockets that clients of this node use, and Config.MaxSockets.
 func (b *Broker) Sockets() (used, limit int) { return int(b.sockets.Load()), b.config.MaxSockets }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -10,9 +9,10 @@ import (
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/latency"
 	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/members"
+	"github.com/warrenmq/warren/broker/internal/metering"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/traffic"
-	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -82,12 +82,13 @@ type counters struct {
 	apply                                          latency.Histogram
 	log                                            proposer.Stats
 	totals                                         census.Totals
-	queues                                         queueCounters // at the end of the last leadership; only leadership.run uses it
+
+	queues metering.QueueCounters // at the end of the last leadership; only leadership.run uses it
 }
 
 // countSettled counts n deliveries from one queue that the client settled.
 func (ch *Channel) countSettled(kind fsm.SettleKind, d *dispatch.Dispatcher, n int) {
-	c := &ch.session.leadership.broker.stats
+	c := ch.session.stats
 	if kind != fsm.Acknowledge {
 		c.nacks.Add(uint64(n))
 		return
@@ -114,7 +115,7 @@ func (b *Broker) Stats() Stats {
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
 	s.Blocked = b.flow.Blocked()
-	if local := b.holder.Load(); local != nil {
+	if local := b.resumption.holder.Load(); local != nil {
 		h := (*local).Stats()
 		s.Resumable = ResumableStats{Held: h.Held, Resumed: h.Resumed, LastPause: h.LastPause, Linked: h.Linked,
 			NoLeader: h.Lost[link.LostNoLeader], Late: h.Lost[link.LostLate],
@@ -140,49 +141,16 @@ func (b *Broker) Returned() { b.stats.returned.Add(1) }
 // Rejected counts a refused connection.
 func (b *Broker) Rejected() { b.stats.connectionsRefused.Add(1) }
 
-// statusTimeout is how long a member may take to report its status.
-const statusTimeout = 2 * time.Second
-
 // Status returns the status of the cluster as seen from this node. Members that do not answer are
 // reported as unreachable, which is not an error.
 func (b *Broker) Status(ctx context.Context) (native.ClusterStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
 	at := b.node.Leadership()
 	s := native.ClusterStatus{ClusterID: b.node.ClusterID(), NodeID: b.node.Self().NodeID,
 		Leader: at.Leader.NodeID, Term: at.Term}
-	for _, m := range b.node.Status(ctx) {
-		s.Members = append(s.Members, memberStatus(m))
+	for _, m := range members.Poll(ctx, b.node) {
+		s.Members = append(s.Members, members.Describe(m))
 		s.FeatureLevel = max(s.FeatureLevel, m.FeatureLevel)
 	}
 	s.FeatureLevel = max(s.FeatureLevel, b.machine.FeatureLevel()) // this node may not be a member
 	return s, nil
-}
-
-func memberStatus(m cluster.MemberStatus) native.MemberStatus {
-	row := native.MemberStatus{ID: m.NodeID, State: native.StateUnreachable,
-		Native: m.Clients.Native, AMQP: m.Clients.AMQP, HTTP: m.Clients.HTTP, Raft: m.Raft, Gossip: m.Gossip,
-		Version: m.Version, SupportedFeatureLevel: m.Commands}
-	if !m.Reachable {
-		return row
-	}
-	row.AppliedIndex, row.CommitIndex, row.StateHashIndex = m.AppliedIndex, m.CommitIndex, m.HashIndex
-	row.StateHash = fmt.Sprintf("%016x", m.StateHash)
-	row.Alarm, row.Short, row.DiskFree, row.MinDiskFree = m.Alarm, m.Short, m.DiskFree, m.MinDiskFree
-	row.MaxFeatureLevel, row.ClusterTLS, row.Warning = m.MaxFeatureLevel, string(m.TLS), m.Warning
-	row.DiskStall, row.StorageProblem = m.DiskStall, m.StorageProblem
-	if row.Quarantine = m.Quarantined; m.Incomplete && m.Quarantined == "" {
-		row.Quarantine = "messages are missing from its state"
-	}
-	switch {
-	case m.Leader:
-		row.State = native.StateLeader
-	case !m.Voter:
-		row.State = native.StateNonvoter
-	case row.Quarantine != "":
-		row.State = native.StateQuarantined
-	default:
-		row.State = native.StateFollower
-	}
-	return row
 }

@@ -86,7 +86,7 @@ func (l *leadership) cursors(stream uint64) []CursorState {
 		consumers = d.CursorConsumers()
 	}
 	var list []CursorState
-	for _, c := range l.broker.machine.Cursors(stream) {
+	for _, c := range l.machine.Cursors(stream) {
 		list = append(list, cursorState(c, consumers[c.Name]))
 	}
 	return list
@@ -143,13 +143,13 @@ func (s *Session) ResetCursor(ctx context.Context, stream, name, position string
 	if err != nil {
 		return CursorState{}, false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid position %.40q: %v", position, err)
 	}
-	b, number := s.leadership.broker, d.Queue().Number
+	number := d.Queue().Number
 	r, err := s.changeCursor(ctx, d, name, fsm.PutCursor{Queue: number, Name: name,
-		Next: to.Resolve(b.machine, number, b.clock.Now())})
+		Next: to.Resolve(s.machine, number, s.leadership.clock.Now())})
 	if err != nil {
 		return CursorState{}, false, err
 	}
-	info, ok := b.machine.Cursor(number, name)
+	info, ok := s.machine.Cursor(number, name)
 	if !ok { // another client has deleted it already
 		return CursorState{}, false, errorf(fsm.NotFound, "NOT_FOUND - cursor '%s' was deleted meanwhile", name)
 	}

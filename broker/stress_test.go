@@ -326,7 +326,7 @@ func TestStressWithLeadershipFailures(t *testing.T) {
 	for _, kind := range []string{"plain", "roomy", "priority", "roomy priority retry", "group"} {
 		t.Run(kind, func(t *testing.T) {
 			runStress(t, 2000, kind, func(w *testClient, n int) {
-				if l := w.session.leadership.broker.serving(); l != nil && n%20 == 19 {
+				if l := w.broker.serving(); l != nil && n%20 == 19 {
 					l.fail(errors.New("simulated failure"))
 					<-l.context.Done()
 				}

@@ -43,7 +43,7 @@ func (s *Session) ExchangeExists(ctx context.Context, name string) error {
 	if err := s.readBarrier(ctx); err != nil {
 		return err
 	}
-	if _, ok := s.leadership.broker.machine.Exchange(s.Vhost.Number, name); !ok {
+	if _, ok := s.machine.Exchange(s.Vhost.Number, name); !ok {
 		return s.noExchange(name)
 	}
 	return nil
@@ -63,8 +63,8 @@ type exchangeCache struct {
 // FindExchange looks up an exchange in the locally applied state without waiting. It is cheap
 // enough to call for each publish, and sees every declaration that has been answered.
 func (s *Session) FindExchange(name string) (fsm.ExchangeInfo, bool) {
-	machine, c := s.leadership.broker.machine, &s.exchanges
-	version := machine.ExchangesVersion()
+	c := &s.exchanges
+	version := s.machine.ExchangesVersion()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.version != version || len(c.found) >= maxExchangesCached {
@@ -72,7 +72,7 @@ func (s *Session) FindExchange(name string) (fsm.ExchangeInfo, bool) {
 	}
 	info, ok := c.found[name]
 	if !ok {
-		if info, ok = machine.Exchange(s.Vhost.Number, name); ok {
+		if info, ok = s.machine.Exchange(s.Vhost.Number, name); ok {
 			if c.found == nil {
 				c.found = map[string]fsm.ExchangeInfo{}
 			}
@@ -98,7 +98,7 @@ func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool
 		return err
 	}
 	c := fsm.DeleteExchange{Vhost: s.Vhost.Number, Name: name, IfUnused: ifUnused}
-	return s.deleteInSteps(ctx, func() ([]fsm.Command, int) { return s.leadership.broker.machine.ExchangeDeletionStep(c) }, c)
+	return s.deleteInSteps(ctx, func() ([]fsm.Command, int) { return s.machine.ExchangeDeletionStep(c) }, c)
 }
 
 // QueueState is the result of a queue declaration.
@@ -125,10 +125,9 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	}
 	c := fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
 		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: s.ID}
-	b := s.leadership.broker
 	var ignored error
 	if len(q.Arguments) > 0 {
-		ignored = resultError(b.machine.CheckIgnoredArguments(&c))
+		ignored = resultError(s.machine.CheckIgnoredArguments(&c))
 	}
 	if ignored != nil && s.Client.protocol().RefusesIgnoredArguments() {
 		return QueueState{}, ignored
@@ -138,10 +137,10 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	}
 	r, err := s.submissions.Call(ctx, c)
 	if err != nil {
-		return QueueState{}, explainStreamRefusal(err, b.machine.FeatureLevel())
+		return QueueState{}, explainStreamRefusal(err, s.machine.FeatureLevel())
 	}
 	if ignored != nil {
-		b.ignoredArguments.Warn(b.log, "ignored a queue argument, as RabbitMQ does", "reason", ignored)
+		s.log.ignoredArguments.Warn(s.log.Logger, "ignored a queue argument, as RabbitMQ does", "reason", ignored)
 	}
 	return s.queueState(q.Name, r.Queue, r.Messages), nil
 }
@@ -153,8 +152,8 @@ func (s *Session) queueState(name string, number, messages uint64) QueueState {
 	out := QueueState{Name: name, Ready: messages}
 	if d := s.leadership.existingDispatcher(number); d != nil {
 		unacked, consumers := d.Counts()
-		if q, ok := s.leadership.broker.machine.QueueByNumber(number); ok && q.Limited {
-			messages, unacked = q.Messages, s.leadership.reportedUnacked(q, unacked)
+		if q, ok := s.machine.QueueByNumber(number); ok && q.Limited {
+			messages, unacked = q.Messages, s.leadership.queues.ReportedUnacked(q, unacked)
 		}
 		out.Ready = messages - min(messages, unacked)
 		out.Consumers = uint32(consumers)
@@ -208,7 +207,7 @@ func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, err
 // applied, so a queue that still exists afterwards will not expire for a full period.
 func (s *Session) renewLease(ctx context.Context, name string) error {
 	q, err := s.queue(name)
-	if err != nil || q.InUse || !s.leadership.broker.machine.Expires(q.Number) {
+	if err != nil || q.InUse || !s.machine.Expires(q.Number) {
 		return nil // the caller reports a missing or locked queue, after verifying leadership
 	}
 	_, err = s.submissions.Call(ctx, fsm.UseQueue{Queue: q.Number})
@@ -339,12 +338,11 @@ func (s *Session) PutVhost(ctx context.Context, name string) (err error) {
 		return errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - a vhost name must have 1 to %d bytes, got %d", fsm.MaxNameBytes, len(name))
 	}
-	machine := s.leadership.broker.machine
-	_, existed := machine.Vhost(name)
+	_, existed := s.machine.Vhost(name)
 	if _, err := s.submissions.Call(ctx, fsm.PutVhost{Name: name}); err != nil {
 		return err
 	}
-	v, _ := machine.Vhost(name)
+	v, _ := s.machine.Vhost(name)
 	if user := s.access(); !existed && user.IsStored() {
 		_, err = s.submissions.Call(ctx, fsm.PutPermission{Vhost: v.Number, User: user.Name,
 			Configure: auth.MatchAll, Write: auth.MatchAll, Read: auth.MatchAll})
@@ -360,9 +358,9 @@ func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (
 	if err := s.require(auth.Administrator); err != nil {
 		return err
 	}
-	info, found := s.leadership.broker.machine.Vhost(name)
+	info, found := s.machine.Vhost(name)
 	s.Answering(func() {
-		step := func() ([]fsm.Command, int) { return s.leadership.broker.machine.VhostDeletionStep(info.Number) }
+		step := func() ([]fsm.Command, int) { return s.machine.VhostDeletionStep(info.Number) }
 		if err = s.deleteInSteps(ctx, step, fsm.DeleteVhost{Name: name}); err == nil {
 			answer()
 		}

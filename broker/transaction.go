@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -13,8 +15,8 @@ import (
 // longer outstanding, but they still count against the prefetch limits. The set can be passed once
 // to Channel.Commit or Channel.PutBack. If the channel closes first, the deliveries are requeued.
 type Held struct {
-	deliverySet
-	owner *Channel // nil once committed, put back or requeued; guarded by the channel's mu
+	deliveries unacked.Set
+	owner      *Channel // nil once committed, put back or requeued; guarded by the channel's mu
 }
 
 // Take removes deliveries from the outstanding ones for a transaction, selecting them as SettleTag
@@ -23,7 +25,7 @@ func (ch *Channel) Take(tag uint64, multiple bool) (*Held, error) {
 	h := new(Held)
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	if err := ch.take(tag, multiple, &h.deliverySet); err != nil {
+	if err := ch.take(tag, multiple, &h.deliveries); err != nil {
 		return nil, err
 	}
 	ch.addHeld(h)
@@ -32,31 +34,31 @@ func (ch *Channel) Take(tag uint64, multiple bool) (*Held, error) {
 
 // addHeld makes the channel the owner of a set of deliveries. The caller holds mu.
 func (ch *Channel) addHeld(h *Held) {
-	if ch.held == nil {
-		ch.held = map[*Held]struct{}{}
+	if ch.uncommitted == nil {
+		ch.uncommitted = map[*Held]struct{}{}
 	}
-	h.owner, ch.held[h] = ch, struct{}{}
+	h.owner, ch.uncommitted[h] = ch, struct{}{}
 }
 
 // Empty reports whether the set contains no deliveries.
-func (h *Held) Empty() bool { return h.n == 0 }
+func (h *Held) Empty() bool { return h.deliveries.Len() == 0 }
 
 // PutBack makes deliveries that Take removed outstanding again under their original tags. It
 // ignores sets that were already committed, put back or requeued.
 func (ch *Channel) PutBack(held ...*Held) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	var all []entry
+	var all []unacked.Delivery
 	for _, h := range held {
 		if !ch.consumeHeld(h) {
 			continue
 		}
-		for i := range h.list {
-			all = append(all, h.list[i].entries...)
+		for i := range h.deliveries.Groups {
+			all = append(all, h.deliveries.Groups[i].Deliveries...)
 		}
 	}
 	if len(all) > 0 {
-		ch.unacked.putBack(all)
+		ch.unacked.PutBack(all)
 	}
 }
 
@@ -67,7 +69,7 @@ func (ch *Channel) consumeHeld(h *Held) bool {
 		return false
 	}
 	h.owner = nil
-	delete(ch.held, h)
+	delete(ch.uncommitted, h)
 	return true
 }
 
@@ -85,7 +87,7 @@ type Operation struct {
 type transaction struct {
 	command fsm.Transaction
 	first   []int // index of each operation's first command; -1 for a direct reply
-	settled []deliverySet
+	settled []unacked.Set
 	kinds   []fsm.SettleKind // kinds[i] is how the deliveries in settled[i] are settled
 	uploads []uint64
 }
@@ -119,13 +121,13 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 		err = errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - a transaction may have at most %d bytes", fsm.MaxTransactionBytes)
 	default:
-		err = s.leadership.broker.CheckTransactionSize(uint64(size))
+		err = largebody.CurrentLimits(s.flow).CheckTransaction(uint64(size))
 	}
 	var r fsm.Result
 	if err == nil {
 		r, err = s.submissions.CallSubmission(ctx, proposer.Submission{Command: &t.command, Size: size})
 		if len(t.uploads) > 0 {
-			s.closeUploads(t.uploads...)
+			s.uploads.Finish(t.uploads...)
 		}
 	}
 	if err != nil {
@@ -134,7 +136,7 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	}
 	ch.finishCommit(t)
 	ch.CountPublishes(publishes, false)
-	s.meters.publishes.Add(traffic.Publish, publishes)
+	s.meters.Publishes.Add(traffic.Publish, publishes)
 	parts := make([]fsm.Result, len(operations))
 	for i, first := range t.first {
 		switch o := &operations[i]; {
@@ -169,7 +171,7 @@ func (ch *Channel) collect(t *transaction, operations []Operation) error {
 			}
 		}
 		if o.Upload != 0 {
-			if err := s.uploadRefusal(o.Upload); err != nil {
+			if err := s.uploads.Refusal(o.Upload); err != nil {
 				return err
 			}
 			t.uploads = append(t.uploads, o.Upload)
@@ -194,19 +196,19 @@ func (ch *Channel) collect(t *transaction, operations []Operation) error {
 // advanceCursors appends a command for each cursor whose deliveries the transaction acknowledges or
 // rejects. The settle commands of a stream have no effect.
 func (t *transaction) advanceCursors() {
-	var finished deliverySet
+	var finished unacked.Set
 	for i := range t.settled {
-		for _, p := range t.settled[i].list {
-			if t.kinds[i] != fsm.Return && p.dispatcher.IsStream() {
-				for _, e := range p.entries {
-					finished.add(e)
+		for _, p := range t.settled[i].Groups {
+			if t.kinds[i] != fsm.Return && p.Dispatcher.IsStream() {
+				for _, e := range p.Deliveries {
+					finished.Add(e)
 				}
 			}
 		}
 	}
-	for _, p := range finished.list {
-		if r, ok := p.settler.(*dispatch.StreamReader); ok {
-			if c := r.AdvanceAfter(p.sequences()); c != nil {
+	for _, p := range finished.Groups {
+		if r, ok := p.Settler.(*dispatch.StreamReader); ok {
+			if c := r.AdvanceAfter(p.Sequences()); c != nil {
 				t.command.Operations = append(t.command.Operations, c)
 			}
 		}
@@ -214,22 +216,22 @@ func (t *transaction) advanceCursors() {
 }
 
 func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
-	var selected deliverySet
+	var selected unacked.Set
 	ch.mu.Lock()
 	if o.Held == nil {
 		_, err = ch.takeRanges(o.Ranges, &selected)
 	} else if ch.consumeHeld(o.Held) {
-		selected = o.Held.deliverySet
+		selected = o.Held.deliveries
 	} else {
 		err = errRequeued()
 	}
 	ch.mu.Unlock()
 	t.settled, t.kinds = append(t.settled, selected), append(t.kinds, o.Kind)
-	for i := range selected.list {
-		p := &selected.list[i]
-		p.settler.TrackRequeue(o.Kind, p.sequences(), 1)
+	for i := range selected.Groups {
+		p := &selected.Groups[i]
+		p.Settler.TrackRequeue(o.Kind, p.Sequences(), 1)
 		t.command.Operations = append(t.command.Operations,
-			&fsm.Settle{Queue: p.dispatcher.Queue().Number, Kind: o.Kind, Runs: dispatch.ToRuns(p.sequences())})
+			&fsm.Settle{Queue: p.Dispatcher.Queue().Number, Kind: o.Kind, Runs: dispatch.ToRuns(p.Sequences())})
 	}
 	return err
 }
@@ -243,10 +245,10 @@ func errRequeued() error {
 // their credit.
 func (ch *Channel) finishCommit(t *transaction) {
 	for i := range t.settled {
-		for _, p := range t.settled[i].list {
-			ch.countSettled(t.kinds[i], p.dispatcher, len(p.entries))
-			p.settler.Settled(t.kinds[i], p.sequences(), p.consumers())
-			if p.dispatcher.IsLimited() {
+		for _, p := range t.settled[i].Groups {
+			ch.countSettled(t.kinds[i], p.Dispatcher, len(p.Deliveries))
+			p.Settler.Settled(t.kinds[i], p.Sequences(), p.Consumers())
+			if p.Dispatcher.IsLimited() {
 				// Claim messages for the credit that Settled released. Settled may run
 				// asynchronously, but has finished by now, because IsLimited takes the dispatcher's
 				// lock.
@@ -261,23 +263,23 @@ func (ch *Channel) finishCommit(t *transaction) {
 // meanwhile, it requeues them instead. The requeue follows the transaction in the log, because the
 // transaction may still be applied.
 func (ch *Channel) restore(t *transaction) {
-	var all []entry
+	var all []unacked.Delivery
 	for i := range t.settled {
-		for _, p := range t.settled[i].list {
-			p.settler.TrackRequeue(t.kinds[i], p.sequences(), -1)
-			all = append(all, p.entries...)
+		for _, p := range t.settled[i].Groups {
+			p.Settler.TrackRequeue(t.kinds[i], p.Sequences(), -1)
+			all = append(all, p.Deliveries...)
 		}
 	}
 	ch.mu.Lock()
 	closed := ch.closed
 	if !closed && len(all) > 0 {
-		ch.unacked.putBack(all)
+		ch.unacked.PutBack(all)
 	}
 	ch.mu.Unlock()
 	for i := range t.settled {
-		for _, p := range t.settled[i].list {
+		for _, p := range t.settled[i].Groups {
 			if closed {
-				p.settler.Settle(ch.session.submissions, fsm.Return, nil, p.sequences()...)
+				p.Settler.Settle(ch.session.submissions, fsm.Return, nil, p.Sequences()...)
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/term"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -105,7 +106,7 @@ func TestManyExclusiveQueuesAreDeletedInSteps(t *testing.T) {
 	largest := a.watchDeletions(func() {})
 	s.Close()
 	check(t, s.Settled(testContext(t)))
-	if left := a.machine.Totals().Queues; left > 0 || largest.Load() > dropStep {
+	if left := a.machine.Totals().Queues; left > 0 || largest.Load() > term.DropStep {
 		t.Errorf("%d queues are left, and one entry deleted %d", left, largest.Load())
 	}
 }
@@ -132,16 +133,18 @@ func TestPolicySuspendsOnlyQueuesThatItMayLimit(t *testing.T) {
 }
 
 func TestClosedSessionsAndChannelsLeaveNoUsage(t *testing.T) {
-	s := startNode(t, Config{}).connect().session
+	a := startNode(t, Config{})
+	s := a.connect().session
 	u := &s.leadership.usage
 	wantUsage := func(connections, channels int64) {
 		t.Helper()
-		got := [3]int64{u.vhostConnections.of(s.Vhost.Number), u.userConnections.of(s.Client.User), u.userChannels.of(s.Client.User)}
+		inVhost, byUser := u.Connections(s.Vhost.Number, s.Client.User)
+		got := [3]int64{inVhost, byUser, u.Channels(s.Client.User)}
 		if got != [3]int64{connections, connections, channels} {
 			t.Errorf("got the counts %v, want %d connections and %d channels", got, connections, channels)
 		}
 	}
-	operator, err := s.leadership.broker.Operate(s.Client, "/")
+	operator, err := a.broker.Operate(s.Client, "/")
 	check(t, err)
 	for _, session := range []*Session{s, operator} {
 		for id := range uint32(3) {

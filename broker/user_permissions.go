@@ -18,7 +18,7 @@ func (s *Session) PutPermission(ctx context.Context, p fsm.PermissionInfo) (crea
 	defer s.audit("permission.put", &err, slog.String("vhost", p.Vhost), slog.String("name", p.User),
 		slog.String("configure", p.Configure), slog.String("write", p.Write), slog.String("read", p.Read))
 	vhost, err := s.managedVhost(p.Vhost)
-	if err != nil || s.leadership.broker.users.IsDefaultUser(p.User) && p == fullAccess(p.Vhost, p.User) {
+	if err != nil || s.control.users.IsDefaultUser(p.User) && p == fullAccess(p.Vhost, p.User) {
 		return false, err
 	}
 	return s.changeUser(ctx, p.User,
@@ -34,7 +34,7 @@ func (s *Session) managedVhost(name string) (uint64, error) {
 	if err := s.require(auth.Administrator); err != nil {
 		return 0, err
 	}
-	v, ok := s.leadership.broker.machine.Vhost(name)
+	v, ok := s.machine.Vhost(name)
 	if !ok {
 		return 0, errorf(fsm.NotFound, "NOT_FOUND - vhost '%s' not found", name)
 	}
@@ -72,7 +72,7 @@ func (s *Session) DeleteTopicPermission(ctx context.Context, vhost, user, exchan
 	number, err := s.managedVhost(vhost)
 	switch {
 	case err != nil:
-	case s.leadership.broker.users.IsDefaultUser(user):
+	case s.control.users.IsDefaultUser(user):
 		err = errorf(fsm.NotFound, "NOT_FOUND - user '%s' has no topic permissions", user)
 	default:
 		_, err = s.changeUser(ctx, user,
@@ -92,13 +92,12 @@ func (s *Session) PermissionsWhere(ctx context.Context, keep fsm.GrantFilter) ([
 	if err := s.beginListing(ctx); err != nil {
 		return nil, err
 	}
-	b := s.leadership.broker
-	name, active := b.users.DefaultUser()
-	rows := b.machine.PermissionsWhere(func(vhost, user string) bool { return keep(vhost, user) && !(active && user == name) })
+	name, active := s.control.users.DefaultUser()
+	rows := s.machine.PermissionsWhere(func(vhost, user string) bool { return keep(vhost, user) && !(active && user == name) })
 	if !active {
 		return rows, nil
 	}
-	for _, v := range b.machine.Vhosts() {
+	for _, v := range s.machine.Vhosts() {
 		if keep(v.Name, name) {
 			rows = append(rows, fullAccess(v.Name, name))
 		}
@@ -114,12 +113,11 @@ func (s *Session) Permission(ctx context.Context, vhost, user string) (p fsm.Per
 	if err := s.beginListing(ctx); err != nil {
 		return p, false, err
 	}
-	b := s.leadership.broker
-	v, found := b.machine.Vhost(vhost)
-	if found && b.users.IsDefaultUser(user) {
+	v, found := s.machine.Vhost(vhost)
+	if found && s.control.users.IsDefaultUser(user) {
 		return fullAccess(vhost, user), true, nil
 	}
-	p, found = b.machine.Permission(v.Number, user)
+	p, found = s.machine.Permission(v.Number, user)
 	return p, found, nil
 }
 
@@ -134,8 +132,7 @@ func (s *Session) TopicPermissionsWhere(ctx context.Context, keep fsm.GrantFilte
 	if err := s.beginListing(ctx); err != nil {
 		return nil, err
 	}
-	b := s.leadership.broker
-	return b.machine.TopicPermissionsWhere(func(vhost, user string) bool {
-		return keep(vhost, user) && !b.users.IsDefaultUser(user)
+	return s.machine.TopicPermissionsWhere(func(vhost, user string) bool {
+		return keep(vhost, user) && !s.control.users.IsDefaultUser(user)
 	}), nil
 }

@@ -44,9 +44,8 @@ func (s *Session) PutUser(ctx context.Context, u UserChange) (created bool, err 
 	if err := firstError(s.require(auth.Administrator), u.check()); err != nil {
 		return false, err
 	}
-	b := s.leadership.broker
-	if b.users.IsDefaultUser(u.Name) && (u.KeepTags || slices.Equal(u.Tags, []string{auth.AdministratorTag})) &&
-		(u.KeepPassword || u.Password != "" && b.users.IsDefaultPassword(u.Password)) {
+	if s.control.users.IsDefaultUser(u.Name) && (u.KeepTags || slices.Equal(u.Tags, []string{auth.AdministratorTag})) &&
+		(u.KeepPassword || u.Password != "" && s.control.users.IsDefaultPassword(u.Password)) {
 		return false, nil
 	}
 	hash, err := s.hashOf(ctx, &u)
@@ -76,7 +75,7 @@ func (u *UserChange) check() error {
 func (s *Session) hashOf(ctx context.Context, u *UserChange) (hash password.Hash, err error) {
 	switch {
 	case u.Password != "":
-		if hash, err = s.leadership.broker.logins.HashPassword(ctx, u.Password); err != nil {
+		if hash, err = s.control.logins.HashPassword(ctx, u.Password); err != nil {
 			err = errorf(Overloaded, "OVERLOADED - cannot hash the password now: %v", err)
 		}
 	case u.Hash != "":
@@ -90,11 +89,10 @@ func (s *Session) hashOf(ctx context.Context, u *UserChange) (hash password.Hash
 // changeUser applies a command that concerns the named user. If that is the default user, it first
 // adopts it.
 func (s *Session) changeUser(ctx context.Context, name string, c fsm.Command) (created bool, err error) {
-	b := s.leadership.broker
-	if err := firstError(resultError(b.machine.CheckFeatureLevel(c)), resultError(b.machine.Check(c))); err != nil {
+	if err := firstError(resultError(s.machine.CheckFeatureLevel(c)), resultError(s.machine.Check(c))); err != nil {
 		return false, err
 	}
-	adoption, err := b.users.Adopt(ctx, name)
+	adoption, err := s.control.users.Adopt(ctx, name)
 	if err == nil && adoption != nil {
 		_, err = s.submissions.Call(ctx, adoption)
 	}
@@ -113,9 +111,8 @@ func (s *Session) DeleteUser(ctx context.Context, name string) (err error) {
 		return err
 	}
 	_, err = s.changeUser(ctx, name, &fsm.DeleteUser{Name: name})
-	b := s.leadership.broker
-	if mode := b.users.Anonymous(); err == nil && name == b.config.DefaultUser && mode != auth.AnonymousNone {
-		b.log.Warn("the default user is deleted, but anonymous access remains; set --anonymous none", "anonymous", mode)
+	if mode := s.control.users.Anonymous(); err == nil && name == s.control.settings.DefaultUser && mode != auth.AnonymousNone {
+		s.log.Warn("the default user is deleted, but anonymous access remains; set --anonymous none", "anonymous", mode)
 	}
 	return err
 }
@@ -125,13 +122,12 @@ func (s *Session) Users(ctx context.Context, filter string) ([]UserRow, error) {
 	if err := s.beginListing(ctx); err != nil {
 		return nil, err
 	}
-	b := s.leadership.broker
-	name, active := b.users.DefaultUser()
+	name, active := s.control.users.DefaultUser()
 	var rows []UserRow
 	if active && contains(name, filter) {
 		rows = append(rows, defaultUserRow(name))
 	}
-	for _, u := range b.machine.Users() {
+	for _, u := range s.machine.Users() {
 		if contains(u.Name, filter) && !(active && u.Name == name) {
 			rows = append(rows, UserRow{UserInfo: u})
 		}
@@ -145,11 +141,10 @@ func (s *Session) User(ctx context.Context, name string) (row UserRow, found boo
 	if err := s.beginListing(ctx); err != nil {
 		return row, false, err
 	}
-	b := s.leadership.broker
-	if b.users.IsDefaultUser(name) {
+	if s.control.users.IsDefaultUser(name) {
 		return defaultUserRow(name), true, nil
 	}
-	row.UserInfo, found = b.machine.User(name)
+	row.UserInfo, found = s.machine.User(name)
 	return row, found, nil
 }
 

@@ -14,16 +14,15 @@ import (
 // Below the feature level that stores settings, those that earlier releases accepted and ignored are
 // dropped with a warning, and the others are refused.
 func (s *Session) DeclareVhost(ctx context.Context, name string, change func(*fsm.VhostSettings)) error {
-	b := s.leadership.broker
 	var wanted fsm.VhostSettings
 	change(&wanted)
-	tooEarly := resultError(b.machine.CheckFeatureLevel(fsm.PutVhostSettings{}))
+	tooEarly := resultError(s.machine.CheckFeatureLevel(fsm.PutVhostSettings{}))
 	refusal := resultError(wanted.Check())
 	if tooEarly != nil {
 		if refusal = nil; wanted.Protected || wanted.DelayByExchange {
 			refusal = tooEarly
 		}
-	} else if level := b.machine.FeatureLevel(); wanted.DefaultQueueType == "stream" && level < fsm.LevelStreams {
+	} else if level := s.machine.FeatureLevel(); wanted.DefaultQueueType == "stream" && level < fsm.LevelStreams {
 		refusal = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the default queue type stream needs feature level "+
 			"%d, but the cluster is at level %d: upgrade every node and unset --max-feature-level", fsm.LevelStreams, level)
 	}
@@ -38,7 +37,7 @@ func (s *Session) DeclareVhost(ctx context.Context, name string, change func(*fs
 		return s.UpdateVhostSettings(ctx, name, change)
 	}
 	if !wanted.Equal(fsm.VhostSettings{}) {
-		b.log.Warn("the settings of a vhost were not stored", "vhost", name, "error", tooEarly)
+		s.log.Warn("the settings of a vhost were not stored", "vhost", name, "error", tooEarly)
 	}
 	return nil
 }
@@ -65,13 +64,12 @@ func (s *Session) UpdateVhostSettings(ctx context.Context, vhost string, change 
 	}
 	s.leadership.vhostSettings.Lock()
 	defer s.leadership.vhostSettings.Unlock()
-	machine := s.leadership.broker.machine
-	v, found := machine.Vhost(vhost)
+	v, found := s.machine.Vhost(vhost)
 	if !found {
 		return errorf(fsm.NotFound, "NOT_FOUND - no vhost '%s'", vhost)
 	}
-	before := machine.VhostSettings(v.Number)
-	settings = machine.VhostSettings(v.Number) // a second copy, since change may edit the tags in place
+	before := s.machine.VhostSettings(v.Number)
+	settings = s.machine.VhostSettings(v.Number) // a second copy, since change may edit the tags in place
 	change(&settings)
 	if unchanged = settings.Equal(before); unchanged {
 		return nil
@@ -81,7 +79,7 @@ func (s *Session) UpdateVhostSettings(ctx context.Context, vhost string, change 
 	}
 	_, err = s.submissions.Call(ctx, fsm.PutVhostSettings{Vhost: v.Number, Settings: settings})
 	if err == nil && settings.Tracing && !before.Tracing {
-		s.leadership.broker.log.Warn("a vhost's tracing setting has no effect: Warren does not trace messages",
+		s.log.Warn("a vhost's tracing setting has no effect: Warren does not trace messages",
 			"vhost", vhost)
 	}
 	return err

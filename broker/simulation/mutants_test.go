@@ -23,7 +23,7 @@ var sessionMutants = []mutant{
 	{"direct reply is delivered again", "broker/internal/holder/replies.go",
 		"case d.Op <= last.op:", "case false:"},
 	{"delivery is not adopted", "broker/resume_adopt.go",
-		"q.held = append(q.held, holding)", ""},
+		"q.holdings = append(q.holdings, holding)", ""},
 	{"message groups are not adopted", "broker/internal/dispatch/adopt.go",
 		"d.groups.adopt(held)", ""},
 	{"late node keeps its deliveries", "broker/resume.go",

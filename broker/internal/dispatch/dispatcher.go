@@ -26,8 +26,6 @@ type Env struct {
 
 	Began time.Time       // start of the leadership
 	Ended <-chan struct{} // closed when the leadership ends
-	// NotLeader returns the error for a request interrupted by the end of the leadership.
-	NotLeader func() error
 	// LeaseValid reports whether the leader may deliver to consumers now (rule 10).
 	LeaseValid func() bool
 	// Go runs a function on a goroutine that the leadership waits for.

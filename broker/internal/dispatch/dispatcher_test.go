@@ -44,7 +44,6 @@ func newFixtureOf(t testing.TB, declaration fsm.PutQueue, files vfs.FS) *fixture
 		Node: f, Machine: machine, Clock: clock, Pacer: flow.NewPacer(), Stats: &proposer.Stats{},
 		Term: 1, EntryBytes: 1 << 20, MaxInFlight: 1 << 30,
 		Fail:          func(err error) { t.Error(err) },
-		NewError:      func(_ fsm.Code, text string) error { return errors.New(text) },
 		BeforeResults: func(*fsm.Applied) {},
 		AfterResults:  func(*fsm.Applied) {},
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -100,7 +101,7 @@ func (d *Dispatcher) lockWithBudget(ctx context.Context, full func() bool) (rese
 		select {
 		case <-time.After(connio.ReserveRetry):
 		case <-d.env.Ended:
-			return 0, d.env.NotLeader()
+			return 0, proposer.NotLeaderError()
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		}
@@ -160,7 +161,7 @@ func (d *Dispatcher) claimForGet(ctx context.Context, sequence uint64) (ok bool,
 	select {
 	case <-done:
 	case <-d.env.Ended:
-		err = d.env.NotLeader()
+		err = proposer.NotLeaderError()
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

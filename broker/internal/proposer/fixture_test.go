@@ -14,14 +14,6 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const defaultEntryBytes = 1000 << 10
 
-// testError is the error type of proposers in these tests.
-type testError struct {
-	Code fsm.Code
-	text string
-}
-
-func (e *testError) Error() string { return e.text }
-
 // newTestProposer returns a proposer for term 1 that is not running. It completes the given
 // options.
 func newTestProposer(o Options) *Proposer {
@@ -31,7 +23,6 @@ func newTestProposer(o Options) *Proposer {
 	o.Term = 1
 	o.EntryBytes = cmp.Or(o.EntryBytes, defaultEntryBytes)
 	o.MaxInFlight = cmp.Or(o.MaxInFlight, 256<<20)
-	o.NewError = func(code fsm.Code, text string) error { return &testError{code, text} }
 	o.BeforeResults, o.AfterResults = func(*fsm.Applied) {}, func(*fsm.Applied) {}
 	return New(o)
 }

@@ -3,6 +3,7 @@ package proposer
 import (
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/latency"
 	"github.com/warrenmq/warren/fsm"
@@ -36,7 +37,7 @@ const (
 
 // The reply texts for NotLeader and LeadershipLost.
 const (
-	NotLeaderText      = "NOT_LEADER - this node is no longer the leader"
+	notLeaderText      = "NOT_LEADER - this node is no longer the leader"
 	leadershipLostText = "LEADERSHIP_LOST - the leader changed before the outcome was known"
 )
 
@@ -59,8 +60,6 @@ type Options struct {
 	// which stops the Proposer from proposing further entries.
 	Fail   func(error)
 	Failed <-chan struct{}
-	// NewError creates the error that callers receive for a reply code and text.
-	NewError func(code fsm.Code, text string) error
 	// BeforeResults and AfterResults are called for each applied entry, before and after its
 	// Completers. They must not block or retain the argument.
 	BeforeResults, AfterResults func(*fsm.Applied)
@@ -94,3 +93,6 @@ type Node interface {
 type TrackingNode interface {
 	ProposeTracked(entry []byte, accepted func(), done func(error))
 }
+
+// NotLeaderError returns the error for a request whose leadership has ended.
+func NotLeaderError() error { return &failure.Error{Code: NotLeader, Message: notLeaderText} }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -94,7 +95,7 @@ func (p *Proposer) resultError(r fsm.Result) error {
 	if r.Code == fsm.OK {
 		return nil
 	}
-	return p.options.NewError(r.Code, r.Message)
+	return &failure.Error{Code: r.Code, Message: r.Message}
 }
 
 // Run assembles and proposes log entries until the proposer is closed.
@@ -345,5 +346,5 @@ func (p *Proposer) Close() {
 		p.release(pr, nil)
 	}
 	fail(unknown, fsm.Result{Code: LeadershipLost, Message: leadershipLostText})
-	fail(unwritten, fsm.Result{Code: NotLeader, Message: NotLeaderText})
+	fail(unwritten, fsm.Result{Code: NotLeader, Message: notLeaderText})
 }

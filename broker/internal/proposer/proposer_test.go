@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -83,7 +84,7 @@ func TestRule06ResultsComeFromApply(t *testing.T) {
 	for range cap(ended) {
 		<-ended
 	}
-	var e *testError
+	var e *failure.Error
 	if err := q.Submit(context.Background(), true, Submission{Size: 1}); !errors.As(err, &e) || e.Code != NotLeader {
 		t.Errorf("Submit after Close: got %v, want NotLeader", err)
 	}

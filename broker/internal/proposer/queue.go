@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -113,7 +114,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 			n := uint64(len(subs))
 			q.sent, q.lost, q.finished = q.sent+n, q.lost+n, q.finished+n
 		}
-		return p.options.NewError(NotLeader, NotLeaderText)
+		return NotLeaderError()
 	case wait && q.sealed:
 		return ErrSealed
 	}
@@ -257,7 +258,7 @@ func (q *Queue) WaitFor(ctx context.Context, target uint64) error {
 		q.awaitChange(ctx)
 	}
 	if target > q.sent-q.lost {
-		return p.options.NewError(LeadershipLost, leadershipLostText)
+		return &failure.Error{Code: LeadershipLost, Message: leadershipLostText}
 	}
 	return ctx.Err()
 }
@@ -265,8 +266,8 @@ func (q *Queue) WaitFor(ctx context.Context, target uint64) error {
 // Check refuses a command with a value that the log cannot encode.
 func (q *Queue) Check(c fsm.Command) error {
 	if err := fsm.Check(c); err != nil {
-		return q.proposer.options.NewError(fsm.PreconditionFailed,
-			"PRECONDITION_FAILED - a value in the request is out of range: "+err.Error())
+		return failure.Errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - a value in the request is out of range: %v", err)
 	}
 	return nil
 }

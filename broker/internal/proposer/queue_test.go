@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -162,7 +163,7 @@ func TestTrimReleasesBurstCapacity(t *testing.T) {
 
 func TestCommandAboveTheFeatureLevelIsNotProposed(t *testing.T) {
 	q := newTestProposer(Options{}).NewSystemQueue()
-	var e *testError
+	var e *failure.Error
 	err := q.Submit(t.Context(), true, Submission{Command: fsm.RaiseFeatureLevel{Level: 2}})
 	if !errors.As(err, &e) || e.Code != fsm.PreconditionFailed || q.Position() != 0 {
 		t.Fatalf("got error %v and %d queued commands, want 406 and none", err, q.Position())

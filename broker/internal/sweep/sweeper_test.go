@@ -1,7 +1,6 @@
 package sweep
 
 import (
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -42,7 +41,6 @@ func newFixture(t *testing.T) *fixture {
 		Node: f, Machine: f.machine, Clock: clock, Pacer: flow.NewPacer(), Stats: &proposer.Stats{},
 		Term: 1, EntryBytes: 1 << 20, MaxInFlight: 1 << 30,
 		Fail:          func(err error) { t.Error(err) },
-		NewError:      func(_ fsm.Code, text string) error { return errors.New(text) },
 		BeforeResults: func(*fsm.Applied) {},
 		AfterResults:  func(a *fsm.Applied) { s.Applied(a) },
 	})

@@ -23,6 +23,10 @@ const (
 	shovel    = "broker/internal/shovel"
 	jsontable = "broker/internal/jsontable"
 	protocols = "broker/internal/protocols"
+	failure   = "broker/internal/failure"
+	connio    = "broker/internal/connio"
+	dispatch  = "broker/internal/dispatch"
+	proposer  = "broker/internal/proposer"
 	jose      = "github.com/go-jose/go-jose/v4"
 )
 
@@ -89,7 +93,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/latency":   {},
 	"broker/internal/listing":   {"fsm"},
 	"broker/internal/netio":     {},
-	"broker/internal/proposer":  {"broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091"},
+	"broker/internal/proposer":  {failure, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091"},
 	"broker/internal/repair":    {"cluster", "fsm"},
 	"broker/internal/sweep":     {"broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
 
@@ -104,6 +108,18 @@ var allowedImports = map[string][]string{
 	"broker/internal/listener":  {netio, "broker/internal/tlsconfig", "cluster/ratelog", "github.com/pires/go-proxyproto"},
 	"broker/internal/refusal":   {netio, "protocol/..."},
 	"broker/internal/tlsconfig": {},
+
+	failure:                     {"fsm"},
+	"broker/internal/browse":    {connio, dispatch, failure, proposer, "broker/internal/repair", "fsm", "protocol/amqp091"},
+	"broker/internal/largebody": {connio, failure, "broker/internal/flow", proposer, "fsm"},
+	"broker/internal/members":   {traffic, "cluster", "protocol/native"},
+	"broker/internal/quota":     {failure, "fsm"},
+	"broker/internal/redrive":   {"fsm", "protocol/amqp091"},
+	"broker/internal/term":      {auth, "broker/internal/members", proposer, "cluster", "fsm"},
+	"broker/internal/unacked":   {dispatch},
+	"broker/internal/metering": {
+		"broker/internal/census", connio, dispatch, proposer, "broker/internal/streamarg", traffic, "fsm", "protocol/amqp091",
+	},
 
 	"broker/internal/link": {
 		auth, "broker/internal/link/stream", "fsm", "protocol/amqp091", "github.com/vmihailenco/msgpack/v5",

@@ -1,4 +1,4 @@
-package broker
+package metering
 
 import (
 	"encoding/binary"
@@ -10,18 +10,18 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// headRetention is how long headTimestamps keeps an unused result, at least.
+// headRetention is how long Heads keeps an unused result, at least.
 const headRetention = 2 * time.Minute
 
-// headTimestamps caches the timestamp properties of the messages at the heads of queues, so that
-// repeated listings do not read a waiting backlog from disk. The zero value is empty. Safe for
-// concurrent use.
-type headTimestamps struct {
+// Heads caches the timestamp properties of the messages at the heads of queues, so that
+// repeated listings do not read a waiting backlog from disk. Safe for concurrent use.
+type Heads struct {
+	Machine *fsm.Machine
+	Large   *connio.Pool // bounds the memory for reading large messages; may be nil
+
 	mu            sync.Mutex
 	recent, older map[headKey]headTimestamp // older holds what was last used before rotated
 	rotated       time.Time
-
-	large *connio.Pool // bounds the memory for reading large messages; may be nil
 }
 
 // headKey identifies a queue's oldest message, or its oldest ready one.
@@ -36,9 +36,22 @@ type headTimestamp struct {
 	present  bool
 }
 
+// Timestamp returns the earlier of the timestamp properties of a queue's oldest message and its
+// oldest ready message, given their sequences. ok is false if neither has one.
+func (h *Heads) Timestamp(queue, oldest, oldestReady uint64) (timestamp uint64, ok bool) {
+	timestamp, ok = h.lookup(headKey{queue: queue}, oldest)
+	if oldestReady > oldest {
+		ready, found := h.lookup(headKey{queue, true}, oldestReady)
+		if found && (!ok || ready < timestamp) {
+			return ready, true
+		}
+	}
+	return timestamp, ok
+}
+
 // lookup returns the timestamp property of the message with the given sequence. ok is false if it
 // has none or cannot be read now.
-func (h *headTimestamps) lookup(m *fsm.Machine, key headKey, sequence uint64) (timestamp uint64, ok bool) {
+func (h *Heads) lookup(key headKey, sequence uint64) (timestamp uint64, ok bool) {
 	h.mu.Lock()
 	t, cached := h.recent[key]
 	if !cached {
@@ -46,14 +59,14 @@ func (h *headTimestamps) lookup(m *fsm.Machine, key headKey, sequence uint64) (t
 	}
 	h.mu.Unlock()
 	if t.sequence != sequence {
-		if size := m.NextKeptSize(key.queue, sequence); size > connio.LargeBody {
-			if !h.large.TryAcquire(key.queue, int64(size)) {
+		if size := h.Machine.NextKeptSize(key.queue, sequence); size > connio.LargeBody {
+			if !h.Large.TryAcquire(key.queue, int64(size)) {
 				return 0, false
 			}
-			defer h.large.Release(int64(size))
+			defer h.Large.Release(int64(size))
 		}
 		// If the message was consumed meanwhile, Read returns its successor, which is the new head.
-		head, _, err := m.Read(key.queue, sequence, 1, 1, nil)
+		head, _, err := h.Machine.Read(key.queue, sequence, 1, 1, nil)
 		if err != nil || len(head) == 0 {
 			return 0, false
 		}
@@ -72,7 +85,7 @@ func (h *headTimestamps) lookup(m *fsm.Machine, key headKey, sequence uint64) (t
 }
 
 // expire drops the results that have not been used for a while.
-func (h *headTimestamps) expire(now time.Time) {
+func (h *Heads) expire(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if now.Sub(h.rotated) >= headRetention {

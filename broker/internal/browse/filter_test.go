@@ -1,4 +1,4 @@
-package broker
+package browse
 
 import (
 	"strings"
@@ -57,24 +57,8 @@ func TestFilterComparesHeadersAsText(t *testing.T) {
 		{Filter{Key: "b.*"}, false},
 		{Filter{Key: "a.b", Headers: []HeaderFilter{{"s", "y", false}}}, false},
 	} {
-		if c.filter.matches(m) != c.want {
+		if Matches(&c.filter, m) != c.want {
 			t.Errorf("filter %+v: got match %v, want the opposite", c.filter, !c.want)
 		}
 	}
-}
-
-func FuzzFirstDeath(f *testing.F) {
-	f.Add([]byte{0, 0})
-	properties, _ := amqp091.AppendProperties(nil,
-		&amqp091.Properties{Headers: amqp091.Map{"x-first-death-queue": "q", "x-first-death-reason": "expired",
-			"x-death": []any{amqp091.Map{"queue": "q", "reason": "expired", "count": int64(2),
-				"routing-keys": []any{"k"}}}}})
-	f.Add(properties)
-	f.Fuzz(func(t *testing.T, p []byte) {
-		if first, ok := firstDeath(p); !ok && first.hasKey ||
-			len(first.queue)+len(first.exchange)+len(first.key) > 3*fsm.MaxNameBytes {
-			t.Fatalf("unexpected origin: %+v", first)
-		}
-		countDeaths(p)
-	})
 }

@@ -1,0 +1,76 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/census"
+	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// accessControl checks logins and users on any node. It outlives leaderships.
+type accessControl struct {
+	users       *auth.Directory
+	logins      *auth.Authenticator
+	audit       *auth.Audit
+	totals      *census.Totals
+	node        Node // nil before Broker.Attach
+	reportLogin func(*auth.Login, *auth.Identity, *auth.LoginError)
+
+	settings                      auth.Settings
+	statusLogin, eventsWithoutTag bool // see Config
+}
+
+func (c *accessControl) authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError) {
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+	protocol := protocols.Named(l.Protocol)
+	// A node that has not replayed its log may accept a deleted user.
+	l.UsersOutdated = !protocol.LogsInBeforeReplay() && !c.replayed()
+	id, failure := c.logins.Authenticate(ctx, l)
+	c.reportLogin(&l, id, failure)
+	if l.Method != auth.Anonymously {
+		c.totals.CountLogin(protocol, failure == nil)
+	}
+	return id, failure
+}
+
+// replayed reports whether this node's users are at least those that it knew before it started.
+func (c *accessControl) replayed() bool {
+	node, knows := c.node.(interface{ Replayed() bool })
+	return !knows || node.Replayed()
+}
+
+func (c *accessControl) principal(id *auth.Identity) (*auth.Principal, error) {
+	p, err := c.users.Resolve(id)
+	if err != nil {
+		return nil, errorf(fsm.AccessRefused, "ACCESS_REFUSED - %v", err)
+	}
+	return p, nil
+}
+
+func (c *accessControl) permitStatus(id *auth.Identity) error {
+	p, err := c.principal(id)
+	switch {
+	case err != nil || !c.statusLogin:
+		return err
+	case !id.IsToken() && !c.replayed():
+		return errorf(NoLeader, "NO_LEADER - this node cannot check the login until it has found a leader; see its log")
+	case id.IsAnonymous():
+		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - the cluster's status needs a login with the monitoring tag")
+	}
+	return require(p, auth.Monitoring)
+}
+
+// verifiedPrincipal is principal, but also fails if the password has changed since the login.
+func (c *accessControl) verifiedPrincipal(id *auth.Identity) (*auth.Principal, error) {
+	user, err := c.principal(id)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.users.CheckPassword(id); err != nil {
+		return nil, errorf(fsm.AccessRefused, "ACCESS_REFUSED - %v", err)
+	}
+	return user, nil
+}

@@ -1,0 +1,147 @@
+package largebody
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/fsm"
+)
+
+const (
+	// incompleteDivisor limits the incomplete messages of all connections to 1/incompleteDivisor of
+	// the memory watermark or of fsm.MaxUploadBytes, whichever is smaller.
+	incompleteDivisor = 4
+	// stallTimeout is how long a connection's incomplete messages may make no progress before it is
+	// closed. It applies only while other clients need their memory.
+	stallTimeout = 10 * time.Second
+)
+
+// EvictStalled ends the sessions that keep other clients from publishing. One goroutine calls it
+// periodically, with all accounts and the age of the leadership.
+func (g *Gate) EvictStalled(accounts iter.Seq[*Account], now time.Duration) {
+	g.evictIncomplete(accounts, now)
+	const seconds = int(stallTimeout / time.Second)
+	blocked := g.env.Flow.Blocked()
+	for _, a := range g.stalled(blocked) {
+		a.owner.Evict(fmt.Sprintf("incomplete messages on this connection made no progress for %d s, and other clients "+
+			"need the memory that is reserved for them", seconds))
+	}
+	if a := g.overShare(blocked, g.env.Flow.Backlog() > 0); a != nil {
+		a.owner.Evict(fmt.Sprintf("large messages on this connection were incomplete for %d s, and another virtual host needs the "+
+			"memory that is reserved for them; send them faster or raise --memory", seconds))
+	}
+}
+
+// evictIncomplete ends sessions whose incomplete messages make no progress while other clients wait
+// for their memory. Even well-behaved clients can deadlock this way. It closes the longest-stalled
+// connections first, and no more than necessary.
+func (g *Gate) evictIncomplete(accounts iter.Seq[*Account], now time.Duration) {
+	limit := uint64(fsm.MaxUploadBytes)
+	if bound := g.env.MaxMemory; bound > 0 {
+		limit = min(limit, bound)
+	}
+	limit /= incompleteDivisor
+	var total uint64
+	var stalled []*Account
+	for a := range accounts {
+		select {
+		case <-a.owner.Ended:
+			continue
+		default:
+		}
+		if bytes := uint64(a.Buffered.Load()) + g.env.Machine.UploadBytes(a.owner.ID); bytes != a.used {
+			a.used, a.changed = bytes, now
+		}
+		total += a.used
+		if a.used > 0 && !a.owner.Operator && now-a.changed >= stallTimeout {
+			stalled = append(stalled, a)
+		}
+	}
+	if total <= limit || g.env.Flow.Low()&flow.Memory == 0 && g.env.Machine.Totals().UploadBytes <= fsm.MaxUploadBytes/2 {
+		return
+	}
+	slices.SortStableFunc(stalled, func(x, y *Account) int {
+		return cmp.Compare(x.changed, y.changed)
+	})
+	for _, a := range stalled {
+		if total <= limit {
+			return
+		}
+		total -= a.used
+		reason := fmt.Sprintf("incomplete messages on this connection made no progress for %d s, and other clients "+
+			"need the %d KiB that they use",
+			(now-a.changed)/time.Second, a.used>>10)
+		a.owner.Evict(reason)
+	}
+}
+
+// stalled returns the sessions whose uploads have made no progress for stallTimeout and use memory
+// that others are waiting for. No upload can progress while blocked is true. If the oldest session
+// has stalled, it becomes the newest.
+func (g *Gate) stalled(blocked bool) (list []*Account) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.releaseEnded()
+	for _, a := range g.sessions {
+		if blocked {
+			a.progress = time.Now()
+		}
+		if a.owner.Operator || time.Since(a.progress) < stallTimeout {
+			continue
+		}
+		for _, size := range a.open {
+			if g.pool.Contended(size) {
+				list = append(list, a)
+				break
+			}
+		}
+	}
+	// The others may be waiting for each other, in a size class that the oldest session does not use.
+	if len(g.sessions) > 1 && time.Since(g.sessions[0].progress) >= stallTimeout {
+		g.sessions = slices.Concat(g.sessions[1:], g.sessions[:1])
+	}
+	return list
+}
+
+// overShare returns a session that must give way to another vhost's upload, or nil. The upload has
+// waited for stallTimeout, and the session's uploads have been open that long. The session's vhost
+// holds more than the other will with the upload, so two slow clients cannot displace each other in turn.
+// Nothing gives way while blocked is true, nor to a body that waits for the nodes' backlog.
+func (g *Gate) overShare(blocked, backlog bool) *Account {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.releaseEnded()
+	type share struct {
+		vhost uint64
+		huge  bool
+	}
+	reserved := map[share]int64{}
+	for _, a := range g.sessions {
+		if blocked {
+			a.since = time.Now()
+		}
+		for _, size := range a.open {
+			reserved[share{a.owner.Vhost, size > connio.MediumBody}] += size
+		}
+	}
+	for _, w := range g.waiting {
+		huge := w.size > connio.MediumBody
+		if time.Since(w.since) < stallTimeout || huge && backlog || !g.isNext(w) {
+			continue
+		}
+		for _, a := range g.sessions {
+			if !a.owner.Operator && time.Since(a.since) >= stallTimeout &&
+				reserved[share{a.owner.Vhost, huge}] > reserved[share{w.vhost, huge}]+w.size &&
+				slices.ContainsFunc(slices.Collect(maps.Values(a.open)), func(size int64) bool { return sameSizeClass(size, w.size) }) {
+				return a
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,114 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/browse"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/events"
+	"github.com/warrenmq/warren/broker/internal/largebody"
+	"github.com/warrenmq/warren/broker/internal/members"
+	"github.com/warrenmq/warren/broker/internal/metering"
+	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/sweep"
+	"github.com/warrenmq/warren/broker/internal/term"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// newLeadership builds the components of a leadership, and gives each its dependencies.
+func (b *Broker) newLeadership(number uint64) *leadership {
+	batch, session := b.lastNumbers.get(number)
+	b.stats.totals.Lead(number)
+	l := &leadership{
+		node: b.node, machine: b.machine, log: &b.sessionLog, clock: &b.clock, flow: b.flow, stats: &b.stats,
+		control: &b.control, lastNumbers: &b.lastNumbers, replyBacklog: b.replyBacklog,
+		consumerTimeout: b.config.ConsumerTimeout,
+
+		term:        number,
+		began:       time.Now(),
+		failed:      make(chan struct{}),
+		dispatchers: map[uint64]*dispatch.Dispatcher{},
+		sessions:    map[fsm.Session]*Session{},
+		lastSession: session,
+
+		parametersChanged: make(chan struct{}, 1),
+		policyTurn:        make(chan struct{}, 1),
+	}
+	l.context, l.cancel = context.WithCancel(context.Background())
+	l.links.context, l.links.cancel = context.WithCancel(context.Background())
+	l.links.resumption, l.links.outgoing = &b.resumption, b.outgoing
+	l.links.serving, l.links.members = make(chan struct{}), map[string]*member{}
+	l.proposer = b.newProposer(l, batch)
+	l.system = l.proposer.NewSystemQueue()
+	l.dispatchEnv = b.newDispatchEnv(l)
+	l.uploads = largebody.NewGate(largebody.Env{Machine: b.machine, Flow: b.flow, Outgoing: b.outgoing,
+		Budget: b.config.Watermarks.Budget, MaxMemory: b.config.Watermarks.MaxMemory, Leadership: l.context, Go: l.start})
+	l.sweeper = b.newSweeper(l)
+	l.events = events.New(events.Env{Logger: b.log, Flow: b.flow, Queue: l.proposer.NewSystemQueue(),
+		NodeID: b.node.Self().NodeID, Dropped: &b.stats.eventsDropped})
+	l.reader = &browse.Reader{Machine: b.machine, Repairer: b.repairer, Outgoing: b.outgoing, Leadership: l.context}
+	l.duties = &term.Duties{Node: b.node, Machine: b.machine, Clock: &b.clock, Logger: b.log, Users: b.control.users,
+		System: l.system, Term: number, Began: l.began, AbandonedAfter: b.config.AbandonedAfter, StartLinks: l.startLinks}
+	l.auditor = &term.Auditor{Machine: b.machine, System: l.system, Every: b.config.AuditEvery, Suspect: b.repairer.Suspect}
+
+	l.online = &members.Online{Node: b.node, Leadership: l.context, Go: l.start}
+	l.heads = &metering.Heads{Machine: b.machine, Large: b.outgoing.Large}
+	l.queues = &metering.Queues{Machine: b.machine, Clock: &b.clock, Dispatcher: l.existingDispatcher,
+		Dispatchers: l.dispatchersByQueue, Delivered: l.dispatchEnv.Unacked}
+	l.sampler = &metering.Sampler{Machine: b.machine, Ledger: &l.ledger, Queues: l.queues, Heads: l.heads,
+		Clients: l.sampleClients}
+	return l
+}
+
+func (b *Broker) newSweeper(l *leadership) *sweep.Sweeper {
+	return sweep.New(sweep.Env{
+		Machine:    b.machine,
+		Clock:      &b.clock,
+		Logger:     b.log,
+		Flow:       b.flow,
+		System:     l.system,
+		Term:       l.term,
+		Ended:      l.context.Done(),
+		Dispatcher: l.existingDispatcher,
+		Reserve:    l.uploads.ReserveStored,
+	})
+}
+
+func (b *Broker) newProposer(l *leadership, lastBatch uint64) *proposer.Proposer {
+	return proposer.New(proposer.Options{
+		Node:          b.node,
+		Machine:       b.machine,
+		Clock:         &b.clock,
+		Pacer:         b.flow.Pacer(),
+		Stats:         &b.stats.log,
+		Term:          l.term,
+		LastBatch:     lastBatch,
+		EntryBytes:    b.config.EntryBytes,
+		MaxInFlight:   b.config.MaxInFlight,
+		Overlap:       b.config.Overlap,
+		Fail:          l.fail,
+		Failed:        l.failed,
+		BeforeResults: l.beforeResults,
+		AfterResults:  l.afterResults,
+		Events:        func(e fsm.Events, user func(int) string) { l.events.Applied(e, user) },
+	})
+}
+
+func (b *Broker) newDispatchEnv(l *leadership) *dispatch.Env {
+	return &dispatch.Env{
+		Machine:          b.machine,
+		Clock:            &b.clock,
+		Logger:           b.log,
+		Outgoing:         b.outgoing,
+		System:           l.system,
+		Claims:           l.proposer.NewPriorityQueue(),
+		Consumers:        &b.stats.consumers,
+		Missed:           &b.stats.streamMissed,
+		Began:            l.began,
+		Ended:            l.context.Done(),
+		LeaseValid:       b.node.LeaseValid,
+		Go:               l.start,
+		ReportCorruption: b.repairer.ReportCorruption,
+	}
+}
