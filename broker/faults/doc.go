@@ -2,5 +2,5 @@
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.
 //
-// Deprecated: The disk fault tests are in cmd/internal/test/faults.
+// Deprecated: The disk fault tests are in broker/internal/test/faults.
 package faults
