@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
@@ -62,9 +63,9 @@ func TestMatrixCoversEveryRoute(t *testing.T) {
 // world is a three-node cluster in virtual time.
 type world struct {
 	*webtest.Cluster
-	log       webtest.Log
-	leader    *webtest.Node
-	followers []*webtest.Node
+	log       nodetest.Log
+	leader    *nodetest.Node
+	followers []*nodetest.Node
 	root      webtest.Client
 }
 
@@ -121,7 +122,7 @@ func TestMatrix(t *testing.T) {
 		t.Run(fmt.Sprintf("anonymous=%s,login=%v", anonymous, statusLogin), func(t *testing.T) {
 			inWorld(t, anonymous, statusLogin, func(t *testing.T, w *world) {
 				for _, c := range w.addCallers(anonymous) {
-					for _, node := range []*webtest.Node{w.leader, w.followers[0]} {
+					for _, node := range []*nodetest.Node{w.leader, w.followers[0]} {
 						w.tryRoutes(t, c, node, statusLogin)
 					}
 				}
@@ -130,7 +131,7 @@ func TestMatrix(t *testing.T) {
 	}
 }
 
-func (w *world) tryRoutes(t *testing.T, c caller, node *webtest.Node, statusLogin bool) {
+func (w *world) tryRoutes(t *testing.T, c caller, node *nodetest.Node, statusLogin bool) {
 	client := w.Client(c.host, node)
 	if c.user != "" {
 		client = client.Login(c.user, c.password)
@@ -236,7 +237,7 @@ func TestLeaderThatIsNotServingRemovesNoMember(t *testing.T) {
 		})
 		var leader int
 		c.Await("an election", func() bool {
-			leader = slices.IndexFunc(c.Nodes, func(n *webtest.Node) bool { return raft[n.Broker()].Leadership().Local })
+			leader = slices.IndexFunc(c.Nodes, func(n *nodetest.Node) bool { return raft[n.Broker()].Leadership().Local })
 			return leader >= 0
 		})
 		path := members + c.Nodes[(leader+1)%3].ID + "?force=true"

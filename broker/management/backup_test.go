@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
@@ -32,7 +33,7 @@ func (w *world) fillBacklog() {
 }
 
 // beginBackup returns the unread body of a backup.
-func (w *world) beginBackup(from *webtest.Node) io.ReadCloser {
+func (w *world) beginBackup(from *nodetest.Node) io.ReadCloser {
 	w.t.Helper()
 	dial := w.Dialer("192.0.2.3")
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,

@@ -20,7 +20,7 @@ func TestConfirmLatencyIsWhatAPublisherWaits(t *testing.T) {
 		client.Expect("GET", "/api/confirm-latency", "", 200, `"samples":[]`)
 
 		const latency = 10 * time.Millisecond
-		c.Delay(latency)
+		c.Net.Delay(latency)
 		for range 3 {
 			client.Must("POST", "/api/exchanges/%2F/amq.default/publish",
 				`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{"delivery_mode":2}}`)

@@ -11,11 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 )
 
 // dial connects to a node's HTTP port from the host of w.relayed.
-func (w *world) dial(node *webtest.Node) net.Conn {
+func (w *world) dial(node *nodetest.Node) net.Conn {
 	w.t.Helper()
 	c, err := w.Dialer("192.0.2.2")(w.t.Context(), node.HTTPAddr())
 	w.check(err)
@@ -24,7 +25,7 @@ func (w *world) dial(node *webtest.Node) net.Conn {
 }
 
 // begin sends the head of a request, whose body has the given length.
-func (w *world) begin(node *webtest.Node, user, request string, length int) net.Conn {
+func (w *world) begin(node *nodetest.Node, user, request string, length int) net.Conn {
 	w.t.Helper()
 	c := w.dial(node)
 	_, err := fmt.Fprintf(c, "%s HTTP/1.1\r\nHost: x\r\nAuthorization: Basic %s\r\nContent-Length: %d\r\n\r\n", request,
@@ -49,7 +50,7 @@ func (w *world) tenant(name string) {
 }
 
 // crowd opens more connections than a node keeps: first with requests of ann, then silent ones.
-func (w *world) crowd(node *webtest.Node) {
+func (w *world) crowd(node *nodetest.Node) {
 	advance(100 * time.Millisecond)
 	for range 260 {
 		w.begin(node, "ann", "PUT /api/queues/%2F/other", 2)
@@ -109,7 +110,7 @@ func TestStalledLargePublishesGiveWay(t *testing.T) {
 		w.tenant("ann")
 		w.root.Must("PUT", "/api/queues/%2F/q", "")
 		large := strings.Replace(message("q", "{}"), "hello", strings.Repeat("x", 1<<20), 1)
-		for _, node := range []*webtest.Node{w.leader, w.followers[0]} {
+		for _, node := range []*nodetest.Node{w.leader, w.followers[0]} {
 			var stalled []net.Conn
 			for range 2 {
 				c := w.begin(node, "ann", "POST "+publishPath, len(large))

@@ -8,15 +8,14 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cluster"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -29,30 +28,13 @@ type node struct {
 
 func start(t testing.TB, configure ...func(*server.Config)) *node {
 	t.Helper()
-	c := server.Config{NativeAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", Cluster: cluster.Config{NodeID: "n1",
-		DataDir: t.TempDir(), DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1}}
+	c := nodetest.Loopback(t)
+	c.AMQPAddr, c.Cluster.SegmentBytes = "", 4<<20
 	for _, f := range configure {
 		f(&c)
 	}
-	s, err := server.New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	var work sync.WaitGroup
-	work.Go(func() {
-		if err := s.Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
-		stop()
-		work.Wait()
-	})
-	for changed := s.Broker().Changed(); !s.Broker().Where().Serving; changed = s.Broker().Changed() {
-		<-changed
-	}
+	s := nodetest.Serve(t, c).Server
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	return &node{s, t}
 }
 

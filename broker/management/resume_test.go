@@ -85,7 +85,7 @@ func TestConnectionThatCannotResumeIsReportedAsClosed(t *testing.T) {
 		events := o.watchClients()
 		o.holdDelivery()
 		events()
-		heal := o.Isolate(o.followers[0])
+		heal := o.Partition(o.followers[0])
 		o.check(o.leader.Broker().HandOver(t.Context()))
 		advance(3 * time.Second)
 		heal()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 )
 
@@ -29,7 +30,7 @@ func topology(first, end int, padding string) string {
 }
 
 // open requests a streamed response from a node, and returns its unread body.
-func (w *world) open(node *webtest.Node, path string) io.Reader {
+func (w *world) open(node *nodetest.Node, path string) io.Reader {
 	w.t.Helper()
 	dial := w.Dialer("192.0.2.3")
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, to string) (net.Conn, error) { return dial(ctx, to) }}
@@ -51,7 +52,7 @@ func TestAStalledReaderDelaysNobodyAndGetsTheWholeList(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.root.Must("POST", "/api/definitions", topology(0, queues, strings.Repeat("k", 250)))
 		var bodies []io.Reader
-		for _, node := range []*webtest.Node{w.leader, w.followers[0]} {
+		for _, node := range []*nodetest.Node{w.leader, w.followers[0]} {
 			bodies = append(bodies, w.open(node, "queues"), w.open(node, "definitions"))
 		}
 		w.root.Must("DELETE", "/api/queues/%2F/orders.99", "")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm"
@@ -16,9 +17,9 @@ import (
 type world struct {
 	*webtest.Cluster
 	t         *testing.T
-	log       webtest.Log
-	leader    *webtest.Node
-	followers []*webtest.Node
+	log       nodetest.Log
+	leader    *nodetest.Node
+	followers []*nodetest.Node
 	direct    webtest.Client // connects to the leader, without credentials
 	relayed   webtest.Client // connects to a follower, without credentials
 	root      webtest.Client

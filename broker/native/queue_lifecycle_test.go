@@ -6,22 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/client"
 )
-
-// eventually polls until f returns true and fails the test on timeout.
-func eventually(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	ctx, tick := testContext(t), time.NewTicker(5*time.Millisecond)
-	defer tick.Stop()
-	for !f() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
 
 func exists(t testing.TB, ch *client.Channel, queue string) bool {
 	t.Helper()
@@ -44,7 +31,7 @@ func TestAutoDeleteQueueIsDeletedWithLastConsumer(t *testing.T) {
 		t.Fatal("the queue was deleted while it still had a consumer")
 	}
 	ok(t, two.Cancel(testContext(t)))
-	eventually(t, "the queue to be deleted", func() bool { return !exists(t, watcher, "q") })
+	nodetest.Await(t, "the queue to be deleted", func() bool { return !exists(t, watcher, "q") })
 }
 
 func TestRule12AbandonedAutoDeleteQueueIsDeleted(t *testing.T) {
@@ -60,7 +47,7 @@ func TestRule12AbandonedAutoDeleteQueueIsDeleted(t *testing.T) {
 		node.lead(false)
 		_ = conn.Close(t.Context()) // without a leader, the close is not recorded
 		node.lead(true)
-		eventually(t, "the queue to be deleted", func() bool { return !exists(t, watcher, "left") })
+		nodetest.Await(t, "the queue to be deleted", func() bool { return !exists(t, watcher, "left") })
 		if !exists(t, watcher, "kept") || !exists(t, watcher, "never used") {
 			t.Fatal("a queue was deleted although its consumer reconnected or it never had one")
 		}
@@ -109,7 +96,7 @@ func TestRule12LeaderChangeDeletesExclusiveQueues(t *testing.T) {
 	// Until the broker notices the leader change, it may still answer existing clients as if the
 	// queue existed. New clients are served only after the exclusive queue is deleted.
 	_, later := dial(t, node)
-	eventually(t, "the queue to be deleted", func() bool { return !exists(t, later, "mine") && !exists(t, watcher, "mine") })
+	nodetest.Await(t, "the queue to be deleted", func() bool { return !exists(t, later, "mine") && !exists(t, watcher, "mine") })
 }
 
 func TestRule13TransientStateIsDroppedOnlyOnColdStart(t *testing.T) {
@@ -128,7 +115,7 @@ func TestRule13TransientStateIsDroppedOnlyOnColdStart(t *testing.T) {
 	node.boot++ // a new boot ID simulates a restart of the whole cluster
 	node.lead(true)
 	_, later := dial(t, node)
-	eventually(t, "the transient message to be dropped", func() bool {
+	nodetest.Await(t, "the transient message to be dropped", func() bool {
 		q, err := later.DeclareQueue(testContext(t), client.Queue{Name: "durable", Passive: true})
 		return err == nil && q.Messages == 1
 	})

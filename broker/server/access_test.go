@@ -1,89 +1,48 @@
 package server_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"log/slog"
-	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cluster"
-	"github.com/warrenmq/warren/cluster/clustertest"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// accessLog collects a node's log.
-type accessLog struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *accessLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *accessLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // accessNode is a single node that can restart with other settings.
 type accessNode struct {
-	*server.Server
+	*nodetest.Node
 	t        *testing.T
-	dir      string
+	cluster  *nodetest.Cluster // nil before the first start
 	maxLevel *uint16
-	network  *clustertest.Network
-	log      accessLog
-	stop     func()
+	log      nodetest.Log
 }
 
-func newAccessNode(t *testing.T) *accessNode {
-	n := &accessNode{t: t, dir: t.TempDir(), network: clustertest.NewNetwork(), stop: func() {}}
-	t.Cleanup(func() { n.stop() })
-	return n
-}
+func newAccessNode(t *testing.T) *accessNode { return &accessNode{t: t} }
 
 // restart starts the node, after stopping it if it runs, and waits until it serves clients.
-func (n *accessNode) restart(c broker.Config) *accessNode {
+func (n *accessNode) restart(settings broker.Config) *accessNode {
 	n.t.Helper()
-	n.stop()
-	s, err := server.New(server.Config{NativeAddr: "n1:5670", Broker: c, Logger: slog.New(slog.NewTextHandler(&n.log, nil)),
-		Cluster: cluster.Config{NodeID: "n1", DataDir: n.dir, RaftAddr: "n1:5680", GossipAddr: "n1:5690", BootstrapExpect: 1,
-			Network: n.network.Machine("n1"), Discovery: clustertest.NewDirectory().Join, SegmentBytes: 1 << 20,
-			MaxFeatureLevel: n.maxLevel}})
-	if err != nil {
-		n.t.Fatal(err)
+	configure := func(c *server.Config) { c.Broker, c.Cluster.MaxFeatureLevel = settings, n.maxLevel }
+	if n.cluster == nil {
+		n.cluster = nodetest.Start(n.t, 1, configure, n.log.Capture)
+	} else {
+		configure(&n.Config)
+		n.Restart()
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var work sync.WaitGroup
-	work.Go(func() { _ = s.Run(ctx) })
-	n.Server, n.stop = s, func() { cancel(); work.Wait() }
-	for {
-		changed := s.Broker().Changed()
-		if s.Broker().Where().Serving {
-			return n
-		}
-		<-changed
-	}
+	n.Node = n.cluster.Leader()
+	return n
 }
 
 // dial connects from another host, anonymously if user is "".
 func (n *accessNode) dial(user, password string) (*client.Connection, error) {
-	options := []client.Option{client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
-		return n.network.Machine("client").Dial(ctx, address)
-	})}
+	options := []client.Option{client.WithDialer(n.cluster.Dialer("client"))}
 	if user != "" {
 		options = append(options, client.WithCredentials(user, password))
 	}

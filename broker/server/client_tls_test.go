@@ -11,16 +11,13 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig/tlstest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cluster"
-	"github.com/warrenmq/warren/cluster/clustertest"
-	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // route is a client's way to a node.
@@ -131,19 +128,10 @@ func clientTLS(t *testing.T, ca *tlstest.CA, mode server.ClientTLSMode) server.C
 // startOnLoopback runs a single node on real sockets.
 func startOnLoopback(t *testing.T, c server.ClientTLS) (*server.Server, *tlstest.Log) {
 	t.Helper()
-	const free = "127.0.0.1:0"
-	log := new(tlstest.Log)
-	c.AMQPSAddr = free
-	s, err := server.New(server.Config{NativeAddr: free, AMQPAddr: free, HTTPAddr: free, ClientTLS: c,
-		Logger: log.Logger(), Cluster: cluster.Config{NodeID: "n1", DataDir: t.TempDir(), RaftAddr: free,
-			GossipAddr: free, Discovery: clustertest.NewDirectory().Join, BootstrapExpect: 1,
-			SegmentBytes: 1 << 20, DiskTimeout: time.Minute}})
-	succeed(t, err)
-	done := make(chan error)
-	go func() { done <- s.Run(t.Context()) }()
-	t.Cleanup(func() { <-done })
-	awaitLeader(t, []*member{{Server: s}})
-	return s, log
+	log, config := new(tlstest.Log), nodetest.Loopback(t)
+	c.AMQPSAddr = "127.0.0.1:0"
+	config.ClientTLS, config.Logger, config.Cluster.SegmentBytes = c, log.Logger(), 1<<20
+	return nodetest.Serve(t, config).Server, log
 }
 
 // expectServed checks all three protocols.
@@ -233,12 +221,12 @@ func TestClientsOfALocalProxyAreNotLocal(t *testing.T) {
 func TestCertificateLoginThroughEveryNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		ca := tlstest.NewCA(t, "ca")
-		nodes := startNodes(t, 3, func(string) vfs.FS { return vfs.OS{} }, func(c *server.Config) {
+		nodes := startNodes(t, 3, func(c *server.Config) {
 			c.ClientTLS = clientTLS(t, ca, "")
 			c.ClientTLS.AMQPSAddr = c.Cluster.NodeID + ":5671"
 		})
-		leader, _ := awaitLeader(t, nodes)
-		admin := route{t: t, dial: leader.client.Dial, tls: ca.Client()}
+		leader := nodes.Leader()
+		admin := route{t: t, dial: nodes.Dialer("client"), tls: ca.Client()}
 		c, err := admin.native(leader.NativeAddr())
 		succeed(t, err)
 		succeed(t, c.PutUser(t.Context(), client.User{Name: "alice"}))
@@ -246,7 +234,7 @@ func TestCertificateLoginThroughEveryNode(t *testing.T) {
 			client.Permission{Vhost: "/", User: "alice", Configure: ".*", Write: ".*", Read: ".*"}))
 		alice, bob := admin, admin
 		alice.tls, bob.tls = ca.Client(ca.Issue(t, "alice")), ca.Client(ca.Issue(t, "bob"))
-		for _, n := range nodes {
+		for _, n := range nodes.Nodes {
 			c, err := alice.amqp(n.AMQPSAddr(), &amqp.ExternalAuth{})
 			succeed(t, err)
 			roundTrip(t, c)

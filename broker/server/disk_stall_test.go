@@ -5,17 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -28,9 +27,7 @@ const stallLength = 10 * time.Second
 type stallingDisk struct {
 	until atomic.Int64 // fsyncs block until this time, in Unix nanoseconds
 	slow  atomic.Bool  // each fsync takes 200 to 900 ms
-
-	mu  sync.Mutex
-	log strings.Builder
+	log   nodetest.Log
 }
 
 func (d *stallingDisk) around(op vfs.Op, _ string, size int, call func(int) error) error {
@@ -46,40 +43,26 @@ func (d *stallingDisk) around(op vfs.Op, _ string, size int, call func(int) erro
 	return nil // the tests cut no power
 }
 
-func (d *stallingDisk) Write(line []byte) (int, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.log.Write(line)
-}
-
-func (d *stallingDisk) logged(text string) int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return strings.Count(d.log.String(), text)
-}
-
 // stallTest is a cluster with one transient message in the non-durable queue "q".
 type stallTest struct {
 	*testing.T
-	nodes []*member // the first leader, then its followers
-	disks map[*member]*stallingDisk
-	ch    *amqptest.Channel // on the first leader, with one confirmed publish
+	cluster testCluster
+	nodes   []*nodetest.Node         // the first leader, then its followers
+	disks   map[string]*stallingDisk // by node ID
+	ch      *amqptest.Channel        // on the first leader, with one confirmed publish
 }
 
 func newStallTest(t *testing.T, size int, changes ...func(*server.Config)) *stallTest {
-	var disks []*stallingDisk
-	nodes := startNodes(t, size, func(string) vfs.FS {
-		disks = append(disks, &stallingDisk{})
-		return vfs.Hook(vfs.OS{}, disks[len(disks)-1].around)
-	}, append(changes, func(c *server.Config) {
-		c.Logger = slog.New(slog.NewTextHandler(disks[len(disks)-1], nil))
+	s := &stallTest{T: t, disks: map[string]*stallingDisk{}}
+	// The stable store must stall too, which one in memory would not.
+	s.cluster = startNodes(t, size, append(changes, nodetest.OnDisk(t.TempDir()), func(c *server.Config) {
+		disk := &stallingDisk{}
+		s.disks[c.Cluster.NodeID], c.Cluster.Files = disk, vfs.Hook(c.Cluster.Files, disk.around)
+		disk.log.Capture(c)
 	})...)
-	leader, followers := awaitLeader(t, nodes)
-	s := &stallTest{T: t, nodes: append([]*member{leader}, followers...), disks: map[*member]*stallingDisk{}}
-	for i, n := range nodes {
-		s.disks[n] = disks[i]
-	}
-	s.ch = leader.dial(t).Channel(1)
+	leader, followers := s.cluster.Roles()
+	s.nodes = append([]*nodetest.Node{leader}, followers...)
+	s.ch = s.cluster.dial(leader).Channel(1)
 	s.ch.Declare(&amqp091.QueueDeclare{Queue: "q"})
 	s.ch.Confirm()
 	s.ch.Put("", "q", "transient")
@@ -89,20 +72,17 @@ func newStallTest(t *testing.T, size int, changes ...func(*server.Config)) *stal
 	return s
 }
 
-func (s *stallTest) stall(length time.Duration, nodes ...*member) {
+func (s *stallTest) stall(length time.Duration, nodes ...*nodetest.Node) {
 	for _, n := range nodes {
-		s.disks[n].until.Store(time.Now().Add(length).UnixNano())
+		s.disks[n.ID].until.Store(time.Now().Add(length).UnixNano())
 	}
 }
 
-func (s *stallTest) term() uint64 {
-	leader, _ := awaitLeader(s.T, s.nodes)
-	return leader.Node().Leadership().Term
-}
+func (s *stallTest) term() uint64 { return s.cluster.LeaderOf(s.nodes...).Node().Leadership().Term }
 
 // publishThrough publishes on a new AMQP connection and waits for the confirm.
-func (s *stallTest) publishThrough(n *member) *amqptest.Channel {
-	ch := n.dial(s.T).Channel(1)
+func (s *stallTest) publishThrough(n *nodetest.Node) *amqptest.Channel {
+	ch := s.cluster.dial(n).Channel(1)
 	ch.Confirm()
 	ch.Put("", "q", "more")
 	ch.Settled(1, 1)
@@ -110,10 +90,12 @@ func (s *stallTest) publishThrough(n *member) *amqptest.Channel {
 }
 
 // expectHTTP requests a path from a node and checks the response.
-func (s *stallTest) expectHTTP(n *member, path string, status int, text string) {
+func (s *stallTest) expectHTTP(n *nodetest.Node, path string, status int, text string) {
 	s.Helper()
 	web := http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return n.client.Dial(ctx, address) }}}
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+			return s.cluster.Dialer("client")(ctx, address)
+		}}}
 	response, err := web.Get("http://" + n.HTTPAddr() + path)
 	if err != nil {
 		s.Fatal(err)
@@ -125,7 +107,7 @@ func (s *stallTest) expectHTTP(n *member, path string, status int, text string) 
 	}
 }
 
-func (s *stallTest) expectStalled(n *member) {
+func (s *stallTest) expectStalled(n *nodetest.Node) {
 	s.Helper()
 	s.expectHTTP(n, "/healthz/live", http.StatusOK, "live")
 	s.expectHTTP(n, "/healthz/ready", http.StatusServiceUnavailable, "disk is stalled")
@@ -135,21 +117,21 @@ func (s *stallTest) expectStalled(n *member) {
 
 // expectRecovery waits for the stalls to end, and checks that the cluster is ready in the given
 // term and has kept the transient message.
-func (s *stallTest) expectRecovery(term uint64, stalled ...*member) {
+func (s *stallTest) expectRecovery(term uint64, stalled ...*nodetest.Node) {
 	s.Helper()
-	<-time.After(time.Until(time.Unix(0, s.disks[stalled[0]].until.Load())) + 5*time.Second)
+	<-time.After(time.Until(time.Unix(0, s.disks[stalled[0].ID].until.Load())) + 5*time.Second)
 	for _, n := range s.nodes {
 		s.expectHTTP(n, "/healthz/ready", http.StatusOK, "ready")
 	}
 	for _, n := range stalled {
-		if began, ended := s.disks[n].logged("disk stalled;"), s.disks[n].logged("disk stall ended"); began != 1 || ended != 1 {
+		if began, ended := s.disks[n.ID].log.Count("disk stalled;"), s.disks[n.ID].log.Count("disk stall ended"); began != 1 || ended != 1 {
 			s.Errorf("the stall's start was logged %d times and its end %d times, want once each", began, ended)
 		}
 	}
 	if now := s.term(); now != term {
 		s.Errorf("the term changed from %d to %d", term, now)
 	}
-	if got := s.nodes[0].dial(s.T).Channel(1).MustGet("q").Text(); got != "transient" {
+	if got := s.cluster.dial(s.nodes[0]).Channel(1).MustGet("q").Text(); got != "transient" {
 		s.Errorf("got first message %.20q, want the transient one", got)
 	}
 }
@@ -179,7 +161,7 @@ func TestRule19StalledLeaderGivesWay(t *testing.T) {
 func stalledLeaderGivesWay(t *testing.T, size int, body string) {
 	s := newStallTest(t, size)
 	old := s.nodes[0]
-	conn, err := client.Dial(t.Context(), []string{old.NativeAddr()}, client.WithDialer(old.client.Dial))
+	conn, err := client.Dial(t.Context(), []string{old.NativeAddr()}, client.WithDialer(s.cluster.Dialer("client")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +185,7 @@ func stalledLeaderGivesWay(t *testing.T, size int, body string) {
 	}
 	term := s.term()
 	s.expectStalled(old)
-	if s.disks[old].logged("was stalled for") == 0 {
+	if s.disks[old.ID].log.Count("was stalled for") == 0 {
 		t.Error("the leader did not log why it gave way")
 	}
 	s.expectRecovery(term, old)
@@ -224,10 +206,10 @@ func TestRule19StalledLeaderStaysWithoutSuccessor(t *testing.T) {
 			forBothAppends(t, func(t *testing.T, body string) {
 				s := newStallTest(t, c.size)
 				if c.down > 0 {
-					s.nodes[2].stop()
+					s.nodes[2].Stop()
 					s.nodes = s.nodes[:2]
 				}
-				term, stalled, reader := s.term(), s.nodes[:c.stalled], s.nodes[0].dial(t).Channel(1)
+				term, stalled, reader := s.term(), s.nodes[:c.stalled], s.cluster.dial(s.nodes[0]).Channel(1)
 				s.stall(stallLength, stalled...)
 				s.ch.Put("", "q", body)
 				<-time.After(3 * time.Second)

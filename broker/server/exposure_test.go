@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster"
-	"github.com/warrenmq/warren/cluster/clustertest"
 )
 
 func TestExposureNamesOpenPortsAndRemedies(t *testing.T) {
@@ -71,34 +69,5 @@ func TestExposureIsLoggedOnceKnownAndOnChange(t *testing.T) {
 		expect("first", "details=first")
 		expect("second", "level=WARN")
 		expect("", "level=INFO")
-	})
-}
-
-func TestExposureIsInEveryNodesStatus(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		network, gossip := clustertest.NewNetwork(), clustertest.NewDirectory()
-		network.Delay(time.Millisecond)
-		ctx, stop := context.WithCancel(context.Background())
-		defer stop()
-		stopped := make(chan error)
-		var last *Server
-		for _, name := range []string{"n1", "n2", "n3"} {
-			s, err := New(Config{NativeAddr: name + ":5670", Cluster: cluster.Config{NodeID: name, DataDir: t.TempDir(),
-				RaftAddr: name + ":5680", BootstrapExpect: 3, Network: network.Machine(name), Discovery: gossip.Join,
-				SegmentBytes: 1 << 20}})
-			if err != nil {
-				t.Fatal(err)
-			}
-			last = s
-			go func() { stopped <- s.Run(ctx) }()
-			defer func() { stop(); <-stopped }()
-		}
-		time.Sleep(5 * time.Second)
-		status, err := last.Broker().Status(ctx)
-		got := status.Warnings()
-		if err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "n1, n2, n3: other hosts can make changes") ||
-			!strings.Contains(got[0], "the Raft port (") || status.Members[0].ClusterTLS != "off" {
-			t.Errorf("got warnings %q in %+v, error %v", got, status, err)
-		}
 	})
 }

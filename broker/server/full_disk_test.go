@@ -1,7 +1,6 @@
 package server_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/fsm/store/vfs"
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -28,34 +27,22 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// startOnSmallDisks starts nodes that each have a disk of diskSize bytes.
-func startOnSmallDisks(t *testing.T, size int) (nodes []*member, disks []*vfstest.Small) {
-	t.Helper()
-	nodes = startNodes(t, size, func(dir string) vfs.FS {
-		disks = append(disks, vfstest.NewSmall(dir, diskSize))
-		return disks[len(disks)-1]
-	})
-	return nodes, disks
-}
-
 func fullDisk(t *testing.T, size int) {
-	nodes, disks := startOnSmallDisks(t, size)
-	leader, followers := awaitLeader(t, nodes)
+	nodes := startNodes(t, size, func(c *server.Config) {
+		dir := t.TempDir()
+		c.Cluster.DataDir, c.Cluster.Files, c.Cluster.Stable = dir, vfstest.NewSmall(dir, diskSize), nil
+	})
+	leader, followers := nodes.Roles()
 	small := leader
 	if size > 1 {
 		small = followers[0]
 	}
 	self, _ := small.Broker().Self()
-	var disk *vfstest.Small
-	for i := range nodes {
-		if nodes[i] == small {
-			disk = disks[i]
-		}
-	}
+	disk := small.Config.Cluster.Files.(*vfstest.Small)
 	reserve := filepath.Join(disk.Dir(), "reserve")
-	eventually(t, "the reserve file", func() error { _, err := os.Stat(reserve); return err })
+	nodes.Await("the reserve file", func() bool { _, err := os.Stat(reserve); return err == nil })
 
-	c := small.dial(t)
+	c := nodes.dial(small)
 	ch := c.Channel(1)
 	q := ch.Queue("q")
 	ch.Confirm()
@@ -66,12 +53,9 @@ func fullDisk(t *testing.T, size int) {
 	ch.Settled(1, messages)
 
 	disk.Take(int64(free(t, disk)) - diskFree/2) // drop below the alarm threshold
-	eventually(t, "the disk alarm on the leader", func() error {
+	nodes.Await("the disk alarm on the leader", func() bool {
 		reason, _ := leader.Broker().Flow()
-		if !strings.Contains(reason, "node '"+self.NodeID+"': the disk has less than 16 MiB free") {
-			return fmt.Errorf("the reason is %q", reason)
-		}
-		return nil
+		return strings.Contains(reason, "node '"+self.NodeID+"': the disk has less than 16 MiB free")
 	})
 	// The client's node accepts publishes until it has heard of the alarm. The leader sends the
 	// alarm over the link, which takes 1 ms of virtual time.
@@ -80,7 +64,7 @@ func fullDisk(t *testing.T, size int) {
 	if m := c.Expect(0, amqp091.ConnectionBlockedID).Method.(*amqp091.ConnectionBlocked); m.Reason != "low on disk" {
 		t.Errorf("the reason is %q", m.Reason)
 	}
-	for _, n := range nodes { // every node reports the alarms of all members
+	for _, n := range nodes.Nodes { // every node reports the alarms of all members
 		status, err := n.Broker().Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -93,7 +77,7 @@ func fullDisk(t *testing.T, size int) {
 	}
 
 	disk.Take(diskSize) // fill the disk completely
-	consumer := small.dial(t).Channel(1)
+	consumer := nodes.dial(small).Channel(1)
 	consumer.Qos(10, false)
 	consumer.Consume(q, "t")
 	for range messages {
@@ -112,11 +96,9 @@ func fullDisk(t *testing.T, size int) {
 	c.Expect(0, amqp091.ConnectionUnblockedID)
 	ch.Settled(messages+1, messages+1)
 	consumer.ExpectDepth(q, 1)
-	eventually(t, "the reserve to be refilled", func() error {
-		if info, err := os.Stat(reserve); err != nil || info.Size() != diskFree/4 {
-			return errors.Join(err, fmt.Errorf("it has %d bytes", info.Size()))
-		}
-		return nil
+	nodes.Await("the reserve to be refilled", func() bool {
+		info, err := os.Stat(reserve)
+		return err == nil && info.Size() == diskFree/4
 	})
 }
 
@@ -127,17 +109,4 @@ func free(t *testing.T, disk *vfstest.Small) uint64 {
 		t.Fatal(err)
 	}
 	return n
-}
-
-func eventually(t *testing.T, what string, ok func() error) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); ; <-time.After(5 * time.Millisecond) {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s: %v", what, err)
-		}
-	}
 }

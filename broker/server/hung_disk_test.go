@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -16,13 +17,13 @@ func TestHungDisk(t *testing.T) {
 }
 
 func hungDisk(t *testing.T) {
-	var disks []*vfs.Fault
-	nodes := startNodes(t, 3, func(string) vfs.FS {
-		disks = append(disks, vfs.Faulty(vfs.OS{}))
-		return disks[len(disks)-1]
-	}, func(c *server.Config) { c.Cluster.DiskTimeout = 2 * time.Second })
-	leader, followers := awaitLeader(t, nodes)
-	ch := followers[0].dial(t).Channel(1)
+	disks := map[string]*vfs.Fault{}
+	nodes := startNodes(t, 3, nodetest.OnDisk(t.TempDir()), func(c *server.Config) {
+		disks[c.Cluster.NodeID] = vfs.Faulty(c.Cluster.Files)
+		c.Cluster.Files, c.Cluster.DiskTimeout = disks[c.Cluster.NodeID], 2*time.Second
+	})
+	leader, followers := nodes.Roles()
+	ch := nodes.dial(followers[0]).Channel(1)
 	q := ch.Queue("q")
 	ch.Confirm()
 	ch.PutWith("", q, "kept", amqp091.Properties{DeliveryMode: 2})
@@ -30,11 +31,7 @@ func hungDisk(t *testing.T) {
 
 	hang := make(chan struct{})
 	t.Cleanup(func() { close(hang) }) // runs before the nodes are stopped
-	for i := range nodes {
-		if nodes[i] == leader {
-			disks[i].Add(vfs.Rule{Op: vfs.OpSync, Count: -1, Hang: hang})
-		}
-	}
+	disks[leader.ID].Add(vfs.Rule{Op: vfs.OpSync, Count: -1, Hang: hang})
 	ch.Put("", q, "in doubt")
 	began := time.Now()
 	select {
@@ -42,17 +39,17 @@ func hungDisk(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Fatal("the watchdog did not detect the hung disk")
 	}
-	next, _ := awaitLeader(t, followers)
+	next := nodes.LeaderOf(followers...)
 	if next == leader {
 		t.Fatal("the node with the hung disk is still the leader")
 	}
 	for _, n := range followers {
-		again := n.dial(t).Channel(1)
+		again := nodes.dial(n).Channel(1)
 		again.Confirm()
 		again.PutWith("", q, "more", amqp091.Properties{DeliveryMode: 2})
 		again.Settled(1, 1)
 	}
-	if d := next.dial(t).Channel(1).MustGet(q); d.Text() != "kept" {
+	if d := nodes.dial(next).Channel(1).MustGet(q); d.Text() != "kept" {
 		t.Errorf("got first message %q, want kept", d.Text())
 	}
 	t.Logf("clients were served %v after the leader's disk hung", time.Since(began).Round(time.Millisecond))

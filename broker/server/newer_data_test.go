@@ -10,21 +10,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // stoppedNodeDir returns the data directory of a node n1 that has served and then stopped.
-func stoppedNodeDir(t *testing.T) (dir string) {
-	node := startNodes(t, 1, func(d string) vfs.FS { dir = d; return vfs.OS{} })[0]
-	b := node.Broker()
-	for changed := b.Changed(); !b.Where().Serving; changed = b.Changed() {
-		<-changed
-	}
-	node.stop()
-	return dir
+func stoppedNodeDir(t *testing.T) string {
+	node := startNodes(t, 1, nodetest.OnDisk(t.TempDir())).Leader()
+	node.Stop()
+	return node.Config.Cluster.DataDir
 }
 
 // readTree returns the contents of every file under dir, and "" for each directory.

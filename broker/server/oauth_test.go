@@ -5,23 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth/oauthtest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/clustertest"
 )
 
@@ -31,7 +28,7 @@ type tokenCluster struct {
 	issuer   *oauthtest.Issuer
 	host     *clustertest.Machine // the host that clients dial from
 	follower *server.Server
-	log      accessLog
+	log      nodetest.Log
 }
 
 // withTokens runs a test in virtual time. The issuer has a real socket, so it runs outside the
@@ -42,45 +39,14 @@ func withTokens(t *testing.T, settings server.OAuth, test func(*testing.T, *toke
 	inVirtualTime(t, func(t *testing.T) {
 		c := &tokenCluster{t: t, issuer: issuer}
 		issuer.SetDown(true)
-		c.start(settings)
+		nodes := startNodes(t, 3, c.log.Capture, func(c *server.Config) { c.OAuth, c.Broker.Anonymous = settings, "none" })
+		c.host, c.follower = nodes.Net.Machine("client"), nodes.Followers()[0].Server
 		issuer.SetDown(false)
 		test(t, c)
 		if log := c.log.String(); strings.Contains(log, "eyJ") {
 			t.Errorf("the log contains a token:\n%s", log)
 		}
 	})
-}
-
-func (c *tokenCluster) start(settings server.OAuth) {
-	network, gossip := clustertest.NewNetwork(), clustertest.NewDirectory()
-	network.Delay(time.Millisecond)
-	c.host = network.Machine("client")
-	ctx, cancel := context.WithCancel(context.Background())
-	c.t.Cleanup(cancel)
-	var nodes []*server.Server
-	var work sync.WaitGroup
-	for _, name := range []string{"n1", "n2", "n3"} {
-		dir := c.t.TempDir()
-		c.t.Cleanup(func() { cancel(); work.Wait() })
-		s, err := server.New(server.Config{NativeAddr: name + ":5670", AMQPAddr: name + ":5672", HTTPAddr: name + ":15672",
-			OAuth: settings, MinDiskFree: diskFree, Logger: slog.New(slog.NewTextHandler(&c.log, nil)),
-			Broker: broker.Config{LoopbackUsers: []string{}, Anonymous: "none"},
-			Cluster: cluster.Config{NodeID: name, DataDir: dir, RaftAddr: name + ":5680", GossipAddr: name + ":5690",
-				BootstrapExpect: 3, Network: network.Machine(name), Discovery: gossip.Join, SegmentBytes: 1 << 20}})
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		work.Go(func() { _ = s.Run(ctx) })
-		nodes = append(nodes, s)
-	}
-	for c.follower == nil {
-		<-time.After(time.Second) // in virtual time
-		for i, s := range nodes {
-			if s.Broker().Where().Serving {
-				c.follower = nodes[(i+1)%len(nodes)]
-			}
-		}
-	}
 }
 
 func (c *tokenCluster) dial(user, secret string) (*amqp.Connection, error) {

@@ -5,19 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/clustertest"
-	"github.com/warrenmq/warren/cluster/stablestore"
-	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // lateRefusals wraps a real Raft node. When Raft refuses an entry, the broker learns of it a second
@@ -58,31 +56,21 @@ type overlapCluster struct {
 // startOverlapCluster starts the cluster. Unless tracked is set, the Raft node's ProposeTracked
 // method is hidden from the brokers, which see only the methods of broker.Node.
 func startOverlapCluster(t *testing.T, tracked bool) *overlapCluster {
-	c := &overlapCluster{t: t, network: clustertest.NewNetwork()}
-	c.network.Delay(10 * time.Millisecond)
-	gossip, nodes := clustertest.NewDirectory(), map[string]*lateRefusals{}
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	for _, name := range []string{"n1", "n2", "n3"} {
+	nodes := map[string]*lateRefusals{}
+	network := nodetest.Start(t, 3, func(config *server.Config) {
 		node := &lateRefusals{}
-		s, err := server.New(server.Config{
-			NativeAddr: name + ":5670",
-			Broker:     broker.Config{EntryBytes: fullEntryBytes, LoopbackUsers: []string{}},
-			Cluster: cluster.Config{NodeID: name, DataDir: "/data", RaftAddr: name + ":5680", BootstrapExpect: 3,
-				Network: c.network.Machine(name), Discovery: gossip.Join,
-				Files: vfs.NewMem(), Stable: stablestore.NewMem(), SegmentBytes: 1 << 20},
-			WrapNode: func(inner broker.Node, _ *broker.Broker) broker.Node {
-				node.Node = inner.(*cluster.Node)
-				if tracked {
-					return node
-				}
-				return struct{ broker.Node }{node}
-			},
-		})
-		c.check(err)
-		nodes[s.NativeAddr()] = node
-		running.Go(func() { _ = s.Run(t.Context()) })
-	}
+		nodes[config.NativeAddr] = node
+		config.Broker.EntryBytes = fullEntryBytes
+		config.WrapNode = func(inner broker.Node, _ *broker.Broker) broker.Node {
+			node.Node = inner.(*cluster.Node)
+			if tracked {
+				return node
+			}
+			return struct{ broker.Node }{node}
+		}
+	}).Net
+	network.Delay(10 * time.Millisecond)
+	c := &overlapCluster{t: t, network: network}
 	var err error
 	c.conn, err = client.Dial(t.Context(), []string{"n1:5670"}, client.WithDialer(c.network.Machine("client").Dial))
 	c.check(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
@@ -50,7 +51,7 @@ func TestExposureOfNodeOnLoopback(t *testing.T) {
 
 func TestAnonymousAccessThatOutlivesGuestIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var log webtest.Log
+		var log nodetest.Log
 		c := webtest.Start(t, withGuest, log.Capture, func(c *server.Config) { c.Broker.Anonymous = "" })
 		leader, _ := c.Roles()
 		guest := c.Client("127.0.0.1", leader).Login("guest", "guest")
@@ -88,11 +89,11 @@ func TestDifferentAccessSettingsAreAProblem(t *testing.T) {
 
 func TestDroppedDeadLetterIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var log webtest.Log
+		var log nodetest.Log
 		c := webtest.Start(t, log.Capture)
 		leader, followers := c.Roles()
 		root := c.Client("127.0.0.1", leader).As(webtest.Root)
-		expect := func(n *webtest.Node, want bool) {
+		expect := func(n *nodetest.Node, want bool) {
 			t.Helper()
 			time.Sleep(5 * time.Second)
 			got := c.Client("127.0.0.1", n).Must("GET", "/v1/problems", "").Body
@@ -112,5 +113,18 @@ func TestDroppedDeadLetterIsAProblem(t *testing.T) {
 		}
 		followers[0].Restart()
 		expect(followers[0], false) // replaying the log drops nothing
+	})
+}
+
+func TestExposureIsInEveryNodesStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		last := nodetest.Start(t, 3, func(c *server.Config) { c.Broker.LoopbackUsers, c.Cluster.GossipAddr = nil, "" }).Nodes[2]
+		time.Sleep(5 * time.Second)
+		status, err := last.Broker().Status(t.Context())
+		got := status.Warnings()
+		if err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "n1, n2, n3: other hosts can make changes") ||
+			!strings.Contains(got[0], "the Raft port (") || status.Members[0].ClusterTLS != "off" {
+			t.Errorf("got warnings %q in %+v, error %v", got, status, err)
+		}
 	})
 }

@@ -1,18 +1,14 @@
 package definitions_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/definitions"
-	"github.com/warrenmq/warren/broker/server"
-	"github.com/warrenmq/warren/cluster"
-	"github.com/warrenmq/warren/cluster/clustertest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 )
 
 // largeFile defines queues in the vhost "large", each with the given number of bindings.
@@ -31,22 +27,11 @@ func largeFile(queues, bindingsEach int) []byte {
 
 // BenchmarkImport imports 10,000 queues and 50,000 bindings into one node, with fsync.
 func BenchmarkImport(b *testing.B) {
-	s, err := server.New(server.Config{Cluster: cluster.Config{NodeID: "n", DataDir: b.TempDir(), RaftAddr: "n:5680",
-		GossipAddr: "n:5690", BootstrapExpect: 1, Network: clustertest.NewNetwork().Machine("n"),
-		Discovery: clustertest.NewDirectory().Join}})
+	s, ctx := nodetest.Serve(b, nodetest.Loopback(b)), b.Context()
 	check := func(err error) {
 		if err != nil {
 			b.Fatal(err)
 		}
-	}
-	check(err)
-	ctx, stop := context.WithCancel(b.Context())
-	var work sync.WaitGroup
-	work.Go(func() { _ = s.Run(ctx) })
-	defer work.Wait()
-	defer stop()
-	for changed := s.Broker().Changed(); !s.Broker().Where().Serving; changed = s.Broker().Changed() {
-		<-changed
 	}
 	importer, err := s.Broker().ImportAs(ctx, auth.Embedded(""), broker.Client{})
 	check(err)

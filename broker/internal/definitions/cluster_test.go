@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/definitions"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 )
@@ -17,8 +18,8 @@ import (
 type world struct {
 	*webtest.Cluster
 	t            *testing.T
-	log          webtest.Log
-	leader       *webtest.Node
+	log          nodetest.Log
+	leader       *nodetest.Node
 	anyone, root webtest.Client
 }
 
@@ -31,7 +32,7 @@ func start(t *testing.T, configure ...func(*server.Config)) *world {
 }
 
 func (w *world) connect() {
-	var followers []*webtest.Node
+	var followers []*nodetest.Node
 	w.leader, followers = w.Roles()
 	w.anyone = w.Client("127.0.0.1", followers[0])
 	w.root = w.anyone.As(webtest.Root)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 )
@@ -42,8 +43,7 @@ func (w *world) changeLeader() {
 func TestLoadPrecedesClientsAndIsRepeatedOnlyByColdStart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		data := t.TempDir()
-		keepData := func(c *server.Config) { c.Cluster.DataDir = filepath.Join(data, c.Cluster.NodeID) }
+		keepData := nodetest.OnDisk(t.TempDir())
 		// The first file refers to a vhost of the second.
 		dir := directory(t, "a.json", `{"queues":[{"vhost":"v","name":"q"}]}`, "b.json", `{"vhosts":[{"name":"v"}]}`,
 			"notes.txt", "not JSON")
@@ -106,8 +106,7 @@ func TestLoadedUsersReplaceBuiltInGuest(t *testing.T) {
 func TestLoadWaitsForItsFeatureLevel(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		data, dir := t.TempDir(), directory(t, "a.json", shop(t))
-		keepData := func(c *server.Config) { c.Cluster.DataDir = filepath.Join(data, c.Cluster.NodeID) }
+		keepData, dir := nodetest.OnDisk(t.TempDir()), directory(t, "a.json", shop(t))
 		w := start(t, loading(dir), keepData, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(2)) })
 		if w.log.Count("not loaded until the feature level rises") != 1 {
 			t.Error("the leader did not say that it waits")

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cluster"
 )
 
 const (
@@ -30,13 +30,10 @@ func must[T any](v T, err error) T {
 
 // startLoadedNode returns a node on which every queue has three messages.
 func startLoadedNode(b *testing.B) (*server.Server, *client.Connection) {
-	const free = "127.0.0.1:0"
-	s := must(server.New(server.Config{NativeAddr: free, HTTPAddr: free, Metrics: server.Metrics{MaxQueues: benchLimit},
-		Cluster: cluster.Config{DataDir: b.TempDir(), BootstrapExpect: 1, RaftAddr: free, GossipAddr: free}}))
-	ctx, stop := context.WithCancel(context.Background())
-	var running, loading sync.WaitGroup
-	running.Go(func() { _ = s.Run(ctx) })
-	b.Cleanup(func() { stop(); running.Wait() })
+	config := nodetest.Loopback(b)
+	config.Metrics.MaxQueues = benchLimit
+	s, ctx := nodetest.Serve(b, config).Server, context.Background()
+	var loading sync.WaitGroup
 	conn := must(client.Dial(ctx, []string{s.NativeAddr()}))
 	b.Cleanup(func() { _ = conn.Close(ctx) })
 	for worker := range benchWorkers {

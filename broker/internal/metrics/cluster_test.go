@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 )
@@ -54,7 +55,7 @@ func (m monitored) amqp() *amqptest.Conn {
 type samples map[string]float64
 
 // scrape reads a node's metrics, once the frames in flight and channel counts have arrived.
-func (m monitored) scrape(n *webtest.Node, path string) samples {
+func (m monitored) scrape(n *nodetest.Node, path string) samples {
 	m.t.Helper()
 	<-time.After(60 * time.Millisecond)
 	all := samples{}

@@ -25,7 +25,7 @@ func TestHeldConnectionsAreCounted(t *testing.T) {
 		m.scrape(node, "/metrics").expect(t, samples{held: 2, resumed: 0, linked: 1, late: 0, "warren_connections": 0})
 		m.scrape(leader, "/metrics").expect(t, samples{held: 0, linked: 1, "warren_connections": 2})
 
-		heal := m.Isolate(node)
+		heal := m.Partition(node)
 		m.check(leader.Broker().HandOver(t.Context()))
 		<-time.After(3 * time.Second)
 		m.scrape(node, "/metrics").expect(t, samples{held: 2, linked: 0})
@@ -37,7 +37,7 @@ func TestHeldConnectionsAreCounted(t *testing.T) {
 			t.Errorf("the last pause took %v s, want 2 to 7", pause)
 		}
 
-		defer m.Isolate(node)()
+		defer m.Partition(node)()
 		<-time.After(11 * time.Second)
 		m.scrape(node, "/metrics").expect(t, samples{held: 0, resumed: 1, linked: 0, late: 1, noLeader: 1})
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -67,6 +68,14 @@ func (c *Cluster) Add(configure ...func(*server.Config)) *Node {
 
 // WithHTTP gives a node an HTTP port.
 func WithHTTP(c *server.Config) { c.HTTPAddr = c.Cluster.NodeID + ":15672" }
+
+// OnDisk keeps each node's data in a real directory below root, named after the node.
+func OnDisk(root string) func(*server.Config) {
+	return func(c *server.Config) {
+		c.Cluster.DataDir = filepath.Join(root, c.Cluster.NodeID)
+		c.Cluster.Files, c.Cluster.Stable = vfs.OS{}, nil
+	}
+}
 
 // Stop heals the network, stops all nodes at the same time and returns their errors.
 func (c *Cluster) Stop() error {

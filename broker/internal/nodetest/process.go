@@ -73,6 +73,9 @@ func (p *Process) Running() bool {
 	}
 }
 
+// Done is closed when the process has exited.
+func (p *Process) Done() <-chan struct{} { return p.done }
+
 // Wait waits until the process has exited, and returns the error of [server.Server.Run].
 func (p *Process) Wait() error {
 	<-p.done

@@ -55,10 +55,9 @@ func (r *route) reconnect() {
 
 func TestFailoverLosesNothing(t *testing.T) {
 	onRoutes(t, []string{local, pull, migration, push}, func(t *testing.T, r *route) {
-		leader, followers := r.home.Roles()
+		leader := r.home.Leader()
 		startLoad(r)
 		r.home.crash(leader)
-		r.home.Nodes, r.home.net = followers, r.home.machines[followers[0].ID]
 		r.reconnect()
 		expectAll(t, r, window)
 		if got := r.home.awaitStatus(status{State: "running"}); got.Forwarded == 0 {
@@ -86,7 +85,6 @@ func TestGracefulStopsDuplicateNothing(t *testing.T) {
 		r.start(`"src-prefetch-count":8`)
 		r.home.awaitStatus(status{State: "running", Forwarded: 1})
 		leader.Stop()
-		r.home.Nodes, r.home.net = followers, r.home.machines[followers[0].ID]
 		r.home.api = r.home.Client("admin", followers[0]).As(webtest.Root)
 		r.reconnect()
 		expectAll(t, r, 0)

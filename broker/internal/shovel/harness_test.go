@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
@@ -25,11 +26,8 @@ import (
 type site struct {
 	*webtest.Cluster
 	t   *testing.T
-	log webtest.Log
-	net cluster.Network // of one node, for AMQP clients
-	api webtest.Client  // logged in as the administrator, through a follower
-
-	machines map[string]cluster.Network // by node ID
+	log nodetest.Log
+	api webtest.Client // logged in as the administrator, through a follower
 
 	mu    sync.Mutex
 	links map[string]func(context.Context) (net.Conn, error) // by the address that shovels dial
@@ -61,10 +59,8 @@ func (g gateway) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 func newSite(t *testing.T, configure ...func(*server.Config)) *site {
-	s := &site{t: t, machines: map[string]cluster.Network{},
-		links: map[string]func(context.Context) (net.Conn, error){}}
+	s := &site{t: t, links: map[string]func(context.Context) (net.Conn, error){}}
 	s.Cluster = webtest.Start(t, append(configure, s.log.Capture, func(c *server.Config) {
-		s.net, s.machines[c.Cluster.NodeID] = c.Cluster.Network, c.Cluster.Network
 		c.AMQPAddr, c.Cluster.Network = c.Cluster.NodeID+":5672", gateway{c.Cluster.Network, s}
 	})...)
 	_, followers := s.Roles()
@@ -79,7 +75,9 @@ func (s *site) linkTo(other *site) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	address := fmt.Sprintf("127.0.0.1:%d", 42610+len(s.links))
-	s.links[address] = func(ctx context.Context) (net.Conn, error) { return other.net.Dial(ctx, followers[0].AMQPAddr()) }
+	s.links[address] = func(ctx context.Context) (net.Conn, error) {
+		return other.Dialer("shovel")(ctx, followers[0].AMQPAddr())
+	}
 	return "amqp://" + webtest.Root + ":" + webtest.Password + "@" + address
 }
 
@@ -126,7 +124,7 @@ func (s *site) changeLinks(change func(*mutable)) {
 }
 
 // crash stops a node's Raft, without a handover, and cuts the connections of its shovels.
-func (s *site) crash(n *webtest.Node) {
+func (s *site) crash(n *nodetest.Node) {
 	ended, cancel := context.WithCancel(s.t.Context())
 	cancel()
 	s.cutLinks()
@@ -137,11 +135,7 @@ func (s *site) crash(n *webtest.Node) {
 // channel connects an AMQP client to the leader.
 func (s *site) channel() *amqptest.Channel {
 	leader, _ := s.Roles()
-	conn, err := s.net.Dial(s.t.Context(), leader.AMQPAddr())
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	c := amqptest.On(s.t, conn)
+	c := amqptest.On(s.t, s.Dial(leader.AMQPAddr()))
 	c.Open(amqptest.Options{Response: "\x00" + webtest.Root + "\x00" + webtest.Password})
 	return c.Channel(1)
 }

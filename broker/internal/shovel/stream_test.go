@@ -46,7 +46,6 @@ func (r *route) recreateSource() {
 func (r *route) failOver() {
 	leader, followers := r.home.Roles()
 	r.home.crash(leader)
-	r.home.Nodes, r.home.net = followers, r.home.machines[followers[0].ID]
 	r.home.api = r.home.Client("admin", followers[0]).As(webtest.Root)
 	if r.reconnect(); r.fromURI == "amqp://" {
 		r.from = r.home.channel()

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 )
 
 const (
@@ -29,8 +31,8 @@ type Client struct {
 }
 
 // Client returns a client without credentials that connects to a node from the given host.
-func (c *Cluster) Client(host string, to *Node) Client {
-	machine := c.network.Machine(host)
+func (c *Cluster) Client(host string, to *nodetest.Node) Client {
+	machine := c.Net.Machine(host)
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 		return machine.Dial(ctx, address)
 	}}

@@ -1,3 +1,3 @@
-// Package webtest runs a three-node cluster on an in-memory network, for tests of the HTTP
-// endpoints. It must be used in a testing/synctest bubble, where load causes no leader change.
+// Package webtest adds HTTP clients to a nodetest cluster, for tests of the HTTP endpoints. It must
+// be used in a testing/synctest bubble.
 package webtest

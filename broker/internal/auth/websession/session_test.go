@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth/oauth/oauthtest"
 	"github.com/warrenmq/warren/broker/internal/auth/websession"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 )
@@ -23,9 +24,9 @@ const (
 type world struct {
 	*webtest.Cluster
 	t         *testing.T
-	log       webtest.Log
-	leader    *webtest.Node
-	followers []*webtest.Node
+	log       nodetest.Log
+	leader    *nodetest.Node
+	followers []*nodetest.Node
 	root      webtest.Client
 }
 

@@ -1,4 +1,4 @@
-package webtest
+package nodetest
 
 import (
 	"log/slog"
@@ -24,6 +24,13 @@ func (l *Log) Write(line []byte) (int, error) {
 	defer l.mu.Unlock()
 	l.lines = append(l.lines, string(line))
 	return len(line), nil
+}
+
+// String returns all lines.
+func (l *Log) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Join(l.lines, "")
 }
 
 // Count returns the number of lines that contain all parts.
