@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -83,7 +84,7 @@ func TestOddArgumentTablesDoNotBypassPermissions(t *testing.T) {
 					r := route.declare("", "new", slices.Concat(route.prefix, arguments))
 					if a, ok := conn.(amqpClient); ok { // a malformed table closes the connection
 						a.Send(r.amqp...)
-						a.Poll(patience)
+						a.Poll(nodetest.Timeout)
 						a.Cut()
 					} else {
 						conn.finish(r)

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
 // connectSubject creates the subject with full access and connects it over both protocols.
-func (c *testCluster) connectSubject(via *node) (amqpClient, *nativeClient) {
+func (c *testCluster) connectSubject(via *nodetest.Node) (amqpClient, *nativeClient) {
 	c.administer(putUser(subject), permitAll(home, subject))
 	return c.openAMQP(via, subject), c.openNative(subject, home)
 }
@@ -52,7 +53,7 @@ func confirmed(t *testing.T, events []*amqptest.Event) (n uint64) {
 }
 
 func TestWriteIsRevokedAndGrantedAtOnce(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		a, n := c.connectSubject(via)
 		topics := &native.TopicPermissionPut{Vhost: home, User: subject, Exchange: "events", Write: "^other$"}
 		for _, step := range []struct {
@@ -75,7 +76,7 @@ func TestWriteIsRevokedAndGrantedAtOnce(t *testing.T) {
 }
 
 func TestRefusalInPipelinedPublishes(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		a, n := c.connectSubject(via)
 		for _, mandatory := range []bool{false, true} {
 			c.administer(permitAll(home, subject))
@@ -170,7 +171,7 @@ func TestWriteIsRevokedWhileABatchIsRead(t *testing.T) {
 }
 
 func TestWriteIsRevokedBeforeCommit(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		a, n := c.connectSubject(via)
 		a.MustGet("jobs")
 		a.expect(native.OK, &amqp091.TxSelect{}, &amqp091.BasicAck{DeliveryTag: 1},
@@ -196,7 +197,7 @@ func TestWriteIsRevokedBeforeCommit(t *testing.T) {
 }
 
 func TestRevokedReadCancelsConsumers(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		a, n := c.connectSubject(via)
 		a.Consume("other.q", "kept")
 		a.Consume("done", "lost")
@@ -233,7 +234,7 @@ func TestRevokedReadCancelsConsumers(t *testing.T) {
 
 // Acknowledging frees prefetch credit, which must not bring the queue's backlog.
 func TestRevokedConsumerGetsNoBacklog(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		a, _ := c.connectSubject(via)
 		c.administer(nativePublish("orders", "1"), nativePublish("orders", "2"), nativePublish("orders", "3"))
 		a.Qos(1, false)
@@ -248,7 +249,7 @@ func TestRevokedConsumerGetsNoBacklog(t *testing.T) {
 }
 
 func TestLosingTheVhostClosesConnections(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		entry := &native.PermissionDelete{Vhost: home, User: subject}
 		user := &native.UserDelete{Name: subject}
 		other := c.openAMQP(via, bystander)
@@ -291,10 +292,10 @@ func TestLosingTheVhostClosesConnections(t *testing.T) {
 
 // A client that has logged in has no session yet, so nothing closes it when its user is deleted.
 func TestLoginDoesNotCarryOverToARecreatedUser(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		c.administer(putUser(subject))
 		n, _ := c.hello(c.leader, subject, home)
-		a := amqptest.On(t, c.dial(via.AMQPAddr()))
+		a := amqptest.On(t, c.Dial(via.AMQPAddr()))
 		a.Login(amqptest.Options{Response: plain(subject)})
 
 		c.administer(&native.UserDelete{Name: subject}, putUser(subject, "administrator"), permitAll(home, subject))
@@ -307,7 +308,7 @@ func TestLoginDoesNotCarryOverToARecreatedUser(t *testing.T) {
 }
 
 func TestTagChangesApplyToOpenConnections(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		a, n := c.connectSubject(via)
 		signed := properties(amqp091.Properties{UserID: bystander})
 		for _, tags := range [][]string{nil, {"impersonator"}, {"administrator"}, {"policymaker"}, nil} {
@@ -351,7 +352,7 @@ func TestRightsSurviveLeaderChangeAndRestart(t *testing.T) {
 		c.install(&p)
 		c.administer(putUser("gone"), permitAll(home, "gone"), &native.UserDelete{Name: "gone"})
 		snapshotAndRestart := func() {
-			for _, n := range c.nodes {
+			for _, n := range c.Nodes {
 				if err := n.Node().Snapshot(); err != nil {
 					t.Fatal(err)
 				}
@@ -381,7 +382,7 @@ func TestRightsSurviveLeaderChangeAndRestart(t *testing.T) {
 func TestNewUserLogsInOnALaggingFollower(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
 		follower := c.follower()
-		follower.slowDisk.Store(true)
+		c.slowDisk.Store(follower)
 		for _, user := range []string{"native", "amqp"} {
 			c.administer(putUser(user), permitAll(home, user))
 			if _, known := follower.Machine().User(user); known {
@@ -398,7 +399,7 @@ func TestNewUserLogsInOnALaggingFollower(t *testing.T) {
 
 // A native connection has no session until it opens a channel, and no deadline without heartbeats.
 func TestDeletingAUserClosesConnectionsWithoutASession(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		c.administer(putUser(subject))
 		c.settle()
 		n, login := c.hello(via, subject, home)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -46,9 +47,9 @@ type frame struct {
 }
 
 // hello logs in, anonymously if user is "".
-func (c *testCluster) hello(via *node, user, vhost string) (*nativeClient, outcome) {
+func (c *testCluster) hello(via *nodetest.Node, user, vhost string) (*nativeClient, outcome) {
 	c.t.Helper()
-	conn := c.dial(via.NativeAddr())
+	conn := c.Dial(via.NativeAddr())
 	n := &nativeClient{t: c.t, conn: conn, reader: native.NewReader(conn, native.DefaultFrameMax)}
 	h := &native.Hello{Version: native.ProtocolVersion, Vhost: vhost, Mechanism: "ANONYMOUS"}
 	if user != "" {
@@ -95,7 +96,7 @@ func (n *nativeClient) send(requests ...native.Frame) (first uint64) {
 // read returns the next frame. It reports false once the broker has closed the connection.
 func (n *nativeClient) read() (frame, bool) {
 	n.t.Helper()
-	_ = n.conn.SetReadDeadline(time.Now().Add(patience))
+	_ = n.conn.SetReadDeadline(time.Now().Add(nodetest.Timeout))
 	kind, payload, err := n.reader.Next()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		n.t.Fatal("timed out waiting for a native frame")
@@ -203,9 +204,9 @@ func (n *nativeClient) close() { _ = n.conn.Close() }
 type amqpClient struct{ *amqptest.Channel }
 
 // tryAMQP logs in and opens a vhost and the channel.
-func (c *testCluster) tryAMQP(via *node, user, vhost string) (amqpClient, outcome) {
+func (c *testCluster) tryAMQP(via *nodetest.Node, user, vhost string) (amqpClient, outcome) {
 	c.t.Helper()
-	conn := amqptest.On(c.t, c.dial(via.AMQPAddr()))
+	conn := amqptest.On(c.t, c.Dial(via.AMQPAddr()))
 	conn.Start()
 	conn.SendStartOk(amqptest.Options{Response: plain(user)})
 	m := conn.Next(0).Method
@@ -222,7 +223,7 @@ func (c *testCluster) tryAMQP(via *node, user, vhost string) (amqpClient, outcom
 	return amqpClient{conn.Channel(1)}, outcome{}
 }
 
-func (c *testCluster) openAMQP(via *node, user string) amqpClient {
+func (c *testCluster) openAMQP(via *nodetest.Node, user string) amqpClient {
 	c.t.Helper()
 	a, o := c.tryAMQP(via, user, home)
 	if o.code != native.OK {

@@ -3,6 +3,7 @@ package access
 import (
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -52,7 +53,7 @@ func admitted(t *testing.T, p *profile, got outcome) bool {
 }
 
 func TestAMQPMatrix(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		rows := requests()
 		for _, p := range profiles() {
 			if p.user == "" || p.noVhost { // AMQP has neither
@@ -130,7 +131,7 @@ var strayMethods = []amqp091.MethodID{amqp091.ConnectionSecureOkID, amqp091.Conn
 
 // In particular, a client cannot log in again or switch to another vhost.
 func TestStrayMethodsCloseTheConnection(t *testing.T) {
-	onEachRoute(t, func(t *testing.T, c *testCluster, via *node) {
+	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		for _, id := range strayMethods {
 			conn := c.openAMQP(via, bystander)
 			channel, code := conn.Number, amqp091.CommandInvalid

@@ -16,12 +16,12 @@ func TestNodeWithOutdatedUsersNeitherRefusesNorShowsStatus(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
 		c.administer(&native.UserPut{Name: defaultUser, Password: "changed", KeepTags: true})
 		c.settle()
-		for _, n := range c.nodes {
-			n.stop()
+		for _, n := range c.Nodes {
+			n.Stop()
 		}
-		c.statusLogin = true
-		alone := c.nodes[0]
-		c.start(alone)
+		alone := c.Nodes[0]
+		alone.Config.Broker.StatusLogin = true
+		alone.Restart()
 		n, login := c.hello(alone, defaultUser, home) // with the old password
 		if login.code == native.OK {
 			n.expect(native.NoLeader, &native.ClusterStatusRequest{})
@@ -29,7 +29,7 @@ func TestNodeWithOutdatedUsersNeitherRefusesNorShowsStatus(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := warren.StatusOf(ctx, alone.NativeAddr(), warren.WithCredentials(defaultUser, "changed"),
-			warren.WithDialer(c.network.Machine("client").Dial))
+			warren.WithDialer(c.Dialer("client")))
 		if err == nil || !strings.Contains(err.Error(), "cannot check the login") {
 			t.Errorf("got %v for the current password, want that the node cannot check it", err)
 		}

@@ -12,9 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/broker/simulation"
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/clustertest"
 	"github.com/warrenmq/warren/cluster/stablestore"
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 )
@@ -49,14 +51,11 @@ type machine struct {
 
 // process is one run of a node, from its start to its exit.
 type process struct {
-	server  *server.Server
+	*nodetest.Process
 	network *simulation.Attachment
-	fence   fence // keeps a killed process from writing to the stable store
-	stop    context.CancelFunc
-	done    chan struct{}   // closed when Run has returned
-	err     error           // result of Run; valid once done is closed
+	fence   fence           // keeps a killed process from writing to the stable store
 	down    <-chan struct{} // closed on power failure
-	alive   context.Context // cancelled when done or down is closed
+	alive   context.Context // cancelled when the process exits or down is closed
 }
 
 func newMachine() *machine {
@@ -67,18 +66,6 @@ var snapshotID = regexp.MustCompile(`/snapshots/\d+-\d+-\d+-\d+`)
 
 // normalizePath replaces the ID in a snapshot's path, which contains a timestamp, with a constant.
 func normalizePath(name string) string { return snapshotID.ReplaceAllString(name, "/snapshots/ID") }
-
-// singleDiscovery is a cluster.Discovery that knows only the local node.
-type singleDiscovery struct {
-	self    cluster.Member
-	changed chan struct{}
-}
-
-func (s *singleDiscovery) Members() []cluster.Member   { return []cluster.Member{s.self} }
-func (s *singleDiscovery) Changed() <-chan struct{}    { return s.changed }
-func (s *singleDiscovery) Update(cluster.Member) error { return nil }
-func (s *singleDiscovery) Leave(time.Duration) error   { return nil }
-func (s *singleDiscovery) Close() error                { close(s.changed); return nil }
 
 // fencedStore is a stable store that ignores writes after its process has been killed.
 type fencedStore struct {
@@ -131,62 +118,40 @@ func logger() *slog.Logger {
 func (m *machine) start() error {
 	m.stable = m.stable.Reopen()
 	files, down := m.disk.Start()
-	p := &process{network: m.net.Attach("n1"), done: make(chan struct{})}
+	p := &process{network: m.net.Attach("n1"), down: down}
 	config := server.Config{
 		Cluster: cluster.Config{NodeID: "n1", DataDir: "data", RaftAddr: "n1:5680", GossipAddr: "n1:5690", BootstrapExpect: 1,
 			SegmentBytes: 8 << 10, SnapshotBytes: m.snapshotBytes, DiskTimeout: m.diskTimeout, Files: files, Network: p.network, Stable: &fencedStore{m.stable, &p.fence},
-			Discovery: func(self cluster.Member) (cluster.Discovery, error) {
-				return &singleDiscovery{self, make(chan struct{}, 1)}, nil
-			}},
+			Discovery: clustertest.NewDirectory().Join},
 		NativeAddr: "n1:5670", Memory: server.Memory{Bodies: 2 << 10}, CollectRecords: 6, Logger: logger(), CloseWithin: 5 * time.Second,
 	}
-	type made struct {
-		server *server.Server
-		err    error
-	}
-	result := make(chan made, 1)
-	go func() {
-		s, err := server.New(config)
-		result <- made{s, err}
-	}()
-	var got made
-	select {
-	case got = <-result:
-	case <-time.After(startTimeout):
-		m.disk.Kill()
-		if got = <-result; got.err == nil {
-			got.err = errHung
-		}
-		got.err = fmt.Errorf("start: %w: %w", errHung, got.err)
-	}
-	if got.server != nil {
-		p.server = got.server
-		m.run(p, down)
+	timeout := time.AfterFunc(startTimeout, m.disk.Kill)
+	var err error
+	if p.Process, err = nodetest.Launch(config); err == nil {
+		m.watch(p)
 		m.process = p
 	}
-	if got.err != nil {
+	if !timeout.Stop() {
+		err = fmt.Errorf("start: %w", errors.Join(errHung, err))
+	}
+	if err != nil {
 		m.kill()
 		p.network.Kill()
-		return got.err
 	}
-	return nil
+	return err
 }
 
-func (m *machine) run(p *process, down <-chan struct{}) {
-	ctx, stop := context.WithCancel(context.Background())
-	p.stop = stop
+// watch sets p.alive, and adds the process to m.goroutines.
+func (m *machine) watch(p *process) {
 	alive, dead := context.WithCancel(context.Background())
-	p.alive, p.down = alive, down
-	m.goroutines.Go(func() {
-		p.err = p.server.Run(ctx)
-		close(p.done)
-	})
+	p.alive = alive
 	m.goroutines.Go(func() {
 		select {
-		case <-p.done:
-		case <-down:
+		case <-p.Done():
+		case <-p.down:
 		}
 		dead()
+		<-p.Done()
 	})
 }
 
@@ -196,7 +161,7 @@ func (m *machine) kill() {
 	if p := m.process; p != nil {
 		p.fence.close()
 		p.network.Kill()
-		p.stop()
+		p.BeginStop()
 		m.process = nil
 	}
 }
@@ -204,11 +169,11 @@ func (m *machine) kill() {
 // shutdown stops the process gracefully.
 func (m *machine) shutdown() error {
 	p := m.process
-	p.stop()
+	p.BeginStop()
 	select {
-	case <-p.done:
+	case <-p.Done():
 		m.kill()
-		return p.err
+		return p.Wait()
 	case <-time.After(stepTimeout):
 		m.kill()
 		return fmt.Errorf("stop: %w", errHung)

@@ -122,7 +122,7 @@ func (p *runner) open() (*session, error) {
 	if err == nil {
 		var ch *client.Channel
 		if ch, err = conn.Channel(ctx); err == nil {
-			return &session{m.process.server, conn, ch}, nil
+			return &session{m.process.Server, conn, ch}, nil
 		}
 		(&session{conn: conn}).close()
 	}
@@ -152,8 +152,8 @@ func (p *runner) exitReason(why error) error {
 	select {
 	case <-p.machine.process.down:
 		return errPower
-	case <-p.machine.process.done:
-		return p.machine.process.err
+	case <-p.machine.process.Done():
+		return p.machine.process.Wait()
 	}
 }
 
@@ -190,7 +190,7 @@ func (p *runner) state() (model, error) {
 	}
 	process, done := p.machine.process, make(chan result, 1)
 	go func() {
-		m, err := readState(process.server)
+		m, err := readState(process.Server)
 		done <- result{m, err}
 	}()
 	select {
