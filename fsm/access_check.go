@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"fmt"
-	"strings"
-	"unicode"
-	"unicode/utf8"
-)
+import "github.com/warrenmq/warren/fsm/internal/command"
 
 // checkAccessCommand returns the refusal that a command which adds a user or a permission would
 // get, unless that is NotFound: a default user exists only once the broker has adopted it, which it
@@ -36,10 +31,10 @@ func (s *state) checkAccessCommand(c Command) (r Result) {
 }
 
 func (s *state) checkPutUser(c *PutUser) Result {
-	if r := checkLabel("user name", c.Name); r.Code != OK {
+	if r := command.CheckLabel("user name", c.Name); r.Code != OK {
 		return r
 	}
-	if r := checkTags(c.Tags); r.Code != OK && !c.KeepTags {
+	if r := command.CheckTags(c.Tags); r.Code != OK && !c.KeepTags {
 		return r
 	}
 	if r := checkPassword(c.Algorithm, c.Hash); r.Code != OK && !c.KeepPassword {
@@ -53,7 +48,7 @@ func (s *state) checkPutUser(c *PutUser) Result {
 }
 
 func (s *state) checkAdoption(c *AdoptDefaultUser) Result {
-	if r := checkLabel("user name", c.Name); r.Code != OK {
+	if r := command.CheckLabel("user name", c.Name); r.Code != OK {
 		return r
 	}
 	if r := checkPassword(c.Algorithm, c.Hash); r.Code != OK {
@@ -128,58 +123,18 @@ func (s *state) vhostForUser(vhost uint64, user string) (*vhost, Result) {
 
 // noUser repeats the name only if it is valid, and therefore short and printable.
 func noUser(name string) Result {
-	if problem := textProblem(name, MaxNameBytes); problem != "" {
+	if problem := command.TextProblem(name, MaxNameBytes); problem != "" {
 		return refuse(NotFound, "no such user: the name %s", problem)
 	}
 	return refuse(NotFound, "no user '%s'", name)
 }
 
-func checkTags(tags []string) Result {
-	if len(tags) > MaxUserTags {
-		return refuse(PreconditionFailed, "a user may have at most %d tags, not %d", MaxUserTags, len(tags))
-	}
-	for _, tag := range tags {
-		if r := checkLabel("tag", tag); r.Code != OK {
-			return r
-		}
-		if strings.Contains(tag, ",") {
-			return refuse(PreconditionFailed, "tag '%s' contains a comma: give each tag separately", tag)
-		}
-	}
-	return Result{}
-}
-
 func checkPassword(algorithm, hash string) Result {
-	if problem := textProblem(algorithm, MaxNameBytes); problem != "" {
+	if problem := command.TextProblem(algorithm, MaxNameBytes); problem != "" {
 		return refuse(PreconditionFailed, "the hashing algorithm %s", problem)
 	}
-	if problem := textProblem(hash, MaxHashBytes); problem != "" {
+	if problem := command.TextProblem(hash, MaxHashBytes); problem != "" {
 		return refuse(PreconditionFailed, "the password hash %s", problem)
 	}
 	return Result{}
-}
-
-// checkLabel validates a user name or a tag.
-func checkLabel(kind, text string) Result {
-	if text == "" {
-		return refuse(PreconditionFailed, "a %s must not be empty", kind)
-	}
-	if problem := textProblem(text, MaxNameBytes); problem != "" {
-		return refuse(PreconditionFailed, "a %s %s", kind, problem)
-	}
-	return Result{}
-}
-
-// textProblem returns the rule that text breaks, or "" if it is valid. It never quotes the text.
-// The set of control characters is the same in all Unicode versions.
-func textProblem(text string, limit int) string {
-	switch {
-	case len(text) > limit:
-		return fmt.Sprintf("must be at most %d bytes long, not %d", limit, len(text))
-	case !utf8.ValidString(text):
-		return "must be valid UTF-8"
-	case strings.ContainsFunc(text, unicode.IsControl):
-		return "must not contain control characters, such as a line break"
-	}
-	return ""
 }

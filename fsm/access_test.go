@@ -28,8 +28,8 @@ func TestAccessCommandsNeedLevel2(t *testing.T) {
 	w := newHarness(t)
 	w.do(raiseTo(1)...)
 	_, before := w.Hash()
-	for _, c := range samples() {
-		if c.opcode() < OpPutUser || c.opcode() > OpMarkNewCluster {
+	for _, c := range samples(t) {
+		if OpcodeOf(c) < OpPutUser || OpcodeOf(c) > OpMarkNewCluster {
 			continue
 		}
 		for _, r := range []Result{w.CheckFeatureLevel(c), w.Check(c), w.one(c)} {
@@ -185,7 +185,7 @@ func TestUsersSurviveAColdStartButNotAReset(t *testing.T) {
 func TestStateHashCoversEveryAccessField(t *testing.T) {
 	user, deleteUser := PutUser{Name: "v"}, DeleteUser{Name: "v"}
 	adopted := func(name, algorithm, hash string) []Command {
-		return []Command{AdoptDefaultUser{name, algorithm, hash, ""}, DeleteUser{name}}
+		return []Command{AdoptDefaultUser{Name: name, Algorithm: algorithm, Hash: hash, Previous: ""}, DeleteUser{Name: name}}
 	}
 	seen := map[uint64][]Command{}
 	for _, commands := range [][]Command{
@@ -227,7 +227,7 @@ func TestStoredAccessStateSharesNoMemoryWithCallers(t *testing.T) {
 	var b Batch
 	b.Begin(1, 1, 1, 0)
 	for _, c := range append(raiseTo(levelUsers), PutUser{Name: "u", Tags: []string{"t"}, Algorithm: "a", Hash: "h"},
-		PutPermission{1, "u", "c", "w", "r"}, PutTopicPermission{1, "u", "e", "w", "r"}, AdoptDefaultUser{"d", "a", "h", ""}) {
+		PutPermission{Vhost: 1, User: "u", Configure: "c", Write: "w", Read: "r"}, PutTopicPermission{Vhost: 1, User: "u", Exchange: "e", Write: "w", Read: "r"}, AdoptDefaultUser{Name: "d", Algorithm: "a", Hash: "h", Previous: ""}) {
 		b.Append(c)
 	}
 	entry := b.Finish()

@@ -295,7 +295,7 @@ func TestHeadersExchange(t *testing.T) {
 func TestHeadersBindingErrors(t *testing.T) {
 	w := newHarness(t)
 	w.queue("q")
-	w.do(PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: Session{1, 9}})
+	w.do(PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: Session{Term: 1, Number: 9}})
 	const value = failed406 + `Invalid x-match field value <<"foo">>; expected all, any, all-with-x, or any-with-x`
 	const kind = failed406 + "Invalid x-match field type %s (value %s); expected longstr"
 	bad := bindExchange("amq.headers", "amq.fanout", "")

@@ -55,7 +55,7 @@ func TestQueueEquivalence(t *testing.T) {
 
 func TestExclusiveQueueAccess(t *testing.T) {
 	w := newHarness(t)
-	mine, other := Session{1, 1}, Session{1, 2}
+	mine, other := Session{Term: 1, Number: 1}, Session{Term: 1, Number: 2}
 	exclusive := func(owner Session, durable, autoDelete bool) PutQueue {
 		return PutQueue{Vhost: 1, Name: "x", Exclusive: true, Durable: durable, AutoDelete: autoDelete, Owner: owner}
 	}
@@ -78,10 +78,10 @@ func TestExclusiveQueueAccess(t *testing.T) {
 
 func TestExclusiveQueueIsDeletedWithItsConnection(t *testing.T) {
 	w := newHarness(t)
-	w.do(PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: Session{1, 1}}, autoDelete("a"), PutBinding{Vhost: 1, Source: "a", Destination: "x", Session: Session{1, 1}})
-	w.do(ClientGone{Session: Session{1, 2}})
+	w.do(PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: Session{Term: 1, Number: 1}}, autoDelete("a"), PutBinding{Vhost: 1, Source: "a", Destination: "x", Session: Session{Term: 1, Number: 1}})
+	w.do(ClientGone{Session: Session{Term: 1, Number: 2}})
 	w.is("exchanges after another connection closes", w.exchanges(), "a")
-	w.do(ClientGone{Session: Session{1, 1}})
+	w.do(ClientGone{Session: Session{Term: 1, Number: 1}})
 	w.is("queues", w.Totals().Queues, 0)
 	w.is("exchanges after the owner closes", w.exchanges(), "")
 }

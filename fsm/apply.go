@@ -3,11 +3,15 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
 // applyContext holds what is valid only while one log entry is applied. It is reset at the start of
 // each entry and is neither hashed nor stored in snapshots.
 type applyContext struct {
+	decoder command.Decoder // the unread part of the entry; a local variable would be allocated
+
 	command         int    // index of the current command
 	position        uint64 // messages published so far in this entry; the second half of a Message.ID
 	dropped         int    // messages dropped by length limits so far; see maxDropped
@@ -42,12 +46,12 @@ func (e *applyContext) userChanged(name string) {
 // apply applies one log entry and returns a result for each command, reusing buf if it is large
 // enough. The entry's other effects are left in s.entry. After an error the state is unusable.
 func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Result) (Header, []Result, error) {
-	d := newDecoder(entry)
-	h := d.header()
-	if h.Version != entryVersion && len(entry) > 0 {
-		return h, nil, fmt.Errorf("%w: entry %d has format version %d, but this release supports version %d: upgrade this node", ErrEntry, index, entry[0], entryVersion)
+	start := command.NewDecoder(entry)
+	h := start.Header()
+	if h.Version != command.EntryVersion && len(entry) > 0 {
+		return h, nil, fmt.Errorf("%w: entry %d has format version %d, but this release supports version %d: upgrade this node", ErrEntry, index, entry[0], command.EntryVersion)
 	}
-	if d.Failed() {
+	if start.Failed() {
 		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
 	s.index, s.term, s.entry = index, term, applyContext{}
@@ -62,16 +66,19 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 	s.clock = max(s.clock, h.Clock)
 	s.dropIdleProducers()
 	s.expireDedupEntries()
+	d := &s.entry.decoder
+	*d = start
 	for i := range results {
 		var err error
 		s.entry.command = i
-		if results[i], err = s.applyNext(&d, ring); err != nil {
+		if results[i], err = s.applyNext(d, ring); err != nil {
 			return h, nil, fmt.Errorf("entry %d, command %d: %w", index, i, err)
 		}
 	}
 	if d.Len() > 0 {
 		return h, nil, fmt.Errorf("%w: entry %d has %d bytes after its last command", ErrEntry, index, d.Len())
 	}
+	*d = command.Decoder{} // releases the entry
 	for _, number := range s.entry.grown {
 		if q := s.queues[number]; q != nil {
 			q.grown = false
@@ -89,20 +96,22 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 
 // applyNext decodes and applies one command. Publish and Settle are decoded into reused structs to
 // avoid allocations.
-func (s *state) applyNext(d *decoder, ring *hashRing) (Result, error) {
+func (s *state) applyNext(d *command.Decoder, ring *hashRing) (Result, error) {
 	switch op := Opcode(d.Byte()); {
 	case op == OpPublish && s.pending == nil:
-		if d.decodePublish(&s.publish); d.Failed() {
+		d.Publish(&s.publish)
+		if d.Failed() {
 			return Result{}, fmt.Errorf("%w: cannot decode publish command", ErrEntry)
 		}
 		return s.applyPublish(&s.publish), nil
 	case op == OpSettle && s.pending == nil:
-		if d.decodeSettle(&s.settle); d.Failed() {
+		d.Settle(&s.settle)
+		if d.Failed() {
 			return Result{}, fmt.Errorf("%w: cannot decode settle command", ErrEntry)
 		}
 		return s.applySettle(&s.settle), nil
 	default:
-		c, err := d.command(op)
+		c, err := d.Command(op)
 		if err != nil {
 			return Result{}, err
 		}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"testing"
@@ -16,7 +17,7 @@ func array(name string, values ...any) []byte {
 		elements = append(elements, encodeTable("", v)[1:]...)
 	}
 	b := append([]byte{byte(len(name))}, name...)
-	return append(big.AppendUint32(append(b, 'A'), uint32(len(elements))), elements...)
+	return append(binary.BigEndian.AppendUint32(append(b, 'A'), uint32(len(elements))), elements...)
 }
 
 func TestCCAndBCCAddRoutingKeys(t *testing.T) {
@@ -94,7 +95,7 @@ func TestStoredPropertiesKeepBCC(t *testing.T) {
 func TestStripBCC(t *testing.T) {
 	before, after := append([]byte{0xc0 | 0x20 | 0x10, 0}, "\x04text\x04gzip"...), []byte{2}
 	with := func(headers []byte) []byte {
-		b := append(big.AppendUint32(bytes.Clone(before), uint32(len(headers))), headers...)
+		b := append(binary.BigEndian.AppendUint32(bytes.Clone(before), uint32(len(headers))), headers...)
 		return append(b, after...)
 	}
 	for _, c := range []struct{ in, want []byte }{

@@ -3,47 +3,11 @@ package fsm
 import (
 	"cmp"
 	"slices"
-
-	"github.com/warrenmq/warren/fsm/internal/wire"
 )
-
-// Claim reserves messages of a length-limited queue for delivery (rule 3). A claimed message is not
-// ready: it does not count towards the limits, and neither a publish nor an operator can remove it.
-// The broker delivers it once the Claim is applied. A claim ends when the message is settled or a
-// LeaderStarted is applied.
-//
-// The fields take effect in this order:
-//
-//   - Runs claims the listed messages, skipping those that are not live or already claimed.
-//   - More claims that many further messages for waiting consumers. It first takes deliverable
-//     messages from sequence From on, in delivery order. The remainder become pending claims, which
-//     messages take as they arrive, so that they use none of the queue's capacity.
-//   - Less cancels up to that many pending claims.
-//
-// Result.Messages is the number of messages claimed or, if Less is set, the number of pending
-// claims cancelled.
-type Claim struct {
-	Queue      uint64
-	Runs       []Run
-	More, Less uint64
-	From       uint64
-}
 
 // MaxAwaited is the maximum number of future messages that one queue can have reserved for waiting
 // consumers. See Claim.More.
 const MaxAwaited = 1 << 20
-
-func (Claim) opcode() Opcode { return OpClaim }
-
-func (c Claim) appendTo(b []byte) []byte {
-	b = appendRuns(wire.AppendUint(wire.AppendArray(b, 5), c.Queue), ascending(c.Runs))
-	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.More), c.Less), c.From)
-}
-
-func (d *decoder) decodeClaim() *Claim {
-	d.ExpectArray(5)
-	return &Claim{Queue: d.Uint(), Runs: d.runs(nil), More: d.Uint(), Less: d.Uint(), From: d.Uint()}
-}
 
 func (s *state) applyClaim(c *Claim) Result {
 	q := s.queues[c.Queue]

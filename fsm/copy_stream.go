@@ -1,56 +1,9 @@
 package fsm
 
-import (
-	"strings"
-
-	"github.com/warrenmq/warren/fsm/internal/wire"
-)
+import "strings"
 
 // MaxCopiedSequence bounds the sequences of a CopyToStream, so that offsets stay exact in JSON.
 const MaxCopiedSequence = 1 << 52
-
-// CopyToStream is an Enqueue of messages from another stream, in which they have the ascending
-// Sequences. A message keeps its sequence, unless the stream has assigned that already, in which
-// case it gets the next one. A copy's sequence is thus never below the original's.
-//
-// The stream's cursor named Cursor records the sequence in the other stream at which the copy
-// continues, atomically with the messages. It counts as 1 while it does not exist. Unless it is at
-// From, the command fails with ResourceLocked and has no effect, so no message is copied twice or
-// left out. It needs feature level 7.
-type CopyToStream struct {
-	Enqueue
-	Sequences []uint64 // one for each message; the first is at least From
-	Cursor    string
-	From      uint64
-}
-
-func (CopyToStream) opcode() Opcode { return OpCopyToStream }
-
-func (c CopyToStream) appendTo(b []byte) []byte {
-	b = wire.AppendUint(c.Enqueue.appendTo(wire.AppendArray(b, 4)), uint64(len(c.Sequences)))
-	for _, sequence := range c.Sequences {
-		b = wire.AppendUint(b, sequence)
-	}
-	return wire.AppendUint(wire.AppendString(b, c.Cursor), c.From)
-}
-
-func (c *CopyToStream) size() int { return c.Enqueue.size() + 9*len(c.Sequences) + len(c.Cursor) }
-
-func (d *decoder) decodeCopyToStream() *CopyToStream {
-	d.ExpectArray(4)
-	c := &CopyToStream{Enqueue: *d.decodeEnqueue()}
-	n := d.Uint()
-	if n > MaxEnqueued {
-		d.Fail()
-		return c
-	}
-	c.Sequences = make([]uint64, n)
-	for i := range c.Sequences {
-		c.Sequences[i] = d.Uint()
-	}
-	c.Cursor, c.From = d.Str(), d.Uint()
-	return c
-}
 
 // checkCopy returns the stream of a command that is valid and continues at its cursor.
 func (s *state) checkCopy(c *CopyToStream) (*queue, Result) {

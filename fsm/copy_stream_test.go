@@ -12,7 +12,7 @@ import (
 func newCopyHarness(t *testing.T) (*harness, uint64) {
 	w, _ := newSettingsHarness(t)
 	for level := w.FeatureLevel() + 1; level <= LevelStreams; level++ {
-		w.one(RaiseFeatureLevel{level})
+		w.one(RaiseFeatureLevel{Level: level})
 	}
 	arguments, _ := amqp091.AppendMap(nil, amqp091.Map{"x-queue-type": "stream"})
 	return w, w.one(PutQueue{Vhost: 1, Name: "s", Durable: true, Arguments: arguments}).Queue
@@ -89,20 +89,20 @@ func TestCopyToStreamRecordsOnlyWhatItAppended(t *testing.T) {
 func TestShovelPositionLastsAsLongAsItsShovel(t *testing.T) {
 	w, _ := newCopyHarness(t)
 	position := func() string { value, _ := w.ShovelPosition(1, "s"); return value }
-	w.is("no shovel", w.one(PutShovelPosition{1, "s", "1", true}).Code, NotFound)
-	w.one(PutParameter{1, "shovel", "s", "{}"})
-	w.one(PutShovelPosition{1, "s", "1", true})
-	w.one(PutShovelPosition{1, "s", "2", false})
-	w.one(PutParameter{1, "shovel", "s", "{ }"})
-	w.is("too long", w.one(PutShovelPosition{1, "s", strings.Repeat("1", 257), false}).Code, PreconditionFailed)
+	w.is("no shovel", w.one(PutShovelPosition{Vhost: 1, Name: "s", Value: "1", Create: true}).Code, NotFound)
+	w.one(PutParameter{Vhost: 1, Component: "shovel", Name: "s", Value: "{}"})
+	w.one(PutShovelPosition{Vhost: 1, Name: "s", Value: "1", Create: true})
+	w.one(PutShovelPosition{Vhost: 1, Name: "s", Value: "2", Create: false})
+	w.one(PutParameter{Vhost: 1, Component: "shovel", Name: "s", Value: "{ }"})
+	w.is("too long", w.one(PutShovelPosition{Vhost: 1, Name: "s", Value: strings.Repeat("1", 257), Create: false}).Code, PreconditionFailed)
 	w.is("as a parameter", w.one(DeleteParameter{Vhost: 1, Name: "s"}).Code, NotFound)
 	w.reload()
 	w.is("position", position(), "2")
 	w.is("listed parameters", len(w.Parameters()), 1)
 
 	w.one(DeleteParameter{Vhost: 1, Component: "shovel", Name: "s"})
-	w.one(PutParameter{1, "shovel", "s", "{}"})
-	w.is("from the deleted shovel", w.one(PutShovelPosition{1, "s", "3", false}).Code, NotFound)
+	w.one(PutParameter{Vhost: 1, Component: "shovel", Name: "s", Value: "{}"})
+	w.is("from the deleted shovel", w.one(PutShovelPosition{Vhost: 1, Name: "s", Value: "3", Create: false}).Code, NotFound)
 	w.reload()
 	w.is("position of the new shovel", position(), "")
 }

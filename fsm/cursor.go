@@ -6,7 +6,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
 // MaxCursors is the maximum number of cursors of a stream.
@@ -23,60 +22,6 @@ type cursor struct {
 func (c cursor) digest(queue uint64) uint64 {
 	h := digest.String(digest.Mix(digest.Mix(digest.SeedCursor, queue), c.number), c.name)
 	return digest.Mix(digest.Mix(h, c.next), uint64(c.updated))
-}
-
-// PutCursor creates a cursor of a stream at the sequence Next, or moves the existing one there. Next
-// is clamped to the retained messages. With IfMissing, an existing cursor stays unchanged.
-type PutCursor struct {
-	Queue     uint64
-	Name      string
-	Next      uint64
-	IfMissing bool
-}
-
-// AdvanceCursor moves a cursor forward to the sequence Next. It has no effect unless the cursor
-// still has the given Number. It may be part of a Transaction.
-type AdvanceCursor struct {
-	Queue        uint64
-	Name         string
-	Number, Next uint64
-}
-
-// DeleteCursor deletes a cursor. It fails with NotFound if there is none.
-type DeleteCursor struct {
-	Queue uint64
-	Name  string
-}
-
-func (PutCursor) opcode() Opcode     { return OpPutCursor }
-func (AdvanceCursor) opcode() Opcode { return OpAdvanceCursor }
-func (DeleteCursor) opcode() Opcode  { return OpDeleteCursor }
-
-func (c PutCursor) appendTo(b []byte) []byte {
-	b = wire.AppendString(wire.AppendUint(wire.AppendArray(b, 4), c.Queue), c.Name)
-	return wire.AppendBool(wire.AppendUint(b, c.Next), c.IfMissing)
-}
-
-func (c AdvanceCursor) appendTo(b []byte) []byte {
-	b = wire.AppendString(wire.AppendUint(wire.AppendArray(b, 4), c.Queue), c.Name)
-	return wire.AppendUint(wire.AppendUint(b, c.Number), c.Next)
-}
-
-func (c DeleteCursor) appendTo(b []byte) []byte {
-	return wire.AppendString(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Name)
-}
-
-func (d *decoder) decodeCursorCommand(op Opcode) Command {
-	switch op {
-	case OpPutCursor:
-		d.ExpectArray(4)
-		return &PutCursor{Queue: d.Uint(), Name: d.Str(), Next: d.Uint(), IfMissing: d.Bool()}
-	case OpAdvanceCursor:
-		d.ExpectArray(4)
-		return &AdvanceCursor{Queue: d.Uint(), Name: d.Str(), Number: d.Uint(), Next: d.Uint()}
-	}
-	d.ExpectArray(2)
-	return &DeleteCursor{Queue: d.Uint(), Name: d.Str()}
 }
 
 // CheckCursorName returns the refusal that PutCursor would get for an invalid name.

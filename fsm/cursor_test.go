@@ -23,30 +23,30 @@ func TestCursorOnlyAdvancesUntilItIsReset(t *testing.T) {
 		next    uint64
 	}{
 		{PutCursor{Queue: s, Name: "c", Next: 3, IfMissing: true}, 1},
-		{AdvanceCursor{s, "c", first, 3}, 3},
-		{AdvanceCursor{s, "c", first, 2}, 3},
-		{AdvanceCursor{s, "c", first, 99}, 4},
+		{AdvanceCursor{Queue: s, Name: "c", Number: first, Next: 3}, 3},
+		{AdvanceCursor{Queue: s, Name: "c", Number: first, Next: 2}, 3},
+		{AdvanceCursor{Queue: s, Name: "c", Number: first, Next: 99}, 4},
 		{PutCursor{Queue: s, Name: "c", Next: 2}, 2},
-		{AdvanceCursor{s, "c", first, 4}, 2},
+		{AdvanceCursor{Queue: s, Name: "c", Number: first, Next: 4}, 2},
 		{PutCursor{Queue: s, Name: "c", Next: 99}, 4},
 	} {
 		w.do(step.command)
 		w.reload()
 		w.is(fmt.Sprintf("after %+v", step.command), w.cursor(s, "c").Next, step.next)
 	}
-	w.is("deletion", w.one(DeleteCursor{s, "c"}).Code, OK)
-	w.do(AdvanceCursor{s, "c", first, 4})
-	w.is("second deletion", w.one(DeleteCursor{s, "c"}).Code, NotFound)
+	w.is("deletion", w.one(DeleteCursor{Queue: s, Name: "c"}).Code, OK)
+	w.do(AdvanceCursor{Queue: s, Name: "c", Number: first, Next: 4})
+	w.is("second deletion", w.one(DeleteCursor{Queue: s, Name: "c"}).Code, NotFound)
 }
 
 func TestCursorAdvancesOnlyIfItsTransactionSucceeds(t *testing.T) {
 	w, s := newStreamHarness(t)
 	w.publish("s", "a")
 	w.do(PutCursor{Queue: s, Name: "c"})
-	advance := &AdvanceCursor{s, "c", w.cursor(s, "c").Number, 2}
-	w.is("failure", w.one(Transaction{[]Command{advance, &Publish{Vhost: 1, Exchange: "none"}}}).Code, NotFound)
+	advance := &AdvanceCursor{Queue: s, Name: "c", Number: w.cursor(s, "c").Number, Next: 2}
+	w.is("failure", w.one(Transaction{Operations: []Command{advance, &Publish{Vhost: 1, Exchange: "none"}}}).Code, NotFound)
 	w.is("after the failure", w.cursor(s, "c").Next, uint64(1))
-	w.do(Transaction{[]Command{advance, &Publish{Vhost: 1, RoutingKey: "s"}}})
+	w.do(Transaction{Operations: []Command{advance, &Publish{Vhost: 1, RoutingKey: "s"}}})
 	w.is("after the commit", w.cursor(s, "c").Next, uint64(2))
 }
 

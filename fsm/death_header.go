@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/table"
@@ -97,7 +98,7 @@ func (d *death) headers(q *queue, reason Reason, p *Publish, fields []table.Fiel
 	}
 	var list []byte
 	for _, e := range d.history {
-		list = append(big.AppendUint32(append(list, 'F'), uint32(len(e.bytes))), e.bytes...)
+		list = append(binary.BigEndian.AppendUint32(append(list, 'F'), uint32(len(e.bytes))), e.bytes...)
 	}
 	encoded = (&table.Field{Name: "x-death", Tag: 'A', Value: list}).Append(encoded)
 	which := []string{"x-last-death-"}
@@ -165,12 +166,12 @@ func newDeathEntry(q *queue, reason Reason, p *Publish, fields []table.Field, cl
 		if i > 0 && len(p.Properties)+len(keys)+5+len(key) > maxDeadLetterProperties-deathOverheadBytes {
 			break
 		}
-		keys = append(big.AppendUint32(append(keys, 'S'), uint32(len(key))), key...)
+		keys = append(binary.BigEndian.AppendUint32(append(keys, 'S'), uint32(len(key))), key...)
 	}
 	encoded = table.AppendLong(nil, "count", 1)
 	encoded = table.AppendText(encoded, "reason", reason.String())
 	encoded = table.AppendText(encoded, "queue", q.name)
-	encoded = (&table.Field{Name: "time", Tag: 'T', Value: big.AppendUint64(nil, uint64(clock/1000))}).Append(encoded)
+	encoded = (&table.Field{Name: "time", Tag: 'T', Value: binary.BigEndian.AppendUint64(nil, uint64(clock/1000))}).Append(encoded)
 	encoded = table.AppendText(encoded, "exchange", p.Exchange)
 	encoded = (&table.Field{Name: "routing-keys", Tag: 'A', Value: keys}).Append(encoded)
 	if _, text, ok := table.Expiration(p.Properties); ok {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"math"
 
@@ -60,7 +61,7 @@ func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 	}
 	var short [128]byte
 	sum := sha256.Sum256(appendCanonical(short[:0], tag, value))
-	return valueKey{big.Uint64(sum[:]), big.Uint64(sum[8:])}, true
+	return valueKey{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}, true
 }
 
 // appendCanonical appends an encoding of a header value that is the same for equal values, such as
@@ -68,10 +69,10 @@ func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 func appendCanonical(b []byte, tag byte, value []byte) []byte {
 	f := table.Field{Tag: tag, Value: value}
 	if x, ok := f.Integer(); ok {
-		return big.AppendUint64(append(b, 'l'), uint64(x))
+		return binary.BigEndian.AppendUint64(append(b, 'l'), uint64(x))
 	}
 	if x, ok := f.Float(); ok {
-		return big.AppendUint64(append(b, 'd'), math.Float64bits(x+0)) // adding 0 normalizes -0
+		return binary.BigEndian.AppendUint64(append(b, 'd'), math.Float64bits(x+0)) // adding 0 normalizes -0
 	}
 	if tag == 't' && value[0] != 0 {
 		return append(b, tag, 1)

@@ -121,9 +121,9 @@ func (q *queue) wouldDeduplicate(properties []byte, now int64, settles bool) boo
 	return !(settles && q.window.tracksQueue()) && q.window.has(properties, now)
 }
 
-// settles reports whether the transaction has operations other than publishes.
-func (c *Transaction) settles() bool {
-	return slices.ContainsFunc(c.Operations, func(o Command) bool { return o.opcode() != OpPublish })
+// hasSettles reports whether the transaction has operations other than publishes.
+func hasSettles(c *Transaction) bool {
+	return slices.ContainsFunc(c.Operations, func(o Command) bool { return OpcodeOf(o) != OpPublish })
 }
 
 // DeduplicatesQueued reports whether a queue drops messages that duplicate one that it still holds.

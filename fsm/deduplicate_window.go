@@ -248,7 +248,7 @@ func (v *windowView) image() windowImage {
 	before := int64(0)
 	for at := v.first; at < v.next; at++ {
 		r := &v.blocks[at/dedupBlockSize-v.first/dedupBlockSize][at%dedupBlockSize]
-		i.Values = big.AppendUint64(big.AppendUint64(i.Values, r.key[0]), r.key[1])
+		i.Values = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(i.Values, r.key[0]), r.key[1])
 		i.Values = binary.AppendVarint(i.Values, r.at-before)
 		before = r.at
 	}
@@ -269,7 +269,7 @@ func (s *state) restoreWindow(i *windowImage) bool {
 		if len(b) < 17 {
 			return false
 		}
-		key := valueKey{big.Uint64(b), big.Uint64(b[8:])}
+		key := valueKey{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
 		later, n := binary.Varint(b[16:])
 		if n <= 0 {
 			return false

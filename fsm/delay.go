@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 	"strconv"
 
@@ -57,7 +58,7 @@ func negateDelay(properties []byte, level uint16) []byte {
 	if !ok {
 		return properties
 	}
-	negated := table.Field{Name: "x-delay", Tag: 'l', Value: big.AppendUint64(nil, uint64(-ms))}
+	negated := table.Field{Name: "x-delay", Tag: 'l', Value: binary.BigEndian.AppendUint64(nil, uint64(-ms))}
 	if level >= levelDelayType && int64(int32(-ms)) == -ms {
 		negated.Tag, negated.Value = 'I', negated.Value[4:]
 	}

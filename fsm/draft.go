@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
@@ -45,12 +46,12 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 	s := d.state
 	s.entry = applyContext{}
 	before := s.sum
-	encoded := newDecoder(c.appendTo([]byte{byte(c.opcode())}))
+	encoded := command.NewDecoder(command.Append(nil, c))
 	r, err := s.applyNext(&encoded, &d.hashes)
 	if err != nil {
 		return refuse(PreconditionFailed, "a value is out of range"), false
 	}
 	s.flushDirty()
 	d.featureLevel.Store(uint32(s.featureLevel))
-	return r, r.Created || s.sum != before && c.opcode() != OpPutQueue
+	return r, r.Created || s.sum != before && OpcodeOf(c) != OpPutQueue
 }

@@ -3,56 +3,7 @@ package fsm
 import (
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
-	"github.com/warrenmq/warren/fsm/internal/wire"
 )
-
-// MaxEnqueued is the maximum number of messages in an Enqueue.
-const MaxEnqueued = 1024
-
-// Enqueue appends messages that another broker has already routed to the named queue of their
-// Vhost. A message keeps its exchange and routing key, which need not match any binding. It is
-// neither delayed nor deduplicated, and its CC and BCC headers have no effect.
-//
-// Enqueue stops at the first message that it refuses, so that none overtakes another, and then fails
-// with NotFound, ResourceLocked for an exclusive queue, ContentTooLarge or QueueFull. In any case,
-// Result.Messages counts the messages appended. It needs feature level 3.
-type Enqueue struct {
-	Queue    string
-	Messages []Publish // Producer and Sequence are ignored
-}
-
-func (Enqueue) opcode() Opcode { return OpEnqueue }
-
-func (c Enqueue) appendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendString(wire.AppendArray(b, 2), c.Queue), uint64(len(c.Messages)))
-	for i := range c.Messages {
-		b = c.Messages[i].encode(b)
-	}
-	return b
-}
-
-func (c *Enqueue) size() int {
-	n := len(c.Queue)
-	for i := range c.Messages {
-		n += Size(&c.Messages[i])
-	}
-	return n
-}
-
-func (d *decoder) decodeEnqueue() *Enqueue {
-	d.ExpectArray(2)
-	c := &Enqueue{Queue: d.Str()}
-	n := d.Uint()
-	if n > MaxEnqueued || n > uint64(d.Len()) {
-		d.Fail()
-		return c
-	}
-	c.Messages = make([]Publish, n)
-	for i := range c.Messages {
-		d.decodePublish(&c.Messages[i])
-	}
-	return c
-}
 
 func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 	v := s.vhosts[p.Vhost]
@@ -109,7 +60,7 @@ func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
 				}
 				s.enqueueRouted(q, p)
 				r.Messages++
-				r.Routed, r.Longest = 1, Backlog{q.number, q.messages.Bytes()}
+				r.Routed, r.Longest = 1, Backlog{Queue: q.number, Bytes: q.messages.Bytes()}
 			}
 		}
 		if p.Upload != 0 {

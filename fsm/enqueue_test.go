@@ -57,7 +57,7 @@ func TestEnqueueConsumesItsUploadsWhateverTheResult(t *testing.T) {
 	q, session := w.queue("q"), Session{Term: 1, Number: 1}
 	for queue, want := range map[string]Code{"missing": NotFound, "q": OK} {
 		w.one(&BodyPart{Session: session, Upload: 1, Total: 4, Bytes: []byte("body")})
-		c := &Enqueue{queue, []Publish{{Vhost: 1, Session: session, Upload: 1}}}
+		c := &Enqueue{Queue: queue, Messages: []Publish{{Vhost: 1, Session: session, Upload: 1}}}
 		w.is("first use", w.one(c).Code, want)
 		c.Queue = "q"
 		w.is("second use", w.one(c).Code, PreconditionFailed)

@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "slices"
 
 // The event exchange is an internal topic exchange to which the leader publishes.
 const (
@@ -32,24 +32,6 @@ func (s *state) addEventExchange() {
 	}
 }
 
-// PublishEvent publishes a message without a body to the event exchange. It fails with NotFound if
-// that exchange does not exist. It needs feature level 3.
-type PublishEvent struct {
-	RoutingKey string
-	Properties []byte
-}
-
-func (PublishEvent) opcode() Opcode { return OpPublishEvent }
-
-func (c PublishEvent) appendTo(b []byte) []byte {
-	return wire.AppendBin(wire.AppendString(wire.AppendArray(b, 2), c.RoutingKey), c.Properties)
-}
-
-func (d *decoder) decodePublishEvent() *PublishEvent {
-	d.ExpectArray(2)
-	return &PublishEvent{RoutingKey: d.Str(), Properties: d.Bin()}
-}
-
 func (s *state) applyPublishEvent(c *PublishEvent) Result {
 	e := s.eventExchange()
 	if e == nil {
@@ -58,4 +40,175 @@ func (s *state) applyPublishEvent(c *PublishEvent) Result {
 	p := &Publish{Vhost: e.vhost.number, Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}
 	routed, _, _ := s.routeAndEnqueue(e, p)
 	return Result{Routed: routed}
+}
+
+// Apply records what it changes, so that the leader can publish events for indirect changes too and
+// none for requests without effect. The record is not replicated state: it never affects a result
+// or the hash, and its order within one command may differ between nodes.
+
+// maxChanges limits the changes recorded for one entry.
+const maxChanges = 1 << 17
+
+// Events describes the events that one log entry causes.
+type Events struct {
+	Wanted  EventSet // the kinds that a binding of the event exchange matches after the entry
+	Changes []Change // only of kinds that were wanted when they happened
+	Omitted int      // number of further changes that exceeded the limit for one entry
+}
+
+// Change describes the creation, modification or deletion of an object. It holds no password hash
+// and no parameter value. Fields that do not concern its Kind are zero.
+type Change struct {
+	Kind    EventKind
+	Command int    // index in Applied.Results
+	Vhost   string // "" for a user or a global parameter
+	Name    string // of the object; for a permission, of its user
+
+	Queue           *QueueInfo
+	Quorum          bool // Queue is a quorum queue
+	Exchange        *ExchangeInfo
+	Binding         *BindingInfo
+	Policy          *PolicyInfo
+	Permission      *PermissionInfo
+	TopicPermission *TopicPermissionInfo
+	Limits          *Limits
+	Settings        *VhostSettings
+	Tags            []string // of a user
+	Component       string   // of a parameter
+}
+
+// record adds a change to the entry's record and returns it, so that the caller can add details
+// before it records another. It returns nil if the change is not recorded.
+func (s *state) record(kind EventKind, vhost, name string) *Change {
+	events := &s.entry.events
+	switch {
+	case !s.interest.wanted.Has(kind):
+		return nil
+	case len(events.Changes) == maxChanges:
+		events.Omitted++
+		return nil
+	}
+	events.Changes = append(events.Changes, Change{Kind: kind, Command: s.entry.command, Vhost: vhost, Name: name})
+	return &events.Changes[len(events.Changes)-1]
+}
+
+// events returns the record of the entry that was just applied.
+func (s *state) events() Events {
+	events := s.entry.events
+	events.Wanted = s.interest.wanted
+	return events
+}
+
+func (s *state) recordQueue(kind EventKind, q *queue) {
+	if q.isDelayQueue() {
+		return
+	}
+	if c := s.record(kind, q.vhost.name, q.name); c != nil {
+		c.Queue, c.Quorum = new(q.info()), q.alwaysPersistent && q.stream == nil
+	}
+}
+
+func (s *state) recordExchange(kind EventKind, e *exchange) {
+	if c := s.record(kind, e.vhost.name, e.name); c != nil {
+		c.Exchange = new(e.info())
+	}
+}
+
+// recordBinding must be called for every binding that is added or removed, also during a restore,
+// because it maintains state.interest.
+func (s *state) recordBinding(kind EventKind, b *binding) {
+	if b.source.isEventExchange() {
+		delta := 1
+		if kind == EventBindingDeleted {
+			delta = -1
+		}
+		s.interest.count(b.key, delta)
+	}
+	if c := s.record(kind, b.source.vhost.name, ""); c != nil {
+		c.Binding = new(b.info())
+	}
+}
+
+// recordPolicy records that a policy was replaced. before is nil for a new policy, and after for a
+// deleted one.
+func (s *state) recordPolicy(before, after *policy) {
+	switch {
+	case after == nil && before.operator:
+		s.record(EventOperatorPolicyCleared, before.vhost.name, before.name)
+	case after == nil:
+		s.record(EventPolicyCleared, before.vhost.name, before.name)
+	case before == nil || before.hash != after.hash:
+		if c := s.record(EventPolicySet, after.vhost.name, after.name); c != nil {
+			c.Policy = new(after.info())
+		}
+	}
+}
+
+func (s *state) recordParameter(kind EventKind, key parameterKey) {
+	vhost := ""
+	if v := s.vhosts[key.vhost]; v != nil {
+		vhost = v.name
+	}
+	if c := s.record(kind, vhost, key.name); c != nil {
+		c.Component = key.component
+	}
+}
+
+func (s *state) recordVhost(kind EventKind, v *vhost) {
+	if c := s.record(kind, v.name, v.name); c != nil {
+		c.Settings = new(v.settings)
+	}
+}
+
+// recordVhostDeleted also records the end of the vhost's policies and limits, which are not removed
+// one by one.
+func (s *state) recordVhostDeleted(v *vhost) {
+	for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
+		s.recordPolicy(p, nil)
+	}
+	s.recordVhostLimits(v, resourceLimits{})
+	s.record(EventVhostDeleted, v.name, v.name)
+}
+
+// recordVhostLimits records that the limits of v are about to be replaced.
+func (s *state) recordVhostLimits(v *vhost, limits resourceLimits) {
+	if limits == v.limits {
+		return
+	}
+	kind := EventVhostLimitsSet
+	if limits == (resourceLimits{}) {
+		kind = EventVhostLimitsCleared
+	}
+	if c := s.record(kind, v.name, "limits"); c != nil {
+		c.Limits = new(limits.toLimits())
+	}
+}
+
+// recordUser records that a user was created or replaced. before is nil for a new user.
+func (s *state) recordUser(before, after *user) {
+	switch {
+	case before == nil:
+		s.record(EventUserCreated, "", after.Name)
+	case before.Hash == after.Hash:
+	case after.Hash == "":
+		s.record(EventPasswordCleared, "", after.Name)
+	default:
+		s.record(EventPasswordChanged, "", after.Name)
+	}
+	if before == nil || !slices.Equal(before.Tags, after.Tags) {
+		if c := s.record(EventUserTagsSet, "", after.Name); c != nil {
+			c.Tags = after.Tags
+		}
+	}
+}
+
+// recordPermission records a change of the given kind, or of topicKind for a topic permission.
+func (s *state) recordPermission(kind, topicKind EventKind, p *permission) {
+	if p.topic {
+		if c := s.record(topicKind, p.vhost.name, p.user); c != nil {
+			c.TopicPermission = new(p.topicInfo())
+		}
+	} else if c := s.record(kind, p.vhost.name, p.user); c != nil {
+		c.Permission = new(p.info())
+	}
 }

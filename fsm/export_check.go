@@ -9,6 +9,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 	"github.com/warrenmq/warren/fsm/store"
@@ -246,7 +247,7 @@ func (c *imageCheck) checkProducers() {
 func (c *imageCheck) checkUsers() {
 	for _, u := range c.v4.Users {
 		c.unique("user", 0, u.Name)
-		c.require(u.Number <= c.v4.LastUser && checkLabel("user name", u.Name).Code == OK && checkTags(u.Tags).Code == OK &&
+		c.require(u.Number <= c.v4.LastUser && command.CheckLabel("user name", u.Name).Code == OK && command.CheckTags(u.Tags).Code == OK &&
 			checkPassword(u.Algorithm, u.Hash).Code == OK, "user", u.Name, "is invalid")
 	}
 	valid := map[patterns]bool{} // most permissions have the same patterns

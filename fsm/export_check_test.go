@@ -37,7 +37,7 @@ func richState(t failer) *Machine {
 		streamNamed("stream", "x-max-age", "1s", "x-max-length-bytes", int32(200)), PutCursor{Queue: first + 5, Name: "c"},
 		Publish{Vhost: 1, RoutingKey: "stream"},
 		PutUser{Name: "u"}, PutPermission{Vhost: 1, User: "u", Read: ".*"}, PutParameter{Name: "n", Value: "1"},
-		PutVhost{Name: "v"}, OpenSession{Session{1, 1}, "n1"})
+		PutVhost{Name: "v"}, OpenSession{Session: Session{Term: 1, Number: 1}, Holder: "n1"})
 	for n, r := range applyNextEntry(t, 1, 1000, commands, m) {
 		if r.Code != OK {
 			t.Fatalf("%T: %s", commands[n], r.Message)
@@ -167,7 +167,7 @@ func FuzzRestore(f *testing.F) {
 		forged, err := forgeExport(t, export, state)
 		if err != nil {
 			commands := append([]Command{}, valid...)
-			commands[1] = RestoreImage{withState(t, valid[1].(RestoreImage).Bytes, state)}
+			commands[1] = RestoreImage{Bytes: withState(t, valid[1].(RestoreImage).Bytes, state)}
 			w.wantRefusal(w.do(commands...)[len(commands)-1], "")
 			return
 		}
@@ -205,7 +205,7 @@ func TestRestoreRefusesOverlongRoutingKeys(t *testing.T) {
 	source := newTarget(t)
 	from, to := source.queue("from"), source.queue("to")
 	source.publish("from", "m")
-	source.do(Move{from, []Moved{{1, to, Publish{RoutingKey: strings.Repeat("k", MaxNameBytes+1)}}}})
+	source.do(Move{Queue: from, Messages: []Moved{{Sequence: 1, To: to, Message: Publish{RoutingKey: strings.Repeat("k", MaxNameBytes+1)}}}})
 	if _, err := VerifyExport(bytes.NewReader(exportOf(t, source.Machine))); !errors.Is(err, ErrInvalidExport) {
 		t.Errorf("got %v, want an invalid export", err)
 	}

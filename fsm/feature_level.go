@@ -2,9 +2,8 @@ package fsm
 
 import (
 	"fmt"
-	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/wire"
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -15,29 +14,24 @@ import (
 // MaxFeatureLevel returns the highest feature level that this release supports.
 func MaxFeatureLevel() uint16 { return uint16(len(featureLevels) - 1) }
 
-// featureLevel describes what one level introduces. A released level never changes.
+// featureLevel describes what one level introduces besides commands, whose levels are in
+// internal/command/opcode.go. A released level never changes.
 type featureLevel struct {
 	imageVersion uint16       // version of the snapshots and exports written at this level
 	hashVersion  uint16       // version of the state hash at this level
-	opcodes      []Opcode     // commands that are refused below this level
 	migrate      func(*state) // runs in apply when the state reaches this level; may be nil
 }
 
 var featureLevels = []featureLevel{
 	0: {imageVersion: 2, hashVersion: HashVersion},
 	1: {imageVersion: 3, hashVersion: 4, migrate: (*state).migrateToTypedPolicies},
-	2: {imageVersion: 4, hashVersion: 5, opcodes: []Opcode{
-		OpPutUser, OpDeleteUser, OpPutPermission, OpDeletePermission,
-		OpPutTopicPermission, OpDeleteTopicPermission, OpAdoptDefaultUser, OpMarkNewCluster}},
-	3: {imageVersion: 5, hashVersion: 6, migrate: (*state).addEventExchange, opcodes: []Opcode{
-		OpPutVhostSettings, OpPutParameter, OpDeleteParameter, OpEnqueue, OpPublishEvent}},
-	4: {imageVersion: 6, hashVersion: 7, opcodes: []Opcode{
-		OpBeginRestore, OpRestorePart, OpRestoreImage, OpRestoreMessages, OpFinishRestore}},
-	5: {imageVersion: 7, hashVersion: 8, opcodes: []Opcode{OpOpenSession, OpMarkLate, OpLeaderResumed, OpSteps}},
+	2: {imageVersion: 4, hashVersion: 5},
+	3: {imageVersion: 5, hashVersion: 6, migrate: (*state).addEventExchange},
+	4: {imageVersion: 6, hashVersion: 7},
+	5: {imageVersion: 7, hashVersion: 8},
 	6: {imageVersion: 8, hashVersion: 9},
-	7: {imageVersion: 9, hashVersion: 10, opcodes: []Opcode{
-		OpPutCursor, OpAdvanceCursor, OpDeleteCursor, OpCopyToStream, OpPutShovelPosition}},
-	8: {imageVersion: 10, hashVersion: 11, migrate: (*state).migrateToStreamPolicies, opcodes: []Opcode{OpOnce}},
+	7: {imageVersion: 9, hashVersion: 10},
+	8: {imageVersion: 10, hashVersion: 11, migrate: (*state).migrateToStreamPolicies},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
@@ -69,33 +63,17 @@ const (
 	levelRestoredNames = 8
 )
 
-// requiredLevel returns the lowest feature level at which c may be proposed.
-func requiredLevel(c Command) uint16 {
-	switch c := c.(type) {
-	case RaiseFeatureLevel:
-		return max(c.Level, 1) - 1
-	case *RaiseFeatureLevel:
-		return requiredLevel(*c)
-	}
-	for level := MaxFeatureLevel(); level > 0; level-- {
-		if slices.Contains(featureLevels[level].opcodes, c.opcode()) {
-			return level
-		}
-	}
-	return 0
-}
-
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The
 // leader must call it before proposing: an older member stops at a command that it cannot decode.
 func (m *Machine) CheckFeatureLevel(c Command) Result {
-	if requiredLevel(c) == 0 {
+	if command.RequiredLevel(c) == 0 {
 		return Result{} // the common case needs no level lookup
 	}
 	return checkLevel(c, m.FeatureLevel())
 }
 
 func checkLevel(c Command, level uint16) Result {
-	if required := requiredLevel(c); required > level {
+	if required := command.RequiredLevel(c); required > level {
 		return refuse(PreconditionFailed, "the request needs feature level %d, but the cluster is at "+
 			"level %d: upgrade every node and unset --max-feature-level", required, level)
 	}
@@ -109,25 +87,6 @@ func (m *Machine) FeatureLevel() uint16 { return uint16(m.featureLevel.Load()) }
 func (m *Machine) HashVersion() uint16 { return featureLevels[m.FeatureLevel()].hashVersion }
 
 func (s *state) hashVersion() uint16 { return featureLevels[s.featureLevel].hashVersion }
-
-// RaiseFeatureLevel raises the feature level by one, to Level. It has no effect at or above that
-// level. The leader proposes it only when every member supports Level.
-type RaiseFeatureLevel struct{ Level uint16 }
-
-func (RaiseFeatureLevel) opcode() Opcode { return OpRaiseFeatureLevel }
-
-func (c RaiseFeatureLevel) appendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendArray(b, 1), uint64(c.Level))
-}
-
-func (d *decoder) decodeRaiseFeatureLevel() *RaiseFeatureLevel {
-	d.ExpectArray(1)
-	level := d.Uint()
-	if level != uint64(uint16(level)) {
-		d.Fail()
-	}
-	return &RaiseFeatureLevel{Level: uint16(level)}
-}
 
 // applyRaiseFeatureLevel returns an error, which stops the node, for an unsupported level.
 func (s *state) applyRaiseFeatureLevel(c *RaiseFeatureLevel) error {

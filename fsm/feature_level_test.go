@@ -3,43 +3,29 @@ package fsm
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"testing"
 	"testing/iotest"
 
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// firstReleaseOpcodes are the commands of feature level 0. This list never changes.
-var firstReleaseOpcodes = []Opcode{1, 2, 3, 4, 5, 6, 7, 8, 9, 16, 17, 18, 19, 20, 21, 22, 23, 24, 26,
-	32, 33, 34, 35, 36, 37, 38, 48, 49, 56, 57, 58, 59, 64, 65, 66}
-
-func TestEveryNewOpcodeHasAFeatureLevel(t *testing.T) {
-	listed := append(slices.Clone(firstReleaseOpcodes), OpRaiseFeatureLevel)
-	for _, level := range featureLevels[1:] {
-		listed = append(listed, level.opcodes...)
-	}
-	for op := range 256 {
-		_, err := new(decoder).command(Opcode(op))
-		if known := !strings.Contains(err.Error(), "unknown"); known != slices.Contains(listed, Opcode(op)) {
-			t.Errorf("opcode %d: known to the decoder is %t, listed in featureLevels is %t", op, known, !known)
-		}
-	}
+func TestCommandIsRefusedBelowItsFeatureLevel(t *testing.T) {
+	w, c := newHarnessAt(t, 1), PutUser{Name: "u"}
+	w.is("check at level 1", w.CheckFeatureLevel(c).Code, PreconditionFailed)
+	w.is("apply at level 1", w.one(c).Code, PreconditionFailed)
+	w.do(RaiseFeatureLevel{Level: 2})
+	w.is("check at level 2", w.CheckFeatureLevel(c).Code, OK)
+	w.is("apply at level 2", w.one(c).Created, true)
 }
 
-func TestCommandIsRefusedBelowItsFeatureLevel(t *testing.T) {
-	original := featureLevels[1].opcodes
-	featureLevels[1].opcodes = []Opcode{OpPutVhost}
-	defer func() { featureLevels[1].opcodes = original }()
-
-	w, c := newHarness(t), PutVhost{Name: "v"}
-	w.is("check at level 0", w.CheckFeatureLevel(c).Code, PreconditionFailed)
-	w.is("apply at level 0", w.one(c).Code, PreconditionFailed)
-	w.do(RaiseFeatureLevel{Level: 1})
-	w.is("check at level 1", w.CheckFeatureLevel(c).Code, OK)
-	w.is("apply at level 1", w.one(c).Created, true)
+func TestEveryCommandIsAllowedAtTheHighestLevel(t *testing.T) {
+	w := newHarnessAt(t, MaxFeatureLevel())
+	for _, c := range samples(t) {
+		w.is(fmt.Sprintf("%T", c), w.CheckFeatureLevel(c), Result{})
+	}
 }
 
 func (w *harness) manifest() *store.Manifest {

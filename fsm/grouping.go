@@ -1,6 +1,9 @@
 package fsm
 
-import "crypto/sha256"
+import (
+	"crypto/sha256"
+	"encoding/binary"
+)
 
 // GroupByRoutingKey is the x-group-key value that groups messages by routing key. Any other value
 // names a header.
@@ -27,7 +30,7 @@ func (q *QueueInfo) Grouping() (g Grouping, ok bool) {
 func (g Grouping) Of(m *Message) (group Group, ok bool) {
 	if g.by.header == GroupByRoutingKey {
 		sum := sha256.Sum256([]byte(m.RoutingKey))
-		return Group{big.Uint64(sum[:]), big.Uint64(sum[8:])}, true
+		return Group{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}, true
 	}
 	k, ok := g.by.keyOf(m.Properties)
 	return Group(k), ok

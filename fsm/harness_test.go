@@ -2,9 +2,14 @@ package fsm
 
 import (
 	"bytes"
+	"flag"
+	"fmt"
+	"os"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
 // harness drives a machine entry by entry and records the observer's last notification.
@@ -73,7 +78,7 @@ func (w *harness) bodies(queue uint64) string {
 func (w *harness) is(what string, got, want any) {
 	w.Helper()
 	if r, ok := got.(Result); ok {
-		got = r.withoutBacklog()
+		got = withoutBacklog(r)
 	}
 	if !reflect.DeepEqual(got, want) {
 		w.Errorf("%s: got %v, want %v", what, got, want)
@@ -81,10 +86,10 @@ func (w *harness) is(what string, got, want any) {
 }
 
 // withoutBacklog clears Longest, which depends on other publishes.
-func (r Result) withoutBacklog() Result {
+func withoutBacklog(r Result) Result {
 	r.Longest = Backlog{}
 	for i := range r.Parts {
-		r.Parts[i] = r.Parts[i].withoutBacklog()
+		r.Parts[i] = withoutBacklog(r.Parts[i])
 	}
 	return r
 }
@@ -111,4 +116,31 @@ func (w *harness) queueNumber(name string) uint64 {
 		w.Fatal("no queue " + name)
 	}
 	return q.Number
+}
+
+var update = flag.Bool("update", false, "rewrite the golden files")
+
+// samples returns every command at least once, decoded from the golden file of package command.
+func samples(t testing.TB) (all []Command) {
+	t.Helper()
+	golden, err := os.ReadFile("internal/command/testdata/commands.golden")
+	if err != nil {
+		t.Fatal(err)
+	}
+	commands, _, _ := strings.Cut(string(golden), "\nentry ")
+	for line := range strings.Lines(commands) {
+		var op Opcode
+		var name string
+		var encoded []byte
+		if _, err := fmt.Sscanf(line, "%d %s %x", &op, &name, &encoded); err != nil {
+			t.Fatalf("%q: %v", line, err)
+		}
+		d := command.NewDecoder(encoded)
+		c, err := d.Command(op)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		all = append(all, c)
+	}
+	return all
 }

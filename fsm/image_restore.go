@@ -84,7 +84,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		}
 		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable,
 			exclusive: q.Exclusive, autoDelete: q.AutoDelete,
-			arguments: q.Arguments, owner: Session{q.OwnerTerm, q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
+			arguments: q.Arguments, owner: Session{Term: q.OwnerTerm, Number: q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
 			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince,
 			pendingClaims: q.Awaited, draining: q.Lingers, messages: *m})
 	}
@@ -109,7 +109,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		}
 	}
 	for _, u := range i.Uploads {
-		s.insertUpload(Session{u.Term, u.Session}, u.Number, u.Total, u.Parts...)
+		s.insertUpload(Session{Term: u.Term, Number: u.Session}, u.Number, u.Total, u.Parts...)
 	}
 	if err := s.restoreSectionV9(&i.v9); err != nil {
 		return err

@@ -200,7 +200,7 @@ func part(session Session, upload, offset, total uint64, b string) BodyPart {
 func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 	w := newHarness(t)
 	q := w.queue("q")
-	s := Session{1, 4}
+	s := Session{Term: 1, Number: 4}
 	uploaded := func() {
 		t.Helper()
 		w.do(part(s, 1, 0, 6, "abc"), part(s, 1, 3, 6, "def"))
@@ -208,8 +208,8 @@ func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 	}
 	publish := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2), Upload: 1, Session: s}
 	refused := &Publish{Vhost: 1, Exchange: "none", Properties: properties(nil, 2), Upload: 1, Session: s}
-	for name, c := range map[string]Command{"publish": publish, "refused publish": refused, "client": ClientGone{s}, "rollback": DropUpload{s, 1},
-		"term": LeaderStarted{Leader: "n"}, "wrong part": part(s, 1, 1, 6, "x"), "transaction": &Transaction{[]Command{publish, refused}}} {
+	for name, c := range map[string]Command{"publish": publish, "refused publish": refused, "client": ClientGone{Session: s}, "rollback": DropUpload{Session: s, Upload: 1},
+		"term": LeaderStarted{Leader: "n"}, "wrong part": part(s, 1, 1, 6, "x"), "transaction": &Transaction{Operations: []Command{publish, refused}}} {
 		uploaded()
 		w.reload()
 		w.do(c)
@@ -219,7 +219,7 @@ func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 	}
 	w.is("queue", w.bodies(q), "abcdef")
 	uploaded()
-	w.is("publish of another session's upload", w.one(&Publish{Vhost: 1, RoutingKey: "q", Upload: 1, Session: Session{1, 5}}).Code, PreconditionFailed)
+	w.is("publish of another session's upload", w.one(&Publish{Vhost: 1, RoutingKey: "q", Upload: 1, Session: Session{Term: 1, Number: 5}}).Code, PreconditionFailed)
 	w.do(part(s, 2, 0, 6, "abc"))
 	w.is("unfinished", w.one(&Publish{Vhost: 1, RoutingKey: "q", Upload: 2, Session: s}).Code, PreconditionFailed)
 	w.is("uploads after publishing an unfinished one", w.state.uploads, 1)
@@ -234,10 +234,10 @@ func TestRule8TransactionsAreAllOrNone(t *testing.T) {
 	publish := func(exchange, body string) *Publish {
 		return &Publish{Vhost: 1, Exchange: exchange, RoutingKey: "q", Properties: properties(nil, 2), Body: []byte(body)}
 	}
-	r := w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{From: 2, To: 2}}}, publish("none", "d")}})
+	r := w.one(&Transaction{Operations: []Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{From: 2, To: 2}}}, publish("none", "d")}})
 	w.is("refused", r, Result{Code: NotFound, Message: "NOT_FOUND - no exchange 'none' in vhost '/'"})
 	w.is("queue", w.bodies(q), "b")
-	r = w.one(&Transaction{[]Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{From: 1, To: 2}}}, &Settle{Queue: 999, Runs: []Run{{From: 1, To: 1}}}, publish("", "d")}})
+	r = w.one(&Transaction{Operations: []Command{publish("", "c"), &Settle{Queue: q, Runs: []Run{{From: 1, To: 2}}}, &Settle{Queue: 999, Runs: []Run{{From: 1, To: 1}}}, publish("", "d")}})
 	// Acknowledging a missing message does not fail the transaction.
 	w.is("committed", r, Result{Parts: []Result{{Routed: 1}, {Messages: 1}, {}, {Routed: 1}}})
 	w.is("queue", w.bodies(q), "c d")
@@ -245,7 +245,7 @@ func TestRule8TransactionsAreAllOrNone(t *testing.T) {
 	old.Producer, old.Sequence = []byte("p"), 1
 	far := publish("", "f")
 	far.Producer, far.Sequence = []byte("p"), ProducerWindow+2
-	w.is("sequence made too old by an earlier operation", w.one(&Transaction{[]Command{far, old}}).Code, SequenceTooOld)
+	w.is("sequence made too old by an earlier operation", w.one(&Transaction{Operations: []Command{far, old}}).Code, SequenceTooOld)
 	w.is("producers", w.Totals().Producers, 0)
 	many := &Transaction{Operations: slices.Repeat([]Command{&Settle{Queue: q}}, MaxTransactionOperations+1)}
 	var b Batch
@@ -404,6 +404,23 @@ func TestRule24OnlyOneFileImportsRaft(t *testing.T) {
 			case strings.Contains(name, "."), name == "time", name == "math/rand", name == "math/rand/v2", name == "crypto/rand", name == "net", name == "os":
 				t.Errorf("%s imports %s", file, name)
 			}
+		}
+	}
+}
+
+func TestRule5Window(t *testing.T) {
+	l := &entryLog{t: t, machines: []*Machine{New(Options{})}}
+	publish := func(sequence uint64) Result {
+		return l.apply(&Publish{Vhost: 1, RoutingKey: "none", Producer: []byte("p"), Sequence: sequence})[0]
+	}
+	for _, c := range []struct {
+		sequence  uint64
+		duplicate bool
+		code      Code
+	}{{5, false, OK}, {3, false, OK}, {4, false, OK}, {3, true, OK}, {70_000, false, OK}, {4463, false, SequenceTooOld},
+		{4464, false, OK}, {4464, true, OK}, {70_000, true, OK}} {
+		if r := publish(c.sequence); r.Duplicate != c.duplicate || r.Code != c.code {
+			t.Errorf("sequence %d: unexpected result %+v", c.sequence, r)
 		}
 	}
 }

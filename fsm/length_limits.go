@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
 // overflow is a queue's behaviour when a new message would exceed its limits (x-overflow).
@@ -176,7 +175,7 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 		return nil
 	}
 	type need struct{ messages, bytes uint64 }
-	needs, settles := make(map[*queue]need), c.settles()
+	needs, settles := make(map[*queue]need), hasSettles(c)
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
 		if !ok || s.hasTakenEffect(p) {
@@ -206,20 +205,6 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 		}
 	}
 	return nil
-}
-
-// Trim drops up to Limit ready messages from a queue that exceeds its length limits.
-// Result.Messages is the number dropped. The broker repeats the command until Machine.Overfull no
-// longer lists the queue.
-type Trim struct {
-	Queue uint64
-	Limit uint32
-}
-
-func (Trim) opcode() Opcode { return OpTrim }
-
-func (c Trim) appendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), uint64(c.Limit))
 }
 
 func (s *state) applyTrim(c *Trim) Result {

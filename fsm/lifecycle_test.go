@@ -11,14 +11,14 @@ func TestRule12QueueLifecycleAcrossLeaderChange(t *testing.T) {
 	auto := w.one(PutQueue{Vhost: 1, Name: "auto", Durable: true, AutoDelete: true}).Queue
 	never := w.one(PutQueue{Vhost: 1, Name: "never", Durable: true, AutoDelete: true}).Queue
 	for i := range uint64(3) {
-		w.do(PutQueue{Vhost: 1, Name: fmt.Sprint("x", i), Exclusive: true, Owner: Session{1, i % 2}})
+		w.do(PutQueue{Vhost: 1, Name: fmt.Sprint("x", i), Exclusive: true, Owner: Session{Term: 1, Number: i % 2}})
 	}
 	w.do(ConsumerPresence{Queue: auto, Present: true})
-	w.is("owners", w.Owners(1, 3), []Session{{1, 0}, {1, 1}})
-	w.is("owner of the first queue", w.Owners(1, 1), []Session{{1, 0}})
+	w.is("owners", w.Owners(1, 3), []Session{{Term: 1, Number: 0}, {Term: 1, Number: 1}})
+	w.is("owner of the first queue", w.Owners(1, 1), []Session{{Term: 1, Number: 0}})
 	w.is("owners in the next term", len(w.Owners(2, 3)), 0)
 	w.now, w.term = 5000, 2
-	w.do(LeaderStarted{Leader: "n2"}, PutQueue{Vhost: 1, Name: "mine", Exclusive: true, Owner: Session{2, 1}})
+	w.do(LeaderStarted{Leader: "n2"}, PutQueue{Vhost: 1, Name: "mine", Exclusive: true, Owner: Session{Term: 2, Number: 1}})
 	i, _ := w.QueueByNumber(auto)
 	w.is("in use, unused since", []any{i.InUse, i.UnusedSince, i.HadConsumer}, []any{false, int64(5000), true})
 	w.is("drop", w.one(DropExclusive{Limit: 2}).Messages, uint64(1))
@@ -32,7 +32,7 @@ func TestRule12QueueLifecycleAcrossLeaderChange(t *testing.T) {
 	w.do(DeleteUnused{Queue: auto, Since: 5000})
 	w.is("queues", w.QueueNumbers(), []uint64{never, auto + 5})
 	w.do(ConsumerPresence{Queue: never, Present: true}, ConsumerPresence{Queue: never})
-	w.do(ClientGone{Session{2, 1}})
+	w.do(ClientGone{Session: Session{Term: 2, Number: 1}})
 	w.is("queues at the end", w.Totals().Queues, 0)
 	w.is("sessions", len(w.state.sessions), 0)
 }
@@ -105,7 +105,7 @@ func TestRule13ColdStartDropsTransientState(t *testing.T) {
 	boot := MemberBoot{Server: "n1", Boot: [16]byte{7}}
 	w.term++
 	w.do(LeaderStarted{Leader: "n1", Cold: true, Boots: []MemberBoot{boot}})
-	w.do(MemberBoots{[]MemberBoot{{Server: "n0", Boot: [16]byte{8}}}})
+	w.do(MemberBoots{Boots: []MemberBoot{{Server: "n0", Boot: [16]byte{8}}}})
 	steps := 0
 	for ; w.one(DropTransient{Limit: 10}).Messages > 0; steps++ {
 		if steps == 5 {
@@ -119,7 +119,7 @@ func TestRule13ColdStartDropsTransientState(t *testing.T) {
 	}
 	w.is("queue", w.bodies(q), strings.TrimSpace(strings.Repeat("2 ", 100)))
 	for range 300 { // the list of boot IDs is bounded
-		w.do(MemberBoots{[]MemberBoot{{Server: fmt.Sprint(w.index)}}})
+		w.do(MemberBoots{Boots: []MemberBoot{{Server: fmt.Sprint(w.index)}}})
 	}
 	w.is("boots", len(w.Boots()), maxBoots)
 }

@@ -77,12 +77,12 @@ func (w *applyTimer) each(n int, command func(i int) Command) {
 func (w *applyTimer) boundQueues(n int, adjust func(*PutQueue)) {
 	name := func(i int) string { return "tenant-" + strconv.Itoa(i) + ".orders" }
 	w.each(n, func(i int) Command {
-		c := &PutQueue{Vhost: 1, Name: name(i), Durable: true, Owner: Session{1, 1}}
+		c := &PutQueue{Vhost: 1, Name: name(i), Durable: true, Owner: Session{Term: 1, Number: 1}}
 		adjust(c)
 		return c
 	})
 	w.each(n, func(i int) Command {
-		return PutBinding{Vhost: 1, Source: "amq.direct", Destination: name(i), Key: name(i), Session: Session{1, 1}}
+		return PutBinding{Vhost: 1, Source: "amq.direct", Destination: name(i), Key: name(i), Session: Session{Term: 1, Number: 1}}
 	})
 }
 
@@ -139,8 +139,8 @@ func BenchmarkLongestApply(b *testing.B) {
 		{"clear-policy-above-255-suffixes", quorum, many(`.*-%d\.(orders|bills)$`), clearAll},
 		{"delete-vhost", plain, nil, DeleteVhost{Name: "/"}},
 		{"delete-other-vhost", plain, []Command{PutVhost{Name: "small"}}, DeleteVhost{Name: "small"}},
-		{"close-owner-of-all", owned, nil, ClientGone{Session{1, 1}}},
-		{"close-other-connection", owned, nil, ClientGone{Session{1, 2}}},
+		{"close-owner-of-all", owned, nil, ClientGone{Session: Session{Term: 1, Number: 1}}},
+		{"close-other-connection", owned, nil, ClientGone{Session: Session{Term: 1, Number: 2}}},
 		{"declare-with-queue-limit", plain, []Command{PutLimit{Vhost: 1, Name: "max-queues", Value: 1e6}}, PutQueue{Vhost: 1, Name: "q"}},
 		{"delete-queue", plain, nil, DeleteQueue{Vhost: 1, Name: "tenant-1.orders"}},
 		{"new-leader", plain, nil, LeaderStarted{Leader: "n2"}},

@@ -195,13 +195,13 @@ func checkDerived(t *rapid.T, s *state) {
 	}
 }
 
-func (r Result) summary() string {
+func summary(r Result) string {
 	r.Message, r.Parts, r.Longest = "", nil, Backlog{}
 	return fmt.Sprintf("%+v", r)
 }
 
 func compareResults(t *rapid.T, c Command, got, want Result) {
-	if got.summary() != want.summary() || (got.Code == OK) != (got.Message == "") || len(got.Parts) != len(want.Parts) {
+	if summary(got) != summary(want) || (got.Code == OK) != (got.Message == "") || len(got.Parts) != len(want.Parts) {
 		t.Fatalf("%T %+v:\n got %+v\nwant %+v", c, c, got, want)
 	}
 	for i := range got.Parts {

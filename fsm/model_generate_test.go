@@ -95,7 +95,7 @@ func (d drawer) key() string {
 }
 
 func (d drawer) session() Session {
-	return Session{rapid.Uint64Range(1, d.m.term).Draw(d.T, "session term"), rapid.Uint64Range(1, 3).Draw(d.T, "session")}
+	return Session{Term: rapid.Uint64Range(1, d.m.term).Draw(d.T, "session term"), Number: rapid.Uint64Range(1, 3).Draw(d.T, "session")}
 }
 
 func (d drawer) runs() (runs []Run) {

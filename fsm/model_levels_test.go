@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"slices"
 
 	"pgregory.net/rapid"
@@ -21,7 +22,7 @@ func (q *modelQueue) level(x *modelMessage) int {
 	if p := x.Properties; len(p) > 1 && p[0]&(priorityFlag>>8) != 0 {
 		at := 2
 		if p[0]&(headersFlag>>8) != 0 {
-			at += 4 + int(big.Uint32(p[2:]))
+			at += 4 + int(binary.BigEndian.Uint32(p[2:]))
 		}
 		if p[0]&(deliveryModeFlag>>8) != 0 {
 			at++

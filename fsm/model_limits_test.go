@@ -105,7 +105,7 @@ func (m *model) queuesAccept(c *Transaction) bool {
 			continue
 		}
 		for q := range m.routeFrom(e, p, fromPublisher).reached {
-			if m.staysDuplicate(q, p, c.settles()) {
+			if m.staysDuplicate(q, p, hasSettles(c)) {
 				continue
 			}
 			messages[q], size[q] = messages[q]+1, size[q]+body

@@ -162,7 +162,7 @@ func (d drawer) pluginCommand() Command {
 		return &DeleteExchange{Vhost: 1, Name: d.pluginExchangeName()}
 	case "other":
 		// The model does not combine policies with the plugin's deduplication.
-		if c := d.command(); c.opcode() != OpPutPolicy {
+		if c := d.command(); OpcodeOf(c) != OpPutPolicy {
 			return c
 		}
 	}

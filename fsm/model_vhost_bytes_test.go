@@ -71,7 +71,7 @@ func (m *model) vhostsAccept(c *Transaction) bool {
 		if m.exchange(v, p.Exchange).window.has(p, m.clock) {
 			continue
 		}
-		if grown[v] += m.growth(p, c.settles()); !m.hasCapacity(v, grown[v]) {
+		if grown[v] += m.growth(p, hasSettles(c)); !m.hasCapacity(v, grown[v]) {
 			return false
 		}
 	}

@@ -1,49 +1,9 @@
 package fsm
 
-import (
-	"math"
-	"slices"
-
-	"github.com/warrenmq/warren/fsm/internal/wire"
-)
+import "math"
 
 // LevelOnce is the level from which Once may be proposed.
 const LevelOnce = 8
-
-// Once applies a client's request unless it has already succeeded, in which case it fails with
-// PreconditionFailed; see Machine.Outcome. Client and Number identify the request, and are
-// remembered like the producer and sequence of a publish (rule 5).
-type Once struct {
-	Client  []byte // 1 to MaxProducerBytes
-	Number  uint64
-	Command Command // one of onceOpcodes
-}
-
-var onceOpcodes = []Opcode{OpPutVhost, OpDeleteVhost, OpDeleteExchange, OpDeleteQueue, OpDeleteBinding, OpPurge,
-	OpPutPolicy, OpDeletePolicy, OpPutLimit, OpPutUser, OpDeleteUser, OpPutPermission, OpDeletePermission,
-	OpPutTopicPermission, OpDeleteTopicPermission}
-
-// OpcodeOf returns the opcode of a command.
-func OpcodeOf(c Command) Opcode { return c.opcode() }
-
-func (Once) opcode() Opcode { return OpOnce }
-
-func (c Once) appendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendBin(wire.AppendArray(b, 2), c.Client), c.Number)
-	return c.Command.appendTo(append(b, byte(c.Command.opcode())))
-}
-
-func (d *decoder) decodeOnce() *Once {
-	d.ExpectArray(2)
-	c := &Once{Client: d.Bin(), Number: d.Uint()}
-	op := Opcode(d.Byte())
-	if len(c.Client) == 0 || len(c.Client) > MaxProducerBytes || !slices.Contains(onceOpcodes, op) {
-		d.Fail()
-		return c
-	}
-	c.Command, _ = d.command(op) // an error also fails d
-	return c
-}
 
 func (s *state) applyOnce(c *Once) Result {
 	known := s.producers.byID[string(c.Client)]

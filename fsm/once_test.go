@@ -5,7 +5,7 @@ import "testing"
 func TestOnceTakesEffectOnlyOnce(t *testing.T) {
 	w := newHarness(t)
 	q := w.queue("q")
-	purge := Once{[]byte("client"), 1, Purge{Queue: q}}
+	purge := Once{Client: []byte("client"), Number: 1, Command: Purge{Queue: q}}
 	w.do(raiseTo(LevelOnce - 1)...)
 	w.wantRefusal(w.one(purge), "feature level 8")
 	w.do(RaiseFeatureLevel{Level: LevelOnce})
@@ -17,13 +17,13 @@ func TestOnceTakesEffectOnlyOnce(t *testing.T) {
 	messages, ok := w.Outcome(purge.Client, 1)
 	w.is("outcome", []any{messages, ok, w.bodies(q)}, []any{uint64(2), true, "c"})
 
-	w.is("a refusal", w.one(Once{purge.Client, 2, DeletePolicy{Vhost: 1, Name: "p"}}).Code, NotFound)
+	w.is("a refusal", w.one(Once{Client: purge.Client, Number: 2, Command: DeletePolicy{Vhost: 1, Name: "p"}}).Code, NotFound)
 	_, ok = w.Outcome(purge.Client, 2)
 	w.is("a refusal is recorded", ok, false)
-	w.do(Once{purge.Client, 3 + ProducerWindow, PutVhost{"v"}})
+	w.do(Once{Client: purge.Client, Number: 3 + ProducerWindow, Command: PutVhost{Name: "v"}})
 	w.is("a forgotten request", []any{w.one(purge).Code, w.bodies(q)}, []any{SequenceTooOld, "c"})
 
-	for _, invalid := range []Once{{nil, 1, purge.Command}, {make([]byte, 65), 1, purge.Command}, {purge.Client, 1, purge}} {
+	for _, invalid := range []Once{{Client: nil, Number: 1, Command: purge.Command}, {Client: make([]byte, 65), Number: 1, Command: purge.Command}, {Client: purge.Client, Number: 1, Command: purge}} {
 		w.is("an invalid command passes Check", Check(invalid) == nil, false)
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
 // A parameter is a named value that configures something outside the state machine, such as a
@@ -18,31 +18,6 @@ const (
 	MaxParameters     = 4096 // in the whole cluster
 	MaxParameterBytes = 16 << 10
 )
-
-// PutParameter creates or replaces a parameter. Result.Created is true if it is new. A global
-// parameter has Vhost 0 and an empty Component; any other parameter needs both.
-type PutParameter struct {
-	Vhost                  uint64
-	Component, Name, Value string
-}
-
-// DeleteParameter removes a parameter. It fails with NotFound if the parameter does not exist, or
-// if IfValue is neither empty nor its value.
-type DeleteParameter struct {
-	Vhost                    uint64
-	Component, Name, IfValue string
-}
-
-func (PutParameter) opcode() Opcode    { return OpPutParameter }
-func (DeleteParameter) opcode() Opcode { return OpDeleteParameter }
-
-func (c PutParameter) appendTo(b []byte) []byte {
-	return appendStrings(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.Component, c.Name, c.Value)
-}
-
-func (c DeleteParameter) appendTo(b []byte) []byte {
-	return appendStrings(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.Component, c.Name, c.IfValue)
-}
 
 // parameterKey identifies a parameter. vhost is 0 for a global one.
 type parameterKey struct {
@@ -69,10 +44,10 @@ func (s *state) checkPutParameter(c *PutParameter) Result {
 		return refuse(PreconditionFailed, "a parameter's value must be at most %d bytes long, not %d",
 			MaxParameterBytes, len(c.Value))
 	}
-	if r := checkLabel("parameter's component", c.Component); r.Code != OK && c.Vhost != 0 {
+	if r := command.CheckLabel("parameter's component", c.Component); r.Code != OK && c.Vhost != 0 {
 		return r
 	}
-	return checkLabel("parameter's name", c.Name)
+	return command.CheckLabel("parameter's name", c.Name)
 }
 
 func (s *state) applyPutParameter(c *PutParameter) Result {
@@ -176,4 +151,42 @@ func sortParameters(list []ParameterInfo) {
 		return parameterKey{vhost: p.Vhost.Number, component: p.Component, name: p.Name}
 	}
 	slices.SortFunc(list, func(a, b ParameterInfo) int { return compareParameterKeys(key(&a), key(&b)) })
+}
+
+// A shovel that reads a stream has a position, which the state machine does not interpret. It is
+// stored as a parameter with the shovel's vhost and name and without a component, a key that
+// PutParameter refuses. It counts towards MaxParameters, is not listed, raises no events, and is
+// removed with the shovel's parameter.
+
+const (
+	shovelComponent  = "shovel"
+	maxPositionBytes = 256
+)
+
+func (k parameterKey) isPosition() bool { return k.vhost != 0 && k.component == "" }
+
+func (s *state) applyPutShovelPosition(c *PutShovelPosition) Result {
+	key := parameterKey{vhost: c.Vhost, name: strings.Clone(c.Name)}
+	_, defined := s.parameters[parameterKey{c.Vhost, shovelComponent, c.Name}]
+	before, exists := s.parameters[key]
+	switch {
+	case !defined || !exists && !c.Create:
+		return refuse(NotFound, "shovel '%.255s' was deleted", c.Name)
+	case len(c.Value) > maxPositionBytes:
+		return refuse(PreconditionFailed, "a shovel's position must be at most %d bytes long, not %d",
+			maxPositionBytes, len(c.Value))
+	case exists:
+		s.sum -= key.digest(before)
+	case len(s.parameters) >= MaxParameters:
+		return refuse(PreconditionFailed, "cannot store the position of shovel '%s': the cluster has reached "+
+			"the limit of %d parameters; delete one first", c.Name, MaxParameters)
+	}
+	s.parameters[key] = strings.Clone(c.Value) // setParameter would wake the watchers of parameters
+	s.sum += key.digest(c.Value)
+	return Result{Created: !exists}
+}
+
+// ShovelPosition returns the value of a shovel's last PutShovelPosition.
+func (m *Machine) ShovelPosition(vhost uint64, name string) (value string, ok bool) {
+	return m.Parameter(vhost, "", name)
 }

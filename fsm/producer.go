@@ -8,6 +8,12 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
+// Limits of the deduplication of publishes (rule 5).
+const (
+	MaxProducers   = 1_000_000
+	ProducerWindow = 65_536
+)
+
 // ProducerIdle is how long a producer is tracked after its last publish, in ms.
 const ProducerIdle = 24 * 60 * 60 * 1000
 

@@ -111,7 +111,7 @@ func (s *state) applyPublish(p *Publish) Result {
 		}
 	}
 	if longest != nil {
-		r.Longest = Backlog{longest.number, longest.messages.Bytes()}
+		r.Longest = Backlog{Queue: longest.number, Bytes: longest.messages.Bytes()}
 	}
 	return r
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
 // resourceLimits holds the limits of a vhost or a user. Each field is the limit plus one, so that 0
@@ -50,27 +49,6 @@ func (r *resourceLimits) mix(h uint64) uint64 {
 
 // maxLimitedUsers is the maximum number of users that can have limits.
 const maxLimitedUsers = 65_536
-
-// PutLimit sets a limit of a vhost (max-connections, max-queues, max-bytes, max-publish-rate) or,
-// if Vhost is 0, of a user (max-connections, max-channels, max-publish-rate). A negative Value
-// removes the limit. Resources that already exceed it are kept.
-//
-// max-bytes limits the total size of the bodies in the vhost's queues. max-publish-rate is in
-// messages per second, must be at least 1, and is enforced by the leader. The command fails with
-// NotFound for a missing vhost and with PreconditionFailed for an unknown limit.
-type PutLimit struct {
-	Vhost uint64
-	User  string
-	Name  string
-	Value int64
-}
-
-func (PutLimit) opcode() Opcode { return OpPutLimit }
-
-func (c PutLimit) appendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(wire.AppendString(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.User),
-		c.Name), uint64(c.Value))
-}
 
 func (s *state) applyPutLimit(c *PutLimit) Result {
 	if r := checkNames(nil, c.User); r.Code != OK {

@@ -62,7 +62,7 @@ func TestRestoreRefusesOtherChanges(t *testing.T) {
 	w := newTarget(t)
 	w.do(BeginRestore{})
 	before := w.state.hash()
-	for _, c := range samples() {
+	for _, c := range samples(t) {
 		switch c.(type) {
 		case *LeaderStarted, *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *Audit, *RaiseFeatureLevel,
 			*LeaderResumed, *OpenSession, *MarkLate, *Steps, *RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:
@@ -94,8 +94,8 @@ func TestFaultyRestoreCommandsAbort(t *testing.T) {
 		"appears twice": {image, messages, messages},
 		"repeated":      {image, image},
 		"unknown queue": {messages},
-		"checksum":      {image, RestoreMessages{messages.Queue, flipped}},
-		"is incomplete": {image, messages, RestorePart{[]byte{1}}, FinishRestore{}},
+		"checksum":      {image, RestoreMessages{Queue: messages.Queue, Bytes: flipped}},
+		"is incomplete": {image, messages, RestorePart{Bytes: []byte{1}}, FinishRestore{}},
 	} {
 		w := newTarget(t)
 		empty := describe(t, w.Machine)
@@ -196,7 +196,7 @@ func TestRestoreInProgressGolden(t *testing.T) {
 	if _, err := os.Stat(name); *update && err != nil {
 		w, commands := newTarget(t), restoreCommands(t, exportOf(t, richState(t)))
 		last := commands[len(commands)-2].(RestoreMessages)
-		w.do(append(commands[:len(commands)-2], RestorePart{last.Bytes})...)
+		w.do(append(commands[:len(commands)-2], RestorePart{Bytes: last.Bytes})...)
 		w.is("write", os.WriteFile(name, exportOf(t, w.Machine), 0o644), nil)
 	}
 	stream, err := os.ReadFile(name)

@@ -110,16 +110,16 @@ func splitCommands(t *rapid.T, commands []Command) (out []Command) {
 	split := func(b []byte) []byte {
 		at := rapid.IntRange(0, len(b)).Draw(t, "split")
 		if at > 0 {
-			out = append(out, RestorePart{b[:at]})
+			out = append(out, RestorePart{Bytes: b[:at]})
 		}
 		return b[at:]
 	}
 	for _, c := range commands {
 		switch x := c.(type) {
 		case RestoreImage:
-			c = RestoreImage{split(x.Bytes)}
+			c = RestoreImage{Bytes: split(x.Bytes)}
 		case RestoreMessages:
-			c = RestoreMessages{x.Queue, split(x.Bytes)}
+			c = RestoreMessages{Queue: x.Queue, Bytes: split(x.Bytes)}
 		}
 		out = append(out, c)
 	}

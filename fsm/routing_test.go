@@ -43,7 +43,7 @@ func TestHeadersMatching(t *testing.T) {
 // TestRefusals checks that error codes and texts match RabbitMQ's.
 func TestRefusals(t *testing.T) {
 	w := newHarness(t)
-	owner := Session{1, 1}
+	owner := Session{Term: 1, Number: 1}
 	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-length", int32(5))},
 		PutQueue{Vhost: 1, Name: "k", Durable: true, Arguments: encodeTable("x-queue-type", "quorum")},
 		PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: owner}, PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: encodeTable("alternate-exchange", "ae")},
@@ -74,7 +74,7 @@ func TestRefusals(t *testing.T) {
 		{PutBinding{Vhost: 1, Source: "e", Kind: ToExchange, Destination: "none"}, "404 NOT_FOUND - no exchange 'none' in vhost '/'"},
 		{DeleteBinding{Vhost: 1, Source: "none", Destination: "none"}, ""},
 		{DeleteExchange{Vhost: 1, Name: "none"}, ""}, {DeleteQueue{Vhost: 1, Name: "none"}, ""},
-		{PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: Session{1, 2}}, locked}, {PutQueue{Vhost: 1, Name: "x", Owner: owner}, locked},
+		{PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: Session{Term: 1, Number: 2}}, locked}, {PutQueue{Vhost: 1, Name: "x", Owner: owner}, locked},
 		{PutQueue{Vhost: 1, Name: "x", Durable: true, Exclusive: true, Owner: owner}, ""},
 		{PutBinding{Vhost: 1, Source: "e", Destination: "x"}, locked}, {DeleteQueue{Vhost: 1, Name: "x"}, locked},
 		{DeleteBinding{Vhost: 1, Source: "e", Destination: "x"}, ""},

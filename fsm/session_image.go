@@ -18,7 +18,7 @@ type sessionImage struct {
 	Late         bool
 }
 
-func (i sessionImage) session() Session { return Session{i.Term, i.Number} }
+func (i sessionImage) session() Session { return Session{Term: i.Term, Number: i.Number} }
 
 // sectionV7 captures the section. The result shares only immutable data with the state.
 func (s *state) sectionV7() (i sectionV7) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/wire"
 )
 
 // SessionRecord marks a session that outlives a leadership. A recorded session keeps its exclusive
@@ -17,30 +16,6 @@ type SessionRecord struct {
 	Session Session
 	Holder  string // Raft server ID of the member that accepted the connection
 	Late    bool   // see MarkLate
-}
-
-// OpenSession records a session. It has no effect if the session already has a record.
-type OpenSession struct {
-	Session Session
-	Holder  string
-}
-
-// MarkLate sets Late on all existing records of a holder. A holder is late once a leader has served
-// clients without waiting for its sessions. The cost is proportional to the number of all records.
-type MarkLate struct {
-	Holder string
-	Late   bool
-}
-
-func (OpenSession) opcode() Opcode { return OpOpenSession }
-func (MarkLate) opcode() Opcode    { return OpMarkLate }
-
-func (c OpenSession) appendTo(b []byte) []byte {
-	return wire.AppendString(appendSession(wire.AppendArray(b, 3), c.Session), c.Holder)
-}
-
-func (c MarkLate) appendTo(b []byte) []byte {
-	return wire.AppendBool(wire.AppendString(wire.AppendArray(b, 2), c.Holder), c.Late)
 }
 
 func (r SessionRecord) digest() uint64 {
@@ -113,4 +88,15 @@ func (s *state) applyMarkLate(c *MarkLate) {
 			s.sum += r.digest()
 		}
 	}
+}
+
+// applySteps takes ownership of list.
+func (s *state) applySteps(list []Step) {
+	list = slices.DeleteFunc(list, func(step Step) bool {
+		return step.Count == 0 || uint64(step.Command)+uint64(step.Count) > uint64(s.entry.command)
+	})
+	if s.entry.steps != nil {
+		list = append(s.entry.steps, list...)
+	}
+	s.entry.steps = list
 }

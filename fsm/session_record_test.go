@@ -13,8 +13,8 @@ import (
 
 // The sessions of newSessionHarness.
 var (
-	recorded   = Session{1, 1}
-	unrecorded = Session{1, 2}
+	recorded   = Session{Term: 1, Number: 1}
+	unrecorded = Session{Term: 1, Number: 2}
 )
 
 // newSessionHarness returns a machine in which a recorded and an unrecorded session each have an
@@ -55,7 +55,7 @@ func TestLeaderResumedKeepsWhatRecordedSessionsHold(t *testing.T) {
 
 	w.do(Settle{Queue: limited, Kind: Unclaim, Runs: w.ClaimedRuns(limited)})
 	w.is("messages after the claim ended", w.bodies(limited), "b")
-	w.do(ClientGone{recorded})
+	w.do(ClientGone{Session: recorded})
 	w.is("queues at the end", w.queueNames(), []string{"limited"})
 	w.is("records and uploads at the end", len(w.SessionRecords())+w.state.uploads, 0)
 }
@@ -72,25 +72,25 @@ func TestLeaderStartedEndsRecordedSessions(t *testing.T) {
 
 func TestMarkLateAffectsExistingRecordsOfOneHolder(t *testing.T) {
 	w, _ := newSessionHarness(t)
-	other, newer := Session{1, 9}, Session{2, 1}
-	w.do(OpenSession{other, "n1"})
+	other, newer := Session{Term: 1, Number: 9}, Session{Term: 2, Number: 1}
+	w.do(OpenSession{Session: other, Holder: "n1"})
 	before := w.state.hash()
-	w.do(MarkLate{"n2", true})
+	w.do(MarkLate{Holder: "n2", Late: true})
 	w.is("the hash covers the flag", w.state.hash() != before, true)
-	w.do(OpenSession{recorded, "n2"}, OpenSession{newer, "n2"})
+	w.do(OpenSession{Session: recorded, Holder: "n2"}, OpenSession{Session: newer, Holder: "n2"})
 	w.reload()
 	w.is("records", w.SessionRecords(), []SessionRecord{{recorded, "n2", true}, {other, "n1", false}, {newer, "n2", false}})
-	w.do(MarkLate{"n2", false}, ClientGone{newer})
+	w.do(MarkLate{Holder: "n2", Late: false}, ClientGone{Session: newer})
 	w.is("hash after the flag is cleared", w.state.hash(), before)
 }
 
 func TestRestoreEndsTheSessionsOfBothClusters(t *testing.T) {
 	source, _ := newSessionHarness(t)
 	w := newTarget(t)
-	w.do(OpenSession{recorded, "n1"}, OpenSession{Session{1, 7}, "n1"})
+	w.do(OpenSession{Session: recorded, Holder: "n1"}, OpenSession{Session: Session{Term: 1, Number: 7}, Holder: "n1"})
 	for _, c := range restoreCommands(t, exportOf(t, source.Machine)) {
-		w.is("restore", w.do(c, Steps{[]Step{{recorded, 1, 0, 1}}})[0].Message, "")
-		w.is("steps", w.observed.Steps, []Step{{recorded, 1, 0, 1}})
+		w.is("restore", w.do(c, Steps{List: []Step{{Session: recorded, First: 1, Command: 0, Count: 1}}})[0].Message, "")
+		w.is("steps", w.observed.Steps, []Step{{Session: recorded, First: 1, Command: 0, Count: 1}})
 	}
 	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads+len(w.ClaimedQueues()), 0)
 	w.is("queues", w.queueNames(), []string{"limited"})
@@ -98,17 +98,17 @@ func TestRestoreEndsTheSessionsOfBothClusters(t *testing.T) {
 
 func TestLeaderResumedAbortsARestore(t *testing.T) {
 	w := newTarget(t)
-	w.do(BeginRestore{}, OpenSession{recorded, "n1"}, LeaderResumed{Leader: "n2"})
+	w.do(BeginRestore{}, OpenSession{Session: recorded, Holder: "n1"}, LeaderResumed{Leader: "n2"})
 	w.wantRefusal(w.one(FinishRestore{}), "aborted")
 	w.is("records", w.SessionRecords(), []SessionRecord{{recorded, "n1", false}})
 }
 
 func TestStepsReportOnlyEarlierCommands(t *testing.T) {
 	w, _ := newSessionHarness(t)
-	valid := []Step{{recorded, 7, 0, 2}, {unrecorded, 1, 1, 1}}
-	invalid := []Step{{recorded, 1, 0, 3}, {recorded, 1, 2, 1}, {recorded, 1, 0, 0}, {recorded, 1, math.MaxUint32, 2}}
+	valid := []Step{{Session: recorded, First: 7, Command: 0, Count: 2}, {Session: unrecorded, First: 1, Command: 1, Count: 1}}
+	invalid := []Step{{Session: recorded, First: 1, Command: 0, Count: 3}, {Session: recorded, First: 1, Command: 2, Count: 1}, {Session: recorded, First: 1, Command: 0, Count: 0}, {Session: recorded, First: 1, Command: math.MaxUint32, Count: 2}}
 	before := w.state.hash()
-	w.do(UseQueue{}, UseQueue{}, Steps{slices.Concat(invalid, valid, invalid)})
+	w.do(UseQueue{}, UseQueue{}, Steps{List: slices.Concat(invalid, valid, invalid)})
 	w.is("steps", w.observed.Steps, valid)
 	w.is("hash", w.state.hash(), before)
 	w.do(UseQueue{})
@@ -124,7 +124,7 @@ func TestReturnChangesTheHighestDeliveryCount(t *testing.T) {
 	requeue := &Settle{Queue: q, Kind: Return, Runs: []Run{{From: 1, To: 1}}}
 	w.do(slices.Repeat([]Command{requeue}, highest+1)...)
 	w.is("below the level", w.DeliveryCounts(q, []uint64{1}), []int64{highest})
-	w.do(RaiseFeatureLevel{LevelSessions}, &Transaction{[]Command{requeue}})
+	w.do(RaiseFeatureLevel{Level: LevelSessions}, &Transaction{Operations: []Command{requeue}})
 	w.reload()
 	w.is("at the level", w.DeliveryCounts(q, []uint64{1}), []int64{196_608})
 	w.is("in a missing queue", w.DeliveryCounts(q+1, []uint64{1}), []int64{-1})
@@ -135,7 +135,7 @@ func TestSessionRecordsGolden(t *testing.T) {
 	const name = "testdata/session-records.golden"
 	if _, err := os.Stat(name); *update && err != nil {
 		w, _ := newSessionHarness(t)
-		w.do(MarkLate{"n2", true}, OpenSession{Session{2, 1}, "n3"})
+		w.do(MarkLate{Holder: "n2", Late: true}, OpenSession{Session: Session{Term: 2, Number: 1}, Holder: "n3"})
 		w.is("write", os.WriteFile(name, exportOf(t, w.Machine), 0o644), nil)
 	}
 	stream, err := os.ReadFile(name)
@@ -144,7 +144,7 @@ func TestSessionRecordsGolden(t *testing.T) {
 		err = w.Replace(bytes.NewReader(stream))
 	}
 	w.is("error", err, nil)
-	w.is("records", w.SessionRecords(), []SessionRecord{{recorded, "n2", true}, {Session{2, 1}, "n3", false}})
+	w.is("records", w.SessionRecords(), []SessionRecord{{recorded, "n2", true}, {Session{Term: 2, Number: 1}, "n3", false}})
 	w.is("owners", w.Owners(1, 10), []Session{unrecorded})
 }
 
@@ -155,10 +155,10 @@ func BenchmarkClientGone(b *testing.B) {
 		b.Run(fmt.Sprint(sessions), func(b *testing.B) {
 			open, gone := raiseTo(LevelSessions), []Command{}
 			for n := range sessions {
-				id, name := Session{1, n}, fmt.Sprint(n)
-				open = append(open, OpenSession{id, "n1"}, PutQueue{Vhost: 1, Name: name, Exclusive: true, Owner: id},
+				id, name := Session{Term: 1, Number: n}, fmt.Sprint(n)
+				open = append(open, OpenSession{Session: id, Holder: "n1"}, PutQueue{Vhost: 1, Name: name, Exclusive: true, Owner: id},
 					PutBinding{Vhost: 1, Source: "amq.fanout", Destination: name, Session: id})
-				gone = append(gone, ClientGone{id})
+				gone = append(gone, ClientGone{Session: id})
 			}
 			for b.Loop() {
 				b.StopTimer()

@@ -76,7 +76,7 @@ func drawCommand(t *rapid.T) Command {
 	case 0:
 		return PutQueue{Vhost: 1, Name: name("q"), Durable: true}
 	case 1:
-		return PutQueue{Vhost: 1, Name: name("x"), Exclusive: true, Owner: Session{1, rapid.Uint64Range(1, 3).Draw(t, "owner")}}
+		return PutQueue{Vhost: 1, Name: name("x"), Exclusive: true, Owner: Session{Term: 1, Number: rapid.Uint64Range(1, 3).Draw(t, "owner")}}
 	case 2:
 		return PutExchange{Vhost: 1, Name: name("e"), Type: rapid.SampledFrom([]string{"direct", "topic", "fanout", "headers"}).Draw(t, "type")}
 	case 3:
@@ -86,11 +86,11 @@ func drawCommand(t *rapid.T) Command {
 	case 5:
 		return DeleteQueue{Vhost: 1, Name: name("q")}
 	case 6:
-		return ClientGone{Session{1, rapid.Uint64Range(1, 3).Draw(t, "session")}}
+		return ClientGone{Session: Session{Term: 1, Number: rapid.Uint64Range(1, 3).Draw(t, "session")}}
 	case 7:
 		return Mark{Queue: queue.Draw(t, "queue"), Upto: rapid.Uint64Range(1, 50).Draw(t, "upto")}
 	case 8:
-		return BodyPart{Session: Session{1, 1}, Upload: 3, Offset: 0, Total: 100, Bytes: make([]byte, 10)}
+		return BodyPart{Session: Session{Term: 1, Number: 1}, Upload: 3, Offset: 0, Total: 100, Bytes: make([]byte, 10)}
 	case 9:
 		from := rapid.Uint64Range(1, 30).Draw(t, "from")
 		return Settle{Queue: queue.Draw(t, "queue"), Kind: rapid.SampledFrom([]SettleKind{Acknowledge, Return}).Draw(t, "kind"), Runs: []Run{{From: from, To: from + 6}}}

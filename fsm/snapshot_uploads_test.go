@@ -12,7 +12,7 @@ func TestSnapshotCopiesUploadsOnce(t *testing.T) {
 	const parts, size = 64, 1 << 20
 	m := New(Options{})
 	for i := range uint64(parts) {
-		mustApply(t, m, i+1, BodyPart{Session: Session{1, 1}, Upload: 1, Offset: i * size, Total: parts * size, Bytes: make([]byte, size)})
+		mustApply(t, m, i+1, BodyPart{Session: Session{Term: 1, Number: 1}, Upload: 1, Offset: i * size, Total: parts * size, Bytes: make([]byte, size)})
 	}
 	s, err := m.takeSnapshot()
 	if err != nil {

@@ -69,9 +69,9 @@ func TestStreamMatchesItsModelInMemoryAndOnDisk(outer *testing.T) {
 				}
 			case 1:
 				model.limit = rapid.Int64Range(0, 40_000).Draw(t, "limit")
-				apply(catchAll(encodeTable("max-length-bytes", model.limit)), Trim{s, 1 << 20})
+				apply(catchAll(encodeTable("max-length-bytes", model.limit)), Trim{Queue: s, Limit: 1 << 20})
 			case 2:
-				apply(Expire{s, []Run{{From: 1, To: model.next}}})
+				apply(Expire{Queue: s, Runs: []Run{{From: 1, To: model.next}}})
 				model.messages = slices.DeleteFunc(model.messages, func(r modelRecord) bool { return r.arrived+30*86_400_000 <= now })
 			default:
 				var commands []Command

@@ -78,7 +78,7 @@ func TestRaisingTheLevelNeverShortensRetention(t *testing.T) {
 		put(policyNamed("mixed", 1, "max-length-bytes", int32(1e6), "max-age", "1h", "message-ttl", int32(2e6)))
 		w.now += 5000
 		for name, want := range map[string]string{"policy": "mixed/", "bytes": "mixed/", "age": "mixed/", "free": "/"} {
-			w.do(Trim{number(name), 9}, Expire{number(name), []Run{{From: 1, To: 2}}})
+			w.do(Trim{Queue: number(name), Limit: 9}, Expire{Queue: number(name), Runs: []Run{{From: 1, To: 2}}})
 			w.is(name, []string{w.policiesOf(number(name)), w.bodies(number(name))}, []string{want, "a b"})
 		}
 		w.do(DeletePolicy{Vhost: vhost.Number, Name: "mixed"})

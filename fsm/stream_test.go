@@ -61,7 +61,7 @@ func TestStreamsNeedTheirFeatureLevel(t *testing.T) {
 
 func TestVhostCanDefaultToStreams(t *testing.T) {
 	w := newTarget(t)
-	w.do(PutVhostSettings{1, VhostSettings{DefaultQueueType: "stream"}})
+	w.do(PutVhostSettings{Vhost: 1, Settings: VhostSettings{DefaultQueueType: "stream"}})
 	w.streamInfo(w.queue("durable"))
 	w.is("redeclaration", w.queue("durable"), w.queueNumber("durable"))
 	_, isStream := w.Stream(w.one(PutQueue{Vhost: 1, Name: "transient"}).Queue)
@@ -76,11 +76,11 @@ func TestOnlyRetentionRemovesMessagesFromAStream(t *testing.T) {
 	w.do(Publish{Vhost: 1, RoutingKey: "s", Properties: []byte(transientWithTTL), Body: []byte("a")})
 	w.publish("s", "b")
 	w.now += 1000
-	for _, c := range []Command{Purge{Queue: s}, DeleteMessages{s, all}, Move{s, []Moved{{Sequence: 1, To: other}}}} {
+	for _, c := range []Command{Purge{Queue: s}, DeleteMessages{Queue: s, Runs: all}, Move{Queue: s, Messages: []Moved{{Sequence: 1, To: other}}}} {
 		w.wantRefusal(w.one(c), "is a stream")
 	}
-	w.do(Settle{s, Acknowledge, all}, Settle{s, Reject, all}, Settle{s, Return, all}, Claim{Queue: s, Runs: all, More: 5},
-		Expire{s, all}, Trim{s, 9}, LeaderStarted{Cold: true}, DropTransient{Limit: 100})
+	w.do(Settle{Queue: s, Kind: Acknowledge, Runs: all}, Settle{Queue: s, Kind: Reject, Runs: all}, Settle{Queue: s, Kind: Return, Runs: all}, Claim{Queue: s, Runs: all, More: 5},
+		Expire{Queue: s, Runs: all}, Trim{Queue: s, Limit: 9}, LeaderStarted{Cold: true}, DropTransient{Limit: 100})
 	w.is("messages", w.bodies(s), "a b")
 	info, _ := w.QueueByNumber(s)
 	w.is("claims and effective policy", []int{int(info.Claimed), len(info.Definition)}, []int{0, 0})
@@ -111,7 +111,7 @@ func TestFullStreamIsNotTheLongestBacklog(t *testing.T) {
 	q := w.queue("q")
 	w.publish("s", "a", "b")
 	w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "s"}, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "q"})
-	w.is("longest", w.one(Publish{Vhost: 1, Exchange: "amq.fanout", Body: []byte("c")}).Longest, Backlog{q, 1})
+	w.is("longest", w.one(Publish{Vhost: 1, Exchange: "amq.fanout", Body: []byte("c")}).Longest, Backlog{Queue: q, Bytes: 1})
 }
 
 func TestLoweredSizeLimitIsEnforcedInSteps(t *testing.T) {
@@ -121,8 +121,8 @@ func TestLoweredSizeLimitIsEnforcedInSteps(t *testing.T) {
 	w.is("the leader is told", w.observed.Overfull, true)
 	w.reload()
 	w.is("overfull", w.Overfull(), []uint64{s})
-	w.is("one step", w.one(Trim{s, 1000}).Messages, uint64(1000))
-	w.do(Trim{s, 4096})
+	w.is("one step", w.one(Trim{Queue: s, Limit: 1000}).Messages, uint64(1000))
+	w.do(Trim{Queue: s, Limit: 4096})
 	w.is("left", []int{int(w.streamInfo(s).First), len(w.Overfull())}, []int{5000, 0})
 }
 
@@ -136,7 +136,7 @@ func TestAgeRetentionAppliesToExistingMessagesExactly(t *testing.T) {
 	w.is("deadline", w.Deadlines(s).Expiry, int64(61_000))
 	w.now = 61_001
 	w.is("expired", w.ExpiredIn(s, w.now, 9), []uint64{1, 2})
-	w.do(Expire{s, []Run{{From: 1, To: 3}}})
+	w.do(Expire{Queue: s, Runs: []Run{{From: 1, To: 3}}})
 	w.is("left", w.bodies(s), "c")
 	w.is("counters", []uint64{w.Totals().StreamTrimmed, w.Totals().Expired}, []uint64{2, 0})
 }

@@ -61,7 +61,7 @@ func TestDeclaredSizeAllocatesNothing(t *testing.T) {
 // A snapshot copies neither a large message nor an upload, and the message then leaves memory.
 func TestSnapshotDoesNotCopyLargeBodies(t *testing.T) {
 	const size = 8 << 20
-	body, session, dir := make([]byte, size), Session{1, 1}, t.TempDir()
+	body, session, dir := make([]byte, size), Session{Term: 1, Number: 1}, t.TempDir()
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
 	w := newHarness(t)
 	w.options.Files, w.options.Dir = vfs.OS{}, filepath.Join(dir, "messages")

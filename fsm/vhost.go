@@ -133,7 +133,7 @@ func (s *state) growth(e *exchange, p *Publish, body uint64, settles bool) (byte
 // account.
 func (s *state) findFullVhostForTx(c *Transaction) *vhost {
 	var grown map[*vhost]uint64
-	settles := c.settles()
+	settles := hasSettles(c)
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
 		if !ok || s.vhosts[p.Vhost].limits.bytes == 0 || s.hasTakenEffect(p) {

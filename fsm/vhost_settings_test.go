@@ -20,8 +20,8 @@ func newSettingsHarness(t *testing.T) (*harness, uint64) {
 func TestLevel3CommandsAreRefusedBelowIt(t *testing.T) {
 	w := newHarness(t)
 	w.do(raiseTo(2)...)
-	for _, c := range samples() {
-		if c.opcode() < OpPutVhostSettings || c.opcode() > OpPublishEvent {
+	for _, c := range samples(t) {
+		if OpcodeOf(c) < OpPutVhostSettings || OpcodeOf(c) > OpPublishEvent {
 			continue
 		}
 		for _, r := range []Result{w.CheckFeatureLevel(c), w.one(c)} {
@@ -34,10 +34,10 @@ func TestLevel3CommandsAreRefusedBelowIt(t *testing.T) {
 
 func TestSettingsAndParametersSurviveASnapshot(t *testing.T) {
 	w, v := newSettingsHarness(t)
-	settings := VhostSettings{"größe\n", []string{"b", "a"}, "quorum", true, true, true}
-	w.do(PutVhostSettings{v, settings}, PutParameter{v, "shovel", "s", "1"}, PutParameter{0, "", "g", "2"})
+	settings := VhostSettings{Description: "größe\n", Tags: []string{"b", "a"}, DefaultQueueType: "quorum", DelayByExchange: true, Protected: true, Tracing: true}
+	w.do(PutVhostSettings{Vhost: v, Settings: settings}, PutParameter{Vhost: v, Component: "shovel", Name: "s", Value: "1"}, PutParameter{Vhost: 0, Component: "", Name: "g", Value: "2"})
 	w.is("Applied.Parameters", w.observed.Parameters, true)
-	w.is("replacement", w.one(PutParameter{v, "shovel", "s", "3"}), Result{})
+	w.is("replacement", w.one(PutParameter{Vhost: v, Component: "shovel", Name: "s", Value: "3"}), Result{})
 	_, hash := w.Hash()
 	w.reload()
 	_, restored := w.Hash()
@@ -49,10 +49,10 @@ func TestSettingsAndParametersSurviveASnapshot(t *testing.T) {
 
 func TestDeletingAVhostRemovesItsSettingsAndParameters(t *testing.T) {
 	w, v := newSettingsHarness(t)
-	w.do(PutVhostSettings{v, VhostSettings{Protected: true}}, PutParameter{v, "c", "p", "1"},
-		PutParameter{1, "c", "p", "2"})
+	w.do(PutVhostSettings{Vhost: v, Settings: VhostSettings{Protected: true}}, PutParameter{Vhost: v, Component: "c", Name: "p", Value: "1"},
+		PutParameter{Vhost: 1, Component: "c", Name: "p", Value: "2"})
 	w.is("deletion while protected", w.one(DeleteVhost{Name: "v"}).Code, PreconditionFailed)
-	w.do(PutVhostSettings{v, VhostSettings{Description: "d"}})
+	w.do(PutVhostSettings{Vhost: v, Settings: VhostSettings{Description: "d"}})
 	w.do(DeleteVhost{Name: "v"})
 	w.is("Applied.Parameters", w.observed.Parameters, true)
 	w.do(PutVhost{Name: "v"})
@@ -64,25 +64,25 @@ func TestDeletingAVhostRemovesItsSettingsAndParameters(t *testing.T) {
 
 func TestConditionalDeleteKeepsAReplacedParameter(t *testing.T) {
 	w, v := newSettingsHarness(t)
-	w.is("creation", w.one(PutParameter{v, "c", "p", "new"}), Result{Created: true})
-	w.is("old value", w.one(DeleteParameter{v, "c", "p", "old"}).Code, NotFound)
-	w.is("current value", w.one(DeleteParameter{v, "c", "p", "new"}).Code, OK)
-	w.is("missing parameter", w.one(DeleteParameter{v, "c", "p", ""}).Code, NotFound)
+	w.is("creation", w.one(PutParameter{Vhost: v, Component: "c", Name: "p", Value: "new"}), Result{Created: true})
+	w.is("old value", w.one(DeleteParameter{Vhost: v, Component: "c", Name: "p", IfValue: "old"}).Code, NotFound)
+	w.is("current value", w.one(DeleteParameter{Vhost: v, Component: "c", Name: "p", IfValue: "new"}).Code, OK)
+	w.is("missing parameter", w.one(DeleteParameter{Vhost: v, Component: "c", Name: "p", IfValue: ""}).Code, NotFound)
 }
 
 func TestInvalidSettingsAndParametersAreRefused(t *testing.T) {
 	w, v := newSettingsHarness(t)
 	for cause, c := range map[string]Command{
-		"at most 4096 bytes":  PutVhostSettings{v, VhostSettings{Description: strings.Repeat("d", 4097)}},
-		"valid UTF-8":         PutVhostSettings{v, VhostSettings{Description: "\xff"}},
-		"a vhost may have":    PutVhostSettings{v, VhostSettings{Tags: make([]string, 33)}},
-		"comma":               PutVhostSettings{v, VhostSettings{Tags: []string{"a,b"}}},
-		"use classic or":      PutVhostSettings{v, VhostSettings{DefaultQueueType: "stream"}},
-		"NOT_FOUND":           PutParameter{99, "c", "p", "secret"},
-		"has no component":    PutParameter{0, "c", "p", "secret"},
-		"component must not":  PutParameter{v, "", "p", "secret"},
-		"name must not":       PutParameter{v, "c", "", "secret"},
-		"at most 16384 bytes": PutParameter{v, "c", "p", strings.Repeat("secret", 3000)},
+		"at most 4096 bytes":  PutVhostSettings{Vhost: v, Settings: VhostSettings{Description: strings.Repeat("d", 4097)}},
+		"valid UTF-8":         PutVhostSettings{Vhost: v, Settings: VhostSettings{Description: "\xff"}},
+		"a vhost may have":    PutVhostSettings{Vhost: v, Settings: VhostSettings{Tags: make([]string, 33)}},
+		"comma":               PutVhostSettings{Vhost: v, Settings: VhostSettings{Tags: []string{"a,b"}}},
+		"use classic or":      PutVhostSettings{Vhost: v, Settings: VhostSettings{DefaultQueueType: "stream"}},
+		"NOT_FOUND":           PutParameter{Vhost: 99, Component: "c", Name: "p", Value: "secret"},
+		"has no component":    PutParameter{Vhost: 0, Component: "c", Name: "p", Value: "secret"},
+		"component must not":  PutParameter{Vhost: v, Component: "", Name: "p", Value: "secret"},
+		"name must not":       PutParameter{Vhost: v, Component: "c", Name: "", Value: "secret"},
+		"at most 16384 bytes": PutParameter{Vhost: v, Component: "c", Name: "p", Value: strings.Repeat("secret", 3000)},
 	} {
 		if r := w.one(c); !strings.Contains(r.Message, cause) || strings.Contains(r.Message, "secret") {
 			t.Errorf("got %q, want a refusal with %q and without the value", r.Message, cause)
@@ -96,23 +96,23 @@ func TestParameterLimitAllowsReplacement(t *testing.T) {
 	w, v := newSettingsHarness(t)
 	var commands []Command
 	for n := range MaxParameters {
-		commands = append(commands, PutParameter{v, "c", fmt.Sprint(n), "1"})
+		commands = append(commands, PutParameter{Vhost: v, Component: "c", Name: fmt.Sprint(n), Value: "1"})
 	}
 	w.do(commands...)
-	w.is("new parameter", w.one(PutParameter{v, "c", "more", "1"}).Code, PreconditionFailed)
-	w.is("replacement", w.one(PutParameter{v, "c", "0", "2"}).Code, OK)
+	w.is("new parameter", w.one(PutParameter{Vhost: v, Component: "c", Name: "more", Value: "1"}).Code, PreconditionFailed)
+	w.is("replacement", w.one(PutParameter{Vhost: v, Component: "c", Name: "0", Value: "2"}).Code, OK)
 }
 
 func TestStateHashCoversSettingsAndParameters(t *testing.T) {
 	_, v := newSettingsHarness(t)
 	commands := []Command{
-		PutVhostSettings{1, VhostSettings{Description: "a"}},
-		PutParameter{v, "a", "a", "a"}, PutParameter{1, "a", "a", "a"}, PutParameter{0, "", "a", "a"},
-		PutParameter{v, "b", "a", "a"}, PutParameter{v, "a", "b", "a"}, PutParameter{v, "a", "a", "b"},
+		PutVhostSettings{Vhost: 1, Settings: VhostSettings{Description: "a"}},
+		PutParameter{Vhost: v, Component: "a", Name: "a", Value: "a"}, PutParameter{Vhost: 1, Component: "a", Name: "a", Value: "a"}, PutParameter{Vhost: 0, Component: "", Name: "a", Value: "a"},
+		PutParameter{Vhost: v, Component: "b", Name: "a", Value: "a"}, PutParameter{Vhost: v, Component: "a", Name: "b", Value: "a"}, PutParameter{Vhost: v, Component: "a", Name: "a", Value: "b"},
 	}
 	for _, s := range []VhostSettings{{}, {Description: "a"}, {Tags: []string{"ab"}}, {Tags: []string{"a", "b"}},
 		{DefaultQueueType: "classic"}, {DelayByExchange: true}, {Protected: true}, {Tracing: true}} {
-		commands = append(commands, PutVhostSettings{v, s})
+		commands = append(commands, PutVhostSettings{Vhost: v, Settings: s})
 	}
 	seen := map[uint64]Command{}
 	for _, c := range commands {
@@ -146,7 +146,7 @@ func TestStoredSettingsShareNoMemoryWithTheEntry(t *testing.T) {
 	m, settings := New(Options{}), VhostSettings{Description: "d", Tags: []string{"t"}, DefaultQueueType: "quorum"}
 	var b Batch
 	b.Begin(1, 1, 1, 0)
-	for _, c := range append(raiseTo(3), PutVhostSettings{1, settings}, PutParameter{1, "c", "p", "v"}) {
+	for _, c := range append(raiseTo(3), PutVhostSettings{Vhost: 1, Settings: settings}, PutParameter{Vhost: 1, Component: "c", Name: "p", Value: "v"}) {
 		b.Append(c)
 	}
 	entry := b.Finish()

@@ -1,17 +1,16 @@
-package fsm
+package command
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // samples returns every command at least once, with each field set in at least one sample.
@@ -61,8 +60,8 @@ func samples() []Command {
 func TestCommandEncodingRoundTrip(t *testing.T) {
 	for _, c := range samples() {
 		b := c.appendTo(nil)
-		d := newDecoder(b)
-		got, err := d.command(c.opcode())
+		d := NewDecoder(b)
+		got, err := d.Command(c.opcode())
 		if err != nil || d.Len() != 0 || !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v decoded as %+v, error %v, %d bytes left", c, got, err, d.Len())
 		}
@@ -95,7 +94,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 func TestCommandsGolden(t *testing.T) {
 	var b strings.Builder
 	for _, c := range samples() {
-		fmt.Fprintf(&b, "%d %s %x\n", c.opcode(), strings.TrimPrefix(fmt.Sprintf("%T", c), "*fsm."), c.appendTo(nil))
+		fmt.Fprintf(&b, "%d %s %x\n", c.opcode(), strings.TrimPrefix(fmt.Sprintf("%T", c), "*command."), c.appendTo(nil))
 	}
 	var entry Batch
 	entry.Begin(5, 6, 1_700_000_000_000, 0)
@@ -123,73 +122,28 @@ func TestCommandsGolden(t *testing.T) {
 	}
 }
 
-// decodeEntry decodes an entry as Apply does, without applying it.
-func decodeEntry(entry []byte) (h Header, commands []Command, ok bool) {
-	d := newDecoder(entry)
-	if h = d.header(); d.Failed() || h.Version != entryVersion {
-		return h, nil, false
-	}
-	for range h.Count {
-		c, err := d.command(Opcode(d.Byte()))
-		if err != nil {
-			return h, nil, false
+func TestCheckRejectsUndecodableCommands(t *testing.T) {
+	for _, c := range []Command{PutBinding{Kind: 7}, DeleteBinding{Kind: 2}, Settle{Kind: 9}} {
+		if err := Check(c); !errors.Is(err, ErrEntry) {
+			t.Errorf("Check(%+v) = %v, want ErrEntry", c, err)
 		}
-		commands = append(commands, c)
 	}
-	return h, commands, d.Len() == 0
+	for _, c := range []Command{PutBinding{Kind: ToExchange, Key: "k"}, PutQueue{Name: "q"}, MemberBoots{}, Purge{Held: []Run{{From: 1, To: 2}, {From: 4, To: 4}}}} {
+		if err := Check(c); err != nil {
+			t.Errorf("Check(%+v) = %v, want nil", c, err)
+		}
+	}
 }
-
-// FuzzEntry applies arbitrary bytes and checks that only the output of a Batch decodes.
-func FuzzEntry(f *testing.F) {
-	var all Batch
-	all.Begin(1, 1, 5, 0)
-	for _, c := range samples() {
-		var b Batch
-		b.Begin(1, 1, 5, 0)
-		b.Append(PutQueue{Vhost: 1, Name: "q"})
-		if level := requiredLevel(c); level > 0 {
-			for _, setup := range append(raiseTo(level), PutUser{Name: "u"}, PutPermission{Vhost: 1, User: "u"}) {
-				b.Append(setup)
-			}
-		}
-		b.Append(c)
-		f.Add(b.Finish())
-		all.Append(c)
-	}
-	f.Add(all.Finish())
-	f.Fuzz(func(t *testing.T, entry []byte) {
-		h, commands, ok := decodeEntry(entry)
-		if ok {
-			var b Batch
-			b.Begin(h.Term, h.Number, h.Clock, 0)
-			for _, c := range commands {
-				b.Append(c)
-			}
-			if again := b.Finish(); !bytes.Equal(again, entry) {
-				t.Fatalf("%x decodes, but re-encodes as %x", entry, again)
-			}
-		}
-		m := New(Options{})
-		_, err := m.Apply(1, h.Term, entry)
-		if (err == nil) != ok && h.Term == 1 {
-			t.Fatalf("decoding succeeded: %v, but Apply returned %v", ok, err)
-		}
-		if err == nil {
-			checkHash(t, m)
-		}
-	})
-}
-
 func FuzzRuns(f *testing.F) {
 	f.Add(appendRuns(nil, []Run{{From: 1, To: 4}, {From: 7, To: 7}, {From: 70_000, To: 1 << 40}}))
 	f.Add(appendRuns(nil, []Run{{From: 0, To: 0}, {From: 1, To: 1<<64 - 1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		d := newDecoder(b)
+		d := NewDecoder(b)
 		runs := d.runs(nil)
 		if d.Failed() {
 			return
 		}
-		if again := appendRuns(nil, ascending(runs)); !bytes.Equal(again, b[:len(b)-d.Len()]) {
+		if again := appendRuns(nil, runs); !bytes.Equal(again, b[:len(b)-d.Len()]) {
 			t.Fatalf("%v was decoded from %x, but re-encodes as %x", runs, b, again)
 		}
 		var q msgstore.Queue
@@ -200,56 +154,4 @@ func FuzzRuns(f *testing.F) {
 			t.Fatalf("%v: %d live, %d left", runs, live, q.Len())
 		}
 	})
-}
-
-func FuzzTable(f *testing.F) {
-	f.Add(encodeTable("x-match", "any", "h", nil, "i", int32(5), "l", int64(5), "b", int8(-1), "t", true), []byte{0, 0})
-	f.Add(encodeTable("x-message-ttl", int64(-1), "x-queue-type", "quorum"), properties(encodeTable("h", int32(5)), 2))
-	f.Fuzz(func(t *testing.T, b, message []byte) {
-		fields, ok := table.Parse(b, nil)
-		size := 0
-		for i := range fields {
-			x := &fields[i]
-			if strings.IndexByte("SAFx", x.Tag) >= 0 { // these types have a length prefix
-				size += 4
-			}
-			size += 2 + len(x.Name) + len(x.Value)
-			if _, nan := x.Float(); !x.Equal(x) && !nan {
-				t.Fatalf("%v does not equal itself", x)
-			}
-			_, _ = x.Describe(), x.Text()
-		}
-		if ok && size != len(b) {
-			t.Fatalf("a table of %d bytes parsed into fields of %d bytes", len(b), size)
-		}
-		if sorted, _ := table.Parse(table.Sorted(b), nil); ok && (len(sorted) != len(fields) || !slices.IsSortedFunc(sorted, func(a, b table.Field) int { return strings.Compare(a.Name, b.Name) })) {
-			t.Fatalf("Sorted(%q) = %q, want the same fields in order", b, table.Sorted(b))
-		}
-		table.IsTransient(message)
-		if _, r := parseCriteria(b); r.Code == OK {
-			headersMatch(b, message)
-		} else if r.Message == "" {
-			t.Fatal("refusal has no message")
-		}
-		m := New(Options{})
-		applyTo(t, 1, []Command{PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: b}, PutExchange{Vhost: 1, Name: "e", Type: "fanout", Arguments: b}}, m)
-		checkHash(t, m)
-	})
-}
-
-func TestRule5Window(t *testing.T) {
-	l := &entryLog{t: t, machines: []*Machine{New(Options{})}}
-	publish := func(sequence uint64) Result {
-		return l.apply(&Publish{Vhost: 1, RoutingKey: "none", Producer: []byte("p"), Sequence: sequence})[0]
-	}
-	for _, c := range []struct {
-		sequence  uint64
-		duplicate bool
-		code      Code
-	}{{5, false, OK}, {3, false, OK}, {4, false, OK}, {3, true, OK}, {70_000, false, OK}, {4463, false, SequenceTooOld},
-		{4464, false, OK}, {4464, true, OK}, {70_000, true, OK}} {
-		if r := publish(c.sequence); r.Duplicate != c.duplicate || r.Code != c.code {
-			t.Errorf("sequence %d: unexpected result %+v", c.sequence, r)
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package fsm
+package command
 
 import "github.com/warrenmq/warren/fsm/internal/wire"
 
@@ -29,9 +29,35 @@ type PutUser struct {
 	KeepTags, KeepPassword bool
 }
 
+func (PutUser) opcode() Opcode { return OpPutUser }
+
+func (c PutUser) appendTo(b []byte) []byte {
+	b = wire.AppendString(wire.AppendArray(b, 6), c.Name)
+	b = appendStrings(wire.AppendArray(b, len(c.Tags)), c.Tags...)
+	b = appendStrings(b, c.Algorithm, c.Hash)
+	return wire.AppendBool(wire.AppendBool(b, c.KeepTags), c.KeepPassword)
+}
+
+func decodePutUser(d *Decoder) Command {
+	d.ExpectArray(6)
+	return &PutUser{Name: d.Str(), Tags: d.tags(), Algorithm: d.Str(), Hash: d.Str(),
+		KeepTags: d.Bool(), KeepPassword: d.Bool()}
+}
+
 // DeleteUser removes a user with its permissions, topic permissions and limits. It fails with
 // NotFound if the user does not exist.
 type DeleteUser struct{ Name string }
+
+func (DeleteUser) opcode() Opcode { return OpDeleteUser }
+
+func (c DeleteUser) appendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendArray(b, 1), c.Name)
+}
+
+func decodeDeleteUser(d *Decoder) Command {
+	d.ExpectArray(1)
+	return &DeleteUser{Name: d.Str()}
+}
 
 // PutPermission creates or replaces a user's permission for a vhost. CompilePattern must accept the
 // three patterns. It fails with NotFound unless the vhost and the user exist. Result.Created is
@@ -41,11 +67,34 @@ type PutPermission struct {
 	User, Configure, Write, Read string
 }
 
+func (PutPermission) opcode() Opcode { return OpPutPermission }
+
+func (c PutPermission) appendTo(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendArray(b, 5), c.Vhost)
+	return appendStrings(b, c.User, c.Configure, c.Write, c.Read)
+}
+
+func decodePutPermission(d *Decoder) Command {
+	d.ExpectArray(5)
+	return &PutPermission{Vhost: d.Uint(), User: d.Str(), Configure: d.Str(), Write: d.Str(), Read: d.Str()}
+}
+
 // DeletePermission removes a user's permission for a vhost, but not its topic permissions. It fails
 // with NotFound if there is none.
 type DeletePermission struct {
 	Vhost uint64
 	User  string
+}
+
+func (DeletePermission) opcode() Opcode { return OpDeletePermission }
+
+func (c DeletePermission) appendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendUint(wire.AppendArray(b, 2), c.Vhost), c.User)
+}
+
+func decodeDeletePermission(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &DeletePermission{Vhost: d.Uint(), User: d.Str()}
 }
 
 // PutTopicPermission creates or replaces a user's topic permission for an exchange, which need not
@@ -55,12 +104,36 @@ type PutTopicPermission struct {
 	User, Exchange, Write, Read string
 }
 
+func (PutTopicPermission) opcode() Opcode { return OpPutTopicPermission }
+
+func (c PutTopicPermission) appendTo(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendArray(b, 5), c.Vhost)
+	return appendStrings(b, c.User, c.Exchange, c.Write, c.Read)
+}
+
+func decodePutTopicPermission(d *Decoder) Command {
+	d.ExpectArray(5)
+	return &PutTopicPermission{Vhost: d.Uint(), User: d.Str(), Exchange: d.Str(), Write: d.Str(), Read: d.Str()}
+}
+
 // DeleteTopicPermission removes a user's topic permission for Exchange or, with All, for every
 // exchange of the vhost. It fails with NotFound if there is none.
 type DeleteTopicPermission struct {
 	Vhost          uint64
 	User, Exchange string
 	All            bool
+}
+
+func (DeleteTopicPermission) opcode() Opcode { return OpDeleteTopicPermission }
+
+func (c DeleteTopicPermission) appendTo(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendArray(b, 4), c.Vhost)
+	return wire.AppendBool(appendStrings(b, c.User, c.Exchange), c.All)
+}
+
+func decodeDeleteTopicPermission(d *Decoder) Command {
+	d.ExpectArray(4)
+	return &DeleteTopicPermission{Vhost: d.Uint(), User: d.Str(), Exchange: d.Str(), All: d.Bool()}
 }
 
 // AdoptDefaultUser turns the user that a node's settings define into a stored user. It succeeds
@@ -73,64 +146,25 @@ type DeleteTopicPermission struct {
 // apply, so that they cannot prevent the recovery of a lost password.
 type AdoptDefaultUser struct{ Name, Algorithm, Hash, Previous string }
 
-// MarkNewCluster sets AccessDefaults.NewCluster.
-type MarkNewCluster struct{}
-
-func (PutUser) opcode() Opcode               { return OpPutUser }
-func (DeleteUser) opcode() Opcode            { return OpDeleteUser }
-func (PutPermission) opcode() Opcode         { return OpPutPermission }
-func (DeletePermission) opcode() Opcode      { return OpDeletePermission }
-func (PutTopicPermission) opcode() Opcode    { return OpPutTopicPermission }
-func (DeleteTopicPermission) opcode() Opcode { return OpDeleteTopicPermission }
-func (AdoptDefaultUser) opcode() Opcode      { return OpAdoptDefaultUser }
-func (MarkNewCluster) opcode() Opcode        { return OpMarkNewCluster }
-
-func (c PutUser) appendTo(b []byte) []byte {
-	b = wire.AppendString(wire.AppendArray(b, 6), c.Name)
-	b = appendStrings(wire.AppendArray(b, len(c.Tags)), c.Tags...)
-	b = appendStrings(b, c.Algorithm, c.Hash)
-	return wire.AppendBool(wire.AppendBool(b, c.KeepTags), c.KeepPassword)
-}
-
-func (c DeleteUser) appendTo(b []byte) []byte {
-	return wire.AppendString(wire.AppendArray(b, 1), c.Name)
-}
-
-func (c PutPermission) appendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendArray(b, 5), c.Vhost)
-	return appendStrings(b, c.User, c.Configure, c.Write, c.Read)
-}
-
-func (c DeletePermission) appendTo(b []byte) []byte {
-	return wire.AppendString(wire.AppendUint(wire.AppendArray(b, 2), c.Vhost), c.User)
-}
-
-func (c PutTopicPermission) appendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendArray(b, 5), c.Vhost)
-	return appendStrings(b, c.User, c.Exchange, c.Write, c.Read)
-}
-
-func (c DeleteTopicPermission) appendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendArray(b, 4), c.Vhost)
-	return wire.AppendBool(appendStrings(b, c.User, c.Exchange), c.All)
-}
+func (AdoptDefaultUser) opcode() Opcode { return OpAdoptDefaultUser }
 
 func (c AdoptDefaultUser) appendTo(b []byte) []byte {
 	return appendStrings(wire.AppendArray(b, 4), c.Name, c.Algorithm, c.Hash, c.Previous)
 }
 
-func (MarkNewCluster) appendTo(b []byte) []byte { return wire.AppendArray(b, 0) }
-
-func appendStrings(b []byte, texts ...string) []byte {
-	for _, s := range texts {
-		b = wire.AppendString(b, s)
-	}
-	return b
+func decodeAdoptDefaultUser(d *Decoder) Command {
+	d.ExpectArray(4)
+	return &AdoptDefaultUser{Name: d.Str(), Algorithm: d.Str(), Hash: d.Str(), Previous: d.Str()}
 }
 
-func (d *decoder) tags() (tags []string) {
-	for n := d.Array(); n > 0 && !d.Failed(); n-- {
-		tags = append(tags, d.Str())
-	}
-	return tags
+// MarkNewCluster sets AccessDefaults.NewCluster.
+type MarkNewCluster struct{}
+
+func (MarkNewCluster) opcode() Opcode { return OpMarkNewCluster }
+
+func (MarkNewCluster) appendTo(b []byte) []byte { return wire.AppendArray(b, 0) }
+
+func decodeMarkNewCluster(d *Decoder) Command {
+	d.ExpectArray(0)
+	return &MarkNewCluster{}
 }

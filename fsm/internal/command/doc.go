@@ -1,0 +1,10 @@
+// Package command defines the commands of the state machine, their results, and their encoding in
+// log entries. It knows nothing about the state: package fsm applies the commands, and declares the
+// names that comments here mention without a package, such as Machine.
+//
+// Each feature has a file with its structs, encoders and decoders. opcode.go lists every command
+// with its feature level. A released encoding never changes; testdata/commands.golden pins it.
+//
+// Package fsm publishes all types but Decoder under aliases, so their exported fields and methods
+// are part of the released API.
+package command

@@ -1,0 +1,77 @@
+package command
+
+import "github.com/warrenmq/warren/fsm/internal/wire"
+
+// Purge removes all messages of a queue except those that are reserved for delivery, await
+// dead-lettering, or are listed in Held as unacknowledged. Result.Messages is the number removed.
+type Purge struct {
+	Queue uint64
+	Held  []Run
+}
+
+func (Purge) opcode() Opcode { return OpPurge }
+
+func (c Purge) appendTo(b []byte) []byte {
+	return appendRuns(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Held)
+}
+
+func decodePurge(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &Purge{Queue: d.Uint(), Held: d.runs(nil)}
+}
+
+// Expire removes the messages in Runs that have expired by the log entry's timestamp and skips the
+// others. Result.Messages is the number removed. The broker must not list unacknowledged messages,
+// nor deliver a listed message before the command is applied (rule 3).
+type Expire struct {
+	Queue uint64
+	Runs  []Run
+}
+
+func (Expire) opcode() Opcode { return OpExpire }
+
+func (c Expire) appendTo(b []byte) []byte {
+	return appendRuns(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Runs)
+}
+
+func decodeExpire(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &Expire{Queue: d.Uint(), Runs: d.runs(nil)}
+}
+
+// Trim drops up to Limit ready messages from a queue that exceeds its length limits.
+// Result.Messages is the number dropped. The broker repeats the command until Machine.Overfull no
+// longer lists the queue.
+type Trim struct {
+	Queue uint64
+	Limit uint32
+}
+
+func (Trim) opcode() Opcode { return OpTrim }
+
+func (c Trim) appendTo(b []byte) []byte {
+	return wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), uint64(c.Limit))
+}
+
+func decodeTrim(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &Trim{Queue: d.Uint(), Limit: d.Uint32()}
+}
+
+// DeleteMessages removes the live messages in Runs, none of which may be unacknowledged (rule 3).
+// Result.Messages is the number removed.
+type DeleteMessages struct {
+	Queue uint64
+	Runs  []Run
+}
+
+func (DeleteMessages) opcode() Opcode { return OpDeleteMessages }
+
+func (c DeleteMessages) appendTo(b []byte) []byte {
+	return appendRuns(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Runs)
+}
+
+func decodeDeleteMessages(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &DeleteMessages{Queue: d.Uint(), Runs: d.runs(nil)}
+}

@@ -1,0 +1,81 @@
+package command
+
+import "github.com/warrenmq/warren/fsm/internal/wire"
+
+// These commands load another cluster's export through the log: BeginRestore, the commands that
+// ExportReader.Next returns, and FinishRestore. They need feature level 4. Until the restore
+// finishes, reads see the earlier state and commands that would change it are refused.
+//
+// A new leader aborts a restore, and so does the refusal of any of its commands after the first.
+
+// BeginRestore starts a restore. It fails with PreconditionFailed unless the state is empty; see
+// Machine.CheckRestore.
+type BeginRestore struct{}
+
+func (BeginRestore) opcode() Opcode { return OpBeginRestore }
+
+func (BeginRestore) appendTo(b []byte) []byte { return wire.AppendArray(b, 0) }
+
+func decodeBeginRestore(d *Decoder) Command {
+	d.ExpectArray(0)
+	return &BeginRestore{}
+}
+
+// RestorePart carries leading bytes of the next RestoreImage or RestoreMessages.
+type RestorePart struct{ Bytes []byte }
+
+func (RestorePart) opcode() Opcode { return OpRestorePart }
+
+func (c RestorePart) appendTo(b []byte) []byte {
+	return wire.AppendBin(wire.AppendArray(b, 1), c.Bytes)
+}
+
+func decodeRestorePart(d *Decoder) Command {
+	d.ExpectArray(1)
+	return &RestorePart{Bytes: d.Bin()}
+}
+
+// RestoreImage carries the export's manifest, without its files and its messages' states.
+type RestoreImage struct{ Bytes []byte }
+
+func (RestoreImage) opcode() Opcode { return OpRestoreImage }
+
+func (c RestoreImage) appendTo(b []byte) []byte { return RestorePart(c).appendTo(b) }
+
+func decodeRestoreImage(d *Decoder) Command {
+	d.ExpectArray(1)
+	return &RestoreImage{Bytes: d.Bin()}
+}
+
+// RestoreMessages carries messages for the queue that has the number Queue in the export.
+type RestoreMessages struct {
+	Queue uint64
+	Bytes []byte
+}
+
+func (RestoreMessages) opcode() Opcode { return OpRestoreMessages }
+
+func (c RestoreMessages) appendTo(b []byte) []byte {
+	return wire.AppendBin(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Bytes)
+}
+
+func decodeRestoreMessages(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &RestoreMessages{Queue: d.Uint(), Bytes: d.Bin()}
+}
+
+// FinishRestore checks what has arrived against the export's state hash and makes it the state.
+// If DefaultUser is not empty, the export's adoption of that user is ignored, so that the nodes'
+// settings keep defining it.
+type FinishRestore struct{ DefaultUser string }
+
+func (FinishRestore) opcode() Opcode { return OpFinishRestore }
+
+func (c FinishRestore) appendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendArray(b, 1), c.DefaultUser)
+}
+
+func decodeFinishRestore(d *Decoder) Command {
+	d.ExpectArray(1)
+	return &FinishRestore{DefaultUser: d.Str()}
+}

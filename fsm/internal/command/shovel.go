@@ -1,0 +1,118 @@
+package command
+
+import "github.com/warrenmq/warren/fsm/internal/wire"
+
+// MaxEnqueued is the maximum number of messages in an Enqueue.
+const MaxEnqueued = 1024
+
+// Enqueue appends messages that another broker has already routed to the named queue of their
+// Vhost. A message keeps its exchange and routing key, which need not match any binding. It is
+// neither delayed nor deduplicated, and its CC and BCC headers have no effect.
+//
+// Enqueue stops at the first message that it refuses, so that none overtakes another, and then fails
+// with NotFound, ResourceLocked for an exclusive queue, ContentTooLarge or QueueFull. In any case,
+// Result.Messages counts the messages appended. It needs feature level 3.
+type Enqueue struct {
+	Queue    string
+	Messages []Publish // Producer and Sequence are ignored
+}
+
+func (Enqueue) opcode() Opcode { return OpEnqueue }
+
+func (c Enqueue) appendTo(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendString(wire.AppendArray(b, 2), c.Queue), uint64(len(c.Messages)))
+	for i := range c.Messages {
+		b = c.Messages[i].encode(b)
+	}
+	return b
+}
+
+func (c *Enqueue) size() int {
+	n := len(c.Queue)
+	for i := range c.Messages {
+		n += Size(&c.Messages[i])
+	}
+	return n
+}
+
+func decodeEnqueue(d *Decoder) Command {
+	return d.enqueue()
+}
+
+func (d *Decoder) enqueue() *Enqueue {
+	d.ExpectArray(2)
+	c := &Enqueue{Queue: d.Str()}
+	n := d.Uint()
+	if n > MaxEnqueued || n > uint64(d.Len()) {
+		d.Fail()
+		return c
+	}
+	c.Messages = make([]Publish, n)
+	for i := range c.Messages {
+		d.Publish(&c.Messages[i])
+	}
+	return c
+}
+
+// CopyToStream is an Enqueue of messages from another stream, in which they have the ascending
+// Sequences. A message keeps its sequence, unless the stream has assigned that already, in which
+// case it gets the next one. A copy's sequence is thus never below the original's.
+//
+// The stream's cursor named Cursor records the sequence in the other stream at which the copy
+// continues, atomically with the messages. It counts as 1 while it does not exist. Unless it is at
+// From, the command fails with ResourceLocked and has no effect, so no message is copied twice or
+// left out. It needs feature level 7.
+type CopyToStream struct {
+	Enqueue
+	Sequences []uint64 // one for each message; the first is at least From
+	Cursor    string
+	From      uint64
+}
+
+func (CopyToStream) opcode() Opcode { return OpCopyToStream }
+
+func (c CopyToStream) appendTo(b []byte) []byte {
+	b = wire.AppendUint(c.Enqueue.appendTo(wire.AppendArray(b, 4)), uint64(len(c.Sequences)))
+	for _, sequence := range c.Sequences {
+		b = wire.AppendUint(b, sequence)
+	}
+	return wire.AppendUint(wire.AppendString(b, c.Cursor), c.From)
+}
+
+func (c *CopyToStream) size() int { return c.Enqueue.size() + 9*len(c.Sequences) + len(c.Cursor) }
+
+func decodeCopyToStream(d *Decoder) Command {
+	d.ExpectArray(4)
+	c := &CopyToStream{Enqueue: *d.enqueue()}
+	n := d.Uint()
+	if n > MaxEnqueued {
+		d.Fail()
+		return c
+	}
+	c.Sequences = make([]uint64, n)
+	for i := range c.Sequences {
+		c.Sequences[i] = d.Uint()
+	}
+	c.Cursor, c.From = d.Str(), d.Uint()
+	return c
+}
+
+// PutShovelPosition stores a shovel's position. It fails with NotFound if the shovel does not exist
+// or, without Create, has no position. A shovel that is still stopping therefore cannot pass its
+// position to a new one of the same name. It needs feature level 7.
+type PutShovelPosition struct {
+	Vhost       uint64
+	Name, Value string
+	Create      bool
+}
+
+func (PutShovelPosition) opcode() Opcode { return OpPutShovelPosition }
+
+func (c PutShovelPosition) appendTo(b []byte) []byte {
+	return wire.AppendBool(appendStrings(wire.AppendUint(wire.AppendArray(b, 4), c.Vhost), c.Name, c.Value), c.Create)
+}
+
+func decodePutShovelPosition(d *Decoder) Command {
+	d.ExpectArray(4)
+	return &PutShovelPosition{Vhost: d.Uint(), Name: d.Str(), Value: d.Str(), Create: d.Bool()}
+}
