@@ -4,35 +4,14 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/route"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// These constants name the three lists that contain a binding. binding.at holds the binding's
-// position in each list.
-const (
-	listFrom = iota // all bindings of the source exchange
-	listInto        // all bindings that lead to the destination queue or exchange
-	listSlot        // the source exchange's bindings with the same key, pattern or criteria, or by hash
-	listKinds
-)
+type bindingList = route.List[*binding]
 
-// bindingList is an unordered list of bindings. Each binding stores its index, so removal takes
-// constant time.
-type bindingList []*binding
-
-func (l *bindingList) add(b *binding, kind int) {
-	b.at[kind] = len(*l)
-	*l = append(*l, b)
-}
-
-func (l *bindingList) remove(b *binding, kind int) {
-	old := *l
-	last := old[len(old)-1]
-	old[b.at[kind]] = last
-	last.at[kind] = b.at[kind]
-	old[len(old)-1] = nil
-	*l = old[:len(old)-1]
-}
+// Positions implements route.Binding.
+func (b *binding) Positions() *route.Positions { return &b.at }
 
 func (b *binding) destination() uint64 {
 	if b.queue != nil {
@@ -57,8 +36,8 @@ func (s *state) insertBinding(b *binding) {
 	e := b.source
 	e.vhost.bindings[b.identity()] = b
 	e.vhost.catalog.addBinding(b)
-	e.from.add(b, listFrom)
-	b.intoList().add(b, listInto)
+	e.from.Add(b, route.InSource)
+	b.intoList().Add(b, route.InDestination)
 	e.index(b)
 	b.row = s.bindings.Add(b)
 	b.hash = b.digest()
@@ -87,8 +66,8 @@ func (s *state) removeBinding(b *binding) {
 func (s *state) detachBinding(b *binding) {
 	e := b.source
 	delete(e.vhost.bindings, b.identity())
-	e.from.remove(b, listFrom)
-	b.intoList().remove(b, listInto)
+	e.from.Remove(b, route.InSource)
+	b.intoList().Remove(b, route.InDestination)
 	if moved := s.bindings.Remove(b.row); moved != nil {
 		moved.row = b.row
 	}
@@ -108,18 +87,17 @@ func (e *exchange) index(b *binding) {
 			list = new(bindingList)
 			e.direct[b.key] = list
 		}
-		list.add(b, listSlot)
+		list.Add(b, route.InIndex)
 	case topic:
 		if e.topic == nil {
-			e.topic = new(topicNode)
+			e.topic = new(route.TopicNode[*binding])
 		}
-		b.node = e.topic.insert(b.key)
-		b.node.bindings.add(b, listSlot)
+		b.node = e.topic.Add(b, b.key)
 	case headers:
 		if e.headers == nil {
-			e.headers = new(headersIndex)
+			e.headers = new(route.HeadersIndex[*binding])
 		}
-		e.headers.add(b)
+		b.criteria = e.headers.Add(b, b.arguments)
 	case consistentHash, modulusHash:
 		e.hashing.add(b)
 	}
@@ -129,15 +107,14 @@ func (e *exchange) unindex(b *binding) {
 	switch e.routes {
 	case direct:
 		list := e.direct[b.key]
-		list.remove(b, listSlot)
+		list.Remove(b, route.InIndex)
 		if len(*list) == 0 {
 			delete(e.direct, b.key)
 		}
 	case topic:
-		b.node.bindings.remove(b, listSlot)
-		b.node.prune()
+		b.node.Remove(b)
 	case headers:
-		e.headers.remove(b)
+		e.headers.Remove(b, b.criteria)
 	case consistentHash, modulusHash:
 		e.hashing.remove(b)
 	}
@@ -199,8 +176,8 @@ func (s *state) applyPutBinding(c *PutBinding) Result {
 		return r
 	}
 	if b.source.routes == headers {
-		if _, r := parseCriteria(c.Arguments); r.Code != OK {
-			return r
+		if problem := route.ArgumentsProblem(c.Arguments); problem != "" {
+			return refuse(PreconditionFailed, "%s", problem)
 		}
 	}
 	if b.source.routes == consistentHash {

@@ -10,16 +10,6 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
-// array encodes a table field with the given name whose value is an array.
-func array(name string, values ...any) []byte {
-	var elements []byte
-	for _, v := range values {
-		elements = append(elements, encodeTable("", v)[1:]...)
-	}
-	b := append([]byte{byte(len(name))}, name...)
-	return append(binary.BigEndian.AppendUint32(append(b, 'A'), uint32(len(elements))), elements...)
-}
-
 func TestCCAndBCCAddRoutingKeys(t *testing.T) {
 	w := newHarness(t)
 	for _, q := range []string{"own", "cc", "bcc", "both", "other"} {

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"math"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
@@ -60,24 +59,8 @@ func (d *deduplication) keyOf(properties []byte) (k valueKey, ok bool) {
 		return k, false
 	}
 	var short [128]byte
-	sum := sha256.Sum256(appendCanonical(short[:0], tag, value))
+	sum := sha256.Sum256(table.AppendCanonical(short[:0], tag, value))
 	return valueKey{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}, true
-}
-
-// appendCanonical appends an encoding of a header value that is the same for equal values, such as
-// integers of different widths.
-func appendCanonical(b []byte, tag byte, value []byte) []byte {
-	f := table.Field{Tag: tag, Value: value}
-	if x, ok := f.Integer(); ok {
-		return binary.BigEndian.AppendUint64(append(b, 'l'), uint64(x))
-	}
-	if x, ok := f.Float(); ok {
-		return binary.BigEndian.AppendUint64(append(b, 'd'), math.Float64bits(x+0)) // adding 0 normalizes -0
-	}
-	if tag == 't' && value[0] != 0 {
-		return append(b, tag, 1)
-	}
-	return append(append(b, tag), value...)
 }
 
 // checkDuplicate reports whether w has already seen a message with these properties, and counts the

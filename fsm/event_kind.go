@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/route"
+)
 
 // EventKind is the type of an event. Its values are not stored or sent.
 type EventKind uint8
@@ -100,12 +104,12 @@ type eventInterest struct {
 
 // count adds delta to the count of each kind that a binding key matches.
 func (i *eventInterest) count(key string, delta int) {
-	var r router
-	root := new(topicNode)
-	leaf := root.insert(key)
+	var m route.Matcher[*binding]
+	root := new(route.TopicNode[*binding])
+	leaf := root.Add(new(binding), key)
 	i.wanted = 0
 	for kind := range eventKinds {
-		if slices.Contains(r.match(root, kind.String()), leaf) {
+		if slices.Contains(m.MatchTopic(root, kind.String()), leaf) {
 			i.bindings[kind] += delta
 		}
 		if i.bindings[kind] > 0 {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/route"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -92,11 +93,11 @@ func FuzzTable(f *testing.F) {
 			t.Fatalf("Sorted(%q) = %q, want the same fields in order", b, table.Sorted(b))
 		}
 		table.IsTransient(message)
-		if _, r := parseCriteria(b); r.Code == OK {
-			headersMatch(b, message)
-		} else if r.Message == "" {
-			t.Fatal("refusal has no message")
+		var index route.HeadersIndex[*binding]
+		if problem := route.ArgumentsProblem(b); (index.Add(new(binding), b) == nil) != (problem != "") {
+			t.Fatalf("the index disagrees with the problem %q", problem)
 		}
+		new(router).matchHeaders(&exchange{headers: &index}, message)
 		m := New(Options{})
 		applyTo(t, 1, []Command{PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: b}, PutExchange{Vhost: 1, Name: "e", Type: "fanout", Arguments: b}}, m)
 		checkHash(t, m)

@@ -10,7 +10,10 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/table/tabletest"
 )
+
+var encodeTable, properties, array = tabletest.Encode, tabletest.Properties, tabletest.Array
 
 // harness drives a machine entry by entry and records the observer's last notification.
 type harness struct {

@@ -2,13 +2,9 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/json"
-	"os"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 )
 
 // entryLog applies the entries of one term to several machines and checks that they agree.
@@ -203,37 +199,4 @@ func TestRule1BatchFromAnotherTermIsRefused(t *testing.T) {
 	if err != nil || r[0].Code != StaleTerm || m.Totals().Queues != 0 {
 		t.Fatalf("%+v, %v", r, err)
 	}
-}
-
-func topicMatches(pattern, key string) bool {
-	var root topicNode
-	root.insert(pattern).bindings = bindingList{{}}
-	var r router
-	for _, n := range r.match(&root, key) {
-		if len(n.bindings) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-func TestTopicVectors(t *testing.T) {
-	b, err := os.ReadFile("testdata/routing.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var cases struct{ Topic [][3]any }
-	if err := json.Unmarshal(b, &cases); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range cases.Topic {
-		if got := topicMatches(c[0].(string), c[1].(string)); got != c[2].(bool) {
-			t.Errorf("%q matches %q: %v", c[0], c[1], got)
-		}
-	}
-	start := time.Now()
-	if topicMatches(strings.TrimSuffix(strings.Repeat("#.a.", 30), "."), strings.Repeat("a.", 120)+"b") {
-		t.Error("the worst-case key matches unexpectedly")
-	}
-	t.Logf("worst case took %v", time.Since(start))
 }

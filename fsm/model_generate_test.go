@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"pgregory.net/rapid"
@@ -16,45 +14,6 @@ const (
 	priorityFlag     = 1 << 11
 	expirationFlag   = 1 << 8
 )
-
-// encodeTable encodes name and value pairs as a field table. A nil value is encoded as void.
-func encodeTable(pairs ...any) (b []byte) {
-	for i := 0; i+1 < len(pairs); i += 2 {
-		name := pairs[i].(string)
-		b = append(append(b, byte(len(name))), name...)
-		switch v := pairs[i+1].(type) {
-		case nil:
-			b = append(b, 'V')
-		case string:
-			b = append(binary.BigEndian.AppendUint32(append(b, 'S'), uint32(len(v))), v...)
-		case int32:
-			b = binary.BigEndian.AppendUint32(append(b, 'I'), uint32(v))
-		case int64:
-			b = binary.BigEndian.AppendUint64(append(b, 'l'), uint64(v))
-		case int8:
-			b = append(b, 'b', byte(v))
-		case bool:
-			b = append(b, 't', map[bool]byte{true: 1}[v])
-		default:
-			panic(fmt.Sprintf("%T", v))
-		}
-	}
-	return b
-}
-
-// properties encodes message properties with optional headers and an optional delivery mode.
-func properties(headers []byte, mode byte) []byte {
-	b := []byte{0, 0}
-	if headers != nil {
-		b[0] |= 1 << 5
-		b = append(binary.BigEndian.AppendUint32(b, uint32(len(headers))), headers...)
-	}
-	if mode != 0 {
-		b[0] |= 1 << 4
-		b = append(b, mode)
-	}
-	return b
-}
 
 // drawer draws random commands, most of which refer to objects that exist in the model.
 type drawer struct {

@@ -9,28 +9,9 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/route/routetest"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
-
-// modelTopic is the reference definition of topic matching.
-func modelTopic(pattern, key []string) bool {
-	switch {
-	case len(pattern) == 0:
-		return len(key) == 0
-	case pattern[0] == "#":
-		return modelTopic(pattern[1:], key) || len(key) > 0 && modelTopic(pattern, key[1:])
-	case len(key) == 0:
-		return false
-	}
-	return (pattern[0] == "*" || pattern[0] == key[0]) && modelTopic(pattern[1:], key[1:])
-}
-
-func modelWords(key string) []string {
-	if key == "" {
-		return nil
-	}
-	return strings.Split(key, ".")
-}
 
 // modelHeaders reports whether a message matches the arguments of a headers binding. It compares
 // all values as strings.
@@ -95,7 +76,7 @@ func (m *model) matches(b *modelBinding, p *Publish) bool {
 	case direct:
 		return slices.Contains(modelKeys(p), b.key)
 	case topic:
-		return slices.ContainsFunc(modelKeys(p), func(key string) bool { return modelTopic(modelWords(b.key), modelWords(key)) })
+		return slices.ContainsFunc(modelKeys(p), func(key string) bool { return routetest.TopicMatches(b.key, key) })
 	case headers:
 		return modelHeaders(b.arguments, p.Properties)
 	case consistentHash:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/route"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -25,24 +26,14 @@ const levelPluginExchanges = 3
 
 // router holds the scratch space for routing one message. It is reused for the next message.
 type router struct {
-	round     uint64 // incremented per message; stamped on the queues, exchanges and topic nodes visited
+	round     uint64 // incremented per message; stamped on the queues and exchanges visited
 	key       [1]string
 	keys      []string // the routing key plus any CC and BCC keys
 	queues    []*queue
 	exchanges []*exchange // work list of exchanges to visit
 
-	// Matching of topics.
-	step        uint64       // incremented per word of the routing key
-	firstStep   uint64       // step before the key's first word
-	nodes, next []*topicNode // the nodes that match before and after the current word
-	accepted    []*topicNode // the nodes that match whatever words follow
-
-	// Matching of headers.
-	headers   conditions // of the message, if parsed is set
-	parsed    bool
-	value     []byte         // the value being parsed
-	branches  []*headersNode // work list of nodes to visit
-	positions []int          // of the matching bindings
+	matcher   route.Matcher[*binding]
+	positions []int // see matchHeaders
 
 	// What the last message met besides queues. See state.route.
 	delay     int64       // the message's delay in ms; 0 if no exchange may delay it
@@ -50,9 +41,7 @@ type router struct {
 	passed    []*exchange // x-message-deduplication exchanges that have not seen it
 	duplicate []*exchange // x-message-deduplication exchanges that have
 
-	// These are set only in the router of a trace, which must not write to the state.
-	trace  *tracer            // receives the matches in place of queues and exchanges
-	stamps map[*uint64]uint64 // see mark
+	trace *tracer // if set, receives the matches in place of queues and exchanges
 }
 
 // origin is the reason why a message is routed.
@@ -112,29 +101,16 @@ func (r *router) pass(e *exchange, properties []byte, from origin, now int64) (d
 	return !found && e.alternate != ""
 }
 
-// mark sets a topic node's stamp to value and reports whether that changed it. A trace holds only
-// the read lock, so it keeps its stamps in a map.
-func (r *router) mark(stamp *uint64, value uint64) (changed bool) {
-	if r.stamps == nil {
-		changed, *stamp = *stamp != value, value
-	} else {
-		changed, r.stamps[stamp] = r.stamps[stamp] != value, value
-	}
-	return changed
-}
-
-// spend counts steps of matching and reports whether it may go on. Only a trace has a limit.
-func (r *router) spend(steps int) bool { return r.trace == nil || r.trace.spend(steps) }
-
 // reset prepares the router for a new message.
 func (r *router) reset(key string, properties []byte) {
 	r.round++
+	r.matcher.Reset()
 	r.key[0] = key
 	r.keys = r.key[:]
 	if table.MayHaveCC(properties) {
 		r.keys = table.AppendCC([]string{key}, properties)
 	}
-	r.queues, r.exchanges, r.parsed = r.queues[:0], r.exchanges[:0], false
+	r.queues, r.exchanges = r.queues[:0], r.exchanges[:0]
 	r.delay, r.delays, r.passed, r.duplicate = 0, r.delays[:0], r.passed[:0], r.duplicate[:0]
 }
 
@@ -201,9 +177,9 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 		found = r.take(e.from)
 	case e.routes == topic && e.topic != nil:
 		for _, key := range r.keys {
-			for _, n := range r.match(e.topic, key) {
-				if len(n.bindings) > 0 && r.mark(&n.taken, r.round) {
-					found = r.take(n.bindings) || found
+			for _, n := range r.matcher.MatchTopic(e.topic, key) {
+				if list := r.matcher.Take(n); list != nil {
+					found = r.take(list) || found
 				}
 			}
 		}
@@ -212,10 +188,25 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 			found = r.take(bindingList{b})
 		}
 	case e.headers != nil:
-		r.parseHeaders(properties)
-		for _, at := range r.matchHeaders(e.headers) {
+		for _, at := range r.matchHeaders(e, properties) {
 			found = r.take(e.from[at : at+1])
 		}
 	}
 	return found
+}
+
+// matchHeaders returns the positions in e.from of the bindings that match the message's headers, in
+// ascending order. The slice is valid until the next call.
+func (r *router) matchHeaders(e *exchange, properties []byte) []int {
+	r.matcher.ParseHeaders(properties)
+	matched := r.matcher.MatchHeaders(e.headers)
+	r.positions = r.positions[:0]
+	for _, list := range matched {
+		for _, b := range list {
+			r.positions = append(r.positions, b.at[route.InSource])
+		}
+	}
+	clear(matched) // so that the matcher retains no deleted binding
+	slices.Sort(r.positions)
+	return slices.Compact(r.positions)
 }

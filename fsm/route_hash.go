@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/route"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -20,7 +21,7 @@ import (
 type hashRouter struct {
 	header     *string                        // the header to hash, or nil
 	property   func(properties []byte) []byte // reads the property to hash, or is nil
-	candidates []candidate                    // unordered; binding.at[listSlot] is the index
+	candidates []candidate                    // unordered; binding.at[route.InIndex] is the index
 }
 
 // candidate is one binding. Bindings to the same destination share a seed, so only the greatest of
@@ -99,14 +100,14 @@ func (h *hashRouter) add(b *binding) {
 	} else {
 		c.seed = digest.String(digest.SeedExchange, b.exchange.name)
 	}
-	b.at[listSlot] = len(h.candidates)
+	b.at[route.InIndex] = len(h.candidates)
 	h.candidates = append(h.candidates, c)
 }
 
 func (h *hashRouter) remove(b *binding) {
-	at, last := b.at[listSlot], len(h.candidates)-1
+	at, last := b.at[route.InIndex], len(h.candidates)-1
 	h.candidates[at] = h.candidates[last]
-	h.candidates[at].binding.at[listSlot] = at
+	h.candidates[at].binding.at[route.InIndex] = at
 	h.candidates[last] = candidate{}
 	h.candidates = h.candidates[:last]
 }
@@ -125,7 +126,7 @@ func (h *hashRouter) keyOf(routingKey string, properties []byte) uint64 {
 		tag, value = 'V', nil
 	}
 	var short [128]byte
-	return digest.Bytes(0, appendCanonical(short[:0], tag, value))
+	return digest.Bytes(0, table.AppendCanonical(short[:0], tag, value))
 }
 
 // choose returns the binding that a message follows, or nil if there are no bindings.

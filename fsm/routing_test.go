@@ -2,43 +2,9 @@ package fsm
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 )
-
-func TestHeadersMatching(t *testing.T) {
-	one, two := encodeTable("a", "1"), encodeTable("a", "1", "b", "2", "x-c", "3")
-	for _, c := range []struct {
-		arguments, headers []byte
-		want               bool
-	}{
-		{nil, nil, true}, {encodeTable("x-match", "all"), two, true}, {encodeTable("x-match", "any"), two, false}, {encodeTable("x-match", "any"), nil, false},
-		{encodeTable("a", "1"), one, true}, {encodeTable("a", "1", "b", "2"), one, false}, {encodeTable("a", "1", "b", "2"), two, true},
-		{encodeTable("a", "2"), one, false}, {encodeTable("a", "1"), nil, false},
-		{encodeTable("x-match", "any", "a", "0", "b", "2"), two, true}, {encodeTable("x-match", "any", "a", "0", "b", "0"), two, false},
-		{encodeTable("x-match", "all", "a", "1", "x-c", "0"), two, true}, {encodeTable("x-match", "any", "a", "0", "x-c", "3"), two, false},
-		{encodeTable("x-match", "all-with-x", "a", "1", "x-c", "3"), two, true}, {encodeTable("x-match", "all-with-x", "a", "1", "x-c", "0"), two, false},
-		{encodeTable("x-match", "any-with-x", "a", "0", "x-c", "3"), two, true}, {encodeTable("x-match", "any-with-x", "x-c", "0"), two, false},
-		{encodeTable("a", nil), one, true}, {encodeTable("b", nil), one, false}, {encodeTable("a", nil), encodeTable("a", int32(7)), true},
-		{encodeTable("a", "1"), encodeTable("a", nil), false}, {encodeTable("a", nil), encodeTable("a", nil), true},
-		{encodeTable("n", int32(5)), encodeTable("n", int64(5)), true}, {encodeTable("n", int8(5)), encodeTable("n", int64(5)), true},
-		{encodeTable("n", int64(1<<40)), encodeTable("n", int32(0)), false}, {encodeTable("n", int32(-1)), encodeTable("n", int8(-1)), true},
-		{encodeTable("n", int32(1)), encodeTable("n", "1"), false}, {encodeTable("n", "1"), encodeTable("n", int32(1)), false},
-		{encodeTable("n", int32(1)), encodeTable("n", true), false}, {encodeTable("t", true), encodeTable("t", true), true}, {encodeTable("t", true), encodeTable("t", false), false},
-		// The value 1.0 as a float matches 1.0 as a double, but not the integer 1.
-		{[]byte("\x01ff\x3f\x80\x00\x00"), []byte("\x01fd\x3f\xf0\x00\x00\x00\x00\x00\x00"), true},
-		{[]byte("\x01ff\x3f\x80\x00\x00"), encodeTable("f", int32(1)), false},
-		{[]byte("\x01nu\xff\xff"), encodeTable("n", int32(65535)), true}, {[]byte("\x01ns\xff\xff"), encodeTable("n", int32(-1)), true},
-	} {
-		if _, r := parseCriteria(c.arguments); r.Code != OK {
-			t.Fatal(r)
-		}
-		if got := headersMatch(c.arguments, properties(c.headers, 2)); got != c.want {
-			t.Errorf("%q matches %q: %v", c.arguments, c.headers, got)
-		}
-	}
-}
 
 // TestRefusals checks that error codes and texts match RabbitMQ's.
 func TestRefusals(t *testing.T) {
@@ -148,32 +114,4 @@ func TestAlternateExchangesAndCycles(t *testing.T) {
 	w.is("exchange of the message", m.Exchange, "a")
 	w.do(DeleteExchange{Vhost: 1, Name: "c"})
 	w.is("routed after deleting the alternate exchange", publish("none"), uint32(0))
-}
-
-// Topic matching visits at most words × nodes trie nodes, for any keys.
-func TestTopicWorstCaseIsBounded(t *testing.T) {
-	var root topicNode
-	nodes := map[*topicNode]bool{&root: true}
-	for i := range 40 {
-		key := strings.TrimSuffix(strings.Repeat("#.a.", 1+i), ".")
-		n := root.insert(key)
-		n.bindings = bindingList{{}}
-		for ; n != nil; n = n.parent {
-			nodes[n] = true
-		}
-	}
-	r, visits := router{}, 0
-	key := strings.Repeat("a.", 127) + "b"
-	r.match(&root, key)
-	// Matching enters each trie node at most once per word. Count the nodes entered for keys of
-	// increasing length.
-	for i := range strings.Count(key, ".") + 2 {
-		visits += len(r.match(&root, strings.Join(slices.Repeat([]string{"a"}, i), ".")))
-	}
-	if bound := (strings.Count(key, ".") + 2) * len(nodes); visits > bound {
-		t.Errorf("got %d visits, want at most words × nodes = %d", visits, bound)
-	}
-	if got := r.match(&root, key); slices.ContainsFunc(got, func(n *topicNode) bool { return len(n.bindings) > 0 }) {
-		t.Error("the worst-case key matches unexpectedly")
-	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/route"
 )
 
 // state is the result of applying the log up to one index, plus lookup indexes. All fields are
@@ -160,12 +161,12 @@ type exchange struct {
 	from      bindingList // bindings with this exchange as the source
 	into      bindingList // bindings with this exchange as the destination
 	direct    map[string]*bindingList
-	topic     *topicNode    // root of the trie; nil until a topic exchange has a binding
-	headers   *headersIndex // nil until a headers exchange has a binding
-	hashing   *hashRouter   // nil unless the exchange routes by hash
-	visited   uint64        // router.round at the last visit; avoids two visits per message
-	transient *list.Element // element in state.drop; nil if durable
-	row       int           // index in state.exchanges
+	topic     *route.TopicNode[*binding]    // root of the trie; nil until a topic exchange has a binding
+	headers   *route.HeadersIndex[*binding] // nil until a headers exchange has a binding
+	hashing   *hashRouter                   // nil unless the exchange routes by hash
+	visited   uint64                        // router.round at the last visit; avoids two visits per message
+	transient *list.Element                 // element in state.drop; nil if durable
+	row       int                           // index in state.exchanges
 	traffic   exchangeTraffic
 	window    *dedupWindow // nil unless deduplication is on
 	gone      bool
@@ -233,9 +234,9 @@ type binding struct {
 	arguments []byte
 
 	// Derived fields.
-	criteria *criteria  // set if the source is a headers exchange
-	node     *topicNode // set if the source is a topic exchange
-	at       [listKinds]int
+	criteria *route.Criteria[*binding]  // set if the source is a headers exchange
+	node     *route.TopicNode[*binding] // set if the source is a topic exchange
+	at       route.Positions
 	row      int    // index in state.bindings
 	hash     uint64 // contribution to state.sum
 }

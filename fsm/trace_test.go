@@ -104,13 +104,13 @@ func (w *harness) releaseDelayed() (names []string) {
 func (w *harness) fingerprint() string {
 	checkHash(w.T, w.Machine)
 	_, hash := w.Hash()
-	text := fmt.Sprint(hash, w.Totals(), w.state.router.round, w.state.router.step)
+	text := fmt.Sprint(hash, w.Totals(), w.state.router.round, w.state.router.matcher)
 	for _, x := range w.Exchanges(1) {
 		e := w.state.vhosts[1].exchanges[x.Name]
 		text += fmt.Sprint(e.visited, e.traffic)
 		for _, b := range e.from {
 			if b.node != nil {
-				text += fmt.Sprint(b.node.seen, b.node.taken)
+				text += fmt.Sprint(*b.node)
 			}
 			if b.queue != nil {
 				text += fmt.Sprint(b.queue.visited)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 
+	"github.com/warrenmq/warren/fsm/internal/route"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -45,10 +46,10 @@ type tracer struct {
 func newTracer(p *Publish) *tracer {
 	t := &tracer{message: p, reached: map[uint64]bool{}}
 	r := &t.router
-	r.trace, r.stamps = t, map[*uint64]uint64{}
+	r.trace, r.matcher = t, route.NewReadOnly[*binding](t)
 	r.reset(p.RoutingKey, p.Properties)
 	r.delay = delayOf(p.Properties)
-	r.parseHeaders(p.Properties)
+	r.matcher.ParseHeaders(p.Properties)
 	return t
 }
 
@@ -113,7 +114,7 @@ func (t *tracer) begin(i int) {
 // pass routes the message through the exchange at index i of pending, unless that delays it.
 func (t *tracer) pass(i int, from origin) (delayed bool) {
 	e, r := t.pending[i], &t.router
-	if !t.spend(len(r.keys)) || e.hashing != nil && !t.spend(len(e.from)) {
+	if !t.Spend(len(r.keys)) || e.hashing != nil && !t.Spend(len(e.from)) {
 		return false
 	}
 	t.begin(i)
@@ -146,8 +147,8 @@ func (t *tracer) pass(i int, from origin) (delayed bool) {
 	return false
 }
 
-// spend counts steps and reports whether the trace may take them.
-func (t *tracer) spend(steps int) bool {
+// Spend counts steps and reports whether the trace may take them.
+func (t *tracer) Spend(steps int) bool {
 	t.steps += steps
 	t.result.Incomplete = t.steps > maxTraceSteps
 	return !t.result.Incomplete
@@ -156,11 +157,11 @@ func (t *tracer) spend(steps int) bool {
 // take records bindings of the current exchange that match.
 func (t *tracer) take(list bindingList) {
 	for _, b := range list {
-		if !t.spend(1) {
+		if !t.Spend(1) {
 			return
 		}
 		if t.matched != nil {
-			t.matched[b.at[listFrom]] = true
+			t.matched[b.at[route.InSource]] = true
 		}
 		t.follow(b)
 	}

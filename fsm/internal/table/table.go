@@ -251,3 +251,19 @@ func Strings(f *Field) (texts []string) {
 	}
 	return texts
 }
+
+// AppendCanonical appends an encoding of a header value that is the same for equal values, such as
+// integers of different widths.
+func AppendCanonical(b []byte, tag byte, value []byte) []byte {
+	f := Field{Tag: tag, Value: value}
+	if x, ok := f.Integer(); ok {
+		return binary.BigEndian.AppendUint64(append(b, 'l'), uint64(x))
+	}
+	if x, ok := f.Float(); ok {
+		return binary.BigEndian.AppendUint64(append(b, 'd'), math.Float64bits(x+0)) // adding 0 normalizes -0
+	}
+	if tag == 't' && value[0] != 0 {
+		return append(b, tag, 1)
+	}
+	return append(append(b, tag), value...)
+}

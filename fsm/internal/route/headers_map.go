@@ -1,4 +1,4 @@
-package fsm
+package route
 
 // conditionMap is a map from conditions that also knows their names, so that a search takes time
 // proportional to the number of its names or of the searched conditions, whichever is less. The zero
@@ -21,11 +21,13 @@ func (m *conditionMap[V]) put(key condition, value V) {
 		m.values, m.names = map[condition]V{}, map[condition]nameUse{}
 	}
 	before := len(m.values)
-	if m.values[key] = value; len(m.values) == before {
+	m.values[key] = value
+	if len(m.values) == before {
 		return
 	}
 	use := m.names[key.name()]
-	if use.keys++; use.keys == 1 {
+	use.keys++
+	if use.keys == 1 {
 		m.added++
 		use.order = m.added
 	}
@@ -37,7 +39,8 @@ func (m *conditionMap[V]) put(key condition, value V) {
 func (m *conditionMap[V]) remove(key condition) {
 	delete(m.values, key)
 	use := m.names[key.name()]
-	switch use.keys--; {
+	use.keys--
+	switch {
 	case len(m.values) == 0:
 		*m = conditionMap[V]{} // Go's maps do not shrink
 	case use.keys == 0:

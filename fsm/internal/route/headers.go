@@ -1,6 +1,7 @@
-package fsm
+package route
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -38,35 +39,40 @@ func (l conditions) satisfy(required conditions) bool {
 	return true
 }
 
-// criteria holds the conditions of a binding on a headers exchange. Criteria that no message can
+// Criteria holds the conditions of a binding on a headers exchange. Criteria that no message can
 // meet are represented as any of no conditions.
-type criteria struct {
+type Criteria[B Binding] struct {
 	any        bool       // one condition suffices
 	conditions conditions // without duplicates; unless any is set, at most one for each name
 
-	// These fields belong to the headersIndex.
-	bindings bindingList  // the bindings that share these criteria
-	node     *headersNode // the node that lists the criteria, unless any is set
-	links    []anyLink    // one for each condition, if any is set
+	// These fields belong to the HeadersIndex.
+	bindings List[B]         // the bindings that share these criteria
+	node     *headersNode[B] // the node that lists the criteria, unless any is set
+	links    []anyLink[B]    // one for each condition, if any is set
 }
 
-// parseCriteria parses the arguments of a headers binding, or returns a refusal if they are
-// invalid.
-func parseCriteria(arguments []byte) (*criteria, Result) {
+// ArgumentsProblem returns the error text for invalid arguments of a headers binding, or "".
+func ArgumentsProblem(arguments []byte) string {
+	_, problem := parseCriteria[Binding](arguments)
+	return problem
+}
+
+// parseCriteria parses the arguments of a headers binding. c is nil if they are invalid.
+func parseCriteria[B Binding](arguments []byte) (c *Criteria[B], problem string) {
 	fields, ok := table.Parse(arguments, nil)
 	if !ok {
-		return nil, refuse(PreconditionFailed, "the binding's arguments are not a field table")
+		return nil, "the binding's arguments are not a field table"
 	}
 	mode := "all"
 	if xMatch := table.Find(fields, "x-match"); xMatch != nil {
 		if xMatch.Tag != 'S' {
-			return nil, refuse(PreconditionFailed,
+			return nil, fmt.Sprintf(
 				"Invalid x-match field type %s (value %s); expected longstr", xMatch.TypeName(), xMatch.Text())
 		}
 		mode = string(xMatch.Value)
 	}
 	if mode != "all" && mode != "any" && mode != "all-with-x" && mode != "any-with-x" {
-		return nil, refuse(PreconditionFailed,
+		return nil, fmt.Sprintf(
 			"Invalid x-match field value <<\"%s\">>; expected all, any, all-with-x, or any-with-x", mode)
 	}
 	withX := strings.HasSuffix(mode, "-with-x")
@@ -74,13 +80,13 @@ func parseCriteria(arguments []byte) (*criteria, Result) {
 		return f.Name == "x-match" || !withX && strings.HasPrefix(f.Name, "x-")
 	})
 	if strings.HasPrefix(mode, "any") {
-		return &criteria{any: true, conditions: conditionsOf(slices.DeleteFunc(fields, isNaN))}, Result{}
+		return &Criteria[B]{any: true, conditions: conditionsOf(slices.DeleteFunc(fields, isNaN))}, ""
 	}
 	all, possible := withoutRepeatedNames(conditionsOf(fields))
 	if !possible || slices.ContainsFunc(fields, isNaN) {
-		return &criteria{any: true}, Result{}
+		return &Criteria[B]{any: true}, ""
 	}
-	return &criteria{conditions: all}, Result{}
+	return &Criteria[B]{conditions: all}, ""
 }
 
 // isNaN reports whether f has the only value that equals nothing, not even itself.
@@ -95,7 +101,7 @@ func conditionsOf(fields []table.Field) conditions {
 	for _, f := range fields {
 		encoded = append(append(encoded, byte(len(f.Name))), f.Name...)
 		if f.Tag != 'V' {
-			encoded = appendCanonical(encoded, f.Tag, f.Value)
+			encoded = table.AppendCanonical(encoded, f.Tag, f.Value)
 		}
 		ends = append(ends, len(encoded))
 	}
@@ -121,16 +127,16 @@ func withoutRepeatedNames(all conditions) (kept conditions, possible bool) {
 	return kept, true
 }
 
-// parseHeaders sets r.headers to the message's headers, up to the first malformed one, unless it has
-// already done so. The first of several equal names wins.
-func (r *router) parseHeaders(properties []byte) {
-	if r.parsed {
+// ParseHeaders reads the message's headers, up to the first malformed one, unless it has
+// done so since Reset. The first of several equal names wins.
+func (m *Matcher[B]) ParseHeaders(properties []byte) {
+	if m.parsed {
 		return
 	}
 	rest, _, _ := table.HeadersAndMode(properties)
 	var text strings.Builder     // all conditions share one allocation
 	text.Grow(len(rest) * 3 / 2) // canonical numbers have 64 bits
-	list, value := r.headers[:0], r.value
+	list, value := m.headers[:0], m.value
 	for len(rest) > 0 && len(rest) > 1+int(rest[0]) {
 		name := rest[:1+int(rest[0])]
 		tag, encoded, after, ok := table.CutValue(rest[len(name):])
@@ -138,15 +144,15 @@ func (r *router) parseHeaders(properties []byte) {
 			break
 		}
 		from := text.Len()
-		value = appendCanonical(value[:0], tag, encoded)
+		value = table.AppendCanonical(value[:0], tag, encoded)
 		text.Write(name)
 		text.Write(value)
 		list, rest = append(list, condition(text.String()[from:])), after
 	}
-	if len(list) < len(r.headers) {
-		clear(r.headers[len(list):]) // releases the previous message's text
+	if len(list) < len(m.headers) {
+		clear(m.headers[len(list):]) // releases the previous message's text
 	}
 	slices.SortStableFunc(list, func(a, b condition) int { return strings.Compare(string(a.name()), string(b.name())) })
-	r.headers = slices.CompactFunc(list, func(a, b condition) bool { return a.name() == b.name() })
-	r.value, r.parsed = value, true
+	m.headers = slices.CompactFunc(list, func(a, b condition) bool { return a.name() == b.name() })
+	m.value, m.parsed = value, true
 }

@@ -1,51 +1,51 @@
-package fsm
+package route
 
 import "slices"
 
 // maxNodeCriteria is the number of criteria that a headersNode lists before it splits.
 const maxNodeCriteria = 4
 
-// headersIndex finds the bindings of a headers exchange that match a message. Its shape depends on
+// HeadersIndex finds the bindings of a headers exchange that match a message. Its shape depends on
 // the order in which bindings were added, but its results do not. See docs/decisions/routing.md.
-type headersIndex struct {
-	all headersNode            // the root of the tree of criteria that need all their conditions
-	any conditionMap[*anyLink] // for each condition, the criteria for which it suffices
+type HeadersIndex[B Binding] struct {
+	all headersNode[B]            // the root of the tree of criteria that need all their conditions
+	any conditionMap[*anyLink[B]] // for each condition, the criteria for which it suffices
 }
 
 // headersNode is a node of a decision tree. All criteria in its subtree include the conditions on
 // the path from the root, so a message skips the subtree unless it meets them.
-type headersNode struct {
-	parent    *headersNode
-	condition condition   // the key in parent.children
-	criteria  []*criteria // distinct criteria that have none of the names in children
-	children  conditionMap[*headersNode]
+type headersNode[B Binding] struct {
+	parent    *headersNode[B]
+	condition condition      // the key in parent.children
+	criteria  []*Criteria[B] // distinct criteria that have none of the names in children
+	children  conditionMap[*headersNode[B]]
 }
 
 // anyLink is an element of the doubly linked list of criteria for which one condition suffices.
-type anyLink struct {
-	previous, next *anyLink
-	criteria       *criteria
+type anyLink[B Binding] struct {
+	previous, next *anyLink[B]
+	criteria       *Criteria[B]
 }
 
-// add indexes b and sets b.criteria. It leaves that nil if the arguments are invalid, which only a
-// damaged backup can cause.
-func (x *headersIndex) add(b *binding) {
-	c, _ := parseCriteria(b.arguments)
+// Add indexes b and returns its criteria, or nil if the arguments are invalid, which only a
+// corrupt backup can cause.
+func (x *HeadersIndex[B]) Add(b B, arguments []byte) *Criteria[B] {
+	c, _ := parseCriteria[B](arguments)
 	switch {
 	case c == nil:
-		return
+		return nil
 	case c.any:
 		x.link(c)
 	default:
 		c = x.all.insert(c)
 	}
-	b.criteria = c
-	c.bindings.add(b, listSlot)
+	c.bindings.Add(b, InIndex)
+	return c
 }
 
-func (x *headersIndex) remove(b *binding) {
-	c := b.criteria
-	c.bindings.remove(b, listSlot)
+// Remove removes b, for which Add returned c.
+func (x *HeadersIndex[B]) Remove(b B, c *Criteria[B]) {
+	c.bindings.Remove(b, InIndex)
 	if c.any {
 		x.unlink(c)
 	} else if len(c.bindings) == 0 {
@@ -53,8 +53,8 @@ func (x *headersIndex) remove(b *binding) {
 	}
 }
 
-func (x *headersIndex) link(c *criteria) {
-	c.links = make([]anyLink, len(c.conditions))
+func (x *HeadersIndex[B]) link(c *Criteria[B]) {
+	c.links = make([]anyLink[B], len(c.conditions))
 	for i, key := range c.conditions {
 		l := &c.links[i]
 		l.criteria, l.next = c, x.any.values[key]
@@ -65,7 +65,7 @@ func (x *headersIndex) link(c *criteria) {
 	}
 }
 
-func (x *headersIndex) unlink(c *criteria) {
+func (x *HeadersIndex[B]) unlink(c *Criteria[B]) {
 	for i, l := range c.links {
 		if l.next != nil {
 			l.next.previous = l.previous
@@ -83,7 +83,7 @@ func (x *headersIndex) unlink(c *criteria) {
 
 // insert adds c below n and returns it, or returns the equal criteria that are already there. Equal
 // criteria take the same path, because each node decides by its oldest name that they have.
-func (n *headersNode) insert(c *criteria) *criteria {
+func (n *headersNode[B]) insert(c *Criteria[B]) *Criteria[B] {
 	for key := n.children.oldest(c.conditions); key != ""; key = n.children.oldest(c.conditions) {
 		n = n.child(key)
 	}
@@ -92,19 +92,20 @@ func (n *headersNode) insert(c *criteria) *criteria {
 			return other
 		}
 	}
-	if n.list(c); len(n.criteria) > maxNodeCriteria {
+	n.list(c)
+	if len(n.criteria) > maxNodeCriteria {
 		n.split()
 	}
 	return c
 }
 
-func (n *headersNode) list(c *criteria) { c.node, n.criteria = n, append(n.criteria, c) }
+func (n *headersNode[B]) list(c *Criteria[B]) { c.node, n.criteria = n, append(n.criteria, c) }
 
 // child returns the child for a condition, creating it if necessary.
-func (n *headersNode) child(key condition) *headersNode {
+func (n *headersNode[B]) child(key condition) *headersNode[B] {
 	child := n.children.values[key]
 	if child == nil {
-		child = &headersNode{parent: n, condition: key}
+		child = &headersNode[B]{parent: n, condition: key}
 		n.children.put(key, child)
 	}
 	return child
@@ -112,7 +113,7 @@ func (n *headersNode) child(key condition) *headersNode {
 
 // split moves the criteria of n to children, by the names that best tell them apart. Criteria whose
 // conditions are common to all the others stay.
-func (n *headersNode) split() {
+func (n *headersNode[B]) split() {
 	listed := n.criteria
 	spreads := spreadsOf(listed)
 	n.criteria = nil
@@ -143,12 +144,13 @@ func (s spread) betterThan(other spread) bool {
 }
 
 // spreadsOf returns the spread of each name in the list.
-func spreadsOf(list []*criteria) map[condition]spread {
+func spreadsOf[B Binding](list []*Criteria[B]) map[condition]spread {
 	spreads, seen := map[condition]spread{}, map[condition]bool{}
 	for _, c := range list {
 		for _, key := range c.conditions {
 			s := spreads[key.name()]
-			if s.criteria++; !seen[key] {
+			s.criteria++
+			if !seen[key] {
 				s.values++
 			}
 			spreads[key.name()], seen[key] = s, true
@@ -158,40 +160,33 @@ func spreadsOf(list []*criteria) map[condition]spread {
 }
 
 // remove takes c off the list of n, and removes the nodes that this leaves empty.
-func (n *headersNode) remove(c *criteria) {
-	n.criteria = slices.DeleteFunc(n.criteria, func(other *criteria) bool { return other == c })
+func (n *headersNode[B]) remove(c *Criteria[B]) {
+	n.criteria = slices.DeleteFunc(n.criteria, func(other *Criteria[B]) bool { return other == c })
 	for ; n.parent != nil && len(n.criteria) == 0 && len(n.children.values) == 0; n = n.parent {
 		n.parent.children.remove(n.condition)
 	}
 }
 
-// matchHeaders returns the positions in exchange.from of the bindings that match r.headers, in
-// ascending order. The slice is valid until the next call.
-func (r *router) matchHeaders(x *headersIndex) []int {
-	r.positions = r.positions[:0]
-	r.spend(x.any.lookups(r.headers))
-	x.any.satisfied(r.headers, func(l *anyLink) {
-		for ; l != nil && r.spend(1); l = l.next {
-			r.collect(l.criteria)
+// MatchHeaders returns the bindings that match the headers that ParseHeaders read. A list may occur
+// more than once. The caller may modify the outer slice, which is valid until the next call.
+func (m *Matcher[B]) MatchHeaders(x *HeadersIndex[B]) []List[B] {
+	m.matched = m.matched[:0]
+	m.spend(x.any.lookups(m.headers))
+	x.any.satisfied(m.headers, func(l *anyLink[B]) {
+		for ; l != nil && m.spend(1); l = l.next {
+			m.matched = append(m.matched, l.criteria.bindings)
 		}
 	})
-	pending := append(r.branches[:0], &x.all)
-	for i := 0; i < len(pending) && r.spend(1+pending[i].children.lookups(r.headers)); i++ {
+	pending := append(m.branches[:0], &x.all)
+	for i := 0; i < len(pending) && m.spend(1+pending[i].children.lookups(m.headers)); i++ {
 		for _, c := range pending[i].criteria {
-			if r.spend(len(c.conditions)) && r.headers.satisfy(c.conditions) {
-				r.collect(c)
+			if m.spend(len(c.conditions)) && m.headers.satisfy(c.conditions) {
+				m.matched = append(m.matched, c.bindings)
 			}
 		}
-		pending[i].children.satisfied(r.headers, func(n *headersNode) { pending = append(pending, n) })
+		pending[i].children.satisfied(m.headers, func(n *headersNode[B]) { pending = append(pending, n) })
 	}
 	clear(pending)
-	r.branches = pending
-	slices.Sort(r.positions)
-	return slices.Compact(r.positions)
-}
-
-func (r *router) collect(c *criteria) {
-	for _, b := range c.bindings {
-		r.positions = append(r.positions, b.at[listFrom])
-	}
+	m.branches = pending
+	return m.matched
 }
