@@ -64,7 +64,7 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 		return h, results, nil
 	}
 	s.clock = max(s.clock, h.Clock)
-	s.dropIdleProducers()
+	s.producers.DropIdle(s.clock)
 	s.expireDedupEntries()
 	d := &s.entry.decoder
 	*d = start

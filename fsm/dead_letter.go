@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/death"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
@@ -94,19 +95,28 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	return Result{Routed: uint32(routed)}
 }
 
+// newDeath returns the dead letter that the message of c becomes when it leaves q.
+func newDeath(q *queue, reason Reason, c *DeadLetter, clock int64) *death.Letter {
+	p := &c.Message
+	return death.Record(
+		&death.Message{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Deaths: c.Deaths},
+		&death.Cause{Queue: q.name, Reason: reason.String(), Time: clock,
+			OverrideKey: q.rules.overrideDeadKey, Key: q.rules.deadKey})
+}
+
 // storeDeadLetter stores a dead letter from q that was just routed through e. It returns the number
 // of queues that accepted it or dropped it as a duplicate, including delay queues.
-func (s *state) storeDeadLetter(q *queue, e *exchange, d *death, queues []*queue, body []byte) (routed int) {
+func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues []*queue, body []byte) (routed int) {
 	routed = len(queues) + len(s.router.delays)
-	s.delayRouted(&Publish{Exchange: e.name, RoutingKey: d.key, Properties: d.properties}, body)
+	s.delayRouted(&Publish{Exchange: e.name, RoutingKey: d.Key, Properties: d.Properties}, body)
 	queues = slices.DeleteFunc(queues, func(to *queue) bool {
-		return to.window.tracksQueue() && s.checkDuplicate(to.window, d.properties)
+		return to.window.tracksQueue() && s.checkDuplicate(to.window, d.Properties)
 	})
 	refused := 0
 	if len(queues) > 0 {
 		letter := s.newContent(len(body))
-		properties := StripBCC(d.properties)
-		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.key, Properties: properties, Body: body, Deaths: d.deaths,
+		properties := StripBCC(d.Properties)
+		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.Key, Properties: properties, Body: body, Deaths: d.Deaths,
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
 		letter.Hash = letter.Digest()
 		s.entry.capacityChecked = q.rules.retainDeadLetters
@@ -114,19 +124,20 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death, queues []*queue
 		s.entry.capacityChecked = false
 		s.counters.routed += uint64(len(queues) - refused)
 	}
-	s.recordRouted(d.properties, routed > 0 && refused == 0)
+	s.recordRouted(d.Properties, routed > 0 && refused == 0)
 	s.enforceDedupLimit()
 	return routed - refused
 }
 
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
 // or the reason why the message must stay in q.
-func (s *state) routeDeadLetter(q *queue, d *death, body uint64) (e *exchange, queues []*queue, stays Result) {
+func (s *state) routeDeadLetter(q *queue, d *death.Letter, body uint64) (e *exchange, queues []*queue, stays Result) {
 	if q.rules.deadLetter { // the policy that set the dead-letter exchange may have been removed in the meantime
 		e = q.vhost.exchanges[q.rules.deadExchange]
 	}
 	if e != nil {
-		queues = slices.DeleteFunc(s.route(e, d.key, d.properties, fromDeadLetter), d.wouldCycle)
+		queues = slices.DeleteFunc(s.route(e, d.Key, d.Properties, fromDeadLetter),
+			func(to *queue) bool { return d.WouldCycle(to.name) })
 	}
 	if !q.rules.retainDeadLetters {
 		return e, queues, stays
@@ -216,5 +227,5 @@ const (
 )
 
 func (r Reason) String() string {
-	return [...]string{"rejected", "expired", "maxlen", "delivery_limit"}[r]
+	return [...]string{death.Rejected, "expired", "maxlen", "delivery_limit"}[r]
 }

@@ -45,7 +45,7 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 	defer d.mu.Unlock()
 	s := d.state
 	s.entry = applyContext{}
-	before := s.sum
+	before := s.objectSum()
 	encoded := command.NewDecoder(command.Append(nil, c))
 	r, err := s.applyNext(&encoded, &d.hashes)
 	if err != nil {
@@ -53,5 +53,5 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 	}
 	s.flushDirty()
 	d.featureLevel.Store(uint32(s.featureLevel))
-	return r, r.Created || s.sum != before && OpcodeOf(c) != OpPutQueue
+	return r, r.Created || s.objectSum() != before && OpcodeOf(c) != OpPutQueue
 }

@@ -235,11 +235,7 @@ func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 func (c *imageCheck) checkProducers() {
 	for n, p := range c.Producers {
 		c.unique("producer", 0, p.ID)
-		valid := p.Stamp <= c.LastStamp && (n == 0 || c.Producers[n-1].Stamp < p.Stamp) && len(p.Outcomes)%3 == 0
-		for at := 0; valid && at < len(p.Outcomes); at += 3 {
-			from, to := p.Outcomes[at], p.Outcomes[at+1]
-			valid = from <= to && to <= p.Highest && (at == 0 || p.Outcomes[at-2] < from)
-		}
+		valid := p.Stamp <= c.LastStamp && (n == 0 || c.Producers[n-1].Stamp < p.Stamp) && p.Valid()
 		c.require(valid, "producer", p.ID, "is inconsistent")
 	}
 }

@@ -55,7 +55,8 @@ func (s *state) hash() uint64 {
 	for _, b := range s.boots {
 		h = digest.Bytes(digest.String(h, b.Server), b.Boot[:])
 	}
-	h = digest.Mix(digest.Mix(digest.Mix(digest.Mix(h, s.lastNumber), s.lastStamp), s.cursor.queue), s.cursor.sequence)
+	h = digest.Mix(digest.Mix(h, s.lastNumber), s.producers.LastStamp)
+	h = digest.Mix(digest.Mix(h, s.cursor.queue), s.cursor.sequence)
 	for _, n := range s.counters.all() {
 		h = digest.Mix(h, *n)
 	}
@@ -76,8 +77,11 @@ func (s *state) hash() uint64 {
 	if s.featureLevel >= LevelStreams {
 		h = digest.Mix(h, s.trimmed)
 	}
-	return h + s.sum
+	return h + s.objectSum()
 }
+
+// objectSum returns the sum of all objects' hashes.
+func (s *state) objectSum() uint64 { return s.sum + s.producers.Sum() }
 
 // hashRing holds this node's recent state hashes. It is not replicated.
 type hashRing struct {

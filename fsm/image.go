@@ -11,6 +11,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/pieces"
+	"github.com/warrenmq/warren/fsm/internal/producer"
 )
 
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the
@@ -35,7 +37,7 @@ type image struct {
 	Exchanges   []exchangeImage
 	Queues      queueImages
 	Bindings    bindingImages
-	Producers   []producerImage // least recently used first
+	Producers   []producer.Image // least recently used first
 	Uploads     []uploadImage
 	Windows     []windowImage
 	Policies    []policyImage
@@ -142,17 +144,6 @@ type bindingImage struct {
 	Arguments           []byte
 }
 
-type producerImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
-	ID       string
-	Highest  uint64
-	Used     int64
-	Stamp    uint64
-	Outcomes []uint64 // three numbers per range of sequences: first, last, queues reached
-}
-
 type uploadImage struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
@@ -168,7 +159,7 @@ type stateView struct {
 	queues    []queueView // in ascending order of number
 	exchanges cowlist.View[exchange]
 	bindings  cowlist.View[binding]
-	producers cowlist.View[producerRecord]
+	producers producer.View
 	windows   []windowView
 	access    accessView
 }
@@ -185,10 +176,10 @@ func (s *state) view() *stateView {
 }
 
 func (s *state) viewWithoutQueues() *stateView {
-	v := &stateView{exchanges: s.exchanges.View(), bindings: s.bindings.View(), producers: s.producers.rows.View()}
+	v := &stateView{exchanges: s.exchanges.View(), bindings: s.bindings.View(), producers: s.producers.View()}
 	v.image = image{Version: featureLevels[s.featureLevel].imageVersion, HashVersion: s.hashVersion(),
 		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
-		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.lastStamp,
+		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.producers.LastStamp,
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
 	v.access = s.access.view()
 	i := &v.image
@@ -258,15 +249,7 @@ func (v *stateView) complete() *image {
 		i.Bindings = append(i.Bindings, bindingImage{Source: b.source.number,
 			Destination: b.destination(), Key: b.key, Arguments: b.arguments})
 	}
-	i.Producers = make([]producerImage, 0, v.producers.Len())
-	for p := range v.producers.All {
-		encoded := producerImage{ID: p.id, Highest: p.highest, Used: p.used, Stamp: p.stamp,
-			Outcomes: make([]uint64, 0, 3*len(p.outcomes))}
-		for _, o := range p.outcomes {
-			encoded.Outcomes = append(encoded.Outcomes, o.from, o.to, uint64(o.routed))
-		}
-		i.Producers = append(i.Producers, encoded)
-	}
+	i.Producers = v.producers.Images()
 	for n := range v.windows {
 		i.Windows = append(i.Windows, v.windows[n].image())
 	}
@@ -290,22 +273,22 @@ func (i *image) pieces() [][]byte {
 		}
 		return cmp.Or(strings.Compare(a.Key, b.Key), bytes.Compare(a.Arguments, b.Arguments))
 	})
-	slices.SortFunc(i.Producers, func(a, b producerImage) int { return cmp.Compare(a.Stamp, b.Stamp) })
+	slices.SortFunc(i.Producers, func(a, b producer.Image) int { return cmp.Compare(a.Stamp, b.Stamp) })
 	slices.SortFunc(i.Windows, func(a, b windowImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Uploads, func(a, b uploadImage) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})
 	slices.SortFunc(i.v7.Records, func(a, b sessionImage) int { return compareSessions(a.session(), b.session()) })
-	b := newPieceWriter(i.topologyBytes())
+	b := pieces.NewWriter(i.topologyBytes())
 	for _, u := range i.Uploads {
-		b.share(u.Parts...)
+		b.Share(u.Parts...)
 	}
-	b.share(i.v6.Parts...)
-	b.share(i.v6.Image)
+	b.Share(i.v6.Parts...)
+	b.Share(i.v6.Image)
 	e := msgpack.NewEncoder(b)
 	e.UseCompactInts(true)
 	if err := i.eachSection(i.Version, e.Encode); err != nil {
 		panic(fmt.Sprintf("encode state: %v", err)) // encoding plain values to memory cannot fail
 	}
-	return b.finish()
+	return b.Finish()
 }

@@ -21,7 +21,7 @@ func (i *image) state(queues map[uint64]*msgstore.Queue) (*state, error) {
 func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	s.index, s.term, s.clock, s.cluster, s.leader = i.Index, i.Term, i.Clock, i.Cluster, i.Leader
 	s.featureLevel, s.strategyExempt = i.v3.FeatureLevel, i.v3.StrategyExempt
-	s.lastNumber, s.lastStamp = i.LastNumber, i.LastStamp
+	s.lastNumber, s.producers.LastStamp = i.LastNumber, i.LastStamp
 	s.cursor = dropCursor{i.Cursor[0], i.Cursor[1]}
 	for at, n := range s.counters.all() {
 		if at < len(i.Counters) {
@@ -97,11 +97,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		s.insertBinding(object)
 	}
 	for _, p := range i.Producers {
-		object := &producer{producerRecord: &producerRecord{id: p.ID, highest: p.Highest, used: p.Used, stamp: p.Stamp}}
-		for o := p.Outcomes; len(o) >= 3; o = o[3:] {
-			object.outcomes = append(object.outcomes, outcome{from: o[0], to: o[1], routed: uint32(o[2])})
-		}
-		s.insertProducer(object)
+		s.producers.Restore(p)
 	}
 	for n := range i.Windows {
 		if w := &i.Windows[n]; !s.restoreWindow(w) {

@@ -66,7 +66,7 @@ func (m *Machine) Totals() Totals {
 	}
 	return Totals{IndexBytes: s.memory.Index, IndexPagedBytes: uint64(paged), Vhosts: len(s.vhosts),
 		Exchanges: s.exchanges.Len(), Queues: len(s.queues) - s.countDelayQueues(), Bindings: s.bindings.Len(),
-		Producers: len(s.producers.byID), Remembered: s.dedupEntries, Messages: s.messages, MessageBytes: s.bytes,
+		Producers: s.producers.Len(), Remembered: s.dedupEntries, Messages: s.messages, MessageBytes: s.bytes,
 		Published: s.counters.published, Routed: s.counters.routed, Duplicates: s.counters.duplicates,
 		Acknowledged: s.counters.acknowledged, Rejected: s.counters.rejected,
 		Returned: s.counters.returned, Expired: s.counters.expired,

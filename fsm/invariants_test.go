@@ -180,19 +180,6 @@ func TestRule5IdleProducersAreForgotten(t *testing.T) {
 	w.is("after 24 h", w.publishSequence(1, "", "q").Duplicate, false)
 }
 
-func TestRule5OutcomesOfAllProducersAreBounded(t *testing.T) {
-	s := genesis()
-	for i := range 3 {
-		p := &producer{producerRecord: &producerRecord{id: fmt.Sprint(i), outcomes: make([]outcome, maxOutcomeRuns/2)}}
-		s.insertProducer(p)
-	}
-	s.flushDirty()
-	s.recordPublish(nil, []byte("new"), 1, 1)
-	if s.producers.runs > maxOutcomeRuns || s.producers.byID["new"] == nil || s.producers.byID["2"] == nil || s.producers.byID["0"] != nil {
-		t.Errorf("got %d runs of %d producers, want the oldest producers dropped", s.producers.runs, len(s.producers.byID))
-	}
-}
-
 func part(session Session, upload, offset, total uint64, b string) BodyPart {
 	return BodyPart{Session: session, Upload: upload, Offset: offset, Total: total, Bytes: []byte(b)}
 }

@@ -112,8 +112,8 @@ func checkHash(t interface {
 			sum += q.digest()
 		}
 	}
-	for _, p := range s.producers.byID {
-		sum += p.digest()
+	if err := s.producers.Verify(); err != nil {
+		t.Fatalf("%v", err)
 	}
 	for _, w := range s.windows {
 		sum += w.digest()

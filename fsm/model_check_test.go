@@ -175,12 +175,11 @@ func checkDerived(t *rapid.T, s *state) {
 			uploads, received = uploads+1, received+u.received
 		}
 	}
-	runs := 0
-	for _, p := range s.producers.byID {
-		runs += len(p.outcomes)
+	if uploads != s.uploads || received != s.uploadBytes {
+		t.Fatalf("found %d uploads of %d bytes, but the state tracks %d, %d", uploads, received, s.uploads, s.uploadBytes)
 	}
-	if uploads != s.uploads || received != s.uploadBytes || runs != s.producers.runs {
-		t.Fatalf("found %d uploads of %d bytes and %d runs, but the state tracks %d, %d, %d", uploads, received, runs, s.uploads, s.uploadBytes, s.producers.runs)
+	if err := s.producers.Verify(); err != nil {
+		t.Fatal(err)
 	}
 	checkWindows(t, s)
 	checkRules(t, s)

@@ -87,11 +87,11 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	}
 	// Reuse the real encoder, which other tests cover.
 	d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.reason, c, m.clock)
-	m.delay(routing, &Publish{Exchange: "amq.fanout", RoutingKey: d.key, Properties: d.properties}, body)
+	m.delay(routing, &Publish{Exchange: "amq.fanout", RoutingKey: d.Key, Properties: d.Properties}, body)
 	maps.DeleteFunc(reached, func(to *modelQueue, _ bool) bool { return m.checkQueued(to, &c.Message) })
 	fresh := len(reached)
 	m.checked = q.keep
-	m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.properties), body, history, uint8(len(history)))
+	m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.Properties), body, history, uint8(len(history)))
 	m.checked = false
 	m.recordRouted(routing, &c.Message, routed > 0 && fresh == len(reached))
 	if routed -= fresh - len(reached); routed > 0 {

@@ -1,23 +1,27 @@
 package fsm
 
-import "math"
+import (
+	"math"
+
+	"github.com/warrenmq/warren/fsm/internal/producer"
+)
 
 // LevelOnce is the level from which Once may be proposed.
 const LevelOnce = 8
 
 func (s *state) applyOnce(c *Once) Result {
-	known := s.producers.byID[string(c.Client)]
+	known := s.producers.Find(c.Client)
 	if known != nil {
-		if tooOld(known.highest, c.Number) {
+		if producer.TooOld(known.Highest(), c.Number) {
 			return refuse(SequenceTooOld, "the outcome of request %d is no longer known", c.Number)
 		}
-		if _, ok := known.outcome(c.Number); ok {
+		if _, ok := known.Outcome(c.Number); ok {
 			return refuse(PreconditionFailed, "the request has already taken effect")
 		}
 	}
 	r := s.dispatch(c.Command)
 	if r.Code == OK {
-		s.recordPublish(known, c.Client, c.Number, uint32(min(r.Messages, math.MaxInt32)))
+		s.producers.Record(known, c.Client, c.Number, uint32(min(r.Messages, math.MaxInt32)), s.clock)
 	}
 	return r
 }
@@ -27,8 +31,8 @@ func (s *state) applyOnce(c *Once) Result {
 func (m *Machine) Outcome(client []byte, number uint64) (messages uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if p := m.state.producers.byID[string(client)]; p != nil {
-		n, ok := p.outcome(number)
+	if p := m.state.producers.Find(client); p != nil {
+		n, ok := p.Outcome(number)
 		return uint64(n), ok
 	}
 	return 0, false

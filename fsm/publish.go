@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/producer"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -22,6 +23,13 @@ const partiallyRefused = 1 << 31
 // maxPropertyBytes limits the encoded properties of a message.
 const maxPropertyBytes = 1 << 20
 
+// Limits of the deduplication of publishes (rule 5).
+const (
+	MaxProducers   = producer.Max
+	ProducerWindow = producer.Window // sequences below a producer's highest whose outcomes are kept
+	ProducerIdle   = producer.Idle   // ms for which a producer is tracked after its last publish
+)
+
 // checkPublish returns the exchange of a publish, or a refusal. known is true if the producer is
 // tracked, and highest is then its highest sequence.
 func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange, Result) {
@@ -41,7 +49,7 @@ func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange,
 		return nil, refuse(PreconditionFailed, "a producer ID of %d bytes is longer than %d", len(p.Producer), MaxProducerBytes)
 	case len(p.Properties) > maxPropertyBytes:
 		return nil, refuse(ContentTooLarge, "properties of %d bytes are longer than %d", len(p.Properties), maxPropertyBytes)
-	case known && tooOld(highest, p.Sequence):
+	case known && producer.TooOld(highest, p.Sequence):
 		return nil, refuse(SequenceTooOld, "sequence %d is more than %d below the producer's highest sequence %d, so its outcome is no longer known", p.Sequence, ProducerWindow, highest)
 	}
 	if table.MayHaveCC(p.Properties) {
@@ -64,14 +72,14 @@ func (s *state) applyPublish(p *Publish) Result {
 	if p.Upload != 0 {
 		defer s.dropUpload(p.Session, p.Upload)
 	}
-	var known *producer
+	var known *producer.Producer
 	var highest uint64
 	if len(p.Producer) > 0 {
-		if known = s.producers.byID[string(p.Producer)]; known != nil {
-			highest = known.highest
-			if routed, ok := known.outcome(p.Sequence); ok && !tooOld(highest, p.Sequence) {
+		if known = s.producers.Find(p.Producer); known != nil {
+			highest = known.Highest()
+			if routed, ok := known.Outcome(p.Sequence); ok && !producer.TooOld(highest, p.Sequence) {
 				s.counters.duplicates++
-				s.touchProducer(known)
+				s.producers.Touch(known, s.clock)
 				r := Result{Routed: routed}
 				if routed&partiallyRefused != 0 {
 					r = queueFull(routed &^ partiallyRefused)
@@ -88,7 +96,7 @@ func (s *state) applyPublish(p *Publish) Result {
 	e.traffic.countIn(s.clock)
 	if s.checkDuplicate(e.publishWindow(), p.Properties) {
 		if len(p.Producer) > 0 {
-			s.recordPublish(known, p.Producer, p.Sequence, 1)
+			s.producers.Record(known, p.Producer, p.Sequence, 1, s.clock)
 		}
 		return Result{Duplicate: true, Routed: 1}
 	}
@@ -101,13 +109,13 @@ func (s *state) applyPublish(p *Publish) Result {
 	if r = (Result{Routed: routed}); refused == 0 {
 		s.counters.published++
 		if len(p.Producer) > 0 {
-			s.recordPublish(known, p.Producer, p.Sequence, routed)
+			s.producers.Record(known, p.Producer, p.Sequence, routed, s.clock)
 		}
 	} else {
 		r = queueFull(routed)
 		// Record a partly accepted publish, so that a retry does not duplicate the accepted copies.
 		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 {
-			s.recordPublish(known, p.Producer, p.Sequence, routed|partiallyRefused)
+			s.producers.Record(known, p.Producer, p.Sequence, routed|partiallyRefused, s.clock)
 		}
 	}
 	if longest != nil {
@@ -299,8 +307,8 @@ func (s *state) applyTransaction(c *Transaction) Result {
 		}
 		id := string(p.Producer)
 		top, known := highest[id]
-		if producer := s.producers.byID[id]; producer != nil && !known {
-			top, known = producer.highest, true
+		if tracked := s.producers.Find(p.Producer); tracked != nil && !known {
+			top, known = tracked.Highest(), true
 		}
 		key := uploadKey{p.Session, p.Upload}
 		_, r := s.checkPublish(p, top, known && id != "")
@@ -342,4 +350,15 @@ func (s *state) dropTransactionUploads(c *Transaction) {
 			s.dropUpload(p.Session, p.Upload)
 		}
 	}
+}
+
+// hasTakenEffect reports whether p repeats a sequence that its producer has already published (rule
+// 5).
+func (s *state) hasTakenEffect(p *Publish) bool {
+	known := s.producers.Find(p.Producer)
+	if known == nil {
+		return false
+	}
+	_, duplicate := known.Outcome(p.Sequence)
+	return duplicate
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/death"
 	"github.com/warrenmq/warren/fsm/internal/digest"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
@@ -206,7 +207,7 @@ func (s *state) addPendingQueue(number uint64, messages *msgstore.Queue) {
 // exportLimits bounds the messages of an export. Dead-lettering adds headers to properties that may
 // already have their maximum size.
 var exportLimits = msgstore.Limits{Properties: 16 * maxPropertyBytes, Body: MaxBody, Name: MaxNameBytes,
-	Deaths: maxDeaths}
+	Deaths: death.MaxDeaths}
 
 func (s *state) applyRestoreMessages(number uint64, b []byte) error {
 	q := s.storedQueue(s.pending.base + number) // the state itself has no queues

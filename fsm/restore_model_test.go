@@ -84,8 +84,8 @@ func describe(t failer, m *Machine) string {
 			add(e)
 		}
 	}
-	for p := range m.state.producers.rows.View().All {
-		add(p.id, p.highest, p.used, p.stamp, p.outcomes)
+	for _, p := range m.state.producers.View().Images() {
+		add(p)
 	}
 	for _, w := range m.state.windows {
 		view := w.view()

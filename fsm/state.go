@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/producer"
 	"github.com/warrenmq/warren/fsm/internal/route"
 )
 
@@ -18,7 +19,6 @@ type state struct {
 	leader      string       // the leader named by the last LeaderStarted or LeaderResumed
 	boots       []MemberBoot // members' boot IDs in recording order, one per server, at most maxBoots
 	lastNumber  uint64       // last number assigned to a vhost, exchange or queue (rule 2)
-	lastStamp   uint64       // last value assigned to producerRecord.stamp, which orders producers by use
 	cursor      dropCursor   // where DropTransient resumes
 	counters    counters
 	trimmed     uint64 // messages that the retention of streams has removed
@@ -32,7 +32,7 @@ type state struct {
 	access     accessState
 	records    map[Session]SessionRecord
 	parameters map[parameterKey]string
-	producers  producers
+	producers  producer.Table
 	windows    map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
 
 	// Derived indexes and totals.
@@ -73,10 +73,9 @@ type state struct {
 
 	// Scratch fields.
 	entry            applyContext
-	touched          []*queue    // queues whose hash is stale; emptied by flushDirty
-	dirtyProducers   []*producer // producers whose hash is stale; emptied by flushDirty
-	exchangesChanged bool        // an exchange changed; cleared by Machine.Apply
-	ttlChanged       bool        // a queue's message TTL changed; cleared by Machine.Apply
+	touched          []*queue // queues whose hash is stale; emptied by flushDirty
+	exchangesChanged bool     // an exchange changed; cleared by Machine.Apply
+	ttlChanged       bool     // a queue's message TTL changed; cleared by Machine.Apply
 
 	// Buffers that are reused across entries to avoid allocations.
 	spare   []msgstore.Content // preallocated and not yet used; see newContent
@@ -265,7 +264,6 @@ func newState() *state {
 		windows:    make(map[uint64]*dedupWindow),
 		parameters: make(map[parameterKey]string),
 		userLimits: make(map[string]resourceLimits),
-		producers:  producers{byID: make(map[string]*producer)},
 		access:     accessState{users: make(map[string]*user), adoptions: make(map[string]Adoption)},
 
 		dedupLimit: maxDedupEntries,
@@ -324,15 +322,7 @@ func (s *state) flushDirty() {
 	}
 	clear(s.touched)
 	s.touched = s.touched[:0]
-	for _, p := range s.dirtyProducers {
-		p.dirty = false
-		if !p.gone {
-			s.sum += p.digest() - p.hash
-			p.hash = p.digest()
-		}
-	}
-	clear(s.dirtyProducers)
-	s.dirtyProducers = s.dirtyProducers[:0]
+	s.producers.Flush()
 }
 
 // count sets the messages and body bytes that q contributes to the totals.

@@ -1,4 +1,4 @@
-package fsm
+package death
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/table/tabletest"
 )
 
 // A message with a long CC header is dead-lettered from many queues in turn. Its properties must
@@ -15,11 +16,12 @@ func TestDeadLetterPropertiesFitInAFrame(t *testing.T) {
 	for i := range 300 {
 		copies = append(copies, fmt.Sprint(i, strings.Repeat("x", 200)))
 	}
-	c := &DeadLetter{Message: Publish{RoutingKey: "own", Properties: properties(array("CC", copies...), 0)}}
+	p := &Message{RoutingKey: "own", Properties: tabletest.Properties(tabletest.Array("CC", copies...), 0)}
 	for i := range 20 {
-		d := newDeath(&queue{name: fmt.Sprint("q", i), rules: queueRules{deadLetter: true}}, Rejected, c, 1)
-		if c.Deaths, c.Message.Properties = d.deaths, d.properties; len(d.properties) > maxDeadLetterProperties {
-			t.Fatalf("after %d deaths the properties have %d bytes, which exceeds the limit", i+1, len(d.properties))
+		d := Record(p, &Cause{Queue: fmt.Sprint("q", i), Reason: Rejected, Time: 1})
+		p.Deaths, p.Properties = d.Deaths, d.Properties
+		if len(d.Properties) > maxDeadLetterProperties {
+			t.Fatalf("after %d deaths the properties have %d bytes, which exceeds the limit", i+1, len(d.Properties))
 		}
 		entryFields, _ := table.Parse(d.history[0].bytes, nil)
 		texts := table.Strings(table.Find(entryFields, "routing-keys"))

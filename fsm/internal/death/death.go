@@ -1,4 +1,6 @@
-package fsm
+// Package death writes the x-death headers of a dead letter, and detects cycles from them. Its
+// output is replicated state, and may change only with a feature level.
+package death
 
 import (
 	"encoding/binary"
@@ -8,10 +10,10 @@ import (
 )
 
 const (
-	// maxDeaths is the maximum of DeadLetter.Deaths, the count of broker-written x-death entries.
-	maxDeaths = 255
-	// maxDeathEntries limits the length of an x-death header. The oldest entries are dropped.
-	maxDeathEntries = 255
+	// MaxDeaths is the maximum of Letter.Deaths, the count of broker-written x-death entries.
+	MaxDeaths = 255
+	// maxEntries limits the length of an x-death header. The oldest entries are dropped.
+	maxEntries = 255
 	// maxDeadLetterProperties limits a dead letter's properties, in bytes, to what a publisher may
 	// send, because clients must receive them in one frame. Without the limit, each dead-lettering
 	// would add another copy of a long CC header. Of this limit, deathOverheadBytes are reserved
@@ -20,58 +22,75 @@ const (
 	deathOverheadBytes      = 4096
 )
 
-// death describes one dead-lettering of a message: its new routing key and properties, and the
-// history used for cycle detection.
-type death struct {
-	key        string
-	properties []byte // includes the BCC header, if any
-	deaths     uint8
-	history    []deathEntry // x-death entries, newest first; deaths counts the leading ones that the broker wrote
+// Rejected is the reason of a message that a consumer rejected. It ends cycle detection.
+const Rejected = "rejected"
+
+// Message is a message before it is dead-lettered.
+type Message struct {
+	Exchange, RoutingKey string
+	Properties           []byte // includes the BCC header, if any
+	Deaths               uint8  // number of leading x-death entries that the broker wrote
 }
 
-// deathEntry is one entry of an x-death header.
-type deathEntry struct {
+// Cause says where, why and when a message is dead-lettered.
+type Cause struct {
+	Queue, Reason string
+	Time          int64 // Unix ms
+	OverrideKey   bool  // Key replaces the routing key and the CC and BCC headers
+	Key           string
+}
+
+// Letter describes one dead-lettering of a message: its new routing key and properties, and the
+// history used for cycle detection.
+type Letter struct {
+	Key        string
+	Properties []byte // includes the BCC header, if any
+	Deaths     uint8
+	history    []entry // x-death entries, newest first; Deaths counts the leading ones that the broker wrote
+}
+
+// entry is one entry of an x-death header.
+type entry struct {
 	queue, reason string
 	bytes         []byte // the encoded field table
 }
 
-// newDeath records one dead-lettering in the message's x-death header. An existing entry with the
+// Record records one dead-lettering in the message's x-death header. An existing entry with the
 // same queue and reason moves to the front and has its count incremented; its other fields are
 // unchanged.
-func newDeath(q *queue, reason Reason, c *DeadLetter, clock int64) *death {
-	p := &c.Message
+func Record(p *Message, c *Cause) *Letter {
 	fields := table.Headers(p.Properties, nil)
-	d := &death{key: p.RoutingKey, history: parseDeaths(fields)}
-	if q.rules.overrideDeadKey {
-		d.key = q.rules.deadKey
+	d := &Letter{Key: p.RoutingKey, history: parseEntries(fields)}
+	if c.OverrideKey {
+		d.Key = c.Key
 	}
-	same := func(e deathEntry) bool { return e.queue == q.name && e.reason == reason.String() }
-	d.deaths = min(c.Deaths, uint8(min(len(d.history), maxDeaths)))
+	same := func(e entry) bool { return e.queue == c.Queue && e.reason == c.Reason }
+	d.Deaths = min(p.Deaths, uint8(min(len(d.history), MaxDeaths)))
 	if at := slices.IndexFunc(d.history, same); at >= 0 {
 		e := d.history[at]
 		e.bytes = incrementCount(e.bytes)
 		d.history = slices.Insert(slices.Delete(d.history, at, at+1), 0, e)
-		if at >= int(d.deaths) {
-			d.deaths = min(d.deaths, maxDeaths-1) + 1
+		if at >= int(d.Deaths) {
+			d.Deaths = min(d.Deaths, MaxDeaths-1) + 1
 		}
 	} else {
-		e := deathEntry{queue: q.name, reason: reason.String(), bytes: newDeathEntry(q, reason, p, fields, clock)}
+		e := entry{queue: c.Queue, reason: c.Reason, bytes: newEntry(p, c, fields)}
 		d.history = slices.Insert(d.history, 0, e)
-		d.deaths = min(d.deaths, maxDeaths-1) + 1
+		d.Deaths = min(d.Deaths, MaxDeaths-1) + 1
 	}
-	d.history = d.history[:min(len(d.history), maxDeathEntries)]
-	d.properties = table.WithoutExpiration(table.WithHeaders(p.Properties, d.headers(q, reason, p, fields)))
+	d.history = d.history[:min(len(d.history), maxEntries)]
+	d.Properties = table.WithoutExpiration(table.WithHeaders(p.Properties, d.headers(p, c, fields)))
 	return d
 }
 
-// wouldCycle reports whether the message was already dead-lettered from q and has not been rejected
-// since. Routing it to q again would loop forever.
-func (d *death) wouldCycle(q *queue) bool {
-	for _, e := range d.history[:d.deaths] {
-		if e.reason == Rejected.String() {
+// WouldCycle reports whether the message was already dead-lettered from the queue and has not been
+// rejected since. Routing it there again would loop forever.
+func (d *Letter) WouldCycle(queue string) bool {
+	for _, e := range d.history[:d.Deaths] {
+		if e.reason == Rejected {
 			return false
 		}
-		if e.queue == q.name {
+		if e.queue == queue {
 			return true
 		}
 	}
@@ -79,13 +98,13 @@ func (d *death) wouldCycle(q *queue) bool {
 }
 
 // headers returns the message's encoded headers, updated to record this dead-lettering.
-func (d *death) headers(q *queue, reason Reason, p *Publish, fields []table.Field) (encoded []byte) {
+func (d *Letter) headers(p *Message, c *Cause, fields []table.Field) (encoded []byte) {
 	first := table.Find(fields, "x-first-death-queue") == nil
 	for i := range fields {
 		switch f := &fields[i]; f.Name {
 		case "x-death", "x-last-death-reason", "x-last-death-queue", "x-last-death-exchange":
 		case "CC", "BCC":
-			if !q.rules.overrideDeadKey {
+			if !c.OverrideKey {
 				encoded = f.Append(encoded)
 			}
 		case "x-first-death-reason", "x-first-death-queue", "x-first-death-exchange":
@@ -106,15 +125,15 @@ func (d *death) headers(q *queue, reason Reason, p *Publish, fields []table.Fiel
 		which = []string{"x-first-death-", "x-last-death-"}
 	}
 	for _, prefix := range which {
-		encoded = table.AppendText(encoded, prefix+"reason", reason.String())
-		encoded = table.AppendText(encoded, prefix+"queue", q.name)
+		encoded = table.AppendText(encoded, prefix+"reason", c.Reason)
+		encoded = table.AppendText(encoded, prefix+"queue", c.Queue)
 		encoded = table.AppendText(encoded, prefix+"exchange", p.Exchange)
 	}
 	return encoded
 }
 
-// parseDeaths returns the entries of the x-death header, skipping elements that are not tables.
-func parseDeaths(fields []table.Field) (entries []deathEntry) {
+// parseEntries returns the entries of the x-death header, skipping elements that are not tables.
+func parseEntries(fields []table.Field) (entries []entry) {
 	f := table.Find(fields, "x-death")
 	if f == nil || f.Tag != 'A' {
 		return nil
@@ -129,7 +148,7 @@ func parseDeaths(fields []table.Field) (entries []deathEntry) {
 		if tag != 'F' || !ok {
 			continue
 		}
-		e := deathEntry{bytes: value}
+		e := entry{bytes: value}
 		if f := table.Find(inner, "queue"); f != nil {
 			e.queue = string(f.Value)
 		}
@@ -157,10 +176,10 @@ func incrementCount(encoded []byte) (out []byte) {
 	return out
 }
 
-// newDeathEntry encodes the x-death entry for a message that is dead-lettered from q for this
+// newEntry encodes the x-death entry for a message that is dead-lettered from this queue for this
 // reason for the first time. The entry always lists the message's routing key, followed by as many
 // CC keys as fit.
-func newDeathEntry(q *queue, reason Reason, p *Publish, fields []table.Field, clock int64) (encoded []byte) {
+func newEntry(p *Message, c *Cause, fields []table.Field) (encoded []byte) {
 	var keys []byte
 	for i, key := range append([]string{p.RoutingKey}, table.Strings(table.Find(fields, "CC"))...) {
 		if i > 0 && len(p.Properties)+len(keys)+5+len(key) > maxDeadLetterProperties-deathOverheadBytes {
@@ -169,9 +188,9 @@ func newDeathEntry(q *queue, reason Reason, p *Publish, fields []table.Field, cl
 		keys = append(binary.BigEndian.AppendUint32(append(keys, 'S'), uint32(len(key))), key...)
 	}
 	encoded = table.AppendLong(nil, "count", 1)
-	encoded = table.AppendText(encoded, "reason", reason.String())
-	encoded = table.AppendText(encoded, "queue", q.name)
-	encoded = (&table.Field{Name: "time", Tag: 'T', Value: binary.BigEndian.AppendUint64(nil, uint64(clock/1000))}).Append(encoded)
+	encoded = table.AppendText(encoded, "reason", c.Reason)
+	encoded = table.AppendText(encoded, "queue", c.Queue)
+	encoded = (&table.Field{Name: "time", Tag: 'T', Value: binary.BigEndian.AppendUint64(nil, uint64(c.Time/1000))}).Append(encoded)
 	encoded = table.AppendText(encoded, "exchange", p.Exchange)
 	encoded = (&table.Field{Name: "routing-keys", Tag: 'A', Value: keys}).Append(encoded)
 	if _, text, ok := table.Expiration(p.Properties); ok {
