@@ -32,8 +32,7 @@ func (s *state) checkCopy(c *CopyToStream) (*queue, Result) {
 	case max(at.next, 1) != c.From:
 		return nil, refuse(ResourceLocked, "cursor '%s' of stream '%s' in vhost '%s' has moved", c.Cursor, q.name, q.vhost.name)
 	case !exists && len(q.stream.cursors) >= MaxCursors:
-		return nil, refuse(PreconditionFailed, "cannot create cursor '%s': stream '%s' in vhost '%s' has reached the "+
-			"limit of %d cursors", c.Cursor, q.name, q.vhost.name, MaxCursors)
+		return nil, tooManyCursors(q, c.Cursor)
 	}
 	return q, r
 }

@@ -46,6 +46,11 @@ func (s *state) storeCursor(q *queue, c cursor) {
 	s.sum += c.digest(q.number)
 }
 
+func tooManyCursors(q *queue, name string) Result {
+	return refuse(PreconditionFailed, "cannot create cursor '%s': stream '%s' in vhost '%s' has reached the "+
+		"limit of %d cursors", name, q.name, q.vhost.name, MaxCursors)
+}
+
 func noStream(number uint64) Result {
 	return refuse(NotFound, "no stream with number %d: it was deleted", number)
 }
@@ -63,8 +68,7 @@ func (s *state) applyPutCursor(c *PutCursor) Result {
 	case exists && c.IfMissing:
 		return Result{}
 	case !exists && len(q.stream.cursors) >= MaxCursors:
-		return refuse(PreconditionFailed, "cannot create cursor '%s': stream '%s' in vhost '%s' has reached the "+
-			"limit of %d cursors", c.Name, q.name, q.vhost.name, MaxCursors)
+		return tooManyCursors(q, c.Name)
 	}
 	s.storeCursor(q, cursor{name: strings.Clone(c.Name), number: s.nextNumber(), updated: s.clock,
 		next: min(max(c.Next, q.firstRetained()), q.messages.NextSequence())})

@@ -55,14 +55,10 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if !ok {
 		return Result{}
 	}
-	body := p.Body
-	if p.Upload != 0 {
-		u := s.upload(p.Session, p.Upload)
-		if u == nil || u.received != u.total {
-			return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
-		}
-		body = u.body()
+	if !s.hasBody(p) {
+		return incompleteUpload(p)
 	}
+	body := s.bodyOf(p)
 	d := newDeath(q, Reason(reason), c, s.clock)
 	e, queues, stays := s.routeDeadLetter(q, d, uint64(len(body)))
 	if stays.Code != OK {

@@ -144,14 +144,10 @@ func (s *state) applyRelease(c *Release) Result {
 	if !q.messages.IsDue(c.Sequence, s.clock) {
 		return Result{}
 	}
-	body := p.Body
-	if p.Upload != 0 {
-		u := s.upload(p.Session, p.Upload)
-		if u == nil || u.received != u.total {
-			return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
-		}
-		body = u.body()
+	if !s.hasBody(p) {
+		return incompleteUpload(p)
 	}
+	body := s.bodyOf(p)
 	if s.outlivedExchange(q, p.Exchange) {
 		s.removeDelayed(q, c.Sequence)
 		s.counters.delayedDiscarded++

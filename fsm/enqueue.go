@@ -16,17 +16,15 @@ func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 	q := v.queues[name]
 	switch {
 	case q == nil:
-		return nil, refuse(NotFound, "no queue '%s' in vhost '%s'", name, v.name)
+		return nil, noQueue(v, name)
 	case q.exclusive:
 		return nil, refuse(ResourceLocked, "queue '%s' in vhost '%s' is exclusive", name, v.name)
 	case len(p.Properties) > maxPropertyBytes:
 		return nil, refuse(ContentTooLarge, "properties of %d bytes are longer than %d",
 			len(p.Properties), maxPropertyBytes)
 	}
-	if p.Upload != 0 {
-		if u := s.upload(p.Session, p.Upload); u == nil || u.received != u.total {
-			return nil, refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
-		}
+	if !s.hasBody(p) {
+		return nil, incompleteUpload(p)
 	}
 	// The sender retries, so a full queue neither dead-letters the message nor drops an older one.
 	if size := s.bodyBytes(p); !v.hasCapacity(size) || !q.fitsWithoutDropping(size) {
@@ -71,10 +69,7 @@ func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
 }
 
 func (s *state) enqueueRouted(q *queue, p *Publish) {
-	body := p.Body
-	if p.Upload != 0 {
-		body = s.upload(p.Session, p.Upload).body()
-	}
+	body := s.bodyOf(p)
 	m := s.newContent(len(body))
 	*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: s.messageID(s.entry.position), Transient: table.IsTransient(p.Properties)}

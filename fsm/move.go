@@ -9,7 +9,7 @@ func (s *state) applyMove(c *Move) Result {
 	q := s.queues[c.Queue]
 	r := Result{Parts: make([]Result, len(c.Messages))}
 	if q == nil {
-		r = refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
+		r = deletedQueue(c.Queue)
 	} else if q.stream != nil {
 		q, r = nil, notForStreams(q)
 	} else {
@@ -35,14 +35,10 @@ func (s *state) move(q *queue, m *Moved) Result {
 	if expired, live := q.messages.IsExpired(m.Sequence, s.clock); !live || expired || q.messages.IsClaimed(m.Sequence) {
 		return Result{}
 	}
-	body := p.Body
-	if p.Upload != 0 {
-		u := s.upload(p.Session, p.Upload)
-		if u == nil || u.received != u.total {
-			return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
-		}
-		body = u.body()
+	if !s.hasBody(p) {
+		return incompleteUpload(p)
 	}
+	body := s.bodyOf(p)
 	queues, r := s.moveDestinations(q, m)
 	if r.Code != OK {
 		return r
@@ -79,7 +75,7 @@ func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 		to := s.queues[m.To]
 		switch {
 		case to == nil || to.vhost != q.vhost:
-			return nil, refuse(NotFound, "no queue with number %d: it was deleted", m.To)
+			return nil, deletedQueue(m.To)
 		case to == q:
 			return nil, refuse(PreconditionFailed, "the message is already in queue '%s' in vhost '%s'", q.name, q.vhost.name)
 		}
@@ -142,7 +138,7 @@ func (m *Machine) CheckMoveRoute(p *Publish) Result {
 func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 	q := s.queues[c.Queue]
 	if q == nil {
-		return refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
+		return deletedQueue(c.Queue)
 	}
 	if q.stream != nil {
 		return notForStreams(q)

@@ -30,12 +30,3 @@ func PolicyWarnings(definition []byte) (warnings []string) {
 	}
 	return warnings
 }
-
-// QueueArgumentNames returns the names of the arguments that a queue's declaration recognizes.
-func QueueArgumentNames() []string {
-	names := make([]string, len(queueArguments))
-	for i := range queueArguments {
-		names[i] = queueArguments[i].name
-	}
-	return names
-}

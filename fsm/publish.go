@@ -57,11 +57,8 @@ func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange,
 			return nil, r
 		}
 	}
-	if p.Upload != 0 {
-		u := s.upload(p.Session, p.Upload)
-		if u == nil || u.received != u.total {
-			return nil, refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
-		}
+	if !s.hasBody(p) {
+		return nil, incompleteUpload(p)
 	}
 	return e, Result{}
 }
@@ -129,10 +126,7 @@ func (s *state) applyPublish(p *Publish) Result {
 // delay queues and the queues that dropped it as a duplicate too. longest is the accepting queue
 // with the most bytes.
 func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused int, longest *queue) {
-	body := p.Body
-	if p.Upload != 0 {
-		body = s.upload(p.Session, p.Upload).body()
-	}
+	body := s.bodyOf(p)
 	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
 	s.countRoute(len(queues))
 	routed = uint32(len(queues) + len(s.router.delays))

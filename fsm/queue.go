@@ -211,7 +211,7 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 func (s *state) applyPurge(c *Purge) Result {
 	q := s.queues[c.Queue]
 	if q == nil {
-		return refuse(NotFound, "no queue with number %d: it was deleted", c.Queue)
+		return deletedQueue(c.Queue)
 	}
 	if q.stream != nil {
 		return notForStreams(q)

@@ -62,6 +62,15 @@ var queueArguments = append([]queueArgument{
 	{"x-group-key", classic | quorum, checkGroupKey},
 }, deduplicationArguments...)
 
+// QueueArgumentNames returns the names of the arguments that a queue's declaration recognizes.
+func QueueArgumentNames() []string {
+	names := make([]string, len(queueArguments))
+	for i := range queueArguments {
+		names[i] = queueArguments[i].name
+	}
+	return names
+}
+
 func findQueueArgument(name string) *queueArgument {
 	if at := slices.IndexFunc(queueArguments, func(a queueArgument) bool { return a.name == name }); at >= 0 {
 		return &queueArguments[at]

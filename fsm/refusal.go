@@ -23,6 +23,10 @@ func noQueue(v *vhost, name string) Result {
 	return refuse(NotFound, "no queue '%s' in vhost '%s'", name, v.name)
 }
 
+func deletedQueue(number uint64) Result {
+	return refuse(NotFound, "no queue with number %d: it was deleted", number)
+}
+
 func locked(v *vhost, name string) Result {
 	return refuse(ResourceLocked, "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.", name, v.name)
 }

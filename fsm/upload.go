@@ -175,3 +175,24 @@ func (m *Machine) LargeUnwritten() (all, large uint64) {
 	defer m.mu.RUnlock()
 	return m.state.memory.Unwritten, m.state.memory.Large
 }
+
+// hasBody reports whether the body of p is inline or has been uploaded completely.
+func (s *state) hasBody(p *Publish) bool {
+	if p.Upload == 0 {
+		return true
+	}
+	u := s.upload(p.Session, p.Upload)
+	return u != nil && u.received == u.total
+}
+
+// bodyOf returns the body of p, for which hasBody must be true.
+func (s *state) bodyOf(p *Publish) []byte {
+	if p.Upload == 0 {
+		return p.Body
+	}
+	return s.upload(p.Session, p.Upload).body()
+}
+
+func incompleteUpload(p *Publish) Result {
+	return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
+}
