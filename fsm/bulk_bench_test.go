@@ -21,11 +21,11 @@ func BenchmarkMillionMessages(b *testing.B) {
 		removed uint64
 	}{
 		{"purge", func(q uint64) Command { return Purge{Queue: q} }, count},
-		{"purge-few-held", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{From: 1, To: 1}, {From: 500, To: 2500}}} }, count - 2002},
-		{"purge-all-but-one-held", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{From: 1, To: count - 1}}} }, 1},
-		{"purge-every-other-held", func(q uint64) Command { return Purge{Queue: q, Held: half} }, count / 2},
+		{"purge-few-unacked", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{From: 1, To: 1}, {From: 500, To: 2500}}} }, count - 2002},
+		{"purge-all-but-one-unacked", func(q uint64) Command { return Purge{Queue: q, Held: []Run{{From: 1, To: count - 1}}} }, 1},
+		{"purge-every-other-unacked", func(q uint64) Command { return Purge{Queue: q, Held: half} }, count / 2},
 		{"delete", func(uint64) Command { return DeleteQueue{Vhost: 1, Name: "q"} }, count},
-		{"delete-every-other-held", func(uint64) Command { return DeleteQueue{Vhost: 1, Name: "q", Held: half} }, count / 2},
+		{"delete-every-other-unacked", func(uint64) Command { return DeleteQueue{Vhost: 1, Name: "q", Held: half} }, count / 2},
 		{"acknowledge", func(q uint64) Command { return &Settle{Queue: q, Runs: all} }, count},
 		{"acknowledge-every-other", func(q uint64) Command { return &Settle{Queue: q, Runs: half} }, count / 2},
 		{"time-to-live-by-policy", func(uint64) Command {

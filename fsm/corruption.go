@@ -86,7 +86,7 @@ func (m *Machine) FoundDamage(file string, offset int64, what string) {
 // Damaged returns the known corruption in the message files, with file, offset and queue. missing
 // is true if messages are missing from the state as a result, in which case this node must not
 // become leader. Calling Replace with another node's Export repairs the state.
-func (m *Machine) Damaged() (damaged []store.Damage, missing bool) {
+func (m *Machine) Damaged() (corrupt []store.Damage, missing bool) {
 	m.mu.RLock()
 	f := m.files
 	m.mu.RUnlock()

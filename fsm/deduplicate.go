@@ -30,7 +30,7 @@ type deduplication struct {
 	size   uint64 // number of later values after which a value is forgotten
 
 	// At most one of these selects a mode of RabbitMQ's plugin. See deduplicate_plugin.go.
-	cache bool            // each value has its own lifetime, by default window
+	cache bool            // each value has its own TTL, by default window
 	queue *msgstore.Queue // a value is remembered while its message is in this queue
 }
 
@@ -92,7 +92,7 @@ func (s *state) recordSeen(w *dedupWindow, properties []byte) {
 	}
 	entry := dedupEntry{k, s.clock}
 	if w.rules.cache {
-		entry.at += w.rules.cacheLifetime(properties)
+		entry.at += w.rules.cacheTTL(properties)
 	}
 	s.addDedupEntry(w, entry)
 	for range 2 { // evict more than was added, so that an oversized window shrinks

@@ -157,8 +157,8 @@ func (e *exchange) publishWindow() *dedupWindow {
 	return e.window
 }
 
-// cacheLifetime returns how long, in ms, a cache remembers the value of a message.
-func (d *deduplication) cacheLifetime(properties []byte) int64 {
+// cacheTTL returns how long, in ms, a cache remembers the value of a message.
+func (d *deduplication) cacheTTL(properties []byte) int64 {
 	if tag, value, found := table.Header(properties, "x-cache-ttl"); found {
 		if ttl, ok := parsePositive(&table.Field{Tag: tag, Value: value}); ok {
 			return min(ttl, maxPeriod)

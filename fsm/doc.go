@@ -48,8 +48,15 @@
 //
 // # Internal packages
 //
+//   - command: the commands, their results and the entry encoding, which command.go publishes
+//   - route: the indexes of topic and headers exchanges
+//   - producer: the outcomes of each producer's publishes, by which retries are deduplicated
+//   - death: x-death headers and the detection of dead-letter cycles
 //   - msgstore: the messages of each queue, in memory and in message files
 //   - table: AMQP field tables and message properties
+//   - pattern: the regular expressions of policies and permissions
+//   - spool: the log entries that are applied during a repair
+//   - pieces: a buffer for snapshot images that does not copy large slices
 //   - wire: the primitives of the entry encoding
 //   - digest: the primitives of the state hash
 //   - cowlist: a copy-on-write list for cheap snapshots

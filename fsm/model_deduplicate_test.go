@@ -110,7 +110,7 @@ func checkWindows(t *rapid.T, s *state) {
 func (m *model) recordSeen(w *modelWindow, p *Publish) {
 	if value, ok := w.value(p); ok {
 		e := modelDedupEntry{value, m.clock}
-		if w.cache && bytes.Contains(p.Properties, drawnLifetime) {
+		if w.cache && bytes.Contains(p.Properties, drawnTTL) {
 			e.at += 500 - w.time
 		}
 		w.entries = append(w.entries, e)

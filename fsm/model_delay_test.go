@@ -108,31 +108,31 @@ func (m *model) release(c *Release) Result {
 	if c.Message.Upload != 0 {
 		defer m.dropUpload(key)
 	}
-	var held *modelQueue
+	var delayQueue *modelQueue
 	for _, v := range m.vhosts {
-		held = cmp.Or(held, findFirst(m.delayQueues(v), func(q *modelQueue) bool { return q.number == c.Queue }))
+		delayQueue = cmp.Or(delayQueue, findFirst(m.delayQueues(v), func(q *modelQueue) bool { return q.number == c.Queue }))
 	}
-	if held == nil {
+	if delayQueue == nil {
 		return Result{}
 	}
-	at := slices.IndexFunc(held.live, func(x modelMessage) bool { return x.Sequence == c.Sequence })
-	if at < 0 || held.live[at].Expires > m.clock {
+	at := slices.IndexFunc(delayQueue.live, func(x modelMessage) bool { return x.Sequence == c.Sequence })
+	if at < 0 || delayQueue.live[at].Expires > m.clock {
 		return Result{}
 	}
 	if c.Message.Upload != 0 && m.totals[key] != uint64(len(m.uploads[key])) {
 		return Result{Code: PreconditionFailed}
 	}
-	x := held.live[at]
-	held.live = slices.Delete(held.live, at, at+1)
+	x := delayQueue.live[at]
+	delayQueue.live = slices.Delete(delayQueue.live, at, at+1)
 	if x.orphaned {
 		m.counters.delayedDiscarded++
 		return Result{Messages: 1}
 	}
-	routing := m.routeFrom(m.delayingExchange(held, &x), &c.Message, fromDelay)
+	routing := m.routeFrom(m.delayingExchange(delayQueue, &x), &c.Message, fromDelay)
 	reached := routing.reached
 	for q := range reached {
 		if !q.hasCapacity(1, len(x.Body)) && !(q.overflow == "reject-publish-dlx" && q.dead) && !m.hasSeen(q, &c.Message) {
-			m.wait(held, &c.Message, x.Body, int64(max(1000, len(held.live)+1)))
+			m.wait(delayQueue, &c.Message, x.Body, int64(max(1000, len(delayQueue.live)+1)))
 			return Result{Messages: 1}
 		}
 	}

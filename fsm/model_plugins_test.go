@@ -13,10 +13,10 @@ import (
 
 // Arguments, headers and binding keys of RabbitMQ's plugins.
 var (
-	drawnQueued   = encodeTable(pluginArgument, true)
-	drawnCache    = encodeTable("x-cache-size", int32(2), "x-cache-ttl", "15")
-	drawnLifetime = encodeTable("x-cache-ttl", int32(500))
-	drawnWeights  = []string{"1", "3", "1000000000000"}
+	drawnQueued  = encodeTable(pluginArgument, true)
+	drawnCache   = encodeTable("x-cache-size", int32(2), "x-cache-ttl", "15")
+	drawnTTL     = encodeTable("x-cache-ttl", int32(500))
+	drawnWeights = []string{"1", "3", "1000000000000"}
 )
 
 func (m *model) knowsType(kind string) bool {
@@ -113,7 +113,7 @@ func (d drawer) pluginExchangeName() string {
 func (d drawer) pluginPublish() *Publish {
 	p := d.publish()
 	identity := encodeTable(pluginHeader, drawOf(d, "identity", "1", "1", "2", "3"))
-	p.Properties = properties(slices.Concat(identity, drawOf(d, "more", nil, drawnDelay, drawnDelay, drawnLifetime)), 2)
+	p.Properties = properties(slices.Concat(identity, drawOf(d, "more", nil, drawnDelay, drawnDelay, drawnTTL)), 2)
 	if drawOf(d, "through an exchange", true, true, false) {
 		p.Vhost, p.Exchange = 1, d.pluginExchangeName()
 	}

@@ -68,7 +68,7 @@ func BenchmarkOneEntry(b *testing.B) {
 			}
 		}
 	})
-	b.Run("drop 1,000 of a priority beside 65,000 that are held", func(b *testing.B) {
+	b.Run("drop 1,000 of a priority beside 65,000 that are unacknowledged", func(b *testing.B) {
 		m := New(Options{})
 		q := mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-priority", int32(5), "x-max-length", int32(10))})[0].Queue
 		index := uint64(2)

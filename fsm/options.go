@@ -55,7 +55,7 @@ func (o *Options) storeOptions() msgstore.Options {
 		indexMemory = DefaultIndexMemoryMessages
 	}
 	return msgstore.Options{Files: o.Files, Dir: o.Dir, IndexMemoryMessages: indexMemory, PageBytes: o.pageBytes, End: o.End,
-		CompactRecords: o.CollectRecords, CompactBytes: o.CollectBytes, Room: o.Room, Free: o.Free}
+		CompactRecords: o.CollectRecords, CompactBytes: o.CollectBytes, Space: o.Room, Free: o.Free}
 }
 
 // bodyMemory returns the budget in bytes for cached bodies. The budget shrinks as the index grows,

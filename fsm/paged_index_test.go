@@ -180,7 +180,7 @@ func TestPageWriteFailureIsTolerated(t *testing.T) {
 }
 
 // Bodies far from the head of a queue are evicted from memory once they are written to a file, even
-// if BodyMemory has room for them.
+// if BodyMemory has capacity for them.
 func TestBodiesFarFromTheHeadAreEvicted(t *testing.T) {
 	p := newPaged(t, vfs.NewMem())
 	defer p.Close()

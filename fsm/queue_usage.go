@@ -23,15 +23,15 @@ type QueueUsage struct {
 // measureStep is the number of messages that QueueUsage measures each time it holds the lock.
 const measureStep = 4096
 
-// QueueUsage measures a queue, and separately its messages within held, which must be ascending and
-// disjoint. Its cost is proportional to the width of held. A missing queue appears empty.
-func (m *Machine) QueueUsage(number uint64, held []Run) (u QueueUsage) {
+// QueueUsage measures a queue, and separately its messages within unacked, which must be ascending
+// and disjoint. Its cost is proportional to the width of unacked. A missing queue appears empty.
+func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 	var all msgstore.Amount
 	var census msgstore.Census
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	q, measured := m.state.queues[number], uint64(0)
-	for _, r := range held {
+	for _, r := range unacked {
 		for ; q != nil && r.From <= r.To; r.From += measureStep {
 			step := Run{From: r.From, To: min(r.To, r.From+measureStep-1)}
 			q.messages.Measure([]Run{step}, &all, &census)
@@ -47,7 +47,7 @@ func (m *Machine) QueueUsage(number uint64, held []Run) (u QueueUsage) {
 	}
 	memory, stored := q.messages.MemoryUsage(), q.messages.Census()
 	u = QueueUsage{Created: q.created, Memory: memory.Contents + memory.Index, InMemory: Amount(stored.Cached),
-		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(held),
+		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(unacked),
 		Dying: Amount{q.messages.DyingLen(), q.messages.DyingBytes()}, DeliveryLimit: q.rules.deliveryLimit}
 	if q.durable {
 		u.Persistent = Amount{q.messages.Len() - stored.Transient.Messages, q.messages.Bytes() - stored.Transient.Bytes}
@@ -55,16 +55,16 @@ func (m *Machine) QueueUsage(number uint64, held []Run) (u QueueUsage) {
 	return u
 }
 
-// QueueWithHeld is like QueueByNumber, but also counts the queue's messages within held at the same
+// QueueWithHeld is like QueueByNumber, but also counts the queue's messages within unacked at the same
 // moment. The runs must be disjoint. Its cost is proportional to that count.
-func (m *Machine) QueueWithHeld(number uint64, held []Run) (info QueueInfo, count uint64, ok bool) {
+func (m *Machine) QueueWithHeld(number uint64, unacked []Run) (info QueueInfo, count uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	q := m.state.queues[number]
 	if q == nil {
 		return info, 0, false
 	}
-	for _, r := range held {
+	for _, r := range unacked {
 		for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
 			count++
 		}

@@ -81,8 +81,8 @@ func (f raftFSM) Reset() error {
 // that retrying it will fail again. It is false for other errors, such as a full disk, too many
 // open files or a newer format.
 func Unreadable(err error) bool {
-	var damage *store.Damage
-	return errors.Is(err, store.ErrManifest) || errors.As(err, &damage)
+	var corruption *store.Damage
+	return errors.Is(err, store.ErrManifest) || errors.As(err, &corruption)
 }
 
 // raftSnapshot adapts a snapshot to raft.FSMSnapshot.

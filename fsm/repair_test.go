@@ -267,8 +267,8 @@ func TestInstallRepairsCorruptRecordFromLocalCopy(t *testing.T) {
 				if err := behind.restore(bytes.NewReader(bad), false); err != nil {
 					t.Fatalf("byte %d: %v", at-record, err)
 				}
-				if damaged, missing := behind.Damaged(); len(damaged) > 0 || missing {
-					t.Fatalf("byte %d: damaged: %v, missing: %t", at-record, damaged, missing)
+				if corrupt, missing := behind.Damaged(); len(corrupt) > 0 || missing {
+					t.Fatalf("byte %d: corrupt: %v, missing: %t", at-record, corrupt, missing)
 				}
 				if err := sameMachines(leader, behind); err != nil {
 					t.Fatalf("byte %d: %v", at-record, err)

@@ -255,9 +255,9 @@ func TestCorruptQueueDoesNotStopTheNode(t *testing.T) {
 	if err := errors.Join(m.restore(r, false), r.Close()); err != nil {
 		t.Fatal(err)
 	}
-	damaged, missing := m.Damaged()
-	if len(damaged) != 1 || damaged[0].Queue != a.Number || damaged[0].Offset != 60 || !missing {
-		t.Fatalf("damaged %+v, missing %v", damaged, missing)
+	corrupt, missing := m.Damaged()
+	if len(corrupt) != 1 || corrupt[0].Queue != a.Number || corrupt[0].Offset != 60 || !missing {
+		t.Fatalf("corrupt %+v, missing %v", corrupt, missing)
 	}
 	if b, _ := m.Queue(1, "b"); b.Messages != 3 {
 		t.Errorf("the other queue has %d messages", b.Messages)
@@ -275,8 +275,8 @@ func TestCorruptQueueDoesNotStopTheNode(t *testing.T) {
 	if err := sameMachines(good, m); err != nil {
 		t.Error(err)
 	}
-	if damaged, missing := m.Damaged(); len(damaged) > 0 || missing {
-		t.Errorf("after the repair: %v, %v", damaged, missing)
+	if corrupt, missing := m.Damaged(); len(corrupt) > 0 || missing {
+		t.Errorf("after the repair: %v, %v", corrupt, missing)
 	}
 }
 

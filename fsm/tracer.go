@@ -194,16 +194,16 @@ func (t *tracer) follow(b *binding) {
 }
 
 func (t *tracer) listUnmatched(e *exchange) {
-	room := min(maxTracedUnmatchedEach, maxTracedUnmatched-t.unmatched)
+	capacity := min(maxTracedUnmatchedEach, maxTracedUnmatched-t.unmatched)
 	for i, matched := range t.matched {
 		if matched {
 			continue
 		}
-		if room == 0 {
+		if capacity == 0 {
 			t.result.Truncated = true
 			return
 		}
-		room--
+		capacity--
 		t.unmatched++
 		t.list(TracedBinding{BindingInfo: e.from[i].info()})
 	}

@@ -13,9 +13,9 @@ func CheckIndex(files vfs.FS, name string, queue uint64, f File) error {
 	d := &Dir{fs: singleFile{files, name}, handles: make(map[string]*handle)}
 	defer d.Close()
 	_, err := d.ReadIndex(queue, f)
-	var damage *Damage
-	if errors.As(err, &damage) {
-		damage.File = name
+	var corruption *Damage
+	if errors.As(err, &corruption) {
+		corruption.File = name
 	}
 	return err
 }

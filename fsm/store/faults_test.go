@@ -203,15 +203,15 @@ func TestCorruptionIsDetected(t *testing.T) {
 	if err := clean.play(); err != nil || len(clean.failed) > 0 {
 		t.Fatal(err, clean.failed)
 	}
-	rots, err := vfstest.Rots(clean.disk.Mem, committedDir, 2000)
+	faults, err := vfstest.Rots(clean.disk.Mem, committedDir, 2000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	detected := 0
-	for _, rot := range rots {
+	for _, fault := range faults {
 		d := vfstest.NewDisk(nil)
 		d.Mem = clean.disk.Mem.Clone()
-		if err := rot.Do(d.Mem); err != nil {
+		if err := fault.Do(d.Mem); err != nil {
 			t.Fatal(err)
 		}
 		files, _ := d.Start()
@@ -221,21 +221,21 @@ func TestCorruptionIsDetected(t *testing.T) {
 			got, err = b.content()
 			b.close()
 		}
-		var damage *Damage
+		var corruption *Damage
 		switch {
-		case errors.As(err, &damage) || errors.Is(err, ErrManifest) || rot.What == "gone" && err != nil:
+		case errors.As(err, &corruption) || errors.Is(err, ErrManifest) || fault.What == "gone" && err != nil:
 			detected++
 		case err != nil:
-			t.Errorf("%v: got %v, want a corruption error", rot, err)
-		case rot.File == path.Join(committedDir, "manifest") && rot.What == "gone" && len(got) == 0:
+			t.Errorf("%v: got %v, want a corruption error", fault, err)
+		case fault.File == path.Join(committedDir, "manifest") && fault.What == "gone" && len(got) == 0:
 			// Without a manifest, the store is empty.
 		case !reflect.DeepEqual(got, clean.states[10]):
-			t.Errorf("%v: %v, want %v", rot, got, clean.states[10])
+			t.Errorf("%v: %v, want %v", fault, got, clean.states[10])
 		}
 	}
-	t.Logf("%d corruptions, %d detected, the rest harmless", len(rots), detected)
-	if detected < len(rots)/2 {
-		t.Errorf("%d corruptions, %d detected, want at least half", len(rots), detected)
+	t.Logf("%d corruptions, %d detected, the rest harmless", len(faults), detected)
+	if detected < len(faults)/2 {
+		t.Errorf("%d corruptions, %d detected, want at least half", len(faults), detected)
 	}
 }
 
@@ -253,13 +253,13 @@ func TestReadErrorIsReportedAsCorruption(t *testing.T) {
 	}
 	f := b.committed[1][0].File
 	disk.Add(vfs.Rule{Op: vfs.OpRead, Count: -1})
-	var damage *Damage
-	if _, err := b.dir.Read(1, f.Number, f.Live[0].From, f.Live[0].To); !errors.As(err, &damage) || damage.Queue != 1 {
+	var corruption *Damage
+	if _, err := b.dir.Read(1, f.Number, f.Live[0].From, f.Live[0].To); !errors.As(err, &corruption) || corruption.Queue != 1 {
 		t.Errorf("Read: got %v, want a *Damage for queue 1", err)
 	}
 	size := f.Live[0].From
-	damage, err = b.dir.Copy(1, f, func(b []byte) error { size += int64(len(b)); return nil })
-	if err != nil || damage == nil || size != f.Live[0].To {
-		t.Errorf("Copy: reached offset %d, want %d; damage %v, error %v", size, f.Live[0].To, damage, err)
+	corruption, err = b.dir.Copy(1, f, func(b []byte) error { size += int64(len(b)); return nil })
+	if err != nil || corruption == nil || size != f.Live[0].To {
+		t.Errorf("Copy: reached offset %d, want %d; corruption %v, error %v", size, f.Live[0].To, corruption, err)
 	}
 }

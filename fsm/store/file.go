@@ -283,93 +283,93 @@ func (d *Dir) ReadIndex(queue uint64, f File) ([]Entry, error) {
 		return nil, err
 	}
 	defer d.release(h)
-	damage := func(offset int64, problem string) error {
+	corruption := func(offset int64, problem string) error {
 		return &Damage{File: name, Offset: offset, Queue: queue, What: problem}
 	}
 	// A section relies on its own checksums, so that one corrupt header does not affect every queue.
 	if !IsShared(f.Number) {
-		if err := checkHeader(h.file, queue, f, damage); err != nil {
+		if err := checkHeader(h.file, queue, f, corruption); err != nil {
 			return nil, err
 		}
 	}
-	entries, err := readBlocks(h.file, f, damage)
+	entries, err := readBlocks(h.file, f, corruption)
 	if err != nil {
 		entries, err = d.scan(queue, f)
 	}
 	var found *Damage
 	if err != nil && !errors.As(err, &found) { // report an I/O error, such as a bad sector, as corruption
-		err = damage(f.Index, err.Error())
+		err = corruption(f.Index, err.Error())
 	}
 	if err != nil {
 		return nil, err
 	}
-	return filterLive(entries, f, damage)
+	return filterLive(entries, f, corruption)
 }
 
 // checkHeader verifies the header and the size of a queue's own file.
-func checkHeader(file vfs.File, queue uint64, f File, damage func(int64, string) error) error {
+func checkHeader(file vfs.File, queue uint64, f File, corruption func(int64, string) error) error {
 	info, err := file.Stat()
 	if err != nil {
-		return damage(0, err.Error())
+		return corruption(0, err.Error())
 	}
 	if info.Size() < f.Length {
-		return damage(info.Size(), fmt.Sprintf("the file is truncated: expected %d bytes", f.Length))
+		return corruption(info.Size(), fmt.Sprintf("the file is truncated: expected %d bytes", f.Length))
 	}
 	first := make([]byte, fileHeaderSize)
 	if err := readFull(file, first, 0); err != nil {
-		return damage(0, err.Error())
+		return corruption(0, err.Error())
 	}
 	if string(first) != string(encodeFileHeader(queue, f.Number)) {
-		return damage(0, "the file header does not match the queue and file number")
+		return corruption(0, "the file header does not match the queue and file number")
 	}
 	return nil
 }
 
 // readBlocks follows the chain of index blocks from the last to the first.
-func readBlocks(r io.ReaderAt, f File, damage func(int64, string) error) ([]Entry, error) {
+func readBlocks(r io.ReaderAt, f File, corruption func(int64, string) error) ([]Entry, error) {
 	var blocks [][]byte // payloads of the index blocks, last block first
 	var total uint64
 	for at, end := f.Index, f.Length; at != 0; {
 		if at < fileHeaderSize || at+frameHeaderSize+blockHeaderSize > end {
-			return nil, damage(at, "index block offset is outside the file")
+			return nil, corruption(at, "index block offset is outside the file")
 		}
 		b := make([]byte, min(end-at, firstBlockRead))
 		if err := readFull(r, b, at); err != nil {
-			return nil, damage(at, err.Error())
+			return nil, corruption(at, err.Error())
 		}
 		size, read := FrameLength(b), int64(len(b))
 		if size > end-at {
-			return nil, damage(at, "index block extends past the end of the file")
+			return nil, corruption(at, "index block extends past the end of the file")
 		}
 		if size > read {
 			b = append(b, make([]byte, size-read)...)
 			if err := readFull(r, b[read:], at+read); err != nil {
-				return nil, damage(at, err.Error())
+				return nil, corruption(at, err.Error())
 			}
 		}
 		p, problem := openFrame(b)
 		if problem != "" {
-			return nil, damage(at, problem)
+			return nil, corruption(at, problem)
 		}
 		count, previous, problem := parseBlockHeader(p)
 		if problem != "" {
-			return nil, damage(at, problem)
+			return nil, corruption(at, problem)
 		}
 		if previous >= at {
-			return nil, damage(at, "index block points to a predecessor at or after its own offset")
+			return nil, corruption(at, "index block points to a predecessor at or after its own offset")
 		}
 		blocks = append(blocks, p)
 		total += count
 		at, end = previous, at
 	}
 	if total != f.Records {
-		return nil, damage(f.Index, fmt.Sprintf("the index has %d records, but the manifest expects %d", total, f.Records))
+		return nil, corruption(f.Index, fmt.Sprintf("the index has %d records, but the manifest expects %d", total, f.Records))
 	}
 	all := make([]Entry, 0, total)
 	for _, b := range slices.Backward(blocks) {
 		var ok bool
 		if all, ok = decodeBlock(b, all); !ok {
-			return nil, damage(f.Index, "index block entries do not match the block length")
+			return nil, corruption(f.Index, "index block entries do not match the block length")
 		}
 	}
 	return all, nil
@@ -389,7 +389,7 @@ func (d *Dir) scan(queue uint64, f File) ([]Entry, error) {
 }
 
 // filterLive returns the entries that lie within f.Live and checks their count against f.Valid.
-func filterLive(entries []Entry, f File, damage func(int64, string) error) ([]Entry, error) {
+func filterLive(entries []Entry, f File, corruption func(int64, string) error) ([]Entry, error) {
 	live, at := entries[:0], 0
 	for _, e := range entries {
 		for at < len(f.Live) && f.Live[at].To <= e.Offset {
@@ -400,7 +400,7 @@ func filterLive(entries []Entry, f File, damage func(int64, string) error) ([]En
 		}
 	}
 	if uint64(len(live)) != f.Valid {
-		return nil, damage(f.Index, fmt.Sprintf("the index has %d live records, but the manifest expects %d", len(live), f.Valid))
+		return nil, corruption(f.Index, fmt.Sprintf("the index has %d live records, but the manifest expects %d", len(live), f.Valid))
 	}
 	return live, nil
 }

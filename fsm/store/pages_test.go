@@ -88,7 +88,7 @@ func TestFailedPageWriteLeavesNothing(t *testing.T) {
 // TestCorruptPageTerminatesProcess checks that a corrupt or unreadable page never reaches the
 // reader.
 func TestCorruptPageTerminatesProcess(t *testing.T) {
-	for what, damage := range map[string]func(*os.File) error{
+	for what, corruption := range map[string]func(*os.File) error{
 		"checksum": func(f *os.File) error { _, err := f.WriteAt([]byte{1}, 5000); return err },
 		"fault":    func(f *os.File) error { return f.Truncate(0) }, // causes SIGBUS, like a bad sector
 	} {
@@ -104,7 +104,7 @@ func TestCorruptPageTerminatesProcess(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer files.files[0].Close()
-			if err := damage(files.files[0]); err != nil {
+			if err := corruption(files.files[0]); err != nil {
 				t.Fatal(err)
 			}
 			func() {

@@ -82,9 +82,9 @@ func (d *Dir) records(queue uint64, number uint32, e Extent, yield func([]byte, 
 
 // Copy calls yield with the bytes of a file's live records. After a corrupt record it copies the
 // rest of that byte range unverified, because the receiver may have a good copy of the record.
-// Unreadable ranges are replaced with zeros. Any corruption is returned in damage once everything
+// Unreadable ranges are replaced with zeros. Any corruption is returned once everything
 // has been copied.
-func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (damage *Damage, err error) {
+func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (corruption *Damage, err error) {
 	for _, e := range f.Live {
 		at := e.From
 		err := d.records(queue, f.Number, e, func(frame []byte, _ *Record, _ int64) error {
@@ -94,24 +94,24 @@ func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (damage *Dama
 		switch {
 		case err == nil:
 			continue
-		case !errors.As(err, &damage):
-			return damage, err
+		case !errors.As(err, &corruption):
+			return corruption, err
 		}
 		for ; at < e.To; at += scanBuffer {
 			to := min(e.To, at+scanBuffer)
 			b, err := d.Read(queue, f.Number, at, to)
-			if errors.As(err, &damage) {
+			if errors.As(err, &corruption) {
 				b, err = make([]byte, to-at), nil
 			}
 			if err == nil {
 				err = yield(b)
 			}
 			if err != nil {
-				return damage, err
+				return corruption, err
 			}
 		}
 	}
-	return damage, nil
+	return corruption, nil
 }
 
 // Decode decodes the frame at the start of b into r and verifies its sequence number. On failure it

@@ -119,7 +119,7 @@ func decodeDropUpload(d *Decoder) Command {
 // takes effect and the result is that refusal. Otherwise Result.Parts holds the result of each
 // operation, in order.
 type Transaction struct {
-	Operations []Command // *Publish and *Settle only, at most MaxTransactionOperations
+	Operations []Command // *Publish, *Settle or *AdvanceCursor; at most MaxTransactionOperations
 }
 
 func (Transaction) opcode() Opcode { return OpTransaction }

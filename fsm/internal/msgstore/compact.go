@@ -133,12 +133,12 @@ func (f *Files) copyRecords(j *copyJob, w *store.Writer) error {
 				location: location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()}})
 			return err
 		})
-		var damage *store.Damage
+		var corruption *store.Damage
 		switch {
 		case err == nil:
 			copied = append(copied, from)
-		case errors.As(err, &damage):
-			f.ReportCorruption(damage)
+		case errors.As(err, &corruption):
+			f.ReportCorruption(corruption)
 			j.moves = j.moves[:before]
 		default:
 			return err

@@ -53,7 +53,7 @@ func (b *backlog) bytes(t *testing.T, mem *vfs.Mem) (sum int64) {
 func TestFailedSnapshotFreesItsSpace(t *testing.T) {
 	mem := vfs.NewMem()
 	faulty := vfs.Faulty(mem)
-	b := newBacklog(t, Options{Files: faulty, Dir: "/messages", Room: func() (int64, bool) { return 0, false }})
+	b := newBacklog(t, Options{Files: faulty, Dir: "/messages", Space: func() (int64, bool) { return 0, false }})
 	m := b.fill(t, mem)
 	before, again := b.bytes(t, mem), int64(0)
 	for range 24 {
@@ -91,7 +91,7 @@ func TestCompactionRespectsDiskSpace(t *testing.T) {
 	mem := vfs.NewMem()
 	faulty := vfs.Faulty(mem)
 	space, short := int64(1)<<40, false
-	b := newBacklog(t, Options{Files: faulty, Dir: "/messages", Room: func() (int64, bool) { return space, short }})
+	b := newBacklog(t, Options{Files: faulty, Dir: "/messages", Space: func() (int64, bool) { return space, short }})
 	m := b.fill(t, mem)
 	full := b.bytes(t, mem)
 	for s := uint64(1); s <= 14; s++ {
@@ -125,7 +125,7 @@ func TestCompactionRespectsDiskSpace(t *testing.T) {
 func TestIdleQueueIsCompactedWhenSpaceIsLow(t *testing.T) {
 	mem := vfs.NewMem()
 	short := false
-	b := newBacklog(t, Options{Files: mem, Dir: "/messages", Room: func() (int64, bool) { return 1 << 40, short }})
+	b := newBacklog(t, Options{Files: mem, Dir: "/messages", Space: func() (int64, bool) { return 1 << 40, short }})
 	m := b.fill(t, mem)
 	full := b.bytes(t, mem)
 	m.RemoveRuns([]Run{{1, 14}})
@@ -141,7 +141,7 @@ func TestIdleQueueIsCompactedWhenSpaceIsLow(t *testing.T) {
 // and more files can be deleted without compaction.
 func TestFilesBecomeSmallerOnAFullDisk(t *testing.T) {
 	for space, want := range map[int64]int64{0: minRollBytes, 64 << 20: 8 << 20, 1 << 40: rollBytes} {
-		b := newBacklog(t, Options{Files: vfs.NewMem(), Dir: "/messages", Room: func() (int64, bool) { return space, false }})
+		b := newBacklog(t, Options{Files: vfs.NewMem(), Dir: "/messages", Space: func() (int64, bool) { return space, false }})
 		if got := b.files.rollSize(); got != want {
 			t.Errorf("with %d bytes of space, roll size = %d, want %d", space, got, want)
 		}

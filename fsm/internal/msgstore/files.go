@@ -75,7 +75,7 @@ type queueFiles struct {
 
 func newFiles(dir *store.Dir, o Options) *Files {
 	f := &Files{dir: dir, queues: make(map[uint64]*queueFiles), shared: make(map[uint32]int64), nextShared: store.FirstShared,
-		compactRecords: uint64(o.CompactRecords), compactBytes: o.CompactBytes, rollBytes: rollBytes, space: o.Room}
+		compactRecords: uint64(o.CompactRecords), compactBytes: o.CompactBytes, rollBytes: rollBytes, space: o.Space}
 	if o.CompactRecords <= 0 {
 		f.compactRecords = defaultCompactRecords
 	}

@@ -27,10 +27,10 @@ func newPager(o Options) *pager {
 		p.bytes = o.PageBytes
 	}
 	p.lowSpace = func() bool {
-		if o.Room == nil {
+		if o.Space == nil {
 			return false
 		}
-		_, low := o.Room()
+		_, low := o.Space()
 		return low
 	}
 	return p

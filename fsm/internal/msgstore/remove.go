@@ -75,7 +75,7 @@ func (q *Queue) dropEmpty(where int) {
 
 // RemoveExcept removes all live messages outside the given sequence ranges, which must be ascending
 // and disjoint, and returns their number.
-func (q *Queue) RemoveExcept(held []Run) uint64 { return q.removeMany(held, true) }
+func (q *Queue) RemoveExcept(kept []Run) uint64 { return q.removeMany(kept, true) }
 
 // removeMany removes the live messages inside the ascending, disjoint sequence ranges, or outside
 // them if invert is set, and returns their number. To keep purges and bulk acknowledgements fast,

@@ -131,15 +131,15 @@ func (r *Restored) adoptFile(source FileSource, queue uint64, f store.File) erro
 
 // noteCorruption reports whether err is a corruption and, if so, records it once per file.
 func (r *Restored) noteCorruption(err error) bool {
-	var damage *store.Damage
-	if !errors.As(err, &damage) {
+	var corruption *store.Damage
+	if !errors.As(err, &corruption) {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.corruptFiles[damage.File] {
-		r.corruptFiles[damage.File] = true
-		r.Corruptions = append(r.Corruptions, damage)
+	if !r.corruptFiles[corruption.File] {
+		r.corruptFiles[corruption.File] = true
+		r.Corruptions = append(r.Corruptions, corruption)
 	}
 	return true
 }

@@ -36,14 +36,14 @@ type sharingNode struct {
 	options   Options
 	snapshots *snapshotstore.Store
 	index     uint64
-	room      int64
+	capacity  int64
 }
 
 func newSharingNode(t *testing.T) *sharingNode {
-	n := &sharingNode{T: t, model: newBacklog(t, Options{}), disk: vfs.NewMem(), room: 1 << 40}
+	n := &sharingNode{T: t, model: newBacklog(t, Options{}), disk: vfs.NewMem(), capacity: 1 << 40}
 	n.faulty = vfs.Faulty(n.disk)
 	n.options = Options{Files: n.faulty, Dir: "/data/messages", IndexMemoryMessages: 1 << 20,
-		Room: func() (int64, bool) { return n.room, false }}
+		Space: func() (int64, bool) { return n.capacity, false }}
 	n.backlog = newBacklog(t, n.options)
 	n.share, n.keep = true, false
 	var err error
@@ -241,9 +241,9 @@ func TestMostlyDeadSharedFileIsCompactedWhenThereIsSpace(t *testing.T) {
 			t.Fatalf("got %d of %d bytes, and pending is %t", size, full, n.files.CompactionPending())
 		}
 	}
-	n.room = 5000
+	n.capacity = 5000
 	expectPending()
-	n.room = 1 << 30
+	n.capacity = 1 << 30
 	n.faulty.Add(vfs.Rule{Op: vfs.OpWrite, Path: "shared-*", Err: syscall.ENOSPC})
 	expectPending()
 

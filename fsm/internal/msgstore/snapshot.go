@@ -99,20 +99,20 @@ func (s *Snapshot) stream(w io.Writer, manifest *store.Manifest, intact bool) er
 	for i := range s.Views {
 		number := s.Views[i].number
 		for _, f := range manifest.Queues[i].Files {
-			var damage *store.Damage
+			var corruption *store.Damage
 			var err error
 			if f.Number == 0 {
 				buf, err = s.Views[i].writeUnwritten(w, buf)
 			} else {
-				damage, err = s.Files.dir.Copy(number, f, func(b []byte) error {
+				corruption, err = s.Files.dir.Copy(number, f, func(b []byte) error {
 					_, err := w.Write(b)
 					return err
 				})
 			}
-			if damage != nil || errors.As(err, &damage) {
-				s.Files.ReportCorruption(damage)
+			if corruption != nil || errors.As(err, &corruption) {
+				s.Files.ReportCorruption(corruption)
 				if intact {
-					err = damage
+					err = corruption
 				}
 			}
 			if err != nil {

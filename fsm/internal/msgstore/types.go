@@ -62,9 +62,9 @@ type Options struct {
 	// compacted if they consist mostly of removed messages. Zero selects the default.
 	CompactRecords int
 	CompactBytes   int64
-	// Room returns the disk space available for compaction and whether space is low. Nil means
+	// Space returns the disk space available for compaction and whether space is low. Nil means
 	// unlimited space.
-	Room func() (bytes int64, low bool)
+	Space func() (bytes int64, low bool)
 	// Free returns the free disk space, which Restore checks before it copies a stream. Nil means
 	// unlimited space.
 	Free func() (uint64, error)

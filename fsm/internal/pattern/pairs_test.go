@@ -8,9 +8,9 @@ import (
 
 func TestShortcutsAgreeWithRegexp(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	join := func(most int, parts ...string) string {
+	join := func(limit int, parts ...string) string {
 		var b strings.Builder
-		for range r.IntN(most + 1) {
+		for range r.IntN(limit + 1) {
 			b.WriteString(parts[r.IntN(len(parts))])
 		}
 		return b.String()
