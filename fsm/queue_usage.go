@@ -55,8 +55,8 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 	return u
 }
 
-// QueueWithHeld is like QueueByNumber, but also counts the queue's messages within unacked at the same
-// moment. The runs must be disjoint. Its cost is proportional to that count.
+// QueueWithHeld is like QueueByNumber, but also counts the queue's messages within unacked at the
+// same moment. The runs must be disjoint. Its cost is proportional to that count.
 func (m *Machine) QueueWithHeld(number uint64, unacked []Run) (info QueueInfo, count uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -199,14 +199,12 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 // ascending order. The slice is valid until the next call.
 func (r *router) matchHeaders(e *exchange, properties []byte) []int {
 	r.matcher.ParseHeaders(properties)
-	matched := r.matcher.MatchHeaders(e.headers)
 	r.positions = r.positions[:0]
-	for _, list := range matched {
+	r.matcher.MatchHeaders(e.headers, func(list bindingList) {
 		for _, b := range list {
 			r.positions = append(r.positions, b.at[route.InSource])
 		}
-	}
-	clear(matched) // so that the matcher retains no deleted binding
+	})
 	slices.Sort(r.positions)
 	return slices.Compact(r.positions)
 }

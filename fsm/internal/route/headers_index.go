@@ -167,26 +167,24 @@ func (n *headersNode[B]) remove(c *Criteria[B]) {
 	}
 }
 
-// MatchHeaders returns the bindings that match the headers that ParseHeaders read. A list may occur
-// more than once. The caller may modify the outer slice, which is valid until the next call.
-func (m *Matcher[B]) MatchHeaders(x *HeadersIndex[B]) []List[B] {
-	m.matched = m.matched[:0]
+// MatchHeaders calls yield for the bindings that match the headers that ParseHeaders read. It may
+// yield a list more than once.
+func (m *Matcher[B]) MatchHeaders(x *HeadersIndex[B], yield func(List[B])) {
 	m.spend(x.any.lookups(m.headers))
 	x.any.satisfied(m.headers, func(l *anyLink[B]) {
 		for ; l != nil && m.spend(1); l = l.next {
-			m.matched = append(m.matched, l.criteria.bindings)
+			yield(l.criteria.bindings)
 		}
 	})
 	pending := append(m.branches[:0], &x.all)
 	for i := 0; i < len(pending) && m.spend(1+pending[i].children.lookups(m.headers)); i++ {
 		for _, c := range pending[i].criteria {
 			if m.spend(len(c.conditions)) && m.headers.satisfy(c.conditions) {
-				m.matched = append(m.matched, c.bindings)
+				yield(c.bindings)
 			}
 		}
 		pending[i].children.satisfied(m.headers, func(n *headersNode[B]) { pending = append(pending, n) })
 	}
 	clear(pending)
 	m.branches = pending
-	return m.matched
 }

@@ -24,9 +24,11 @@ func (b *binding) Positions() *Positions { return &b.at }
 func matching(index *HeadersIndex[*binding], properties []byte) (positions []int) {
 	var m Matcher[*binding]
 	m.ParseHeaders(properties)
-	for _, b := range slices.Concat(m.MatchHeaders(index)...) {
-		positions = append(positions, b.at[InSource])
-	}
+	m.MatchHeaders(index, func(list List[*binding]) {
+		for _, b := range list {
+			positions = append(positions, b.at[InSource])
+		}
+	})
 	slices.Sort(positions)
 	return slices.Compact(positions)
 }

@@ -18,7 +18,6 @@ type Matcher[B Binding] struct {
 	parsed   bool
 	value    []byte            // the value being parsed
 	branches []*headersNode[B] // work list of nodes to visit
-	matched  []List[B]         // the result of MatchHeaders
 }
 
 // Reset must precede the matching of each message.
