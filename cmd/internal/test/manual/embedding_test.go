@@ -1,0 +1,21 @@
+//go:build manual && linux
+
+package manual
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+// The program is built in Warren's module. .ci/install checks the import from another module.
+func TestEmbedding(t *testing.T) {
+	t.Parallel()
+	embedding := readPage(t, "docs/embedding.md")
+	module, err := filepath.Abs(repository)
+	check(t, err)
+	h := newWorkstation(t)
+	h.env = append(h.env, "MODULE="+module)
+	h.write("main.go", embedding.code("go"))
+	h.run(`gofmt main.go | diff main.go -; go build -C "$MODULE" -o "$PWD/program" "$PWD/main.go"`)
+	h.run("./program; ./program", embedding.code("text"))
+}
