@@ -40,25 +40,31 @@ bootstrap-expect = 3
 bind = "10.0.0.1"
 join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 ` + "```" + `
+
+In the lists below, a value after the equals sign is the default.
 `)
-	group := ""
+	var groups []string // in order of first appearance; a group's flags need not be adjacent
+	rows := map[string]string{}
 	for _, f := range parser.Model.Flags {
 		if f.Group == nil {
 			continue // --help has no group
 		}
-		if f.Group.Title != group {
-			group = f.Group.Title
-			fmt.Fprintf(&b, "\n## %s\n\n| Flag | Default | Description |\n|---|---|---|\n", group)
+		group := f.Group.Title
+		if rows[group] == "" {
+			groups = append(groups, group)
 		}
 		env := "WARREN_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 		if len(f.Envs) != 1 || f.Envs[0] != env {
 			return "", fmt.Errorf("--%s reads %v, but the page documents %s", f.Name, f.Envs, env)
 		}
-		value := ""
+		setting := "--" + f.Name
 		if f.HasDefault {
-			value = "`" + f.Default + "`"
+			setting += "=" + f.Default
 		}
-		fmt.Fprintf(&b, "| `--%s` | %s | %s |\n", f.Name, value, strings.ReplaceAll(f.Help, "|", `\|`))
+		rows[group] += fmt.Sprintf("- `%s`: %s\n", setting, strings.ReplaceAll(f.Help, "*", `\*`))
+	}
+	for _, group := range groups {
+		fmt.Fprintf(&b, "\n## %s\n\n%s", group, rows[group])
 	}
 	return b.String(), nil
 }
