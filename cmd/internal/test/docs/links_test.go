@@ -81,3 +81,15 @@ func TestPagesAndRulesCitedInCodeExist(t *testing.T) {
 		}
 	}
 }
+
+// A link can reach only the first of two equal headings.
+func TestHeadingsInTheManualAreUnique(t *testing.T) {
+	for name, page := range readFiles(t, ".md") {
+		all := anchors(page)
+		for i, anchor := range all {
+			if strings.HasPrefix(name, "docs/") && slices.Contains(all[:i], anchor) {
+				t.Errorf("%s repeats the heading #%s", name, anchor)
+			}
+		}
+	}
+}
