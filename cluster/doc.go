@@ -27,6 +27,52 @@
 //   - transport: connections and RPCs on the Raft port.
 //   - logadapter: log output of the hashicorp libraries.
 //
+// # Identity and membership
+//
+// A checksummed identity file holds the server ID (node@incarnation), cluster ID, log store type,
+// quarantine reason and boot counters. The counter also advances every 10 s under load, which
+// exposes disk snapshots of a running node. The bootstrapping node stores the cluster ID and the
+// founders before Raft's first entry, so a crash yields the same cluster.
+//
+// The leader adds an empty node as a non-voter, after removing any server with the same node ID. It
+// promotes the node once it has a recent commit index; under load a slow node would never have the
+// latest. It adds a node only if a majority has answered since it first contacted that node,
+// because no later leader adds a node that already has a log.
+//
+// A recovery appends a configuration entry instead of writing a snapshot, so it needs neither
+// memory nor disk space for the backlog. It first stores a new cluster ID, which former members
+// refuse to talk to. That ID contains the start of the original one and the number of recoveries,
+// so any node can tell which cluster replaced the other without a new protocol field. Clients see
+// the original ID, from the replicated state. To stop a peer whose release has no recovery, a
+// recovered node reports a higher boot counter, which quarantines that peer.
+//
+// # Disk stalls
+//
+//   - A stalled leader gives way only to a majority that is reachable, is not quarantined and
+//     completes an fsync. Its followers are idle, so a stall of all disks would otherwise look like
+//     its own. A follower on an older release only has to answer.
+//   - That fsync may take a tenth of the stall so far, because an election needs about ten in
+//     sequence. Disks that are all slow therefore keep their leader.
+//   - The transport resigns, because Raft's main goroutine may be waiting for the disk. It stops
+//     sending in that term and asks the follower with the longest log to start an election.
+//   - The stalled node answers the new leader's heartbeats before it has stored the term, so it can
+//     keep serving its clients. Such an answer acknowledges no entry and grants no vote.
+//   - A handshake with a known process stores the peer's boot counter in the background.
+//
+// # Workarounds for hashicorp/raft 1.8
+//
+//   - After a snapshot install, Raft rejects a repeated append, and the leader resends the snapshot
+//     forever, rolling the follower back. The transport strips applied entries from appends and
+//     acknowledges stale installs. Entries after an installed snapshot are kept.
+//   - Pipelined replication can deadlock after a failed call, which also counts as contact. The
+//     transport wraps the pipeline.
+//   - Heartbeats that change the term wait for a running append (hashicorp/raft#695).
+//   - raft_config.go disables the leader lease by writing Raft's unexported configuration.
+//   - A second leadership transfer to a follower whose replication is stuck can leave Raft
+//     rejecting all proposals. A transfer is repeated only once that follower has caught up.
+//   - Raft backs off for up to 10 s after failed calls, so a dial retries for 30 s.
+//   - DeleteRange limits log truncation, because TrailingLogs is stale by the time it is used.
+//
 // # Goroutines and locks
 //
 // Node.run starts the long-lived goroutines, and Close waits for them. Among them, submitProposals
