@@ -39,7 +39,10 @@ var allowedImports = map[string][]string{
 	"protocol/native":           {"protocol/amqp091", msgpack},
 
 	"fsm":                   {"fsm/internal/...", "fsm/store", vfs, msgpack, xxhash, raft},
-	"fsm/internal/command":  {"fsm/internal/wire"},
+	"fsm/internal/command":  {"fsm/internal/msgstore", "fsm/internal/wire"},
+	"fsm/internal/death":    {"fsm/internal/table"},
+	"fsm/internal/pieces":   {},
+	"fsm/internal/producer": {"fsm/internal/cowlist", "fsm/internal/digest"},
 	"fsm/internal/route":    {"fsm/internal/table"},
 	"fsm/internal/cowlist":  {},
 	"fsm/internal/digest":   {xxhash},
@@ -192,6 +195,8 @@ var allowedImports = map[string][]string{
 		"protocol/...", vfs,
 	},
 
+	"fsm/internal/route/routetest":      {"fsm/internal/table/..."},
+	"fsm/internal/table/tabletest":      {},
 	auth + "/oauth/oauthtest":           {jose},
 	"broker/internal/tlsconfig/tlstest": {"broker/internal/tlsconfig"},
 	"broker/internal/webtest":           {"broker", "broker/server", "cluster", "cluster/clustertest", vfs},
