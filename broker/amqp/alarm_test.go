@@ -54,7 +54,7 @@ func (a *alarmNode) setAlarm(t *testing.T, on bool) {
 func (a *alarmNode) awaitHolder(t *testing.T, on bool) {
 	t.Helper()
 	switch {
-	case *via != "" && on && a.probe == nil:
+	case *via != "direct" && on && a.probe == nil:
 		var ch *amqptest.Channel
 		a.probe, ch = a.dial(t, nil)
 		for a.probe.NextWithin(0, 10*time.Millisecond) == nil {

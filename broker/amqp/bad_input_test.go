@@ -74,7 +74,7 @@ func (v *leakCheck) verify() {
 	v.t.Helper()
 	v.roundTrip()
 	newFiles := 2 // the node may start a log segment, or open another Raft connection
-	if *via != "" {
+	if *via == "follower" {
 		newFiles *= 2 // the follower runs in this process too
 	}
 	var now usage

@@ -1,11 +1,9 @@
 package amqp_test
 
 import (
-	"context"
 	"crypto/rand"
 	"flag"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"sync"
@@ -36,8 +34,8 @@ var common struct {
 // goroutines after the shared node has stopped.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if *via != "" && *via != "leader" && *via != "follower" {
-		fmt.Fprintf(os.Stderr, "invalid -via %q: use leader or follower\n", *via)
+	if *via != "" && *via != "direct" && *via != "follower" {
+		fmt.Fprintf(os.Stderr, "invalid -via %q: use direct or follower\n", *via)
 		os.Exit(2)
 	}
 	if fuzzing() {
@@ -123,36 +121,10 @@ func address(t testing.TB) string {
 	return shared(t).AMQPAddr()
 }
 
-// serveWithConfig starts an additional front end for the shared node with the given configuration
-// and returns its address. With -via, it starts a dedicated node instead.
+// serveWithConfig starts a dedicated node with the given configuration and returns its address.
 func serveWithConfig(t testing.TB, config amqp.Config) (address string) {
 	t.Helper()
-	if *via != "" {
-		return start(t, server.Config{AMQP: config}).AMQPAddr()
-	}
-	s := amqp.NewServer(shared(t).Broker(), config)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var work sync.WaitGroup
-	work.Go(func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			work.Go(func() { s.ServeConn(c) })
-		}
-	})
-	t.Cleanup(func() {
-		_ = l.Close()
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		s.Close(ctx)
-		work.Wait()
-	})
-	return l.Addr().String()
+	return start(t, server.Config{AMQP: config}).AMQPAddr()
 }
 
 // dial opens a connection to the broker under test.

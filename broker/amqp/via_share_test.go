@@ -8,22 +8,22 @@ import (
 	"testing"
 )
 
-// heldFiles lists the test files that a regular run repeats through a holder: those about the state
-// that a holder keeps for a session. With -short, only the first of each list is repeated.
-var heldFiles = map[string][]string{
-	"leader":   {"transaction", "ack", "channel", "confirm", "reply", "queue_lifecycle"},
+// repeatedFiles lists the test files that a regular run repeats with each value of -via: those
+// about the state of a session. With -short, only the first of each list is repeated.
+var repeatedFiles = map[string][]string{
+	"direct":   {"transaction", "ack", "channel", "confirm", "reply", "queue_lifecycle", "publish", "alarm", "uploads"},
 	"follower": {"confirm", "transaction", "close", "consume", "prefetch", "publish", "reply", "alarm", "uploads"},
 }
 
 var testDeclaration = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 
-// TestThroughHolder runs a share of the other tests again with -via, in a child process.
-func TestThroughHolder(t *testing.T) {
+// TestOtherPaths runs a share of the other tests again with -via, in a child process.
+func TestOtherPaths(t *testing.T) {
 	if *via != "" || *against != "" {
 		t.Skip("the flags already say where the tests connect")
 	}
 	t.Parallel()
-	for way, files := range heldFiles {
+	for way, files := range repeatedFiles {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
 			if testing.Short() {

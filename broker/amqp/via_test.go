@@ -15,27 +15,28 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// The -via flag gives each test's node a follower, so that connections are resumable and go through
-// a holder.
-var via = flag.String("via", "", `run the tests through the holder of a cluster's "leader" or "follower"`)
+// By default, clients connect to a single node and use its holder.
+var via = flag.String("via", "", `connect through a "follower", or use the "direct" path of a cluster that is not fully upgraded`)
 
 // stableTiming keeps the first leader of a cluster in place on a busy machine.
 var stableTiming = cluster.Timing{Heartbeat: 30 * time.Second, Election: 30 * time.Second, Lease: 25 * time.Second}
 
-// node is a running leader and, with -via, its follower.
+// node is a running leader and, with -via follower, its follower.
 type node struct {
 	*nodetest.Process
 	follower *nodetest.Process // nil for a single node
 	dir      string
 }
 
-// launch starts the node n1 on loopback ports and waits until it serves. Unless way is empty, it
-// adds the follower n2.
+// launch starts the node n1 on loopback ports and waits until it serves. way is a value of -via.
 func launch(way string, config server.Config) (n *node, err error) {
 	const free = "127.0.0.1:0"
 	config.AMQPAddr, config.Cluster.RaftAddr, config.Cluster.GossipAddr = free, free, free
 	config.Cluster.NodeID, config.Cluster.BootstrapExpect = "n1", 1
-	if way != "" {
+	switch way {
+	case "direct":
+		relayed(&config)
+	case "follower":
 		config.Cluster.Timing, config.Cluster.Discovery = stableTiming, clustertest.NewDirectory().Join
 	}
 	n = &node{dir: config.Cluster.DataDir}
@@ -43,7 +44,7 @@ func launch(way string, config server.Config) (n *node, err error) {
 		return nil, err
 	}
 	ready := nodetest.Poll(n.Serving)
-	if ready && way != "" {
+	if ready && way == "follower" {
 		n.follower, err = nodetest.Launch(followerOf(config))
 		ready = err == nil && nodetest.Poll(n.joined)
 	}
@@ -69,7 +70,7 @@ func (n *node) joined() bool { return len(n.Node().Voters()) == 2 && n.follower.
 
 // entry returns the node that AMQP clients connect to.
 func (n *node) entry() *nodetest.Process {
-	if n.follower != nil && *via == "follower" {
+	if n.follower != nil {
 		return n.follower
 	}
 	return n.Process

@@ -27,14 +27,19 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, connect func() *amqptes
 func inVirtualTimeWith(t *testing.T, watermarks broker.Watermarks, test func(t *testing.T, connect func() *amqptest.Conn)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, 1, func(c *server.Config) { c.Broker.Watermarks = watermarks })
+		c := nodetest.Start(t, 1, func(c *server.Config) {
+			c.Broker.Watermarks = watermarks
+			if *via == "direct" {
+				relayed(c)
+			}
+		})
 		t.Cleanup(func() {
 			if err := c.Stop(); err != nil {
 				t.Error(err)
 			}
 		})
 		n := &node{Process: c.Leader().Process}
-		if *via != "" {
+		if *via == "follower" {
 			n.follower = c.Add().Process
 			c.Await("the follower to join", n.joined)
 		}

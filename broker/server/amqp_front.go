@@ -6,7 +6,6 @@ import (
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/internal/holder"
 	"github.com/warrenmq/warren/broker/relay"
-	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -15,15 +14,13 @@ type amqpFront struct {
 	*amqp.Server
 	holder  *holder.Holder
 	machine *fsm.Machine
-	node    *cluster.Node
 }
 
 var _ relay.ResumingFront = (*amqpFront)(nil)
 
-// Resumable reports whether every member supports resumable sessions and there is another member
-// that could become the leader.
+// Resumable reports whether every member supports resumable sessions.
 func (f *amqpFront) Resumable() bool {
-	return f.machine.FeatureLevel() >= fsm.LevelSessions && len(f.node.Members()) > 1
+	return f.machine.FeatureLevel() >= fsm.LevelSessions
 }
 
 // ServeResumable serves a connection through the holder.

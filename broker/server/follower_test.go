@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"slices"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
@@ -83,16 +84,25 @@ func TestFollowersKeepClientsWhenTheLeaderStops(t *testing.T) {
 	})
 }
 
-// A single node has no successor, so its sessions need no records.
-func TestSingleNodeServesClientsDirectly(t *testing.T) {
+func TestSingleNodeKeepsClientsAfterItGrows(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		nodes := startNodes(t, 1)
-		node := nodes.Nodes[0]
-		c := nodes.dial(node)
-		c.Channel(1).Queue("q")
-		if records := node.Machine().SessionRecords(); len(records) > 0 {
-			t.Errorf("got the session records %+v, want none", records)
+		first := nodes.Leader()
+		ch := nodes.dial(first).Channel(1)
+		ch.Fill(ch.Queue("q"), "before")
+		unacked := ch.MustGet("q")
+		nodes.Add()
+		nodes.Add()
+		nodes.Await("three voters", func() bool { return len(first.Node().Voters()) == 3 })
+		if err := first.Broker().HandOver(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-		c.Close()
+		nodes.LeaderOf(nodes.Others(first)...)
+		ch.Ack(unacked.Tag, false)
+		ch.Fill("q", "after")
+		if got := ch.Drain("q"); !slices.Equal(got, []string{"after"}) {
+			t.Errorf("got %q, want only the second message", got)
+		}
+		ch.Close()
 	})
 }

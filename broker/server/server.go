@@ -208,7 +208,7 @@ func (s *Server) open() (err error) {
 	s.native = native.NewServer(s.broker, c.Logger)
 	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger
 	s.amqp = amqp.NewServer(s.broker, c.AMQP)
-	s.relay = relay.NewServer(s.broker, s.node, &amqpFront{s.amqp, s.holder, s.machine, s.node}, c.Logger)
+	s.relay = relay.NewServer(s.broker, s.node, &amqpFront{s.amqp, s.holder, s.machine}, c.Logger)
 	s.shovels = newShovels(s.broker, &c)
 	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()
