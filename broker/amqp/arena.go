@@ -3,8 +3,6 @@ package amqp
 import (
 	"sync"
 	"sync/atomic"
-
-	"github.com/warrenmq/warren/fsm"
 )
 
 // arenaBytes is the size of an arena. It equals the largest read that the frame reader makes.
@@ -47,43 +45,25 @@ func (n *connection) allocate(size int) []byte {
 // pooled memory block (its arena). The arena is not reused if it may hold a partly received
 // message.
 func (n *connection) releaseArena() {
-	n.flush()
 	if a := n.arena; a != nil {
+		n.session.Flush()
 		if n.incompleteInArenas > 0 {
-			a.pinned.Store(true)
+			a.Pin()
 		}
 		n.arena = nil
-		a.release(1)
+		a.Release()
 	}
 }
 
-// pinArena keeps the connection's current pooled memory block (its arena) from being reused,
-// because one of the messages in it may still be read after that message is written to the Raft
-// log.
-func (n *connection) pinArena() {
-	if n.arena != nil {
-		n.arena.pinned.Store(true)
-	}
-}
+// Retain implements frontend.Buffer.
+func (a *arena) Retain(n int) { a.refs.Add(int64(n)) }
 
-func (a *arena) release(publishes int64) {
-	if a.refs.Add(-publishes) == 0 && !a.pinned.Load() {
+// Pin implements frontend.Buffer.
+func (a *arena) Pin() { a.pinned.Store(true) }
+
+// Release implements frontend.Buffer.
+func (a *arena) Release() {
+	if a.refs.Add(-1) == 0 && !a.pinned.Load() {
 		arenaPool.Put(a)
 	}
-}
-
-// arenaCompleter receives the results of publishes whose messages are stored in a pooled memory
-// block (an arena). It passes each result to the channel and releases one reference to the arena.
-type arenaCompleter struct {
-	*channel
-	arena *arena
-}
-
-// Complete implements broker.Completer.
-func (a *arenaCompleter) Complete(number uint64, r fsm.Result) {
-	a.channel.Complete(number, r)
-	if r.Code >= 600 { // the outcome is unknown, so the proposer may still be encoding the message
-		a.arena.pinned.Store(true)
-	}
-	a.arena.release(1)
 }

@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"net"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/netio"
-	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -41,54 +38,70 @@ func (n *connection) closureFor(err error) *closure {
 		return &closure{byClient: true}
 	case errors.As(err, &e):
 		return &closure{exception: e, framingLost: e.Fatal}
-	case errors.Is(err, netio.ErrInterrupted):
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return &closure{exception: n.failure}
+	case errors.Is(err, frontend.ErrInterrupted):
+		return &closure{exception: n.failure()}
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && n.session != nil {
-		n.server.log.Info("closing AMQP connection after missed heartbeats", "peer", n.peerAddr(), "heartbeat", n.heartbeat)
+		n.server.log.Info("closing AMQP connection after missed heartbeats", "peer", n.Peer(), "heartbeat", n.heartbeat)
 	} else if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
-		n.server.log.Debug("AMQP connection lost", "peer", n.peerAddr(), "error", err)
+		n.server.log.Debug("AMQP connection lost", "peer", n.Peer(), "error", err)
 	}
 	return disconnected
+}
+
+// failure returns the exception that interrupted the reader, or nil.
+func (n *connection) failure() *amqp091.Error {
+	if err := n.Failure(); err != nil {
+		return exceptionOf(err, 0)
+	}
+	return nil
+}
+
+// withCause replaces a forced close with its cause: the exception that was raised or the reason why
+// the session ended. A request that either has interrupted may report its own failure first. It also
+// withholds close-ok from a client whose requests were interrupted.
+func (n *connection) withCause(end *closure) *closure {
+	forced := end.exception != nil && end.exception.Code == amqp091.ConnectionForced
+	if !forced && !(end.byClient && n.session != nil && n.session.Interrupted()) {
+		return end
+	}
+	switch failure := n.failure(); {
+	case failure != nil && failure.Code != amqp091.ConnectionForced && end.byClient:
+	case n.session != nil && n.session.Reason() != "":
+		return &closure{exception: forcedException(n.session.Reason())}
+	case failure != nil:
+		return &closure{exception: failure}
+	}
+	return end
 }
 
 // finish performs the closing handshake. The caller has already released the session.
 func (n *connection) finish(e *closure) {
 	switch {
 	case e.byClient:
-		n.sendLateFailures()
 		n.sendFinal(&amqp091.ConnectionCloseOk{})
-		n.out.Close()
-		n.linger(lingerTimeout)
+		n.Out.Close()
+		n.Linger(lingerTimeout)
 	case e.exception != nil:
 		x := e.exception
 		n.logException(x)
 		n.sendFinal(closeMethod(x))
 		if e.framingLost {
-			n.out.Close()
-			n.linger(rejectDelay)
+			n.Out.Close()
+			n.Linger(rejectDelay)
 			return
 		}
 		n.awaitCloseOk()
 	case e.delay > 0:
-		n.linger(e.delay)
+		n.Linger(e.delay)
 	}
 }
 
-// sendLateFailures sends the channel exceptions that arose while the connection was closing. The
-// leader drops what follows a refused publish, and close-ok alone would hide that.
+// sendLateFailures sends the channel exceptions that arose while the connection was closing.
 func (n *connection) sendLateFailures() {
-	n.mu.Lock()
-	channels := slices.Collect(maps.Values(n.channels))
-	n.mu.Unlock()
-	for _, c := range channels {
-		c.mu.Lock()
-		x := c.failure
-		c.mu.Unlock()
-		if x != nil && !x.Hard() {
-			c.sendFailure(x)
+	for _, c := range n.session.Channels() {
+		if err := c.TakeFailure(); err != nil && !exceptionOf(err, 0).Hard() {
+			c.Handler().Failed(err)
 		}
 	}
 }
@@ -96,21 +109,19 @@ func (n *connection) sendLateFailures() {
 // sendFinal sends connection.close or close-ok after any pending confirms, which clients would
 // otherwise ignore.
 func (n *connection) sendFinal(m amqp091.Method) {
-	n.out.AppendBehind(func(b []byte) []byte { return m.AppendFrame(b, 0) })
+	n.Out.AppendBehind(func(b []byte) []byte { return m.AppendFrame(b, 0) })
 }
 
 // logException logs the exception that closes the connection: as a warning if the client caused it,
 // and as information if the server forced the close.
 func (n *connection) logException(x *amqp091.Error) {
 	if x.Code == amqp091.ConnectionForced {
-		n.server.log.Info("closed AMQP connection", "peer", n.peerAddr(), "code", uint16(x.Code), "reason", x.Text)
+		n.server.log.Info("closed AMQP connection", "peer", n.Peer(), "code", uint16(x.Code), "reason", x.Text)
 		return
 	}
-	n.server.broker.Refused()
-	n.server.log.Warn("closed AMQP connection after a client error", "peer", n.peerAddr(), "code", uint16(x.Code), "reason", x.Text, "method", x.Cause.String())
+	n.CountRefusal()
+	n.server.log.Warn("closed AMQP connection after a client error", "peer", n.Peer(), "code", uint16(x.Code), "reason", x.Text, "method", x.Cause.String())
 }
-
-func (n *connection) peerAddr() string { return n.conn.RemoteAddr().String() }
 
 // awaitCloseOk discards frames until connection.close-ok or a timeout. It answers a simultaneous
 // connection.close from the client.
@@ -119,8 +130,7 @@ func (n *connection) awaitCloseOk() {
 	if n.heartbeat > 0 {
 		timeout = min(timeout, n.heartbeat)
 	}
-	n.reads.Resume()
-	n.reads.SetDeadline(time.Now().Add(timeout))
+	n.ResumeReads(timeout)
 	for {
 		f, err := n.reader.Next()
 		if err != nil {
@@ -142,14 +152,6 @@ func (n *connection) awaitCloseOk() {
 	}
 }
 
-// linger discards input until the client closes the socket or the timeout expires. Closing with
-// unread input would send a TCP reset, which can destroy the last frames written.
-func (n *connection) linger(timeout time.Duration) {
-	n.reads.Resume()
-	n.reads.SetDeadline(time.Now().Add(timeout))
-	_, _ = io.Copy(io.Discard, n.reads)
-}
-
 func forcedException(reason string) *amqp091.Error {
 	return amqp091.Errorf(amqp091.ConnectionForced, 0, "%s", reason)
 }
@@ -159,11 +161,12 @@ func closeMethod(x *amqp091.Error) *amqp091.ConnectionClose {
 }
 
 // exceptionOf converts a broker error to an AMQP exception caused by method. An error that is
-// already an exception keeps its code and text.
+// already an exception keeps its code and text. Warren's own codes have no AMQP equivalent. They
+// close the connection, because the client cannot know whether its request took effect.
 func exceptionOf(err error, method amqp091.MethodID) *amqp091.Error {
 	var x *amqp091.Error
 	if errors.As(err, &x) {
-		if x.Cause == 0 {
+		if x.Cause == 0 && method != 0 {
 			x.Cause = method
 		}
 		return x
@@ -172,19 +175,12 @@ func exceptionOf(err error, method amqp091.MethodID) *amqp091.Error {
 		return forcedException("the connection is closing")
 	}
 	e := broker.AsError(err)
-	return exceptionOfCode(e.Code, e.Message, method)
-}
-
-// exceptionOfCode converts a result code to an AMQP exception. Warren's own codes (600 and above)
-// have no AMQP equivalent. They close the connection, because the client cannot know whether its
-// request took effect.
-func exceptionOfCode(code fsm.Code, message string, method amqp091.MethodID) *amqp091.Error {
-	_, reason, _ := strings.Cut(message, " - ")
+	_, reason, _ := strings.Cut(e.Message, " - ")
 	switch {
-	case code == broker.Overloaded:
+	case e.Code == broker.Overloaded:
 		return amqp091.Errorf(amqp091.ResourceError, method, "%s", reason)
-	case code >= 600:
-		return forcedException(leaderChanged + ": " + reason)
+	case e.Code >= broker.NotLeader:
+		return forcedException(frontend.LeaderChanged + ": " + reason)
 	}
-	return amqp091.Errorf(amqp091.Code(code), method, "%s", reason)
+	return amqp091.Errorf(amqp091.Code(e.Code), method, "%s", reason)
 }

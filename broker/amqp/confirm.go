@@ -63,7 +63,7 @@ func (c *confirms) settle(number uint64, nack bool) {
 	c.pending = true
 	c.mu.Unlock()
 	if notify {
-		c.channel.connection.out.Pend(c)
+		c.channel.connection.Out.Pend(c)
 	}
 }
 

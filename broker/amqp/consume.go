@@ -26,7 +26,7 @@ func (c *channel) consume(ctx context.Context, m *amqp091.BasicConsume) error {
 		return err
 	}
 	consumer := broker.Consumer{Queue: queue, Tag: m.ConsumerTag, AutoAck: m.NoAck, Exclusive: m.Exclusive, Arguments: m.Arguments}
-	if err := consumer.ReadArguments(c.connection.session.VhostName()); err != nil {
+	if err := consumer.ReadArguments(c.connection.session.Vhost()); err != nil {
 		return err
 	}
 	return c.Consume(ctx, consumer, started)

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -22,9 +22,6 @@ const (
 	// received mandatory messages. The copies are kept in case the messages must be sent back with
 	// basic.return.
 	maxRetainedBytes = 256 << 20
-	// Once a connection's transactions hold Broker.InlineTransactionBytes, bodies of minTxUpload
-	// bytes or more are sent to the log in parts, so that the log entry of a commit stays small.
-	minTxUpload = 32 << 10
 )
 
 // incoming is the message being received on a channel: basic.publish, a content header, then body
@@ -33,10 +30,9 @@ type incoming struct {
 	amqp091.Content
 	exchange, key        string
 	mandatory, immediate bool
-	upload               uint64   // identifies a body that is sent to the Raft log in parts; 0 if it is sent whole
-	uploaded             uint64   // bytes sent to the log so far
-	retained             [][]byte // a mandatory message's body parts, kept in case of basic.return
-	inArena              bool     // the message is stored in the connection's pooled memory (an arena)
+	parts                *frontend.Body // nil unless the body is sent to the log in parts
+	retained             [][]byte       // a mandatory message's body parts, kept in case of basic.return
+	inArena              bool           // the message is stored in the connection's pooled memory (an arena)
 }
 
 // beginMessage starts receiving the message announced by basic.publish.
@@ -51,16 +47,10 @@ func (c *channel) beginMessage(p *amqp091.BasicPublish) {
 func (c *channel) discardMessage() {
 	c.connection.partialBytes -= len(c.incoming.Body)
 	c.connection.retainedBytes -= totalBytes(c.incoming.retained)
-	c.untrackArenaUse()
-	c.incoming = incoming{}
-}
-
-// untrackArenaUse removes a completed or discarded message from the connection's count of partly
-// received messages that are stored in pooled memory (arenas).
-func (c *channel) untrackArenaUse() {
 	if c.incoming.inArena {
 		c.connection.incompleteInArenas--
 	}
+	c.incoming = incoming{}
 }
 
 // readContent reads a content header or body frame.
@@ -79,8 +69,8 @@ func (c *channel) readContent(f amqp091.Frame) error {
 	case err != nil:
 		return c.failContent(err)
 	case f.Type == amqp091.FrameHeader && m.Size > fsm.MaxInlineBody:
-		if err := n.server.broker.CheckBodySize(m.Size); err != nil {
-			return c.failContent(publishException(err))
+		if err := c.CheckBodySize(m.Size); err != nil {
+			return c.failContent(err)
 		}
 	// Replies sent through direct reply-to bypass the Raft log, so they are buffered whole instead
 	// of being sent in parts.
@@ -99,22 +89,18 @@ func (c *channel) failContent(err error) error {
 		return err
 	}
 	c.discardMessage()
-	c.fail(x)
+	c.Fail(x)
 	return nil
 }
 
 // sendPart submits the buffered bytes of the incoming body to the log as one part.
 func (c *channel) sendPart() error {
 	m, n := &c.incoming, c.connection
-	if m.upload == 0 {
-		n.lastUpload++
-		m.upload = n.lastUpload
-		c.uploads.add(m.upload)
+	if m.parts == nil {
+		m.parts = c.BeginBody(m.exchange, m.key, m.Size)
 	}
 	part := m.Pass()
 	n.partialBytes -= len(part)
-	upload, offset, total := m.upload, m.uploaded, m.Size
-	m.uploaded += uint64(len(part))
 	if m.mandatory {
 		if n.retainedBytes += len(part); n.retainedBytes > maxRetainedBytes {
 			n.retainedBytes -= len(part)
@@ -123,75 +109,21 @@ func (c *channel) sendPart() error {
 		part = bytes.Clone(part) // without the spare capacity
 		m.retained = append(m.retained, part)
 	}
-	exchange, key := m.exchange, m.key
-	send := func() error {
-		err := n.session.permitPublish(exchange, key, nil) // before the body reaches the log
-		if err == nil {
-			err = c.BodyPart(c.publishing, upload, offset, total, part, 0, partCompleter{c})
-		}
-		if err == nil {
-			return nil
-		}
-		switch broker.AsError(err).Code {
-		case fsm.AccessRefused, fsm.ContentTooLarge, fsm.PreconditionFailed:
-			return publishException(err)
-		}
-		return err
-	}
-	n.flush()
-	if n.backend.Blocked() {
-		n.block(n.backend.ShortOf())
-	}
-	c.enqueue(len(part), send) // queued so that reading continues while sending the part is blocked or throttled
+	m.parts.Append(part)
 	return nil
 }
 
 // finishMessage publishes the incoming message after its last frame.
 func (c *channel) finishMessage() error {
-	if m := &c.incoming; len(m.Body) > 0 && (m.upload != 0 || c.mustUpload(len(m.Body)) && !broker.IsReply(m.exchange, m.key)) {
+	if m := &c.incoming; m.parts != nil && len(m.Body) > 0 {
 		if err := c.sendPart(); err != nil {
 			return err
 		}
 	}
-	if !c.is(stateOpen) { // the channel failed meanwhile
-		c.discardMessage()
+	m := c.incoming
+	c.discardMessage()
+	if !c.IsOpen() { // the channel failed meanwhile
 		return nil
 	}
-	m := c.incoming
-	n := c.connection
-	n.partialBytes -= len(m.Body)
-	n.retainedBytes -= totalBytes(m.retained)
-	c.untrackArenaUse()
-	c.incoming = incoming{}
-	return c.publish(m)
+	return c.publish(&m)
 }
-
-// mustUpload reports whether a complete body of the given size goes to the log in parts.
-func (c *channel) mustUpload(size int) bool {
-	n := c.connection
-	return size > fsm.MaxInlineBody ||
-		size >= minTxUpload && c.tx != nil && n.txBytes.Load() >= n.server.broker.InlineTransactionBytes()
-}
-
-// publishException converts the refusal of a message. One that is too large gets the code that
-// clients know from the maximum message size.
-func publishException(err error) *amqp091.Error {
-	x := exceptionOf(err, amqp091.BasicPublishID)
-	if x.Code == amqp091.ContentTooLarge {
-		x.Code = amqp091.PreconditionFailed
-	}
-	return x
-}
-
-// partCompleter closes the channel if the state machine rejects a body part. A discarded part
-// follows a refusal, which has already closed the channel.
-type partCompleter struct{ channel *channel }
-
-// Complete implements broker.Completer.
-func (p partCompleter) Complete(_ uint64, r fsm.Result) {
-	if r.Code != fsm.OK && r.Code != link.Discarded {
-		p.channel.failAsync(publishException(&broker.Error{Code: r.Code, Message: r.Message}))
-	}
-}
-
-var _ broker.Completer = partCompleter{}

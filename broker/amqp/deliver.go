@@ -6,19 +6,15 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// The broker delivers messages through the connection's broker.Receiver methods. They must not
-// block or call back into the broker.
-var _ broker.Receiver = (*connection)(nil)
-
 // Deliver appends basic.deliver and the message to the write buffer.
 func (n *connection) Deliver(d broker.Delivery) {
 	m := d.Message
 	deliver := amqp091.BasicDeliver{ConsumerTag: d.ConsumerTag, DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey}
 	if number := uint16(d.Channel); len(m.Body) > connio.LargeBody {
-		n.out.AppendLarge(n.largeMessage(number, deliver.AppendFrame(nil, number), deliveryProperties(&d), m.Body))
+		n.Out.AppendLarge(n.largeMessage(number, deliver.AppendFrame(nil, number), deliveryProperties(&d), m.Body))
 		return
 	}
-	n.out.Append(func(b []byte) []byte {
+	n.Out.Append(func(b []byte) []byte {
 		b = deliver.AppendFrame(b, uint16(d.Channel))
 		return amqp091.AppendContent(b, uint16(d.Channel), deliveryProperties(&d), m.Body, n.frameMax)
 	})
@@ -43,7 +39,7 @@ func totalBytes(parts [][]byte) (n int) {
 func (c *channel) sendLarge(m amqp091.Method, properties amqp091.PropertyBytes, body ...[]byte) {
 	large := c.connection.largeMessage(c.number, m.AppendFrame(nil, c.number), properties, body...)
 	large.Unwanted = func() bool { return c.closeSent }
-	c.connection.out.AppendLarge(large)
+	c.connection.Out.AppendLarge(large)
 }
 
 // deliveryCount is the name of the header that counts a message's earlier deliveries.
@@ -76,12 +72,6 @@ func deliveryProperties(d *broker.Delivery) amqp091.PropertyBytes {
 	return m.Properties
 }
 
-// Writable reports whether the write buffer has capacity for more deliveries.
-func (n *connection) Writable() bool { return n.out.Writable() }
-
-// Full reports whether the write buffer is too full even for basic.get replies.
-func (n *connection) Full() bool { return n.out.Full() }
-
 // Cancelled tells the client that the broker cancelled a consumer. It must act before it returns,
 // because the channel number may be reused afterwards.
 func (n *connection) Cancelled(cancelled broker.Cancellation) {
@@ -93,10 +83,10 @@ func (n *connection) Cancelled(cancelled broker.Cancellation) {
 			c.send(&amqp091.BasicCancel{ConsumerTag: cancelled.ConsumerTag, NoWait: true})
 		}
 	case cancelled.Cause == broker.ReadRevoked:
-		c.failAsync(amqp091.Errorf(amqp091.AccessRefused, 0, "user '%s' may no longer read the queue of consumer '%s'",
+		c.Abort(amqp091.Errorf(amqp091.AccessRefused, 0, "user '%s' may no longer read the queue of consumer '%s'",
 			n.peer.identity.Name, cancelled.ConsumerTag))
 	case cancelled.Cause == broker.AckTimeout:
-		c.failAsync(amqp091.Errorf(amqp091.PreconditionFailed, 0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
+		c.Abort(amqp091.Errorf(amqp091.PreconditionFailed, 0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
 			"This timeout value can be configured, see consumers doc guide to learn more", c.number, cancelled.Timeout.Milliseconds()))
 	}
 }

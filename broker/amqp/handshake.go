@@ -6,7 +6,6 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -32,16 +31,15 @@ type clientInfo struct {
 // handshake runs the AMQP handshake up to connection.open-ok. It returns nil if the connection is
 // open, and otherwise how to close it.
 func (n *connection) handshake() *closure {
-	n.reads.SetDeadline(time.Now().Add(n.server.config.HandshakeTimeout))
 	header, err := n.reader.ReadPreface()
 	if err != nil {
 		return disconnected
 	}
 	minor, ok := checkProtocolHeader(header)
 	if !ok {
-		n.server.broker.Refused()
-		n.server.protocolWarning.Info(n.server.log, "rejected connection: protocol header is not AMQP 0-9-1", "peer", n.peerAddr(), "header", fmt.Sprintf("%q", header[:]))
-		n.out.Append(func(b []byte) []byte { return append(b, amqp091.ProtocolHeader[:]...) })
+		n.CountRefusal()
+		n.server.protocolWarning.Info(n.server.log, "rejected connection: protocol header is not AMQP 0-9-1", "peer", n.Peer(), "header", fmt.Sprintf("%q", header[:]))
+		n.Out.Append(func(b []byte) []byte { return append(b, amqp091.ProtocolHeader[:]...) })
 		return &closure{delay: time.Millisecond}
 	}
 	n.send(0, n.startMethod(minor))
@@ -54,7 +52,7 @@ func (n *connection) handshake() *closure {
 			return e
 		}
 	}
-	n.reads.SetIdleTimeout(2 * n.heartbeat)
+	n.FinishHandshake(2 * n.heartbeat)
 	return nil
 }
 
@@ -114,8 +112,8 @@ func (n *connection) readHandshakeMethod() (id amqp091.MethodID, args []byte, er
 // rejectUnexpected logs an unexpected handshake frame. Its result tells the caller to close the
 // socket after a delay, without a reply.
 func (n *connection) rejectUnexpected(id amqp091.MethodID, state string) *closure {
-	n.server.broker.Refused()
-	n.server.handshakeWarning.Warn(n.server.log, "rejected AMQP connection: unexpected frame during handshake", "peer", n.peerAddr(), "state", state, "method", id.String())
+	n.CountRefusal()
+	n.server.handshakeWarning.Warn(n.server.log, "rejected AMQP connection: unexpected frame during handshake", "peer", n.Peer(), "state", state, "method", id.String())
 	return &closure{delay: rejectDelay}
 }
 
@@ -140,7 +138,7 @@ func (n *connection) tune(id amqp091.MethodID, args []byte) *closure {
 	n.reader.SetFrameMax(m.FrameMax)
 	n.heartbeat = time.Duration(m.Heartbeat) * time.Second
 	if n.heartbeat > 0 {
-		n.out.Beat(n.heartbeat/2, func() { n.out.Append(amqp091.AppendHeartbeat) })
+		n.Out.Beat(n.heartbeat/2, func() { n.Out.Append(amqp091.AppendHeartbeat) })
 	}
 	return nil
 }
@@ -176,17 +174,13 @@ func (n *connection) open(id amqp091.MethodID, args []byte) *closure {
 	if err := m.Decode(args); err != nil {
 		return n.closureFor(err)
 	}
-	c := broker.Client{Name: n.peer.name, Peer: n.peerAddr(), Local: n.conn.LocalAddr().String(), Protocol: "AMQP 0-9-1",
-		Mechanism: n.peer.mechanism, Properties: n.peer.properties, ChannelMax: uint16(n.channelMax), FrameMax: n.frameMax, Heartbeat: n.heartbeat}
-	if secure := netio.TLSOf(n.conn); secure != nil {
-		c.SetTLS(secure)
-	}
-	s, err := n.backend.open(n.context, n.peer.identity, c, m.VirtualHost, n)
+	c := broker.Client{Name: n.peer.name, Mechanism: n.peer.mechanism, Properties: n.peer.properties,
+		ChannelMax: uint16(n.channelMax), FrameMax: n.frameMax, Heartbeat: n.heartbeat}
+	s, err := n.Open(n.peer.identity, c, m.VirtualHost, n)
 	if err != nil {
 		return &closure{exception: exceptionOf(err, id)}
 	}
 	n.session = s
-	s.MeterSocket(n.socket, n.out)
 	n.send(0, &amqp091.ConnectionOpenOk{})
 	return nil
 }

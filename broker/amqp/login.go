@@ -4,7 +4,6 @@ import (
 	"bytes"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -18,7 +17,7 @@ const (
 // mechanisms returns the SASL mechanisms to offer. EXTERNAL needs a client certificate, and so TLS.
 func (n *connection) mechanisms() string {
 	list := mechanismPlain + " " + mechanismAMQPlain
-	if netio.TLSOf(n.conn) != nil {
+	if n.UsesTLS() {
 		list += " " + mechanismExternal
 	}
 	return list
@@ -34,20 +33,19 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 		return n.closureFor(err)
 	}
 	n.peer.parseProperties(m.ClientProperties)
-	login, ok := auth.Login{Peer: n.peerAddr(), Protocol: "AMQP 0-9-1", Mechanism: m.Mechanism,
-		Local: n.conn.LocalAddr().String(), TLS: netio.TLSOf(n.conn) != nil}, true
-	if secure := netio.TLSOf(n.conn); secure != nil && m.Mechanism == mechanismExternal {
-		login.Method, login.User = auth.ByCertificate, secure.User
+	login, ok := auth.Login{Mechanism: m.Mechanism}, true
+	if n.UsesTLS() && m.Mechanism == mechanismExternal {
+		login.Method = auth.ByCertificate
 	} else {
 		login.User, login.Secret, ok = parseCredentials(m.Mechanism, []byte(m.Response))
 	}
 	if !ok {
-		n.server.broker.Refused()
+		n.CountRefusal()
 		n.server.handshakeWarning.Warn(n.server.log, "rejected AMQP connection: unsupported SASL mechanism or malformed credentials",
-			"audit", "login", "peer", n.peerAddr(), "mechanism", amqp091.ShortText(m.Mechanism))
+			"audit", "login", "peer", n.Peer(), "mechanism", amqp091.ShortText(m.Mechanism))
 		return &closure{delay: rejectDelay}
 	}
-	identity, err := n.backend.Authenticate(n.context, login)
+	identity, err := n.Login(login)
 	if err != nil {
 		return n.rejectLogin(m.Mechanism, err)
 	}
@@ -60,7 +58,7 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 // rejectLogin reports a failed login to a client that supports authentication_failure_close. The
 // socket is closed after a delay, to slow down password guessing.
 func (n *connection) rejectLogin(mechanism string, err *auth.LoginError) *closure {
-	n.server.broker.Refused()
+	n.CountRefusal()
 	if !n.peer.loginFailureNotify {
 		return &closure{delay: rejectDelay}
 	}

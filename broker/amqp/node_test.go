@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/server"
@@ -38,6 +39,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintf(os.Stderr, "invalid -via %q: use direct or follower\n", *via)
 		os.Exit(2)
 	}
+	amqp.SharedBroker = func(t testing.TB) *broker.Broker { return shared(t).Broker() }
 	if fuzzing() {
 		os.Exit(m.Run())
 	}

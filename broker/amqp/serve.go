@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -32,7 +30,7 @@ func (n *connection) serve(f amqp091.Frame) error {
 	switch {
 	case c == nil:
 		return amqp091.Errorf(amqp091.ChannelError, 0, "expected 'channel.open'")
-	case !c.is(stateOpen):
+	case !c.IsOpen():
 		return n.reader.Skip()
 	}
 	return c.readContent(f)
@@ -52,7 +50,7 @@ func (n *connection) serveConnection(id amqp091.MethodID, args []byte) error {
 		if err := m.Decode(args); err != nil {
 			return err
 		}
-		if err := n.session.UpdateSecret(n.context, m.NewSecret); err != nil {
+		if err := n.session.UpdateSecret(m.NewSecret); err != nil {
 			return exceptionOf(err, id)
 		}
 		n.send(0, &amqp091.ConnectionUpdateSecretOk{})
@@ -67,7 +65,7 @@ func (n *connection) serveConnection(id amqp091.MethodID, args []byte) error {
 // serveChannel handles a method on a channel other than 0.
 func (n *connection) serveChannel(number uint16, id amqp091.MethodID, args []byte) error {
 	if id == amqp091.BasicPublishID || id == amqp091.BasicAckID { // fast path for the most frequent methods
-		if c := n.findChannel(number); c != nil && c.is(stateOpen) && c.incoming.Pending() == 0 {
+		if c := n.findChannel(number); c != nil && c.IsOpen() && c.incoming.Pending() == 0 {
 			if id == amqp091.BasicAckID {
 				return c.ack(args)
 			}
@@ -79,12 +77,12 @@ func (n *connection) serveChannel(number uint16, id amqp091.MethodID, args []byt
 			return nil
 		}
 	}
-	n.flush()
+	n.session.Flush()
 	c := n.findChannel(number)
 	switch {
 	case !id.Known():
 		return amqp091.Errorf(amqp091.CommandInvalid, id, "unknown method %s", id)
-	case c != nil && !c.is(stateOpen) && id != amqp091.ChannelOpenID:
+	case c != nil && !c.IsOpen() && id != amqp091.ChannelOpenID:
 		c.serveClosing(id)
 		return nil
 	case !id.FromClient() || id.Class() == classConnection:
@@ -94,7 +92,7 @@ func (n *connection) serveChannel(number uint16, id amqp091.MethodID, args []byt
 		}
 		// Raise the error only after the channel's earlier requests have run. It is skipped if one
 		// of them closes the channel.
-		return c.runOrEnqueue(0, func() error { return e })
+		return c.DoQuick(0, func() error { return e })
 	case id == amqp091.ChannelOpenID:
 		var m amqp091.ChannelOpen
 		if err := m.Decode(args); err != nil {
@@ -115,23 +113,12 @@ const classConnection = 10
 // serveClosing handles a method on a closing channel. It ignores everything except channel.close
 // and close-ok.
 func (c *channel) serveClosing(id amqp091.MethodID) {
-	n := c.connection
 	switch id {
 	case amqp091.ChannelCloseID:
-		if c.closeDone == nil { // both sides are closing; send close-ok after the server's close
-			c.requests.Do(0, func() {
-				if c.close(); n.context.Err() == nil {
-					n.send(c.number, &amqp091.ChannelCloseOk{})
-				}
-			})
-		}
+		c.Close(c.sendCloseOk)
 	case amqp091.ChannelCloseOkID:
-		if c.is(stateClosing) {
-			c.discardMessage()
-			c.abandonUploads() // drop any body parts that arrived while the channel was failing
-			c.cancel()
-			n.removeChannel(c)
-		}
+		c.discardMessage()
+		c.Remove()
 	}
 }
 
@@ -147,25 +134,25 @@ func (c *channel) serve(id amqp091.MethodID, args []byte) error {
 	bytes := len(args)
 	switch m := m.(type) {
 	case *amqp091.BasicNack:
-		return c.handleSettleError(c.settle(rejectKind(m.Requeue), m.DeliveryTag, m.Multiple, id))
+		return c.Settle(rejectKind(m.Requeue), m.DeliveryTag, m.Multiple, nackError)
 	case *amqp091.BasicReject:
-		return c.handleSettleError(c.settle(rejectKind(m.Requeue), m.DeliveryTag, false, id))
+		return c.Settle(rejectKind(m.Requeue), m.DeliveryTag, false, rejectError)
 	case *amqp091.BasicPublish:
 		c.beginMessage(m)
 	case *amqp091.ChannelClose:
-		c.handleClose()
+		c.Close(c.sendCloseOk)
 	case *amqp091.ChannelFlow:
 		if !m.Active {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "active=false")
 		}
-		return c.runAfterReturns(bytes, func() error { c.send(&amqp091.ChannelFlowOk{Active: true}); return nil })
+		return c.DoQuick(bytes, func() error { c.send(&amqp091.ChannelFlowOk{Active: true}); return nil })
 	case *amqp091.AccessRequest:
-		return c.runAfterReturns(bytes, func() error { c.send(&amqp091.AccessRequestOk{Ticket: 1}); return nil })
+		return c.DoQuick(bytes, func() error { c.send(&amqp091.AccessRequestOk{Ticket: 1}); return nil })
 	case *amqp091.BasicQos:
 		if m.PrefetchSize != 0 {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "prefetch_size!=0 (%d)", m.PrefetchSize)
 		}
-		return c.runAfterReturns(bytes, func() error {
+		return c.DoQuick(bytes, func() error {
 			c.Qos(uint32(m.PrefetchCount), m.Global)
 			c.send(&amqp091.BasicQosOk{})
 			return nil
@@ -175,26 +162,20 @@ func (c *channel) serve(id amqp091.MethodID, args []byte) error {
 	case *amqp091.TxSelect:
 		return c.txSelect()
 	case *amqp091.TxCommit:
-		return c.inTransaction(id, func(t *transaction) error { return t.commit(c.publishing) })
+		c.inTransaction(id, c.commit)
 	case *amqp091.TxRollback:
-		return c.inTransaction(id, func(t *transaction) error { t.rollback(); return nil })
+		c.inTransaction(id, c.rollback)
 	case *amqp091.BasicRecover:
-		if !m.Requeue {
-			return amqp091.Errorf(amqp091.NotImplemented, id, "requeue=false")
-		}
-		c.recover(true)
+		return c.recover(id, m.Requeue, false)
 	case *amqp091.BasicRecoverAsync:
-		if !m.Requeue {
-			return amqp091.Errorf(amqp091.NotImplemented, id, "requeue=false")
-		}
-		c.recover(false)
+		return c.recover(id, m.Requeue, true)
 	default:
 		request := c.request(m)
 		if request == nil { // an unsolicited reply, such as channel.close-ok
 			return amqp091.Errorf(amqp091.CommandInvalid, id, "unimplemented method")
 		}
-		c.enqueue(bytes, func() error {
-			err := c.awaitReturns()
+		c.Do(bytes, func() error {
+			err := c.AwaitReturns()
 			if err == nil {
 				err = request()
 			}
@@ -207,64 +188,16 @@ func (c *channel) serve(id amqp091.MethodID, args []byte) error {
 	return nil
 }
 
-// ack handles basic.ack.
-func (c *channel) ack(args []byte) error {
-	var m amqp091.BasicAck
-	if err := m.Decode(args); err != nil {
-		return err
-	}
-	return c.handleSettleError(c.settle(fsm.Acknowledge, m.DeliveryTag, m.Multiple, amqp091.BasicAckID))
-}
-
-// handleSettleError handles the exception, if any, from an ack, nack or reject. A channel-level
-// exception closes the channel. A connection-level exception is returned, which closes the
-// connection.
-func (c *channel) handleSettleError(x *amqp091.Error) error {
-	switch {
-	case x == nil:
-		return nil
-	case x.Hard():
-		return x
-	}
-	c.fail(x)
-	return nil
-}
-
 // confirmSelect handles confirm.select. Later publishes are numbered from 1.
 func (c *channel) confirmSelect(m *amqp091.ConfirmSelect) error {
-	if c.tx != nil {
-		c.fail(amqp091.Errorf(amqp091.PreconditionFailed, m.ID(), "cannot switch from tx to confirm mode"))
+	if c.Transaction() != nil {
+		c.Fail(amqp091.Errorf(amqp091.PreconditionFailed, m.ID(), "cannot switch from tx to confirm mode"))
 		return nil
 	}
 	c.confirming = true
-	c.SetMode(broker.Mode{Confirm: true})
+	c.EnableConfirms()
 	if m.NoWait {
 		return nil
 	}
-	return c.runAfterReturns(0, func() error { c.send(&amqp091.ConfirmSelectOk{}); return nil })
-}
-
-// txSelect handles tx.select.
-func (c *channel) txSelect() error {
-	if c.confirming {
-		c.fail(amqp091.Errorf(amqp091.PreconditionFailed, amqp091.TxSelectID, "cannot switch from confirm to tx mode"))
-		return nil
-	}
-	if c.tx == nil {
-		c.tx = &transaction{channel: c}
-		c.SetMode(broker.Mode{Transactional: true})
-	}
-	return c.runAfterReturns(0, func() error { c.send(&amqp091.TxSelectOk{}); return nil })
-}
-
-// inTransaction enqueues a commit or rollback. It closes the channel if the channel is not
-// transactional.
-func (c *channel) inTransaction(id amqp091.MethodID, f func(t *transaction) error) error {
-	t := c.tx
-	if t == nil {
-		c.fail(amqp091.Errorf(amqp091.PreconditionFailed, id, "channel is not transactional"))
-		return nil
-	}
-	c.enqueue(0, func() error { return f(t) })
-	return nil
+	return c.DoQuick(0, func() error { c.send(&amqp091.ConfirmSelectOk{}); return nil })
 }

@@ -4,11 +4,12 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/holder"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -55,26 +56,18 @@ const (
 	rejectDelay = 3 * time.Second
 	// closeOkTimeout is how long a client has to answer connection.close.
 	closeOkTimeout = 30 * time.Second
-	// cleanupTimeout limits each step of closing a connection: finishing its requests, releasing
-	// its session and writing its last frames.
-	cleanupTimeout = 10 * time.Second
 	// lingerTimeout is how long a client has to close its socket after connection.close-ok.
 	lingerTimeout = 2 * time.Second
 )
 
 // Server serves AMQP 0-9-1 connections. It is safe for concurrent use.
 type Server struct {
-	broker *broker.Broker
+	front  *frontend.Server
 	config Config
 	log    *slog.Logger
 
 	// Rate limiters for the warnings about other protocols and about failed handshakes.
 	protocolWarning, handshakeWarning ratelog.Limiter
-
-	mu          sync.Mutex
-	connections map[*connection]struct{} // guarded by mu
-	closed      bool                     // guarded by mu
-	work        sync.WaitGroup           // counts running connections
 }
 
 // NewServer returns a server that serves clients from b.
@@ -101,62 +94,21 @@ func NewServer(b *broker.Broker, c Config) *Server {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Server{broker: b, config: c, log: c.Logger, handshakeWarning: ratelog.Limiter{Burst: maxWarnings}, connections: map[*connection]struct{}{}}
+	s := &Server{config: c, log: c.Logger, handshakeWarning: ratelog.Limiter{Burst: maxWarnings}}
+	o := frontend.Options{Broker: b, Logger: c.Logger, Protocol: protocols.AMQP091, HandshakeTimeout: c.HandshakeTimeout}
+	s.front = frontend.NewServer(o, func(c *frontend.Conn) { newConnection(s, c).run() })
+	return s
 }
 
 // ServeConn takes ownership of c and serves it. It returns once the connection is closed and its
 // resources are released. c.RemoteAddr identifies the client for logins and logs.
-func (s *Server) ServeConn(c net.Conn) { s.serve(directBackend{s.broker}, c) }
+func (s *Server) ServeConn(c net.Conn) { s.front.ServeConn(c, nil) }
 
 // ServeHeld is like ServeConn, but opens the connection's session in h. It works on any node, and
 // the connection survives leader changes.
-func (s *Server) ServeHeld(h *holder.Holder, c net.Conn) { s.serve(holderBackend{h}, c) }
-
-func (s *Server) serve(b backend, c net.Conn) {
-	n := newConnection(s, b, c)
-	s.mu.Lock()
-	if s.closed {
-		s.mu.Unlock()
-		_ = c.Close()
-		return
-	}
-	s.connections[n] = struct{}{}
-	s.work.Add(1)
-	s.mu.Unlock()
-	s.broker.Await(c)
-	defer func() {
-		s.broker.Greeted(c)
-		s.mu.Lock()
-		delete(s.connections, n)
-		s.mu.Unlock()
-		s.work.Done()
-	}()
-	n.run()
-}
+func (s *Server) ServeHeld(h *holder.Holder, c net.Conn) { s.front.ServeConn(c, h) }
 
 // Close sends connection.close to every client and waits for the connections to finish. If ctx is
 // cancelled first, it closes their sockets. Later calls of ServeConn close their connection
 // immediately.
-func (s *Server) Close(ctx context.Context) {
-	s.mu.Lock()
-	if !s.closed {
-		s.closed = true
-		for n := range s.connections {
-			n.raise(forcedException("broker forced connection closure with reason 'shutdown'"))
-		}
-	}
-	s.mu.Unlock()
-	done := make(chan struct{})
-	go func() { s.work.Wait(); close(done) }()
-	select {
-	case <-done:
-		return
-	case <-ctx.Done():
-	}
-	s.mu.Lock()
-	for n := range s.connections {
-		_ = n.conn.Close()
-	}
-	s.mu.Unlock()
-	<-done
-}
+func (s *Server) Close(ctx context.Context) { s.front.Close(ctx) }

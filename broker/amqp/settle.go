@@ -1,10 +1,6 @@
 package amqp
 
 import (
-	"errors"
-	"sync"
-	"sync/atomic"
-
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -18,106 +14,30 @@ func rejectKind(requeue bool) fsm.SettleKind {
 	return fsm.Reject
 }
 
-// settle handles basic.ack, basic.nack and basic.reject. In a transaction, they stay in order with
-// the channel's other requests.
-func (c *channel) settle(kind fsm.SettleKind, tag uint64, multiple bool, id amqp091.MethodID) *amqp091.Error {
-	// If this fails, the tag may belong to a basic.get that is still queued, so retry after that.
-	if c.tx == nil && c.mayOvertake(kind, multiple) && c.SettleTag(kind, tag, multiple) == nil {
-		return nil
+// These functions convert a refused settlement to the exception of its method.
+func ackError(err error) error    { return exceptionOf(err, amqp091.BasicAckID) }
+func nackError(err error) error   { return exceptionOf(err, amqp091.BasicNackID) }
+func rejectError(err error) error { return exceptionOf(err, amqp091.BasicRejectID) }
+
+// ack handles basic.ack.
+func (c *channel) ack(args []byte) error {
+	var m amqp091.BasicAck
+	if err := m.Decode(args); err != nil {
+		return err
 	}
-	settle := c.SettleTag
-	if c.tx != nil {
-		settle = c.tx.settle
-	}
-	request := func() error {
-		if err := settle(kind, tag, multiple); err != nil {
-			return exceptionOf(err, id)
-		}
-		return nil
-	}
-	if c.tx == nil && c.requests.Busy() {
-		c.settlements.add(request)
-		request = c.settlements.runNext
-	}
-	var x *amqp091.Error
-	errors.As(c.runOrEnqueue(0, request), &x)
-	return x
+	return c.Settle(fsm.Acknowledge, m.DeliveryTag, m.Multiple, ackError)
 }
 
-// mayOvertake reports whether a settlement may run ahead of the channel's queued requests. An ack
-// may. Nacks and rejects may only while publishes are blocked or throttled, so that consuming
-// continues; otherwise they stay ordered after requests such as a purge.
-//
-// A settlement of multiple deliveries never overtakes another settlement, whose deliveries it could
-// cover. While publishes are blocked or throttled, the queued ones therefore run first.
-func (c *channel) mayOvertake(kind fsm.SettleKind, multiple bool) bool {
-	session := c.connection.session
-	switch {
-	case multiple && c.settlements.recovers.Load() > 0:
-		return false
-	case multiple && !c.settlements.isEmpty():
-		return session.HeldUp() && !c.hasFailed() && c.settlements.runEarly()
+// recover handles basic.recover and, with noWait, basic.recover-async.
+func (c *channel) recover(id amqp091.MethodID, requeue, noWait bool) error {
+	if !requeue {
+		return amqp091.Errorf(amqp091.NotImplemented, id, "requeue=false")
 	}
-	return kind == fsm.Acknowledge || session.HeldUp()
-}
-
-// recover queues a request that requeues all unacknowledged deliveries of the channel.
-func (c *channel) recover(sendOk bool) {
-	c.settlements.recovers.Add(1)
-	c.enqueue(0, func() error {
-		if err := c.Recover(c.context); err != nil {
+	c.Recover(func(err error) error {
+		if err != nil {
 			return exceptionOf(err, amqp091.BasicRecoverID)
 		}
-		if c.settlements.recovers.Add(-1); sendOk {
-			c.send(&amqp091.BasicRecoverOk{})
-		}
-		return nil
+		return c.replyIfOK(nil, noWait, &amqp091.BasicRecoverOk{})
 	})
-}
-
-// queuedSettlements tracks the settlements in a channel's request queue, which bounds their number.
-// Those that a failed channel skips stay in it. Safe for concurrent use.
-type queuedSettlements struct {
-	recovers atomic.Int32 // basic.recover requests, which wait for the log and cannot run early
-
-	mu    sync.Mutex     // held while a settlement runs
-	list  []func() error // those that have not run, in order
-	early int            // those that have run, but whose turn in the queue has not come
-}
-
-// add records a settlement. The caller queues runNext in its place.
-func (q *queuedSettlements) add(settle func() error) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.list = append(q.list, settle)
-}
-
-func (q *queuedSettlements) isEmpty() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return len(q.list) == 0
-}
-
-// runNext runs the settlement whose turn has come, unless it ran early.
-func (q *queuedSettlements) runNext() error {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.early > 0 {
-		q.early--
-		return nil
-	}
-	settle := q.list[0]
-	q.list = q.list[1:]
-	return settle()
-}
-
-// runEarly runs the settlements now, and reports whether all succeeded. One that fails has no effect,
-// and runs again in its turn.
-func (q *queuedSettlements) runEarly() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for len(q.list) > 0 && q.list[0]() == nil {
-		q.list, q.early = q.list[1:], q.early+1
-	}
-	return len(q.list) == 0
+	return nil
 }

@@ -14,23 +14,23 @@ import (
 // or nil if m is not such a method. The handler runs on the goroutine that serves the channel's
 // request queue.
 func (c *channel) request(m amqp091.Method) func() error {
-	ctx := c.context
+	ctx := c.Context()
 	switch m := m.(type) {
 	case *amqp091.ExchangeDeclare:
 		return func() error { return c.declareExchange(ctx, m) }
 	case *amqp091.ExchangeDelete:
 		return func() error {
-			return c.replyIfOK(c.topology().DeleteExchange(ctx, stripLineBreaks(m.Exchange), m.IfUnused), m.NoWait, &amqp091.ExchangeDeleteOk{})
+			return c.replyIfOK(c.DeleteExchange(ctx, stripLineBreaks(m.Exchange), m.IfUnused), m.NoWait, &amqp091.ExchangeDeleteOk{})
 		}
 	case *amqp091.ExchangeBind:
 		b := broker.Binding{Kind: fsm.ToExchange, Destination: stripLineBreaks(m.Destination), Source: stripLineBreaks(m.Source), Key: m.RoutingKey, Arguments: m.Arguments}
 		return func() error {
-			return c.replyIfOK(c.topology().Bind(ctx, b), m.NoWait, &amqp091.ExchangeBindOk{})
+			return c.replyIfOK(c.Bind(ctx, b), m.NoWait, &amqp091.ExchangeBindOk{})
 		}
 	case *amqp091.ExchangeUnbind:
 		b := broker.Binding{Kind: fsm.ToExchange, Destination: stripLineBreaks(m.Destination), Source: stripLineBreaks(m.Source), Key: m.RoutingKey, Arguments: m.Arguments}
 		return func() error {
-			return c.replyIfOK(c.topology().Unbind(ctx, b), m.NoWait, &amqp091.ExchangeUnbindOk{})
+			return c.replyIfOK(c.Unbind(ctx, b), m.NoWait, &amqp091.ExchangeUnbindOk{})
 		}
 	case *amqp091.QueueDeclare:
 		return func() error { return c.declareQueue(ctx, m) }
@@ -40,7 +40,7 @@ func (c *channel) request(m amqp091.Method) func() error {
 			if err != nil {
 				return err
 			}
-			return c.replyIfOK(c.topology().Bind(ctx, b), m.NoWait, &amqp091.QueueBindOk{})
+			return c.replyIfOK(c.Bind(ctx, b), m.NoWait, &amqp091.QueueBindOk{})
 		}
 	case *amqp091.QueueUnbind:
 		return func() error {
@@ -48,7 +48,7 @@ func (c *channel) request(m amqp091.Method) func() error {
 			if err != nil {
 				return err
 			}
-			return c.replyIfOK(c.topology().Unbind(ctx, b), false, &amqp091.QueueUnbindOk{})
+			return c.replyIfOK(c.Unbind(ctx, b), false, &amqp091.QueueUnbindOk{})
 		}
 	case *amqp091.QueuePurge:
 		return func() error {
@@ -56,7 +56,7 @@ func (c *channel) request(m amqp091.Method) func() error {
 			if err != nil {
 				return err
 			}
-			count, err := c.topology().Purge(ctx, queue)
+			count, err := c.Purge(ctx, queue)
 			return c.replyIfOK(err, m.NoWait, &amqp091.QueuePurgeOk{MessageCount: clamp(count)})
 		}
 	case *amqp091.QueueDelete:
@@ -82,29 +82,29 @@ func (c *channel) replyIfOK(err error, noWait bool, reply amqp091.Method) error 
 }
 
 func (c *channel) declareExchange(ctx context.Context, m *amqp091.ExchangeDeclare) error {
-	s, name := c.topology(), stripLineBreaks(m.Exchange)
+	name := stripLineBreaks(m.Exchange)
 	var err error
 	switch {
 	case name == "":
 		err = refuse(amqp091.AccessRefused, "operation not permitted on the default exchange")
 	case m.Passive:
-		err = s.ExchangeExists(ctx, name)
+		err = c.ExchangeExists(ctx, name)
 	default:
-		err = s.DeclareExchange(ctx, broker.Exchange{Name: name, Kind: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete,
+		err = c.DeclareExchange(ctx, broker.Exchange{Name: name, Kind: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete,
 			Internal: m.Internal, Arguments: m.Arguments})
 	}
 	return c.replyIfOK(err, m.NoWait, &amqp091.ExchangeDeclareOk{})
 }
 
 func (c *channel) declareQueue(ctx context.Context, m *amqp091.QueueDeclare) error {
-	s, name := c.topology(), stripLineBreaks(m.Queue)
+	name := stripLineBreaks(m.Queue)
 	var q broker.QueueState
 	var err error
 	switch {
 	case m.Passive:
-		q, err = s.QueueExists(ctx, name)
+		q, err = c.QueueExists(ctx, name)
 	default:
-		q, err = s.DeclareQueue(ctx, broker.Queue{Name: name, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Arguments: m.Arguments})
+		q, err = c.DeclareQueue(ctx, broker.Queue{Name: name, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Arguments: m.Arguments})
 	}
 	if err == nil {
 		c.lastQueue = q.Name
@@ -122,7 +122,7 @@ func (c *channel) deleteQueue(ctx context.Context, m *amqp091.QueueDelete) error
 	c.mu.Lock()
 	c.deleting = true
 	c.mu.Unlock()
-	count, err := c.topology().DeleteQueue(ctx, queue, m.IfUnused, m.IfEmpty)
+	count, err := c.DeleteQueue(ctx, queue, m.IfUnused, m.IfEmpty)
 	err = c.replyIfOK(err, m.NoWait, &amqp091.QueueDeleteOk{MessageCount: clamp(count)})
 	c.mu.Lock()
 	ended := c.deferredCancels

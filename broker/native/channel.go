@@ -24,8 +24,7 @@ type channel struct {
 }
 
 func newChannel(b *broker.Channel, n *connection) *channel {
-	c := &channel{Channel: b, number: b.ID, connection: n,
-		requests: broker.NewRequests(&n.work, n.waiting, func() { n.out.WaitForRoom(n.context.Done()) })}
+	c := &channel{Channel: b, number: b.ID, connection: n, requests: n.NewRequests()}
 	c.counted.Store(b)
 	return c
 }
@@ -47,7 +46,7 @@ func (c *channel) answer(rid uint64, r fsm.Result) {
 	}
 	ok := native.PublishOK{Reply: native.Reply{Head: native.Head{RID: rid, Channel: c.number}, Code: native.Code(r.Code), Message: r.Message, Of: native.TypePublish},
 		Routed: r.Routed, Duplicate: r.Duplicate}
-	c.connection.out.Append(func(b []byte) []byte { return native.AppendPublishOK(b, &ok) })
+	c.connection.Out.Append(func(b []byte) []byte { return native.AppendPublishOK(b, &ok) })
 }
 
 // mandatory handles the result of a publish that has the mandatory flag. It returns the message to
@@ -74,7 +73,7 @@ type plainCompleter struct {
 
 func (s plainCompleter) Complete(rid uint64, r fsm.Result) {
 	reply := native.Reply{Head: native.Head{RID: rid, Channel: s.channel.number}, Code: native.Code(r.Code), Message: r.Message, Of: s.of}
-	s.channel.connection.out.Append(func(b []byte) []byte { return native.AppendReply(b, &reply) })
+	s.channel.connection.Out.Append(func(b []byte) []byte { return native.AppendReply(b, &reply) })
 }
 
 // settleCallback returns the callback that responds to an ack or nack request.
@@ -84,7 +83,7 @@ func (c *channel) settleCallback(of native.Type, rid uint64) func(fsm.Result, []
 		for _, tags := range unknown {
 			ok.Unknown = append(ok.Unknown, native.Range(tags))
 		}
-		c.connection.out.Append(func(b []byte) []byte { return native.AppendSettleOK(b, &ok) })
+		c.connection.Out.Append(func(b []byte) []byte { return native.AppendSettleOK(b, &ok) })
 	}
 }
 
@@ -158,12 +157,12 @@ func (n *connection) submit(c *channel, bytes int, list []broker.Publication, do
 		c.requests.Do(bytes, func() {
 			defer release()
 			c.CountPublishes(len(list), true)
-			failAll(n.session.Publish(n.context, list, done), list, done)
+			failAll(n.session.Publish(n.Context(), list, done), list, done)
 		})
 		return
 	}
 	c.CountPublishes(len(list), true)
-	failAll(n.session.Submit(n.context, list, done), list, done)
+	failAll(n.session.Submit(n.Context(), list, done), list, done)
 }
 
 // failAll completes every publish in list with err. It does nothing if err is nil.
@@ -176,14 +175,6 @@ func failAll(err error, list []broker.Publication, done broker.Completer) {
 		done.Complete(list[i].Token, fsm.Result{Code: e.Code, Message: e.Message})
 	}
 }
-
-// Writable implements broker.Receiver. It reports whether the write buffer has capacity for more
-// deliveries.
-func (n *connection) Writable() bool { return n.out.Writable() }
-
-// Full implements broker.Receiver. It reports whether the write buffer is too full even for get
-// responses.
-func (n *connection) Full() bool { return n.out.Full() }
 
 // Cancelled implements broker.Receiver by telling the client that the broker cancelled a consumer.
 func (n *connection) Cancelled(c broker.Cancellation) {

@@ -1,7 +1,6 @@
 package native
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -13,107 +12,71 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/netio"
-	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// connection is the server side of one native connection. The goroutine that calls run (the reader)
-// reads frames, and a second goroutine (the writer) writes them. Each channel runs slow requests on
-// its own goroutine, so that channels do not delay each other.
+// connection is the server side of one native connection.
 type connection struct {
-	server  *Server
-	conn    net.Conn
-	socket  *traffic.Socket // conn, counting what is read and written
-	reader  *native.Reader
-	reads   *netio.DeadlineReader
-	out     *broker.Outgoing
-	quit    chan struct{}   // closed by Server.Close
-	context context.Context // cancelled when the connection closes
-	cancel  context.CancelFunc
-	work    sync.WaitGroup // tracks the goroutines that write frames, run watch and run channel requests
+	*frontend.Conn
+	server *Server
+	reader *native.Reader
 
 	blocked  string        // reason for blocking publishes, as last sent to the client; only handshake and watch access it
 	members  []string      // cluster members' addresses, as last sent to the client; only handshake and watch access it
 	frameMax int           // negotiated payload limit in bytes; constant after the handshake
 	uploads  atomic.Uint64 // counts the bodies sent to the client in parts
-	waiting  *broker.Waiting
 	cursors  listCursors
 
 	// Only the reader goroutine uses these fields.
-	hello         native.Hello
-	identity      *auth.Identity // set by the handshake, and constant afterwards
-	session       *broker.Session
-	channels      map[uint32]*channel // open channels
-	closing       map[uint32]*channel // channels whose close request may not have been answered yet
-	batch         publishBatch
-	guard         *native.Guard // the previous frame, if it was a guard
-	reportedBytes int           // bytes of an incomplete frame, as last reported to the session
+	hello    native.Hello
+	identity *auth.Identity // set by the handshake, and constant afterwards
+	session  *broker.Session
+	channels map[uint32]*channel // open channels
+	closing  map[uint32]*channel // channels whose close request may not have been answered yet
+	batch    publishBatch
+	guard    *native.Guard // the previous frame, if it was a guard
 
 	mu      sync.Mutex
 	current *broker.Session // the same value as the session field, for goroutines other than the reader; guarded by mu
 	opened  chan struct{}   // closed once the broker session has been opened; guarded by mu
 }
 
-func newConnection(s *Server, c net.Conn) *connection {
-	n := &connection{server: s, conn: c, waiting: s.broker.NewWaiting(), quit: make(chan struct{}), channels: map[uint32]*channel{}, closing: map[uint32]*channel{}, opened: make(chan struct{})}
+func newConnection(s *Server, c *frontend.Conn) *connection {
+	n := &connection{Conn: c, server: s, reader: native.NewReader(c, helloFrameMax), channels: map[uint32]*channel{},
+		closing: map[uint32]*channel{}, opened: make(chan struct{})}
 	n.cursors.keptRows = &s.keptRows
-	n.socket = &traffic.Socket{Conn: c}
-	n.reads = netio.NewDeadlineReader(n.socket, n.reportUnfinished)
-	n.reader = native.NewReader(n.reads, helloFrameMax)
-	n.out = s.broker.NewOutgoing(n.socket, n.drained)
-	n.context, n.cancel = context.WithCancel(context.Background())
+	c.BeforeRead = n.reportPartialFrame
 	return n
 }
 
 // run serves the connection and returns when all its goroutines have exited.
 func (n *connection) run() {
-	defer n.server.remove(n)
-	n.work.Go(func() {
-		_ = n.out.Run()
-		n.cancel()
-		_ = n.conn.Close() // the writer has finished or failed, so stop the reader too
-	})
 	if n.handshake() {
-		n.server.broker.Greeted(n.conn)
-		n.work.Go(n.watch)
+		n.Go(n.watch)
 		n.read()
 	}
-	n.cancel()
+	n.Cancel()
 	if n.session != nil {
 		n.session.Close()
 	}
-	n.out.Close()
-	n.work.Wait()
+	n.Out.Close()
+	n.Wait()
 	n.cursors.clear()
 }
 
-// reportUnfinished reports the memory held by a large incomplete frame to the session.
-func (n *connection) reportUnfinished() {
-	now := n.reader.Partial()
-	if now <= helloFrameMax {
-		now = 0
+// reportPartialFrame reports the memory held by a large incomplete frame.
+func (n *connection) reportPartialFrame() {
+	bytes := n.reader.Partial()
+	if bytes <= helloFrameMax {
+		bytes = 0
 	}
-	if n.session != nil && now != n.reportedBytes {
-		n.session.Unfinished(int64(now - n.reportedBytes))
-		n.reportedBytes = now
-	}
-}
-
-// drained tells the session that the write buffer has capacity for deliveries again.
-func (n *connection) drained() {
-	n.mu.Lock()
-	s := n.current
-	n.mu.Unlock()
-	if s != nil {
-		s.Drained()
-	}
+	n.ReportBuffered(bytes)
 }
 
 // handshake reads the hello frame and responds. It returns false if the connection must close.
 func (n *connection) handshake() bool {
-	n.reads.SetDeadline(time.Now().Add(helloTimeout))
 	t, payload, err := n.reader.Next()
 	h := &n.hello
 	switch {
@@ -151,9 +114,9 @@ func (n *connection) handshake() bool {
 	// Report an alarm before the client can open a channel and resend unconfirmed publishes.
 	n.sendFlow()
 	interval := time.Duration(heartbeat) * time.Second
-	n.reads.SetIdleTimeout(2 * interval)
+	n.FinishHandshake(2 * interval)
 	if heartbeat > 0 {
-		n.out.Beat(interval/2, func() { n.send(&native.Heartbeat{}) })
+		n.Out.Beat(interval/2, func() { n.send(&native.Heartbeat{}) })
 	}
 	return true
 }
@@ -179,7 +142,7 @@ func (n *connection) refuse(t native.Type, payload []byte, code native.Code, tex
 
 // send appends a frame to the write buffer.
 func (n *connection) send(f native.Frame) {
-	n.out.Append(func(b []byte) []byte { return native.Append(b, f) })
+	n.Out.Append(func(b []byte) []byte { return native.Append(b, f) })
 }
 
 // watch sends leader changes and alarm changes to the client, and closes the connection when its
@@ -204,7 +167,7 @@ func (n *connection) watch() {
 		if s != nil {
 			ended, opened = s.Ended(), nil
 		} else if _, err := n.server.broker.Principal(n.identity); err != nil {
-			n.out.Close() // the broker ends only sessions when their user loses access
+			n.Out.Close() // the broker ends only sessions when their user loses access
 			return
 		} else if !where.Serving && where.Leader.Native != lastLeader {
 			lastLeader = where.Leader.Native
@@ -213,18 +176,18 @@ func (n *connection) watch() {
 		select {
 		case <-ended:
 			n.redirect(n.server.broker.Where())
-			n.out.Close()
+			n.Out.Close()
 			return
-		case <-n.quit:
+		case <-n.server.front.Closing():
 			where.Leader.Native = ""
 			n.redirect(where)
-			n.out.Close()
+			n.Out.Close()
 			return
 		case <-opened:
 		case <-changed:
 		case <-flow:
 		case <-ticker.C:
-		case <-n.context.Done():
+		case <-n.Context().Done():
 			return
 		}
 	}
@@ -247,14 +210,13 @@ func (n *connection) redirect(w broker.Where) {
 
 // openSession starts the broker session when the client opens its first channel.
 func (n *connection) openSession() error {
-	client := broker.Client{Name: strings.ToValidUTF8(clipTo(n.hello.ClientName, fsm.MaxNameBytes), "?"), Peer: n.conn.RemoteAddr().String(),
-		Local: n.conn.LocalAddr().String(), Protocol: "native", Mechanism: n.hello.Mechanism}
-	s, err := n.openAs(client)
+	name := strings.ToValidUTF8(clipTo(n.hello.ClientName, fsm.MaxNameBytes), "?")
+	s, err := n.openAs(n.Describe(broker.Client{Name: name, Mechanism: n.hello.Mechanism}))
 	if err != nil {
 		return err
 	}
 	n.session = s
-	s.MeterSocket(n.socket, n.out)
+	n.Attach(s)
 	n.mu.Lock()
 	n.current = s
 	close(n.opened)
@@ -268,7 +230,7 @@ func (n *connection) read() {
 	for {
 		if !n.reader.Ready() {
 			n.flush()
-			n.out.WaitForRoom(n.context.Done())
+			n.WaitForCapacity()
 		}
 		t, payload, err := n.reader.Next()
 		if errors.Is(err, native.ErrFrameTooLarge) {
@@ -277,7 +239,7 @@ func (n *connection) read() {
 		}
 		if err != nil {
 			if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
-				n.server.log.Debug("native connection lost", "peer", n.conn.RemoteAddr().String(), "error", err)
+				n.server.log.Debug("native connection lost", "peer", n.Peer(), "error", err)
 			}
 			return
 		}

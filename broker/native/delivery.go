@@ -36,11 +36,11 @@ func (n *connection) deliver(head native.Head, d *native.Delivery, frame func([]
 	}
 	if body := d.Body; len(body) > connio.LargeBody {
 		d.Body, d.Upload = nil, n.nextUpload()
-		n.out.AppendLarge(connio.Large{Body: [][]byte{body}, Tail: frame(nil), PieceBytes: n.partBytes(),
+		n.Out.AppendLarge(connio.Large{Body: [][]byte{body}, Tail: frame(nil), PieceBytes: n.partBytes(),
 			AppendPiece: partEncoder(head.Channel, d.Upload, len(body))})
 		return
 	}
-	n.out.Append(func(b []byte) []byte { return frame(n.appendBodyParts(b, head, metadataBytes, &d.Body, &d.Upload)) })
+	n.Out.Append(func(b []byte) []byte { return frame(n.appendBodyParts(b, head, metadataBytes, &d.Body, &d.Upload)) })
 }
 
 // sendReturn returns an unroutable mandatory message to its publisher. A body that was uploaded in
@@ -52,7 +52,7 @@ func (n *connection) sendReturn(f *native.Return) {
 		n.closeOversized(fmt.Sprintf("a returned message has %d bytes of properties", len(f.Properties)))
 		return
 	}
-	n.out.Append(func(b []byte) []byte {
+	n.Out.Append(func(b []byte) []byte {
 		return native.Append(n.appendBodyParts(b, f.Head, metadataBytes, &f.Body, &f.Upload), f)
 	})
 }
@@ -92,5 +92,5 @@ func (n *connection) closeOversized(what string) {
 	n.send(&native.Reply{Code: native.FrameError, Of: native.TypeDeliver,
 		Message: fmt.Sprintf("FRAME_ERROR - %s, which does not fit the negotiated frame size of %d bytes; request "+
 			"a larger frame size in hello", what, n.frameMax)})
-	n.out.Close()
+	n.Out.Close()
 }

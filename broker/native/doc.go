@@ -1,6 +1,6 @@
-// Package native is the front end for Warren's native protocol. It accepts connections, validates
-// requests, translates between frames and calls to package broker, and redirects the clients of a
-// follower to the leader. Behaviour that all protocols share belongs in package broker.
+// Package native is the front end for Warren's native protocol. It validates requests, translates
+// between frames and calls to package broker, and redirects the clients of a follower to the leader.
+// It takes its sockets from package frontend, but needs no holder, because its clients reconnect.
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.
 //
@@ -17,6 +17,4 @@
 // membership changes and alarms. A channel has a worker (broker.Requests) while it has queued
 // requests. The broker calls the broker.Receiver and broker.Completer methods from its own
 // goroutines, so these methods must not block.
-//
-// Server.mu and connection.mu are never held together.
 package native

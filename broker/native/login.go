@@ -5,23 +5,18 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
 // authenticate checks the login in h. If it fails, the result is the refusal to send.
 func (n *connection) authenticate(h *native.Hello) (code native.Code, text string) {
 	refused := "ACCESS_REFUSED - login was refused using authentication mechanism " + clip(h.Mechanism)
-	login := auth.Login{Method: auth.Malformed, Peer: n.conn.RemoteAddr().String(), Protocol: "native",
-		Mechanism: clip(h.Mechanism), Local: n.conn.LocalAddr().String(), TLS: netio.TLSOf(n.conn) != nil}
+	login := auth.Login{Method: auth.Malformed, Mechanism: clip(h.Mechanism)}
 	switch h.Mechanism {
 	case "ANONYMOUS", "":
 		login.Method = auth.Anonymously
 	case "EXTERNAL":
 		login.Method = auth.ByCertificate
-		if secure := netio.TLSOf(n.conn); secure != nil {
-			login.User = secure.User
-		}
 	case "PLAIN":
 		empty, rest, _ := strings.Cut(string(h.Response), "\x00")
 		if user, secret, found := strings.Cut(rest, "\x00"); empty == "" && found {
@@ -29,7 +24,7 @@ func (n *connection) authenticate(h *native.Hello) (code native.Code, text strin
 		}
 	}
 	var err *auth.LoginError
-	switch n.identity, err = n.server.broker.Authenticate(n.context, login); {
+	switch n.identity, err = n.Login(login); {
 	case err == nil:
 		return native.OK, ""
 	case err.Outcome == auth.Throttled:
@@ -44,9 +39,6 @@ func (n *connection) authenticate(h *native.Hello) (code native.Code, text strin
 
 // openAs opens the broker session for the client that has logged in.
 func (n *connection) openAs(client broker.Client) (*broker.Session, error) {
-	if secure := netio.TLSOf(n.conn); secure != nil {
-		client.SetTLS(secure)
-	}
 	if n.hello.Vhost == "" {
 		return n.server.broker.OpenWithoutVhost(n.identity, client, n)
 	}

@@ -76,7 +76,7 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 		// Queue the request so that the connection keeps reading frames: BodyPart waits while
 		// publishing is blocked.
 		c.requests.Do(len(payload), func() {
-			if err := n.session.BodyPart(n.context, f.Upload, f.Offset, f.Total, f.Bytes, f.RID, plainCompleter{c, t}); err != nil {
+			if err := n.session.BodyPart(n.Context(), f.Upload, f.Offset, f.Total, f.Bytes, f.RID, plainCompleter{c, t}); err != nil {
 				n.fail(t, head, err)
 			}
 		})
@@ -207,10 +207,10 @@ func (n *connection) reopen(c *channel, head native.Head) {
 	b, err := n.session.Channel(head.Channel)
 	if err != nil { // requests queued after this one assume an open channel, so disconnect
 		n.fail(native.TypeChannelOpen, head, err)
-		n.out.Close()
+		n.Out.Close()
 		return
 	}
-	if n.context.Err() != nil {
+	if n.Context().Err() != nil {
 		b.Close() // the session may have closed its channels before this one was added
 		return
 	}
@@ -248,7 +248,7 @@ func (n *connection) trackClosing(c *channel) {
 // every request. The connection stays open.
 func (n *connection) serveWithoutChannel(t native.Type, head native.Head) bool {
 	if n.session == nil && t == native.TypeClusterStatus { // status must work without a leader
-		status, err := n.status(n.context)
+		status, err := n.status(n.Context())
 		if err != nil {
 			n.fail(t, head, err)
 			return true
@@ -274,11 +274,11 @@ const maxText = 2048
 func (n *connection) reply(t native.Type, head native.Head, code native.Code, text string) {
 	n.server.broker.Refused()
 	r := native.Reply{Head: head, Code: code, Message: clipTo(text, maxText), Of: t}
-	n.out.Append(func(b []byte) []byte { return native.AppendReply(b, &r) })
+	n.Out.Append(func(b []byte) []byte { return native.AppendReply(b, &r) })
 }
 
 func (n *connection) fail(t native.Type, head native.Head, err error) {
-	if n.context.Err() != nil {
+	if n.Context().Err() != nil {
 		return // the connection is closing
 	}
 	e := broker.AsError(err)
@@ -301,9 +301,9 @@ func (n *connection) respond(c *channel, head native.Head, f native.Frame, g *na
 		var response native.Frame
 		var err error
 		if g == nil {
-			response, err = execute(n.context)
+			response, err = execute(n.Context())
 		} else {
-			response, err = guard.Execute(n.context, n.session, g, f, execute)
+			response, err = guard.Execute(n.Context(), n.session, g, f, execute)
 		}
 		n.sendResult(f.FrameType(), head, response, err)
 	}

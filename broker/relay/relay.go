@@ -2,15 +2,16 @@ package relay
 
 import (
 	"context"
-	"errors"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/cluster"
-	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 // Kinds of node-to-node streams that this package uses. The TLS kinds are for clients that use TLS,
@@ -43,7 +44,6 @@ const (
 	writeTimeout = 30 * time.Second
 	// lingerTimeout is how long a peer has to close its side after the relay has closed its own.
 	lingerTimeout = 2 * time.Second
-	acceptRetry   = 20 * time.Millisecond
 )
 
 // Front is the protocol front end that serves connections on the leader. ServeConn takes ownership
@@ -92,19 +92,16 @@ type Server struct {
 
 	resuming ResumingFront // front, or nil if it cannot resume connections
 
-	context       context.Context // cancelled by Close
-	cancel        context.CancelFunc
-	dials         chan struct{} // semaphore for dials in progress
-	tlsStreams    *tlsDialer
-	certStreams   *tlsDialer      // falls back to streamAMQPTLS
-	work          sync.WaitGroup  // tracks the goroutines that serve connections and watch the leader and the followers
-	acceptWarning ratelog.Limiter // rate-limits warnings about failed accepts
+	context     context.Context // cancelled by Close
+	acceptor    *frontend.Acceptor
+	dials       chan struct{} // semaphore for dials in progress
+	tlsStreams  *tlsDialer
+	certStreams *tlsDialer     // falls back to streamAMQPTLS
+	work        sync.WaitGroup // tracks the goroutines that watch the leader and the followers
 
-	mu     sync.Mutex
-	closed bool // guarded by mu
-	// connections holds the connections accepted by this node. The value is nil if the connection
-	// went straight to the front end. Guarded by mu.
-	connections map[net.Conn]*connection
+	mu sync.Mutex
+	// connections holds the clients that did not go straight to the front end. Guarded by mu.
+	connections map[*connection]struct{}
 	// followers holds the nodes that relay clients to this node, by Raft server ID. Guarded by mu.
 	followers map[string]*follower
 }
@@ -115,9 +112,10 @@ func NewServer(b Broker, n Node, f Front, log *slog.Logger) *Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{broker: b, node: n, front: f, log: log, dials: make(chan struct{}, maxDials), connections: map[net.Conn]*connection{}, followers: map[string]*follower{}}
+	s := &Server{broker: b, node: n, front: f, log: log, dials: make(chan struct{}, maxDials), connections: map[*connection]struct{}{}, followers: map[string]*follower{}}
 	s.resuming, _ = f.(ResumingFront)
-	s.context, s.cancel = context.WithCancel(context.Background())
+	s.acceptor = frontend.NewAcceptor("AMQP", log)
+	s.context = s.acceptor.Context()
 	s.tlsStreams = &tlsDialer{node: n, kind: streamAMQPTLS, orPlain: streamAMQP}
 	s.certStreams = &tlsDialer{node: n, kind: streamAMQPCertificate, orPlain: streamAMQPTLS}
 	for _, kind := range []cluster.StreamKind{streamAMQPCertificate, streamAMQPTLS, streamAMQP} {
@@ -131,22 +129,8 @@ func NewServer(b Broker, n Node, f Front, log *slog.Logger) *Server {
 // Serve accepts clients until l is closed. The server owns the accepted connections, and the caller
 // remains responsible for closing l.
 func (s *Server) Serve(l net.Listener) error {
-	for {
-		c, err := l.Accept()
-		if err != nil {
-			if errors.Is(err, net.ErrClosed) {
-				return nil
-			}
-			// The most likely cause is that the process is out of file descriptors.
-			s.acceptWarning.Warn(s.log, "failed to accept AMQP connection", "error", err)
-			select {
-			case <-s.context.Done():
-			case <-time.After(acceptRetry):
-			}
-			continue
-		}
-		s.start(c)
-	}
+	s.acceptor.Accept(l, s.start)
+	return nil
 }
 
 // resumable reports whether new connections are served by the node that accepts them.
@@ -168,56 +152,45 @@ func (s *Server) localFront() func(net.Conn) {
 // start passes a connection to the front end if this node can serve it, and otherwise starts
 // relaying it.
 func (s *Server) start(c net.Conn) {
-	serve, sockets := s.localFront(), 1
+	serve, r := s.localFront(), &connection{server: s, client: c, sockets: 1}
 	if serve == nil {
-		sockets = 2
+		r.sockets++ // the stream to the leader
 	}
-	if !s.broker.Enter(sockets) {
+	if !s.broker.Enter(r.sockets) {
 		_ = c.Close()
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		s.broker.Leave(sockets)
-		_ = c.Close()
+	if !s.acceptor.Track(c, func() { r.abandon("this node is shutting down; connect to another one") }) {
+		s.broker.Leave(r.sockets)
 		return
 	}
-	if serve != nil {
-		s.connections[c] = nil
-		s.work.Go(func() {
-			defer s.remove(c, 1)
-			serve(c)
-		})
-		return
+	if serve == nil {
+		s.broker.Await(c)
+		serve = func(net.Conn) { s.relay(r) }
 	}
-	r := &connection{server: s, client: c, sockets: sockets}
-	s.connections[c] = r
-	s.broker.Await(c)
-	s.work.Go(func() {
-		defer func() { s.remove(c, r.sockets) }()
-		r.run()
-	})
+	go func() {
+		defer s.acceptor.Done(c)
+		serve(c)
+		s.broker.Leave(r.sockets)
+	}()
 }
 
-func (s *Server) remove(c net.Conn, sockets int) {
+// relay runs a connection, which is notified of leader changes meanwhile.
+func (s *Server) relay(r *connection) {
 	s.mu.Lock()
-	delete(s.connections, c)
+	s.connections[r] = struct{}{}
 	s.mu.Unlock()
-	s.broker.Leave(sockets)
+	r.run()
+	s.mu.Lock()
+	delete(s.connections, r)
+	s.mu.Unlock()
 }
 
 // relayed returns the connections that this node relays.
 func (s *Server) relayed() []*connection {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var list []*connection
-	for _, r := range s.connections {
-		if r != nil {
-			list = append(list, r)
-		}
-	}
-	return list
+	return slices.Collect(maps.Keys(s.connections))
 }
 
 // watchLeader notifies the relayed connections of leadership changes until Close is called.
@@ -240,24 +213,6 @@ func (s *Server) watchLeader() {
 // ctx is cancelled first, it closes their sockets. Close the front end first, since it disconnects
 // the locally served clients.
 func (s *Server) Close(ctx context.Context) {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	s.cancel()
-	for _, r := range s.relayed() {
-		r.abandon("this node is shutting down; connect to another one")
-	}
-	done := make(chan struct{})
-	go func() { s.work.Wait(); close(done) }()
-	select {
-	case <-done:
-		return
-	case <-ctx.Done():
-	}
-	s.mu.Lock()
-	for c := range s.connections {
-		_ = c.Close()
-	}
-	s.mu.Unlock()
-	<-done
+	s.acceptor.Close(ctx)
+	s.work.Wait()
 }

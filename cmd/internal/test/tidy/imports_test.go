@@ -18,6 +18,7 @@ const (
 	vfs       = "fsm/store/vfs"
 	auth      = "broker/internal/auth"
 	fairshare = "broker/internal/fairshare"
+	frontend  = "broker/internal/frontend"
 	netio     = "broker/internal/netio"
 	traffic   = "broker/internal/traffic"
 	shovel    = "broker/internal/shovel"
@@ -161,15 +162,17 @@ var allowedImports = map[string][]string{
 		"broker/diagnosis",
 	},
 
+	frontend: {
+		"broker", auth, "broker/internal/holder", "broker/internal/link", netio, protocols, traffic, "cluster/ratelog",
+		"fsm", "protocol/amqp091",
+	},
 	"broker/amqp": {
-		protocols,
-		"broker", auth, "broker/internal/connio", "broker/internal/holder", "broker/internal/link", netio, traffic,
-		"cluster/ratelog", "fsm", "protocol/amqp091",
+		"broker", auth, "broker/internal/connio", frontend, "broker/internal/holder", protocols, "cluster/ratelog",
+		"fsm", "protocol/amqp091",
 	},
 	"broker/native": {
-		protocols,
-		"broker", auth, "broker/internal/connio", "broker/internal/listing", netio, traffic, "cluster/ratelog", "fsm",
-		"broker/internal/guard", "protocol/native",
+		"broker", auth, "broker/internal/connio", frontend, "broker/internal/guard", "broker/internal/listing", protocols,
+		"fsm", "protocol/native",
 	},
 	"broker/management": {
 		protocols,
@@ -178,7 +181,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
 		"broker/internal/termhash", traffic, "fsm", "protocol/...", text,
 	},
-	"broker/relay": {"broker", fairshare, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
+	"broker/relay": {"broker", fairshare, frontend, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
 		protocols,
 		"broker/internal/webui",

@@ -1,4 +1,4 @@
-package amqp
+package frontend
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 type holderBackend struct{ *holder.Holder }
 
 func (b holderBackend) open(ctx context.Context, id *auth.Identity, c broker.Client, vhost string,
-	r broker.Receiver) (session, error) {
+	r broker.Receiver) (backendSession, error) {
 	s, err := b.Open(ctx, id, c, vhost, r)
 	if err != nil {
 		return nil, err
@@ -23,7 +23,7 @@ func (b holderBackend) open(ctx context.Context, id *auth.Identity, c broker.Cli
 
 type holderSession struct{ *holder.Session }
 
-func (s holderSession) openChannel(id uint32) (sessionChannel, error) {
+func (s holderSession) openChannel(id uint32) (backendChannel, error) {
 	ch, err := s.Channel(id)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (s holderSession) permitPublish(exchange, routingKey string, properties []b
 
 type holderChannel struct{ *holder.Channel }
 
-func (c holderChannel) topology() topology { return c.Channel }
+func (c holderChannel) topology() Topology { return c.Channel }
 
 func (c holderChannel) take(tag uint64, multiple bool) (o broker.Operation, ok bool, err error) {
 	o.Ranges, err = c.Take(tag, multiple)

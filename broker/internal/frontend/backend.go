@@ -1,11 +1,10 @@
-package amqp
+package frontend
 
 import (
 	"context"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -16,22 +15,30 @@ import (
 // Methods on the publish and delivery paths take no pointer to a local variable, which an interface
 // call would move to the heap.
 type backend interface {
+	alarms
 	Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError)
 	// open starts a session. Cancelling ctx interrupts the session's calls that take no context.
-	open(ctx context.Context, id *auth.Identity, c broker.Client, vhost string, r broker.Receiver) (session, error)
+	open(ctx context.Context, id *auth.Identity, c broker.Client, vhost string, r broker.Receiver) (backendSession, error)
+}
 
+type alarms interface {
 	Flow() (reason string, changed <-chan struct{})
 	Blocked() bool
 	ShortOf() string
 }
 
-// session is the protocol-independent part of a connection.
-type session interface {
+// sizeLimits are the limits that follow from the nodes' memory budgets.
+type sizeLimits interface {
+	CheckBodySize(size uint64) error
+	CheckTransactionSize(size uint64) error
+	InlineTransactionBytes() int64
+}
+
+type backendSession interface {
+	Meter
 	VhostName() string
-	openChannel(id uint32) (sessionChannel, error)
-	MeterSocket(socket *traffic.Socket, out *broker.Outgoing)
+	openChannel(id uint32) (backendChannel, error)
 	UpdateSecret(ctx context.Context, secret string) error
-	Drained()
 	Settled(ctx context.Context) error
 	Ended() <-chan struct{}
 	Reason() string
@@ -44,12 +51,11 @@ type session interface {
 	HeldUp() bool
 	LetIn(n int) bool
 	HoldPublish() (release func())
-	Unfinished(bytes int64)
 	DropUpload(upload uint64)
 }
 
-// topology declares, checks and deletes exchanges, queues and bindings on behalf of one channel.
-type topology interface {
+// Topology declares, checks and deletes exchanges, queues and bindings on behalf of one channel.
+type Topology interface {
 	DeclareExchange(ctx context.Context, e broker.Exchange) error
 	ExchangeExists(ctx context.Context, name string) error
 	DeleteExchange(ctx context.Context, name string, ifUnused bool) error
@@ -61,20 +67,24 @@ type topology interface {
 	Unbind(ctx context.Context, b broker.Binding) error
 }
 
-// sessionChannel is the protocol-independent part of a channel.
-type sessionChannel interface {
-	topology() topology
+// Consumers starts and stops the deliveries of one channel, as broker.Channel does.
+type Consumers interface {
+	Qos(count uint32, perChannel bool)
+	Get(ctx context.Context, queue string, autoAck bool, answer func(*broker.Delivery, uint64)) (found bool, err error)
+	Consume(ctx context.Context, want broker.Consumer, started func(tag string)) error
+	ConsumeReplies(tag string, started func(tag string)) (address string, err error)
+	Cancel(ctx context.Context, tag string) error
+}
+
+type backendChannel interface {
+	Consumers
+	topology() Topology
 
 	Publish(ctx context.Context, messages []broker.Publication, done broker.Completer) error
 	Submit(ctx context.Context, messages []broker.Publication, done broker.Completer) error
 	BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte, token uint64, done broker.Completer) error
 
-	Qos(count uint32, perChannel bool)
-	Get(ctx context.Context, queue string, autoAck bool, answer func(*broker.Delivery, uint64)) (found bool, err error)
-	Consume(ctx context.Context, want broker.Consumer, started func(tag string)) error
-	ConsumeReplies(tag string, started func(tag string)) (address string, err error)
 	ReplyAddress() string
-	Cancel(ctx context.Context, tag string) error
 	SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error
 	Recover(ctx context.Context) error
 

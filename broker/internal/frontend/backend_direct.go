@@ -1,4 +1,4 @@
-package amqp
+package frontend
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 type directBackend struct{ *broker.Broker }
 
 func (b directBackend) open(_ context.Context, id *auth.Identity, c broker.Client, vhost string,
-	r broker.Receiver) (session, error) {
+	r broker.Receiver) (backendSession, error) {
 	s, err := b.OpenAs(id, c, vhost, r)
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ type directSession struct{ *broker.Session }
 
 func (s directSession) VhostName() string { return s.Vhost.Name }
 
-func (s directSession) openChannel(id uint32) (sessionChannel, error) {
+func (s directSession) openChannel(id uint32) (backendChannel, error) {
 	ch, err := s.Channel(id)
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ type directChannel struct {
 	session *broker.Session
 }
 
-func (c *directChannel) topology() topology { return c.session }
+func (c *directChannel) topology() Topology { return c.session }
 
 func (c *directChannel) Publish(ctx context.Context, messages []broker.Publication, done broker.Completer) error {
 	return c.session.Publish(ctx, messages, done)

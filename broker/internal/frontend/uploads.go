@@ -1,4 +1,4 @@
-package amqp
+package frontend
 
 import (
 	"maps"
@@ -44,17 +44,17 @@ func (u *uploads) takeAll() []uint64 {
 
 // abandonUpload frees the parts already sent to the Raft log for a message that will not be
 // published. It does nothing if number is 0, which means that the body was not sent in parts.
-func (c *channel) abandonUpload(number uint64) {
+func (c *Channel) abandonUpload(number uint64) {
 	if number != 0 {
 		c.uploads.remove(number)
-		c.connection.session.DropUpload(number)
+		c.session.backend.DropUpload(number)
 	}
 }
 
 // abandonUploads frees the body parts that a closing channel has sent to the Raft log for messages
 // that it has not published.
-func (c *channel) abandonUploads() {
+func (c *Channel) abandonUploads() {
 	for _, number := range c.uploads.takeAll() {
-		c.connection.session.DropUpload(number)
+		c.session.backend.DropUpload(number)
 	}
 }

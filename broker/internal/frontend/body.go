@@ -1,0 +1,95 @@
+package frontend
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// Once a session's transactions hold InlineTransactionBytes, bodies of minTxUpload bytes or more go
+// to the log in parts, so that the log entry of a commit stays small.
+const minTxUpload = 32 << 10
+
+// Body sends a message's body to the log in parts as it arrives, so that the protocol need not
+// buffer it. If the message is not published, the parts are dropped when the channel closes.
+type Body struct {
+	// Upload is the value of Message.Upload that publishes the complete body.
+	Upload uint64
+
+	channel       *Channel
+	exchange, key string
+	size, written uint64
+}
+
+// CheckBodySize returns the protocol's error if the nodes have no memory for a body of this size.
+func (c *Channel) CheckBodySize(size uint64) error {
+	if err := c.session.limits.CheckBodySize(size); err != nil {
+		return c.handler.PublishError(markOverBudget(err))
+	}
+	return nil
+}
+
+// BeginBody starts a body of size bytes.
+func (c *Channel) BeginBody(exchange, routingKey string, size uint64) *Body {
+	c.session.lastUpload++
+	b := &Body{Upload: c.session.lastUpload, channel: c, exchange: exchange, key: routingKey, size: size}
+	c.uploads.add(b.Upload)
+	return b
+}
+
+// Append takes ownership of the next part and queues it, so that reading continues while it is
+// blocked or throttled. A refusal fails the channel.
+func (b *Body) Append(part []byte) {
+	c, s, offset := b.channel, b.channel.session, b.written
+	b.written += uint64(len(part))
+	if s.alarms.Blocked() {
+		s.block(s.alarms.ShortOf())
+	}
+	c.Do(len(part), func() error {
+		err := s.backend.permitPublish(b.exchange, b.key, nil) // before the body reaches the log
+		if err == nil {
+			err = c.backend.BodyPart(c.publishing, b.Upload, offset, b.size, part, 0, partCompleter{c})
+		}
+		if err == nil {
+			return nil
+		}
+		switch broker.AsError(err).Code {
+		case fsm.AccessRefused, fsm.ContentTooLarge, fsm.PreconditionFailed:
+			return c.handler.PublishError(markOverBudget(err))
+		}
+		return err
+	})
+}
+
+// needsParts reports whether a complete body goes to the log in parts. Direct replies bypass the log.
+func (c *Channel) needsParts(p *broker.Publication) bool {
+	s, size := c.session, len(p.Body)
+	large := size > fsm.MaxInlineBody ||
+		size >= minTxUpload && c.tx != nil && s.txBytes.Load() >= s.limits.InlineTransactionBytes()
+	return large && !broker.IsReply(p.Exchange, p.RoutingKey)
+}
+
+// uploadBody replaces the body of m with an upload.
+func (c *Channel) uploadBody(m *Message) {
+	b := c.BeginBody(m.Exchange, m.RoutingKey, uint64(len(m.Body)))
+	for part := range slices.Chunk(m.Body, fsm.MaxInlineBody) {
+		b.Append(part)
+	}
+	if m.Return != nil {
+		m.ReturnBytes += len(m.Body)
+	}
+	m.Body, m.Upload = nil, b.Upload
+}
+
+// partCompleter fails the channel if the state machine refuses a part. A discarded part follows a
+// refusal, which has already done so.
+type partCompleter struct{ channel *Channel }
+
+// Complete implements broker.Completer.
+func (p partCompleter) Complete(_ uint64, r fsm.Result) {
+	if r.Code != fsm.OK && r.Code != link.Discarded {
+		p.channel.Abort(p.channel.handler.PublishError(markOverBudget(resultError(r))))
+	}
+}

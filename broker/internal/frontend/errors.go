@@ -1,0 +1,50 @@
+package frontend
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// Forced is the code for a connection that ends because its session has, or because the node stops.
+const Forced = fsm.Code(amqp091.ConnectionForced)
+
+// LeaderChanged is the reason for the end of a session that ended with its leadership.
+const LeaderChanged = "the leader of the cluster has changed, connect again"
+
+// ErrInterrupted stops the reader of a connection that is ending; see [Conn.Failure].
+var ErrInterrupted = netio.ErrInterrupted
+
+// ScopedError is a protocol's error that may end only its channel.
+type ScopedError interface {
+	error
+	// Hard reports whether the error ends the connection.
+	Hard() bool
+}
+
+func endsConnection(err error) bool {
+	scoped, ok := errors.AsType[ScopedError](err)
+	return !ok || scoped.Hard()
+}
+
+// ErrOverBudget is in the error chain of a body or transaction that the nodes have no memory for.
+var ErrOverBudget = errors.New("too large for the memory budget")
+
+// markOverBudget adds ErrOverBudget to a refusal for size.
+func markOverBudget(err error) error {
+	if broker.AsError(err).Code == fsm.ContentTooLarge {
+		return fmt.Errorf("%w: %w", ErrOverBudget, err)
+	}
+	return err
+}
+
+// errorf returns a *broker.Error, whose message starts with the name of its code.
+func errorf(code fsm.Code, format string, args ...any) error {
+	return &broker.Error{Code: code, Message: amqp091.Code(code).String() + " - " + fmt.Sprintf(format, args...)}
+}
+
+func resultError(r fsm.Result) error { return &broker.Error{Code: r.Code, Message: r.Message} }

@@ -1,0 +1,216 @@
+package frontend
+
+import (
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// maxBatch is the number of publishes at which a batch is submitted.
+const maxBatch = 256
+
+// Message is a message to publish. Its properties are valid in the encoding of AMQP 0-9-1. The
+// protocol must not modify its slices afterwards, except as Buffer allows.
+type Message struct {
+	broker.Publication
+	// Return, if set, is called before the confirm if the message reaches no queue, with its final
+	// properties. It must not block. ReturnBytes is the memory that it retains besides Body.
+	Return      func(properties []byte)
+	ReturnBytes int
+	// Buffer, if set, holds the slices. It must stay valid until the next [Session.Flush].
+	Buffer Buffer
+}
+
+// Buffer is pooled memory that holds several messages.
+type Buffer interface {
+	Retain(n int) // adds n references
+	Release()     // drops one reference
+	Pin()         // rules out reuse, because a message may be read after the last Release
+}
+
+// publishBatch holds consecutive publishes that are admitted but not yet submitted.
+type publishBatch struct {
+	channel   *Channel
+	buffer    Buffer
+	confirmed bool // they have tokens
+	list      []broker.Publication
+}
+
+// EnableConfirms shows in the channel's statistics that its client uses confirms.
+func (c *Channel) EnableConfirms() { c.backend.SetMode(broker.Mode{Confirm: true}) }
+
+// CountConfirms counts the confirms that the protocol has sent. Any goroutine may call it.
+func (c *Channel) CountConfirms(accepted, refused int) { c.backend.CountConfirms(accepted, refused) }
+
+// Publish checks a message and publishes it after the channel's earlier requests. Messages are
+// batched until the reader waits. One that is blocked or throttled is queued, so that reading
+// continues. m itself is not retained. A returned error ends the connection.
+func (c *Channel) Publish(m *Message) error {
+	s := c.session
+	if c.needsParts(&m.Publication) {
+		c.uploadBody(m)
+	}
+	if s.alarms.Blocked() {
+		s.block(s.alarms.ShortOf())
+		return c.publishSingly(m)
+	}
+	if m.Return != nil || m.Upload != 0 || c.tx != nil || c.requests.Busy() || !c.IsOpen() || !s.backend.LetIn(1) {
+		err := c.publishSingly(m)
+		s.blockIfQueued() // an alarm may have started meanwhile
+		return err
+	}
+	if err := c.Check(&m.Publication); err != nil {
+		c.Fail(c.handler.PublishError(err))
+		return nil
+	}
+	b, confirmed := &s.batch, m.Token != 0
+	if b.channel != c || b.confirmed != confirmed || b.buffer != nil && b.buffer != m.Buffer {
+		s.Flush()
+		if !c.IsOpen() { // the batch was refused, so no later message may be published
+			return nil
+		}
+	}
+	b.channel, b.confirmed, b.buffer = c, confirmed, m.Buffer
+	b.list = append(b.list, m.Publication)
+	if len(b.list) >= maxBatch {
+		s.Flush()
+	}
+	return nil
+}
+
+// Flush submits the batched publishes.
+func (s *Session) Flush() {
+	b := &s.batch
+	if len(b.list) == 0 {
+		return
+	}
+	c := b.channel
+	c.backend.CountPublishes(len(b.list), b.confirmed)
+	var done broker.Completer = completer{c}
+	if b.buffer != nil {
+		b.buffer.Retain(len(b.list))
+		done = &bufferCompleter{completer{c}, b.buffer}
+	}
+	// Publish would block the reader if an alarm has started since the messages were admitted.
+	err := c.backend.Submit(c.context, b.list, done)
+	clear(b.list)
+	b.list, b.buffer = b.list[:0], nil
+	if err != nil {
+		c.handleError(c.handler.PublishError(err))
+	}
+}
+
+// singlePublish is a message that is not part of a batch.
+type singlePublish struct {
+	channel     *Channel
+	tx          *Transaction // may be nil
+	list        [1]broker.Publication
+	sendBack    func(properties []byte) // Message.Return
+	returnBytes int
+	admitted    bool
+}
+
+// publishSingly publishes one message after the channel's queued requests.
+func (c *Channel) publishSingly(m *Message) error {
+	s := c.session
+	if m.Buffer != nil {
+		m.Buffer.Pin()
+	}
+	s.Flush()
+	if !c.IsOpen() { // the batch was refused, so no later message may be published
+		return nil
+	}
+	p := &singlePublish{channel: c, tx: c.tx, list: [1]broker.Publication{m.Publication}, sendBack: m.Return,
+		returnBytes: m.ReturnBytes}
+	if p.tx == nil {
+		c.backend.CountPublishes(1, m.Token != 0)
+		if m.Return != nil {
+			c.pendingReturns.Add(1)
+		}
+	}
+	if c.requests.Busy() || p.tx != nil && s.backend.HeldUp() || p.tx == nil && !s.backend.LetIn(1) {
+		s.queued.Add(1)
+		release := s.backend.HoldPublish()
+		c.enqueue(len(m.Body)+m.ReturnBytes+len(m.Properties), p.run, func() { s.queued.Add(-1); release() })
+		return nil
+	}
+	p.admitted = true
+	return c.runOrEnqueue(0, p.run)
+}
+
+func (p *singlePublish) run() error {
+	c, m := p.channel, &p.list[0]
+	err := c.Check(m)
+	if err == nil && p.tx != nil {
+		err = p.tx.publish(*m, p.sendBack, p.returnBytes)
+	}
+	if err != nil {
+		return c.handler.PublishError(err)
+	}
+	if p.tx != nil {
+		return nil
+	}
+	var done broker.Completer = completer{c}
+	if p.sendBack != nil {
+		done = p
+	}
+	if p.admitted {
+		err = c.backend.Submit(c.publishing, p.list[:], done)
+	} else {
+		err = c.backend.Publish(c.publishing, p.list[:], done)
+	}
+	if err == nil && m.Upload != 0 {
+		c.uploads.remove(m.Upload)
+	}
+	return err
+}
+
+// Complete implements broker.Completer for a message with Message.Return.
+func (p *singlePublish) Complete(token uint64, r fsm.Result) {
+	c := p.channel
+	if r.Code == fsm.OK && r.Routed == 0 {
+		c.backend.CountUnroutable(true)
+		p.sendBack(fsm.StripBCC(p.list[0].Properties))
+	}
+	c.answer(token, &r)
+	c.pendingReturns.Add(-1)
+}
+
+// completer receives the results of messages that are dropped if they reach no queue.
+type completer struct{ channel *Channel }
+
+// Complete implements broker.Completer.
+func (c completer) Complete(token uint64, r fsm.Result) {
+	if r.Code == fsm.OK && r.Routed == 0 {
+		c.channel.backend.CountUnroutable(false)
+	}
+	c.channel.answer(token, &r)
+}
+
+// bufferCompleter also releases the buffer of each message.
+type bufferCompleter struct {
+	completer
+	buffer Buffer
+}
+
+// Complete implements broker.Completer.
+func (b *bufferCompleter) Complete(token uint64, r fsm.Result) {
+	b.completer.Complete(token, r)
+	if r.Code >= broker.NotLeader { // the proposer may still be encoding the message
+		b.buffer.Pin()
+	}
+	b.buffer.Release()
+}
+
+// answer confirms a publish or fails the channel.
+func (c *Channel) answer(token uint64, r *fsm.Result) {
+	switch {
+	case r.Code == fsm.OK || r.Code == fsm.QueueFull:
+		if token != 0 {
+			c.handler.Confirm(token, r.Code, r.Routed > 0)
+		}
+	case r.Code < broker.NotLeader:
+		c.Abort(c.handler.PublishError(resultError(*r)))
+	}
+	// Any other code means that the outcome is unknown, the session has ended or an earlier publish
+	// was refused. The connection or the channel is about to close.
+}
