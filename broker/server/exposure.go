@@ -19,11 +19,12 @@ const exposureInterval = time.Second
 
 // reachability describes how a node can be reached. An address is "" if its listener is disabled.
 type reachability struct {
-	native, amqp, amqps, http, raft, gossip string // listen addresses
-	anonymous                               bool   // clients on any host may act without a login
-	guest                                   bool   // the default user has the password "guest", also for other hosts
-	clusterTLS                              cluster.TLSMode
-	proxied                                 bool // a load balancer forwards other hosts to the client ports, wherever they listen
+	clients      portAddresses
+	raft, gossip string // listen addresses
+	anonymous    bool   // clients on any host may act without a login
+	guest        bool   // the default user has the password "guest", also for other hosts
+	clusterTLS   cluster.TLSMode
+	proxied      bool // a load balancer forwards other hosts to the client ports, wherever they listen
 
 	// These two are likely oversights, and are reported even if every port is on loopback.
 	bypass  bool // anonymous access is only the default, and bypasses the cluster's passwords
@@ -39,8 +40,8 @@ func (s *Server) exposure() string {
 	}
 	c := &s.config.Cluster
 	return reachability{
-		native: s.NativeAddr(), amqp: s.AMQPAddr(), amqps: advertised("", s.ports.amqps), http: s.HTTPAddr(),
-		raft: cmp.Or(c.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.GossipAddr, cluster.DefaultGossipAddr),
+		clients: s.ports.bound,
+		raft:    cmp.Or(c.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.GossipAddr, cluster.DefaultGossipAddr),
 		anonymous: s.broker.AnonymousAccess() == "any", guest: s.broker.GuestExposed(),
 		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode),
 		proxied:    len(s.config.ClientTLS.ProxyFrom) > 0, bypass: s.broker.AnonymousBypassesPasswords(),
@@ -58,34 +59,39 @@ func (c Config) Exposure() string {
 	if local == nil {
 		local = []string{auth.Guest}
 	}
-	p := reachability{
-		native: c.NativeAddr, amqp: c.AMQPAddr, http: c.HTTPAddr,
-		raft: cmp.Or(c.Cluster.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.Cluster.GossipAddr, cluster.DefaultGossipAddr),
+	return reachability{
+		clients: c.portAddresses(),
+		raft:    cmp.Or(c.Cluster.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.Cluster.GossipAddr, cluster.DefaultGossipAddr),
 		anonymous:  b.Anonymous == auth.AnonymousAny || b.Anonymous == "" && guest,
 		guest:      guest && !slices.Contains(local, cmp.Or(b.DefaultUser, auth.Guest)),
 		clusterTLS: cmp.Or(c.NodeTLS.mode(), c.Cluster.TLS.Mode),
 		proxied:    len(c.ClientTLS.ProxyFrom) > 0, renamed: cmp.Or(b.DefaultUser, auth.Guest) != auth.Guest,
-	}
-	if c.ClientTLS.Enabled() {
-		p.amqps = c.ClientTLS.AMQPSAddr
-	}
-	return p.exposure()
+	}.exposure()
 }
 
 func (p reachability) exposure() string {
 	var problems []string
 	reachable := func(address string) bool { return isRemote(address) || p.proxied && address != "" }
-	open := openPorts(reachable, port{"the native port", p.native}, port{"the HTTP port's /v1 routes", p.http})
+	var anonymous []port
+	remoteLogins := false
+	for id, address := range p.clients {
+		spec := &portTable[id]
+		if spec.anonymousAs != "" && address != "" {
+			anonymous = append(anonymous, port{spec.anonymousAs, address})
+		}
+		remoteLogins = remoteLogins || !spec.readOnly && reachable(address)
+	}
+	open := openPorts(reachable, anonymous...)
 	switch {
 	case open != "" && p.anonymous:
 		problems = append(problems, "other hosts can make changes without a login through "+open+
 			" (set --anonymous loopback or none)")
-	case p.bypass && p.native+p.http != "":
+	case p.bypass && len(anonymous) > 0:
 		problems = append(problems, "any client that reaches this node, also through a proxy, has full access "+
 			"without a login (set --anonymous none)")
 	}
 	switch {
-	case p.guest && slices.ContainsFunc([]string{p.native, p.amqp, p.amqps, p.http}, reachable):
+	case p.guest && remoteLogins:
 		problems = append(problems, "other hosts can log in with the password guest (set --default-password)")
 	case p.guest && p.renamed:
 		problems = append(problems, "the default user has the password guest and is not confined to this host "+

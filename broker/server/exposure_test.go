@@ -17,15 +17,15 @@ func TestExposureNamesOpenPortsAndRemedies(t *testing.T) {
 		reachability
 		want string
 	}{
-		{reachability{native: "127.0.0.1:1", amqp: "[::1]:1", http: "LocalHost:1", raft: "127.0.0.2:1",
+		{reachability{clients: portAddresses{nativePort: "127.0.0.1:1", amqpPort: "[::1]:1", httpPort: "LocalHost:1"}, raft: "127.0.0.2:1",
 			gossip: "[::ffff:127.0.0.1]:1", anonymous: true, guest: true}, ""},
-		{reachability{native: all, amqp: all, http: all, raft: all, gossip: all, clusterTLS: cluster.TLSRequire}, ""},
-		{reachability{amqp: all, anonymous: true}, ""},
-		{reachability{native: ":1", anonymous: true}, "through the native port (set --anonymous"},
-		{reachability{native: all, http: "[::]:1", anonymous: true}, "the native port and the HTTP port's /v1 routes ("},
-		{reachability{amqps: "192.0.2.1:1", guest: true}, "password guest (set --default-password)"},
-		{reachability{native: "127.0.0.1:1", anonymous: true, bypass: true}, "full access without a login"},
-		{reachability{amqp: "127.0.0.1:1", proxied: true, guest: true}, "other hosts can log in with the password guest"},
+		{reachability{clients: portAddresses{nativePort: all, amqpPort: all, httpPort: all}, raft: all, gossip: all, clusterTLS: cluster.TLSRequire}, ""},
+		{reachability{clients: portAddresses{amqpPort: all}, anonymous: true}, ""},
+		{reachability{clients: portAddresses{nativePort: ":1"}, anonymous: true}, "through the native port (set --anonymous"},
+		{reachability{clients: portAddresses{nativePort: all, httpPort: "[::]:1"}, anonymous: true}, "the native port and the HTTP port's /v1 routes ("},
+		{reachability{clients: portAddresses{amqpsPort: "192.0.2.1:1"}, guest: true}, "password guest (set --default-password)"},
+		{reachability{clients: portAddresses{nativePort: "127.0.0.1:1"}, anonymous: true, bypass: true}, "full access without a login"},
+		{reachability{clients: portAddresses{amqpPort: "127.0.0.1:1"}, proxied: true, guest: true}, "other hosts can log in with the password guest"},
 		{reachability{raft: "127.0.0.1:1", proxied: true, anonymous: true}, ""},
 		{reachability{raft: "n1:1"}, "through the Raft port (run warren tls init"},
 		{reachability{gossip: all, clusterTLS: cluster.TLSAccept}, "the gossip port (restart all nodes with --cluster-tls prefer"},

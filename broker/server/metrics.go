@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/internal/metrics"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 )
@@ -43,21 +44,18 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 	return metrics.Config{Node: node, Census: s.broker.Census, MaxObjects: max(s.config.Metrics.MaxQueues, 0)}
 }
 
-// serveMetrics serves the metrics port until it is closed. web is the handler of the HTTP port.
-func (s *Server) serveMetrics(web http.Handler) {
-	if s.ports.metrics == nil {
-		return
-	}
+// serveMetrics serves the metrics port until it is closed.
+func (s *Server) serveMetrics(l *listener.Listener) {
 	server := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if metrics.IsPath(r.URL.EscapedPath()) {
-			web.ServeHTTP(w, r)
+			s.routes.ServeHTTP(w, r)
 		} else {
 			http.Error(w, "this port serves only "+metrics.Path+", "+metrics.PerObjectPath+" and "+metrics.DetailedPath,
 				http.StatusNotFound)
 		}
 	}))
-	s.ports.metrics.AdaptHTTP(server, func(*http.Request) bool { return false })
-	_ = server.Serve(s.ports.metrics)
+	l.AdaptHTTP(server, func(*http.Request) bool { return false })
+	_ = server.Serve(l)
 	ctx, cancel := context.WithTimeout(context.Background(), metricsCloseTimeout)
 	defer cancel()
 	if server.Shutdown(ctx) != nil {
@@ -66,4 +64,4 @@ func (s *Server) serveMetrics(web http.Handler) {
 }
 
 // MetricsAddr returns the address of the metrics listener, or "" if it is disabled.
-func (s *Server) MetricsAddr() string { return advertised("", s.ports.metrics) }
+func (s *Server) MetricsAddr() string { return s.ports.bound[metricsPort] }

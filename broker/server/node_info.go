@@ -5,9 +5,9 @@ import (
 	"context"
 	"crypto/x509"
 	"net"
+	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig"
 	"github.com/warrenmq/warren/broker/management"
@@ -50,29 +50,34 @@ func (s *Server) figures() nodeinfo.Figures {
 
 // listeners returns the protocols that this node serves. A port that only refuses clients without
 // TLS is left out.
-func (s *Server) listeners() (list []nodeinfo.Listener) {
-	self, p, mode := s.node.Self(), &s.ports, s.config.ClientTLS.mode()
-	add := func(protocol, address string, l *listener.Listener, withTLS bool) {
-		if l != nil {
-			list = append(list, nodeinfo.Listener{Protocol: protocol, Address: address, Bound: advertised("", l), TLS: withTLS})
+func (s *Server) listeners() []nodeinfo.Listener {
+	self, mode := s.node.Self(), s.config.ClientTLS.mode()
+	var plain, secure, either []nodeinfo.Listener
+	for id := range portCount {
+		spec := &portTable[id]
+		address, bound := spec.announced(self.Clients), s.ports.bound[id]
+		if id == metricsPort && bound == "" { // the HTTP port serves the metrics too
+			bound = s.HTTPAddr()
+		} else if spec.hostOnly {
+			address = onHostOf(cmp.Or(address, self.Raft), bound)
+		}
+		add := func(list *[]nodeinfo.Listener, protocol string, withTLS bool) {
+			if bound != "" && protocol != "" {
+				*list = append(*list, nodeinfo.Listener{Protocol: protocol, Address: address, Bound: bound, TLS: withTLS})
+			}
+		}
+		if spec.plainAs == spec.secureAs {
+			add(&either, spec.plainAs, mode != ClientTLSOff)
+			continue
+		}
+		if mode != ClientTLSRequire {
+			add(&plain, spec.plainAs, false)
+		}
+		if mode != ClientTLSOff {
+			add(&secure, spec.secureAs, true)
 		}
 	}
-	scrapeAddr, scrapePort := self.Clients.HTTP, p.http
-	if p.metrics != nil {
-		scrapeAddr, scrapePort = onHostOf(cmp.Or(self.Clients.HTTP, self.Raft), s.MetricsAddr()), p.metrics
-	}
-	if mode != ClientTLSRequire {
-		add(nodeinfo.AMQP, self.Clients.AMQP, p.amqp, false)
-		add(nodeinfo.HTTP, self.Clients.HTTP, p.http, false)
-		add(nodeinfo.Metrics, scrapeAddr, scrapePort, false)
-	}
-	if mode != ClientTLSOff {
-		add(nodeinfo.AMQPS, onHostOf(cmp.Or(self.Clients.AMQP, self.Raft), s.AMQPSAddr()), p.amqps, true)
-		add(nodeinfo.HTTPS, self.Clients.HTTP, p.http, true)
-		add(nodeinfo.MetricsTLS, scrapeAddr, scrapePort, true)
-	}
-	add(nodeinfo.Native, self.Clients.Native, p.native, mode != ClientTLSOff)
-	return append(list, nodeinfo.Listener{Protocol: nodeinfo.Clustering, Address: self.Raft,
+	return append(slices.Concat(plain, secure, either), nodeinfo.Listener{Protocol: nodeinfo.Clustering, Address: self.Raft,
 		Bound: s.config.Cluster.RaftAddr, TLS: s.node.Certificate() != nil})
 }
 

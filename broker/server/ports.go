@@ -4,28 +4,32 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http"
-	"path"
-	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/listener"
-	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig"
-	"github.com/warrenmq/warren/protocol/amqp091"
-	"github.com/warrenmq/warren/protocol/native"
 )
 
 // certificateCheckInterval is how often the TLS files are read while no client connects.
 const certificateCheckInterval = time.Minute
 
-// httpNotTLS is the answer to a TLS handshake on a plain-text HTTP port.
-const httpNotTLS = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+// portAddresses holds the listen address of each port, or "" if it is disabled.
+type portAddresses [portCount]string
 
-// clientPorts holds the listeners for clients. A disabled one is nil.
+func (c *Config) portAddresses() (list portAddresses) {
+	for id := range portCount {
+		if spec := &portTable[id]; spec.plainAs != "" || c.ClientTLS.Enabled() {
+			list[id] = spec.address(c)
+		}
+	}
+	return list
+}
+
+// clientPorts holds the listeners for clients.
 type clientPorts struct {
-	native, amqp, amqps, http, metrics *listener.Listener
-	certificates                       *tlsconfig.Store // nil if TLS is off
+	listeners    [portCount]*listener.Listener // nil if disabled
+	bound        portAddresses
+	certificates *tlsconfig.Store // nil if TLS is off
 }
 
 // openPorts loads the TLS files and binds the listeners. The caller closes them after an error.
@@ -36,46 +40,46 @@ func (s *Server) openPorts() error {
 		return fmt.Errorf("--%s: %w", flag, err)
 	}
 	p.certificates = store
-	noTLS := "TLS is off on this node; connect without TLS, or see --tls-cert and --client-tls"
-	nativePort := listener.Port{Protocol: "native", NoTLSReason: noTLS,
-		NotTLS: refusal.NativeReply(native.Head{}, noTLS)}
-	amqpPort := listener.Port{Protocol: "amqp", NoTLSReason: noTLS, NotTLS: amqp091.ProtocolHeader[:]}
-	httpPort := listener.Port{Protocol: "http", NoTLSReason: noTLS, NotTLS: []byte(httpNotTLS)}
+	var secure *listener.TLS
 	if store != nil {
-		secure := listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.userFunc())
-		nativePort.TLS, httpPort.TLS = secure, secure
-		p.amqps, err = s.listen(c.AMQPSAddr, listener.Port{Protocol: "amqps", TLS: secure,
-			RefusePlain: refusal.AMQP, PlainReason: "this port requires TLS; connect with amqps://"})
+		secure = listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.userFunc())
+	}
+	for id, address := range s.config.portAddresses() {
+		if address == "" {
+			continue
+		}
+		l, err := s.listen(address, p.rules(&portTable[id], secure, c.mode() == ClientTLSRequire))
 		if err != nil {
 			return err
 		}
-		amqpPort.NoTLSReason = "this port is for AMQP without TLS; " + p.amqpsRemedy()
+		p.listeners[id], p.bound[id] = l, l.Addr().String()
 	}
-	if c.mode() == ClientTLSRequire {
-		const required = "this node requires TLS; "
-		nativePort.RefusePlain, nativePort.PlainReason = refusal.Native, required+"enable TLS in the client"
-		amqpPort.RefusePlain, amqpPort.PlainReason = refusal.AMQP, required+p.amqpsRemedy()
-		httpPort.PlainReason = required + "connect with https://"
-	}
-	if p.native, err = s.listen(s.config.NativeAddr, nativePort); err != nil {
-		return err
-	}
-	if p.amqp, err = s.listen(s.config.AMQPAddr, amqpPort); err != nil {
-		return err
-	}
-	if p.http, err = s.listen(s.config.HTTPAddr, httpPort); err != nil {
-		return err
-	}
-	httpPort.Protocol = "metrics"
-	p.metrics, err = s.listen(s.config.Metrics.Addr, httpPort)
-	return err
+	return nil
 }
 
-// listen binds the listener of a port. It returns nil if address is empty.
-func (s *Server) listen(address string, p listener.Port) (*listener.Listener, error) {
-	if address == "" {
-		return nil, nil
+// rules returns how a port treats clients with and without TLS. secure is nil if TLS is off.
+func (p *clientPorts) rules(spec *portSpec, secure *listener.TLS, required bool) listener.Port {
+	port := listener.Port{Protocol: spec.name, TLS: secure, NotTLS: spec.notTLS, NoTLSReason: tlsIsOff}
+	remedy := spec.tlsRemedy
+	if secure != nil && spec.secureAs == "" {
+		other := &portTable[spec.securePort]
+		remedy = fmt.Sprintf("it has no port for %s over TLS (--%s-addr)", spec.title, other.name)
+		if _, number, err := net.SplitHostPort(p.bound[spec.securePort]); err == nil {
+			remedy = other.tlsRemedy + " to port " + number
+		}
+		port.TLS, port.NoTLSReason = nil, "this port is for "+spec.title+" without TLS; "+remedy
 	}
+	switch {
+	case spec.plainAs == "":
+		port.RefusePlain, port.PlainReason = spec.refusePlain, "this port requires TLS; "+remedy
+	case required:
+		port.RefusePlain, port.PlainReason = spec.refusePlain, "this node requires TLS; "+remedy
+	}
+	return port
+}
+
+// listen binds the listener of a port.
+func (s *Server) listen(address string, p listener.Port) (*listener.Listener, error) {
 	listen := func(a string) (net.Listener, error) { return net.Listen("tcp", a) }
 	if n := s.config.Cluster.Network; n != nil {
 		listen = n.Listen
@@ -88,15 +92,6 @@ func (s *Server) listen(address string, p listener.Port) (*listener.Listener, er
 	p.Proxies, p.Log = s.config.ClientTLS.ProxyFrom, s.log
 	p.Refused = func() { s.broker.Rejected() } // the broker is created after the listeners
 	return listener.New(l, p), nil
-}
-
-// amqpsRemedy tells an AMQP client where to connect with TLS.
-func (p *clientPorts) amqpsRemedy() string {
-	_, port, err := net.SplitHostPort(advertised("", p.amqps))
-	if err != nil {
-		return "it has no port for AMQP over TLS (--amqps-addr)"
-	}
-	return "connect with amqps:// to port " + port
 }
 
 // watchCertificates keeps reloads and expiry warnings timely on an idle node, until ctx ends.
@@ -112,14 +107,9 @@ func (p *clientPorts) watchCertificates(ctx context.Context) {
 }
 
 func (p *clientPorts) close() {
-	for _, l := range []*listener.Listener{p.native, p.amqp, p.amqps, p.http, p.metrics} {
+	for _, l := range p.listeners {
 		if l != nil {
 			_ = l.Close()
 		}
 	}
-}
-
-// isHealthCheck reports whether r is served in plain text even if TLS is required.
-func isHealthCheck(r *http.Request) bool {
-	return strings.HasPrefix(r.URL.EscapedPath(), "/healthz/") && path.Clean(r.URL.Path) == r.URL.Path
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/internal/definitions"
 	"github.com/warrenmq/warren/broker/internal/holder"
-	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/internal/timeline"
 	"github.com/warrenmq/warren/broker/native"
 	"github.com/warrenmq/warren/broker/relay"
@@ -85,7 +84,8 @@ type Server struct {
 	relay      *relay.Server  // passes clients to the AMQP server, or relays them to the leader
 	shovels    *shovels
 	web        *http.Server
-	management *relay.Web // forwards management requests to the leader
+	routes     http.Handler // of web, before it is adapted to the HTTP port
+	management *relay.Web   // forwards management requests to the leader
 	timeline   *timeline.Timeline
 	drops      timeline.Drops
 
@@ -192,8 +192,8 @@ func (s *Server) open() (err error) {
 	c.Cluster.DamagedFile = s.machine.FoundDamage
 	c.Cluster.Restoring = func() cluster.Progress { return cluster.Progress(s.machine.Restoring()) }
 	c.Cluster.Report, c.Cluster.ObserveApply = s.report, s.broker.ObserveApply
-	c.Cluster.Clients = cluster.Addresses{Native: advertised(c.NativeAdvertise, s.ports.native),
-		AMQP: advertised(c.AMQPAdvertise, s.ports.amqp), HTTP: advertised(c.HTTPAdvertise, s.ports.http)}
+	c.Cluster.Clients = cluster.Addresses{Native: cmp.Or(c.NativeAdvertise, s.NativeAddr()),
+		AMQP: cmp.Or(c.AMQPAdvertise, s.AMQPAddr()), HTTP: cmp.Or(c.HTTPAdvertise, s.HTTPAddr())}
 	if s.node, err = cluster.Open(c.Cluster); err != nil {
 		return err
 	}
@@ -212,14 +212,8 @@ func (s *Server) open() (err error) {
 	s.shovels = newShovels(s.broker, &c)
 	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()
+	s.routes = s.web.Handler
 	return nil
-}
-
-func advertised(address string, l *listener.Listener) string {
-	if address == "" && l != nil {
-		return l.Addr().String()
-	}
-	return address
 }
 
 // report returns the status of this node's state machine and resources.
@@ -257,20 +251,12 @@ func (s *Server) Run(ctx context.Context) error {
 	work.Go(func() { s.watchDrops(serving) })
 	work.Go(func() { s.watchDefinitions(serving) })
 	work.Go(func() { s.ports.watchCertificates(serving) })
-	if s.ports.native != nil {
-		work.Go(func() { _ = s.native.Serve(s.ports.native) })
+	for id, l := range s.ports.listeners {
+		if l != nil {
+			work.Go(func() { portTable[id].serve(s, l) })
+		}
 	}
-	if s.ports.amqp != nil {
-		work.Go(func() { _ = s.relay.Serve(s.ports.amqp) })
-	}
-	if s.ports.amqps != nil {
-		work.Go(func() { _ = s.relay.Serve(s.ports.amqps) })
-	}
-	web := s.web.Handler // before it is adapted to the HTTP port
-	work.Go(func() { s.serveMetrics(web) })
-	if s.ports.http != nil {
-		s.ports.http.AdaptHTTP(s.web, isHealthCheck)
-		work.Go(func() { _ = s.web.Serve(s.ports.http) })
+	if s.HTTPAddr() != "" {
 		work.Go(func() { s.feedTimeline(serving) })
 	}
 	return s.stopWithTimeout(s.wait(ctx), func(err error) error { return s.shutdown(err, stopHolder, stop, &work) })
@@ -290,13 +276,11 @@ func (s *Server) shutdown(err error, stopHolder, stop context.CancelFunc, work *
 	s.ports.close()
 	s.holder.BeginShutdown()
 	defer context.AfterFunc(within, stopHolder)() // closing connections wait for their sessions
-	s.native.Close(within)
-	s.amqp.Close(within)
-	s.relay.Close(within)
-	if s.web.Shutdown(within) != nil {
-		_ = s.web.Close()
+	for _, port := range portTable {
+		if port.close != nil {
+			port.close(s, within)
+		}
 	}
-	s.management.Close(within)
 	stop()
 	if until, _ := within.Deadline(); err == nil && time.Until(until) < nodeCloseTimeout {
 		var ended context.CancelFunc
@@ -336,16 +320,16 @@ func (s *Server) stateFailure(err error) error {
 }
 
 // NativeAddr returns the address of the native listener, or "" if it is disabled.
-func (s *Server) NativeAddr() string { return advertised("", s.ports.native) }
+func (s *Server) NativeAddr() string { return s.ports.bound[nativePort] }
 
 // AMQPAddr returns the address of the AMQP listener, or "" if it is disabled.
-func (s *Server) AMQPAddr() string { return advertised("", s.ports.amqp) }
+func (s *Server) AMQPAddr() string { return s.ports.bound[amqpPort] }
 
 // AMQPSAddr returns the address of the listener for AMQP over TLS, or "" if it is disabled.
-func (s *Server) AMQPSAddr() string { return advertised("", s.ports.amqps) }
+func (s *Server) AMQPSAddr() string { return s.ports.bound[amqpsPort] }
 
 // HTTPAddr returns the address of the HTTP listener, or "" if it is disabled.
-func (s *Server) HTTPAddr() string { return advertised("", s.ports.http) }
+func (s *Server) HTTPAddr() string { return s.ports.bound[httpPort] }
 
 // Node returns the Raft node.
 func (s *Server) Node() *cluster.Node { return s.node }

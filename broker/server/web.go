@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"path"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/httpapi"
 	"github.com/warrenmq/warren/broker/internal/auth/websession"
+	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/relay"
 )
@@ -59,4 +61,21 @@ func (s *Server) ready(ctx context.Context) error {
 		return errors.New("this node is the new leader and is not serving clients yet")
 	}
 	return s.definitionsReady()
+}
+
+func (s *Server) serveWeb(l *listener.Listener) {
+	l.AdaptHTTP(s.web, isHealthCheck)
+	_ = s.web.Serve(l)
+}
+
+func (s *Server) closeWeb(ctx context.Context) {
+	if s.web.Shutdown(ctx) != nil {
+		_ = s.web.Close()
+	}
+	s.management.Close(ctx)
+}
+
+// isHealthCheck reports whether r is served in plain text even if TLS is required.
+func isHealthCheck(r *http.Request) bool {
+	return strings.HasPrefix(r.URL.EscapedPath(), "/healthz/") && path.Clean(r.URL.Path) == r.URL.Path
 }
