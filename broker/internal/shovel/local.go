@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -18,8 +19,7 @@ const (
 	// systemUser is the user name that is shown for a local end without credentials.
 	systemUser = "(shovel)"
 	// localPeer is the address of local ends. They count as loopback clients.
-	localPeer     = "127.0.0.1:0"
-	localProtocol = "Direct 0-9-1" // as in RabbitMQ
+	localPeer = "127.0.0.1:0"
 )
 
 // localLink is a session in this cluster.
@@ -35,7 +35,7 @@ func (l *localLink) open(ctx context.Context, b *broker.Broker, u spec.URI, name
 	failed func(error)) (err error) {
 	id := auth.Embedded(systemUser)
 	if u.User != "" || u.HasPassword {
-		login := auth.Login{User: u.User, Secret: u.Password, Peer: localPeer, Protocol: localProtocol}
+		login := auth.Login{User: u.User, Secret: u.Password, Peer: localPeer, Protocol: protocols.Direct.Name()}
 		if !u.HasPassword { // the broker checked the right to act as this user when the shovel was set
 			login.Method = auth.ByCertificate
 		}
@@ -45,7 +45,7 @@ func (l *localLink) open(ctx context.Context, b *broker.Broker, u spec.URI, name
 		}
 	}
 	// Connections are listed by their two addresses, so one of them identifies the end.
-	client := broker.Client{Name: name, Peer: localPeer, Local: name, Protocol: localProtocol}
+	client := broker.Client{Name: name, Peer: localPeer, Local: name, Protocol: protocols.Direct.Name()}
 	if l.session, err = b.OpenAs(id, client, u.Vhost, r); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/shovel/amqpclient"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
@@ -161,7 +162,7 @@ func (s *shovel) openDestination() (destination, error) {
 func (s *shovel) deleteParameter() {
 	p := &s.parameter
 	for {
-		session, err := s.config.Broker.Operate(broker.Client{User: systemUser, Protocol: localProtocol}, p.Vhost.Name)
+		session, err := s.config.Broker.Operate(broker.Client{User: systemUser, Protocol: protocols.Direct.Name()}, p.Vhost.Name)
 		if err == nil {
 			if session.Vhost.Number == p.Vhost.Number {
 				err = session.DeleteParameter(s.draining, spec.Component, p.Name, p.Value)
