@@ -163,3 +163,14 @@ func TestDeleteChecksIfUnusedBeforeIfEmpty(t *testing.T) {
 		t.Fatalf("got %d ready messages and error %v, want 0", n, err)
 	}
 }
+
+func TestRepeatedCloseCountsOnce(t *testing.T) {
+	a := startNode(t, Config{})
+	a.connect()
+	s := a.connect().session
+	s.Close()
+	s.Close()
+	if got := a.broker.Stats().Connections; got != 1 {
+		t.Errorf("got %d connections, want 1", got)
+	}
+}

@@ -172,11 +172,11 @@ func (s *Session) Close() {
 		delete(l.sessions, s.ID)
 		s.countConnection(-1)
 		s.reportConnection(fsm.EventConnectionClosed)
+		if !s.operator {
+			s.stats.connections.Add(-1)
+		}
 	}
 	l.mu.Unlock()
-	if !s.operator {
-		s.stats.connections.Add(-1)
-	}
 }
 
 // Channel opens the channel with the given number.
