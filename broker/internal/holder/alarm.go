@@ -10,7 +10,7 @@ import (
 // of the other nodes' alarms, and all waiting publishes would get through meanwhile.
 const alarmCarryOver = time.Second
 
-// alarm is the leader's last word on whether publishes are blocked.
+// alarm is the leader's latest report of whether publishes are blocked.
 type alarm struct {
 	blocked atomic.Bool
 

@@ -32,7 +32,8 @@ func (s *Session) Channel(number uint32) (*Channel, error) {
 	ch.counters.session, ch.counters.channel = s, number
 	_, err := s.call(s.context, &call{request: link.Request{Kind: link.OpenChannel, Channel: number},
 		accept: func(*link.Answer) {
-			if s.channels[number] = ch; s.closing {
+			s.channels[number] = ch
+			if s.closing {
 				ch.markClosed()
 			}
 		}})
@@ -67,7 +68,8 @@ func (ch *Channel) configure(change func(*link.Settings)) {
 	s := ch.session
 	s.mu.Lock()
 	s.awaitShorterLog()
-	if change(&ch.settings); !ch.closed {
+	change(&ch.settings)
+	if !ch.closed {
 		settings := ch.settings
 		s.pushNotice(&link.Notice{Kind: link.Configure, Channel: ch.number, Settings: &settings})
 	}
@@ -131,7 +133,8 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 // retire removes a consumer that the leader has cancelled. The caller holds the session's mu.
 func (ch *Channel) retire(c *consumer) {
 	if !c.Retired {
-		if c.Retired = true; c.Stream != nil {
+		c.Retired = true
+		if c.Stream != nil {
 			c.Stream.Filter = nil // its deliveries may keep the consumer for long
 		}
 		delete(ch.consumers, c.ID)
@@ -148,7 +151,8 @@ func (ch *Channel) cancelled(e *link.Event) {
 	}
 	// A client that is cancelling the consumer gets only its answer. If the cancel is being repeated,
 	// the first attempt may have auto-deleted the queue.
-	if ch.retire(c); !ch.closed && !c.Leaving {
+	ch.retire(c)
+	if !ch.closed && !c.Leaving {
 		ch.session.receiver.Cancelled(broker.Cancellation{Channel: ch.number, ConsumerTag: c.Consumer.Tag,
 			Cause: broker.Cause(e.Cause), Timeout: e.Timeout})
 	}

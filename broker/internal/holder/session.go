@@ -47,7 +47,7 @@ type Session struct {
 
 	uplink   *uplink       // the only link whose messages the session accepts; may be nil
 	ready    bool          // operations may be sent on uplink
-	paused   time.Duration // the holder's total when the session last continued
+	paused   time.Duration // Holder.paused at the time when this session last resumed
 	closedAt time.Time     // when Close was called
 	closing  bool          // Close was called
 	over     bool          // the session has ended
