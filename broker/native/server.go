@@ -22,6 +22,8 @@ const (
 
 // Server serves the native protocol on any number of listeners.
 type Server struct {
+	_ [0]func() // keeps comparability out of the released API
+
 	broker   *broker.Broker
 	log      *slog.Logger
 	front    *frontend.Server
