@@ -202,7 +202,7 @@ var allowedImports = map[string][]string{
 	"fsm/internal/table/tabletest":      {},
 	auth + "/oauth/oauthtest":           {jose},
 	"broker/internal/tlsconfig/tlstest": {"broker/internal/tlsconfig"},
-	"broker/internal/webtest":           {"broker", "broker/server", "cluster", "cluster/clustertest", vfs},
+	"broker/internal/webtest":           {"broker", "broker/internal/nodetest", "broker/server"},
 
 	"broker/internal/nodetest": {
 		"broker", "broker/server", "cluster", "cluster/clustertest", "cluster/stablestore", "fsm", vfs,
