@@ -1,8 +1,6 @@
 // Package amqpcheck runs AMQP clients on every node of a cluster under faults, and checks what a
 // connection may rely on for as long as it stays open:
 //
-// The package is exported for Warren's own use. Applications use client and broker/server.
-//
 //   - Delivery tags and confirm numbers are consecutive.
 //   - Each publish, transaction and request takes effect exactly once, in order.
 //   - A message that the connection holds or has acknowledged goes to no other consumer. Neither
@@ -20,6 +18,8 @@
 // The clients never repeat a publish, so every duplicate is the broker's. The package reports which
 // connections the broker closed; the caller knows the faults and judges whether a close was
 // justified. The simulation and the chaos runs both use it.
+//
+// The package is exported for Warren's own use. Applications use client and broker/server.
 //
 // Each connection has a reader goroutine, and each channel a goroutine that runs a script. They
 // block only on channels, timers and the socket, so they also run in virtual time. Each ledger has

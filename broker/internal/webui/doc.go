@@ -2,5 +2,5 @@
 //
 // The console is a set of ES modules in the directory assets, which the browser runs as they are.
 // It uses only the public HTTP API. The other files here configure its type check and linters; see
-// docs/console.md.
+// docs/testing.md.
 package webui
