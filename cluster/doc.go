@@ -48,6 +48,11 @@
 //
 // # Disk stalls
 //
+// Shared disks stall for seconds. Exiting drops connections, and on a single node or a shared
+// volume also transient messages, while waiting stops all confirms. Hence the two limits of rule
+// 19. The cost is that a stall of just over a second causes an election, and that a planned
+// leadership transfer waits up to 250 ms for an fsync on the followers.
+//
 //   - A stalled leader gives way only to a majority that is reachable, is not quarantined and
 //     completes an fsync. Its followers are idle, so a stall of all disks would otherwise look like
 //     its own. A follower on an older release only has to answer.
@@ -60,6 +65,8 @@
 //   - A handshake with a known process stores the peer's boot counter in the background.
 //
 // # Workarounds for hashicorp/raft 1.8
+//
+// Check these when upgrading the library:
 //
 //   - After a snapshot install, Raft rejects a repeated append, and the leader resends the snapshot
 //     forever, rolling the follower back. The transport strips applied entries from appends and

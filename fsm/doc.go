@@ -34,6 +34,31 @@
 //   - Recorded session: a client connection that outlives a leadership. See [SessionRecord].
 //   - Cold start: a start after the whole cluster was down, which drops everything transient.
 //
+// # State hash
+//
+// The hash is the sum, modulo 2⁶⁴, of a hash per object. Each queue keeps the sum of its messages'
+// hashes, so an update or the deletion of a queue takes constant time. It detects faults, not
+// forgery.
+//
+// # Delayed messages
+//
+// Each exchange keeps its delayed messages in an unnamed queue, which reuses message files,
+// snapshots, hashing and repair. A queue per delay would be unbounded, and timers would not survive
+// a failover. Apply reads no files, so it could not find one exchange's messages in a shared queue.
+// For the same reason the command that releases a message carries its body, which is therefore
+// logged twice. Apply checks the due time against the batch clock.
+//
+// Each such queue has a heap of due times (16 bytes per message), and each vhost a heap of those
+// queues. A message that waits for a retry instead keeps its position, and its due time is stored
+// with its delivery count.
+//
+// # Deduplication
+//
+// AMQP has no producer sequences, so its clients deduplicate by a header. The window must survive
+// the failover that causes duplicates, so it is replicated. A value is stored as 128 bits of its
+// SHA-256: about 60 bytes in memory and 20 in each snapshot. At a limit, a window forgets a value
+// and lets a duplicate through; it never drops a message that is not one.
+//
 // # Restoring a backup
 //
 // An [ExportReader] turns another cluster's export into commands, which load it beside the state

@@ -9,4 +9,16 @@
 // order of random draws changes what every seed does. Goroutine scheduling is not deterministic.
 //
 // Each node and client runs in its own goroutines, which have exited when Run returns.
+//
+// # Tests
+//
+// The tests change users during faults, and check linearizability with porcupine. TestDirected
+// forces rare timings, such as a crash during a snapshot install, and TestRestoreUnderFaults
+// interrupts restores.
+//
+// Every node has five clients of package amqpcheck, which work in bursts as faults begin. The
+// broker may close them only for the reasons in docs/failover.md, and every replica must end with
+// one session record per open connection. TestFailovers runs only these clients, with faults that
+// mostly change the leader. A run of ten seeds or more fails if the connections survived too few
+// leader changes; -v prints the number.
 package simulation

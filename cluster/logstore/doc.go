@@ -5,6 +5,10 @@
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.
 //
+// raft-boltdb, the alternative, writes each entry into a B+ tree, which takes two to five times as
+// long as an append. It cannot tell when acknowledged entries are missing, and a leader that uses
+// it cannot replicate during its own fsync. The cost of segments is that Open reads all of them.
+//
 // # Files
 //
 // The log directory holds the segments (seg-<generation>), a few emptied segments kept for reuse

@@ -12,6 +12,11 @@
 // as redelivered. On a queue with a length limit, a claim (rule 3) exempts each delivered message
 // from the limit.
 //
+// Logging deliveries would make consuming as expensive as publishing. The cost of the mark, which
+// is reserved 8,192 sequences at a time, is that a failover can flag that many first deliveries.
+// There is one claim per unit of credit, for a ready or a future message. Claims go first in their
+// entry, so no later publish overtakes them.
+//
 // The consumers of a stream read independently. Each has a StreamReader with its own position and
 // goroutine, and the Dispatcher only tracks them. A named cursor replicates a reader's position.
 // Readers that are behind share replayLimits.

@@ -6,6 +6,16 @@
 // voters. RateLimiter enforces the max-publish-rate of users and vhosts independently of that.
 // Nothing in this package delays consumers or drops messages.
 //
+// Together, the throttled publishers may send this many bytes per second:
+//
+//	headroom / 2 s + 2 × reclaim rate × headroom / throttling range
+//
+// The reclaim rate is the ingress minus the growth of memory, smoothed over 2 s. Without that term,
+// a backlog that spills to disk would be throttled while the disk is idle. With it, publishers
+// converge on the disk's speed at about half the range. The disk's watermark has no such term. A
+// disk that stops suddenly takes about 2 s to notice, so publishers may reach the watermark and
+// block.
+//
 // The owner runs Controller.WatchWatermarks and Controller.ReportAlarms on a goroutine each. No
 // other lock is taken while one of this package is held.
 package flow

@@ -12,4 +12,18 @@
 //
 // One mutex guards a Proposer and all of its queues. It is a leaf: callers may hold their own
 // locks, and it is released before Prepare functions and Completers run.
+//
+// # When an entry is cut
+//
+// An entry costs three nodes an fsync each and about 1 ms of CPU in total, whatever its size. The
+// proposer therefore keeps one entry of up to 1,000 KiB in flight and batches what arrives
+// meanwhile. An idle proposer submits immediately. The exceptions are:
+//
+//   - Acknowledgements linger for up to 10 ms, since no client waits for them.
+//   - Small publishes linger until 2 ms after the previous entry if the client will keep
+//     publishing, that is, if it has fewer unconfirmed than at its peak in the last second. This
+//     saves a third of the CPU at 2,000 messages/s. A fixed delay would cost synchronous publishers
+//     75% of their throughput. RPC messages and entries of 64 KiB never linger.
+//   - A full entry may overlap the previous one when there are no consumers, or when messages
+//     average 16 KiB or more.
 package proposer

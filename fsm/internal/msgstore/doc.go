@@ -17,6 +17,24 @@
 // [Restore] rebuilds the queues in a new directory, so a failed restore leaves the current one
 // intact.
 //
+// # Packing and paging
+//
+// A slot takes about 48 bytes. Every node reads the index to apply an acknowledgement, so paging
+// all of it would put disk reads in apply. A packed chunk holds each message's hash, and varints
+// for the fields that differ from the previous message. Acknowledgements leave it packed, though an
+// isolated one must decode it. A requeue unpacks it until the next snapshot.
+//
+// Pages are checksummed, memory-mapped, unlinked files of 1 MiB, which are rebuilt at startup and
+// never fsynced. About 1 byte per message stays on the heap, and one to three more with a queue TTL
+// or in a stream. If a page cannot be written, the chunk stays on the heap.
+//
+// # Expiry
+//
+// A policy must change the TTL of a million messages in one fast entry. Messages therefore store
+// their arrival time, and the queue's TTL is added on each check. Arrival times rise with
+// sequences, so only a message's own expiration needs a heap. Queues without a TTL save those 8
+// bytes per message, and keep [Arrivals] instead.
+//
 // # Concurrency
 //
 // A Queue has no lock. The caller serializes changes, and methods that only read may run

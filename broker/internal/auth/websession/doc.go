@@ -5,5 +5,11 @@
 // cannot read. Any node can decrypt a request that has both, and then treats it as if it had
 // carried the credentials. So a session survives restarts and leader changes, and ends when the
 // password changes. Scripts cannot recover the password, and a cross-site request, which has at
-// most the cookie, is not logged in. See docs/decisions/console-sessions.md.
+// most the cookie, is not logged in. The cipher is AES-256-GCM.
+//
+// The console matters most when the cluster is in trouble, which rules out the usual designs.
+// Sessions in a node's memory end with the node and do not work behind a load balancer, and
+// replicated ones need a leader. Signed tokens need a shared secret and a way to replace it. The
+// cost is that one session cannot be revoked by itself, and that both halves together reveal the
+// password.
 package websession
