@@ -49,8 +49,8 @@
 // # Disk stalls
 //
 // Shared disks stall for seconds. Exiting drops connections, and on a single node or a shared
-// volume also transient messages, while waiting stops all confirms. Hence the two limits of rule
-// 19. The cost is that a stall of just over a second causes an election, and that a planned
+// volume also transient messages, while waiting stops all confirms. Rule 19 therefore has two
+// limits. The cost is that a stall of just over a second causes an election, and that a planned
 // leadership transfer waits up to 250 ms for an fsync on the followers.
 //
 //   - A stalled leader gives way only to a majority that is reachable, is not quarantined and

@@ -10,14 +10,11 @@
 //
 // # Entry format
 //
-//	entry    version, kind, msgpack [term, number, clock, count], commands
-//	command  opcode, msgpack fields, raw bytes
+// batch.go gives the layout at [EntryVersion]. Properties and bodies are raw bytes, so messages in
+// memory alias the entry. Sequence runs are uvarint pairs (gap, length - 1). The encoding is
+// canonical; an unknown version or opcode stops the node.
 //
-// Header numbers have fixed widths because the count is known last. Properties and bodies are raw
-// bytes, so messages in memory alias the entry. Sequence runs are uvarint pairs (gap, length - 1).
-// The encoding is canonical; an unknown version or opcode stops the node.
-//
-// An entry with operations of resumable sessions ends with a Steps command: five numbers (session
-// term and number, first operation, first command, count) for each run of one session's consecutive
-// commands. It changes no state, so snapshots and the hash do not grow with the traffic.
+// [Steps] has five numbers (session term and number, first operation, first command, count) for
+// each run of one resumable session's consecutive commands. It changes no state, so snapshots and
+// the hash do not grow with the traffic.
 package command
