@@ -137,11 +137,11 @@ func (s *Server) Serve(l net.Listener) error {
 func (s *Server) resumable() bool { return s.resuming != nil && s.resuming.Resumable() }
 
 // localFront returns the function that serves a new connection on this node, or nil if the
-// connection must be relayed or wait for a leader.
+// connection must be relayed or wait for a leader that serves.
 func (s *Server) localFront() func(net.Conn) {
 	serving := s.broker.Where().Serving // first, because a serving leader's Resumable does not lag
-	switch {
-	case s.resumable() && (serving || s.node.Leadership().Server != ""):
+	switch at := s.node.Leadership(); {
+	case s.resumable() && (serving || at.Server != "" && !at.Local):
 		return s.resuming.ServeResumable
 	case serving:
 		return s.front.ServeConn

@@ -106,3 +106,19 @@ func TestWaitingClientIsDecidedOnceThereIsLeader(t *testing.T) {
 		_ = c.Close()
 	}
 }
+
+// A handshake that timed out while the node is starting would look like a refused login.
+func TestClientWaitsUntilTheElectedNodeServes(t *testing.T) {
+	n := newFakeCluster()
+	n.lead("a")
+	n.serving = false
+	a := n.start(t, "a", newResumingFront("a", true))
+	if a.server.localFront() != nil {
+		t.Fatal("the node starts handshakes before it serves")
+	}
+	c := connect(t, a)
+	_, _ = c.Write(amqp091.ProtocolHeader[:])
+	awaitPreHandshake(t, a, 1)
+	n.lead("a")
+	expectServedBy(t, expectStart(t, c), "held by a")
+}
