@@ -35,14 +35,14 @@ func (c *channel) publish(in *incoming) error {
 }
 
 // returnFunc returns a function that sends basic.return. The message has either a body or parts.
-func (c *channel) returnFunc(exchange, key string, body []byte, parts [][]byte) func(properties []byte) {
-	return func(properties []byte) {
+func (c *channel) returnFunc(exchange, key string, body []byte, parts [][]byte) frontend.ReturnFunc {
+	return func(properties []byte, uploaded bool) {
 		method := &amqp091.BasicReturn{ReplyCode: uint16(amqp091.NoRoute), ReplyText: "NO_ROUTE", Exchange: exchange,
 			RoutingKey: key}
 		switch {
 		case parts != nil:
 			c.sendLarge(method, properties, parts...)
-		case len(body) > fsm.MaxInlineBody:
+		case uploaded || len(body) > fsm.MaxInlineBody: // the latter is a direct reply
 			c.sendLarge(method, properties, body)
 		default:
 			c.append(func(b []byte) []byte {

@@ -12,13 +12,17 @@ const maxBatch = 256
 // protocol must not modify its slices afterwards, except as Buffer allows.
 type Message struct {
 	broker.Publication
-	// Return, if set, is called before the confirm if the message reaches no queue, with its final
-	// properties. It must not block. ReturnBytes is the memory that it retains besides Body.
-	Return      func(properties []byte)
+	// Return may be nil. ReturnBytes is the memory that it retains besides Body.
+	Return      ReturnFunc
 	ReturnBytes int
 	// Buffer, if set, holds the slices. It must stay valid until the next [Session.Flush].
 	Buffer Buffer
 }
+
+// ReturnFunc is called before the confirm of a message that reached no queue, with its final
+// properties. It must not block. If uploaded is true, the body went to the log in parts, and must not
+// be copied into the write buffer: a commit can return very many at once.
+type ReturnFunc func(properties []byte, uploaded bool)
 
 // Buffer is pooled memory that holds several messages.
 type Buffer interface {
@@ -104,7 +108,7 @@ type singlePublish struct {
 	channel     *Channel
 	tx          *Transaction // may be nil
 	list        [1]broker.Publication
-	sendBack    func(properties []byte) // Message.Return
+	sendBack    ReturnFunc // may be nil
 	returnBytes int
 	admitted    bool
 }
@@ -169,7 +173,7 @@ func (p *singlePublish) Complete(token uint64, r fsm.Result) {
 	c := p.channel
 	if r.Code == fsm.OK && r.Routed == 0 {
 		c.backend.CountUnroutable(true)
-		p.sendBack(fsm.StripBCC(p.list[0].Properties))
+		p.sendBack(fsm.StripBCC(p.list[0].Properties), p.list[0].Upload != 0)
 	}
 	c.answer(token, &r)
 	c.pendingReturns.Add(-1)

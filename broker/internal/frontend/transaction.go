@@ -10,9 +10,9 @@ import (
 type Transaction struct {
 	channel    *Channel
 	operations []broker.Operation
-	returns    map[int]func(properties []byte) // Message.Return, by index in operations
-	publishes  int                             // number of publishes in operations
-	inline     uint64                          // their size, without the bodies that were uploaded
+	returns    map[int]ReturnFunc // by index in operations
+	publishes  int                // number of publishes in operations
+	inline     uint64             // their size, without the bodies that were uploaded
 }
 
 // EnableTransactions makes the channel's later publishes and settlements wait for a commit.
@@ -27,7 +27,7 @@ func (c *Channel) EnableTransactions() {
 func (c *Channel) Transaction() *Transaction { return c.tx }
 
 // publish adds a message to the transaction.
-func (t *Transaction) publish(p broker.Publication, sendBack func(properties []byte), returnBytes int) error {
+func (t *Transaction) publish(p broker.Publication, sendBack ReturnFunc, returnBytes int) error {
 	c, s := t.channel, t.channel.session
 	bytes := int64(len(p.Body) + len(p.Properties) + len(p.Exchange) + len(p.RoutingKey))
 	t.inline += uint64(bytes)
@@ -42,7 +42,7 @@ func (t *Transaction) publish(p broker.Publication, sendBack func(properties []b
 	}
 	if sendBack != nil {
 		if t.returns == nil {
-			t.returns = map[int]func([]byte){}
+			t.returns = map[int]ReturnFunc{}
 		}
 		t.returns[len(t.operations)] = sendBack
 	}
@@ -91,7 +91,7 @@ func (t *Transaction) Commit() error {
 		}
 		if sendBack := t.returns[i]; sendBack != nil {
 			c.backend.CountUnroutable(true)
-			sendBack(fsm.StripBCC(o.Properties))
+			sendBack(fsm.StripBCC(o.Properties), o.Upload != 0)
 		} else if r.Parts[i].Code == fsm.OK {
 			c.backend.CountUnroutable(false)
 		}
