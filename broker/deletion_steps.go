@@ -54,7 +54,7 @@ func (s *Session) deleteInSteps(ctx context.Context, step deletionStep, last fsm
 // much memory.
 func (s *Session) deleteExclusiveQueues() {
 	if s.attachment != nil && s.attachment.closeOp == 0 {
-		return // the session could resume between two steps (rule 27)
+		return // the session may resume, or forcedEnd has done it
 	}
 	wait := s.attachment == nil // otherwise the caller serves all sessions of a member
 	for step := range slices.Chunk(s.machine.ExclusiveDeletions(s.ID), term.DropStep) {
@@ -63,6 +63,28 @@ func (s *Session) deleteExclusiveQueues() {
 			return // the next leader cleans up
 		}
 	}
+}
+
+// levelTombstones is the feature level from which every leader knows tombstoneOf.
+const levelTombstones = 8
+
+// tombstoneOf returns the ID of the record that keeps a recorded session from resuming. It sorts
+// after the session's own, so a new leader removes it last.
+func tombstoneOf(id fsm.Session) fsm.Session {
+	id.Number |= 1 << 63
+	return id
+}
+
+// forcedEnd returns the commands that end a resumable session without its client. The first keeps it
+// from resuming (rule 27). ClientGone does that, but deletes all exclusive queues in one entry, so
+// many queues are deleted one by one behind a tombstone.
+func (s *Session) forcedEnd() []fsm.Command {
+	gone, deletions := fsm.ClientGone{Session: s.ID}, s.machine.ExclusiveDeletions(s.ID)
+	if len(deletions) <= term.DropStep || s.machine.FeatureLevel() < levelTombstones {
+		return []fsm.Command{gone}
+	}
+	tombstone := fsm.OpenSession{Session: tombstoneOf(s.ID), Holder: s.attachment.link.member.server}
+	return slices.Concat([]fsm.Command{tombstone}, deletions, []fsm.Command{gone, fsm.ClientGone{Session: tombstone.Session}})
 }
 
 func submissionsOf(commands []fsm.Command) []proposer.Submission {

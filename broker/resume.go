@@ -143,7 +143,7 @@ func (k *memberLink) readmit(records []fsm.SessionRecord, late bool) (sessions [
 			reason = reasonUnreachable
 		case state.After != 0 && !complete:
 			reason = reasonNoReceipts
-		case !recorded && (state.Recorded || len(receipts) > 0 || consumes(state)):
+		case !recorded && (state.Recorded || len(receipts) > 0 || consumes(state)), unclaimed[tombstoneOf(state.ID)]:
 			reason = reasonEnded
 		case late && holdsAnything(state):
 			reason = reasonLate

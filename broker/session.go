@@ -117,18 +117,21 @@ func (s *Session) Reason() string {
 
 // end ends the session. With a reason, a resumable session does not resume.
 func (s *Session) end(reason string) {
+	var forced []proposer.Submission
+	if s.attachment != nil && reason != "" {
+		forced = submissionsOf(s.forcedEnd())
+	}
 	s.mu.Lock()
 	first := !s.closed
 	if first {
 		s.closed, s.reason = true, reason
-		if s.attachment != nil && reason != "" {
-			// Remove the record before anything reacts to the end, such as by requeuing deliveries.
-			s.submissions.Post(fsm.ClientGone{Session: s.ID})
+		if forced != nil { // before anything reacts to the end, such as by requeuing deliveries
+			_ = s.submissions.Submit(context.Background(), false, forced...)
 		}
 		close(s.ended)
 	}
 	s.mu.Unlock()
-	if first && s.attachment != nil && reason != "" {
+	if first && forced != nil {
 		s.leadership.start(s.attachment.awaitEnd)
 	}
 }
