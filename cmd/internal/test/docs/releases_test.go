@@ -8,12 +8,6 @@ import (
 
 const upgradingPage = "docs/upgrading.md"
 
-// knownMentions lists, by page, the one mention of a level or release that is tolerated.
-var knownMentions = map[string]string{
-	"docs/architecture.md": "level 5",
-	"docs/testing.md":      "0.1.0", // the release with which the client suites were run
-}
-
 // The manual describes a new cluster, so only one page needs the history of releases.
 func TestOnlyUpgradingNamesLevelsAndReleases(t *testing.T) {
 	pages := readFiles(t, ".md")
@@ -32,9 +26,7 @@ func TestOnlyUpgradingNamesLevelsAndReleases(t *testing.T) {
 			continue
 		}
 		for _, m := range mention.FindAllStringSubmatch(link.ReplaceAllString(page, ""), -1) {
-			if m[1] != knownMentions[name] {
-				t.Errorf("%s names %q, which belongs in %s", name, m[1], upgradingPage)
-			}
+			t.Errorf("%s names %q, which belongs in %s", name, m[1], upgradingPage)
 		}
 	}
 }
