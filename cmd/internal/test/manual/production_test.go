@@ -28,6 +28,10 @@ func TestProduction(t *testing.T) {
 	admin.run("ssh root@10.0.0.1 'systemctl is-enabled warren && journalctl -u warren'", "status=9/KILL")
 	admin.run("systemctl is-active warren-backup.timer")
 	admin.run("warren backup verify $(ls /var/backups/warren/* | tail -1)", "is a valid backup")
+	// The next backup removes the oldest ones, and does not replace today's.
+	admin.run(`for day in $(seq 10 29); do touch /var/backups/warren/daily-2000-01-$day.backup; done
+		systemctl start warren-backup.service
+		echo "$(ls /var/backups/warren | wc -l) kept, $(ls /var/backups/warren | grep -vc daily-2000) new"`, "14 kept, 2 new")
 	checkAccess(admin)
 	checkMonitoring(admin)
 	checkApplications(admin)
