@@ -30,8 +30,19 @@ type Report struct {
 	// its flag. Older releases omit it.
 	Access map[string]uint16 `json:"access,omitempty"`
 
+	// Problems lists what only this node can observe, the most important first. Older releases omit it.
+	Problems []Problem `json:"problems,omitempty"`
+
 	// Collect sets ClockOffset to how far Time is ahead of the local clock, within ClockError.
 	ClockOffset, ClockError time.Duration `json:"-"`
+}
+
+// Problem is a warning for /v1/problems and `warren doctor`, such as requests that wait for a shared
+// resource.
+type Problem struct {
+	Summary string `json:"summary"`
+	Advice  string `json:"advice"`
+	Runbook string `json:"runbook,omitempty"` // an anchor in docs/runbook.md
 }
 
 // Validity is the period in which a certificate chain is valid. It holds no names, because a report
