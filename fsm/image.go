@@ -50,6 +50,7 @@ type image struct {
 	v7  sectionV7  // and for version 7
 	v9  sectionV9  // and for version 9; version 8 adds none
 	v10 sectionV10 // and for version 10
+	v11 sectionV11 // and for version 11
 }
 
 type bootImage struct {
@@ -186,6 +187,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
 	i.v10 = s.sectionV10()
+	i.v11.Limits = s.limitImages()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}
@@ -194,7 +196,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	}
 	for _, v := range s.vhosts {
 		encoded := vhostImage{Number: v.number, Name: v.name,
-			Limits: [2]uint64{v.limits.connections, v.limits.queues}, Bytes: v.limits.bytes, Rate: v.limits.rate}
+			Limits: [2]uint64{v.limits[limitConnections], v.limits[limitQueues]}, Bytes: v.limits[limitBytes], Rate: v.limits[limitRate]}
 		for _, exchange := range slices.Sorted(maps.Keys(v.delayedByExchange)) {
 			encoded.Waiting = append(encoded.Waiting, waitingImage{Exchange: exchange, Messages: v.delayedByExchange[exchange]})
 		}
@@ -205,7 +207,7 @@ func (s *state) viewWithoutQueues() *stateView {
 		}
 	}
 	for name, limits := range s.userLimits {
-		i.Users = append(i.Users, userImage{Name: name, Limits: [2]uint64{limits.connections, limits.channels}, Rate: limits.rate})
+		i.Users = append(i.Users, userImage{Name: name, Limits: [2]uint64{limits[limitConnections], limits[limitChannels]}, Rate: limits[limitRate]})
 	}
 	for _, w := range s.windows {
 		if w.next > 0 {

@@ -33,14 +33,17 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	}
 	exchanges := make(map[uint64]*exchange, len(i.Exchanges))
 	for _, u := range i.Users {
-		s.setUserLimits(u.Name, resourceLimits{connections: u.Limits[0], channels: u.Limits[1], rate: u.Rate})
+		s.setUserLimits(u.Name, resourceLimits{limitConnections: u.Limits[0], limitChannels: u.Limits[1], limitRate: u.Rate})
 	}
 	for _, v := range i.Vhosts {
 		object := s.insertVhost(v.Number, v.Name,
-			resourceLimits{connections: v.Limits[0], queues: v.Limits[1], bytes: v.Bytes, rate: v.Rate})
+			resourceLimits{limitConnections: v.Limits[0], limitQueues: v.Limits[1], limitBytes: v.Bytes, limitRate: v.Rate})
 		for _, w := range v.Waiting {
 			s.countDelayed(object, w.Exchange, int(w.Messages))
 		}
+	}
+	if err := s.restoreLimits(i.v11.Limits); err != nil {
+		return err
 	}
 	if err := s.restoreAccess(&i.v4); err != nil {
 		return err

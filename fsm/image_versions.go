@@ -24,6 +24,14 @@ type sectionV3 struct {
 	StrategyExempt []uint64
 }
 
+// sectionV11 is the state that image version 11 adds.
+type sectionV11 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Limits []limitImage
+}
+
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
@@ -48,7 +56,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v9); err != nil || version < 10 {
 		return err
 	}
-	return code(&i.v10)
+	if err := code(&i.v10); err != nil || version < 11 {
+		return err
+	}
+	return code(&i.v11)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

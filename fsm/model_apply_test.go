@@ -138,7 +138,8 @@ func (m *model) apply(c Command) Result {
 		switch {
 		case c.Vhost != 0 && v == nil:
 			return Result{Code: NotFound}
-		case c.Name != "max-connections" && c.Name != "max-publish-rate" && (c.Name == "max-channels") != (c.Vhost == 0):
+		case c.Name != "max-connections" && c.Name != "max-publish-rate" && (c.Vhost == 0 && c.Name != "max-channels" ||
+			c.Vhost != 0 && c.Name != "max-queues" && c.Name != "max-bytes" && m.featureLevel < 9):
 			return Result{Code: PreconditionFailed}
 		case c.Vhost == 0:
 			m.access.putLimit(c)

@@ -3,46 +3,96 @@ package fsm
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
-// resourceLimits holds the limits of a vhost or a user. Each field is the limit plus one, so that 0
-// means unlimited.
-type resourceLimits struct{ connections, queues, channels, bytes, rate uint64 }
+// levelVhostLimits is the level from which a vhost has the limits that sectionV11 stores.
+const levelVhostLimits = 9
 
-// resourceLimit describes a named limit and whether it applies to vhosts, users or both.
-type resourceLimit struct {
-	name        string
-	vhost, user bool
-	in          func(*resourceLimits) *uint64
+// limitKind identifies a limit. The state hash depends on the order, so new ones go last.
+type limitKind uint8
+
+const (
+	limitConnections limitKind = iota
+	limitQueues
+	limitChannels
+	limitBytes
+	limitRate
+	limitStoredBytes
+	limitExchanges
+	limitBindings
+	limitConsumers
+	limitTopologyBytes
+	limitShovels
+	limitTransactionCopies
+	limitKinds
+)
+
+// limitTable describes the limits. Every one applies to vhosts.
+var limitTable = [limitKinds]struct {
+	name  string
+	level uint16 // feature level from which a vhost has it
+	user  bool   // a user has it too
+}{
+	limitConnections:       {"max-connections", 0, true},
+	limitQueues:            {"max-queues", 0, false},
+	limitChannels:          {"max-channels", levelVhostLimits, true},
+	limitBytes:             {"max-bytes", 0, false},
+	limitRate:              {"max-publish-rate", 0, true},
+	limitStoredBytes:       {"max-stored-bytes", levelVhostLimits, false},
+	limitExchanges:         {"max-exchanges", levelVhostLimits, false},
+	limitBindings:          {"max-bindings", levelVhostLimits, false},
+	limitConsumers:         {"max-consumers", levelVhostLimits, false},
+	limitTopologyBytes:     {"max-topology-bytes", levelVhostLimits, false},
+	limitShovels:           {"max-shovels", levelVhostLimits, false},
+	limitTransactionCopies: {"max-transaction-copies", levelVhostLimits, false},
 }
 
-var resourceLimitList = []resourceLimit{
-	{"max-connections", true, true, func(r *resourceLimits) *uint64 { return &r.connections }},
-	{"max-queues", true, false, func(r *resourceLimits) *uint64 { return &r.queues }},
-	{"max-channels", false, true, func(r *resourceLimits) *uint64 { return &r.channels }},
-	{"max-bytes", true, false, func(r *resourceLimits) *uint64 { return &r.bytes }},
-	{"max-publish-rate", true, true, func(r *resourceLimits) *uint64 { return &r.rate }},
-}
-
-// field returns the field for the named user or vhost limit, or nil if there is no such limit.
-func (r *resourceLimits) field(name string, user bool) *uint64 {
-	for i := range resourceLimitList {
-		if l := &resourceLimitList[i]; l.name == name && (user && l.user || !user && l.vhost) {
-			return l.in(r)
+// findLimit looks up a limit of a user or of a vhost by name.
+func findLimit(name string, user bool) (limitKind, bool) {
+	for k := range limitKinds {
+		if l := &limitTable[k]; l.name == name && (l.user || !user) {
+			return k, true
 		}
 	}
-	return nil
+	return 0, false
 }
+
+// VhostLimitNames returns the names of the limits that a vhost has at a feature level, in the order
+// of Limits.All.
+func VhostLimitNames(level uint16) (names []string) {
+	for _, l := range limitTable {
+		if l.level <= level {
+			names = append(names, l.name)
+		}
+	}
+	return names
+}
+
+// resourceLimits holds the limits of a vhost or a user. Each element is the limit plus one, so that
+// 0 means unlimited.
+type resourceLimits [limitKinds]uint64
+
+// value returns a limit, or -1 if it is not set.
+func (r *resourceLimits) value(k limitKind) int64 { return int64(r[k]) - 1 }
+
+// allows reports whether a total is within a limit.
+func (r *resourceLimits) allows(k limitKind, total uint64) bool { return r[k] == 0 || total < r[k] }
 
 func (r *resourceLimits) mix(h uint64) uint64 {
 	if *r == (resourceLimits{}) {
 		return h
 	}
-	h = digest.Mix(digest.Mix(digest.Mix(h, r.connections), r.queues), r.channels)
-	if r.bytes != 0 || r.rate != 0 {
-		h = digest.Mix(digest.Mix(h, r.bytes), r.rate)
+	h = digest.Mix(digest.Mix(digest.Mix(h, r[limitConnections]), r[limitQueues]), r[limitChannels])
+	if r[limitBytes] != 0 || r[limitRate] != 0 {
+		h = digest.Mix(digest.Mix(h, r[limitBytes]), r[limitRate])
+	}
+	for k := limitRate + 1; k < limitKinds; k++ {
+		if r[k] != 0 {
+			h = digest.Mix(digest.String(h, limitTable[k].name), r[k])
+		}
 	}
 	return h
 }
@@ -61,12 +111,17 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 		}
 		limits = v.limits
 	}
-	field := limits.field(c.Name, c.Vhost == 0)
+	kind, known := findLimit(c.Name, c.Vhost == 0)
 	switch {
-	case field == nil:
-		return refuse(PreconditionFailed, "unknown limit '%s': a virtual host has max-connections, max-queues, max-bytes and "+
-			"max-publish-rate; a user has max-connections, max-channels and max-publish-rate", c.Name)
-	case c.Name == "max-publish-rate" && c.Value == 0:
+	case !known && v == nil:
+		return refuse(PreconditionFailed, "unknown limit '%s': a user has max-connections, max-channels and max-publish-rate", c.Name)
+	case !known:
+		return refuse(PreconditionFailed, "unknown limit '%s': a virtual host has %s", c.Name,
+			strings.Join(VhostLimitNames(s.featureLevel), ", "))
+	case v != nil && limitTable[kind].level > s.featureLevel:
+		return refuse(PreconditionFailed, "%s of a virtual host needs feature level %d, but the cluster is at level %d: "+
+			"upgrade every node and unset --max-feature-level", c.Name, limitTable[kind].level, s.featureLevel)
+	case kind == limitRate && c.Value == 0:
 		return refuse(PreconditionFailed, "max-publish-rate must be at least 1 message per second; delete the limit to allow any rate")
 	case c.Vhost == 0 && c.User == "":
 		return refuse(PreconditionFailed, "a user limit needs a user name")
@@ -74,19 +129,23 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 		return refuse(PreconditionFailed, "cannot set limits for more than %d users", maxLimitedUsers)
 	}
 	s.entry.resourcesChanged = true
-	if *field = 0; c.Value >= 0 {
-		*field = uint64(c.Value) + 1
+	if limits[kind] = 0; c.Value >= 0 {
+		limits[kind] = uint64(c.Value) + 1
 	}
 	if v != nil {
 		s.recordVhostLimits(v, limits)
-		s.sum -= v.hash
-		v.limits = limits
-		v.hash = v.digest()
-		s.sum += v.hash
+		s.setVhostLimits(v, limits)
 		return Result{}
 	}
 	s.setUserLimits(c.User, limits)
 	return Result{}
+}
+
+func (s *state) setVhostLimits(v *vhost, limits resourceLimits) {
+	s.sum -= v.hash
+	v.limits = limits
+	v.hash = v.digest()
+	s.sum += v.hash
 }
 
 func (s *state) setUserLimits(user string, limits resourceLimits) {
@@ -106,9 +165,9 @@ func userDigest(user string, limits resourceLimits) uint64 {
 
 // checkQueueLimit refuses a new queue if the vhost has reached its max-queues limit.
 func checkQueueLimit(v *vhost, name string) Result {
-	if v.limits.queues > 0 && uint64(len(v.queues)) >= v.limits.queues-1 {
+	if !v.limits.allows(limitQueues, uint64(len(v.queues))+1) {
 		return refuse(PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name,
-			v.name, v.limits.queues-1)
+			v.name, v.limits.value(limitQueues))
 	}
 	return Result{}
 }
@@ -117,18 +176,35 @@ func checkQueueLimit(v *vhost, name string) Result {
 type Limits struct {
 	Connections, Queues, Channels, Bytes int64
 	PublishRate                          int64 // messages per second
+
+	others resourceLimits // the limits without a field, which a literal leaves unset
 }
 
 func (r *resourceLimits) toLimits() Limits {
-	return Limits{int64(r.connections) - 1, int64(r.queues) - 1, int64(r.channels) - 1, int64(r.bytes) - 1, int64(r.rate) - 1}
+	l := Limits{r.value(limitConnections), r.value(limitQueues), r.value(limitChannels), r.value(limitBytes),
+		r.value(limitRate), *r}
+	clear(l.others[:limitRate+1])
+	return l
 }
+
+// Consumers returns max-consumers.
+func (l Limits) Consumers() int64 { return l.others.value(limitConsumers) }
+
+// Shovels returns max-shovels.
+func (l Limits) Shovels() int64 { return l.others.value(limitShovels) }
+
+// TransactionCopies returns max-transaction-copies.
+func (l Limits) TransactionCopies() int64 { return l.others.value(limitTransactionCopies) }
 
 // All yields the name and value of each limit that is set, in a fixed order.
 func (l Limits) All(yield func(name string, value int64) bool) {
-	r := resourceLimits{uint64(l.Connections + 1), uint64(l.Queues + 1), uint64(l.Channels + 1),
-		uint64(l.Bytes + 1), uint64(l.PublishRate + 1)}
-	for i := range resourceLimitList {
-		if n := *resourceLimitList[i].in(&r); n > 0 && !yield(resourceLimitList[i].name, int64(n)-1) {
+	r := l.others
+	for k, n := range [...]int64{limitConnections: l.Connections, limitQueues: l.Queues, limitChannels: l.Channels,
+		limitBytes: l.Bytes, limitRate: l.PublishRate} {
+		r[k] = uint64(n + 1)
+	}
+	for k := range limitKinds {
+		if r[k] > 0 && !yield(limitTable[k].name, r.value(k)) {
 			return
 		}
 	}
@@ -158,13 +234,13 @@ func (m *Machine) PublishRates() (vhosts map[uint64]int64, users map[string]int6
 	defer m.mu.RUnlock()
 	vhosts, users = make(map[uint64]int64), make(map[string]int64)
 	for number, v := range m.state.vhosts {
-		if v.limits.rate > 0 {
-			vhosts[number] = int64(v.limits.rate) - 1
+		if v.limits[limitRate] > 0 {
+			vhosts[number] = v.limits.value(limitRate)
 		}
 	}
 	for user, limits := range m.state.userLimits {
-		if limits.rate > 0 {
-			users[user] = int64(limits.rate) - 1
+		if limits[limitRate] > 0 {
+			users[user] = limits.value(limitRate)
 		}
 	}
 	return vhosts, users

@@ -92,7 +92,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 // in the common case that a copy for every queue and delaying exchange would fit.
 func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 	v := e.vhost
-	if v.limits.bytes == 0 || s.entry.capacityChecked {
+	if v.limits[limitBytes] == 0 || s.entry.capacityChecked {
 		return Result{}
 	}
 	body := s.bodyBytes(p)
@@ -100,12 +100,12 @@ func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 		return Result{}
 	}
 	s.counters.refusedMaxBytes++
-	return refuse(QueueFull, "the message would exceed the limit of vhost '%s': its queues hold %d of at most %d bytes (max-bytes)", v.name, v.bytes, v.limits.bytes-1)
+	return refuse(QueueFull, "the message would exceed the limit of vhost '%s': its queues hold %d of at most %d bytes (max-bytes)", v.name, v.bytes, v.limits[limitBytes]-1)
 }
 
 // hasCapacity reports whether the vhost can store that many more bytes. Zero bytes always fit.
 func (v *vhost) hasCapacity(bytes uint64) bool {
-	return bytes == 0 || v.limits.bytes == 0 || v.bytes+bytes < v.limits.bytes
+	return bytes == 0 || v.limits[limitBytes] == 0 || v.bytes+bytes < v.limits[limitBytes]
 }
 
 // bodyBytes returns the body size of a publish. Its upload, if any, must exist.
@@ -136,7 +136,7 @@ func (s *state) findFullVhostForTx(c *Transaction) *vhost {
 	settles := hasSettles(c)
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
-		if !ok || s.vhosts[p.Vhost].limits.bytes == 0 || s.hasTakenEffect(p) {
+		if !ok || s.vhosts[p.Vhost].limits[limitBytes] == 0 || s.hasTakenEffect(p) {
 			continue
 		}
 		if grown == nil {

@@ -109,7 +109,7 @@ func (c *call) deleteVhostLimit() error {
 // one is invalid.
 func (c *call) replaceVhostLimits(v fsm.VhostInfo, values body) error {
 	wanted := map[string]int64{}
-	for name := range (fsm.Limits{Channels: -1}).All { // all limits but max-channels, which is for users
+	for _, name := range fsm.VhostLimitNames(c.Broker.FeatureLevel()) {
 		wanted[name] = -1
 	}
 	names := slices.Sorted(maps.Keys(wanted))
@@ -117,7 +117,8 @@ func (c *call) replaceVhostLimits(v fsm.VhostInfo, values body) error {
 		n, err := values.integer(name)
 		switch {
 		case !slices.Contains(names, name):
-			return badRequest("unknown limit %.60q: a virtual host has %s", name, strings.Join(names, ", "))
+			return badRequest("unknown limit %.60q: at feature level %d, a virtual host has %s", name,
+				c.Broker.FeatureLevel(), strings.Join(names, ", "))
 		case err != nil:
 			return err
 		case value == nil, n == 0 && name == "max-publish-rate":

@@ -102,9 +102,9 @@ func decodePutVhostSettings(d *Decoder) Command {
 		DefaultQueueType: d.Str(), DelayByExchange: d.Bool(), Protected: d.Bool(), Tracing: d.Bool()}}
 }
 
-// PutLimit sets a limit of a vhost (max-connections, max-queues, max-bytes, max-publish-rate) or,
-// if Vhost is 0, of a user (max-connections, max-channels, max-publish-rate). A negative Value
-// removes the limit. Resources that already exceed it are kept.
+// PutLimit sets a limit of a vhost (see fsm.VhostLimitNames) or, if Vhost is 0, of a user
+// (max-connections, max-channels, max-publish-rate). A negative Value removes the limit. Resources
+// that already exceed it are kept.
 //
 // max-bytes limits the total size of the bodies in the vhost's queues. max-publish-rate is in
 // messages per second, must be at least 1, and is enforced by the leader. The command fails with
