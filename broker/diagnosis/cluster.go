@@ -11,6 +11,9 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
+// reported is the check that repeats the problems in a node's Diagnostics.
+const reported = "workload"
+
 // Cluster is what one running node reports about itself and the other members.
 type Cluster struct {
 	Status      native.ClusterStatus
@@ -105,6 +108,9 @@ func (c Cluster) judgeFigures(id string, now time.Time) []Result {
 		results = append(results, Found("access settings", "%s and %s differ in %s", c.Diagnostics[0].NodeID, id,
 			strings.Join(d.DifferentSettings, ", ")).
 			As(Warn, "give every node the same value; only the leader's counts, so a failover changes who may log in"))
+	}
+	for _, p := range d.Problems {
+		results = append(results, Found(reported, "%s", p.Summary).As(Warn, p.Advice))
 	}
 	return results
 }

@@ -17,8 +17,14 @@ import (
 func (c Cluster) Problems(now time.Time, notReady error) []httpapi.Problem {
 	list := []httpapi.Problem{}
 	for _, r := range c.Check(now) {
-		if r.Status == Warn || r.Status == Fail {
+		if r.Check != reported && (r.Status == Warn || r.Status == Fail) {
 			list = merge(list, c.problem(r))
+		}
+	}
+	for _, d := range c.Diagnostics {
+		for _, p := range d.Problems {
+			p.Nodes = []string{d.NodeID}
+			list = merge(list, p)
 		}
 	}
 	s := &c.Status

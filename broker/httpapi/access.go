@@ -43,6 +43,22 @@ func (a *api) statusLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
 	return id, nil
 }
 
+// monitors reports whether a request that has passed statusLogin has the monitoring tag.
+func (a *api) monitors(r *http.Request) bool {
+	if a.Access == nil || a.Access.StatusNeedsLogin() {
+		return true
+	}
+	users, ok := a.Access.(interface {
+		Principal(*auth.Identity) (*auth.Principal, error)
+	})
+	id, failure := httpauth.Login(a.Access, r)
+	if !ok || failure != nil {
+		return false
+	}
+	user, err := users.Principal(id)
+	return err == nil && user.Is(auth.Monitoring)
+}
+
 // changeLogin requires a user or anonymous access. The handler passes the login to the broker,
 // which checks on the leader's state that it may make the change.
 func (a *api) changeLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {

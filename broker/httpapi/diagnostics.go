@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -18,6 +19,8 @@ type Diagnostics struct {
 	Certificates  []Certificate `json:"certificates,omitempty"`
 	// DifferentSettings names the access settings in which the node differs from the responding one.
 	DifferentSettings []string `json:"different_settings,omitempty"`
+	// Problems lists what only this node can observe, such as requests that wait for a shared resource.
+	Problems []Problem `json:"problems,omitempty"`
 }
 
 // Clock compares a node's wall clock with that of the responding node.
@@ -41,5 +44,9 @@ func (a *api) diagnostics(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusServiceUnavailable, "unavailable", "this node is not part of a cluster")
 		return
 	}
-	writeJSON(w, http.StatusOK, a.Diagnostics(r.Context()))
+	all, visible := slices.Clone(a.Diagnostics(r.Context())), a.problemFilter(r)
+	for i := range all {
+		all[i].Problems = visible(all[i].Problems)
+	}
+	writeJSON(w, http.StatusOK, all)
 }

@@ -2,8 +2,11 @@ package httpapi
 
 import (
 	"net/http"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -48,7 +51,28 @@ func (a *api) problems(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusServiceUnavailable, "unavailable", "this node is not part of a cluster")
 		return
 	}
-	writeJSON(w, http.StatusOK, a.Problems(r.Context()))
+	found := a.Problems(r.Context())
+	found.Problems = a.problemFilter(r)(found.Problems)
+	writeJSON(w, http.StatusOK, found)
+}
+
+// problemFilter returns a function that copies problems without the names that r's client may not
+// see. Without the monitoring tag, it sees no users, and objects only if the metrics name them too.
+func (a *api) problemFilter(r *http.Request) func([]Problem) []Problem {
+	monitors := sync.OnceValue(func() bool { return a.monitors(r) })
+	hide := func(text string) string {
+		if hidden := nodeinfo.HideNames(text, a.Metrics.MaxObjects > 0); hidden != text && !monitors() {
+			return hidden
+		}
+		return text
+	}
+	return func(list []Problem) []Problem {
+		list = slices.Clone(list)
+		for i, p := range list {
+			list[i].Summary, list[i].Advice = hide(p.Summary), hide(p.Advice)
+		}
+		return list
+	}
 }
 
 // events serves the recent events, newest first.

@@ -72,6 +72,10 @@ func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
 	if !r.Time.IsZero() {
 		d.Clock = &httpapi.Clock{OffsetSeconds: r.ClockOffset.Seconds(), ErrorSeconds: r.ClockError.Seconds()}
 	}
+	for _, p := range r.Problems {
+		d.Problems = append(d.Problems, httpapi.Problem{Severity: httpapi.Warning, Summary: p.Summary, Advice: p.Advice,
+			Nodes: []string{id}, Runbook: p.Runbook})
+	}
 	return d
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -38,6 +39,12 @@ func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) f
 		return httpapi.Problems{Problems: append(c.Problems(time.Now(), notReady), s.drops.Problems()...),
 			Cluster: c.Status}
 	})
+}
+
+// localProblems returns what only this node can observe, the most important first. It runs for each
+// report and each scrape of the metrics, so a source must be cheap and must not wait.
+func (s *Server) localProblems() (list []nodeinfo.Problem) {
+	return list
 }
 
 // observeDrops passes the totals of unroutable messages to s.drops.

@@ -38,7 +38,7 @@ type Report struct {
 }
 
 // Problem is a warning for /v1/problems and `warren doctor`, such as requests that wait for a shared
-// resource.
+// resource. Its texts quote every name with %q, and nothing else; see HideNames.
 type Problem struct {
 	Summary string `json:"summary"`
 	Advice  string `json:"advice"`
@@ -97,7 +97,9 @@ func Advertised(m cluster.Member) (list []Listener) {
 }
 
 // Encode returns the report in the form that Collect reads.
-func (r Report) Encode() []byte {
+func (r Report) Encode() []byte { return r.fit() }
+
+func (r Report) marshal() []byte {
 	data, _ := json.Marshal(r) // cannot fail: the rates are finite
 	return data
 }

@@ -184,7 +184,7 @@ var allowedImports = map[string][]string{
 	"broker/relay": {"broker", fairshare, frontend, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
 		protocols,
-		"broker/internal/webui",
+		"broker/internal/nodeinfo", "broker/internal/webui",
 		"broker", auth, auth + "/httpauth", fairshare, "cluster", "fsm", "protocol/native",
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
