@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // Raft returns an hclog.Logger that forwards Raft's output to logger. Errors become warnings,
@@ -41,7 +42,9 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 			}
 		}
 		for _, arg := range args {
-			if err, ok := arg.(error); ok && errors.Is(err, ErrLogged) {
+			err, _ := arg.(error)
+			// A leader that has compacted the entries that a follower needs sends a snapshot instead.
+			if errors.Is(err, ErrLogged) || msg == "failed to get log" && errors.Is(err, raft.ErrLogNotFound) {
 				to = slog.LevelDebug
 			}
 		}

@@ -15,9 +15,10 @@ type contact struct {
 	roundTrip time.Duration
 
 	// The latest append, other than a heartbeat, that the follower accepted: when it was sent, and
-	// the follower's last log index after it.
+	// the follower's last log index before and after it.
 	replicatedAt    time.Time
 	replicatedIndex uint64
+	storedIndex     uint64
 }
 
 // recordAnswer records a follower's response to an append that was sent at the given time.
@@ -40,6 +41,7 @@ func (t *Transport) recordAnswer(id raft.ServerID, sent time.Time, args *raft.Ap
 		c.roundTrip = now.at.Sub(sent)
 	} else if resp.Success {
 		c.replicatedAt, c.replicatedIndex = sent, resp.LastLog
+		c.storedIndex = args.PrevLogEntry + uint64(len(args.Entries))
 	}
 	t.contacts[id] = c
 }

@@ -15,7 +15,8 @@
 // # Goroutines and locks
 //
 // The caller runs Streams.Serve, Streams.WatchTrust and Transport.Run on one goroutine each. Serve
-// spawns a goroutine per inbound connection, and each replication pipeline has one more.
+// spawns a goroutine per inbound connection. Each replication pipeline, inbound snapshot and dial
+// has one more.
 //
 // Streams.mu is acquired before the address book's mutex, and a tlsConn's mutexes before its
 // socket's. No other lock is acquired while one of the package's other mutexes is held.

@@ -40,7 +40,7 @@ func (t *Transport) receive(c net.Conn) {
 	in, out := bufio.NewReaderSize(c, receiveBuffer), bufio.NewWriter(c)
 	decoder, encoder := codec.NewDecoder(in, format), codec.NewEncoder(out, format)
 	for {
-		answer, err := t.serveRPC(in, decoder)
+		answer, err := t.serveRPC(c, in, decoder)
 		if err == nil {
 			err = errors.Join(encoder.Encode(errorText(answer.Error)), encoder.Encode(answer.Response), out.Flush())
 		}
@@ -59,7 +59,7 @@ func errorText(err error) string {
 }
 
 // serveRPC reads one RPC and returns Raft's response.
-func (t *Transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPCResponse, error) {
+func (t *Transport) serveRPC(conn io.Closer, in *bufio.Reader, decoder *codec.Decoder) (raft.RPCResponse, error) {
 	kind, err := in.ReadByte()
 	if err != nil {
 		return raft.RPCResponse{}, err
@@ -83,17 +83,18 @@ func (t *Transport) serveRPC(in *bufio.Reader, decoder *codec.Decoder) (raft.RPC
 	if err := decoder.Decode(rpc.Command); err != nil {
 		return raft.RPCResponse{}, err
 	}
-	var snapshot *io.LimitedReader
+	var snapshot *inboundSnapshot
 	if install, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
-		snapshot = &io.LimitedReader{R: in, N: install.Size}
+		snapshot = newInboundSnapshot(in, install.Size, &t.Clock)
 		rpc.Reader = snapshot
+		defer t.watchSender(install, snapshot, conn)()
 	}
 	if err := t.Deliver(rpc); err != nil {
 		return raft.RPCResponse{}, err
 	}
 	select {
 	case r := <-answer:
-		if snapshot != nil && snapshot.N > 0 { // closing the connection stops the sender
+		if snapshot != nil && snapshot.data.N > 0 { // closing the connection stops the sender
 			return r, errors.Join(errors.New("the snapshot was not read"), r.Error)
 		}
 		return r, nil

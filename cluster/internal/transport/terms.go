@@ -35,8 +35,9 @@ type termHistory struct {
 }
 
 type leaderContact struct {
-	term  uint64
-	heard Instant
+	term       uint64
+	heard      Instant
+	challenged bool // a candidate has asked for a vote or pre-vote since then
 }
 
 func (h *termHistory) observe(s TermSource) {
@@ -57,8 +58,22 @@ func (h *termHistory) heardLeader(term uint64, server []byte, now Instant) {
 		h.leaders[1] = h.leaders[0]
 	}
 	if term >= h.leaders[0].term {
-		h.leaders[0] = leaderContact{term, now}
+		h.leaders[0] = leaderContact{term: term, heard: now}
 	}
+}
+
+func (h *termHistory) heardCandidate() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.leaders[0].challenged = true
+}
+
+// isChallenged reports whether the leader of a term has a successor, or a candidate was heard more
+// recently than that leader.
+func (h *termHistory) isChallenged(term uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.leaders[0].term > term || h.leaders[0].challenged
 }
 
 // observeInbound records what an RPC from a peer says about leaders and terms.
@@ -71,6 +86,9 @@ func (t *Transport) observeInbound(command any) {
 		t.terms.heardLeader(r.Term, r.ID, t.Clock.Now())
 	case *raft.RequestVoteRequest:
 		t.terms.observe(TermSource{r.Term, string(r.ID), SignVoteRequest})
+		t.terms.heardCandidate()
+	case *raft.RequestPreVoteRequest:
+		t.terms.heardCandidate()
 	}
 }
 

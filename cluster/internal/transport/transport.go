@@ -25,6 +25,8 @@ type RaftState interface {
 	CurrentTerm() uint64
 	AppliedIndex() uint64
 	LastIndex() uint64
+	CommitIndex() uint64
+	GetConfiguration() raft.ConfigurationFuture
 	Barrier(timeout time.Duration) raft.Future
 }
 
@@ -81,8 +83,9 @@ type Transport struct {
 	terms        termHistory
 	large        largeEntries
 
-	mu       sync.Mutex // guards contacts
+	mu       sync.Mutex // guards contacts and sending
 	contacts map[raft.ServerID]contact
+	sending  map[*outboundSnapshot]struct{}
 }
 
 // New returns a Raft transport over s, and makes it the server for the inbound Raft streams of s.
@@ -103,6 +106,7 @@ func New(s *Streams, opt Options) *Transport {
 		rpcs:             make(chan raft.RPC),
 		rate:             rateLimiter{bytesPerSecond: opt.SnapshotRate},
 		contacts:         map[raft.ServerID]contact{},
+		sending:          map[*outboundSnapshot]struct{}{},
 	}
 	s.serveRaft = t.receive
 	return t
@@ -265,8 +269,8 @@ func (t *Transport) prepareAppend(args *raft.AppendEntriesRequest) error {
 	return t.checkReplicate()
 }
 
-// InstallSnapshot sends a snapshot at the configured rate. Raft calls it on the follower's own
-// goroutine, so heartbeats and other followers are not delayed.
+// InstallSnapshot sends a snapshot. Raft calls it on the follower's own goroutine, so heartbeats
+// and other followers are not delayed.
 func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.checkReplicate(); err != nil {
 		return err
@@ -277,7 +281,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 		}
 	}
 	began := time.Now()
-	err := t.replication.InstallSnapshot(id, to, args, resp, t.rate.reader(t.streams.ctx, data))
+	err := t.sendSnapshot(id, to, args, resp, data)
 	if err == nil && resp.Term > args.Term {
 		t.terms.observe(TermSource{resp.Term, string(id), SignResponse})
 	}

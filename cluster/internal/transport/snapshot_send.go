@@ -1,0 +1,103 @@
+package transport
+
+import (
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
+)
+
+// replicationTimeouts is the number of heartbeat timeouts after which a follower that has accepted
+// no append no longer counts towards a commit. Raft also sends appends while it is idle.
+const replicationTimeouts = 2
+
+// outboundSnapshot is the data of a snapshot that is being sent. The rate limit protects clients, so
+// it applies only while this node can serve them without the receiver.
+type outboundSnapshot struct {
+	transport          *Transport
+	to                 raft.ServerID
+	request            *raft.InstallSnapshotRequest
+	limited, unlimited io.Reader // two views of the same data
+	began, warned      bool      // used only by Read
+}
+
+// sendSnapshot returns when the follower has installed the snapshot, or the transfer has failed.
+func (t *Transport) sendSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	s := &outboundSnapshot{transport: t, to: id, request: args, limited: t.rate.reader(t.streams.ctx, data), unlimited: data}
+	defer func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.sending, s)
+	}()
+	return t.replication.InstallSnapshot(id, to, args, resp, s)
+}
+
+func (s *outboundSnapshot) Read(b []byte) (int, error) {
+	t := s.transport
+	log, follower := t.streams.opt.Logger, peer.NodeID(string(s.to))
+	if !s.began { // only now is the follower connected
+		s.began = true
+		t.mu.Lock()
+		t.sending[s] = struct{}{}
+		t.mu.Unlock()
+		log.Info("sending a snapshot", "follower", follower, "bytes", s.request.Size)
+	}
+	switch {
+	case !t.leads(s.request.Term): // the receiver cannot vote or follow until the transfer ends
+	case !t.needsForCommit(s.to):
+		return s.limited.Read(b)
+	case !s.warned:
+		s.warned = true
+		log.Warn("the leader is waiting for a follower's snapshot to form a majority; sending it at full speed",
+			"follower", follower, "bytes", s.request.Size)
+	}
+	return s.unlimited.Read(b)
+}
+
+// leads reports whether this node is still the leader of a term.
+func (t *Transport) leads(term uint64) bool {
+	r := t.opt.Raft()
+	return r.State() == raft.Leader && r.CurrentTerm() == term && !t.Disk.HasResigned(term)
+}
+
+// needsForCommit reports whether a server is a voter, and too few of the others store new entries to
+// form a majority. It does not matter why: they may be down, cut off, stalled, full or behind.
+func (t *Transport) needsForCommit(server raft.ServerID) bool {
+	r := t.opt.Raft()
+	committed := r.CommitIndex()
+	since := time.Now().Add(-replicationTimeouts*t.opt.HeartbeatTimeout - t.LargeEntryAllowance())
+	voters, storing, isVoter := 0, 0, false
+	for _, s := range r.GetConfiguration().Configuration().Servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		switch c := t.contact(s.ID); {
+		case s.ID == server:
+			isVoter = true
+		case string(s.ID) == t.streams.server && !t.Disk.Stalled.Load(),
+			c.replicatedAt.After(since) && c.storedIndex >= committed:
+			storing++
+		}
+	}
+	return isVoter && storing <= voters/2
+}
+
+// AwaitedSnapshot returns the node ID of a follower that must finish installing a snapshot before
+// this leader can commit, or "". Of several, it returns the smallest.
+func (t *Transport) AwaitedSnapshot() (nodeID string) {
+	t.mu.Lock()
+	sending := slices.Collect(maps.Keys(t.sending))
+	t.mu.Unlock()
+	for _, s := range sending {
+		id := peer.NodeID(string(s.to))
+		if (nodeID == "" || id < nodeID) && t.leads(s.request.Term) && t.needsForCommit(s.to) {
+			nodeID = id
+		}
+	}
+	return nodeID
+}
