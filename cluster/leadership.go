@@ -66,6 +66,7 @@ func (n *Node) watchLeadership() {
 	leaderSeen := time.Now()
 	backoff := electionBackoff{base: n.config.Timing.Election}
 	for {
+		n.reasons.wasMember = n.reasons.wasMember || n.isMember(n.server)
 		now := n.raft.leadership()
 		timeout := backoff.timeout(now)
 		if now.Local {

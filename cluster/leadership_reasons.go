@@ -36,6 +36,9 @@ type changeReasons struct {
 	// last is why the last known leadership ended, or "" if there was none. It is accessed only by
 	// the watchLeadership goroutine.
 	last string
+	// wasMember means that a configuration has included this node. Those that a joining node replays
+	// do not. It belongs to the same goroutine.
+	wasMember bool
 }
 
 // intent is a reason for ending a term.
@@ -106,7 +109,7 @@ func (n *Node) whyEnded(l Leadership) string {
 	silence, _ := n.transport.LeaderSilence(l.Term)
 	var reason string
 	switch transfer := newest.Term > l.Term && newest.Sign == transport.SignTransfer; {
-	case !n.isMember(n.server):
+	case n.reasons.wasMember && !n.isMember(n.server):
 		return "this node was removed from the cluster"
 	case silence.Total >= timeout && !transfer:
 		reason = fmt.Sprintf("leader %s was silent for %v", peer.NodeID(l.Server), rounded(silence.Total))

@@ -230,3 +230,21 @@ func TestAnotherNodeAtTheAddressIsNoRefusal(t *testing.T) {
 		t.Errorf("got %v, want an error that names n3 and is no refusal", err)
 	}
 }
+
+func TestPeerWithOutdatedDNSUsesGossip(t *testing.T) {
+	configs, dns := namedConfigs(t, "")
+	hosts := []string{"127.0.54.1", "127.0.54.2", "127.0.54.3"}
+	onOnePort(t, configs, dns, hosts)
+	outdated := &fakeDNS{records: map[string][]netip.Addr{}}
+	outdated.set("all", hosts...)
+	for i, c := range configs {
+		dns.set(c.NodeID, hosts[i])
+	}
+	outdated.set("n1", hosts[0])
+	outdated.set("n2", "127.0.54.4") // refuses connections
+	outdated.set("n3", hosts[1])     // belongs to another node
+	configs[0].lookup = outdated.lookup
+	nodes := startThree(t, configs)
+	awaitMesh(t, nodes)
+	eventually(t, "n2 to count as running", func() bool { return !nodes[0].streams.RefusesConnections(t.Context(), nodes[1].server) })
+}

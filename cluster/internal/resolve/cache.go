@@ -217,3 +217,11 @@ func (c *Cache) recordConnection(host string, ip netip.Addr) {
 	defer c.mu.Unlock()
 	c.entryLocked(host).connected = ip
 }
+
+// resolvedOnlyTo reports whether the last answer for host was ip alone.
+func (c *Cache) resolvedOnlyTo(host string, ip netip.Addr) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.names[host]
+	return e != nil && len(e.addresses) == 1 && e.addresses[0] == ip
+}

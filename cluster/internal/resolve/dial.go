@@ -82,6 +82,22 @@ func (d Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
+// Alternative returns address with its name replaced by the IP address of hint, an IP:PORT at which
+// the same host was seen. It returns "" if address has no name, if hint has no usable IP address, or
+// if the name's last answer was exactly that address.
+func (d Dialer) Alternative(address, hint string) string {
+	host, port, err := net.SplitHostPort(address)
+	if _, notIP := netip.ParseAddr(host); err != nil || host == "" || notIP == nil {
+		return ""
+	}
+	seen, err := netip.ParseAddrPort(hint)
+	ip := seen.Addr().Unmap()
+	if err != nil || ip.IsUnspecified() || d.Names.resolvedOnlyTo(host, ip) {
+		return ""
+	}
+	return net.JoinHostPort(ip.String(), port)
+}
+
 // report sends the attempt to results, or closes its connection if the dial has ended.
 func (a *attempt) report(results chan<- *attempt, ended <-chan struct{}) {
 	select {

@@ -11,6 +11,13 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
+// Reasons for refusals that are part of a normal start, and need no action from an operator.
+const (
+	reasonStarting = "the accepting node is still starting"
+	reasonJoining  = "the accepting node is still joining the cluster"
+	reasonReplaced = "the accepting node has a new data directory, and replaces the dialed server"
+)
+
 // serveConn performs the handshake of an inbound connection and passes it to its handler.
 func (s *Streams) serveConn(raw net.Conn) {
 	release := sync.OnceFunc(func() { <-s.handshakes })
@@ -74,7 +81,10 @@ func (s *Streams) serveConn(raw net.Conn) {
 // admit returns the handler for an inbound connection, or a nonempty reason to refuse it. The
 // reason is logged on both nodes. The handler is nil for KindRaft.
 func (s *Streams) admit(kind Kind, from peer.Member, h hello) (handler Handler, reason string) {
-	if h.To != s.server && peer.NodeID(h.To) == peer.NodeID(s.server) && !s.opt.Membership.IsEmpty() {
+	if h.To != s.server && peer.NodeID(h.To) == peer.NodeID(s.server) {
+		if s.replaces(h.To, from.ClusterID) {
+			return nil, reasonReplaced
+		}
 		return nil, fmt.Sprintf("the cluster knows this node by a different data directory (expected server %s, found "+
 			"%s): start it with that directory, or with an empty one to rejoin as a new member", h.To, s.server)
 	}
@@ -110,17 +120,39 @@ func (s *Streams) admit(kind Kind, from peer.Member, h hello) (handler Handler, 
 	handler = s.handlers[kind]
 	s.mu.Unlock()
 	if handler == nil {
+		// The application sets its handlers after the port has opened. Only a later release can know a
+		// kind that this one does not.
+		if kind >= firstAppKind && from.Commands <= s.opt.Membership.Self().Commands {
+			return nil, reasonStarting
+		}
 		return nil, fmt.Sprintf("unsupported stream kind %d", kind)
 	}
 	if kind >= firstAppKind && !s.opt.Membership.IsMember(from.Server) {
+		if s.startedEmpty && !s.opt.Membership.IsMember(s.server) {
+			return nil, reasonJoining
+		}
 		return nil, "the dialing node is not a member of this cluster"
 	}
 	return handler, ""
 }
 
+// replaces reports whether this node is the successor of a server with the same node ID in the given
+// cluster. Otherwise it was started with the wrong data directory.
+func (s *Streams) replaces(server, cluster string) bool {
+	s.mu.Lock()
+	dialed := len(s.inbound) > 0 // the cluster also knows this node's own server ID
+	s.mu.Unlock()
+	return s.opt.Membership.IsEmpty() || cluster == s.opt.Identity.Get().ClusterID &&
+		(s.startedEmpty || dialed || s.opt.Membership.IsMember(server))
+}
+
 // logRefusal logs a refused connection. It logs a repeated reason only once per refusalLogInterval,
 // because refused nodes retry immediately.
 func (s *Streams) logRefusal(c net.Conn, from peer.Member, reason string) {
+	if reason == reasonStarting || reason == reasonJoining || reason == reasonReplaced {
+		s.opt.Logger.Debug("refused a connection with another node", "peer", from.NodeID, "reason", reason)
+		return
+	}
 	s.mu.Lock()
 	quiet := time.Since(s.refusedAt) < refusalLogInterval && s.refusedReason == reason
 	if !quiet {
@@ -140,22 +172,14 @@ func (s *Streams) Open(ctx context.Context, server string, kind Kind) (net.Conn,
 	if !ok || m.Raft == "" {
 		return nil, fmt.Errorf("no known address for server %s", server)
 	}
-	raw, err := s.opt.Network.Dial(ctx, m.Raft)
-	if err != nil {
-		return nil, err
-	}
-	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
-	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	self := s.opt.Membership.Self()
-	c, w, err := s.greet(raw, server, kind, self)
-	if err == nil && !stop() {
-		err = context.Cause(ctx)
+	g := connectEither(ctx, s.opt.Network, m, func(ctx context.Context, address string) greeted {
+		return s.connect(ctx, address, server, kind, self)
+	})
+	if g.err != nil {
+		return nil, g.err
 	}
-	if err != nil {
-		stop()
-		_ = c.Close()
-		return nil, fmt.Errorf("connect to %s at %s: %w", server, m.Raft, err)
-	}
+	c, w := g.conn, g.welcome
 	known, err := s.opt.Identity.ObserveBoot(server, w.From.Boots, w.Boot)
 	if err != nil {
 		_ = c.Close()
@@ -169,6 +193,25 @@ func (s *Streams) Open(ctx context.Context, server string, kind Kind) (net.Conn,
 		s.opt.Membership.Outdated(w.Known, w.From.NodeID)
 	}
 	return c, nil
+}
+
+// connect dials one address of a server and performs the handshake.
+func (s *Streams) connect(ctx context.Context, address, server string, kind Kind, self peer.Member) greeted {
+	raw, err := s.opt.Network.Dial(ctx, address)
+	if err != nil {
+		return greeted{err: err}
+	}
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
+	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
+	c, w, err := s.greet(raw, server, kind, self)
+	if !stop() && err == nil {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		_ = c.Close()
+		return greeted{welcome: w, err: fmt.Errorf("connect to %s at %s: %w", server, address, err)}
+	}
+	return greeted{conn: c, welcome: w}
 }
 
 // greet performs the handshakes of an outbound connection. It returns the connection to use from

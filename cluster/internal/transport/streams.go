@@ -88,6 +88,8 @@ type Streams struct {
 	serveRaft func(net.Conn)  // set by New
 	tls       *tlsLayer       // nil if TLS is off
 
+	startedEmpty bool // the node had no Raft state when Serve began
+
 	handshakes      chan struct{}  // semaphore for inbound handshakes
 	awaitingPreface *connlimit.Set // inbound connections that have not sent their handshake message
 	renewed         chan struct{}  // see BootIDsChanged
@@ -144,6 +146,7 @@ func (s *Streams) Handle(kind Kind, h Handler) {
 
 // Serve accepts connections until the listener is closed. Call New first.
 func (s *Streams) Serve() {
+	s.startedEmpty = s.opt.Membership.IsEmpty()
 	for {
 		c, err := s.opt.Listener.Accept()
 		if err != nil {
@@ -286,7 +289,7 @@ func (s *Streams) Shutdown() {
 }
 
 // RefusesConnections reports whether two consecutive dials of the server's current address are both
-// refused, which shows that its process has exited. A timeout proves nothing.
+// refused, which shows that its process has exited unless it has moved. A timeout proves nothing.
 func (s *Streams) RefusesConnections(ctx context.Context, server string) bool {
 	m, ok := s.opt.Book.Lookup(server)
 	if !ok || m.Raft == "" {
@@ -309,5 +312,5 @@ func (s *Streams) RefusesConnections(ctx context.Context, server string) bool {
 			return false
 		}
 	}
-	return true
+	return !acceptsAtGossipAddress(ctx, s.opt.Network, m)
 }
