@@ -38,6 +38,9 @@ func (n *Node) HandOverTo(ctx context.Context, nodeID string, pause func() (resu
 		return Leadership{}, err
 	}
 	targets, err := n.ableToLead(ctx, before.Term, candidates)
+	if err == nil {
+		targets, err = n.rankSuccessors(ctx, targets)
+	}
 	if err != nil {
 		return Leadership{}, err
 	}

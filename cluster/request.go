@@ -34,6 +34,8 @@ const (
 	opDescribe requestOp = 4
 	// opProbeDisk asks a voter to time an fsync and to report whether it could lead (rule 19).
 	opProbeDisk requestOp = 5
+	// opProbeMajority asks a voter whether it can connect to a majority without the sender.
+	opProbeMajority requestOp = 6
 )
 
 const (
@@ -84,6 +86,9 @@ type replyExtension struct {
 	StorageProblem  string  `msgpack:"storage_problem,omitempty"`
 	// FreeAfterRefusal is the free disk space of a node that has refused a snapshot for lack of it.
 	FreeAfterRefusal *uint64 `msgpack:"free_after_refusal,omitempty"`
+
+	AwaitedSnapshot string `msgpack:"awaited_snapshot,omitempty"` // see Node.AwaitedSnapshot
+	ReachesMajority bool   `msgpack:"reaches_majority,omitempty"` // the answer to opProbeMajority
 
 	DiskStall   string        `msgpack:"disk_stall,omitempty"`
 	DiskLatency time.Duration `msgpack:"disk_latency,omitempty"` // the answer to opProbeDisk
@@ -174,6 +179,7 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 	case opStatus:
 		r = n.statusReply()
 		r.NotMember = r.Leader && !n.isMember(from.Server)
+		r.extension.AwaitedSnapshot = n.transport.AwaitedSnapshot()
 	case opReadIndex:
 		index, err := n.readIndex(ctx)
 		if r.Index = index; err != nil {
@@ -186,6 +192,8 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 		}
 	case opProbeDisk:
 		r = n.probeReply()
+	case opProbeMajority:
+		r.extension.ReachesMajority = n.reachesMajorityWithout(from.Server)
 	case opDescribe:
 		r = n.describeReply()
 	default:

@@ -1,11 +1,9 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,16 +12,10 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
-// TransferLeadership transfers leadership to the most up-to-date reachable voter. The caller should
-// stop proposing first.
+// TransferLeadership transfers leadership to the most up-to-date voter that reaches a majority
+// without this node, if enough voters are running for that. The caller should stop proposing first.
 func (n *Node) TransferLeadership(ctx context.Context) error {
-	var reachable []raft.ServerID
-	term, since := n.raft.CurrentTerm(), time.Now().Add(-n.config.Timing.Heartbeat)
-	for _, s := range n.Voters() {
-		if s != n.server && n.transport.Contacted(raft.ServerID(s), term, since) {
-			reachable = append(reachable, raft.ServerID(s))
-		}
-	}
+	reachable := n.respondingVoters()
 	if len(reachable) == 0 {
 		return fmt.Errorf("transfer leadership: %w", errNoReachableVoter)
 	}
@@ -35,14 +27,27 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	if len(targets) == 0 {
 		return errors.New("transfer leadership: the disks of all other reachable voters are stalled")
 	}
+	targets, err := n.rankSuccessors(ctx, targets)
+	if err != nil {
+		return fmt.Errorf("transfer leadership: %w", err)
+	}
 	return n.transferToAny(ctx, targets)
 }
 
-// transferToAny tries the given voters, the most up-to-date one first.
+// respondingVoters returns the other voters that have answered within the heartbeat timeout.
+func (n *Node) respondingVoters() []raft.ServerID {
+	var reachable []raft.ServerID
+	term, since := n.raft.CurrentTerm(), time.Now().Add(-n.config.Timing.Heartbeat)
+	for _, s := range n.Voters() {
+		if s != n.server && n.transport.Contacted(raft.ServerID(s), term, since) {
+			reachable = append(reachable, raft.ServerID(s))
+		}
+	}
+	return reachable
+}
+
+// transferToAny tries the given voters in order.
 func (n *Node) transferToAny(ctx context.Context, targets []raft.ServerID) error {
-	slices.SortStableFunc(targets, func(a, b raft.ServerID) int {
-		return cmp.Compare(n.transport.FollowerLastIndex(b), n.transport.FollowerLastIndex(a))
-	})
 	withdraw := n.reasons.stepDown(n.raft.CurrentTerm(), transferReason(ctx))
 	var err error
 	// A follower with missing messages refuses the transfer, so try each follower in turn.

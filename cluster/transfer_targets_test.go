@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"net"
 	"path"
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/transport"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -31,5 +34,27 @@ func TestTransferPrefersSlowVoterToOneThatCannotLead(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, "the slow voter to lead", func() bool { return nodes[2].Leadership().Local })
+	})
+}
+
+func TestOlderReleaseCanTakeOver(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		nodes := startThree(t, configs)
+		awaitReady(t, nodes)
+		leader := leaderOf(t, nodes)
+		for _, n := range without(nodes, leader) {
+			n.streams.Handle(transport.KindRequest, func(_ peer.Member, c net.Conn) {
+				defer c.Close()
+				var q request
+				r := reply{Error: "unsupported request type"}
+				if readMessage(c, &q) == nil && q.Op == opStatus {
+					r = n.statusReply()
+				}
+				_ = writeMessage(c, &r)
+			})
+		}
+		if err := leader.TransferLeadership(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 	})
 }
