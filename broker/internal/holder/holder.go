@@ -17,19 +17,14 @@ import (
 )
 
 const (
-	// maxPause is how long sessions wait for a serving leader. It is less than the time after which
-	// the leader ends the sessions of a silent holder.
-	maxPause = 10 * time.Second
-	// maxShutdownPause replaces maxPause while the node stops. It exceeds a stream's ping interval.
-	maxShutdownPause = 1500 * time.Millisecond
-	checkInterval    = 250 * time.Millisecond // of the pause's length
-	trimInterval     = 5 * time.Second        // at which idle sessions free their buffers
-	defaultInFlight  = 256 << 20
+	trimInterval    = 5 * time.Second // at which idle sessions free their buffers
+	defaultInFlight = 256 << 20
 )
 
-// Node accepts streams from other members. *cluster.Node implements it.
+// Node is the part of *cluster.Node that a Holder uses.
 type Node interface {
 	HandleStream(kind cluster.StreamKind, handler func(from cluster.Member, c net.Conn))
+	AwaitedSnapshot(ctx context.Context) (nodeID string)
 }
 
 // Options holds the dependencies and limits of a Holder.
@@ -43,6 +38,7 @@ type Options struct {
 
 // Holder holds the resumable sessions of one node. Safe for concurrent use.
 type Holder struct {
+	node        Node
 	log         *slog.Logger
 	began       time.Time
 	acceptor    stream.Acceptor
@@ -58,6 +54,8 @@ type Holder struct {
 
 	applied atomic.Uint64 // index of the last log entry that this node has applied
 	wake    chan struct{} // capacity 1; makes Run look at the uplink
+
+	snapshotWait atomic.Pointer[snapshotWait] // the latest report; nil before the first
 
 	mu       sync.RWMutex
 	sessions map[uint64]*Session // by lane
@@ -79,7 +77,7 @@ func New(o Options) *Holder {
 	if o.ReplyMemory <= 0 {
 		o.ReplyMemory = o.MaxInFlight
 	}
-	h := &Holder{log: o.Logger, began: time.Now(), maxInFlight: int64(o.MaxInFlight),
+	h := &Holder{node: o.Node, log: o.Logger, began: time.Now(), maxInFlight: int64(o.MaxInFlight),
 		replies: connio.NewBudget(o.ReplyMemory), wake: make(chan struct{}, 1),
 		sessions: map[uint64]*Session{}}
 	h.alarm.changed = make(chan struct{})
@@ -92,6 +90,7 @@ func New(o Options) *Holder {
 // Run serves the sessions until ctx ends. It then ends those that remain.
 func (h *Holder) Run(ctx context.Context) {
 	h.work.Go(func() { h.outbox.run(ctx) })
+	h.work.Go(func() { h.watchSnapshotWait(ctx) })
 	check, trim := time.NewTicker(checkInterval), time.NewTicker(trimInterval)
 	defer check.Stop()
 	defer trim.Stop()
@@ -136,34 +135,6 @@ const (
 	reasonStopped  = "this node is shutting down; connect to another one"
 	reasonNoLeader = "this node has had no contact with a leader for too long; connect again"
 )
-
-// limitPause ends the sessions that have waited too long for a leader.
-func (h *Holder) limitPause() {
-	limit := maxPause
-	if h.stopping.Load() {
-		limit = maxShutdownPause
-	}
-	h.mu.RLock()
-	u, served := h.uplink, h.served
-	h.mu.RUnlock()
-	if served != nil && time.Since(served.lastContact()) < limit {
-		return
-	}
-	known := 0
-	for _, s := range h.list() {
-		if s.isKnownToLeader() {
-			known++
-		} else if time.Since(s.created) < limit {
-			continue
-		}
-		s.end(reasonNoLeader)
-	}
-	if known > 0 {
-		h.stats.countLoss(link.LostNoLeader, known)
-		h.log.Warn("closed AMQP connections because no leader served them", "connections", known, "waited", limit)
-		u.close() // so that a leader that has the sessions ends them too
-	}
-}
 
 // list returns all sessions.
 func (h *Holder) list() []*Session {
