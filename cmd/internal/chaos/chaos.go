@@ -58,6 +58,7 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 		return report, err
 	}
 	r.reportError("", r.awaitResourcesReleased(ctx, before))
+	r.reportError("", r.checkSnapshotFault())
 	report = r.report(r.injector.nemesis)
 	report.Streams = r.streamCounts()
 	report.Stall, report.Survival = r.injector.stalls.summary(), r.survival

@@ -27,6 +27,8 @@ type injector struct {
 	burst    func(time.Duration) // makes clients work at full speed; may be nil
 
 	stalls durations // the longest gap between confirms in each fault that left a majority connected
+
+	snapshots snapshotRounds
 }
 
 // faults returns all faults that this machine supports. Faults that destroy data are restricted to
@@ -52,6 +54,7 @@ func (inj *injector) faults() []fault {
 		{"clock jump", 4, inj.jumpClock, 0},
 		{"transfer", 3, inj.transfer, 0},
 		{"rolling restart", 1, inj.rollingRestart, 0},
+		{snapshotFault, 2, inj.interruptSnapshot, 0},
 		{"wipe", 1, inj.wipe, victim},
 		{"removal", 1, inj.remove, victim},
 		{"old data", 1, inj.restoreOldData, victim},

@@ -164,7 +164,9 @@ func (r *run) judgeClose(c amqpcheck.Connection) Closed {
 	case c.Code == 0 || c.Code == amqp091.ConnectionForced:
 		reason, fault := r.cluster.faults.Judge(closes.Close{Node: c.Node, Served: c.Served, Ended: c.Ended,
 			Lost: c.Code == 0, Consumes: c.Consumes})
-		closed.Reason, closed.Fault = string(reason), fault
+		if reason == closes.NodeStopped || !r.injector.snapshots.forbidsClose(c.Node, c.Ended) {
+			closed.Reason, closed.Fault = string(reason), fault
+		}
 	case c.Code == amqp091.InternalError && strings.Contains(c.Text, "' is corrupt: ") && r.injector.counts["rot"] > 0:
 		closed.Reason, closed.Fault = "it used a corrupt queue", "rot"
 	}

@@ -96,6 +96,7 @@ func (r *run) prepare() (err error) {
 		if err = n.restrict(r.Faults); err == nil && r.TLS {
 			err = r.cluster.secure(r.Dir)
 		}
+		r.prepareSnapshotFault(n)
 		if err != nil {
 			err = errors.Join(err, r.cluster.close(false))
 		}
