@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
@@ -27,6 +29,9 @@ type outboundSnapshot struct {
 
 // sendSnapshot returns when the follower has installed the snapshot, or the transfer has failed.
 func (t *Transport) sendSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if !t.leads(args.Term) { // Raft may retry once more, and the follower would read all of it
+		return fmt.Errorf("%w: %w", raft.ErrLeadershipLost, logadapter.ErrLogged)
+	}
 	s := &outboundSnapshot{transport: t, to: id, request: args, limited: t.rate.reader(t.streams.ctx, data), unlimited: data}
 	defer func() {
 		t.mu.Lock()

@@ -61,7 +61,7 @@ var allowedImports = map[string][]string{
 	"cluster/clustertest":         {"cluster"},
 	"cluster/connlimit":           {},
 	"cluster/internal/certtest":   {},
-	"cluster/internal/logadapter": {hclog},
+	"cluster/internal/logadapter": {hclog, raft},
 	"cluster/internal/peer":       {vfs, msgpack},
 	"cluster/internal/resolve":    {},
 	"cluster/internal/gossip": {
