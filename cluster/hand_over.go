@@ -38,7 +38,7 @@ func (n *Node) HandOverTo(ctx context.Context, nodeID string, pause func() (resu
 		return Leadership{}, err
 	}
 	targets, err := n.ableToLead(ctx, before.Term, candidates)
-	if err == nil {
+	if err == nil && nodeID == "" { // a named node may need this one for its majority
 		targets, err = n.rankSuccessors(ctx, targets)
 	}
 	if err != nil {

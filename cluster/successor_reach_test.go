@@ -14,7 +14,7 @@ func TestNoTransferBetweenFollowersThatCannotReachEachOther(t *testing.T) {
 		defer s.close()
 		leader, followers := s.settle()
 		s.net.Cut(followers[0].name, followers[1].name)
-		_, explicit := leader.node.HandOverTo(t.Context(), followers[0].name, func() func() {
+		_, explicit := leader.node.HandOverTo(t.Context(), "", func() func() {
 			t.Error("proposals were paused")
 			return noPause()
 		})
@@ -22,6 +22,9 @@ func TestNoTransferBetweenFollowersThatCannotReachEachOther(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "cannot reach a majority without the current leader") {
 				t.Errorf("got %v, want a refusal", err)
 			}
+		}
+		if _, err := leader.node.HandOverTo(t.Context(), followers[0].name, noPause); err != nil {
+			t.Errorf("transfer to a named node: %v", err)
 		}
 	})
 }
@@ -51,7 +54,7 @@ func TestTransferWorksIfEveryMajorityIncludesTheLeader(t *testing.T) {
 			for _, m := range followers[1:] {
 				s.crash(m)
 			}
-			if _, err := leader.node.HandOverTo(t.Context(), followers[0].name, noPause); err != nil {
+			if _, err := leader.node.HandOverTo(t.Context(), "", noPause); err != nil {
 				t.Errorf("%d nodes: %v", size, err)
 			}
 		})
