@@ -253,6 +253,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyCopyToStream(c)
 	case *PutShovelPosition:
 		return s.applyPutShovelPosition(c)
+	case *Matched:
+		return s.applyMatched(c)
 	case *Once:
 		return s.applyOnce(c)
 	case *BeginRestore:

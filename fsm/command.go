@@ -81,6 +81,7 @@ type (
 	CopyToStream          = command.CopyToStream
 	PutShovelPosition     = command.PutShovelPosition
 	Once                  = command.Once
+	Matched               = command.Matched
 )
 
 // The types of the commands' fields.
@@ -161,6 +162,7 @@ const (
 	OpCopyToStream          = command.OpCopyToStream
 	OpPutShovelPosition     = command.OpPutShovelPosition
 	OpOnce                  = command.OpOnce
+	OpMatched               = command.OpMatched
 )
 
 // The outcomes of a command. See [command.Code].

@@ -198,6 +198,17 @@ func (m *Machine) DyingQueues() (numbers []uint64) {
 	return numbers
 }
 
+// DyingByVhost is like DyingQueues, but groups the queues by vhost number, in no particular order.
+func (m *Machine) DyingByVhost() map[uint64][]uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	queues := map[uint64][]uint64{}
+	for number, q := range m.state.dying {
+		queues[q.vhost.number] = append(queues[q.vhost.number], number)
+	}
+	return queues
+}
+
 // ReadDying returns a queue's messages that await dead-lettering, in order, starting at sequence
 // from. It stops at count messages or the given bytes of bodies, but returns at least one message
 // if there is one. It skips the messages in without, which must all be dying, and does not read

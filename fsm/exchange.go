@@ -12,7 +12,7 @@ func (s *state) insertExchange(e *exchange) {
 	fields, _ := table.Parse(e.arguments, nil)
 	e.routes = routingType(e.kind, fields)
 	e.hashing = newHashRouter(e.routes, fields)
-	e.policies = e.vhost.matchPolicies(e.policyTarget())
+	e.policies = e.vhost.initialPolicy(e.number, e.policyTarget())
 	s.setExchangeRules(e)
 	e.vhost.exchanges[e.name] = e
 	e.vhost.catalog.addExchange(e)

@@ -186,7 +186,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
-	i.v10 = s.sectionV10()
+	i.v10, i.v11.Matches = s.sectionV10(), s.matchesImages()
 	i.v11.Limits = s.limitImages()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)

@@ -65,6 +65,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err := s.restoreSectionV10(&i.v10); err != nil {
 		return err
 	}
+	defer s.useMatches(i.v11.Matches)()
 	for _, e := range i.Exchanges {
 		v := s.vhosts[e.Vhost]
 		if v == nil {

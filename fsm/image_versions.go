@@ -29,7 +29,8 @@ type sectionV11 struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
-	Limits []limitImage
+	Limits  []limitImage
+	Matches []matchesImage
 }
 
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the

@@ -174,6 +174,7 @@ func (m *Machine) QueueNumbers() []uint64 {
 // state, so that the broker can fail fast before proposing it. It checks other commands only
 // against the feature level, and does not report a permission's missing user or vhost.
 func (m *Machine) Check(c Command) (r Result) {
+	m.precompile(c)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	switch c := c.(type) {

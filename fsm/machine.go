@@ -153,6 +153,9 @@ type Machine struct {
 	hashes   hashRing
 	failed   error // the error that stopped Apply
 
+	// estimating, with mu held for reading, allows routing. No other reader uses what routing writes.
+	estimating sync.Mutex
+
 	featureLevel atomic.Uint32 // copy of state.featureLevel, written with mu held
 
 	exchangesVersion atomic.Uint64 // incremented when an exchange changes

@@ -68,6 +68,15 @@ func (l policies) find(name string) int {
 	return slices.IndexFunc(l, func(p *policy) bool { return p.name == name })
 }
 
+func (l *policies) insert(p *policy) {
+	at, _ := slices.BinarySearchFunc(*l, p, (*policy).compare)
+	*l = slices.Insert(*l, at, p)
+}
+
+func (l *policies) remove(p *policy) {
+	*l = slices.DeleteFunc(*l, func(x *policy) bool { return x == p })
+}
+
 // policyList returns the vhost's operator policies or its user policies.
 func (v *vhost) policyList(operator bool) *policies {
 	if operator {
@@ -78,16 +87,13 @@ func (v *vhost) policyList(operator bool) *policies {
 
 // insertPolicy adds p to its vhost and computes its hash. It does not update queues or exchanges.
 func (s *state) insertPolicy(p *policy) {
-	list := p.vhost.policyList(p.operator)
-	at, _ := slices.BinarySearchFunc(*list, p, (*policy).compare)
-	*list = slices.Insert(*list, at, p)
+	p.vhost.policyList(p.operator).insert(p)
 	p.kinds, p.hash = s.selectedKinds(p), p.digest()
 	s.sum += p.hash
 }
 
 func (s *state) removePolicy(p *policy) {
-	list := p.vhost.policyList(p.operator)
-	*list = slices.DeleteFunc(*list, func(x *policy) bool { return x == p })
+	p.vhost.policyList(p.operator).remove(p)
 	maps.DeleteFunc(p.vhost.effective, func(pair policyPair, _ *effectivePolicy) bool {
 		return pair.user == p || pair.operator == p
 	})
@@ -122,6 +128,13 @@ func (g *effectivePolicy) info() (i Governed) {
 		i.OperatorPolicy = g.operator.name
 	}
 	return i
+}
+
+func (g *effectivePolicy) pair() policyPair {
+	if g == nil {
+		return policyPair{}
+	}
+	return g.policyPair
 }
 
 // settings returns the effective settings.
@@ -219,8 +232,7 @@ func mergeDefinitions(user, operator []byte) (merged []byte) {
 	return table.Sorted(merged)
 }
 
-// policyChange is the replacement of one of a vhost's policies, which has already been made in its
-// list.
+// policyChange is the replacement of one of a vhost's policies.
 type policyChange struct {
 	vhost         *vhost
 	operator      bool
@@ -229,7 +241,8 @@ type policyChange struct {
 	sameSelection bool     // after takes the place of before for the same objects
 }
 
-func newPolicyChange(before, after *policy) policyChange {
+// newPolicyChange describes a change that has already been made in list.
+func newPolicyChange(list policies, before, after *policy) policyChange {
 	p := cmp.Or(before, after)
 	c := policyChange{vhost: p.vhost, operator: p.operator, before: before, after: after}
 	if before == nil {
@@ -237,7 +250,7 @@ func newPolicyChange(before, after *policy) policyChange {
 	}
 	c.sameSelection = after != nil && after.pattern == before.pattern && after.kinds == before.kinds &&
 		after.applyTo == before.applyTo && after.priority >= before.priority
-	for _, other := range *p.vhost.policyList(p.operator) {
+	for _, other := range list {
 		if other == after || other.compare(before) > 0 { // the rest would have taken precedence
 			c.successors = append(c.successors, other)
 		}
@@ -245,13 +258,9 @@ func newPolicyChange(before, after *policy) policyChange {
 	return c
 }
 
-// rematch returns the policies that apply to o after the change. g holds those that applied so far,
-// and is returned as is if the change does not affect o.
-func (c *policyChange) rematch(g *effectivePolicy, o policyTarget) *effectivePolicy {
-	var pair policyPair
-	if g != nil {
-		pair = g.policyPair
-	}
+// rematch returns the policies that apply to o after the change, given those that applied so far. It
+// needs no lock.
+func (c *policyChange) rematch(pair policyPair, o policyTarget) policyPair {
 	one := &pair.user
 	if c.operator {
 		one = &pair.operator
@@ -263,10 +272,8 @@ func (c *policyChange) rematch(g *effectivePolicy, o policyTarget) *effectivePol
 		*one = c.successors.first(o)
 	case c.after != nil && (*one == nil || c.after.compare(*one) < 0) && (policies{c.after}).first(o) != nil:
 		*one = c.after
-	default:
-		return g
 	}
-	return c.vhost.effectivePolicy(pair)
+	return pair
 }
 
 // isStricter reports whether both fields are integers and f is the lower limit. A negative value
@@ -280,7 +287,7 @@ func isStricter(f, g *table.Field) bool {
 // compilePolicyPattern compiles the pattern of a policy, if the current feature level allows it.
 // Otherwise it returns the reason for the refusal.
 func (s *state) compilePolicyPattern(text string) (compiled *pattern.Pattern, reason string) {
-	compiled, err := pattern.Compile(text)
+	compiled, err := s.patterns.Compile(text)
 	var malformed *pattern.SyntaxError
 	switch {
 	case errors.As(err, &malformed):

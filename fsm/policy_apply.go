@@ -43,8 +43,11 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 	}
 	after = &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name),
 		pattern: text, applyTo: strings.Clone(c.ApplyTo),
-		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition)), matches: matches,
-		kinds: applyToKinds[c.ApplyTo]}
+		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition)), matches: matches}
+	after.kinds = s.selectedKinds(after)
+	if before != nil {
+		after.keptStreams = before.keptStreams
+	}
 	return before, after, Result{}
 }
 
@@ -58,11 +61,10 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 	}
 	if before != nil {
 		s.removePolicy(before)
-		after.keptStreams = before.keptStreams
 	}
 	s.insertPolicy(after)
 	s.recordPolicy(before, after)
-	s.policyChanged(newPolicyChange(before, after))
+	s.policyChanged(newPolicyChange(*after.vhost.policyList(c.Operator), before, after))
 	return Result{Created: before == nil}
 }
 
@@ -77,7 +79,7 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 	}
 	s.removePolicy(p)
 	s.recordPolicy(p, nil)
-	s.policyChanged(newPolicyChange(p, nil))
+	s.policyChanged(newPolicyChange(*v.policyList(c.Operator), p, nil))
 	return Result{}
 }
 
@@ -86,19 +88,19 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 func (s *state) policyChanged(c policyChange) {
 	v, resolved := c.vhost, rulesCache{known: make(map[rulesKey]*resolvedRules)}
 	for q := range s.queuesOf(v) {
-		if g := c.rematch(q.policies, q.policyTarget()); g != q.policies {
+		if g := c.policyAfter(q.policies, q.number, q.policyTarget()); g != q.policies {
 			q.policies = g
 			s.installRules(q, resolved.lookup(s, q))
 		}
 	}
 	for _, q := range s.dying {
 		if q.draining && q.vhost == v {
-			q.policies = v.matchPolicies(q.policyTarget())
+			q.policies = c.policyAfter(q.policies, q.number, q.policyTarget())
 			s.setRules(q)
 		}
 	}
 	for _, e := range v.exchanges {
-		if g := c.rematch(e.policies, e.policyTarget()); g != e.policies {
+		if g := c.policyAfter(e.policies, e.number, e.policyTarget()); g != e.policies {
 			e.policies = g
 			s.setExchangeRules(e)
 			s.exchangesChanged = true
@@ -184,6 +186,7 @@ func (p *policy) info() PolicyInfo {
 // limit once the PutPolicy or DeletePolicy c is applied to the current state. The function takes no
 // lock.
 func (m *Machine) MayLimit(vhost uint64, c Command) func(queue string) bool {
+	m.precompile(c)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var limiting policies

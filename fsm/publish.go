@@ -214,6 +214,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 			s.entry.grown = append(s.entry.grown, q.number)
 		}
 	}
+	s.copiedBytes += uint64(max(len(queues)-refused-1, 0)) * c.MemorySize()
 	if len(s.overfull) > 0 {
 		s.trimOverfull(queues)
 	}

@@ -18,7 +18,7 @@ func (s *state) insertQueue(q *queue) {
 	if q.alwaysPersistent = types == quorum || types == stream; types == stream {
 		s.initStream(q)
 	}
-	q.policies = q.vhost.matchPolicies(q.policyTarget())
+	q.policies = q.vhost.initialPolicy(q.number, q.policyTarget())
 	s.setRules(q)
 	if q.isDelayQueue() {
 		s.initDelayQueue(q)
@@ -179,6 +179,7 @@ func (s *state) removeQueue(q *queue) {
 	s.sum -= q.hash
 	s.count(q, 0, 0)
 	s.memory.Sub(q.memoryUsage)
+	q.vhost.unwritten -= q.memoryUsage.Unwritten
 	q.messages.Reset()
 }
 

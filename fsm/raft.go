@@ -89,6 +89,12 @@ func Unreadable(err error) bool {
 type raftSnapshot struct{ s *snapshot }
 
 // Persist writes the snapshot to sink. Raft closes or cancels the sink.
-func (s raftSnapshot) Persist(sink raft.SnapshotSink) error { return s.s.Persist(sink) }
+func (s raftSnapshot) Persist(sink raft.SnapshotSink) error {
+	err := s.s.Persist(sink)
+	if _, toFiles := sink.(FileSink); toFiles && err == nil && s.s.Files != nil {
+		s.s.written()
+	}
+	return err
+}
 
 func (s raftSnapshot) Release() { s.s.release() }

@@ -62,6 +62,7 @@ func (s *state) messageID(position uint64) [2]uint64 {
 // renumber adds base to the number of every object, and userBase to that of every user.
 func (i *image) renumber(base, userBase uint64) {
 	i.LastNumber += base
+	i.v11.Matches = nil // the hash does not cover them, so those of a backup are not trusted
 	for n := range i.Vhosts {
 		i.Vhosts[n].Number += base
 	}

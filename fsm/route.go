@@ -55,7 +55,7 @@ const (
 )
 
 // route returns the queues that a message reaches now, without duplicates. Each exchange on the
-// path is matched against the routing key and the keys in the CC and BCC headers.
+// path is matched against the routing key and the keys in the CC and BCC headers. e may be nil.
 //
 // Routing changes no replicated state. A caller that goes on to store the message must also call
 // delayRouted and recordRouted, before it routes another one.
@@ -65,7 +65,7 @@ const (
 func (s *state) route(e *exchange, key string, properties []byte, from origin) []*queue {
 	r := &s.router
 	r.reset(key, properties)
-	if from == fromPublisher || e.vhost.settings.DelayByExchange && from != fromDelay {
+	if from == fromPublisher || from != fromDelay && e != nil && e.vhost.settings.DelayByExchange {
 		r.delay = delayOf(properties)
 	}
 	r.visit(e)
@@ -142,6 +142,7 @@ func (r *router) take(list bindingList) bool {
 		r.trace.take(list)
 		return len(list) > 0
 	}
+	r.matcher.Steps += len(list)
 	for _, b := range list {
 		if b.queue != nil {
 			r.reach(b.queue)
@@ -154,6 +155,7 @@ func (r *router) take(list bindingList) bool {
 
 // follow matches the message against the bindings of e and reports whether any matched.
 func (r *router) follow(e *exchange, properties []byte) (found bool) {
+	r.matcher.Steps += len(r.keys)
 	switch {
 	case e.name == "":
 		for _, key := range r.keys {
@@ -184,6 +186,7 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 			}
 		}
 	case e.hashing != nil:
+		r.matcher.Steps += len(e.from)
 		if b := e.hashing.choose(r.key[0], properties); b != nil {
 			found = r.take(bindingList{b})
 		}

@@ -27,7 +27,8 @@ type FileSource interface {
 // snapshot is the whole state at one index, captured by reference.
 type snapshot struct {
 	msgstore.Snapshot
-	index uint64
+	index   uint64
+	written func() // records that the snapshot's messages are in files
 }
 
 // release tells the message store that the snapshot no longer needs the message files. It must be
@@ -70,6 +71,15 @@ func (m *Machine) Uncollected() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.files != nil && m.files.CompactionPending()
+}
+
+// Received is like Taken, but counts a message once however many queues it reached. recent is the
+// part since the last written snapshot began, which bounds the memory of unwritten contents.
+func (m *Machine) Received() (all, recent uint64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	all = m.state.enqueuedBytes - m.state.copiedBytes
+	return all, all - m.state.writtenBytes
 }
 
 // Close closes the message files. The machine must not be used afterwards.
@@ -140,6 +150,12 @@ func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *sn
 				m.state.updateMemoryUsage(q)
 			}
 		}
+	}
+	state, received := m.state, m.state.enqueuedBytes-m.state.copiedBytes
+	s.written = func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		state.writtenBytes = received
 	}
 	s.Memory = func() (used, budget uint64) {
 		m.mu.RLock()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/producer"
 	"github.com/warrenmq/warren/fsm/internal/route"
 )
@@ -68,6 +69,8 @@ type state struct {
 	memory          msgstore.MemoryUsage // memory used by all queues
 	churn           QueueChurn           // since this state was loaded
 	enqueuedBytes   uint64               // content bytes enqueued since this state was loaded
+	copiedBytes     uint64               // the part of enqueuedBytes that shares its memory with another copy
+	writtenBytes    uint64               // enqueuedBytes less copiedBytes when the last written snapshot began
 
 	sum uint64 // sum of the hashes of all objects
 
@@ -78,10 +81,11 @@ type state struct {
 	ttlChanged       bool     // a queue's message TTL changed; cleared by Machine.Apply
 
 	// Buffers that are reused across entries to avoid allocations.
-	spare   []msgstore.Content // preallocated and not yet used; see newContent
-	router  router
-	publish Publish
-	settle  Settle
+	spare    []msgstore.Content // preallocated and not yet used; see newContent
+	router   router             // also used by the holder of Machine.estimating
+	patterns *pattern.Cache
+	publish  Publish
+	settle   Settle
 }
 
 // counters holds the event counts since the cluster was created.
@@ -132,13 +136,15 @@ type vhost struct {
 
 	catalog catalog // derived
 
-	grants map[string]*grant // derived: permissions by user name
-	bytes  uint64            // derived: exact size of all bodies, including delayed and dying messages
+	grants    map[string]*grant // derived: permissions by user name
+	bytes     uint64            // derived: exact size of all bodies, including delayed and dying messages
+	unwritten uint64            // derived: the vhost's part of state.memory.Unwritten
 
 	delayQueues map[*exchange]*queue // derived: the delay queue of each exchange that has one
 	delayOrder  delayOrder           // derived
 
 	effective map[policyPair]*effectivePolicy // derived: the pairs of current policies merged so far
+	matched   *Matched                        // scratch: the matches of the current command or snapshot
 }
 
 // exchange is an AMQP exchange. The default exchange has an empty name and no bindings, and routes
@@ -267,6 +273,7 @@ func newState() *state {
 		access:     accessState{users: make(map[string]*user), adoptions: make(map[string]Adoption)},
 
 		dedupLimit: maxDedupEntries,
+		patterns:   new(pattern.Cache),
 	}
 }
 
@@ -362,5 +369,8 @@ func (s *state) updateMemoryUsage(q *queue) {
 	now := q.messages.MemoryUsage()
 	s.memory.Sub(q.memoryUsage)
 	s.memory.Add(now)
+	if q.vhost != nil { // the queues of a pending restore have none
+		q.vhost.unwritten += now.Unwritten - q.memoryUsage.Unwritten
+	}
 	q.memoryUsage = now
 }

@@ -54,6 +54,7 @@ func samples() []Command {
 			[]uint64{1 << 33}, "c", 300},
 		&PutShovelPosition{1, "p", "{}", true},
 		&Once{[]byte("c"), 300, &Purge{9, runs}},
+		&Matched{1, 1 << 60, 300, []uint64{5, 1 << 40}, &DeletePolicy{1, true, "p"}},
 	}
 }
 

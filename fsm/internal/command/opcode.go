@@ -69,6 +69,7 @@ const (
 	OpCopyToStream          Opcode = 92
 	OpPutShovelPosition     Opcode = 93
 	OpOnce                  Opcode = 94
+	OpMatched               Opcode = 100
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -147,6 +148,7 @@ func init() {
 		OpCopyToStream:          {level: 7, decode: decodeCopyToStream},
 		OpPutShovelPosition:     {level: 7, decode: decodePutShovelPosition},
 		OpOnce:                  {level: 8, decode: decodeOnce},
+		OpMatched:               {level: 9, decode: decodeMatched},
 	}
 }
 

@@ -21,14 +21,18 @@ func (p *Pattern) MayMatch(name *Pairs) bool {
 	return r[0]&^name[0]|r[1]&^name[1]|r[2]&^name[2]|r[3]&^name[3] == 0
 }
 
-// requiredPairs returns pairs that every match of an expression contains.
-func requiredPairs(re *syntax.Regexp) (p Pairs) {
+// requiredPairs returns pairs that every match of an expression contains. groups describes the
+// groups of a translated pattern, and is nil for others.
+func requiredPairs(re *syntax.Regexp, groups []group) (p Pairs) {
+	if re.Op == syntax.OpCapture && groups != nil && groups[re.Cap-1].assertion {
+		return p
+	}
 	switch re.Op {
 	case syntax.OpLiteral:
 		p = PairsOf(exactText(re))
 	case syntax.OpCapture, syntax.OpPlus, syntax.OpConcat:
 		for _, sub := range re.Sub {
-			for w, word := range requiredPairs(sub) {
+			for w, word := range requiredPairs(sub, groups) {
 				p[w] |= word
 			}
 		}

@@ -17,7 +17,7 @@ func TestShortcutsAgreeWithRegexp(t *testing.T) {
 	}
 	for range 5000 {
 		text := join(6, "a", "b", "ab", "é", "(ab)", "(ba|b)", "(?i)", "(?i:ab)", "*", "+", "?", "{0}", "{2}", "|", "^", "$",
-			".*", ".*", "^", "$", "(?m)", "(?s)", ".", `\x{FFFD}`, `\x{D800}`, "[Aa]", "(?!ab)")
+			".*", ".*", "^", "$", "(?m)", "(?s)", ".", `\x{FFFD}`, `\x{D800}`, "[Aa]", "(?!ab)", "(?<!ba)", "(?=(ab))", `\Z`)
 		p, err := Compile(text)
 		for i := 0; err == nil && i < 20; i++ {
 			name := join(6, "a", "b", "A", "B", "é", "\xc3", "\n", "\ufffd")
@@ -33,7 +33,7 @@ func TestShortcutsAgreeWithRegexp(t *testing.T) {
 
 func TestMayMatchRulesOutOtherLiterals(t *testing.T) {
 	pairs := PairsOf("tenant-12.orders")
-	for _, text := range []string{`^tenant-345\.`, `.*\.invoices$`, `^(billing)+-\d`, `^tenant-\d+\.audit`} {
+	for _, text := range []string{`^tenant-345\.`, `.*\.invoices$`, `^(billing)+-\d`, `^tenant-\d+\.audit`, `^(?!amq).*team7`} {
 		if mustCompile(t, text).MayMatch(&pairs) {
 			t.Errorf("%q was not ruled out", text)
 		}

@@ -17,10 +17,11 @@ const (
 
 // Pattern is a compiled pattern. It is safe for concurrent use.
 type Pattern struct {
-	plain    *regexp.Regexp // nil if the pattern is extended
-	extended *matcher
-	literal  *literal // nil unless a comparison of bytes can take the place of plain
-	required Pairs    // of the literal text that every match contains
+	plain        *regexp.Regexp // nil if the pattern is extended
+	extended     *matcher
+	literal      *literal // nil unless a comparison of bytes can take the place of plain
+	required     Pairs    // of the literal text that every match contains
+	instructions int
 }
 
 // SyntaxError reports a pattern that is malformed or uses an unsupported construct.
@@ -43,14 +44,16 @@ func Compile(text string) (*Pattern, error) {
 	if err != nil {
 		return compileExtended(text)
 	}
-	if _, err := newBudget(text).compile(tree); err != nil {
+	b := newBudget(text)
+	if _, err := b.compile(tree); err != nil {
 		return nil, err
 	}
 	plain, err := regexp.Compile(source)
 	if err != nil {
 		return nil, &SyntaxError{text, err}
 	}
-	return &Pattern{plain: plain, literal: asLiteral(tree), required: requiredPairs(tree)}, nil
+	return &Pattern{plain: plain, literal: asLiteral(tree), required: requiredPairs(tree, nil),
+		instructions: MaxInstructions - b.left}, nil
 }
 
 func compileExtended(text string) (*Pattern, error) {
@@ -70,7 +73,7 @@ func compileExtended(text string) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Pattern{extended: m}, nil
+	return &Pattern{extended: m, required: requiredPairs(tree, groups), instructions: MaxInstructions - c.budget.left}, nil
 }
 
 // explain restates an error in the translated pattern in terms of the original text.
@@ -90,11 +93,24 @@ func explain(err error, text string) error {
 // Extended reports whether the pattern uses syntax that RE2 lacks.
 func (p *Pattern) Extended() bool { return p.plain == nil }
 
+// Steps bounds the work of matching a name of the given bytes, in steps of about 15 ns.
+func (p *Pattern) Steps(bytes int) int {
+	if p.literal != nil {
+		return 1 + bytes/32
+	}
+	return p.instructions * (bytes + 1)
+}
+
 // MatchString reports whether s contains a match of the pattern. As in package regexp, each byte of
 // invalid UTF-8 counts as U+FFFD.
 func (p *Pattern) MatchString(s string) bool {
-	if p.literal != nil && strings.IndexByte(s, '\n') < 0 {
-		return p.literal.match(s)
+	if p.literal != nil {
+		if strings.IndexByte(s, '\n') < 0 {
+			return p.literal.match(s)
+		}
+		if !strings.Contains(s, p.literal.text) {
+			return false
+		}
 	}
 	if p.plain != nil {
 		return p.plain.MatchString(s)

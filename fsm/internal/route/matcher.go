@@ -6,6 +6,7 @@ package route
 type Matcher[B Binding] struct {
 	mode
 	round uint64 // incremented per message
+	Steps int    // the work since Reset, to which the caller may add
 
 	// Matching of topics.
 	step        uint64          // incremented per word of the routing key
@@ -23,7 +24,7 @@ type Matcher[B Binding] struct {
 // Reset must precede the matching of each message.
 func (m *Matcher[B]) Reset() {
 	m.round++
-	m.parsed = false
+	m.parsed, m.Steps = false, 0
 }
 
 // Budget limits the work of a Matcher.
@@ -54,4 +55,7 @@ func (m *mode) mark(stamp *uint64, value uint64) (changed bool) {
 	return changed
 }
 
-func (m *mode) spend(steps int) bool { return m.budget == nil || m.budget.Spend(steps) }
+func (m *Matcher[B]) spend(steps int) bool {
+	m.Steps += steps
+	return m.budget == nil || m.budget.Spend(steps)
+}

@@ -1,0 +1,244 @@
+package fsm
+
+import "github.com/warrenmq/warren/fsm/internal/table"
+
+// Work is measured in queued copies of a message, each of which takes about a microsecond.
+const (
+	routeStepsPerCopy   = 16
+	patternStepsPerCopy = 64
+	queueDeletionWork   = 5
+	bindingDeletionWork = 2
+	// copyOverhead is what a copy adds to the unwritten bytes besides its properties and body.
+	copyOverhead = 160
+)
+
+// Cost is what applying a command is expected to take, beyond what its size implies.
+type Cost struct {
+	Work int64 // in queued copies of a message, or what takes as long
+	// Copies and CopyBytes count the copies of its messages, except the first of each.
+	Copies, CopyBytes int64
+	// Refusal is not OK for a transaction that exceeds a limit on its copies.
+	Refusal Result
+}
+
+// Estimator predicts the costs of consecutive commands, by routing their messages. It changes no
+// replicated state. From its first use it may hold the state's lock, so the caller must call Close
+// soon, and no method of the Machine before that.
+type Estimator struct {
+	machine   *Machine
+	maxCopies int64
+	locked    bool
+	// rerouted holds, for each vhost whose routes the commands so far may change, the number of further
+	// queues that a message can reach through new bindings.
+	rerouted map[*vhost]int
+}
+
+// Estimator returns an Estimator that refuses transactions of more than maxCopies, unless that is 0.
+func (m *Machine) Estimator(maxCopies int64) Estimator {
+	return Estimator{machine: m, maxCopies: maxCopies}
+}
+
+func (e *Estimator) state() *state {
+	if !e.locked {
+		e.machine.estimating.Lock()
+		e.machine.mu.RLock()
+		e.locked = true
+	}
+	return e.machine.state
+}
+
+// Close releases the lock. It reports whether the commands may change the costs of later ones.
+func (e *Estimator) Close() (rerouted bool) {
+	if e.locked {
+		e.machine.mu.RUnlock()
+		e.machine.estimating.Unlock()
+		e.locked = false
+	}
+	return len(e.rerouted) > 0
+}
+
+// Unwritten returns the bytes of the copies that are not in a message file yet, in all vhosts and in
+// one.
+func (e *Estimator) Unwritten(vhost uint64) (all, own uint64) {
+	s := e.state()
+	if v := s.vhosts[vhost]; v != nil {
+		own = v.unwritten
+	}
+	return s.memory.Unwritten, own
+}
+
+// Of returns the cost of the next command, which must be a pointer or a value as the broker submits
+// it. Other commands cost nothing.
+func (e *Estimator) Of(c Command) (cost Cost) {
+	switch c := c.(type) {
+	case *Publish:
+		e.addPublish(&cost, c)
+	case *Transaction:
+		e.addTransaction(&cost, c)
+	case *DeadLetter:
+		if q := e.state().dying[c.Queue]; q != nil {
+			reason, _ := q.messages.DeathReason(c.Sequence)
+			d, p := newDeath(q, Reason(reason), c, e.state().clock), c.Message
+			p.Exchange, p.RoutingKey, p.Properties = q.rules.deadExchange, d.Key, d.Properties
+			e.addRoute(&cost, q.vhost, &p, fromDeadLetter)
+		}
+	case *Release:
+		if q := e.state().queues[c.Queue]; q != nil && q.isDelayQueue() {
+			p := c.Message
+			if x := q.delayingExchange(p.Exchange); x != nil {
+				p.Exchange = x.name
+			}
+			e.addRoute(&cost, q.vhost, &p, fromDelay)
+		}
+	case *Move:
+		for i := range c.Messages {
+			if m, q := &c.Messages[i], e.state().queues[c.Queue]; q != nil && m.To == 0 {
+				e.addRoute(&cost, q.vhost, &m.Message, fromMove)
+			}
+		}
+	case PublishEvent:
+		e.addRoute(&cost, e.state().vhostNames[EventVhost],
+			&Publish{Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}, fromPublisher)
+	case *Matched:
+		if cost = e.Of(c.Command); c.Upto == 0 {
+			cost.Work = 0
+		}
+	default:
+		cost.Work = int64(e.topologyWork(c))
+	}
+	return cost
+}
+
+// addPublish returns the work of routing p as the state is now.
+func (e *Estimator) addPublish(cost *Cost, p *Publish) (work int64) {
+	if p.Exchange == "" && !table.MayHaveCC(p.Properties) { // the common case needs no lock
+		cost.Work++
+		return 1
+	}
+	return e.addRoute(cost, e.state().vhosts[p.Vhost], p, fromPublisher)
+}
+
+func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (work int64) {
+	if v == nil {
+		return 0
+	}
+	s, first := e.state(), v.exchanges[p.Exchange]
+	copies := int64(len(s.route(first, p.RoutingKey, p.Properties, from)) + len(s.router.delays))
+	work = max(copies, int64(s.router.matcher.Steps/routeStepsPerCopy))
+	cost.Work += work
+	if more, ok := e.rerouted[v]; ok {
+		mayDivert := first == nil
+		for _, x := range s.router.exchanges {
+			mayDivert = mayDivert || x.alternate != ""
+		}
+		if mayDivert {
+			more += len(v.queues)
+		}
+		cost.Work += int64(more)
+	}
+	if copies > 1 {
+		size := int64(copyOverhead + len(p.Properties) + len(p.Body))
+		if u := s.upload(p.Session, p.Upload); u != nil {
+			size += int64(u.total)
+		}
+		cost.Copies += copies - 1
+		cost.CopyBytes += (copies - 1) * size
+	}
+	return work
+}
+
+// addTransaction stops at a limit. A single publish is never refused, because it is not refused
+// outside a transaction either.
+func (e *Estimator) addTransaction(cost *Cost, c *Transaction) {
+	var publishes, work int64
+	for _, o := range c.Operations {
+		p, ok := o.(*Publish)
+		if !ok {
+			continue
+		}
+		work += e.addPublish(cost, p)
+		publishes++
+		switch v := e.state().vhosts[p.Vhost]; {
+		case publishes == 1 || v == nil:
+			continue
+		case !v.limits.allows(limitTransactionCopies, uint64(work)):
+			cost.Refusal = refuse(PreconditionFailed, "the transaction exceeds max-transaction-copies (%d) of vhost '%s' "+
+				"at its message %d; commit more often", v.limits.value(limitTransactionCopies), v.name, publishes)
+			return
+		case e.maxCopies > 0 && cost.Copies+publishes > e.maxCopies:
+			cost.Refusal = refuse(PreconditionFailed, "the transaction exceeds the %d queued copies that the memory budget "+
+				"allows at its message %d; commit more often or raise --memory", e.maxCopies, publishes)
+			return
+		}
+	}
+}
+
+// topologyWork returns the work of a command that routes no message, and notes its effect on routes.
+func (e *Estimator) topologyWork(c Command) (work int) {
+	switch c := c.(type) {
+	case PutQueue:
+		if v := e.state().vhosts[c.Vhost]; v != nil && v.queues[c.Name] == nil {
+			return v.policyLists().steps(c.Name) / patternStepsPerCopy
+		}
+	case PutExchange:
+		if v := e.reroute(c.Vhost, 0); v != nil && v.exchanges[c.Name] == nil {
+			return v.policyLists().steps(c.Name) / patternStepsPerCopy
+		}
+	case PutBinding:
+		if v := e.reroute(c.Vhost, 1); v != nil && c.Kind == ToExchange {
+			e.reroute(c.Vhost, len(v.queues))
+		}
+	case DeleteBinding:
+		e.reroute(c.Vhost, 0)
+	case PutPolicy:
+		return e.policyWork(c.Vhost)
+	case DeletePolicy:
+		return e.policyWork(c.Vhost)
+	case DeleteExchange:
+		if v := e.reroute(c.Vhost, 0); v != nil && v.exchanges[c.Name] != nil {
+			return (len(v.exchanges[c.Name].from) + len(v.exchanges[c.Name].into)) * bindingDeletionWork
+		}
+	case DeleteQueue:
+		return e.deletionWork(e.state().queues[c.Number])
+	case DeleteUnused:
+		return e.deletionWork(e.state().queues[c.Queue])
+	case ConsumerPresence:
+		if q := e.state().queues[c.Queue]; q != nil && q.autoDelete && !c.Present {
+			return e.deletionWork(q)
+		}
+	case ClientGone:
+		if owner := e.state().sessions[c.Session]; owner != nil {
+			for _, q := range owner.queues {
+				work += e.deletionWork(q)
+			}
+		}
+	}
+	return work
+}
+
+func (e *Estimator) policyWork(vhost uint64) int {
+	v := e.state().vhosts[vhost]
+	if v == nil {
+		return 0
+	}
+	e.reroute(vhost, len(v.queues)) // a policy can set an alternate exchange
+	return len(v.queues) + len(v.exchanges)
+}
+
+func (e *Estimator) deletionWork(q *queue) int {
+	if q == nil {
+		return 0
+	}
+	e.reroute(q.vhost.number, 0)
+	return queueDeletionWork + len(q.into)*bindingDeletionWork
+}
+
+// reroute notes that the routes of a vhost change, and returns it, or nil if it does not exist.
+func (e *Estimator) reroute(number uint64, moreQueues int) *vhost {
+	v := e.state().vhosts[number]
+	if e.rerouted == nil {
+		e.rerouted = map[*vhost]int{}
+	}
+	e.rerouted[v] += moreQueues
+	return v
+}

@@ -1,0 +1,35 @@
+package pattern
+
+import (
+	"strings"
+	"sync/atomic"
+)
+
+// Cache keeps the most recent results of Compile, so that a pattern can be compiled before a lock
+// is taken. The zero value is empty. Safe for concurrent use.
+type Cache struct {
+	next    atomic.Uint32
+	entries [8]atomic.Pointer[cached]
+}
+
+type cached struct {
+	text    string
+	pattern *Pattern
+	err     error
+}
+
+// Compile returns what the function Compile returns.
+func (c *Cache) Compile(text string) (*Pattern, error) {
+	if len(text) > MaxBytes {
+		return Compile(text)
+	}
+	for i := range c.entries {
+		if e := c.entries[i].Load(); e != nil && e.text == text {
+			return e.pattern, e.err
+		}
+	}
+	e := &cached{text: strings.Clone(text)}
+	e.pattern, e.err = Compile(e.text)
+	c.entries[c.next.Add(1)%uint32(len(c.entries))].Store(e)
+	return e.pattern, e.err
+}

@@ -1,0 +1,303 @@
+package fsm
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"math"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/pattern"
+)
+
+// Matching a vhost's names against its policies can take minutes. Where it is costly, the leader does
+// it without a lock, and log entries and snapshots carry the results. They are derived from the
+// state, so the hash does not cover them.
+
+const (
+	levelMatched = 9
+	// maxInlineSteps is the number of pattern steps, about 1 ms, that are left to apply.
+	maxInlineSteps = 1 << 16
+	// positionBits holds a position in a list of policies plus one, or 0 for no policy.
+	positionBits = 9
+)
+
+// matchList holds the policies of some objects, sorted. Each element packs an object's number and
+// the positions of its user and operator policy.
+type matchList []uint64
+
+// policyLists holds a vhost's user policies and its operator policies.
+type policyLists struct{ user, operator policies }
+
+func (v *vhost) policyLists() policyLists { return policyLists{v.policies, v.operatorPolicies} }
+
+func (l policyLists) clone() policyLists {
+	return policyLists{slices.Clone(l.user), slices.Clone(l.operator)}
+}
+
+func (l policyLists) pack(number uint64, pair policyPair) uint64 {
+	user, operator := slices.Index(l.user, pair.user)+1, slices.Index(l.operator, pair.operator)+1
+	return (number<<positionBits|uint64(user))<<positionBits | uint64(operator)
+}
+
+// lookup returns the listed policies of an object, or otherwise if it is not listed.
+func (l policyLists) lookup(list matchList, number uint64, otherwise policyPair) policyPair {
+	i, _ := slices.BinarySearch(list, number<<(2*positionBits))
+	if i == len(list) || list[i]>>(2*positionBits) != number {
+		return otherwise
+	}
+	at := func(all policies, position uint64) *policy {
+		if position %= 1 << positionBits; position > 0 && position <= uint64(len(all)) {
+			return all[position-1]
+		}
+		return nil
+	}
+	return policyPair{at(l.user, list[i]>>positionBits), at(l.operator, list[i])}
+}
+
+// steps bounds the work of matching a name against all policies.
+func (l policyLists) steps(name string) (n int) {
+	pairs := pattern.PairsOf(name)
+	for _, all := range []policies{l.user, l.operator} {
+		for _, p := range all {
+			if p.matches.MayMatch(&pairs) {
+				n += p.matches.Steps(len(name))
+			}
+		}
+	}
+	return n
+}
+
+// mayBeCostly reports whether matching all objects of v against l could exceed maxInlineSteps.
+func (l policyLists) mayBeCostly(v *vhost) bool {
+	steps := 0
+	for _, p := range slices.Concat(l.user, l.operator) {
+		steps += p.matches.Steps(MaxNameBytes)
+	}
+	return steps > maxInlineSteps/max(len(v.queues)+len(v.exchanges), 1)
+}
+
+// policiesDigest identifies everything but an object's name and kind that decides its policies.
+func (s *state) policiesDigest(v *vhost) uint64 {
+	h := digest.Mix(v.number, uint64(s.featureLevel))
+	for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
+		h = digest.Mix(h, p.hash)
+	}
+	return h
+}
+
+// governedObject is a queue or an exchange with its current policies.
+type governedObject struct {
+	number uint64
+	target policyTarget
+	pair   policyPair
+}
+
+// governed yields the objects of v that policies can select, in no particular order.
+func (s *state) governed(v *vhost) iter.Seq[governedObject] {
+	return func(yield func(governedObject) bool) {
+		for q := range s.queuesOf(v) {
+			if !yield(governedObject{q.number, q.policyTarget(), q.policies.pair()}) {
+				return
+			}
+		}
+		for _, q := range s.dying {
+			if q.draining && q.vhost == v && !yield(governedObject{q.number, q.policyTarget(), q.policies.pair()}) {
+				return
+			}
+		}
+		for _, e := range v.exchanges {
+			if !yield(governedObject{e.number, e.policyTarget(), e.policies.pair()}) {
+				return
+			}
+		}
+	}
+}
+
+// matchJob is a copy of what is needed to match names without a lock.
+type matchJob struct {
+	result  Matched
+	lists   policyLists // after the command
+	objects []governedObject
+	match   func(current policyPair, o policyTarget) policyPair
+}
+
+// MatchPolicies returns a command with the same effect as c, which Apply handles without much
+// pattern matching. That is c itself unless it is a costly PutPolicy, DeletePolicy, PutQueue or
+// PutExchange. The time is saved only if the vhost's policies do not change until it is applied.
+func (m *Machine) MatchPolicies(ctx context.Context, c Command) (Command, error) {
+	m.precompile(c)
+	m.mu.RLock()
+	job := m.state.planMatches(c)
+	m.mu.RUnlock()
+	if job == nil {
+		return c, nil
+	}
+	result := job.result
+	for _, o := range job.objects {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		if pair := job.match(o.pair, o.target); pair != o.pair {
+			result.Matches = append(result.Matches, job.lists.pack(o.number, pair))
+		}
+	}
+	slices.Sort(result.Matches)
+	result.Command = c
+	return &result, nil
+}
+
+// precompile compiles the pattern of a PutPolicy, so that no lock is held meanwhile.
+func (m *Machine) precompile(c Command) {
+	if put, ok := c.(*PutPolicy); ok {
+		c = *put
+	}
+	if put, ok := c.(PutPolicy); ok {
+		m.mu.RLock()
+		cache := m.state.patterns
+		m.mu.RUnlock()
+		_, _ = cache.Compile(put.Pattern) // the cache keeps the error too
+	}
+}
+
+// planMatches returns nil if c needs little matching, or would be refused.
+func (s *state) planMatches(c Command) *matchJob {
+	if s.featureLevel < levelMatched {
+		return nil
+	}
+	switch c := c.(type) {
+	case PutQueue:
+		if v := s.vhosts[c.Vhost]; v != nil && v.queues[c.Name] == nil {
+			return s.planDeclaration(v, c.Name, toClassic, toQuorum, toStreams)
+		}
+	case PutExchange:
+		if v := s.vhosts[c.Vhost]; v != nil && v.exchanges[c.Name] == nil {
+			return s.planDeclaration(v, c.Name, toExchanges)
+		}
+	case PutPolicy:
+		if before, after, r := s.checkPutPolicy(&c); r.Code == OK {
+			return s.planChange(before, after)
+		}
+	case DeletePolicy:
+		if v := s.vhosts[c.Vhost]; v != nil {
+			if before := v.policyList(c.Operator).named(c.Name); before != nil {
+				return s.planChange(before, nil)
+			}
+		}
+	}
+	return nil
+}
+
+// planDeclaration matches a new name as each kind of object that it can become, because the vhost's
+// default queue type may change. The kind takes the place of the object's number.
+func (s *state) planDeclaration(v *vhost, name string, kinds ...targetKind) *matchJob {
+	if len(name) > MaxNameBytes || v.policyLists().steps(name) <= maxInlineSteps {
+		return nil
+	}
+	job := &matchJob{result: Matched{Vhost: v.number, Policies: s.policiesDigest(v)}, lists: v.policyLists().clone()}
+	job.match = func(_ policyPair, o policyTarget) policyPair {
+		return policyPair{job.lists.user.first(o), job.lists.operator.first(o)}
+	}
+	for _, kind := range kinds {
+		job.objects = append(job.objects, governedObject{number: uint64(kind), target: policyTarget{name: name, kind: kind}})
+	}
+	return job
+}
+
+func (s *state) planChange(before, after *policy) *matchJob {
+	changed := cmp.Or(before, after)
+	v := changed.vhost
+	lists := v.policyLists().clone()
+	list := &lists.user
+	if changed.operator {
+		list = &lists.operator
+	}
+	list.remove(before)
+	if after != nil {
+		list.insert(after)
+	}
+	if before != nil && after != nil && before.equal(after) || !lists.mayBeCostly(v) {
+		return nil
+	}
+	change := newPolicyChange(*list, before, after)
+	objects := make([]governedObject, 0, len(v.queues)+len(v.exchanges))
+	return &matchJob{result: Matched{Vhost: v.number, Policies: s.policiesDigest(v), Upto: s.lastNumber},
+		lists: lists, objects: slices.AppendSeq(objects, s.governed(v)), match: change.rematch}
+}
+
+func (s *state) applyMatched(c *Matched) Result {
+	if v := s.vhosts[c.Vhost]; v != nil && s.policiesDigest(v) == c.Policies {
+		v.matched = c
+		defer func() { v.matched = nil }()
+	}
+	return s.dispatch(c.Command)
+}
+
+// initialPolicy returns the effective policy of an object that is being declared or loaded.
+func (v *vhost) initialPolicy(number uint64, o policyTarget) *effectivePolicy {
+	if v.matched == nil || o.kind == 0 {
+		return v.matchPolicies(o)
+	}
+	if v.matched.Upto == 0 {
+		number = uint64(o.kind)
+	}
+	return v.effectivePolicy(v.policyLists().lookup(v.matched.Matches, number, policyPair{}))
+}
+
+// policyAfter returns an object's effective policy after the change. It is g, the one so far, if
+// the change does not affect the object.
+func (c *policyChange) policyAfter(g *effectivePolicy, number uint64, o policyTarget) *effectivePolicy {
+	v, pair := c.vhost, g.pair()
+	if v.matched != nil && number <= v.matched.Upto {
+		pair = v.policyLists().lookup(v.matched.Matches, number, pair)
+	} else {
+		pair = c.rematch(pair, o)
+	}
+	if pair == g.pair() {
+		return g
+	}
+	return v.effectivePolicy(pair)
+}
+
+// matchesImage holds the policies of all objects of a vhost. Its encoded fields must never change:
+// see image_versions.go.
+type matchesImage struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Vhost   uint64
+	Matches []uint64 // a matchList
+}
+
+// matchesImages captures the vhosts in which matching could delay the loading of a snapshot.
+func (s *state) matchesImages() (images []matchesImage) {
+	for _, v := range s.vhosts {
+		if lists := v.policyLists(); s.featureLevel >= levelMatched && lists.mayBeCostly(v) {
+			i := matchesImage{Vhost: v.number}
+			for o := range s.governed(v) {
+				if o.pair != (policyPair{}) {
+					i.Matches = append(i.Matches, lists.pack(o.number, o.pair))
+				}
+			}
+			slices.Sort(i.Matches)
+			images = append(images, i)
+		}
+	}
+	slices.SortFunc(images, func(a, b matchesImage) int { return cmp.Compare(a.Vhost, b.Vhost) })
+	return images
+}
+
+// useMatches has initialPolicy answer from the images until end is called.
+func (s *state) useMatches(images []matchesImage) (end func()) {
+	for _, i := range images {
+		if v := s.vhosts[i.Vhost]; v != nil {
+			v.matched = &Matched{Upto: math.MaxUint64, Matches: i.Matches}
+		}
+	}
+	return func() {
+		for _, v := range s.vhosts {
+			v.matched = nil
+		}
+	}
+}

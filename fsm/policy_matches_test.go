@@ -1,0 +1,107 @@
+package fsm
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"testing"
+)
+
+// costlyPattern matches the names that contain a digit, with many instructions and no literal text.
+func costlyPattern(digit int) string { return fmt.Sprintf(`(?!y)(?:zz){0,200}%d`, digit) }
+
+func longName(n int) string { return fmt.Sprintf("%120d", n) }
+
+var (
+	maxLengthOne = []byte("\x0amax-lengthI\x00\x00\x00\x01") // streams pass over it
+	maxBytesOne  = []byte("\x10max-length-bytesI\x00\x00\x00\x01")
+)
+
+func (w *harness) matched(c Command) Command {
+	w.Helper()
+	c, err := w.MatchPolicies(w.Context(), c)
+	if err != nil {
+		w.Fatal(err)
+	}
+	return c
+}
+
+func (w *harness) policiesByObject() map[uint64][2]string {
+	all, v := map[uint64][2]string{}, w.state.vhosts[1]
+	for o := range w.state.governed(v) {
+		i := v.effectivePolicy(o.pair).info()
+		all[o.number] = [2]string{i.Policy, i.OperatorPolicy}
+	}
+	return all
+}
+
+// Some commands are matched before their predecessor is applied, which makes the matches stale.
+func TestMatchedHasTheEffectOfItsCommand(t *testing.T) {
+	for seed := range uint64(5) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		plain, fast := newHarnessAt(t, levelMatched), newHarnessAt(t, levelMatched)
+		generate := func() Command {
+			name, policy, operator := longName(random.IntN(30)), fmt.Sprint(random.IntN(4)), random.IntN(3) == 0
+			switch random.IntN(6) {
+			case 0:
+				return PutQueue{Vhost: 1, Name: name, Durable: true}
+			case 1:
+				return PutQueue{Vhost: 1, Name: name, Durable: true,
+					Arguments: []byte("\x0cx-queue-typeS\x00\x00\x00\x06" + []string{"quorum", "stream"}[random.IntN(2)])}
+			case 2:
+				return PutExchange{Vhost: 1, Name: name, Type: direct}
+			case 3:
+				return DeletePolicy{Vhost: 1, Name: policy, Operator: operator}
+			}
+			return PutPolicy{Vhost: 1, Name: policy, Operator: operator, Pattern: costlyPattern(random.IntN(3)),
+				Priority: random.Int64N(3), Definition: [][]byte{maxLengthOne, maxBytesOne}[random.IntN(2)],
+				ApplyTo: []string{"all", "queues", "quorum_queues", "streams", "exchanges"}[random.IntN(5)]}
+		}
+		for step := range 80 {
+			var commands, matched []Command
+			for range 1 + random.IntN(2) {
+				c := generate()
+				commands, matched = append(commands, c), append(matched, fast.matched(c))
+			}
+			fast.is("results", fast.do(matched...), plain.do(commands...))
+			if step%20 == 0 {
+				fast.reload()
+			}
+			if got, want := fast.policiesByObject(), plain.policiesByObject(); !maps.Equal(got, want) ||
+				fast.state.hash() != plain.state.hash() {
+				t.Fatalf("seed %d, step %d: got %v, want %v", seed, step, got, want)
+			}
+		}
+	}
+}
+
+// The test removes the results, so a policy applies only where a name is matched a second time.
+func TestApplyAndRestoreDoNotMatchAgain(t *testing.T) {
+	w := newHarnessAt(t, levelMatched)
+	w.queue(longName(1))
+	for _, c := range []Command{
+		PutPolicy{Vhost: 1, Name: "p", Pattern: costlyPattern(1), ApplyTo: "all", Definition: maxLengthOne},
+		PutQueue{Vhost: 1, Name: longName(11)},
+		PutExchange{Vhost: 1, Name: longName(11), Type: direct},
+	} {
+		m, ok := w.matched(c).(*Matched)
+		if !ok || len(m.Matches) == 0 {
+			t.Fatalf("%T was not matched in advance", c)
+		}
+		m.Matches = nil
+		w.is("created", w.one(m).Created, true)
+	}
+	w.reload()
+	for number, names := range w.policiesByObject() {
+		w.is(fmt.Sprint("policies of object ", number), names, [2]string{})
+	}
+}
+
+func TestPatternIsCompiledOnce(t *testing.T) {
+	w := newHarnessAt(t, levelMatched-1)
+	c := PutPolicy{Vhost: 1, Name: "p", Pattern: costlyPattern(1), ApplyTo: "all", Definition: maxLengthOne}
+	w.is("the command below the level", w.matched(c), c)
+	compiled, _ := w.state.patterns.Compile(c.Pattern)
+	w.one(c)
+	w.is("the same pattern", w.state.vhosts[1].policies[0].matches == compiled, true)
+}
