@@ -78,12 +78,12 @@ func tombstoneOf(id fsm.Session) fsm.Session {
 // forcedEnd returns the commands that end a resumable session without its client. The first keeps it
 // from resuming (rule 27). ClientGone does that, but deletes all exclusive queues in one entry, so
 // many queues are deleted one by one behind a tombstone.
-func (s *Session) forcedEnd() []fsm.Command {
-	gone, deletions := fsm.ClientGone{Session: s.ID}, s.machine.ExclusiveDeletions(s.ID)
-	if len(deletions) <= term.DropStep || s.machine.FeatureLevel() < levelTombstones {
+func forcedEnd(machine *fsm.Machine, id fsm.Session, holder string) []fsm.Command {
+	gone, deletions := fsm.ClientGone{Session: id}, machine.ExclusiveDeletions(id)
+	if len(deletions) <= term.DropStep || machine.FeatureLevel() < levelTombstones {
 		return []fsm.Command{gone}
 	}
-	tombstone := fsm.OpenSession{Session: tombstoneOf(s.ID), Holder: s.attachment.link.member.server}
+	tombstone := fsm.OpenSession{Session: tombstoneOf(id), Holder: holder}
 	return slices.Concat([]fsm.Command{tombstone}, deletions, []fsm.Command{gone, fsm.ClientGone{Session: tombstone.Session}})
 }
 

@@ -68,9 +68,9 @@ type leadership struct {
 
 	anonymous string // the mode of anonymous access that accessChanged last saw
 
-	vhostSettings sync.Mutex    // held by UpdateVhostSettings until its command is applied
-	policyTurn    chan struct{} // capacity 1; held by changePolicies until its command is applied
-	usage         quota.Usage
+	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
+
+	usage quota.Usage
 
 	ledger       metering.Ledger
 	queues       *metering.Queues
@@ -115,6 +115,7 @@ func (n *lastNumbers) set(term, batch, session uint64) {
 func (l *leadership) beforeResults(a *fsm.Applied) {
 	if a.Access {
 		l.accessChanged(a.Users)
+		l.proposer.ForgetDeletedVhosts()
 	}
 	l.links.invalidateTargets(a.Access, l.machine.ExchangesVersion())
 	if a.Resources {

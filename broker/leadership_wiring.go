@@ -33,7 +33,6 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 		lastSession: session,
 
 		parametersChanged: make(chan struct{}, 1),
-		policyTurn:        make(chan struct{}, 1),
 	}
 	l.context, l.cancel = context.WithCancel(context.Background())
 	l.links.context, l.links.cancel = context.WithCancel(context.Background())
@@ -87,6 +86,8 @@ func (b *Broker) newProposer(l *leadership, lastBatch uint64) *proposer.Proposer
 		EntryBytes:    b.config.EntryBytes,
 		MaxInFlight:   b.config.MaxInFlight,
 		Overlap:       b.config.Overlap,
+		MaxUnwritten:  b.config.Watermarks.MaxUnwritten,
+		MaxCopies:     func() int64 { return largebody.CurrentLimits(b.flow).TransactionCopies() },
 		Fail:          l.fail,
 		Failed:        l.failed,
 		BeforeResults: l.beforeResults,

@@ -18,6 +18,7 @@ const (
 	maxStepTime      = time.Second
 	maxMoveMessages  = 256
 	maxMoveBytes     = 64 << 10 // approximate size of a command, not counting its first message
+	maxMoveWork      = 8192     // queued copies after which a command takes no further message
 	operatorUpload   = 1 << 63  // bit set in a move's upload numbers to keep them distinct from a client's
 	deleteEntryBytes = 8192     // maximum size of a command that deletes maxMoveMessages
 )
@@ -214,9 +215,10 @@ func (m *moveStep) moveMatched(ctx context.Context, matched []fsm.Kept) error {
 	outcomes := make(chan outcome, len(matched))
 	inFlight := 0
 	for len(matched) > 0 {
-		n, size := 0, 0
+		n, size, work := 0, 0, int64(0)
 		c := &fsm.Move{Queue: m.number}
-		for ; n < len(matched) && (len(c.Messages) == 0 || size < maxMoveBytes && len(matched[n].Body) < maxMoveBytes); n++ {
+		for ; n < len(matched) && work < maxMoveWork &&
+			(len(c.Messages) == 0 || size < maxMoveBytes && len(matched[n].Body) < maxMoveBytes); n++ {
 			moved, reason := m.destination(&matched[n])
 			if reason != "" {
 				m.keep(1, reason)
@@ -224,6 +226,9 @@ func (m *moveStep) moveMatched(ctx context.Context, matched []fsm.Kept) error {
 			}
 			c.Messages = append(c.Messages, moved)
 			size += sweep.MessageOverhead + fsm.Size(&moved.Message)
+			costs := m.session.machine.Estimator(0)
+			work += costs.Of(&fsm.Move{Queue: m.number, Messages: c.Messages[len(c.Messages)-1:]}).Work
+			costs.Close()
 		}
 		matched = matched[n:]
 		if len(c.Messages) == 0 {

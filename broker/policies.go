@@ -19,9 +19,6 @@ func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool,
 		return false, err
 	}
 	p.Vhost = s.Vhost.Number
-	if r := s.machine.Check(&p); r.Code != fsm.OK {
-		return false, resultError(r)
-	}
 	r, err := s.leadership.changePolicies(ctx, s.submissions, s.Vhost, p)
 	if warnings := fsm.PolicyWarnings(p.Definition); err == nil && len(warnings) > 0 {
 		// Each change of a policy is audited anyway, so a rate limit would not bound the log.
@@ -46,26 +43,29 @@ func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) 
 // changePolicies applies a command that may give queues a length limit. A limit may drop any
 // message that is not claimed in the log, and queues without a limit do not claim their deliveries.
 // Each such queue that is in use and may get a limit therefore claims its unacknowledged messages
-// first, and suspends deliveries until the command is applied. Changes take turns, so that each
-// knows the policies that it is applied to.
+// first, and suspends deliveries until the command is applied. A vhost's changes take turns, so
+// that each knows the policies that it is applied to.
 func (l *leadership) changePolicies(ctx context.Context, submissions *proposer.Queue, vhost fsm.VhostInfo,
 	c fsm.Command) (fsm.Result, error) {
 	if err := submissions.Check(c); err != nil {
 		return fsm.Result{}, err
 	}
-	select {
-	case l.policyTurn <- struct{}{}:
-	case <-l.context.Done():
-		return fsm.Result{}, proposer.NotLeaderError()
-	case <-ctx.Done():
-		return fsm.Result{}, ctx.Err()
+	matching, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(l.context, cancel)()
+	matched, endTurn, err := l.proposer.BeginPolicyChange(matching, vhost.Number, c)
+	if err != nil && l.context.Err() != nil {
+		err = proposer.NotLeaderError()
+	}
+	if err != nil {
+		return fsm.Result{}, err
 	}
 	var frozen []*dispatch.Dispatcher
 	finish := func() {
 		for _, d := range frozen {
 			d.Thaw()
 		}
-		<-l.policyTurn
+		endTurn()
 	}
 	var all []proposer.Submission
 	inUse := l.dispatchersInUse(vhost.Name)
@@ -80,7 +80,7 @@ func (l *leadership) changePolicies(ctx context.Context, submissions *proposer.Q
 		all = append(all, proposer.Submission{Size: 512, Prepare: claim})
 	}
 	done := make(chan fsm.Result, 1)
-	change := proposer.NewSubmission(c, CompleterFunc(func(r fsm.Result) {
+	change := proposer.NewSubmission(matched, CompleterFunc(func(r fsm.Result) {
 		finish()
 		if l.machine.LifetimesVersion() != ttlVersion { // the policy may have extended the TTLs of messages
 			for _, d := range inUse {

@@ -62,7 +62,7 @@ func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionR
 			l.system.Post(fsm.MarkLate{Holder: server, Late: true})
 		case k == nil:
 			for _, r := range records {
-				l.system.Post(fsm.ClientGone{Session: r.Session})
+				l.endRecord(r)
 			}
 		default:
 			sessions = append(sessions, k.readmit(records, false)...)
@@ -166,7 +166,7 @@ func (k *memberLink) readmit(records []fsm.SessionRecord, late bool) (sessions [
 	}
 	for _, r := range records {
 		if unclaimed[r.Session] {
-			l.system.Post(fsm.ClientGone{Session: r.Session})
+			l.endRecord(r)
 		}
 	}
 	return sessions
@@ -216,7 +216,14 @@ func holdsAnything(s *link.SessionState) bool {
 func (l *leadership) endRecords(matches func(*fsm.SessionRecord) bool) {
 	for _, r := range l.machine.SessionRecords() {
 		if matches(&r) {
-			l.system.Post(fsm.ClientGone{Session: r.Session})
+			l.endRecord(r)
 		}
+	}
+}
+
+// endRecord ends a recorded session that this leadership has not admitted.
+func (l *leadership) endRecord(r fsm.SessionRecord) {
+	for _, c := range forcedEnd(l.machine, r.Session, r.Holder) {
+		l.system.Post(c)
 	}
 }

@@ -119,7 +119,7 @@ func (s *Session) Reason() string {
 func (s *Session) end(reason string) {
 	var forced []proposer.Submission
 	if s.attachment != nil && reason != "" {
-		forced = submissionsOf(s.forcedEnd())
+		forced = submissionsOf(forcedEnd(s.machine, s.ID, s.attachment.link.member.server))
 	}
 	s.mu.Lock()
 	first := !s.closed

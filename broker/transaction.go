@@ -126,6 +126,11 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	var r fsm.Result
 	if err == nil {
 		r, err = s.submissions.CallSubmission(ctx, proposer.Submission{Command: &t.command, Size: size})
+		if r.Code == fsm.PreconditionFailed { // it may have been refused before it was logged
+			for _, upload := range t.uploads {
+				s.submissions.Post(&fsm.DropUpload{Session: s.ID, Upload: upload})
+			}
+		}
 		if len(t.uploads) > 0 {
 			s.uploads.Finish(t.uploads...)
 		}

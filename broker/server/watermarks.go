@@ -24,14 +24,16 @@ func liveHeap() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// unwritten returns the total size of the message bodies that are not in a message file yet. With a
-// budget, large bodies are left to backlog.
+// unwritten returns the memory of the messages that are not in a message file yet. With a budget,
+// large bodies are left to backlog. The copies of a message share their memory, so they block nobody;
+// the leader delays only the fan-out that makes them.
 func (s *Server) unwritten() uint64 {
 	all, large := s.machine.LargeUnwritten()
+	_, recent := s.machine.Received()
 	if s.config.Memory.Budget == 0 {
-		return all
+		large = 0
 	}
-	return all - large
+	return min(all-large, recent)
 }
 
 // backlog returns the size of the large bodies that are not in a message file yet, or 0 if they are
@@ -58,7 +60,10 @@ func (s *Server) snapshotDue() bool {
 }
 
 // ingested returns the total size of the messages received since startup.
-func (s *Server) ingested() uint64 { return s.machine.Taken() }
+func (s *Server) ingested() uint64 {
+	all, _ := s.machine.Received()
+	return all
+}
 
 // freeMemory takes a snapshot so that bodies can be evicted, and forces a garbage collection to
 // update liveHeap. A blocked node allocates so little that the next collection could be minutes

@@ -44,12 +44,13 @@ func (d *Dispatcher) Thaws() int {
 // SubmitFrozen submits a command that removes ready messages, using the submission queue q, and
 // does not wait for its result. When the log entry is assembled, the function command is called
 // with the unacknowledged messages. Nothing is delivered until the result arrives (rule 3). size is
-// the command's estimated size in bytes.
+// the command's estimated size in bytes. command is first called with nil, to estimate its cost.
 func (d *Dispatcher) SubmitFrozen(ctx context.Context, q *proposer.Queue, size int,
 	command func(unacked []fsm.Run) fsm.Command, done func(fsm.Result)) error {
 	d.Freeze()
 	err := q.Submit(ctx, true, proposer.Submission{
 		Size:    size,
+		Command: command(nil),
 		Prepare: func() fsm.Command { return command(d.UnackedRuns()) },
 		Done: proposer.CompleterFunc(func(r fsm.Result) {
 			d.Thaw()

@@ -39,8 +39,8 @@ type Pacer struct {
 	window      uint64            // number of the current observation window; guarded by mu
 	trends      map[uint64]*trend // queue growth in the current window, by queue number; guarded by mu
 	growing     map[uint64]bool   // which queues grew in the previous window; guarded by mu
-	charged     int               // sessions that incurred debt in this window; guarded by mu
-	lastCharged int               // sessions that incurred debt in the previous window; guarded by mu
+	charged     map[uint64]int    // by vhost, the sessions that incurred debt in this window; guarded by mu
+	lastCharged map[uint64]int    // the same for the previous window; guarded by mu
 }
 
 // trend holds a queue's size at the start and end of a window, and the bytes that arrived.
@@ -49,13 +49,16 @@ type trend struct{ first, last, arrived uint64 }
 // Account holds the bytes that one session has published to growing queues and must still wait for.
 // The zero value owes nothing. Its fields are guarded by the Pacer's mu.
 type Account struct {
+	Vhost      uint64    // constant once the account is in use
 	owed       float64   // debt in bytes
 	updated    time.Time // when owed was last updated
 	lastWindow uint64    // the last window in which the account was charged
 }
 
 // NewPacer returns a Pacer that does not throttle.
-func NewPacer() *Pacer { return &Pacer{trends: map[uint64]*trend{}, growing: map[uint64]bool{}} }
+func NewPacer() *Pacer {
+	return &Pacer{trends: map[uint64]*trend{}, growing: map[uint64]bool{}, charged: map[uint64]int{}}
+}
 
 // set records whether a watermark is near and, if so, how many bytes may arrive within paceTime.
 func (p *Pacer) set(near bool, headroom uint64) {
@@ -107,7 +110,7 @@ func (p *Pacer) startWindow(now time.Time) {
 		p.growing[queue] = t.last > t.first && t.last-t.first > t.arrived/growthDivisor
 	}
 	clear(p.trends)
-	p.began, p.lastCharged, p.charged = now, p.charged, 0
+	p.began, p.lastCharged, p.charged = now, p.charged, map[uint64]int{}
 	p.window++
 }
 
@@ -133,15 +136,16 @@ func (p *Pacer) charge(a *Account, bytes float64, now time.Time) {
 	p.decay(a, now)
 	if a.lastWindow != p.window {
 		a.lastWindow = p.window
-		p.charged++
+		p.charged[a.Vhost]++
 	}
 	a.owed += bytes
 }
 
 // decay reduces an account's debt by the time that has passed, and returns the account's allowed
-// rate in bytes per second.
+// rate in bytes per second. The total is divided among vhosts, and then among their sessions.
 func (p *Pacer) decay(a *Account, now time.Time) (rate float64) {
-	rate = float64(max(p.headroom, 1)) / paceTime.Seconds() / float64(max(p.lastCharged, p.charged, 1))
+	shares := max(len(p.lastCharged), len(p.charged), 1) * max(p.lastCharged[a.Vhost], p.charged[a.Vhost], 1)
+	rate = float64(max(p.headroom, 1)) / paceTime.Seconds() / float64(shares)
 	if !p.near.Load() {
 		a.owed = 0
 	}

@@ -95,3 +95,17 @@ func TestPacerSharesHeadroom(t *testing.T) {
 		}
 	})
 }
+
+func TestPacerSharesHeadroomAmongVhostsFirst(t *testing.T) {
+	p, now := NewPacer(), time.Now()
+	p.set(true, 1<<20)
+	p.startWindow(now)
+	quiet := &Account{Vhost: 2}
+	p.charge(quiet, 1, now)
+	for range 100 {
+		p.charge(&Account{Vhost: 1}, 1, now)
+	}
+	if got, want := p.decay(quiet, now), 1<<20/paceTime.Seconds()/2; got != want {
+		t.Errorf("beside 100 publishers of another vhost, one gets %.0f bytes/s, want %.0f", got, want)
+	}
+}

@@ -77,6 +77,12 @@ func (l Limits) CheckRequest(size uint64) error {
 	return l.check("a request", size, copiedShare, "publish over AMQP")
 }
 
+// TransactionCopies returns how many queued copies one transaction may make, or 0 for any number.
+func (l Limits) TransactionCopies() int64 {
+	const copyBytes = 64 // in the index, and in the snapshot that writes the copy
+	return int64(l.share(largeShare) / copyBytes)
+}
+
 // InlineTransactionBytes returns the size from which a transaction should upload further bodies.
 func (l Limits) InlineTransactionBytes() int64 {
 	if l.budget == 0 {

@@ -14,7 +14,7 @@ const (
 	maxSubmittedWait = time.Second            // for submitted commands
 )
 
-// Owner identifies the client of a submission queue. It is zero for the broker's own queues.
+// Owner identifies the client of a submission queue. The broker's own queues have at most a Vhost.
 type Owner struct {
 	User  string
 	Vhost uint64
@@ -27,7 +27,12 @@ type Owner struct {
 }
 
 // SetOwner records the queue's client. Call it before the queue is used.
-func (q *Queue) SetOwner(o Owner) { q.owner = o }
+func (q *Queue) SetOwner(o Owner) {
+	q.owner, q.tenant = o, q.proposer.tenantOf(o.Vhost)
+	if q.account != nil {
+		q.account.Vhost = o.Vhost
+	}
+}
 
 // heldPublishes counts the publishes that a front end has accepted but not submitted yet. Guarded
 // by the proposer's mu.
@@ -80,7 +85,7 @@ func (q *Queue) AwaitOthers(ctx context.Context) error {
 			targets[other] = other.visible
 		}
 	}
-	for _, other := range p.active {
+	for _, other := range p.waitingQueues() {
 		note(other)
 	}
 	for _, pr := range p.inFlight {

@@ -1,8 +1,10 @@
 // Package proposer batches commands into Raft log entries and returns their results.
 //
 // Each session has a submission Queue, and the broker has its own. The commands of one queue are
-// applied in submission order. To "cut" an entry is to take commands from the queues, round robin,
-// until it is full. Results come only from the state machine, never from Raft's callbacks. When the
+// applied in submission order. To "cut" an entry is to take commands until it is full by size,
+// number or estimated work. Vhosts take turns, and so do the queues of each vhost.
+//
+// Results come only from the state machine, never from Raft's callbacks. When the
 // leadership ends, every unfinished command fails with NotLeader if it was not written, or with
 // LeadershipLost if its outcome is unknown (rule 6).
 //
@@ -10,8 +12,9 @@
 // DeliverResults calls the Completers in log order. Whatever either of them waits for delays every
 // client.
 //
-// One mutex guards a Proposer and all of its queues. It is a leaf: callers may hold their own
-// locks, and it is released before Prepare functions and Completers run.
+// One mutex guards a Proposer and all of its queues. Callers may hold their own locks. Only the
+// Pacer's and the state machine's are taken under it, and it is released before Prepare functions
+// and Completers run.
 //
 // # When an entry is cut
 //

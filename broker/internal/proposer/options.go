@@ -12,9 +12,6 @@ import (
 const (
 	maxProposals     = 2 // maximum number of log entries in flight
 	maxEntryCommands = 2048
-	// maxEntryCopies is the approximate limit on the queued copies of messages that one entry
-	// creates. Each costs every node a few hundred bytes and a fraction of a microsecond.
-	maxEntryCopies = 65_536
 	// maxQueueBytes and maxQueueCommands bound a submission queue's unfinished commands. Beyond
 	// them, the client's socket is not read.
 	maxQueueBytes    = 4 << 20
@@ -55,6 +52,11 @@ type Options struct {
 	EntryBytes  int    // size at which an entry is full
 	MaxInFlight int    // limit on the unfinished bytes of all clients' queues
 	Overlap     bool   // allow two full entries in flight even while messages are being consumed
+
+	// MaxUnwritten is the size of the copies outside message files above which fan-out is delayed, or 0.
+	MaxUnwritten uint64
+	// MaxCopies, which may be nil, returns the limit on the copies of one transaction, or 0 for none.
+	MaxCopies func() int64
 
 	// Fail is called when Raft reports an error for an entry. It must close the channel Failed,
 	// which stops the Proposer from proposing further entries.

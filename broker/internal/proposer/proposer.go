@@ -26,13 +26,14 @@ type proposal struct {
 	number    uint64
 	waiters   []waiter
 	large     bool // its commands average at least largeCommandBytes
+	alone     bool // no entry may overlap it, because it is costly or changes the cost of later commands
 	proposed  time.Time
 	submitted time.Time   // of the publish that is timed for Stats.Confirm; zero if there is none
 	isApplied bool        // guarded by the proposer's mu
 	applied   fsm.Applied // valid once isApplied is set
 }
 
-// Proposer packs the commands of all submission queues into log entries, serving the queues round
+// Proposer packs the commands of all submission queues into log entries, serving the vhosts round
 // robin. Safe for concurrent use.
 //
 // Normally one entry is in flight at a time, and commands that arrive meanwhile are batched into
@@ -46,20 +47,19 @@ type proposal struct {
 type Proposer struct {
 	options Options
 
-	mu           sync.Mutex
-	ready        sync.Cond           // signalled when an entry may be due; waits on mu
-	active       []*Queue            // queues with submissions, in round-robin order; guarded by mu
-	inFlight     []*proposal         // in log order, at most maxProposals; guarded by mu
-	closed       bool                // guarded by mu
-	paused       bool                // no new entries are proposed until Resume is called; guarded by mu
-	ended        chan struct{}       // closed and replaced when a proposal ends; guarded by mu
-	number       uint64              // number of the last batch; guarded by mu
-	indexed      uint64              // number of the last batch that Raft accepted; guarded by mu
-	spare        []*proposal         // finished proposals for reuse; guarded by mu
-	bytes        int                 // size of all unfinished commands; guarded by mu
-	uncut        int                 // size of the commands that are not in a log entry yet; guarded by mu
-	commandLimit int                 // command limit of the next entry; guarded by mu
-	holding      map[*Queue]struct{} // queues with publishes announced by Hold; guarded by mu
+	mu       sync.Mutex
+	ready    sync.Cond           // signalled when an entry may be due; waits on mu
+	inFlight []*proposal         // in log order, at most maxProposals; guarded by mu
+	closed   bool                // guarded by mu
+	paused   bool                // no new entries are proposed until Resume is called; guarded by mu
+	ended    chan struct{}       // closed and replaced when a proposal ends; guarded by mu
+	number   uint64              // number of the last batch; guarded by mu
+	indexed  uint64              // number of the last batch that Raft accepted; guarded by mu
+	spare    []*proposal         // finished proposals for reuse; guarded by mu
+	bytes    int                 // size of all unfinished commands; guarded by mu
+	uncut    int                 // size of the commands that are not in a log entry yet; guarded by mu
+	holding  map[*Queue]struct{} // queues with publishes announced by Hold; guarded by mu
+	schedule
 	linger
 
 	steps    fsm.Steps  // scratch space of Run
@@ -70,7 +70,7 @@ type Proposer struct {
 
 // New returns a Proposer. The caller must run Run and DeliverResults on a goroutine each.
 func New(o Options) *Proposer {
-	p := &Proposer{options: o, number: o.LastBatch, commandLimit: maxEntryCommands, holding: map[*Queue]struct{}{},
+	p := &Proposer{options: o, number: o.LastBatch, holding: map[*Queue]struct{}{},
 		ended: make(chan struct{}), results: make(chan *proposal, maxProposals)}
 	p.ready.L = &p.mu
 	return p
@@ -115,6 +115,12 @@ func (p *Proposer) Run() {
 			pr, p.spare = p.spare[last], p.spare[:last]
 		}
 		cut, p.lastCut = p.cut(cut[:0], pr), time.Now()
+		if len(cut) == 0 { // only delayed fan-out was waiting
+			p.spare = append(p.spare, pr)
+			p.signalEnd()
+			p.mu.Unlock()
+			continue
+		}
 		p.number++
 		pr.number = p.number
 		p.inFlight = append(p.inFlight, pr)
@@ -136,62 +142,10 @@ func (p *Proposer) due() bool {
 	}
 	if len(p.inFlight) > 0 {
 		return len(p.inFlight) < maxProposals && p.indexed == p.number &&
-			p.uncut >= p.options.EntryBytes && p.commandLimit == maxEntryCommands &&
+			p.uncut >= p.options.EntryBytes && !p.inFlight[0].alone &&
 			(p.options.Overlap || p.inFlight[0].large || time.Since(p.lastSettle) > activityWindow)
 	}
 	return p.urgent > 0 || p.flushing || p.uncut >= maxLingerBytes || p.pipelinedDue()
-}
-
-// cut takes submissions from the queues round robin until the entry is full. The caller holds mu.
-func (p *Proposer) cut(into []Submission, pr *proposal) []Submission {
-	bytes, turns, allowed := 0, 0, p.commandLimit
-filling:
-	for turns < len(p.active) && len(into) < allowed {
-		q := p.active[turns]
-		turn := 0
-		for q.head < len(q.items) && (q.priority || turn < TurnBytes) && len(into) < allowed {
-			s := &q.items[q.head]
-			if s.Settlement != nil {
-				s.Size = s.Settlement.Size()
-			}
-			if bytes > 0 && bytes+s.Size > p.options.EntryBytes {
-				break filling
-			}
-			into = append(into, *s)
-			_, commit := s.Command.(*fsm.Transaction)
-			pr.waiters = append(pr.waiters,
-				waiter{queue: q, done: s.Done, token: s.Token, size: s.Size, publish: s.isPublish(), commit: commit})
-			bytes += s.Size
-			p.uncut -= s.Size
-			turn += s.Size
-			if !s.mayLinger() {
-				p.urgent--
-			}
-			if q.open != nil && q.open == s.Settlement {
-				q.open = nil
-			}
-			if s.Last {
-				allowed = len(into)
-			}
-			*s = Submission{}
-			q.head++
-		}
-		if q.priority && q.head < len(q.items) { // a priority queue stays at the front
-			break
-		}
-		turns++
-		if q.head < len(q.items) {
-			p.active = append(p.active, q)
-		} else {
-			q.active, q.items, q.head = false, q.items[:0], 0
-		}
-	}
-	pr.large = bytes >= len(into)*largeCommandBytes
-	p.active = slices.Delete(p.active, 0, turns)
-	if len(p.active) == 0 {
-		p.flushing, p.pipelined, p.oldestAck = false, false, time.Time{}
-	}
-	return into
 }
 
 // propose encodes an entry and passes it to Raft.
@@ -274,7 +228,7 @@ func (p *Proposer) Pause(ctx context.Context) {
 	defer p.mu.Unlock()
 	if !p.oldestAck.IsZero() || p.pipelined {
 		p.flush()
-		for last := p.number; p.number == last && !p.closed && ctx.Err() == nil; {
+		for last := p.number; p.number == last && len(p.active) > 0 && !p.closed && ctx.Err() == nil; {
 			p.awaitProposalEnd(ctx)
 		}
 	}
@@ -296,6 +250,12 @@ func (p *Proposer) awaitProposalEnd(ctx context.Context) {
 	}
 }
 
+// signalEnd wakes the callers of awaitProposalEnd. The caller holds mu.
+func (p *Proposer) signalEnd() {
+	close(p.ended)
+	p.ended = make(chan struct{})
+}
+
 // Resume undoes Pause.
 func (p *Proposer) Resume() {
 	p.mu.Lock()
@@ -313,7 +273,7 @@ func (p *Proposer) Close() {
 		return
 	}
 	p.closed = true
-	for _, timer := range []*time.Timer{p.ackTimer, p.publishTimer} {
+	for _, timer := range []*time.Timer{p.ackTimer, p.publishTimer, p.retryTimer} {
 		if timer != nil {
 			timer.Stop()
 		}
@@ -324,13 +284,13 @@ func (p *Proposer) Close() {
 			unknown.waiters = append(unknown.waiters, pr.waiters...)
 		}
 	}
-	for _, q := range p.active {
+	for _, q := range p.waitingQueues() {
 		for _, s := range q.items[q.head:] {
 			unwritten.waiters = append(unwritten.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size})
 		}
 		q.items, q.head, q.open = nil, 0, nil
 	}
-	p.active = nil
+	p.active, p.delayed = nil, nil
 	for _, w := range slices.Concat(unknown.waiters, unwritten.waiters) {
 		w.queue.lost++
 	}

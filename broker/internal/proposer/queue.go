@@ -3,7 +3,6 @@ package proposer
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/failure"
@@ -16,12 +15,13 @@ import (
 // are guarded by the proposer's mu.
 type Queue struct {
 	proposer   *Proposer
+	tenant     *tenant
 	account    *flow.Account // used to throttle the client; nil for the broker's own queues
 	priority   bool          // this queue's commands precede those of all other queues in an entry
 	items      []Submission
 	head       int           // index in items of the first command that is not in a log entry yet
 	peak       int           // maximum length of items since the last Trim
-	active     bool          // the queue is in Proposer.active
+	active     bool          // the queue has submissions that are not in a log entry yet
 	bytes      int           // size of the submitted, unfinished commands
 	unfinished int           // number of submitted, unfinished commands
 	finished   uint64        // commands finished, including lost ones
@@ -40,27 +40,44 @@ type Queue struct {
 
 // NewQueue returns a submission queue for a client.
 func (p *Proposer) NewQueue() *Queue {
-	return &Queue{proposer: p, account: &flow.Account{}, changed: make(chan struct{})}
+	return &Queue{proposer: p, tenant: p.tenantOf(0), account: &flow.Account{}, changed: make(chan struct{})}
 }
 
 // NewSystemQueue returns a submission queue for the broker's own commands. It is exempt from
 // throttling and from Options.MaxInFlight.
-func (p *Proposer) NewSystemQueue() *Queue { return &Queue{proposer: p, changed: make(chan struct{})} }
+func (p *Proposer) NewSystemQueue() *Queue {
+	return &Queue{proposer: p, tenant: new(tenant), changed: make(chan struct{})}
+}
+
+// ForVhost returns a new system queue whose commands take their turns with those of a vhost.
+func (q *Queue) ForVhost(vhost uint64) *Queue {
+	other := q.proposer.NewSystemQueue()
+	other.SetOwner(Owner{Vhost: vhost})
+	return other
+}
 
 // NewPriorityQueue returns a system queue whose commands precede all others in an entry.
 func (p *Proposer) NewPriorityQueue() *Queue {
-	return &Queue{proposer: p, priority: true, changed: make(chan struct{})}
+	return &Queue{proposer: p, tenant: new(tenant), priority: true, changed: make(chan struct{})}
 }
 
 // Account returns the account by which a client is throttled, or nil for the broker's own queues.
 func (q *Queue) Account() *flow.Account { return q.account }
 
 // hasCapacity reports whether the queue accepts another command. Options.MaxInFlight does not apply
-// to an empty queue. Nor does it apply to the broker's own queue, which nearly always has auto-acks
-// in flight and would otherwise block new consumers.
+// to an empty queue, or to a vhost that has little in flight. Nor does it apply to the broker's own
+// queue, which nearly always has auto-acks in flight and would otherwise block new consumers.
 func (q *Queue) hasCapacity() bool {
+	limit := q.proposer.options.MaxInFlight
 	return q.bytes < maxQueueBytes && q.unfinished < maxQueueCommands &&
-		(q.bytes == 0 || q.account == nil || q.proposer.bytes < q.proposer.options.MaxInFlight)
+		(q.bytes == 0 || q.account == nil || q.proposer.bytes < limit || q.tenant.bytes < limit/minorShare)
+}
+
+// addBytes changes the size of the unfinished commands. The caller holds mu.
+func (q *Queue) addBytes(n int) {
+	q.bytes += n
+	q.tenant.bytes += n
+	q.proposer.bytes += n
 }
 
 // wake wakes all callers that are waiting for capacity or for commands to finish. The caller holds
@@ -127,8 +144,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 			// precedes it.
 			q.open = nil
 		}
-		q.bytes += subs[i].Size
-		p.bytes += subs[i].Size
+		q.addBytes(subs[i].Size)
 		p.uncut += subs[i].Size
 		q.sent++
 		subs[i].since = now
@@ -144,11 +160,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 	q.unfinished += len(subs)
 	if !q.active && len(subs) > 0 {
 		q.active = true
-		if q.priority {
-			p.active = slices.Insert(p.active, 0, q)
-		} else {
-			p.active = append(p.active, q)
-		}
+		p.activate(q)
 	}
 	if p.due() {
 		p.ready.Signal()
@@ -172,8 +184,7 @@ func (q *Queue) Merge(merge func(open Mergeable) (bytes int, ok bool)) bool {
 		return false
 	}
 	bytes, ok := merge(q.open)
-	q.bytes += bytes
-	p.bytes += bytes
+	q.addBytes(bytes)
 	p.uncut += bytes
 	return ok
 }
@@ -285,7 +296,11 @@ func (q *Queue) Call(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if err := q.Check(c); err != nil {
 		return fsm.Result{}, err
 	}
-	return q.CallSubmission(ctx, Submission{Command: c, Size: fsm.Size(c)})
+	switch c.(type) {
+	case fsm.PutQueue, fsm.PutExchange:
+		return q.declare(ctx, c)
+	}
+	return q.CallSubmission(ctx, NewSubmission(c, nil))
 }
 
 // CallSubmission submits s and waits for its result. It replaces s.Done.

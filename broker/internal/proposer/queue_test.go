@@ -43,34 +43,6 @@ func TestQueuesAreServedRoundRobin(t *testing.T) {
 	}
 }
 
-// Entries get smaller after a large fan-out. Otherwise 2,048 messages to 10,000 queues would be 20
-// million copies, which every node makes while all clients wait.
-func TestFanOutShrinksEntries(t *testing.T) {
-	p := newTestProposer(Options{})
-	q := p.NewQueue()
-	cut := func() int {
-		for range 3000 {
-			check(t, q.Submit(context.Background(), false, Submission{Publish: fsm.Publish{RoutingKey: "q"}, Size: 10}))
-		}
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return len(p.cut(nil, &proposal{}))
-	}
-	if n := cut(); n != maxEntryCommands {
-		t.Fatalf("the first entry has %d commands, want the maximum", n)
-	}
-	p.adaptCommandLimit(maxEntryCommands, maxEntryCommands*10_000)
-	if n := cut(); n != 6 {
-		t.Errorf("the entry after a fan-out has %d commands, want 6", n)
-	}
-	for range 20 {
-		p.adaptCommandLimit(6, 6)
-	}
-	if n := cut(); n != maxEntryCommands {
-		t.Errorf("a later entry has %d commands, want the maximum", n)
-	}
-}
-
 func TestQueueIsBounded(t *testing.T) {
 	p := newTestProposer(Options{})
 	q := p.NewQueue()

@@ -39,7 +39,7 @@ func (p *Proposer) DeliverResults() {
 		p.options.Stats.LastCommit.Store(int64(time.Since(pr.proposed)))
 		countRouted(pr)
 		p.countConfirmed(pr)
-		confirmed, copies := uint64(0), 0
+		confirmed := uint64(0)
 		for i := range pr.waiters {
 			w := &pr.waiters[i]
 			var r fsm.Result
@@ -51,7 +51,6 @@ func (p *Proposer) DeliverResults() {
 			}
 			if w.publish && r.Code == fsm.OK {
 				confirmed++
-				copies += int(r.Routed)
 			}
 		}
 		p.options.Stats.Confirms.Add(confirmed)
@@ -59,7 +58,6 @@ func (p *Proposer) DeliverResults() {
 			p.options.Stats.Confirm.Observe(now, now.Sub(pr.submitted), confirmed)
 		}
 		p.charge(pr)
-		p.adaptCommandLimit(len(pr.waiters), copies)
 		p.progress = p.release(pr, p.progress[:0])
 		for _, due := range p.progress {
 			due.queue.owner.Progress(due.finished)
@@ -94,18 +92,6 @@ func (p *Proposer) countConfirmed(pr *proposal) {
 	}
 }
 
-// adaptCommandLimit shrinks the next entry if the last one routed to very many queues, because all
-// clients wait while an entry is applied. Otherwise it lets the limit recover.
-func (p *Proposer) adaptCommandLimit(commands, copies int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if copies > maxEntryCopies {
-		p.commandLimit = max(1, commands*maxEntryCopies/copies)
-	} else {
-		p.commandLimit = min(2*p.commandLimit, maxEntryCommands)
-	}
-}
-
 // release ends a proposal and returns its capacity to the submission queues. It appends to due
 // the progress to report if the proposal was applied.
 func (p *Proposer) release(pr *proposal, due []progress) []progress {
@@ -115,8 +101,7 @@ func (p *Proposer) release(pr *proposal, due []progress) []progress {
 	for i := range pr.waiters {
 		w := &pr.waiters[i]
 		q := w.queue
-		q.bytes -= w.size
-		p.bytes -= w.size
+		q.addBytes(-w.size)
 		q.unfinished--
 		q.finished++
 		for ; len(deadly) > 0 && deadly[0].Command == i; deadly = deadly[1:] {
@@ -131,8 +116,7 @@ func (p *Proposer) release(pr *proposal, due []progress) []progress {
 		}
 	}
 	p.inFlight = slices.DeleteFunc(p.inFlight, func(other *proposal) bool { return other == pr })
-	close(p.ended)
-	p.ended = make(chan struct{})
+	p.signalEnd()
 	p.ready.Signal()
 	return due
 }

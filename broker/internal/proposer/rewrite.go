@@ -30,6 +30,10 @@ func rewriteFrom(ctx context.Context, subs []Submission) {
 			if prepare != nil {
 				return rewrite(prepare())
 			}
+			if matched, ok := command.(*fsm.Matched); ok {
+				matched.Command = rewrite(matched.Command)
+				return matched
+			}
 			return rewrite(command)
 		}
 	}

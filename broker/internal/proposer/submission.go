@@ -24,9 +24,8 @@ type Submission struct {
 	// allocation per message.
 	Publish fsm.Publish
 	Command fsm.Command
-	// Prepare, if set, builds the command when the log entry is assembled. The feature level is
-	// checked earlier, against Command. If Prepare builds a command that requires a feature level,
-	// Command must therefore hold one of the same kind.
+	// Prepare, if set, builds the command when the log entry is assembled. The feature level and the
+	// cost are taken from Command, which must therefore hold a similar one if they matter.
 	Prepare func() fsm.Command
 	// Settlement, if set, lets later settlements merge into this one, and determines Size.
 	Settlement Mergeable
@@ -40,6 +39,7 @@ type Submission struct {
 	Last      bool // no other command may follow this one in its log entry
 
 	pipelined bool      // a publish whose client does not wait for the confirm
+	fanOut    fanOut    // as last estimated
 	since     time.Time // time of submission
 }
 

@@ -162,6 +162,12 @@ func (d *localDestination) publish(ctx context.Context, batch []*message, list [
 		operations[i].Publication = list[i]
 	}
 	r, err := d.channel.Commit(ctx, operations)
+	if half := len(batch) / 2; half > 0 && hasCode(err, fsm.PreconditionFailed) { // too many copies
+		if err := d.publish(ctx, batch[:half], list[:half]); err != nil {
+			return err
+		}
+		return d.publish(ctx, batch[half:], list[half:])
+	}
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,60 @@
+package proposer
+
+import (
+	"context"
+	"math"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+// allPolicies is the weight of a change of policies, which excludes declarations.
+const allPolicies = math.MaxInt32
+
+// policyTurns keeps a vhost's policies and names stable between fsm.Machine.MatchPolicies and the
+// entry that uses its result. Its fields are constant, and nil for the broker's own queues.
+type policyTurns struct {
+	policies *semaphore.Weighted
+	matching *semaphore.Weighted // lets a vhost use one CPU at most
+}
+
+func newPolicyTurns() policyTurns {
+	return policyTurns{semaphore.NewWeighted(allPolicies), semaphore.NewWeighted(1)}
+}
+
+// BeginPolicyChange waits for the vhost's other changes and declarations, checks a PutPolicy or
+// DeletePolicy, and returns the command to submit for it. Call end once that has a result.
+func (p *Proposer) BeginPolicyChange(ctx context.Context, vhost uint64, c fsm.Command) (_ fsm.Command, end func(), err error) {
+	turn := p.tenantOf(vhost).policies
+	if err := turn.Acquire(ctx, allPolicies); err != nil {
+		return nil, nil, err
+	}
+	end = func() { turn.Release(allPolicies) }
+	if err = p.resultError(p.options.Machine.Check(c)); err == nil {
+		c, err = p.options.Machine.MatchPolicies(ctx, c)
+	}
+	if err != nil {
+		end()
+	}
+	return c, end, err
+}
+
+// declare is Call for a PutQueue or PutExchange.
+func (q *Queue) declare(ctx context.Context, c fsm.Command) (r fsm.Result, err error) {
+	if t := q.tenant; t.policies != nil {
+		if err := t.policies.Acquire(ctx, 1); err != nil {
+			return r, err
+		}
+		defer t.policies.Release(1)
+		if err := t.matching.Acquire(ctx, 1); err != nil {
+			return r, err
+		}
+		c, err = q.proposer.options.Machine.MatchPolicies(ctx, c)
+		t.matching.Release(1)
+		if err != nil {
+			return r, err
+		}
+	}
+	return q.CallSubmission(ctx, NewSubmission(c, nil))
+}
