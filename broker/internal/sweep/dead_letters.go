@@ -13,11 +13,13 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// deadLetterRouter routes dead letters. A dead message stays in its queue in the dying state until
-// an fsm.DeadLetter command carries it to its destination.
+// deadLetterRouter routes a vhost's dead letters. A dead message stays in its queue in the dying
+// state until an fsm.DeadLetter command carries it to its destination.
 type deadLetterRouter struct {
 	*Sweeper
-	progress map[uint64]*queueProgress // by queue number
+	vhost       uint64
+	submissions *proposer.Queue
+	progress    map[uint64]*queueProgress // by queue number
 	// large serializes dead letters that are uploaded in parts, because every node keeps an extra
 	// copy of each in memory meanwhile.
 	large sync.Mutex
@@ -46,46 +48,19 @@ func (r *queueProgress) backOff() {
 	r.from, r.to = 0, 0
 }
 
-func (s *Sweeper) routeDeadLetters(ctx context.Context) {
-	dr := &deadLetterRouter{Sweeper: s, progress: map[uint64]*queueProgress{}}
-	retry := time.NewTimer(time.Hour)
-	defer retry.Stop()
-	var waiters []chan struct{} // callers of AwaitDeadLetters to wake after the next routing step
-	for {
-		for range len(s.waiters) {
-			waiters = append(waiters, <-s.waiters)
-		}
-		next := dr.step(ctx)
-		for _, routed := range waiters {
-			close(routed)
-		}
-		waiters = nil
-		retry.Reset(next)
-		select {
-		case routed := <-s.waiters:
-			waiters = append(waiters, routed)
-		case <-s.died:
-		case <-retry.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// step advances every queue that has dead letters by one step. It works on many queues
+// step advances the queues that have dead letters by one step. It works on many queues
 // concurrently, because each waits for the log. It returns the time until there is more work,
 // assuming that no further messages die.
-func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
+func (dr *deadLetterRouter) step(ctx context.Context, dying []uint64) time.Duration {
 	next := time.Hour
-	workers := maxConcurrentQueues
+	own, shared := make(chan struct{}, 1), dr.workers
 	if reason, _ := dr.env.Flow.State(); reason != "" { // route one queue at a time while publishes are blocked
-		workers = 1
+		shared = nil
 	}
 	var work sync.WaitGroup
 	var mu sync.Mutex // guards next
 	sooner := func(wait time.Duration) { mu.Lock(); next = min(next, wait); mu.Unlock() }
-	slots := make(chan struct{}, workers)
-	dying := dr.env.Machine.DyingQueues()
+	slices.Sort(dying)
 	maps.DeleteFunc(dr.progress, func(number uint64, _ *queueProgress) bool {
 		// Forget the queues that were deleted or have no dead letters.
 		_, found := slices.BinarySearch(dying, number)
@@ -101,7 +76,12 @@ func (dr *deadLetterRouter) step(ctx context.Context) time.Duration {
 			sooner(wait)
 			continue
 		}
-		slots <- struct{}{}
+		slots := own
+		select {
+		case own <- struct{}{}:
+		case shared <- struct{}{}:
+			slots = shared
+		}
 		work.Go(func() {
 			defer func() { <-slots }()
 			wait, err := dr.advance(ctx, number, r)
@@ -138,6 +118,8 @@ type Retained struct {
 	Messages uint64
 	Refusal  fsm.Result // the most recent reason; see fsm.Machine.WhyStays
 	RetryAt  time.Time
+
+	vhost uint64
 }
 
 // Retained returns a queue's retained dead letters as of the last routing step.
@@ -150,10 +132,10 @@ func (s *Sweeper) Retained(queue uint64) Retained {
 func (dr *deadLetterRouter) publishRetained() {
 	dr.retainedMu.Lock()
 	defer dr.retainedMu.Unlock()
-	clear(dr.retained)
+	maps.DeleteFunc(dr.retained, func(_ uint64, r Retained) bool { return r.vhost == dr.vhost })
 	for number, r := range dr.progress {
 		if n := r.stuck.Len(); n > 0 {
-			dr.retained[number] = Retained{Messages: uint64(n), Refusal: r.refusal, RetryAt: r.retryAt}
+			dr.retained[number] = Retained{Messages: uint64(n), Refusal: r.refusal, RetryAt: r.retryAt, vhost: dr.vhost}
 		}
 	}
 }
@@ -243,32 +225,7 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 // submit submits the command that routes one dead letter.
 func (dr *deadLetterRouter) submit(ctx context.Context, number uint64, m *fsm.Message,
 	done proposer.CompleterFunc) error {
-	return dr.submitMessage(ctx, m, func(p fsm.Publish) fsm.Command {
+	return dr.submitMessage(ctx, dr.submissions, m, func(p fsm.Publish) fsm.Command {
 		return &fsm.DeadLetter{Queue: number, Sequence: m.Sequence, Deaths: m.Deaths, Message: p}
 	}, done)
-}
-
-// AwaitDeadLetters waits until the dead letters caused by a client's own commands have been routed,
-// so that a client finds a dead letter right after rejecting the message. Other clients do not
-// wait. It waits for one routing step only, which may not cover a large backlog or unroutable dead
-// letters, and not at all while publishes are blocked (see throttle).
-func (s *Sweeper) AwaitDeadLetters(ctx context.Context, client *proposer.Queue) {
-	reason, changed := s.env.Flow.State()
-	if reason != "" || !client.HasPendingDeadLetters() {
-		return
-	}
-	routed := make(chan struct{})
-	select {
-	case s.waiters <- routed:
-	case <-changed:
-		return
-	case <-s.env.Ended:
-	case <-ctx.Done():
-	}
-	select {
-	case <-routed:
-	case <-changed:
-	case <-s.env.Ended:
-	case <-ctx.Done():
-	}
 }

@@ -3,9 +3,17 @@ package sweep
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
+)
+
+// A round waits releaseWait for its batches. Up to maxSlowReleases of them then continue on their
+// own, so that one vhost's fan-out does not delay the others.
+const (
+	releaseWait     = 50 * time.Millisecond
+	maxSlowReleases = 16
 )
 
 // release is one batch of a vhost's due messages.
@@ -14,6 +22,9 @@ type release struct {
 	wasDue  bool
 	results chan fsm.Result // receives one result per message; its capacity is their number
 	err     error           // of reading the messages
+	free    func()          // releases the memory that was reserved for them
+
+	applied, released int // results received, and messages that they released
 }
 
 // releaseDelayed routes the delayed messages that are due in the given vhosts. An fsm.Release
@@ -22,17 +33,22 @@ type release struct {
 // log entry.
 func (s *Sweeper) releaseDelayed(ctx context.Context, now int64, vhosts []uint64) (r round) {
 	for len(vhosts) > 0 && ctx.Err() == nil {
-		var batches []release
+		var batches []*release
 		for n := 0; n < releaseStep && len(vhosts) > 0; vhosts = vhosts[1:] {
-			b := release{vhost: vhosts[0]}
+			if b := s.slow[vhosts[0]]; b != nil {
+				s.finishRelease(ctx, now, b, time.Time{}, &r)
+				continue
+			}
+			b := &release{vhost: vhosts[0], free: func() {}}
 			if at := s.env.Machine.NextRelease(b.vhost); at != 0 && at <= now {
 				b.wasDue = true
-				b.results, b.err = s.releaseBatch(ctx, b.vhost, now)
+				b.results, b.err = s.releaseBatch(ctx, b, now)
 			}
 			batches, n = append(batches, b), n+cap(b.results)
 		}
+		until := time.Now().Add(releaseWait)
 		for _, b := range batches {
-			s.finishRelease(ctx, now, b, &r)
+			s.finishRelease(ctx, now, b, until, &r)
 		}
 	}
 	return r
@@ -40,13 +56,13 @@ func (s *Sweeper) releaseDelayed(ctx context.Context, now int64, vhosts []uint64
 
 // releaseBatch submits one batch of a vhost's due messages in order of due time. It returns the
 // channel for their results and any read error.
-func (s *Sweeper) releaseBatch(ctx context.Context, vhost uint64, now int64) (chan fsm.Result, error) {
-	reserved := s.largeDue[vhost]
+func (s *Sweeper) releaseBatch(ctx context.Context, b *release, now int64) (chan fsm.Result, error) {
+	vhost, reserved := b.vhost, s.largeDue[b.vhost]
 	free, err := s.reserve(vhost, reserved)
 	if err != nil {
 		return nil, err
 	}
-	defer free()
+	b.free = free
 	delete(s.largeDue, vhost)
 	due, err := s.env.Machine.ReadDue(vhost, now, releaseStep, dispatch.ReadAheadBytes)
 	if err != nil {
@@ -59,32 +75,50 @@ func (s *Sweeper) releaseBatch(ctx context.Context, vhost uint64, now int64) (ch
 		s.largeDue[vhost] = len(due[0].Body)
 		return nil, errNoMemory
 	}
-	results := make(chan fsm.Result, len(due))
+	results, submissions := make(chan fsm.Result, len(due)), s.env.System.ForVhost(vhost)
 	for i := range due {
-		if err := s.submitMessage(ctx, &due[i].Message, func(p fsm.Publish) fsm.Command {
+		if err := s.submitMessage(ctx, submissions, &due[i].Message, func(p fsm.Publish) fsm.Command {
 			return &fsm.Release{Queue: due[i].Queue, Sequence: due[i].Sequence, Message: p}
 		}, func(r fsm.Result) { results <- r }); err != nil {
 			return nil, nil // the leadership has ended
 		}
 	}
-	if reserved > 0 {
-		_ = s.env.System.Wait(ctx) // the memory stays reserved until the message is applied
-	}
 	return results, nil
 }
 
-// finishRelease waits until a batch is applied, and sets the time of its vhost's next check.
-func (s *Sweeper) finishRelease(ctx context.Context, now int64, b release, r *round) {
-	released := 0
-	for range cap(b.results) {
+// await receives the batch's results until timeout, and reports whether it has all of them.
+func (b *release) await(ctx context.Context, timeout <-chan time.Time) bool {
+	for ; b.applied < cap(b.results); b.applied++ {
+		limit := timeout
+		if len(b.results) > 0 {
+			limit = nil
+		}
 		select {
 		case result := <-b.results:
-			released += int(result.Messages)
+			b.released += int(result.Messages)
+		case <-limit:
+			return false
 		case <-ctx.Done():
-			return
+			return false
 		}
 	}
-	r.handled += released
+	return true
+}
+
+// finishRelease waits for a batch to be applied, and sets the time of its vhost's next check.
+func (s *Sweeper) finishRelease(ctx context.Context, now int64, b *release, until time.Time, r *round) {
+	delete(s.slow, b.vhost)
+	var timeout <-chan time.Time
+	if len(s.slow) < maxSlowReleases {
+		timeout = time.After(time.Until(until))
+	}
+	if !b.await(ctx, timeout) {
+		s.slow[b.vhost] = b
+		s.release.finish(b.vhost, now, now+minPause.Milliseconds())
+		return
+	}
+	b.free()
+	r.handled += b.released
 	next, notBefore := s.env.Machine.NextRelease(b.vhost), int64(0)
 	switch {
 	case errors.Is(b.err, errNoMemory):
@@ -94,7 +128,7 @@ func (s *Sweeper) finishRelease(ctx context.Context, now int64, b release, r *ro
 			"vhost", b.vhost, "error", b.err)
 		notBefore = now + corruptionRetry.Milliseconds()
 	case next == 0 || next > now:
-	case released == 0 && b.wasDue:
+	case b.released == 0 && b.wasDue:
 		notBefore = now + overdueInterval.Milliseconds()
 	default:
 		r.backlog = true

@@ -27,20 +27,20 @@ func (s *Sweeper) reserve(waiter uint64, bytes int) (release func(), err error) 
 }
 
 // submitMessage submits a command that carries a stored message, uploading a large body first.
-func (s *Sweeper) submitMessage(ctx context.Context, m *fsm.Message,
+func (s *Sweeper) submitMessage(ctx context.Context, q *proposer.Queue, m *fsm.Message,
 	command func(fsm.Publish) fsm.Command, done proposer.CompleterFunc) error {
 	if err := s.throttle(ctx, MessageOverhead+len(m.Properties)+len(m.Body)); err != nil {
 		return err
 	}
 	p := fsm.Publish{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}
 	if len(m.Body) > fsm.MaxInlineBody {
-		if err := s.env.System.SendParts(ctx, &p, fsm.Session{Term: s.env.Term}, s.uploads.Add(1)); err != nil {
+		if err := q.SendParts(ctx, &p, fsm.Session{Term: s.env.Term}, s.uploads.Add(1)); err != nil {
 			// The upload uses session number 0, which is reserved for the leader.
 			return err
 		}
 	}
 	c := command(p)
-	return s.env.System.Submit(ctx, true, proposer.NewSubmission(c, done))
+	return q.Submit(ctx, true, proposer.NewSubmission(c, done))
 }
 
 // throttle limits the rate of dead letters and delayed messages while publishes are blocked,
@@ -51,6 +51,8 @@ func (s *Sweeper) throttle(ctx context.Context, bytes int) error {
 	if reason == "" {
 		return nil
 	}
+	s.throttled <- struct{}{} // the holder's wait ends with ctx
+	defer func() { <-s.throttled }()
 	wait := time.NewTimer(time.Duration(bytes) * time.Second / throttledRate)
 	defer wait.Stop()
 	select {

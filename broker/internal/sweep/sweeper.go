@@ -47,7 +47,7 @@ type Env struct {
 	Clock   *proposer.Clock
 	Logger  *slog.Logger
 	Flow    *flow.Controller
-	System  *proposer.Queue // receives all of the Sweeper's commands
+	System  *proposer.Queue // receives the commands that carry no message
 	Term    uint64
 	Ended   <-chan struct{} // closed when the leadership ends
 	// Dispatcher returns a queue's dispatcher, or nil if the queue has none yet.
@@ -62,10 +62,13 @@ type Env struct {
 type Sweeper struct {
 	env Env
 
-	uploads  atomic.Uint64      // counter that numbers the uploads of large bodies
-	died     chan struct{}      // capacity 1; signals that there are new dead letters
-	overfull chan struct{}      // capacity 1; signals that a queue exceeds its length limit
-	waiters  chan chan struct{} // carries channels to close after the next step of dead-letter routing
+	uploads  atomic.Uint64 // counter that numbers the uploads of large bodies
+	died     chan struct{} // capacity 1; signals that there are new dead letters
+	overfull chan struct{} // capacity 1; signals that a queue exceeds its length limit
+	waiters  chan stepWaiter
+
+	workers   chan struct{} // semaphore for the queues that are routed besides one of each vhost
+	throttled chan struct{} // capacity 1; makes all vhosts share throttledRate
 
 	expiry, unused, release *schedule
 	longLists               chan []fsm.Deadlines // capacity 1; deadlines that are not in those schedules yet
@@ -76,6 +79,8 @@ type Sweeper struct {
 	// largeDue holds, by vhost, the size of a large delayed message that waits for memory. Only
 	// releaseBatch uses it.
 	largeDue map[uint64]int
+	// slow holds, by vhost, the batches that outlasted their round. Only releaseDelayed uses it.
+	slow map[uint64]*release
 
 	retainedMu sync.Mutex
 	retained   map[uint64]Retained // by queue number
@@ -87,7 +92,10 @@ func New(env Env) *Sweeper {
 		env:       env,
 		died:      make(chan struct{}, 1),
 		overfull:  make(chan struct{}, 1),
-		waiters:   make(chan chan struct{}, 64),
+		waiters:   make(chan stepWaiter, 64),
+		workers:   make(chan struct{}, maxConcurrentQueues-1),
+		throttled: make(chan struct{}, 1),
+		slow:      map[uint64]*release{},
 		expiry:    newSchedule(),
 		unused:    newSchedule(),
 		release:   newSchedule(),
@@ -107,7 +115,12 @@ func (s *Sweeper) Start(ctx context.Context, spawn func(func())) {
 	}
 	spawn(func() { s.expiry.run(ctx, s.env.Clock, s.expireMessages) })
 	spawn(func() { s.unused.run(ctx, s.env.Clock, s.deleteUnused) })
-	spawn(func() { s.release.run(ctx, s.env.Clock, s.releaseDelayed) })
+	spawn(func() {
+		s.release.run(ctx, s.env.Clock, s.releaseDelayed)
+		for _, b := range s.slow {
+			b.free()
+		}
+	})
 	spawn(func() { s.routeDeadLetters(ctx) })
 	spawn(func() { s.trimQueues(ctx) })
 	spawn(func() { s.addLongLists(ctx) })

@@ -19,6 +19,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+const maxUnwritten = 8 << 20
+
 // fixture is a running Sweeper on a log that commits immediately. It has no consumers; the tests of
 // package broker cover those.
 type fixture struct {
@@ -39,7 +41,7 @@ func newFixture(t *testing.T) *fixture {
 	var s *Sweeper
 	f.proposer = proposer.New(proposer.Options{
 		Node: f, Machine: f.machine, Clock: clock, Pacer: flow.NewPacer(), Stats: &proposer.Stats{},
-		Term: 1, EntryBytes: 1 << 20, MaxInFlight: 1 << 30,
+		Term: 1, EntryBytes: 1 << 20, MaxInFlight: 1 << 30, MaxUnwritten: maxUnwritten,
 		Fail:          func(err error) { t.Error(err) },
 		BeforeResults: func(*fsm.Applied) {},
 		AfterResults:  func(a *fsm.Applied) { s.Applied(a) },
