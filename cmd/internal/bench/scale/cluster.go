@@ -144,10 +144,14 @@ func (c *cluster) follower() int { return (c.leader + 1) % clusterSize }
 // amqpURL returns the address of vhost on a node.
 func (c *cluster) amqpURL(node int) string { return admin.AMQPURL(c.nodes.AMQP()[node]) + vhost }
 
+func (c *cluster) api(node int) (*adminapi.Client, error) {
+	return adminapi.New(adminapi.Config{URLs: []string{"http://" + c.nodes.HTTP()[node]},
+		User: admin.User, Password: admin.Password, Timeout: c.timeout, MaxResponse: maxResponse})
+}
+
 // request sends an HTTP request to a node. See [adminapi.Client.Do] for result.
 func (c *cluster) request(ctx context.Context, node int, method, path string, result any) error {
-	api, err := adminapi.New(adminapi.Config{URLs: []string{"http://" + c.nodes.HTTP()[node]},
-		User: admin.User, Password: admin.Password, Timeout: c.timeout, MaxResponse: maxResponse})
+	api, err := c.api(node)
 	if err != nil {
 		return err
 	}

@@ -33,6 +33,8 @@ type settings struct {
 	rounds  int           // samples of a case that is quick and can be repeated
 	timeout time.Duration // limit for each case and each setup
 	window  time.Duration // how long the nodes must be idle to count as finished
+
+	unlimited bool // the tenant cases set no limits
 }
 
 func main() {
@@ -54,6 +56,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	flags.IntVar(&s.size, "size", defaultSize, "the base size N; the cases run at N and 10 N, and sizing at 10 N")
 	flags.IntVar(&s.rounds, "rounds", 3, "number of samples of a case that is quick and can be repeated")
 	flags.DurationVar(&s.timeout, "timeout", 5*time.Minute, "limit for each case and each setup")
+	flags.BoolVar(&s.unlimited, "unlimited", false, "run the tenant cases without their vhost limits")
 	flags.Usage = func() {
 		fmt.Fprint(flags.Output(), "Usage: scale [FLAG…] [CASE… | sizing]\n\nFlags:\n")
 		flags.PrintDefaults()
@@ -101,7 +104,7 @@ type benchCase struct {
 	run         func(*cluster, context.Context) (sample, error)
 }
 
-var fixtures = []fixture{topology, exclusiveQueues, smallQueues, delayedMessages, largeNative, largeAMQP}
+var fixtures = []fixture{topology, exclusiveQueues, smallQueues, delayedMessages, largeNative, largeAMQP, tenants}
 
 // selectCases returns the fixtures with only the named cases, or all of them if there are no names.
 // A name also selects the cases whose names continue it with a hyphen.
