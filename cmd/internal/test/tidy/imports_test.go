@@ -97,7 +97,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/latency":   {},
 	"broker/internal/listing":   {"fsm"},
 	"broker/internal/netio":     {},
-	"broker/internal/proposer":  {failure, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091"},
+	"broker/internal/proposer":  {failure, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091", "golang.org/x/sync/semaphore"},
 	"broker/internal/repair":    {"cluster", "fsm"},
 	"broker/internal/sweep":     {"broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
 

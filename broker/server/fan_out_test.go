@@ -1,0 +1,57 @@
+package server_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// The copies of each message exceed Memory.Unwritten, but share one body.
+func TestWideFanOutBlocksNobody(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const queues, messages = 40, 5
+		var log nodetest.Log
+		nodes := testCluster{nodetest.Start(t, 3, log.Capture, func(c *server.Config) { c.Memory.Unwritten = 256 << 10 }), t}
+		nodes.AwaitFeatureLevel()
+		leader, followers := nodes.Roles()
+		conn := nodes.dial(followers[0])
+		ch := conn.Channel(1)
+		for i := range queues {
+			ch.Bind(ch.Queue(fmt.Sprint(i)), "amq.fanout", "", nil)
+		}
+		ch.Confirm()
+		for range messages {
+			ch.Put("amq.fanout", "", strings.Repeat("x", 10_000))
+		}
+		ch.Settled(1, messages)
+		nodes.Await("a snapshot", func() bool { _, unwritten := leader.Machine().Bodies(); return unwritten == 0 })
+		if n := log.Count("publishes blocked"); n > 0 {
+			t.Errorf("publishes were blocked %d times", n)
+		}
+
+		operator, err := leader.Broker().Operate(broker.Client{}, "/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer operator.Close()
+		if err := operator.PutLimit(t.Context(), fsm.PutLimit{Name: "max-transaction-copies", Value: queues}); err != nil {
+			t.Fatal(err)
+		}
+		tx := conn.Channel(2)
+		tx.Call(&amqp091.TxSelect{})
+		tx.Ack(tx.Get("0", false).Tag, false)
+		tx.Put("amq.fanout", "", "small")
+		tx.Put("amq.fanout", "", strings.Repeat("x", fsm.MaxInlineBody+1))
+		tx.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "partial tx completion: nothing was published: "+
+			"PRECONDITION_FAILED - the transaction exceeds max-transaction-copies (40) of vhost '/' at its message 2; commit more often")
+		ch.ExpectDepth("0", messages)
+		ch.ExpectDepth("1", messages)
+		nodes.Await("the end of the upload", func() bool { return leader.Machine().Totals().UploadBytes == 0 })
+	})
+}
