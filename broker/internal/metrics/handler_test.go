@@ -94,3 +94,9 @@ func TestConcurrentScrapesAreLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestLabelsHoldNoControlCharacters(t *testing.T) {
+	if got, want := labelValue("é\x1b[2J\r\u009b\u202e"), `é\u001b[2J\u000d\u009b\u202e`; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -5,14 +5,25 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/internal/census"
 )
 
-// labelValue returns name with each byte that is not valid UTF-8 written as \xNN.
+// isControl reports whether a terminal may interpret r. The text format escapes line feeds itself.
+func isControl(r rune) bool {
+	return unicode.IsControl(r) && r != '\n' || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+func isValidLabel(name string) bool {
+	return utf8.ValidString(name) && !strings.ContainsFunc(name, isControl)
+}
+
+// labelValue returns name with each byte that is not valid UTF-8 written as \xNN, and each control
+// character as \uNNNN.
 func labelValue(name string) string {
-	if utf8.ValidString(name) {
+	if isValidLabel(name) {
 		return name
 	}
 	var b strings.Builder
@@ -20,6 +31,8 @@ func labelValue(name string) string {
 		r, size := utf8.DecodeRuneInString(name)
 		if r == utf8.RuneError && size == 1 {
 			fmt.Fprintf(&b, `\x%02x`, name[0])
+		} else if isControl(r) {
+			fmt.Fprintf(&b, `\u%04x`, r)
 		} else {
 			b.WriteString(name[:size])
 		}
@@ -42,7 +55,7 @@ func labelQueues(queues []*census.Queue) []labelled[census.Queue] {
 	}
 	var invalid []*census.Queue
 	for _, q := range queues {
-		if !utf8.ValidString(q.Vhost) || !utf8.ValidString(q.Name) {
+		if !isValidLabel(q.Vhost) || !isValidLabel(q.Name) {
 			invalid = append(invalid, q)
 		} else if !taken[[2]string{q.Vhost, q.Name}] { // a census may see a queue and its replacement
 			add(q)

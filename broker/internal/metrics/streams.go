@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"fmt"
 	"iter"
 	"time"
 
@@ -96,9 +97,13 @@ func (s *scrape) streams(c *census.Broker, sums *streamSums, list []labelled[que
 		return rank{number: c.Number, size: c.Lag + c.Missed + uint64(c.Consumers), wanted: true}
 	})
 	s.omitted("cursor", max(sums.cursors.Count-len(chosen), 0))
-	cursors := make([]labelled[cursor], len(chosen))
+	cursors, taken := make([]labelled[cursor], len(chosen)), map[[3]string]bool{}
 	for i, c := range chosen {
-		cursors[i] = labelled[cursor]{c, []string{c.vhost, c.stream, c.Name}}
+		key := [3]string{c.vhost, c.stream, labelValue(c.Name)}
+		for taken[key] { // an escaped name may equal another
+			key[2] += fmt.Sprintf("#%d", c.Number)
+		}
+		cursors[i], taken[key] = labelled[cursor]{c, key[:]}, true
 	}
 	writeEach(s, perCursorGauges, cursors, "vhost", "queue", "cursor")
 }

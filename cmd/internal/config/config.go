@@ -15,6 +15,7 @@ func (s *Serve) Logger(w io.Writer) *slog.Logger {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(s.LogLevel)) // an invalid level is reported during validation
 	options := &slog.HandlerOptions{Level: level}
+	w = escapingWriter{w}
 	if s.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, options))
 	}
