@@ -8,6 +8,8 @@ import (
 	"github.com/agnivade/levenshtein"
 )
 
+var hyphens = strings.NewReplacer("_", "-", " ", "-")
+
 // Misspelled returns the known name that name most likely misspells, or "" if name is known or
 // resembles none. Letter case, the kind of separator and the prefix x- count as no difference.
 func Misspelled(name string, known []string) (intended string) {
@@ -16,7 +18,7 @@ func Misspelled(name string, known []string) (intended string) {
 		return ""
 	}
 	plain := func(text string) string {
-		text = strings.NewReplacer("_", "-", " ", "-").Replace(strings.ToLower(strings.TrimSpace(text)))
+		text = hyphens.Replace(strings.ToLower(strings.TrimSpace(text)))
 		return strings.TrimPrefix(text, "x-")
 	}
 	given, best := plain(name), longestName

@@ -15,8 +15,11 @@ import (
 type body map[string]any
 
 // rawBody reads the request body, up to the route's limit.
-func (c *call) rawBody() ([]byte, error) {
-	text, err := io.ReadAll(c.r.Body)
+func (c *call) rawBody() ([]byte, error) { return c.read(c.r.Body) }
+
+// read reads all of r, which reads from the request body.
+func (c *call) read(r io.Reader) ([]byte, error) {
+	text, err := io.ReadAll(r)
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, bodyTooLarge(large.Limit)
 	}
@@ -25,7 +28,7 @@ func (c *call) rawBody() ([]byte, error) {
 	}
 	if errors.Is(err, fairshare.ErrEvicted) {
 		c.w.Header().Set("Connection", "close") // the rest of the body is not read
-		return nil, unavailable(err.Error() + ", and its message was not enqueued")
+		return nil, unavailable(err.Error() + "; the request had no effect, and a message in it was not enqueued")
 	}
 	if err != nil {
 		return nil, badRequest("cannot read the request body")
@@ -43,11 +46,11 @@ func (c *call) body() (body, error) {
 	if c.parsed != nil {
 		return c.parsed, nil
 	}
-	text, err := c.rawBody()
+	text, err := c.admittedBody()
 	if err != nil {
 		return nil, err
 	}
-	b, err := parseBody(text)
+	b, err := parseBody(text, c.admitValues)
 	if err != nil {
 		return nil, err
 	}
@@ -123,4 +126,4 @@ func (b body) nested(name string) (body, error) {
 }
 
 // fromTable converts an encoded AMQP field table to a JSON object.
-func fromTable(table []byte) object { return jsontable.Decode(table) }
+func fromTable(table []byte) object { return jsontable.DecodeCompact(table) }

@@ -3,10 +3,12 @@ package management_test
 import (
 	"bufio"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -112,20 +114,41 @@ func TestStalledLargePublishesGiveWay(t *testing.T) {
 		large := strings.Replace(message("q", "{}"), "hello", strings.Repeat("x", 1<<20), 1)
 		for _, node := range []*nodetest.Node{w.leader, w.followers[0]} {
 			var stalled []net.Conn
+			const sent = 40_000
 			for range 2 {
 				c := w.begin(node, "ann", "POST "+publishPath, len(large))
-				_, _ = io.WriteString(c, large[:10_000])
+				_, _ = io.WriteString(c, large[:sent])
 				stalled = append(stalled, c)
 				advance(100 * time.Millisecond)
 			}
 			w.root.Expect("POST", publishPath, large, 200, "true")
+			advance(2 * time.Second)
+			// Ann's second publish still waits, so the other user needed no eviction.
+			w.root.Expect("GET", "/v1/problems", "", 200, `wait for a slot; user \"ann\" of vhost \"/\" holds 1 of 2`)
+			for _, path := range []string{"/v1/problems", "/v1/diagnostics"} {
+				w.Client("192.0.2.2", node).Expect("GET", path, "", 200, "user (hidden) of vhost (hidden)")
+				w.relayed.As("ann").Expect("GET", path, "", 200, "user (hidden)")
+			}
 			if status, body := w.response(stalled[0]); status != 503 || !strings.Contains(body, "not enqueued") {
 				t.Errorf("the first publish got %d %s", status, body)
 			}
-			_, _ = io.WriteString(stalled[1], large[10_000:])
+			_, _ = io.WriteString(stalled[1], large[sent:])
 			if status, body := w.response(stalled[1]); status != 200 {
 				t.Errorf("the second publish, whose slot nobody needed, got %d %s", status, body)
 			}
+		}
+	})
+}
+
+func TestDeletingAUserEndsItsRequests(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.tenant("ann")
+		c := w.begin(w.leader, "ann", "POST "+publishPath, 100)
+		advance(2 * time.Second)
+		w.root.Must("DELETE", "/api/users/ann", "")
+		w.check(c.SetReadDeadline(time.Now().Add(3 * time.Second))) // before any timeout of the request
+		if _, err := io.ReadAll(c); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Error("the request is still open")
 		}
 	})
 }

@@ -49,33 +49,40 @@ func describeSyntaxError(err *json.SyntaxError) string {
 
 // parseBody decodes one JSON object, in UTF-8 or the encoding that a byte order mark names. It
 // returns an empty object for blank text, and nil for the JSON value null.
-func parseBody(text []byte) (body, error) {
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text)
-	if err != nil {
-		return nil, notJSON(err.Error())
+// admit receives the number of values before they are built, and may wait or refuse.
+func parseBody(text []byte, admit func(values int) error) (_ body, err error) {
+	if len(text) > 0 && text[0] >= utf8.RuneSelf { // avoids a copy without a byte order mark
+		if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err != nil {
+			return nil, notJSON(err.Error())
+		}
 	}
-	if len(bytes.TrimSpace(text)) == 0 {
+	r := valueReader{bytes.TrimSpace(text)}
+	if len(r.rest) == 0 {
 		return body{}, nil
 	}
-	if err := checkSyntax(text); err != nil {
+	values, ok := countValues(text)
+	if !ok {
+		return nil, badRequest("the body has more than %d JSON values, or %d arrays and objects; use fewer headers or arguments",
+			maxValues, maxContainers)
+	}
+	if err := admit(values); err != nil {
 		return nil, err
 	}
-	var b body
-	if newDecoder(text).Decode(&b) != nil {
+	if err := checkSyntax(text); err != nil || string(r.rest) == "null" {
+		return nil, err
+	}
+	if r.rest[0] != '{' {
 		return nil, notJSON("the body must be a JSON object")
 	}
-	return b, checkUniqueKeys(newDecoder(text))
-}
-
-func newDecoder(text []byte) *json.Decoder {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	return d
+	return r.object()
 }
 
 // checkSyntax returns an error unless text is valid JSON. Unlike a json.Decoder, it also rejects
 // invalid UTF-8 and text after the value.
 func checkSyntax(text []byte) error {
+	if utf8.Valid(text) && json.Valid(text) {
+		return nil
+	}
 	for offset := 0; offset < len(text); {
 		r, size := utf8.DecodeRune(text[offset:])
 		if r == utf8.RuneError && size == 1 {
@@ -87,32 +94,4 @@ func checkSyntax(text []byte) error {
 		return notJSONAt(text, max(int(syntax.Offset)-1, 0), describeSyntaxError(syntax))
 	}
 	return nil
-}
-
-// checkUniqueKeys reads one value and refuses it if an object in it repeats a key. The value must
-// have passed checkSyntax, which bounds its depth.
-func checkUniqueKeys(d *json.Decoder) error {
-	token, err := d.Token()
-	open, nested := token.(json.Delim)
-	if !nested {
-		return err
-	}
-	seen := map[json.Token]bool{}
-	for d.More() {
-		if open == '{' {
-			key, err := d.Token()
-			if err != nil {
-				return err
-			}
-			if seen[key] {
-				return badRequest("key %.60q is given more than once", key)
-			}
-			seen[key] = true
-		}
-		if err := checkUniqueKeys(d); err != nil {
-			return err
-		}
-	}
-	_, err = d.Token()
-	return err
 }

@@ -41,9 +41,9 @@ type Config struct {
 // api is the HTTP handler. It is immutable after New.
 type api struct {
 	Config
-	routes         []route
-	origin         *http.CrossOriginProtection
-	largePublishes *fairshare.Slots
+	routes []route
+	origin *http.CrossOriginProtection
+	slots  [slotKinds]*fairshare.Slots
 }
 
 // New returns the handler for all paths under /api, and for those that Local names. It is safe for
@@ -55,8 +55,11 @@ func New(c Config) http.Handler {
 	if c.Node.Report == nil {
 		c.Node = bareNode(c.Broker)
 	}
-	return &api{Config: c, routes: routes(), origin: http.NewCrossOriginProtection(),
-		largePublishes: fairshare.New(maxLargePublishes)}
+	a := &api{Config: c, routes: routes(), origin: http.NewCrossOriginProtection()}
+	for kind := range a.slots {
+		a.slots[kind] = fairshare.NewReserving(slotTable[kind].limit)
+	}
+	return a
 }
 
 // call is the state of one request.
@@ -70,6 +73,10 @@ type call struct {
 	user       *auth.Principal
 	parsed     body               // the parsed request body, cached on first use
 	inspection *broker.Inspection // the user's view of the broker; nil for health checks, which need no leader
+
+	bodyLimit int64 // bytes
+	inVhost   bool  // args[0] is a vhost that the user has access to
+	held      [slotKinds]*fairshare.Slot
 
 	figureWriter *figureWriter // see figures; cached on first use
 }
@@ -88,9 +95,18 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	c := &call{api: a, w: w, r: r, identity: id}
 	if err := c.serve(); err != nil {
+		if c.timedOut(err) {
+			err = errTimeout
+		}
 		c.auditRefusal(err)
 		a.writeError(w, err)
 	}
+}
+
+// timedOut reports whether err only says that the request ran out of time.
+func (c *call) timedOut(err error) bool {
+	return asHTTPError(err).status == http.StatusInternalServerError && !errors.As(err, new(*malformedJSON)) &&
+		(errors.Is(err, context.DeadlineExceeded) || c.ctx != nil && c.ctx.Err() == context.DeadlineExceeded)
 }
 
 // serve routes the request, checks what the route requires and runs its handler with a timeout.
@@ -109,6 +125,10 @@ func (c *call) serve() (err error) {
 	// Prevent CSRF: browsers attach cached credentials to cross-origin requests.
 	if c.origin.Check(c.r) != nil {
 		return errCrossOrigin
+	}
+	// A token may expire during its request, and an administrator's change may replace its own user.
+	if !c.identity.IsToken() && (route.method == get || route.needs.role != auth.Administrator) {
+		defer c.endWithUser()()
 	}
 	limit := requestTimeout
 	if route.needs.leaderless {
@@ -135,6 +155,8 @@ func (c *call) run(route *route) error {
 	if limit > maxBody && c.r.ContentLength > limit {
 		return bodyTooLarge(limit)
 	}
+	c.bodyLimit, c.inVhost = limit, route.needs.onPath != nil
+	defer c.releaseSlots()
 	c.r.Body = http.MaxBytesReader(c.w, c.r.Body, limit)
 	if timeout := route.needs.timeout; timeout > 0 {
 		// These calls fail only if the client has disconnected or the server has no deadlines.
@@ -181,6 +203,7 @@ func (c *call) change(f func(s *broker.Session) error) error {
 
 var (
 	errNotFound    = &httpError{http.StatusNotFound, errorBody{"Object Not Found", "Not Found"}}
+	errTimeout     = unavailable("the request timed out, and its outcome is unknown; check whether it took effect")
 	errCrossOrigin = &httpError{http.StatusForbidden,
 		errorBody{"not_authorised", "cross-origin requests may not make changes"}}
 )
@@ -194,7 +217,9 @@ type httpError struct {
 func (f *httpError) Error() string { return f.Reason }
 
 func badRequest(format string, args ...any) error {
-	return &httpError{http.StatusBadRequest, errorBody{"bad_request", fmt.Sprintf(format, args...)}}
+	const maxReason = 4096 // characters; %.60v limits each element of an array, but not their number
+	reason := fmt.Sprintf("%.*s", maxReason, fmt.Sprintf(format, args...))
+	return &httpError{http.StatusBadRequest, errorBody{"bad_request", reason}}
 }
 
 func unavailable(reason string) *httpError {

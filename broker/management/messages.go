@@ -40,7 +40,8 @@ func propertiesObject(properties []byte) object {
 	for property, value := range amqp091.PropertyBytes(properties).All() {
 		switch name := propertyNames[property]; {
 		case property == amqp091.PropertyHeaders:
-			o[name] = fromTable(value)
+			text, _ := json.Marshal(fromTable(value)) // cannot fail; the text needs far less memory
+			o[name] = json.RawMessage(text)
 		case property == amqp091.PropertyTimestamp:
 			o[name] = int64(beUint64(value))
 		case property.Text():
@@ -110,6 +111,9 @@ func (c *call) getMessages() error {
 	}
 	if encoding != "auto" && encoding != "base64" {
 		return badRequest("encoding must be auto or base64, not %.40q", encoding)
+	}
+	if err := c.acquire(messagesSlot); err != nil {
+		return err
 	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
 		ch, err := s.Channel(1)
@@ -231,6 +235,9 @@ func (c *call) peekMessages() error {
 	}
 	p.Skip, p.From, p.Limit = uint64(numbers["offset"]), uint64(numbers["from"]), uint32(min(numbers["limit"], maxMessages))
 	p.Truncate, p.BodyOffset = uint32(min(numbers["truncate"], maxMessageBytes)), uint64(numbers["body_offset"])
+	if err := c.acquire(messagesSlot); err != nil {
+		return err
+	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
 		got, err := s.Peek(c.ctx, p)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/diagnosis"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // options lists the query parameters and body keys that a destructive request may carry. Anything
@@ -179,7 +180,7 @@ func (b body) checkSpelling(known []string) error {
 			continue
 		}
 		for key := range b {
-			if strings.EqualFold(separators.Replace(key), separators.Replace(want)) {
+			if len(key) <= fsm.MaxNameBytes && strings.EqualFold(separators.Replace(key), separators.Replace(want)) {
 				return badRequest("unknown key %.60q in the body; write %s", key, want)
 			}
 		}

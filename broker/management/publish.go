@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"
@@ -24,7 +23,6 @@ import (
 // Limits on publishing over HTTP.
 const (
 	maxPublishRequest = 20 << 20 // bytes of JSON; RabbitMQ's default is slightly lower
-	maxLargePublishes = 2        // concurrent requests above maxBody; each needs a multiple of its size
 	publishTimeout    = 30 * time.Second
 	discardTimeout    = 2 * time.Second
 	publishPartBytes  = 256 << 10
@@ -46,19 +44,14 @@ func (c *call) publish() error {
 			}
 			return err
 		}
-		slot := c.largePublishes.Wait(c.ctx, fairshare.Owner{User: c.identity.Name}, func() {
-			_ = http.NewResponseController(c.w).SetReadDeadline(time.Now())
-		})
-		if slot == nil {
-			return unavailable("too many large messages are being published over HTTP; try again or use AMQP")
-		}
-		defer slot.Release()
-		c.r.Body = slot.Body(&checkedBody{ReadCloser: c.r.Body, check: c.checkRequestSize})
+		c.r.Body = &checkedBody{ReadCloser: c.r.Body, check: c.checkRequestSize}
 	}
 	m, err := c.publication(x.Name)
 	if err != nil {
 		return err
 	}
+	c.parsed = nil // the publish may wait
+	c.held[valuesSlot].Release()
 	return c.withSession(v.Name, func(s *broker.Session) error {
 		ch, err := s.Channel(1) // counts the outcome
 		if err != nil {
@@ -250,11 +243,13 @@ func (b body) messageProperties() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		properties = properties.AppendWith(nil, property, append([]byte{}, value...))
-	}
-	if len(properties) > native.MaxPropertyBytes {
-		return nil, &httpError{http.StatusRequestEntityTooLarge, errorBody{"bad_request",
-			"the encoded properties exceed " + strconv.Itoa(native.MaxPropertyBytes) + " bytes; use fewer headers"}}
+		if len(value) <= native.MaxPropertyBytes { // avoids copying a value that cannot fit
+			properties = properties.AppendWith(nil, property, append([]byte{}, value...))
+		}
+		if max(len(value), len(properties)) > native.MaxPropertyBytes {
+			return nil, &httpError{http.StatusRequestEntityTooLarge, errorBody{"bad_request",
+				"the encoded properties exceed " + strconv.Itoa(native.MaxPropertyBytes) + " bytes; use fewer headers"}}
+		}
 	}
 	if err := properties.Check(); err != nil {
 		return nil, badRequest("%v", err)

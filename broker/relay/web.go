@@ -144,15 +144,15 @@ func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 func (w *Web) forward(rw http.ResponseWriter, r *http.Request, server string) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	user, _, _ := r.BasicAuth() // unverified, so it divides only the share of the client's host
+	user := claimedUser(r) // unverified, so it divides only the share of the client's host
 	out := &waitingWriter{ResponseWriter: rw, giveUp: time.AfterFunc(webResponseTimeout, cancel),
-		user: user, connection: fairshare.Connection(ctx), readOnly: r.Method == http.MethodGet}
+		user: user, connection: fairshare.Connection(ctx), consumes: consumes(r)}
 	defer out.giveUp.Stop()
 	began := time.Now()
 	out.slot = w.slots.of(server).Wait(ctx, fairshare.Owner{Host: fairshare.HostOf(r.RemoteAddr), User: user}, out.evict)
 	if out.slot == nil {
 		writeUnavailable(rw, fmt.Sprintf("all %d connections from this node to the leader are busy with other "+
-			"requests; try again, or use another node", webConnections))
+			"requests or reserved for other clients; try again, or use another node", webConnections))
 		return
 	}
 	defer out.slot.Release()

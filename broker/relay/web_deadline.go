@@ -43,7 +43,8 @@ type waitingWriter struct {
 	user       string          // the name in the request's credentials
 	connection *fairshare.Slot // of the client's connection
 	slot       *fairshare.Slot // of the connection to the leader
-	readOnly   bool            // the request is a GET
+	consumes   bool            // the response may hold consumed messages
+	responding atomic.Bool     // a response that may be evicted has begun
 	evicted    atomic.Bool
 }
 

@@ -1,7 +1,10 @@
 package relay
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net/http"
+	"path"
 	"sync"
 	"time"
 
@@ -20,18 +23,42 @@ func (l *leaderSlots) of(server string) *fairshare.Slots {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.server != server {
-		l.server, l.slots = server, fairshare.New(webConnections)
+		l.server, l.slots = server, fairshare.NewReserving(webConnections)
 	}
 	return l.slots
 }
 
-// evict interrupts the body of a request, and the response to a GET.
+// Shortages describes the requests that wait for a connection to the leader, in at most one sentence.
+func (w *Web) Shortages() []string {
+	w.slots.mu.Lock()
+	defer w.slots.mu.Unlock()
+	if w.slots.slots == nil {
+		return nil
+	}
+	return w.slots.slots.Shortages("HTTP requests to the leader", "client")
+}
+
+// claimedUser returns the unverified user of a request. A token is represented by a short digest.
+func claimedUser(r *http.Request) string {
+	user, _, basic := r.BasicAuth()
+	if header := r.Header.Get("Authorization"); !basic && header != "" {
+		return fmt.Sprintf("token %.4x", sha256.Sum256([]byte(header)))
+	}
+	return user
+}
+
+// consumes reports whether the response to r may hold messages that the leader has removed.
+func consumes(r *http.Request) bool {
+	return r.Method == http.MethodPost && path.Base(r.URL.Path) == "get"
+}
+
+// evict interrupts the body of a request, and a response that has begun.
 func (w *waitingWriter) evict() {
 	w.evicted.Store(true)
 	// These calls fail only if the client has disconnected.
 	client := http.NewResponseController(w.ResponseWriter)
 	_ = client.SetReadDeadline(time.Now())
-	if w.readOnly {
+	if w.responding.Load() {
 		_ = client.SetWriteDeadline(time.Now())
 	}
 }
@@ -47,10 +74,11 @@ func (w *waitingWriter) FlushError() error {
 	return err
 }
 
-// send lets a write be evicted if the request is a GET. Other responses may hold consumed messages.
+// send lets a write be evicted unless that could lose messages.
 func (w *waitingWriter) send(write func() (int, error)) (int, error) {
-	if w.readOnly {
-		return w.slot.Transfer(write)
+	if w.consumes || w.evicted.Load() && !w.responding.Load() { // the latter reports an evicted body
+		return write()
 	}
-	return write()
+	w.responding.Store(true)
+	return w.slot.Transfer(write)
 }

@@ -55,22 +55,23 @@ func (n pipeNode) DialStream(_ context.Context, server string, kind cluster.Stre
 	return near, nil
 }
 
-// askBehindOthers sends a request through a follower, after many from another host. Those have
+// askBehindOthers sends a request through a follower, after many from other hosts. Those have
 // different user names, are served by slow, and do not read their responses.
-func askBehindOthers(t *testing.T, method string, slow http.HandlerFunc) *httptest.ResponseRecorder {
+func askBehindOthers(t *testing.T, method, path string, hosts int, slow http.HandlerFunc) *httptest.ResponseRecorder {
 	got := httptest.NewRecorder()
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeCluster()
 		a, b, routes := &fakeNode{n, "a"}, pipeNode{&fakeNode{n, "b"}}, http.NewServeMux()
-		routes.Handle("/slow", slow)
+		routes.Handle(path, slow)
 		routes.HandleFunc("/", func(http.ResponseWriter, *http.Request) {})
 		leader, follower := NewWeb(a, a, routes, nil), NewWeb(b, b, nil, nil)
 		n.lead("a")
 		ctx, cancel := context.WithCancel(t.Context())
 		var others sync.WaitGroup
-		for i := range 4 * webConnections {
+		for i := range max(hosts, 4*webConnections/hosts) {
 			others.Go(func() {
-				r := httptest.NewRequestWithContext(ctx, method, "/slow", nil)
+				r := httptest.NewRequestWithContext(ctx, method, path, nil)
+				r.RemoteAddr = "198.51.100." + strconv.Itoa(i%hosts) + ":1"
 				r.SetBasicAuth(strconv.Itoa(i), "")
 				reading, expire := context.WithCancel(ctx)
 				defer expire()
@@ -91,7 +92,7 @@ func askBehindOthers(t *testing.T, method string, slow http.HandlerFunc) *httpte
 }
 
 func TestDelayedLoginsDoNotHoldAllConnectionsToLeader(t *testing.T) {
-	if got := askBehindOthers(t, http.MethodGet, delaying(7*time.Second)); got.Code != http.StatusOK {
+	if got := askBehindOthers(t, http.MethodGet, "/slow", 1, delaying(7*time.Second)); got.Code != http.StatusOK {
 		t.Errorf("got %d %s", got.Code, got.Body)
 	}
 }
@@ -103,14 +104,22 @@ func longResponse(w http.ResponseWriter, _ *http.Request) {
 }
 
 func TestStalledReadersDoNotHoldAllConnectionsToLeader(t *testing.T) {
-	if got := askBehindOthers(t, http.MethodGet, longResponse); got.Code != http.StatusOK {
+	for _, method := range []string{http.MethodGet, http.MethodPost} {
+		if got := askBehindOthers(t, method, "/slow", webConnections, longResponse); got.Code != http.StatusOK {
+			t.Errorf("%s: got %d %s", method, got.Code, got.Body)
+		}
+	}
+}
+
+func TestConnectionsToLeaderAreReservedForOtherHosts(t *testing.T) {
+	if got := askBehindOthers(t, http.MethodPost, "/get", 1, longResponse); got.Code != http.StatusOK {
 		t.Errorf("got %d %s", got.Code, got.Body)
 	}
 }
 
-// The response to a POST is never ended early, because it may hold messages that were consumed.
+// The response to a get is never ended early, because it may hold messages that were consumed.
 func TestBusyConnectionsToLeaderAreNamed(t *testing.T) {
-	got := askBehindOthers(t, http.MethodPost, longResponse)
+	got := askBehindOthers(t, http.MethodPost, "/get", webConnections, longResponse)
 	if text := got.Body.String(); got.Code != 503 || !strings.Contains(text, "are busy") || strings.Contains(text, "may have taken effect") {
 		t.Errorf("got %d %s", got.Code, text)
 	}

@@ -3,6 +3,7 @@ package fairshare
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -19,12 +20,12 @@ const (
 )
 
 // Owner identifies a client. Slots are divided among hosts first, and then among the users of a
-// host. The zero Owner is unknown.
+// host. Host may also name a vhost. The zero Owner is unknown.
 type Owner struct{ Host, User string }
 
 // Slots is a fixed number of slots. Safe for concurrent use.
 type Slots struct {
-	limit int
+	limit, reserve int
 
 	mu      sync.Mutex // also guards every Slot
 	held    []*Slot    // oldest first
@@ -42,6 +43,7 @@ type Slot struct {
 	owner     Owner
 	protected bool
 	evicted   bool
+	asked     time.Time // when Wait was called
 	since     time.Time // when it became held
 	transfers int       // calls of Transfer in progress
 	blocked   time.Time // when the latest of them began
@@ -50,6 +52,30 @@ type Slot struct {
 // New returns limit free slots.
 func New(limit int) *Slots {
 	return &Slots{limit: limit, hosts: map[string]int{}, owners: map[Owner]int{}}
+}
+
+// NewReserving is like New, but Wait keeps an eighth of the slots, and at least one, for owners that
+// hold few. The users of one host together get only half of those.
+func NewReserving(limit int) *Slots {
+	s := New(limit)
+	s.reserve = max(limit/reserveShare, 1)
+	return s
+}
+
+// Shortages describes the callers of Wait in at most one sentence. requests names them, and host is
+// the meaning of Owner.Host.
+func (s *Slots) Shortages(requests, host string) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.waiting) == 0 || len(s.held) == 0 || time.Since(s.waiting[0].asked) < ReportAfter {
+		return nil
+	}
+	o := slices.MaxFunc(s.held, s.compareOwners).owner
+	holder := fmt.Sprintf("user %.64q", o.User)
+	if o.Host != "" {
+		holder += fmt.Sprintf(" of %s %.64q", host, o.Host)
+	}
+	return []string{fmt.Sprintf("%s wait for a slot; %s holds %d of %d", requests, holder, s.owners[o], s.limit)}
 }
 
 // Take returns a slot at once. If none is free, it evicts the oldest one of an unknown owner, or else
@@ -69,7 +95,7 @@ func (s *Slots) Take(owner Owner, evict func()) *Slot {
 // It evicts only a slot that is in Transfer, and only if that call has lasted HoldTimeout, or if the
 // slot is that old and its owner holds at least two more. It returns nil if ctx ends first.
 func (s *Slots) Wait(ctx context.Context, owner Owner, evict func()) *Slot {
-	slot := &Slot{slots: s, owner: owner, evict: evict, granted: make(chan struct{})}
+	slot := &Slot{slots: s, owner: owner, evict: evict, granted: make(chan struct{}), asked: time.Now()}
 	s.mu.Lock()
 	s.waiting = append(s.waiting, slot)
 	s.grant()
@@ -138,11 +164,24 @@ func (s *Slots) evictOne(candidates []*Slot) {
 // grant passes the free slots to waiters.
 func (s *Slots) grant() {
 	for len(s.held) < s.limit && len(s.waiting) > 0 {
-		next := slices.MinFunc(s.waiting, s.compareOwners)
+		var next *Slot
+		for _, w := range s.waiting {
+			if s.admits(w.owner) && (next == nil || s.compareOwners(w, next) < 0) {
+				next = w
+			}
+		}
+		if next == nil {
+			return
+		}
 		s.remove(next)
 		s.hold(next)
 		close(next.granted)
 	}
+}
+
+func (s *Slots) admits(o Owner) bool {
+	free := s.limit - len(s.held)
+	return admits(free, s.reserve, s.owners[o]) && admits(free, s.reserve/2, s.hosts[o.Host])
 }
 
 func (s *Slots) hold(slot *Slot) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -91,5 +92,21 @@ func TestWaitEvictsOnlyStalledOrUnfairTransfers(t *testing.T) {
 				t.Errorf("%s: got slot %v after %d evictions, want %d", name, slot, len(evictions), c.evictions)
 			}
 		})
+	}
+}
+
+func TestReserveIsForOwnersThatHoldLittle(t *testing.T) {
+	c := NewCounter("sockets", 64)
+	for i, want := range []int{56, 4, 2, 1, 1, 0} {
+		got := 0
+		for c.Take(TenantOf(strconv.Itoa(i), "ann")) == nil {
+			got++
+		}
+		if got != want {
+			t.Errorf("vhost %d got %d, want %d", i, got, want)
+		}
+	}
+	if got := c.Shortages(); !slices.Equal(got, []string{`sockets were refused in the last minute; vhost "0" holds 56 of 64`}) {
+		t.Errorf("got %q", got)
 	}
 }

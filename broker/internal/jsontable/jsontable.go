@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -63,6 +64,31 @@ func Decode(table []byte) map[string]any {
 		return map[string]any{}
 	}
 	return toObject(fields)
+}
+
+// largeTable is the size in bytes above which DecodeCompact differs from Decode.
+const largeTable = 8 << 10
+
+// decodingLarge lets the process expand one large table at a time.
+var decodingLarge sync.Mutex
+
+// DecodeCompact is like Decode, but returns the arrays and tables within a large table as
+// json.RawMessage. As Go values, they can take a hundred times their encoded size.
+func DecodeCompact(table []byte) map[string]any {
+	if len(table) <= largeTable {
+		return Decode(table)
+	}
+	decodingLarge.Lock()
+	defer decodingLarge.Unlock()
+	object := Decode(table)
+	for name, v := range object {
+		switch v.(type) {
+		case map[string]any, []any:
+			text, _ := json.Marshal(v) // see Decode
+			object[name] = json.RawMessage(text)
+		}
+	}
+	return object
 }
 
 func toObject(fields amqp091.Map) map[string]any {

@@ -59,3 +59,12 @@ func FuzzEncode(f *testing.F) {
 		}
 	})
 }
+
+func TestLargeTableKeepsNestedValuesAsText(t *testing.T) {
+	table, err := Encode(map[string]any{"list": make([]any, largeTable), "name": "a"})
+	got := DecodeCompact(table)
+	want, _ := json.Marshal(Decode(table)["list"])
+	if text, _ := got["list"].(json.RawMessage); err != nil || string(text) != string(want) || got["name"] != "a" {
+		t.Errorf("got %T and %v, with error %v", got["list"], got["name"], err)
+	}
+}
