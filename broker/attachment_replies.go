@@ -26,7 +26,7 @@ type replyRouting struct {
 // holder has taken it, so that the sender repeats it if the leader changes before that.
 func (a *attachment) routeReply(op uint64, m Publication) {
 	l := a.session.leadership
-	ch := l.replies.get(m.RoutingKey)
+	ch := a.session.requester(m.RoutingKey)
 	switch {
 	case ch == nil || m.Upload != 0:
 		if m.Upload != 0 {

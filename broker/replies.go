@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/parameter"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -22,6 +23,8 @@ const replyPrefix = ReplyQueue + "."
 type replies struct {
 	mu       sync.RWMutex
 	channels map[string]*Channel // guarded by mu
+
+	shovels parameter.ShovelRoutes
 }
 
 func (r *replies) get(address string) *Channel {
@@ -105,7 +108,18 @@ func (ch *Channel) endReplies() {
 
 // ReplyAlive reports whether name is ReplyQueue or the address of an existing reply consumer.
 func (s *Session) ReplyAlive(name string) bool {
-	return name == ReplyQueue || isReply(name) && s.leadership.replies.get(name) != nil
+	return name == ReplyQueue || isReply(name) && s.requester(name) != nil
+}
+
+// requester returns the channel that consumes a reply address, or nil. One in another vhost counts only
+// if a shovel may have carried its request to the session's vhost.
+func (s *Session) requester(address string) *Channel {
+	r := &s.leadership.replies
+	ch := r.get(address)
+	if ch == nil || ch.session.Vhost == s.Vhost || r.shovels.Connects(s.machine.Parameters, ch.session.Vhost.Name, s.Vhost.Name) {
+		return ch
+	}
+	return nil
 }
 
 // isReply reports whether a queue name is a reply address.
@@ -124,7 +138,7 @@ func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
 	if p.Upload != 0 {
 		s.DropUpload(p.Upload)
 	}
-	ch := s.leadership.replies.get(p.RoutingKey)
+	ch := s.requester(p.RoutingKey)
 	if ch == nil {
 		return fsm.Result{}
 	}

@@ -3,6 +3,8 @@ package broker
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/fsm"
 )
@@ -65,4 +67,30 @@ func TestDirectReplies(t *testing.T) {
 	if n := len(requester.session.leadership.replies.channels); n != 0 {
 		t.Fatalf("%d addresses are left", n)
 	}
+}
+
+func TestDirectReplyCrossesVhostsOnlyAlongShovels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := startNode(t, Config{})
+		requester, responder := a.connect(), &testClient{t: t, broker: a.broker}
+		address, err := requester.channel(1).ConsumeReplies("r", func(string) {})
+		check(t, err)
+		check(t, requester.session.PutVhost(t.Context(), "b"))
+		responder.session, err = a.broker.Open(Client{}, "b", responder)
+		check(t, err)
+		defer responder.session.Close()
+		if responder.send(address, "foreign") != 0 || responder.session.ReplyAlive(address) {
+			t.Error("another vhost reached the address")
+		}
+		for level := range fsm.MaxFeatureLevel() {
+			_, err = requester.session.submissions.Call(t.Context(), fsm.RaiseFeatureLevel{Level: level + 1})
+			check(t, err)
+		}
+		_, err = requester.session.PutParameter(t.Context(), "shovel", "s",
+			`{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp:///b","dest-queue":"q"}`)
+		check(t, err)
+		<-time.After(time.Second)
+		responder.send(address, "pong")
+		requester.next("r", "pong")
+	})
 }
