@@ -41,7 +41,8 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 		case m.Total > 0:
 			s.markOwner()
 			part := &fsm.BodyPart{Session: s.ID, Upload: m.Upload, Offset: m.Offset, Total: m.Total, Bytes: m.Body}
-			subs = append(subs, proposer.Submission{Command: part, Size: fsm.Size(part), Done: a, Token: op, Operation: op})
+			subs = append(subs, s.uploads.Part(part, op, a))
+			subs[len(subs)-1].Operation = op
 			continue
 		case IsReply(m.Exchange, m.RoutingKey):
 			replies = append(replies, i)

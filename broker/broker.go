@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/proposer"
@@ -111,7 +112,8 @@ type Broker struct {
 	flow     *flow.Controller
 	repairer *repair.Repairer
 
-	sockets       atomic.Int64 // open client sockets
+	sockets       atomic.Int64       // open client sockets
+	socketShares  *fairshare.Counter // of the sockets whose clients have logged in
 	preHandshake  *connlimit.Set
 	socketWarning ratelog.Limiter // rate-limits warnings about rejected sockets
 
@@ -169,6 +171,7 @@ func New(c Config) *Broker {
 		config:       c,
 		log:          c.Logger,
 		clock:        proposer.Clock{Offset: c.ClockError},
+		socketShares: fairshare.NewCounter("client sockets", c.MaxSockets),
 		preHandshake: connlimit.New(maxPreHandshake),
 		sessionLog:   sessionLog{Logger: c.Logger},
 		waiting:      connio.NewBudget(c.MaxInFlight),
@@ -195,6 +198,9 @@ func New(c Config) *Broker {
 // front end starts.
 func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	b.node, b.machine, b.control.node = node, machine, node
+	if pool := b.outgoing.Large; pool != nil {
+		pool.VhostOf = largebody.VhostOfQueue(machine)
+	}
 	b.control.users.Attach(machine)
 	b.repairer.Attach(node, machine)
 	b.flow.Attach(node, machine.FeatureLevel)

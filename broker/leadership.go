@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/events"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/members"
@@ -80,6 +81,8 @@ type leadership struct {
 	queueOffsets metering.QueueCounters // written before ready is set
 
 	parametersChanged chan struct{} // capacity 1; see ParameterWatch
+
+	sessionShares *fairshare.Counter // divides maxSessions among tenants
 
 	links       links
 	replies     replies

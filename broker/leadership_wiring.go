@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/browse"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/events"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/members"
 	"github.com/warrenmq/warren/broker/internal/metering"
@@ -43,6 +44,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.dispatchEnv = b.newDispatchEnv(l)
 	l.uploads = largebody.NewGate(largebody.Env{Machine: b.machine, Flow: b.flow, Outgoing: b.outgoing,
 		Budget: b.config.Watermarks.Budget, MaxMemory: b.config.Watermarks.MaxMemory, Leadership: l.context, Go: l.start})
+	l.sessionShares = fairshare.NewCounter("connections to the cluster", maxSessions+fairshare.MaxReserve)
 	l.sweeper = b.newSweeper(l)
 	l.events = events.New(events.Env{Logger: b.log, Flow: b.flow, Queue: l.proposer.NewSystemQueue(),
 		NodeID: b.node.Self().NodeID, Dropped: &b.stats.eventsDropped})

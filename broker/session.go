@@ -173,6 +173,7 @@ func (s *Session) Close() {
 	l.mu.Lock()
 	if l.sessions[s.ID] == s {
 		delete(l.sessions, s.ID)
+		l.sessionShares.Add(s.tenant(), -1)
 		s.countConnection(-1)
 		s.reportConnection(fsm.EventConnectionClosed)
 		if !s.operator {

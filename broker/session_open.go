@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
@@ -85,11 +86,11 @@ func (l *leadership) admit(s *Session, id *auth.Identity, vhost string, kind ses
 	if err := s.grantAccess(id); err != nil {
 		return err
 	}
-	if len(l.sessions) >= maxSessions {
-		return errorf(Overloaded, "OVERLOADED - this node serves at most %d connections", maxSessions)
-	}
 	if err := l.usage.AdmitConnection(l.machine, s.Vhost, s.Client.User); err != nil && !s.operator {
 		return err
+	}
+	if err := l.sessionShares.Take(s.tenant()); err != nil {
+		return errorf(Overloaded, "OVERLOADED - %v; close connections", err)
 	}
 	l.register(s)
 	return nil
@@ -116,8 +117,18 @@ func (l *leadership) readmit(s *Session, id *auth.Identity) error {
 	}
 	s.rights.identity.Store(id)
 	s.rights.access.Store(access)
+	l.sessionShares.Add(s.tenant(), 1)
 	l.register(s)
 	return nil
+}
+
+// tenant returns the owner of the session's share of maxSessions. An operator has its own, so that it
+// can still manage a vhost that has too many connections.
+func (s *Session) tenant() fairshare.Tenant {
+	if s.operator {
+		return fairshare.TenantOf("", s.Client.User)
+	}
+	return fairshare.TenantOf(s.Vhost.Name, s.Client.User)
 }
 
 // register adds a session to the leadership, and gives it an ID if it has none. The caller holds mu.
@@ -127,12 +138,13 @@ func (l *leadership) register(s *Session) {
 		s.ID = fsm.Session{Term: l.term, Number: s.serial}
 	}
 	s.startMetering(&l.ledger)
-	l.uploads.Register(&s.uploads, largebody.Owner{ID: s.ID, Serial: s.serial, Vhost: s.Vhost.Number,
+	l.uploads.Register(&s.uploads, largebody.Owner{ID: s.ID, Serial: s.serial, Vhost: s.Vhost,
 		Operator: s.operator, Submissions: s.submissions, Throttled: &s.rateLimited, Ended: s.ended, Evict: s.evict})
 	l.sessions[s.ID] = s
 	s.countConnection(1)
 	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.Totals.Routed}
 	if a := s.attachment; a != nil {
+		a.spent.Owner = &connio.Owner{Vhost: s.Vhost.Name, Evict: s.evict}
 		a.context, a.cancel = context.WithCancel(l.links.context)
 		owner.Session, owner.Progress = s.ID, a.progress
 	}

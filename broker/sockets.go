@@ -1,6 +1,11 @@
 package broker
 
-import "net"
+import (
+	"net"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/fairshare"
+)
 
 // Each client socket uses a file descriptor, and a node that runs out of them can neither write its
 // log nor reach its peers. Config.MaxSockets therefore limits them. At the limit, pre-handshake
@@ -15,9 +20,33 @@ func (b *Broker) Enter(sockets int) bool {
 	}
 	b.Leave(sockets)
 	b.Rejected()
+	b.socketShares.RecordRefusal()
 	b.socketWarning.Warn(b.log, "rejected a client because the socket limit is reached; raise the open file limit (ulimit -n, LimitNOFILE)",
 		"most", b.config.MaxSockets)
 	return false
+}
+
+// ClaimSocket charges the socket of a client that has logged in to its vhost or, if that is "", to its
+// user, until release is called. It fails with Overloaded if the free sockets are reserved for others.
+func (b *Broker) ClaimSocket(vhost, user string) (release func(), err error) {
+	tenant := fairshare.TenantOf(vhost, user)
+	if err := b.socketShares.Take(tenant); err != nil {
+		b.Rejected()
+		b.socketWarning.Warn(b.log, "rejected a client near the socket limit; raise the open file limit (ulimit -n, LimitNOFILE)",
+			"error", err)
+		return nil, errorf(Overloaded, "OVERLOADED - %v; close connections or use another node", err)
+	}
+	return func() { b.socketShares.Add(tenant, -1) }, nil
+}
+
+// Shortages describes the shared resources that clients of this node wait for or were recently
+// refused, and what holds them, in one sentence each.
+func (b *Broker) Shortages() []string {
+	list := b.socketShares.Shortages()
+	if l := b.serving(); l != nil {
+		list = slices.Concat(list, l.sessionShares.Shortages(), l.uploads.Shortages())
+	}
+	return list
 }
 
 // Leave releases the sockets that Enter reserved.

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/largebody"
-	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -27,7 +26,7 @@ func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, by
 	}
 	s.markOwner()
 	c := &fsm.BodyPart{Session: s.ID, Upload: upload, Offset: offset, Total: total, Bytes: bytes}
-	return s.submissions.Submit(ctx, true, proposer.Submission{Command: c, Size: fsm.Size(c), Done: done, Token: token})
+	return s.submissions.Submit(ctx, true, s.uploads.Part(c, token, done))
 }
 
 // DropUpload discards a large body that will not be published. Because it is not subject to

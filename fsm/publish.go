@@ -58,7 +58,7 @@ func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange,
 		}
 	}
 	if !s.hasBody(p) {
-		return nil, incompleteUpload(p)
+		return nil, s.refuseIncomplete(v, p)
 	}
 	return e, Result{}
 }

@@ -101,7 +101,7 @@ func (c *channel) sendPart() error {
 	}
 	part := m.Pass()
 	n.partialBytes -= len(part)
-	if m.mandatory {
+	if m.mandatory && m.parts.MayReturn() {
 		if n.retainedBytes += len(part); n.retainedBytes > maxRetainedBytes {
 			n.retainedBytes -= len(part)
 			return c.failContent(amqp091.Errorf(amqp091.PreconditionFailed, amqp091.BasicPublishID, "incomplete mandatory messages on this connection exceed %d bytes", maxRetainedBytes))

@@ -99,6 +99,10 @@ func (n *connection) handshake() bool {
 	if code, text := n.authenticate(h); code != native.OK {
 		return n.refuse(t, payload, code, text)
 	}
+	// The vhost is not checked until a channel opens, so the user is charged meanwhile.
+	if err := n.ClaimSocket("", n.identity.Name, func() error { return nil }); err != nil {
+		return n.refuse(t, payload, native.Overloaded, err.Error())
+	}
 	frameMax := uint32(native.DefaultFrameMax)
 	if h.FrameMax != 0 {
 		frameMax = min(frameMax, h.FrameMax)

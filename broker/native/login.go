@@ -38,11 +38,16 @@ func (n *connection) authenticate(h *native.Hello) (code native.Code, text strin
 }
 
 // openAs opens the broker session for the client that has logged in.
-func (n *connection) openAs(client broker.Client) (*broker.Session, error) {
-	if n.hello.Vhost == "" {
-		return n.server.broker.OpenWithoutVhost(n.identity, client, n)
-	}
-	return n.server.broker.OpenAs(n.identity, client, n.hello.Vhost, n)
+func (n *connection) openAs(client broker.Client) (s *broker.Session, err error) {
+	err = n.ClaimSocket(n.hello.Vhost, n.identity.Name, func() (err error) {
+		if n.hello.Vhost == "" {
+			s, err = n.server.broker.OpenWithoutVhost(n.identity, client, n)
+		} else {
+			s, err = n.server.broker.OpenAs(n.identity, client, n.hello.Vhost, n)
+		}
+		return err
+	})
+	return s, err
 }
 
 // permitStatus returns an error unless the client may read the cluster's status.

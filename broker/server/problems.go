@@ -44,6 +44,7 @@ func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) f
 // localProblems returns what only this node can observe, the most important first. It runs for each
 // report and each scrape of the metrics, so a source must be cheap and must not wait.
 func (s *Server) localProblems() (list []nodeinfo.Problem) {
+	list = append(list, s.shortages()...)
 	return list
 }
 

@@ -86,6 +86,7 @@ type Server struct {
 	web        *http.Server
 	routes     http.Handler // of web, before it is adapted to the HTTP port
 	management *relay.Web   // forwards management requests to the leader
+	sharers    atomic.Pointer[[]sharer]
 	timeline   *timeline.Timeline
 	drops      timeline.Drops
 

@@ -35,6 +35,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 			here.ServeHTTP(w, r)
 		}
 	}), s.log)
+	s.sharers.Store(&[]sharer{s.broker, leader, here.(sharer)})
 	routes := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
 		case management.Local(path):

@@ -1,6 +1,7 @@
 package connio
 
 import (
+	"hash/fnv"
 	"sync/atomic"
 	"time"
 )
@@ -23,6 +24,9 @@ type Budget struct {
 	reserved   atomic.Int64 // bytes of large messages and backlogs that count against Reserve
 	lastForced atomic.Int64 // when Reserve last exceeded the limit, in Unix ns
 	limit      int64
+	// vhosts divides the buffers' part of reserved by a hash of the vhost, so that deliveries take no
+	// lock. Vhosts with the same hash count as one.
+	vhosts [1021]atomic.Int64
 
 	// Large, which may be nil, bounds the bodies above LargeBody that Reserve admits. Set it before
 	// the first call.
@@ -63,21 +67,48 @@ func (b *Budget) Reserve(bytes int) bool { return b.ReserveFor(0, bytes) }
 // Pool.TryAcquire.
 func (b *Budget) ReserveFor(waiter uint64, bytes int) bool {
 	if bytes <= LargeBody {
-		return b.reserve(bytes)
+		return b.reserve(waiter, bytes)
 	}
 	if !b.Large.TryAcquire(waiter, int64(bytes)) {
 		return false
 	}
-	if !b.reserve(bytes) {
+	if !b.reserve(waiter, bytes) {
 		b.Large.Release(int64(bytes))
 		return false
 	}
 	return true
 }
 
-func (b *Budget) reserve(bytes int) bool {
+// charge changes the reserved bytes of a connection's buffer. o may be nil.
+func (b *Budget) charge(o *Owner, change int64) {
+	b.reserved.Add(change)
+	if o != nil && change != 0 {
+		b.reservedBy(o.Vhost).Add(change)
+	}
+}
+
+func (b *Budget) reservedBy(vhost string) *atomic.Int64 {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(vhost)) // never fails
+	return &b.vhosts[h.Sum32()%uint32(len(b.vhosts))]
+}
+
+// exceededByOther reports whether a vhost holds little, and the limit is exceeded only because of the
+// vhost that holds the most.
+func (b *Budget) exceededByOther(vhost string) bool {
+	own, largest := b.reservedBy(vhost).Load(), int64(0)
+	if vhost == "" || own > b.limit/reserveShare {
+		return false
+	}
+	for i := range b.vhosts {
+		largest = max(largest, b.vhosts[i].Load())
+	}
+	return largest > own && b.reserved.Load()-largest <= b.limit
+}
+
+func (b *Budget) reserve(waiter uint64, bytes int) bool {
 	size := b.excess(int64(bytes))
-	if size == 0 || b.reserved.Add(size)-size <= b.limit {
+	if size == 0 || b.reserved.Add(size)-size <= b.limit || b.exceededByOther(b.Large.vhostOf(waiter)) {
 		return true
 	}
 	now, last := time.Now().UnixNano(), b.lastForced.Load()

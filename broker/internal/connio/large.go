@@ -40,7 +40,7 @@ func (o *Outgoing) AppendLarge(m Large) {
 	}
 	o.buf, o.large = slices.Clone(m.Tail), append(o.large, q)
 	o.largeBytes += len(q.before) + q.body
-	o.budget.pool().Acquire(int64(q.body))
+	o.budget.pool().AcquireFor(o.owner, int64(q.body))
 	o.account()
 }
 
@@ -82,7 +82,7 @@ func (o *Outgoing) dropLarge(n int) {
 	for i := range o.large[:n] {
 		m := &o.large[i]
 		o.largeBytes -= len(m.before) + m.body
-		o.budget.pool().Release(int64(m.body))
+		o.budget.pool().ReleaseFor(o.owner, int64(m.body))
 	}
 	o.large = slices.Delete(o.large, 0, n)
 }

@@ -34,6 +34,7 @@ type Outgoing struct {
 	budget    *Budget // shared by all connections; may be nil
 
 	mu         sync.Mutex
+	owner      *Owner        // may be nil
 	large      []queuedLarge // messages that precede buf, oldest first
 	largeBytes int           // their total size
 	buf        []byte
@@ -54,6 +55,18 @@ func NewOutgoing(conn net.Conn, budget *Budget, drained func()) *Outgoing {
 		signal: make(chan struct{}, 1), written: make(chan struct{})}
 }
 
+// SetOwner names the connection of o. Call it before the first delivery. It is not a method, because
+// those of Outgoing are public.
+func SetOwner(o *Outgoing, owner *Owner) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if b := o.budget; b != nil {
+		b.charge(o.owner, -b.excess(int64(o.charged)))
+		b.charge(owner, b.excess(int64(o.charged)))
+	}
+	o.owner = owner
+}
+
 // waiting returns the number of bytes that have not been written. The caller holds mu.
 func (o *Outgoing) waiting() int { return o.largeBytes + len(o.buf) + o.writing }
 
@@ -63,7 +76,7 @@ func (o *Outgoing) account() {
 	if change := now - o.charged; o.budget != nil &&
 		(change >= accountingStep || -change >= accountingStep || now == 0 && change != 0) {
 		o.budget.bytes.Add(int64(change))
-		o.budget.reserved.Add(o.budget.excess(int64(now)) - o.budget.excess(int64(o.charged)))
+		o.budget.charge(o.owner, o.budget.excess(int64(now))-o.budget.excess(int64(o.charged)))
 		o.charged = now
 	}
 }

@@ -10,6 +10,7 @@ import (
 // concurrent use.
 type RemoteBuffer struct {
 	Budget *Budget // may be nil; set before the first call
+	Owner  *Owner  // likewise
 	bytes  atomic.Int64
 
 	hasLarge atomic.Bool // large may not be empty
@@ -24,7 +25,7 @@ func (r *RemoteBuffer) Bytes() int64 { return r.bytes.Load() }
 func (r *RemoteBuffer) Add(n int64) {
 	now := r.bytes.Add(n)
 	if before := now - n; r.Budget != nil && max(now, before) > minBuffered {
-		r.Budget.reserved.Add(r.Budget.excess(now) - r.Budget.excess(before))
+		r.Budget.charge(r.Owner, r.Budget.excess(now)-r.Budget.excess(before))
 	}
 	if n > LargeBody || r.hasLarge.Load() {
 		r.trackLarge(n)
@@ -39,11 +40,11 @@ func (r *RemoteBuffer) trackLarge(added int64) {
 	if added > LargeBody {
 		r.hasLarge.Store(true) // before bytes is read, so that a concurrent Add is not missed
 		r.large = append(r.large, added)
-		r.Budget.pool().Acquire(added)
+		r.Budget.pool().AcquireFor(r.Owner, added)
 	}
 	if r.bytes.Load() <= minBuffered {
 		for _, size := range r.large {
-			r.Budget.pool().Release(size)
+			r.Budget.pool().ReleaseFor(r.Owner, size)
 		}
 		r.large = nil
 		r.hasLarge.Store(false)

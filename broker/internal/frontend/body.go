@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/link"
@@ -21,7 +22,12 @@ type Body struct {
 	channel       *Channel
 	exchange, key string
 	size, written uint64
+	skipped       atomic.Bool
 }
+
+// MayReturn reports whether the protocol must still keep the body for Message.Return. It need not once
+// the leader skips the parts, because the publish will be refused.
+func (b *Body) MayReturn() bool { return !b.skipped.Load() || broker.IsReply(b.exchange, b.key) }
 
 // CheckBodySize returns the protocol's error if the nodes have no memory for a body of this size.
 func (c *Channel) CheckBodySize(size uint64) error {
@@ -50,7 +56,7 @@ func (b *Body) Append(part []byte) {
 	c.Do(len(part), func() error {
 		err := s.backend.permitPublish(b.exchange, b.key, nil) // before the body reaches the log
 		if err == nil {
-			err = c.backend.BodyPart(c.publishing, b.Upload, offset, b.size, part, 0, partCompleter{c})
+			err = c.backend.BodyPart(c.publishing, b.Upload, offset, b.size, part, 0, partCompleter{b})
 		}
 		if err == nil {
 			return nil
@@ -85,10 +91,13 @@ func (c *Channel) uploadBody(m *Message) {
 
 // partCompleter fails the channel if the state machine refuses a part. A discarded part follows a
 // refusal, which has already done so.
-type partCompleter struct{ channel *Channel }
+type partCompleter struct{ *Body }
 
 // Complete implements broker.Completer.
 func (p partCompleter) Complete(_ uint64, r fsm.Result) {
+	if r.Routed == link.PartSkipped {
+		p.skipped.Store(true)
+	}
 	if r.Code != fsm.OK && r.Code != link.Discarded {
 		p.channel.Abort(p.channel.handler.PublishError(markOverBudget(resultError(r))))
 	}

@@ -34,8 +34,9 @@ type Conn struct {
 	work    sync.WaitGroup // all goroutines but the reader
 
 	// Only the reader uses these fields.
-	session  *Session // nil until Open
-	buffered int      // bytes, as last passed to ReportBuffered
+	session       *Session // nil until Open
+	buffered      int      // bytes, as last passed to ReportBuffered
+	releaseSocket func()   // nil until ClaimSocket
 
 	mu       sync.Mutex // guards the fields below
 	meter    Meter      // set by the reader; nil until Attach
@@ -61,6 +62,7 @@ func newConn(o *Options, b backend, socket net.Conn) *Conn {
 // run serves the connection and returns when all its goroutines have exited.
 func (c *Conn) run(serve func(*Conn)) {
 	defer c.options.Broker.Greeted(c.socket.Conn)
+	defer c.unclaimSocket()
 	written := make(chan struct{})
 	c.work.Go(func() {
 		defer close(written)

@@ -46,7 +46,11 @@ type Session struct {
 
 // Open starts the connection's only session. [Conn.Describe] completes client.
 func (c *Conn) Open(id *auth.Identity, client broker.Client, vhost string, h Handler) (*Session, error) {
-	b, err := c.backend.open(c.context, id, c.Describe(client), vhost, h)
+	var b backendSession
+	err := c.ClaimSocket(vhost, id.Name, func() (err error) {
+		b, err = c.backend.open(c.context, id, c.Describe(client), vhost, h)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const (
@@ -21,6 +22,14 @@ const (
 // node. The node must have a memory budget.
 func NewDeliveryPool(c *flow.Controller) *connio.Pool {
 	return connio.NewPool(func() int64 { return int64(CurrentLimits(c).share(largeShare)) }, nil)
+}
+
+// VhostOfQueue returns the VhostOf function for a Pool whose waiters are queues.
+func VhostOfQueue(m *fsm.Machine) func(waiter uint64) string {
+	return func(waiter uint64) string {
+		q, _ := m.QueueByNumber(waiter &^ storedWaiter)
+		return q.Vhost
+	}
 }
 
 // ReserveIncoming implements Broker.ReserveIncoming. pool is the result of NewDeliveryPool, or nil.

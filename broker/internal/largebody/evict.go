@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -22,8 +20,8 @@ const (
 	stallTimeout = 10 * time.Second
 )
 
-// EvictStalled ends the sessions that keep other clients from publishing. One goroutine calls it
-// periodically, with all accounts and the age of the leadership.
+// EvictStalled ends the sessions that keep other clients from publishing or from receiving large
+// messages. One goroutine calls it periodically, with all accounts and the age of the leadership.
 func (g *Gate) EvictStalled(accounts iter.Seq[*Account], now time.Duration) {
 	g.evictIncomplete(accounts, now)
 	const seconds = int(stallTimeout / time.Second)
@@ -32,10 +30,12 @@ func (g *Gate) EvictStalled(accounts iter.Seq[*Account], now time.Duration) {
 		a.owner.Evict(fmt.Sprintf("incomplete messages on this connection made no progress for %d s, and other clients "+
 			"need the memory that is reserved for them", seconds))
 	}
-	if a := g.overShare(blocked, g.env.Flow.Backlog() > 0); a != nil {
-		a.owner.Evict(fmt.Sprintf("large messages on this connection were incomplete for %d s, and another virtual host needs the "+
-			"memory that is reserved for them; send them faster or raise --memory", seconds))
+	if blocked {
+		g.pool.RestartTurns()
 	}
+	const cause = "large messages on this connection took too long, and another virtual host needs their memory; "
+	g.pool.EvictSlow(cause + "send them faster or raise --memory")
+	g.env.Outgoing.Large.EvictSlow(cause + "read them faster or raise --memory")
 }
 
 // evictIncomplete ends sessions whose incomplete messages make no progress while other clients wait
@@ -96,52 +96,15 @@ func (g *Gate) stalled(blocked bool) (list []*Account) {
 			continue
 		}
 		for _, size := range a.open {
-			if g.pool.Contended(size) {
+			if size > 0 && g.pool.Contended(size) {
 				list = append(list, a)
 				break
 			}
 		}
 	}
 	// The others may be waiting for each other, in a size class that the oldest session does not use.
-	if len(g.sessions) > 1 && time.Since(g.sessions[0].progress) >= stallTimeout {
-		g.sessions = slices.Concat(g.sessions[1:], g.sessions[:1])
+	if a := g.oldest(); a != nil && time.Since(a.progress) >= stallTimeout {
+		g.sessions = append(slices.DeleteFunc(g.sessions, func(other *Account) bool { return other == a }), a)
 	}
 	return list
-}
-
-// overShare returns a session that must give way to another vhost's upload, or nil. The upload has
-// waited for stallTimeout, and the session's uploads have been open that long. The session's vhost
-// holds more than the other will with the upload, so two slow clients cannot displace each other in turn.
-// Nothing gives way while blocked is true, nor to a body that waits for the nodes' backlog.
-func (g *Gate) overShare(blocked, backlog bool) *Account {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.releaseEnded()
-	type share struct {
-		vhost uint64
-		huge  bool
-	}
-	reserved := map[share]int64{}
-	for _, a := range g.sessions {
-		if blocked {
-			a.since = time.Now()
-		}
-		for _, size := range a.open {
-			reserved[share{a.owner.Vhost, size > connio.MediumBody}] += size
-		}
-	}
-	for _, w := range g.waiting {
-		huge := w.size > connio.MediumBody
-		if time.Since(w.since) < stallTimeout || huge && backlog || !g.isNext(w) {
-			continue
-		}
-		for _, a := range g.sessions {
-			if !a.owner.Operator && time.Since(a.since) >= stallTimeout &&
-				reserved[share{a.owner.Vhost, huge}] > reserved[share{w.vhost, huge}]+w.size &&
-				slices.ContainsFunc(slices.Collect(maps.Values(a.open)), func(size int64) bool { return sameSizeClass(size, w.size) }) {
-				return a
-			}
-		}
-	}
-	return nil
 }

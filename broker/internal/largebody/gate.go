@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/failure"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
@@ -17,6 +18,10 @@ import (
 const (
 	// maxSessionUploads limits the uploads of one session that are open or refused.
 	maxSessionUploads = fsm.MaxTransactionOperations
+	// maxUploads is the state machine's limit on the open uploads of all sessions.
+	maxUploads = 65_536
+	// storedWaiter distinguishes the number of a queue from that of a session, as a waiter in a Pool.
+	storedWaiter = 1 << 63
 	// admissionRetry is the interval at which a waiting upload asks for memory.
 	admissionRetry = 10 * time.Millisecond
 	// finishTimeout is how long after a session's last part its open uploads may still be finishing.
@@ -40,23 +45,24 @@ type Env struct {
 // a transaction. The session with the oldest open uploads therefore never waits for other sessions.
 // It passes that right on if it stalls.
 type Gate struct {
-	env  Env
-	pool *connio.Pool // nil without a memory budget
+	env   Env
+	pool  *connio.Pool       // nil without a memory budget
+	count *fairshare.Counter // of open uploads
 
 	mu       sync.Mutex // also guards the uploads of every Account
 	sessions []*Account // those with open uploads, oldest first
-	waiting  []*waiter  // oldest first
 	applying int        // publishes of uploads above connio.MediumBody that are submitted but not applied
 }
 
 // NewGate returns the Gate of one leadership.
 func NewGate(env Env) *Gate {
-	g := &Gate{env: env}
+	g := &Gate{env: env, count: fairshare.NewCounter("unfinished uploads", maxUploads)}
 	if env.Budget > 0 {
-		// The rest of fsm.MaxUploadBytes is for the Pool's medium bodies.
+		// The rest of fsm.MaxUploadBytes is for the Pool's medium bodies and its reserves.
 		const maxBytes = fsm.MaxUploadBytes / 4 * 3
 		g.pool = connio.NewPool(func() int64 { return int64(min(CurrentLimits(env.Flow).share(largeShare), maxBytes)) },
 			func() int64 { return int64(env.Flow.Backlog()) })
+		g.pool.VhostOf = VhostOfQueue(env.Machine)
 	}
 	return g
 }
@@ -65,7 +71,7 @@ func NewGate(env Env) *Gate {
 type Owner struct {
 	ID          fsm.Session
 	Serial      uint64 // unique within the leadership
-	Vhost       uint64
+	Vhost       fsm.VhostInfo
 	Operator    bool // is never evicted
 	Submissions *proposer.Queue
 	Throttled   *atomic.Int32 // raised while an upload waits
@@ -74,7 +80,12 @@ type Owner struct {
 }
 
 // Register prepares a session's Account. The Gate frees its uploads after Owner.Ended is closed.
-func (g *Gate) Register(a *Account, o Owner) { a.gate, a.owner = g, o }
+func (g *Gate) Register(a *Account, o Owner) {
+	a.gate, a.owner, a.share.Vhost = g, o, o.Vhost.Name
+	if !o.Operator {
+		a.share.Evict = o.Evict
+	}
+}
 
 // Account tracks the memory of a session's partly received messages and open transactions.
 type Account struct {
@@ -82,29 +93,19 @@ type Account struct {
 
 	gate  *Gate
 	owner Owner
+	share connio.Owner
 
 	// Only EvictStalled uses these fields.
 	used    uint64        // Buffered plus the bytes uploaded to the replicated state
 	changed time.Duration // when used last changed, measured from the start of the leadership
 
 	// The uploads that the session has begun, and has neither published nor dropped.
-	open     map[uint64]int64 // declared sizes by upload number
+	open     map[uint64]int64 // declared sizes by upload number; 0 if the body is skipped (see Part)
 	refused  map[uint64]error
 	bytes    int64     // sum of open
-	since    time.Time // when open ceased to be empty; restarted by an alarm
 	progress time.Time // when the session last sent a part or had to wait
 	lastPart time.Time // when it last sent a part, or could not because of an alarm
 }
-
-// waiter is an upload that the pool has no memory for. Only the oldest waiter of each vhost
-// and size class has a place in the pool's line, so vhosts take turns.
-type waiter struct {
-	vhost uint64
-	size  int64
-	since time.Time // zero until it has to wait
-}
-
-func sameSizeClass(a, b int64) bool { return a > connio.MediumBody == (b > connio.MediumBody) }
 
 // Source tells how an upload is admitted.
 type Source uint8
@@ -123,19 +124,13 @@ func (a *Account) Admit(ctx context.Context, upload, total uint64, source Source
 	if g.pool == nil {
 		return nil
 	}
-	w := &waiter{vhost: a.owner.Vhost, size: int64(total)}
-	done, err := g.tryAdmit(ctx, a, w, upload, source)
+	done, err := g.tryAdmit(ctx, a, upload, total, source)
 	if done {
 		return err
 	}
-	defer func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.waiting = slices.DeleteFunc(g.waiting, func(other *waiter) bool { return other == w })
-	}()
 	a.owner.Throttled.Add(1) // shows the connection's state as flow
 	defer a.owner.Throttled.Add(-1)
-	for ; !done; done, err = g.tryAdmit(ctx, a, w, upload, source) {
+	for ; !done; done, err = g.tryAdmit(ctx, a, upload, total, source) {
 		select {
 		case <-time.After(admissionRetry):
 		case <-a.owner.Ended:
@@ -147,16 +142,16 @@ func (a *Account) Admit(ctx context.Context, upload, total uint64, source Source
 }
 
 // tryAdmit is one attempt of Admit. done is false if the upload must wait.
-func (g *Gate) tryAdmit(ctx context.Context, a *Account, w *waiter, upload uint64, source Source) (done bool, err error) {
+func (g *Gate) tryAdmit(ctx context.Context, a *Account, upload, total uint64, source Source) (done bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	total := uint64(w.size)
 	a.progress = time.Now()
 	if ctx.Err() != nil { // a cancelled upload may have been dropped already
 		return true, ctx.Err()
 	}
 	if size, open := a.open[upload]; open {
-		if a.lastPart = a.progress; total > uint64(size) {
+		a.lastPart = a.progress
+		if size > 0 && total > uint64(size) {
 			err = failure.Errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - upload %d was begun with a total of %d bytes, not %d",
 				upload, size, total)
 		}
@@ -174,30 +169,53 @@ func (g *Gate) tryAdmit(ctx context.Context, a *Account, w *waiter, upload uint6
 	}
 	g.releaseEnded()
 	size := int64(total)
-	switch {
-	case source == InProgress:
-		g.pool.Acquire(size)
-	case g.isNext(w) && g.pool.TryAcquire(a.owner.Serial, size):
-	case len(g.sessions) > 0 && g.sessions[0] == a &&
-		(size <= connio.MediumBody || g.applying == 0 && g.env.Flow.Backlog() == 0):
-		g.pool.Acquire(size)
-	default:
-		if w.since.IsZero() {
-			w.since, g.waiting = a.progress, append(g.waiting, w)
-		}
+	if source != FromStorage && g.env.Machine.RefusesUpload(a.owner.Vhost.Number, total) {
+		size = 0
+	}
+	if source == FromStorage {
+		g.count.Add(a.tenant(), 1)
+	} else if err := g.count.Take(a.tenant()); err != nil {
+		return true, a.refuse(upload, failure.Errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - %v; finish some first", err))
+	}
+	if !g.acquire(a, size, source) {
+		g.count.Add(a.tenant(), -1)
 		return false, nil
 	}
 	if a.open == nil {
-		a.open, a.since, g.sessions = map[uint64]int64{}, a.progress, append(g.sessions, a)
+		a.open, g.sessions = map[uint64]int64{}, append(g.sessions, a)
 	}
 	a.open[upload], a.bytes, a.lastPart = size, a.bytes+size, a.progress
 	return true, nil
 }
 
-// isNext reports whether no older upload of w's vhost and size class waits. The caller holds mu.
-func (g *Gate) isNext(w *waiter) bool {
-	i := slices.IndexFunc(g.waiting, func(o *waiter) bool { return o.vhost == w.vhost && sameSizeClass(o.size, w.size) })
-	return i < 0 || g.waiting[i] == w
+// acquire charges an upload to the pool, unless it must wait. The caller holds mu.
+func (g *Gate) acquire(a *Account, size int64, source Source) bool {
+	if size > 0 && source != InProgress {
+		if g.pool.TryAcquireFor(&a.share, a.owner.Serial, size) {
+			return true
+		}
+		if g.oldest() != a || size > connio.MediumBody && (g.applying > 0 || g.env.Flow.Backlog() > 0) {
+			return false
+		}
+	}
+	g.pool.AcquireFor(&a.share, size)
+	return true
+}
+
+// oldest returns the first of the sessions that holds memory, or nil. The caller holds mu.
+func (g *Gate) oldest() *Account {
+	if i := slices.IndexFunc(g.sessions, func(a *Account) bool { return a.bytes > 0 }); i >= 0 {
+		return g.sessions[i]
+	}
+	return nil
+}
+
+func (a *Account) tenant() fairshare.Tenant { return fairshare.TenantOf(a.owner.Vhost.Name, "") }
+
+// Shortages describes the uploads and the large deliveries that wait or were refused.
+func (g *Gate) Shortages() []string {
+	return slices.Concat(g.pool.Shortages("uploads of large messages"), g.env.Outgoing.Large.Shortages("large deliveries"),
+		g.count.Shortages())
 }
 
 // mustFinishOthers reports whether an upload would fit without the session's open ones, and those are
@@ -220,6 +238,11 @@ func (a *Account) check(limits Limits, upload, total uint64, source Source) erro
 	if err == nil {
 		err = limits.checkUploads(uint64(a.bytes) + total)
 	}
+	return a.refuse(upload, err)
+}
+
+// refuse remembers and returns err, which may be nil.
+func (a *Account) refuse(upload uint64, err error) error {
 	if err != nil {
 		if a.refused == nil {
 			a.refused = map[uint64]error{}
@@ -275,8 +298,9 @@ func (a *Account) Finish(uploads ...uint64) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.applying -= huge
+		g.count.Add(a.tenant(), -len(sizes))
 		for _, size := range sizes {
-			g.pool.Release(size)
+			g.pool.ReleaseFor(&a.share, size)
 		}
 	})
 }
@@ -290,8 +314,9 @@ func (g *Gate) releaseEnded() {
 			return false
 		}
 		for _, size := range a.open {
-			g.pool.Release(size)
+			g.pool.ReleaseFor(&a.share, size)
 		}
+		g.count.Add(a.tenant(), -len(a.open))
 		a.open, a.bytes = nil, 0
 		return true
 	})
@@ -300,7 +325,7 @@ func (g *Gate) releaseEnded() {
 // ReserveStored reserves the memory to read a stored message of a queue and to upload it again. It
 // does not wait. If ok is true, the caller calls release once its command is applied.
 func (g *Gate) ReserveStored(queue uint64, bytes int) (release func(), ok bool) {
-	outgoing, key := g.env.Outgoing, 1<<63|queue // distinct from the numbers of sessions
+	outgoing, key := g.env.Outgoing, storedWaiter|queue
 	if !outgoing.ReserveFor(key, bytes) {
 		return nil, false
 	}

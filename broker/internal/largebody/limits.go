@@ -14,7 +14,7 @@ const (
 	// largeShare gives 1/largeShare of the memory budget to large bodies that are being received, and
 	// as much to those that are being delivered. Each needs its own size once.
 	largeShare = 4
-	// copiedShare limits a request that is copied several times on its way into the log to
+	// copiedShare limits a request that is copied several times before it is logged to
 	// 1/copiedShare of the memory budget.
 	copiedShare = 16
 	// baseMemory is what a node uses without large bodies, in bytes. It lowers the limits of budgets
@@ -42,15 +42,16 @@ func (l Limits) share(divisor uint64) uint64 {
 	return usable / divisor
 }
 
-// check refuses a size above 1/divisor of the budget. The text fits an AMQP reply.
-func (l Limits) check(what string, size, divisor uint64, remedy string) error {
+// check refuses a size above 1/divisor of the budget. The text fits an AMQP reply, and names a budget
+// for final bytes, which is the most that size can still grow to.
+func (l Limits) check(what string, size, final, divisor uint64, remedy string) error {
 	limit := max(l.share(divisor), fsm.MaxInlineBody)
 	if l.budget == 0 || size <= limit {
 		return nil
 	}
-	needed := max(size*divisor, size*divisor/2+baseMemory)
+	needed := max(final*divisor, final*divisor/2+baseMemory)
 	return failure.Errorf(fsm.ContentTooLarge, "CONTENT_TOO_LARGE - %s of %d bytes exceeds the limit of %d for a memory budget of "+
-		"%d MiB (node '%.32s'); %s or raise --memory to %dMiB",
+		"%d MiB (node '%.32s'); %s raise --memory to %dMiB",
 		what, size, limit, l.budget>>20, l.node, remedy, (needed+1<<20-1)>>20)
 }
 
@@ -59,22 +60,24 @@ func (l Limits) CheckBody(size uint64) error {
 	if size > fsm.MaxBody {
 		return failure.Errorf(fsm.ContentTooLarge, "CONTENT_TOO_LARGE - a body of %d bytes is larger than the maximum of %d", size, fsm.MaxBody)
 	}
-	return l.check("a message", size, largeShare, "send smaller messages")
+	return l.check("a message", size, size, largeShare, "send smaller messages or")
 }
 
 // checkUploads checks the total size of the uploads that one session has open.
 func (l Limits) checkUploads(size uint64) error {
-	return l.check("a connection's unfinished messages: a total", size, largeShare, "send or commit fewer at once")
+	return l.check("unfinished messages: a total", size, max(size, fsm.MaxUploadBytes), largeShare,
+		"send or commit fewer at once or, for any size,")
 }
 
 // CheckTransaction checks the size of a transaction, without the bodies that it has uploaded.
 func (l Limits) CheckTransaction(size uint64) error {
-	return l.check("a transaction", size, copiedShare, "commit more often")
+	return l.check("a transaction", size, max(size, fsm.MaxTransactionBytes), copiedShare,
+		"commit more often or, for any size,")
 }
 
 // CheckRequest checks the size of an HTTP request that contains a message.
 func (l Limits) CheckRequest(size uint64) error {
-	return l.check("a request", size, copiedShare, "publish over AMQP")
+	return l.check("a request", size, size, copiedShare, "publish over AMQP or")
 }
 
 // TransactionCopies returns how many queued copies one transaction may make, or 0 for any number.

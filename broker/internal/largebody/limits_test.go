@@ -1,6 +1,8 @@
 package largebody
 
 import (
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/fsm"
@@ -22,6 +24,26 @@ func TestLimitsFollowTheBudget(t *testing.T) {
 		l := Limits{budget: c.budget}
 		if at, above := c.check(l, c.limit), c.check(l, c.limit+1); at != nil || above == nil {
 			t.Errorf("%s: got %v at %d bytes and %v above, want an error only above", c.name, at, c.limit, above)
+		}
+	}
+}
+
+// A running total is refused as soon as it passes the limit, long before its final size is known.
+func TestAdvisedBudgetSuffices(t *testing.T) {
+	for _, c := range []struct {
+		check          func(Limits, uint64) error
+		refused, final uint64
+	}{
+		{Limits.CheckBody, 9 << 20, 9 << 20},
+		{Limits.CheckRequest, 3 << 20, 3 << 20},
+		{Limits.CheckTransaction, 3 << 20, fsm.MaxTransactionBytes},
+		{Limits.checkUploads, 9 << 20, fsm.MaxUploadBytes},
+	} {
+		text := c.check(Limits{strings.Repeat("n", 64), 64 << 20}, c.refused).Error()
+		_, advice, _ := strings.Cut(text, "raise --memory to ")
+		mib, err := strconv.ParseUint(strings.TrimSuffix(advice, "MiB"), 10, 64)
+		if err != nil || c.check(Limits{budget: mib << 20}, c.final) != nil || len(text) > 245 {
+			t.Errorf("for %d bytes: %s", c.final, text)
 		}
 	}
 }

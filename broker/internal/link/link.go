@@ -59,6 +59,10 @@ type Outcome struct {
 // Discarded is the code of an operation that had no effect because its channel had failed or closed.
 const Discarded fsm.Code = 620
 
+// PartSkipped is the Routed of a body part that the leader has not stored, because it will refuse the
+// publish.
+const PartSkipped = 1
+
 // OutcomeOf returns the outcome of a command.
 func OutcomeOf(r *fsm.Result) Outcome { return Outcome{r.Code, r.Routed, r.Message} }
 

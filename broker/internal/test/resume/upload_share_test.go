@@ -3,11 +3,14 @@ package resume
 import (
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -70,4 +73,84 @@ func TestSlowUploadKeepsItsTurnAgainstAnEqualOne(t *testing.T) {
 		slow.Settled(1, 1)
 		other.Settled(1, 1)
 	}, smallBudgets)
+}
+
+func (c *testCluster) expectShortage(b *broker.Broker, want string) {
+	c.t.Helper()
+	if got := strings.Join(b.Shortages(), "\n"); !strings.Contains(got, want) {
+		c.t.Errorf("the shortages are %q, want %q", got, want)
+	}
+}
+
+func TestBodyAboveVhostLimitTakesNoTurn(t *testing.T) {
+	const size = 1<<20 + 1 // only one fits at a time
+	for _, limit := range []string{"max-bytes", "max-stored-bytes"} {
+		t.Run(limit, func(t *testing.T) {
+			onCluster(t, func(t *testing.T, c *testCluster) {
+				c.administer(func(s *broker.Session) error { return s.PutLimit(t.Context(), fsm.PutLimit{Name: limit, Value: 1000}) })
+				other, slow := c.connectOtherVhost(), c.connect()
+				slow.Confirm()
+				announce(slow, slow.Queue("q"), size)
+				sendBody(slow, 768<<10)
+				c.await("the first byte alone", func() bool { return c.uploadBytes() == 1 })
+				other.Put("", "q", strings.Repeat("x", size))
+				other.Settled(1, 1)
+				c.Crash(c.nodes[oldLeader], 0)
+				sendBody(slow, size-768<<10)
+				slow.Expect(amqp091.BasicNackID)
+				tx := slow.Conn.Channel(2)
+				tx.Call(&amqp091.TxSelect{})
+				tx.Put("", "q", strings.Repeat("x", size))
+				tx.Send(&amqp091.TxCommit{})
+				if m := tx.Expect(amqp091.ChannelCloseID).Method.(*amqp091.ChannelClose); m.ReplyCode != 406 {
+					t.Errorf("got %s", amqptest.Describe(m))
+				}
+				slow.ExpectDepth("q", 0)
+				c.await("the uploads to be dropped", func() bool { return c.uploadBytes() == 0 })
+			}, smallBudgets)
+		})
+	}
+}
+
+func TestSlowReaderGivesWayToAnotherVhost(t *testing.T) {
+	skipIfShort(t)
+	for name, r := range map[string]role{"leader": oldLeader, "follower": third} {
+		t.Run(name, func(t *testing.T) {
+			onCluster(t, func(t *testing.T, c *testCluster) {
+				other, slow := c.connectOtherVhost(), c.connectTo(r)
+				slow.Put("", slow.Queue("q"), strings.Repeat("x", 3<<20))
+				slow.ExpectDepth("q", 1)
+				other.Put("", "q", strings.Repeat("x", 1<<20+1))
+				other.Settled(1, 1)
+				slow.Send(&amqp091.BasicConsume{Queue: "q", NoWait: true})
+				c.pass(time.Second)
+				other.Send(&amqp091.BasicConsume{Queue: "q", NoWait: true})
+				c.pass(2 * time.Second)
+				c.expectShortage(c.leader().Broker(), `large deliveries wait for memory in vhost "b"; vhost "/" holds 3`)
+				c.pass(11 * time.Second) // less than the timeout of a write
+				c.connect().ExpectDepth("q", 1)
+				other.Deliver()
+			}, smallBudgets)
+		})
+	}
+}
+
+func TestLastSocketsAreForOtherVhosts(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		b := c.leader().Broker()
+		for range 6 {
+			c.connectTo(oldLeader)
+		}
+		conn, _ := c.dialNative(new(atomic.Int64))
+		if _, err := b.ClaimSocket("/", "guest"); err == nil {
+			t.Error("one vhost got all sockets")
+		}
+		c.expectShortage(b, `vhost "/" holds 7 of 8`)
+		release, err := b.ClaimSocket("b", "guest")
+		c.check(err)
+		release()
+		c.check(conn.Close(t.Context()))
+		c.pass(time.Second)
+		c.connectTo(oldLeader)
+	}, func(config *server.Config) { config.Broker.MaxSockets = 8 })
 }

@@ -88,7 +88,7 @@ var allowedImports = map[string][]string{
 	"broker":                    {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
 	protocols:                   {},
 	"broker/internal/census":    {protocols, traffic, "fsm"},
-	"broker/internal/connio":    {},
+	"broker/internal/connio":    {fairshare},
 	"broker/internal/dispatch":  {"broker/internal/connio", "broker/internal/proposer", "broker/internal/streamarg", traffic, "fsm"},
 	"broker/internal/streamarg": {"fsm", "protocol/amqp091"},
 	"broker/internal/drain":     {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
@@ -115,7 +115,7 @@ var allowedImports = map[string][]string{
 
 	failure:                     {"fsm"},
 	"broker/internal/browse":    {connio, dispatch, failure, proposer, "broker/internal/repair", "fsm", "protocol/amqp091"},
-	"broker/internal/largebody": {connio, failure, "broker/internal/flow", proposer, "fsm"},
+	"broker/internal/largebody": {connio, failure, fairshare, "broker/internal/flow", "broker/internal/link", proposer, "fsm"},
 	"broker/internal/members":   {traffic, "cluster", "protocol/native"},
 	"broker/internal/quota":     {failure, "fsm"},
 	"broker/internal/redrive":   {"fsm", "protocol/amqp091"},
@@ -163,7 +163,7 @@ var allowedImports = map[string][]string{
 	},
 
 	frontend: {
-		"broker", auth, "broker/internal/holder", "broker/internal/link", netio, protocols, traffic, "cluster/ratelog",
+		"broker", auth, connio, "broker/internal/holder", "broker/internal/link", netio, protocols, traffic, "cluster/ratelog",
 		"fsm", "protocol/amqp091",
 	},
 	"broker/amqp": {

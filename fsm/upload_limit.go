@@ -1,0 +1,37 @@
+package fsm
+
+// levelOversizedUploads is the level from which the declared size of an upload suffices to refuse it.
+const levelOversizedUploads = 9
+
+// RefusesUpload reports whether a large body exceeds a limit of its vhost by itself. Its publish then
+// fails with QueueFull if only its first part is in the log.
+func (m *Machine) RefusesUpload(vhost, bytes uint64) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	v := m.state.vhosts[vhost]
+	return v != nil && m.state.checkUploadSize(v, bytes).Code != OK
+}
+
+func (s *state) checkUploadSize(v *vhost, bytes uint64) Result {
+	if s.featureLevel < levelOversizedUploads || bytes <= MaxInlineBody {
+		return Result{}
+	}
+	for _, k := range [...]limitKind{limitBytes, limitStoredBytes} {
+		if !v.limits.allows(k, bytes) {
+			return refuse(QueueFull, "the message would exceed the limit of vhost '%s': its body has %d of at most %d bytes (%s)",
+				v.name, bytes, v.limits.value(k), limitTable[k].name)
+		}
+	}
+	return Result{}
+}
+
+// refuseIncomplete returns the result of a publish whose upload is missing or incomplete.
+func (s *state) refuseIncomplete(v *vhost, p *Publish) Result {
+	if u := s.upload(p.Session, p.Upload); u != nil {
+		if r := s.checkUploadSize(v, u.total); r.Code != OK {
+			s.counters.refusedMaxBytes++
+			return r
+		}
+	}
+	return incompleteUpload(p)
+}
