@@ -75,6 +75,8 @@ type segment struct {
 	entries []position // costs 8 bytes of memory per entry
 	end     int64      // bytes in use, including the header
 	filled  int64      // bytes of the file ever written, including before it was reused; guarded by Store.writeMu
+
+	unallocated bool // the disk was too full to preallocate the file
 }
 
 func segmentName(generation uint64) string { return fmt.Sprintf("seg-%016x", generation) }

@@ -233,7 +233,7 @@ func (s *Store) WriteLogs(logs []*raft.Log) error {
 		return fmt.Errorf("raft log: append of %d bytes exceeds the maximum of %d", size, int64(maxSegment))
 	}
 	tail := s.segments[len(s.segments)-1]
-	if tail.end+size > s.opt.SegmentSize && len(tail.entries) > 0 {
+	if tail.end+size > s.segmentLimit(tail) && len(tail.entries) > 0 {
 		if err := s.Sync(); err != nil {
 			return err
 		}
@@ -351,7 +351,7 @@ func (s *Store) write(tail *segment) error {
 	if len(s.buf) > smallGroup {
 		return nil
 	}
-	for limit := min(end+fillAhead, s.opt.SegmentSize); tail.filled < limit; {
+	for limit := min(end+fillAhead, s.segmentLimit(tail)); tail.filled < limit; {
 		n, err := tail.file.WriteAt(zeros[:min(fillStep-tail.filled%fillStep, limit-tail.filled)], tail.filled)
 		tail.filled += int64(n)
 		if errors.Is(err, syscall.ENOSPC) {

@@ -215,7 +215,9 @@ func (s *Store) create(h segmentHeader, size int64) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = f.Allocate(size); errors.Is(err, syscall.ENOSPC) {
+	err = f.Allocate(size)
+	unallocated := errors.Is(err, syscall.ENOSPC)
+	if unallocated {
 		err = f.Truncate(0) // release any partial allocation; writes allocate as needed
 	}
 	var info os.FileInfo
@@ -235,7 +237,27 @@ func (s *Store) create(h segmentHeader, size int64) (*segment, error) {
 		f.Close()
 		return nil, err
 	}
-	return &segment{segmentHeader: h, seeded: h.seed(), file: f, end: segmentHeaderSize, filled: max(info.Size(), segmentHeaderSize)}, nil
+	return &segment{segmentHeader: h, seeded: h.seed(), file: f, end: segmentHeaderSize,
+		filled: max(info.Size(), segmentHeaderSize), unallocated: unallocated}, nil
+}
+
+// unallocatedDivisor shortens the segments on a full disk. Only whole segments are freed, and the
+// remaining space may be less than one of the usual size.
+const unallocatedDivisor = 16
+
+// segmentLimit returns the size in bytes at which a segment ends.
+func (s *Store) segmentLimit(seg *segment) int64 {
+	if seg.unallocated {
+		return s.opt.SegmentSize / unallocatedDivisor
+	}
+	return s.opt.SegmentSize
+}
+
+// OutOfSpace reports whether the disk was too full to preallocate the last segment.
+func (s *Store) OutOfSpace() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.segments) > 0 && s.segments[len(s.segments)-1].unallocated
 }
 
 // recycle closes segments that the durable mark no longer refers to, keeps up to maxFree of them

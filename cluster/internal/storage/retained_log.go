@@ -19,7 +19,8 @@ import (
 //   - The entry at that snapshot's index, whose term Raft needs to replicate to a follower that
 //     installed the snapshot.
 //   - A minimum number of trailing bytes, so that the entries written during a follower's snapshot
-//     install are still available afterwards.
+//     install are still available afterwards. A disk without space keeps none, because they may be
+//     more than its reserve.
 type retainedLog struct {
 	raft.LogStore
 	snapshots   *snapshotstore.Store
@@ -79,7 +80,7 @@ func (l *retainedLog) DeleteRange(lo, hi uint64) error {
 // keepTrailing lowers end, the exclusive bound of a compaction, until at least l.trailing bytes of
 // log would remain. For an empty log, lo is 0, and Raft may still pass a higher end.
 func (l *retainedLog) keepTrailing(lo, end uint64) uint64 {
-	if l.segments == nil || end <= lo {
+	if l.segments == nil || end <= lo || l.segments.OutOfSpace() {
 		return end
 	}
 	return lo + uint64(sort.Search(int(end-lo), func(i int) bool { return l.segments.BytesSince(lo+uint64(i)) < l.trailing }))
