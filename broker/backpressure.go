@@ -49,7 +49,7 @@ func (b *Broker) Blocked() bool { return b.flow.Blocked() }
 
 // Alarm returns why this node itself blocks publishes, and the scarce resources in the wording of
 // ShortOf. Both are "" if it has no alarm. On the leader, Flow and ShortOf also cover the other
-// voters.
+// voters. A full disk that the cluster can do without sets only short.
 func (b *Broker) Alarm() (reason, short string) { return b.flow.LocalAlarm() }
 
 // waitForFlow waits while the session is throttled near a watermark or publishes are blocked.

@@ -27,6 +27,9 @@ func (n *Node) Barrier(ctx context.Context) error {
 			err = ErrNoLeader
 		}
 		if err == nil {
+			if n.machine.applied.Load() < index && n.space.State().Refusing {
+				return errDiskFull
+			}
 			if n.machine.waitApplied(index, ctx.Done()) {
 				return nil
 			}

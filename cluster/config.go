@@ -73,6 +73,8 @@ type Config struct {
 	// DiskFree, if set, returns the free bytes for DataDir. The node then refuses a snapshot from the
 	// leader until it fits.
 	DiskFree func() (uint64, error)
+	// DiskPolicy, if set, needs all of its functions.
+	DiskPolicy *DiskPolicy
 
 	// DamagedFile, if set, is called when a file that FSM.Persist referenced turns out to be
 	// corrupt, because the next snapshot would reference the same file. It must not block.
@@ -121,9 +123,9 @@ type Report struct {
 // Resources is the memory and disk status of a node.
 type Resources struct {
 	Alarm       string // why the node blocks publishes; "" if it accepts them
-	Short       string // the resource that is low: memory, disk or both
+	Short       string // the resource that is low: memory, disk or both; a spare disk sets no Alarm
 	DiskFree    uint64 // bytes
-	MinDiskFree uint64 // bytes; the node blocks publishes below this much free space
+	MinDiskFree uint64 // bytes; the disk is full below this much free space
 }
 
 // Network opens the listener and the connections of the Raft port. The default is TCP.

@@ -24,6 +24,7 @@
 //   - peer: the node's identity and the address book.
 //   - gossip: discovery of other nodes.
 //   - storage: the log, the stable store and the snapshots.
+//   - space: whether the cluster can do without a node whose disk is filling.
 //   - transport: connections and RPCs on the Raft port.
 //   - logadapter: log output of the hashicorp libraries.
 //
@@ -78,6 +79,8 @@
 //   - A second leadership transfer to a follower whose replication is stuck can leave Raft
 //     rejecting all proposals. A transfer is repeated only once that follower has caught up.
 //   - Raft backs off for up to 10 s after failed calls, so a dial retries for 30 s.
+//   - The transport shortens an append that a full follower refuses. Raft must take the follower's
+//     progress from the request after the call.
 //   - DeleteRange limits log truncation, because TrailingLogs is stale by the time it is used.
 //
 // # Goroutines and locks

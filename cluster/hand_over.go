@@ -102,6 +102,8 @@ func (n *Node) ableToLead(ctx context.Context, term uint64, servers []string) (a
 			refuse(p.server, "is missing messages until its repair has finished")
 		case p.extension.DiskStall != "":
 			refuse(p.server, "has a stalled disk")
+		case p.extension.LeftBehind, p.extension.DiskFull && !n.space.State().Full:
+			refuse(p.server, "has a full disk")
 		case p.err != nil:
 			refuse(p.server, fmt.Sprintf("is unreachable or cannot write to its disk (%v)", p.err))
 		default:

@@ -25,7 +25,7 @@ const (
 // before the next. It is safe for concurrent use.
 type installSpace struct {
 	log     *slog.Logger
-	free    func() (uint64, error) // Config.DiskFree; may be nil
+	free    func() (uint64, error) // returns the bytes that a snapshot may take; may be nil
 	applied func() uint64          // returns the index of the last applied entry
 	ask     func(ctx context.Context, server string, q request) (reply, error)
 

@@ -246,7 +246,7 @@ func (n *Node) Remove(ctx context.Context, nodeID string) error {
 		}
 		if s.Suffrage == raft.Voter && !n.hasQuorumWithout(ctx, s.ID) {
 			return fmt.Errorf("remove %s: too few of the remaining nodes are reachable to form a majority without "+
-				"it; restart the unreachable nodes or remove them first", nodeID)
+				"it; restart the unreachable nodes or remove them first, and free space on full disks", nodeID)
 		}
 		if err := n.callRaft(ctx, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, configChangeTimeout) }); err != nil {
 			return fmt.Errorf("remove %s: %w", nodeID, err)
@@ -304,7 +304,7 @@ func (n *Node) hasQuorumWithout(ctx context.Context, server raft.ServerID) bool 
 				continue
 			}
 			voters++
-			if string(s.ID) == n.server || n.transport.Contacted(s.ID, term, began) {
+			if string(s.ID) == n.server || n.transport.Contacted(s.ID, term, began) && !n.lacksSpace(string(s.ID)) {
 				reachable++
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/space"
 	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/cluster/internal/transport"
 	"github.com/warrenmq/warren/cluster/ratelog"
@@ -90,6 +91,12 @@ type Node struct {
 	eligibility transport.Eligibility
 	catchUp     catchUpTarget // accessed only by the watchLeadership goroutine
 	knownBoots  atomic.Uint64 // a higher boot counter that a peer has reported for this node
+
+	// Disk space.
+	space        space.Disk
+	spaces       space.Ledger  // the reports that this node has received as the leader, and its own
+	spaceTerm    atomic.Uint64 // the last term that this node has led long enough to judge them
+	watchesSpace atomic.Bool   // Config.DiskPolicy is in effect
 
 	// Statistics.
 	elections   atomic.Uint64

@@ -80,11 +80,14 @@ func (n *Node) open() error {
 		return err
 	}
 	n.snapshots = n.newSnapshotter()
-	n.installs = &installSpace{log: n.log, free: c.DiskFree, applied: n.machine.applied.Load, ask: n.sendRequest}
+	n.installs = &installSpace{log: n.log, free: n.snapshotRoom, applied: n.machine.applied.Load, ask: n.sendRequest}
+	if p := c.DiskPolicy; p != nil {
+		n.space.MinFree, n.space.Free = p.MinFree, p.Free
+	}
 	n.disk = &diskMonitor{disk: n.stores, log: n.log}
 	n.transport = transport.New(n.streams, transport.Options{
 		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
-		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower,
+		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower, Admit: n.admitAppend,
 		HeartbeatTimeout: c.Timing.Heartbeat,
 	})
 	if reason := n.identity.Get().Quarantined; reason != "" {
@@ -264,6 +267,7 @@ func (n *Node) run() {
 	n.spawn(n.streams.WatchTrust)
 	n.spawn(n.watchLeadership)
 	n.spawn(n.watchDisk)
+	n.spawn(n.watchSpace)
 	n.spawn(n.watchPauses)
 	n.spawn(n.watchMajority)
 	n.spawn(n.runMembership)

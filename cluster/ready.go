@@ -39,6 +39,8 @@ func (n *Node) readyLocally() error {
 		return fmt.Errorf("this node is quarantined until it has recovered from the others: %s", quarantine)
 	case n.installs.needed() > 0:
 		return cmp.Or(n.installs.err(), errors.New("this node is waiting for the leader's snapshot"))
+	case n.leftBehind():
+		return errDiskFull
 	case !n.CaughtUp():
 		return errors.New("this node is still catching up with the leader's log")
 	case !n.raft.isVoter(n.server):

@@ -13,6 +13,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/space"
 	"github.com/warrenmq/warren/cluster/internal/transport"
 )
 
@@ -36,6 +37,8 @@ const (
 	opProbeDisk requestOp = 5
 	// opProbeMajority asks a voter whether it can connect to a majority without the sender.
 	opProbeMajority requestOp = 6
+	// opReportSpace tells the leader about the sender's disk, and asks whether the sender is spare.
+	opReportSpace requestOp = 7
 )
 
 const (
@@ -50,6 +53,13 @@ type request struct {
 	Server    string // for opLeaderGone: the leader that is suspected to have exited
 	LastTerm  uint64 // for opLeaderGone: the term of the sender's last log entry
 	LastIndex uint64
+
+	extension requestExtension // encoded separately, after the request's msgpack array
+}
+
+// requestExtension is to a request what replyExtension is to a reply.
+type requestExtension struct {
+	Space space.Report `msgpack:"space,omitempty"` // for opReportSpace
 }
 
 type reply struct {
@@ -92,6 +102,10 @@ type replyExtension struct {
 
 	DiskStall   string        `msgpack:"disk_stall,omitempty"`
 	DiskLatency time.Duration `msgpack:"disk_latency,omitempty"` // the answer to opProbeDisk
+	DiskFull    bool          `msgpack:"disk_full,omitempty"`
+	LeftBehind  bool          `msgpack:"left_behind,omitempty"` // see Node.leftBehind
+
+	Space *space.Verdict `msgpack:"space,omitempty"` // the answer to opReportSpace
 }
 
 type wireResources struct {
@@ -152,7 +166,7 @@ func (n *Node) sendRequest(ctx context.Context, server string, q request) (r rep
 	if ctx.Err() != nil {
 		return r, ctx.Err()
 	}
-	if err := writeMessage(c, &q); err != nil {
+	if err := writeMessage(c, &q, &q.extension); err != nil {
 		return r, err
 	}
 	if err := readMessage(c, &r, &r.extension); err != nil {
@@ -169,7 +183,7 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(requestTimeout))
 	var q request
-	if err := readMessage(c, &q); err != nil {
+	if err := readMessage(c, &q, &q.extension); err != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, requestTimeout)
@@ -194,6 +208,8 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 		r = n.probeReply()
 	case opProbeMajority:
 		r.extension.ReachesMajority = n.reachesMajorityWithout(from.Server)
+	case opReportSpace:
+		r = n.spaceReply(from.Server, q.extension.Space)
 	case opDescribe:
 		r = n.describeReply()
 	default:

@@ -15,5 +15,7 @@ func FuzzReply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var r reply
 		_ = readMessage(bytes.NewReader(data), &r, &r.extension)
+		var q request
+		_ = readMessage(bytes.NewReader(data), &q, &q.extension)
 	})
 }

@@ -107,7 +107,8 @@ func (n *Node) findSuccessor(limit time.Duration) (server string, term uint64) {
 		})
 		if best := healthy[len(healthy)-1]; len(healthy) > len(voters)/2 {
 			for _, p := range healthy {
-				if p.LastTerm == best.LastTerm && p.LastIndex == best.LastIndex && !p.extension.Incomplete {
+				if p.LastTerm == best.LastTerm && p.LastIndex == best.LastIndex && !p.extension.Incomplete &&
+					!p.extension.LeftBehind {
 					return p.server, p.Term
 				}
 			}
@@ -116,9 +117,9 @@ func (n *Node) findSuccessor(limit time.Duration) (server string, term uint64) {
 	return "", 0
 }
 
-// withoutStalled removes the servers with a stalled disk from the targets of a leadership transfer.
-// A server that does not answer in time is kept only if none that can lead does, since all disks
-// may be slow.
+// withoutStalled removes the servers whose disk takes no entries from the targets of a leadership
+// transfer. A server that is full or does not answer in time is kept only if there is no better one,
+// since all disks may be full or slow.
 func (n *Node) withoutStalled(ctx context.Context, targets []raft.ServerID) []raft.ServerID {
 	ctx, cancel := context.WithTimeout(ctx, targetProbeWait)
 	defer cancel()
@@ -130,7 +131,9 @@ func (n *Node) withoutStalled(ctx context.Context, targets []raft.ServerID) []ra
 	probes := n.probeDisks(ctx, servers)
 	for range servers {
 		switch p := <-probes; {
-		case p.extension.DiskStall != "":
+		case p.extension.DiskStall != "", p.extension.LeftBehind, n.lacksSpace(p.server):
+		case p.extension.DiskFull:
+			unknown = append(unknown, raft.ServerID(p.server))
 		case p.err == nil && p.extension.DiskLatency < targetProbeWait && p.Quarantined == "" && !p.extension.Incomplete:
 			prompt = append(prompt, raft.ServerID(p.server))
 		default:
@@ -179,6 +182,7 @@ func (n *Node) probeReply() (r reply) {
 	r.LastTerm, r.LastIndex = n.raft.lastLog()
 	r.extension = replyExtension{DiskLatency: latency, DiskStall: n.disk.stall(),
 		Incomplete: n.eligibility.Incomplete.Load()}
+	r.extension.DiskFull, r.extension.LeftBehind = n.space.State().Full, n.leftBehind()
 	return r
 }
 

@@ -88,7 +88,7 @@ type MemberStatus struct {
 	Warning string  // see Report.Warning
 
 	DiskStall string // the operation that its stalled disk has not finished; "" if there is no stall
-	// StorageProblem tells why the member cannot take or install a snapshot; "" if it can.
+	// StorageProblem tells why the member cannot store entries or a snapshot; "" if it can.
 	StorageProblem string
 }
 
@@ -124,7 +124,11 @@ func (n *Node) statusReply() reply {
 		r.extension.Warning = shorten(s.Warning, maxWarning)
 		r.Resources = wireResources{Alarm: s.Alarm, Short: s.Short, DiskFree: s.DiskFree, MinDiskFree: s.MinDiskFree}
 	}
-	if err := cmp.Or(n.installs.err(), n.snapshots.err()); err != nil {
+	var full error
+	if n.leftBehind() {
+		full = errDiskFull
+	}
+	if err := cmp.Or(n.installs.err(), full, n.snapshots.err()); err != nil {
 		r.extension.StorageProblem = shorten(err.Error(), maxStorageProblem)
 	}
 	return r
@@ -191,6 +195,7 @@ type Stats struct {
 	Quarantined                  bool          // the node cannot lead, because its log or its messages may be incomplete
 	Elections, Syncs             uint64
 	SyncSeconds                  float64
+	ReplicationPaused            bool // the node does not follow the log for lack of disk space
 	DiskStalled                  bool
 	DiskStalls                   uint64 // stalls since this process started
 }
@@ -202,6 +207,7 @@ func (n *Node) Stats() Stats {
 		LogBytes: n.stores.LogBytes(), Elections: n.elections.Load(), Syncs: n.syncs.Load(), SyncSeconds: time.Duration(n.syncTime.Load()).Seconds()}
 	n.snapshots.fillStats(&s)
 	n.disk.fillStats(&s)
+	s.ReplicationPaused = n.leftBehind()
 	s.Quarantined = n.quarantineReason() != ""
 	if s.State != "leader" {
 		at := n.raft.LastContact()

@@ -25,7 +25,7 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 		targets = n.withoutStalled(ctx, reachable)
 	}
 	if len(targets) == 0 {
-		return errors.New("transfer leadership: the disks of all other reachable voters are stalled")
+		return errors.New("transfer leadership: the disks of all other reachable voters are stalled or full")
 	}
 	targets, err := n.rankSuccessors(ctx, targets)
 	if err != nil {

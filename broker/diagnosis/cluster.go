@@ -34,7 +34,11 @@ func (c Cluster) Check(now time.Time) []Result {
 	for _, m := range members {
 		own := []Result{c.judgeMember(m)}
 		if m.State != native.StateUnreachable {
-			own = append(append(own, c.judgeFigures(m.ID, now)...), judgeMemberDisk(m), JudgeExposure(m.Warning))
+			own = append(own, c.judgeFigures(m.ID, now)...)
+			if !strings.Contains(m.Short, "disk") || m.DiskStall != "" { // otherwise judgeMember reports it
+				own = append(own, judgeMemberDisk(m))
+			}
+			own = append(own, JudgeExposure(m.Warning))
 		}
 		results = append(results, onNode(m.ID, own)...)
 	}
@@ -62,6 +66,9 @@ func (c Cluster) judgeMember(m native.MemberStatus) Result {
 		return Found(Peers, "%s at %s", trouble, cmp.Or(m.Raft, "an unknown address")).
 			As(Fail, "start the node; if it is running, read its log, and check that "+c.Status.NodeID+
 				" can reach the Raft and gossip addresses that it advertises")
+	case m.LeftBehind() && m.DiskStall == "":
+		return Found(DiskSpace, "%s", trouble).As(Fail, "publishing continues with reduced redundancy; free some "+
+			"space or enlarge the disk, and keep the other nodes running until this one has caught up")
 	case m.Alarm != "":
 		return Found(Peers, "%s", trouble).As(Fail,
 			"publishing is blocked; consume messages, lower the retention of streams, or give the node more memory or disk")

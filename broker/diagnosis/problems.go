@@ -82,6 +82,9 @@ func (c Cluster) problem(r Result) httpapi.Problem {
 		}
 	case r.Check == DiskSpace:
 		p.Runbook = "disk-alarm"
+		if m := c.member(r.Node); m.LeftBehind() && m.DiskStall == "" {
+			p.Summary = "redundancy is reduced: node " + r.Node + " " + r.Detail
+		}
 	case r.Check == Fsync:
 		p.Runbook = "slow-confirms"
 	}

@@ -50,6 +50,11 @@ func TestProblems(t *testing.T) {
 		"storage": {change: func(_ *Cluster, m members) { m[0].DiskStall, m[1].Quarantine, m[2].StorageProblem = "a", "b", "c" },
 			notReady: errors.New("explained by the stall"),
 			want:     []string{"warning [n1] a-disk-is-stalled", "warning [n2] a-node-is-quarantined", "warning [n3] snapshots-fail"}},
+		"disk alarm": {change: func(_ *Cluster, m members) {
+			m[2].Alarm, m[2].Short, m[2].DiskFree, m[2].MinDiskFree = "the disk has less", "low on disk", 1, 2
+		}, want: []string{"critical [n3] alarms: publishing is blocked: node n3 is low on disk"}},
+		"left behind": {change: func(_ *Cluster, m members) { m[2].Short, m[2].DiskFree, m[2].MinDiskFree = "low on disk", 1, 2 },
+			want: []string{"critical [n3] disk-alarm: redundancy is reduced: node n3 has a full disk"}},
 		"not ready": {change: func(*Cluster, members) {}, notReady: errors.New("importing"),
 			want: []string{"warning [n1] a-node-is-not-ready: node n1 is not ready"}},
 		"shared": {change: func(_ *Cluster, m members) { m[0].Warning, m[2].Warning = "open", "open" },

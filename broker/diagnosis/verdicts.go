@@ -60,7 +60,7 @@ func JudgeFileLimit(used, limit uint64) Result {
 
 // JudgeDiskSpace judges the free bytes of a disk against --min-disk-free.
 func JudgeDiskSpace(free, minimum uint64) Result {
-	remedy := fmt.Sprintf("publishers are blocked below %d MiB (--min-disk-free); free some space or enlarge the disk", minimum>>20)
+	remedy := fmt.Sprintf("the disk counts as full below %d MiB (--min-disk-free); free some space or enlarge the disk", minimum>>20)
 	switch r := Found(DiskSpace, "%d MiB free", free>>20); {
 	case free < minimum:
 		return r.As(Fail, remedy)

@@ -123,6 +123,8 @@ var (
 			}
 			return 0
 		}),
+		gauge("replication_paused", "1 while this node stores no new messages because its disk is full, otherwise 0.",
+			func(s *cluster.Stats) float64 { return oneIf(s.ReplicationPaused) }),
 		counter("disk_stalls_total", "Stalls of this node's disk that lasted a second or more.", func(s *cluster.Stats) float64 { return float64(s.DiskStalls) }),
 		counter("raft_log_syncs_total", "Number of fsyncs of this node's Raft log.", func(s *cluster.Stats) float64 { return float64(s.Syncs) }),
 		counter("raft_log_sync_seconds_total", "Time spent in fsyncs of this node's Raft log.", func(s *cluster.Stats) float64 { return s.SyncSeconds }),

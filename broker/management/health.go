@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"strings"
@@ -38,7 +39,10 @@ func (c *call) unhealthy(reason string, more object) error {
 	return nil
 }
 
-// alarms checks all nodes for alarms, since an alarm on any voter blocks publishers.
+// leftBehind is the reason of a disk alarm that blocks no publisher.
+const leftBehind = "the disk is full; publishing continues without this node, with reduced redundancy"
+
+// alarms checks all nodes for alarms, since each blocks publishers or reduces redundancy.
 func (c *call) alarms() error {
 	if err := c.hasLeader(); err != nil {
 		return c.unhealthy(err.Error(), object{"alarms": []object{}})
@@ -50,8 +54,8 @@ func (c *call) alarms() error {
 	list, reasons := []object{}, []string{}
 	for _, m := range status.Members {
 		list = append(list, alarmsOf(nodePrefix+m.ID, m.Short)...)
-		if m.Alarm != "" {
-			reasons = append(reasons, m.ID+": "+m.Alarm)
+		if m.Alarm != "" || m.LeftBehind() {
+			reasons = append(reasons, m.ID+": "+cmp.Or(m.Alarm, leftBehind))
 		}
 	}
 	return c.reportAlarms("There are alarms in effect in the cluster: "+strings.Join(reasons, "; "), list)
@@ -60,7 +64,7 @@ func (c *call) alarms() error {
 // localAlarms checks only this node for alarms.
 func (c *call) localAlarms() error {
 	reason, scarce := c.Broker.Alarm()
-	return c.reportAlarms("There are alarms in effect on this node: "+reason, alarmsOf(c.nodeName(), scarce))
+	return c.reportAlarms("There are alarms in effect on this node: "+cmp.Or(reason, leftBehind), alarmsOf(c.nodeName(), scarce))
 }
 
 func alarmsOf(node, scarce string) (list []object) {

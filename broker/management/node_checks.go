@@ -148,6 +148,8 @@ func problemOf(m *native.MemberStatus) string {
 		return "the node is unreachable"
 	case m.DiskStall != "":
 		return "the node's disk is stalled: " + m.DiskStall
+	case m.LeftBehind():
+		return leftBehind
 	case m.Quarantine != "":
 		return "the node is quarantined: " + m.Quarantine
 	}

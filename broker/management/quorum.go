@@ -66,7 +66,7 @@ type quorum struct {
 	selfVotes bool
 	healthy   int      // other voters that could take over
 	behind    []string // one description per voter that only has to catch up
-	problems  []string // one description per voter that is unreachable or quarantined
+	problems  []string // one description per voter that is unreachable, stalled, full or quarantined
 }
 
 // quorumWithout classifies the voters other than self. A voter counts as caught up if it has
@@ -84,6 +84,8 @@ func quorumWithout(self string, status native.ClusterStatus, target uint64) (q q
 			q.problems = append(q.problems, m.ID+" is unreachable")
 		case m.DiskStall != "":
 			q.problems = append(q.problems, m.ID+" has a stalled disk")
+		case m.LeftBehind():
+			q.problems = append(q.problems, m.ID+" has a full disk")
 		case m.Quarantine != "":
 			q.problems = append(q.problems, m.ID+" is quarantined")
 		case m.StateHashIndex < target:

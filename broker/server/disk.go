@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -43,7 +44,7 @@ const reserveFile = "reserve"
 
 // disk tracks the free space in the data directory's file system.
 type disk struct {
-	minFree uint64 // free bytes below which publishing is blocked; from Config.MinDiskFree
+	minFree uint64 // free bytes below which the disk counts as full; from Config.MinDiskFree
 	dir     string
 	space   vfs.Spacer   // nil if the file system cannot report free space
 	reserve *vfs.Reserve // nil if minFree is 0 or space is nil
@@ -84,6 +85,35 @@ func (d *disk) free() (uint64, error) {
 		return free, nil
 	}
 	return free - missing, nil
+}
+
+// diskPolicy returns cluster.Config.DiskPolicy, which is nil without a disk alarm. The Raft node
+// may call its functions before New has returned.
+func (s *Server) diskPolicy() *cluster.DiskPolicy {
+	d := s.disk
+	if d.reserve == nil {
+		return nil
+	}
+	return &cluster.DiskPolicy{
+		MinFree: d.minFree,
+		NeedAll: s.config.BlockOnAnyFullDisk,
+		Free: func() (free, reserve uint64, err error) {
+			free, err = d.space.Free(d.dir)
+			return free, uint64(d.reserve.Left()), err
+		},
+		HandOver: func(ctx context.Context) error {
+			if !s.running.Load() {
+				return errors.New("the node is still starting")
+			}
+			return s.broker.HandOver(ctx)
+		},
+		// A new leader resumes only the sessions whose operations follow a recent index.
+		LeaderApplied: func(index uint64) {
+			if s.running.Load() {
+				s.holder.NoteApplied(index)
+			}
+		},
+	}
 }
 
 // compactionBudget returns the bytes that compaction may use for copies of message files, and

@@ -18,9 +18,9 @@ const (
 	diskFree = 16 << 20 // Config.MinDiskFree
 )
 
-// When the disk of a single node or of a follower fills up, publishers must be blocked and
-// notified, consumers must continue even with no space left, and publishing must resume once space
-// is freed. cmd/internal/test/failover runs the same scenario on real file systems.
+// When the disk of a single node or, with BlockOnAnyFullDisk, of a follower fills up, publishers
+// must be blocked and notified, consumers must continue even with no space left, and publishing must
+// resume once space is freed. cmd/internal/test/failover runs the same scenario on real file systems.
 func TestFullDisk(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) { inVirtualTime(t, func(t *testing.T) { fullDisk(t, size) }) })
@@ -31,6 +31,7 @@ func fullDisk(t *testing.T, size int) {
 	nodes := startNodes(t, size, func(c *server.Config) {
 		dir := t.TempDir()
 		c.Cluster.DataDir, c.Cluster.Files, c.Cluster.Stable = dir, vfstest.NewSmall(dir, diskSize), nil
+		c.BlockOnAnyFullDisk = size > 1
 	})
 	leader, followers := nodes.Roles()
 	small := leader

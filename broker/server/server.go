@@ -49,9 +49,12 @@ type Config struct {
 	Memory      Memory        // memory limits; see Divide
 	CloseWithin time.Duration // timeout for a graceful stop; 10 s by default
 
-	// MinDiskFree is the free disk space, in bytes, below which publishing is blocked. A reserve
+	// MinDiskFree is the free disk space, in bytes, below which the disk counts as full. A reserve
 	// file of a quarter of this size is kept for when the disk fills up anyway. Zero disables both.
 	MinDiskFree uint64
+	// BlockOnAnyFullDisk blocks publishing while any voter's disk is full. By default, it is blocked
+	// only while no majority of the voters has space.
+	BlockOnAnyFullDisk bool
 
 	// CollectRecords is the record count above which message files are compacted. Zero selects the
 	// default.
@@ -160,7 +163,7 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	if c.Broker.Watermarks.MemoryUsed == nil {
-		c.Broker.Watermarks = s.watermarks()
+		c.Broker.Watermarks, c.Cluster.DiskPolicy = s.watermarks(), s.diskPolicy()
 	}
 	if c.Broker.ReplyMemory == 0 {
 		c.Broker.ReplyMemory = int(c.Memory.InFlight)

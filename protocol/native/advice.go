@@ -30,6 +30,10 @@ func (s *ClusterStatus) Trouble(m MemberStatus) string {
 		return "does not answer"
 	case m.DiskStall != "":
 		return "has a stalled disk: " + m.DiskStall
+	case m.LeftBehind():
+		return fmt.Sprintf("has a full disk (%d MiB free) and stores no new messages", m.DiskFree>>20)
+	case m.Alarm != "" && m.StorageProblem != "":
+		return fmt.Sprintf("%s (%d MiB free); %s", m.Alarm, m.DiskFree>>20, m.StorageProblem)
 	case m.Alarm != "":
 		return fmt.Sprintf("%s (%d MiB free)", m.Alarm, m.DiskFree>>20)
 	case m.Quarantine != "":
@@ -75,6 +79,9 @@ func (s *ClusterStatus) Advice() string {
 			stalled = append(stalled, fmt.Sprintf("node '%s' %s", m.ID, trouble))
 		case m.Alarm != "":
 			alarms = append(alarms, fmt.Sprintf("node '%s': %s", m.ID, trouble))
+		case m.LeftBehind():
+			storage = append(storage, fmt.Sprintf("redundancy is reduced: node '%s' %s; free some space or enlarge "+
+				"the disk, and let the node catch up before you stop another", m.ID, trouble))
 		case m.StorageProblem != "":
 			storage = append(storage, fmt.Sprintf("node '%s': %s", m.ID, m.StorageProblem))
 		case trouble != "":

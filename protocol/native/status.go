@@ -37,6 +37,7 @@ type MemberStatus struct {
 	Version        string `json:"version" msgpack:"version"`
 	Alarm          string `json:"alarm,omitempty" msgpack:"alarm"` // why this member blocks publishing
 	// Short names the scarce resource: "low on memory", "low on disk" or "low on memory & disk".
+	// It is set without Alarm if the cluster continues without this member; see LeftBehind.
 	Short       string `json:"short,omitempty" msgpack:"short"`
 	DiskFree    uint64 `json:"disk_free" msgpack:"disk_free"` // bytes
 	MinDiskFree uint64 `json:"min_disk_free" msgpack:"min_disk_free"`
@@ -55,9 +56,12 @@ type MemberStatus struct {
 	// DiskStall describes the operation that the member's disk has not finished for a second or
 	// more. It is empty if the disk responds.
 	DiskStall string `json:"disk_stall,omitempty" msgpack:"disk_stall"`
-	// StorageProblem tells why the member cannot take or install a snapshot, if it cannot.
+	// StorageProblem tells why the member cannot store entries or a snapshot, if it cannot.
 	StorageProblem string `json:"storage_problem,omitempty" msgpack:"storage_problem"`
 }
+
+// LeftBehind reports whether the member's disk is full and the majority continues without it.
+func (m *MemberStatus) LeftBehind() bool { return m.Short != "" && m.Alarm == "" }
 
 func (m *MemberStatus) fields(c *codec) {
 	outer, ok := c.beginNested(23)

@@ -53,7 +53,8 @@ func newAlarms() *alarms {
 }
 
 // LocalAlarm returns this node's own alarm, ignoring other nodes: the reason, and the scarce
-// resources in RabbitMQ's wording. Both are empty when there is no alarm.
+// resources in RabbitMQ's wording. Both are empty when there is no alarm. The reason is also empty
+// for a full disk that the cluster can do without.
 func (c *Controller) LocalAlarm() (reason, low string) {
 	local := c.alarms.localPressure()
 	return local.reason, local.low.String()
@@ -118,6 +119,8 @@ func (c *Controller) clusterPressure(own pressure) pressure {
 	var reasons []string
 	if own.reason != "" {
 		reasons = append(reasons, onNode(c.alarms.node, own.reason))
+	} else {
+		p.low = 0 // a spare disk
 	}
 	if c.leading() {
 		for _, r := range c.alarms.reports(c.node.Voters()) {

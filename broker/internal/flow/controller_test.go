@@ -51,7 +51,7 @@ func TestMemoryWatermarkBlocksAndUnblocks(t *testing.T) {
 
 func TestDiskWatermark(t *testing.T) {
 	w := Watermarks{DiskFree: func() (uint64, error) { return 100 << 20, nil }, MinDiskFree: 200 << 20}
-	if p := w.measure(new(usageRates), 0); p.reason == "" || p.low.String() != "low on disk" || p.nearMemory {
+	if p := w.measure(new(usageRates), 0, false); p.reason == "" || p.low.String() != "low on disk" || p.nearMemory {
 		t.Fatalf("100 MiB free with a watermark of 200 MiB: got %+v, want a disk alarm", p)
 	}
 }

@@ -3,7 +3,8 @@
 // A Controller compares the node's memory and disk usage with its watermarks. Near a watermark, its
 // Pacer throttles the publishers that make queues grow. Above one, it raises an alarm that blocks
 // all publishes. Followers report their state to the leader, which acts on the worst among the
-// voters. RateLimiter enforces the max-publish-rate of users and vhosts independently of that.
+// voters. A node leaves out its disk while the cluster can do without it (cluster.DiskSpace).
+// RateLimiter enforces the max-publish-rate of users and vhosts independently of that.
 // Nothing in this package delays consumers or drops messages.
 //
 // Together, the throttled publishers may send this many bytes per second:

@@ -20,7 +20,7 @@ func TestPacingFollowsDiskSpeed(t *testing.T) {
 		run := func(disk float64, d time.Duration) (rate float64) {
 			began, before := time.Now(), taken
 			for time.Since(began) < d {
-				p := w.measure(&usage, 0)
+				p := w.measure(&usage, 0, false)
 				if p.reason != "" {
 					t.Fatalf("blocked after %v: %s", time.Since(began), p.reason)
 				}
@@ -47,7 +47,7 @@ func TestPacingFollowsDiskSpeed(t *testing.T) {
 		}
 		demand = 0
 		run(50e6, 10*time.Second)
-		if p := w.measure(&usage, 0); p.near {
+		if p := w.measure(&usage, 0, false); p.near {
 			t.Errorf("the watermark is still near after everything was written: %+v", p)
 		}
 	})
@@ -64,7 +64,7 @@ func TestDrainingTrafficIsNotThrottled(t *testing.T) {
 			var usage usageRates
 			var rates []float64
 			for range 100 {
-				p := w.measure(&usage, 0)
+				p := w.measure(&usage, 0, false)
 				if !p.near || p.reason != "" {
 					t.Fatalf("unexpected pressure: %+v", p)
 				}

@@ -70,8 +70,8 @@ func (p *pressure) add(used, bound, nearBy uint64, drainRate float64, blocked bo
 }
 
 // measure returns how close the node is to its watermarks. The argument was lists the resources
-// whose alarm is already raised.
-func (w *Watermarks) measure(t *usageRates, was Resources) (p pressure) {
+// whose alarm is already raised. A spare disk neither throttles nor blocks.
+func (w *Watermarks) measure(t *usageRates, was Resources, spareDisk bool) (p pressure) {
 	blocked := was&Memory != 0
 	memory, unwritten := t.sample(w, time.Now())
 	if w.MemoryUsed != nil && w.MaxMemory > 0 && p.add(t.memory.last, w.MaxMemory, w.MaxMemory/4, memory, blocked) {
@@ -87,7 +87,7 @@ func (w *Watermarks) measure(t *usageRates, was Resources) (p pressure) {
 	if p.reason != "" {
 		p.low = Memory
 	}
-	p.addDisk(w, was&Disk != 0)
+	p.addDisk(w, was&Disk != 0, spareDisk)
 	return p
 }
 
@@ -103,10 +103,7 @@ func (c *Controller) WatchWatermarks(ctx context.Context) {
 	defer disk.wait()
 	var rates usageRates
 	for {
-		own := w.measure(&rates, c.alarms.localPressure().low)
-		if w.Budget > 0 && w.Backlog != nil && c.featureLevel() >= levelBudgets {
-			own.budget, own.backlog = w.Budget, w.Backlog()
-		}
+		own := c.measureLocal(&rates)
 		c.alarms.setLocal(own)
 		c.updateBudgets()
 		p := c.clusterPressure(own)
@@ -171,7 +168,7 @@ const (
 
 // addDisk adds the disk watermark to the pressure. blocked says whether the disk alarm is already
 // raised.
-func (p *pressure) addDisk(w *Watermarks, blocked bool) {
+func (p *pressure) addDisk(w *Watermarks, blocked, spare bool) {
 	if w.DiskFree == nil || w.MinDiskFree == 0 {
 		return
 	}
@@ -187,11 +184,18 @@ func (p *pressure) addDisk(w *Watermarks, blocked bool) {
 	if p.interval = CheckInterval; left > 0 && left < maxDiskRate {
 		p.interval = min(p.interval, max(time.Duration(left)*time.Second/maxDiskRate, minCheckInterval))
 	}
-	if left < w.MinDiskFree {
+	p.nearDisk = left < w.MinDiskFree
+	if spare {
+		if free < minFree && p.reason == "" {
+			p.low = Disk
+		}
+		return
+	}
+	if p.nearDisk {
 		if !p.near || left < p.headroom {
 			p.headroom = left
 		}
-		p.near, p.nearDisk = true, true
+		p.near = true
 	}
 	if free >= minFree {
 		return

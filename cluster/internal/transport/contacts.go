@@ -63,7 +63,7 @@ func (t *Transport) Contacted(id raft.ServerID, term uint64, since time.Time) bo
 // after since. Heartbeats do not count, because they continue while replication is stuck.
 func (t *Transport) Replicated(id raft.ServerID, index uint64, since time.Time) bool {
 	c := t.contact(id)
-	return c.replicatedAt.After(since) && c.replicatedIndex >= index
+	return c.replicatedAt.After(since) && max(c.replicatedIndex, c.storedIndex) >= index
 }
 
 // LastContact returns when the latest RPC that a server answered was sent, or the zero time.

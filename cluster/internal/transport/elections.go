@@ -25,6 +25,9 @@ type Eligibility struct {
 	// Incomplete means that the log is intact but the state lacks messages. The node votes, but
 	// runs for election only if Leaderless is set.
 	Incomplete atomic.Bool
+	// Full means that the node has stopped following the log for lack of disk space. It has the
+	// same effect as Incomplete.
+	Full atomic.Bool
 	// Leaderless means that there has been no leader for a while. A node with missing messages may
 	// then run for election, because the other nodes may need its log.
 	Leaderless atomic.Bool
@@ -37,6 +40,9 @@ func (e *Eligibility) CheckLead() error {
 	}
 	if e.Incomplete.Load() && !e.Leaderless.Load() {
 		return errIncomplete
+	}
+	if e.Full.Load() && !e.Leaderless.Load() {
+		return errNoSpace
 	}
 	return nil
 }

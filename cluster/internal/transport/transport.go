@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
+	"github.com/warrenmq/warren/cluster/internal/space"
 )
 
 // rpcTimeout bounds a Raft RPC. A snapshot install gets this much time per 256 KiB.
@@ -50,6 +51,8 @@ type Options struct {
 	// given size in bytes.
 	AcceptSnapshot func(index uint64, size int64) error
 	CheckFollower  func(ctx context.Context, server string, size int64) error
+	// Admit, if set, reports whether the disk has space for an append.
+	Admit func(space.Append) bool
 	// HeartbeatTimeout is how long a leader must be silent before this node grants a pre-vote.
 	HeartbeatTimeout time.Duration
 }
@@ -180,6 +183,7 @@ func (t *Transport) filter(rpc *raft.RPC) bool {
 	switch r := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		t.observeLeader(r.Term, r.LeaderCommitIndex)
+		t.refuseWithoutSpace(rpc, r)
 		t.trimAppend(r)
 	case *raft.InstallSnapshotRequest:
 		t.observeLeader(r.Term, r.LastLogIndex)
@@ -226,9 +230,9 @@ func (t *Transport) observeLeader(term, commit uint64) {
 	}
 }
 
-// AppendEntries sends a heartbeat or an append that is not pipelined, and records the contact with
+// sendAppend sends a heartbeat or an append that is not pipelined, and records the contact with
 // the follower.
-func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) sendAppend(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
 	if err := t.prepareAppend(args); err != nil {
 		return err

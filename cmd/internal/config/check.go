@@ -39,7 +39,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 		return nil
 	}
 	s.applied = true
-	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.LogLevel, &s.LogFormat,
+	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat,
 		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
@@ -81,6 +81,7 @@ func (s *Serve) Problems() []string {
 		c.add("max-feature-level", "%s", problem)
 	}
 	c.oneOf("timing", s.Timing, "default", "fast")
+	c.oneOf("disk-quorum", s.DiskQuorum, "majority", "all")
 	c.oneOf("log-store", s.LogStore, "segments", "bolt")
 	c.oneOf("log-level", s.LogLevel, "debug", "info", "warn", "error")
 	c.oneOf("log-format", s.LogFormat, "text", "json")

@@ -40,7 +40,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 		},
 		NativeAddr: s.NativeAddr, AMQPAddr: s.AMQPAddr, HTTPAddr: s.HTTPAddr,
 		NativeAdvertise: s.AdvertiseNative, AMQPAdvertise: s.AdvertiseAMQP, HTTPAdvertise: s.AdvertiseHTTP,
-		Memory: server.Divide(s.budget()), MinDiskFree: uint64(s.MinDiskFree.Bytes),
+		Memory: server.Divide(s.budget()), MinDiskFree: uint64(s.MinDiskFree.Bytes), BlockOnAnyFullDisk: s.DiskQuorum == "all",
 		CloseWithin: s.CloseWithin.Duration, CollectRecords: s.CollectRecords.N, IndexMemoryMessages: s.IndexMemoryMessages.N, Logger: log,
 	}
 	if s.diskTimeoutGiven {

@@ -76,8 +76,26 @@ tests:
           - exp_labels: {severity: warning, warren_cluster: a, job: warren, instance: a1}
             exp_annotations:
               summary: Warren node a1 is low on disk space
-              description: a1 has 300MiB free, less than twice the amount at which it blocks all publishers.
+              description: a1 has 300MiB free, less than twice the amount at which its disk counts as full.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-space-is-low
+
+  - name: the disk of a1 stays full, and that of a2 is full for a moment
+    interval: 1m
+    input_series:
+      - series: warren_replication_paused{warren_cluster="a", job="warren", instance="a1"}
+        values: 1x5
+      - series: warren_replication_paused{warren_cluster="a", job="warren", instance="a2"}
+        values: 0 0 0 1 0 0
+    alert_rule_test:
+      - {alertname: WarrenDiskFull, eval_time: 1m, exp_alerts: []}
+      - alertname: WarrenDiskFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, warren_cluster: a, job: warren, instance: a1}
+            exp_annotations:
+              summary: The disk of Warren node a1 is full
+              description: Redundancy is reduced, because a1 stores no new messages.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-alarm
 
   - name: the disk of a1 fills within hours, and that of a2 within days
     interval: 1m
@@ -102,7 +120,7 @@ tests:
           - exp_labels: {severity: warning, warren_cluster: a, job: warren, instance: a1}
             exp_annotations:
               summary: The disk of Warren node a1 is filling
-              description: At the rate of the last hour, a1 will block all publishers within 4 hours.
+              description: At the rate of the last hour, a1 will have a full disk within 4 hours.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-space-is-low
 
   - name: the disk of a1 stalls once, that of a2 stays stalled, and a3 restarts

@@ -41,7 +41,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 func testFullDisk(t *testing.T, size int) {
-	c := newCluster(t, size, smallArgs...)
+	c := newCluster(t, size, append([]string{"--disk-quorum", "all"}, smallArgs...)...)
 	small := c.nodes[size-1]
 	small.mount(smallDisk)
 	c.Start(c.nodes...)

@@ -64,6 +64,7 @@ var allowedImports = map[string][]string{
 	"cluster/internal/logadapter": {hclog, raft},
 	"cluster/internal/peer":       {vfs, msgpack},
 	"cluster/internal/resolve":    {},
+	"cluster/internal/space":      {},
 	"cluster/internal/gossip": {
 		"cluster/connlimit", "cluster/internal/peer", "cluster/internal/resolve", "cluster/ratelog",
 		"github.com/hashicorp/memberlist",
@@ -74,6 +75,7 @@ var allowedImports = map[string][]string{
 		"github.com/hashicorp/raft-boltdb/v2", "go.etcd.io/bbolt",
 	},
 	"cluster/internal/transport": {
+		"cluster/internal/space",
 		"cluster/connlimit", "cluster/internal/logadapter", "cluster/internal/peer", "cluster/ratelog",
 		raft, msgpack, "github.com/hashicorp/go-msgpack/v2/codec",
 	},

@@ -109,6 +109,15 @@ groups:
           description: A memory or disk alarm has blocked all publishing for 2 minutes.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#alarms
 
+      - alert: WarrenDiskFull
+        expr: warren_replication_paused == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of Warren node {{ $labels.instance }} is full
+          description: Redundancy is reduced, because {{ $labels.instance }} stores no new messages.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-alarm
+
       - alert: WarrenMemoryHigh
         expr: warren_memory_used_bytes / (warren_memory_alarm_bytes > 0) > 0.9
         for: 10m
@@ -127,7 +136,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Warren node {{ $labels.instance }} is low on disk space
-          description: '{{ $labels.instance }} has {{ $value | humanize1024 }}B free, less than twice the amount at which it blocks all publishers.'
+          description: '{{ $labels.instance }} has {{ $value | humanize1024 }}B free, less than twice the amount at which its disk counts as full.'
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-space-is-low
 
       # The offset requires an hour of history.
@@ -140,7 +149,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of Warren node {{ $labels.instance }} is filling
-          description: At the rate of the last hour, {{ $labels.instance }} will block all publishers within 4 hours.
+          description: At the rate of the last hour, {{ $labels.instance }} will have a full disk within 4 hours.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-space-is-low
 
       - alert: WarrenDiskStalled

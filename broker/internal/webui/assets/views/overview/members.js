@@ -53,15 +53,17 @@ export function lag(cluster, member) {
 }
 
 /** @param {Member} member */
-export const diskFree = (member) => bytes(member.disk_free || (member.alarm ? 0 : undefined));
+export const diskFree = (member) => bytes(member.disk_free || (member.short ? 0 : undefined));
 
 /** @param {Member} member */
 function alarms(member) {
   const { alarm, short, disk_stall, storage_problem } = member;
+  const leftBehind = short && !alarm;
   const badges = [
     alarm && badge(short || 'alarm', 'danger', alarm),
     disk_stall && badge('disk stalled', 'warning', disk_stall),
-    storage_problem && badge('snapshots fail', 'warning', storage_problem),
+    leftBehind && badge('disk full, not replicating', 'danger', storage_problem),
+    !leftBehind && storage_problem && badge('snapshots fail', 'warning', storage_problem),
   ].filter(Boolean);
   if (badges.length > 0) return badges;
   return h('span', { class: 'muted' }, answers(member) ? 'none' : MISSING);
