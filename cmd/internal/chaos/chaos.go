@@ -57,6 +57,7 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error { _, err := r.cluster.awaitHealthy(ctx, drainTimeout); return err }); err != nil {
 		return report, err
 	}
+	r.reportError("", r.checkFullDiskCloses())
 	r.reportError("", r.awaitResourcesReleased(ctx, before))
 	r.reportError("", r.checkSnapshotFault())
 	report = r.report(r.injector.nemesis)

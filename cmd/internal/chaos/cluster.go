@@ -229,14 +229,20 @@ func (c *cluster) get(ctx context.Context, i int, path string) ([]byte, error) {
 }
 
 func (c *cluster) request(ctx context.Context, i int, method, path string) ([]byte, error) {
+	return c.send(ctx, i, method, path, "")
+}
+
+// send is request with a JSON body.
+func (c *cluster) send(ctx context.Context, i int, method, path, content string) ([]byte, error) {
 	scheme := "http://"
 	if c.access.TLS != nil {
 		scheme = "https://"
 	}
-	request, err := http.NewRequestWithContext(ctx, method, scheme+c.net.Reach(i).HTTP+path, nil)
+	request, err := http.NewRequestWithContext(ctx, method, scheme+c.net.Reach(i).HTTP+path, strings.NewReader(content))
 	if err != nil {
 		return nil, err
 	}
+	request.Header.Set("Content-Type", "application/json")
 	request.SetBasicAuth(c.access.AsDefaultUser().Credentials())
 	r, err := c.httpClient.Do(request)
 	if err != nil {

@@ -50,34 +50,6 @@ func (inj *injector) corruptFile(ctx context.Context, node int) error {
 	})
 }
 
-// smallDiskNode returns the index of the node whose data directory is on a size-limited tmpfs, or
-// -1 if there is none.
-func (c *cluster) smallDiskNode() int {
-	return slices.IndexFunc(c.nodes, func(n *node) bool { return n.disk != nil })
-}
-
-// fillDisk fills a node's size-limited disk completely for a while. Publishers must block and then
-// resume when space is freed. A node that uses up its reserved disk space may exit with status
-// exitDisk, and must then recover after a restart.
-func (inj *injector) fillDisk(ctx context.Context, node int) error {
-	m, began := inj.cluster.nodes[node], time.Now()
-	release, err := m.disk.fill()
-	if err != nil {
-		return err
-	}
-	inj.hold(ctx, 5*time.Second)
-	if err := release(); err != nil || !m.Ended() {
-		return err
-	}
-	if status, err := m.Await(stopTimeout); err != nil || status != exitDisk {
-		inj.history.Violation("%s exited with status %d on a full disk; see its log", m.Name, status)
-	}
-	inj.logf("  %s exited; restarting it", m.id)
-	inj.cluster.faults.Begin(node, closes.Down, inj.cluster.faults.current, began) // the time of the exit is unknown
-	inj.cluster.net.Down(node)
-	return inj.rejoin(ctx, node)
-}
-
 // exitDisk is the exit status of a node whose disk failed.
 const exitDisk = 74
 

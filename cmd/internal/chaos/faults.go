@@ -61,7 +61,7 @@ func (inj *injector) faults() []fault {
 		{"rot", 2, inj.corruptFile, victim},
 	}
 	if small := inj.cluster.smallDiskNode(); small >= 0 {
-		faults = append(faults, fault{"full disk", 2, inj.fillDisk, small + 1})
+		faults = append(faults, fault{fullDiskFault, 2, inj.fillDisk, small + 1})
 	}
 	if inj.cluster.net.CanLose() {
 		faults = append(faults, fault{"packet loss", 3, inj.dropPackets, 0})

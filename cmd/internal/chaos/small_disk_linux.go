@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // smallDisk is a detached tmpfs that is reachable only through a file descriptor of this process.
@@ -37,23 +39,30 @@ func (d *smallDisk) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getp
 
 func (d *smallDisk) close() error { return d.root.Close() }
 
-// fill allocates all free space to one file, as another program might, until release is called.
-func (d *smallDisk) fill() (release func() error, err error) {
-	name := d.path() + "/ballast"
-	f, err := os.Create(name)
+func (d *smallDisk) ballast() string { return d.path() + "/ballast" }
+
+// fill allocates all free space but the given bytes, as another program might, until release.
+func (d *smallDisk) fill(leave int64) error {
+	f, err := os.OpenFile(d.ballast(), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	taken := int64(0)
-	for step := int64(1 << 20); step >= 4096; {
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	for taken, step := info.Size(), int64(1<<20); step >= 4096; {
+		if free, err := vfs.Free(d.path()); err != nil || int64(free) <= leave {
+			return err
+		}
 		if err := unix.Fallocate(int(f.Fd()), 0, taken, step); err != nil {
 			step /= 2
 			continue
 		}
 		taken += step
 	}
-	return func() error {
-		_ = f.Close()
-		return os.Remove(name)
-	}, nil
+	return nil
 }
+
+func (d *smallDisk) release() error { return os.Remove(d.ballast()) }

@@ -10,6 +10,7 @@ func newSmallDisk(int) (*smallDisk, error) {
 	return nil, errors.New("a detached tmpfs requires Linux")
 }
 
-func (*smallDisk) path() string                { return "" }
-func (*smallDisk) close() error                { return nil }
-func (*smallDisk) fill() (func() error, error) { return nil, nil }
+func (*smallDisk) path() string     { return "" }
+func (*smallDisk) close() error     { return nil }
+func (*smallDisk) fill(int64) error { return nil }
+func (*smallDisk) release() error   { return nil }
