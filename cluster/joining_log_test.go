@@ -34,7 +34,7 @@ func TestRoutineRefusalsAreNoWarnings(t *testing.T) {
 			emptied.stop(t)
 		}
 		if log.has("refused a connection") {
-			t.Error("the node warned of a refusal")
+			t.Errorf("the node warned of a refusal:\n%s", &log.b)
 		}
 	})
 }

@@ -18,6 +18,10 @@ const (
 	reasonReplaced = "the accepting node has a new data directory, and replaces the dialed server"
 )
 
+// firstDialWait is how long a leader may take to dial a restarted node by its current server ID.
+// Dials of a server that it has just replaced can arrive earlier.
+const firstDialWait = time.Second
+
 // serveConn performs the handshake of an inbound connection and passes it to its handler.
 func (s *Streams) serveConn(raw net.Conn) {
 	release := sync.OnceFunc(func() { <-s.handshakes })
@@ -84,6 +88,9 @@ func (s *Streams) admit(kind Kind, from peer.Member, h hello) (handler Handler, 
 	if h.To != s.server && peer.NodeID(h.To) == peer.NodeID(s.server) {
 		if s.replaces(h.To, from.ClusterID) {
 			return nil, reasonReplaced
+		}
+		if time.Since(s.started) < firstDialWait {
+			return nil, reasonStarting
 		}
 		return nil, fmt.Sprintf("the cluster knows this node by a different data directory (expected server %s, found "+
 			"%s): start it with that directory, or with an empty one to rejoin as a new member", h.To, s.server)

@@ -88,7 +88,8 @@ type Streams struct {
 	serveRaft func(net.Conn)  // set by New
 	tls       *tlsLayer       // nil if TLS is off
 
-	startedEmpty bool // the node had no Raft state when Serve began
+	started      time.Time // when Serve began
+	startedEmpty bool      // the node had no Raft state then
 
 	handshakes      chan struct{}  // semaphore for inbound handshakes
 	awaitingPreface *connlimit.Set // inbound connections that have not sent their handshake message
@@ -146,7 +147,7 @@ func (s *Streams) Handle(kind Kind, h Handler) {
 
 // Serve accepts connections until the listener is closed. Call New first.
 func (s *Streams) Serve() {
-	s.startedEmpty = s.opt.Membership.IsEmpty()
+	s.started, s.startedEmpty = time.Now(), s.opt.Membership.IsEmpty()
 	for {
 		c, err := s.opt.Listener.Accept()
 		if err != nil {
