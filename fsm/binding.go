@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"strings"
+	"unsafe"
 
 	"github.com/warrenmq/warren/fsm/internal/route"
 	"github.com/warrenmq/warren/fsm/internal/table"
@@ -20,8 +21,10 @@ func (b *binding) destination() uint64 {
 	return b.exchange.number
 }
 
+// identity shares the arguments, which never change and may be large.
 func (b *binding) identity() bindingKey {
-	return bindingKey{source: b.source.number, destination: b.destination(), key: b.key, arguments: string(b.arguments)}
+	return bindingKey{source: b.source.number, destination: b.destination(), key: b.key,
+		arguments: unsafe.String(unsafe.SliceData(b.arguments), len(b.arguments))}
 }
 
 func (b *binding) intoList() *bindingList {
@@ -36,6 +39,7 @@ func (s *state) insertBinding(b *binding) {
 	e := b.source
 	e.vhost.bindings[b.identity()] = b
 	e.vhost.catalog.addBinding(b)
+	s.charge(e.vhost, b.size(), 1)
 	e.from.Add(b, route.InSource)
 	b.intoList().Add(b, route.InDestination)
 	e.index(b)
@@ -66,6 +70,7 @@ func (s *state) removeBinding(b *binding) {
 func (s *state) detachBinding(b *binding) {
 	e := b.source
 	delete(e.vhost.bindings, b.identity())
+	s.charge(e.vhost, b.size(), -1)
 	e.from.Remove(b, route.InSource)
 	b.intoList().Remove(b, route.InDestination)
 	if moved := s.bindings.Remove(b.row); moved != nil {
@@ -187,6 +192,9 @@ func (s *state) applyPutBinding(c *PutBinding) Result {
 	}
 	if s.findBinding(b) != nil {
 		return Result{}
+	}
+	if r := b.source.vhost.checkBindingLimits(b); r.Code != OK {
+		return r
 	}
 	b.key, b.arguments = strings.Clone(c.Key), bytes.Clone(b.arguments)
 	s.insertBinding(b)

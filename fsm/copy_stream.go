@@ -28,13 +28,10 @@ func (s *state) checkCopy(c *CopyToStream) (*queue, Result) {
 	if q.stream == nil {
 		return nil, refuse(PreconditionFailed, "queue '%s' in vhost '%s' is not a stream", q.name, q.vhost.name)
 	}
-	switch at, exists := q.stream.cursors[c.Cursor]; {
-	case max(at.next, 1) != c.From:
+	if max(q.stream.cursors[c.Cursor].next, 1) != c.From {
 		return nil, refuse(ResourceLocked, "cursor '%s' of stream '%s' in vhost '%s' has moved", c.Cursor, q.name, q.vhost.name)
-	case !exists && len(q.stream.cursors) >= MaxCursors:
-		return nil, tooManyCursors(q, c.Cursor)
 	}
-	return q, r
+	return q, q.checkCursorLimits(c.Cursor)
 }
 
 func (s *state) applyCopyToStream(c *CopyToStream) Result {

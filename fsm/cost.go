@@ -62,7 +62,7 @@ func (e *Estimator) Close() (rerouted bool) {
 func (e *Estimator) Unwritten(vhost uint64) (all, own uint64) {
 	s := e.state()
 	if v := s.vhosts[vhost]; v != nil {
-		own = v.unwritten
+		own = v.usage.memory.Unwritten
 	}
 	return s.memory.Unwritten, own
 }

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/footprint"
 )
 
 // MaxCursors is the maximum number of cursors of a stream.
@@ -24,6 +25,8 @@ func (c cursor) digest(queue uint64) uint64 {
 	return digest.Mix(digest.Mix(h, c.next), uint64(c.updated))
 }
 
+func (c cursor) size() footprint.Size { return footprint.Cursor(c.name) }
+
 // CheckCursorName returns the refusal that PutCursor would get for an invalid name.
 func CheckCursorName(name string) Result {
 	switch {
@@ -41,14 +44,11 @@ func CheckCursorName(name string) Result {
 func (s *state) storeCursor(q *queue, c cursor) {
 	if old, ok := q.stream.cursors[c.name]; ok {
 		s.sum -= old.digest(q.number)
+	} else {
+		s.charge(q.vhost, c.size(), 1)
 	}
 	q.stream.cursors[c.name] = c
 	s.sum += c.digest(q.number)
-}
-
-func tooManyCursors(q *queue, name string) Result {
-	return refuse(PreconditionFailed, "cannot create cursor '%s': stream '%s' in vhost '%s' has reached the "+
-		"limit of %d cursors", name, q.name, q.vhost.name, MaxCursors)
 }
 
 func noStream(number uint64) Result {
@@ -64,11 +64,11 @@ func (s *state) applyPutCursor(c *PutCursor) Result {
 		return r
 	}
 	_, exists := q.stream.cursors[c.Name]
-	switch {
-	case exists && c.IfMissing:
+	if exists && c.IfMissing {
 		return Result{}
-	case !exists && len(q.stream.cursors) >= MaxCursors:
-		return tooManyCursors(q, c.Name)
+	}
+	if r := q.checkCursorLimits(c.Name); r.Code != OK {
+		return r
 	}
 	s.storeCursor(q, cursor{name: strings.Clone(c.Name), number: s.nextNumber(), updated: s.clock,
 		next: min(max(c.Next, q.firstRetained()), q.messages.NextSequence())})
@@ -98,6 +98,7 @@ func (s *state) applyDeleteCursor(c *DeleteCursor) Result {
 	}
 	s.sum -= old.digest(q.number)
 	delete(q.stream.cursors, c.Name)
+	s.charge(q.vhost, old.size(), -1)
 	return Result{}
 }
 

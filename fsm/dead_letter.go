@@ -121,7 +121,7 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 		s.counters.routed += uint64(len(queues) - refused)
 	}
 	s.recordRouted(d.Properties, routed > 0 && refused == 0)
-	s.enforceDedupLimit()
+	s.enforceDedupLimit(q.vhost)
 	return routed - refused
 }
 
@@ -135,6 +135,9 @@ func (s *state) routeDeadLetter(q *queue, d *death.Letter, body uint64) (e *exch
 		queues = slices.DeleteFunc(s.route(e, d.Key, d.Properties, fromDeadLetter),
 			func(to *queue) bool { return d.WouldCycle(to.name) })
 	}
+	if e != nil && !q.vhost.mayCopy(len(queues)+len(s.router.delays)) {
+		return e, nil, q.vhost.refuseCopies()
+	}
 	if !q.rules.retainDeadLetters {
 		return e, queues, stays
 	}
@@ -147,6 +150,9 @@ func (s *state) routeDeadLetter(q *queue, d *death.Letter, body uint64) (e *exch
 	}
 	return e, queues, stays
 }
+
+// mayRetainDeadLetters reports whether routeDeadLetter can leave a message in q.
+func (q *queue) mayRetainDeadLetters() bool { return q.rules.retainDeadLetters || q.vhost.isOverfull() }
 
 // Stays reports whether a DeadLetter command for msg, as returned by ReadDying, would currently
 // leave the message in its queue. Asking is cheaper than proposing an entry that has no effect.
@@ -162,7 +168,7 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 	defer m.mu.Unlock()
 	s := m.state
 	q := s.dying[number]
-	if q == nil || !q.rules.retainDeadLetters {
+	if q == nil || !q.mayRetainDeadLetters() {
 		return Result{}
 	}
 	reason, ok := q.messages.DeathReason(msg.Sequence)
@@ -176,12 +182,12 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 }
 
 // DyingLen returns the number of a queue's messages that await dead-lettering, and whether the
-// queue retains those that reach no destination.
+// queue may retain those that no destination accepts.
 func (m *Machine) DyingLen(number uint64) (n uint64, retained bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.dying[number]; q != nil {
-		return q.messages.DyingLen(), q.rules.retainDeadLetters
+		return q.messages.DyingLen(), q.mayRetainDeadLetters()
 	}
 	return 0, false
 }

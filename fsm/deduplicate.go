@@ -106,7 +106,9 @@ func (s *state) recordSeen(w *dedupWindow, properties []byte) {
 // enforceDedupLimit evicts values from the largest deduplication window until all windows together
 // are within the limit. It must run only after all destination queues have recorded a message.
 // Before that, which window is largest depends on the routing order, which differs between nodes.
-func (s *state) enforceDedupLimit() {
+// v is the vhost of the message.
+func (s *state) enforceDedupLimit(v *vhost) {
+	s.enforceVhostDedupLimit(v)
 	for s.dedupEntries > s.dedupLimit {
 		largest := s.largestWindow()
 		for range min(largest.count(), dedupEvictBatch) {

@@ -6,14 +6,14 @@ import (
 )
 
 func TestLargestWindowEqualsScan(t *testing.T) {
-	s, r := newState(), rand.New(rand.NewPCG(1, 2))
+	s, r := genesis(), rand.New(rand.NewPCG(1, 2))
 	s.dedupLimit = 150
 	for step := range 20_000 {
 		number := 1 + r.Uint64N(30)
 		w := s.windows[number]
 		switch action := r.IntN(50); {
 		case w == nil:
-			s.insertWindow(number, deduplication{header: "h"})
+			s.insertWindow(s.vhosts[1], number, deduplication{header: "h"})
 		case action == 0:
 			s.removeWindow(w)
 		case action == 1:

@@ -216,7 +216,7 @@ func TestDeduplicationRulesChange(t *testing.T) {
 		fresh(id)
 	}
 	change := func(d deduplication) {
-		q.window = m.state.changeWindow(q.number, q.window, d)
+		q.window = m.state.changeWindow(q.vhost, q.number, q.window, d)
 		l.apply()
 	}
 	change(deduplication{header: "id", size: 2})

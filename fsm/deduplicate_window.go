@@ -22,6 +22,7 @@ type dedupWindow struct {
 	next       uint64 // position of the next value; never decreases
 
 	// Derived fields.
+	usage     *vhostUsage                   // of the owner's vhost
 	blocks    []*[dedupBlockSize]dedupEntry // the values, from the oldest one's block on; shared with snapshots
 	positions map[valueKey]uint64           // latest position of each value
 	sum       uint64                        // sum of the values' digests
@@ -92,21 +93,21 @@ func (w *dedupWindow) digestAt(position uint64) uint64 {
 
 // insertWindow creates the deduplication window of an exchange or a queue. It returns nil if the
 // rules disable deduplication.
-func (s *state) insertWindow(number uint64, rules deduplication) *dedupWindow {
+func (s *state) insertWindow(v *vhost, number uint64, rules deduplication) *dedupWindow {
 	if rules.header == "" {
 		return nil
 	}
-	w := &dedupWindow{number: number, rules: rules, positions: map[valueKey]uint64{}}
-	s.windows[number] = w
+	w := &dedupWindow{number: number, usage: &v.usage, rules: rules, positions: map[valueKey]uint64{}}
+	s.windows[number], v.usage.windows[number] = w, w
 	return w
 }
 
 // changeWindow applies new rules and returns the resulting window. A different header or mode
 // starts an empty window. Otherwise the recorded values are kept and the new limits apply to them.
-func (s *state) changeWindow(number uint64, w *dedupWindow, rules deduplication) *dedupWindow {
+func (s *state) changeWindow(v *vhost, number uint64, w *dedupWindow, rules deduplication) *dedupWindow {
 	if w == nil || w.rules.header != rules.header || w.rules.queue != rules.queue {
 		s.removeWindow(w)
-		return s.insertWindow(number, rules)
+		return s.insertWindow(v, number, rules)
 	}
 	if w.hasExpiry() {
 		heap.Remove(&s.expiringWindows, w.heapIndex)
@@ -123,10 +124,12 @@ func (s *state) removeWindow(w *dedupWindow) {
 		return
 	}
 	delete(s.windows, w.number)
+	delete(w.usage.windows, w.number)
 	if w.hasExpiry() {
 		heap.Remove(&s.expiringWindows, w.heapIndex)
 	}
 	s.dedupEntries -= w.count()
+	w.usage.dedupEntries -= w.count()
 	s.sum -= w.digest() + w.sum
 	s.windowResized(w, 0)
 }
@@ -143,6 +146,7 @@ func (s *state) addDedupEntry(w *dedupWindow, r dedupEntry) {
 	w.sum += added
 	s.sum += w.digest() + added
 	s.dedupEntries++
+	w.usage.dedupEntries++
 	s.windowResized(w, w.count())
 	if w.count() == 1 && w.hasExpiry() {
 		heap.Push(&s.expiringWindows, w)
@@ -164,6 +168,7 @@ func (s *state) dropOldestDedupEntry(w *dedupWindow) {
 	w.sum -= gone
 	s.sum -= gone
 	s.dedupEntries--
+	w.usage.dedupEntries--
 	if key := w.at(w.first).key; w.positions[key] == w.first {
 		delete(w.positions, key)
 	}
@@ -189,6 +194,7 @@ func (s *state) dropOldestDedupEntry(w *dedupWindow) {
 // clearWindow evicts all values of w in constant time. The values must not have expiry times.
 func (s *state) clearWindow(w *dedupWindow) {
 	s.dedupEntries -= w.count()
+	w.usage.dedupEntries -= w.count()
 	s.sum -= w.sum
 	w.blocks = slices.Delete(w.blocks, 0, int(w.next/dedupBlockSize-w.first/dedupBlockSize))
 	w.first, w.sum, w.positions = w.next, 0, map[valueKey]uint64{}

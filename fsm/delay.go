@@ -158,7 +158,8 @@ func (s *state) applyRelease(c *Release) Result {
 	if e != nil {
 		queues = s.route(e, p.RoutingKey, p.Properties, fromDelay)
 	}
-	if slices.ContainsFunc(queues, func(q *queue) bool { return q.wouldDrop(p.Properties, uint64(len(body)), s.clock) }) {
+	if !q.vhost.mayCopy(len(queues)) ||
+		slices.ContainsFunc(queues, func(q *queue) bool { return q.wouldDrop(p.Properties, uint64(len(body)), s.clock) }) {
 		s.appendDelayed(q, p, body, q.retryDelay())
 		s.removeDelayed(q, c.Sequence)
 		return Result{Messages: 1}
@@ -174,7 +175,7 @@ func (s *state) applyRelease(c *Release) Result {
 		var full bool
 		queues, full = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
 		s.recordRouted(p.Properties, routed > 0 && !full)
-		s.enforceDedupLimit()
+		s.enforceDedupLimit(q.vhost)
 	}
 	if len(queues) > 0 {
 		m := s.newContent(len(body))

@@ -25,10 +25,8 @@ func (m *Machine) Draft() (Draft, error) {
 		q := &v.queues[n]
 		q.arrivals, empty[q.fixed.number] = msgstore.Arrivals{}, new(msgstore.Queue)
 	}
-	i, err := decodeImage(v.encode())
-	if err != nil {
-		return Draft{}, err
-	}
+	i := v.complete() // shares only immutable data, such as arguments
+	i.sort()
 	s, err := i.state(empty)
 	if err != nil {
 		return Draft{}, err

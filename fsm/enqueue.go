@@ -27,7 +27,7 @@ func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 		return nil, incompleteUpload(p)
 	}
 	// The sender retries, so a full queue neither dead-letters the message nor drops an older one.
-	if size := s.bodyBytes(p); !v.hasCapacity(size) || !q.fitsWithoutDropping(size) {
+	if size := s.sizeOf(p, 1); !v.hasCapacity(size) || !q.fitsWithoutDropping(size.Bodies) {
 		return nil, queueFull(0)
 	}
 	return q, Result{}

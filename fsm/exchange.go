@@ -16,6 +16,7 @@ func (s *state) insertExchange(e *exchange) {
 	s.setExchangeRules(e)
 	e.vhost.exchanges[e.name] = e
 	e.vhost.catalog.addExchange(e)
+	s.chargeExchange(e, 1)
 	s.exchangesChanged = true
 	if !e.durable {
 		e.transient = s.drop.exchanges.PushBack(e)
@@ -96,7 +97,10 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 		if r := s.checkExchangeArguments(c.Type, fields); r.Code != OK {
 			return v, nil, r
 		}
-		return v, nil, checkExchangeDeduplication(c, v, fields)
+		if r := checkExchangeDeduplication(c, v, fields); r.Code != OK {
+			return v, nil, r
+		}
+		return v, nil, v.checkExchangeLimits(c.Name, c.Arguments)
 	}
 	for _, x := range []struct {
 		argument          string
@@ -198,6 +202,7 @@ func (s *state) removeExchange(e *exchange) {
 	s.exchangesChanged = true
 	delete(e.vhost.exchanges, e.name)
 	e.vhost.catalog.removeExchange(e)
+	s.chargeExchange(e, -1)
 	if !e.durable {
 		s.drop.exchanges.Remove(e.transient)
 	}

@@ -260,8 +260,8 @@ func (v *stateView) complete() *image {
 
 func (i *image) encode() []byte { return slices.Concat(i.pieces()...) }
 
-// pieces sorts and encodes the image. Equal states have equal encodings.
-func (i *image) pieces() [][]byte {
+// sort puts the image into the order in which it is encoded.
+func (i *image) sort() {
 	slices.SortFunc(i.Vhosts, func(a, b vhostImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Policies, func(a, b policyImage) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost),
@@ -281,6 +281,11 @@ func (i *image) pieces() [][]byte {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})
 	slices.SortFunc(i.v7.Records, func(a, b sessionImage) int { return compareSessions(a.session(), b.session()) })
+}
+
+// pieces sorts and encodes the image. Equal states have equal encodings.
+func (i *image) pieces() [][]byte {
+	i.sort()
 	b := pieces.NewWriter(i.topologyBytes())
 	for _, u := range i.Uploads {
 		b.Share(u.Parts...)

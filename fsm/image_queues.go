@@ -43,8 +43,9 @@ type (
 
 // Typical encoded sizes without names, keys and arguments, in bytes.
 const (
-	queueImageBytes   = 48
-	bindingImageBytes = 16
+	exchangeImageBytes = 32
+	queueImageBytes    = 48
+	bindingImageBytes  = 16
 )
 
 // EncodeMsgpack implements msgpack.CustomEncoder.
@@ -77,8 +78,11 @@ func encodeEach[T any](e *msgpack.Encoder, all []T, encode func(*T) error) error
 	return err
 }
 
-// topologyBytes estimates the encoded size of the image's queues and bindings.
+// topologyBytes estimates the encoded size of the image's exchanges, queues and bindings.
 func (i *image) topologyBytes() (n int) {
+	for at := range i.Exchanges {
+		n += exchangeImageBytes + len(i.Exchanges[at].Name) + len(i.Exchanges[at].Arguments)
+	}
 	for at := range i.Queues {
 		q := &i.Queues[at]
 		n += queueImageBytes + len(q.Name) + len(q.Arguments) + len(q.Arrivals)

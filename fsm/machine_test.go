@@ -103,14 +103,17 @@ func checkHash(t interface {
 				bodies += q.messages.DyingBytes()
 			}
 		}
-		if bodies != v.bytes {
-			t.Fatalf("vhost %s has %d body bytes, but tracks %d", v.name, bodies, v.bytes)
+		if bodies != v.usage.messages.Bodies {
+			t.Fatalf("vhost %s has %d body bytes, but tracks %d", v.name, bodies, v.usage.messages.Bodies)
 		}
 	}
 	for _, q := range s.dying {
 		if q.draining {
 			sum += q.digest()
 		}
+	}
+	if err := verifyUsage(s); err != nil {
+		t.Fatalf("%v", err)
 	}
 	if err := s.producers.Verify(); err != nil {
 		t.Fatalf("%v", err)

@@ -104,6 +104,9 @@ func (m *model) apply(c Command) Result {
 		if m.binding(b) != nil {
 			return Result{}
 		}
+		if v := b.source.vhost; reachesLimit(v.maxBindings, m.bindings, func(b *modelBinding) bool { return b.source.vhost == v }) {
+			return Result{Code: PreconditionFailed}
+		}
 		m.bindings = append(m.bindings, b)
 		return Result{Created: true}
 	case *DeleteBinding:
@@ -145,6 +148,10 @@ func (m *model) apply(c Command) Result {
 			m.access.putLimit(c)
 		case c.Name == "max-queues":
 			v.maxQueues = int(max(c.Value, -1))
+		case c.Name == "max-exchanges":
+			v.maxExchanges = int(max(c.Value, -1))
+		case c.Name == "max-bindings":
+			v.maxBindings = int(max(c.Value, -1))
 		case c.Name == "max-bytes":
 			v.maxBytes = int(max(c.Value, -1))
 		}
@@ -204,6 +211,10 @@ func (m *model) putExchange(c *PutExchange) Result {
 		case !m.knowsType(inner):
 			return Result{Code: CommandInvalid}
 		}
+	}
+	declared := func(e *modelExchange) bool { return e.vhost == v && e.name != "" && !strings.HasPrefix(e.name, "amq.") }
+	if reachesLimit(v.maxExchanges, m.exchanges, declared) {
+		return Result{Code: PreconditionFailed}
 	}
 	e := &modelExchange{number: m.next(), vhost: v, name: c.Name, kind: c.Type, routes: routes, declaredAlternate: alternate, durable: c.Durable,
 		autoDelete: c.AutoDelete, internal: c.Internal, arguments: c.Arguments, window: window, cache: newModelCache(routes)}

@@ -237,7 +237,7 @@ func (d drawer) command() Command {
 	case 49, 50:
 		return d.move()
 	case 66:
-		c := &PutLimit{Vhost: d.vhost(), Name: drawOf(d, "limit", "max-queues", "max-queues", "max-channels", "max-connections", "max-publish-rate"), Value: drawOf[int64](d, "value", -1, 3, 6, 9)}
+		c := &PutLimit{Vhost: d.vhost(), Name: drawOf(d, "limit", "max-queues", "max-queues", "max-exchanges", "max-bindings", "max-channels", "max-connections", "max-publish-rate"), Value: drawOf[int64](d, "value", -1, 1, 3, 6, 9)}
 		if d.bool("of bytes") {
 			c.Name, c.Value = "max-bytes", drawOf[int64](d, "bytes", -1, 0, 20, 320, 321, 700)
 		}

@@ -43,7 +43,7 @@ type modelVhost struct {
 	defaultType     string
 	maxQueues       int // -1 means unlimited
 
-	maxBytes int // -1 means unlimited
+	maxBytes, maxExchanges, maxBindings int // -1 means unlimited
 }
 
 type modelExchange struct {
@@ -129,7 +129,7 @@ func newModel() *model {
 func (m *model) next() uint64 { m.number++; return m.number }
 
 func (m *model) putVhost(name string) {
-	v := &modelVhost{number: m.next(), name: name, maxQueues: -1, maxBytes: -1}
+	v := &modelVhost{number: m.next(), name: name, maxQueues: -1, maxBytes: -1, maxExchanges: -1, maxBindings: -1}
 	m.vhosts = append(m.vhosts, v)
 	for _, e := range [][2]string{{"", "direct"}, {"amq.direct", "direct"}, {"amq.fanout", "fanout"}, {"amq.headers", "headers"},
 		{"amq.match", "headers"}, {"amq.rabbitmq.trace", "topic"}, {"amq.topic", "topic"}} {

@@ -32,6 +32,17 @@ func (m *model) hasCapacity(v *modelVhost, bytes int) bool {
 	return v.maxBytes < 0 || bytes == 0 || m.size(v)+bytes <= v.maxBytes
 }
 
+// reachesLimit reports whether at least limit objects match. A negative limit is never reached.
+func reachesLimit[T any](limit int, objects []T, matches func(T) bool) bool {
+	n := 0
+	for _, o := range objects {
+		if matches(o) {
+			n++
+		}
+	}
+	return limit >= 0 && n >= limit
+}
+
 // growth returns the bytes that a publish would add to its vhost.
 func (m *model) growth(p *Publish, settles bool) (bytes int) {
 	body := len(p.Body)

@@ -47,6 +47,9 @@ func (s *state) move(q *queue, m *Moved) Result {
 		return refuse(QueueFull, "queue '%s' in vhost '%s' is full", full.name, full.vhost.name)
 	}
 	if m.To == 0 {
+		if !q.vhost.mayCopy(len(queues) + len(s.router.delays)) {
+			return q.vhost.refuseCopies()
+		}
 		s.countPassage(len(queues))
 	}
 	q.messages.Remove(m.Sequence)

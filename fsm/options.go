@@ -68,7 +68,7 @@ func (m *Machine) bodyMemory() uint64 {
 	if m.options.Memory <= 0 {
 		return maxBytes
 	}
-	index, minBytes := m.state.memory.Index, maxBytes/minBodyDivisor
+	index, minBytes := m.state.memory.Index+m.state.topologyMemory(), maxBytes/minBodyDivisor // neither can be evicted
 	if total := uint64(m.options.Memory); index+minBytes < total {
 		return min(maxBytes, total-index)
 	}

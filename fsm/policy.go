@@ -90,6 +90,7 @@ func (s *state) insertPolicy(p *policy) {
 	p.vhost.policyList(p.operator).insert(p)
 	p.kinds, p.hash = s.selectedKinds(p), p.digest()
 	s.sum += p.hash
+	s.charge(p.vhost, p.size(), 1)
 }
 
 func (s *state) removePolicy(p *policy) {
@@ -98,6 +99,7 @@ func (s *state) removePolicy(p *policy) {
 		return pair.user == p || pair.operator == p
 	})
 	s.sum -= p.hash
+	s.charge(p.vhost, p.size(), -1)
 }
 
 // policyPair is a user policy and an operator policy, either of which may be nil.

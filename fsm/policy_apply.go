@@ -48,7 +48,7 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 	if before != nil {
 		after.keptStreams = before.keptStreams
 	}
-	return before, after, Result{}
+	return before, after, v.checkPolicyLimits(before, after)
 }
 
 func (s *state) applyPutPolicy(c *PutPolicy) Result {
@@ -138,7 +138,7 @@ func (s *state) setExchangeRules(e *exchange) {
 	arguments, _ := table.Parse(e.arguments, nil)
 	set := &settings{arguments: arguments, policy: e.policies.settings().fields}
 	e.alternate, _ = set.text("alternate-exchange")
-	e.window = s.changeWindow(e.number, e.window, e.deduplication(set))
+	e.window = s.changeWindow(e.vhost, e.number, e.window, e.deduplication(set))
 }
 
 // PolicyInfo describes a policy.

@@ -79,7 +79,7 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if existed && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
 		s.renewLease(q)
 	}
-	q.window = s.changeWindow(q.number, q.window, q.deduplication(r))
+	q.window = s.changeWindow(q.vhost, q.number, q.window, q.deduplication(r))
 	if q.messages.SetTTL(q.rules.ttl) && existed { // no expiry times of a new queue have been read
 		s.ttlChanged = true
 		s.touch(q)

@@ -102,7 +102,7 @@ func (s *state) applyPublish(p *Publish) Result {
 	}
 	died := s.counters.died
 	routed, refused, longest := s.routeAndEnqueue(e, p)
-	s.enforceDedupLimit()
+	s.enforceDedupLimit(e.vhost)
 	if r = (Result{Routed: routed}); refused == 0 {
 		s.counters.published++
 		if len(p.Producer) > 0 {
@@ -218,7 +218,9 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 	if len(s.overfull) > 0 {
 		s.trimOverfull(queues)
 	}
-	s.enforceDedupLimit()
+	if len(queues) > 0 {
+		s.enforceDedupLimit(queues[0].vhost)
+	}
 	return refused, longest
 }
 
@@ -325,9 +327,9 @@ func (s *state) applyTransaction(c *Transaction) Result {
 		return refuse(QueueFull, "queue '%s' in vhost '%s' does not have capacity for the transaction's messages", full.name,
 			full.vhost.name)
 	}
-	if full := s.findFullVhostForTx(c); full != nil {
+	if full, limit := s.findFullVhostForTx(c); full != nil {
 		s.dropTransactionUploads(c)
-		return refuse(QueueFull, "the transaction's messages would exceed the limit of vhost '%s' (max-bytes)", full.name)
+		return refuse(QueueFull, "the transaction's messages would exceed the limit of vhost '%s' (%s)", full.name, limitTable[limit].name)
 	}
 	s.entry.capacityChecked = true
 	defer func() { s.entry.capacityChecked = false }()

@@ -26,7 +26,8 @@ func (s *state) insertQueue(q *queue) {
 	if q.messages.DyingLen() > 0 {
 		s.dying[q.number] = q
 	}
-	q.messages.TrackBytes(&q.vhost.bytes)
+	q.messages.TrackBytes(&q.vhost.usage.messages)
+	s.chargeQueue(q, 1)
 	q.inAll = s.byNumber.PushBack(q)
 	if !q.draining {
 		s.registerQueue(q)
@@ -86,7 +87,7 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 		if r := s.checkQueueDeduplication(c.Name, v, received); r.Code != OK {
 			return v, nil, r
 		}
-		return v, nil, checkQueueLimit(v, c.Name)
+		return v, nil, v.checkQueueLimits(c.Name, arguments)
 	}
 	if q.exclusive != c.Exclusive || q.exclusive && q.owner != c.Owner {
 		return v, q, locked(v, c.Name)
@@ -179,7 +180,8 @@ func (s *state) removeQueue(q *queue) {
 	s.sum -= q.hash
 	s.count(q, 0, 0)
 	s.memory.Sub(q.memoryUsage)
-	q.vhost.unwritten -= q.memoryUsage.Unwritten
+	q.vhost.usage.memory.Sub(q.memoryUsage)
+	s.chargeQueue(q, -1)
 	q.messages.Reset()
 }
 

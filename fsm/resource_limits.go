@@ -163,15 +163,6 @@ func userDigest(user string, limits resourceLimits) uint64 {
 	return limits.mix(digest.String(digest.SeedUser, user))
 }
 
-// checkQueueLimit refuses a new queue if the vhost has reached its max-queues limit.
-func checkQueueLimit(v *vhost, name string) Result {
-	if !v.limits.allows(limitQueues, uint64(len(v.queues))+1) {
-		return refuse(PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name,
-			v.name, v.limits.value(limitQueues))
-	}
-	return Result{}
-}
-
 // Limits holds the limits of a vhost or a user. A value of -1 means unlimited.
 type Limits struct {
 	Connections, Queues, Channels, Bytes int64
@@ -189,6 +180,9 @@ func (r *resourceLimits) toLimits() Limits {
 
 // Consumers returns max-consumers.
 func (l Limits) Consumers() int64 { return l.others.value(limitConsumers) }
+
+// TopologyBytes returns max-topology-bytes.
+func (l Limits) TopologyBytes() int64 { return l.others.value(limitTopologyBytes) }
 
 // Shovels returns max-shovels.
 func (l Limits) Shovels() int64 { return l.others.value(limitShovels) }

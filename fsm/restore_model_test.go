@@ -77,7 +77,7 @@ func describe(t failer, m *Machine) string {
 	add(m.Totals().replicated(), m.AccessDefaults(), m.FeatureLevel(), m.LimitedUsers(), m.state.access.adoptions, m.Users())
 	add(m.Permissions(), m.TopicPermissions(), m.Parameters(), m.SessionRecords())
 	for _, v := range m.Vhosts() {
-		add(v.Name, m.VhostLimits(v.Number), m.VhostSettings(v.Number), m.Delayed(v.Number), m.Bindings(v.Number),
+		add(v.Name, m.VhostLimits(v.Number), m.VhostSize(v.Number), m.VhostSettings(v.Number), m.Delayed(v.Number), m.Bindings(v.Number),
 			m.Policies(v.Number, false), m.Policies(v.Number, true))
 		for _, e := range m.Exchanges(v.Number) {
 			e.Number = 0

@@ -4,6 +4,7 @@ import (
 	"container/list"
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/footprint"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/producer"
@@ -67,6 +68,7 @@ type state struct {
 	delayedMessages uint64               // delayed messages, as of the last entry
 	delayedBytes    uint64               // total body size of the delayed messages
 	memory          msgstore.MemoryUsage // memory used by all queues
+	topology        footprint.Total      // of all vhosts
 	churn           QueueChurn           // since this state was loaded
 	enqueuedBytes   uint64               // content bytes enqueued since this state was loaded
 	copiedBytes     uint64               // the part of enqueuedBytes that shares its memory with another copy
@@ -102,7 +104,7 @@ type counters struct {
 
 	droppedMaxLength uint64 // messages dropped by length limits
 	refusedMaxLength uint64 // messages refused by a full queue, counted per queue
-	refusedMaxBytes  uint64 // messages refused by a vhost's max-bytes limit
+	refusedMaxBytes  uint64 // messages refused by a vhost's max-bytes or max-stored-bytes
 }
 
 // all returns the counters in the order used by snapshots and the state hash. New counters must be
@@ -136,9 +138,8 @@ type vhost struct {
 
 	catalog catalog // derived
 
-	grants    map[string]*grant // derived: permissions by user name
-	bytes     uint64            // derived: exact size of all bodies, including delayed and dying messages
-	unwritten uint64            // derived: the vhost's part of state.memory.Unwritten
+	grants map[string]*grant // derived: permissions by user name
+	usage  vhostUsage
 
 	delayQueues map[*exchange]*queue // derived: the delay queue of each exchange that has one
 	delayOrder  delayOrder           // derived
@@ -369,8 +370,9 @@ func (s *state) updateMemoryUsage(q *queue) {
 	now := q.messages.MemoryUsage()
 	s.memory.Sub(q.memoryUsage)
 	s.memory.Add(now)
-	if q.vhost != nil { // the queues of a pending restore have none
-		q.vhost.unwritten += now.Unwritten - q.memoryUsage.Unwritten
+	if q.vhost != nil { // a queue that is being restored has none yet
+		q.vhost.usage.memory.Sub(q.memoryUsage)
+		q.vhost.usage.memory.Add(now)
 	}
 	q.memoryUsage = now
 }

@@ -26,6 +26,7 @@ func (s *state) initStream(q *queue) {
 func (s *state) forgetStream(q *queue) {
 	for _, c := range q.stream.cursors {
 		s.sum -= c.digest(q.number)
+		s.charge(q.vhost, c.size(), -1)
 	}
 	delete(s.streams, q.number)
 }

@@ -72,7 +72,7 @@ func (q *Queue) RemoveDying(sequence uint64) {
 	q.dying.count--
 	q.dying.bytes -= uint64(s.body)
 	q.stored -= uint64(s.length)
-	q.trackBytes(-uint64(s.body))
+	q.trackBytes(-uint64(s.body), -uint64(s.length))
 	if q.dying.from == sequence {
 		q.dying.from++
 	}

@@ -24,7 +24,7 @@ type Queue struct {
 	bytes      uint64        // total body size of the live messages
 	stored     uint64        // total record size of the messages, whether or not they are written yet
 	stream     bool          // see MarkStream
-	totalBytes *uint64       // body bytes of all queues that share this counter, or nil; see TrackBytes
+	totalBytes *Sizes        // of all queues that share this counter, or nil; see TrackBytes
 	dying      dying         // messages awaiting dead-lettering
 	levels     []*level      // non-default priority levels that have messages, ascending by code
 	census     Census        // the live messages by how they are stored
@@ -67,18 +67,24 @@ func (q *Queue) Digest(h uint64) uint64 {
 	return digest.Mix(digest.Mix(digest.Mix(h, q.last), q.count), q.sum)
 }
 
-// TrackBytes adds the body size of all messages, including those that await dead-lettering, to
+// Sizes is the size of messages, in bytes. It is the same on every node.
+type Sizes struct {
+	Bodies uint64
+	Stored uint64 // see Queue.StoredBytes
+}
+
+// TrackBytes adds the size of all messages, including those that await dead-lettering, to
 // *total and keeps it up to date from then on. Several queues can thus share one exact total. It
 // must be called at most once.
-func (q *Queue) TrackBytes(total *uint64) {
+func (q *Queue) TrackBytes(total *Sizes) {
 	q.totalBytes = total
-	q.trackBytes(q.bytes + q.dying.bytes)
+	q.trackBytes(q.bytes+q.dying.bytes, q.stored)
 }
 
 // Reset discards all messages and settings, and subtracts the messages' size from the total
 // registered with TrackBytes.
 func (q *Queue) Reset() {
-	q.trackBytes(-q.bytes - q.dying.bytes)
+	q.trackBytes(-q.bytes-q.dying.bytes, -q.stored)
 	*q = Queue{}
 }
 
@@ -232,7 +238,7 @@ func (q *Queue) place(c *chunk, sequence uint64, s slot, arrived, expires int64)
 	if expires != 0 {
 		q.expireAt(c, position, expires)
 	}
-	q.trackBytes(uint64(s.body))
+	q.trackBytes(uint64(s.body), uint64(s.length))
 	c.count++
 	if s.content != nil {
 		c.cached++
@@ -262,9 +268,10 @@ func (q *Queue) setTime(times []int64, position int, at int64) []int64 {
 }
 
 // trackBytes adds a delta, which may wrap around, to the total registered with TrackBytes.
-func (q *Queue) trackBytes(by uint64) {
+func (q *Queue) trackBytes(bodies, stored uint64) {
 	if q.totalBytes != nil {
-		*q.totalBytes += by
+		q.totalBytes.Bodies += bodies
+		q.totalBytes.Stored += stored
 	}
 }
 

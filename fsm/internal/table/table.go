@@ -59,6 +59,18 @@ func Parse(b []byte, into []Field) (fields []Field, ok bool) {
 	return into, true
 }
 
+// Count returns the number of fields of b, up to the first malformed one.
+func Count(b []byte) (n int) {
+	for len(b) > 0 && len(b) > 1+int(b[0]) {
+		_, _, rest, ok := CutValue(b[1+int(b[0]):])
+		if !ok {
+			break
+		}
+		n, b = n+1, rest
+	}
+	return n
+}
+
 // cutField splits the first field off an encoded table.
 func cutField(b []byte) (f Field, rest []byte, ok bool) {
 	if len(b) == 0 || len(b) < 1+int(b[0]) {

@@ -1,0 +1,83 @@
+package fsm
+
+import "github.com/warrenmq/warren/fsm/internal/footprint"
+
+// checkQueueLimits refuses a new queue that would exceed a limit of the vhost.
+func (v *vhost) checkQueueLimits(name string, arguments []byte) Result {
+	if !v.limits.allows(limitQueues, uint64(len(v.queues))+1) {
+		return refuse(PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name,
+			v.name, v.limits.value(limitQueues))
+	}
+	return v.checkTopologyBytes("declare queue", name, footprint.Queue(name, arguments).Bytes())
+}
+
+func (v *vhost) checkExchangeLimits(name string, arguments []byte) Result {
+	if !v.limits.allows(limitExchanges, uint64(v.usage.exchanges)+1) {
+		return v.exceeds(limitExchanges, "declare exchange", name)
+	}
+	return v.checkTopologyBytes("declare exchange", name, footprint.Exchange(name, arguments).Bytes())
+}
+
+func (v *vhost) checkBindingLimits(b *binding) Result {
+	if !v.limits.allows(limitBindings, uint64(len(v.bindings))+1) {
+		return v.exceeds(limitBindings, "bind to exchange", b.source.name)
+	}
+	return v.checkTopologyBytes("bind to exchange", b.source.name, b.size().Bytes())
+}
+
+// checkPolicyLimits never refuses an operator policy, nor one that is no larger than the one that it
+// replaces. before may be nil.
+func (v *vhost) checkPolicyLimits(before, after *policy) Result {
+	more := after.size().Bytes()
+	if before != nil {
+		more -= min(more, before.size().Bytes())
+	}
+	if more == 0 || after.operator {
+		return Result{}
+	}
+	return v.checkTopologyBytes("set policy", after.name, more)
+}
+
+// checkCursorLimits refuses a cursor that does not exist yet and would exceed a limit.
+func (q *queue) checkCursorLimits(name string) Result {
+	if _, exists := q.stream.cursors[name]; exists {
+		return Result{}
+	}
+	if len(q.stream.cursors) >= MaxCursors {
+		return refuse(PreconditionFailed, "cannot create cursor '%s': stream '%s' in vhost '%s' has reached the "+
+			"limit of %d cursors", name, q.name, q.vhost.name, MaxCursors)
+	}
+	return q.vhost.checkTopologyBytes("create cursor", name, footprint.Cursor(name).Bytes())
+}
+
+func (v *vhost) checkTopologyBytes(action, name string, more uint64) Result {
+	if !v.limits.allows(limitTopologyBytes, v.usage.topology.Bytes+more) {
+		return v.exceeds(limitTopologyBytes, action, name)
+	}
+	return Result{}
+}
+
+func (v *vhost) exceeds(k limitKind, action, name string) Result {
+	return refuse(PreconditionFailed, "cannot %s '%s': vhost '%s' would exceed its %s (%d); delete unused objects "+
+		"or raise the limit", action, name, v.name, limitTable[k].name, v.limits.value(k))
+}
+
+// dedupEvictDivisor makes a window lose a sixteenth of its values at once, so that the scan of a
+// vhost's windows is rare.
+const dedupEvictDivisor = 16
+
+// enforceVhostDedupLimit evicts the oldest values from the larger windows of v, until all its values
+// fit max-topology-bytes. They do not share the limit with the topology, or publishing would make
+// declarations fail. The order of the windows does not affect the result.
+func (s *state) enforceVhostDedupLimit(v *vhost) {
+	for u := &v.usage; !v.limits.allows(limitTopologyBytes, u.dedupEntries*footprint.DedupValueBytes); {
+		mean := u.dedupEntries / uint64(len(u.windows))
+		for _, w := range u.windows {
+			if w.count() >= mean {
+				for range (w.count() + dedupEvictDivisor - 1) / dedupEvictDivisor {
+					s.dropOldestDedupEntry(w)
+				}
+			}
+		}
+	}
+}

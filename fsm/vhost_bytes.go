@@ -1,0 +1,113 @@
+package fsm
+
+import (
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// A vhost with max-bytes or max-stored-bytes refuses publishes that would take its messages over the
+// limit, like a queue with reject-publish overflow. The message is then refused for all queues.
+// Messages already in the vhost can still be dead-lettered, released after a delay, or moved.
+
+func (v *vhost) limitsMessages() bool { return v.limits[limitBytes]|v.limits[limitStoredBytes] != 0 }
+
+// checkVhostBytes refuses a publish that would exceed a limit of its vhost. It skips routing in the
+// common case that a copy for every queue and delaying exchange would fit.
+func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
+	v := e.vhost
+	if !v.limitsMessages() || s.entry.capacityChecked || v.hasCapacity(s.sizeOf(p, len(v.queues)+len(v.exchanges))) {
+		return Result{}
+	}
+	limit, held, exceeded := v.exceededBy(s.growth(e, p, false))
+	if !exceeded {
+		return Result{}
+	}
+	s.counters.refusedMaxBytes++
+	return refuse(QueueFull, "the message would exceed the limit of vhost '%s': its queues hold %d of at most %d bytes (%s)",
+		v.name, held, v.limits.value(limit), limitTable[limit].name)
+}
+
+// exceededBy returns the limit that more messages would exceed, and the bytes that already count
+// towards it. Zero bytes always fit.
+func (v *vhost) exceededBy(more msgstore.Sizes) (limit limitKind, held uint64, exceeded bool) {
+	now := v.usage.messages
+	if more.Bodies > 0 && !v.limits.allows(limitBytes, now.Bodies+more.Bodies) {
+		return limitBytes, now.Bodies, true
+	}
+	return limitStoredBytes, now.Stored, more.Stored > 0 && !v.limits.allows(limitStoredBytes, now.Stored+more.Stored)
+}
+
+func (v *vhost) hasCapacity(more msgstore.Sizes) bool {
+	_, _, exceeded := v.exceededBy(more)
+	return !exceeded
+}
+
+// isOverfull reports whether the vhost holds more than twice its max-stored-bytes. The margin lets
+// a vhost that is full of delayed or dying messages pass them on to consumers.
+func (v *vhost) isOverfull() bool {
+	return !v.limits.allows(limitStoredBytes, v.usage.messages.Stored/2)
+}
+
+// mayCopy reports whether a stored message may be replaced with that many copies.
+func (v *vhost) mayCopy(copies int) bool { return copies <= 1 || !v.isOverfull() }
+
+func (v *vhost) refuseCopies() Result {
+	return refuse(QueueFull, "vhost '%s' holds more than twice its max-stored-bytes, so no message is copied to "+
+		"several queues; consume messages or raise the limit", v.name)
+}
+
+// sizeOf returns the size of copies of a publish. It assumes that their records have all optional
+// fields.
+func (s *state) sizeOf(p *Publish, copies int) msgstore.Sizes {
+	body, rest := s.bodyBytes(p), store.FrameSize(len(p.Exchange)+len(p.RoutingKey)+len(p.Properties), true, true)
+	return msgstore.Sizes{Bodies: uint64(copies) * body, Stored: uint64(copies) * (body + uint64(rest))}
+}
+
+// bodyBytes returns the body size of a publish. Its upload, if any, must exist.
+func (s *state) bodyBytes(p *Publish) uint64 {
+	if p.Upload != 0 {
+		return s.upload(p.Session, p.Upload).total
+	}
+	return uint64(len(p.Body))
+}
+
+// growth returns the bytes that a publish would add to its vhost: one copy for each exchange that
+// delays it and each destination queue that has not seen it. See queue.wouldDeduplicate for
+// settles.
+func (s *state) growth(e *exchange, p *Publish, settles bool) msgstore.Sizes {
+	copies := 0
+	for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
+		if !q.wouldDeduplicate(p.Properties, s.clock, settles) {
+			copies++
+		}
+	}
+	return s.sizeOf(p, copies+len(s.router.delays))
+}
+
+// findFullVhostForTx returns a vhost and its limit that the transaction's publishes would
+// exceed, or nil. Bytes that the transaction's acks and rejects would free are not taken into
+// account.
+func (s *state) findFullVhostForTx(c *Transaction) (*vhost, limitKind) {
+	var grown map[*vhost]msgstore.Sizes
+	settles := hasSettles(c)
+	for _, o := range c.Operations {
+		p, ok := o.(*Publish)
+		if !ok || !s.vhosts[p.Vhost].limitsMessages() || s.hasTakenEffect(p) {
+			continue
+		}
+		if grown == nil {
+			grown = make(map[*vhost]msgstore.Sizes)
+		}
+		v := s.vhosts[p.Vhost]
+		e := v.exchanges[p.Exchange]
+		if e.publishWindow().has(p.Properties, s.clock) {
+			continue
+		}
+		more := s.growth(e, p, settles)
+		grown[v] = msgstore.Sizes{Bodies: grown[v].Bodies + more.Bodies, Stored: grown[v].Stored + more.Stored}
+		if limit, _, exceeded := v.exceededBy(grown[v]); exceeded {
+			return v, limit
+		}
+	}
+	return nil, 0
+}

@@ -1,0 +1,152 @@
+package fsm
+
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/footprint"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// vhostUsage is derived state. Only memory differs between nodes.
+type vhostUsage struct {
+	messages     msgstore.Sizes // including delayed and dying ones
+	memory       msgstore.MemoryUsage
+	topology     footprint.Total
+	exchanges    int // without built-in ones
+	windows      map[uint64]*dedupWindow
+	dedupEntries uint64
+}
+
+// charge adds an object to the topology of v if sign is 1, and removes it if sign is -1.
+func (s *state) charge(v *vhost, size footprint.Size, sign int) {
+	v.usage.topology.Add(size, sign)
+	s.topology.Add(size, sign)
+}
+
+func (s *state) chargeQueue(q *queue, sign int) {
+	if !q.isDelayQueue() {
+		s.charge(q.vhost, footprint.Queue(q.name, q.arguments), sign)
+	}
+}
+
+func (s *state) chargeExchange(e *exchange, sign int) {
+	if e.name != "" && !strings.HasPrefix(e.name, "amq.") {
+		e.vhost.usage.exchanges += sign
+		s.charge(e.vhost, footprint.Exchange(e.name, e.arguments), sign)
+	}
+}
+
+func (b *binding) size() footprint.Size {
+	switch b.source.routes {
+	case topic:
+		return footprint.TopicBinding(b.key, b.arguments)
+	case headers:
+		return footprint.HeadersBinding(b.key, b.arguments)
+	}
+	return footprint.Binding(b.key, b.arguments)
+}
+
+func (p *policy) size() footprint.Size { return footprint.Policy(p.name, p.pattern, p.definition) }
+
+// topologyMemory estimates the bytes that no snapshot can move out of memory.
+func (s *state) topologyMemory() uint64 {
+	return s.topology.Memory + s.dedupEntries*footprint.DedupValueBytes
+}
+
+// VhostUsage is what a vhost holds, in bytes.
+type VhostUsage struct {
+	VhostInfo
+	StoredBytes, StreamBytes uint64 // what max-stored-bytes limits, and the part that is in streams
+
+	// Estimates of this node's memory. Unwritten is the part of Messages that is not in a file yet.
+	Messages, Unwritten                                           uint64
+	Queues, Exchanges, Bindings, Policies, Cursors, Deduplication uint64
+}
+
+// VhostUsages returns the usage of each vhost, in no particular order. Its cost is linear in the
+// vhosts and streams.
+func (m *Machine) VhostUsages() []VhostUsage {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	streams := map[*vhost]uint64{}
+	for _, q := range m.state.streams {
+		streams[q.vhost] += q.messages.StoredBytes()
+	}
+	list := make([]VhostUsage, 0, len(m.state.vhosts))
+	for _, v := range m.state.vhosts {
+		u, of := &v.usage, &v.usage.topology.MemoryOf
+		list = append(list, VhostUsage{VhostInfo: VhostInfo{v.number, v.name},
+			StoredBytes: u.messages.Stored, StreamBytes: streams[v],
+			Messages: u.memory.Contents + u.memory.Index, Unwritten: u.memory.Unwritten,
+			Queues: of[footprint.Queues], Exchanges: of[footprint.Exchanges], Bindings: of[footprint.Bindings],
+			Policies: of[footprint.Policies], Cursors: of[footprint.Cursors],
+			Deduplication: u.dedupEntries * footprint.DedupValueBytes})
+	}
+	return list
+}
+
+// VhostSize is the size of a vhost, in bytes.
+type VhostSize struct {
+	StoredBytes, TopologyBytes uint64 // what max-stored-bytes and max-topology-bytes limit
+	// Memory estimates the memory of the vhost's topology and deduplication values, and
+	// ClusterMemory that of all vhosts.
+	Memory, ClusterMemory uint64
+}
+
+// VhostSize returns the size of a vhost in constant time.
+func (m *Machine) VhostSize(vhost uint64) VhostSize {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	size := VhostSize{ClusterMemory: m.state.topologyMemory()}
+	if v := m.state.vhosts[vhost]; v != nil {
+		size.StoredBytes, size.TopologyBytes = v.usage.messages.Stored, v.usage.topology.Bytes
+		size.Memory = v.usage.topology.Memory + v.usage.dedupEntries*footprint.DedupValueBytes
+	}
+	return size
+}
+
+// Growth returns what a PutQueue, PutExchange, PutBinding or PutCursor value would add to
+// VhostSize.Memory. It is 0 if the object exists or something that it refers to does not.
+func (m *Machine) Growth(c Command) uint64 {
+	if c, ok := c.(PutBinding); ok {
+		return m.bindingGrowth(c)
+	}
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s := m.state
+	switch c := c.(type) {
+	case PutQueue:
+		if v := s.vhosts[c.Vhost]; v != nil && v.queues[c.Name] == nil {
+			return footprint.Queue(c.Name, c.Arguments).Memory()
+		}
+	case PutExchange:
+		if v := s.vhosts[c.Vhost]; v != nil && v.exchanges[c.Name] == nil {
+			return footprint.Exchange(c.Name, c.Arguments).Memory()
+		}
+	case PutCursor:
+		if q := s.streams[c.Queue]; q != nil && q.stream.cursors[c.Name] == (cursor{}) {
+			return footprint.Cursor(c.Name).Memory()
+		}
+	}
+	return 0
+}
+
+// bindingGrowth looks for the binding like findBinding, but parses its arguments outside the lock.
+func (m *Machine) bindingGrowth(c PutBinding) uint64 {
+	sorted := table.Sorted(c.Arguments)
+	forms := [...][]byte{table.Widened(sorted), sorted}
+	c.Arguments = nil
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	b, r := m.state.resolveBinding(&c)
+	if r.Code != OK {
+		return 0
+	}
+	for _, arguments := range forms {
+		if b.arguments = arguments; b.source.vhost.bindings[b.identity()] != nil {
+			return 0
+		}
+	}
+	return b.size().Memory()
+}

@@ -1,0 +1,184 @@
+package fsm
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/footprint"
+)
+
+// verifyUsage counts the usage of each vhost again.
+func verifyUsage(s *state) error {
+	var all footprint.Total
+	for _, v := range s.vhosts {
+		var want vhostUsage
+		add := func(size footprint.Size) { want.topology.Add(size, 1); all.Add(size, 1) }
+		windows := 0
+		addWindow := func(w *dedupWindow) {
+			if w != nil {
+				windows, want.dedupEntries = windows+1, want.dedupEntries+w.count()
+			}
+		}
+		for e := s.byNumber.Front(); e != nil; e = e.Next() {
+			q := e.Value.(*queue)
+			if q.vhost != v {
+				continue
+			}
+			want.messages.Stored += q.messages.StoredBytes()
+			want.memory.Add(q.memoryUsage)
+			if addWindow(q.window); q.name != "" {
+				add(footprint.Queue(q.name, q.arguments))
+			}
+			if q.stream != nil {
+				for _, c := range q.stream.cursors {
+					add(c.size())
+				}
+			}
+		}
+		for _, e := range v.exchanges {
+			if addWindow(e.window); e.name != "" && !strings.HasPrefix(e.name, "amq.") {
+				want.exchanges++
+				add(footprint.Exchange(e.name, e.arguments))
+			}
+		}
+		for _, b := range v.bindings {
+			add(b.size())
+		}
+		for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
+			add(p.size())
+		}
+		if u := &v.usage; u.topology != want.topology || u.exchanges != want.exchanges || u.memory != want.memory ||
+			u.messages.Stored != want.messages.Stored || u.dedupEntries != want.dedupEntries || len(u.windows) != windows {
+			return fmt.Errorf("vhost %s tracks %+v, want %+v and %d windows", v.name, *u, want, windows)
+		}
+	}
+	if all != s.topology {
+		return fmt.Errorf("the state tracks the topology %+v, want %+v", s.topology, all)
+	}
+	return nil
+}
+
+func (w *harness) limit(name string, value uint64) {
+	w.Helper()
+	w.is(name, w.one(PutLimit{Vhost: 1, Name: name, Value: int64(value)}), Result{})
+}
+
+func TestVhostLimitsNeedTheirLevelAndAreRestored(t *testing.T) {
+	old, w := newHarnessAt(t, levelVhostLimits-1), newHarnessAt(t, levelVhostLimits)
+	want := map[string]int64{}
+	for n, name := range VhostLimitNames(levelVhostLimits) {
+		if !slices.Contains(VhostLimitNames(0), name) {
+			old.wantRefusal(old.one(PutLimit{Vhost: 1, Name: name}), "needs feature level 9")
+		}
+		before := w.state.sum
+		w.limit(name, uint64(n))
+		w.is(name+" changes the hash", w.state.sum != before, true)
+		want[name] = int64(n)
+	}
+	w.reload()
+	target := newHarnessAt(t, levelVhostLimits)
+	target.restoreFrom(w, FinishRestore{})
+	v, _ := target.Vhost("/")
+	w.is("restored limits", maps.Collect(target.VhostLimits(v.Number).All), want)
+	w.is("limits of a literal", len(maps.Collect(Limits{}.All)), 5)
+	w.is("no limits", old.VhostLimits(1), Limits{Connections: -1, Queues: -1, Channels: -1, Bytes: -1, PublishRate: -1})
+}
+
+func TestStoredBytesCountPropertiesAndEmptyMessages(t *testing.T) {
+	for _, header := range []string{"", strings.Repeat("x", 10_000)} {
+		w := newHarnessAt(t, levelVhostLimits-1)
+		q := w.queue("q")
+		p := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(encodeTable("h", header), 2)}
+		w.do(p, RaiseFeatureLevel{Level: levelVhostLimits})
+		one := uint64(50 + len(p.RoutingKey) + len(p.Properties))
+		w.limit("max-stored-bytes", 2*one+one/2)
+		w.reload()
+		w.is("stored", w.VhostSize(1).StoredBytes, one)
+		w.is("transaction", w.one(&Transaction{Operations: []Command{p, p}}).Code, QueueFull)
+		w.is("second", w.one(p).Code, OK)
+		w.is("third", strings.HasSuffix(w.one(p).Message, "(max-stored-bytes)"), true)
+		w.is("from a shovel", w.one(&Enqueue{Queue: "q", Messages: []Publish{*p}}).Code, QueueFull)
+		w.is("after a purge", w.do(Purge{Queue: q}, p)[1].Code, OK)
+	}
+}
+
+func TestStoredMessagesStopMultiplyingAtTwiceTheLimit(t *testing.T) {
+	w := newHarnessAt(t, levelVhostLimits)
+	for _, name := range []string{"a", "b"} {
+		w.queue(name)
+		w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: name})
+	}
+	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-dead-letter-exchange", "amq.fanout")}).Queue
+	w.publish("q", "dead", "moved")
+	p := Publish{Vhost: 1, Exchange: "amq.fanout", Properties: properties(encodeTable("x-delay", int32(1)), 2)}
+	w.do(&p, &Settle{Queue: q, Kind: Reject, Runs: []Run{{From: 1, To: 1}}})
+	p.Properties = properties(nil, 2)
+	copies := func() uint64 {
+		w.now += 2000
+		w.do(&DeadLetter{Queue: q, Sequence: 1, Message: p}, &Move{Queue: q, Messages: []Moved{{Sequence: 2, Message: p}}})
+		for d := range w.state.vhosts[1].allDelayQueues {
+			w.do(&Release{Queue: d.number, Sequence: d.messages.Last(), Message: p})
+		}
+		return w.state.vhosts[1].queues["a"].messages.Len()
+	}
+	w.limit("max-stored-bytes", w.VhostSize(1).StoredBytes/3)
+	w.is("copies above twice the limit", copies(), uint64(0))
+	w.is("the dead letter stays", w.Stays(q, &Message{Sequence: 1, Properties: p.Properties}), true)
+	w.limit("max-stored-bytes", 1<<20)
+	w.is("copies", copies(), uint64(3))
+}
+
+func TestTopologyLimitsRefuseOnlyNewObjects(t *testing.T) {
+	exchange := func(name string, _ uint64) Command { return PutExchange{Vhost: 1, Name: name, Type: direct} }
+	binding := func(name string, _ uint64) Command {
+		return PutBinding{Vhost: 1, Source: "amq.topic", Destination: "s", Key: name}
+	}
+	for _, c := range []struct {
+		limit string
+		put   func(name string, stream uint64) Command
+	}{
+		{"max-exchanges", exchange}, {"max-bindings", binding}, {"max-topology-bytes", exchange}, {"max-topology-bytes", binding},
+		{"max-topology-bytes", func(name string, _ uint64) Command { return PutQueue{Vhost: 1, Name: name, Durable: true} }},
+		{"max-topology-bytes", func(name string, stream uint64) Command { return PutCursor{Queue: stream, Name: name} }},
+		{"max-topology-bytes", func(name string, _ uint64) Command {
+			return PutPolicy{Vhost: 1, Name: name, Pattern: "z", ApplyTo: "all", Definition: encodeTable("max-length", int32(1))}
+		}},
+	} {
+		w := newHarnessAt(t, levelVhostLimits)
+		stream := w.typedQueue("s", "stream")
+		before, value := w.VhostSize(1).TopologyBytes, uint64(2)
+		if w.do(c.put("a", stream)); c.limit == "max-topology-bytes" {
+			value = 2*w.VhostSize(1).TopologyBytes - before
+		}
+		w.limit(c.limit, value)
+		w.is("the last one", w.one(c.put("b", stream)).Created, true)
+		w.reload()
+		w.wantRefusal(w.one(c.put("c", stream)), c.limit)
+		w.limit(c.limit, 0)
+		w.is("redeclared", w.one(c.put("a", stream)).Code, OK)
+		w.is("growth of a redeclaration", w.Growth(c.put("a", stream)), uint64(0))
+	}
+}
+
+func TestTopologyLimitEvictsFromTheLargerWindows(t *testing.T) {
+	const values = 40
+	w := newHarnessAt(t, levelVhostLimits)
+	for _, name := range []string{"large", "small"} {
+		w.do(PutExchange{Vhost: 1, Name: name, Type: fanout, Arguments: encodeTable("x-deduplication-header", "id")})
+		w.queue(name)
+		w.do(PutBinding{Vhost: 1, Source: name, Destination: name})
+	}
+	w.limit("max-topology-bytes", values*footprint.DedupValueBytes)
+	duplicate := func(exchange string, id int) bool {
+		return w.one(&Publish{Vhost: 1, Exchange: exchange, Properties: properties(encodeTable("id", int32(id)), 2)}).Duplicate
+	}
+	duplicate("small", 0)
+	for id := range 100 {
+		duplicate("large", id)
+		w.is("within the limit", w.state.dedupEntries <= values, true)
+	}
+	w.is("remembered", []bool{duplicate("small", 0), duplicate("large", 70), duplicate("large", 0)}, []bool{true, true, false})
+}
