@@ -150,6 +150,15 @@ func (w *Workload) checkLimits(ctx context.Context, a *agent) {
 		}
 		if p.name == fullQueue && a.rand.IntN(10) == 0 {
 			_, _ = a.ch.Purge(ctx, fullQueue)
+			w.checkVhostLimit(ctx, a)
 		}
+	}
+}
+
+// checkVhostLimit checks that every leader counts the run's exchange towards max-exchanges.
+func (w *Workload) checkVhostLimit(ctx context.Context, a *agent) {
+	if a.conn.PutLimit(ctx, client.Limit{Name: "max-exchanges", Value: 1}) == nil &&
+		a.ch.DeclareExchange(ctx, client.Exchange{Name: "second", Kind: "fanout"}) == nil {
+		w.history.Violation("a second exchange was declared although max-exchanges is 1")
 	}
 }

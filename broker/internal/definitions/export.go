@@ -108,18 +108,19 @@ func exportUsers(state *fsm.Definitions, login broker.DefaultLogin) []userRow {
 		case u.Hash != "":
 			row.Algorithm, row.Hash = u.Algorithm, u.Hash
 		}
-		row.Limits, row.OwnLimits = splitLimits(state.UserLimits(u.Name))
+		row.Limits, row.OwnLimits = splitLimits(state.UserLimits(u.Name), "max-channels")
 		rows[n] = row
 	}
 	return rows
 }
 
-// splitLimits separates the limits that RabbitMQ has from those that only Warren has.
-func splitLimits(limits fsm.Limits) (common, own map[string]int64) {
+// splitLimits separates the limits that RabbitMQ has from those that only Warren has. RabbitMQ
+// has max-connections and one other, which differs between users and vhosts.
+func splitLimits(limits fsm.Limits, other string) (common, own map[string]int64) {
 	common, own = map[string]int64{}, map[string]int64{}
 	for name, n := range limits.All {
 		switch name {
-		case "max-connections", "max-channels", "max-queues":
+		case "max-connections", other:
 			common[name] = n
 		default:
 			own[name] = n
@@ -136,7 +137,7 @@ func exportSettings(v *fsm.VhostDefinitions) *vhostSettings {
 	if s.DelayByExchange {
 		row.DelayHeader = delayByExchange
 	}
-	_, row.OwnLimits = splitLimits(v.Limits)
+	_, row.OwnLimits = splitLimits(v.Limits, maxQueues)
 	return row
 }
 
@@ -161,7 +162,7 @@ func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.Parameter
 	for _, p := range stored {
 		add(p.Component, p.Name, json.RawMessage(p.Value))
 	}
-	if limits, _ := splitLimits(v.Limits); len(limits) > 0 {
+	if limits, _ := splitLimits(v.Limits, maxQueues); len(limits) > 0 {
 		add(parameter.VhostLimits, "limits", encode(limits))
 	}
 	for _, p := range sortedPolicies(v.Policies) {

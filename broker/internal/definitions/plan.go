@@ -24,10 +24,10 @@ type planner struct {
 	// can be checked without knowing the cluster.
 	assume bool
 
-	// ownExport means that Warren wrote the document, so its queues existed whatever their limit.
+	// ownExport means that Warren wrote the document, so its objects existed whatever their limits.
 	ownExport bool
-	lifted    map[string]int64 // max-queues by vhost, while it is lifted for such queues
-	reviews   []func()         // run once all objects are planned; see review
+	lifted    []liftedLimit // limits that are removed until such objects are planned
+	reviews   []func()      // run once all objects are planned; see review
 
 	findings
 	counts  map[string]*Counts
@@ -53,7 +53,7 @@ func newPlanner(ctx context.Context, d *Document, draft fsm.Draft, vhost string)
 	p := &planner{ctx: ctx, document: d, draft: draft, vhost: vhost, counts: map[string]*Counts{},
 		broken: map[reference]bool{}, unserved: map[reference]bool{}, limited: map[reference]bool{},
 		streamDefault: map[string]bool{}, origins: map[string]bool{},
-		lifted: map[string]int64{}, exported: map[uint64]map[bindingIdentity]bool{}}
+		exported: map[uint64]map[bindingIdentity]bool{}}
 	p.hasher = password.NewHasher()
 	p.problems.limit, p.skipped.limit, p.warnings.limit = maxProblems, maxNotes, maxNotes
 	for _, s := range sections {
@@ -107,9 +107,9 @@ func (p *planner) planContents(vhostEntries []*entry) {
 		p.finish(e)
 	}
 	p.resume(untyped, p.planQueue)
-	p.restoreQueueLimits()
 	p.each(bindings, p.planBinding)
 	p.resume(shovels, p.planStoredParameter)
+	p.restoreLimits()
 	for _, review := range p.reviews {
 		review()
 	}
@@ -281,7 +281,11 @@ func (p *planner) locate(e *entry) uint64 {
 // try applies a command to the draft and, if that changes anything, adds it to the plan.
 func (p *planner) try(vhost string, command func(vhost uint64) fsm.Command) (r fsm.Result, changed bool) {
 	v, _ := p.draft.Vhost(vhost)
-	if r, changed = p.draft.Try(command(v.Number)); changed {
+	r, changed = p.draft.Try(command(v.Number))
+	for r.Code == fsm.PreconditionFailed && p.liftLimit(v, r.Message) {
+		r, changed = p.draft.Try(command(v.Number))
+	}
+	if changed {
 		p.changes = append(p.changes, broker.Change{Vhost: vhost, Command: command})
 	}
 	return r, changed

@@ -90,9 +90,6 @@ func (p *planner) planQueue(e *entry) {
 	default:
 		c.Vhost = v.Number
 		ignored := p.draft.CheckIgnoredArguments(&c)
-		if !exists {
-			p.liftQueueLimit(v, c)
-		}
 		switch r, changed := p.try(e.vhost, func(vhost uint64) fsm.Command { c.Vhost = vhost; return c }); {
 		case exists && r.Code != fsm.OK:
 			e.keepExisting(r)

@@ -1,8 +1,8 @@
 package definitions
 
 import (
-	"maps"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
@@ -112,24 +112,31 @@ func (p *planner) limitVhost(e *entry, name string, limits []limit) {
 
 const maxQueues = "max-queues"
 
-// liftQueueLimit removes the max-queues that Warren's own export has set, if it would refuse a queue
-// of that export. A limit may be lowered below the number of existing queues.
-func (p *planner) liftQueueLimit(v fsm.VhostInfo, c fsm.PutQueue) {
-	if !p.ownExport || !p.limited[reference{vhosts, v.Name, maxQueues}] || p.draft.Check(c).Code == fsm.OK {
-		return
+type liftedLimit struct {
+	vhost string
+	limit
+}
+
+// liftLimit removes the limit that a refusal names if Warren's own export has set it, and reports
+// whether it did. A limit may be lowered below what already exists.
+func (p *planner) liftLimit(v fsm.VhostInfo, refusal string) bool {
+	for name, value := range p.draft.VhostLimits(v.Number).All {
+		named := strings.Contains(refusal, name) || name == maxQueues && strings.Contains(refusal, "queue limit")
+		if named && p.ownExport && p.limited[reference{vhosts, v.Name, name}] {
+			p.lifted = append(p.lifted, liftedLimit{v.Name, limit{name, value}})
+			p.setLimit(v.Name, limit{name, -1})
+			return true
+		}
 	}
-	if limit, set := maps.Collect(p.draft.VhostLimits(v.Number).All)[maxQueues]; set {
-		p.lifted[v.Name] = limit
-		p.setQueueLimit(v.Name, -1)
+	return false
+}
+
+func (p *planner) restoreLimits() {
+	for _, l := range p.lifted {
+		p.setLimit(l.vhost, l.limit)
 	}
 }
 
-func (p *planner) restoreQueueLimits() {
-	for _, vhost := range slices.Sorted(maps.Keys(p.lifted)) {
-		p.setQueueLimit(vhost, p.lifted[vhost])
-	}
-}
-
-func (p *planner) setQueueLimit(vhost string, limit int64) {
-	p.try(vhost, func(number uint64) fsm.Command { return fsm.PutLimit{Vhost: number, Name: maxQueues, Value: limit} })
+func (p *planner) setLimit(vhost string, l limit) {
+	p.try(vhost, func(number uint64) fsm.Command { return fsm.PutLimit{Vhost: number, Name: l.name, Value: l.value} })
 }

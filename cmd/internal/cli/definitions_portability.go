@@ -78,7 +78,7 @@ func (p *portability) warnings() (lines []string) {
 	u := unportable{}
 	for _, e := range slices.Concat(p.Users, p.Vhosts, []portableEntry{p.portableEntry}) {
 		u.addIf(e.Hash != "", "RabbitMQ cannot use argon2id password hashes, so these users need a new password there", &e)
-		u.addIf(len(e.Limits) > 0, "RabbitMQ ignores max-bytes and max-publish-rate of", &e)
+		u.addIf(len(e.Limits) > 0, "RabbitMQ ignores the limits that only Warren has (warren_limits) of", &e)
 	}
 	for _, e := range p.Policies {
 		u.addPolicy(&e)

@@ -55,6 +55,7 @@ func TestNumbersAndUnitsOnTheCommandLine(t *testing.T) {
 	nodeWithQueue(t)
 	expectOutput(t, "set limit max-queues 010", 0, "to 10\n")
 	expectOutput(t, "set limit max-bytes 1GB --timeout 1min", 0, "to 1000000000\n")
+	expectOutput(t, "set limit max-stored-bytes 1GiB", 0, "to 1073741824\n")
 	expectOutput(t, "set limit max-queues 1GB", 2, "not a whole number")
 	expectOutput(t, "publish amq.fanout --body x --count 012", 0, "confirmed 12\n")
 	expectOutput(t, "delete messages q --limit 010", 0, "10 messages")

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/alecthomas/kong"
 
@@ -28,17 +29,22 @@ func (l *limitScope) holds(r native.LimitRow, vhost, name string) bool {
 	return r.Name == name && r.User == l.ForUser && (l.ForUser != "" || r.Vhost == vhost)
 }
 
+// limitName is the argument that names a limit. The node validates it, because it may know more.
+type limitName struct {
+	Name string `arg:"" values:"max-connections,max-queues,max-channels,max-bytes,max-publish-rate,max-stored-bytes,max-exchanges,max-bindings,max-consumers,max-topology-bytes,max-shovels,max-transaction-copies" help:"Limit name: max-connections, max-channels or max-publish-rate; for a virtual host also max-queues, max-exchanges, max-bindings, max-consumers, max-shovels, max-bytes (bodies), max-stored-bytes (whole messages), max-topology-bytes or max-transaction-copies."`
+}
+
 type setLimit struct {
 	target
 	limitScope
-	Name  string `arg:"" help:"Limit name: max-connections, max-publish-rate, max-queues (virtual hosts only), max-bytes (virtual hosts only) or max-channels (users only)."`
-	Value string `arg:"" help:"Limit value: an integer, or a size such as 1GB for max-bytes."`
+	limitName
+	Value string `arg:"" help:"Limit value: an integer, or a size such as 1GB for a limit on bytes."`
 }
 
 // Run sets the limit.
 func (s *setLimit) Run(ctx context.Context, std Streams) error {
 	value, err := units.Int(s.Value, 64)
-	if err != nil && s.Name == "max-bytes" {
+	if err != nil && strings.HasSuffix(s.Name, "-bytes") {
 		value, err = units.Size(s.Value)
 	}
 	if err != nil {
@@ -63,7 +69,7 @@ func (s *setLimit) Run(ctx context.Context, std Streams) error {
 type deleteLimit struct {
 	target
 	limitScope
-	Name string `arg:"" help:"Limit name."`
+	limitName
 }
 
 // Run removes the limit.

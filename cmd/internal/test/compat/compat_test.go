@@ -94,6 +94,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	if level >= levelStreamPolicies {
 		n.inEachVhost(t, checkStreamPolicy)
 	}
+	n.inEachVhost(t, checkVhostLimits)
 	n.stop()
 
 	n = openAt(61 * time.Minute)

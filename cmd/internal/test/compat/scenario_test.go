@@ -48,6 +48,7 @@ var scenario = []struct {
 	{"imported definitions", writeImported},
 	{"streams", writeStreams},
 	{"policy for queues that matches a stream", writeStreamPolicy},
+	{"limits on stored bytes and topology", writeVhostLimits},
 }
 
 func writeRouting(s *session) {

@@ -24,6 +24,13 @@ const CONNECTIONS = {
   format: count,
 };
 /** @type {Limit} */
+const CHANNELS = {
+  name: 'max-channels',
+  label: 'Channels',
+  hint: 'Across all connections. Further channels are refused.',
+  format: count,
+};
+/** @type {Limit} */
 const PUBLISH_RATE = {
   name: 'max-publish-rate',
   label: 'Publish rate',
@@ -44,17 +51,51 @@ export const LIMITS = {
       format: bytes,
     },
     PUBLISH_RATE,
-  ],
-  user: [
-    CONNECTIONS,
     {
-      name: 'max-channels',
-      label: 'Channels',
-      hint: 'Across all connections. Further channels are refused.',
+      name: 'max-stored-bytes',
+      label: 'Stored bytes',
+      hint: 'All messages with their properties, in bytes. Further publishes are refused.',
+      format: bytes,
+    },
+    {
+      name: 'max-topology-bytes',
+      label: 'Topology bytes',
+      hint: 'Queues, exchanges, bindings, policies and cursors with their arguments, in bytes.',
+      format: bytes,
+    },
+    {
+      name: 'max-exchanges',
+      label: 'Exchanges',
+      hint: 'Built-in exchanges do not count. Further exchanges are refused.',
       format: count,
     },
-    PUBLISH_RATE,
+    {
+      name: 'max-bindings',
+      label: 'Bindings',
+      hint: 'Further bindings are refused.',
+      format: count,
+    },
+    CHANNELS,
+    {
+      name: 'max-consumers',
+      label: 'Consumers',
+      hint: 'Further consumers are refused.',
+      format: count,
+    },
+    {
+      name: 'max-shovels',
+      label: 'Shovels',
+      hint: 'Further shovels are refused.',
+      format: count,
+    },
+    {
+      name: 'max-transaction-copies',
+      label: 'Transaction copies',
+      hint: 'Messages that one transaction puts into queues. A larger one is refused.',
+      format: count,
+    },
   ],
+  user: [CONNECTIONS, CHANNELS, PUBLISH_RATE],
 };
 
 /** @type {(limit: Limit, limits: Limits) => string | HTMLElement} */

@@ -1,7 +1,7 @@
 /** @import { Page, View } from '../../lib/page.js' */
 /** @import { Column } from '../../lib/types.js' */
 /** @import { LimitsRow } from '../admin/types.js' */
-/** @import { Scope } from './limits.js' */
+/** @import { Limit, Scope } from './limits.js' */
 import { h } from '../../lib/dom.js';
 import { textField, vhostField } from '../../ui/fields.js';
 import { button, heading, onPhone, section } from '../../ui/layout.js';
@@ -9,6 +9,15 @@ import { pagedList } from '../../ui/list.js';
 import { suggestNames } from '../../ui/names.js';
 import { actionsColumn, userLink, vhostLink } from '../admin/parts.js';
 import { LIMITS, clearLimits, editLimits, limitText, limitsDialog } from './limits.js';
+
+// The limits after these share one column, so that the table fits the page.
+const LIMIT_COLUMNS = 4;
+
+/** @type {(limits: Limit[], row: LimitsRow) => HTMLElement[]} */
+const summary = (limits, { value }) =>
+  limits
+    .filter((limit) => limit.name in value)
+    .map((limit) => h('div', {}, `${limit.label}: `, limitText(limit, value)));
 
 /** @type {View} */
 export default function limitsView(page) {
@@ -32,22 +41,15 @@ export default function limitsView(page) {
 function limitsList(page, scope) {
   const admin = page.is('administrator');
   const ownerLink = scope === 'vhost' ? vhostLink : admin ? userLink : String;
-  /** @param {LimitsRow} row */
-  const summary = ({ value }) =>
-    onPhone(
-      LIMITS[scope].map(
-        (limit) => limit.name in value && h('div', {}, `${limit.label}: `, limitText(limit, value)),
-      ),
-    );
   /** @type {Column<LimitsRow>[]} */
   const columns = [
     {
       label: scope === 'vhost' ? 'Vhost' : 'User',
       sort: scope,
-      cell: (row) => [ownerLink(row[scope]), summary(row)],
+      cell: (row) => [ownerLink(row[scope]), onPhone(summary(LIMITS[scope], row))],
     },
   ];
-  for (const limit of LIMITS[scope]) {
+  for (const limit of LIMITS[scope].slice(0, LIMIT_COLUMNS)) {
     const sort = `value.${limit.name}`;
     columns.push({
       label: limit.label,
@@ -56,6 +58,10 @@ function limitsList(page, scope) {
       optional: true,
       cell: (row) => limitText(limit, row.value),
     });
+  }
+  const others = LIMITS[scope].slice(LIMIT_COLUMNS);
+  if (others.length > 0) {
+    columns.push({ label: 'Other limits', optional: true, cell: (row) => summary(others, row) });
   }
   if (admin) {
     columns.push(
