@@ -203,6 +203,7 @@ func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	}
 	b.control.users.Attach(machine)
 	b.repairer.Attach(node, machine)
+	b.flow.SetHoldings(b.holdings)
 	b.flow.Attach(node, machine.FeatureLevel)
 }
 

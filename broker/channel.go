@@ -209,6 +209,7 @@ func (ch *Channel) Close() {
 	for _, c := range consumers {
 		ch.window.Remove(&c.Consumer)
 		c.report(fsm.EventConsumerDeleted)
+		ch.session.countObject(c.object, -1)
 	}
 	ch.session.consumers.Add(-int64(len(consumers)))
 	// A concurrent Consume sees that the channel is closed and removes its own consumer.

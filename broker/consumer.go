@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/quota"
 	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -65,7 +66,8 @@ type consumer struct {
 	channel   *Channel
 	timeout   time.Duration // acknowledgement timeout; 0 for none
 	arguments []byte
-	joined    bool // the dispatcher has accepted the consumer; guarded by the channel's mu
+	object    quota.Object // counted while the consumer is registered
+	joined    bool         // the dispatcher has accepted the consumer; guarded by the channel's mu
 }
 
 // consumerOf returns the consumer that c is part of, or nil if c is nil.
@@ -149,7 +151,19 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if err := ch.session.deliverPublished(ctx, d); err != nil {
 		return err
 	}
+	if options.Cursor != "" {
+		release, err := ch.session.reserve(fsm.PutCursor{Queue: d.Queue().Number, Name: options.Cursor})
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
 	c := ch.newConsumer(d, want, id)
+	_, others := d.Counts()
+	c.object = quota.Consumer(want.Arguments, others == 0)
+	if err := ch.session.admitObject(c.object); err != nil {
+		return err
+	}
 	c.timeout = ch.session.leadership.ackTimeout(d.Queue().Number, want.Timeout)
 	ch.mu.Lock()
 	if err = ch.checkNewConsumer(want.Tag); err == nil {
@@ -158,6 +172,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	}
 	ch.mu.Unlock()
 	if err != nil {
+		ch.session.countObject(c.object, -1)
 		return err
 	}
 	if d.IsStream() {
@@ -243,6 +258,7 @@ func (ch *Channel) removeConsumer(c *consumer) {
 		delete(ch.consumers, c.tag)
 		c.report(fsm.EventConsumerDeleted)
 		ch.session.consumers.Add(-1)
+		ch.session.countObject(c.object, -1)
 	}
 }
 

@@ -250,6 +250,14 @@ func (i *Inspection) VhostLimits(v fsm.VhostInfo) fsm.Limits {
 	return i.machine.VhostLimits(v.Number)
 }
 
+// VhostSize returns what the limits on a vhost's bytes count.
+func (i *Inspection) VhostSize(v fsm.VhostInfo) fsm.VhostSize {
+	if !i.viewer.SeesVhost(v) {
+		return fsm.VhostSize{}
+	}
+	return i.machine.VhostSize(v.Number)
+}
+
 // UserLimits returns the limits of a user. Only an administrator sees those of other users.
 func (i *Inspection) UserLimits(user string) fsm.Limits {
 	if i.hidesUser(user) {

@@ -71,7 +71,7 @@ type leadership struct {
 
 	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
 
-	usage quota.Usage
+	usage *quota.Usage
 
 	ledger       metering.Ledger
 	queues       *metering.Queues
@@ -256,6 +256,7 @@ func (l *leadership) dispatcher(number uint64) *dispatch.Dispatcher {
 		if info, ok := l.machine.QueueByNumber(number); ok {
 			d = dispatch.New(l.dispatchEnv, info)
 			l.dispatchers[number] = d
+			l.usage.CountDispatcher(info.Vhost, 1)
 		}
 	}
 	return d
@@ -290,6 +291,7 @@ func (l *leadership) closeDeleted(numbers []uint64) {
 		delete(l.dispatchers, n)
 		l.mu.Unlock()
 		if d != nil {
+			l.usage.CountDispatcher(d.Queue().Vhost, -1)
 			d.Close(true)
 		}
 	}

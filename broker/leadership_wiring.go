@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/members"
 	"github.com/warrenmq/warren/broker/internal/metering"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/quota"
 	"github.com/warrenmq/warren/broker/internal/sweep"
 	"github.com/warrenmq/warren/broker/internal/term"
 	"github.com/warrenmq/warren/fsm"
@@ -45,6 +46,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.uploads = largebody.NewGate(largebody.Env{Machine: b.machine, Flow: b.flow, Outgoing: b.outgoing,
 		Budget: b.config.Watermarks.Budget, MaxMemory: b.config.Watermarks.MaxMemory, Leadership: l.context, Go: l.start})
 	l.sessionShares = fairshare.NewCounter("connections to the cluster", maxSessions+fairshare.MaxReserve)
+	l.usage = quota.New(b.machine, b.flow)
 	l.sweeper = b.newSweeper(l)
 	l.events = events.New(events.Env{Logger: b.log, Flow: b.flow, Queue: l.proposer.NewSystemQueue(),
 		NodeID: b.node.Self().NodeID, Dropped: &b.stats.eventsDropped})

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/quota"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -57,17 +59,58 @@ func (s *Session) Limits(ctx context.Context, filter string) (rows []LimitRow, e
 	return rows, nil
 }
 
-// countConnection adds to the usage of the session's vhost and user, unless it is an operator's.
-func (s *Session) countConnection(by int64) {
+func (s *Session) quotaOwner() quota.Owner { return quota.Owner{Vhost: s.Vhost, User: s.Client.User} }
+
+// asObject returns the session as the connection that quotas count.
+func (s *Session) asObject() quota.Object {
+	return quota.Connection(s.Client.Properties, s.Client.Node != "" && s.Client.Node != s.leadership.node.Self().NodeID)
+}
+
+// admitObject counts a new connection, channel or consumer, or refuses it. Those of an operator's
+// session do not count.
+func (s *Session) admitObject(o quota.Object) error {
+	if s.operator {
+		return nil
+	}
+	return s.leadership.usage.Admit(s.quotaOwner(), o)
+}
+
+// countObject counts a resumed object if n is 1, and removes any object if n is -1.
+func (s *Session) countObject(o quota.Object, n int64) {
 	if !s.operator {
-		s.leadership.usage.CountConnection(s.Vhost.Number, s.Client.User, by)
+		s.leadership.usage.Count(s.quotaOwner(), o, n)
 	}
 }
 
-// countChannel adds to the open channels, and to the user's usage unless the session is an operator's.
-func (s *Session) countChannel(by int64) {
-	s.stats.channels.Add(by)
-	if !s.operator {
-		s.leadership.usage.CountChannel(s.Client.User, by)
+// reserve counts the memory of what a command would create, or refuses it. The caller calls release
+// once the command is applied. A command that creates nothing is never refused.
+func (s *Session) reserve(c fsm.Command) (release func(), err error) {
+	growth := s.machine.Growth(c)
+	if growth == 0 {
+		return func() {}, nil
 	}
+	usage, o := s.leadership.usage, quota.Declaration(growth)
+	if err := usage.Admit(s.quotaOwner(), o); err != nil {
+		return nil, err
+	}
+	return func() { usage.Count(s.quotaOwner(), o, -1) }, nil
+}
+
+// declare applies a command that may create an object, if there is memory for it.
+func (s *Session) declare(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	release, err := s.reserve(c)
+	if err != nil {
+		return fsm.Result{}, err
+	}
+	defer release()
+	return s.submissions.Call(ctx, c)
+}
+
+// holdings lists what the vhosts hold of a resource of this node.
+func (b *Broker) holdings(cause flow.Cause) []flow.Holding {
+	var clients *quota.Usage
+	if l := b.current.Load(); l != nil {
+		clients = l.usage
+	}
+	return quota.Holdings(cause, b.machine.VhostUsages(), clients)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/quota"
 	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -128,6 +129,7 @@ func (t *adoption) queue(number uint64) *adoptedQueue {
 // addChannel opens a channel as a report describes it. The caller holds the attachment's handling.
 func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 	s, l := a.session, t.leadership
+	s.countObject(quota.Channel(), 1)
 	s.mu.Lock()
 	ch := s.addChannel(state.Number)
 	s.mu.Unlock()
@@ -193,6 +195,8 @@ func (c *adoptedConsumer) addTo(ch *Channel, sub *link.Subscription) {
 		ch.window.Add(&c.Consumer)
 		ch.noteTimeout(c.timeout)
 	} else {
+		c.object = quota.Consumer(sub.Consumer.Arguments, false)
+		ch.session.countObject(c.object, 1)
 		ch.addConsumer(c.consumer)
 	}
 	if sub.Retired || sub.Leaving || c.gone || !ch.session.access().Allows(auth.Read, sub.Consumer.Queue) {

@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/metering"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/quota"
 	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -174,7 +175,7 @@ func (s *Session) Close() {
 	if l.sessions[s.ID] == s {
 		delete(l.sessions, s.ID)
 		l.sessionShares.Add(s.tenant(), -1)
-		s.countConnection(-1)
+		s.countObject(s.asObject(), -1)
 		s.reportConnection(fsm.EventConnectionClosed)
 		if !s.operator {
 			s.stats.connections.Add(-1)
@@ -184,10 +185,15 @@ func (s *Session) Close() {
 }
 
 // Channel opens the channel with the given number.
-func (s *Session) Channel(id uint32) (*Channel, error) {
-	if err := s.leadership.usage.AdmitChannel(s.machine, s.Client.User); err != nil && !s.operator {
+func (s *Session) Channel(id uint32) (_ *Channel, err error) {
+	if err := s.admitObject(quota.Channel()); err != nil {
 		return nil, err
 	}
+	defer func() {
+		if err != nil {
+			s.countObject(quota.Channel(), -1)
+		}
+	}()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -201,12 +207,12 @@ func (s *Session) Channel(id uint32) (*Channel, error) {
 	return s.addChannel(id), nil
 }
 
-// addChannel opens a channel without checking any limit. The caller holds mu.
+// addChannel opens a channel that the caller has counted. The caller holds mu.
 func (s *Session) addChannel(id uint32) *Channel {
 	ch := newChannel(id, s)
 	s.channels[id] = ch
 	s.reportChannel(fsm.EventChannelCreated, id)
-	s.countChannel(1)
+	s.stats.channels.Add(1)
 	return ch
 }
 
@@ -216,7 +222,8 @@ func (s *Session) removeChannel(ch *Channel) {
 	if s.channels[ch.ID] == ch {
 		delete(s.channels, ch.ID)
 		s.reportChannel(fsm.EventChannelClosed, ch.ID)
-		s.countChannel(-1)
+		s.stats.channels.Add(-1)
+		s.countObject(quota.Channel(), -1)
 	}
 }
 

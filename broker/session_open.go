@@ -86,10 +86,11 @@ func (l *leadership) admit(s *Session, id *auth.Identity, vhost string, kind ses
 	if err := s.grantAccess(id); err != nil {
 		return err
 	}
-	if err := l.usage.AdmitConnection(l.machine, s.Vhost, s.Client.User); err != nil && !s.operator {
+	if err := s.admitObject(s.asObject()); err != nil {
 		return err
 	}
 	if err := l.sessionShares.Take(s.tenant()); err != nil {
+		s.countObject(s.asObject(), -1)
 		return errorf(Overloaded, "OVERLOADED - %v; close connections", err)
 	}
 	l.register(s)
@@ -118,6 +119,7 @@ func (l *leadership) readmit(s *Session, id *auth.Identity) error {
 	s.rights.identity.Store(id)
 	s.rights.access.Store(access)
 	l.sessionShares.Add(s.tenant(), 1)
+	s.countObject(s.asObject(), 1)
 	l.register(s)
 	return nil
 }
@@ -141,7 +143,6 @@ func (l *leadership) register(s *Session) {
 	l.uploads.Register(&s.uploads, largebody.Owner{ID: s.ID, Serial: s.serial, Vhost: s.Vhost,
 		Operator: s.operator, Submissions: s.submissions, Throttled: &s.rateLimited, Ended: s.ended, Evict: s.evict})
 	l.sessions[s.ID] = s
-	s.countConnection(1)
 	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.Totals.Routed}
 	if a := s.attachment; a != nil {
 		a.spent.Owner = &connio.Owner{Vhost: s.Vhost.Name, Evict: s.evict}

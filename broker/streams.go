@@ -144,6 +144,11 @@ func (s *Session) ResetCursor(ctx context.Context, stream, name, position string
 		return CursorState{}, false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid position %.40q: %v", position, err)
 	}
 	number := d.Queue().Number
+	release, err := s.reserve(fsm.PutCursor{Queue: number, Name: name})
+	if err != nil {
+		return CursorState{}, false, err
+	}
+	defer release()
 	r, err := s.changeCursor(ctx, d, name, fsm.PutCursor{Queue: number, Name: name,
 		Next: to.Resolve(s.machine, number, s.leadership.clock.Now())})
 	if err != nil {

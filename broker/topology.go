@@ -33,7 +33,7 @@ func (s *Session) DeclareExchange(ctx context.Context, e Exchange) error {
 	}
 	c := fsm.PutExchange{Vhost: s.Vhost.Number, Name: e.Name, Type: e.Kind, Durable: e.Durable,
 		AutoDelete: e.AutoDelete, Internal: e.Internal, Arguments: e.Arguments}
-	_, err := s.submissions.Call(ctx, c)
+	_, err := s.declare(ctx, c)
 	return err
 }
 
@@ -135,7 +135,7 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	if q.Exclusive {
 		s.markOwner()
 	}
-	r, err := s.submissions.Call(ctx, c)
+	r, err := s.declare(ctx, c)
 	if err != nil {
 		return QueueState{}, explainStreamRefusal(err, s.machine.FeatureLevel())
 	}
@@ -298,7 +298,7 @@ func (s *Session) Bind(ctx context.Context, b Binding) error {
 	if err := b.check(); err != nil {
 		return err
 	}
-	_, err := s.submissions.Call(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source,
+	_, err := s.declare(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source,
 		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
 	return err
 }

@@ -135,7 +135,7 @@ func TestPolicySuspendsOnlyQueuesThatItMayLimit(t *testing.T) {
 func TestClosedSessionsAndChannelsLeaveNoUsage(t *testing.T) {
 	a := startNode(t, Config{})
 	s := a.connect().session
-	u := &s.leadership.usage
+	u := s.leadership.usage
 	wantUsage := func(connections, channels int64) {
 		t.Helper()
 		inVhost, byUser := u.Connections(s.Vhost.Number, s.Client.User)

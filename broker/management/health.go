@@ -55,7 +55,7 @@ func (c *call) alarms() error {
 	for _, m := range status.Members {
 		list = append(list, alarmsOf(nodePrefix+m.ID, m.Short)...)
 		if m.Alarm != "" || m.LeftBehind() {
-			reasons = append(reasons, m.ID+": "+cmp.Or(m.Alarm, leftBehind))
+			reasons = append(reasons, m.ID+": "+cmp.Or(c.visibleAlarm(m.Alarm), leftBehind))
 		}
 	}
 	return c.reportAlarms("There are alarms in effect in the cluster: "+strings.Join(reasons, "; "), list)
@@ -64,7 +64,7 @@ func (c *call) alarms() error {
 // localAlarms checks only this node for alarms.
 func (c *call) localAlarms() error {
 	reason, scarce := c.Broker.Alarm()
-	return c.reportAlarms("There are alarms in effect on this node: "+cmp.Or(reason, leftBehind), alarmsOf(c.nodeName(), scarce))
+	return c.reportAlarms("There are alarms in effect on this node: "+cmp.Or(c.visibleAlarm(reason), leftBehind), alarmsOf(c.nodeName(), scarce))
 }
 
 func alarmsOf(node, scarce string) (list []object) {

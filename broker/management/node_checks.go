@@ -137,7 +137,7 @@ func (c *call) legacyNodeCheck() error {
 		problem = err.Error()
 	}
 	if problem != "" {
-		return c.ok(object{"status": "failed", "reason": problem})
+		return c.ok(object{"status": "failed", "reason": c.visibleAlarm(problem)})
 	}
 	return c.healthy()
 }

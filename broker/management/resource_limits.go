@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -151,4 +153,12 @@ func (c *call) putUserLimit() error {
 func (c *call) deleteUserLimit() error {
 	c.warnIfUnset(c.inspection.UserLimits(c.args[0]), c.args[1])
 	return c.setLimit("", fsm.PutLimit{User: c.args[0], Name: c.args[1], Value: -1})
+}
+
+// visibleAlarm returns an alarm's reason, with the vhost that it names only for a monitoring user.
+func (c *call) visibleAlarm(reason string) string {
+	if c.user.Is(auth.Monitoring) {
+		return reason
+	}
+	return flow.WithoutHolding(reason)
 }

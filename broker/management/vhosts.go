@@ -19,6 +19,8 @@ func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
 func (c *call) vhostObject(v *fsm.VhostInfo) object {
 	o := settingsObject(c.inspection.VhostSettings(*v))
 	o["name"], o["cluster_state"] = v.Name, object{c.nodeName(): "running"}
+	size := c.inspection.VhostSize(*v)
+	o["stored_bytes"], o["topology_bytes"] = size.StoredBytes, size.TopologyBytes
 	return o
 }
 

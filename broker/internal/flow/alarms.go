@@ -54,10 +54,13 @@ func newAlarms() *alarms {
 
 // LocalAlarm returns this node's own alarm, ignoring other nodes: the reason, and the scarce
 // resources in RabbitMQ's wording. Both are empty when there is no alarm. The reason is also empty
-// for a full disk that the cluster can do without.
+// for a full disk that the cluster can do without. Unlike that of State, it may name a vhost.
 func (c *Controller) LocalAlarm() (reason, low string) {
 	local := c.alarms.localPressure()
-	return local.reason, local.low.String()
+	if local.reason != "" {
+		reason = local.reason + local.holding
+	}
+	return reason, local.low.String()
 }
 
 func (a *alarms) localPressure() pressure {

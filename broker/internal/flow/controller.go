@@ -43,6 +43,7 @@ type Controller struct {
 	leading    func() bool
 	alarms     *alarms
 	pacer      *Pacer
+	largest    largestHolding
 
 	featureLevel  func() uint16
 	smallest      atomic.Pointer[budget] // nil until the watermarks are first checked

@@ -45,6 +45,9 @@ type pressure struct {
 	headroom   uint64        // bytes that may arrive within paceTime; valid only if a watermark is near
 	interval   time.Duration // time until the next check; 0 means CheckInterval
 
+	cause   Cause  // of reason; not reported
+	holding string // see largestHolding.describe; not reported
+
 	budget, backlog uint64 // see Watermarks; both are 0 if they are not reported
 }
 
@@ -75,11 +78,13 @@ func (w *Watermarks) measure(t *usageRates, was Resources, spareDisk bool) (p pr
 	blocked := was&Memory != 0
 	memory, unwritten := t.sample(w, time.Now())
 	if w.MemoryUsed != nil && w.MaxMemory > 0 && p.add(t.memory.last, w.MaxMemory, w.MaxMemory/4, memory, blocked) {
-		p.reason = fmt.Sprintf("messages use more than %d MiB of memory; consume messages or give the node more memory",
+		p.cause = FullMemory
+		p.reason = fmt.Sprintf("messages and other objects use more than %d MiB of memory; free some or give the node more memory",
 			w.MaxMemory>>20)
 	}
 	if w.Unwritten != nil && w.MaxUnwritten > 0 &&
 		p.add(t.unwritten.last, w.MaxUnwritten, w.MaxUnwritten/2, unwritten, blocked) && p.reason == "" {
+		p.cause = SlowDisk
 		p.reason = fmt.Sprintf("messages arrive faster than the disk can write them; more than %d MiB are waiting to be written",
 			w.MaxUnwritten>>20)
 	}
@@ -104,6 +109,7 @@ func (c *Controller) WatchWatermarks(ctx context.Context) {
 	var rates usageRates
 	for {
 		own := c.measureLocal(&rates)
+		c.nameHolding(&own)
 		c.alarms.setLocal(own)
 		c.updateBudgets()
 		p := c.clusterPressure(own)
@@ -203,4 +209,5 @@ func (p *pressure) addDisk(w *Watermarks, blocked, spare bool) {
 	p.reason = fmt.Sprintf("the disk has less than %d MiB free; consume messages, free up space or enlarge the disk",
 		w.MinDiskFree>>20)
 	p.low |= Disk
+	p.cause = FullDisk
 }

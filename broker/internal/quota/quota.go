@@ -1,86 +1,173 @@
-// Package quota enforces the limits on the connections and channels of vhosts and users.
+// Package quota admits connections, channels, consumers and declarations on the leader. It enforces
+// the limits of vhosts and users, and divides the memory for such objects among the vhosts.
 package quota
 
 import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/failure"
+	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Usage counts the client connections and channels that limits apply to. The zero value is empty.
-// Safe for concurrent use.
+// State is the part of fsm.Machine that Usage reads.
+type State interface {
+	VhostLimits(vhost uint64) fsm.Limits
+	UserLimits(user string) fsm.Limits
+	VhostSize(vhost uint64) fsm.VhostSize
+}
+
+// Flow is the part of flow.Controller that Usage reads.
+type Flow interface {
+	SmallestBudget() (node string, bytes uint64)
+	Low() flow.Resources
+}
+
+// Owner is the vhost and the user that an object counts towards.
+type Owner struct {
+	Vhost fsm.VhostInfo
+	User  string
+}
+
+// Usage counts the objects of clients. Safe for concurrent use; it calls nothing under its lock.
 type Usage struct {
-	vhostConnections counts[uint64]
-	userConnections  counts[string]
-	userChannels     counts[string]
+	state State
+	flow  Flow
+
+	mu     sync.Mutex
+	vhosts map[uint64]tally // guarded by mu
+	users  map[string]tally // guarded by mu
+	all    tally            // guarded by mu
+
+	dispatchers    map[string]int64 // their bytes by vhost name; guarded by mu
+	allDispatchers int64            // guarded by mu
 }
 
-// CountConnection adds 1 for an opened connection, or -1 for a closed one.
-func (u *Usage) CountConnection(vhost uint64, user string, by int64) {
-	u.vhostConnections.add(vhost, by)
-	u.userConnections.add(user, by)
+// New returns an empty Usage.
+func New(state State, flow Flow) *Usage {
+	return &Usage{state: state, flow: flow, vhosts: map[uint64]tally{}, users: map[string]tally{},
+		dispatchers: map[string]int64{}}
 }
 
-// CountChannel is CountConnection for a channel.
-func (u *Usage) CountChannel(user string, by int64) { u.userChannels.add(user, by) }
+// tally is a sum of objects.
+type tally struct {
+	count, memory [kinds]int64
+	large         int64 // bytes of large arguments and client properties
+}
+
+func (t tally) plus(o Object, n int64) tally {
+	t.count[o.kind] += n
+	t.memory[o.kind] += n * o.memory
+	t.large += n * o.large
+	return t
+}
+
+func addTo[K comparable](m map[K]tally, key K, o Object, n int64) {
+	if m[key] = m[key].plus(o, n); m[key] == (tally{}) {
+		delete(m, key)
+	}
+}
+
+// Count adds an object whatever the limits if n is 1, and removes it if n is -1.
+func (u *Usage) Count(owner Owner, o Object, n int64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.add(owner, o, n)
+}
+
+func (u *Usage) add(owner Owner, o Object, n int64) {
+	addTo(u.vhosts, owner.Vhost.Number, o, n)
+	addTo(u.users, owner.User, o, n)
+	u.all = u.all.plus(o, n)
+}
+
+// CountDispatcher adds the dispatcher of a queue that is used for the first time if n is 1, and
+// removes that of a deleted queue if n is -1. It counts as topology.
+func (u *Usage) CountDispatcher(vhost string, n int64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.allDispatchers += n * dispatcherBytes
+	if u.dispatchers[vhost] += n * dispatcherBytes; u.dispatchers[vhost] == 0 {
+		delete(u.dispatchers, vhost)
+	}
+}
 
 // Connections returns the open connections of a vhost, and those of a user in all vhosts.
 func (u *Usage) Connections(vhost uint64, user string) (inVhost, byUser int64) {
-	return u.vhostConnections.of(vhost), u.userConnections.of(user)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.vhosts[vhost].count[connection], u.users[user].count[connection]
 }
 
 // Channels returns the open channels of a user.
-func (u *Usage) Channels(user string) int64 { return u.userChannels.of(user) }
+func (u *Usage) Channels(user string) int64 {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.users[user].count[channel]
+}
 
-// AdmitConnection refuses a connection if its vhost or user has reached the connection limit. The
-// caller keeps other connections from being admitted until it has called CountConnection.
-func (u *Usage) AdmitConnection(machine *fsm.Machine, vhost fsm.VhostInfo, user string) error {
-	ofVhost, ofUser := machine.VhostLimits(vhost.Number).Connections, machine.UserLimits(user).Connections
-	inVhost, byUser := u.Connections(vhost.Number, user)
-	switch {
-	case ofVhost >= 0 && inVhost >= ofVhost:
-		return failure.Errorf(fsm.NotAllowed, "NOT_ALLOWED - access to vhost '%s' refused for user '%s': connection limit (%d) is reached",
-			vhost.Name, user, ofVhost)
-	case ofUser >= 0 && byUser >= ofUser:
-		return failure.Errorf(fsm.NotAllowed, "NOT_ALLOWED - connection refused for user '%s': user connection limit (%d) is reached",
-			user, ofUser)
+// request is a new object, with everything that decides whether it is admitted.
+type request struct {
+	Owner
+	Object
+	vhostLimits, userLimits fsm.Limits
+	size                    fsm.VhostSize
+	budget                  uint64 // 0 if there is none
+	alarm                   bool
+	inVhost, byUser, all    tally
+}
+
+// Admit counts a new object, unless it exceeds a limit or its vhost's share of the memory. The caller
+// removes it with Count.
+func (u *Usage) Admit(owner Owner, o Object) error {
+	r := request{Owner: owner, Object: o, size: u.state.VhostSize(owner.Vhost.Number), alarm: u.flow.Low()&flow.Memory != 0}
+	if o.kind != declaration { // apply enforces the limits on declarations
+		r.vhostLimits, r.userLimits = u.state.VhostLimits(owner.Vhost.Number), u.state.UserLimits(owner.User)
+	}
+	_, r.budget = u.flow.SmallestBudget()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	r.inVhost, r.byUser, r.all = u.vhosts[owner.Vhost.Number], u.users[owner.User], u.all
+	r.size.Memory += uint64(u.dispatchers[owner.Vhost.Name])
+	r.size.ClusterMemory += uint64(u.allDispatchers)
+	if err := r.checkLimits(); err != nil {
+		return err
+	}
+	if err := r.checkMemory(); err != nil {
+		return err
+	}
+	u.add(owner, o, 1)
+	return nil
+}
+
+func (r *request) checkLimits() error {
+	reached := func(k kind, t *tally, limit int64) bool { return r.kind == k && limit >= 0 && t.count[k] >= limit }
+	switch vhost, user := &r.vhostLimits, &r.userLimits; {
+	case reached(connection, &r.inVhost, vhost.Connections):
+		return r.refuse("access to vhost '%s' refused for user '%s': connection limit (%d) is reached",
+			r.Vhost.Name, r.User, vhost.Connections)
+	case reached(connection, &r.byUser, user.Connections):
+		return r.refuse("connection refused for user '%s': user connection limit (%d) is reached", r.User, user.Connections)
+	case reached(channel, &r.byUser, user.Channels):
+		return r.refuse("number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
+			r.User, user.Channels)
+	case reached(channel, &r.inVhost, vhost.Channels):
+		return r.refuse("vhost '%s' has reached its max-channels (%d); close a channel or raise the limit",
+			r.Vhost.Name, vhost.Channels)
+	case reached(consumer, &r.inVhost, vhost.Consumers()):
+		return r.refuse("vhost '%s' has reached its max-consumers (%d); cancel a consumer or raise the limit",
+			r.Vhost.Name, vhost.Consumers())
+	case r.large > 0 && vhost.TopologyBytes() >= 0 && int64(r.size.TopologyBytes)+r.inVhost.large+r.large > vhost.TopologyBytes():
+		return r.refuse("vhost '%s' would exceed its max-topology-bytes (%d) with the %d bytes of this %s's arguments or "+
+			"properties; send fewer or raise the limit", r.Vhost.Name, vhost.TopologyBytes(), r.large, r.kind)
 	}
 	return nil
 }
 
-// AdmitChannel refuses a channel if its user has reached the channel limit, counted over
-// all connections.
-func (u *Usage) AdmitChannel(machine *fsm.Machine, user string) error {
-	limit := machine.UserLimits(user).Channels
-	if limit >= 0 && u.Channels(user) >= limit {
-		return failure.Errorf(fsm.NotAllowed, "NOT_ALLOWED - number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
-			user, limit)
+// refuse returns an error that closes the connection only if no channel can carry it.
+func (r *request) refuse(format string, args ...any) error {
+	if r.kind == connection || r.kind == channel {
+		return failure.Errorf(fsm.NotAllowed, "NOT_ALLOWED - "+format, args...)
 	}
-	return nil
-}
-
-// counts holds a number for each key, and forgets the keys whose number is 0.
-type counts[K comparable] struct {
-	mu    sync.Mutex
-	byKey map[K]int64 // guarded by mu
-}
-
-func (c *counts[K]) add(key K, by int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch n := c.byKey[key] + by; {
-	case n == 0:
-		delete(c.byKey, key)
-	case c.byKey == nil:
-		c.byKey = map[K]int64{key: n}
-	default:
-		c.byKey[key] = n
-	}
-}
-
-func (c *counts[K]) of(key K) int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.byKey[key]
+	return failure.Errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - "+format, args...)
 }

@@ -53,9 +53,11 @@ var allowedImports = map[string][]string{
 	"fsm/internal/spool":    {vfs},
 	"fsm/internal/table":    {},
 	"fsm/internal/wire":     {},
-	"fsm/store":             {vfs},
-	"fsm/store/vfs":         {sys},
-	"fsm/store/vfs/vfstest": {vfs},
+
+	"fsm/internal/footprint": {"fsm/internal/table"},
+	"fsm/store":              {vfs},
+	"fsm/store/vfs":          {sys},
+	"fsm/store/vfs/vfstest":  {vfs},
 
 	"cluster":                     {"cluster/internal/...", "cluster/ratelog", "cluster/watchdog", vfs, raft, msgpack},
 	"cluster/clustertest":         {"cluster"},
@@ -119,7 +121,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/browse":    {connio, dispatch, failure, proposer, "broker/internal/repair", "fsm", "protocol/amqp091"},
 	"broker/internal/largebody": {connio, failure, fairshare, "broker/internal/flow", "broker/internal/link", proposer, "fsm"},
 	"broker/internal/members":   {traffic, "cluster", "protocol/native"},
-	"broker/internal/quota":     {failure, "fsm"},
+	"broker/internal/quota":     {failure, "broker/internal/flow", "fsm"},
 	"broker/internal/redrive":   {"fsm", "protocol/amqp091"},
 	"broker/internal/term":      {auth, "broker/internal/members", proposer, "cluster", "fsm"},
 	"broker/internal/unacked":   {dispatch},
@@ -181,7 +183,7 @@ var allowedImports = map[string][]string{
 		"broker/diagnosis", fairshare, "broker/internal/latency", "broker/internal/listing",
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
 		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
-		"broker/internal/termhash", traffic, "fsm", "protocol/...", text,
+		"broker/internal/flow", "broker/internal/termhash", traffic, "fsm", "protocol/...", text,
 	},
 	"broker/relay": {"broker", fairshare, frontend, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
