@@ -57,6 +57,8 @@ func (s *Session) vhostRefusal() string {
 // accessChanged refreshes the sessions of the named users, and those of anonymous clients if their
 // mode has changed. It delays the results of all clients, so it leaves other sessions alone.
 func (l *leadership) accessChanged(users []string) {
+	l.control.changes.Add(1)
+	l.notifyParameters()
 	changed := make(map[string]bool, len(users)+1)
 	for _, name := range users {
 		changed[name] = true

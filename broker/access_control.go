@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/census"
@@ -20,6 +21,8 @@ type accessControl struct {
 
 	settings                      auth.Settings
 	statusLogin, eventsWithoutTag bool // see Config
+	stopRevokedShovels            bool
+	changes                       atomic.Uint64 // see ParameterWatch.AccessChanges
 }
 
 func (c *accessControl) authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError) {

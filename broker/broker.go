@@ -90,6 +90,9 @@ type Config struct {
 	StatusLogin bool
 	// EventsWithoutTag lets users without the monitoring tag bind to the event exchange.
 	EventsWithoutTag bool
+	// StopRevokedShovels stops a shovel while the user who set it is deleted or lacks the access that
+	// it needs. Otherwise the shovel is only reported.
+	StopRevokedShovels bool
 	// Tokens verifies OAuth 2 tokens. If it is nil, none is accepted.
 	Tokens auth.TokenVerifier
 	// Prepare, if not nil, runs at the start of each leadership, before any client is served. cold
@@ -186,7 +189,8 @@ func New(c Config) *Broker {
 	users, audit := auth.NewDirectory(settings), auth.NewAudit(c.Logger)
 	b.control = accessControl{users: users, audit: audit, logins: auth.NewAuthenticator(users, c.Tokens, b.catchUp, audit),
 		totals: &b.stats.totals, reportLogin: b.reportLogin,
-		settings: settings, statusLogin: c.StatusLogin, eventsWithoutTag: c.EventsWithoutTag}
+		settings: settings, statusLogin: c.StatusLogin, eventsWithoutTag: c.EventsWithoutTag,
+		stopRevokedShovels: c.StopRevokedShovels}
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
 	if c.Watermarks.Budget > 0 {
 		b.outgoing.Large = largebody.NewDeliveryPool(b.flow)

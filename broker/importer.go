@@ -24,11 +24,14 @@ type Importer struct {
 	turn        <-chan struct{} // Broker.importing; nil for the node itself
 	submissions *proposer.Queue
 	user        *auth.Principal // nil for the node itself
+	identity    *auth.Identity  // likewise
 	actor       auth.Actor
+	revoked     *[]ShovelRow // a pointer keeps Importer comparable
 }
 
 func (l *leadership) newImporter(submissions *proposer.Queue) *Importer {
-	return &Importer{leadership: l, machine: l.machine, control: l.control, submissions: submissions}
+	return &Importer{leadership: l, machine: l.machine, control: l.control, submissions: submissions,
+		revoked: new([]ShovelRow)}
 }
 
 // ImportAs waits until no other Importer is open and returns one, which the caller must close. It
@@ -47,7 +50,7 @@ func (b *Broker) ImportAs(ctx context.Context, id *auth.Identity, client Client)
 	i := l.newImporter(l.proposer.NewQueue())
 	i.turn, i.actor = b.importing, actorOf(id, client)
 	if !id.IsEmbedded() {
-		i.user = user
+		i.user, i.identity = user, id
 		i.submissions.SetOwner(proposer.Owner{User: id.Name})
 	}
 	return i, nil
@@ -101,6 +104,8 @@ type Change struct {
 
 // Apply applies changes in order, and stops soon after one fails. Earlier changes stay in effect.
 func (i *Importer) Apply(ctx context.Context, changes []Change) error {
+	revoked := i.leadership.auditRevocations("", i.actor)
+	defer func() { *i.revoked = revoked() }()
 	var window []pendingChange
 	flush := func() error {
 		defer func() { window = nil }()
@@ -117,6 +122,9 @@ func (i *Importer) Apply(ctx context.Context, changes []Change) error {
 			}
 		}
 		c := change.Command(v.Number)
+		if p, ok := c.(fsm.PutParameter); ok {
+			c = i.leadership.withSetter(p, i.identity, nil)
+		}
 		if err := i.submissions.Check(c); err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func (i *Inspection) describeConsumers(list []*dispatch.Consumer) []drain.Consum
 	for n, dc := range list {
 		c := consumerOf(dc)
 		described[n] = c.describe(now)
-		if client := &c.channel.session.Client; i.seesClient(client) {
+		if client := &c.channel.session.Client; c.channel.session.showsConsumersTo(i.viewer) {
 			described[n].Name = drain.Name{Tag: c.tag, Connection: client.Label()}
 		}
 	}

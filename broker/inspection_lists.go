@@ -72,7 +72,7 @@ func (i *Inspection) ListChannels(keep ConnectionFilter) fsm.Listing[ChannelRow]
 
 // ListConsumers lists the consumers of some connections by vhost, queue and tag.
 func (i *Inspection) ListConsumers(keep ConnectionFilter) fsm.Listing[ConsumerRow] {
-	return listConsumers(i.leadership.consumers(i.visible(keep)))
+	return i.listConsumers(i.leadership.consumers(func(s *Session) bool { return keep(s) && s.showsConsumersTo(i.viewer) }))
 }
 
 // ListQueueConsumers lists the consumers of a queue that the same Inspection returned, by tag.
@@ -80,12 +80,12 @@ func (i *Inspection) ListQueueConsumers(q *QueueRow) fsm.Listing[ConsumerRow] {
 	var list []*consumer
 	if d := i.leadership.existingDispatcher(q.Number); d != nil {
 		for _, joined := range d.Consumers() {
-			if c := consumerOf(joined); i.seesClient(&c.channel.session.Client) {
+			if c := consumerOf(joined); c.channel.session.showsConsumersTo(i.viewer) {
 				list = append(list, c)
 			}
 		}
 	}
-	return listConsumers(list)
+	return i.listConsumers(list)
 }
 
 // ListChannelConsumers lists the consumers of a channel that the same Inspection returned, by queue

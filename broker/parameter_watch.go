@@ -11,9 +11,10 @@ import (
 // permissions and is for the node's shovel runner, which must be the only receiver from Changed.
 // Watches of the same leadership are equal. The zero value lists nothing and never signals.
 type ParameterWatch struct {
-	machine *fsm.Machine
-	system  *proposer.Queue
-	changed <-chan struct{}
+	leadership *leadership
+	machine    *fsm.Machine
+	system     *proposer.Queue
+	changed    <-chan struct{}
 }
 
 // WatchParameters returns the zero ParameterWatch if this node is not serving.
@@ -22,7 +23,33 @@ func (b *Broker) WatchParameters() ParameterWatch {
 	if l == nil {
 		return ParameterWatch{}
 	}
-	return ParameterWatch{b.machine, l.system, l.parametersChanged}
+	return l.watch()
+}
+
+func (l *leadership) watch() ParameterWatch {
+	return ParameterWatch{l, l.machine, l.system, l.parametersChanged}
+}
+
+// Shovels returns all shovels, with their passwords.
+func (w ParameterWatch) Shovels() []fsm.ShovelInfo {
+	if w.machine == nil {
+		return nil
+	}
+	return w.machine.Shovels("")
+}
+
+// Shovel looks up a listed shovel again. ok is false if it was deleted or has another value.
+func (w ParameterWatch) Shovel(listed *fsm.ParameterInfo) (p fsm.ShovelInfo, ok bool) {
+	p, ok = w.machine.Shovel(listed.Vhost.Number, listed.Name)
+	return p, ok && p.Value == listed.Value
+}
+
+// AccessChanges returns a number that rises after users or permissions have changed.
+func (w ParameterWatch) AccessChanges() uint64 {
+	if w.leadership == nil {
+		return 0
+	}
+	return w.leadership.control.changes.Load()
 }
 
 // List returns all parameters, with their passwords.
@@ -33,7 +60,7 @@ func (w ParameterWatch) List() []fsm.ParameterInfo {
 	return w.machine.Parameters()
 }
 
-// Changed returns a channel that receives a value after one or more parameters have changed.
+// Changed returns a channel that receives a value after parameters, users or permissions have changed.
 func (w ParameterWatch) Changed() <-chan struct{} { return w.changed }
 
 // ShovelPosition returns the stored position of a listed shovel, or "" if it has none.

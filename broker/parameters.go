@@ -29,12 +29,15 @@ func (s *Session) PutParameter(ctx context.Context, component, name, value strin
 	if err := parameter.Check(component, name, value); err != nil {
 		return false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - Validation failed: %v", err)
 	}
+	var checked []uint64
 	if component == spec.Component {
+		checked = s.checkedVhosts(value)
 		if err := s.permitShovel(value, passwordsFrom); err != nil {
 			return false, err
 		}
 	}
-	r, err := s.submissions.Call(ctx, fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value})
+	c := fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value}
+	r, err := s.submissions.Call(ctx, s.leadership.withSetter(c, s.rights.identity.Load(), checked))
 	return r.Created, err
 }
 

@@ -99,6 +99,7 @@ func (s *Session) changeUser(ctx context.Context, name string, c fsm.Command) (c
 	if err != nil {
 		return false, err
 	}
+	defer s.leadership.auditRevocations(name, s.actor())()
 	r, err := s.submissions.Call(ctx, c)
 	return r.Created, err
 }

@@ -45,3 +45,8 @@ func (c *Connection) DeleteUser(ctx context.Context, name string) error {
 func (c *Connection) Users(ctx context.Context, filter string) ([]native.UserRow, error) {
 	return listRecent[native.UserRow](ctx, c, native.ListUsers, filter)
 }
+
+// UserShovels lists the shovels that a user has set or that run as that user, even after its deletion.
+func (c *Connection) UserShovels(ctx context.Context, user string) ([]native.UserShovelRow, error) {
+	return listRecent[native.UserShovelRow](ctx, c, native.ListUserShovels, user)
+}

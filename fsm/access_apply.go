@@ -18,6 +18,7 @@ func (s *state) applyPutUser(c *PutUser) Result {
 	} else {
 		info = UserInfo{Number: s.access.nextUserNumber(), Name: strings.Clone(c.Name)}
 		s.access.defaults.UsersCreated = true
+		s.untieNewUser(c.Name)
 	}
 	if !c.KeepTags {
 		info.Tags = nil
@@ -41,6 +42,7 @@ func (s *state) applyDeleteUser(c *DeleteUser) Result {
 		return noUser(c.Name)
 	}
 	s.removeUser(u)
+	s.untieDeletedUser(u.Name)
 	if _, limited := s.userLimits[u.Name]; limited {
 		s.setUserLimits(u.Name, resourceLimits{})
 		s.entry.resourcesChanged = true

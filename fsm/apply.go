@@ -237,6 +237,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyPutVhostSettings(c)
 	case *PutParameter:
 		return s.applyPutParameter(c)
+	case *PutShovel:
+		return s.applyPutShovel(c)
 	case *DeleteParameter:
 		return s.applyDeleteParameter(c)
 	case *Enqueue:

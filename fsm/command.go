@@ -62,6 +62,7 @@ type (
 	AdoptDefaultUser      = command.AdoptDefaultUser
 	MarkNewCluster        = command.MarkNewCluster
 	PutVhostSettings      = command.PutVhostSettings
+	PutShovel             = command.PutShovel
 	PutParameter          = command.PutParameter
 	DeleteParameter       = command.DeleteParameter
 	Enqueue               = command.Enqueue
@@ -143,6 +144,7 @@ const (
 	OpAdoptDefaultUser      = command.OpAdoptDefaultUser
 	OpMarkNewCluster        = command.OpMarkNewCluster
 	OpPutVhostSettings      = command.OpPutVhostSettings
+	OpPutShovel             = command.OpPutShovel
 	OpPutParameter          = command.OpPutParameter
 	OpDeleteParameter       = command.OpDeleteParameter
 	OpEnqueue               = command.OpEnqueue

@@ -32,7 +32,7 @@ var featureLevels = []featureLevel{
 	6: {imageVersion: 8, hashVersion: 9},
 	7: {imageVersion: 9, hashVersion: 10},
 	8: {imageVersion: 10, hashVersion: 11, migrate: (*state).migrateToStreamPolicies},
-	9: {imageVersion: 11, hashVersion: 12},
+	9: {imageVersion: 11, hashVersion: 12, migrate: (*state).tieStoredShovels},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From

@@ -188,6 +188,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
 	i.v10, i.v11.Matches = s.sectionV10(), s.matchesImages()
 	i.v11.Limits = s.limitImages()
+	i.v11.Shovels = s.shovels.images()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}

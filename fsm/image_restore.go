@@ -51,6 +51,9 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err := s.restoreSectionV5(&i.v5); err != nil {
 		return err
 	}
+	if err := s.restoreShovels(i.v11.Shovels); err != nil {
+		return err
+	}
 	s.restoreSectionV7(&i.v7)
 	for _, p := range i.Policies {
 		v := s.vhosts[p.Vhost]

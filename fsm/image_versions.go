@@ -31,6 +31,7 @@ type sectionV11 struct {
 
 	Limits  []limitImage
 	Matches []matchesImage
+	Shovels shovelImages
 }
 
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the

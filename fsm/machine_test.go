@@ -132,6 +132,9 @@ func checkHash(t interface {
 	for _, v := range s.vhosts {
 		sum += v.settingsDigest()
 	}
+	for _, r := range s.shovels {
+		sum += r.Digest()
+	}
 	for key, value := range s.parameters {
 		sum += key.digest(value)
 	}

@@ -10,12 +10,12 @@ import (
 )
 
 // A parameter is a named value that configures something outside the state machine, such as a
-// shovel or the cluster's name. The state machine does not interpret values and never puts one into
-// a Result, because values may contain passwords. The commands need feature level 3.
+// shovel or the cluster's name. The state machine interprets only the local URIs of shovels, and never
+// puts a value into a Result, because it may contain passwords. The commands need feature level 3.
 
 // Limits of parameters.
 const (
-	MaxParameters     = 4096 // in the whole cluster
+	MaxParameters     = 4096 // in the whole cluster, but see reservedParameters
 	MaxParameterBytes = 16 << 10
 )
 
@@ -56,11 +56,15 @@ func (s *state) applyPutParameter(c *PutParameter) Result {
 	}
 	key := parameterKey{c.Vhost, strings.Clone(c.Component), strings.Clone(c.Name)}
 	before, exists := s.parameters[key]
-	if !exists && len(s.parameters) >= MaxParameters {
-		return refuse(PreconditionFailed, "cannot create parameter '%s': the cluster has reached the "+
-			"limit of %d parameters; delete one first", c.Name, MaxParameters)
+	if !exists {
+		if r := s.checkParameterLimits(key); r.Code != OK {
+			return r
+		}
 	}
 	s.setParameter(key, strings.Clone(c.Value))
+	if key.component == shovelComponent && s.featureLevel >= levelShovelTies {
+		s.tieShovel(key, c.Value)
+	}
 	if !exists || before != c.Value {
 		s.recordParameter(EventParameterSet, key)
 	}
@@ -75,6 +79,7 @@ func (s *state) applyDeleteParameter(c *DeleteParameter) Result {
 	s.removeParameter(key)
 	if c.Component == shovelComponent {
 		s.removeParameter(parameterKey{vhost: c.Vhost, name: c.Name}) // its position
+		s.removeShovelRecord(key)
 	}
 	s.recordParameter(EventParameterCleared, key)
 	return Result{}
@@ -83,6 +88,7 @@ func (s *state) applyDeleteParameter(c *DeleteParameter) Result {
 func (s *state) setParameter(key parameterKey, value string) {
 	s.removeParameter(key)
 	s.parameters[key] = value
+	s.parameterCounts.add(key, 1)
 	s.sum += key.digest(value)
 	s.entry.parametersChanged = true
 }
@@ -90,6 +96,7 @@ func (s *state) setParameter(key parameterKey, value string) {
 func (s *state) removeParameter(key parameterKey) {
 	if value, ok := s.parameters[key]; ok {
 		delete(s.parameters, key)
+		s.parameterCounts.add(key, -1)
 		s.sum -= key.digest(value)
 		s.entry.parametersChanged = true
 	}
@@ -99,6 +106,7 @@ func (s *state) removeParameter(key parameterKey) {
 func (s *state) removeVhostParameters(v *vhost) {
 	for key := range s.parameters {
 		if key.vhost == v.number {
+			s.removeShovelRecord(key)
 			if s.removeParameter(key); !key.isPosition() {
 				s.recordParameter(EventParameterCleared, key)
 			}
@@ -155,8 +163,8 @@ func sortParameters(list []ParameterInfo) {
 
 // A shovel that reads a stream has a position, which the state machine does not interpret. It is
 // stored as a parameter with the shovel's vhost and name and without a component, a key that
-// PutParameter refuses. It counts towards MaxParameters, is not listed, raises no events, and is
-// removed with the shovel's parameter.
+// PutParameter refuses. It is not listed, raises no events, and is removed with
+// the shovel's parameter.
 
 const (
 	shovelComponent  = "shovel"
@@ -177,7 +185,7 @@ func (s *state) applyPutShovelPosition(c *PutShovelPosition) Result {
 			maxPositionBytes, len(c.Value))
 	case exists:
 		s.sum -= key.digest(before)
-	case len(s.parameters) >= MaxParameters:
+	case len(s.parameters) >= MaxParameters && s.featureLevel < levelParameterShares:
 		return refuse(PreconditionFailed, "cannot store the position of shovel '%s': the cluster has reached "+
 			"the limit of %d parameters; delete one first", c.Name, MaxParameters)
 	}

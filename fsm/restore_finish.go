@@ -111,6 +111,9 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v11.Limits {
 		i.v11.Limits[n].Vhost += base
 	}
+	for n := range i.v11.Shovels {
+		i.v11.Shovels[n].Vhost += base
+	}
 	i.v4.LastUser += userBase
 	for n := range i.v4.Users {
 		i.v4.Users[n].Number += userBase

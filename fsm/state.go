@@ -34,8 +34,11 @@ type state struct {
 	access     accessState
 	records    map[Session]SessionRecord
 	parameters map[parameterKey]string
-	producers  producer.Table
-	windows    map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
+	shovels    shovelRecords
+
+	parameterCounts parameterCounts
+	producers       producer.Table
+	windows         map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
 
 	// Derived indexes and totals.
 	vhosts          map[uint64]*vhost
@@ -270,6 +273,7 @@ func newState() *state {
 		records:    make(map[Session]SessionRecord),
 		windows:    make(map[uint64]*dedupWindow),
 		parameters: make(map[parameterKey]string),
+		shovels:    make(shovelRecords),
 		userLimits: make(map[string]resourceLimits),
 		access:     accessState{users: make(map[string]*user), adoptions: make(map[string]Adoption)},
 

@@ -76,6 +76,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	}
 	s.removeVhostPermissions(v)
 	s.removeVhostParameters(v)
+	s.untieDeletedVhost(v.name)
 	s.setVhostSettings(v, VhostSettings{})
 	s.entry.accessChanged = true
 	s.recordVhostDeleted(v)

@@ -172,6 +172,9 @@ func (c *call) storeParameter(vhost, component, name string, value any, respond 
 		if err != nil {
 			return err
 		}
+		if component == spec.Component {
+			c.warn(spec.Warnings(text.String())...)
+		}
 		return respond(!created)
 	})
 }

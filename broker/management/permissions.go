@@ -123,6 +123,7 @@ func (c *call) putGrant(store func(*broker.Session) (created bool, err error)) e
 		case err != nil:
 			return err
 		}
+		c.warnOfShovels(c.args[1])
 		return c.put(!created)
 	})
 }
@@ -146,7 +147,13 @@ func (c *call) putTopicPermission() error {
 }
 
 func (c *call) deletePermission() error {
-	return c.change(func(s *broker.Session) error { return s.DeletePermission(c.ctx, c.args[0], c.args[1]) })
+	return c.change(func(s *broker.Session) error {
+		err := s.DeletePermission(c.ctx, c.args[0], c.args[1])
+		if err == nil {
+			c.warnOfShovels(c.args[1])
+		}
+		return err
+	})
 }
 
 func (c *call) deleteTopicPermissions() error {

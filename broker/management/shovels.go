@@ -2,6 +2,7 @@ package management
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/shovel"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // shovelRoutes returns the routes for the state of shovels. Their definitions are parameters.
@@ -24,8 +26,8 @@ func shovelRoutes() []route {
 	}
 }
 
-// visibleShovels returns the shovels of the vhost that the path names, if any. The user needs the
-// monitoring or the policymaker tag, and must see the contents of a shovel's vhost.
+// visibleShovels returns the shovels that touch the vhost that the path names, or any vhost. The user
+// needs the monitoring or the policymaker tag, and must see the contents of that vhost.
 func (c *call) visibleShovels() ([]shovel.Status, error) {
 	if len(c.args) > 0 {
 		if _, err := c.lookupVhost(c.args[0]); err != nil {
@@ -36,11 +38,28 @@ func (c *call) visibleShovels() ([]shovel.Status, error) {
 		return nil, nil
 	}
 	all, err := c.Shovels.Statuses(queryFlag(c.r.URL.Query(), "finished"))
-	return slices.DeleteFunc(all, func(s shovel.Status) bool {
-		v, _ := c.inspection.Vhost(s.Vhost.Name)
-		return v.Number != s.Vhost.Number || len(c.args) > 0 && v.Name != c.args[0] ||
-			!c.user.SeesContents(v) || !c.user.Is(auth.Monitoring) && !c.user.Is(auth.Policymaker)
-	}), err
+	if !c.user.Is(auth.Monitoring) && !c.user.Is(auth.Policymaker) {
+		return nil, err
+	}
+	visible := map[string]fsm.VhostInfo{}
+	for _, v := range c.inspection.Vhosts() {
+		if (len(c.args) == 0 || v.Name == c.args[0]) && c.user.SeesContents(v) {
+			visible[v.Name] = v
+		}
+	}
+	return slices.DeleteFunc(all, func(s shovel.Status) bool { return !s.Touches(visible) }), err
+}
+
+// warnOfShovels follows an administrator's change of a user's access.
+func (c *call) warnOfShovels(user string) {
+	const named = maxWarnings - 3 // leaves space for the count and for other warnings
+	rows := slices.DeleteFunc(c.Broker.WatchParameters().ShovelsOf(user), func(r broker.ShovelRow) bool { return r.Warning == "" })
+	for _, row := range rows[:min(len(rows), named)] {
+		c.warn(row.Warning)
+	}
+	if len(rows) > named {
+		c.warn(fmt.Sprintf("%d more shovels are affected; see /api/shovels", len(rows)-named))
+	}
 }
 
 func (c *call) shovels() error {
@@ -61,7 +80,7 @@ func (c *call) shovel() error {
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(list, func(s shovel.Status) bool { return s.Name == c.args[1] })
+	i := slices.IndexFunc(list, func(s shovel.Status) bool { return s.Vhost.Name == c.args[0] && s.Name == c.args[1] })
 	if i < 0 {
 		return errNotFound
 	}
@@ -81,7 +100,13 @@ func (c *call) shovelObject(s *shovel.Status) object {
 	if s.Limited {
 		o["remaining"], o["remaining_unacked"] = s.Remaining-min(s.Remaining, s.Pending), s.Remaining
 	}
-	text := map[string]string{"reason": s.Reason, "src_uri": s.SourceURI, "dest_uri": s.DestinationURI}
+	text := map[string]string{"src_uri": s.SourceURI, "dest_uri": s.DestinationURI}
+	if c.user.SeesContents(s.Vhost) { // these can name users
+		text["reason"], text["warning"] = s.Reason, s.Revocation
+		text["set_by"], text["set_by_kind"] = s.Setter, s.SetterKind
+	} else {
+		o["read_only"] = true
+	}
 	if s.Spec != nil {
 		from, to := &s.Spec.Source, &s.Spec.Destination
 		text["src_protocol"], text["dest_protocol"] = from.Protocol, to.Protocol

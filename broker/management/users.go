@@ -126,6 +126,7 @@ func (c *call) putUser() error {
 			}
 		}
 		c.warn(diagnosis.TagWarnings(u.Tags)...)
+		c.warnOfShovels(u.Name)
 		return c.put(!created)
 	})
 }
@@ -220,6 +221,7 @@ func (c *call) removeUser(s *broker.Session, name string) error {
 	err := s.DeleteUser(c.ctx, name)
 	if err == nil {
 		c.warnIfAnonymousRemains(name)
+		c.warnOfShovels(name)
 	}
 	return err
 }

@@ -92,6 +92,9 @@ func listRows(ctx context.Context, s *broker.Session, kind, filter string) (rows
 	case native.ListPermissions:
 		list, err := s.Permissions(ctx, filter)
 		return converted(listing.Of(list), err, func(p fsm.PermissionInfo) native.Row { return (*native.PermissionRow)(&p) })
+	case native.ListUserShovels:
+		list, err := s.ShovelsOf(ctx, filter)
+		return converted(listing.Of(list), err, func(r broker.ShovelRow) native.Row { return (*native.UserShovelRow)(&r) })
 	case native.ListTopicPermissions:
 		list, err := s.TopicPermissions(ctx, filter)
 		return converted(listing.Of(list), err,
@@ -99,7 +102,7 @@ func listRows(ctx context.Context, s *broker.Session, kind, filter string) (rows
 	}
 	return nil, &broker.Error{Code: fsm.PreconditionFailed, Message: "PRECONDITION_FAILED - unknown list kind '" + clip(kind) +
 		"'; valid kinds are vhosts, exchanges, queues, bindings, consumers, connections, " +
-		"policies, operator policies, limits, users, permissions and topic permissions"}
+		"policies, operator policies, limits, users, user shovels, permissions and topic permissions"}
 }
 
 func exchangeRow(e fsm.ExchangeInfo) native.Row {

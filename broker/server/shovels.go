@@ -2,14 +2,17 @@ package server
 
 import (
 	"context"
-	"math"
 	"net"
 	"path/filepath"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/shovel"
 	"github.com/warrenmq/warren/broker/internal/shovel/spool"
 )
+
+// unknownSpare limits the spool on a file system that does not report its free space, in bytes.
+const unknownSpare = 1 << 30
 
 // shovels runs the node's shovel runner, which stops before the other components.
 type shovels struct {
@@ -27,8 +30,8 @@ func newShovels(b *broker.Broker, c *Config) *shovels {
 	}
 	spare := func() uint64 {
 		free, err := c.Cluster.DiskFree()
-		if err != nil { // the file system does not report it
-			return math.MaxUint64
+		if err != nil {
+			return unknownSpare
 		}
 		return free - min(free, 2*c.MinDiskFree) // the node reclaims space below that
 	}
@@ -56,5 +59,7 @@ func (s *shovels) stop(ctx context.Context, graceful bool) {
 		}
 	}
 }
+
+func (s *shovels) problems() []nodeinfo.Problem { return shovel.Problems(s.runner) }
 
 func (s *shovels) wait() { <-s.done }

@@ -103,6 +103,11 @@ func (im *importer) missing(m *fsm.Machine) string {
 	if s := m.VhostSettings(v.Number); len(im.imports) > 0 && (s.DefaultQueueType != "quorum" || !s.DelayByExchange) {
 		return "the settings of the imported vhost"
 	}
+	for _, s := range m.Shovels("") {
+		if s.Vhost == v && (s.SetterDeleted || len(s.DeletedVhosts) > 0) {
+			return "the ties of shovel " + s.Name
+		}
+	}
 	out, _ := m.Queue(v.Number, "out")
 	moved, _, _ := m.Read(out.Number, 0, int(out.Messages), 1<<20, nil) // the next poll repeats a failed read
 	for _, n := range im.messages {

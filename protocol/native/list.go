@@ -15,6 +15,7 @@ const (
 	ListUsers            = "users"
 	ListPermissions      = "permissions"
 	ListTopicPermissions = "topic permissions"
+	ListUserShovels      = "user shovels" // List.Name is the whole name of a user
 )
 
 // List requests one page of the objects of a kind in the connection's vhost. Vhosts, connections,
@@ -249,5 +250,20 @@ func (r *ConnectionRow) fields(c *codec) {
 	c.string(&r.Protocol)
 	c.uint32(&r.Channels)
 	c.uint64(&r.ConnectedAt)
+	c.end()
+}
+
+// UserShovelRow names a shovel that a user has set, or that runs as that user.
+type UserShovelRow struct {
+	Vhost   string `json:"vhost"`
+	Name    string `json:"name"`
+	Warning string `json:"warning"` // empty unless the user is deleted or has lost access
+}
+
+func (r *UserShovelRow) fields(c *codec) {
+	c.begin(3)
+	c.string(&r.Vhost)
+	c.string(&r.Name)
+	c.string(&r.Warning)
 	c.end()
 }

@@ -33,6 +33,24 @@ const (
 // login. It has full access.
 func Embedded(name string) *Identity { return &Identity{Name: name, kind: embeddingProgram} }
 
+// Current returns the identity that a login of the named user would have now. It checks no
+// credentials, so it must not open a session.
+func Current(d *Directory, name string) *Identity {
+	if d.IsDefaultUser(name) {
+		return &Identity{Name: name, kind: defaultUser}
+	}
+	user, _ := d.state.User(name)
+	return &Identity{Name: name, kind: storedUser, number: user.Number}
+}
+
+// StoredNumber returns the number of the stored user that has logged in, or 0 for any other identity.
+func StoredNumber(id *Identity) uint64 {
+	if id.kind != storedUser {
+		return 0
+	}
+	return id.number
+}
+
 // IsEmbedded reports whether the identity comes from Embedded.
 func (id *Identity) IsEmbedded() bool { return id.kind == embeddingProgram }
 

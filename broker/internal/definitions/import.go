@@ -59,6 +59,9 @@ func Import(ctx context.Context, i *broker.Importer, d *Document, o Options) (re
 		if err := i.Apply(context.WithoutCancel(ctx), p.changes); err != nil {
 			return nil, &Interrupted{err}
 		}
+		for _, s := range i.RevokedShovels() {
+			p.warnings.add(Note{at: d.roots[0], Kind: parameters.kind, Vhost: s.Vhost, Name: s.Name, Reason: s.Warning})
+		}
 	}
 	return &Report{DryRun: o.DryRun, Counts: p.counts, Skipped: p.skipped.located(),
 		Warnings: p.warnings.located()}, nil

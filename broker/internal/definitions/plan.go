@@ -41,6 +41,7 @@ type planner struct {
 	origins       map[string]bool    // vhosts that the entries name in an import for one vhost
 
 	exported map[uint64]map[bindingIdentity]bool // by vhost; see isExported
+	vacant   map[reference]bool                  // see vacantTies
 }
 
 // reference identifies an entry.
@@ -54,6 +55,7 @@ func newPlanner(ctx context.Context, d *Document, draft fsm.Draft, vhost string)
 		broken: map[reference]bool{}, unserved: map[reference]bool{}, limited: map[reference]bool{},
 		streamDefault: map[string]bool{}, origins: map[string]bool{},
 		exported: map[uint64]map[bindingIdentity]bool{}}
+	p.vacant = vacantTies(draft)
 	p.hasher = password.NewHasher()
 	p.problems.limit, p.skipped.limit, p.warnings.limit = maxProblems, maxNotes, maxNotes
 	for _, s := range sections {

@@ -71,7 +71,8 @@ func (p *planner) storeParameter(e *entry, component string) {
 	if exists && component == spec.Component {
 		value = spec.KeepPasswords(value, stored)
 	}
-	if exists && reflect.DeepEqual(decodeJSON[any]([]byte(value)), decodeJSON[any]([]byte(stored))) {
+	if exists && reflect.DeepEqual(decodeJSON[any]([]byte(value)), decodeJSON[any]([]byte(stored))) &&
+		!p.renewsTies(e, v.Number) {
 		return // another spelling of the same value must not restart a shovel
 	}
 	switch err := parameter.Check(component, name, value); {
@@ -92,6 +93,9 @@ func (p *planner) storeParameter(e *entry, component string) {
 // change URIs, so it also skips a shovel that would consume from another vhost.
 func (p *planner) checkShovelEnds(e *entry, value string) {
 	s, _ := spec.Parse(value) // already checked
+	for _, warning := range spec.Warnings(value) {
+		e.warn("%s", warning)
+	}
 	for n, end := range []spec.End{s.Source.End, s.Destination.End} {
 		for _, uri := range end.URIs {
 			foreign, isSource := p.vhost != "" && uri.Vhost != p.vhost, n == 0

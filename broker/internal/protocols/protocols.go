@@ -30,11 +30,12 @@ var table = [Count]struct {
 	refusesIgnoredArguments bool
 	logsInBeforeReplay      bool
 	logsInPerRequest        bool
+	showsConsumers          bool
 }{
 	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
 	Native:  {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true},
 	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true},
-	Direct:  {name: "Direct 0-9-1", auditsDeletions: true},
+	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true},
 	Unknown: {auditsDeletions: true},
 }
 
@@ -89,3 +90,6 @@ func (p Protocol) LogsInBeforeReplay() bool { return table[p].logsInBeforeReplay
 
 // LogsInPerRequest reports whether every request is a login, because there are no connections.
 func (p Protocol) LogsInPerRequest() bool { return table[p].logsInPerRequest }
+
+// ShowsConsumers reports whether every user who manages a vhost sees p's consumers in it.
+func (p Protocol) ShowsConsumers() bool { return table[p].showsConsumers }

@@ -8,7 +8,9 @@
 //
 // A local source delivers only while the inbox has room. A remote one cannot be paused, so its
 // prefetch count follows the size of its messages, and deliveries that still exceed the inbox wait in
-// the spool.
+// the spool. A local body that exceeds the inbox stays in its queue, and is read for each send.
+//
+// A shovel holds a slot while it connects or runs. Vhosts share the slots and the rate of attempts.
 //
 // A stream does not remember acknowledgements, so a streamReader tells each consumer where to start.
 // It replicates its position before each acknowledgement. With dest-stream-cursor, the position is a

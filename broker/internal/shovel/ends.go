@@ -12,6 +12,8 @@ import (
 
 // link is a connection to a vhost, in this cluster or another broker.
 type link interface {
+	// vhost returns the number of a local vhost, or 0.
+	vhost() uint64
 	// count returns the number of ready messages in a queue, or errNoQueue.
 	count(ctx context.Context, queue string) (uint64, error)
 	// declare creates a durable queue or, if the name is "", an exclusive one with a generated name.
@@ -43,14 +45,17 @@ type destination interface {
 	send(ctx context.Context, batch []*message) error
 	// blocked reports whether an alarm would make send wait.
 	blocked() bool
+	// stalled reports whether a send that has lasted stallTimeout is making no progress.
+	stalled() bool
 	// life ends when the link fails, with the failure as its cause.
 	life() context.Context
 }
 
 var (
-	errNoQueue     = errors.New("the queue does not exist")
-	errUnavailable = fmt.Errorf("%w or is unavailable", errNoQueue)
-	errRefused     = errors.New("the destination refuses messages, probably because a queue is full")
+	errNoQueue      = errors.New("the queue does not exist")
+	errUnavailable  = fmt.Errorf("%w or is unavailable", errNoQueue)
+	errVhostRefused = errors.New("open the vhost")
+	errRefused      = errors.New("the destination refuses messages, probably because a queue is full")
 )
 
 // fatalError is a failure that a retry cannot cure, so it stops the shovel.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +17,8 @@ import (
 const (
 	windowBytes     = 32 << 20
 	reservedBytes   = 64 << 10 // available even if other shovels have used up the shared memory
+	smallBody       = 4 << 10  // is never left in a local source
+	vhostBytes      = 1 << 20  // like reservedBytes, for all shovels of a vhost
 	batchBytes      = 8 << 20
 	messageOverhead = 256
 )
@@ -30,10 +34,12 @@ type message struct {
 	size                 int    // bytes charged to the inbox
 	offset, after        uint64 // in a source stream: its own offset, and the position before it
 	confirmed            bool
-	unreserve            func() // ends the effect of Broker.ReserveIncoming; may be nil
+	unreserve            func() // releases the memory reserved for sending the body; may be nil
 
-	file     *spool.File // holds the body and then the properties, while they are not in memory
-	bodySize int         // in file
+	file *spool.File // holds the body and then the properties, while they are not in memory
+	// stored reads the body, if that was left in a local source. Such a message is sent alone.
+	stored   func() (body []byte, found bool, err error)
+	bodySize int // in file, or stored
 }
 
 // memory accounts for the messages of all shovels. Only half of it is used to read ahead, so that
@@ -44,6 +50,14 @@ type memory struct {
 	mu    sync.Mutex    // also guards the fields of every inbox
 	used  int           // guarded by mu
 	freed chan struct{} // closed when used drops; nil if no goroutine waits; guarded by mu
+
+	vhosts map[uint64]usage // guarded by mu
+}
+
+// usage is the memory of one vhost's shovels, in bytes.
+type usage struct {
+	all      int
+	reserved int // the first reservedBytes of each shovel
 }
 
 // changed returns a channel that is closed when memory is freed. The caller holds mu.
@@ -63,9 +77,11 @@ var (
 // inbox holds the deliveries of one connection to a source until they are confirmed.
 type inbox struct {
 	memory   *memory
+	vhost    uint64 // the shovel's own
 	progress *progress
 	prefetch int           // the shovel's src-prefetch-count
 	arrived  chan struct{} // capacity 1
+	released sync.Cond     // on memory.mu
 	// incoming is called before a body is read into memory; may be nil. See Broker.ReserveIncoming.
 	incoming func(body int) (release func())
 
@@ -73,12 +89,14 @@ type inbox struct {
 	spooled  int // messages at the end of queue that are in files
 	arrivals arrivals
 	bytes    int   // reserved and not released
+	overflow bool  // a body was left in the source, and the inbox has not been empty since
 	paused   bool  // take has yet to return errPaused
 	err      error // why no more messages arrive
 }
 
-func newInbox(m *memory, p *progress, prefetch int) *inbox {
-	return &inbox{memory: m, progress: p, prefetch: prefetch, arrived: make(chan struct{}, 1)}
+func newInbox(m *memory, vhost uint64, p *progress, prefetch int) *inbox {
+	return &inbox{memory: m, vhost: vhost, progress: p, prefetch: prefetch, arrived: make(chan struct{}, 1),
+		released: sync.Cond{L: &m.mu}}
 }
 
 // update runs change under the lock and wakes take.
@@ -99,16 +117,47 @@ func signal(c chan<- struct{}) {
 // fits reports whether a message may be added. The caller holds the lock.
 func (in *inbox) fits(size int) bool {
 	m := in.memory
-	return in.bytes+size <= reservedBytes || in.bytes == 0 && m.used < m.limit ||
-		in.bytes+size <= windowBytes && m.used+size <= m.limit/2
+	return in.bytes+size <= windowBytes && m.used+size <= m.limit/2 ||
+		in.bytes == 0 && (m.used < m.limit || size <= reservedBytes) || in.guaranteed(size)
+}
+
+// guaranteed reports whether a message fits whatever other vhosts hold. The caller holds the lock.
+func (in *inbox) guaranteed(size int) bool {
+	own := in.memory.vhosts[in.vhost]
+	return in.bytes+size <= reservedBytes && own.reserved < in.memory.limit/2 ||
+		in.bytes == 0 && own.all+size <= vhostBytes
+}
+
+// keepOrLeave drops the body of a local delivery unless there is memory for it. The caller holds the
+// lock.
+func (in *inbox) keepOrLeave(m *message) {
+	if size := sizeOf(len(m.properties), len(m.body)); in.memory.used+size <= in.memory.limit || in.guaranteed(size) {
+		m.stored = nil
+		return
+	}
+	// The other fields may refer to the body's buffer.
+	m.exchange, m.routingKey = strings.Clone(m.exchange), strings.Clone(m.routingKey)
+	m.properties, m.bodySize, m.body, in.overflow = slices.Clone(m.properties), len(m.body), nil, true
 }
 
 // charge adds bytes, which may be negative, to the accounts. The caller holds the lock.
 func (in *inbox) charge(bytes int) {
 	m := in.memory
+	own := m.vhosts[in.vhost]
+	own.all += bytes
+	own.reserved += min(in.bytes+bytes, reservedBytes) - min(in.bytes, reservedBytes)
+	m.vhosts[in.vhost] = own
+	if own.all == 0 {
+		delete(m.vhosts, in.vhost)
+	}
 	in.bytes += bytes
+	in.overflow = in.overflow && in.bytes > 0
 	m.used += bytes
-	if bytes <= 0 && m.freed != nil {
+	if bytes > 0 {
+		return
+	}
+	in.released.Broadcast()
+	if m.freed != nil {
 		close(m.freed)
 		m.freed = nil
 	}
@@ -116,7 +165,7 @@ func (in *inbox) charge(bytes int) {
 
 // wantsMore reports whether another message may be requested. The caller holds the lock.
 func (in *inbox) wantsMore() bool {
-	return in.spooled == 0 && in.fits(0) && (in.bytes == 0 || !in.arrivals.requeued)
+	return in.spooled == 0 && !in.overflow && in.fits(0) && (in.bytes == 0 || !in.arrivals.requeued)
 }
 
 func (in *inbox) hasRoom() bool {
@@ -125,16 +174,14 @@ func (in *inbox) hasRoom() bool {
 	return in.err == nil && in.wantsMore()
 }
 
-// awaitRoom waits until hasRoom is true. It returns false if the inbox has ended.
+// awaitRoom waits until hasRoom is true. It returns false if the inbox has ended. An empty inbox
+// always wants more, so only its own releases wake the caller, not those of every other shovel.
 func (in *inbox) awaitRoom() bool {
 	m := in.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for in.err == nil && !in.wantsMore() {
-		freed := m.changed()
-		m.mu.Unlock()
-		<-freed
-		m.mu.Lock()
+		in.released.Wait()
 	}
 	return in.err == nil
 }
@@ -165,6 +212,9 @@ func (in *inbox) put(m *message, reserved int) {
 	in.update(func() {
 		if refused = in.err != nil; refused {
 			return
+		}
+		if m.stored != nil {
+			in.keepOrLeave(m)
 		}
 		if m.file != nil {
 			in.spooled++
@@ -324,9 +374,10 @@ func (in *inbox) load(batch []*message, err error) ([]*message, error) {
 }
 
 // prefixLength returns how many of the first messages fit into the given bytes, but at least one.
+// A message with a stored body fits only alone.
 func prefixLength(list []*message, bytes int) int {
 	for i, m := range list {
-		if bytes -= m.size; bytes < 0 {
+		if bytes -= m.size; bytes < 0 || m.stored != nil {
 			return max(i, 1)
 		}
 	}

@@ -30,9 +30,20 @@ type localLink struct {
 	work    sync.WaitGroup
 }
 
+// localEnd is what opening a localLink needs.
+type localEnd struct {
+	broker   *broker.Broker
+	uri      spec.URI
+	name     string
+	checkTie func(spec.URI) error
+}
+
 // open starts the session. failed is called when it ends.
-func (l *localLink) open(ctx context.Context, b *broker.Broker, u spec.URI, name string, r broker.Receiver,
-	failed func(error)) (err error) {
+func (l *localLink) open(ctx context.Context, e localEnd, r broker.Receiver, failed func(error)) (err error) {
+	b, u, name := e.broker, e.uri, e.name
+	if err := e.checkTie(u); err != nil {
+		return err
+	}
 	id := auth.Embedded(systemUser)
 	if u.User != "" || u.HasPassword {
 		login := auth.Login{User: u.User, Secret: u.Password, Peer: localPeer, Protocol: protocols.Direct.Name()}
@@ -47,9 +58,15 @@ func (l *localLink) open(ctx context.Context, b *broker.Broker, u spec.URI, name
 	// Connections are listed by their two addresses, so one of them identifies the end.
 	client := broker.Client{Name: name, Peer: localPeer, Local: name, Protocol: protocols.Direct.Name()}
 	if l.session, err = b.OpenAs(id, client, u.Vhost, r); err != nil {
+		if !id.IsEmbedded() {
+			err = fmt.Errorf("%w: %w", errVhostRefused, err)
+		}
 		return err
 	}
-	if l.channel, err = l.session.Channel(1); err != nil {
+	if err = e.checkTie(u); err == nil { // the vhost or the user may have been replaced meanwhile
+		l.channel, err = l.session.Channel(1)
+	}
+	if err != nil {
 		l.session.Close()
 		return err
 	}
@@ -63,6 +80,8 @@ func (l *localLink) open(ctx context.Context, b *broker.Broker, u spec.URI, name
 	})
 	return nil
 }
+
+func (l *localLink) vhost() uint64 { return l.session.Vhost.Number }
 
 func (l *localLink) life() context.Context { return l.ended }
 

@@ -23,13 +23,14 @@ type localDestination struct {
 	to     *spec.Destination
 }
 
-func openLocalDestination(ctx context.Context, b *broker.Broker, u spec.URI, name string,
-	to *spec.Destination) (destination, error) {
-	d := &localDestination{broker: b, to: to}
-	return d, d.open(ctx, b, u, name, noDeliveries{}, func(error) {})
+func openLocalDestination(ctx context.Context, e localEnd, to *spec.Destination) (destination, error) {
+	d := &localDestination{broker: e.broker, to: to}
+	return d, d.open(ctx, e, noDeliveries{}, func(error) {})
 }
 
 func (d *localDestination) blocked() bool { return d.broker.Blocked() }
+
+func (d *localDestination) stalled() bool { return d.blocked() || d.session.Throttled() }
 
 func (d *localDestination) send(ctx context.Context, batch []*message) error {
 	batch = batch[:prefixLength(batch, commandBytes)]

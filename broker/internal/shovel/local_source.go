@@ -21,10 +21,9 @@ type localSource struct {
 	parked chan struct{} // capacity 1; signals that Writable has returned false
 }
 
-func openLocalSource(ctx context.Context, b *broker.Broker, u spec.URI, name string, from *spec.Source,
-	in *inbox) (source, error) {
+func openLocalSource(ctx context.Context, e localEnd, from *spec.Source, in *inbox) (source, error) {
 	s := &localSource{from: from, inbox: in, parked: make(chan struct{}, 1)}
-	if err := s.open(ctx, b, u, name, s, in.fail); err != nil {
+	if err := s.open(ctx, e, s, in.fail); err != nil {
 		return nil, err
 	}
 	s.work.Go(s.resumeDeliveries)
@@ -34,8 +33,12 @@ func openLocalSource(ctx context.Context, b *broker.Broker, u spec.URI, name str
 // Deliver implements broker.Receiver.
 func (s *localSource) Deliver(d broker.Delivery) {
 	m := d.Message
-	s.inbox.put(&message{tag: d.Tag, deliveries: uint64(m.DeliveryCount), exchange: m.Exchange,
-		routingKey: m.RoutingKey, properties: m.Properties, body: m.Body}, 0)
+	next := &message{tag: d.Tag, deliveries: uint64(m.DeliveryCount), exchange: m.Exchange,
+		routingKey: m.RoutingKey, properties: m.Properties, body: m.Body}
+	if len(m.Body) > smallBody {
+		next.stored = s.session.BodyReader(d)
+	}
+	s.inbox.put(next, 0)
 }
 
 // Writable implements broker.Receiver.

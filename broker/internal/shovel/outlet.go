@@ -19,9 +19,10 @@ const (
 // outlet sends messages to a destination. It retries those that are refused, and reconnects when
 // the destination fails.
 type outlet struct {
-	open           func() (destination, error)
-	reconnectDelay time.Duration
-	status         *tracker
+	reopen  func(failure error) (destination, error) // first waits, unless failure is nil
+	retries bool                                     // reconnect-delay is not 0
+	bodies  storedBodies
+	status  *tracker
 
 	current destination // nil if disconnected
 	failure error       // why it is disconnected; nil to reconnect at once
@@ -39,15 +40,12 @@ func (o *outlet) connect(l lifetime) error {
 	for o.current == nil {
 		if o.failure != nil {
 			err := fmt.Errorf("destination: %w", o.failure)
-			if o.reconnectDelay == 0 || l.running.Err() != nil {
+			if !o.retries || l.running.Err() != nil {
 				return err
 			}
 			o.status.failed(err)
-			if err := sleep(l.running, o.reconnectDelay); err != nil {
-				return err
-			}
 		}
-		o.current, o.failure = o.open()
+		o.current, o.failure = o.reopen(o.failure)
 	}
 	return nil
 }
@@ -75,7 +73,12 @@ func (o *outlet) send(l lifetime, batch []*message) error {
 			o.limit = 1
 		}
 		part := batch[:min(len(batch), o.limit)]
-		err := o.current.send(l.draining, part)
+		var err error
+		if part[0].stored != nil {
+			err = o.sendStored(l, part[0])
+		} else {
+			err = o.current.send(l.draining, part)
+		}
 		progressed := slices.ContainsFunc(part, func(m *message) bool { return m.confirmed })
 		if err == nil && !progressed { // sending again at once could fill the destination with copies
 			err = errors.New("the broker confirmed none of the messages")
@@ -87,6 +90,8 @@ func (o *outlet) send(l lifetime, batch []*message) error {
 			o.limit, o.suspects = min(2*o.limit, maxBatch), max(o.suspects-1, 0)
 		case errors.Is(err, errStartOver):
 			return err
+		case errors.Is(err, errStalled):
+			o.disconnect(l, nil)
 		case refused:
 			o.limit = max(len(part)/4, 1)
 		case isFatal(err) && len(part) == 1:
@@ -102,7 +107,7 @@ func (o *outlet) send(l lifetime, batch []*message) error {
 			return nil
 		}
 		if refused && len(part) == 1 {
-			_ = sleep(l.running, pause+time.Duration(part[0].size>>20)*retryPerMiB)
+			_ = sleep(l.running, pause+time.Duration(max(part[0].size, part[0].bodySize)>>20)*retryPerMiB)
 			pause = min(2*pause, maxRetry)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 // remoteLink is a connection to another broker.
 type remoteLink struct{ conn *amqpclient.Conn }
 
+func (l *remoteLink) vhost() uint64 { return 0 }
+
 func (l *remoteLink) life() context.Context { return l.conn.Context() }
 
 func (l *remoteLink) close(ctx context.Context) error { return l.conn.Close(ctx) }

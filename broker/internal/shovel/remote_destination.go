@@ -80,6 +80,8 @@ func openRemoteDestination(ctx context.Context, dialer amqpclient.Dialer, u spec
 
 func (d *remoteDestination) blocked() bool { return d.conn.Blocked() }
 
+func (d *remoteDestination) stalled() bool { return d.conn.WriteWait() >= stallTimeout/2 }
+
 // Admit implements amqpclient.Handler.
 func (d *remoteDestination) Admit(m amqp091.Method, _, _ int) bool {
 	d.mu.Lock()
@@ -186,7 +188,13 @@ func (d *remoteDestination) publish(ctx context.Context, batch []*message) error
 	}
 	var writing sync.WaitGroup
 	defer writing.Wait()
-	writing.Go(func() { _ = d.conn.Publish(ctx, list) }) // a failure ends the connection
+	writing.Go(func() {
+		_ = d.conn.Publish(ctx, list) // a failure ends the connection
+		if batch[0].stored != nil {   // its memory must not wait for the confirm
+			clear(list)
+			batch[0].unreserve()
+		}
+	})
 	for {
 		select {
 		case <-d.answered:

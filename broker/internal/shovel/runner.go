@@ -3,14 +3,17 @@ package shovel
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/broker/internal/shovel/spool"
 	"github.com/warrenmq/warren/cluster/ratelog"
@@ -18,7 +21,8 @@ import (
 )
 
 const (
-	maxRunning        = 1024
+	// pauseFactor is the ratio of the pause after a reconcile to its duration.
+	pauseFactor       = 4
 	maxHistory        = 4096 // statuses of finished and deleted shovels
 	keepHistory       = time.Hour
 	logBurst          = 20
@@ -50,13 +54,16 @@ func (c *Config) checkSize(body int) error {
 type Runner struct {
 	config          Config
 	memory          memory
-	slots           chan struct{} // holds a value for each running shovel
+	admission       *admission
+	smallBodies     *connio.Pool           // see storedBodies
+	defined         atomic.Pointer[[]*job] // as of the last reconcile
 	failures, stops ratelog.Limiter
 	work            sync.WaitGroup
 
 	mu      sync.Mutex
 	closed  bool         // guarded by mu, as are the following fields
 	jobs    map[key]*job // the latest job of each name
+	access  uint64       // ParameterWatch.AccessChanges at the last reconcile
 	history []Status     // oldest first
 }
 
@@ -70,6 +77,7 @@ type job struct {
 	parameter fsm.ParameterInfo
 	watch     broker.ParameterWatch // identifies the leadership
 	status    *tracker
+	stopCause string // why the shovel must not run; "" if it may
 	stop      context.CancelFunc
 	done      chan struct{}
 	stopped   bool // guarded by Runner.mu
@@ -78,8 +86,10 @@ type job struct {
 // New returns a Runner.
 func New(c Config) *Runner {
 	c.MaxMessage = min(cmp.Or(c.MaxMessage, defaultMaxMessage), fsm.MaxBody)
-	return &Runner{config: c, memory: memory{limit: cmp.Or(c.Memory, defaultMemory)},
-		slots: make(chan struct{}, maxRunning), jobs: map[key]*job{},
+	c.Memory = cmp.Or(c.Memory, defaultMemory)
+	return &Runner{config: c, memory: memory{limit: c.Memory, vhosts: map[uint64]usage{}},
+		smallBodies: connio.NewPool(func() int64 { return int64(c.Memory) }, nil),
+		admission:   newAdmission(maxRunning), jobs: map[key]*job{},
 		failures: ratelog.Limiter{Burst: logBurst}, stops: ratelog.Limiter{Burst: logBurst}}
 }
 
@@ -89,13 +99,14 @@ func (r *Runner) Run(ctx context.Context) {
 	for {
 		leadershipChanged := r.config.Broker.Changed()
 		r.mu.Lock()
-		closed := ctx.Err() != nil
+		closed, began := ctx.Err() != nil, time.Now()
 		r.closed = closed
 		watch := r.reconcile()
 		r.mu.Unlock()
 		if closed {
 			return
 		}
+		_ = sleep(ctx, min(pauseFactor*time.Since(began), time.Second))
 		select {
 		case <-leadershipChanged:
 		case <-watch.Changed():
@@ -109,19 +120,17 @@ func (r *Runner) reconcile() (watch broker.ParameterWatch) {
 	if !r.closed {
 		watch = r.config.Broker.WatchParameters()
 	}
-	defined := map[key]bool{}
-	for _, p := range watch.List() {
-		if p.Component != spec.Component {
-			continue
-		}
-		k := key{p.Vhost.Number, p.Name}
-		defined[k] = true
-		if j := r.jobs[k]; j == nil || j.stopped || j.watch != watch || j.parameter.Value != p.Value {
-			r.start(p, watch, new(progress))
-		}
+	access := watch.AccessChanges()
+	shovels := watch.Shovels()
+	jobs, defined := make([]*job, len(shovels)), make(map[*job]bool, len(shovels))
+	for i := range shovels {
+		jobs[i] = r.update(&shovels[i], watch, access != r.access)
+		defined[jobs[i]] = true
 	}
-	for k, j := range r.jobs {
-		if !defined[k] {
+	r.access = access
+	r.defined.Store(&jobs)
+	for _, j := range r.jobs {
+		if !defined[j] {
 			j.stopped = true
 			j.stop()
 		}
@@ -129,19 +138,50 @@ func (r *Runner) reconcile() (watch broker.ParameterWatch) {
 	return watch
 }
 
+// update returns the job of a shovel, which it replaces if necessary. The caller holds mu.
+func (r *Runner) update(p *fsm.ShovelInfo, watch broker.ParameterWatch, accessChanged bool) *job {
+	j := r.jobs[key{p.Vhost.Number, p.Name}]
+	current := j != nil && !j.stopped && j.watch == watch && j.parameter.Value == p.Value
+	var status Status
+	if !current {
+		status.Spec, _ = spec.Parse(p.Value) // the job reports the error
+	} else if status = j.status.recorded(); !accessChanged && sameRecord(status.info, p) {
+		return j
+	}
+	revocation, cause := watch.Revocation(p), brokenEnd(p, status.Spec)
+	if watch.StopsRevoked() {
+		cause = cmp.Or(cause, revocation)
+	}
+	switch {
+	case !current:
+		j = r.start(p.ParameterInfo, watch, status.Spec, cause, new(progress))
+	case j.stopCause != cause:
+		j = r.start(p.ParameterInfo, watch, status.Spec, cause, j.status.progress)
+	}
+	j.status.describe(*p, revocation)
+	return j
+}
+
 // start replaces the job of a parameter. The new one waits for its predecessor, so that messages
-// stay in order. The caller holds mu.
-func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, counts *progress) {
+// stay in order. definition is nil if the value is invalid. The caller holds mu.
+func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, definition *spec.Spec, stopCause string,
+	counts *progress) *job {
 	k := key{p.Vhost.Number, p.Name}
-	definition, invalid := spec.Parse(p.Value)
 	status := Status{Vhost: p.Vhost, Name: p.Name, Spec: definition, State: Starting, Since: time.Now()}
-	if invalid == nil {
+	var invalid error
+	if definition == nil {
+		_, invalid = spec.Parse(p.Value)
+	} else {
 		status.SourceURI = definition.Source.URIs[0].String()
 		status.DestinationURI = definition.Destination.URIs[0].String()
 	}
+	if stopCause != "" {
+		invalid = errors.New("stopped: " + stopCause + "; " + setAgain)
+	}
 	running, stop := context.WithCancel(context.Background())
-	j := &job{parameter: p, watch: watch, stop: stop, done: make(chan struct{}), status: &tracker{status: status,
-		log: r.config.Logger.With("vhost", p.Vhost.Name, "shovel", p.Name), failures: &r.failures, progress: counts}}
+	j := &job{parameter: p, watch: watch, stopCause: stopCause, stop: stop, done: make(chan struct{}),
+		status: &tracker{status: status, log: r.config.Logger.With("vhost", p.Vhost.Name, "shovel", p.Name),
+			failures: &r.failures, progress: counts}}
 	previous := r.jobs[k]
 	if previous != nil {
 		previous.stop()
@@ -162,38 +202,18 @@ func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, counts 
 		}
 		r.retire(k, j, finished)
 	})
+	return j
 }
 
-// runShovel runs a job once a slot is free, and reports whether it reached its limit.
+// runShovel runs a job, and reports whether it reached its limit.
 func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spec) (finished bool) {
-	if len(r.slots) == cap(r.slots) {
-		j.status.set(Starting, fmt.Sprintf("at most %d shovels run at a time; delete another one", maxRunning))
-	}
-	select {
-	case r.slots <- struct{}{}:
-		defer func() { <-r.slots }()
-	case <-running.Done():
-	}
-	if running.Err() != nil {
-		return false
-	}
-	j.status.set(Starting, "")
-	draining, abort := context.WithCancel(context.Background())
-	defer abort()
-	r.work.Go(func() {
-		select {
-		case <-running.Done():
-			_ = sleep(draining, drainTimeout)
-			abort()
-		case <-draining.Done():
-		}
-	})
-	s := &shovel{lifetime: lifetime{running, draining}, config: &r.config, memory: &r.memory,
+	s := &shovel{admission: r.admission, watch: j.watch, config: &r.config, memory: &r.memory,
+		bodies:    storedBodies{r.config.Broker.DeliveryPool(), r.smallBodies, j.parameter.Vhost.Number, r.config.Broker.ReserveIncoming},
 		parameter: j.parameter, spec: definition, status: j.status}
 	s.stream = newStreamReader(&definition.Source,
 		&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""})
-	if finished = s.run(); finished {
-		s.deleteParameter()
+	if finished = s.run(running); finished {
+		s.deleteParameter(running)
 	}
 	return finished
 }
@@ -214,8 +234,10 @@ func (r *Runner) retire(k key, j *job, finished bool) {
 		state = Finished
 		r.reconcile() // the same definition may have been set again
 	}
+	j.status.waiting.Store(false)
 	j.status.set(state, "")
 	status := j.status.snapshot()
+	status.info = nil
 	r.stops.Info(j.status.log, "shovel stopped", "state", state, "forwarded", status.Forwarded)
 	r.history = slices.DeleteFunc(r.history, func(s Status) bool { return s.key() == k })
 	r.history = append(slices.Delete(r.history, 0, max(len(r.history)+1-maxHistory, 0)), status)
@@ -264,6 +286,7 @@ func (r *Runner) Restart(vhost fsm.VhostInfo, name string) bool {
 	if j == nil || j.stopped {
 		return false
 	}
-	r.start(j.parameter, j.watch, j.status.progress)
+	r.start(j.parameter, j.watch, j.status.recorded().Spec, j.stopCause, j.status.progress)
+	r.reconcile()
 	return true
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/shovel/amqpclient"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
@@ -29,9 +30,25 @@ type lifetime struct {
 	draining context.Context // ends drainTimeout later; for confirms, acknowledgements and closing
 }
 
+// newLifetime returns the lifetime that belongs to running. Call end when it is no longer needed.
+func newLifetime(running context.Context) (l lifetime, end func()) {
+	draining, abort := context.WithCancel(context.Background())
+	stop := context.AfterFunc(running, func() { time.AfterFunc(drainTimeout, abort) })
+	return lifetime{running, draining}, func() {
+		stop()
+		abort()
+	}
+}
+
 // shovel runs one definition.
 type shovel struct {
-	lifetime
+	lifetime        // of the current attempt
+	evict    func() // ends that attempt
+	slot     *fairshare.Lease
+
+	admission *admission
+	bodies    storedBodies
+	watch     broker.ParameterWatch
 	config    *Config
 	memory    *memory
 	parameter fsm.ParameterInfo
@@ -44,23 +61,68 @@ type shovel struct {
 }
 
 // run forwards messages, reconnecting after failures, and reports whether it reached its limit.
-func (s *shovel) run() (finished bool) {
+func (s *shovel) run(ctx context.Context) (finished bool) {
 	if from := &s.spec.Source; from.DeleteAfter == spec.AfterCount {
 		s.status.progress.setLimit(from.Count)
 	}
+	var failure error
 	for {
-		err := s.attempt()
-		if err == nil || s.running.Err() != nil {
+		err := s.attemptInSlot(ctx, failure)
+		failure = nil
+		switch {
+		case err == nil || ctx.Err() != nil:
 			return err == nil
-		}
-		if errors.Is(err, errStartOver) {
-			continue
-		}
-		s.status.failed(err)
-		if isFatal(err) || s.reconnectDelay() == 0 || sleep(s.running, s.reconnectDelay()) != nil {
-			return false
+		case errors.Is(err, errEvicted):
+			s.status.waiting.Store(true)
+			s.status.set(Starting, "")
+			_ = sleep(ctx, evictionPause)
+		case !errors.Is(err, errStartOver):
+			failure = err
+			s.status.failed(err)
+			if isFatal(err) || s.reconnectDelay() == 0 {
+				return false
+			}
 		}
 	}
+}
+
+var errEvicted = errors.New("the shovel's slot went to another vhost")
+
+// attemptInSlot makes the attempt that follows a failure, which may be nil.
+func (s *shovel) attemptInSlot(ctx context.Context, failure error) error {
+	running, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	if s.awaitSlot(running, failure, func() { stop(errStartOver) }) != nil {
+		return context.Cause(running)
+	}
+	l, end := newLifetime(running)
+	defer end()
+	s.lifetime, s.evict = l, func() { stop(errEvicted) }
+	err := s.attempt()
+	s.slot.Release()
+	if err != nil && !isFatal(err) && running.Err() != nil {
+		return context.Cause(running)
+	}
+	return err
+}
+
+// reopenDestination replaces the destination of a running attempt. After a failure, the shovel waits
+// without its slot, but keeps its source. Both results are nil if the call must be repeated.
+func (s *shovel) reopenDestination(failure error) (destination, error) {
+	ctx, cancel := context.WithCancel(s.running)
+	defer cancel()
+	if failure == nil && s.commitSlot() {
+		return s.openDestination(ctx)
+	}
+	if s.awaitSlot(ctx, failure, cancel) != nil {
+		return nil, s.running.Err()
+	}
+	to, err := s.openDestination(ctx)
+	if err == nil && !s.commitSlot() {
+		_ = to.close(ctx)
+		return nil, nil
+	}
+	return to, err
 }
 
 func (s *shovel) reconnectDelay() time.Duration {
@@ -73,11 +135,13 @@ func (s *shovel) reconnectDelay() time.Duration {
 // attempt connects both ends and forwards messages until the source fails. The destination is
 // connected first, so that no message is taken while it is unreachable.
 func (s *shovel) attempt() error {
-	out := &outlet{open: s.openDestination, reconnectDelay: s.reconnectDelay(), status: s.status, limit: maxBatch}
-	defer out.disconnect(s.lifetime, nil)
-	if err := out.connect(s.lifetime); err != nil {
-		return err
+	first, err := s.openDestination(s.running)
+	if err != nil {
+		return fmt.Errorf("destination: %w", err)
 	}
+	out := &outlet{current: first, reopen: s.reopenDestination, retries: s.reconnectDelay() > 0, bodies: s.bodies,
+		status: s.status, limit: maxBatch}
+	defer out.disconnect(s.lifetime, nil)
 	if to, ok := out.current.(*localDestination); ok && s.stream.copies() {
 		cursor, err := to.copied(s.running)
 		if err != nil {
@@ -87,7 +151,7 @@ func (s *shovel) attempt() error {
 	}
 	progress := s.status.progress
 	defer progress.pending.Store(0)
-	in := newInbox(s.memory, progress, s.spec.Source.Prefetch)
+	in := newInbox(s.memory, s.parameter.Vhost.Number, progress, s.spec.Source.Prefetch)
 	from, err := s.openSource(in)
 	if err != nil {
 		return sourceError(err)
@@ -98,7 +162,10 @@ func (s *shovel) attempt() error {
 		oneConsumer: &s.oneConsumer}
 	t.remote, _ = from.(*remoteSource)
 	if err = t.prepare(); err == nil {
-		err = t.run(func() { s.status.setConsuming(true) })
+		err = t.run(func() {
+			s.commitSlot()
+			s.status.setConsuming(true)
+		})
 	}
 	s.status.setConsuming(false)
 	arrivals := in.close()
@@ -122,54 +189,56 @@ func (s *shovel) openSource(in *inbox) (source, error) {
 	}
 	opened, u, err := openFirst(from.URIs, func(u spec.URI) (source, error) {
 		if u.Local {
-			return openLocalSource(s.running, s.config.Broker, u, name, from, in)
+			return openLocalSource(s.running, localEnd{s.config.Broker, u, name, s.checkTie}, from, in)
 		}
 		return openRemoteSource(s.running, s.dialer(name), u, from, in, s.config, reserve)
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.status.sourceOpened(u)
+	s.status.sourceOpened(u, opened)
 	if from.Poll {
 		return newPoller(opened, in), nil
 	}
 	return opened, nil
 }
 
-func (s *shovel) openDestination() (destination, error) {
+func (s *shovel) openDestination(ctx context.Context) (destination, error) {
 	to, name := &s.spec.Destination, s.connectionName("destination")
 	opened, u, err := openFirst(to.URIs, func(u spec.URI) (destination, error) {
 		if u.Local {
-			return openLocalDestination(s.running, s.config.Broker, u, name, to)
+			return openLocalDestination(ctx, localEnd{s.config.Broker, u, name, s.checkTie}, to)
 		}
-		return openRemoteDestination(s.running, s.dialer(name), u, to)
+		return openRemoteDestination(ctx, s.dialer(name), u, to)
 	})
 	if err != nil {
 		return nil, err
 	}
 	if to.Queue != "" {
-		if _, _, err := ensureQueue(s.running, opened, &to.End); err != nil {
+		if _, _, err := ensureQueue(ctx, opened, &to.End); err != nil {
 			_ = opened.close(s.draining)
 			return nil, err
 		}
 	}
-	s.status.destinationOpened(u, opened.blocked)
+	s.status.destinationOpened(u, opened)
 	return opened, nil
 }
 
 // deleteParameter removes the definition of a finished shovel, unless it has been replaced. It
 // retries until the shovel is stopped.
-func (s *shovel) deleteParameter() {
+func (s *shovel) deleteParameter(running context.Context) {
+	l, end := newLifetime(running)
+	defer end()
 	p := &s.parameter
 	for {
 		session, err := s.config.Broker.Operate(broker.Client{User: systemUser, Protocol: protocols.Direct.Name()}, p.Vhost.Name)
 		if err == nil {
 			if session.Vhost.Number == p.Vhost.Number {
-				err = session.DeleteParameter(s.draining, spec.Component, p.Name, p.Value)
+				err = session.DeleteParameter(l.draining, spec.Component, p.Name, p.Value)
 			}
 			session.Close()
 		}
-		if err == nil || hasCode(err, fsm.NotFound) || sleep(s.running, maxRetry) != nil {
+		if err == nil || hasCode(err, fsm.NotFound) || sleep(running, maxRetry) != nil {
 			return
 		}
 	}

@@ -1,8 +1,10 @@
 package shovel
 
 import (
+	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
@@ -20,6 +22,9 @@ const (
 	Deleted    = "deleted"
 )
 
+var noSlot = fmt.Sprintf("waiting for a slot: at most %d shovels run at a time, and this vhost has its share; "+
+	"delete another one", maxRunning)
+
 // Status describes a shovel. Only Spec holds passwords.
 type Status struct {
 	Vhost  fsm.VhostInfo
@@ -35,6 +40,12 @@ type Status struct {
 	Forwarded, Pending        uint64
 	Limited                   bool   // Remaining is known
 	Remaining                 uint64 // messages until the shovel finishes, including Pending
+
+	SetterKind, Setter string // see fsm.PutShovel
+	Revocation         string // see broker.ParameterWatch.Revocation
+
+	info                          *fsm.ShovelInfo // nil once the shovel is no longer defined
+	sourceVhost, destinationVhost uint64          // where the ends last connected; 0 if remote
 }
 
 // tracker records and logs the state of one shovel. Safe for concurrent use.
@@ -42,6 +53,7 @@ type tracker struct {
 	log      *slog.Logger
 	failures *ratelog.Limiter // shared by all shovels
 	progress *progress
+	waiting  atomic.Bool // for a slot
 
 	mu        sync.Mutex
 	status    Status      // guarded by mu, as are the following fields
@@ -57,19 +69,36 @@ func (t *tracker) snapshot() Status {
 	s, p := t.status, t.progress
 	s.Flow = "running"
 	switch {
+	case t.waiting.Load() && s.State == Terminated:
+		s.Reason += "; " + noSlot
+	case t.waiting.Load():
+		s.Reason = noSlot
 	case s.State != Running:
 	case t.blocked():
 		s.Flow, s.Reason = "blocked", "the destination has a memory or disk alarm"
 	case t.refused:
 		s.Flow, s.Reason = "flow", errRefused.Error()
 	case p.starved.Load():
-		s.Reason = "the next message waits for memory that other shovels hold; check their destinations"
+		s.Reason = "the next message waits for memory that other shovels hold; check their destinations, and slow consumers"
 	}
 	s.Forwarded, s.Pending = p.forwarded.Load(), uint64(max(p.pending.Load(), 0))
 	if limit := p.limit.Load(); limit != nil {
 		s.Limited, s.Remaining = true, *limit-s.Forwarded
 	}
 	return s
+}
+
+// recorded returns the status without the fields that snapshot derives.
+func (t *tracker) recorded() Status {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.status
+}
+
+func (t *tracker) describe(p fsm.ShovelInfo, revocation string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.status.info, t.status.SetterKind, t.status.Setter, t.status.Revocation = &p, p.SetterKind, p.Setter, revocation
 }
 
 // enter changes the state. The caller holds mu.
@@ -103,19 +132,20 @@ func (t *tracker) refusing(refused bool) {
 	t.refused = refused
 }
 
-func (t *tracker) destinationOpened(u spec.URI, blocked func() bool) {
+func (t *tracker) destinationOpened(u spec.URI, d destination) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.status.DestinationURI, t.blocked, t.refused = u.String(), blocked, false
+	t.status.DestinationURI, t.blocked, t.refused = u.String(), d.blocked, false
+	t.status.destinationVhost = d.vhost()
 	if t.consuming {
 		t.enter(Running, "")
 	}
 }
 
-func (t *tracker) sourceOpened(u spec.URI) {
+func (t *tracker) sourceOpened(u spec.URI, s source) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.status.SourceURI = u.String()
+	t.status.SourceURI, t.status.sourceVhost = u.String(), s.vhost()
 }
 
 func (t *tracker) setConsuming(consuming bool) {

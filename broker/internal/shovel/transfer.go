@@ -171,7 +171,7 @@ func (t *transfer) forward(batch []*message) error {
 		t.discard(m)
 	}
 	batch = batch[:n]
-	early := t.spec.AckMode == spec.NoAck
+	early := t.spec.AckMode == spec.NoAck && (n == 0 || batch[0].stored == nil) // an ack removes a stored body
 	for _, m := range batch {
 		t.rewriter.apply(m)
 		if early {

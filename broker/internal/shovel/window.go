@@ -128,7 +128,7 @@ func (t *transfer) readsStream() (bool, error) {
 	if r.kind != maybeStream || r.Next == nil || r.accepted {
 		return r.kind == isStream || r.accepted, nil
 	}
-	in := newInbox(t.inbox.memory, new(progress), 1)
+	in := newInbox(t.inbox.memory, t.inbox.vhost, new(progress), 1)
 	probe, err := t.openSource(in)
 	if err != nil {
 		return false, err

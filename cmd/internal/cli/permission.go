@@ -27,7 +27,7 @@ func (s *setPermission) Run(ctx context.Context, std Streams) error {
 		before := findRow(ctx, conn.Permissions, p.User, func(r native.PermissionRow) bool {
 			return p == client.Permission{Vhost: r.Vhost, User: r.User, Configure: r.Configure, Write: r.Write, Read: r.Read}
 		})
-		if err := conn.PutPermission(ctx, p); err != nil {
+		if err := changeAccess(ctx, conn, std, p.User, func() error { return conn.PutPermission(ctx, p) }); err != nil {
 			return err
 		}
 		noteIfPresent(std.Err, before, "the user already has these permissions")
@@ -54,7 +54,7 @@ func (s *setTopicPermission) Run(ctx context.Context, std Streams) error {
 		before := findRow(ctx, conn.TopicPermissions, p.User, func(r native.TopicPermissionRow) bool {
 			return p == client.TopicPermission{Vhost: r.Vhost, User: r.User, Exchange: r.Exchange, Write: r.Write, Read: r.Read}
 		})
-		if err := conn.PutTopicPermission(ctx, p); err != nil {
+		if err := changeAccess(ctx, conn, std, p.User, func() error { return conn.PutTopicPermission(ctx, p) }); err != nil {
 			return err
 		}
 		if ch, err := conn.Channel(ctx); err == nil && findExchange(ctx, ch, p.Exchange) == absent {
@@ -89,7 +89,7 @@ type deletePermission struct {
 // Run removes the user's access to the virtual host.
 func (d *deletePermission) Run(ctx context.Context, std Streams) error {
 	return d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
-		if err := conn.DeletePermission(ctx, d.Vhost, d.Name); err != nil {
+		if err := changeAccess(ctx, conn, std, d.Name, func() error { return conn.DeletePermission(ctx, d.Vhost, d.Name) }); err != nil {
 			return err
 		}
 		return printLine(std.Out, "removed permissions of user %s on virtual host %s", d.Name, d.Vhost)

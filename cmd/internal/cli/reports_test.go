@@ -172,6 +172,26 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 		runSteps(t, step{"get slow", 1, "", "empty"})
 	})
 
+	t.Run("shovels of a user", func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "shovel.json")
+		write := func(text string) {
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write(`{"users":[{"name":"mover","password":"p","tags":"administrator"}]}`)
+		warren(t, "", "definitions", "import", file)
+		write(`{"parameters":[{"vhost":"/","component":"shovel","name":"s","value":
+			{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp://","dest-queue":"to"}}]}`)
+		const login = " --user mover --password p"
+		runSteps(t, step{line: "definitions import " + file + login},
+			step{"set user mover --tags policymaker", 0, "", `shovel "s" in vhost "/" keeps running`},
+			step{"set permission mover --read .*", 0, "", `shovel "s"`},
+			step{"delete permission mover", 0, "", `shovel "s"`},
+			step{line: "set user mover --tags administrator"},
+			step{"delete user mover" + login, 0, "deleted", `shovel "s"`})
+	})
+
 	t.Run("deleted guest", func(t *testing.T) {
 		runSteps(t, step{"delete user guest --user guest --password guest", 0, "deleted", "--anonymous none"},
 			step{line: "cluster status", out: "full access without a login"})

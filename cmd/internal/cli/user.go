@@ -59,7 +59,7 @@ func (s *setUser) Run(ctx context.Context, command *kong.Context, std Streams) e
 			return err
 		}
 		return s.timed(ctx, conn, func(ctx context.Context, conn *client.Connection) error {
-			if err := conn.PutUser(ctx, user); err != nil {
+			if err := changeAccess(ctx, conn, std, user.Name, func() error { return conn.PutUser(ctx, user) }); err != nil {
 				return err
 			}
 			warnOfVhostFlag(command, std)
@@ -175,7 +175,7 @@ func (d *deleteUser) Run(ctx context.Context, command *kong.Context, std Streams
 	wasDefault := d.Name == builtInLogin
 	err := d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
 		wasDefault = wasDefault || findRow(ctx, conn.Users, d.Name, func(r native.UserRow) bool { return r.Name == d.Name && r.Default }) == present
-		if err := conn.DeleteUser(ctx, d.Name); err != nil {
+		if err := changeAccess(ctx, conn, std, d.Name, func() error { return conn.DeleteUser(ctx, d.Name) }); err != nil {
 			return err
 		}
 		warnOfVhostFlag(command, std)

@@ -20,12 +20,13 @@ type Access struct {
 	AnonymousDefault    string `env:"WARREN_ANONYMOUS_DEFAULT" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Mode to use if --anonymous is unset. A service definition sets this to choose a default that the settings file can change."`
 	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone) or login (users with the monitoring tag). Health checks are always open."`
 	EventAccess         string `env:"WARREN_EVENT_ACCESS" values:"monitoring,permitted" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
+	RevokedShovels      string `env:"WARREN_REVOKED_SHOVELS" values:"warn,stop" default:"warn" group:"Clients" help:"What happens to a shovel when the user who set it is deleted or loses the access that it needs: warn (it keeps running and is reported) or stop. The leader's setting applies."`
 
 	filePassword string // the content of DefaultPasswordFile, once checked
 }
 
 func (s *Serve) checkAccess(c *check) {
-	for _, keyword := range []*string{&s.Anonymous, &s.AnonymousDefault, &s.StatusAccess, &s.EventAccess} {
+	for _, keyword := range []*string{&s.Anonymous, &s.AnonymousDefault, &s.StatusAccess, &s.EventAccess, &s.RevokedShovels} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
 	if s.Anonymous != "" {
@@ -36,6 +37,7 @@ func (s *Serve) checkAccess(c *check) {
 	}
 	c.oneOf("status-access", s.StatusAccess, "open", "login")
 	c.oneOf("event-access", s.EventAccess, "monitoring", "permitted")
+	c.oneOf("revoked-shovels", cmp.Or(s.RevokedShovels, "warn"), "warn", "stop")
 	if s.DefaultPasswordFile == "" || s.filePassword != "" { // a pipe can be read only once
 		return
 	}
@@ -57,6 +59,7 @@ func (s *Serve) applyAccess(config *server.Config) {
 	config.Broker.Anonymous = cmp.Or(s.Anonymous, s.AnonymousDefault)
 	config.Broker.StatusLogin = s.StatusAccess == "login"
 	config.Broker.EventsWithoutTag = s.EventAccess == "permitted"
+	config.Broker.StopRevokedShovels = s.RevokedShovels == "stop"
 	if s.filePassword != "" {
 		config.Broker.DefaultPassword = s.filePassword
 	}

@@ -52,6 +52,7 @@ func samples() []Command {
 		&Transaction{[]Command{&AdvanceCursor{9, "c", 10, 300}}},
 		&CopyToStream{Enqueue{"q", []Publish{{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}},
 			[]uint64{1 << 33}, "c", 300},
+		&PutShovel{1, "p", "{}", "user", "u", 2, []uint64{1, 300}},
 		&PutShovelPosition{1, "p", "{}", true},
 		&Once{[]byte("c"), 300, &Purge{9, runs}},
 		&Matched{1, 1 << 60, 300, []uint64{5, 1 << 40}, &DeletePolicy{1, true, "p"}},

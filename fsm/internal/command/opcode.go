@@ -69,6 +69,7 @@ const (
 	OpCopyToStream          Opcode = 92
 	OpPutShovelPosition     Opcode = 93
 	OpOnce                  Opcode = 94
+	OpPutShovel             Opcode = 95
 	OpMatched               Opcode = 100
 )
 
@@ -148,6 +149,7 @@ func init() {
 		OpCopyToStream:          {level: 7, decode: decodeCopyToStream},
 		OpPutShovelPosition:     {level: 7, decode: decodePutShovelPosition},
 		OpOnce:                  {level: 8, decode: decodeOnce},
+		OpPutShovel:             {level: 9, decode: decodePutShovel},
 		OpMatched:               {level: 9, decode: decodeMatched},
 	}
 }

@@ -116,3 +116,43 @@ func decodePutShovelPosition(d *Decoder) Command {
 	d.ExpectArray(4)
 	return &PutShovelPosition{Vhost: d.Uint(), Name: d.Str(), Value: d.Str(), Create: d.Bool()}
 }
+
+// PutShovel is PutParameter for a shovel, and also records who sets it. It needs feature level 9.
+type PutShovel struct {
+	Vhost              uint64
+	Name, Value        string
+	SetterKind, Setter string // see fsm.SetByUser
+	SetterNumber       uint64 // of a stored user, who counts as deleted unless it still has it; otherwise 0
+	// Checked holds the vhosts in which the setter's permissions were checked. The command fails with
+	// NotFound if one no longer exists.
+	Checked []uint64
+}
+
+// maxChecked exceeds the number of URIs that fit into a parameter.
+const maxChecked = 4096
+
+func (PutShovel) opcode() Opcode { return OpPutShovel }
+
+func (c PutShovel) appendTo(b []byte) []byte {
+	b = appendStrings(wire.AppendUint(wire.AppendArray(b, 7), c.Vhost), c.Name, c.Value, c.SetterKind, c.Setter)
+	b = wire.AppendUint(wire.AppendUint(b, c.SetterNumber), uint64(len(c.Checked)))
+	for _, vhost := range c.Checked {
+		b = wire.AppendUint(b, vhost)
+	}
+	return b
+}
+
+func decodePutShovel(d *Decoder) Command {
+	d.ExpectArray(7)
+	c := &PutShovel{Vhost: d.Uint(), Name: d.Str(), Value: d.Str(), SetterKind: d.Str(), Setter: d.Str(),
+		SetterNumber: d.Uint()}
+	n := d.Uint()
+	if n > maxChecked {
+		d.Fail()
+		return c
+	}
+	for range n {
+		c.Checked = append(c.Checked, d.Uint())
+	}
+	return c
+}

@@ -28,6 +28,7 @@ const (
 	SeedPermission = 0xbb67ae8584caa73b
 	SeedAdoption   = 0x3c6ef372fe94f82b
 	SeedSettings   = 0xa54ff53a5f1d36f1
+	SeedShovel     = 0xcbbb9d5dc1059ed8
 	SeedParameter  = 0x510e527fade682d1
 	SeedSession    = 0x9b05688c2b3e6c1f
 	SeedCursor     = 0x5be0cd19137e2179

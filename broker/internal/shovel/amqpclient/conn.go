@@ -59,10 +59,11 @@ type Conn struct {
 	life    context.Context // ends with the cause of the connection's failure
 	end     context.CancelCauseFunc
 	work    sync.WaitGroup
-	calling atomic.Bool         // a Call is waiting for its reply
-	replies chan amqp091.Method // capacity 1
-	blocked atomic.Bool         // by connection.blocked
-	writing chan struct{}       // capacity 1; full while a goroutine writes
+	calling atomic.Bool               // a Call is waiting for its reply
+	replies chan amqp091.Method       // capacity 1
+	blocked atomic.Bool               // by connection.blocked
+	writing chan struct{}             // capacity 1; full while a goroutine writes
+	began   atomic.Pointer[time.Time] // of that write; nil if there is none
 }
 
 // Context returns a context that ends when the connection fails, with that failure as its cause.
@@ -70,6 +71,14 @@ func (c *Conn) Context() context.Context { return c.life }
 
 // Blocked reports whether the server has asked the client not to publish.
 func (c *Conn) Blocked() bool { return c.blocked.Load() }
+
+// WriteWait returns how long the current write to the socket has lasted, or 0 if there is none.
+func (c *Conn) WriteWait() time.Duration {
+	if began := c.began.Load(); began != nil {
+		return time.Since(*began)
+	}
+	return 0
+}
 
 // Abort closes the socket, and returns the connection's first failure.
 func (c *Conn) Abort(err error) error {
@@ -96,7 +105,9 @@ func (c *Conn) write(frames []byte) error {
 	case <-c.life.Done():
 		return context.Cause(c.life)
 	}
+	c.began.Store(new(time.Now()))
 	_, err := c.stream.Write(frames)
+	c.began.Store(nil)
 	<-c.writing
 	if err == nil {
 		return nil

@@ -13,8 +13,12 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// blockBytes is charged for each file in addition to its contents.
-const blockBytes = 4 << 10
+const (
+	// blockBytes is charged for each file in addition to its contents.
+	blockBytes = 4 << 10
+	// maxFiles bounds the inodes, and the memory that describes the files.
+	maxFiles = 1 << 15
+)
 
 // Spool is a directory of temporary files. A nil Spool has no capacity. Safe for concurrent use.
 type Spool struct {
@@ -22,9 +26,10 @@ type Spool struct {
 	dir   string
 	spare func() uint64
 
-	mu   sync.Mutex
-	used uint64 // bytes; guarded by mu
-	last uint64 // number of the newest file; guarded by mu
+	mu    sync.Mutex
+	used  uint64 // bytes; guarded by mu
+	count int    // files; guarded by mu
+	last  uint64 // number of the newest file; guarded by mu
 }
 
 // New returns a spool in dir, and removes what an earlier process left there. spare returns the
@@ -52,7 +57,8 @@ func (s *Spool) Create(size int) *File {
 	s.mu.Lock()
 	s.used, s.last = s.used+uint64(size)+blockBytes, s.last+1
 	f := &File{spool: s, name: filepath.Join(s.dir, strconv.FormatUint(s.last, 10)), size: size}
-	fits := s.used <= spare
+	s.count++
+	fits := s.used <= spare && s.count <= maxFiles
 	s.mu.Unlock()
 	if fits && s.files.MkdirAll(s.dir, 0o700) == nil {
 		if out, err := vfs.Create(s.files, f.name); err == nil {
@@ -98,5 +104,6 @@ func (f *File) Remove() {
 	_ = s.files.Remove(f.name) // the next start tries again
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.count--
 	s.used -= uint64(f.size) + blockBytes
 }

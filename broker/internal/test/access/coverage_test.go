@@ -154,6 +154,7 @@ var brokerOpcodes = map[string]string{
 	"FinishRestore":     "only over HTTP; see the matrix in broker/management",
 	"PutVhostSettings":  "only over HTTP; see the matrix in broker/management",
 	"PutParameter":      "only over HTTP; see the matrix in broker/management",
+	"PutShovel":         "only over HTTP; see the matrix in broker/management",
 	"DeleteParameter":   "only over HTTP, or when a shovel has finished",
 	"AdoptDefaultUser":  "precedes an administrator's change of the default user",
 }

@@ -92,6 +92,8 @@ var listings = []listing{
 		func(*profile) []string { // the default user has one for each vhost
 			return append(slices.Repeat([]string{defaultUser}, 4), subject, bystander, bystander)
 		}},
+	{native.ListUserShovels, "administrator", rowText(func(r *native.UserShovelRow) string { return r.Name }),
+		func(*profile) []string { return nil }},
 	{native.ListTopicPermissions, "administrator", rowText(func(r *native.TopicPermissionRow) string { return r.User }),
 		func(*profile) []string { return []string{bystander} }},
 }

@@ -90,6 +90,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkAccess(t, n, level)
 	n.inEachVhost(t, checkNewUser)
 	n.inEachImported(t, level, func(s *session) { checkImported(n.Machine(), s) })
+	if level >= levelShovelTies {
+		n.inEachVhost(t, func(s *session) { checkShovelTies(n.Machine(), s) })
+	}
 	n.inEachWithStreams(t, level, func(s *session) { checkStreams(n.Machine(), s) })
 	if level >= levelStreamPolicies {
 		n.inEachVhost(t, checkStreamPolicy)

@@ -46,6 +46,7 @@ var scenario = []struct {
 	{"users and permissions", writeUsers},
 	{"adoption of the default user", writeAdoption},
 	{"imported definitions", writeImported},
+	{"ties of shovels", writeShovelTies},
 	{"streams", writeStreams},
 	{"policy for queues that matches a stream", writeStreamPolicy},
 	{"limits on stored bytes and topology", writeVhostLimits},

@@ -133,6 +133,20 @@ func TestLargeMessagesWithinBudget(t *testing.T) {
 			"src-uri": uri, "src-queue": "moved", "dest-uri": "amqp://", "dest-queue": "dead"}})
 		awaitDepth("dead", parallel+2)
 	})
+	phase("local shovels", func() {
+		set := func(name, from, to string, count int) {
+			leader.sendJSON("PUT", "/api/parameters/shovel/%2F/"+name, map[string]any{"value": map[string]any{
+				"src-uri": "amqp://", "src-queue": from, "dest-uri": "amqp://", "dest-queue": to, "src-delete-after": count}})
+		}
+		c.Declare("between")
+		for i := range parallel + 2 {
+			set(fmt.Sprint("out", i), "dead", "between", 1)
+		}
+		awaitDepth("between", parallel+2)
+		awaitDepth("dead", 0)
+		set("back", "between", "dead", parallel+2)
+		awaitDepth("dead", parallel+2)
+	})
 	phase("publishers and consumers", func() {
 		inParallel(func(i int, ch *amqptest.Channel) {
 			ch.PutMandatory("", "dead", text)

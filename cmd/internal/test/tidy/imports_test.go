@@ -156,11 +156,13 @@ var allowedImports = map[string][]string{
 	jsontable:                   {"protocol/amqp091"},
 	traffic:                     {},
 	shovel + "/amqpclient":      {netio, shovel + "/spec", "protocol/amqp091"},
+	"fsm/internal/shoveltie":    {"fsm/internal/digest"},
 	shovel + "/spool":           {vfs},
 	shovel + "/spec":            {jsontable, "protocol/amqp091"},
 
 	// These two use broker as the front ends do.
-	shovel: {"broker", auth, protocols, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091"},
+	shovel: {"broker", auth, protocols, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091",
+		"broker/internal/connio", "broker/internal/fairshare", "broker/internal/nodeinfo"},
 	"broker/internal/definitions": {
 		"broker", auth, auth + "/password", jsontable, "broker/internal/parameter", shovel + "/spec", "fsm", text,
 		"broker/diagnosis",

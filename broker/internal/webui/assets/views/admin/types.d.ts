@@ -54,6 +54,8 @@ export interface Shovel {
   state: string;
   blocked_status: string;
   reason?: string;
+  warning?: string;
+  read_only?: boolean;
   forwarded: number;
   pending: number;
   src_uri?: string;

@@ -38,16 +38,15 @@ export default function shovelsView(page) {
     },
   ];
   if (mayChange) {
-    columns.push(
-      actionsColumn(
-        (shovel) => `shovel ${shovel.name} in ${shovel.vhost}`,
-        [
-          ['Edit', (shovel) => openWith(page, loadDefinition(shovel), (p) => editShovel(page, p))],
-          ['Restart', (shovel) => interrupt(page, shovel, 'Restart')],
-          ['Delete', (shovel) => interrupt(page, shovel, 'Delete')],
-        ],
-      ),
+    const actions = actionsColumn(
+      (/** @type {Shovel} */ shovel) => `shovel ${shovel.name} in ${shovel.vhost}`,
+      [
+        ['Edit', (shovel) => openWith(page, loadDefinition(shovel), (p) => editShovel(page, p))],
+        ['Restart', (shovel) => interrupt(page, shovel, 'Restart')],
+        ['Delete', (shovel) => interrupt(page, shovel, 'Delete')],
+      ],
     );
+    columns.push({ ...actions, cell: (shovel) => !shovel.read_only && actions.cell(shovel) });
   }
   return [
     heading('Shovels', {
@@ -70,7 +69,7 @@ const loadDefinition = ({ vhost, name }) =>
   get(path`api/parameters/shovel/${vhost}/${name}`, { exact: true });
 
 /** @param {Shovel} shovel */
-function stateCell({ state, blocked_status: flow, reason }) {
+function stateCell({ state, blocked_status: flow, warning, reason = warning }) {
   const held = state === 'running' && ['flow', 'blocked'].includes(flow);
   const tone =
     state === 'terminated' ? 'danger' : state === 'running' && !held ? 'good' : 'warning';

@@ -1,0 +1,31 @@
+package spec
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Warnings describes what is probably wrong with a valid definition, which may be redacted.
+func Warnings(value string) []string {
+	s, err := Parse(strings.ReplaceAll(value, ":"+hidden+"@", "@"))
+	if err != nil {
+		return nil
+	}
+	from, to := &s.Source, &s.Destination
+	queue := to.Queue
+	if to.Exchange != nil && *to.Exchange == "" && to.Key != nil {
+		queue = *to.Key
+	}
+	if queue == "" || queue != from.Queue {
+		return nil
+	}
+	for _, a := range from.URIs {
+		for _, b := range to.URIs {
+			if a.Local == b.Local && a.Vhost == b.Vhost && (a.Local || a.Address == b.Address) {
+				return []string{fmt.Sprintf("the source and the destination are the same queue, %q, so its messages "+
+					"circulate until the shovel is deleted or reaches src-delete-after", queue)}
+			}
+		}
+	}
+	return nil
+}

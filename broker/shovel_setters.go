@@ -1,0 +1,132 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// maxAuditedShovels limits the shovels that the audit log names for one change.
+const maxAuditedShovels = 100
+
+// withSetter returns a command that sets a parameter and, for a shovel, records who sets it.
+func (l *leadership) withSetter(p fsm.PutParameter, id *auth.Identity, checked []uint64) fsm.Command {
+	c := fsm.PutShovel{Vhost: p.Vhost, Name: p.Name, Value: p.Value, Checked: checked}
+	switch {
+	case p.Component != spec.Component || id == nil || id.IsEmbedded() || l.machine.CheckFeatureLevel(c).Code != fsm.OK:
+		return p
+	case id.IsAnonymous():
+		c.SetterKind = fsm.SetByAnonymous
+	case id.IsToken():
+		c.SetterKind, c.Setter = fsm.SetByToken, id.Name
+	default:
+		c.SetterKind, c.Setter, c.SetterNumber = fsm.SetByUser, id.Name, auth.StoredNumber(id)
+	}
+	return c
+}
+
+// checkedVhosts returns the numbers of the vhosts that permitShovel is about to check. That of a
+// missing one is 0, which fsm.PutShovel refuses.
+func (s *Session) checkedVhosts(value string) (numbers []uint64) {
+	d, err := spec.Parse(value)
+	if err != nil || s.access().Is(auth.Administrator) {
+		return nil
+	}
+	for _, u := range slices.Concat(d.Source.URIs, d.Destination.URIs) {
+		if u.Local && !u.HasPassword {
+			v, _ := s.machine.Vhost(u.Vhost)
+			numbers = append(numbers, v.Number)
+		}
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
+
+// Revocation returns why the user who set a listed shovel could not set it now, or "". The rights of
+// a token or an anonymous client cannot be checked again.
+func (w ParameterWatch) Revocation(p *fsm.ShovelInfo) string {
+	if p.SetterKind != fsm.SetByUser {
+		return ""
+	}
+	l := w.leadership
+	id := auth.Current(l.control.users, p.Setter)
+	user, err := l.control.users.Resolve(id)
+	if err != nil || p.SetterDeleted {
+		return fmt.Sprintf("user %q, who set it, was deleted", p.Setter)
+	}
+	s := l.unopenedSession(Client{User: p.Setter}, p.Vhost)
+	s.operator = true
+	s.rights.identity.Store(id)
+	s.rights.access.Store(user.Access(p.Vhost))
+	if !user.Is(auth.Policymaker) || !s.mayStay(s.access()) || s.permitShovel(p.Value, "") != nil {
+		return fmt.Sprintf("user %q, who set it, has lost the access that it needs", p.Setter)
+	}
+	return ""
+}
+
+// StopsRevoked returns Config.StopRevokedShovels. The watch must not be the zero value.
+func (w ParameterWatch) StopsRevoked() bool { return w.leadership.control.stopRevokedShovels }
+
+// ShovelRow names a shovel that a user has set, or that runs as that user.
+type ShovelRow struct {
+	Vhost, Name string
+	Warning     string // a sentence with both names; "" unless a user is deleted or has lost access
+}
+
+// ShovelsOf returns the rows of a user, or those of all shovels for "".
+func (w ParameterWatch) ShovelsOf(user string) (rows []ShovelRow) {
+	if w.leadership == nil {
+		return nil
+	}
+	for _, p := range w.machine.Shovels(user) {
+		row, cause, effect := ShovelRow{Vhost: p.Vhost.Name, Name: p.Name}, w.Revocation(&p), "keeps running"
+		switch {
+		case len(p.DeletedUsers) > 0:
+			cause, effect = fmt.Sprintf("user %q was deleted", p.DeletedUsers[0]), "can no longer log in"
+		case w.StopsRevoked():
+			effect = "is stopped"
+		case len(p.DeletedVhosts) > 0:
+			effect = "remains defined"
+		}
+		if cause != "" {
+			row.Warning = fmt.Sprintf("shovel %q in vhost %q %s: %s; delete the shovel or set it again",
+				p.Name, p.Vhost.Name, effect, cause)
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// ShovelsOf is ParameterWatch.ShovelsOf for an administrator.
+func (s *Session) ShovelsOf(ctx context.Context, user string) ([]ShovelRow, error) {
+	if err := s.beginListing(ctx); err != nil {
+		return nil, err
+	}
+	return s.leadership.watch().ShovelsOf(user), nil
+}
+
+// auditRevocations precedes a change of a user, or of any user for "". The function that it returns
+// follows the change, and logs and returns the rows that have a new warning.
+func (l *leadership) auditRevocations(user string, by auth.Actor) func() []ShovelRow {
+	before := map[ShovelRow]bool{}
+	for _, row := range l.watch().ShovelsOf(user) {
+		before[row] = true
+	}
+	return func() []ShovelRow {
+		rows := slices.DeleteFunc(l.watch().ShovelsOf(user), func(r ShovelRow) bool { return r.Warning == "" || before[r] })
+		for _, row := range rows[:min(len(rows), maxAuditedShovels)] {
+			l.control.audit.Action("shovel.revoke", by, nil, slog.String("vhost", row.Vhost), slog.String("name", row.Name),
+				slog.String("warning", strings.ReplaceAll(row.Warning, `"`, "'")), slog.Int("shovels", len(rows)))
+		}
+		return rows
+	}
+}
+
+// RevokedShovels returns the shovels whose user lost access through the last Apply.
+func (i *Importer) RevokedShovels() []ShovelRow { return *i.revoked }

@@ -1,0 +1,175 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/shoveltie"
+)
+
+// levelShovelTies is the level from which each shovel's parameter has a shoveltie.Record.
+const levelShovelTies = 9
+
+// The values of PutShovel.SetterKind. It is "" for a shovel that predates feature level 9, or that a
+// node or an embedding program has set.
+const (
+	SetByUser      = "user"
+	SetByToken     = "token"
+	SetByAnonymous = "anonymous"
+)
+
+func shovelKey(vhost uint64, name string) parameterKey {
+	return parameterKey{vhost, shovelComponent, name}
+}
+
+func (s *state) applyPutShovel(c *PutShovel) Result {
+	if slices.ContainsFunc(c.Checked, func(number uint64) bool { return s.vhosts[number] == nil }) {
+		return refuse(NotFound, "a vhost of shovel '%.255s' was deleted while the shovel was being set", c.Name)
+	}
+	result := s.applyPutParameter(&PutParameter{Vhost: c.Vhost, Component: shovelComponent, Name: c.Name, Value: c.Value})
+	if result.Code != OK {
+		return result
+	}
+	r := s.shovels[shovelKey(c.Vhost, c.Name)]
+	r.SetterKind, r.Setter = strings.Clone(c.SetterKind), strings.Clone(c.Setter)
+	if c.SetterKind == SetByUser {
+		r.Ties = slices.Concat(r.Ties, []shoveltie.Tie{{Role: shoveltie.Setter, Name: r.Setter}})
+		if u := s.access.users[c.Setter]; c.SetterNumber != 0 && (u == nil || u.Number != c.SetterNumber) {
+			r, _ = r.Break(shoveltie.Users, c.Setter, shoveltie.Intact)
+		}
+	}
+	s.setShovelRecord(r)
+	return result
+}
+
+// tieShovel gives a shovel that has just been set a new record, without a setter.
+func (s *state) tieShovel(key parameterKey, value string) {
+	if len(s.shovels[key].BrokenNames(shoveltie.Source)) > 0 {
+		s.removeParameter(parameterKey{vhost: key.vhost, name: key.name}) // a position in a deleted vhost
+	}
+	s.setShovelRecord(shoveltie.Record{Vhost: key.vhost, Name: key.name, Ties: shoveltie.Parse(value)})
+}
+
+// tieStoredShovels ties all shovels to the vhosts and users that exist. The order does not affect the
+// result.
+func (s *state) tieStoredShovels() {
+	for key, value := range s.parameters {
+		if key.component != shovelComponent {
+			continue
+		}
+		ties := shoveltie.Parse(value)
+		for i, t := range ties {
+			switch {
+			case t.Role == shoveltie.Login && s.access.users[t.Name] == nil:
+				ties[i].State = shoveltie.Unstored
+			case t.Role != shoveltie.Login && s.vhostNames[t.Name] == nil:
+				ties[i].State = shoveltie.Broken
+			}
+		}
+		s.setShovelRecord(shoveltie.Record{Vhost: key.vhost, Name: key.name, Ties: ties})
+	}
+}
+
+func (s *state) untieDeletedVhost(name string) { s.breakTies(shoveltie.Vhosts, name, shoveltie.Intact) }
+func (s *state) untieDeletedUser(name string)  { s.breakTies(shoveltie.Users, name, shoveltie.Intact) }
+func (s *state) untieNewUser(name string)      { s.breakTies(shoveltie.Users, name, shoveltie.Unstored) }
+
+// breakTies applies Record.Break to all shovels. The order does not affect the result.
+func (s *state) breakTies(roles shoveltie.Role, name string, from shoveltie.State) {
+	for _, r := range s.shovels {
+		if r, changed := r.Break(roles, name, from); changed {
+			s.setShovelRecord(r)
+		}
+	}
+}
+
+func (s *state) setShovelRecord(r shoveltie.Record) {
+	key := shovelKey(r.Vhost, r.Name)
+	if before, ok := s.shovels[key]; ok {
+		s.sum -= before.Digest()
+	}
+	s.shovels[key] = r
+	s.sum += r.Digest()
+	s.entry.parametersChanged = true
+}
+
+func (s *state) removeShovelRecord(key parameterKey) {
+	if r, ok := s.shovels[key]; ok {
+		s.sum -= r.Digest()
+		delete(s.shovels, key)
+	}
+}
+
+// shovelRecords holds the records by the key of their parameter.
+type shovelRecords map[parameterKey]shoveltie.Record
+
+// shovelImages is the part of an image that holds the records, sorted by vhost and name.
+type shovelImages []shoveltie.Record
+
+func (all shovelRecords) images() shovelImages {
+	return slices.SortedFunc(maps.Values(all), func(a, b shoveltie.Record) int {
+		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// restoreShovels adds the records to a state that has its parameters.
+func (s *state) restoreShovels(list shovelImages) error {
+	for n, r := range list {
+		if _, ok := s.parameters[shovelKey(r.Vhost, r.Name)]; !ok || r.Vhost == 0 {
+			return missingReference("shovel", uint64(n), "parameter in vhost", r.Vhost)
+		}
+		s.setShovelRecord(r)
+	}
+	return nil
+}
+
+// ShovelInfo describes a shovel. Below feature level 9, only ParameterInfo is set.
+type ShovelInfo struct {
+	ParameterInfo
+	SetterKind, Setter string // see PutShovel
+	SetterDeleted      bool
+	// DeletedVhosts and DeletedUsers name what the local ends were tied to and must no longer use.
+	DeletedVhosts, DeletedUsers []string
+}
+
+func (s *state) describeShovel(key parameterKey) (info ShovelInfo, ok bool) {
+	value, ok := s.parameters[key]
+	r, v := s.shovels[key], s.vhosts[key.vhost]
+	if !ok || v == nil {
+		return info, false
+	}
+	return ShovelInfo{ParameterInfo: ParameterInfo{VhostInfo{Number: v.number, Name: v.name}, key.component, key.name, value},
+		SetterKind: r.SetterKind, Setter: r.Setter, SetterDeleted: len(r.BrokenNames(shoveltie.Setter)) > 0,
+		DeletedVhosts: r.BrokenNames(shoveltie.Vhosts), DeletedUsers: r.BrokenNames(shoveltie.Login)}, true
+}
+
+// Shovel looks up a shovel.
+func (m *Machine) Shovel(vhost uint64, name string) (ShovelInfo, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.describeShovel(shovelKey(vhost, name))
+}
+
+// Shovels lists the shovels that a user has set or that run as the user without a password, or all
+// shovels for "". They are in the order of Parameters.
+func (m *Machine) Shovels(user string) (list []ShovelInfo) {
+	m.mu.RLock()
+	if user == "" {
+		list = slices.Grow(list, len(m.state.shovels))
+	}
+	for key := range m.state.parameters {
+		if key.component != shovelComponent || user != "" && !m.state.shovels[key].Has(shoveltie.Users, user) {
+			continue
+		}
+		if info, ok := m.state.describeShovel(key); ok {
+			list = append(list, info)
+		}
+	}
+	m.mu.RUnlock()
+	slices.SortFunc(list, func(a, b ShovelInfo) int {
+		return cmp.Or(cmp.Compare(a.Vhost.Number, b.Vhost.Number), cmp.Compare(a.Name, b.Name))
+	})
+	return list
+}
