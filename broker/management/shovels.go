@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/shovel"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
@@ -101,11 +103,15 @@ func (c *call) shovelObject(s *shovel.Status) object {
 		o["remaining"], o["remaining_unacked"] = s.Remaining-min(s.Remaining, s.Pending), s.Remaining
 	}
 	text := map[string]string{"src_uri": s.SourceURI, "dest_uri": s.DestinationURI}
-	if c.user.SeesContents(s.Vhost) { // these can name users
+	switch {
+	case !c.user.SeesContents(s.Vhost): // the reason can name a login
+		o["read_only"] = true
+	case c.user.Is(auth.Administrator) || c.user.Name == s.Setter:
 		text["reason"], text["warning"] = s.Reason, s.Revocation
 		text["set_by"], text["set_by_kind"] = s.Setter, s.SetterKind
-	} else {
-		o["read_only"] = true
+	default:
+		text["warning"] = nodeinfo.HideNames(s.Revocation, true)
+		text["reason"] = strings.Replace(s.Reason, s.Revocation, text["warning"], 1)
 	}
 	if s.Spec != nil {
 		from, to := &s.Spec.Source, &s.Spec.Destination

@@ -119,6 +119,11 @@ func TestShovelOutlivesTheAccessOfItsSetter(t *testing.T) {
 			}
 			s.api.Expect("GET", statusPath, "", 200, "who set it, was deleted")
 			s.awaitStatus(want)
+			s.api.PutUser("bob", "policymaker")
+			s.api.Permit("%2F", "bob", "", "", "")
+			if body := s.api.As("bob").Expect("GET", statusPath, "", 200, "who set it").Body; strings.Contains(body, `"ann`) {
+				t.Errorf("another policymaker sees %s", body)
+			}
 		})
 	}
 }
