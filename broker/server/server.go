@@ -213,7 +213,7 @@ func (s *Server) open() (err error) {
 	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger
 	s.amqp = amqp.NewServer(s.broker, c.AMQP)
 	s.relay = relay.NewServer(s.broker, s.node, &amqpFront{s.amqp, s.holder, s.machine}, c.Logger)
-	s.shovels = newShovels(s.broker, &c)
+	s.shovels = newShovels(s.broker, &c, s.unwritten)
 	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()
 	s.routes = s.web.Handler

@@ -21,7 +21,7 @@ type shovels struct {
 	done   chan struct{}
 }
 
-func newShovels(b *broker.Broker, c *Config) *shovels {
+func newShovels(b *broker.Broker, c *Config, unwritten func() uint64) *shovels {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
@@ -37,6 +37,7 @@ func newShovels(b *broker.Broker, c *Config) *shovels {
 	}
 	return &shovels{done: make(chan struct{}), runner: shovel.New(shovel.Config{Broker: b, Dial: dial,
 		Logger: c.Logger, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Memory: int(c.Memory.InFlight),
+		Unwritten: unwritten, MaxUnwritten: c.Memory.Unwritten,
 		Spool: spool.New(c.Cluster.Files, filepath.Join(c.Cluster.DataDir, "shovel-spool"), spare)})}
 }
 

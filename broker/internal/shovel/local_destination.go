@@ -19,12 +19,13 @@ const commandBytes = 512 << 10
 // message after it has refused one.
 type localDestination struct {
 	localLink
-	broker *broker.Broker
-	to     *spec.Destination
+	broker  *broker.Broker
+	uploads *uploadGate
+	to      *spec.Destination
 }
 
-func openLocalDestination(ctx context.Context, e localEnd, to *spec.Destination) (destination, error) {
-	d := &localDestination{broker: e.broker, to: to}
+func openLocalDestination(ctx context.Context, e localEnd, to *spec.Destination, uploads *uploadGate) (destination, error) {
+	d := &localDestination{broker: e.broker, uploads: uploads, to: to}
 	return d, d.open(ctx, e, noDeliveries{}, func(error) {})
 }
 
@@ -54,6 +55,7 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 			return err
 		}
 	}
+	defer d.uploads.wait(ctx, int64(len(list[0].Body)))()
 	if err := d.session.Upload(ctx, &list[0]); err != nil {
 		return err
 	}

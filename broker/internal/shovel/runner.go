@@ -39,6 +39,10 @@ type Config struct {
 	MaxMessage uint64       // largest body that is taken from a remote source, in bytes
 	Memory     int          // bytes for the messages that all shovels hold
 	Spool      *spool.Spool // for deliveries beyond Memory; may be nil
+
+	// Unwritten and MaxUnwritten, which may be 0, are those of broker.Watermarks.
+	Unwritten    func() uint64
+	MaxUnwritten int64
 }
 
 // checkSize refuses a body from a remote source by its declared size.
@@ -55,6 +59,7 @@ type Runner struct {
 	config          Config
 	memory          memory
 	admission       *admission
+	uploads         uploadGate
 	smallBodies     *connio.Pool           // see storedBodies
 	defined         atomic.Pointer[[]*job] // as of the last reconcile
 	failures, stops ratelog.Limiter
@@ -88,6 +93,7 @@ func New(c Config) *Runner {
 	c.MaxMessage = min(cmp.Or(c.MaxMessage, defaultMaxMessage), fsm.MaxBody)
 	c.Memory = cmp.Or(c.Memory, defaultMemory)
 	return &Runner{config: c, memory: memory{limit: c.Memory, vhosts: map[uint64]usage{}},
+		uploads:     uploadGate{unwritten: c.Unwritten, limit: c.MaxUnwritten / 2},
 		smallBodies: connio.NewPool(func() int64 { return int64(c.Memory) }, nil),
 		admission:   newAdmission(maxRunning), jobs: map[key]*job{},
 		failures: ratelog.Limiter{Burst: logBurst}, stops: ratelog.Limiter{Burst: logBurst}}
@@ -207,7 +213,7 @@ func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, definit
 
 // runShovel runs a job, and reports whether it reached its limit.
 func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spec) (finished bool) {
-	s := &shovel{admission: r.admission, watch: j.watch, config: &r.config, memory: &r.memory,
+	s := &shovel{admission: r.admission, uploads: &r.uploads, watch: j.watch, config: &r.config, memory: &r.memory,
 		bodies:    storedBodies{r.config.Broker.DeliveryPool(), r.smallBodies, j.parameter.Vhost.Number, r.config.Broker.ReserveIncoming},
 		parameter: j.parameter, spec: definition, status: j.status}
 	s.stream = newStreamReader(&definition.Source,

@@ -47,6 +47,7 @@ type shovel struct {
 	slot     *fairshare.Lease
 
 	admission *admission
+	uploads   *uploadGate
 	bodies    storedBodies
 	watch     broker.ParameterWatch
 	config    *Config
@@ -207,7 +208,7 @@ func (s *shovel) openDestination(ctx context.Context) (destination, error) {
 	to, name := &s.spec.Destination, s.connectionName("destination")
 	opened, u, err := openFirst(to.URIs, func(u spec.URI) (destination, error) {
 		if u.Local {
-			return openLocalDestination(ctx, localEnd{s.config.Broker, u, name, s.checkTie}, to)
+			return openLocalDestination(ctx, localEnd{s.config.Broker, u, name, s.checkTie}, to, s.uploads)
 		}
 		return openRemoteDestination(ctx, s.dialer(name), u, to)
 	})
