@@ -11,7 +11,6 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
-	"github.com/warrenmq/warren/fsm/internal/pieces"
 	"github.com/warrenmq/warren/fsm/internal/producer"
 )
 
@@ -224,10 +223,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	return v
 }
 
-// encode returns the snapshot encoding of the view.
-func (v *stateView) encode() []byte { return v.complete().encode() }
-
-// pieces is like encode, but refers to the bytes of uploads instead of copying them.
+// pieces returns the snapshot encoding of the view, without copying uploads and large arguments.
 func (v *stateView) pieces() [][]byte { return v.complete().pieces() }
 
 // complete returns the image of everything in the view.
@@ -259,8 +255,6 @@ func (v *stateView) complete() *image {
 	return &i
 }
 
-func (i *image) encode() []byte { return slices.Concat(i.pieces()...) }
-
 // sort puts the image into the order in which it is encoded.
 func (i *image) sort() {
 	slices.SortFunc(i.Vhosts, func(a, b vhostImage) int { return cmp.Compare(a.Number, b.Number) })
@@ -287,7 +281,7 @@ func (i *image) sort() {
 // pieces sorts and encodes the image. Equal states have equal encodings.
 func (i *image) pieces() [][]byte {
 	i.sort()
-	b := pieces.NewWriter(i.topologyBytes())
+	b := i.newWriter()
 	for _, u := range i.Uploads {
 		b.Share(u.Parts...)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/pieces"
 )
 
 // This file keeps the cost of a snapshot low for the two kinds of object that can number in the
@@ -78,17 +79,24 @@ func encodeEach[T any](e *msgpack.Encoder, all []T, encode func(*T) error) error
 	return err
 }
 
-// topologyBytes estimates the encoded size of the image's exchanges, queues and bindings.
-func (i *image) topologyBytes() (n int) {
+// newWriter returns a writer that refers to the large arguments of the image's exchanges, queues and
+// bindings, and has capacity for the rest of them.
+func (i *image) newWriter() *pieces.Writer {
+	w, n := pieces.NewWriter(), 0
+	add := func(bytes int, arguments []byte) {
+		w.Share(arguments)
+		n += bytes + pieces.Copied(arguments)
+	}
 	for at := range i.Exchanges {
-		n += exchangeImageBytes + len(i.Exchanges[at].Name) + len(i.Exchanges[at].Arguments)
+		add(exchangeImageBytes+len(i.Exchanges[at].Name), i.Exchanges[at].Arguments)
 	}
 	for at := range i.Queues {
 		q := &i.Queues[at]
-		n += queueImageBytes + len(q.Name) + len(q.Arguments) + len(q.Arrivals)
+		add(queueImageBytes+len(q.Name)+len(q.Arrivals), q.Arguments)
 	}
 	for at := range i.Bindings {
-		n += bindingImageBytes + len(i.Bindings[at].Key) + len(i.Bindings[at].Arguments)
+		add(bindingImageBytes+len(i.Bindings[at].Key), i.Bindings[at].Arguments)
 	}
-	return n
+	w.Grow(n)
+	return w
 }

@@ -80,7 +80,7 @@ func allowsSharedFiles(b []byte) bool {
 	return err == nil && version >= uint64(featureLevels[levelSharedFiles].imageVersion)
 }
 
-// decodeImage is the inverse of encode, for an image that refuseNewerImage has accepted.
+// decodeImage is the inverse of pieces, for an image that refuseNewerImage has accepted.
 func decodeImage(b []byte) (*image, error) {
 	version, err := readImageVersion(b)
 	switch {

@@ -182,3 +182,12 @@ func TestTopologyLimitEvictsFromTheLargerWindows(t *testing.T) {
 	}
 	w.is("remembered", []bool{duplicate("small", 0), duplicate("large", 70), duplicate("large", 0)}, []bool{true, true, false})
 }
+
+func TestSnapshotDoesNotCopyLargeArguments(t *testing.T) {
+	w := newHarness(t)
+	w.queue("q")
+	w.do(PutBinding{Vhost: 1, Source: "amq.direct", Destination: "q", Arguments: encodeTable("a", strings.Repeat("x", 5000))})
+	w.reload()
+	b := w.state.vhosts[1].queues["q"].into[0]
+	w.is("shared", slices.ContainsFunc(w.state.view().pieces(), func(p []byte) bool { return &p[0] == &b.arguments[0] }), true)
+}

@@ -45,7 +45,8 @@ type Size struct {
 // Bytes returns what the object counts towards max-topology-bytes.
 func (s Size) Bytes() uint64 { return uint64(s.declared + s.overhead) }
 
-// Memory returns the bytes that the object needs while a snapshot holds a copy of it.
+// Memory returns the bytes that the object needs while a snapshot that is written or loaded holds
+// a copy of it.
 func (s Size) Memory() uint64 { return uint64(2*s.declared + s.overhead) }
 
 // Queue returns the size of a queue without its messages.

@@ -10,7 +10,7 @@ import (
 const pieceBytes = 1 << 20
 
 // minSharedBytes is the size below which a slice is copied even if it is shared.
-const minSharedBytes = 32 << 10
+const minSharedBytes = 4 << 10
 
 // Writer collects an encoding in pieces. It copies what is written to it, except for the slices
 // that were passed to Share.
@@ -26,11 +26,15 @@ type reference struct {
 	bytes []byte
 }
 
-// NewWriter returns a Writer with capacity for the given number of copied bytes.
-func NewWriter(capacity int) *Writer {
-	w := &Writer{shared: map[*byte]bool{}}
-	w.Grow(capacity)
-	return w
+// NewWriter returns an empty Writer.
+func NewWriter() *Writer { return &Writer{shared: map[*byte]bool{}} }
+
+// Copied returns the number of bytes that a Writer copies of a shared slice.
+func Copied(shared []byte) int {
+	if len(shared) >= minSharedBytes {
+		return 0
+	}
+	return len(shared)
 }
 
 // Share names slices that never change, so that Write need not copy them.
