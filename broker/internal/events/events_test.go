@@ -12,18 +12,22 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// fixedFlow is a Flow that is blocked if it is true.
-type fixedFlow bool
+type fixedFlow struct {
+	blocked bool
+	budget  uint64
+}
 
-func (f fixedFlow) Blocked() bool                  { return bool(f) }
-func (fixedFlow) State() (string, <-chan struct{}) { return "", nil }
-func (fixedFlow) Alarms() []flow.Alarm             { return nil }
+func (f fixedFlow) Blocked() bool                    { return f.blocked }
+func (f fixedFlow) SmallestBudget() (string, uint64) { return "", f.budget }
+func (fixedFlow) State() (string, <-chan struct{})   { return "", nil }
+func (fixedFlow) Alarms() []flow.Alarm               { return nil }
 
 func TestFullBufferDropsAndCounts(t *testing.T) {
-	for blocked, limit := range map[fixedFlow]int{false: maxBufferBytes, true: maxAlarmBytes} {
+	for state, limit := range map[fixedFlow]int{{}: maxBufferBytes, {budget: 8 << 30}: maxBufferBytes,
+		{budget: 256 << 20}: 16 << 20, {blocked: true, budget: 256 << 20}: maxAlarmBytes} {
 		var log strings.Builder
 		var dropped atomic.Uint64
-		p := New(Env{Logger: slog.New(slog.NewTextHandler(&log, nil)), Flow: blocked, Dropped: &dropped})
+		p := New(Env{Logger: slog.New(slog.NewTextHandler(&log, nil)), Flow: state, Dropped: &dropped})
 		const size = 8 << 10
 		change := fsm.Change{Kind: fsm.EventQueueCreated, Queue: &fsm.QueueInfo{Arguments: make([]byte, size-eventBytes)}}
 		entry := fsm.Events{Wanted: 1 << change.Kind, Changes: []fsm.Change{change}}
@@ -34,7 +38,7 @@ func TestFullBufferDropsAndCounts(t *testing.T) {
 		taken := p.take()
 		p.Applied(entry, func(int) string { return "" })
 		if got := len(taken) + len(p.buffer); got != limit/size+1 || dropped.Load() != 105 {
-			t.Errorf("blocked %v: kept %d events and dropped %d, want %d and 105", blocked, got, dropped.Load(), limit/size+1)
+			t.Errorf("%+v: kept %d events and dropped %d, want %d and 105", state, got, dropped.Load(), limit/size+1)
 		}
 		if n := strings.Count(log.String(), "dropped events"); n != 1 {
 			t.Errorf("got %d log lines, want 1", n)

@@ -18,15 +18,17 @@ import (
 const (
 	maxBufferBytes = 64 << 20 // estimated memory of waiting events
 	maxAlarmBytes  = 1 << 20  // the same while an alarm blocks publishes
+	budgetDivisor  = 16       // waiting events take at most this part of the memory budget
 	eventBytes     = 512      // estimated memory of an event without its arguments
 	publishStep    = 1024     // events in flight at once
 )
 
-// Flow reports resource alarms. *flow.Controller implements it.
+// Flow reports resource alarms and the memory budget. *flow.Controller implements it.
 type Flow interface {
 	Blocked() bool
 	State() (reason string, changed <-chan struct{})
 	Alarms() []flow.Alarm
+	SmallestBudget() (node string, bytes uint64)
 }
 
 // Env holds the dependencies of a Publisher.
@@ -83,6 +85,8 @@ func (p *Publisher) add(kind fsm.EventKind, extra int, headers func() amqp091.Ma
 	limit, reason := maxBufferBytes, "events occur faster than the log accepts them"
 	if p.env.Flow.Blocked() {
 		limit, reason = maxAlarmBytes, "a resource alarm blocks publishes"
+	} else if _, budget := p.env.Flow.SmallestBudget(); budget > 0 {
+		limit = int(min(maxBufferBytes, budget/budgetDivisor))
 	}
 	e := event{kind: kind, at: time.Now(), bytes: eventBytes + extra, headers: headers}
 	p.mu.Lock()
