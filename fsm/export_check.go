@@ -234,7 +234,7 @@ func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 
 func (c *imageCheck) checkProducers() {
 	for n, p := range c.Producers {
-		c.unique("producer", 0, p.ID)
+		c.unique("producer", c.producerVhost(n), p.ID)
 		valid := p.Stamp <= c.LastStamp && (n == 0 || c.Producers[n-1].Stamp < p.Stamp) && p.Valid()
 		c.require(valid, "producer", p.ID, "is inconsistent")
 	}

@@ -248,7 +248,7 @@ func (v *stateView) complete() *image {
 		i.Bindings = append(i.Bindings, bindingImage{Source: b.source.number,
 			Destination: b.destination(), Key: b.key, Arguments: b.arguments})
 	}
-	i.Producers = v.producers.Images()
+	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
 	for n := range v.windows {
 		i.Windows = append(i.Windows, v.windows[n].image())
 	}
@@ -270,7 +270,6 @@ func (i *image) sort() {
 		}
 		return cmp.Or(strings.Compare(a.Key, b.Key), bytes.Compare(a.Arguments, b.Arguments))
 	})
-	slices.SortFunc(i.Producers, func(a, b producer.Image) int { return cmp.Compare(a.Stamp, b.Stamp) })
 	slices.SortFunc(i.Windows, func(a, b windowImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Uploads, func(a, b uploadImage) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))

@@ -103,8 +103,10 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		}
 		s.insertBinding(object)
 	}
-	for _, p := range i.Producers {
-		s.producers.Restore(p)
+	for n, p := range i.Producers {
+		if err := s.restoreProducer(i.producerVhost(n), p); err != nil {
+			return err
+		}
 	}
 	for n := range i.Windows {
 		if w := &i.Windows[n]; !s.restoreWindow(w) {

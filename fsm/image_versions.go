@@ -32,6 +32,8 @@ type sectionV11 struct {
 	Limits  []limitImage
 	Matches []matchesImage
 	Shovels shovelImages
+
+	ProducerVhosts []uint64 // one for each of image.Producers
 }
 
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the

@@ -23,6 +23,7 @@ func (m *model) apply(c Command) Result {
 		if v == nil {
 			return Result{Code: NotFound}
 		}
+		m.dropProducers(v)
 		for _, q := range slices.Clone(m.queues) {
 			if q.vhost == v {
 				m.removeQueue(q)

@@ -91,10 +91,8 @@ func (m *model) queuesAccept(c *Transaction) bool {
 		if !ok {
 			continue
 		}
-		if known := m.producers[string(p.Producer)]; known != nil {
-			if _, ok := known.seen[p.Sequence]; ok {
-				continue
-			}
+		if first, _ := m.history(p); first != nil {
+			continue
 		}
 		body := len(p.Body)
 		if p.Upload != 0 {

@@ -22,7 +22,7 @@ type model struct {
 	queues          []*modelQueue    // ascending by number
 	draining        []*modelQueue    // deleted queues whose messages still await dead-lettering
 	bindings        []*modelBinding
-	producers       map[string]*modelProducer
+	producers       map[modelProducerKey]*modelProducer
 	uploads         map[modelUpload][]byte
 	totals          map[modelUpload]uint64
 	records         map[Session]*SessionRecord
@@ -120,7 +120,7 @@ type modelUpload struct {
 }
 
 func newModel() *model {
-	m := &model{producers: map[string]*modelProducer{}, uploads: map[modelUpload][]byte{}, totals: map[modelUpload]uint64{}}
+	m := &model{producers: map[modelProducerKey]*modelProducer{}, uploads: map[modelUpload][]byte{}, totals: map[modelUpload]uint64{}}
 	m.access, m.records = newModelAccess(), map[Session]*SessionRecord{}
 	m.putVhost("/")
 	return m
@@ -237,20 +237,18 @@ func (m *model) publish(p *Publish) Result {
 	if p.Upload != 0 {
 		defer m.dropUpload(key)
 	}
-	known := m.producers[string(p.Producer)]
-	var highest uint64
-	if known != nil {
-		highest = known.highest
-		old := highest >= ProducerWindow && p.Sequence < highest-ProducerWindow
-		if routed, ok := known.seen[p.Sequence]; ok && !old {
+	known := m.producers[m.producerKey(p)]
+	first, highest := m.history(p)
+	if old := highest >= ProducerWindow && p.Sequence < highest-ProducerWindow; first != nil && !old {
+		if known != nil {
 			known.used = m.clock
-			m.counters.duplicates++
-			r := Result{Duplicate: true, Routed: routed}
-			if known.partly[p.Sequence] {
-				r.Code = QueueFull
-			}
-			return r
 		}
+		m.counters.duplicates++
+		r := Result{Duplicate: true, Routed: first.seen[p.Sequence]}
+		if first.partly[p.Sequence] {
+			r.Code = QueueFull
+		}
+		return r
 	}
 	if code := m.checkPublish(p, highest); code != OK {
 		return Result{Code: code}
@@ -285,7 +283,7 @@ func (m *model) publish(p *Publish) Result {
 	if refused := fresh - uint32(len(reached)); refused > 0 {
 		if (r.Routed > refused || died) && len(p.Producer) > 0 {
 			m.record(known, p, r.Routed-refused)
-			m.producers[string(p.Producer)].partly[p.Sequence] = true
+			m.producers[m.producerKey(p)].partly[p.Sequence] = true
 		}
 		return Result{Code: QueueFull, Routed: r.Routed - refused}
 	}
@@ -304,7 +302,7 @@ func (m *model) record(known *modelProducer, p *Publish, routed uint32) {
 	}
 	if known == nil {
 		known = &modelProducer{seen: map[uint64]uint32{}, partly: map[uint64]bool{}}
-		m.producers[string(p.Producer)] = known
+		m.producers[m.producerKey(p)] = known
 	}
 	known.seen[p.Sequence] = routed
 	known.highest, known.used = max(known.highest, p.Sequence), m.clock
@@ -418,17 +416,15 @@ func (m *model) settle(c *Settle) Result {
 }
 
 func (m *model) transaction(c *Transaction) Result {
-	highest := map[string]uint64{}
+	highest := map[modelProducerKey]uint64{}
 	used := map[modelUpload]bool{}
-	for id, p := range m.producers {
-		highest[id] = p.highest
-	}
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
 		if !ok {
 			continue
 		}
-		code := m.checkPublish(p, highest[string(p.Producer)])
+		_, before := m.history(p)
+		code := m.checkPublish(p, max(before, highest[m.producerKey(p)]))
 		key := modelUpload{p.Session, p.Upload}
 		if p.Upload != 0 && used[key] {
 			code = PreconditionFailed
@@ -438,7 +434,7 @@ func (m *model) transaction(c *Transaction) Result {
 			m.dropTransactionUploads(c)
 			return Result{Code: code}
 		}
-		highest[string(p.Producer)] = max(highest[string(p.Producer)], p.Sequence)
+		highest[m.producerKey(p)] = max(highest[m.producerKey(p)], p.Sequence)
 	}
 	if !m.queuesAccept(c) || !m.vhostsAccept(c) {
 		m.dropTransactionUploads(c)

@@ -73,10 +73,8 @@ func (m *model) vhostsAccept(c *Transaction) bool {
 		if !ok {
 			continue
 		}
-		if known := m.producers[string(p.Producer)]; known != nil {
-			if _, ok := known.seen[p.Sequence]; ok {
-				continue
-			}
+		if first, _ := m.history(p); first != nil {
+			continue
 		}
 		v := m.vhost(p.Vhost)
 		if m.exchange(v, p.Exchange).window.has(p, m.clock) {

@@ -27,3 +27,24 @@ func TestOnceTakesEffectOnlyOnce(t *testing.T) {
 		w.is("an invalid command passes Check", Check(invalid) == nil, false)
 	}
 }
+
+func TestOnceIsScopedByVhost(t *testing.T) {
+	w := newHarness(t)
+	w.do(raiseTo(LevelOnce)...)
+	a, b := w.producerVhost("a"), w.producerVhost("b")
+	once := func(vhost, number uint64, c Command) Result {
+		return w.one(Once{Vhost: vhost, Client: []byte("c"), Number: number, Command: c})
+	}
+	put := PutVhost{Name: "v"}
+	w.wantRefusal(once(a, 1, put), "feature level 9")
+	once(0, 1, put)
+	w.do(RaiseFeatureLevel{Level: LevelScopedProducers})
+	w.is("the same request in two vhosts", []Code{once(a, 2, put).Code, once(b, 2, put).Code}, []Code{OK, OK})
+	w.is("deleting the client's vhost", once(b, 3, DeleteVhost{Name: "b"}).Code, OK)
+	w.reload()
+	for _, done := range [][2]uint64{{a, 1}, {a, 2}, {b, 3}} {
+		w.wantRefusal(once(done[0], done[1], put), "already taken effect")
+		_, ok := w.OutcomeIn(done[0], []byte("c"), done[1])
+		w.is("outcome is known", ok, true)
+	}
+}

@@ -30,9 +30,9 @@ const (
 	ProducerIdle   = producer.Idle   // ms for which a producer is tracked after its last publish
 )
 
-// checkPublish returns the exchange of a publish, or a refusal. known is true if the producer is
-// tracked, and highest is then its highest sequence.
-func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange, Result) {
+// checkPublish returns the exchange of a publish, or a refusal. highest is its producer's highest
+// sequence, or 0.
+func (s *state) checkPublish(p *Publish, highest uint64) (*exchange, Result) {
 	v := s.vhosts[p.Vhost]
 	if v == nil {
 		return nil, noVhost(p.Vhost)
@@ -49,7 +49,7 @@ func (s *state) checkPublish(p *Publish, highest uint64, known bool) (*exchange,
 		return nil, refuse(PreconditionFailed, "a producer ID of %d bytes is longer than %d", len(p.Producer), MaxProducerBytes)
 	case len(p.Properties) > maxPropertyBytes:
 		return nil, refuse(ContentTooLarge, "properties of %d bytes are longer than %d", len(p.Properties), maxPropertyBytes)
-	case known && producer.TooOld(highest, p.Sequence):
+	case len(p.Producer) > 0 && producer.TooOld(highest, p.Sequence):
 		return nil, refuse(SequenceTooOld, "sequence %d is more than %d below the producer's highest sequence %d, so its outcome is no longer known", p.Sequence, ProducerWindow, highest)
 	}
 	if table.MayHaveCC(p.Properties) {
@@ -69,31 +69,30 @@ func (s *state) applyPublish(p *Publish) Result {
 	if p.Upload != 0 {
 		defer s.dropUpload(p.Session, p.Upload)
 	}
-	var known *producer.Producer
+	var known producer.History
 	var highest uint64
 	if len(p.Producer) > 0 {
-		if known = s.producers.Find(p.Producer); known != nil {
-			highest = known.Highest()
-			if routed, ok := known.Outcome(p.Sequence); ok && !producer.TooOld(highest, p.Sequence) {
-				s.counters.duplicates++
-				s.producers.Touch(known, s.clock)
-				r := Result{Routed: routed}
-				if routed&partiallyRefused != 0 {
-					r = queueFull(routed &^ partiallyRefused)
-				}
-				r.Duplicate = true
-				return r
+		known = s.findProducer(p.Vhost, p.Producer)
+		highest = known.Highest()
+		if routed, ok := known.Outcome(p.Sequence); ok && !producer.TooOld(highest, p.Sequence) {
+			s.counters.duplicates++
+			s.producers.Touch(known, s.clock)
+			r := Result{Routed: routed}
+			if routed&partiallyRefused != 0 {
+				r = queueFull(routed &^ partiallyRefused)
 			}
+			r.Duplicate = true
+			return r
 		}
 	}
-	e, r := s.checkPublish(p, highest, known != nil)
+	e, r := s.checkPublish(p, highest)
 	if r.Code != OK {
 		return r
 	}
 	e.traffic.countIn(s.clock)
 	if s.checkDuplicate(e.publishWindow(), p.Properties) {
 		if len(p.Producer) > 0 {
-			s.producers.Record(known, p.Producer, p.Sequence, 1, s.clock)
+			s.recordPublish(known, e.vhost, p, 1)
 		}
 		return Result{Duplicate: true, Routed: 1}
 	}
@@ -106,13 +105,13 @@ func (s *state) applyPublish(p *Publish) Result {
 	if r = (Result{Routed: routed}); refused == 0 {
 		s.counters.published++
 		if len(p.Producer) > 0 {
-			s.producers.Record(known, p.Producer, p.Sequence, routed, s.clock)
+			s.recordPublish(known, e.vhost, p, routed)
 		}
 	} else {
 		r = queueFull(routed)
 		// Record a partly accepted publish, so that a retry does not duplicate the accepted copies.
 		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 {
-			s.producers.Record(known, p.Producer, p.Sequence, routed|partiallyRefused, s.clock)
+			s.recordPublish(known, e.vhost, p, routed|partiallyRefused)
 		}
 	}
 	if longest != nil {
@@ -295,20 +294,21 @@ func (s *state) applyTransaction(c *Transaction) Result {
 		session Session
 		number  uint64
 	}
-	highest, used := map[string]uint64{}, map[uploadKey]bool{}
+	type producerKey struct {
+		vhost uint64
+		id    string
+	}
+	highest, used := map[producerKey]uint64{}, map[uploadKey]bool{}
 	size := 0
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
 		if !ok {
 			continue
 		}
-		id := string(p.Producer)
-		top, known := highest[id]
-		if tracked := s.producers.Find(p.Producer); tracked != nil && !known {
-			top, known = tracked.Highest(), true
-		}
+		id := producerKey{s.producerScope(p.Vhost), string(p.Producer)}
+		top := max(highest[id], s.findProducer(p.Vhost, p.Producer).Highest())
 		key := uploadKey{p.Session, p.Upload}
-		_, r := s.checkPublish(p, top, known && id != "")
+		_, r := s.checkPublish(p, top)
 		if size += len(p.Body); size > MaxTransactionBytes {
 			r = refuse(PreconditionFailed, "transaction exceeds %d bytes", MaxTransactionBytes)
 		}
@@ -352,10 +352,6 @@ func (s *state) dropTransactionUploads(c *Transaction) {
 // hasTakenEffect reports whether p repeats a sequence that its producer has already published (rule
 // 5).
 func (s *state) hasTakenEffect(p *Publish) bool {
-	known := s.producers.Find(p.Producer)
-	if known == nil {
-		return false
-	}
-	_, duplicate := known.Outcome(p.Sequence)
+	_, duplicate := s.findProducer(p.Vhost, p.Producer).Outcome(p.Sequence)
 	return duplicate
 }

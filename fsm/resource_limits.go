@@ -135,6 +135,7 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 	if v != nil {
 		s.recordVhostLimits(v, limits)
 		s.setVhostLimits(v, limits)
+		s.enforceProducerLimit(v)
 		return Result{}
 	}
 	s.setUserLimits(c.User, limits)

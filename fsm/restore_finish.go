@@ -114,6 +114,11 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v11.Shovels {
 		i.v11.Shovels[n].Vhost += base
 	}
+	for n, vhost := range i.v11.ProducerVhosts {
+		if vhost != 0 {
+			i.v11.ProducerVhosts[n] += base
+		}
+	}
 	i.v4.LastUser += userBase
 	for n := range i.v4.Users {
 		i.v4.Users[n].Number += userBase

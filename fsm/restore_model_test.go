@@ -84,8 +84,13 @@ func describe(t failer, m *Machine) string {
 			add(e)
 		}
 	}
-	for _, p := range m.state.producers.View().Images() {
-		add(p)
+	producers, vhosts := m.state.producers.View().Images()
+	for n, p := range producers {
+		if v := m.state.vhosts[vhosts[n]]; v != nil {
+			add(v.name, p)
+		} else {
+			add(vhosts[n], p)
+		}
 	}
 	for _, w := range m.state.windows {
 		view := w.view()

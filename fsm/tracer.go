@@ -55,7 +55,7 @@ func newTracer(p *Publish) *tracer {
 
 func (t *tracer) run(s *state, now int64) Result {
 	t.now = now
-	e, r := s.checkPublish(t.message, 0, false)
+	e, r := s.checkPublish(t.message, 0)
 	switch {
 	case r.Code == AccessRefused:
 		t.stopAt(s.vhosts[t.message.Vhost].exchanges[t.message.Exchange], TraceInternal)

@@ -76,6 +76,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	}
 	s.removeVhostPermissions(v)
 	s.removeVhostParameters(v)
+	s.producers.DropVhost(v.number)
 	s.untieDeletedVhost(v.name)
 	s.setVhostSettings(v, VhostSettings{})
 	s.entry.accessChanged = true

@@ -62,6 +62,7 @@ type VhostUsage struct {
 	// Estimates of this node's memory. Unwritten is the part of Messages that is not in a file yet.
 	Messages, Unwritten                                           uint64
 	Queues, Exchanges, Bindings, Policies, Cursors, Deduplication uint64
+	Producers                                                     uint64
 }
 
 // VhostUsages returns the usage of each vhost, in no particular order. Its cost is linear in the
@@ -81,7 +82,7 @@ func (m *Machine) VhostUsages() []VhostUsage {
 			Messages: u.memory.Contents + u.memory.Index, Unwritten: u.memory.Unwritten,
 			Queues: of[footprint.Queues], Exchanges: of[footprint.Exchanges], Bindings: of[footprint.Bindings],
 			Policies: of[footprint.Policies], Cursors: of[footprint.Cursors],
-			Deduplication: u.dedupEntries * footprint.DedupValueBytes})
+			Deduplication: u.dedupEntries * footprint.DedupValueBytes, Producers: m.state.producers.Bytes(v.number)})
 	}
 	return list
 }

@@ -303,7 +303,7 @@ func (n *connection) respond(c *channel, head native.Head, f native.Frame, g *na
 		if g == nil {
 			response, err = execute(n.Context())
 		} else {
-			response, err = guard.Execute(n.Context(), n.session, g, f, execute)
+			response, err = guard.Execute(n.Context(), n.session, n.server.broker.FeatureLevel(), g, f, execute)
 		}
 		n.sendResult(f.FrameType(), head, response, err)
 	}

@@ -45,19 +45,23 @@ func Accepts(t native.Type) bool {
 }
 
 // Execute performs request, which g guards, by calling execute at most once. It may first narrow
-// the request. Like execute, it returns a nil response for a plain success. The cluster must be at
-// fsm.LevelOnce.
-func Execute(ctx context.Context, s *broker.Session, g *native.Guard, request native.Frame,
+// the request. Like execute, it returns a nil response for a plain success. level is the
+// cluster's feature level, at least fsm.LevelOnce.
+func Execute(ctx context.Context, s *broker.Session, level uint16, g *native.Guard, request native.Frame,
 	execute func(context.Context) (native.Frame, error)) (native.Frame, error) {
+	var vhost uint64
+	if level >= fsm.LevelScopedProducers {
+		vhost = s.Vhost.Number
+	}
 	if !g.Repeat {
-		return execute(withOnce(ctx, g, request, math.MaxUint64))
+		return execute(withOnce(ctx, vhost, g, request, math.MaxUint64))
 	}
 	m, err := s.State(ctx)
 	if err != nil {
 		return nil, err
 	}
 	now, err := observe(ctx, s, m, request)
-	if messages, done := m.Outcome(g.Client, g.Number); done {
+	if messages, done := m.OutcomeIn(s.Vhost.Number, g.Client, g.Number); done {
 		return response(g, request, messages), nil
 	}
 	if err != nil {
@@ -80,7 +84,7 @@ func Execute(ctx context.Context, s *broker.Session, g *native.Guard, request na
 		if !same { // the observed object is gone
 			return response(g, request, 0), nil
 		}
-		if _, vhost := f.(*native.VhostDelete); vhost {
+		if _, ok := f.(*native.VhostDelete); ok {
 			// The observation does not cover delayed messages, so any of them may be newer.
 			if now.Next != g.Next || m.VhostTotals(g.Version).Delayed > 0 {
 				return nil, changed("the vhost may have received queues or messages")
@@ -97,9 +101,9 @@ func Execute(ctx context.Context, s *broker.Session, g *native.Guard, request na
 			return nil, changed("its target has changed")
 		}
 	}
-	r, err := execute(withOnce(ctx, g, request, keepFrom))
+	r, err := execute(withOnce(ctx, vhost, g, request, keepFrom))
 	if err != nil { // the first attempt may have been applied in the meantime
-		if messages, done := m.Outcome(g.Client, g.Number); done {
+		if messages, done := m.OutcomeIn(s.Vhost.Number, g.Client, g.Number); done {
 			return response(g, request, messages), nil
 		}
 	}
@@ -113,7 +117,7 @@ func changed(what string) error {
 
 // withOnce returns a context in which the command of a request is logged as an fsm.Once. A purge
 // keeps the messages from the sequence keepFrom on.
-func withOnce(ctx context.Context, g *native.Guard, request native.Frame, keepFrom uint64) context.Context {
+func withOnce(ctx context.Context, vhost uint64, g *native.Guard, request native.Frame, keepFrom uint64) context.Context {
 	op := opcodes[request.FrameType()]
 	return proposer.WithRewrite(ctx, func(c fsm.Command) fsm.Command {
 		if fsm.OpcodeOf(c) != op {
@@ -123,7 +127,7 @@ func withOnce(ctx context.Context, g *native.Guard, request native.Frame, keepFr
 			purge.Held = append(slices.Clip(purge.Held), fsm.Run{From: keepFrom, To: math.MaxInt64})
 			c = purge
 		}
-		return fsm.Once{Client: g.Client, Number: g.Number, Command: c}
+		return fsm.Once{Vhost: vhost, Client: g.Client, Number: g.Number, Command: c}
 	})
 }
 

@@ -61,6 +61,7 @@ func Holdings(cause flow.Cause, vhosts []fsm.VhostUsage, clients *Usage) (list [
 			add(v.Policies, "policies", unused)
 			add(v.Cursors, "cursors", unused)
 			add(v.Deduplication, "deduplication values", "shorten their windows, or set max-topology-bytes")
+			add(v.Producers, "producer IDs", "reuse native connections, and set max-topology-bytes")
 			if clients != nil {
 				t := clients.of(v.Number)
 				add(uint64(t.memory[connection]), "connections", "close unused ones, and set max-connections")

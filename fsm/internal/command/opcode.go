@@ -161,6 +161,12 @@ func RequiredLevel(c Command) uint16 {
 		return max(c.Level, 1) - 1
 	case *RaiseFeatureLevel:
 		return RequiredLevel(*c)
+	case Once:
+		if c.Vhost != 0 {
+			return levelOnceVhost
+		}
+	case *Once:
+		return RequiredLevel(*c)
 	}
 	return table[c.opcode()].level
 }

@@ -1,6 +1,11 @@
 package producer
 
-import "github.com/warrenmq/warren/fsm/internal/cowlist"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/cowlist"
+)
 
 // Image is a producer as encoded in a snapshot. Its fields must never change.
 type Image struct {
@@ -30,23 +35,25 @@ type View struct{ rows cowlist.View[stored] }
 // View captures the table. It counts as a write.
 func (t *Table) View() View { return View{t.rows.View()} }
 
-// Images returns the producers in no particular order.
-func (v View) Images() []Image {
-	images := make([]Image, 0, v.rows.Len())
-	for p := range v.rows.All {
+// Images returns the producers, least recently used first, and the vhost of each.
+func (v View) Images() (images []Image, vhosts []uint64) {
+	rows := slices.AppendSeq(make([]*stored, 0, v.rows.Len()), v.rows.All)
+	slices.SortFunc(rows, func(a, b *stored) int { return cmp.Compare(a.stamp, b.stamp) })
+	images, vhosts = make([]Image, 0, len(rows)), make([]uint64, 0, len(rows))
+	for _, p := range rows {
 		encoded := Image{ID: p.id, Highest: p.highest, Used: p.used, Stamp: p.stamp,
 			Outcomes: make([]uint64, 0, 3*len(p.outcomes))}
 		for _, o := range p.outcomes {
 			encoded.Outcomes = append(encoded.Outcomes, o.from, o.to, uint64(o.routed))
 		}
-		images = append(images, encoded)
+		images, vhosts = append(images, encoded), append(vhosts, p.vhost)
 	}
-	return images
+	return images, vhosts
 }
 
 // Restore adds a producer as the most recently used one.
-func (t *Table) Restore(i Image) {
-	p := &Producer{stored: &stored{id: i.ID, highest: i.Highest, used: i.Used, stamp: i.Stamp}}
+func (t *Table) Restore(vhost uint64, i Image) {
+	p := &Producer{stored: &stored{vhost: vhost, id: i.ID, highest: i.Highest, used: i.Used, stamp: i.Stamp}}
 	for o := i.Outcomes; len(o) >= 3; o = o[3:] {
 		p.outcomes = append(p.outcomes, outcome{from: o[0], to: o[1], routed: uint32(o[2])})
 	}

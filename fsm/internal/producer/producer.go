@@ -3,6 +3,7 @@
 package producer
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -21,10 +22,12 @@ const (
 const (
 	// maxOutcomeRuns limits the ranges of sequences recorded for all producers together. A producer
 	// that publishes in order to the same queues needs one range. Above this limit or Max,
-	// the least recently used producers are dropped.
+	// the vhost that holds the most loses its least recently used producers.
 	maxOutcomeRuns = 4 << 20
 	// evictBatch is the maximum number of idle producers that one log entry drops.
 	evictBatch = 1000
+	// spareRuns is the number of unused ranges that are not worth freeing.
+	spareRuns = 4
 )
 
 // Producer records which of a producer's publishes took effect and how many queues each reached, so
@@ -32,17 +35,26 @@ const (
 type Producer struct {
 	*stored // call Table.writable before modifying
 
-	row            int    // index in Table.rows
-	sum            uint64 // derived: sum of the outcomes' digests
-	hash           uint64 // contribution to Table.sum
-	previous, next *Producer
-	dirty, gone    bool // modified or dropped by the log entry being applied
+	row         int    // index in Table.rows
+	sum         uint64 // derived: sum of the outcomes' digests
+	hash        uint64 // contribution to Table.sum
+	scope       *scope
+	links       [2]struct{ previous, next *Producer } // indexed by inTable and inScope
+	peak        int32                                 // the most outcomes since they were last compacted
+	dirty, gone bool                                  // modified or dropped by the log entry being applied
 }
+
+// Each producer is in two rings. The sentinel's next is the least recently used producer.
+const (
+	inTable = iota
+	inScope
+)
 
 // stored is the part of a producer that snapshots store. A record whose epoch is older than
 // that of Table.rows may be shared with a snapshot, and must be copied before it is modified.
 type stored struct {
 	epoch    uint64
+	vhost    uint64
 	id       string
 	highest  uint64
 	outcomes []outcome // ascending and disjoint; those too old to deduplicate are dropped
@@ -61,19 +73,19 @@ type outcome struct {
 type Table struct {
 	LastStamp uint64 // the last stamp assigned; the owner hashes it and stores it in snapshots
 
-	byID  map[string]*Producer
-	ring  Producer // sentinel; ring.next is the least recently used
-	runs  int      // total number of outcomes recorded for all producers
-	rows  cowlist.List[stored]
-	sum   uint64
-	dirty []*Producer // producers whose hash is stale; emptied by Flush
+	scopes   map[uint64]*scope // by vhost
+	unscoped *scope            // scopes[Unscoped], which saves each publish a lookup
+	bySize   scopesBySize
+	ring     Producer // sentinel of the inTable ring
+	count    int
+	runs     int // total number of outcomes recorded for all producers
+	rows     cowlist.List[stored]
+	sum      uint64
+	dirty    []*Producer // producers whose hash is stale; emptied by Flush
 }
 
 // Len returns the number of producers.
-func (t *Table) Len() int { return len(t.byID) }
-
-// Find returns the producer with the given ID, or nil.
-func (t *Table) Find(id []byte) *Producer { return t.byID[string(id)] }
+func (t *Table) Len() int { return t.count }
 
 // Sum returns the table's contribution to the state hash. Flush must follow any change first.
 func (t *Table) Sum() uint64 { return t.sum }
@@ -81,17 +93,22 @@ func (t *Table) Sum() uint64 { return t.sum }
 // Verify checks, for tests, that the table's totals equal those of its producers.
 func (t *Table) Verify() error {
 	sum, runs := uint64(0), 0
-	for _, p := range t.byID {
-		sum, runs = sum+p.digest(), runs+len(p.outcomes)
+	for _, s := range t.scopes {
+		bytes := 0
+		for _, p := range s.byID {
+			sum, runs = sum+p.digest(), runs+len(p.outcomes)
+			bytes += producerBytes + runBytes*len(p.outcomes)
+		}
+		if bytes != s.bytes || t.bySize.Less(s.inHeap, 0) {
+			return fmt.Errorf("the producers of vhost %d take %d bytes, but the table tracks %d, and %d as the most",
+				s.vhost, bytes, s.bytes, t.bySize[0].bytes)
+		}
 	}
 	if sum != t.sum || runs != t.runs {
 		return fmt.Errorf("the producers have sum %x and %d runs, but the table tracks %x and %d", sum, runs, t.sum, t.runs)
 	}
 	return nil
 }
-
-// Highest returns the highest sequence that took effect.
-func (p *Producer) Highest() uint64 { return p.highest }
 
 // writable copies p's record if a snapshot may share it.
 func (t *Table) writable(p *Producer) {
@@ -110,6 +127,9 @@ func (o outcome) digest() uint64 {
 
 func (p *Producer) digest() uint64 {
 	h := digest.String(digest.SeedProducer, p.id)
+	if p.vhost != Unscoped {
+		h = digest.Mix(h, p.vhost)
+	}
 	return digest.Mix(digest.Mix(digest.Mix(digest.Mix(h, p.highest), uint64(p.used)), p.stamp), p.sum)
 }
 
@@ -128,9 +148,7 @@ func (p *Producer) find(sequence uint64) int {
 	return sort.Search(n, func(i int) bool { return p.outcomes[i].to >= sequence })
 }
 
-// Outcome returns the number of queues that the publish with this sequence reached. ok is false if
-// that publish has not taken effect.
-func (p *Producer) Outcome(sequence uint64) (routed uint32, ok bool) {
+func (p *Producer) outcome(sequence uint64) (routed uint32, ok bool) {
 	at := p.find(sequence)
 	if at == len(p.outcomes) || p.outcomes[at].from > sequence {
 		return 0, false
@@ -172,6 +190,10 @@ func (p *Producer) record(sequence uint64, routed uint32) int {
 		drop++
 	}
 	p.outcomes = p.outcomes[drop:]
+	// Free an array that is mostly unused, because only the outcomes count towards the limits.
+	if p.peak = max(p.peak, int32(before)); int(p.peak) > 2*len(p.outcomes)+spareRuns {
+		p.outcomes, p.peak = slices.Clone(p.outcomes), 0
+	}
 	return len(p.outcomes) - before
 }
 
@@ -181,40 +203,46 @@ func (t *Table) insert(p *Producer) {
 	for _, o := range p.outcomes {
 		p.sum += o.digest()
 	}
-	if t.byID == nil {
-		t.byID = make(map[string]*Producer)
-	}
-	t.byID[p.id] = p
+	p.scope = t.openScope(p.vhost)
+	p.scope.byID[p.id] = p
 	p.epoch = t.rows.Epoch()
 	p.row = t.rows.Add(p.stored)
-	t.runs += len(p.outcomes)
+	t.account(p.scope, 1, len(p.outcomes))
 	t.link(p)
 	p.hash = p.digest()
 	t.sum += p.hash
 }
 
 func (t *Table) link(p *Producer) {
-	if t.ring.next == nil {
-		t.ring.next, t.ring.previous = &t.ring, &t.ring
+	for in, ring := range [...]*Producer{inTable: &t.ring, inScope: &p.scope.ring} {
+		last := cmp.Or(ring.links[in].previous, ring)
+		p.links[in].previous, p.links[in].next = last, ring
+		last.links[in].next, ring.links[in].previous = p, p
 	}
-	p.previous, p.next = t.ring.previous, &t.ring
-	p.previous.next, p.next.previous = p, p
 }
 
-func (p *Producer) unlink() { p.previous.next, p.next.previous = p.next, p.previous }
+func (p *Producer) unlink() {
+	for in, l := range p.links {
+		l.previous.links[in].next, l.next.links[in].previous = l.next, l.previous
+	}
+}
 
 // oldest returns the least recently used producer, or nil.
 func (t *Table) oldest() *Producer {
-	if len(t.byID) == 0 {
+	if t.count == 0 {
 		return nil
 	}
-	return t.ring.next
+	return t.ring.links[inTable].next
 }
 
-// Touch marks p as the most recently used producer.
-func (t *Table) Touch(p *Producer, now int64) {
+// Touch marks the vhost's producer, if it has one, as the most recently used.
+func (t *Table) Touch(h History, now int64) {
+	p := h.own
+	if p == nil {
+		return
+	}
 	t.writable(p)
-	if p.next != &t.ring {
+	if p.links[inTable].next != &t.ring {
 		p.unlink()
 		t.link(p)
 		t.LastStamp++
@@ -227,29 +255,32 @@ func (t *Table) Touch(p *Producer, now int64) {
 	}
 }
 
-// Record records that a producer's publish took effect. p is nil for a new producer.
-func (t *Table) Record(p *Producer, id []byte, sequence uint64, routed uint32, now int64) {
+// Record records that a producer's publish took effect. h is the result of Find(vhost, id).
+func (t *Table) Record(h History, vhost uint64, id []byte, sequence uint64, routed uint32, now int64) {
+	p := h.own
 	if p == nil {
 		t.LastStamp++
-		p = &Producer{stored: &stored{id: string(id), stamp: t.LastStamp, used: now}}
+		p = &Producer{stored: &stored{vhost: vhost, id: string(id), stamp: t.LastStamp, used: now}}
 		t.insert(p)
 	}
 	t.writable(p)
-	t.runs += p.record(sequence, routed)
-	t.Touch(p, now)
-	for len(t.byID) > Max || t.runs > maxOutcomeRuns && len(t.byID) > 1 {
-		t.drop(t.oldest())
+	if runs := p.record(sequence, routed); runs != 0 {
+		t.account(p.scope, 0, runs)
+	}
+	t.Touch(History{own: p}, now)
+	for t.count > Max || t.runs > maxOutcomeRuns && t.count > 1 {
+		t.drop(t.bySize[0].oldest())
 	}
 }
 
 func (t *Table) drop(p *Producer) {
 	p.unlink()
 	p.gone = true
-	delete(t.byID, p.id)
+	delete(p.scope.byID, p.id)
 	if moved := t.rows.Remove(p.row); moved != nil {
-		t.byID[moved.id].row = p.row
+		t.scopes[moved.vhost].byID[moved.id].row = p.row
 	}
-	t.runs -= len(p.outcomes)
+	t.account(p.scope, -1, -len(p.outcomes))
 	t.sum -= p.hash
 }
 
