@@ -69,3 +69,17 @@ func TestTopologyLimitBoundsProducers(t *testing.T) {
 		w.is("duplicate", r.Duplicate, true)
 	}
 }
+
+func TestResendIsDeduplicatedAfterARestore(t *testing.T) {
+	for _, level := range []uint16{LevelScopedProducers - 1, LevelScopedProducers} {
+		source, w := newHarness(t), newHarness(t)
+		source.do(raiseTo(level)...)
+		source.do(publishAs(source.producerVhost("a"), "p", 1), publishAs(source.producerVhost("b"), "p", 2))
+		w.do(raiseTo(LevelScopedProducers)...)
+		w.restoreFrom(source, FinishRestore{})
+		w.reload()
+		a, _ := w.Vhost("a")
+		w.is("a resend", w.one(publishAs(a.Number, "p", 1)).Duplicate, true)
+		w.is("the other vhost's sequence", w.one(publishAs(a.Number, "p", 2)).Duplicate, level < LevelScopedProducers)
+	}
+}
