@@ -44,6 +44,7 @@ type api struct {
 	routes []route
 	origin *http.CrossOriginProtection
 	slots  [slotKinds]*fairshare.Slots
+	lists  listTurns
 }
 
 // New returns the handler for all paths under /api, and for those that Local names. It is safe for
@@ -55,7 +56,7 @@ func New(c Config) http.Handler {
 	if c.Node.Report == nil {
 		c.Node = bareNode(c.Broker)
 	}
-	a := &api{Config: c, routes: routes(), origin: http.NewCrossOriginProtection()}
+	a := &api{Config: c, routes: routes(), origin: http.NewCrossOriginProtection(), lists: newListTurns()}
 	for kind := range a.slots {
 		a.slots[kind] = fairshare.NewReserving(slotTable[kind].limit)
 	}
@@ -77,6 +78,7 @@ type call struct {
 	bodyLimit int64 // bytes
 	inVhost   bool  // args[0] is a vhost that the user has access to
 	held      [slotKinds]*fairshare.Slot
+	turn      listTurn
 
 	figureWriter *figureWriter // see figures; cached on first use
 }

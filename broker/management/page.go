@@ -75,12 +75,23 @@ func (l listResponse[Row]) respond(c *call) error {
 		return err
 	}
 	all := listing.Concat(l.parts...)
+	if all.Len() >= longList && c.identity != nil {
+		c.turn = c.lists.of(c.identity.Name)
+		defer c.turn.release()
+	}
+	if err := c.turn.take(c.ctx); err != nil {
+		return err
+	}
 	entries, filtered, err := l.choose(c.ctx, &q, all)
 	if err != nil {
 		return err
 	}
 	each := func(use func(object) error) error {
+		defer c.turn.release()
 		for e := range listing.All(entries) {
+			if err := c.turn.take(c.ctx); err != nil {
+				return err
+			}
 			if err := l.build(e, q.columns); err != nil {
 				return err
 			}

@@ -20,6 +20,7 @@ const (
 // that a short response has a Content-Length, and an early failure a status of its own.
 type responseStream struct {
 	w     http.ResponseWriter
+	turn  *listTurn
 	held  []byte
 	began bool // the status has been sent
 }
@@ -39,6 +40,7 @@ func (s *responseStream) flush() error {
 		_ = http.NewResponseController(s.w).SetWriteDeadline(time.Now().Add(streamTimeout))
 		setJSONHeaders(s.w.Header())
 	}
+	s.turn.release()
 	_, err := s.w.Write(s.held)
 	s.held = s.held[:0]
 	return err
@@ -51,7 +53,7 @@ func (c *call) stream(write func(io.Writer) error) error {
 	ctx, cancel := context.WithTimeout(c.r.Context(), streamTimeout)
 	defer cancel()
 	c.ctx = ctx
-	s := responseStream{w: c.w}
+	s := responseStream{w: c.w, turn: &c.turn}
 	err := write(&s)
 	if !s.began {
 		if err == nil {
