@@ -32,11 +32,12 @@ func (o *lessee) held() int { return len(o.tentative) + len(o.committed) }
 
 // Lease is a claim on a slot of Leases.
 type Lease struct {
-	leases  *Leases
-	owner   uint64
-	evict   func()
-	granted chan struct{}
-	list    *[]*Lease // the list of its lessee that it is in; nil once it has ended
+	leases    *Leases
+	owner     uint64
+	evict     func()
+	granted   chan struct{}
+	protected bool
+	list      *[]*Lease // the list of its lessee that it is in; nil once it has ended
 }
 
 // NewLeases returns slots for limit committed leases, and for spare further tentative ones. Without
@@ -86,8 +87,8 @@ func (l *Lease) Wait(ctx context.Context) error {
 }
 
 // Commit records that the job has started, and replaces its evict function. If too many have started,
-// it evicts the newest job of the owner with the most, but a protected one last. It returns false if
-// the lease had ended.
+// it evicts the newest job of the owner with the most. A protected job is never evicted: the new one
+// then keeps its spare slot. Commit returns false if the lease had ended.
 func (l *Lease) Commit(evict func(), protected bool) bool {
 	s := l.leases
 	s.mu.Lock()
@@ -96,7 +97,7 @@ func (l *Lease) Commit(evict func(), protected bool) bool {
 	if l.list == nil || l.list != &o.tentative {
 		return l.list != nil
 	}
-	l.evict = evict
+	l.evict, l.protected = evict, protected
 	l.move(&o.committed)
 	if protected {
 		copy(o.committed[1:], o.committed)
@@ -108,8 +109,10 @@ func (l *Lease) Commit(evict func(), protected bool) bool {
 				o = other
 			}
 		}
-		evictLast(o.committed)
-		s.grant()
+		if !o.committed[len(o.committed)-1].protected {
+			evictLast(o.committed)
+			s.grant()
+		}
 	}
 	return true
 }
@@ -164,7 +167,7 @@ func (s *Leases) grant() {
 				largest = o
 			}
 		}
-		if next == nil || s.held >= s.limit && largest.held() < next.held()+2 {
+		if next == nil || largest == nil || s.held >= s.limit && largest.held() < next.held()+2 {
 			return
 		}
 		if full {

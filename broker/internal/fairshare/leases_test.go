@@ -50,3 +50,15 @@ func TestLeasesShareTentativeSlots(t *testing.T) {
 		t.Errorf("%d slots and %d owners remain", s.held, len(s.owners))
 	}
 }
+
+func TestLeasesNeverEvictAProtectedJob(t *testing.T) {
+	s := NewLeases(4, 1)
+	for _, owner := range []uint64{1, 1, 1, 1, 2} {
+		if l := s.Request(owner, nil); l.Waiting() || !l.Commit(func() { t.Error("a job was evicted") }, owner == 1) {
+			t.Fatalf("owner %d got no slot", owner)
+		}
+	}
+	if !s.Request(3, nil).Waiting() {
+		t.Error("a job got a slot beyond the spare ones")
+	}
+}
