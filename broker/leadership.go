@@ -121,6 +121,9 @@ func (l *leadership) beforeResults(a *fsm.Applied) {
 		l.proposer.ForgetDeletedVhosts()
 	}
 	l.links.invalidateTargets(a.Access, l.machine.ExchangesVersion())
+	if a.Parameters {
+		l.replies.shovels.Invalidate()
+	}
 	if a.Resources {
 		l.updateRateLimits()
 	}

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/warrenmq/warren/fsm"
 )
@@ -89,7 +88,6 @@ func TestDirectReplyCrossesVhostsOnlyAlongShovels(t *testing.T) {
 		_, err = requester.session.PutParameter(t.Context(), "shovel", "s",
 			`{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp:///b","dest-queue":"q"}`)
 		check(t, err)
-		<-time.After(time.Second)
 		responder.send(address, "pong")
 		requester.next("r", "pong")
 	})

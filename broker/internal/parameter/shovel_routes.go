@@ -2,31 +2,32 @@ package parameter
 
 import (
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// routesAge is how long ShovelRoutes reuses the parameters that it has read.
-const routesAge = 100 * time.Millisecond
-
 // ShovelRoutes tells between which vhosts shovels may carry messages. It ignores the hosts in their
 // URIs, any of which may be this cluster. The zero value is ready. Safe for concurrent use.
 type ShovelRoutes struct {
+	current atomic.Bool
+
 	mu     sync.Mutex
-	read   time.Time
 	parsed map[string]*shovelRoute   // by definition
 	from   map[string][]*shovelRoute // by source vhost
 }
 
 type shovelRoute struct{ sources, destinations []string }
 
+// Invalidate must be called when a parameter has changed. It does not block.
+func (r *ShovelRoutes) Invalidate() { r.current.Store(false) }
+
 // Connects reports whether a shovel, or a chain of shovels, leads from one vhost to another.
 func (r *ShovelRoutes) Connects(parameters func() []fsm.ParameterInfo, from, to string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Since(r.read) >= routesAge {
+	if !r.current.Swap(true) {
 		r.refresh(parameters())
 	}
 	followed, reached := map[*shovelRoute]bool{}, map[string]bool{}
@@ -63,7 +64,6 @@ func (r *ShovelRoutes) refresh(parameters []fsm.ParameterInfo) {
 			r.from[vhost] = append(r.from[vhost], route)
 		}
 	}
-	r.read = time.Now()
 }
 
 func vhostsOfURIs(uris []spec.URI) (vhosts []string) {
