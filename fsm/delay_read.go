@@ -80,7 +80,7 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int) map[uint64
 	counts := make(map[uint64]int)
 	var cache msgstore.SlotCache
 	for q, sequence := range v.delayOrder.due(now) {
-		if bytes -= q.messages.CachedBodySize(&cache, sequence); bytes < 0 && len(counts) > 0 {
+		if bytes -= q.messages.ListedBytes(&cache, sequence); bytes < 0 && len(counts) > 0 {
 			break
 		}
 		counts[q.number]++

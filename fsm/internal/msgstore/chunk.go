@@ -72,6 +72,10 @@ func (s *slot) size() uint64 {
 	return s.content.MemorySize()
 }
 
+// listedBytes returns what the message counts towards the size limit of a list: its body, and the
+// rest of its record beyond 4 KiB, which the limit on the number of messages covers.
+func (s *slot) listedBytes() int { return max(int(s.body), int(s.length)-4<<10) }
+
 // chunk is the part of a queue's index that covers chunkSlots consecutive sequence numbers. A chunk
 // whose epoch is older than its queue's may be shared with a snapshot and must be copied before it
 // is modified. All times are in Unix ms.

@@ -124,7 +124,7 @@ func (q *Queue) ListDying(from uint64, without SequenceSet, count, bytes int) (o
 		where, position, _ := q.slotOf(sequence)
 		c := q.chunks[where]
 		s := &cache.slots(c)[position]
-		if len(out) > 0 && int(s.body) > bytes {
+		if len(out) > 0 && s.listedBytes() > bytes {
 			break
 		}
 		msg := q.message(c, position, s)
@@ -132,7 +132,7 @@ func (q *Queue) ListDying(from uint64, without SequenceSet, count, bytes int) (o
 			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
 		out = append(out, msg)
-		from, count, bytes = sequence+1, count-1, bytes-int(s.body)
+		from, count, bytes = sequence+1, count-1, bytes-s.listedBytes()
 	}
 	return out, loads
 }

@@ -43,7 +43,7 @@ func (q *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count
 		where, position, _ := q.at(sequence)
 		c := q.chunks[where]
 		s := &cache.slots(c)[position]
-		if len(out) > len(into) && int(s.body) > bytes {
+		if len(out) > len(into) && s.listedBytes() > bytes {
 			break
 		}
 		msg := q.message(c, position, s)
@@ -51,7 +51,7 @@ func (q *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count
 			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
 		out = append(out, msg)
-		next, count, bytes = sequence+1, count-1, bytes-int(s.body)
+		next, count, bytes = sequence+1, count-1, bytes-s.listedBytes()
 	}
 	return out, next, loads
 }
@@ -171,14 +171,14 @@ func (q *Queue) ListStored(from, to uint64, count, bytes int) (out []Message, st
 			return false
 		}
 		s := &cache.slots(c)[i]
-		if len(out) >= count || len(out) > 0 && int(s.body) > bytes {
+		if len(out) >= count || len(out) > 0 && s.listedBytes() > bytes {
 			next = sequence
 			return false
 		}
 		if s.content == nil {
 			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
-		out, statuses, bytes = append(out, q.message(c, i, s)), append(statuses, s.status()), bytes-int(s.body)
+		out, statuses, bytes = append(out, q.message(c, i, s)), append(statuses, s.status()), bytes-s.listedBytes()
 		return true
 	})
 	return out, statuses, next, loads

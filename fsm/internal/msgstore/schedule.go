@@ -186,11 +186,12 @@ func (r *DueReader) Next(now int64) (sequence uint64, at int64, ok bool) {
 	}
 }
 
-// CachedBodySize is like BodySize. Reusing cache across calls avoids unpacking the same part of the
-// index repeatedly.
-func (q *Queue) CachedBodySize(cache *SlotCache, sequence uint64) int {
+// ListedBytes returns what a message counts towards the size of a list. Reusing cache across calls
+// avoids unpacking the same part of the index repeatedly.
+func (q *Queue) ListedBytes(cache *SlotCache, sequence uint64) int {
 	where, position, _ := q.slotOf(sequence)
-	return int(cache.slot(q.chunks[where], position).body)
+	s := cache.slot(q.chunks[where], position)
+	return s.listedBytes()
 }
 
 // ListDue is like List, but lists the delayed messages that are due at time now, earliest first. It
@@ -208,7 +209,7 @@ func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []Pen
 		where, position, _ := q.at(sequence)
 		c := q.chunks[where]
 		s := cache.slot(c, position)
-		if bytes -= int(s.body); bytes < 0 && len(out) > 0 {
+		if bytes -= s.listedBytes(); bytes < 0 && len(out) > 0 {
 			break
 		}
 		if s.content == nil {
