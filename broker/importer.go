@@ -180,7 +180,7 @@ func (i *Importer) applyTogether(ctx context.Context, window []pendingChange) (f
 // applyAlone applies a command that needs more than a place in the log.
 func (i *Importer) applyAlone(ctx context.Context, v fsm.VhostInfo, c fsm.Command) (err error) {
 	if _, isPolicy := c.(fsm.PutPolicy); isPolicy {
-		_, err = i.leadership.changePolicies(ctx, i.submissions, v, c)
+		_, err = i.leadership.changePolicies(ctx, i.submissions, v, c, nil)
 		return err
 	}
 	i.leadership.vhostSettings.Lock()

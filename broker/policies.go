@@ -19,7 +19,7 @@ func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool,
 		return false, err
 	}
 	p.Vhost = s.Vhost.Number
-	r, err := s.leadership.changePolicies(ctx, s.submissions, s.Vhost, p)
+	r, err := s.leadership.changePolicies(ctx, s.submissions, s.Vhost, p, s.reserve)
 	if warnings := fsm.PolicyWarnings(p.Definition); err == nil && len(warnings) > 0 {
 		// Each change of a policy is audited anyway, so a rate limit would not bound the log.
 		s.log.Warn("a policy has settings without effect", "vhost", s.Vhost.Name,
@@ -36,7 +36,7 @@ func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) 
 		return err
 	}
 	_, err = s.leadership.changePolicies(ctx, s.submissions, s.Vhost,
-		fsm.DeletePolicy{Vhost: s.Vhost.Number, Operator: operator, Name: name})
+		fsm.DeletePolicy{Vhost: s.Vhost.Number, Operator: operator, Name: name}, nil)
 	return err
 }
 
@@ -44,9 +44,9 @@ func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) 
 // message that is not claimed in the log, and queues without a limit do not claim their deliveries.
 // Each such queue that is in use and may get a limit therefore claims its unacknowledged messages
 // first, and suspends deliveries until the command is applied. A vhost's changes take turns, so
-// that each knows the policies that it is applied to.
+// that each knows the policies that it is applied to. reserve may be nil.
 func (l *leadership) changePolicies(ctx context.Context, submissions *proposer.Queue, vhost fsm.VhostInfo,
-	c fsm.Command) (fsm.Result, error) {
+	c fsm.Command, reserve func(fsm.Command) (release func(), err error)) (fsm.Result, error) {
 	if err := submissions.Check(c); err != nil {
 		return fsm.Result{}, err
 	}
@@ -59,6 +59,14 @@ func (l *leadership) changePolicies(ctx context.Context, submissions *proposer.Q
 	}
 	if err != nil {
 		return fsm.Result{}, err
+	}
+	if reserve != nil {
+		release, err := reserve(c)
+		if err != nil {
+			endTurn()
+			return fsm.Result{}, err
+		}
+		defer release()
 	}
 	var frozen []*dispatch.Dispatcher
 	finish := func() {

@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"fmt"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/fairshare"
 )
@@ -45,6 +47,12 @@ func (b *Broker) Shortages() []string {
 	list := b.socketShares.Shortages()
 	if l := b.serving(); l != nil {
 		list = slices.Concat(list, l.sessionShares.Shortages(), l.uploads.Shortages())
+		backlogged := l.proposer.Backlogged(time.Second)
+		for _, v := range b.machine.Vhosts() {
+			if slices.Contains(backlogged, v.Number) {
+				list = append(list, fmt.Sprintf("publishes of vhost %q wait until its messages are written to disk", v.Name))
+			}
+		}
 	}
 	return list
 }

@@ -20,7 +20,7 @@ func TestResultsDoNotDependOnBindingOrder(t *testing.T) {
 	}
 	longest := func(p *Publish, queue string, bytes uint64) {
 		t.Helper()
-		if got, want := l.apply(p)[0].Longest, (Backlog{Queue: mustQueue(t, m, queue), Bytes: bytes}); got != want {
+		if got, want := l.apply(p)[0].Longest, (Backlog{Queue: mustQueue(t, m, queue), Bytes: bytes}); got.Queue != want.Queue || got.Bytes != want.Bytes {
 			t.Errorf("longest queue = %+v, want %+v", got, want)
 		}
 	}

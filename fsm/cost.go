@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/table"
+import (
+	"math"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
 
 // Work is measured in queued copies of a message, each of which takes about a microsecond.
 const (
@@ -8,6 +12,8 @@ const (
 	patternStepsPerCopy = 64
 	queueDeletionWork   = 5
 	bindingDeletionWork = 2
+	argumentWork        = 4      // sorting and indexing one argument of a binding
+	minRouteWork        = 32_768 // that one message may always take
 	// copyOverhead is what a copy adds to the unwritten bytes besides its properties and body.
 	copyOverhead = 160
 )
@@ -17,7 +23,7 @@ type Cost struct {
 	Work int64 // in queued copies of a message, or what takes as long
 	// Copies and CopyBytes count the copies of its messages, except the first of each.
 	Copies, CopyBytes int64
-	// Refusal is not OK for a transaction that exceeds a limit on its copies.
+	// Refusal is not OK for a publish or transaction that exceeds a limit on its work.
 	Refusal Result
 }
 
@@ -58,13 +64,13 @@ func (e *Estimator) Close() (rerouted bool) {
 }
 
 // Unwritten returns the bytes of the copies that are not in a message file yet, in all vhosts and in
-// one.
+// one. It leaves out bodies above 4 MiB, which take turns.
 func (e *Estimator) Unwritten(vhost uint64) (all, own uint64) {
 	s := e.state()
 	if v := s.vhosts[vhost]; v != nil {
-		own = v.usage.memory.Unwritten
+		own = v.usage.memory.Unwritten - v.usage.memory.Large
 	}
-	return s.memory.Unwritten, own
+	return s.memory.Unwritten - s.memory.Large, own
 }
 
 // Of returns the cost of the next command, which must be a pointer or a value as the broker submits
@@ -100,7 +106,8 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 		e.addRoute(&cost, e.state().vhostNames[EventVhost],
 			&Publish{Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}, fromPublisher)
 	case *Matched:
-		if cost = e.Of(c.Command); c.Upto == 0 {
+		cost = e.Of(c.Command)
+		if v := e.state().vhosts[c.Vhost]; c.Upto == 0 && v != nil && e.state().policiesDigest(v) == c.Policies {
 			cost.Work = 0
 		}
 	default:
@@ -115,7 +122,21 @@ func (e *Estimator) addPublish(cost *Cost, p *Publish) (work int64) {
 		cost.Work++
 		return 1
 	}
-	return e.addRoute(cost, e.state().vhosts[p.Vhost], p, fromPublisher)
+	v := e.state().vhosts[p.Vhost]
+	work = e.addRoute(cost, v, p, fromPublisher)
+	if v != nil && v.maxRouteSteps() > 0 && e.state().router.matcher.Steps > v.maxRouteSteps() {
+		cost.Refusal = refuse(PreconditionFailed, "routing the message takes longer than max-transaction-copies of "+
+			"vhost '%s' allows; use fewer CC and BCC keys, or fewer bindings", v.name)
+	}
+	return work
+}
+
+// maxRouteSteps returns the limit on routing one message, or 0 if there is none.
+func (v *vhost) maxRouteSteps() int {
+	if limit := v.limits.value(limitTransactionCopies); limit >= 0 {
+		return int(min(max(limit, minRouteWork), math.MaxInt32/routeStepsPerCopy)) * routeStepsPerCopy
+	}
+	return 0
 }
 
 func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (work int64) {
@@ -123,7 +144,9 @@ func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (wor
 		return 0
 	}
 	s, first := e.state(), v.exchanges[p.Exchange]
+	s.router.estimating, s.router.matcher.MaxSteps = true, v.maxRouteSteps()
 	copies := int64(len(s.route(first, p.RoutingKey, p.Properties, from)) + len(s.router.delays))
+	s.router.estimating, s.router.matcher.MaxSteps = false, 0
 	work = max(copies, int64(s.router.matcher.Steps/routeStepsPerCopy))
 	cost.Work += work
 	if more, ok := e.rerouted[v]; ok {
@@ -147,8 +170,8 @@ func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (wor
 	return work
 }
 
-// addTransaction stops at a limit. A single publish is never refused, because it is not refused
-// outside a transaction either.
+// addTransaction stops at a limit. A single publish is refused only if it would be outside a
+// transaction.
 func (e *Estimator) addTransaction(cost *Cost, c *Transaction) {
 	var publishes, work int64
 	for _, o := range c.Operations {
@@ -177,19 +200,21 @@ func (e *Estimator) addTransaction(cost *Cost, c *Transaction) {
 func (e *Estimator) topologyWork(c Command) (work int) {
 	switch c := c.(type) {
 	case PutQueue:
-		if v := e.state().vhosts[c.Vhost]; v != nil && v.queues[c.Name] == nil {
+		if v := e.state().vhosts[c.Vhost]; v != nil {
 			return v.policyLists().steps(c.Name) / patternStepsPerCopy
 		}
 	case PutExchange:
-		if v := e.reroute(c.Vhost, 0); v != nil && v.exchanges[c.Name] == nil {
+		if v := e.reroute(c.Vhost, 0); v != nil {
 			return v.policyLists().steps(c.Name) / patternStepsPerCopy
 		}
 	case PutBinding:
 		if v := e.reroute(c.Vhost, 1); v != nil && c.Kind == ToExchange {
 			e.reroute(c.Vhost, len(v.queues))
 		}
+		return table.Count(c.Arguments) * argumentWork
 	case DeleteBinding:
 		e.reroute(c.Vhost, 0)
+		return table.Count(c.Arguments) * argumentWork
 	case PutPolicy:
 		return e.policyWork(c.Vhost)
 	case DeletePolicy:

@@ -58,7 +58,7 @@ func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
 				}
 				s.enqueueRouted(q, p)
 				r.Messages++
-				r.Routed, r.Longest = 1, Backlog{Queue: q.number, Bytes: q.messages.Bytes()}
+				r.Routed, r.Longest = 1, Backlog{Queue: q.number, Bytes: q.messages.Bytes(), Stored: q.messages.StoredBytes()}
 			}
 		}
 		if p.Upload != 0 {

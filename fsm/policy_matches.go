@@ -168,11 +168,11 @@ func (s *state) planMatches(c Command) *matchJob {
 	}
 	switch c := c.(type) {
 	case PutQueue:
-		if v := s.vhosts[c.Vhost]; v != nil && v.queues[c.Name] == nil {
+		if v := s.vhosts[c.Vhost]; v != nil { // an existing one may be deleted first
 			return s.planDeclaration(v, c.Name, toClassic, toQuorum, toStreams)
 		}
 	case PutExchange:
-		if v := s.vhosts[c.Vhost]; v != nil && v.exchanges[c.Name] == nil {
+		if v := s.vhosts[c.Vhost]; v != nil {
 			return s.planDeclaration(v, c.Name, toExchanges)
 		}
 	case PutPolicy:

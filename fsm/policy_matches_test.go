@@ -105,3 +105,11 @@ func TestPatternIsCompiledOnce(t *testing.T) {
 	w.one(c)
 	w.is("the same pattern", w.state.vhosts[1].policies[0].matches == compiled, true)
 }
+
+func TestCompiledPatternCountsAsTopology(t *testing.T) {
+	w := newHarnessAt(t, levelMatched)
+	w.one(PutLimit{Vhost: 1, Name: "max-topology-bytes", Value: 1 << 20})
+	for text, want := range map[string]Code{`^\pL+$`: OK, `^\pL{900}$`: PreconditionFailed} {
+		w.is(text, w.one(PutPolicy{Vhost: 1, Name: text, Pattern: text, ApplyTo: "all", Definition: maxLengthOne}).Code, want)
+	}
+}

@@ -115,7 +115,7 @@ func (s *state) applyPublish(p *Publish) Result {
 		}
 	}
 	if longest != nil {
-		r.Longest = Backlog{Queue: longest.number, Bytes: longest.messages.Bytes()}
+		r.Longest = Backlog{Queue: longest.number, Bytes: longest.messages.Bytes(), Stored: longest.messages.StoredBytes()}
 	}
 	return r
 }

@@ -41,7 +41,8 @@ type router struct {
 	passed    []*exchange // x-message-deduplication exchanges that have not seen it
 	duplicate []*exchange // x-message-deduplication exchanges that have
 
-	trace *tracer // if set, receives the matches in place of queues and exchanges
+	estimating bool    // no message is a duplicate, because earlier ones may evict its value
+	trace      *tracer // if set, receives the matches in place of queues and exchanges
 }
 
 // origin is the reason why a message is routed.
@@ -69,7 +70,7 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 		r.delay = delayOf(properties)
 	}
 	r.visit(e)
-	for i := 0; i < len(r.exchanges); i++ {
+	for i := 0; i < len(r.exchanges) && !r.matcher.Exhausted(); i++ {
 		e := r.exchanges[i]
 		e.traffic.reached = r.reached()
 		if r.pass(e, properties, from, s.clock) {
@@ -90,7 +91,7 @@ func (r *router) pass(e *exchange, properties []byte, from origin, now int64) (d
 	case r.delay > 0 && (!e.vhost.settings.DelayByExchange || e.kind == delayedMessage):
 		r.delays = append(r.delays, e)
 		return false
-	case e.routes != deduplicating || from == fromMove:
+	case e.routes != deduplicating || from == fromMove || r.estimating:
 		found = r.follow(e, properties)
 	case e.window.has(properties, now):
 		r.duplicate = append(r.duplicate, e)

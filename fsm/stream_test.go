@@ -111,7 +111,7 @@ func TestFullStreamIsNotTheLongestBacklog(t *testing.T) {
 	q := w.queue("q")
 	w.publish("s", "a", "b")
 	w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "s"}, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "q"})
-	w.is("longest", w.one(Publish{Vhost: 1, Exchange: "amq.fanout", Body: []byte("c")}).Longest, Backlog{Queue: q, Bytes: 1})
+	w.is("longest", w.one(Publish{Vhost: 1, Exchange: "amq.fanout", Body: []byte("c")}).Longest, Backlog{Queue: q, Bytes: 1, Stored: 61})
 }
 
 func TestLoweredSizeLimitIsEnforcedInSteps(t *testing.T) {

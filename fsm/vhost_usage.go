@@ -47,7 +47,9 @@ func (b *binding) size() footprint.Size {
 	return footprint.Binding(b.key, b.arguments)
 }
 
-func (p *policy) size() footprint.Size { return footprint.Policy(p.name, p.pattern, p.definition) }
+func (p *policy) size() footprint.Size {
+	return footprint.Policy(p.name, p.pattern, p.matches.Instructions(), p.definition)
+}
 
 // topologyMemory estimates the bytes that no snapshot can move out of memory.
 func (s *state) topologyMemory() uint64 {
@@ -93,6 +95,7 @@ type VhostSize struct {
 	// Memory estimates the memory of the vhost's topology and deduplication values, and
 	// ClusterMemory that of all vhosts.
 	Memory, ClusterMemory uint64
+	Alone                 bool // the cluster has no other vhost
 }
 
 // VhostSize returns the size of a vhost in constant time.
@@ -102,17 +105,19 @@ func (m *Machine) VhostSize(vhost uint64) VhostSize {
 	size := VhostSize{ClusterMemory: m.state.topologyMemory()}
 	if v := m.state.vhosts[vhost]; v != nil {
 		size.StoredBytes, size.TopologyBytes = v.usage.messages.Stored, v.usage.topology.Bytes
+		size.Alone = len(m.state.vhosts) == 1
 		size.Memory = v.usage.topology.Memory + v.usage.dedupEntries*footprint.DedupValueBytes
 	}
 	return size
 }
 
-// Growth returns what a PutQueue, PutExchange, PutBinding or PutCursor value would add to
+// Growth returns what a PutQueue, PutExchange, PutBinding, PutPolicy or PutCursor value would add to
 // VhostSize.Memory. It is 0 if the object exists or something that it refers to does not.
 func (m *Machine) Growth(c Command) uint64 {
 	if c, ok := c.(PutBinding); ok {
 		return m.bindingGrowth(c)
 	}
+	m.precompile(c)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s := m.state
@@ -124,6 +129,11 @@ func (m *Machine) Growth(c Command) uint64 {
 	case PutExchange:
 		if v := s.vhosts[c.Vhost]; v != nil && v.exchanges[c.Name] == nil {
 			return footprint.Exchange(c.Name, c.Arguments).Memory()
+		}
+	case PutPolicy:
+		if before, after, r := s.checkPutPolicy(&c); r.Code == OK && !c.Operator &&
+			(before == nil || before.pattern != after.pattern) {
+			return after.size().Memory()
 		}
 	case PutCursor:
 		if q := s.streams[c.Queue]; q != nil && q.stream.cursors[c.Name] == (cursor{}) {

@@ -119,15 +119,15 @@ func (p *Pacer) observe(r *fsm.Result, size int) bool {
 	if r.Longest.Queue == 0 || r.Duplicate {
 		return false
 	}
-	t := p.trends[r.Longest.Queue]
+	t, bytes := p.trends[r.Longest.Queue], max(r.Longest.Bytes, r.Longest.Stored)
 	if t == nil {
 		if len(p.trends) >= maxTrends {
 			return false
 		}
-		t = &trend{first: r.Longest.Bytes - min(r.Longest.Bytes, uint64(size))}
+		t = &trend{first: bytes - min(bytes, uint64(size))}
 		p.trends[r.Longest.Queue] = t
 	}
-	t.last = r.Longest.Bytes
+	t.last = bytes
 	t.arrived += uint64(size)
 	return p.growing[r.Longest.Queue]
 }

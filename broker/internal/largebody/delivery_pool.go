@@ -24,11 +24,18 @@ func NewDeliveryPool(c *flow.Controller) *connio.Pool {
 	return connio.NewPool(func() int64 { return int64(CurrentLimits(c).share(largeShare)) }, nil)
 }
 
-// VhostOfQueue returns the VhostOf function for a Pool whose waiters are queues.
+// VhostOfQueue returns the VhostOf function for a Pool whose waiters are queues or vhosts.
 func VhostOfQueue(m *fsm.Machine) func(waiter uint64) string {
 	return func(waiter uint64) string {
-		q, _ := m.QueueByNumber(waiter &^ storedWaiter)
-		return q.Vhost
+		if q, ok := m.QueueByNumber(waiter &^ storedWaiter); ok {
+			return q.Vhost
+		}
+		for _, v := range m.Vhosts() {
+			if v.Number == waiter&^storedWaiter {
+				return v.Name
+			}
+		}
+		return ""
 	}
 }
 

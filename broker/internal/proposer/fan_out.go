@@ -8,12 +8,16 @@ import (
 )
 
 // A few megabytes of accepted publishes can make gigabytes of copies, so backpressure on the socket
-// comes too late for fan-out. The proposer delays it while the disk is behind or memory is scarce.
+// comes too late for fan-out. The proposer delays it while the disk is behind or memory is scarce. In
+// a shared cluster it also delays the other publishes of the vhosts that the disk is behind on, before
+// they raise the alarm that blocks everybody.
 
 const (
 	// slowCopyRate is the bytes per second of copies that a delayed vhost may still make, so that the
 	// acknowledgements behind them are applied even if the cause lasts.
 	slowCopyRate = 1 << 20
+	// maxFanOutDelay bounds the wait for one command, whose upload may hold memory that others need.
+	maxFanOutDelay = 10 * time.Second
 	// fanOutRetry is how often delayed fan-out is checked.
 	fanOutRetry = 10 * time.Millisecond
 )
@@ -22,17 +26,21 @@ const (
 type fanOut uint8
 
 const (
-	noFanOut fanOut = iota
+	noFanOut fanOut = iota // no message
+	oneCopy
 	narrowFanOut
 	wideFanOut
 )
 
-func fanOutOf(c *fsm.Cost) fanOut {
+func fanOutOf(s *Submission, c *fsm.Cost) fanOut {
 	switch {
 	case c.Copies >= minorWork:
 		return wideFanOut
 	case c.Copies > 0:
 		return narrowFanOut
+	}
+	if _, commit := s.Command.(*fsm.Transaction); s.isPublish() || commit && c.Work > 0 {
+		return oneCopy
 	}
 	return noFanOut
 }
@@ -44,8 +52,21 @@ type fanOutPace struct {
 	copiesCut  uint64
 }
 
+// isDiskBehind reports whether several vhosts share a disk whose unwritten messages near the alarm.
+func (p *Proposer) isDiskBehind() bool {
+	if len(p.tenants) <= 2 { // one of them is for the clients without a vhost
+		return false
+	}
+	all, large := p.options.Machine.LargeUnwritten()
+	_, recent := p.options.Machine.Received()
+	return min(all-large, recent) > p.options.MaxUnwritten/8*3
+}
+
 // underPressure reports whether a queue's fan-out is limited to slowCopyRate.
 func (p *Proposer) underPressure(e *entry, q *Queue, f fanOut) bool {
+	if f == oneCopy && !e.diskBehind {
+		return false
+	}
 	if f == wideFanOut && q.account != nil && p.options.Pacer.Throttles(q.account) {
 		return true
 	}
@@ -54,7 +75,7 @@ func (p *Proposer) underPressure(e *entry, q *Queue, f fanOut) bool {
 		own += uint64(q.tenant.copyBytes)
 	}
 	limit := p.options.MaxUnwritten
-	return limit > 0 && all+uint64(e.copyBytes) > limit && own > limit/minorShare
+	return limit > 0 && (e.diskBehind || all+uint64(e.copyBytes) > limit) && own > limit/minorShare
 }
 
 func (p *Proposer) mustDelay(e *entry, q *Queue, f fanOut) bool {
@@ -72,7 +93,7 @@ func (p *Proposer) countFanOut(e *entry, q *Queue, f fanOut, bytes int64) {
 	if p.underPressure(e, q, f) {
 		now := time.Now()
 		saved := min(max(now.Sub(t.nextFanOut), 0), fanOutRetry)
-		t.nextFanOut = now.Add(time.Duration(bytes)*(time.Second/slowCopyRate) - saved)
+		t.nextFanOut = now.Add(min(time.Duration(bytes)*(time.Second/slowCopyRate), maxFanOutDelay) - saved)
 	}
 }
 
@@ -94,7 +115,7 @@ func (p *Proposer) delay(q *Queue) {
 }
 
 // Backlogged returns the vhosts with a command that has waited for the given time because of its
-// vhost's fan-out, in ascending order.
+// vhost's unwritten messages, in ascending order.
 func (p *Proposer) Backlogged(wait time.Duration) (vhosts []uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

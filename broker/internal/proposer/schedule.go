@@ -91,6 +91,8 @@ type entry struct {
 	work      int64 // without that of minor commands
 	copyBytes int64
 	full      bool
+
+	diskBehind bool // see isDiskBehind
 }
 
 // turnEnd is the reason why a queue added no further command in its turn.
@@ -109,7 +111,7 @@ func (p *Proposer) cut(into []Submission, pr *proposal) []Submission {
 	if p.options.MaxCopies != nil {
 		maxCopies = p.options.MaxCopies()
 	}
-	e := entry{proposal: pr, commands: into, costs: p.options.Machine.Estimator(maxCopies)}
+	e := entry{proposal: pr, commands: into, costs: p.options.Machine.Estimator(maxCopies), diskBehind: p.isDiskBehind()}
 	p.cuts++
 	var first, last []*tenant // that get no further turn in this entry, by their place in the next
 	turns := 0
@@ -189,11 +191,11 @@ func (p *Proposer) takeTurn(e *entry, q *Queue) turnEnd {
 			e.work += cost.Work // also if it is delayed or refused, which bounds the time spent estimating
 		}
 		if cost.Refusal.Code != fsm.OK {
-			s.refuse(cost.Refusal)
-		} else if s.fanOut = fanOutOf(&cost); p.mustDelay(e, q, s.fanOut) {
+			q.refuse(s, cost.Refusal)
+		} else if s.fanOut = fanOutOf(s, &cost); p.mustDelay(e, q, s.fanOut) {
 			return delayed
 		} else if s.fanOut != noFanOut {
-			p.countFanOut(e, q, s.fanOut, cost.CopyBytes)
+			p.countFanOut(e, q, s.fanOut, cost.CopyBytes+s.messageBytes())
 		}
 		p.take(e, q)
 	}
@@ -221,11 +223,22 @@ func (p *Proposer) take(e *entry, q *Queue) {
 	q.tenant.cut = p.cuts
 }
 
-// refuse replaces the command with an empty one, so that its refusal arrives in order. It leaves no
-// receipt: after a leader change, the holder sends the request again.
-func (s *Submission) refuse(r fsm.Result) {
-	s.Command, s.Prepare, s.Operation = fsm.MemberBoots{}, nil, 0
+// refuse replaces a command with one that at most drops its upload, so that the refusal arrives in
+// order. It leaves no receipt: after a leader change, the holder sends the request again.
+func (q *Queue) refuse(s *Submission, r fsm.Result) {
+	if s.isPublish() {
+		q.unconfirmed--
+	}
+	s.Command, s.Prepare, s.Operation = &fsm.DropUpload{Session: s.Publish.Session, Upload: s.Publish.Upload}, nil, 0
 	if done, token := s.Done, s.Token; done != nil {
 		s.Done = CompleterFunc(func(fsm.Result) { done.Complete(token, r) })
 	}
+}
+
+// messageBytes estimates the size of the first copies of the command's messages.
+func (s *Submission) messageBytes() int64 {
+	if s.Publish.Upload != 0 {
+		return int64(s.Size) + fsm.MaxInlineBody
+	}
+	return int64(s.Size)
 }

@@ -180,6 +180,27 @@ func TestFanOutWaitsForTheDiskButOthersDoNot(t *testing.T) {
 	})
 }
 
+func TestVhostThatOutrunsTheDiskWaitsBeforeTheAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 8 << 20
+		f := newTenants(t, Options{MaxUnwritten: limit})
+		flood := publishes(busyVhost, "", 100, 100_000)
+		for i := range flood {
+			flood[i].Publish.RoutingKey = "0"
+		}
+		f.submit(busyVhost, flood...)
+		for range 20 {
+			f.submit(f.quietVhost, publishes(f.quietVhost, "amq.fanout", 1, 100)...)
+			if got, _ := f.next(); got[f.quietVhost] != 1 {
+				t.Fatalf("the entry has the commands %v", got)
+			}
+		}
+		if _, unwritten := f.options.Machine.Bodies(); unwritten < limit/4 || unwritten > limit*5/8 {
+			t.Errorf("%d bytes are unwritten, with the alarm at %d", unwritten, limit)
+		}
+	})
+}
+
 func TestTransactionOfTooManyCopiesIsNotLogged(t *testing.T) {
 	f := newTenants(t, Options{MaxCopies: func() int64 { return 5 * wide }})
 	commit := func(messages int, refusal string) {

@@ -30,7 +30,8 @@ func (r *request) checkMemory() error {
 	held := int64(r.size.Memory) + r.inVhost.total() + r.memory
 	free := budget/100*poolPercent - int64(r.size.ClusterMemory) - r.all.total() - r.memory
 	allowance := budget / allowanceDivisor
-	if budget == 0 || held <= max(shareFactor*free, allowance) || r.kind != declaration && r.inVhost.clients()+r.memory <= allowance {
+	if budget == 0 || r.size.Alone || held <= max(shareFactor*free, allowance) ||
+		r.kind != declaration && r.inVhost.clients()+r.memory <= allowance {
 		return nil
 	}
 	return r.refuse("no memory for another %s in vhost '%s', whose topology takes %d MiB and clients %d MiB; "+

@@ -17,12 +17,19 @@ func TestDeclarationsInFlightShareThePool(t *testing.T) {
 	u := New(fsm.New(fsm.Options{}), fixedBudget(256<<20))
 	for vhost, want := range []int{138, 23, 4} {
 		admitted := 0
-		for u.Admit(Owner{Vhost: fsm.VhostInfo{Number: uint64(vhost)}}, Declaration(1<<20)) == nil {
+		for u.Admit(Owner{Vhost: fsm.VhostInfo{Number: uint64(vhost + 2)}}, Declaration(1<<20)) == nil {
 			admitted++
 		}
 		if admitted != want {
 			t.Errorf("vhost %d got %d MiB, want %d", vhost, admitted, want)
 		}
+	}
+}
+
+func TestTheOnlyVhostHasNoShare(t *testing.T) {
+	u := New(fsm.New(fsm.Options{}), fixedBudget(256<<20))
+	if err := u.Admit(Owner{Vhost: fsm.VhostInfo{Number: 1}}, Declaration(200<<20)); err != nil {
+		t.Error(err)
 	}
 }
 

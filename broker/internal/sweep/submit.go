@@ -40,7 +40,7 @@ func (s *Sweeper) submitMessage(ctx context.Context, q *proposer.Queue, m *fsm.M
 		}
 	}
 	c := command(p)
-	return q.Submit(ctx, true, proposer.NewSubmission(c, done))
+	return q.Submit(ctx, false, proposer.NewSubmission(c, done)) // the size of the batch bounds q
 }
 
 // throttle limits the rate of dead letters and delayed messages while publishes are blocked,

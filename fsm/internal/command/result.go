@@ -46,8 +46,9 @@ type Result struct {
 
 // Backlog is the size of a queue immediately after a publish.
 type Backlog struct {
-	Queue uint64 // queue number
-	Bytes uint64 // total size of the bodies
+	Queue  uint64 // queue number
+	Bytes  uint64 // total size of the bodies
+	Stored uint64 // with their properties and keys; 0 during a restore
 }
 
 var codeNames = map[Code]string{ContentTooLarge: "CONTENT_TOO_LARGE", AccessRefused: "ACCESS_REFUSED", NotFound: "NOT_FOUND",

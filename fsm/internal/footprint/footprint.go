@@ -31,6 +31,10 @@ const (
 	wordBytes      = 96  // a node of a topic exchange's trie
 	conditionBytes = 160 // an entry of a headers exchange's index
 
+	instructionBytes  = 64 // of a compiled pattern
+	rangeBytes        = 12 // in a character class
+	unicodeClassBytes = 12 << 10
+
 	// DedupValueBytes is the size of a value in a deduplication window.
 	DedupValueBytes = 64
 )
@@ -78,9 +82,15 @@ func HeadersBinding(key string, arguments []byte) Size {
 	return s
 }
 
-// Policy returns the size of a policy.
-func Policy(name, pattern string, definition []byte) Size {
-	return Size{Policies, len(name) + len(pattern) + len(definition), policyBytes}
+// Policy returns the size of a policy whose pattern compiles to the given number of instructions.
+func Policy(name, pattern string, instructions int, definition []byte) Size {
+	each := instructionBytes
+	if strings.Contains(pattern, `\p`) || strings.Contains(pattern, `\P`) {
+		each = unicodeClassBytes
+	} else if strings.Contains(pattern, "{") { // each repetition may copy a class of the pattern's length
+		each += rangeBytes * len(pattern)
+	}
+	return Size{Policies, len(name) + len(pattern) + len(definition), max(policyBytes, instructions*each)}
 }
 
 // Cursor returns the size of a stream's cursor.

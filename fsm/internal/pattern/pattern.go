@@ -93,6 +93,9 @@ func explain(err error, text string) error {
 // Extended reports whether the pattern uses syntax that RE2 lacks.
 func (p *Pattern) Extended() bool { return p.plain == nil }
 
+// Instructions returns the size that MaxInstructions limits.
+func (p *Pattern) Instructions() int { return p.instructions }
+
 // Steps bounds the work of matching a name of the given bytes, in steps of about 15 ns.
 func (p *Pattern) Steps(bytes int) int {
 	if p.literal != nil {

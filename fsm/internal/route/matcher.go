@@ -5,8 +5,9 @@ package route
 // read-only.
 type Matcher[B Binding] struct {
 	mode
-	round uint64 // incremented per message
-	Steps int    // the work since Reset, to which the caller may add
+	round    uint64 // incremented per message
+	Steps    int    // the work since Reset, to which the caller may add
+	MaxSteps int    // unless 0, the Steps beyond which results are incomplete
 
 	// Matching of topics.
 	step        uint64          // incremented per word of the routing key
@@ -57,5 +58,8 @@ func (m *mode) mark(stamp *uint64, value uint64) (changed bool) {
 
 func (m *Matcher[B]) spend(steps int) bool {
 	m.Steps += steps
-	return m.budget == nil || m.budget.Spend(steps)
+	return !m.Exhausted() && (m.budget == nil || m.budget.Spend(steps))
 }
+
+// Exhausted reports whether Steps exceeds MaxSteps.
+func (m *Matcher[B]) Exhausted() bool { return m.MaxSteps > 0 && m.Steps > m.MaxSteps }

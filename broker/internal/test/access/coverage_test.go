@@ -133,6 +133,7 @@ var brokerOpcodes = map[string]string{
 	"MarkLate":          "a node has not reported its sessions to a new leader",
 	"OpenSession":       "records a connection that was admitted",
 	"Once":              "identifies a command that was already permitted",
+	"Matched":           "carries a command that was already permitted",
 	"Steps":             "numbers commands that were already permitted",
 	"DropExclusive":     "a leadership begins",
 	"DropTransient":     "the whole cluster has restarted",

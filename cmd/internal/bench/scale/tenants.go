@@ -20,12 +20,13 @@ const (
 )
 
 // checklist holds the limits of docs/shared-clusters.md that some case needs.
-var checklist = map[string]int64{"max-stored-bytes": 256 << 20, "max-transaction-copies": 50_000}
+var checklist = map[string]int64{"max-stored-bytes": 256 << 20, "max-topology-bytes": 8 << 20,
+	"max-channels": 1000, "max-transaction-copies": 50_000}
 
 var tenants = fixture{flags: largeFlags, cases: []benchCase{
 	{"tenant-headers", "N/5 empty messages with a header of 100 KB", asTenant((*cluster).largeHeaders, "max-stored-bytes")},
-	{"tenant-bindings", "N/5 bindings with 100 KB of arguments", asTenant((*cluster).largeBindings)},
-	{"tenant-channels", "N/200 connections with 2,047 channels each", asTenant((*cluster).manyChannels)},
+	{"tenant-bindings", "N/5 bindings with 100 KB of arguments", asTenant((*cluster).largeBindings, "max-topology-bytes")},
+	{"tenant-channels", "N/200 connections with 2,047 channels each", asTenant((*cluster).manyChannels, "max-channels")},
 	{"tenant-transaction", "transactions of N/2 publishes, and ever fewer, to 1,000 queues",
 		asTenant((*cluster).wideTransaction, "max-transaction-copies")},
 	{"tenant-fanout", "N/2 publishes to 1,000 queues", asTenant((*cluster).wideFanOut, "max-stored-bytes")},
