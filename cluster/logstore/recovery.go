@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -91,7 +92,19 @@ func (s *Store) recover() error {
 	if err := s.resync(); err != nil {
 		return err
 	}
+	s.reallocateTail()
 	return s.retireUnused(generations)
+}
+
+// reallocateTail finds out whether the last segment has its space, which its file does not record.
+// It changes no content, so it leaves other errors to the next write.
+func (s *Store) reallocateTail() {
+	tail := s.segments[len(s.segments)-1]
+	info, err := tail.file.Stat()
+	if err == nil && info.Size() < s.opt.SegmentSize && errors.Is(tail.file.Allocate(s.opt.SegmentSize), syscall.ENOSPC) {
+		tail.unallocated = true
+		_ = tail.file.Truncate(info.Size()) // release any partial allocation
+	}
 }
 
 // resync makes the recovered entries durable by rewriting and syncing everything after the mark,

@@ -100,3 +100,20 @@ func TestLargeEntryIsSyncedInSteps(t *testing.T) {
 		t.Errorf("got log %s, want 1-2", got)
 	}
 }
+
+func TestReopenedLogKnowsThatTheDiskIsFull(t *testing.T) {
+	mem := vfs.NewMem()
+	full := vfs.Faulty(mem, vfs.Rule{Op: vfs.OpAllocate, Count: -1, Err: syscall.ENOSPC})
+	for i, files := range []vfs.FS{full, full, mem} {
+		s, err := Open(Options{FS: files, Dir: "log"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := s.OutOfSpace(), i < 2; got != want {
+			t.Errorf("start %d: OutOfSpace is %v, want %v", i, got, want)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
