@@ -52,7 +52,7 @@ type Holder struct {
 	stopping    atomic.Bool
 	work        sync.WaitGroup // goroutines of sessions
 
-	applied atomic.Uint64 // index of the last log entry that this node has applied
+	applied atomic.Uint64 // highest log index that is known to be applied
 	wake    chan struct{} // capacity 1; makes Run look at the uplink
 
 	snapshotWait atomic.Pointer[snapshotWait] // the latest report; nil before the first
@@ -143,8 +143,12 @@ func (h *Holder) list() []*Session {
 	return slices.Collect(maps.Values(h.sessions))
 }
 
-// NoteApplied implements link.Local.
-func (h *Holder) NoteApplied(index uint64) { h.applied.Store(index) }
+// NoteApplied implements link.Local. It keeps the highest index, because a node with a full disk
+// learns the leader's before it applies older entries.
+func (h *Holder) NoteApplied(index uint64) {
+	for old := h.applied.Load(); index > old && !h.applied.CompareAndSwap(old, index); old = h.applied.Load() {
+	}
+}
 
 // signal wakes the goroutine that receives from a channel of capacity 1.
 func signal(c chan<- struct{}) {
