@@ -39,7 +39,7 @@ type DiskPolicy struct {
 	MinFree uint64
 	// Free returns the free bytes, and those that a reserve can still release.
 	Free func() (free, reserve uint64, err error)
-	// NeedAll means that this node is never spare, and that no node is while this one leads.
+	// NeedAll means that this node refuses no entries, and that no node is spare while it leads.
 	NeedAll bool
 	// HandOver stops proposals and calls Node.TransferLeadership.
 	HandOver func(context.Context) error
@@ -72,8 +72,22 @@ func (n *Node) leftBehind() bool {
 	return s.Refusing || s.Full && s.Spare
 }
 
+// LeftBehindBy returns the leader's server ID if this node's state may be far behind it for lack of
+// disk space. It returns "" otherwise, and if the leader is unknown or its release predates DiskPolicy.
+func (n *Node) LeftBehindBy() (leader string) {
+	if !n.leftBehind() && n.installs.needed() == 0 && n.machine.applied.Load() >= n.missed.Load() {
+		return ""
+	}
+	if l := n.Leadership(); !l.Local && n.member(l.Server).Commands >= levelSpareDisks {
+		return l.Server
+	}
+	return ""
+}
+
 // admitAppend implements transport.Options.Admit.
-func (n *Node) admitAppend(a space.Append) bool { return !n.watchesSpace.Load() || n.space.Admit(a) }
+func (n *Node) admitAppend(a space.Append) bool {
+	return !n.watchesSpace.Load() || n.config.DiskPolicy.NeedAll || n.space.Admit(a)
+}
 
 // snapshotRoom returns the bytes that a received snapshot may take.
 func (n *Node) snapshotRoom() (uint64, error) {
@@ -164,6 +178,7 @@ func (n *Node) reportSpace(w *spaceWatch, leader string) {
 	v.Spare = v.Spare && !policy.NeedAll
 	n.space.Decide(*v, n.snapshots.report().Bytes)
 	if report.Refusing {
+		n.missed.Store(r.AppliedIndex)
 		policy.LeaderApplied(r.AppliedIndex)
 	}
 }

@@ -96,6 +96,7 @@ type Node struct {
 	space        space.Disk
 	spaces       space.Ledger  // the reports that this node has received as the leader, and its own
 	spaceTerm    atomic.Uint64 // the last term that this node has led long enough to judge them
+	missed       atomic.Uint64 // the leader's applied index when this node last refused entries
 	watchesSpace atomic.Bool   // Config.DiskPolicy is in effect
 
 	// Statistics.
