@@ -15,7 +15,7 @@ import (
 func (a *api) console(w http.ResponseWriter, r *http.Request) {
 	var report strings.Builder
 	if !fromBrowser(r) {
-		_ = statusTemplate.ExecuteTemplate(&report, "report", a.statusPage(r.Context())) // cannot fail
+		_ = statusTemplate.ExecuteTemplate(&report, "report", a.statusPage(r)) // cannot fail
 	}
 	webui.WritePage(w, template.HTML(report.String()))
 }

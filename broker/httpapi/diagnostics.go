@@ -44,9 +44,9 @@ func (a *api) diagnostics(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusServiceUnavailable, "unavailable", "this node is not part of a cluster")
 		return
 	}
-	all, visible := slices.Clone(a.Diagnostics(r.Context())), a.problemFilter(r)
+	all, hide := slices.Clone(a.Diagnostics(r.Context())), a.nameFilter(r)
 	for i := range all {
-		all[i].Problems = visible(all[i].Problems)
+		all[i].Problems = hide.problems(all[i].Problems)
 	}
 	writeJSON(w, http.StatusOK, all)
 }

@@ -194,7 +194,7 @@ func (a *api) cluster(w http.ResponseWriter, r *http.Request) {
 	if status.Members == nil {
 		status.Members = []native.MemberStatus{}
 	}
-	writeJSON(w, http.StatusOK, status)
+	writeJSON(w, http.StatusOK, a.nameFilter(r).status(status))
 }
 
 // remove permanently removes a member from the cluster. It responds with 409 if that fails, as it

@@ -52,34 +52,50 @@ func (a *api) problems(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	found := a.Problems(r.Context())
-	found.Problems = a.problemFilter(r)(found.Problems)
-	writeJSON(w, http.StatusOK, found)
+	hide := a.nameFilter(r)
+	writeJSON(w, http.StatusOK, Problems{hide.problems(found.Problems), hide.status(found.Cluster)})
 }
 
-// problemFilter returns a function that copies problems without the names that r's client may not
-// see. Without the monitoring tag, it sees no users, and objects only if the metrics name them too.
-func (a *api) problemFilter(r *http.Request) func([]Problem) []Problem {
+// nameFilter returns a text without the names that a client may not see. Its methods return copies.
+type nameFilter func(text string) string
+
+// nameFilter returns the filter for r's client. Without the monitoring tag, it sees no users, and
+// objects only if the metrics name them too.
+func (a *api) nameFilter(r *http.Request) nameFilter {
 	monitors := sync.OnceValue(func() bool { return a.monitors(r) })
-	hide := func(text string) string {
+	return func(text string) string {
 		if hidden := nodeinfo.HideNames(text, a.Metrics.MaxObjects > 0); hidden != text && !monitors() {
 			return hidden
 		}
 		return text
 	}
-	return func(list []Problem) []Problem {
-		list = slices.Clone(list)
-		for i, p := range list {
-			list[i].Summary, list[i].Advice = hide(p.Summary), hide(p.Advice)
-		}
-		return list
+}
+
+func (hide nameFilter) problems(list []Problem) []Problem {
+	list = slices.Clone(list)
+	for i, p := range list {
+		list[i].Summary, list[i].Advice = hide(p.Summary), hide(p.Advice)
 	}
+	return list
+}
+
+func (hide nameFilter) status(s native.ClusterStatus) native.ClusterStatus {
+	s.Members = slices.Clone(s.Members)
+	for i := range s.Members {
+		s.Members[i].Alarm = hide(s.Members[i].Alarm)
+	}
+	return s
 }
 
 // events serves the recent events, newest first.
-func (a *api) events(w http.ResponseWriter, _ *http.Request) {
+func (a *api) events(w http.ResponseWriter, r *http.Request) {
 	events := []Event{}
 	if a.Events != nil {
 		events = append(events, a.Events()...)
+	}
+	hide := a.nameFilter(r)
+	for i, e := range events {
+		events[i].Summary = hide(e.Summary)
 	}
 	writeJSON(w, http.StatusOK, events)
 }

@@ -27,7 +27,7 @@ type statusPage struct {
 
 // status serves the status page.
 func (a *api) status(w http.ResponseWriter, r *http.Request) {
-	page := a.statusPage(r.Context())
+	page := a.statusPage(r)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
 	w.Header().Set("Cache-Control", "no-store")
@@ -35,11 +35,13 @@ func (a *api) status(w http.ResponseWriter, r *http.Request) {
 }
 
 // statusPage uses this node's own view, so it works without a leader.
-func (a *api) statusPage(ctx context.Context) *statusPage {
-	ctx, cancel := context.WithTimeout(ctx, statusPageTimeout)
+func (a *api) statusPage(r *http.Request) *statusPage {
+	ctx, cancel := context.WithTimeout(r.Context(), statusPageTimeout)
 	defer cancel()
 	page := &statusPage{Version: a.Version}
 	page.Problem = a.problem(ctx, &page.Status)
+	hide := a.nameFilter(r)
+	page.Problem, page.Status = hide(page.Problem), hide.status(page.Status)
 	if a.Machine != nil {
 		totals := a.Machine()
 		page.Machine = &totals

@@ -2,8 +2,11 @@ package native
 
 import (
 	"context"
+	"slices"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -80,10 +83,18 @@ func (n *connection) abandonUploads(f *native.Tx) {
 	}
 }
 
-// status returns this node's view of the cluster, if the client may see it.
+// status returns this node's view of the cluster, if the client may see it. Alarms name a vhost
+// only to a monitoring user.
 func (n *connection) status(ctx context.Context) (native.ClusterStatus, error) {
 	if err := n.permitStatus(); err != nil {
 		return native.ClusterStatus{}, err
 	}
-	return n.server.broker.Status(ctx)
+	status, err := n.server.broker.Status(ctx)
+	if user, invalid := n.server.broker.Principal(n.identity); invalid != nil || !user.Is(auth.Monitoring) {
+		status.Members = slices.Clone(status.Members)
+		for i := range status.Members {
+			status.Members[i].Alarm = flow.WithoutHolding(status.Members[i].Alarm)
+		}
+	}
+	return status, err
 }

@@ -57,8 +57,8 @@ func newAlarms() *alarms {
 // for a full disk that the cluster can do without. Unlike that of State, it may name a vhost.
 func (c *Controller) LocalAlarm() (reason, low string) {
 	local := c.alarms.localPressure()
-	if local.reason != "" {
-		reason = local.reason + local.holding
+	if reason = local.reason; reason != "" && local.holding != "" && c.featureLevel() >= levelHoldings {
+		reason += local.holding
 	}
 	return reason, local.low.String()
 }
