@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/usercheck"
 	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/fsm"
@@ -16,7 +17,8 @@ type accessControl struct {
 	logins      *auth.Authenticator
 	audit       *auth.Audit
 	totals      *census.Totals
-	node        Node // nil before Broker.Attach
+	node        Node               // nil before Broker.Attach
+	checker     *usercheck.Checker // nil unless the node can be left behind
 	reportLogin func(*auth.Login, *auth.Identity, *auth.LoginError)
 
 	settings                      auth.Settings
@@ -25,13 +27,30 @@ type accessControl struct {
 	changes                       atomic.Uint64 // see ParameterWatch.AccessChanges
 }
 
+func (c *accessControl) attach(node Node, machine *fsm.Machine) {
+	c.node = node
+	c.users.Attach(machine)
+	if n, ok := node.(usercheck.Node); ok {
+		c.checker = usercheck.New(n, machine)
+	}
+}
+
 func (c *accessControl) authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError) {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	protocol := protocols.Named(l.Protocol)
-	// A node that has not replayed its log may accept a deleted user.
-	l.UsersOutdated = !protocol.LogsInBeforeReplay() && !c.replayed()
+	// A node that is left behind or has not replayed its log may accept a deleted user.
+	var leader string
+	if !protocol.LogsInBeforeReplay() {
+		leader = c.checker.Leader()
+	}
+	l.UsersOutdated = !protocol.LogsInBeforeReplay() && leader == "" && !c.replayed()
 	id, failure := c.logins.Authenticate(ctx, l)
+	if failure == nil {
+		if err := c.checker.Confirm(ctx, leader, id); err != nil {
+			id, failure = nil, c.logins.Withdraw(l, err)
+		}
+	}
 	c.reportLogin(&l, id, failure)
 	if l.Method != auth.Anonymously {
 		c.totals.CountLogin(protocol, failure == nil)
@@ -54,11 +73,15 @@ func (c *accessControl) principal(id *auth.Identity) (*auth.Principal, error) {
 }
 
 func (c *accessControl) permitStatus(id *auth.Identity) error {
+	leader := c.checker.Leader()
+	if err := c.checker.Confirm(context.Background(), leader, id); err != nil {
+		return errorf(NoLeader, "NO_LEADER - %v", err)
+	}
 	p, err := c.principal(id)
 	switch {
 	case err != nil || !c.statusLogin:
 		return err
-	case !id.IsToken() && !c.replayed():
+	case !id.IsToken() && leader == "" && !c.replayed():
 		return errorf(NoLeader, "NO_LEADER - this node cannot check the login until it has found a leader; see its log")
 	case id.IsAnonymous():
 		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - the cluster's status needs a login with the monitoring tag")

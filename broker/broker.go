@@ -201,11 +201,11 @@ func New(c Config) *Broker {
 // Attach connects the broker to its node and state machine. Call it once, before Run and before any
 // front end starts.
 func (b *Broker) Attach(node Node, machine *fsm.Machine) {
-	b.node, b.machine, b.control.node = node, machine, node
+	b.node, b.machine = node, machine
 	if pool := b.outgoing.Large; pool != nil {
 		pool.VhostOf = largebody.VhostOfQueue(machine)
 	}
-	b.control.users.Attach(machine)
+	b.control.attach(node, machine)
 	b.repairer.Attach(node, machine)
 	b.flow.SetHoldings(b.holdings)
 	b.flow.Attach(node, machine.FeatureLevel)

@@ -139,6 +139,13 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 	return id, nil
 }
 
+// Withdraw logs and returns the failure of a login that was accepted on a state that may be outdated.
+func (a *Authenticator) Withdraw(l Login, why error) *LoginError {
+	err := explain(Unavailable, why.Error())
+	a.audit.loginFailed(l, err)
+	return err
+}
+
 // checkCredentials checks a login, unless its source is throttled.
 func (a *Authenticator) checkCredentials(ctx context.Context, l Login) (id *Identity, err *LoginError) {
 	attempt := throttle.Attempt{Source: l.Peer, User: l.User, Secret: l.Secret}
@@ -198,7 +205,7 @@ func (a *Authenticator) checkToken(ctx context.Context, raw string) (*Identity, 
 
 const (
 	wrongPassword = "wrong user name or password"
-	noLeader      = "this node cannot check the login because it cannot reach a leader"
+	noLeader      = "this node cannot check the login because it cannot reach a leader or catch up with it"
 )
 
 // checkUser checks a login with a password or a certificate against the local state.

@@ -112,6 +112,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/webui":     {},
 	auth + "/oauth":             {auth + "/strlist", "cluster/ratelog", "github.com/coreos/go-oidc/v3/oidc", jose},
 	auth + "/password":          {"golang.org/x/crypto/argon2"},
+	auth + "/usercheck":         {auth, "cluster"},
 	auth + "/throttle":          {},
 	"broker/internal/listener":  {netio, "broker/internal/tlsconfig", "cluster/ratelog", "github.com/pires/go-proxyproto"},
 	"broker/internal/refusal":   {netio, "protocol/..."},
@@ -178,7 +179,7 @@ var allowedImports = map[string][]string{
 	},
 	"broker/native": {
 		"broker", auth, "broker/internal/connio", frontend, "broker/internal/guard", "broker/internal/listing", protocols,
-		"fsm", "protocol/native",
+		"broker/internal/flow", "fsm", "protocol/native",
 	},
 	"broker/management": {
 		protocols,
