@@ -54,7 +54,7 @@ func TestFollowerCatchesUpFromSnapshot(t *testing.T) {
 	t.Logf("caught up %v after starting: %d members at index %d with state hash %s", time.Since(began).Round(time.Millisecond),
 		len(s.Members), s.Members[0].StateHashIndex, s.Members[0].StateHash)
 	// Search all logs, because the leader may have changed.
-	if !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.Logged("log not found") }) {
+	if !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.Logged("sending a snapshot") }) {
 		t.Errorf("%s caught up from the log, want a snapshot installation", lagging.id)
 	}
 	// The follower must also be able to restart from the installed snapshot.
