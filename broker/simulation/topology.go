@@ -155,10 +155,14 @@ func (w *Workload) checkLimits(ctx context.Context, a *agent) {
 	}
 }
 
-// checkVhostLimit checks that every leader counts the run's exchange towards max-exchanges.
+// checkVhostLimit checks that every leader counts the run's exchanges towards max-exchanges. It waits
+// for the two that the AMQP clients declare.
 func (w *Workload) checkVhostLimit(ctx context.Context, a *agent) {
-	if a.conn.PutLimit(ctx, client.Limit{Name: "max-exchanges", Value: 1}) == nil &&
-		a.ch.DeclareExchange(ctx, client.Exchange{Name: "second", Kind: "fanout"}) == nil {
-		w.history.Violation("a second exchange was declared although max-exchanges is 1")
+	if declared, _ := a.conn.Exchanges(ctx, "ac-"); len(declared) < 2 {
+		return
+	}
+	if a.conn.PutLimit(ctx, client.Limit{Name: "max-exchanges", Value: 3}) == nil &&
+		a.ch.DeclareExchange(ctx, client.Exchange{Name: "fourth", Kind: "fanout"}) == nil {
+		w.history.Violation("a fourth exchange was declared although max-exchanges is 3")
 	}
 }
