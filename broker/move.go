@@ -224,11 +224,14 @@ func (m *moveStep) moveMatched(ctx context.Context, matched []fsm.Kept) error {
 				m.keep(1, reason)
 				continue
 			}
+			cost := m.cost(moved)
+			if cost.Refusal.Code != fsm.OK {
+				m.keep(1, cost.Refusal.Message)
+				continue
+			}
 			c.Messages = append(c.Messages, moved)
 			size += sweep.MessageOverhead + fsm.Size(&moved.Message)
-			costs := m.session.machine.Estimator(0)
-			work += costs.Of(&fsm.Move{Queue: m.number, Messages: c.Messages[len(c.Messages)-1:]}).Work
-			costs.Close()
+			work += cost.Work
 		}
 		matched = matched[n:]
 		if len(c.Messages) == 0 {
@@ -250,6 +253,12 @@ func (m *moveStep) moveMatched(ctx context.Context, matched []fsm.Kept) error {
 		}
 	}
 	return nil
+}
+
+func (m *moveStep) cost(moved fsm.Moved) fsm.Cost {
+	costs := m.session.machine.Estimator(0)
+	defer costs.Close()
+	return costs.Of(&fsm.Move{Queue: m.number, Messages: []fsm.Moved{moved}})
 }
 
 // outcome is the result of one command of a move, with the number of unacknowledged messages that
@@ -302,6 +311,9 @@ func (m *moveStep) predictRefusal(k *fsm.Kept) string {
 	moved, reason := m.destination(k)
 	if reason != "" || moved.To != 0 {
 		return reason
+	}
+	if r := m.cost(moved).Refusal; r.Code != fsm.OK {
+		return r.Message
 	}
 	moved.Message.Vhost = m.session.Vhost.Number
 	return m.session.machine.CheckMoveRoute(&moved.Message).Message

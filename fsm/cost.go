@@ -14,6 +14,8 @@ const (
 	bindingDeletionWork = 2
 	argumentWork        = 4      // sorting and indexing one argument of a binding
 	minRouteWork        = 32_768 // that one message may always take
+	// unknownRouteWork leaves a message for the next entry if this one may lead it to other exchanges.
+	unknownRouteWork = minRouteWork + 1
 	// copyOverhead is what a copy adds to the unwritten bytes besides its properties and body.
 	copyOverhead = 160
 )
@@ -23,7 +25,7 @@ type Cost struct {
 	Work int64 // in queued copies of a message, or what takes as long
 	// Copies and CopyBytes count the copies of its messages, except the first of each.
 	Copies, CopyBytes int64
-	// Refusal is not OK for a publish or transaction that exceeds a limit on its work.
+	// Refusal is not OK for a message or transaction that exceeds a limit on its work.
 	Refusal Result
 }
 
@@ -34,8 +36,8 @@ type Estimator struct {
 	machine   *Machine
 	maxCopies int64
 	locked    bool
-	// rerouted holds, for each vhost whose routes the commands so far may change, the number of further
-	// queues that a message can reach through new bindings.
+	// rerouted holds, for each vhost whose routes the commands so far may change, the further work
+	// that this may cause for each routing key.
 	rerouted map[*vhost]int
 }
 
@@ -105,6 +107,7 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 	case PublishEvent:
 		e.addRoute(&cost, e.state().vhostNames[EventVhost],
 			&Publish{Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}, fromPublisher)
+		cost.Refusal = Result{} // an event cannot wait, and has a single short key
 	case *Matched:
 		cost = e.Of(c.Command)
 		if v := e.state().vhosts[c.Vhost]; c.Upto == 0 && v != nil && e.state().policiesDigest(v) == c.Policies {
@@ -122,21 +125,22 @@ func (e *Estimator) addPublish(cost *Cost, p *Publish) (work int64) {
 		cost.Work++
 		return 1
 	}
-	v := e.state().vhosts[p.Vhost]
-	work = e.addRoute(cost, v, p, fromPublisher)
-	if v != nil && v.maxRouteSteps() > 0 && e.state().router.matcher.Steps > v.maxRouteSteps() {
-		cost.Refusal = refuse(PreconditionFailed, "routing the message takes longer than max-transaction-copies of "+
-			"vhost '%s' allows; use fewer CC and BCC keys, or fewer bindings", v.name)
-	}
-	return work
+	return e.addRoute(cost, e.state().vhosts[p.Vhost], p, fromPublisher)
 }
 
-// maxRouteSteps returns the limit on routing one message, or 0 if there is none.
-func (v *vhost) maxRouteSteps() int {
+// withinLimit calls route, which routes at most one message of v, and ends the routing with a refusal
+// at v's limit. Apply must not use it, because the number of steps differs between nodes.
+func (r *router) withinLimit(v *vhost, route func()) (refusal Result) {
+	r.matcher.Steps = 0
 	if limit := v.limits.value(limitTransactionCopies); limit >= 0 {
-		return int(min(max(limit, minRouteWork), math.MaxInt32/routeStepsPerCopy)) * routeStepsPerCopy
+		r.matcher.MaxSteps = int(min(max(limit, minRouteWork), math.MaxInt32/routeStepsPerCopy)) * routeStepsPerCopy
 	}
-	return 0
+	if route(); r.matcher.Exhausted() {
+		refusal = refuse(PreconditionFailed, "routing the message takes longer than max-transaction-copies of "+
+			"vhost '%s' allows; use fewer CC and BCC keys, or fewer bindings", v.name)
+	}
+	r.matcher.MaxSteps = 0
+	return refusal
 }
 
 func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (work int64) {
@@ -144,9 +148,12 @@ func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (wor
 		return 0
 	}
 	s, first := e.state(), v.exchanges[p.Exchange]
-	s.router.estimating, s.router.matcher.MaxSteps = true, v.maxRouteSteps()
-	copies := int64(len(s.route(first, p.RoutingKey, p.Properties, from)) + len(s.router.delays))
-	s.router.estimating, s.router.matcher.MaxSteps = false, 0
+	s.router.estimating = true
+	if r := s.router.withinLimit(v, func() { s.route(first, p.RoutingKey, p.Properties, from) }); r.Code != OK {
+		cost.Refusal = r
+	}
+	s.router.estimating = false
+	copies := int64(len(s.router.queues) + len(s.router.delays))
 	work = max(copies, int64(s.router.matcher.Steps/routeStepsPerCopy))
 	cost.Work += work
 	if more, ok := e.rerouted[v]; ok {
@@ -155,9 +162,9 @@ func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (wor
 			mayDivert = mayDivert || x.alternate != ""
 		}
 		if mayDivert {
-			more += len(v.queues)
+			more += unknownRouteWork
 		}
-		cost.Work += int64(more)
+		cost.Work += int64(more) * int64(len(s.router.keys))
 	}
 	if copies > 1 {
 		size := int64(copyOverhead + len(p.Properties) + len(p.Body))
@@ -209,7 +216,7 @@ func (e *Estimator) topologyWork(c Command) (work int) {
 		}
 	case PutBinding:
 		if v := e.reroute(c.Vhost, 1); v != nil && c.Kind == ToExchange {
-			e.reroute(c.Vhost, len(v.queues))
+			e.reroute(c.Vhost, unknownRouteWork)
 		}
 		return table.Count(c.Arguments) * argumentWork
 	case DeleteBinding:
@@ -246,7 +253,7 @@ func (e *Estimator) policyWork(vhost uint64) int {
 	if v == nil {
 		return 0
 	}
-	e.reroute(vhost, len(v.queues)) // a policy can set an alternate exchange
+	e.reroute(vhost, unknownRouteWork) // a policy can set an alternate exchange
 	return len(v.queues) + len(v.exchanges)
 }
 
@@ -259,11 +266,11 @@ func (e *Estimator) deletionWork(q *queue) int {
 }
 
 // reroute notes that the routes of a vhost change, and returns it, or nil if it does not exist.
-func (e *Estimator) reroute(number uint64, moreQueues int) *vhost {
+func (e *Estimator) reroute(number uint64, moreWork int) *vhost {
 	v := e.state().vhosts[number]
 	if e.rerouted == nil {
 		e.rerouted = map[*vhost]int{}
 	}
-	e.rerouted[v] += moreQueues
+	e.rerouted[v] += moreWork
 	return v
 }

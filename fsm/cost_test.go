@@ -30,6 +30,12 @@ func TestCostlyRouteIsRefusedWithoutFollowingIt(t *testing.T) {
 	if got := w.cost(p); whole.Refusal.Code != OK || got.Refusal.Code != PreconditionFailed || got.Work > whole.Work/2 {
 		t.Errorf("got %+v with the limit, and %+v without", got, whole)
 	}
+	q, _ := w.Queue(1, "q")
+	w.is("a move", w.cost(&Move{Queue: q.Number, Messages: []Moved{{Message: *p}}}).Refusal.Code, PreconditionFailed)
+	e := w.Estimator(0)
+	e.Of(PutBinding{Vhost: 1, Source: "amq.direct", Kind: ToExchange, Destination: "amq.fanout"})
+	w.is("a route that is unknown yet is costly", e.Of(&Publish{Vhost: 1, Exchange: "amq.direct"}).Work > minRouteWork, true)
+	e.Close()
 	w.is("an ordinary publish", w.cost(&Publish{Vhost: 1, Exchange: "amq.fanout"}).Refusal.Code, OK)
 	w.is("Apply has no limit", w.state.router.matcher.MaxSteps, 0)
 }

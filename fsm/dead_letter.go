@@ -159,7 +159,7 @@ func (q *queue) mayRetainDeadLetters() bool { return q.rules.retainDeadLetters |
 func (m *Machine) Stays(number uint64, msg *Message) bool { return m.WhyStays(number, msg).Code != OK }
 
 // WhyStays is like Stays, but returns the refusal: QueueFull if a destination is full, NotFound if
-// there is none, and OK if the message would not stay.
+// there is none, PreconditionFailed if the route is too costly, and OK if the message would not stay.
 func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 	if _, retained := m.DyingLen(number); !retained { // the usual case needs no exclusive lock
 		return Result{}
@@ -177,7 +177,12 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 	}
 	c := &DeadLetter{Deaths: msg.Deaths, Message: Publish{Exchange: msg.Exchange,
 		RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
-	_, _, stays := s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.clock), uint64(len(msg.Body)))
+	var stays Result
+	if r := s.router.withinLimit(q.vhost, func() {
+		_, _, stays = s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.clock), uint64(len(msg.Body)))
+	}); r.Code != OK {
+		return r
+	}
 	return stays
 }
 

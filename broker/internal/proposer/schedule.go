@@ -229,7 +229,16 @@ func (q *Queue) refuse(s *Submission, r fsm.Result) {
 	if s.isPublish() {
 		q.unconfirmed--
 	}
-	s.Command, s.Prepare, s.Operation = &fsm.DropUpload{Session: s.Publish.Session, Upload: s.Publish.Upload}, nil, 0
+	message := &s.Publish
+	switch c := s.Command.(type) {
+	case *fsm.DeadLetter:
+		message = &c.Message
+	case *fsm.Release:
+		message = &c.Message
+	case *fsm.Move:
+		message = &c.Messages[0].Message // an uploaded one is alone
+	}
+	s.Command, s.Prepare, s.Operation = &fsm.DropUpload{Session: message.Session, Upload: message.Upload}, nil, 0
 	if done, token := s.Done, s.Token; done != nil {
 		s.Done = CompleterFunc(func(fsm.Result) { done.Complete(token, r) })
 	}

@@ -131,8 +131,11 @@ func TestFanOutIsBoundedInEveryEntry(t *testing.T) {
 		f.apply(fsm.PutExchange{Vhost: busyVhost, Name: "diverting", Type: "direct", Arguments: toFanout}, direct)
 		f.submit(busyVhost, append([]Submission{NewSubmission(first, nil)}, publishes(busyVhost, exchange, 100, 0)...)...)
 		f.submit(f.quietVhost, publishes(f.quietVhost, "", 1, 0)...)
-		if commands, copies := f.next(); copies == 0 || copies > maxEntryWork || commands[f.quietVhost] != 1 {
+		if commands, copies := f.next(); copies > maxEntryWork || commands[f.quietVhost] != 1 {
 			t.Errorf("%s: the entry has the commands %v and %d copies", exchange, commands, copies)
+		}
+		if _, copies := f.next(); copies == 0 || copies > maxEntryWork {
+			t.Errorf("%s: the second entry has %d copies", exchange, copies)
 		}
 	}
 }

@@ -16,6 +16,9 @@ const (
 	maxSlowReleases = 16
 )
 
+// refusalRetry is how soon a message is tried again whose route exceeds its vhost's limit.
+const refusalRetry = 5 * time.Second
+
 // release is one batch of a vhost's due messages.
 type release struct {
 	vhost   uint64
@@ -24,7 +27,8 @@ type release struct {
 	err     error           // of reading the messages
 	free    func()          // releases the memory that was reserved for them
 
-	applied, released int // results received, and messages that they released
+	applied, released int    // results received, and messages that they released
+	refusal           string // why one of them stays delayed
 }
 
 // releaseDelayed routes the delayed messages that are due in the given vhosts. An fsm.Release
@@ -96,6 +100,9 @@ func (b *release) await(ctx context.Context, timeout <-chan time.Time) bool {
 		select {
 		case result := <-b.results:
 			b.released += int(result.Messages)
+			if result.Code == fsm.PreconditionFailed {
+				b.refusal = result.Message
+			}
 		case <-limit:
 			return false
 		case <-ctx.Done():
@@ -127,6 +134,9 @@ func (s *Sweeper) finishRelease(ctx context.Context, now int64, b *release, unti
 		s.env.Logger.Error("failed to read delayed messages; they stay delayed until the read succeeds or another node repairs them",
 			"vhost", b.vhost, "error", b.err)
 		notBefore = now + corruptionRetry.Milliseconds()
+	case b.released == 0 && b.refusal != "":
+		s.env.Logger.Warn("a message stays delayed", "vhost", b.vhost, "reason", b.refusal)
+		notBefore = now + refusalRetry.Milliseconds()
 	case next == 0 || next > now:
 	case b.released == 0 && b.wasDue:
 		notBefore = now + overdueInterval.Milliseconds()

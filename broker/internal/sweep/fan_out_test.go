@@ -48,3 +48,55 @@ func TestDelayedFanOutDoesNotDelayOtherVhosts(t *testing.T) {
 		})
 	}
 }
+
+// A message can acquire a costly route after it was accepted.
+func TestCostlyRouteWaitsUntilTheLimitAllowsIt(t *testing.T) {
+	keys := make([]any, 5000)
+	for i := range keys {
+		keys[i] = fmt.Sprint(i)
+	}
+	for name, c := range map[string]struct {
+		exchange, strategy string
+		delay              int32
+	}{
+		"dead letter":          {"", "at-most-once", 0},
+		"retained dead letter": {"", "at-least-once", 0},
+		"delayed message":      {"amq.fanout", "at-most-once", 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				for level := range fsm.MaxFeatureLevel() {
+					f.call(fsm.RaiseFeatureLevel{Level: level + 1})
+				}
+				f.call(fsm.PutLimit{Vhost: 1, Name: "max-transaction-copies", Value: 1})
+				f.call(fsm.PutQueue{Vhost: 1, Name: "q"})
+				f.call(fsm.PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "q"})
+				f.call(fsm.PutQueue{Vhost: 1, Name: "source", Arguments: f.table(amqp091.Map{"x-message-ttl": int64(10),
+					"x-dead-letter-exchange": "amq.fanout", "x-dead-letter-strategy": c.strategy, "x-overflow": "reject-publish"})})
+				for i := range 120 {
+					f.call(fsm.PutExchange{Vhost: 1, Name: fmt.Sprint(i), Type: "direct"})
+					f.call(fsm.PutBinding{Vhost: 1, Source: "amq.fanout", Kind: fsm.ToExchange, Destination: fmt.Sprint(i)})
+				}
+				for _, cc := range [][]any{nil, keys} {
+					properties, err := amqp091.AppendProperties(nil, &amqp091.Properties{Headers: amqp091.Map{"x-delay": c.delay, "CC": cc}})
+					p := &fsm.Publish{Vhost: 1, Exchange: c.exchange, RoutingKey: "source", Properties: properties}
+					if err == nil && cc != nil {
+						p.Body = make([]byte, fsm.MaxInlineBody+1)
+						err = f.client.SendParts(t.Context(), p, fsm.Session{Term: 1, Number: 1}, 1)
+					}
+					if err != nil {
+						t.Fatal(err)
+					}
+					f.call(p)
+				}
+				f.wantAfter(3*time.Second, "q", 1)
+				if n := f.machine.Totals().UploadBytes; n > 0 {
+					t.Errorf("%d bytes of uploads remain", n)
+				}
+				f.call(fsm.PutLimit{Vhost: 1, Name: "max-transaction-copies", Value: 1_000_000})
+				f.wantAfter(time.Minute, "q", 2)
+			})
+		})
+	}
+}
