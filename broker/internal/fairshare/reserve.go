@@ -23,6 +23,12 @@ const (
 // less than is free, so it always leaves some for an owner that holds nothing.
 func admits(free, reserve, held int) bool { return free > reserve || held < free }
 
+// Fits reports whether an owner may take n more units of a resource, of which it holds some. It may use
+// the last eighth only while it holds no more than then remains.
+func Fits(n, held, used, limit uint64) bool {
+	return used+n <= limit && limit-used-n >= min(limit/reserveShare, held)
+}
+
 // Tenant is the owner of a connection: its vhost or, while it has none, its user.
 type Tenant struct{ vhost, user string }
 

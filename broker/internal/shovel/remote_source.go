@@ -76,7 +76,7 @@ func (s *remoteSource) Admit(m amqp091.Method, properties, body int) bool {
 		case retry == nil:
 			return false
 		default:
-			if next.file = s.config.Spool.Create(properties + body); next.file == nil {
+			if next.file = s.config.Spool.Create(s.inbox.vhost, properties+body); next.file == nil {
 				<-retry
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/fairshare"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -26,39 +27,43 @@ type Spool struct {
 	dir   string
 	spare func() uint64
 
-	mu    sync.Mutex
-	used  uint64 // bytes; guarded by mu
-	count int    // files; guarded by mu
-	last  uint64 // number of the newest file; guarded by mu
+	mu     sync.Mutex
+	all    usage            // guarded by mu
+	vhosts map[uint64]usage // guarded by mu
+	last   uint64           // number of the newest file; guarded by mu
 }
+
+type usage struct{ bytes, files uint64 }
 
 // New returns a spool in dir, and removes what an earlier process left there. spare returns the
 // free disk space in bytes that is not needed otherwise, of which the spool uses at most half.
 func New(files vfs.FS, dir string, spare func() uint64) *Spool {
 	_ = files.RemoveAll(dir) // Create overwrites what remains
-	return &Spool{files: files, dir: dir, spare: spare}
+	return &Spool{files: files, dir: dir, spare: spare, vhosts: map[uint64]usage{}}
 }
 
 // File is written once, closed, and then read or removed.
 type File struct {
 	spool *Spool
+	vhost uint64
 	name  string
 	size  int
 	out   vfs.File // nil once closed
 	err   error    // of the first failed write
 }
 
-// Create returns a file for size bytes, or nil if the disk cannot take it.
-func (s *Spool) Create(size int) *File {
+// Create returns a file for size bytes, or nil if the vhost's share of the disk cannot take it.
+func (s *Spool) Create(vhost uint64, size int) *File {
 	if s == nil {
 		return nil
 	}
 	spare := s.spare()
 	s.mu.Lock()
-	s.used, s.last = s.used+uint64(size)+blockBytes, s.last+1
-	f := &File{spool: s, name: filepath.Join(s.dir, strconv.FormatUint(s.last, 10)), size: size}
-	s.count++
-	fits := s.used <= spare && s.count <= maxFiles
+	s.last++
+	f := &File{spool: s, vhost: vhost, name: filepath.Join(s.dir, strconv.FormatUint(s.last, 10)), size: size}
+	own, bytes := s.vhosts[vhost], uint64(size)+blockBytes
+	fits := fairshare.Fits(bytes, own.bytes, s.all.bytes, spare) && fairshare.Fits(1, own.files, s.all.files, maxFiles)
+	s.all, s.vhosts[vhost] = usage{s.all.bytes + bytes, s.all.files + 1}, usage{own.bytes + bytes, own.files + 1}
 	s.mu.Unlock()
 	if fits && s.files.MkdirAll(s.dir, 0o700) == nil {
 		if out, err := vfs.Create(s.files, f.name); err == nil {
@@ -104,6 +109,9 @@ func (f *File) Remove() {
 	_ = s.files.Remove(f.name) // the next start tries again
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.count--
-	s.used -= uint64(f.size) + blockBytes
+	own, bytes := s.vhosts[f.vhost], uint64(f.size)+blockBytes
+	s.all, s.vhosts[f.vhost] = usage{s.all.bytes - bytes, s.all.files - 1}, usage{own.bytes - bytes, own.files - 1}
+	if own.files == 1 {
+		delete(s.vhosts, f.vhost)
+	}
 }

@@ -9,14 +9,14 @@ import (
 func TestFilesAreBoundedAndRemoved(t *testing.T) {
 	files, dir := vfs.OS{}, t.TempDir()
 	spare := func() uint64 { return blockBytes + 10 }
-	New(files, dir, spare).Create(0).Close() // left by an earlier process
+	New(files, dir, spare).Create(1, 0).Close() // left by an earlier process
 	s := New(files, dir, spare)
 	if names, _ := files.ReadDir(dir); len(names) > 0 {
 		t.Fatalf("the spool starts with %q", names)
 	}
 	for range 2 {
-		f := s.Create(6)
-		if f == nil || s.Create(6) != nil {
+		f := s.Create(1, 6)
+		if f == nil || s.Create(1, 6) != nil {
 			t.Fatal("the spool must have space for exactly one file")
 		}
 		f.Append([]byte("abc"))
@@ -31,5 +31,19 @@ func TestFilesAreBoundedAndRemoved(t *testing.T) {
 	}
 	if names, _ := files.ReadDir(dir); len(names) > 0 {
 		t.Errorf("the spool ends with %q", names)
+	}
+}
+
+func TestOneVhostLeavesSpaceForAnother(t *testing.T) {
+	s := New(vfs.OS{}, t.TempDir(), func() uint64 { return 16 * blockBytes })
+	fill := func(vhost uint64) (n int) {
+		for f := s.Create(vhost, 0); f != nil; f = s.Create(vhost, 0) {
+			t.Cleanup(f.Remove)
+			n++
+		}
+		return n
+	}
+	if first, second := fill(1), fill(2); first != 14 || second == 0 {
+		t.Errorf("the vhosts got %d and %d of 16 files", first, second)
 	}
 }

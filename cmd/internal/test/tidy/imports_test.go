@@ -158,7 +158,7 @@ var allowedImports = map[string][]string{
 	traffic:                     {},
 	shovel + "/amqpclient":      {netio, shovel + "/spec", "protocol/amqp091"},
 	"fsm/internal/shoveltie":    {"fsm/internal/digest"},
-	shovel + "/spool":           {vfs},
+	shovel + "/spool":           {fairshare, vfs},
 	shovel + "/spec":            {jsontable, "protocol/amqp091"},
 
 	// These two use broker as the front ends do.
