@@ -81,6 +81,8 @@
 //   - Raft backs off for up to 10 s after failed calls, so a dial retries for 30 s.
 //   - The transport shortens an append that a full follower refuses. Raft must take the follower's
 //     progress from the request after the call.
+//   - Raft refuses its vote to a member that was added while this node was behind. The transport
+//     gives such a request the ID of a known voter; Raft must record votes by address.
 //   - DeleteRange limits log truncation, because TrailingLogs is stale by the time it is used.
 //
 // # Goroutines and locks

@@ -52,12 +52,15 @@ type membershipHooks struct{ n *Node }
 
 func (h membershipHooks) Self() peer.Member             { return h.n.self() }
 func (h membershipHooks) IsEmpty() bool                 { return h.n.empty.Load() }
-func (h membershipHooks) IsMember(server string) bool   { return h.n.isMember(server) }
 func (h membershipHooks) VoterCount() int               { return len(h.n.Voters()) }
 func (h membershipHooks) CheckPeer(m peer.Member) error { return h.n.checkPeerLevel(m) }
 func (h membershipHooks) Joined()                       { h.n.wakeMembership() }
 func (h membershipHooks) Disconnected(server string)    { h.n.crashes.peerDisconnected(server) }
 func (h membershipHooks) Superseded(successor string)   { h.n.recordSuccessor(successor) }
+
+func (h membershipHooks) IsMember(server string) bool {
+	return h.n.isMember(server) || server != "" && server == h.n.raft.leadership().Server
+}
 
 func (h membershipHooks) Outdated(known uint64, seenBy string) {
 	h.n.quarantineOutdated(known, seenBy)

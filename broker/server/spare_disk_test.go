@@ -72,6 +72,7 @@ type smallDisks struct {
 	sent      atomic.Int64
 	publisher *amqptest.Channel
 	published uint64
+	configure []func(*server.Config) // for further nodes
 }
 
 func startSmallDisks(t *testing.T, size int, changes ...func(*server.Config)) *smallDisks {
@@ -82,8 +83,8 @@ func startSmallDisks(t *testing.T, size int, changes ...func(*server.Config)) *s
 		c.MinDiskFree, c.Cluster.SnapshotBytes = tinyFree, 1<<20
 		c.Cluster.Network = meteredNetwork{c.Cluster.Network, &s.sent}
 	}
-	all := append([]func(*server.Config){small, nodetest.WithHTTP, s.log.Capture}, changes...)
-	s.testCluster = testCluster{nodetest.Start(t, size, all...), t}
+	s.configure = append([]func(*server.Config){small, nodetest.WithHTTP, s.log.Capture}, changes...)
+	s.testCluster = testCluster{nodetest.Start(t, size, s.configure...), t}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(s.log.String())

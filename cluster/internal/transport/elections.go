@@ -58,6 +58,24 @@ func (t *Transport) checkVote(server string) error {
 	return nil
 }
 
+// admitCandidate makes Raft consider a candidate whose log is longer than this node's, because the
+// entry that made it a voter may be among those missing here. Raft would reject it, and without a
+// leader this node would never learn better. Only the candidate's configuration decides an election.
+//
+// Raft uses the header's ID only to look for a voter, and records the vote under its address.
+func (t *Transport) admitCandidate(candidate *raft.RPCHeader, lastIndex uint64) {
+	r := t.opt.Raft()
+	if lastIndex <= r.LastIndex() {
+		return
+	}
+	for _, s := range r.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			candidate.ID = []byte(s.ID)
+			return
+		}
+	}
+}
+
 // RequestVote sends a vote request, unless either node is excluded from elections.
 func (t *Transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if err := cmp.Or(t.opt.Eligibility.CheckLead(), t.checkVote(string(id))); err != nil {

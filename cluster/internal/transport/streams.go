@@ -42,7 +42,8 @@ type Membership interface {
 	Self() peer.Member
 	// IsEmpty reports whether this node has no Raft state yet.
 	IsEmpty() bool
-	// IsMember reports whether a server is in Raft's latest configuration.
+	// IsMember reports whether a server is in Raft's latest configuration, or is the leader. A node
+	// that is behind may not have the entry that added the leader.
 	IsMember(server string) bool
 	// VoterCount returns the number of voters in Raft's latest configuration.
 	VoterCount() int

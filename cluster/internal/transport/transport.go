@@ -201,6 +201,7 @@ func (t *Transport) filter(rpc *raft.RPC) bool {
 			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
 			return false
 		}
+		t.admitCandidate(&r.RPCHeader, r.LastLogIndex)
 	case *raft.RequestPreVoteRequest:
 		if err := t.checkVote(string(r.ID)); err != nil {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.RPCHeader, Term: r.Term}, err)
@@ -212,6 +213,7 @@ func (t *Transport) filter(rpc *raft.RPC) bool {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.RPCHeader, Term: term}, nil)
 			return false
 		}
+		t.admitCandidate(&r.RPCHeader, r.LastLogIndex)
 	case *raft.TimeoutNowRequest:
 		if err := t.opt.Eligibility.CheckLead(); err != nil {
 			rpc.Respond(&raft.TimeoutNowResponse{}, err)
