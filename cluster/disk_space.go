@@ -139,6 +139,9 @@ func (n *Node) checkSpace(w *spaceWatch) {
 		n.space.Decide(space.Verdict{Spare: !n.config.DiskPolicy.NeedAll && len(n.Voters()) > 2}, 0)
 	}
 	n.space.Measure()
+	if n.space.State().Full && n.raft.LastIndex() >= n.transport.LeaderCommit() && n.raft.logEndsInCurrentTerm() {
+		n.space.CaughtUp()
+	}
 	n.watchesSpace.Store(true)
 	if l.Local {
 		n.checkLeaderSpace(w, l.Term)

@@ -13,7 +13,7 @@ func TestNodeThatIsAlwaysNeededUsesItsWholeReserve(t *testing.T) {
 		n.space.MinFree, n.space.Free = 1<<20, func() (free, reserve uint64, err error) { return 0, 100 << 10, nil }
 		n.space.Measure()
 		n.watchesSpace.Store(true)
-		if got := n.admitAppend(space.Append{Total: 100, First: 100, Missed: 100}); got != needAll {
+		if got := n.admitAppend(space.Append{Total: 80 << 10, First: 100, Missed: 80 << 10}); got != needAll {
 			t.Errorf("with NeedAll %v, admitAppend returned %v", needAll, got)
 		}
 	}

@@ -34,6 +34,7 @@ type Disk struct {
 	measured  bool
 	available uint64 // free and reserved bytes at the last measurement
 	admitted  uint64 // bytes since then
+	peak      uint64 // the highest value of available since the node was last caught up
 	wanted    uint64 // size of an entry that did not fit; 0 if there is none
 	spareTo   time.Time
 	shrinks   bool // catching up would free space
@@ -52,6 +53,7 @@ func (d *Disk) Measure() {
 		limit += limit / resumeDivisor
 	}
 	d.measured, d.available, d.admitted, d.report = true, free+reserve, 0, Report{}
+	d.peak = max(d.peak, d.available)
 	if headroom := free - min(free, limit); headroom < d.MinFree {
 		d.report = Report{Low: true, Full: free < limit, Headroom: headroom}
 	}
@@ -128,8 +130,21 @@ func (d *Disk) Retry() {
 	d.wanted = 0
 }
 
+// CaughtUp records that the node has all committed entries.
+func (d *Disk) CaughtUp() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.peak = d.available
+}
+
+// fits reports whether catching up may use the bytes. A node that is needed may always use half of
+// what it had when it fell behind, so that a few missed entries do not stop consumers.
 func (d *Disk) fits(bytes uint64) bool {
-	return !d.measured || d.admitted+bytes+d.MinFree/entryFloorDivisor <= d.available
+	floor := d.MinFree / entryFloorDivisor
+	if !d.state().Spare {
+		floor = min(floor, d.peak/2)
+	}
+	return !d.measured || d.admitted+bytes+floor <= d.available
 }
 
 // SnapshotRoom returns the bytes that a received snapshot may take, given the free ones. A full

@@ -61,3 +61,18 @@ func TestAdmit(t *testing.T) {
 		expect("the entry fits", Append{Total: 150, First: 150, Missed: 150}, true, false)
 	})
 }
+
+func TestNeededNodeCatchesUpWithHalfOfWhatItHad(t *testing.T) {
+	reserve := uint64(200)
+	d := Disk{MinFree: 800, Free: func() (uint64, uint64, error) { return 0, reserve, nil }}
+	d.Measure()
+	for _, want := range []uint64{100, 50, 25} {
+		for d.Admit(Append{Total: 25, First: 25, Missed: 25}) {
+			reserve -= 25
+		}
+		if reserve != want {
+			t.Fatalf("missed entries left %d bytes, want %d", reserve, want)
+		}
+		d.CaughtUp()
+	}
+}

@@ -11,6 +11,10 @@ import (
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 )
 
+// fullTrailingDivisor shortens the trailing log on a full disk. The rest covers the short absence of
+// a follower that has no space for a snapshot.
+const fullTrailingDivisor = 32
+
 // retainedLog compacts the log less than Raft requests. Raft counts entries, whose sizes vary a
 // millionfold. retainedLog keeps:
 //
@@ -19,8 +23,8 @@ import (
 //   - The entry at that snapshot's index, whose term Raft needs to replicate to a follower that
 //     installed the snapshot.
 //   - A minimum number of trailing bytes, so that the entries written during a follower's snapshot
-//     install are still available afterwards. A disk without space keeps none, because they may be
-//     more than its reserve.
+//     install are still available afterwards. A disk without space keeps only a part, because they
+//     may be more than its reserve.
 type retainedLog struct {
 	raft.LogStore
 	snapshots   *snapshotstore.Store
@@ -80,8 +84,12 @@ func (l *retainedLog) DeleteRange(lo, hi uint64) error {
 // keepTrailing lowers end, the exclusive bound of a compaction, until at least l.trailing bytes of
 // log would remain. For an empty log, lo is 0, and Raft may still pass a higher end.
 func (l *retainedLog) keepTrailing(lo, end uint64) uint64 {
-	if l.segments == nil || end <= lo || l.segments.OutOfSpace() {
+	if l.segments == nil || end <= lo {
 		return end
 	}
-	return lo + uint64(sort.Search(int(end-lo), func(i int) bool { return l.segments.BytesSince(lo+uint64(i)) < l.trailing }))
+	trailing := l.trailing
+	if l.segments.OutOfSpace() {
+		trailing /= fullTrailingDivisor
+	}
+	return lo + uint64(sort.Search(int(end-lo), func(i int) bool { return l.segments.BytesSince(lo+uint64(i)) < trailing }))
 }
