@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/internal/space"
 )
 
@@ -21,6 +22,8 @@ const (
 	spaceReportTimeout  = 2 * time.Second
 	// spaceRetry is how often a node asks again for an entry that did not fit.
 	spaceRetry = 10 * time.Second
+	// awaitedLogTicks is how many checks a full follower has to catch up before the leader warns.
+	awaitedLogTicks = 20
 	// keepUpTimeouts is the number of heartbeat timeouts within which a follower must have accepted
 	// an append to replace a full node in the majority.
 	keepUpTimeouts = 4
@@ -104,6 +107,8 @@ type spaceWatch struct {
 	sentAt, retryAt time.Time
 	leftBehind      bool
 
+	awaitedTicks int // consecutive checks at which this leader has waited for a follower's disk
+
 	term          uint64 // the last term that this node has led
 	elected       time.Time
 	transferAt    time.Time
@@ -148,6 +153,7 @@ func (n *Node) checkSpace(w *spaceWatch) {
 	} else if l.Server != "" {
 		n.reportSpace(w, l.Server)
 	}
+	n.logAwaitedDisk(w)
 	behind := n.leftBehind()
 	n.eligibility.Full.Store(behind)
 	switch {
@@ -217,6 +223,31 @@ func (n *Node) keepsUp(server string) bool {
 func (n *Node) lacksSpace(server string) bool {
 	r := n.spaces.Report(server)
 	return r.Refusing || r.Full && !n.keepsUp(server)
+}
+
+// awaitedDisk returns the node ID of a follower that needs disk space before this leader can commit,
+// or "".
+func (n *Node) awaitedDisk() (nodeID string) {
+	if !n.isLeader() {
+		return ""
+	}
+	for _, v := range n.Voters() {
+		if n.lacksSpace(v) && v != n.server && n.transport.NeedsForCommit(raft.ServerID(v)) {
+			return peer.NodeID(v)
+		}
+	}
+	return ""
+}
+
+func (n *Node) logAwaitedDisk(w *spaceWatch) {
+	follower := n.awaitedDisk()
+	w.awaitedTicks++
+	if follower == "" {
+		w.awaitedTicks = 0
+	} else if w.awaitedTicks == awaitedLogTicks {
+		n.log.Error("the leader is waiting for a follower's disk space to form a majority, so consumers wait too; "+
+			"free some space there, or bring back the missing nodes", "follower", follower)
+	}
 }
 
 // checkLeaderSpace judges the leader's own disk, and transfers leadership if it is full and spare.

@@ -16,3 +16,10 @@ func (n *Node) AwaitedSnapshot(ctx context.Context) (nodeID string) {
 	}
 	return r.extension.AwaitedSnapshot
 }
+
+// AwaitedFollowers returns the IDs of a node that must install a snapshot, and of one that needs disk
+// space, before this leader can commit. Each is "" if there is none or this node does not lead. It
+// does not block.
+func (n *Node) AwaitedFollowers() (snapshot, disk string) {
+	return n.transport.AwaitedSnapshot(), n.awaitedDisk()
+}

@@ -44,9 +44,28 @@ func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) f
 // localProblems returns what only this node can observe, the most important first. It runs for each
 // report and each scrape of the metrics, so a source must be cheap and must not wait.
 func (s *Server) localProblems() (list []nodeinfo.Problem) {
+	list = append(list, s.majorityWait()...)
 	list = append(list, s.shortages()...)
 	list = append(list, s.shovels.problems()...)
 	return list
+}
+
+// majorityWait describes the follower without which this leader cannot commit, if there is one.
+func (s *Server) majorityWait() []nodeinfo.Problem {
+	if !s.running.Load() { // another node has asked while this one is starting
+		return nil
+	}
+	switch snapshot, disk := s.node.AwaitedFollowers(); {
+	case snapshot != "":
+		return []nodeinfo.Problem{{Runbook: "a-node-is-down",
+			Summary: "publishers and consumers wait for node " + snapshot + " to install a snapshot",
+			Advice:  "the majority needs that node; keep it and the leader running, and bring back the missing nodes"}}
+	case disk != "":
+		return []nodeinfo.Problem{{Runbook: "disk-alarm",
+			Summary: "publishers and consumers wait for disk space on node " + disk,
+			Advice:  "the majority needs that node; free some space there but keep its data, or bring back the missing nodes"}}
+	}
+	return nil
 }
 
 // observeDrops passes the totals of unroutable messages to s.drops.

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -160,8 +161,7 @@ func (s *smallDisks) expectNeverBlocked() {
 	}
 }
 
-// expectPage checks that a response contains a text once, and does not mention blocked publishing.
-func (s *smallDisks) expectPage(n *nodetest.Node, path string, status int, text string) {
+func (s *smallDisks) get(n *nodetest.Node, path string) (status int, page string) {
 	s.t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -173,8 +173,15 @@ func (s *smallDisks) expectPage(n *nodetest.Node, path string, status int, text 
 	}
 	defer response.Body.Close()
 	body, _ := io.ReadAll(response.Body)
-	if response.StatusCode != status || strings.Count(string(body), text) != 1 || strings.Contains(string(body), "is blocked") {
-		s.t.Errorf("%s on %s: got %d %s, want %d with %q", path, n.ID, response.StatusCode, body, status, text)
+	return response.StatusCode, string(body)
+}
+
+// expectPage checks that a response contains a text once, and does not mention blocked publishing.
+func (s *smallDisks) expectPage(n *nodetest.Node, path string, status int, text string) {
+	s.t.Helper()
+	got, body := s.get(n, path)
+	if got != status || strings.Count(body, text) != 1 || strings.Contains(body, "is blocked") {
+		s.t.Errorf("%s on %s: got %d %s, want %d with %q", path, n.ID, got, body, status, text)
 	}
 }
 
@@ -323,26 +330,64 @@ func TestConsumersDrainWithoutAMajorityWithSpace(t *testing.T) {
 	}
 }
 
+// awaitProblem waits until /v1/problems on every running node contains a text, or does not.
+func (s *smallDisks) awaitProblem(text string, listed bool) {
+	s.t.Helper()
+	for _, n := range s.Nodes {
+		s.Await(fmt.Sprintf("%q on %s (listed: %t)", text, n.ID, listed), func() bool {
+			if !n.Running() {
+				return true
+			}
+			<-time.After(time.Second) // the result is cached
+			_, page := s.get(n, "/v1/problems")
+			return strings.Contains(page, text) == listed
+		})
+	}
+}
+
 // A node that the majority needs must not run out of space while it catches up.
 func TestFullNodeSurvivesABacklogThatDoesNotFit(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		s := startSmallDisks(t, 3)
-		leader, followers := s.Roles()
-		full := followers[0]
-		s.connect(leader)
-		s.leave(full, 0)
-		s.awaitPaused(full)
-		s.publish(40)
-		followers[1].Kill()
-		s.Await("the missing space to be reported", func() bool {
-			<-time.After(200 * time.Millisecond)
-			status, _ := leader.Broker().Status(t.Context())
-			return leader.Broker().Blocked() && strings.Contains(status.Advice(), "it catches up by itself")
+	for name, c := range map[string]struct {
+		leaderFails bool
+		messages    int
+	}{
+		"entries": {false, 30}, "entries of a new leader": {true, 30},
+		"snapshot": {false, 100}, "snapshot of a new leader": {true, 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				s := startSmallDisks(t, 3)
+				leader, followers := s.Roles()
+				full, second := followers[0], followers[1]
+				s.connect(leader)
+				s.leave(full, 0)
+				s.awaitPaused(full)
+				s.publish(c.messages)
+				if c.leaderFails {
+					leader, second = second, leader
+				}
+				second.Kill()
+				wait := "publishers and consumers wait for disk space on node " + full.ID
+				s.awaitProblem(wait, true)
+				s.Await("the missing space to be reported", func() bool {
+					<-time.After(200 * time.Millisecond)
+					status, _ := leader.Broker().Status(t.Context())
+					return strings.Contains(status.Advice(), "it catches up by itself")
+				})
+				<-time.After(12 * time.Second) // the full node asks for the entries again
+				if n := s.log.Count("waiting for a follower's disk space", "follower="+full.ID); n != 1 {
+					t.Errorf("the wait was logged %d times", n)
+				}
+				if status, page := s.get(full, "/healthz/ready"); status != 503 || !strings.Contains(page, "disk") {
+					t.Errorf("the full node's readiness is %d %s", status, page)
+				}
+				diskOf(full).Take(0)
+				s.awaitRecovery(full)
+				s.drain(full, c.messages)
+				s.awaitProblem(wait, false)
+			})
 		})
-		diskOf(full).Take(0)
-		s.awaitRecovery(full)
-		s.drain(full, 40)
-	})
+	}
 }
 
 // fillingDisk is filled by another program when the node next creates a file in a directory.

@@ -53,7 +53,7 @@ func (s *outboundSnapshot) Read(b []byte) (int, error) {
 	}
 	switch {
 	case !t.leads(s.request.Term): // the receiver cannot vote or follow until the transfer ends
-	case !t.needsForCommit(s.to):
+	case !t.NeedsForCommit(s.to):
 		return s.limited.Read(b)
 	case !s.warned:
 		s.warned = true
@@ -69,9 +69,9 @@ func (t *Transport) leads(term uint64) bool {
 	return r.State() == raft.Leader && r.CurrentTerm() == term && !t.Disk.HasResigned(term)
 }
 
-// needsForCommit reports whether a server is a voter, and too few of the others store new entries to
+// NeedsForCommit reports whether a server is a voter, and too few of the others store new entries to
 // form a majority. It does not matter why: they may be down, cut off, stalled, full or behind.
-func (t *Transport) needsForCommit(server raft.ServerID) bool {
+func (t *Transport) NeedsForCommit(server raft.ServerID) bool {
 	r := t.opt.Raft()
 	committed := r.CommitIndex()
 	since := time.Now().Add(-replicationTimeouts*t.opt.HeartbeatTimeout - t.LargeEntryAllowance())
@@ -100,7 +100,7 @@ func (t *Transport) AwaitedSnapshot() (nodeID string) {
 	t.mu.Unlock()
 	for _, s := range sending {
 		id := peer.NodeID(string(s.to))
-		if (nodeID == "" || id < nodeID) && t.leads(s.request.Term) && t.needsForCommit(s.to) {
+		if (nodeID == "" || id < nodeID) && t.leads(s.request.Term) && t.NeedsForCommit(s.to) {
 			nodeID = id
 		}
 	}
