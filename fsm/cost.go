@@ -23,7 +23,8 @@ const (
 // Cost is what applying a command is expected to take, beyond what its size implies.
 type Cost struct {
 	Work int64 // in queued copies of a message, or what takes as long
-	// Copies and CopyBytes count the copies of its messages, except the first of each.
+	// Copies and CopyBytes count the copies of its messages, except the first of each. CopyBytes
+	// also counts what dead-lettering adds to that one.
 	Copies, CopyBytes int64
 	// Refusal is not OK for a message or transaction that exceeds a limit on its work.
 	Refusal Result
@@ -89,6 +90,7 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 			d, p := newDeath(q, Reason(reason), c, e.state().clock), c.Message
 			p.Exchange, p.RoutingKey, p.Properties = q.rules.deadExchange, d.Key, d.Properties
 			e.addRoute(&cost, q.vhost, &p, fromDeadLetter)
+			cost.CopyBytes += int64(copyOverhead + max(len(d.Properties)-len(c.Message.Properties), 0))
 		}
 	case *Release:
 		if q := e.state().queues[c.Queue]; q != nil && q.isDelayQueue() {

@@ -135,7 +135,7 @@ func (s *state) routeDeadLetter(q *queue, d *death.Letter, body uint64) (e *exch
 		queues = slices.DeleteFunc(s.route(e, d.Key, d.Properties, fromDeadLetter),
 			func(to *queue) bool { return d.WouldCycle(to.name) })
 	}
-	if e != nil && !q.vhost.mayCopy(len(queues)+len(s.router.delays)) {
+	if e != nil && !s.hasSpaceForDeadLetter(q.vhost, queues) {
 		return e, nil, q.vhost.refuseCopies()
 	}
 	if !q.rules.retainDeadLetters {
@@ -149,6 +149,14 @@ func (s *state) routeDeadLetter(q *queue, d *death.Letter, body uint64) (e *exch
 		return e, nil, refuse(NotFound, "dead letters from queue '%s' in vhost '%s' are unroutable", q.name, q.vhost.name)
 	}
 	return e, queues, stays
+}
+
+// hasSpaceForDeadLetter reports whether v's limits allow the dead letter that was just routed.
+func (s *state) hasSpaceForDeadLetter(v *vhost, queues []*queue) bool {
+	if len(s.router.delays) > 0 || len(queues) > 1 {
+		return !v.isOverfull()
+	}
+	return len(queues) == 0 || v.mayGrowInto(queues[0])
 }
 
 // mayRetainDeadLetters reports whether routeDeadLetter can leave a message in q.

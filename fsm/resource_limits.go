@@ -27,6 +27,7 @@ const (
 	limitTopologyBytes
 	limitShovels
 	limitTransactionCopies
+	limitMessages
 	limitKinds
 )
 
@@ -48,6 +49,7 @@ var limitTable = [limitKinds]struct {
 	limitTopologyBytes:     {"max-topology-bytes", levelVhostLimits, false},
 	limitShovels:           {"max-shovels", levelVhostLimits, false},
 	limitTransactionCopies: {"max-transaction-copies", levelVhostLimits, false},
+	limitMessages:          {"max-messages", levelVhostLimits, false},
 }
 
 // findLimit looks up a limit of a user or of a vhost by name.

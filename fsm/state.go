@@ -107,7 +107,7 @@ type counters struct {
 
 	droppedMaxLength uint64 // messages dropped by length limits
 	refusedMaxLength uint64 // messages refused by a full queue, counted per queue
-	refusedMaxBytes  uint64 // messages refused by a vhost's max-bytes or max-stored-bytes
+	refusedMaxBytes  uint64 // messages refused by a vhost's limits on its messages
 }
 
 // all returns the counters in the order used by snapshots and the state hash. New counters must be

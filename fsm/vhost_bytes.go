@@ -5,11 +5,13 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// A vhost with max-bytes or max-stored-bytes refuses publishes that would take its messages over the
+// A vhost with max-bytes, max-stored-bytes or max-messages refuses publishes that would exceed the
 // limit, like a queue with reject-publish overflow. The message is then refused for all queues.
 // Messages already in the vhost can still be dead-lettered, released after a delay, or moved.
 
-func (v *vhost) limitsMessages() bool { return v.limits[limitBytes]|v.limits[limitStoredBytes] != 0 }
+func (v *vhost) limitsMessages() bool {
+	return v.limits[limitBytes]|v.limits[limitStoredBytes]|v.limits[limitMessages] != 0
+}
 
 // checkVhostBytes refuses a publish that would exceed a limit of its vhost. It skips routing in the
 // common case that a copy for every queue and delaying exchange would fit.
@@ -23,16 +25,23 @@ func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 		return Result{}
 	}
 	s.counters.refusedMaxBytes++
-	return refuse(QueueFull, "the message would exceed the limit of vhost '%s': its queues hold %d of at most %d bytes (%s)",
-		v.name, held, v.limits.value(limit), limitTable[limit].name)
+	unit := "bytes"
+	if limit == limitMessages {
+		unit = "messages"
+	}
+	return refuse(QueueFull, "the message would exceed the limit of vhost '%s': its queues hold %d of at most %d %s (%s)",
+		v.name, held, v.limits.value(limit), unit, limitTable[limit].name)
 }
 
-// exceededBy returns the limit that more messages would exceed, and the bytes that already count
+// exceededBy returns the limit that more messages would exceed, and what already counts
 // towards it. Zero bytes always fit.
 func (v *vhost) exceededBy(more msgstore.Sizes) (limit limitKind, held uint64, exceeded bool) {
 	now := v.usage.messages
 	if more.Bodies > 0 && !v.limits.allows(limitBytes, now.Bodies+more.Bodies) {
 		return limitBytes, now.Bodies, true
+	}
+	if more.Count > 0 && !v.limits.allows(limitMessages, now.Count+more.Count) {
+		return limitMessages, now.Count, true
 	}
 	return limitStoredBytes, now.Stored, more.Stored > 0 && !v.limits.allows(limitStoredBytes, now.Stored+more.Stored)
 }
@@ -42,25 +51,31 @@ func (v *vhost) hasCapacity(more msgstore.Sizes) bool {
 	return !exceeded
 }
 
-// isOverfull reports whether the vhost holds more than twice its max-stored-bytes. The margin lets
-// a vhost that is full of delayed or dying messages pass them on to consumers.
+// isOverfull reports whether the vhost holds more than twice its max-stored-bytes or max-messages. The
+// margin lets a vhost that is full of delayed or dying messages pass them on to consumers.
 func (v *vhost) isOverfull() bool {
-	return !v.limits.allows(limitStoredBytes, v.usage.messages.Stored/2)
+	return !v.limits.allows(limitStoredBytes, v.usage.messages.Stored/2) || !v.limits.allows(limitMessages, v.usage.messages.Count/2)
 }
 
 // mayCopy reports whether a stored message may be replaced with that many copies.
 func (v *vhost) mayCopy(copies int) bool { return copies <= 1 || !v.isOverfull() }
 
+// mayGrowInto reports whether a dead letter, which is larger than its original, may enter q. A short
+// queue always takes it, so that consumers can drain the vhost. That adds a quarter of the limit.
+func (v *vhost) mayGrowInto(q *queue) bool {
+	return v.limits.allows(limitStoredBytes, min(v.usage.messages.Stored/2, q.messages.StoredBytes()*4*uint64(len(v.queues))))
+}
+
 func (v *vhost) refuseCopies() Result {
-	return refuse(QueueFull, "vhost '%s' holds more than twice its max-stored-bytes, so no message is copied to "+
-		"several queues; consume messages or raise the limit", v.name)
+	return refuse(QueueFull, "vhost '%s' holds more than twice its max-stored-bytes or max-messages, so its "+
+		"messages cannot multiply or grow; consume messages or raise the limit", v.name)
 }
 
 // sizeOf returns the size of copies of a publish. It assumes that their records have all optional
 // fields.
 func (s *state) sizeOf(p *Publish, copies int) msgstore.Sizes {
 	body, rest := s.bodyBytes(p), store.FrameSize(len(p.Exchange)+len(p.RoutingKey)+len(p.Properties), true, true)
-	return msgstore.Sizes{Bodies: uint64(copies) * body, Stored: uint64(copies) * (body + uint64(rest))}
+	return msgstore.Sizes{Count: uint64(copies), Bodies: uint64(copies) * body, Stored: uint64(copies) * (body + uint64(rest))}
 }
 
 // bodyBytes returns the body size of a publish. Its upload, if any, must exist.
@@ -104,7 +119,8 @@ func (s *state) findFullVhostForTx(c *Transaction) (*vhost, limitKind) {
 			continue
 		}
 		more := s.growth(e, p, settles)
-		grown[v] = msgstore.Sizes{Bodies: grown[v].Bodies + more.Bodies, Stored: grown[v].Stored + more.Stored}
+		grown[v] = msgstore.Sizes{Count: grown[v].Count + more.Count, Bodies: grown[v].Bodies + more.Bodies,
+			Stored: grown[v].Stored + more.Stored}
 		if limit, _, exceeded := v.exceededBy(grown[v]); exceeded {
 			return v, limit
 		}

@@ -95,7 +95,8 @@ type VhostSize struct {
 	// Memory estimates the memory of the vhost's topology and deduplication values, and
 	// ClusterMemory that of all vhosts.
 	Memory, ClusterMemory uint64
-	Alone                 bool // the cluster has no other vhost
+	Messages              uint64 // what max-messages limits
+	Alone                 bool   // the cluster has no other vhost
 }
 
 // VhostSize returns the size of a vhost in constant time.
@@ -105,7 +106,7 @@ func (m *Machine) VhostSize(vhost uint64) VhostSize {
 	size := VhostSize{ClusterMemory: m.state.topologyMemory()}
 	if v := m.state.vhosts[vhost]; v != nil {
 		size.StoredBytes, size.TopologyBytes = v.usage.messages.Stored, v.usage.topology.Bytes
-		size.Alone = len(m.state.vhosts) == 1
+		size.Messages, size.Alone = v.usage.messages.Count, len(m.state.vhosts) == 1
 		size.Memory = v.usage.topology.Memory + v.usage.dedupEntries*footprint.DedupValueBytes
 	}
 	return size

@@ -28,6 +28,7 @@ func verifyUsage(s *state) error {
 				continue
 			}
 			want.messages.Stored += q.messages.StoredBytes()
+			want.messages.Count += q.messages.Len() + q.messages.DyingLen()
 			want.memory.Add(q.memoryUsage)
 			if addWindow(q.window); q.name != "" {
 				add(footprint.Queue(q.name, q.arguments))
@@ -51,7 +52,8 @@ func verifyUsage(s *state) error {
 			add(p.size())
 		}
 		if u := &v.usage; u.topology != want.topology || u.exchanges != want.exchanges || u.memory != want.memory ||
-			u.messages.Stored != want.messages.Stored || u.dedupEntries != want.dedupEntries || len(u.windows) != windows {
+			u.messages.Stored != want.messages.Stored || u.messages.Count != want.messages.Count ||
+			u.dedupEntries != want.dedupEntries || len(u.windows) != windows {
 			return fmt.Errorf("vhost %s tracks %+v, want %+v and %d windows", v.name, *u, want, windows)
 		}
 	}
@@ -105,6 +107,45 @@ func TestStoredBytesCountPropertiesAndEmptyMessages(t *testing.T) {
 	}
 }
 
+func TestMaxMessagesCountsCopies(t *testing.T) {
+	w := newHarnessAt(t, levelVhostLimits)
+	q := w.queue("a")
+	w.queue("b")
+	w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "a"}, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "b"})
+	w.limit("max-messages", 3)
+	p := &Publish{Vhost: 1, Exchange: "amq.fanout", Properties: properties(nil, 2)}
+	w.is("transaction", w.one(&Transaction{Operations: []Command{p, p}}).Code, QueueFull)
+	w.is("first", w.one(p).Code, OK)
+	w.reload()
+	w.is("second", strings.HasSuffix(w.one(p).Message, "hold 2 of at most 3 messages (max-messages)"), true)
+	w.is("after a purge", w.do(Purge{Queue: q}, p)[1].Code, OK)
+}
+
+// The x-death header is several times the size of a small message.
+func TestDeadLettersStopGrowingAtTwiceTheLimit(t *testing.T) {
+	w := newHarnessAt(t, levelVhostLimits)
+	dead := w.queue("dead")
+	q := w.one(PutQueue{Vhost: 1, Name: "q", Arguments: encodeTable("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")}).Queue
+	w.publish("q", make([]string, 100)...)
+	limit := w.VhostSize(1).StoredBytes
+	w.limit("max-stored-bytes", limit)
+	w.one(&Settle{Queue: q, Kind: Reject, Runs: []Run{{From: 1, To: 100}}})
+	route := func() (n uint32) {
+		for i := range uint64(100) {
+			n += w.one(&DeadLetter{Queue: q, Sequence: i + 1, Message: Publish{Properties: properties(nil, 2)}}).Routed
+		}
+		return n
+	}
+	routed := route()
+	w.is("stored bytes as a multiple of the limit", w.VhostSize(1).StoredBytes/limit, uint64(2))
+	w.limit("max-stored-bytes", 0)
+	for range 100 - routed {
+		w.one(Purge{Queue: dead})
+		routed += route()
+	}
+	w.is("dead letters that reach a queue that is being drained", routed, uint32(100))
+}
+
 func TestStoredMessagesStopMultiplyingAtTwiceTheLimit(t *testing.T) {
 	w := newHarnessAt(t, levelVhostLimits)
 	for _, name := range []string{"a", "b"} {
@@ -128,6 +169,9 @@ func TestStoredMessagesStopMultiplyingAtTwiceTheLimit(t *testing.T) {
 	w.is("copies above twice the limit", copies(), uint64(0))
 	w.is("the dead letter stays", w.Stays(q, &Message{Sequence: 1, Properties: p.Properties}), true)
 	w.limit("max-stored-bytes", 1<<20)
+	w.limit("max-messages", 0)
+	w.is("copies above twice max-messages", copies(), uint64(0))
+	w.limit("max-messages", 3)
 	w.is("copies", copies(), uint64(3))
 }
 

@@ -91,7 +91,7 @@ func TestParametersOfOtherComponents(t *testing.T) {
 			{"GET", "/api/parameters/shovel/none", "", 404, ""},
 
 			{"PUT", limits, `{"value":{"max-queues":5,"max-connections":7}}`, 201, ""},
-			{"PUT", limits, `{"value":{"max-queues":6,"max-messages":1}}`, 400, "unknown limit"},
+			{"PUT", limits, `{"value":{"max-queues":6,"max-widgets":1}}`, 400, "unknown limit"},
 			{"PUT", limits, `{"value":{"max-connections":1,"max-publish-rate":0}}`, 400, "positive value"},
 			{"PUT", limits, `{"value":5}`, 400, "must be an object"},
 			{"PUT", limits + "2", limitsBody, 400, "is named limits"},

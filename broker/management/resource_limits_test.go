@@ -12,7 +12,7 @@ func TestLimitsOfVhostsAndUsers(t *testing.T) {
 		{"GET", v, "", 200, `[{"value":{"max-connections":9,"max-queues":2},"vhost":"/"}]`},
 		{"PUT", v + "/max-queues", `{}`, 400, "key_missing: value"},
 		{"PUT", v + "/max-queues", `{"value":"many"}`, 400, "value must be an integer"},
-		{"PUT", v + "/max-messages", `{"value":2}`, 400, "unknown limit 'max-messages'"},
+		{"PUT", v + "/max-widgets", `{"value":2}`, 400, "unknown limit 'max-widgets'"},
 		{"PUT", "/api/vhost-limits/none/max-queues", `{"value":2}`, 404, ""},
 		{"PUT", "/api/queues/%2f/a", `{"durable":true}`, 201, ""},
 		{"PUT", "/api/queues/%2f/b", `{"durable":true}`, 201, ""},

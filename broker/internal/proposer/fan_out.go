@@ -39,7 +39,15 @@ func fanOutOf(s *Submission, c *fsm.Cost) fanOut {
 	case c.Copies > 0:
 		return narrowFanOut
 	}
-	if _, commit := s.Command.(*fsm.Transaction); s.isPublish() || commit && c.Work > 0 {
+	switch s.Command.(type) {
+	case *fsm.Transaction, *fsm.DeadLetter, *fsm.Release:
+		if c.Work > 0 {
+			return oneCopy
+		}
+	case *fsm.Move:
+		return oneCopy
+	}
+	if s.isPublish() {
 		return oneCopy
 	}
 	return noFanOut

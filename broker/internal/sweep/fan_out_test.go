@@ -100,3 +100,23 @@ func TestCostlyRouteWaitsUntilTheLimitAllowsIt(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadLettersWaitForTheDiskOfASharedCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.call(fsm.PutVhost{Name: "other"})
+		other, _ := f.machine.Vhost("other")
+		f.client.ForVhost(other.Number)
+		f.call(fsm.PutQueue{Vhost: 1, Name: "dead"})
+		f.call(fsm.PutQueue{Vhost: 1, Name: "q", Arguments: f.table(amqp091.Map{
+			"x-message-ttl": int64(10), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})})
+		for range 50 {
+			f.call(fsm.Publish{Vhost: 1, RoutingKey: "q", Body: make([]byte, maxUnwritten/100)})
+		}
+		time.Sleep(time.Second)
+		if q, _ := f.machine.Queue(1, "dead"); q.Messages == 0 || q.Messages == 50 {
+			t.Errorf("%d of the 50 dead letters have arrived, want some", q.Messages)
+		}
+		f.wantAfter(time.Minute, "dead", 50)
+	})
+}

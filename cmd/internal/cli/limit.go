@@ -31,7 +31,7 @@ func (l *limitScope) holds(r native.LimitRow, vhost, name string) bool {
 
 // limitName is the argument that names a limit. The node validates it, because it may know more.
 type limitName struct {
-	Name string `arg:"" values:"max-connections,max-queues,max-channels,max-bytes,max-publish-rate,max-stored-bytes,max-exchanges,max-bindings,max-consumers,max-topology-bytes,max-shovels,max-transaction-copies" help:"Limit name: max-connections, max-channels or max-publish-rate; for a virtual host also max-queues, max-exchanges, max-bindings, max-consumers, max-shovels, max-bytes (bodies), max-stored-bytes (whole messages), max-topology-bytes or max-transaction-copies."`
+	Name string `arg:"" values:"max-connections,max-queues,max-channels,max-bytes,max-publish-rate,max-stored-bytes,max-exchanges,max-bindings,max-consumers,max-topology-bytes,max-shovels,max-transaction-copies,max-messages" help:"Limit name: max-connections, max-channels or max-publish-rate; for a virtual host also max-queues, max-exchanges, max-bindings, max-consumers, max-shovels, max-messages, max-bytes (bodies), max-stored-bytes (whole messages), max-topology-bytes or max-transaction-copies."`
 }
 
 type setLimit struct {

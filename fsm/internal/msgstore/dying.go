@@ -46,6 +46,9 @@ func (q *Queue) MarkDying(sequence uint64, reason uint8) bool {
 	q.count--
 	q.bytes -= uint64(c.slots[position].body)
 	q.dying.add(sequence, c.slots[position].body)
+	if c.live == (slotSet{}) && where > 0 { // a backlog can die long before the next snapshot packs it
+		q.pack(where)
+	}
 	return true
 }
 
@@ -72,7 +75,7 @@ func (q *Queue) RemoveDying(sequence uint64) {
 	q.dying.count--
 	q.dying.bytes -= uint64(s.body)
 	q.stored -= uint64(s.length)
-	q.trackBytes(-uint64(s.body), -uint64(s.length))
+	q.trackBytes(^uint64(0), -uint64(s.body), -uint64(s.length))
 	if q.dying.from == sequence {
 		q.dying.from++
 	}

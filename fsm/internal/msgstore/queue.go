@@ -67,9 +67,10 @@ func (q *Queue) Digest(h uint64) uint64 {
 	return digest.Mix(digest.Mix(digest.Mix(h, q.last), q.count), q.sum)
 }
 
-// Sizes is the size of messages, in bytes. It is the same on every node.
+// Sizes is the size of messages. It is the same on every node.
 type Sizes struct {
-	Bodies uint64
+	Count  uint64
+	Bodies uint64 // bytes
 	Stored uint64 // see Queue.StoredBytes
 }
 
@@ -78,13 +79,13 @@ type Sizes struct {
 // must be called at most once.
 func (q *Queue) TrackBytes(total *Sizes) {
 	q.totalBytes = total
-	q.trackBytes(q.bytes+q.dying.bytes, q.stored)
+	q.trackBytes(q.count+q.dying.count, q.bytes+q.dying.bytes, q.stored)
 }
 
 // Reset discards all messages and settings, and subtracts the messages' size from the total
 // registered with TrackBytes.
 func (q *Queue) Reset() {
-	q.trackBytes(-q.bytes-q.dying.bytes, -q.stored)
+	q.trackBytes(-q.count-q.dying.count, -q.bytes-q.dying.bytes, -q.stored)
 	*q = Queue{}
 }
 
@@ -238,7 +239,7 @@ func (q *Queue) place(c *chunk, sequence uint64, s slot, arrived, expires int64)
 	if expires != 0 {
 		q.expireAt(c, position, expires)
 	}
-	q.trackBytes(uint64(s.body), uint64(s.length))
+	q.trackBytes(1, uint64(s.body), uint64(s.length))
 	c.count++
 	if s.content != nil {
 		c.cached++
@@ -268,8 +269,9 @@ func (q *Queue) setTime(times []int64, position int, at int64) []int64 {
 }
 
 // trackBytes adds a delta, which may wrap around, to the total registered with TrackBytes.
-func (q *Queue) trackBytes(bodies, stored uint64) {
+func (q *Queue) trackBytes(count, bodies, stored uint64) {
 	if q.totalBytes != nil {
+		q.totalBytes.Count += count
 		q.totalBytes.Bodies += bodies
 		q.totalBytes.Stored += stored
 	}

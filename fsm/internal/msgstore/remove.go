@@ -101,7 +101,7 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 	q.version++
 	recompute := removed > before/2 // recount the remaining messages instead of subtracting the removed ones
 	if recompute {
-		q.trackBytes(-q.bytes-q.dying.bytes, -q.stored)
+		q.trackBytes(-q.count-q.dying.count, -q.bytes-q.dying.bytes, -q.stored)
 		q.count, q.bytes, q.memory, q.unwritten, q.large, q.sum = 0, 0, 0, 0, 0, 0
 		q.claims, q.census, q.stored = claims{}, Census{}, 0
 	}
@@ -170,7 +170,7 @@ func (q *Queue) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 		q.count += sign
 		q.bytes += sign * uint64(s.body)
 		q.stored += sign * uint64(s.length)
-		q.trackBytes(sign*uint64(s.body), sign*uint64(s.length))
+		q.trackBytes(sign, sign*uint64(s.body), sign*uint64(s.length))
 		q.sum += sign * contribution(s.hash, c.first()+uint64(i), s.state, c.times(i))
 		q.memory += sign * s.size()
 		q.census.add(s, sign)

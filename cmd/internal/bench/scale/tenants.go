@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
@@ -21,7 +22,7 @@ const (
 
 // checklist holds the limits of docs/shared-clusters.md that some case needs.
 var checklist = map[string]int64{"max-stored-bytes": 256 << 20, "max-topology-bytes": 8 << 20,
-	"max-channels": 1000, "max-transaction-copies": 50_000}
+	"max-messages": 200_000, "max-channels": 1000, "max-transaction-copies": 50_000}
 
 var tenants = fixture{flags: largeFlags, cases: []benchCase{
 	{"tenant-headers", "N/5 empty messages with a header of 100 KB", asTenant((*cluster).largeHeaders, "max-stored-bytes")},
@@ -30,6 +31,8 @@ var tenants = fixture{flags: largeFlags, cases: []benchCase{
 	{"tenant-transaction", "transactions of N/2 publishes, and ever fewer, to 1,000 queues",
 		asTenant((*cluster).wideTransaction, "max-transaction-copies")},
 	{"tenant-fanout", "N/2 publishes to 1,000 queues", asTenant((*cluster).wideFanOut, "max-stored-bytes")},
+	{"tenant-dead-letters", "a policy dead-letters N/4 messages in each of 1,000 queues",
+		asTenant((*cluster).massDeadLetters, "max-stored-bytes", "max-messages")},
 	{"tenant-policies", "100 policies with look-around take over N/2 queues", asTenant((*cluster).costlyPolicies)},
 	{"tenant-array", "N/10,000 HTTP publishes whose header is an array of 15 MiB", asTenant((*cluster).largeArrays)},
 	{"tenant-upload", "N/10,000 slow uploads of 64 MiB, while the other vhost publishes 5 MiB", asTenant((*cluster).slowUploads)},
@@ -149,6 +152,24 @@ func (c *cluster) largeHeaders(ctx context.Context) (string, error) {
 
 func (c *cluster) wideFanOut(ctx context.Context) (string, error) {
 	return c.flood(ctx, c.n/2, min(c.n, 1000), client.Message{Body: smallBody(0)})
+}
+
+// massDeadLetters ends after two seconds without a new dead letter, because the limit holds some back.
+func (c *cluster) massDeadLetters(ctx context.Context) (string, error) {
+	if _, err := c.flood(ctx, c.n/4, min(c.n, 1000), client.Message{}); err != nil {
+		return "", err
+	}
+	dead := client.Queue{Name: "dead", Durable: true}
+	q, err := c.ch.DeclareQueue(ctx, dead)
+	err = errors.Join(err, c.send(ctx, http.MethodPut, object{"pattern": `\d`, "definition": object{"max-length": 1,
+		"dead-letter-exchange": "", "dead-letter-routing-key": dead.Name}}, "policies", vhost, "drop"))
+	for before := q; err == nil; before = q {
+		time.Sleep(2 * time.Second)
+		if q, err = c.ch.DeclareQueue(ctx, dead); q.Messages > 0 && q.Messages == before.Messages {
+			break
+		}
+	}
+	return fmt.Sprintf("%d dead letters", q.Messages), err
 }
 
 func (c *cluster) largeBindings(ctx context.Context) (string, error) {

@@ -58,6 +58,12 @@ export const LIMITS = {
       format: bytes,
     },
     {
+      name: 'max-messages',
+      label: 'Messages',
+      hint: 'The messages in all queues and streams. Further publishes are refused.',
+      format: count,
+    },
+    {
       name: 'max-topology-bytes',
       label: 'Topology bytes',
       hint: 'Queues, exchanges, bindings, policies and cursors with their arguments, in bytes.',
