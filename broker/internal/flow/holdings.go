@@ -51,8 +51,11 @@ func WithoutHolding(reason string) string {
 
 // nameHolding adds the largest holding to this node's new pressure, and logs it if it has changed.
 func (c *Controller) nameHolding(own *pressure) {
-	own.holding = c.largest.describe(own.cause, &c.watermarks)
-	if h := c.largest.named; own.holding != "" && own.holding != c.alarms.localPressure().holding {
+	before := c.largest
+	own.holding = c.largest.describe(own.cause, own.missing, &c.watermarks)
+	h := c.largest.named
+	before.named.Bytes = h.Bytes // a new size alone is not logged
+	if own.holding != "" && !c.largest.tooFew && (h != before.named || before.tooFew) {
 		c.log.Warn("a vhost holds the largest share of a scarce resource", "alarm", own.low.String(),
 			"vhost", h.Vhost, "kind", h.Kind, "bytes", h.Bytes, "advice", h.Advice)
 	}
@@ -64,23 +67,34 @@ type largestHolding struct {
 	cause   Cause
 	checked time.Time
 	named   Holding // zero if none is large enough
+	tooFew  bool    // removing all holdings would not end the disk alarm
 }
 
-// describe returns the text that operators see after an alarm's reason, or "". It has no figures,
-// and names another holding only when that is a quarter larger, so it rarely changes.
-func (l *largestHolding) describe(cause Cause, w *Watermarks) string {
+// describe returns the text that operators see after an alarm's reason, or "". It names another
+// holding only when that is a quarter larger. missing is pressure.missing.
+func (l *largestHolding) describe(cause Cause, missing uint64, w *Watermarks) string {
 	if cause != l.cause {
 		*l = largestHolding{list: l.list, cause: cause}
 	}
 	if cause != 0 && l.list != nil && time.Since(l.checked) >= holdingsInterval {
 		watermark := [...]uint64{FullMemory: w.MaxMemory, SlowDisk: w.MaxUnwritten, FullDisk: min(w.MinDiskFree, maxDiskWatermark)}
-		l.choose(l.list(cause), watermark[cause]/minHoldingDivisor)
+		all := l.list(cause)
+		for _, h := range all {
+			missing -= min(missing, h.Bytes)
+		}
+		l.tooFew = missing > 0
+		l.choose(all, watermark[cause]/minHoldingDivisor)
 		l.checked = time.Now()
 	}
 	if l.named == (Holding{}) {
 		return ""
 	}
-	return fmt.Sprintf("%s%s of vhost %.80q: %s", holdingPrefix, l.named.Kind, l.named.Vhost, l.named.Advice)
+	h, mib := l.named, float64(l.named.Bytes)/(1<<20)
+	if l.tooFew {
+		return fmt.Sprintf("%sother files on the disk: purging would not end the alarm, "+
+			"as the largest backlog is %.1f MiB, in vhost %.80q", holdingPrefix, mib, h.Vhost)
+	}
+	return fmt.Sprintf("%s%s of vhost %.80q (%.1f MiB): %s", holdingPrefix, h.Kind, h.Vhost, mib, h.Advice)
 }
 
 func (l *largestHolding) choose(all []Holding, minBytes uint64) {

@@ -46,6 +46,7 @@ type pressure struct {
 	interval   time.Duration // time until the next check; 0 means CheckInterval
 
 	cause   Cause  // of reason; not reported
+	missing uint64 // bytes to free until a disk alarm ends; not reported
 	holding string // see largestHolding.describe; not reported
 
 	budget, backlog uint64 // see Watermarks; both are 0 if they are not reported
@@ -209,5 +210,5 @@ func (p *pressure) addDisk(w *Watermarks, blocked, spare bool) {
 	p.reason = fmt.Sprintf("the disk has less than %d MiB free; consume messages, free up space or enlarge the disk",
 		w.MinDiskFree>>20)
 	p.low |= Disk
-	p.cause = FullDisk
+	p.cause, p.missing = FullDisk, w.MinDiskFree+w.MinDiskFree/diskResumeDivisor-free
 }
