@@ -3,8 +3,10 @@ package logadapter
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -47,6 +49,12 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 			if errors.Is(err, ErrLogged) || msg == "failed to get log" && errors.Is(err, raft.ErrLogNotFound) {
 				to = slog.LevelDebug
 			}
+		}
+	}
+	for i, arg := range args {
+		if f, ok := arg.(hclog.Format); ok && len(f) > 0 {
+			args = slices.Clone(args) // the caller owns them
+			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
 	}
 	s.log.Log(context.Background(), to, msg, args...)

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/hashicorp/go-hclog"
 )
 
 func TestOnlyUnexpectedRaftErrorsAreWarnings(t *testing.T) {
@@ -21,5 +23,13 @@ func TestOnlyUnexpectedRaftErrorsAreWarnings(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("want %s in:\n%s", want, &out)
 		}
+	}
+}
+
+func TestFormattedValuesAreExpanded(t *testing.T) {
+	var out bytes.Buffer
+	Raft(slog.New(slog.NewTextHandler(&out, nil))).Error("short", "received", hclog.Fmt("%d / %d", 1, 2))
+	if !strings.Contains(out.String(), `received="1 / 2"`) {
+		t.Errorf("logged %s", &out)
 	}
 }
