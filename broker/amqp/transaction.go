@@ -3,6 +3,7 @@ package amqp
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/frontend"
@@ -36,7 +37,7 @@ func (c *channel) commit(t *frontend.Transaction) error {
 	}
 	if e := broker.AsError(err); e.Code < broker.NotLeader && e.Code != fsm.AccessRefused || e.Code == fsm.QueueFull {
 		return amqp091.Errorf(amqp091.PreconditionFailed, amqp091.TxCommitID,
-			"partial tx completion: nothing was published: %s", e.Message)
+			"partial tx completion: nothing was published: %s", strings.TrimPrefix(e.Message, "PRECONDITION_FAILED - "))
 	}
 	return exceptionOf(err, amqp091.TxCommitID)
 }

@@ -49,7 +49,7 @@ func TestWideFanOutBlocksNobody(t *testing.T) {
 		tx.Put("amq.fanout", "", "small")
 		tx.Put("amq.fanout", "", strings.Repeat("x", fsm.MaxInlineBody+1))
 		tx.Refused(&amqp091.TxCommit{}, amqp091.PreconditionFailed, "partial tx completion: nothing was published: "+
-			"PRECONDITION_FAILED - the transaction exceeds max-transaction-copies (40) of vhost '/' at its message 2; commit more often")
+			"the transaction exceeds max-transaction-copies (40) of vhost '/' at its message 2; commit more often")
 		ch.ExpectDepth("0", messages)
 		ch.ExpectDepth("1", messages)
 		nodes.Await("the end of the upload", func() bool { return leader.Machine().Totals().UploadBytes == 0 })
