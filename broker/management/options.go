@@ -15,7 +15,7 @@ import (
 type options struct {
 	flags     []string // boolean query parameters
 	keys      []string // accepted body keys whose value must not be null
-	nullable  []string // body keys for which null selects the default
+	nullable  []string // body keys for which null counts as absent
 	redundant []string // body keys that are accepted but ignored, as "vhost" and "name" always are
 	mode      string   // the value that RabbitMQ's web UI sends in the body key "mode" for this request
 }
@@ -27,7 +27,7 @@ var (
 	closeOptions          = options{redundant: []string{"reason", "username"}}
 	deletePolicyOptions   = options{redundant: []string{"component"}}
 	deleteLimitOptions    = options{redundant: []string{"user", "username"}}
-	putLimitOptions       = options{keys: []string{"value"}, redundant: []string{"user", "username", "kind"}}
+	putLimitOptions       = options{nullable: []string{"value"}, redundant: []string{"user", "username", "kind"}}
 
 	// A policy is destructive: its length limit or TTL drops messages that are already queued.
 	putPolicyOptions = options{keys: []string{"pattern", "definition", "apply-to"}, nullable: []string{"priority"}}

@@ -96,6 +96,11 @@ func TestInvalidPublishIsRefused(t *testing.T) {
 		w.root.Must("PUT", "/api/queues/%2F/full", `{"arguments":{"x-max-length":1,"x-overflow":"reject-publish"}}`)
 		w.root.Expect("POST", publishPath, message("full", "{}"), 200, "true")
 		w.root.Expect("POST", publishPath, message("full", "{}"), 400, "queue is full")
+		for _, limit := range []string{"max-bytes", "max-stored-bytes"} {
+			w.root.Must("PUT", "/api/vhost-limits/%2F/"+limit, `{"value":0}`)
+			w.root.Expect("POST", publishPath, message("full", "{}"), 400, "("+limit+")")
+			w.root.Must("DELETE", "/api/vhost-limits/%2F/"+limit, "")
+		}
 	})
 }
 

@@ -11,6 +11,7 @@ func TestLimitsOfVhostsAndUsers(t *testing.T) {
 		{"PUT", v + "/max-connections", `{"value":9}`, 204, ""},
 		{"GET", v, "", 200, `[{"value":{"max-connections":9,"max-queues":2},"vhost":"/"}]`},
 		{"PUT", v + "/max-queues", `{}`, 400, "key_missing: value"},
+		{"PUT", v + "/max-queues", `{"value":null}`, 400, "key_missing: value"},
 		{"PUT", v + "/max-queues", `{"value":"many"}`, 400, "value must be an integer"},
 		{"PUT", v + "/max-widgets", `{"value":2}`, 400, "unknown limit 'max-widgets'"},
 		{"PUT", "/api/vhost-limits/none/max-queues", `{"value":2}`, 404, ""},
