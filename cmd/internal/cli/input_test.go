@@ -57,6 +57,7 @@ func TestNumbersAndUnitsOnTheCommandLine(t *testing.T) {
 	expectOutput(t, "set limit max-bytes 1GB --timeout 1min", 0, "to 1000000000\n")
 	expectOutput(t, "set limit max-stored-bytes 1GiB", 0, "to 1073741824\n")
 	expectOutput(t, "set limit max-queues 1GB", 2, "not a whole number")
+	expectOutput(t, "set limit max-shovels -1", 2, "use warren delete limit")
 	expectOutput(t, "publish amq.fanout --body x --count 012", 0, "confirmed 12\n")
 	expectOutput(t, "delete messages q --limit 010", 0, "10 messages")
 	expectOutput(t, "peek q --json --truncate 1KiB", 0, `"body":"x"`)

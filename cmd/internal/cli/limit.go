@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -11,6 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/units"
 	"github.com/warrenmq/warren/protocol/native"
 )
+
+var errNegativeLimit = errors.New("a limit cannot be negative; use warren delete limit to remove one")
 
 // limitScope selects whether a limit belongs to a user or to the virtual host.
 type limitScope struct {
@@ -51,7 +54,7 @@ func (s *setLimit) Run(ctx context.Context, std Streams) error {
 		return usageErrorf("%s: %w", s.Name, err)
 	}
 	if value < 0 {
-		return usageErrorf("%d: a limit cannot be negative; use warren delete limit to remove one", value)
+		return usageErrorf("%d: %w", value, errNegativeLimit)
 	}
 	return s.request(ctx, func(ctx context.Context, conn *client.Connection) error {
 		before := findRow(ctx, conn.Limits, "", func(r native.LimitRow) bool { return s.holds(r, s.Vhost, s.Name) && r.Value == value })

@@ -100,6 +100,9 @@ func Main(args []string, std Streams) (status int) {
 	if err != nil {
 		status = 2
 		help := parsedCommand(err)
+		if help == "warren set limit" && strings.HasPrefix(err.Error(), "unknown flag -1") {
+			err = errNegativeLimit
+		}
 		if args[0] == "doctor" { // it accepts the password flag of serve
 			err = config.WithoutPassword(err, args[1:])
 		}
