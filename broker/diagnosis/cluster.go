@@ -117,7 +117,11 @@ func (c Cluster) judgeFigures(id string, now time.Time) []Result {
 			As(Warn, "give every node the same value; only the leader's counts, so a failover changes who may log in"))
 	}
 	for _, p := range d.Problems {
-		results = append(results, Found(reported, "%s", p.Summary).As(Warn, p.Advice))
+		status := Warn
+		if p.Severity == httpapi.Critical {
+			status = Fail
+		}
+		results = append(results, Found(reported, "%s", p.Summary).As(status, p.Advice))
 	}
 	return results
 }

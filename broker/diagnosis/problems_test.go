@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -81,5 +82,13 @@ func TestProblems(t *testing.T) {
 				t.Errorf("%s: the runbook has no heading for %q", name, p.Runbook)
 			}
 		}
+	}
+}
+
+func TestCriticalProblemFailsItsCheck(t *testing.T) {
+	c := healthyCluster()
+	c.Diagnostics[0].Problems = []httpapi.Problem{{Severity: httpapi.Critical}}
+	if !slices.ContainsFunc(c.Check(now), func(r Result) bool { return r.Check == reported && r.Status == Fail }) {
+		t.Errorf("got %+v", c.Check(now))
 	}
 }

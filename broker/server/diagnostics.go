@@ -73,7 +73,11 @@ func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
 		d.Clock = &httpapi.Clock{OffsetSeconds: r.ClockOffset.Seconds(), ErrorSeconds: r.ClockError.Seconds()}
 	}
 	for _, p := range r.Problems {
-		d.Problems = append(d.Problems, httpapi.Problem{Severity: httpapi.Warning, Summary: p.Summary, Advice: p.Advice,
+		severity := httpapi.Warning
+		if p.Critical {
+			severity = httpapi.Critical
+		}
+		d.Problems = append(d.Problems, httpapi.Problem{Severity: severity, Summary: p.Summary, Advice: p.Advice,
 			Nodes: []string{id}, Runbook: p.Runbook})
 	}
 	return d

@@ -46,6 +46,7 @@ func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) f
 func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.majorityWait()...)
 	list = append(list, s.shortages()...)
+	list = append(list, s.fullVhosts()...)
 	list = append(list, s.shovels.problems()...)
 	return list
 }
@@ -57,11 +58,11 @@ func (s *Server) majorityWait() []nodeinfo.Problem {
 	}
 	switch snapshot, disk := s.node.AwaitedFollowers(); {
 	case snapshot != "":
-		return []nodeinfo.Problem{{Runbook: "a-node-is-down",
+		return []nodeinfo.Problem{{Critical: true, Runbook: "a-node-is-down",
 			Summary: "publishers and consumers wait for node " + snapshot + " to install a snapshot",
 			Advice:  "the majority needs that node; keep it and the leader running, and bring back the missing nodes"}}
 	case disk != "":
-		return []nodeinfo.Problem{{Runbook: "disk-alarm",
+		return []nodeinfo.Problem{{Critical: true, Runbook: "disk-alarm",
 			Summary: "publishers and consumers wait for disk space on node " + disk,
 			Advice:  "the majority needs that node; free some space there but keep its data, or bring back the missing nodes"}}
 	}

@@ -40,7 +40,7 @@ func TestWaitForASnapshotIsListed(t *testing.T) {
 		wait := "publishers and consumers wait for node " + behind.ID + " to install a snapshot"
 		s.awaitProblem(wait, false)
 		followers[1].Kill()
-		s.awaitProblem(wait, true)
+		s.awaitProblem(`"critical", "summary": "`+wait, true)
 		disk.held.Store(false)
 		s.awaitProblem(wait, false)
 		s.publish(1)

@@ -340,7 +340,7 @@ func (s *smallDisks) awaitProblem(text string, listed bool) {
 			}
 			<-time.After(time.Second) // the result is cached
 			_, page := s.get(n, "/v1/problems")
-			return strings.Contains(page, text) == listed
+			return strings.Contains(strings.Join(strings.Fields(page), " "), text) == listed
 		})
 	}
 }
@@ -368,7 +368,7 @@ func TestFullNodeSurvivesABacklogThatDoesNotFit(t *testing.T) {
 				}
 				second.Kill()
 				wait := "publishers and consumers wait for disk space on node " + full.ID
-				s.awaitProblem(wait, true)
+				s.awaitProblem(`"critical", "summary": "`+wait, true)
 				s.Await("the missing space to be reported", func() bool {
 					<-time.After(200 * time.Millisecond)
 					status, _ := leader.Broker().Status(t.Context())

@@ -37,12 +37,14 @@ type Report struct {
 	ClockOffset, ClockError time.Duration `json:"-"`
 }
 
-// Problem is a warning for /v1/problems and `warren doctor`, such as requests that wait for a shared
+// Problem is an entry for /v1/problems and `warren doctor`, such as requests that wait for a shared
 // resource. Its texts quote every name with %q, and nothing else; see HideNames.
 type Problem struct {
 	Summary string `json:"summary"`
 	Advice  string `json:"advice"`
 	Runbook string `json:"runbook,omitempty"` // an anchor in docs/runbook.md
+
+	Critical bool `json:"critical,omitempty"` // it stops all clients; otherwise it is a warning
 }
 
 // Validity is the period in which a certificate chain is valid. It holds no names, because a report
