@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// A vhost is listed when at most 1/fullDivisor of its max-stored-bytes is left. Publishes rarely
+	// A vhost is listed when at most 1/fullDivisor of its limit is left. Publishes rarely
 	// reach the limit exactly, because the one that would exceed it is refused.
 	fullDivisor = 10
 	// maxFullVhosts leaves space for other problems in a node's report.
@@ -39,35 +39,41 @@ func (s *Server) shortages() (list []nodeinfo.Problem) {
 	return list
 }
 
-// fullVhosts describes, on the leader, the vhosts that max-stored-bytes holds back. It reads only
-// their totals.
+// fullVhosts describes, on the leader, the vhosts that max-stored-bytes or max-messages holds back. It
+// reads only their totals.
 func (s *Server) fullVhosts() []nodeinfo.Problem {
 	if !s.running.Load() || !s.node.Leadership().Local {
 		return nil
 	}
-	problem := func(format string, arg any) nodeinfo.Problem {
-		return nodeinfo.Problem{Summary: fmt.Sprintf(format, arg), Runbook: "a-virtual-host-is-full",
+	problem := func(format string, args ...any) nodeinfo.Problem {
+		return nodeinfo.Problem{Summary: fmt.Sprintf(format, args...), Runbook: "a-virtual-host-is-full",
 			Advice: "consume messages, lower the retention of streams, or raise the limit"}
 	}
 	var overfull, full []nodeinfo.Problem
 	for _, v := range s.machine.Vhosts() {
 		for name, limit := range s.machine.VhostLimits(v.Number).All {
-			if name != "max-stored-bytes" {
+			var stored int64
+			switch name {
+			case "max-stored-bytes":
+				stored = int64(s.machine.VhostSize(v.Number).StoredBytes)
+			case "max-messages":
+				stored = int64(s.machine.VhostSize(v.Number).Messages)
+			default:
 				continue
 			}
-			switch stored := int64(s.machine.VhostSize(v.Number).StoredBytes); {
+			switch {
 			case stored/2 > limit:
-				overfull = append(overfull, problem("vhost %.60q holds more than twice its max-stored-bytes: "+
-					"publishes are refused, and dead letters and delayed messages for several queues wait", v.Name))
+				overfull = append(overfull, problem("vhost %.60q holds more than twice its %s: "+
+					"publishes are refused, and dead letters and delayed messages may wait", v.Name, name))
 			case stored >= limit-limit/fullDivisor:
-				full = append(full, problem("vhost %.60q is at or near its max-stored-bytes: "+
-					"publishes that do not fit are refused", v.Name))
+				full = append(full, problem("vhost %.60q is at or near its %s: "+
+					"publishes that do not fit are refused", v.Name, name))
 			}
 		}
 	}
 	list := append(overfull, full...)
 	if more := len(list) - maxFullVhosts; more > 0 {
-		list = append(list[:maxFullVhosts], problem("further vhosts at or near their max-stored-bytes: %d", more))
+		list = append(list[:maxFullVhosts], problem("further limits of vhosts that are nearly reached: %d", more))
 	}
 	return list
 }

@@ -51,6 +51,10 @@ func TestFullVhostIsListed(t *testing.T) {
 			s.awaitProblem(`vhost \"/\" is at or near its max-stored-bytes`, step.full)
 			s.awaitProblem(`vhost \"/\" holds more than twice its max-stored-bytes`, step.overfull)
 		}
+		if err := operator.PutLimit(t.Context(), fsm.PutLimit{Name: "max-messages", Value: 20}); err != nil {
+			t.Fatal(err)
+		}
+		s.awaitProblem(`is at or near its max-messages`, true)
 	})
 }
 

@@ -55,7 +55,7 @@ func Holdings(cause flow.Cause, vhosts []fsm.VhostUsage, clients *Usage) (list [
 			add(v.Unwritten, "messages", "set max-publish-rate")
 		case flow.FullMemory:
 			const unused = "delete unused ones, and set max-topology-bytes"
-			add(v.Messages, "messages", "consume or purge them, and set max-stored-bytes")
+			add(v.Messages, "messages", "consume or purge them, and set max-messages")
 			add(v.Queues, "queues", unused)
 			add(v.Exchanges, "exchanges", unused)
 			add(v.Bindings, "bindings", unused)

@@ -23,6 +23,10 @@ func checkVhostLimits(s *session) {
 	declare := func() error {
 		return s.ch.DeclareExchange(s.ctx, client.Exchange{Name: "refused", Kind: "direct"})
 	}
+	publish := func() error {
+		_, err := s.ch.Publish(s.ctx, "", "direct", message("refused", nil))
+		return err
+	}
 	for _, c := range []struct {
 		limit   string
 		value   int64
@@ -31,10 +35,8 @@ func checkVhostLimits(s *session) {
 		{"max-exchanges", 1, declare},
 		{"max-topology-bytes", 1000, declare},
 		{"max-bindings", 1, func() error { return s.ch.Bind(s.ctx, "amq.direct", "direct", "refused", nil) }},
-		{"max-stored-bytes", 1000, func() error {
-			_, err := s.ch.Publish(s.ctx, "", "direct", message("refused", nil))
-			return err
-		}},
+		{"max-stored-bytes", 1000, publish},
+		{"max-messages", 1, publish},
 	} {
 		check(s.t, s.conn.PutLimit(s.ctx, client.Limit{Name: c.limit, Value: c.value}))
 		if err := c.request(); err == nil || !strings.Contains(err.Error(), c.limit) {
