@@ -18,9 +18,9 @@ func (s *Session) BodyReader(d Delivery) func() (body []byte, found bool, err er
 
 // BodyPool bounds the memory of bodies that are held in one piece. It never blocks.
 type BodyPool interface {
-	// TryAcquire charges a body if it is the waiter's turn. A waiter keeps its place by asking again.
-	TryAcquire(waiter uint64, bytes int64) bool
-	Release(bytes int64)
+	// TryLend charges a body to a vhost if it is the waiter's turn. A waiter keeps its place by asking
+	// again. evict, which may be nil and must not block, asks for the memory back for another vhost.
+	TryLend(waiter uint64, vhost string, bytes int64, evict func(reason string)) (release func(), ok bool)
 	// Contended reports whether a waiter needs the memory that a body of this size uses.
 	Contended(bytes int64) bool
 }

@@ -79,6 +79,12 @@ func (p *Pool) TryAcquireFor(o *Owner, waiter uint64, bytes int64) bool {
 	return p == nil || p.tryAcquire(o, ticket{waiter: waiter, bytes: bytes, vhost: o.Vhost})
 }
 
+// TryLend is TryAcquireFor with an Owner for this body alone. If ok is true, call release once.
+func (p *Pool) TryLend(waiter uint64, vhost string, bytes int64, evict func(reason string)) (release func(), ok bool) {
+	o := &Owner{Vhost: vhost, Evict: evict}
+	return func() { p.ReleaseFor(o, bytes) }, p.TryAcquireFor(o, waiter, bytes)
+}
+
 func (p *Pool) vhostOf(waiter uint64) string {
 	if p == nil || p.VhostOf == nil {
 		return ""
@@ -112,6 +118,9 @@ func (p *Pool) tryAcquire(o *Owner, t ticket) bool {
 			c.tickets[0].overtaken = true
 		}
 	default:
+		if rank == 0 {
+			at = c.passHolders(t.vhost, at, capacity)
+		}
 		if rank < maxTickets {
 			c.tickets = slices.Insert(c.tickets, at, t)
 		}

@@ -61,11 +61,23 @@ func (c *sizeClass) place(waiter uint64, vhost string) (at, rank int, found bool
 	return at, rank, false
 }
 
+func reserveOf(capacity int64) int64 { return min(capacity/reserveShare, maxReserve) }
+
+// passHolders returns the position for a vhost's first waiter. If that vhost holds nothing, it passes
+// the waiters of vhosts that hold more than the reserve, because those are having their turn.
+func (c *sizeClass) passHolders(vhost string, at int, capacity int64) int {
+	held := c.byVhost()
+	for at > 0 && held[vhost] == 0 && held[c.tickets[at-1].vhost] > reserveOf(capacity) {
+		at--
+	}
+	return at
+}
+
 // fitsReserve reports whether a vhost's first waiter, at the given position, fits with the help of the
 // reserve. A small body may overtake the line, and the first in line may in turn disregard what is in
 // the reserve, so that it cannot starve. resident is the class's memory including the backlog.
 func (c *sizeClass) fitsReserve(t ticket, at int, resident, capacity int64) bool {
-	reserve, held, first := min(capacity/reserveShare, maxReserve), c.byVhost(), t.vhost
+	reserve, held, first := reserveOf(capacity), c.byVhost(), t.vhost
 	if at > 0 {
 		first = c.tickets[0].vhost
 	}

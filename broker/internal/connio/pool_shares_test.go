@@ -50,11 +50,30 @@ func TestWaitForAnotherVhostIsBounded(t *testing.T) {
 				}
 				served = p.TryAcquireFor(&Owner{Vhost: "b"}, 100, size)
 			}
-			if turns := time.Since(began) / turn; evictions != 2 || turns != 2 {
-				t.Errorf("%d bytes waited for %d turns and %d evictions, want 2", size, turns, evictions)
+			if turns := time.Since(began) / turn; evictions != 1 || turns != 1 {
+				t.Errorf("%d bytes waited for %d turns and %d evictions, want 1", size, turns, evictions)
 			}
 		})
 	}
+}
+
+func TestVhostIsPassedOnlyWhileItHasItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, vhosts := NewPool(fixed(64*mib), nil), []*Owner{{Vhost: "a"}, {Vhost: "b"}, {Vhost: "c"}}
+		var order string
+		for range 7 {
+			var served *Owner
+			for waiter := range uint64(6) { // two in each vhost
+				if o := vhosts[waiter/2]; p.TryAcquireFor(o, waiter, 40*mib) {
+					served, order = o, order+o.Vhost
+				}
+			}
+			p.ReleaseFor(served, 40*mib)
+		}
+		if order != "abcabca" {
+			t.Errorf("the turns were %s", order)
+		}
+	})
 }
 
 func TestSlowReadersDelayOnlyTheirOwnVhost(t *testing.T) {

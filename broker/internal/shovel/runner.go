@@ -214,7 +214,7 @@ func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, definit
 // runShovel runs a job, and reports whether it reached its limit.
 func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spec) (finished bool) {
 	s := &shovel{admission: r.admission, uploads: &r.uploads, watch: j.watch, config: &r.config, memory: &r.memory,
-		bodies:    storedBodies{r.config.Broker.DeliveryPool(), r.smallBodies, j.parameter.Vhost.Number, r.config.Broker.ReserveIncoming},
+		bodies:    storedBodies{r.config.Broker.DeliveryPool(), r.smallBodies, j.parameter.Vhost, r.config.Broker.ReserveIncoming},
 		parameter: j.parameter, spec: definition, status: j.status}
 	s.stream = newStreamReader(&definition.Source,
 		&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""})

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -104,7 +105,7 @@ const storedSize = 1<<20 + 1024
 
 func TestLargeLocalBodyIsInMemoryOnlyWhileItIsSent(t *testing.T) {
 	onRoutes(t, []string{localPoll, local, push}, func(t *testing.T, r *route) {
-		pool := r.home.Leader().Broker().DeliveryPool()
+		pool := r.home.Leader().Broker().DeliveryPool().(*connio.Pool)
 		bodies := []string{strings.Repeat("a", storedSize), "small", strings.Repeat("b", storedSize)}
 		r.from.Fill("in", bodies...)
 		declare(t, r.to, "out", amqp091.Map{"x-overflow": "reject-publish"})
@@ -178,4 +179,50 @@ func TestStalledDestinationGivesUpTheShareForDeliveries(t *testing.T) {
 		r.home.awaitStatus(status{State: "running", Forwarded: 1})
 		expectQueue(t, r.to, "out", bodies)
 	}, smallBudget)
+}
+
+// trickle is a connection that takes a second for each large write, and so never counts as stalled.
+type trickle struct {
+	net.Conn
+	began, closed *atomic.Int32
+}
+
+func (c trickle) Write(p []byte) (int, error) {
+	if len(p) > 64<<10 {
+		c.began.Add(1)
+		advance(time.Second)
+	}
+	return c.Conn.Write(p)
+}
+
+func (c trickle) Close() error {
+	c.closed.Add(1)
+	return c.Conn.Close()
+}
+
+func TestSlowDestinationDelaysOnlyItsOwnVhost(t *testing.T) {
+	onRoutes(t, []string{push}, func(t *testing.T, r *route) {
+		var began, closed atomic.Int32
+		r.home.mu.Lock()
+		for address, dial := range r.home.links {
+			r.home.links[address] = func(ctx context.Context) (net.Conn, error) {
+				conn, err := dial(ctx)
+				return trickle{conn, &began, &closed}, err
+			}
+		}
+		r.home.mu.Unlock()
+		r.from.Fill("in", strings.Repeat("a", 20<<20))
+		r.start()
+		r.home.Await("the write", func() bool { return began.Load() > 0 })
+
+		pool, other := r.home.Leader().Broker().DeliveryPool().(*connio.Pool), &connio.Owner{Vhost: "b"}
+		if !pool.TryAcquireFor(other, 0, 5<<20) {
+			t.Fatal("a body that fits the reserve waits")
+		}
+		pool.ReleaseFor(other, 5<<20)
+		r.home.Await("the turn of a larger body", func() bool { return pool.TryAcquireFor(other, 0, 10<<20) })
+		if closed.Load() == 0 {
+			t.Error("the shovel kept its turn until the end")
+		}
+	}, smallBudget, func(c *server.Config) { c.Memory.Budget = 96 << 20 }) // a share of 24 MiB and a reserve of 6
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // stallTimeout is how long a destination may make no progress with a stored body, while other
@@ -22,24 +23,29 @@ var errStalled = errors.New("the destination does not take a message whose memor
 type storedBodies struct {
 	large    broker.BodyPool // shared with the deliveries to clients
 	small    broker.BodyPool // for bodies up to connio.LargeBody
-	vhost    uint64
+	vhost    fsm.VhostInfo
 	incoming reserveFunc
 }
 
-// reserve waits for memory. The shovels of a vhost share one place in line, so vhosts take turns.
-func (b storedBodies) reserve(ctx context.Context, size int64, p *progress) (broker.BodyPool, error) {
-	pool := b.small
+func (b storedBodies) poolFor(size int64) broker.BodyPool {
 	if size > connio.LargeBody {
-		pool = b.large
+		return b.large
 	}
+	return b.small
+}
+
+// reserve waits for memory. The shovels of a vhost share one place in line, so vhosts take turns.
+func (b storedBodies) reserve(ctx context.Context, size int64, p *progress, evict func(string)) (func(), error) {
 	defer p.starved.Store(false)
-	for began := time.Now(); !pool.TryAcquire(b.vhost, size); {
+	for began := time.Now(); ; {
+		if release, ok := b.poolFor(size).TryLend(b.vhost.Number, b.vhost.Name, size, evict); ok {
+			return release, nil
+		}
 		p.starved.Store(time.Since(began) >= stallTimeout)
 		if err := sleep(ctx, connio.ReserveRetry); err != nil {
 			return nil, err
 		}
 	}
-	return pool, nil
 }
 
 // sendStored is destination.send for a message whose body is stored. It fails with errStartOver if the
@@ -49,7 +55,13 @@ func (o *outlet) sendStored(l lifetime, m *message) error {
 	if uploads && size > connio.MediumBody {
 		size *= 2 // it passes so quickly that the previous body is not collected yet
 	}
-	pool, err := o.bodies.reserve(l.running, size, o.status.progress)
+	ctx, abort := context.WithCancelCause(l.draining)
+	defer abort(nil)
+	var evict func(string)
+	if !uploads { // a local publish may be committing, and would be duplicated
+		evict = func(string) { abort(errStalled) }
+	}
+	release, err := o.bodies.reserve(l.running, size, o.status.progress, evict)
 	if err != nil {
 		return err
 	}
@@ -58,7 +70,7 @@ func (o *outlet) sendStored(l lifetime, m *message) error {
 	defer watching.Wait()
 	m.unreserve = sync.OnceFunc(func() {
 		m.body = nil
-		pool.Release(size)
+		release()
 		close(released)
 	})
 	defer m.unreserve()
@@ -71,8 +83,6 @@ func (o *outlet) sendStored(l lifetime, m *message) error {
 	} else if !found {
 		return errStartOver
 	}
-	ctx, abort := context.WithCancelCause(l.draining)
-	defer abort(nil)
 	to := o.current
 	watching.Go(func() {
 		for {
@@ -81,7 +91,7 @@ func (o *outlet) sendStored(l lifetime, m *message) error {
 				return
 			case <-time.After(stallTimeout):
 			}
-			if to.stalled() && pool.Contended(size) {
+			if to.stalled() && o.bodies.poolFor(size).Contended(size) {
 				abort(errStalled)
 			}
 		}

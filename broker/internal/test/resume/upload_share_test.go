@@ -48,8 +48,8 @@ func TestSlowUploadGivesWayToAnotherVhost(t *testing.T) {
 			t.Errorf("got %q", m.ReplyText)
 		}
 		other.Settled(1, 1)
-		if left := c.leader().Broker().Stats().Connections; left != 3 {
-			t.Errorf("%d connections are left; only one more should have gone first", left)
+		if left := c.leader().Broker().Stats().Connections; left != 4 {
+			t.Errorf("%d connections are left; no other upload should have gone first", left)
 		}
 	}, smallBudgets)
 }
