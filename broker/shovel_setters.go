@@ -76,7 +76,7 @@ func (w ParameterWatch) StopsRevoked() bool { return w.leadership.control.stopRe
 // ShovelRow names a shovel that a user has set, or that runs as that user.
 type ShovelRow struct {
 	Vhost, Name string
-	Warning     string // a sentence with both names; "" unless a user is deleted or has lost access
+	Warning     string // a sentence with both names; "" unless a user or vhost is deleted, or access is lost
 }
 
 // ShovelsOf returns the rows of a user, or those of all shovels for "".
@@ -89,10 +89,13 @@ func (w ParameterWatch) ShovelsOf(user string) (rows []ShovelRow) {
 		switch {
 		case len(p.DeletedUsers) > 0:
 			cause, effect = fmt.Sprintf("user %q was deleted", p.DeletedUsers[0]), "can no longer log in"
-		case w.StopsRevoked():
+		case cause != "" && w.StopsRevoked():
 			effect = "is stopped"
 		case len(p.DeletedVhosts) > 0:
-			effect = "remains defined"
+			effect = "is stopped unless it has another URI"
+		}
+		for _, name := range p.DeletedVhosts {
+			cause = strings.TrimSuffix(fmt.Sprintf("vhost %q was deleted; %s", name, cause), "; ")
 		}
 		if cause != "" {
 			row.Warning = fmt.Sprintf("shovel %q in vhost %q %s: %s; delete the shovel or set it again",

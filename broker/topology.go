@@ -358,6 +358,7 @@ func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (
 	if err := s.require(auth.Administrator); err != nil {
 		return err
 	}
+	defer s.leadership.auditRevocations("", s.actor())()
 	info, found := s.machine.Vhost(name)
 	s.Answering(func() {
 		step := func() ([]fsm.Command, int) { return s.machine.VhostDeletionStep(info.Number) }

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/definitions"
+	"github.com/warrenmq/warren/broker/internal/shovel"
 )
 
 const definitionsTimeout = 5 * time.Minute
@@ -54,7 +55,7 @@ func (c *call) exportDefinitions() error {
 	if err != nil {
 		return err
 	}
-	exported, err := definitions.Export(importer, vhost, definitions.Origin{RabbitVersion: compatibleVersion, Version: c.Version})
+	exported, err := c.export(importer, vhost)
 	importer.Close() // before the response, which a slow client can delay
 	if err != nil {
 		return definitionsError(err)
@@ -63,6 +64,22 @@ func (c *call) exportDefinitions() error {
 		c.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	}
 	return c.stream(exported.WriteJSON)
+}
+
+func (c *call) export(importer *broker.Importer, vhost string) (*definitions.Exported, error) {
+	lost := map[definitions.ShovelName]definitions.LostAccess{}
+	if c.Shovels != nil {
+		list, err := c.Shovels.Statuses(false)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range list {
+			name := definitions.ShovelName{Vhost: s.Vhost.Number, Name: s.Name}
+			lost[name] = definitions.LostAccess{Stopped: s.StopCause, URI: shovel.LostURI(&s)}
+		}
+	}
+	origin := definitions.Origin{RabbitVersion: compatibleVersion, Version: c.Version, Shovels: lost}
+	return definitions.Export(importer, vhost, origin)
 }
 
 // invalidDefinitions is the body of the response to a file with problems.

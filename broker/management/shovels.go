@@ -52,10 +52,13 @@ func (c *call) visibleShovels() ([]shovel.Status, error) {
 	return slices.DeleteFunc(all, func(s shovel.Status) bool { return !s.Touches(visible) }), err
 }
 
-// warnOfShovels follows an administrator's change of a user's access.
-func (c *call) warnOfShovels(user string) {
+// warnOfShovels follows an administrator's change of a user's access, or of anyone's for "". It
+// leaves out the rows that are known from before the change.
+func (c *call) warnOfShovels(user string, known ...broker.ShovelRow) {
 	const named = maxWarnings - 3 // leaves space for the count and for other warnings
-	rows := slices.DeleteFunc(c.Broker.WatchParameters().ShovelsOf(user), func(r broker.ShovelRow) bool { return r.Warning == "" })
+	rows := slices.DeleteFunc(c.Broker.WatchParameters().ShovelsOf(user), func(r broker.ShovelRow) bool {
+		return r.Warning == "" || slices.Contains(known, r)
+	})
 	for _, row := range rows[:min(len(rows), named)] {
 		c.warn(row.Warning)
 	}
@@ -106,7 +109,7 @@ func (c *call) shovelObject(s *shovel.Status) object {
 	switch {
 	case !c.user.SeesContents(s.Vhost): // the reason can name a login
 		o["read_only"] = true
-	case c.user.Is(auth.Administrator) || c.user.Name == s.Setter:
+	case c.seesSetter(s):
 		text["reason"], text["warning"] = s.Reason, s.Revocation
 		text["set_by"], text["set_by_kind"] = s.Setter, s.SetterKind
 	default:
@@ -135,6 +138,24 @@ func (c *call) shovelObject(s *shovel.Status) object {
 	return o
 }
 
+func (c *call) seesSetter(s *shovel.Status) bool {
+	return c.user.Is(auth.Administrator) || c.user.Name == s.Setter
+}
+
+// checkRestart fails if the shovel that the path names would stay stopped.
+func (c *call) checkRestart() error {
+	list, err := c.visibleShovels()
+	for _, s := range list {
+		if cause := s.StopCause; cause != "" && s.Vhost.Name == c.args[0] && s.Name == c.args[1] {
+			if !c.seesSetter(&s) && cause == s.Revocation {
+				cause = nodeinfo.HideNames(cause, true)
+			}
+			return badRequest("shovel %q stays stopped: %s; delete the shovel or set it again", s.Name, cause)
+		}
+	}
+	return err
+}
+
 func (c *call) deleteShovel() error {
 	return c.changeShovel(func(s *broker.Session, name string) error {
 		return s.DeleteParameter(c.ctx, spec.Component, name, "")
@@ -143,6 +164,9 @@ func (c *call) deleteShovel() error {
 
 func (c *call) restartShovel() error {
 	return c.changeShovel(func(s *broker.Session, name string) error {
+		if err := c.checkRestart(); err != nil {
+			return err
+		}
 		return s.RestartShovel(name, func() bool { return c.Shovels != nil && c.Shovels.Restart(s.Vhost, name) })
 	})
 }

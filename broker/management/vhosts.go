@@ -67,7 +67,11 @@ func (c *call) deleteVhost() error {
 		return err
 	}
 	return c.withSession("", func(s *broker.Session) error {
-		return c.explainProtection(v, s.DeleteVhost(c.ctx, v.Name, func() { _ = c.done(http.StatusNoContent) }))
+		before := c.Broker.WatchParameters().ShovelsOf("")
+		return c.explainProtection(v, s.DeleteVhost(c.ctx, v.Name, func() {
+			c.warnOfShovels("", before...)
+			_ = c.done(http.StatusNoContent)
+		}))
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/password"
 	"github.com/warrenmq/warren/broker/internal/jsontable"
 	"github.com/warrenmq/warren/broker/internal/parameter"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -21,6 +22,7 @@ const productName = "Warren"
 type Origin struct {
 	RabbitVersion string // the version of RabbitMQ whose format the export has
 	Version       string // Warren's own
+	Shovels       map[ShovelName]LostAccess
 }
 
 // Export returns the definitions of a vhost, or of the whole cluster if vhost is "". They are those
@@ -49,7 +51,7 @@ func Export(i *broker.Importer, vhost string, origin Origin) (_ *Exported, err e
 		x.vhostSettings = exportSettings(&x.vhosts[0])
 	}
 	for n := range x.vhosts {
-		x.addParameters(&x.vhosts[n], stored[x.vhosts[n].Number])
+		x.addParameters(&x.vhosts[n], stored[x.vhosts[n].Number], origin.Shovels)
 	}
 	return x, nil
 }
@@ -150,7 +152,7 @@ func (x *Exported) nameOf(v *fsm.VhostDefinitions) string {
 }
 
 // addParameters adds the parameters and policies of a vhost.
-func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.ParameterInfo) {
+func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.ParameterInfo, lost map[ShovelName]LostAccess) {
 	add := func(component, key string, value json.RawMessage) {
 		x.Parameters = append(x.Parameters, parameterRow{x.nameOf(v), component, key, value})
 	}
@@ -160,7 +162,9 @@ func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.Parameter
 		}
 	}
 	for _, p := range stored {
-		add(p.Component, p.Name, json.RawMessage(p.Value))
+		if p.Component != spec.Component || x.admitsShovel(x.nameOf(v), p.Name, lost[ShovelName{v.Number, p.Name}]) {
+			add(p.Component, p.Name, json.RawMessage(p.Value))
+		}
 	}
 	if limits, _ := splitLimits(v.Limits, maxQueues); len(limits) > 0 {
 		add(parameter.VhostLimits, "limits", encode(limits))

@@ -2,6 +2,27 @@ package definitions
 
 import "github.com/warrenmq/warren/fsm"
 
+// ShovelName identifies a shovel.
+type ShovelName struct {
+	Vhost uint64
+	Name  string
+}
+
+// LostAccess holds why a shovel is stopped, and why it no longer uses one of its URIs. Each may be "".
+type LostAccess struct{ Stopped, URI string }
+
+// admitsShovel is admits for a shovel. A file cannot record lost access, so an import would restore it.
+func (x *Exported) admitsShovel(vhost, name string, lost LostAccess) bool {
+	switch {
+	case lost.Stopped != "":
+		x.notes = append(x.notes, exportNote{parameters.name, vhost, name, true, "the shovel is stopped: " + lost.Stopped})
+	case lost.URI != "":
+		x.notes = append(x.notes, exportNote{parameters.name, vhost, name, false,
+			"the file can restore a URI that the shovel no longer uses: " + lost.URI})
+	}
+	return lost.Stopped == ""
+}
+
 // brokenTies returns the deleted vhosts and users that a shovel was tied to.
 func brokenTies(s *fsm.ShovelInfo) (list []reference) {
 	for _, name := range s.DeletedVhosts {
@@ -44,6 +65,9 @@ func (p *planner) renewsTies(e *entry, vhost uint64) bool {
 			e.warn("the shovel stays tied to the deleted %s %q; delete the shovel, or set it separately", tie.section.kind, tie.name)
 			return false
 		}
+	}
+	for _, tie := range ties {
+		e.warn("the shovel is set again and uses the %s %q, which this import creates", tie.section.kind, tie.name)
 	}
 	return len(ties) > 0
 }

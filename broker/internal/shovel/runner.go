@@ -173,7 +173,8 @@ func (r *Runner) update(p *fsm.ShovelInfo, watch broker.ParameterWatch, accessCh
 func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, definition *spec.Spec, stopCause string,
 	counts *progress) *job {
 	k := key{p.Vhost.Number, p.Name}
-	status := Status{Vhost: p.Vhost, Name: p.Name, Spec: definition, State: Starting, Since: time.Now()}
+	status := Status{Vhost: p.Vhost, Name: p.Name, Spec: definition, State: Starting, Since: time.Now(),
+		StopCause: stopCause}
 	var invalid error
 	if definition == nil {
 		_, invalid = spec.Parse(p.Value)

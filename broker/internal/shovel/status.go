@@ -43,6 +43,7 @@ type Status struct {
 
 	SetterKind, Setter string // see fsm.PutShovel
 	Revocation         string // see broker.ParameterWatch.Revocation
+	StopCause          string // the deletion or revocation that keeps the shovel from running, or ""
 
 	info                          *fsm.ShovelInfo // nil once the shovel is no longer defined
 	sourceVhost, destinationVhost uint64          // where the ends last connected; 0 if remote

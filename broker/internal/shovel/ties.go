@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -34,6 +35,16 @@ func brokenEnd(p *fsm.ShovelInfo, definition *spec.Spec) string {
 		}
 	}
 	return ""
+}
+
+// LostURI returns why a defined shovel must no longer use one of its URIs, or "".
+func LostURI(s *Status) (cause string) {
+	if s.Spec != nil {
+		for _, u := range slices.Concat(s.Spec.Source.URIs, s.Spec.Destination.URIs) {
+			cause = cmp.Or(cause, brokenTie(s.info, u))
+		}
+	}
+	return cause
 }
 
 // sameRecord reports whether a shovel's setter and ties are unchanged. before may be nil.

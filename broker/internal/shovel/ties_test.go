@@ -56,14 +56,15 @@ func TestShovelDoesNotEnterALaterVhostOfTheSameName(t *testing.T) {
 		exported := s.api.Must("GET", "/api/definitions", "").Body
 		s.api.Must("DELETE", "/api/vhosts/b", "")
 		s.awaitStatus(stopped)
-		s.api.Must("POST", "/api/definitions", exported) // creates the vhost itself
+		s.api.Expect("POST", "/api/definitions", exported, 200, "which this import creates")
 		s.awaitStatus(status{State: "running"})
 		s.api.Expect("GET", statusPath, "", 200, `"set_by":"root"`)
 
 		s.api.Must("DELETE", "/api/vhosts/b", "")
 		s.api.Must("PUT", "/api/vhosts/b", "")
-		s.api.Must("DELETE", statusPath+"/restart", "")
-		s.api.Must("POST", "/api/definitions", s.api.Must("GET", "/api/definitions", "").Body)
+		s.api.Must("POST", "/api/definitions", exported)
+		s.api.Must("DELETE", "/api/permissions/b/ann", "")
+		s.api.Must("DELETE", "/api/queues/b/in", "")
 		s.awaitStatus(stopped)
 		s.crash(s.Leader())
 		s.awaitStatus(stopped)
@@ -80,7 +81,72 @@ func TestShovelDoesNotEnterALaterVhostOfTheSameName(t *testing.T) {
 		s.api.Must("DELETE", "/api/vhosts/b", "")
 		s.api.Must("PUT", "/api/vhosts/b", "")
 		s.awaitBody(statusPath, `"src_uri":"amqp://"`)
+		exported = s.api.Expect("GET", "/api/definitions", "", 200, `"component":"shovel"`).Body
+		s.api.Expect("POST", "/api/definitions", exported, 200, "no longer uses")
 		s.api.Expect("GET", "/api/queues/b/in", "", 404, "")
+	})
+}
+
+func TestStoppedShovelIsNotExported(t *testing.T) {
+	for _, c := range []struct {
+		deleted, from string
+		stop, omitted bool
+	}{
+		{"vhosts/b", "amqp:///b", false, true},
+		{"users/ann", "amqp://ann@/b", false, true},
+		{"users/ann", "amqp:///b", true, true},
+		{"permissions/b/ann", "amqp:///b", true, true},
+		{"users/ann", "amqp:///b", false, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newTenants(t, func(config *server.Config) { config.Broker.StopRevokedShovels = c.stop })
+			s.api.As("ann").Must("PUT", parameterPath, definition(c.from, "amqp://", inToOut))
+			s.api.Must("DELETE", "/api/"+c.deleted, "")
+			s.api.Must("PUT", "/api/vhosts/b", "")
+			var exported string
+			for _, path := range []string{"/api/definitions/%2F", "/api/definitions"} {
+				exported = s.api.Must("GET", path, "").Body
+				if strings.Contains(exported, `"component":"shovel"`) == c.omitted {
+					t.Fatalf("%+v: %s is %s", c, path, exported)
+				}
+			}
+			if c.omitted {
+				s.api.Must("DELETE", "/api/vhosts/b", "")
+				s.api.Expect("POST", "/api/definitions", exported, 200, "omits it: the shovel is stopped")
+				s.awaitStatus(status{State: "terminated", Reason: "stopped"})
+			}
+		})
+	}
+}
+
+func TestRestartOfAStoppedShovelFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTenants(t, func(c *server.Config) { c.Broker.StopRevokedShovels = true })
+		s.api.PutUser("bob", "policymaker")
+		s.api.Permit("%2F", "bob", "", "", "")
+		s.api.Must("DELETE", "/api/permissions/b/ann", "")
+		const restart = statusPath + "/restart"
+		s.api.Expect("DELETE", restart, "", 400, `\"ann\", who set it`)
+		if body := s.api.As("bob").Expect("DELETE", restart, "", 400, "who set it").Body; strings.Contains(body, `"ann`) {
+			t.Errorf("another policymaker sees %s", body)
+		}
+		s.api.Permit("b", "ann", ".*", ".*", ".*")
+		s.api.Must("DELETE", restart, "")
+		s.api.Must("DELETE", "/api/vhosts/b", "")
+		s.api.Expect("DELETE", restart, "", 400, `vhost \"b\" was deleted`)
+	})
+}
+
+func TestDeletingAVhostNamesTheShovelsThatUsedIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTenants(t)
+		s.api.Must("PUT", "/api/vhosts/c", "")
+		s.api.Must("PUT", "/api/vhosts/unused", "")
+		s.api.Must("PUT", parameterPath, definition("amqp:///b", "amqp:///c", inToOut))
+		expectWarning(t, s.api.Must("DELETE", "/api/vhosts/b", ""), `shovel \"s\" in vhost \"/\" is stopped`)
+		expectWarning(t, s.api.Must("DELETE", "/api/vhosts/unused", ""), "")
+		expectWarning(t, s.api.Must("DELETE", "/api/vhosts/c", ""), `vhost \"c\" was deleted`)
+		s.Await("two audit lines", func() bool { return s.log.Count("audit=shovel.revoke", "name=s") == 2 })
 	})
 }
 

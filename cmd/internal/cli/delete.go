@@ -69,7 +69,7 @@ type deleteVhost struct {
 // Run deletes the virtual host.
 func (d *deleteVhost) Run(ctx context.Context, std Streams) error {
 	return d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
-		if err := conn.DeleteVhost(ctx, d.Name); err != nil {
+		if err := removeVhost(ctx, conn, std, d.Name); err != nil {
 			return err
 		}
 		return printLine(std.Out, "deleted virtual host %s", d.Name)

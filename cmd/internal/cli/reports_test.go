@@ -182,13 +182,15 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 		write(`{"users":[{"name":"mover","password":"p","tags":"administrator"}]}`)
 		warren(t, "", "definitions", "import", file)
 		write(`{"parameters":[{"vhost":"/","component":"shovel","name":"s","value":
-			{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp://","dest-queue":"to"}}]}`)
+			{"src-uri":"amqp://","src-queue":"from","dest-uri":["amqp://","amqp:///spare"],"dest-queue":"to"}}]}`)
 		const login = " --user mover --password p"
 		runSteps(t, step{line: "definitions import " + file + login},
 			step{"set user mover --tags policymaker", 0, "", `shovel "s" in vhost "/" keeps running`},
 			step{"set permission mover --read .*", 0, "", `shovel "s"`},
 			step{"delete permission mover", 0, "", `shovel "s"`},
 			step{line: "set user mover --tags administrator"},
+			step{line: "declare vhost spare"},
+			step{"delete vhost spare", 0, "deleted", `vhost "spare" was deleted`},
 			step{"delete user mover" + login, 0, "deleted", `shovel "s"`})
 	})
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/client"
 )
@@ -21,6 +22,24 @@ func changeAccess(ctx context.Context, conn *client.Connection, std Streams, use
 	}
 	for _, s := range after {
 		if s.Warning != "" {
+			warn(std.Err, s.Warning)
+		}
+	}
+	return nil
+}
+
+// removeVhost deletes a virtual host, and names the shovels of others that used it.
+func removeVhost(ctx context.Context, conn *client.Connection, std Streams, name string) error {
+	before, _ := conn.UserShovels(ctx, "") // an older server has no such list
+	if err := conn.DeleteVhost(ctx, name); err != nil || len(before) == 0 {
+		return err
+	}
+	after, err := conn.UserShovels(ctx, "")
+	if err != nil { // as after deleting the connection's own virtual host
+		warn(std.Err, "any shovel that used this virtual host is stopped; check /api/shovels")
+	}
+	for _, s := range after {
+		if s.Warning != "" && !slices.Contains(before, s) {
 			warn(std.Err, s.Warning)
 		}
 	}
