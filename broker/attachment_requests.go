@@ -158,8 +158,12 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 			answer.Identity, err = s.rights.identity.Load().MarshalBinary()
 		}
 	case kind == link.Admit && r.Publication != nil:
+		source := largebody.FromClient
+		if r.Count > 0 {
+			source = largebody.Returnable
+		}
 		if err = s.permitUpload(); err == nil {
-			err = s.uploads.Admit(ctx, r.Publication.Upload, r.Publication.Total, largebody.FromClient)
+			err = s.uploads.Admit(ctx, r.Publication.Upload, r.Publication.Total, source)
 		}
 	case kind == link.Admit:
 		answer.Count, err = a.admit(ctx, int(r.Count), int(r.Spare))

@@ -97,7 +97,7 @@ func (c *channel) failContent(err error) error {
 func (c *channel) sendPart() error {
 	m, n := &c.incoming, c.connection
 	if m.parts == nil {
-		m.parts = c.BeginBody(m.exchange, m.key, m.Size)
+		m.parts = c.BeginBody(m.exchange, m.key, m.Size, m.mandatory)
 	}
 	part := m.Pass()
 	n.partialBytes -= len(part)

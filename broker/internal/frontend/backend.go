@@ -82,7 +82,8 @@ type backendChannel interface {
 
 	Publish(ctx context.Context, messages []broker.Publication, done broker.Completer) error
 	Submit(ctx context.Context, messages []broker.Publication, done broker.Completer) error
-	BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte, token uint64, done broker.Completer) error
+	SendPart(ctx context.Context, upload, offset, total uint64, bytes []byte, kept bool,
+		token uint64, done broker.Completer) error
 
 	ReplyAddress() string
 	SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error

@@ -56,7 +56,7 @@ func (c *directChannel) Submit(ctx context.Context, messages []broker.Publicatio
 	return c.session.Submit(ctx, messages, done)
 }
 
-func (c *directChannel) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte,
+func (c *directChannel) SendPart(ctx context.Context, upload, offset, total uint64, bytes []byte, _ bool,
 	token uint64, done broker.Completer) error {
 	return c.session.BodyPart(ctx, upload, offset, total, bytes, token, done)
 }

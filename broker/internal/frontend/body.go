@@ -22,6 +22,7 @@ type Body struct {
 	channel       *Channel
 	exchange, key string
 	size, written uint64
+	kept          bool
 	skipped       atomic.Bool
 }
 
@@ -37,10 +38,10 @@ func (c *Channel) CheckBodySize(size uint64) error {
 	return nil
 }
 
-// BeginBody starts a body of size bytes.
-func (c *Channel) BeginBody(exchange, routingKey string, size uint64) *Body {
+// BeginBody starts a body of size bytes. kept says that the protocol keeps a copy for Message.Return.
+func (c *Channel) BeginBody(exchange, routingKey string, size uint64, kept bool) *Body {
 	c.session.lastUpload++
-	b := &Body{Upload: c.session.lastUpload, channel: c, exchange: exchange, key: routingKey, size: size}
+	b := &Body{Upload: c.session.lastUpload, channel: c, exchange: exchange, key: routingKey, size: size, kept: kept}
 	c.uploads.add(b.Upload)
 	return b
 }
@@ -56,7 +57,7 @@ func (b *Body) Append(part []byte) {
 	c.Do(len(part), func() error {
 		err := s.backend.permitPublish(b.exchange, b.key, nil) // before the body reaches the log
 		if err == nil {
-			err = c.backend.BodyPart(c.publishing, b.Upload, offset, b.size, part, 0, partCompleter{b})
+			err = c.backend.SendPart(c.publishing, b.Upload, offset, b.size, part, b.kept, 0, partCompleter{b})
 		}
 		if err == nil {
 			return nil
@@ -79,7 +80,7 @@ func (c *Channel) needsParts(p *broker.Publication) bool {
 
 // uploadBody replaces the body of m with an upload.
 func (c *Channel) uploadBody(m *Message) {
-	b := c.BeginBody(m.Exchange, m.RoutingKey, uint64(len(m.Body)))
+	b := c.BeginBody(m.Exchange, m.RoutingKey, uint64(len(m.Body)), m.Return != nil)
 	for part := range slices.Chunk(m.Body, fsm.MaxInlineBody) {
 		b.Append(part)
 	}

@@ -53,9 +53,18 @@ func (ch *Channel) Submit(ctx context.Context, messages []broker.Publication, do
 // BodyPart is broker.Session.BodyPart.
 func (ch *Channel) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte,
 	token uint64, done broker.Completer) error {
+	return ch.SendPart(ctx, upload, offset, total, bytes, false, token, done)
+}
+
+// SendPart is like BodyPart. kept says that this node keeps a copy of the body.
+func (ch *Channel) SendPart(ctx context.Context, upload, offset, total uint64, bytes []byte, kept bool,
+	token uint64, done broker.Completer) error {
 	s := ch.session
 	if offset == 0 {
 		r := link.Request{Kind: link.Admit, Publication: &link.Publication{Upload: upload, Total: total}}
+		if kept {
+			r.Count = 1
+		}
 		if _, err := s.call(ctx, &call{request: r}); err != nil {
 			return err
 		}

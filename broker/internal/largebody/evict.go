@@ -95,8 +95,8 @@ func (g *Gate) stalled(blocked bool) (list []*Account) {
 		if a.owner.Operator || time.Since(a.progress) < stallTimeout {
 			continue
 		}
-		for _, size := range a.open {
-			if size > 0 && g.pool.Contended(size) {
+		for _, r := range a.open {
+			if r.size > 0 && g.pool.Contended(r.size) {
 				list = append(list, a)
 				break
 			}

@@ -100,11 +100,17 @@ type Account struct {
 	changed time.Duration // when used last changed, measured from the start of the leadership
 
 	// The uploads that the session has begun, and has neither published nor dropped.
-	open     map[uint64]int64 // declared sizes by upload number; 0 if the body is skipped (see Part)
+	open     map[uint64]reservation // by upload number
 	refused  map[uint64]error
-	bytes    int64     // sum of open
+	bytes    int64     // sum of the sizes in open
 	progress time.Time // when the session last sent a part or had to wait
 	lastPart time.Time // when it last sent a part, or could not because of an alarm
+}
+
+// reservation is the memory of an open upload, in bytes. It is zero if the body is skipped (see Part).
+type reservation struct {
+	size    int64 // as declared
+	charged int64 // to the pool
 }
 
 // Source tells how an upload is admitted.
@@ -113,6 +119,7 @@ type Source uint8
 // The sources of uploads.
 const (
 	FromClient  Source = iota // waits for memory, and is refused if it can never fit
+	Returnable                // like FromClient, but its node keeps a second copy
 	FromStorage               // a stored message, which waits but is never refused
 	InProgress                // has been admitted by another leader, if any, and cannot wait
 )
@@ -149,11 +156,11 @@ func (g *Gate) tryAdmit(ctx context.Context, a *Account, upload, total uint64, s
 	if ctx.Err() != nil { // a cancelled upload may have been dropped already
 		return true, ctx.Err()
 	}
-	if size, open := a.open[upload]; open {
+	if r, open := a.open[upload]; open {
 		a.lastPart = a.progress
-		if size > 0 && total > uint64(size) {
+		if r.size > 0 && total > uint64(r.size) {
 			err = failure.Errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - upload %d was begun with a total of %d bytes, not %d",
-				upload, size, total)
+				upload, r.size, total)
 		}
 		return true, err
 	}
@@ -161,7 +168,7 @@ func (g *Gate) tryAdmit(ctx context.Context, a *Account, upload, total uint64, s
 		a.lastPart = a.progress
 	}
 	limits := CurrentLimits(g.env.Flow)
-	if source == FromClient && a.mustFinishOthers(limits, upload, total) {
+	if (source == FromClient || source == Returnable) && a.mustFinishOthers(limits, upload, total) {
 		return false, nil
 	}
 	if err := a.check(limits, upload, total, source); err != nil {
@@ -177,14 +184,18 @@ func (g *Gate) tryAdmit(ctx context.Context, a *Account, upload, total uint64, s
 	} else if err := g.count.Take(a.tenant()); err != nil {
 		return true, a.refuse(upload, failure.Errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - %v; finish some first", err))
 	}
-	if !g.acquire(a, size, source) {
+	charged := size
+	if source == Returnable && size > connio.MediumBody { // a smaller one would change its size class
+		charged *= 2
+	}
+	if !g.acquire(a, charged, source) {
 		g.count.Add(a.tenant(), -1)
 		return false, nil
 	}
 	if a.open == nil {
-		a.open, g.sessions = map[uint64]int64{}, append(g.sessions, a)
+		a.open, g.sessions = map[uint64]reservation{}, append(g.sessions, a)
 	}
-	a.open[upload], a.bytes, a.lastPart = size, a.bytes+size, a.progress
+	a.open[upload], a.bytes, a.lastPart = reservation{size, charged}, a.bytes+size, a.progress
 	return true, nil
 }
 
@@ -266,22 +277,22 @@ func (a *Account) Refusal(upload uint64) error {
 // until that is applied; from then on, the nodes report it as their backlog.
 func (a *Account) Finish(uploads ...uint64) {
 	g := a.gate
-	var sizes []int64
+	var ended []reservation
+	huge := 0
 	g.mu.Lock()
 	for _, upload := range uploads {
-		if size, open := a.open[upload]; open {
-			sizes, a.bytes = append(sizes, size), a.bytes-size
+		if r, open := a.open[upload]; open {
+			ended, a.bytes = append(ended, r), a.bytes-r.size
+			if r.size > connio.MediumBody {
+				huge = 1
+			}
 		}
 		delete(a.open, upload)
 		delete(a.refused, upload)
 	}
-	if len(sizes) == 0 {
+	if len(ended) == 0 {
 		g.mu.Unlock()
 		return
-	}
-	huge := 0
-	if slices.Max(sizes) > connio.MediumBody {
-		huge = 1
 	}
 	if g.applying += huge; len(a.open) == 0 {
 		a.open, g.sessions = nil, slices.DeleteFunc(g.sessions, func(other *Account) bool { return other == a })
@@ -290,17 +301,17 @@ func (a *Account) Finish(uploads ...uint64) {
 	position := a.owner.Submissions.Position()
 	g.env.Go(func() {
 		_ = a.owner.Submissions.WaitFor(g.env.Leadership, position) // fails only after the leadership has ended
-		for _, size := range sizes {
-			if size > connio.MediumBody {
-				g.env.Flow.ExpectBacklog(size)
+		for _, r := range ended {
+			if r.size > connio.MediumBody {
+				g.env.Flow.ExpectBacklog(r.size)
 			}
 		}
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.applying -= huge
-		g.count.Add(a.tenant(), -len(sizes))
-		for _, size := range sizes {
-			g.pool.ReleaseFor(&a.share, size)
+		g.count.Add(a.tenant(), -len(ended))
+		for _, r := range ended {
+			g.pool.ReleaseFor(&a.share, r.charged)
 		}
 	})
 }
@@ -313,8 +324,8 @@ func (g *Gate) releaseEnded() {
 		default:
 			return false
 		}
-		for _, size := range a.open {
-			g.pool.ReleaseFor(&a.share, size)
+		for _, r := range a.open {
+			g.pool.ReleaseFor(&a.share, r.charged)
 		}
 		g.count.Add(a.tenant(), -len(a.open))
 		a.open, a.bytes = nil, 0

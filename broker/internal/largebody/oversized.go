@@ -13,10 +13,10 @@ import (
 // which keeps their results in order, also across a leader change.
 func (a *Account) Part(part *fsm.BodyPart, token uint64, done proposer.Completer) proposer.Submission {
 	a.gate.mu.Lock()
-	size, open := a.open[part.Upload]
+	r, open := a.open[part.Upload]
 	a.gate.mu.Unlock()
 	var c fsm.Command = part
-	if open && size == 0 && len(part.Bytes) > 0 {
+	if open && r.size == 0 && len(part.Bytes) > 0 {
 		part.Bytes = []byte{part.Bytes[0]}
 		if part.Offset > 0 {
 			c = &fsm.DropUpload{Session: part.Session} // no upload has the number 0

@@ -17,7 +17,7 @@ const (
 	UpdateSecret                           // Name (the secret)
 	OpenChannel                            // Channel
 	CheckPublish                           // Publication, without a body
-	Admit                                  // Count, Spare: waits for alarms and rate limits; or Publication (an upload): for memory
+	Admit                                  // Count, Spare: waits for alarms and rate limits; or Publication, Count (copies kept): for memory
 	ExchangeExists                         // Channel, Name
 	QueueExists                            // Channel, Name
 	CountQueue                             // Channel, Number, Count (its messages when it was declared)

@@ -75,6 +75,23 @@ func TestSlowUploadKeepsItsTurnAgainstAnEqualOne(t *testing.T) {
 	}, smallBudgets)
 }
 
+// The receiving node keeps a second copy of a mandatory body, in case it must return it.
+func TestMandatoryUploadCountsTwice(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		const size = 5 << 20
+		for range 3 {
+			ch := c.connect()
+			publish := amqp091.BasicPublish{RoutingKey: []byte("q"), Mandatory: true}
+			ch.Raw(amqp091.AppendHeader(publish.AppendFrame(nil, ch.Number), ch.Number, size, nil))
+			sendBody(ch, 512<<10)
+		}
+		c.pass(2 * time.Second)
+		if n := c.leader().Machine().Totals().UploadBytes; n != 2*512<<10 {
+			t.Errorf("%d bytes are uploaded, want those of two messages", n)
+		}
+	}, func(c *server.Config) { c.Memory.Budget = 96 << 20 }) // uploads may take 24 MiB
+}
+
 func (c *testCluster) expectShortage(b *broker.Broker, want string) {
 	c.t.Helper()
 	if got := strings.Join(b.Shortages(), "\n"); !strings.Contains(got, want) {
