@@ -20,6 +20,8 @@ const (
 	maxBootstrapExpect = 9
 	minSegmentSize     = 1 << 20
 	maxSegmentSize     = 1 << 30
+	minMessageSize     = 1 << 10
+	maxMessageSize     = 128 << 20
 	minSnapshotBytes   = 1 << 20
 	minMemory          = 64 << 20
 	minDiskTimeout     = 100 * time.Millisecond
@@ -86,6 +88,7 @@ func (s *Serve) Problems() []string {
 	c.oneOf("log-level", s.LogLevel, "debug", "info", "warn", "error")
 	c.oneOf("log-format", s.LogFormat, "text", "json")
 
+	c.size("max-message-size", s.MaxMessageSize, minMessageSize, maxMessageSize)
 	c.size("segment-size", s.SegmentSize, minSegmentSize, maxSegmentSize)
 	if !s.SnapshotLogBytes.Auto {
 		c.size("snapshot-log-bytes", s.SnapshotLogBytes, minSnapshotBytes, 1<<50)

@@ -46,6 +46,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	if s.diskTimeoutGiven {
 		config.Cluster.DiskTimeout = s.DiskTimeout.Duration
 	}
+	config.AMQP.MaxMessage = uint64(s.MaxMessageSize.Bytes)
 	config.Broker.DefaultUser, config.Broker.DefaultPassword = s.DefaultUser, s.DefaultPassword
 	config.Broker.ConsumerTimeout = s.ConsumerTimeout.Duration
 	config.Broker.LoopbackUsers = s.LoopbackUsers

@@ -38,6 +38,17 @@ func write(t *testing.T, name, content string) string {
 	return path
 }
 
+func TestMaxMessageSize(t *testing.T) {
+	for value, want := range map[string]uint64{"auto": 128 << 20, "16MiB": 16 << 20} {
+		if got := parseValid(t, "--max-message-size", value).Config(nil, "v").AMQP.MaxMessage; got != want {
+			t.Errorf("%s gives %d, want %d", value, got, want)
+		}
+	}
+	if p := parse(t, "--max-message-size", "0").Problems(); len(p) != 1 {
+		t.Errorf("0 has the problems %v", p)
+	}
+}
+
 func TestDefaultsHaveNoProblems(t *testing.T) {
 	s := parse(t)
 	if p := s.Problems(); len(p) > 0 {
