@@ -89,7 +89,16 @@ func (s *Session) reserve(c fsm.Command) (release func(), err error) {
 	if growth == 0 {
 		return func() {}, nil
 	}
-	usage, o := s.leadership.usage, quota.Declaration(growth)
+	var arguments []byte
+	switch c := c.(type) {
+	case fsm.PutQueue:
+		arguments = c.Arguments
+	case fsm.PutExchange:
+		arguments = c.Arguments
+	case fsm.PutBinding:
+		arguments = c.Arguments
+	}
+	usage, o := s.leadership.usage, quota.Declaration(growth, arguments)
 	if err := usage.Admit(s.quotaOwner(), o); err != nil {
 		return nil, err
 	}

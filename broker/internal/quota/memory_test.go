@@ -17,7 +17,7 @@ func TestDeclarationsInFlightShareThePool(t *testing.T) {
 	u := New(fsm.New(fsm.Options{}), fixedBudget(256<<20))
 	for vhost, want := range []int{138, 23, 4} {
 		admitted := 0
-		for u.Admit(Owner{Vhost: fsm.VhostInfo{Number: uint64(vhost + 2)}}, Declaration(1<<20)) == nil {
+		for u.Admit(Owner{Vhost: fsm.VhostInfo{Number: uint64(vhost + 2)}}, Declaration(1<<20, nil)) == nil {
 			admitted++
 		}
 		if admitted != want {
@@ -28,7 +28,7 @@ func TestDeclarationsInFlightShareThePool(t *testing.T) {
 
 func TestTheOnlyVhostHasNoShare(t *testing.T) {
 	u := New(fsm.New(fsm.Options{}), fixedBudget(256<<20))
-	if err := u.Admit(Owner{Vhost: fsm.VhostInfo{Number: 1}}, Declaration(200<<20)); err != nil {
+	if err := u.Admit(Owner{Vhost: fsm.VhostInfo{Number: 1}}, Declaration(200<<20, nil)); err != nil {
 		t.Error(err)
 	}
 }

@@ -63,4 +63,8 @@ func Consumer(arguments []byte, first bool) Object {
 }
 
 // Declaration returns a declaration in flight with the given fsm.Machine.Growth.
-func Declaration(growth uint64) Object { return Object{kind: declaration, memory: int64(growth)} }
+func Declaration(growth uint64, arguments []byte) Object {
+	o := withArguments(declaration, 0, arguments)
+	o.memory = int64(growth)
+	return o
+}

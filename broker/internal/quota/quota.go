@@ -121,7 +121,8 @@ type request struct {
 // removes it with Count.
 func (u *Usage) Admit(owner Owner, o Object) error {
 	r := request{Owner: owner, Object: o, size: u.state.VhostSize(owner.Vhost.Number), alarm: u.flow.Low()&flow.Memory != 0}
-	if o.kind != declaration { // apply enforces the limits on declarations
+	// Apply enforces the limits on declarations. Refusing a large one here keeps it out of the log.
+	if o.kind != declaration || o.large > 0 {
 		r.vhostLimits, r.userLimits = u.state.VhostLimits(owner.Vhost.Number), u.state.UserLimits(owner.User)
 	}
 	_, r.budget = u.flow.SmallestBudget()

@@ -1,0 +1,42 @@
+package server_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+func TestLargeDeclarationAboveTheLimitIsNotLogged(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := nodetest.Start(t, 1)
+		nodes.AwaitFeatureLevel()
+		leader, _ := nodes.Roles()
+		s, err := leader.Broker().Operate(broker.Client{}, "/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		if err := s.PutLimit(t.Context(), fsm.PutLimit{Name: "max-topology-bytes", Value: 15_000}); err != nil {
+			t.Fatal(err)
+		}
+		arguments, _ := amqp091.AppendMap(nil, amqp091.Map{"padding": strings.Repeat("x", 10_000)})
+		b := broker.Binding{Kind: fsm.ToExchange, Source: "amq.direct", Destination: "amq.fanout", Arguments: arguments}
+		for range 2 { // an existing binding needs no space
+			if err := s.Bind(t.Context(), b); err != nil {
+				t.Fatal(err)
+			}
+		}
+		before, _ := leader.Machine().Applied()
+		b.Key = "second"
+		if err := s.Bind(t.Context(), b); err == nil || !strings.Contains(err.Error(), "max-topology-bytes") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+		if after, _ := leader.Machine().Applied(); after != before {
+			t.Errorf("the log grew from %d to %d", before, after)
+		}
+	})
+}
