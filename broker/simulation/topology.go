@@ -155,14 +155,14 @@ func (w *Workload) checkLimits(ctx context.Context, a *agent) {
 	}
 }
 
-// checkVhostLimit checks that every leader counts the run's exchanges towards max-exchanges. It waits
-// for the two that the AMQP clients declare.
+// checkVhostLimit checks that every leader counts the run's exchange towards max-exchanges. It waits
+// for the two that the AMQP clients declare, but does not count on them: they are deleted at the end.
 func (w *Workload) checkVhostLimit(ctx context.Context, a *agent) {
 	if declared, _ := a.conn.Exchanges(ctx, "ac-"); len(declared) < 2 {
 		return
 	}
-	if a.conn.PutLimit(ctx, client.Limit{Name: "max-exchanges", Value: 3}) == nil &&
-		a.ch.DeclareExchange(ctx, client.Exchange{Name: "fourth", Kind: "fanout"}) == nil {
-		w.history.Violation("a fourth exchange was declared although max-exchanges is 3")
+	if a.conn.PutLimit(ctx, client.Limit{Name: "max-exchanges", Value: 1}) == nil &&
+		a.ch.DeclareExchange(ctx, client.Exchange{Name: "another", Kind: "fanout"}) == nil {
+		w.history.Violation("another exchange was declared although max-exchanges is 1")
 	}
 }
