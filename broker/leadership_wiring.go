@@ -102,6 +102,7 @@ func (b *Broker) newProposer(l *leadership, lastBatch uint64) *proposer.Proposer
 
 func (b *Broker) newDispatchEnv(l *leadership) *dispatch.Env {
 	return &dispatch.Env{
+		Term:             l.term,
 		Machine:          b.machine,
 		Clock:            &b.clock,
 		Logger:           b.log,

@@ -24,6 +24,7 @@ type Env struct {
 	Consumers *atomic.Int64  // gauge of the joined consumers
 	Missed    *atomic.Uint64 // counter of Dispatcher.Missed over all streams
 
+	Term  uint64          // of the leadership
 	Began time.Time       // start of the leadership
 	Ended <-chan struct{} // closed when the leadership ends
 	// LeaseValid reports whether the leader may deliver to consumers now (rule 10).
@@ -36,6 +37,12 @@ type Env struct {
 	unacked     unackedTotals
 	keptBatches atomic.Int64 // bytes; see streamBatch.keep
 	replays     replayLimits
+}
+
+// superseded reports whether the state has an entry of a later leader. Ended is closed only afterwards.
+func (e *Env) superseded() bool {
+	_, term := e.Machine.Applied()
+	return term > e.Term
 }
 
 // Dispatcher delivers the messages of one queue. It tracks the queue's consumers, its

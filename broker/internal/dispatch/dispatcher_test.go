@@ -51,7 +51,7 @@ func newFixtureOf(t testing.TB, declaration fsm.PutQueue, files vfs.FS) *fixture
 	f.env = &Env{
 		Machine: machine, Clock: clock, Outgoing: connio.NewBudget(1 << 30),
 		System: f.proposer.NewSystemQueue(), Claims: f.proposer.NewPriorityQueue(),
-		Consumers: new(atomic.Int64), Began: time.Now(), Ended: ctx.Done(),
+		Consumers: new(atomic.Int64), Term: 1, Began: time.Now(), Ended: ctx.Done(),
 		LeaseValid: func() bool { return true }, Go: work.Go,
 	}
 	work.Go(f.proposer.Run)
@@ -142,6 +142,31 @@ func TestRequeuedMessagePrecedesLaterOnes(t *testing.T) {
 		f.want(sink, 1, 1)
 		f.d.Settle(f.client, fsm.Acknowledge, []*Consumer{c}, 1)
 		f.want(sink, 1, 1, 2)
+	})
+}
+
+// A leader that is paused after checking its lease can apply its successor's entries before its
+// leadership ends. The successor delivers those messages without the redelivered flag.
+func TestMessagesOfALaterTermAreNotDelivered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.publish(1, nil)
+		w := NewWindow(new(sync.Mutex))
+		sink, err := f.join(w, &Consumer{})
+		f.check(err)
+		f.want(sink, 1)
+		var entry fsm.Batch
+		entry.Begin(2, 0, f.env.Clock.Now(), 0)
+		entry.Append(&fsm.Publish{Vhost: 1, RoutingKey: "q"})
+		entry.Append(&fsm.Publish{Vhost: 1, RoutingKey: "q"})
+		_, err = f.env.Machine.Apply(f.index+1, 2, entry.Finish())
+		f.check(err)
+		r, err := f.d.Get(t.Context(), w, func() bool { return false }, func(*fsm.Message, fsm.QueueInfo, uint64) {})
+		if r.Found || err == nil {
+			t.Errorf("a get returned %+v, %v; want an error", r, err)
+		}
+		f.d.Wake()
+		f.want(sink, 1)
 	})
 }
 

@@ -56,6 +56,9 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 		retry = retry || d.pendingMark > d.mark || d.frozen > 0
 		readErr := d.readErr
 		d.mu.Unlock()
+		if d.env.superseded() { // the queue may not be empty
+			return GetResult{}, proposer.NotLeaderError()
+		}
 		if err != nil || readErr != nil || !retry {
 			return GetResult{ReadErr: readErr}, err
 		}

@@ -207,6 +207,10 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 		} else {
 			r.ahead, next, err = d.readLevel(code, r.cursor, ReadAheadCount, *r.buffer)
 		}
+		if len(r.ahead) > 0 && d.env.superseded() { // the mark does not cover a later leader's messages
+			clear(r.ahead)
+			r.ahead, next = r.ahead[:0], r.cursor
+		}
 		if *r.buffer = r.ahead[:0]; err == nil {
 			r.cursor = max(next, r.cursor)
 		}
