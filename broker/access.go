@@ -33,7 +33,7 @@ func (s *Session) grantAccess(id *auth.Identity) error {
 	access := user.Access(s.Vhost)
 	if !s.mayStay(access) {
 		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - %s", s.vhostRefusal())
-		s.control.audit.Refusal(s.actor(), err)
+		s.control.audit.Refusal(s.actor(), auth.WithScopes(err, id))
 		return err
 	}
 	s.rights.identity.Store(id)
@@ -166,7 +166,7 @@ func (s *Session) Answering(respond func()) {
 
 // checkExpiry ends the session if its token has expired.
 func (s *Session) checkExpiry() {
-	if id := s.rights.identity.Load(); id.IsToken() && id.Expired(time.Now()) {
+	if id := s.rights.identity.Load(); auth.HasToken(id) && id.Expired(time.Now()) {
 		s.refreshAccess()
 	}
 }
@@ -175,7 +175,7 @@ func (s *Session) checkExpiry() {
 // and expiry then apply. It fails with NotAllowed if that token is refused. It does nothing for a
 // session that did not log in with a token.
 func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
-	if !s.rights.identity.Load().IsToken() {
+	if !auth.HasToken(s.rights.identity.Load()) {
 		return nil
 	}
 	id, failure := s.control.authenticate(ctx, auth.Login{Method: auth.ByToken, User: s.Client.User, Secret: secret,

@@ -1,14 +1,17 @@
 package server
 
 import (
+	"context"
+
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 )
 
 // OAuth configures logins with OAuth 2 access tokens in JWT form. The zero value disables them.
 type OAuth struct {
-	// Issuer is the required value of a token's iss claim. Unless JWKSURL is set, it is also the
-	// URL for OpenID Connect discovery.
+	// Issuer is the value of a token's iss claim. Without JWKSURL and KeyFiles, it is also the URL for
+	// OpenID Connect discovery, and the name in the discovery document is accepted too.
 	Issuer      string
 	JWKSURL     string   // URL of the signing keys; "" discovers it
 	Audience    string   // required member of a token's aud claim
@@ -16,26 +19,71 @@ type OAuth struct {
 	UserClaims  []string // claims tried for the user name, before sub and client_id
 	ScopeClaims []string // claims that hold scopes, in addition to scope
 	CAFile      string   // PEM certificates that verify the issuer; "" uses the system's
+
+	IssuerAliases []string // further accepted values of the iss claim
+	// KeyFiles hold the signing keys, as PEM or as JWK sets. The issuer is then not contacted, and
+	// Issuer may be "", which accepts any iss claim.
+	KeyFiles       []string
+	OtherAudiences []string // accepted like Audience; each has its own default ScopePrefix
+	AudienceClaim  string   // the claim that names the audience; "" means aud, and "none" requires none
+	// ScopeAliases maps a scope or role in a token to further scopes, which have the prefix.
+	ScopeAliases map[string][]string
+	ResourceType string // type of the rich authorization requests that apply; "" for none
+	// StoredPermissions makes a token log in as the stored user of its name. Of its scopes, only the
+	// tags apply.
+	StoredPermissions bool
 }
 
 // CheckOAuthURL returns an error unless signing keys can be fetched safely from the URL: it must
 // use https, or http on a loopback address.
 func CheckOAuthURL(url string) error { return oauth.CheckURL(url) }
 
-// configure gives the broker a token verifier. It does not contact the issuer.
-func (o OAuth) configure(c *broker.Config) error {
-	if o.Issuer == "" && o.JWKSURL == "" && o.Audience == "" {
-		return nil
-	}
-	prefix := o.Audience + "."
-	if o.ScopePrefix != nil {
-		prefix = *o.ScopePrefix
-	}
-	verifier, err := oauth.New(oauth.Config{Issuer: o.Issuer, JWKSURL: o.JWKSURL, Audience: o.Audience, ScopePrefix: prefix,
-		UserClaims: o.UserClaims, ScopeClaims: o.ScopeClaims, CAFile: o.CAFile, Logger: c.Logger})
+// Enabled reports whether tokens are accepted.
+func (o OAuth) Enabled() bool {
+	return o.Issuer != "" || o.JWKSURL != "" || o.Audience != "" || len(o.KeyFiles) > 0
+}
+
+// CheckAliases returns an error if ScopeAliases has an invalid scope.
+func (o OAuth) CheckAliases() error { return o.config().CheckAliases() }
+
+// CheckKeys fetches the signing keys, and returns an error unless one of them is usable.
+func (o OAuth) CheckKeys(ctx context.Context) error {
+	verifier, err := oauth.New(*o.config())
 	if err != nil {
 		return err
 	}
-	c.Tokens = verifier
-	return nil
+	return verifier.Refresh(ctx)
+}
+
+func (o OAuth) config() *oauth.Config {
+	return &oauth.Config{Issuer: o.Issuer, JWKSURL: o.JWKSURL, CAFile: o.CAFile, IssuerAliases: o.IssuerAliases,
+		KeyFiles: o.KeyFiles, Audience: o.Audience, AudienceClaim: o.AudienceClaim, OtherAudiences: o.OtherAudiences,
+		ScopePrefix: o.ScopePrefix, UserClaims: o.UserClaims, ScopeClaims: o.ScopeClaims, ScopeAliases: o.ScopeAliases,
+		ResourceType: o.ResourceType, StoredPermissions: o.StoredPermissions}
+}
+
+// openTokens gives the broker a token verifier. It does not contact the issuer.
+func (s *Server) openTokens(c *broker.Config) (err error) {
+	if !s.config.OAuth.Enabled() {
+		return nil
+	}
+	config := s.config.OAuth.config()
+	config.Files, config.Dir, config.Logger = s.watch, s.config.Cluster.DataDir, c.Logger
+	s.tokens, err = oauth.New(*config)
+	c.Tokens = s.tokens
+	return err
+}
+
+// tokenProblems reports a failure to fetch the signing keys.
+func (s *Server) tokenProblems() []nodeinfo.Problem {
+	if s.tokens == nil {
+		return nil
+	}
+	err := s.tokens.Problem()
+	if err == nil {
+		return nil
+	}
+	return []nodeinfo.Problem{{Runbook: "signing-keys-are-unavailable",
+		Summary: "cannot fetch the OAuth signing keys: " + err.Error(),
+		Advice:  "check the issuer, --oauth-issuer and --oauth-ca; keys that were fetched earlier stay in use"}}
 }

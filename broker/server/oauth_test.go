@@ -14,6 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth/oauthtest"
 	"github.com/warrenmq/warren/broker/internal/nodetest"
@@ -27,6 +28,7 @@ type tokenCluster struct {
 	t        *testing.T
 	issuer   *oauthtest.Issuer
 	host     *clustertest.Machine // the host that clients dial from
+	nodes    *nodetest.Cluster
 	follower *server.Server
 	log      nodetest.Log
 }
@@ -40,7 +42,7 @@ func withTokens(t *testing.T, settings server.OAuth, test func(*testing.T, *toke
 		c := &tokenCluster{t: t, issuer: issuer}
 		issuer.SetDown(true)
 		nodes := startNodes(t, 3, c.log.Capture, func(c *server.Config) { c.OAuth, c.Broker.Anonymous = settings, "none" })
-		c.host, c.follower = nodes.Net.Machine("client"), nodes.Followers()[0].Server
+		c.nodes, c.host, c.follower = nodes.Cluster, nodes.Net.Machine("client"), nodes.Followers()[0].Server
 		issuer.SetDown(false)
 		test(t, c)
 		if log := c.log.String(); strings.Contains(log, "eyJ") {
@@ -180,8 +182,16 @@ func TestRefusedTokensAreExplained(t *testing.T) {
 		c.expectRefusal(oauthtest.Sign(t, oauthtest.NewKey(t), claims), oauth.ErrUnknownKey)
 		claims["aud"] = "other"
 		c.expectRefusal(c.issuer.Sign(claims), oauth.ErrAudience)
+		claims["iss"] = "https://elsewhere.example\n"
+		c.expectRefusal(c.issuer.Sign(claims), oauth.ErrIssuer)
 		claims["padding"] = strings.Repeat("x", oauth.MaxTokenBytes*3/4)
 		c.expectRefusal(c.issuer.Sign(claims), oauth.ErrTooLarge)
+		for _, scope := range []string{"reed:*/*", "read:prod/*"} {
+			_, err := c.dial("", c.issuer.Token("bob", scope))
+			expectCode(t, err, amqp.NotAllowed)
+		}
+		expectText(t, strings.ReplaceAll(c.log.String(), `\`, ""), "exp is 2000-", "kid is ", `aud is "other"; accepted: ["warren"]`,
+			`iss is "https://elsewhere.example`, "scopes=warren.reed:*/* required_prefix=warren.", "[read:prod/*]")
 	})
 }
 
@@ -310,5 +320,68 @@ func TestBearerTokens(t *testing.T) {
 				t.Errorf("%s: got %s, want %s", want.path, got, want.response)
 			}
 		}
+	})
+}
+
+func TestOnlyForgedTokensCountAsGuesses(t *testing.T) {
+	withTokens(t, server.OAuth{}, func(t *testing.T, c *tokenCluster) {
+		delayAfter := func(sign func(oauthtest.Claims) string) time.Duration {
+			login := auth.Login{Method: auth.ByToken, Peer: "192.0.2.1:1"}
+			start := time.Now()
+			for i := range 200 {
+				claims := c.issuer.Claims(fmt.Sprint(i))
+				claims[[]string{"exp", "aud"}[i%2]] = 1
+				login.Secret = sign(claims)
+				if id, _ := c.follower.Broker().Authenticate(t.Context(), login); id != nil {
+					t.Fatal("accepted", claims)
+				}
+			}
+			return time.Since(start)
+		}
+		if delay := delayAfter(c.issuer.Sign); delay != 0 {
+			t.Errorf("authentic tokens were throttled for %v", delay)
+		}
+		key := oauthtest.NewKey(t)
+		if delayAfter(func(claims oauthtest.Claims) string { return oauthtest.Sign(t, key, claims) }) == 0 {
+			t.Error("forged tokens were not throttled")
+		}
+	})
+}
+
+func TestKeysSurviveARestartDuringAnOutage(t *testing.T) {
+	withTokens(t, server.OAuth{}, func(t *testing.T, c *tokenCluster) {
+		c.nodes.Await("the keys, without a login", func() bool { return c.log.Count("loaded the OAuth signing keys") == 3 })
+		c.issuer.SetDown(true)
+		succeed(t, c.nodes.Stop())
+		for _, n := range c.nodes.Nodes {
+			n.Restart()
+		}
+		c.follower = c.nodes.Followers()[0].Server
+		c.login(c.issuer.Token("bob", "read:*/*"))
+		expectText(t, route{t: t, dial: c.host.Dial}.get(c.follower.HTTPAddr(), "/v1/problems"), "OAuth signing keys", "503")
+	})
+}
+
+func TestTokenWithStoredPermissions(t *testing.T) {
+	withTokens(t, server.OAuth{StoredPermissions: true}, func(t *testing.T, c *tokenCluster) {
+		c.expectRefusal(c.issuer.Token("bob", "read:*/*"), errors.New("user 'bob', which does not exist"))
+		admin, err := route{t: t, dial: c.host.Dial}.native(c.follower.NativeAddr())
+		succeed(t, err)
+		succeed(t, admin.PutUser(t.Context(), client.User{Name: "bob"}))
+		succeed(t, admin.PutPermission(t.Context(), client.Permission{Vhost: "/", User: "bob", Configure: "^bob", Write: ".*"}))
+		succeed(t, admin.PutTopicPermission(t.Context(), client.TopicPermission{Vhost: "/", User: "bob", Exchange: "amq.topic", Write: "^bob"}))
+		_, deleted := c.login(c.issuer.Token("bob"))
+		conn, closed := c.login(c.issuer.TokenUntil(time.Now().Add(5*time.Second), "bob"))
+		expires := time.Now().Add(30 * time.Second)
+		expectCode(t, conn.UpdateSecret(c.issuer.TokenUntil(expires, "bob", "configure:*/*", "write:*/*/*"), "refresh"), 0)
+
+		c.nodes.Leader().Kill()
+		expectCode(t, declareWith(conn, "bob-in"), 0)
+		expectCode(t, declareWith(conn, "eve-in"), amqp.AccessRefused)
+		expectCode(t, publishWith(conn, "amq.topic", "bob.x", "bob"), 0)
+		expectCode(t, publishWith(conn, "amq.topic", "eve.x", ""), amqp.AccessRefused)
+		expectExpiry(t, closed, expires)
+		succeed(t, admin.DeleteUser(t.Context(), "bob"))
+		expectText(t, (<-deleted).Reason, "is deleted")
 	})
 }

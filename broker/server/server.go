@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
+	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/definitions"
 	"github.com/warrenmq/warren/broker/internal/holder"
 	"github.com/warrenmq/warren/broker/internal/timeline"
@@ -94,6 +95,7 @@ type Server struct {
 	drops      timeline.Drops
 
 	loader *definitions.Loader // nil without Config.Definitions
+	tokens *oauth.Verifier     // nil without Config.OAuth
 
 	watch *vfs.Watch // detects hung file operations
 	disk  *disk
@@ -183,7 +185,7 @@ func (s *Server) open() (err error) {
 	if err = c.NodeTLS.configure(&c.Cluster); err != nil {
 		return err
 	}
-	if err = c.OAuth.configure(&c.Broker); err != nil {
+	if err = s.openTokens(&c.Broker); err != nil {
 		return err
 	}
 	s.broker = broker.New(c.Broker)
@@ -255,6 +257,9 @@ func (s *Server) Run(ctx context.Context) error {
 	work.Go(func() { s.watchDrops(serving) })
 	work.Go(func() { s.watchDefinitions(serving) })
 	work.Go(func() { s.ports.watchCertificates(serving) })
+	if s.tokens != nil {
+		work.Go(func() { s.tokens.Run(serving) })
+	}
 	for id, l := range s.ports.listeners {
 		if l != nil {
 			work.Go(func() { portTable[id].serve(s, l) })

@@ -181,6 +181,9 @@ func (d *Directory) Resolve(id *Identity) (*Principal, error) {
 		p.unrestricted = true
 		return p, nil
 	}
+	if id.token != nil && id.Expired(time.Now()) {
+		return nil, errors.New("the access token has expired")
+	}
 	number := id.number
 	switch id.kind {
 	case embeddingProgram:
@@ -193,9 +196,6 @@ func (d *Directory) Resolve(id *Identity) (*Principal, error) {
 		}
 		return unrestricted()
 	case tokenUser:
-		if id.Expired(time.Now()) {
-			return nil, errors.New("the access token has expired")
-		}
 		p := d.principal(id.Name, id.token.Tags)
 		p.token = id.token
 		return p, nil
@@ -209,6 +209,9 @@ func (d *Directory) Resolve(id *Identity) (*Principal, error) {
 	user, ok := d.state.User(id.Name)
 	if !ok || user.Number != number {
 		return nil, fmt.Errorf("user '%s' is deleted", id.Name)
+	}
+	if id.token != nil { // as in RabbitMQ
+		user.Tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat(user.Tags, id.token.Tags))))
 	}
 	return d.principal(id.Name, user.Tags), nil
 }

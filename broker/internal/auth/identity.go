@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"fmt"
 	"net/netip"
 	"time"
 
@@ -15,7 +16,7 @@ type Identity struct {
 	local  bool         // the client connected from a loopback address
 	number uint64       // of a stored user; a later user of the same name has another
 	hash   string       // the stored password hash that the login was checked against, if any
-	token  *oauth.Token // of a token user
+	token  *oauth.Token // of a login with a token; its permissions apply only to a tokenUser
 }
 
 // identityKind is part of the encoding, so its numbers must not change.
@@ -57,8 +58,19 @@ func (id *Identity) IsEmbedded() bool { return id.kind == embeddingProgram }
 // IsAnonymous reports whether the client gave no credentials.
 func (id *Identity) IsAnonymous() bool { return id.kind == anonymousClient }
 
-// IsToken reports whether the client logged in with an OAuth 2 token.
+// IsToken reports whether an OAuth 2 token alone defines the user.
 func (id *Identity) IsToken() bool { return id.kind == tokenUser }
+
+// HasToken reports whether the client logged in with a token, which may be for a stored user.
+func HasToken(id *Identity) bool { return id.token != nil }
+
+// WithScopes adds the permissions of a token user to the refusal of a vhost, for the log.
+func WithScopes(refusal error, id *Identity) error {
+	if !id.IsToken() {
+		return refusal
+	}
+	return fmt.Errorf("%w: no scope of the token names it: %v", refusal, oauth.Permissions(id.token))
+}
 
 // Expired reports whether the identity comes from a token that has expired.
 func (id *Identity) Expired(now time.Time) bool {

@@ -55,11 +55,12 @@ func (id *Identity) UnmarshalBinary(data []byte) error {
 		return errEmbeddedIdentity
 	}
 	fields, err := strlist.Split(string(data[identityHeaderSize:]))
-	if err != nil || len(fields) != 3 || kind > tokenUser || data[2] > 1 || (kind == tokenUser) != (fields[2] != "") {
+	if err != nil || len(fields) != 3 || kind > tokenUser || data[2] > 1 ||
+		kind == tokenUser && fields[2] == "" || kind == anonymousClient && fields[2] != "" {
 		return errMalformedIdentity
 	}
 	decoded := Identity{Name: fields[0], kind: kind, local: data[2] == 1, number: binary.BigEndian.Uint64(data[3:]), hash: fields[1]}
-	if kind == tokenUser {
+	if fields[2] != "" {
 		decoded.token = new(oauth.Token)
 		if err := decoded.token.UnmarshalBinary([]byte(fields[2])); err != nil {
 			return fmt.Errorf("%w: %w", errMalformedIdentity, err)

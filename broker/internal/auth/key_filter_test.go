@@ -23,7 +23,7 @@ func TestKeyFilterAgreesWithAccess(t *testing.T) {
 
 func TestKeyFilterOfToken(t *testing.T) {
 	issuer := oauthtest.New(t)
-	v, err := oauth.New(oauth.Config{Issuer: issuer.URL, Audience: oauthtest.Audience, ScopePrefix: oauthtest.Prefix})
+	v, err := oauth.New(oauth.Config{Issuer: issuer.URL, Audience: oauthtest.Audience})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -29,8 +30,11 @@ const (
 type Login struct {
 	Method       Method
 	User, Secret string
-	Peer         string // the client's address, as HOST:PORT
-	Protocol     string // for the audit log
+	// OtherUser is RabbitMQ's spelling of the name in a certificate, if that differs. It applies unless
+	// User exists.
+	OtherUser string `msgpack:",omitempty"`
+	Peer      string // the client's address, as HOST:PORT
+	Protocol  string // for the audit log
 	// UsersOutdated means that the node has not replayed its log, and so cannot tell which users exist.
 	UsersOutdated bool
 
@@ -44,6 +48,9 @@ type Login struct {
 func (l *Login) ClaimedUser() string {
 	if oauth.LooksLikeToken(l.User) {
 		return "(token)"
+	}
+	if l.Method == ByCertificate {
+		return clip(cmp.Or(l.OtherUser, l.User)) // the administrator needs the whole name to create the user
 	}
 	return l.User[:min(len(l.User), 64)]
 }
@@ -65,7 +72,8 @@ type LoginError struct {
 	Detail     string
 	RetryAfter time.Duration // if Outcome is Throttled
 
-	reason string // for the log
+	reason    string // for the log
+	authentic bool   // the credentials are genuine, so the failure is not a guess
 }
 
 func (e *LoginError) Error() string {
@@ -155,24 +163,36 @@ func (a *Authenticator) checkCredentials(ctx context.Context, l Login) (id *Iden
 	if err := a.awaitTurn(ctx, attempt); err != nil {
 		return nil, err
 	}
-	switch {
-	case l.Method == ByToken:
-		id, err = a.checkToken(ctx, l.Secret)
-	case l.UsersOutdated && errors.Is(a.catchUp(ctx), ErrOutdated):
-		return nil, explain(Unavailable, noLeader)
-	default:
-		id, err = a.checkUser(ctx, l, attempt)
-	}
-	if err != nil && err.Outcome == Refused {
-		a.throttle.Failed(attempt)
-		if l.Method != ByToken && l.User != "" {
-			id, err = a.recheckUser(ctx, l, attempt, err)
+	if l.Method == ByToken {
+		id, err = a.checkToken(ctx, l)
+		if err != nil && err.Outcome == Refused && !err.authentic {
+			a.throttle.Failed(attempt)
 		}
+	} else {
+		id, err = a.checkCurrentUser(ctx, l, attempt)
 	}
 	if err == nil {
 		a.throttle.Succeeded(attempt)
 	}
 	return id, err
+}
+
+// checkCurrentUser is checkUser, but does not rely on users that may be outdated.
+func (a *Authenticator) checkCurrentUser(ctx context.Context, l Login, attempt throttle.Attempt) (*Identity, *LoginError) {
+	if l.UsersOutdated && errors.Is(a.catchUp(ctx), ErrOutdated) {
+		return nil, explain(Unavailable, noLeader)
+	}
+	id, err := a.checkUser(ctx, l, attempt)
+	if err == nil || err.Outcome != Refused {
+		return id, err
+	}
+	if l.Method != ByToken {
+		a.throttle.Failed(attempt)
+	}
+	if l.User == "" {
+		return nil, err
+	}
+	return a.recheckUser(ctx, l, attempt, err)
 }
 
 // recheckUser repeats a refused login after this node has caught up with the leader, because the
@@ -188,19 +208,32 @@ func (a *Authenticator) recheckUser(ctx context.Context, l Login, attempt thrott
 	return nil, explain(Unavailable, noLeader)
 }
 
-func (a *Authenticator) checkToken(ctx context.Context, raw string) (*Identity, *LoginError) {
+func (a *Authenticator) checkToken(ctx context.Context, l Login) (*Identity, *LoginError) {
 	if a.tokens == nil {
 		return nil, explain(Refused, "this node does not accept tokens; set --oauth-issuer")
 	}
-	token, err := a.tokens.Verify(ctx, raw)
+	token, err := a.tokens.Verify(ctx, l.Secret)
 	switch {
 	case errors.Is(err, oauth.ErrUnavailable), err != nil && ctx.Err() != nil:
 		return nil, &LoginError{Outcome: Unavailable, reason: err.Error(),
 			Detail: "this node cannot fetch the token issuer's keys"}
 	case err != nil:
-		return nil, explain(Refused, err.Error())
+		failure := explain(Refused, err.Error())
+		if r, ok := errors.AsType[*oauth.Refusal](err); ok {
+			failure.reason, failure.authentic = failure.reason+" ("+r.Claims+")", r.Authentic
+		}
+		return nil, failure
+	case !oauth.IsLoginOnly(token):
+		return &Identity{Name: token.User, kind: tokenUser, token: token}, nil
 	}
-	return &Identity{Name: token.User, kind: tokenUser, token: token}, nil
+	l.User = token.User
+	id, failure := a.checkCurrentUser(ctx, l, throttle.Attempt{})
+	if failure != nil {
+		failure.authentic = true
+		return nil, failure
+	}
+	id.token = token
+	return id, nil
 }
 
 const (
@@ -208,9 +241,14 @@ const (
 	noLeader      = "this node cannot check the login because it cannot reach a leader or catch up with it"
 )
 
-// checkUser checks a login with a password or a certificate against the local state.
+// checkUser checks a login against the local state. A certificate or token has already proved the name.
 func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle.Attempt) (*Identity, *LoginError) {
 	d := a.directory
+	if l.OtherUser != "" {
+		if _, stored := d.state.User(l.User); !stored && !d.IsDefaultUser(l.User) {
+			l.User = l.OtherUser
+		}
+	}
 	id := &Identity{Name: l.User, kind: storedUser, local: isLoopback(l.Peer)}
 	user, stored := d.state.User(l.User)
 	id.number = user.Number
@@ -224,7 +262,9 @@ func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle
 		}
 	case l.Method == ByCertificate && !stored:
 		return nil, refuse("the user named in the client certificate does not exist")
-	case l.Method == ByCertificate:
+	case l.Method == ByToken && !stored:
+		return nil, explain(Refused, "the token is for user '"+l.User+"', which does not exist")
+	case l.Method == ByCertificate, l.Method == ByToken:
 	case !d.state.AccessDefaults().UsersCreated && !stored:
 		return nil, refuse(wrongPassword) // there are no user names to hide
 	default:

@@ -42,7 +42,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	}
 	s.applied = true
 	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat,
-		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom} {
+		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom, &s.OAuthPermissions} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
 	if s.LogLevel == "warning" {

@@ -103,6 +103,8 @@ func asText(v fileValue, f *kong.Flag) (string, error) {
 		return "", errStrayPassword
 	case v.kind == null:
 		return "", errors.New("has no value; if there is text after the colon, put it in quotes")
+	case v.kind == list && f.Tag.Has("commas"): // its items may contain commas
+		return kong.JoinEscaped(v.items, ','), nil
 	case v.kind == list && f.IsSlice():
 		if slices.ContainsFunc(v.items, func(item string) bool { return strings.Contains(item, ",") }) {
 			return "", errors.New("must be a list whose items contain no comma")

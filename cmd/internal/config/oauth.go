@@ -1,6 +1,7 @@
 package config
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 
@@ -11,13 +12,21 @@ const discoveryPath = "/.well-known/openid-configuration"
 
 // OAuth holds the settings for OAuth 2 logins.
 type OAuth struct {
-	OAuthIssuer      string   `name:"oauth-issuer" env:"WARREN_OAUTH_ISSUER" placeholder:"URL" group:"OAuth" help:"Accept JWT access tokens from this issuer as passwords and bearer tokens. It must equal their iss claim. Signing keys are found by OpenID Connect discovery."`
+	OAuthIssuer      string   `name:"oauth-issuer" env:"WARREN_OAUTH_ISSUER" placeholder:"URL" group:"OAuth" help:"Accept JWT access tokens from this issuer as passwords and bearer tokens. Their iss claim must be this, or the name in its discovery document. Signing keys are found by OpenID Connect discovery."`
 	OAuthJWKSURL     string   `name:"oauth-jwks-url" env:"WARREN_OAUTH_JWKS_URL" placeholder:"URL" group:"OAuth" help:"Fetch the token issuer's signing keys from this URL instead of using discovery."`
 	OAuthAudience    string   `name:"oauth-audience" env:"WARREN_OAUTH_AUDIENCE" placeholder:"NAME" group:"OAuth" help:"Name that a token's aud claim must include (resource_server_id in RabbitMQ). Required with --oauth-issuer."`
 	OAuthScopePrefix *string  `name:"oauth-scope-prefix" env:"WARREN_OAUTH_SCOPE_PREFIX" placeholder:"TEXT" group:"OAuth" help:"Prefix of the token scopes that apply to this cluster; may be empty. The default is the audience followed by a dot."`
 	OAuthUserClaims  []string `name:"oauth-user-claims" env:"WARREN_OAUTH_USER_CLAIMS" sep:"," placeholder:"CLAIM" group:"OAuth" help:"Comma-separated token claims to try for the user name, before sub and client_id."`
 	OAuthScopeClaims []string `name:"oauth-scope-claims" env:"WARREN_OAUTH_SCOPE_CLAIMS" sep:"," placeholder:"CLAIM" group:"OAuth" help:"Comma-separated token claims that hold scopes, in addition to scope. Dots select nested claims, as in realm_access.roles."`
 	OAuthCA          string   `name:"oauth-ca" env:"WARREN_OAUTH_CA" placeholder:"FILE" group:"OAuth" help:"PEM file with the CA certificates that verify the token issuer's HTTPS server. The default is the system's certificates."`
+
+	OAuthIssuerAliases  []string `name:"oauth-issuer-aliases" env:"WARREN_OAUTH_ISSUER_ALIASES" sep:"," placeholder:"NAME" group:"OAuth" help:"Comma-separated further values that a token's iss claim may have."`
+	OAuthKeys           []string `name:"oauth-keys" env:"WARREN_OAUTH_KEYS" sep:"," placeholder:"FILE" group:"OAuth" help:"Comma-separated files with the token issuer's public keys, as PEM or JWK sets, to use instead of fetching them. --oauth-issuer is then optional."`
+	OAuthOtherAudiences []string `name:"oauth-other-audiences" env:"WARREN_OAUTH_OTHER_AUDIENCES" sep:"," placeholder:"NAME" group:"OAuth" help:"Comma-separated audiences to accept besides --oauth-audience."`
+	OAuthAudienceClaim  string   `name:"oauth-audience-claim" env:"WARREN_OAUTH_AUDIENCE_CLAIM" placeholder:"CLAIM" group:"OAuth" help:"Token claim that must name the audience, such as client_id; none accepts tokens for any audience or without one. The default is aud."`
+	OAuthScopeAliases   []string `name:"oauth-scope-aliases" env:"WARREN_OAUTH_SCOPE_ALIASES" sep:"," commas:"" placeholder:"NAME=SCOPES" group:"OAuth" help:"Comma-separated aliases. A token with the scope or role NAME also gets the space-separated SCOPES, which begin with the scope prefix."`
+	OAuthResourceType   string   `name:"oauth-resource-type" env:"WARREN_OAUTH_RESOURCE_TYPE" placeholder:"TYPE" group:"OAuth" help:"Grant the permissions in a token's authorization_details of this type (rich authorization requests)."`
+	OAuthPermissions    string   `name:"oauth-permissions" env:"WARREN_OAUTH_PERMISSIONS" values:"scopes,stored" placeholder:"SOURCE" group:"OAuth" help:"Source of a token's permissions: scopes (the default), or stored for those of the stored user that the token names."`
 }
 
 // tokenSettings returns the settings without surrounding white space.
@@ -25,7 +34,17 @@ func (o *OAuth) tokenSettings() server.OAuth {
 	settings := server.OAuth{
 		Issuer: strings.TrimSpace(o.OAuthIssuer), JWKSURL: strings.TrimSpace(o.OAuthJWKSURL),
 		Audience: strings.TrimSpace(o.OAuthAudience), CAFile: o.OAuthCA,
-		UserClaims: trimClaims(o.OAuthUserClaims), ScopeClaims: trimClaims(o.OAuthScopeClaims),
+		UserClaims: trimEach(o.OAuthUserClaims), ScopeClaims: trimEach(o.OAuthScopeClaims),
+		IssuerAliases: trimEach(o.OAuthIssuerAliases), KeyFiles: trimEach(o.OAuthKeys),
+		OtherAudiences: trimEach(o.OAuthOtherAudiences), AudienceClaim: strings.TrimSpace(o.OAuthAudienceClaim),
+		ResourceType: strings.TrimSpace(o.OAuthResourceType), StoredPermissions: o.OAuthPermissions == "stored",
+	}
+	for _, alias := range o.OAuthScopeAliases {
+		if settings.ScopeAliases == nil {
+			settings.ScopeAliases = map[string][]string{}
+		}
+		name, scopes := parseAlias(alias)
+		settings.ScopeAliases[name] = append(settings.ScopeAliases[name], scopes...)
 	}
 	if o.OAuthScopePrefix != nil {
 		settings.ScopePrefix = new(strings.TrimSpace(*o.OAuthScopePrefix))
@@ -33,42 +52,77 @@ func (o *OAuth) tokenSettings() server.OAuth {
 	return settings
 }
 
-func trimClaims(claims []string) (trimmed []string) {
-	for _, claim := range claims {
-		trimmed = append(trimmed, strings.TrimSpace(claim))
+// parseAlias splits at the last equals sign, since the name may be that of an LDAP group.
+func parseAlias(alias string) (name string, scopes []string) {
+	i := strings.LastIndexByte(alias, '=')
+	return strings.TrimSpace(alias[:max(i, 0)]), strings.Fields(alias[i+1:])
+}
+
+func trimEach(items []string) (trimmed []string) {
+	for _, item := range items {
+		trimmed = append(trimmed, strings.TrimSpace(item))
 	}
 	return trimmed
 }
 
 func (s *Serve) checkOAuth(c *check) {
+	if !slices.Contains([]string{"", "scopes", "stored"}, s.OAuthPermissions) {
+		c.add("oauth-permissions", "%q must be one of scopes, stored", s.OAuthPermissions)
+	}
 	o := s.tokenSettings()
-	if o.Issuer == "" {
-		if o.JWKSURL != "" || o.Audience != "" || o.CAFile != "" || len(o.UserClaims)+len(o.ScopeClaims) > 0 ||
-			o.ScopePrefix != nil && *o.ScopePrefix != "" {
+	if o.Issuer == "" && len(o.KeyFiles) == 0 {
+		if o.ScopePrefix != nil && *o.ScopePrefix == "" {
+			o.ScopePrefix = nil
+		}
+		if !reflect.ValueOf(o).IsZero() {
 			c.add("oauth-issuer", "is required with the other OAuth settings; give the iss claim of the tokens")
 		}
 		return
 	}
-	if o.JWKSURL != "" {
-		if err := server.CheckOAuthURL(o.JWKSURL); err != nil {
-			c.add("oauth-jwks-url", "%v", err)
-		}
-	} else if err := server.CheckOAuthURL(o.Issuer); err != nil {
-		c.add("oauth-issuer", "%v", err)
-	} else if strings.HasSuffix(o.Issuer, discoveryPath) {
-		c.add("oauth-issuer", "must be the iss claim of the tokens; remove %s", discoveryPath)
-	}
+	checkKeySource(c, o)
 	if o.Audience == "" {
-		c.add("oauth-audience", "is required with --oauth-issuer; give the name that the tokens' aud claim has for this cluster")
+		c.add("oauth-audience", "is required with the other OAuth settings; give the name that the tokens have for this cluster")
 	}
+	checkNames := func(flag string, names []string) {
+		if slices.Contains(names, "") {
+			c.add(flag, "must not contain an empty name")
+		}
+	}
+	checkNames("oauth-user-claims", o.UserClaims)
+	checkNames("oauth-scope-claims", o.ScopeClaims)
+	checkNames("oauth-issuer-aliases", o.IssuerAliases)
+	checkNames("oauth-other-audiences", o.OtherAudiences)
+	for _, alias := range s.OAuthScopeAliases {
+		if name, scopes := parseAlias(alias); name == "" || len(scopes) == 0 {
+			c.add("oauth-scope-aliases", "%q must be NAME=SCOPES, with spaces between the scopes", alias)
+			return
+		}
+	}
+	if err := o.CheckAliases(); err != nil && o.Audience != "" {
+		c.add("oauth-scope-aliases", "%v", err)
+	}
+}
+
+func checkKeySource(c *check, o server.OAuth) {
 	if isFileContents(o.CAFile) {
 		c.add("oauth-ca", "give the name of a file, not its contents")
 	}
-	if slices.Contains(o.UserClaims, "") {
-		c.add("oauth-user-claims", "must not contain an empty name")
-	}
-	if slices.Contains(o.ScopeClaims, "") {
-		c.add("oauth-scope-claims", "must not contain an empty name")
+	switch {
+	case slices.ContainsFunc(o.KeyFiles, isFileContents):
+		c.add("oauth-keys", "give the name of a file, not its contents")
+	case len(o.KeyFiles) > 0 && o.JWKSURL != "":
+		c.add("oauth-keys", "cannot be combined with --oauth-jwks-url")
+	case len(o.KeyFiles) > 0:
+	case o.JWKSURL != "":
+		if err := server.CheckOAuthURL(o.JWKSURL); err != nil {
+			c.add("oauth-jwks-url", "%v", err)
+		}
+	case strings.HasSuffix(o.Issuer, discoveryPath):
+		c.add("oauth-issuer", "must be the iss claim of the tokens; remove %s", discoveryPath)
+	default:
+		if err := server.CheckOAuthURL(o.Issuer); err != nil {
+			c.add("oauth-issuer", "%v", err)
+		}
 	}
 }
 

@@ -48,6 +48,11 @@ func TestOAuthProblems(t *testing.T) {
 		valid + "--oauth-jwks-url=https://a:hunter2@id.example/k": "--oauth-jwks-url: must not contain",
 		valid + "--oauth-user-claims=a,,b":                        "--oauth-user-claims: must not contain",
 		valid + "--oauth-scope-claims=a,,b":                       "--oauth-scope-claims: must not contain",
+		valid + "--oauth-scope-aliases=admin":                     "must be NAME=SCOPES",
+		valid + "--oauth-scope-aliases=a=read:*/*":                "write it like mq.read:VHOST/NAME",
+		valid + "--oauth-scope-aliases=a=mq.read:*":               `invalid scope "mq.read:*"`,
+		valid + "--oauth-keys=k --oauth-jwks-url=https://a":       "cannot be combined",
+		"--oauth-permissions=stored":                              "--oauth-issuer: is required",
 	} {
 		got := parse(t, strings.Fields(args)...).Problems()
 		if len(got) != 1 || !strings.Contains(got[0], want) || strings.Contains(got[0], "hunter2") {

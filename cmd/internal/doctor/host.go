@@ -25,6 +25,7 @@ const (
 	checkDataDir   = "data directory"
 	checkLinks     = "hard links"
 	checkListeners = "listen addresses"
+	checkOAuth     = "OAuth"
 )
 
 // Unreachable returns the result for a cluster whose status cannot be read.
@@ -50,10 +51,11 @@ func Settings(problems, warnings []string) (results []diagnosis.Result) {
 // Host checks whether a node with the configuration would run well in this process's environment.
 // If the settings are not valid, it leaves out the checks that depend on addresses.
 func Host(ctx context.Context, c server.Config, valid bool) []diagnosis.Result {
-	var peers []diagnosis.Result
+	var peers, keys []diagnosis.Result
 	var work sync.WaitGroup
 	if valid {
 		work.Go(func() { peers = checkJoin(ctx, c) })
+		work.Go(func() { keys = checkSigningKeys(ctx, c.OAuth) })
 	}
 	results := append(checkDisk(ctx, vfs.OS{}, c.Cluster.DataDir, c.MinDiskFree), diagnosis.JudgeFileLimit(0, vfs.OpenFiles()))
 	work.Wait()
@@ -62,7 +64,7 @@ func Host(ctx context.Context, c server.Config, valid bool) []diagnosis.Result {
 	}
 	return slices.Concat(results, checkAddresses(ctx, c), peers,
 		diagnosis.Skip("only running nodes report their clocks; run this command again after the start", diagnosis.Clock),
-		checkFiles(c), []diagnosis.Result{diagnosis.JudgeExposure(c.Exposure())})
+		checkFiles(c), keys, []diagnosis.Result{diagnosis.JudgeExposure(c.Exposure())})
 }
 
 // Joining checks a running node that is not in a cluster yet, and so has no members to report.
@@ -76,6 +78,17 @@ func checkFiles(c server.Config) []diagnosis.Result {
 		return []diagnosis.Result{diagnosis.Found(diagnosis.Certificates, "%v", err).As(diagnosis.Fail, "replace the file")}
 	}
 	return diagnosis.JudgeCertificates(certificates, time.Now())
+}
+
+func checkSigningKeys(ctx context.Context, o server.OAuth) []diagnosis.Result {
+	if !o.Enabled() {
+		return nil
+	}
+	if err := o.CheckKeys(ctx); err != nil {
+		return []diagnosis.Result{diagnosis.Found(checkOAuth, "no signing keys: %v", err).
+			As(diagnosis.Fail, "check the issuer and the --oauth settings")}
+	}
+	return []diagnosis.Result{diagnosis.Found(checkOAuth, "the issuer's signing keys are available")}
 }
 
 // checkAddresses binds each listen address for a moment, and resolves the advertised hosts.

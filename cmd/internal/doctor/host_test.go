@@ -1,7 +1,10 @@
 package doctor
 
 import (
+	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -10,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/diagnosis"
+	"github.com/warrenmq/warren/broker/server"
 )
 
 var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -35,4 +39,13 @@ func TestVerdicts(t *testing.T) {
 	expect(t, checkSettings, diagnosis.OK, "valid", Settings(nil, nil)...)
 	expect(t, checkSettings, diagnosis.Warn, "ignored", Settings(nil, []string{"ignored"})...)
 	expect(t, checkSettings, diagnosis.Fail, "wrong", Settings([]string{"wrong"}, nil)...)
+}
+
+func TestWrongIssuerFails(t *testing.T) {
+	issuer := httptest.NewServer(http.NotFoundHandler())
+	defer issuer.Close()
+	got := fmt.Sprint(checkSigningKeys(t.Context(), server.OAuth{Issuer: issuer.URL, Audience: "mq"}))
+	if !strings.Contains(got, "status 404") || !strings.Contains(got, fmt.Sprint(diagnosis.Fail)) {
+		t.Errorf("got %s", got)
+	}
 }

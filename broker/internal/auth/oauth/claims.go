@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -26,27 +27,59 @@ func parseClaims(payload []byte) (claims, error) {
 	return c, nil
 }
 
-// check validates iss, aud, exp and nbf, and returns the expiry time.
-func (c claims) check(issuer, audience string, now time.Time) (time.Time, error) {
+// checkIssuer refuses an iss claim that is not among accepted, unless there are none.
+func (c claims) checkIssuer(accepted []string) *Refusal {
+	if name, _ := c["iss"].(string); len(accepted) > 0 && !slices.Contains(accepted, name) {
+		return refuse(ErrIssuer, "%s; accepted: %q", c.describe("iss"), accepted)
+	}
+	return nil
+}
+
+// audience returns the first of the accepted audiences that a claim names.
+func (c claims) audience(claim string, accepted []string) (string, *Refusal) {
+	optional := strings.EqualFold(claim, anyAudience)
+	if optional || claim == "" {
+		claim = "aud"
+	}
+	list, _ := c[claim].([]any)
+	text, _ := c[claim].(string)
+	i := slices.IndexFunc(accepted, func(a string) bool {
+		return text == a || slices.Contains(list, any(a)) || claim == "aud" && slices.Contains(strings.Split(text, " "), a)
+	})
+	if i < 0 && !optional {
+		return "", refuse(ErrAudience, "%s; accepted: %q; see also --oauth-audience-claim", c.describe(claim), accepted)
+	}
+	return accepted[max(i, 0)], nil
+}
+
+// expiry validates exp and nbf, and returns the expiry time.
+func (c claims) expiry(now time.Time) (time.Time, *Refusal) {
 	expires, expiresOK := c.time("exp")
 	notBefore, notBeforeOK := c.time("nbf")
-	audiences, _ := c["aud"].([]any)
 	switch {
-	case c["iss"] != issuer:
-		return time.Time{}, ErrIssuer
-	case c["aud"] != audience && !slices.Contains(audiences, any(audience)):
-		return time.Time{}, ErrAudience
 	case !expiresOK || !notBeforeOK:
-		return time.Time{}, ErrMalformed
+		return time.Time{}, refuse(ErrMalformed, "%s; %s", c.describe("exp"), c.describe("nbf"))
 	case expires.IsZero():
-		return time.Time{}, ErrNoExpiry
+		return time.Time{}, refuse(ErrNoExpiry, "%s", c.describe("exp"))
 	case !now.Before(expires):
-		return time.Time{}, ErrExpired
+		return time.Time{}, refuse(ErrExpired, "exp is %v; %s", expires.UTC(), c.describe("sub"))
 	case notBefore.After(now.Add(clockSkew)):
-		return time.Time{}, ErrNotYetValid
+		return time.Time{}, refuse(ErrNotYetValid, "nbf is %v; %s", notBefore.UTC(), c.describe("sub"))
 	}
 	return expires, nil
 }
+
+// describe returns a claim's name and shortened value, for the log.
+func (c claims) describe(name string) string {
+	if c[name] == nil {
+		return name + " is missing"
+	}
+	value, _ := json.Marshal(c[name]) // it came from JSON
+	return name + " is " + abbreviate(string(value))
+}
+
+// names returns the shortened list of the claims' names, for the log.
+func (c claims) names() string { return abbreviate(strings.Join(slices.Sorted(maps.Keys(c)), " ")) }
 
 // time returns a date claim, rounded down to seconds, or the zero time if the claim is absent.
 func (c claims) time(name string) (_ time.Time, ok bool) {
@@ -58,17 +91,17 @@ func (c claims) time(name string) (_ time.Time, ok bool) {
 }
 
 // user returns the first non-empty string among the claims at paths.
-func (c claims) user(paths []string) (string, error) {
+func (c claims) user(paths []string) (string, *Refusal) {
 	for _, path := range paths {
-		for _, value := range find(nil, map[string]any(c), path) {
-			if name, _ := value.(string); validName(name) {
+		for _, m := range c.find(path) {
+			if name, _ := m.value.(string); validName(name) {
 				return name, nil
 			} else if name != "" {
-				return "", ErrUserName
+				return "", refuse(ErrUserName, "%s is %.300q", path, name)
 			}
 		}
 	}
-	return "", ErrNoUser
+	return "", refuse(ErrNoUser, "the token has these claims: %s", c.names())
 }
 
 // validName reports whether name can be a user name or a tag. It refuses U+FFFD, which JSON
@@ -78,41 +111,42 @@ func validName(name string) bool {
 		!strings.ContainsFunc(name, func(r rune) bool { return unicode.IsControl(r) || r == utf8.RuneError })
 }
 
-// scopes returns the scopes in the claims at paths. A string is split at spaces. A list item is
-// not, so that a role or group with a space in its name cannot add a scope.
-func (c claims) scopes(paths []string) (scopes []string) {
-	for _, path := range paths {
-		for _, value := range find(nil, map[string]any(c), path) {
-			switch value := value.(type) {
-			case string:
-				scopes = slices.AppendSeq(scopes, strings.SplitSeq(value, " "))
-			case []any:
-				for _, item := range value {
-					if scope, ok := item.(string); ok {
-						scopes = append(scopes, scope)
-					}
-				}
-			}
+// texts appends a JSON value if it is a string, and the strings in it if it is a list.
+func texts(found []string, value any) []string {
+	switch value := value.(type) {
+	case string:
+		return append(found, value)
+	case []any:
+		for _, item := range value {
+			found = texts(found, item)
 		}
 	}
-	return scopes
+	return found
 }
 
-// find appends the values at a dotted path below a JSON value. A key may itself contain dots, as in
+// match is a JSON value at a path.
+type match struct {
+	value  any
+	inList bool // the object that holds the value is an item of a list
+}
+
+// find returns the values at a dotted path. A key may itself contain dots, as in
 // https://example.com/roles. The path continues into every item of a list.
-func find(found []any, value any, path string) []any {
+func (c claims) find(path string) []match { return find(nil, map[string]any(c), path, false) }
+
+func find(found []match, value any, path string, inList bool) []match {
 	switch value := value.(type) {
 	case []any:
 		for _, item := range value {
-			found = find(found, item, path)
+			found = find(found, item, path, true)
 		}
 	case map[string]any:
 		if child, ok := value[path]; ok {
-			return append(found, child)
+			return append(found, match{child, inList})
 		}
 		for i := range len(path) {
 			if path[i] == '.' {
-				found = find(found, value[path[:i]], path[i+1:])
+				found = find(found, value[path[:i]], path[i+1:], false)
 			}
 		}
 	}

@@ -1,25 +1,61 @@
 package oauth
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"net/netip"
 	"net/url"
+	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Config configures a Verifier.
+// Config configures a Verifier. server.OAuth describes the fields.
 type Config struct {
-	// Issuer is the required value of the iss claim. Unless JWKSURL is set, it is also the URL for
-	// OpenID Connect discovery.
-	Issuer      string
-	JWKSURL     string       // URL of the signing keys; "" discovers it
-	Audience    string       // required member of the aud claim
-	ScopePrefix string       // scopes without this prefix are ignored; may be ""
-	UserClaims  []string     // claims tried for the user name, before sub and client_id
-	ScopeClaims []string     // claims that hold scopes, in addition to scope
-	CAFile      string       // PEM certificates that replace the system's roots; may be ""
-	Logger      *slog.Logger // nil discards logs
+	Issuer, JWKSURL, CAFile string
+	IssuerAliases, KeyFiles []string
+
+	Audience, AudienceClaim string
+	OtherAudiences          []string
+
+	ScopePrefix             *string
+	UserClaims, ScopeClaims []string
+	ScopeAliases            map[string][]string
+	ResourceType            string
+	StoredPermissions       bool
+
+	Files  vfs.FS // if not nil, the fetched keys are saved in Dir
+	Dir    string
+	Logger *slog.Logger // nil discards logs
+}
+
+// anyAudience is the AudienceClaim with which no audience is required.
+const anyAudience = "none"
+
+func (c *Config) audiences() []string { return append([]string{c.Audience}, c.OtherAudiences...) }
+
+// prefix returns the prefix of the scopes in a token for the audience.
+func (c *Config) prefix(audience string) string {
+	if c.ScopePrefix != nil {
+		return *c.ScopePrefix
+	}
+	return audience + "."
+}
+
+// entraIssuer matches the version 2 issuer of one tenant of Entra ID.
+var entraIssuer = regexp.MustCompile(`^https?://[^/]+/([0-9a-f-]{36})/v2\.0/?$`)
+
+// issuers returns the accepted values of the iss claim. discovered is the issuer's name in its
+// discovery document, or "".
+func (c *Config) issuers(discovered string) []string {
+	names := append([]string{c.Issuer, discovered}, c.IssuerAliases...)
+	if m := entraIssuer.FindStringSubmatch(cmp.Or(discovered, c.Issuer)); m != nil {
+		names = append(names, "https://sts.windows.net/"+m[1]+"/") // the tenant's version 1 tokens
+	}
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 
 // CheckURL returns an error unless keys can be fetched safely from the URL: it must use https, or

@@ -1,6 +1,6 @@
 // Package oauth verifies OAuth 2 access tokens in JWT form and evaluates their scopes, which have
 // RabbitMQ's format.
 //
-// A Verifier contacts the issuer only while it verifies a token, so a node starts while the issuer
-// is down. It keeps no goroutine or connection between calls and needs no closing.
+// A node starts while the issuer is down. [Verifier.Run] keeps the signing keys current, and a login
+// fetches them if it needs newer ones. The last keys are saved for a restart during an outage.
 package oauth

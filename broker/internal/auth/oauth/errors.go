@@ -26,3 +26,19 @@ var (
 	ErrUserName      = fmt.Errorf("the token's user name must be 1 to %d bytes of UTF-8 without control characters", maxNameBytes)
 	ErrTooManyScopes = fmt.Errorf("the token has more than %d scopes for this cluster; use wildcards to combine them", maxScopes)
 )
+
+// Refusal is one of the reasons with its details.
+type Refusal struct {
+	reason error
+	// Claims describes what did not match. It quotes settings and the token, so it is only for the log.
+	Claims string
+	// Authentic means that the issuer has signed the token, which therefore is not a guess.
+	Authentic bool
+}
+
+func refuse(reason error, format string, args ...any) *Refusal {
+	return &Refusal{reason: reason, Claims: fmt.Sprintf(format, args...)}
+}
+
+func (r *Refusal) Error() string { return r.reason.Error() }
+func (r *Refusal) Unwrap() error { return r.reason }

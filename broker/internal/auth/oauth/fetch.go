@@ -11,19 +11,19 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
+	"net/url"
 	"strings"
 
-	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 )
 
 const (
 	maxResponseBytes = 1 << 20
 	maxHeaderBytes   = 64 << 10
-	maxCABytes       = 4 << 20
 	maxKeys          = 100
 	minRSABits       = 2048 // required by RFC 7518
+
+	acceptedKeys = "RSA with at least 2048 bits, ECDSA, Ed25519"
 )
 
 var byteOrderMark = []byte("\uFEFF")
@@ -31,10 +31,17 @@ var byteOrderMark = []byte("\uFEFF")
 // fetcher downloads the issuer's signing keys. It is not safe for concurrent use.
 type fetcher struct {
 	issuer     string
-	configured string // the URL of the keys, if discovery is off
-	discovered string // the URL of the keys, from discovery until a fetch fails
+	configured string    // the URL of the keys, if discovery is off
+	discovered discovery // kept until a fetch fails
 	transport  *http.Transport
 	client     *http.Client
+}
+
+// discovery is an OpenID Connect discovery document. Its issuer may differ from the URL at which it
+// is served, as that of UAA does.
+type discovery struct {
+	Issuer string `json:"issuer"`
+	Keys   string `json:"jwks_uri"`
 }
 
 func newFetcher(c Config) (*fetcher, error) {
@@ -65,60 +72,53 @@ func readRoots(path string) (*x509.CertPool, error) {
 	if path == "" {
 		return nil, nil
 	}
-	f, err := os.Open(path)
+	text, err := readFile(path)
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxCABytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(text) > maxCABytes {
-		return nil, fmt.Errorf("%s is larger than the limit of %d MiB", path, maxCABytes>>20)
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(bytes.TrimPrefix(text, byteOrderMark)) {
+	if !roots.AppendCertsFromPEM(text) {
 		return nil, fmt.Errorf("%s contains no PEM certificate; give the certificate of the CA that signed the issuer's", path)
 	}
 	return roots, nil
 }
 
 // fetch returns the keys that the issuer publishes now.
-func (f *fetcher) fetch(ctx context.Context) ([]jose.JSONWebKey, error) {
+func (f *fetcher) fetch(ctx context.Context) (p published, err error) {
 	defer f.transport.CloseIdleConnections() // also cancels a dial that outlived its request
+	d := f.discovered
+	f.discovered = discovery{} // after a failure, the keys may have moved
 	if f.configured != "" {
-		return f.download(ctx, f.configured)
-	}
-	if f.discovered == "" {
-		location, err := f.discover(ctx)
-		if err != nil {
-			return nil, fmt.Errorf("discovery: %w", err)
+		d.Keys = f.configured
+	} else if d.Keys == "" {
+		if d, err = f.discover(ctx); err != nil {
+			return p, fmt.Errorf("discovery: %w", err)
 		}
-		f.discovered = location
 	}
-	keys, err := f.download(ctx, f.discovered)
+	body, err := f.download(ctx, d.Keys)
 	if err != nil {
-		f.discovered = "" // the keys may have moved
+		return p, err
 	}
-	return keys, err
+	if p.Keys, err = parseKeys(body); err != nil {
+		return p, fmt.Errorf("the response %w", err)
+	}
+	f.discovered, p.Issuer = d, d.Issuer
+	return p, nil
 }
 
-func (f *fetcher) discover(ctx context.Context) (string, error) {
-	provider, err := oidc.NewProvider(oidc.ClientContext(ctx, f.client), f.issuer)
+func (f *fetcher) discover(ctx context.Context) (d discovery, _ error) {
+	issuer, err := url.Parse(f.issuer)
 	if err != nil {
-		return "", err
+		return d, err
 	}
-	var document struct {
-		Keys string `json:"jwks_uri"`
+	body, err := f.download(ctx, issuer.JoinPath(".well-known/openid-configuration").String())
+	if err == nil && (json.Unmarshal(body, &d) != nil || d.Keys == "") {
+		err = errors.New("the response is not a JSON object with jwks_uri; check --oauth-issuer, or set --oauth-jwks-url")
 	}
-	if err := provider.Claims(&document); err != nil || document.Keys == "" {
-		return "", errors.New("the issuer's configuration has no jwks_uri; set --oauth-jwks-url")
-	}
-	return document.Keys, nil
+	return d, err
 }
 
-func (f *fetcher) download(ctx context.Context, location string) ([]jose.JSONWebKey, error) {
+func (f *fetcher) download(ctx context.Context, location string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
 	if err != nil {
 		return nil, err
@@ -132,10 +132,7 @@ func (f *fetcher) download(ctx context.Context, location string) ([]jose.JSONWeb
 		return nil, fmt.Errorf("%s answered with HTTP status %d", request.URL.Redacted(), response.StatusCode)
 	}
 	body, err := io.ReadAll(response.Body)
-	if err != nil {
-		return nil, err
-	}
-	return parseKeys(body)
+	return bytes.TrimPrefix(body, byteOrderMark), err
 }
 
 // parseKeys returns the public signing keys in a JWK set. It skips all other keys, as RFC 7517
@@ -144,24 +141,45 @@ func parseKeys(body []byte) ([]jose.JSONWebKey, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	if err := json.Unmarshal(bytes.TrimPrefix(body, byteOrderMark), &set); err != nil || set.Keys == nil {
-		return nil, errors.New(`the response is not a JWK set, which is a JSON object with a list "keys"`)
+	if err := json.Unmarshal(body, &set); err != nil || set.Keys == nil {
+		return nil, errors.New(`is not a JWK set, which is a JSON object with a list "keys"`)
 	}
 	if len(set.Keys) > maxKeys {
-		return nil, fmt.Errorf("the JWK set has more than %d keys", maxKeys)
+		return nil, fmt.Errorf("has more than %d keys", maxKeys)
 	}
 	var keys []jose.JSONWebKey
 	for _, text := range set.Keys {
 		var key jose.JSONWebKey
-		if key.UnmarshalJSON(text) != nil || !key.IsPublic() || key.Use != "" && key.Use != "sig" {
-			continue
+		if key.UnmarshalJSON(normalizeKey(text)) == nil && canVerify(key) {
+			keys = append(keys, key)
 		}
-		if public, ok := key.Key.(*rsa.PublicKey); ok && public.N.BitLen() < minRSABits {
-			continue
-		}
-		keys = append(keys, key)
 	}
 	return keys, nil
+}
+
+var toBase64URL = strings.NewReplacer("=", "", "+", "-", "/", "_")
+
+// normalizeKey removes what issuers get wrong in a JWK without affecting the key: certificates,
+// thumbprints and the variant of base64. go-jose would refuse such a key.
+func normalizeKey(text []byte) []byte {
+	var fields map[string]string
+	_ = json.Unmarshal(text, &fields) // skips the fields that are not strings
+	for name, value := range fields {
+		switch name {
+		case "kty", "kid", "use", "alg", "crv":
+		case "n", "e", "x", "y", "d":
+			fields[name] = toBase64URL.Replace(value)
+		default:
+			delete(fields, name)
+		}
+	}
+	text, _ = json.Marshal(fields)
+	return text
+}
+
+func canVerify(key jose.JSONWebKey) bool {
+	public, isRSA := key.Key.(*rsa.PublicKey)
+	return key.IsPublic() && key.Valid() && (key.Use == "" || key.Use == "sig") && (!isRSA || public.N.BitLen() >= minRSABits)
 }
 
 // guardedTransport applies the URL rules and the size limit to every request, including redirects

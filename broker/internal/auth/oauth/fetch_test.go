@@ -79,7 +79,7 @@ func TestBadResponses(t *testing.T) {
 	const discovery = `{"issuer":"SELF","jwks_uri":"SELF/keys"}`
 	plain, secure := oauthtest.New(t), oauthtest.NewTLS(t)
 	for _, c := range []struct{ name, discovery, keys, cause string }{
-		{"other issuer", `{"issuer":"SELF/"}`, "", "did not match"},
+		{"login page", "<html>", "", "check --oauth-issuer"},
 		{"no jwks_uri", `{"issuer":"SELF"}`, "", "--oauth-jwks-url"},
 		{"long error page", "404" + strings.Repeat("<p>\n", 10000), "", "404"},
 		{"large discovery", strings.Repeat(" ", maxResponseBytes+1), "", "larger than"},
@@ -152,12 +152,22 @@ func FuzzParseKeys(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(`{"keys":[` + string(text) + `,{"kty":"oct","k":"AAAA"},{"kty":"future"},{"kty":"RSA","n":"AQ","e":"AQ"},null]}`)
+	f.Add("-----BEGIN PUBLIC KEY-----\nMAA=\n-----END PUBLIC KEY-----")
 	f.Fuzz(func(t *testing.T, body string) {
-		keys, _ := parseKeys([]byte(body))
+		keys, _ := parseKeyFile([]byte(body))
 		for _, key := range keys {
 			if !key.IsPublic() || !key.Valid() {
 				t.Fatalf("accepted a key of type %T", key.Key)
 			}
 		}
 	})
+}
+
+func TestKeysWithHarmlessMistakes(t *testing.T) {
+	key := oauthtest.NewKey(t)
+	text, _ := key.Public().MarshalJSON()
+	sloppy := strings.Replace(string(text), `","y"`, `=","x5t":"abc=","x5c":["AAAA"],"key_ops":["verify"],"y"`, 1)
+	if keys, err := parseKeys([]byte(`{"keys":[` + sloppy + `]}`)); sloppy == string(text) || len(keys) != 1 {
+		t.Errorf("%s: got %d keys and %v", sloppy, len(keys), err)
+	}
 }

@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -16,19 +17,28 @@ const (
 	fetchInterval = 2 * time.Second  // minimum from the end of one fetch to the start of the next
 	maxKeyAge     = 5 * time.Minute  // older keys are fetched again before they are used
 	retryInterval = 30 * time.Second // between attempts to replace old keys while the issuer is down
+
+	refreshInterval = maxKeyAge - time.Minute // between fetches in the background
 )
+
+// published is what one fetch learns from the issuer.
+type published struct {
+	Issuer string            `json:"issuer"` // from the discovery document; "" without one
+	Keys   []jose.JSONWebKey `json:"keys"`
+}
 
 // keySet is the immutable result of one fetch.
 type keySet struct {
-	keys    []jose.JSONWebKey
-	attempt uint64 // number of the fetch, from 1
+	published
+	attempt uint64 // number of the fetch, from 1; 0 if it preceded this process
 	fetched time.Time
 }
 
 // keyCache holds the issuer's keys and decides when to fetch them. At most one fetch runs at a
 // time, on the goroutine of a caller that needs it.
 type keyCache struct {
-	fetch    func(context.Context) ([]jose.JSONWebKey, error)
+	fetch    func(context.Context) (published, error)
+	saved    *savedKeys // may be nil; used only by the running fetch
 	log      *slog.Logger
 	warnings ratelog.Limiter
 
@@ -38,6 +48,36 @@ type keyCache struct {
 	running  chan struct{} // closed when the running fetch ends; nil if none is running
 	ended    time.Time     // end of the last fetch
 	failed   bool          // the last fetch failed
+	problem  error         // why the last fetch gave no keys
+}
+
+// restore loads the saved keys. They count as old, and so are used only after a fetch has failed.
+func (c *keyCache) restore(saved *savedKeys) {
+	c.saved = saved
+	if p, err := saved.load(); err != nil {
+		c.log.Warn("cannot read the saved OAuth signing keys", "file", savedKeysName, "error", err)
+	} else if p != nil {
+		c.set = &keySet{published: *p}
+	}
+}
+
+func (c *keyCache) lastProblem() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.problem
+}
+
+func (c *keyCache) refreshIfIdle(ctx context.Context) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running != nil {
+		return
+	}
+	ended := c.ended
+	c.refresh(ctx)
+	if c.set == nil {
+		c.ended = ended // the issuer may have been starting too, so the next login tries again
+	}
 }
 
 // current returns keys that are younger than maxKeyAge or, while the issuer is down, the last keys
@@ -92,7 +132,9 @@ func (c *keyCache) advance(ctx context.Context) error {
 	if running == nil {
 		wait := time.Until(c.ended.Add(fetchInterval))
 		if wait <= 0 {
-			c.refresh(ctx)
+			// The fetch ignores cancellation. Otherwise a client could abort every fetch by
+			// disconnecting, and so keep a withdrawn key in use.
+			c.refresh(context.WithoutCancel(ctx))
 			return nil
 		}
 		allowed = time.After(wait)
@@ -112,34 +154,41 @@ func (c *keyCache) advance(ctx context.Context) error {
 func (c *keyCache) refresh(ctx context.Context) {
 	c.attempts++
 	c.running = make(chan struct{})
-	failedBefore := c.failed
+	announce := c.problem != nil || c.attempts == 1
 	c.mu.Unlock()
 
-	// The fetch ignores cancellation. Otherwise a client could abort every fetch by disconnecting,
-	// and so keep a withdrawn key in use.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
-	keys, err := c.fetch(ctx)
+	limited, cancel := context.WithTimeout(ctx, fetchTimeout)
+	p, err := c.fetch(limited)
 	cancel()
+	var problem error
 	switch {
 	case err != nil:
-		c.warnings.Warn(c.log, "cannot fetch the OAuth signing keys", "error", abbreviate(err.Error()))
-	case len(keys) == 0:
-		c.warnings.Warn(c.log, "the OAuth issuer publishes no usable signing key",
-			"accepted", "RSA with at least 2048 bits, ECDSA, Ed25519")
-	case failedBefore:
-		c.log.Info("the OAuth signing keys are available again", "keys", len(keys))
+		problem = errors.New(abbreviate(err.Error()))
+		if ctx.Err() == nil {
+			c.warnings.Warn(c.log, "cannot fetch the OAuth signing keys", "error", problem)
+		}
+	case len(p.Keys) == 0:
+		problem = errors.New("the OAuth issuer publishes no usable signing key")
+		c.warnings.Warn(c.log, problem.Error(), "accepted", acceptedKeys)
+	case announce:
+		c.log.Info("loaded the OAuth signing keys", "keys", len(p.Keys))
+	}
+	if err == nil && c.saved != nil {
+		if err := c.saved.save(p); err != nil {
+			c.warnings.Warn(c.log, "cannot save the OAuth signing keys", "error", err)
+		}
 	}
 
 	c.mu.Lock()
-	c.ended, c.failed = time.Now(), err != nil
+	c.ended, c.failed, c.problem = time.Now(), err != nil, problem
 	if err == nil {
-		c.set = &keySet{keys: keys, attempt: c.attempts, fetched: c.ended}
+		c.set = &keySet{published: p, attempt: c.attempts, fetched: c.ended}
 	}
 	close(c.running)
 	c.running = nil
 }
 
-// abbreviate shortens an error text, which may quote a whole HTTP response.
+// abbreviate shortens text from a token or the issuer.
 func abbreviate(text string) string {
 	const limit = 500
 	if len(text) > limit {

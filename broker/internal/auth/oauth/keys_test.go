@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
-
 	"github.com/warrenmq/warren/broker/internal/auth/oauth/oauthtest"
 )
 
@@ -35,7 +33,7 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *scenario)) {
 	})
 }
 
-func (s *scenario) fetch(ctx context.Context) ([]jose.JSONWebKey, error) {
+func (s *scenario) fetch(ctx context.Context) (p published, err error) {
 	s.attempts.Add(1)
 	response := httptest.NewRecorder()
 	s.ServeHTTP(response, httptest.NewRequest(http.MethodGet, s.JWKSURL, nil))
@@ -44,9 +42,10 @@ func (s *scenario) fetch(ctx context.Context) ([]jose.JSONWebKey, error) {
 	}
 	select {
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return p, ctx.Err()
 	case <-time.After(latency):
-		return parseKeys(response.Body.Bytes())
+		p.Keys, err = parseKeys(response.Body.Bytes())
+		return p, err
 	}
 }
 
@@ -194,5 +193,25 @@ func TestCachedTokenExpires(t *testing.T) {
 		expect(t, s.v, raw, nil)
 		time.Sleep(time.Nanosecond)
 		expect(t, s.v, raw, ErrExpired)
+	})
+}
+
+func TestBackgroundFetchesSpareLoginsTheWait(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *scenario) {
+		s.SetDown(true)
+		go s.v.Run(t.Context())
+		time.Sleep(time.Second)
+		if s.v.Problem() == nil {
+			t.Error("the failure at the start is not reported")
+		}
+		s.SetDown(false)
+		for _, wait := range []time.Duration{retryInterval, maxKeyAge, maxKeyAge} {
+			s.Rotate()
+			time.Sleep(wait)
+			s.expectAfter(t, 0, s.Token("bob"), nil)
+		}
+		if err := s.v.Problem(); err != nil {
+			t.Error(err)
+		}
 	})
 }

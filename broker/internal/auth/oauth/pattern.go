@@ -74,3 +74,11 @@ func (p pattern) match(subject, vhost string) bool {
 }
 
 func (s segment) text(vhost string) string { return strings.Join(s, vhost) }
+
+func (p pattern) String() string {
+	parts := make([]string, len(p))
+	for i, s := range p {
+		parts[i] = strings.ReplaceAll(s.text("{vhost}"), "/", "%2F")
+	}
+	return strings.Join(parts, "*")
+}

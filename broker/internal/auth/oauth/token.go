@@ -15,7 +15,19 @@ type Token struct {
 	Expires time.Time
 	Tags    []string // from the tag scopes, without duplicates
 
-	grants []grant
+	grants    []grant
+	loginOnly bool // not encoded
+}
+
+// IsLoginOnly reports whether a token from Verify has the permissions of the stored user of its name.
+func IsLoginOnly(t *Token) bool { return t.loginOnly }
+
+// Permissions returns a token's permission scopes without their routing keys, for the log.
+func Permissions(t *Token) (scopes []string) {
+	for _, g := range t.grants {
+		scopes = append(scopes, g.permission+":"+g.vhost.String()+"/"+g.resource.String())
+	}
+	return scopes
 }
 
 // grant is a parsed permission scope.
@@ -70,7 +82,7 @@ func (t *Token) addScopes(scopes []string, prefix string, variables claims) erro
 				t.Tags = append(t.Tags, rest)
 			}
 		case "configure", "write", "read":
-			if g, ok := parseGrant(kind, rest, variables); ok {
+			if g, ok := parseGrant(kind, rest, variables); ok && !t.loginOnly {
 				t.grants = append(t.grants, g)
 			}
 		}

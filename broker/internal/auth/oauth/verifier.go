@@ -1,17 +1,20 @@
 package oauth
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 // MaxTokenBytes is the maximum size of an encoded token.
@@ -38,31 +41,64 @@ func LooksLikeToken(s string) bool {
 
 // Verifier verifies the tokens of one issuer. It is safe for concurrent use.
 type Verifier struct {
-	issuer, audience, prefix string
-	userClaims, scopeClaims  []string
-	keys                     keyCache
-	tokens                   tokenCache
+	config   Config
+	keys     keyCache
+	tokens   tokenCache
+	warnings ratelog.Limiter
 }
 
 // New returns a Verifier. It does not contact the issuer.
 func New(c Config) (*Verifier, error) {
-	if c.Issuer == "" || c.Audience == "" {
+	if c.Issuer == "" && len(c.KeyFiles) == 0 || slices.Contains(c.audiences(), "") {
 		return nil, errors.New("OAuth needs both an issuer and an audience")
 	}
-	f, err := newFetcher(c)
-	if err != nil {
+	if err := c.CheckAliases(); err != nil {
 		return nil, err
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Verifier{
-		issuer: c.Issuer, audience: c.Audience, prefix: c.ScopePrefix,
-		userClaims:  slices.Concat(c.UserClaims, []string{"sub", "client_id"}),
-		scopeClaims: slices.Concat([]string{"scope"}, c.ScopeClaims),
-		keys:        keyCache{fetch: f.fetch, log: c.Logger},
-	}, nil
+	v := &Verifier{config: c, keys: keyCache{log: c.Logger}, warnings: ratelog.Limiter{Burst: 20}}
+	if len(c.KeyFiles) > 0 {
+		if _, err := readKeyFiles(c.KeyFiles); err != nil {
+			return nil, fmt.Errorf("the OAuth keys: %w", err)
+		}
+		v.keys.fetch = func(context.Context) (published, error) { return readKeyFiles(c.KeyFiles) }
+		return v, nil
+	}
+	f, err := newFetcher(c)
+	if err != nil {
+		return nil, err
+	}
+	v.keys.fetch = f.fetch
+	if c.Files != nil {
+		v.keys.restore(&savedKeys{files: c.Files, dir: c.Dir, source: cmp.Or(c.JWKSURL, c.Issuer)})
+	}
+	return v, nil
 }
+
+// Run fetches the signing keys at once, and again before they are too old, until ctx ends.
+func (v *Verifier) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		wait := refreshInterval
+		if v.Refresh(ctx) != nil {
+			wait = retryInterval
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Refresh fetches the signing keys unless a login is doing so, and returns Problem.
+func (v *Verifier) Refresh(ctx context.Context) error {
+	v.keys.refreshIfIdle(ctx)
+	return v.Problem()
+}
+
+// Problem returns why the last fetch gave no keys, or nil. It does not wait.
+func (v *Verifier) Problem() error { return v.keys.lastProblem() }
 
 // Verify checks a token's signature and claims. White space around the token is ignored. The error
 // is ErrUnavailable if the token could not be judged, and otherwise one of the reasons for refusal.
@@ -76,12 +112,13 @@ func (v *Verifier) Verify(ctx context.Context, raw string) (*Token, error) {
 	}
 	d := sha256.Sum256([]byte(raw))
 	known, ok := v.tokens.get(d)
-	if ok && time.Now().Before(known.token.Expires) {
+	ok = ok && time.Now().Before(known.token.Expires)
+	if ok {
 		keys, _, err := v.keys.current(ctx)
 		if err != nil {
 			return nil, err
 		}
-		ok = keys == known.keys
+		ok = keys == known.keys && time.Now().Before(known.token.Expires)
 	}
 	if !ok {
 		var err error
@@ -90,9 +127,6 @@ func (v *Verifier) Verify(ctx context.Context, raw string) (*Token, error) {
 		}
 		v.tokens.put(d, len(raw), known)
 	}
-	if !time.Now().Before(known.token.Expires) {
-		return nil, ErrExpired
-	}
 	token := *known.token
 	token.Tags = slices.Clone(token.Tags)
 	return &token, nil
@@ -100,85 +134,88 @@ func (v *Verifier) Verify(ctx context.Context, raw string) (*Token, error) {
 
 func (v *Verifier) verify(ctx context.Context, raw string) (verified, error) {
 	signed, err := jose.ParseSignedCompact(raw, algorithms)
-	if _, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
-		return verified{}, ErrAlgorithm
+	if wrong, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
+		return verified{}, refuse(ErrAlgorithm, "alg is %.20q", wrong.Got)
 	} else if err != nil {
 		return verified{}, ErrMalformed
 	}
-
-	// The claims are checked before the signature, so that a foreign or expired token causes no
-	// fetch and gets the precise reason, which go-oidc reports only as text.
 	claims, err := parseClaims(signed.UnsafePayloadWithoutVerification())
 	if err != nil {
 		return verified{}, err
 	}
-	expires, err := claims.check(v.issuer, v.audience, time.Now())
+	keys, before, err := v.keys.current(ctx)
 	if err != nil {
+		if _, refusal := claims.expiry(time.Now()); refusal != nil {
+			return verified{}, refusal // a retry would not help
+		}
 		return verified{}, err
 	}
-
-	signature := &signatureCheck{cache: &v.keys, signed: signed}
-	config := &oidc.Config{ClientID: v.audience, SupportedSigningAlgs: []string{signed.Signatures[0].Header.Algorithm}}
-	if _, err := oidc.NewVerifier(v.issuer, signature, config).Verify(ctx, raw); err != nil {
-		if signature.err != nil {
-			return verified{}, signature.err
+	keyID, forged := signed.Signatures[0].Header.KeyID, keys.verify(signed)
+	token, audience, refusal := v.identify(claims, keys)
+	// A foreign or expired token causes no fetch. Without a key ID, a new key cannot be told from a
+	// bad signature.
+	if refusal == nil && (forged == ErrUnknownKey || forged != nil && keyID == "") {
+		if keys, err = v.keys.after(ctx, before); err != nil {
+			return verified{}, err
 		}
-		if _, ok := errors.AsType[*oidc.TokenExpiredError](err); ok {
-			return verified{}, ErrExpired
-		}
-		return verified{}, ErrMalformed
+		forged = keys.verify(signed)
+		token, audience, refusal = v.identify(claims, keys)
 	}
-
-	token := &Token{Expires: expires}
-	if token.User, err = claims.user(v.userClaims); err != nil {
-		return verified{}, err
+	switch {
+	case refusal != nil:
+	case forged != nil:
+		refusal = refuse(forged, "kid is %.100q", keyID)
+	default:
+		refusal = v.authorize(token, claims, audience)
 	}
-	if err := token.addScopes(claims.scopes(v.scopeClaims), v.prefix, claims); err != nil {
-		return verified{}, err
+	if refusal != nil {
+		refusal.Authentic = forged == nil
+		return verified{}, refusal
 	}
-	return verified{token: token, keys: signature.keys}, nil
+	return verified{token: token, keys: keys}, nil
 }
 
-// signatureCheck is the oidc.KeySet for one token. It records the outcome, because go-oidc does not
-// wrap a key set's errors.
-type signatureCheck struct {
-	cache  *keyCache
-	signed *jose.JSONWebSignature
-	keys   *keySet // the keys last tried
-	err    error
+// identify checks all claims but the scopes.
+func (v *Verifier) identify(c claims, keys *keySet) (_ *Token, audience string, _ *Refusal) {
+	audience, wrongAudience := c.audience(v.config.AudienceClaim, v.config.audiences())
+	expires, wrongTime := c.expiry(time.Now())
+	user, wrongUser := c.user(slices.Concat(v.config.UserClaims, []string{"sub", "client_id"}))
+	return &Token{User: user, Expires: expires, loginOnly: v.config.StoredPermissions}, audience,
+		cmp.Or(c.checkIssuer(v.config.issuers(keys.Issuer)), wrongAudience, wrongTime, wrongUser)
 }
 
-// VerifySignature implements oidc.KeySet.
-func (s *signatureCheck) VerifySignature(ctx context.Context, _ string) (payload []byte, _ error) {
-	var before uint64
-	if s.keys, before, s.err = s.cache.current(ctx); s.err != nil {
-		return nil, s.err
+// authorize adds the scopes to an authentic token.
+func (v *Verifier) authorize(t *Token, c claims, audience string) *Refusal {
+	paths, prefix := v.config.scopePaths(), v.config.prefix(audience)
+	scopes := withAliases(c.scopes(paths, audience), v.config.ScopeAliases)
+	scopes = append(scopes, c.richScopes(v.config.ResourceType, audience)...)
+	if err := t.addScopes(scopes, prefix, c); err != nil {
+		return refuse(err, "the token of %q has %d scopes", t.User, len(scopes))
 	}
-	payload, s.err = s.keys.verify(s.signed)
-	// Without a key ID, a new key cannot be told from a bad signature.
-	if errors.Is(s.err, ErrUnknownKey) || s.err != nil && s.signed.Signatures[0].Header.KeyID == "" {
-		if s.keys, s.err = s.cache.after(ctx, before); s.err == nil {
-			payload, s.err = s.keys.verify(s.signed)
-		}
+	if len(t.Tags)+len(t.grants) == 0 && !t.loginOnly {
+		v.warnings.Warn(v.config.Logger, "token has no valid scope for this cluster", "user", t.User,
+			"scopes", abbreviate(strings.Join(scopes, " ")), "required_prefix", prefix,
+			"claims_read", strings.Join(paths, " "), "claims_present", c.names())
 	}
-	return payload, s.err
+	return nil
 }
 
-// verify returns the payload if one of the keys made the signature. A token without a key ID is
-// tried with every key.
-func (s *keySet) verify(signed *jose.JSONWebSignature) ([]byte, error) {
+// verify returns nil if one of the keys made the signature. Key IDs are compared only if both the
+// token and the key have one.
+func (s *keySet) verify(signed *jose.JSONWebSignature) error {
 	header, failure := signed.Signatures[0].Header, ErrUnknownKey
-	for _, key := range s.keys {
-		if header.KeyID != "" && key.KeyID != header.KeyID {
+	for _, key := range s.Keys {
+		if header.KeyID == "" || key.KeyID == header.KeyID {
+			failure = ErrSignature
+		} else if key.KeyID != "" {
 			continue
 		}
-		failure = ErrSignature
 		if key.Algorithm != "" && key.Algorithm != header.Algorithm {
 			continue
 		}
-		if payload, err := signed.Verify(key.Key); err == nil {
-			return payload, nil
+		if _, err := signed.Verify(key.Key); err == nil {
+			return nil
 		}
 	}
-	return nil, failure
+	return failure
 }

@@ -22,7 +22,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func configFor(issuer *oauthtest.Issuer) Config {
-	return Config{Issuer: issuer.URL, Audience: oauthtest.Audience, ScopePrefix: oauthtest.Prefix, CAFile: issuer.CAFile}
+	return Config{Issuer: issuer.URL, Audience: oauthtest.Audience, CAFile: issuer.CAFile}
 }
 
 func newVerifier(t testing.TB, c Config) *Verifier {
@@ -221,20 +221,25 @@ func TestTokenCacheIsBounded(t *testing.T) {
 }
 
 func FuzzClaims(f *testing.F) {
-	f.Add(`{"iss":"i","aud":["a"],"exp":1e12,"nbf":1,"sub":"bob","scope":"read:*/{sub}","a":[{"b":["tag:x"]}]}`)
+	f.Add(`{"iss":"i","aud":["a"],"exp":1e12,"nbf":1,"sub":"bob","scope":"a.read:*/{sub}","a":[{"b":[{"a":"tag:x"}]}]}`)
+	f.Add(`{"authorization_details":[{"type":"t","actions":["read"],"locations":"cluster:*/vhost:v/queue:{x}"}]}`)
 	f.Fuzz(func(t *testing.T, payload string) {
 		c, err := parseClaims([]byte(payload))
 		if err != nil {
 			return
 		}
 		now := time.Unix(1e9, 0)
-		if expires, err := c.check("i", "a", now); err == nil && !expires.After(now) {
+		if expires, err := c.expiry(now); err == nil && !expires.After(now) {
 			t.Fatalf("accepted the expiry time %v", expires)
 		}
 		if user, err := c.user([]string{"a.b", "sub"}); err == nil && (user == "" || strings.ContainsAny(user, "\x00\n")) {
 			t.Fatalf("accepted the user %q", user)
 		}
-		if err := new(Token).addScopes(c.scopes([]string{"scope", "a.b"}), "", c); err != nil && err != ErrTooManyScopes {
+		if audience, err := c.audience("", []string{"a"}); (err == nil) != (audience == "a") {
+			t.Fatalf("got the audience %q and %v", audience, err)
+		}
+		scopes := append(c.scopes([]string{"scope", "a.b"}, "a"), c.richScopes("t", "a")...)
+		if err := new(Token).addScopes(scopes, "a.", c); err != nil && err != ErrTooManyScopes {
 			t.Fatal(err)
 		}
 	})
@@ -254,5 +259,18 @@ func BenchmarkVerify(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestAudienceCheckCanBeDisabled(t *testing.T) {
+	issuer := oauthtest.New(t)
+	config := configFor(issuer)
+	config.AudienceClaim, config.OtherAudiences = "none", []string{"second"}
+	v := newVerifier(t, config)
+	for audience, want := range map[any]string{nil: "a", "other": "a", "second": "b"} {
+		raw := changed(issuer, oauthtest.Claims{"aud": audience, "scope": "warren.tag:a second.tag:b other.tag:c"})
+		if got := expect(t, v, raw, nil).Tags; !slices.Equal(got, []string{want}) {
+			t.Errorf("audience %v: got the tags %q, want %q", audience, got, want)
+		}
 	}
 }
