@@ -2,19 +2,21 @@ package server
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
 
-	"github.com/warrenmq/warren/broker/internal/listener"
+	"github.com/warrenmq/warren/broker/internal/certname"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig"
 )
 
 // ClientTLS configures TLS and the PROXY protocol for clients. The zero value disables both.
 type ClientTLS struct {
 	// CertFile and KeyFile hold the node's certificate chain and key, and ClientCAFile the CAs of
-	// client certificates. They are PEM files, which are reloaded when they change.
+	// client certificates. They are PEM files, which are reloaded when they change. Intermediate
+	// certificates that CertFile lacks are taken from ClientCAFile.
 	CertFile, KeyFile, ClientCAFile string
 
 	Mode        ClientTLSMode   // by default ClientTLSRequire with a CertFile, else ClientTLSOff
@@ -27,6 +29,9 @@ type ClientTLS struct {
 
 	// ProxyFrom lists the sources whose PROXY protocol headers are honoured, on all client ports.
 	ProxyFrom []netip.Prefix
+
+	KeyPasswordFile string // holds the passphrase of KeyFile, if that is encrypted
+	UserIndex       int    // selects among the alternative names of the type UserFrom; 0 is the first
 }
 
 // ClientTLSMode tells whether clients use TLS.
@@ -52,22 +57,25 @@ const (
 // CertificateName selects the part of a client certificate that is the user name.
 type CertificateName string
 
-// The values of CertificateName. Of several alternative names of one type, the first is used.
+// The values of CertificateName.
 const (
 	UserFromCommonName        CertificateName = "common-name"
 	UserFromDistinguishedName CertificateName = "distinguished-name"
 	UserFromDNS               CertificateName = "dns"
 	UserFromEmail             CertificateName = "email"
 	UserFromURI               CertificateName = "uri"
+	UserFromOtherName         CertificateName = "other-name"
 )
 
-var certificateNames = map[CertificateName]listener.UserFunc{
-	UserFromCommonName: listener.CommonName, UserFromDistinguishedName: listener.DistinguishedName,
-	UserFromDNS: listener.DNSName, UserFromEmail: listener.Email, UserFromURI: listener.URI,
+var certificateNames = map[CertificateName]certname.Func{
+	UserFromCommonName: certname.CommonName, UserFromDistinguishedName: certname.DistinguishedName,
+	UserFromDNS: certname.DNS, UserFromEmail: certname.Email, UserFromURI: certname.URI,
+	UserFromOtherName: certname.OtherName,
 }
 
 var fileFlags = map[tlsconfig.Role]string{
 	tlsconfig.CertFile: "tls-cert", tlsconfig.KeyFile: "tls-key", tlsconfig.CAFile: "tls-client-ca",
+	tlsconfig.PasswordFile: "tls-key-password-file",
 }
 
 // Enabled reports whether clients can use TLS.
@@ -92,9 +100,9 @@ func (c ClientTLS) load(log *slog.Logger) (store *tlsconfig.Store, flag string, 
 	if flag, err := c.checkFields(); err != nil || !c.Enabled() {
 		return nil, flag, err
 	}
-	files := tlsconfig.Files{Cert: c.CertFile, Key: c.KeyFile, CA: c.ClientCAFile}
+	files := tlsconfig.Files{Cert: c.CertFile, Key: c.KeyFile, Password: c.KeyPasswordFile, CA: c.ClientCAFile}
 	if c.ClientCerts == ClientCertsNone {
-		files.CA = ""
+		files.Use = tlsconfig.ServeOnly
 	}
 	store, err = tlsconfig.Load(files, log)
 	if bad, ok := errors.AsType[*tlsconfig.FileError](err); ok {
@@ -110,9 +118,11 @@ func (c ClientTLS) checkFields() (flag string, err error) {
 		return "client-tls", fmt.Errorf("%q must be one of off, allow, require", mode)
 	case !asksForCerts && c.ClientCerts != ClientCertsNone && c.ClientCerts != "":
 		return "tls-client-certs", fmt.Errorf("%q must be one of none, optional, required", c.ClientCerts)
-	case c.userFunc() == nil:
+	case c.UserFrom != "" && certificateNames[c.UserFrom] == nil:
 		return "tls-user-from", fmt.Errorf(
-			"%q must be one of common-name, distinguished-name, dns, email, uri", c.UserFrom)
+			"%q must be one of common-name, distinguished-name, dns, email, uri, other-name", c.UserFrom)
+	case c.UserIndex < 0:
+		return "tls-user-index", errors.New("must not be negative")
 	case c.Mode == ClientTLSOff:
 	case c.CertFile == "" && (c.Mode != "" || c.KeyFile != "" || c.ClientCAFile != "" || asksForCerts):
 		return "tls-cert", errors.New("is required by the other TLS settings; set it or --tls-dir")
@@ -124,6 +134,6 @@ func (c ClientTLS) checkFields() (flag string, err error) {
 	return "", nil
 }
 
-func (c ClientTLS) userFunc() listener.UserFunc {
-	return certificateNames[cmp.Or(c.UserFrom, UserFromCommonName)]
+func (c ClientTLS) user(certificate *x509.Certificate) certname.User {
+	return certificateNames[cmp.Or(c.UserFrom, UserFromCommonName)](certificate, c.UserIndex)
 }

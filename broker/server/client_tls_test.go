@@ -251,3 +251,29 @@ func TestCertificateLoginThroughEveryNode(t *testing.T) {
 		}
 	})
 }
+
+func TestBothSpellingsOfASubjectLogIn(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		ca, log := tlstest.NewCA(t, "ca"), new(nodetest.Log)
+		n := startNodes(t, 3, log.Capture, func(c *server.Config) {
+			c.ClientTLS = clientTLS(t, ca, "")
+			c.ClientTLS.AMQPSAddr, c.ClientTLS.UserFrom = c.Cluster.NodeID+":5671", server.UserFromDistinguishedName
+		})
+		long, follower := strings.Repeat("x", 70), n.Followers()[0]
+		r := route{t: t, dial: n.Dialer("client"), tls: ca.Client(ca.Issue(t, long+"ë"))}
+		if _, err := r.amqp(follower.AMQPSAddr(), &amqp.ExternalAuth{}); err == nil || log.Count(long, "C3", "AB") != 1 {
+			t.Fatalf("without a user: got %v and the log\n%s", err, log)
+		}
+		admin, err := r.native(follower.NativeAddr())
+		succeed(t, err)
+		for _, name := range []string{"CN=" + long + `\C3\AB`, "CN=" + long + "ë"} { // the second takes precedence
+			succeed(t, admin.PutUser(t.Context(), client.User{Name: name}))
+			succeed(t, admin.PutPermission(t.Context(), client.Permission{Vhost: "/", User: name, Write: ".*"}))
+			conn, err := r.amqp(follower.AMQPSAddr(), &amqp.ExternalAuth{})
+			succeed(t, err)
+			succeed(t, publishWith(conn, "amq.direct", "", name))
+			_, err = r.native(follower.NativeAddr(), client.WithExternalAuth())
+			succeed(t, err)
+		}
+	})
+}

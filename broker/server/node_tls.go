@@ -1,8 +1,6 @@
 package server
 
 import (
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"path/filepath"
 
@@ -18,6 +16,8 @@ type NodeTLS struct {
 	Dir string
 	// Mode defaults to cluster.TLSRequire if Dir is set, and to cluster.TLSOff otherwise.
 	Mode cluster.TLSMode
+	// KeyPasswordFile holds the passphrase of cluster-key.pem, if that is encrypted.
+	KeyPasswordFile string
 }
 
 // mode returns the mode in effect, or "" if t is not set.
@@ -47,46 +47,16 @@ func (t NodeTLS) load(c *cluster.Config) error {
 		return fmt.Errorf("is required with --cluster-tls %s; create the directory with warren tls init", t.Mode)
 	}
 	files := tlsconfig.Files{Cert: filepath.Join(t.Dir, "cluster-cert.pem"),
-		Key: filepath.Join(t.Dir, "cluster-key.pem"), CA: filepath.Join(t.Dir, "cluster-ca.pem")}
+		Key: filepath.Join(t.Dir, "cluster-key.pem"), CA: filepath.Join(t.Dir, "cluster-ca.pem"),
+		Password: t.KeyPasswordFile, Use: tlsconfig.BetweenNodes}
 	store, err := tlsconfig.Load(files, c.Logger)
 	if err != nil {
 		return err
-	}
-	if err := checkNodeCertificate(store); err != nil {
-		return fmt.Errorf("other nodes would reject %q (%w); copy this node's whole directory from "+
-			"warren tls init", files.Cert, err)
 	}
 	keys, err := loadGossipKeys(filepath.Join(t.Dir, "gossip.keys"), c.Logger)
 	if err != nil {
 		return err
 	}
 	c.TLS = cluster.TLS{Mode: t.Mode, Certificate: store.Certificate, Roots: store.Roots, GossipKeys: keys.current}
-	return nil
-}
-
-// checkNodeCertificate returns an error if a node with the same CAs would reject the certificate.
-func checkNodeCertificate(store *tlsconfig.Store) error {
-	pair := store.Certificate()
-	opt := x509.VerifyOptions{Roots: store.Roots(), Intermediates: x509.NewCertPool()}
-	for _, der := range pair.Certificate[1:] {
-		if c, err := x509.ParseCertificate(der); err == nil {
-			opt.Intermediates.AddCert(c)
-		}
-	}
-	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		opt.KeyUsages = []x509.ExtKeyUsage{usage}
-		_, err := pair.Leaf.Verify(opt)
-		invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
-		switch {
-		case err == nil:
-		case isInvalid && invalid.Reason == x509.Expired: // the clock may be wrong; the store has warned
-		case isInvalid && invalid.Reason == x509.IncompatibleUsage:
-			return errors.New("it is not valid for both server and client authentication")
-		case errors.As(err, new(x509.UnknownAuthorityError)):
-			return errors.New("no CA in cluster-ca.pem has signed it")
-		default:
-			return err
-		}
-	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (s *Server) openPorts() error {
 	p.certificates = store
 	var secure *listener.TLS
 	if store != nil {
-		secure = listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.userFunc())
+		secure = listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.user)
 	}
 	for id, address := range s.config.portAddresses() {
 		if address == "" {

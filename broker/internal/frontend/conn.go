@@ -130,7 +130,7 @@ func (c *Conn) Login(l auth.Login) (*auth.Identity, *auth.LoginError) {
 	if l.Method == auth.ByCertificate {
 		l.User = ""
 		if secure != nil {
-			l.User = secure.User
+			l.User, l.OtherUser = secure.User, secure.OtherUser
 		}
 	}
 	return c.backend.Authenticate(c.context, l)

@@ -2,6 +2,7 @@ package listener
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/warrenmq/warren/broker/internal/certname"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig/tlstest"
 )
@@ -32,7 +34,7 @@ func newTLS(t testing.TB, ca *tlstest.CA, required bool) (*TLS, tlsconfig.Files)
 	files := ca.Write(t, ca.Issue(t, "node"))
 	store, err := tlsconfig.Load(files, nil)
 	must(t, err)
-	return NewTLS(store, required, CommonName), files
+	return NewTLS(store, required, func(c *x509.Certificate) certname.User { return certname.CommonName(c, 0) }), files
 }
 
 // fixture is a listener on loopback.

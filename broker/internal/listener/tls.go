@@ -3,8 +3,6 @@ package listener
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"fmt"
 	"net"
 	"runtime"
@@ -13,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/certname"
 	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig"
 )
@@ -26,43 +25,8 @@ const (
 var errHandshakeSize = fmt.Errorf("the peer's handshake exceeds %d KiB; shorten its certificate chain",
 	maxHandshakeBytes>>10)
 
-// UserFunc returns the login name in a client's certificate, or "" if it has none.
-type UserFunc func(*x509.Certificate) string
-
-// CommonName returns the common name of the certificate's subject.
-func CommonName(c *x509.Certificate) string { return c.Subject.CommonName }
-
-// DistinguishedName returns the certificate's subject in the format of RFC 2253.
-func DistinguishedName(c *x509.Certificate) string { return formatName(c.RawSubject) }
-
-func formatName(raw []byte) string {
-	var name pkix.RDNSequence // pkix.Name reorders attributes and drops repeated common names
-	if _, err := asn1.Unmarshal(raw, &name); err != nil {
-		return ""
-	}
-	return name.String()
-}
-
-// DNSName returns the certificate's first DNS name.
-func DNSName(c *x509.Certificate) string { return first(c.DNSNames) }
-
-// Email returns the certificate's first email address.
-func Email(c *x509.Certificate) string { return first(c.EmailAddresses) }
-
-// URI returns the certificate's first URI.
-func URI(c *x509.Certificate) string {
-	if len(c.URIs) == 0 {
-		return ""
-	}
-	return c.URIs[0].String()
-}
-
-func first(names []string) string {
-	if len(names) == 0 {
-		return ""
-	}
-	return names[0]
-}
+// UserFunc returns the login name in a client's certificate.
+type UserFunc func(*x509.Certificate) certname.User
 
 // TLS runs the TLS handshakes of any number of ports. It is safe for concurrent use.
 type TLS struct {
@@ -127,8 +91,15 @@ func (t *TLS) describe(state tls.ConnectionState) netio.TLSInfo {
 	info := netio.TLSInfo{Version: tls.VersionName(state.Version),
 		Cipher: tls.CipherSuiteName(state.CipherSuite)}
 	if len(state.VerifiedChains) > 0 {
-		if user := t.user(state.VerifiedChains[0][0]); len(user) <= netio.MaxTLSUser {
-			info.User = user
+		user := t.user(state.VerifiedChains[0][0])
+		for _, name := range []string{user.Former, user.Name} {
+			switch {
+			case len(name) > netio.MaxTLSUser, name == info.User:
+			case info.User == "":
+				info.User = name
+			default:
+				info.OtherUser = name
+			}
 		}
 		info.Certificate = describeCertificate(state.VerifiedChains[0][0])
 	}
@@ -137,7 +108,7 @@ func (t *TLS) describe(state tls.ConnectionState) netio.TLSInfo {
 
 func describeCertificate(c *x509.Certificate) netio.CertificateInfo {
 	clip := func(text string) string { return strings.ToValidUTF8(text[:min(len(text), netio.MaxTLSUser)], "") }
-	return netio.CertificateInfo{Subject: clip(formatName(c.RawSubject)), Issuer: clip(formatName(c.RawIssuer)),
+	return netio.CertificateInfo{Subject: clip(certname.Format(c.RawSubject)), Issuer: clip(certname.Format(c.RawIssuer)),
 		Validity: c.NotBefore.UTC().Format(time.RFC3339) + " - " + c.NotAfter.UTC().Format(time.RFC3339)}
 }
 

@@ -2,12 +2,9 @@ package listener
 
 import (
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"errors"
 	"io"
 	"net"
-	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -59,21 +56,6 @@ func TestPlainConnectionOffersItsSocketOnceNothingIsBuffered(t *testing.T) {
 		}
 		if _, err := server.SyscallConn(); err != want {
 			t.Errorf("after %d bytes: got %v, want %v", i, err, want)
-		}
-	}
-}
-
-func TestUserNames(t *testing.T) {
-	ca := tlstest.NewCA(t, "ca")
-	c := ca.Issue(t, "", func(c *x509.Certificate) {
-		c.Subject = pkix.Name{CommonName: "alice", Organization: []string{"A, B"}}
-		c.DNSNames, c.EmailAddresses = []string{"a.example", "b.example"}, []string{"a@example.com"}
-		c.URIs = []*url.URL{{Scheme: "spiffe", Host: "example", Path: "/a"}}
-	}).TLS.Leaf
-	for want, user := range map[string]UserFunc{"alice": CommonName, `CN=alice,O=A\, B`: DistinguishedName,
-		"a.example": DNSName, "a@example.com": Email, "spiffe://example/a": URI} {
-		if got, none := user(c), user(new(x509.Certificate)); got != want || none != "" {
-			t.Errorf("got %q and %q, want %q and nothing", got, none, want)
 		}
 	}
 }

@@ -15,6 +15,8 @@ type TLSInfo struct {
 	// User is the login name in the client's certificate. It is "" unless the client presented a
 	// certificate and the node verified it.
 	User string
+	// OtherUser is RabbitMQ's spelling of User, if that differs. Relays do not pass it on.
+	OtherUser string
 	// Certificate is zero unless the node verified a certificate.
 	Certificate CertificateInfo
 }

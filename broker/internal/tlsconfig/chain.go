@@ -1,8 +1,10 @@
 package tlsconfig
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 )
 
 // Chain returns the certificates that c presents, starting with the leaf. c may be nil.
@@ -21,8 +23,33 @@ func Chain(c *tls.Certificate) (chain []*x509.Certificate) {
 // LastRoot returns the CA that expires last, or nil if there is no CA file.
 func (s *Store) LastRoot() *x509.Certificate {
 	s.Refresh()
-	if a := s.roots.Load(); a != nil {
-		return a.last
+	return s.trusted().last
+}
+
+var (
+	errUnknownCA = errors.New("no CA in cluster-ca.pem has signed it")
+	errValidity  = errors.New("a certificate in its chain has expired or is not valid yet")
+)
+
+// checkMutual returns an error if a node with the same CAs would reject the certificate.
+func checkMutual(pair *tls.Certificate, roots *x509.CertPool) error {
+	opt := x509.VerifyOptions{Roots: cmp.Or(roots, x509.NewCertPool()), Intermediates: x509.NewCertPool()}
+	for _, c := range Chain(pair)[1:] {
+		opt.Intermediates.AddCert(c)
+	}
+	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
+		opt.KeyUsages = []x509.ExtKeyUsage{usage}
+		_, err := pair.Leaf.Verify(opt)
+		switch invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](err); {
+		case isInvalid && invalid.Reason == x509.Expired:
+			return errValidity
+		case isInvalid && invalid.Reason == x509.IncompatibleUsage:
+			return errors.New("it is not valid for both server and client authentication")
+		case errors.As(err, new(x509.UnknownAuthorityError)):
+			return errUnknownCA
+		case err != nil:
+			return err
+		}
 	}
 	return nil
 }

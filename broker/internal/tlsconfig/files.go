@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,11 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/warrenmq/warren/cluster/pemfile"
 )
 
 // maxFileBytes limits the size of a file. A bundle of all public CAs has about 250 KiB.
@@ -19,19 +23,34 @@ const maxFileBytes = 1 << 20
 
 // Files holds the paths of PEM files. Cert and Key may be the same file.
 type Files struct {
-	Cert string // the certificate, followed by any intermediate certificates
-	Key  string // the unencrypted private key
-	CA   string // the certificates that sign peers' certificates; "" for none
+	Cert     string // the certificate and any intermediate certificates, in any order
+	Key      string // the private key
+	Password string // one line with the passphrase of Key; "" for none
+	CA       string // the certificates that sign peers' certificates and complete Cert's chain; "" for none
+
+	// Use tells what the files must be suitable for.
+	Use Use
 }
+
+// Use is a purpose of Files.
+type Use int
+
+// The purposes of Files.
+const (
+	VerifyClients Use = iota
+	ServeOnly         // CA only completes the chain, and need not be usable
+	BetweenNodes      // a peer with the same CA file must accept Cert, from a server and from a client
+)
 
 // Role identifies one of the Files.
 type Role string
 
 // The roles of the Files.
 const (
-	CertFile Role = "certificate"
-	KeyFile  Role = "key"
-	CAFile   Role = "CA"
+	CertFile     Role = "certificate"
+	KeyFile      Role = "key"
+	PasswordFile Role = "passphrase"
+	CAFile       Role = "CA"
 )
 
 // FileError reports a file that cannot be used. It never contains the file's contents.
@@ -42,8 +61,11 @@ type FileError struct {
 }
 
 func (e *FileError) Error() string {
-	if errors.Is(e.Err, errContents) {
+	switch {
+	case errors.Is(e.Err, errContents):
 		return fmt.Sprintf("%s file: %v", e.Role, e.Err)
+	case e.Role == PasswordFile: // the path may be the passphrase itself
+		return fmt.Sprintf("%s file %v", e.Role, e.Err)
 	}
 	return fmt.Sprintf("%s file %q %v", e.Role, e.Path, e.Err)
 }
@@ -77,7 +99,7 @@ func readFile(role Role, path string) (file, error) {
 	f := file{role: role, path: path}
 	info, err := os.Stat(path) // opening a named pipe would block
 	if err == nil && !info.Mode().IsRegular() {
-		return f, f.errorf("is not a regular file; give the path of a PEM file")
+		return f, f.errorf("is not a regular file; check the path")
 	}
 	if err == nil {
 		f.data, err = readAtMost(path, maxFileBytes+1)
@@ -93,9 +115,9 @@ func readFile(role Role, path string) (file, error) {
 	case err != nil:
 		return f, f.errorf("cannot be read: %w", err)
 	case len(f.data) > maxFileBytes:
-		return f, f.errorf("is larger than 1 MiB; give the path of a PEM file")
+		return f, f.errorf("is larger than 1 MiB; check the path")
 	}
-	f.data = bytes.TrimPrefix(f.data, []byte("\ufeff"))
+	f.data, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), f.data) // replaces invalid text
 	return f, nil
 }
 
@@ -108,104 +130,56 @@ func readAtMost(path string, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(r, limit))
 }
 
-// blocks returns the file's PEM blocks. Text between them, indentation and any kind of line ending
-// are accepted. A damaged block is an error, since the file may be partly written.
-func (f file) blocks() ([]*pem.Block, error) {
-	var text []byte
-	for line := range bytes.Lines(bytes.ReplaceAll(f.data, []byte("\r\n"), []byte("\n"))) {
-		for part := range bytes.SplitSeq(line, []byte("\r")) {
-			text = append(append(text, bytes.Trim(part, " \t\n\ufeff")...), '\n')
-		}
-	}
-	// Concatenating files that lack a final newline joins two boundary lines.
-	text = bytes.ReplaceAll(text, []byte("----------BEGIN "), []byte("-----\n-----BEGIN "))
-	var blocks []*pem.Block
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		blocks = append(blocks, block)
-	}
-	switch begun := bytes.Count(text, []byte("-----BEGIN ")); {
-	case len(bytes.TrimSpace(text)) == 0:
-		return nil, f.errorf("is empty; it must be in PEM format")
-	case begun == 0:
-		return nil, f.errorf("is not in PEM format (ASCII text with a -----BEGIN line); " +
-			"convert a DER or PKCS#12 file with openssl")
-	case begun != len(blocks):
-		return nil, f.errorf("has an incomplete or damaged PEM block; copy the file again")
-	}
-	return blocks, nil
-}
-
-// certificates returns the file's certificates, of which there is at least one.
 func (f file) certificates() ([]*x509.Certificate, error) {
-	blocks, err := f.blocks()
+	list, err := pemfile.Certificates(f.data)
 	if err != nil {
-		return nil, err
-	}
-	var list []*x509.Certificate
-	for _, block := range blocks {
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, f.errorf("has an invalid certificate at position %d: %w", len(list)+1, err)
-		}
-		list = append(list, c)
-	}
-	if len(list) == 0 {
-		return nil, f.errorf("contains %.40q but no CERTIFICATE; check the path", blocks[0].Type)
+		return nil, f.errorf("%w", err)
 	}
 	return list, nil
 }
 
-// privateKey returns the file's first private key.
-func (f file) privateKey() (*pem.Block, error) {
-	blocks, err := f.blocks()
-	if err != nil {
-		return nil, err
+// identity is the contents of the files that make up a certificate with its key.
+type identity struct{ cert, key, password file }
+
+func readIdentity(f Files) (id identity, err error) {
+	if id.cert, err = readFile(CertFile, f.Cert); err != nil {
+		return id, err
 	}
-	for _, block := range blocks {
-		switch {
-		case !strings.HasSuffix(block.Type, "PRIVATE KEY"):
-		case strings.HasPrefix(block.Type, "ENCRYPTED"), block.Headers["DEK-Info"] != "":
-			return nil, f.errorf("is encrypted; remove the passphrase with openssl pkey")
-		default:
-			return &pem.Block{Type: block.Type, Bytes: block.Bytes}, nil
-		}
+	if id.key, err = readFile(KeyFile, f.Key); err != nil || f.Password == "" {
+		return id, err
 	}
-	return nil, f.errorf("contains %.40q but no PRIVATE KEY; check the path", blocks[0].Type)
+	id.password, err = readFile(PasswordFile, f.Password)
+	return id, err
 }
 
-// parsePair returns the certificate chain with its key, unless the certificate has expired.
-func parsePair(cert, key file, now time.Time) (*tls.Certificate, error) {
-	chain, err := cert.certificates()
+func (id identity) equal(other identity) bool {
+	return bytes.Equal(id.cert.data, other.cert.data) && bytes.Equal(id.key.data, other.key.data) &&
+		bytes.Equal(id.password.data, other.password.data)
+}
+
+// parse returns the certificate chain with its key. cas may complete the chain.
+func (id identity) parse(cas []*x509.Certificate) (*tls.Certificate, error) {
+	given, err := id.cert.certificates()
 	if err != nil {
 		return nil, err
 	}
-	private, err := key.privateKey()
-	if err != nil {
-		return nil, err
-	}
-	var text []byte
-	for _, c := range chain {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
-	}
-	pair, err := tls.X509KeyPair(text, pem.EncodeToMemory(private))
-	switch {
-	case err != nil && strings.Contains(err.Error(), "does not match"):
-		return nil, key.errorf("does not match the first certificate in %q; "+
-			"use the key that the certificate was issued for", cert.path)
+	passphrase, _, _ := strings.Cut(strings.ReplaceAll(string(id.password.data), "\r", "\n"), "\n")
+	switch pair, err := pemfile.Pair(id.key.data, passphrase, given, cas); {
+	case errors.Is(err, pemfile.ErrMismatch):
+		return nil, id.key.errorf("%w in %q; use the key that the certificate was issued for", err, id.cert.path)
+	case errors.Is(err, pemfile.ErrEncrypted):
+		return nil, id.key.errorf("%w; give its passphrase as the first line of --tls-key-password-file", err)
 	case err != nil:
-		return nil, key.errorf("cannot be used (%w); use an RSA, ECDSA or Ed25519 key", err)
-	case now.After(chain[0].NotAfter):
-		return nil, cert.errorf("expired at %s; renew the certificate", stamp(chain[0].NotAfter))
+		return nil, id.key.errorf("%w", err)
+	default:
+		return &pair, nil
 	}
-	pair.Leaf = chain[0]
-	return &pair, nil
 }
 
-// authorities is a parsed CA file.
+// authorities is a parsed CA file. The zero value stands for none.
 type authorities struct {
+	data []byte
+	list []*x509.Certificate
 	pool *x509.CertPool
 	last *x509.Certificate // the certificate that expires last
 }
@@ -215,7 +189,7 @@ func parseAuthorities(ca file) (*authorities, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &authorities{pool: x509.NewCertPool(), last: list[0]}
+	a := &authorities{data: ca.data, list: list, pool: x509.NewCertPool(), last: list[0]}
 	for _, c := range list {
 		a.pool.AddCert(c)
 		if c.NotAfter.After(a.last.NotAfter) {

@@ -3,7 +3,6 @@ package tlsconfig
 import (
 	"errors"
 	"testing"
-	"time"
 )
 
 // FuzzFiles checks that any contents give either a result or an error that names the file.
@@ -12,10 +11,9 @@ func FuzzFiles(f *testing.F) {
 	f.Add([]byte("-----BEGIN PRIVATE KEY-----\nDEK-Info: x\n\nMAA=\n-----END PRIVATE KEY-----\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		in := file{role: CertFile, path: "f", data: data}
-		_, pairErr := parsePair(in, in, time.Time{})
-		_, keyErr := in.privateKey()
+		_, pairErr := identity{in, in, in}.parse(nil)
 		_, caErr := parseAuthorities(in)
-		for _, err := range []error{pairErr, keyErr, caErr} {
+		for _, err := range []error{pairErr, caErr} {
 			if _, ok := errors.AsType[*FileError](err); err != nil && !ok {
 				t.Fatalf("%v does not name the file", err)
 			}

@@ -2,9 +2,13 @@ package tlsconfig
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
+	"io/fs"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,15 +26,20 @@ const (
 
 // Store holds the current contents of Files. It is safe for concurrent use.
 type Store struct {
-	files Files
-	log   *slog.Logger
-	pair  atomic.Pointer[tls.Certificate]
-	roots atomic.Pointer[authorities] // nil without a CA file
+	files   Files
+	log     *slog.Logger
+	current atomic.Pointer[loaded]
 
 	mu                 sync.Mutex // held while the files are read; guards the fields below
 	checked            time.Time
-	cert, key, ca      []byte // the contents in use
 	pairLogs, rootLogs notices
+}
+
+// loaded is a usable combination of the files' contents. It is immutable.
+type loaded struct {
+	id   identity
+	pair *tls.Certificate // nil until Load has succeeded
+	cas  *authorities
 }
 
 // notices records what has been logged about the certificate or about the CAs.
@@ -46,13 +55,18 @@ func Load(f Files, log *slog.Logger) (*Store, error) {
 	}
 	now := time.Now()
 	s := &Store{files: f, log: log, checked: now}
-	if _, err := s.loadPair(now); err != nil {
-		return nil, err
+	s.current.Store(&loaded{cas: new(authorities)})
+	pairErr, casErr := s.reload(now)
+	switch {
+	case casErr != nil && f.Use != ServeOnly && (pairErr == nil || errors.Is(pairErr, errUnknownCA)):
+		return nil, casErr
+	case pairErr != nil:
+		return nil, pairErr
+	case casErr != nil:
+		s.rootLogs.problem = casErr.Error()
+		log.Warn("cannot complete the TLS certificate's chain from the CA file", "error", casErr)
 	}
-	if _, err := s.loadRoots(now); err != nil {
-		return nil, err
-	}
-	if leaf := s.pair.Load().Leaf; now.Before(leaf.NotBefore) {
+	if leaf := s.current.Load().pair.Leaf; now.Before(leaf.NotBefore) {
 		log.Warn("TLS certificate is not valid yet; check this host's clock",
 			"file", f.Cert, "valid_from", stamp(leaf.NotBefore))
 	}
@@ -64,17 +78,21 @@ func Load(f Files, log *slog.Logger) (*Store, error) {
 // pointer changes only when the files do.
 func (s *Store) Certificate() *tls.Certificate {
 	s.Refresh()
-	return s.pair.Load()
+	return s.current.Load().pair
 }
 
 // Roots returns the current CAs, or nil if there is no CA file. The caller must not modify them.
 // The pointer changes only when the file does.
 func (s *Store) Roots() *x509.CertPool {
 	s.Refresh()
-	if a := s.roots.Load(); a != nil {
-		return a.pool
+	return s.trusted().pool
+}
+
+func (s *Store) trusted() *authorities {
+	if s.files.Use == ServeOnly {
+		return new(authorities)
 	}
-	return nil
+	return s.current.Load().cas
 }
 
 // Refresh reloads changed files and warns of expiry, at most once per CheckInterval. Certificate
@@ -89,13 +107,13 @@ func (s *Store) Refresh() {
 		return
 	}
 	s.checked = now
-	changed, err := s.loadPair(now)
-	if s.report(&s.pairLogs, changed, err) {
-		s.log.Info("reloaded TLS certificate", "file", s.files.Cert,
-			"expires", stamp(s.pair.Load().Leaf.NotAfter))
+	old := s.current.Load()
+	pairErr, casErr := s.reload(now)
+	current := s.current.Load()
+	if s.report(&s.pairLogs, current.pair != old.pair, pairErr) {
+		s.log.Info("reloaded TLS certificate", "file", s.files.Cert, "expires", stamp(current.pair.Leaf.NotAfter))
 	}
-	changed, err = s.loadRoots(now)
-	if s.report(&s.rootLogs, changed, err) {
+	if s.report(&s.rootLogs, current.cas != old.cas, casErr) {
 		s.log.Info("reloaded TLS certificate authorities", "file", s.files.CA)
 	}
 	s.warnOfExpiry(now)
@@ -115,58 +133,81 @@ func (s *Store) report(n *notices, changed bool, err error) bool {
 	return changed
 }
 
-func (s *Store) loadPair(now time.Time) (changed bool, err error) {
-	cert, err := readFile(CertFile, s.files.Cert)
-	if err != nil {
-		return false, err
+// reload puts the files in use. If they are not usable together, it tries the certificate with the
+// old CAs, and then the old certificate with the CAs. The errors tell what was left out.
+func (s *Store) reload(now time.Time) (pairErr, casErr error) {
+	old := s.current.Load()
+	cas, casErr := s.readAuthorities(old.cas, now)
+	id, pairErr := readIdentity(s.files)
+	if pairErr == nil {
+		pairErr = s.use(id, cas, now)
+		if pairErr != nil && old.pair != nil && s.use(id, old.cas, now) == nil {
+			return nil, pairErr
+		}
 	}
-	key, err := readFile(KeyFile, s.files.Key)
-	if err != nil {
-		return false, err
+	if pairErr != nil && old.pair != nil {
+		casErr = cmp.Or(casErr, s.use(old.id, cas, now))
 	}
-	old := s.pair.Load()
-	if old != nil && bytes.Equal(cert.data, s.cert) && bytes.Equal(key.data, s.key) {
-		return false, nil
-	}
-	pair, err := parsePair(cert, key, now)
-	if err != nil {
-		return false, err
-	}
-	if from := pair.Leaf.NotBefore; old != nil && now.Before(from) {
-		return false, cert.errorf("is not valid until %s and will be loaded then", stamp(from))
-	}
-	s.cert, s.key = cert.data, key.data
-	s.pair.Store(pair)
-	return true, nil
+	return pairErr, casErr
 }
 
-func (s *Store) loadRoots(now time.Time) (changed bool, err error) {
+// use checks a combination of files and makes it the current one.
+func (s *Store) use(id identity, cas *authorities, now time.Time) error {
+	old := s.current.Load()
+	running := old.pair != nil
+	same := running && id.equal(old.id)
+	if same && cas == old.cas {
+		return nil
+	}
+	pair, err := id.parse(cas.list)
+	switch {
+	case err != nil:
+		return err
+	case same:
+		if slices.EqualFunc(pair.Certificate, old.pair.Certificate, bytes.Equal) {
+			pair = old.pair
+		}
+	case now.After(pair.Leaf.NotAfter):
+		return id.cert.errorf("expired at %s; renew the certificate", stamp(pair.Leaf.NotAfter))
+	case running && now.Before(pair.Leaf.NotBefore):
+		return id.cert.errorf("is not valid until %s and will be loaded then", stamp(pair.Leaf.NotBefore))
+	}
+	if s.files.Use == BetweenNodes {
+		// At the start there is no other certificate, and the clock may be wrong.
+		if err := checkMutual(pair, cas.pool); err != nil && (running || !errors.Is(err, errValidity)) {
+			return id.cert.errorf("cannot be used, because other nodes would reject it: %w", err)
+		}
+	}
+	s.current.Store(&loaded{id, pair, cas})
+	return nil
+}
+
+// readAuthorities returns old if the CA file is unchanged or unusable.
+func (s *Store) readAuthorities(old *authorities, now time.Time) (*authorities, error) {
 	if s.files.CA == "" {
-		return false, nil
+		return old, nil
 	}
 	ca, err := readFile(CAFile, s.files.CA)
-	if err != nil {
-		return false, err
+	if s.files.Use == ServeOnly && errors.Is(err, fs.ErrNotExist) {
+		return old, nil
 	}
-	if s.roots.Load() != nil && bytes.Equal(ca.data, s.ca) {
-		return false, nil
+	if err != nil || old.pool != nil && bytes.Equal(ca.data, old.data) {
+		return old, err
 	}
 	a, err := parseAuthorities(ca)
 	if err != nil {
-		return false, err
+		return old, err
 	}
 	if now.After(a.last.NotAfter) {
-		return false, ca.errorf("expired at %s; add a valid CA", stamp(a.last.NotAfter))
+		return old, ca.errorf("expired at %s; add a valid CA", stamp(a.last.NotAfter))
 	}
-	s.ca = ca.data
-	s.roots.Store(a)
-	return true, nil
+	return a, nil
 }
 
 func (s *Store) warnOfExpiry(now time.Time) {
-	s.remind(&s.pairLogs, s.files.Cert, s.pair.Load().Leaf, now)
-	if a := s.roots.Load(); a != nil {
-		s.remind(&s.rootLogs, s.files.CA, a.last, now)
+	s.remind(&s.pairLogs, s.files.Cert, s.current.Load().pair.Leaf, now)
+	if last := s.trusted().last; last != nil {
+		s.remind(&s.rootLogs, s.files.CA, last, now)
 	}
 }
 

@@ -24,13 +24,16 @@ const (
 
 // ClientTLS holds the settings for TLS and the PROXY protocol for clients.
 type ClientTLS struct {
-	TLSCert        string `name:"tls-cert" env:"WARREN_TLS_CERT" placeholder:"FILE" group:"TLS" help:"PEM certificate that the node presents to clients, followed by any intermediate certificates. Reloaded when it changes. Defaults to cert.pem in --tls-dir."`
-	TLSKey         string `name:"tls-key" env:"WARREN_TLS_KEY" placeholder:"FILE" group:"TLS" help:"Unencrypted PEM private key of --tls-cert. Defaults to key.pem in --tls-dir."`
+	TLSCert        string `name:"tls-cert" env:"WARREN_TLS_CERT" placeholder:"FILE" group:"TLS" help:"PEM certificate that the node presents to clients, with any intermediate certificates; missing ones are taken from --tls-client-ca. Reloaded when it changes. Defaults to cert.pem in --tls-dir."`
+	TLSKey         string `name:"tls-key" env:"WARREN_TLS_KEY" placeholder:"FILE" group:"TLS" help:"PEM private key of --tls-cert. Defaults to key.pem in --tls-dir."`
 	TLSClientCA    string `name:"tls-client-ca" env:"WARREN_TLS_CLIENT_CA" placeholder:"FILE" group:"TLS" help:"PEM certificates of the CAs that issue client certificates. Reloaded when it changes. Defaults to ca.pem in --tls-dir, if that exists."`
 	ClientTLSMode  string `name:"client-tls" env:"WARREN_CLIENT_TLS" values:"off,allow,require" placeholder:"MODE" group:"TLS" help:"Whether clients use TLS: off, allow (TLS and plain text) or require (plain text only for /healthz/*). Defaults to require if the node has a certificate."`
 	AMQPSAddr      string `name:"amqps-addr" env:"WARREN_AMQPS_ADDR" placeholder:"HOST:PORT" group:"TLS" help:"Listen address for AMQP over TLS; the native and HTTP ports detect TLS. Defaults to the host of --amqp-addr with port 5671, or with its port plus 20000 if that is not 5672."`
 	TLSClientCerts string `name:"tls-client-certs" env:"WARREN_TLS_CLIENT_CERTS" values:"none,optional,required" placeholder:"MODE" group:"TLS" help:"Whether TLS clients present a certificate: none, optional or required. Defaults to optional if the node has a client CA."`
-	TLSUserFrom    string `name:"tls-user-from" env:"WARREN_TLS_USER_FROM" values:"common-name,distinguished-name,dns,email,uri" default:"common-name" group:"TLS" help:"Part of a client certificate that is the user name for SASL EXTERNAL: common-name, distinguished-name, or the first alternative name of type dns, email or uri."`
+	TLSUserFrom    string `name:"tls-user-from" env:"WARREN_TLS_USER_FROM" values:"common-name,distinguished-name,dns,email,uri,other-name" default:"common-name" group:"TLS" help:"Part of a client certificate that is the user name for SASL EXTERNAL: common-name, distinguished-name, or an alternative name of type dns, email, uri or other-name."`
+
+	TLSUserIndex       Count  `name:"tls-user-index" env:"WARREN_TLS_USER_INDEX" placeholder:"N" group:"TLS" help:"Which alternative name of the type in --tls-user-from is the user name. The default, 0, is the first."`
+	TLSKeyPasswordFile string `name:"tls-key-password-file" env:"WARREN_TLS_KEY_PASSWORD_FILE" placeholder:"FILE" group:"TLS" help:"File whose first line is the passphrase of --tls-key and of the keys in --tls-dir, where they are encrypted. Reloaded when it changes."`
 
 	ProxyProtocolFrom []string `name:"proxy-protocol-from" env:"WARREN_PROXY_PROTOCOL_FROM" sep:"," placeholder:"CIDR" group:"TLS" help:"Comma-separated IP addresses or CIDR ranges of load balancers that report clients' addresses with the PROXY protocol (v1 or v2), on all client ports. Their connections without a header are served, but never count as local."`
 }
@@ -40,6 +43,9 @@ func (s *Serve) checkClientTLS(c *check) {
 		if _, ok := parseSource(text); !ok && text != "" {
 			c.add("proxy-protocol-from", "%q must be an IP address or a CIDR range, such as 10.0.0.0/8", text)
 		}
+	}
+	if problem := s.TLSUserIndex.problem; problem != "" {
+		c.add("tls-user-index", "%s", problem)
 	}
 	flag, err := s.clientTLS().Check()
 	if err == nil {
@@ -78,7 +84,7 @@ func (s *Serve) applyClientTLS(c *server.Config) { c.ClientTLS = s.clientTLS() }
 func (s *Serve) clientTLS() server.ClientTLS {
 	c := server.ClientTLS{CertFile: s.TLSCert, KeyFile: s.TLSKey, ClientCAFile: s.TLSClientCA,
 		Mode: server.ClientTLSMode(s.ClientTLSMode), ClientCerts: server.ClientCerts(s.TLSClientCerts),
-		UserFrom:  server.CertificateName(s.TLSUserFrom),
+		UserFrom: server.CertificateName(s.TLSUserFrom), UserIndex: s.TLSUserIndex.N, KeyPasswordFile: s.TLSKeyPasswordFile,
 		AMQPSAddr: cmp.Or(s.AMQPSAddr, defaultAMQPSAddr(s.AMQPAddr))}
 	if s.TLSDir != "" {
 		c.CertFile = cmp.Or(c.CertFile, filepath.Join(s.TLSDir, "cert.pem"))

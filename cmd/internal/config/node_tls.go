@@ -52,7 +52,7 @@ func isDir(path string) bool {
 }
 
 func (s *Serve) nodeTLS() server.NodeTLS {
-	return server.NodeTLS{Dir: s.TLSDir, Mode: s.clusterTLSMode()}
+	return server.NodeTLS{Dir: s.TLSDir, Mode: s.clusterTLSMode(), KeyPasswordFile: s.TLSKeyPasswordFile}
 }
 
 func (s *Serve) applyNodeTLS(c *server.Config) { c.NodeTLS = s.nodeTLS() }

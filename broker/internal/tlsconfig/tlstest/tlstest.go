@@ -23,7 +23,7 @@ type Pair struct {
 	CertPEM, KeyPEM []byte
 }
 
-// CA is a self-signed certificate authority.
+// CA is a certificate authority.
 type CA struct{ Pair }
 
 // Change edits a certificate before it is signed.
@@ -37,6 +37,13 @@ func NewCA(t testing.TB, name string, changes ...Change) *CA {
 	t.Helper()
 	c := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	return &CA{sign(t, name, c, nil, changes)}
+}
+
+// Intermediate returns a CA that this one has signed.
+func (ca *CA) Intermediate(t testing.TB, name string, changes ...Change) *CA {
+	t.Helper()
+	c := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+	return &CA{sign(t, name, c, ca, changes)}
 }
 
 // Issue returns a certificate with the given common name. It suits a client, and a server on
