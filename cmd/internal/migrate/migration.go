@@ -174,6 +174,7 @@ func (m *Migration) plan(ctx context.Context) error {
 			return atSource(err)
 		}
 		r.noteUsage(u)
+		r.noteLogins(u, d, queues)
 		r.noteBehaviour(d, queues)
 	}
 	if err := m.planTransfer(ctx, queues, d["permissions"]); err != nil {
