@@ -46,7 +46,8 @@ type ManagedRabbitMQ struct {
 }
 
 // StartManagedRabbitMQ starts a node from the scripts in a directory, or if that is "", from the
-// installation that RabbitMQ uses. settings are further lines of rabbitmq.conf.
+// installation that RabbitMQ uses. settings are further lines of rabbitmq.conf. Those about
+// authentication also enable the plugins for tokens and certificates.
 func StartManagedRabbitMQ(ctx context.Context, scripts string, settings ...string) (ManagedRabbitMQ, error) {
 	installed, err := findRabbitMQ(scripts)
 	if err != nil {
@@ -61,6 +62,9 @@ func StartManagedRabbitMQ(ctx context.Context, scripts string, settings ...strin
 	installed.plugins = "rabbitmq_management"
 	installed.config = "management.tcp.ip = " + host + "\nmanagement.tcp.port = " + port + "\n" +
 		strings.Join(settings, "\n") + "\n"
+	if strings.Contains(installed.config, "\nauth_") {
+		installed.plugins += ",rabbitmq_auth_backend_oauth2,rabbitmq_auth_mechanism_ssl"
+	}
 	c, err := installed.launch(ctx, func(r *rabbitMQ, ctx context.Context) error {
 		if err := r.configureNode(0, node.AMQP, addresses[2]); err != nil {
 			return err
