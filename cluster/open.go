@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"math"
+	"runtime/debug"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,6 +24,9 @@ func Open(c Config) (*Node, error) {
 	c, err := c.withDefaults()
 	if err != nil {
 		return nil, err
+	}
+	if build, ok := debug.ReadBuildInfo(); ok {
+		warnOfUntestedRaft(c.Logger, build.Deps)
 	}
 	n := &Node{
 		config:            c,
