@@ -25,6 +25,10 @@ contents:
     dst: /etc/warren/warren.env
     type: config|noreplace
     file_info: {mode: 0o600}
+  - src: deploy/deb/needrestart.conf
+    dst: /etc/needrestart/conf.d/warren.conf
+    type: config|noreplace
+    file_info: {mode: 0o644}
   - src: cmd/internal/completion/scripts/warren.bash
     dst: /usr/share/bash-completion/completions/warren
     file_info: {mode: 0o644}
