@@ -61,11 +61,7 @@ func allowedMemory(root string) (allowed uint64, source string) {
 		allowed, source = total, "the machine"
 	}
 	for _, file := range limitFiles(root) {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			continue
-		}
-		if limit, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && limit > 0 && limit < allowed {
+		if limit := readLimit(file); limit > 0 && limit < allowed {
 			allowed, source = limit, fmt.Sprintf("the cgroup (%s)", file)
 		}
 	}
@@ -75,6 +71,19 @@ func allowedMemory(root string) (allowed uint64, source string) {
 	return allowed, source
 }
 
+// readLimit returns the bytes that a cgroup's file allows, or 0. In cgroup v1, memory.stat includes
+// the limits of ancestors that a container cannot see, such as that of an Amazon ECS task.
+func readLimit(file string) uint64 {
+	content, _ := os.ReadFile(file)
+	text := string(content)
+	if filepath.Base(file) == "memory.stat" {
+		_, text, _ = strings.Cut(text, "hierarchical_memory_limit ")
+		text, _, _ = strings.Cut(text, "\n")
+	}
+	limit, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+	return limit
+}
+
 // limitFiles returns the memory limit files of the process's cgroup and all its ancestors. Inside a
 // container the cgroup's own path may not be visible; the root files then hold the container's
 // limit.
@@ -82,7 +91,7 @@ func limitFiles(root string) (files []string) {
 	dirs := []struct {
 		mount string
 		names []string
-	}{{"sys/fs/cgroup", []string{"memory.max", "memory.high"}}, {"sys/fs/cgroup/memory", []string{"memory.limit_in_bytes"}}}
+	}{{"sys/fs/cgroup", []string{"memory.max", "memory.high"}}, {"sys/fs/cgroup/memory", []string{"memory.limit_in_bytes", "memory.stat"}}}
 	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	for _, d := range dirs {
 		group := "/"

@@ -26,6 +26,8 @@ func TestCgroupsLimitMemory(t *testing.T) {
 		"version 2, memory.high":    {map[string]string{"proc/self/cgroup": "0::/a\n", "sys/fs/cgroup/a/memory.max": "67108864\n", "sys/fs/cgroup/a/memory.high": "50331648\n"}, 48 * MiB},
 		"version 1":                 {map[string]string{"proc/self/cgroup": "9:cpu,memory:/a\n3:pids:/b\n", "sys/fs/cgroup/memory/a/memory.limit_in_bytes": "67108864\n"}, 64 * MiB},
 		"version 1, in a container": {map[string]string{"proc/self/cgroup": "9:memory:/docker/1\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "67108864\n"}, 64 * MiB},
+		"version 1, hidden parent": {map[string]string{"proc/self/cgroup": "9:memory:/ecs/task/1\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
+			"sys/fs/cgroup/memory/memory.stat": "cache 4096\nhierarchical_memory_limit 67108864\nhierarchical_memsw_limit 134217728\n"}, 64 * MiB},
 		"version 1, no limit":       {map[string]string{"proc/self/cgroup": "9:memory:/\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n"}, machine},
 		"more than the machine has": {map[string]string{"sys/fs/cgroup/memory.max": "1125899906842624\n"}, machine},
 	} {
