@@ -26,6 +26,7 @@ func (s *Serve) BeforeResolve(ctx *kong.Context) error {
 	for _, v := range UnknownVariables(ctx, os.Environ()) {
 		s.warnings = append(s.warnings, v.String())
 	}
+	s.warnings = append(s.warnings, rabbitMQVariables(ctx, os.Environ())...)
 	flags := map[string]*kong.Flag{}
 	for _, f := range settingFlags(ctx) {
 		if swallowsPassword(f, fmt.Sprint(ctx.FlagValue(f))) {
@@ -70,6 +71,8 @@ func readFile(path string) (document, error) {
 		parse = parseTOML
 	case ".yaml", ".yml":
 		parse = parseYAML
+	case ".conf", ".config":
+		return document{}, fmt.Errorf("%s: the name must end in .toml, .yaml or .yml%s", path, rabbitMQAdvice)
 	default:
 		return document{}, fmt.Errorf("%s: the name must end in .toml, .yaml or .yml", path)
 	}
@@ -87,6 +90,9 @@ func readFile(path string) (document, error) {
 	}
 	d, err := parse(source)
 	if err != nil {
+		if rabbitMQLine.Match(source) {
+			err = fmt.Errorf("%w%s", err, rabbitMQAdvice)
+		}
 		return document{}, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(source) == 0 {
@@ -126,12 +132,12 @@ type fileValues map[string]string
 
 // add records the value of a key, which may be in any letter case and have underscores for dashes.
 func (v fileValues) add(flags map[string]*kong.Flag, key string, value fileValue) error {
-	f := flags[strings.ReplaceAll(strings.ToLower(key), "_", "-")]
+	f := flags[flagName(key)]
 	if f == nil && !isQuotable(key, value) {
 		return errorAt(value.line, "unknown setting (not shown, as it may hold a password); check its name, and put text in quotes")
 	}
 	if f == nil {
-		return fmt.Errorf("unknown setting %q", key)
+		return unknownSetting(key, slices.Sorted(maps.Keys(flags)))
 	}
 	if _, repeated := v[f.Name]; repeated {
 		return fmt.Errorf("%s is set more than once", f.Name)
