@@ -100,16 +100,13 @@ func Main(args []string, std Streams) (status int) {
 	if err != nil {
 		status = 2
 		help := parsedCommand(err)
-		if help == "warren set limit" && strings.HasPrefix(err.Error(), "unknown flag -1") {
-			err = errNegativeLimit
-		}
 		if args[0] == "doctor" { // it accepts the password flag of serve
 			err = config.WithoutPassword(err, args[1:])
 		}
 		if args[0] == "serve" {
 			status, err = exitConfig, config.WithoutPassword(err, args[1:])
 		}
-		fmt.Fprintf(std.Err, "warren: %s (see %s --help)\n", oneLine(err), help)
+		fmt.Fprintf(std.Err, "warren: %s (see %s --help)\n", oneLine(explainUsage(err)), help)
 		return status
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
