@@ -37,7 +37,9 @@ func (d *Duties) RaiseFeatureLevel(ctx context.Context) error {
 		if _, err := d.System.Call(ctx, fsm.RaiseFeatureLevel{Level: level}); err != nil {
 			return fmt.Errorf("raise the feature level to %d: %w", level, err)
 		}
-		d.Logger.Info("raised the cluster feature level", "feature_level", level)
+		if level == target {
+			d.Logger.Info("raised the cluster feature level", "feature_level", level)
+		}
 	}
 	d.StartLinks()
 	return d.markNewCluster(ctx)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,25 @@ func (s *serve) Run(ctx context.Context, std Streams, socket systemd.Socket) err
 	if err != nil {
 		return err
 	}
+	return logStop(ctx, log, func(ctx context.Context) error { return s.runNode(ctx, std, socket, log) })
+}
+
+// logStop calls run, and logs why ctx ended and that run then succeeded.
+func logStop(ctx context.Context, log *slog.Logger, run func(context.Context) error) error {
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	defer context.AfterFunc(ctx, func() {
+		log.Info("stopping the node", "reason", context.Cause(ctx))
+		stop()
+	})()
+	if err := run(running); err != nil {
+		return err
+	}
+	log.Info("node stopped")
+	return nil
+}
+
+func (s *serve) runNode(ctx context.Context, std Streams, socket systemd.Socket, log *slog.Logger) error {
 	state := &serveState{expect: s.BootstrapExpect.N}
 	stop := state.notify(ctx, socket, s.CloseWithin.Duration, log)
 	defer stop()
@@ -89,6 +109,9 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	config := s.Config(log, server.Version())
 	change(&config)
 	node, err := server.New(config)
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "listen" {
+		err = cmp.Or(s.BindProblem(), err)
+	}
 	if err != nil {
 		return nil, startFailure(err)
 	}
@@ -98,6 +121,7 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	}
 	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s\n", server.Version(),
 		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir, amqps)
+	fmt.Fprint(std.Out, s.Hints(node.NativeAddr(), node.AMQPAddr(), node.AMQPSAddr(), node.HTTPAddr()))
 	return node, nil
 }
 

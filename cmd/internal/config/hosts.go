@@ -119,6 +119,20 @@ func (s *Serve) applyAdvertise(c *check, host string, given func(flag string) bo
 	}
 }
 
+// BindProblem returns an error if no port at all can be opened on the host in --bind.
+func (s *Serve) BindProblem() error {
+	host, _ := parseHost(s.Bind)
+	if host == "" {
+		return nil
+	}
+	l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+	if err != nil {
+		return fmt.Errorf("--bind: cannot listen on %s: %w; give an address of this host, or 0.0.0.0 with --advertise",
+			host, errors.Unwrap(err))
+	}
+	return l.Close()
+}
+
 // isOtherIP reports whether two hosts are different IP addresses.
 func isOtherIP(a, b string) bool {
 	x, errA := netip.ParseAddr(a)
