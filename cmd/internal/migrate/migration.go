@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
@@ -143,6 +144,9 @@ func (m *Migration) open(ctx context.Context) error {
 func explainSource(err error) error {
 	switch {
 	case adminapi.Status(err) == http.StatusUnauthorized:
+		if reason := strings.ToLower(err.Error()); strings.Contains(reason, "authorized") || reason == "login failed" {
+			err = fmt.Errorf("the user name or password was refused (%w)", err)
+		}
 		return fmt.Errorf("%w: give an administrator in --from, and its password there, in "+
 			"WARREN_FROM_PASSWORD or with --from-password-file", err)
 	case errors.As(err, new(*tls.CertificateVerificationError)):
@@ -307,7 +311,13 @@ func checkAccess(user string, permissions []object, queues []*queue, depths map[
 	}
 	var vhosts []string
 	for _, q := range queues {
-		if pattern := readable[q.Vhost]; depths[q.queueID].denied || pattern != nil && !pattern.MatchString(q.Name) {
+		pattern, d := readable[q.Vhost], depths[q.queueID]
+		unreadable := pattern != nil && !pattern.MatchString(q.Name)
+		if !unreadable && d.denied && strings.Contains(d.refusal, "configure access") { // RabbitMQ 4.2.6 and 4.3.0
+			return fmt.Errorf("user %q needs the configure permission, as well as read, to count queue %q in vhost %q: "+
+				"grant it with rabbitmqctl set_permissions", user, q.Name, q.Vhost)
+		}
+		if unreadable || d.denied {
 			vhosts = append(vhosts, q.Vhost)
 		}
 	}

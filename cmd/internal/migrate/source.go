@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -199,7 +200,7 @@ func (s *source) restrict(d definitions) error {
 	}
 	for _, name := range s.only {
 		if !slices.ContainsFunc(d["vhosts"], func(v object) bool { return v.text("name") == name }) {
-			return fmt.Errorf("it has no vhost %q", name)
+			return unknownVhost(name, d["vhosts"])
 		}
 	}
 	d.remove("vhosts", func(v object) bool { return !s.selects(v.text("name")) })
@@ -214,6 +215,25 @@ func (s *source) restrict(d definitions) error {
 	}
 	d.remove("users", func(u object) bool { return !users[u.text("name")] })
 	return nil
+}
+
+// unknownVhost names the vhost that differs only in slashes, case or URL encoding, or else lists them.
+func unknownVhost(name string, vhosts []object) error {
+	const maxListed = 20
+	decoded, _ := url.PathUnescape(name)
+	var names []string
+	for _, v := range vhosts {
+		known := v.text("name")
+		if strings.EqualFold(strings.Trim(known, "/"), strings.Trim(cmp.Or(decoded, name), "/")) {
+			return fmt.Errorf("it has no vhost %q; did you mean %q?", name, known)
+		}
+		names = append(names, known)
+	}
+	slices.Sort(names)
+	if len(names) > maxListed {
+		return fmt.Errorf("it has no vhost %q; its %d vhosts include %q", name, len(names), names[:maxListed])
+	}
+	return fmt.Errorf("it has no vhost %q; its vhosts are %q", name, names)
 }
 
 // Delayed counts the messages that wait in one of the source's exchanges for their delay to pass.

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/adminapi"
 )
 
 func TestMessagesKeepTheirRouteAndOrder(t *testing.T) {
@@ -236,11 +238,19 @@ func TestRefusalsChangeNothing(t *testing.T) {
 	from.put(userBody("hunter2", "administrator"), "users", "writer")
 	from.put(`{"configure": ".*", "write": ".*", "read": "^other"}`, "permissions", "/", "writer")
 	from.put(userBody("hunter2", "monitoring"), "users", "watcher")
+	from.put(userBody("hunter2", "administrator"), "users", "limited")
+	from.put(`{"configure": ".*", "write": ".*", "read": ".*"}`, "permissions", "/", "limited")
+	from.put(`{"value": 0}`, "user-limits", "limited", "max-connections")
+	from.put(`{}`, "vhosts", "shop")
 	as := func(login string, n *node) string { return strings.Replace(n.HTTPURL(), "//", "//"+login+"@", 1) }
 	for _, c := range []struct{ from, amqp, vhost, want string }{
 		{from: as("guest:guest", to), want: "same cluster"},
 		{from: as("guest:guest", from), amqp: to.AMQPURL(), want: "not the source"},
-		{from: as("guest:guest", from), vhost: "missing", want: `no vhost "missing"`},
+		{from: as("guest:guest", from), vhost: "missing", want: `no vhost "missing"; its vhosts are ["/" "shop"]`},
+		{from: as("guest:guest", from), vhost: "/shop", want: `no vhost "/shop"; did you mean "shop"?`},
+		{from: as("guest:guest", from), vhost: "%2F", want: `did you mean "/"?`},
+		{from: as("guest:hunter2", from), want: "the user name or password was refused"},
+		{from: as("limited:hunter2", from), want: "connection limit"},
 		{from: as("guest:guest", from) + "/prefix", want: "not a management API"},
 		{from: as("outsider:hunter2", from), want: `may not read all queues of the vhosts ["/"]`},
 		{from: as("writer:hunter2", from), want: "may not read"},
@@ -258,5 +268,22 @@ func TestRefusalsChangeNothing(t *testing.T) {
 	}
 	if from.messages("jobs") != 1 || to.messages("jobs") != -1 {
 		t.Error("a refused migration changed a broker")
+	}
+}
+
+// RabbitMQ 4.2.6 and 4.3.0 refuse a passive declare without the configure permission.
+func TestMissingConfigurePermissionIsNamed(t *testing.T) {
+	q := &queue{queueID: queueID{"/", "jobs"}}
+	refused := depth{denied: true, refusal: "ACCESS_REFUSED - configure access to queue 'jobs' in vhost '/' refused for user 'u'"}
+	wantError(t, checkAccess("u", nil, []*queue{q}, map[queueID]depth{q.queueID: refused}), "needs the configure permission")
+}
+
+func TestRefusedPasswordIsNamed(t *testing.T) {
+	for reason, want := range map[string]bool{"Not_Authorized": true, "HTTP status 401 Unauthorized": true,
+		"Not management user": false, "User can only log in via localhost": false} {
+		err := explainSource(&adminapi.Error{Status: http.StatusUnauthorized, Reason: reason})
+		if strings.Contains(err.Error(), "password was refused") != want {
+			t.Errorf("%s: %v", reason, err)
+		}
 	}
 }
