@@ -35,11 +35,17 @@ tls:
   # CA ("" for a public CA), and a name in the certificate if it does not cover the pods' names.
   caKey: ca.crt
   serverName: ""
+  # A ConfigMap that holds caKey in place of the Secret. It is mounted at /etc/warren/tls-ca.
+  caConfigMap: ""
 
 # Mutual TLS and encrypted gossip between nodes. The chart generates what is not given.
 clusterTLS:
   # A Secret with tls.crt, tls.key and ca.crt. Its CA must issue certificates to nobody else.
   existingSecret: ""
+  # A ConfigMap with the trusted CAs, in place of the Secret's, which a renewal may replace.
+  caConfigMap: ""
+  # The key of the CAs in that ConfigMap, or else in the Secret.
+  caKey: ca.crt
   # A Secret with gossip.keys.
   existingGossipSecret: ""
 
@@ -134,7 +140,10 @@ readinessProbe:
   periodSeconds: 5
   timeoutSeconds: 4
   failureThreshold: 4
-# Must exceed the setting close-within.
+# How long a deleted pod keeps serving while the service stops sending it new connections. Ignored
+# before Kubernetes 1.30.
+preStopSeconds: 5
+# The time to stop after that. Must exceed the setting close-within.
 terminationGracePeriodSeconds: 30
 
 # These meet the restricted Pod Security Standard. fsGroup gives access to the volume and Secrets.

@@ -41,6 +41,7 @@ func TestInvalidValuesAreExplained(t *testing.T) {
 		`auth: {password: a, existingSecret: b}`:          "only one of auth.password",
 		`definitions: {inline: "{}", existingSecret: b}`:  "only one of definitions.inline",
 		`tls: {required: true}`:                           "need tls.enabled",
+		`tls: {caConfigMap: trust}`:                       "tls.caConfigMap needs",
 		`settings: {Bootstrap_Expect: 1}`:                 "use the value replicaCount",
 		`settings: {status-acess: login}`:                 "settings.status-acess is not a setting",
 		`settings: {amqp-addr: ":1"}`:                     "cannot be changed",
@@ -83,6 +84,30 @@ func TestMemoryFollowsResources(t *testing.T) {
 		check(t, err)
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), fmt.Sprintf("WARREN_MEMORY value: %q", want)) {
 			t.Errorf("with %s, WARREN_MEMORY is not %s", values, want)
+		}
+	}
+}
+
+func TestOptionalFields(t *testing.T) {
+	const sleep = "preStop: sleep: {seconds: 5}"
+	for _, c := range []struct {
+		flags  string
+		want   []string
+		absent string
+	}{
+		{"--kube-version=1.30.2-eks-1", []string{sleep, "GracePeriodSeconds: 35"}, "configMap:"},
+		{"--kube-version=1.29.9", []string{"GracePeriodSeconds: 30"}, "preStop"},
+		{"--set=preStopSeconds=0", []string{"GracePeriodSeconds: 30"}, "preStop"},
+		// helm upgrade --reuse-values leaves values unset that the installed chart lacked.
+		{"--set=preStopSeconds=null,clusterTLS.caKey=null", []string{`"ca.crt", path: cluster-ca.pem`}, "preStop"},
+		{"--set=tls.caConfigMap=a,tls.caKey=a.pem,clusterTLS.caConfigMap=b,clusterTLS.caKey=b.pem,serviceMonitor.enabled=true",
+			[]string{`ca: configMap: {name: "a", key: "a.pem"}`, "/etc/warren/tls-ca/a.pem", `"b" items: - {key: "b.pem"`}, "ca.crt"},
+	} {
+		out, err := template("--values=testdata/existing.yaml", c.flags)
+		check(t, err)
+		out = strings.Join(strings.Fields(out), " ")
+		if strings.Contains(out, c.absent) || slices.ContainsFunc(c.want, func(s string) bool { return !strings.Contains(out, s) }) {
+			t.Errorf("with %s, want %q and no %q: %s", c.flags, c.want, c.absent, out)
 		}
 	}
 }

@@ -53,19 +53,21 @@ type (
 		Name                  string
 		EmptyDir              *struct{}
 		PersistentVolumeClaim *struct{ ClaimName string }
-		Secret                *secretSource
+		Secret                *fileSource
+		ConfigMap             *fileSource
 		Projected             *struct {
 			DefaultMode os.FileMode
-			Sources     []struct{ Secret secretSource }
+			Sources     []projection
 		}
 	}
-	secretSource struct {
+	projection struct{ Secret, ConfigMap *fileSource }
+	fileSource struct {
 		Name, SecretName string
 		DefaultMode      os.FileMode
-		Items            []secretItem
+		Items            []fileItem
 	}
-	secretItem struct{ Key, Path string }
-	service    struct {
+	fileItem struct{ Key, Path string }
+	service  struct {
 		Spec struct {
 			ClusterIP                string
 			PublishNotReadyAddresses bool
@@ -236,13 +238,11 @@ func (k *kubelet) volume(v volume, group int) string {
 	case v.EmptyDir != nil:
 		return newVolume(k.t, 0, group, 0o777|os.ModeSetgid)
 	case v.Secret != nil:
-		return k.secretVolume(group, v.Secret.DefaultMode, *v.Secret)
+		return k.fileVolume(group, v.Secret.DefaultMode, projection{Secret: v.Secret})
+	case v.ConfigMap != nil:
+		return k.fileVolume(group, v.ConfigMap.DefaultMode, projection{ConfigMap: v.ConfigMap})
 	case v.Projected != nil:
-		var sources []secretSource
-		for _, s := range v.Projected.Sources {
-			sources = append(sources, s.Secret)
-		}
-		return k.secretVolume(group, v.Projected.DefaultMode, sources...)
+		return k.fileVolume(group, v.Projected.DefaultMode, v.Projected.Sources...)
 	}
 	var claim struct{ Metadata metadata }
 	k.get("persistentvolumeclaims/"+v.PersistentVolumeClaim.ClaimName, &claim)
@@ -254,25 +254,36 @@ func (k *kubelet) volume(v volume, group int) string {
 	return k.claims[claim.Metadata.UID]
 }
 
-// secretVolume lays out Secrets as the kubelet does: as symbolic links into a hidden directory.
-func (k *kubelet) secretVolume(group int, mode os.FileMode, sources ...secretSource) string {
+// files returns the data of a Secret or a ConfigMap.
+func (k *kubelet) files(p projection) map[string][]byte {
+	files := map[string][]byte{}
+	if p.Secret != nil {
+		k.get("secrets/"+cmp.Or(p.Secret.Name, p.Secret.SecretName), &struct{ Data *map[string][]byte }{&files})
+		return files
+	}
+	var configMap struct{ Data map[string]string }
+	k.get("configmaps/"+p.ConfigMap.Name, &configMap)
+	for key, text := range configMap.Data {
+		files[key] = []byte(text)
+	}
+	return files
+}
+
+// fileVolume lays out files as the kubelet does: as symbolic links into a hidden directory.
+func (k *kubelet) fileVolume(group int, mode os.FileMode, sources ...projection) string {
 	dir := newVolume(k.t, 0, group, 0o755|os.ModeSetgid)
 	check(k.t, os.Mkdir(filepath.Join(dir, "..data"), 0o755))
-	secrets := k.secrets()
-	for _, s := range sources {
-		name := cmp.Or(s.Name, s.SecretName)
-		if secrets[name] == nil {
-			k.t.Fatalf("there is no Secret %s", name)
-		}
+	for _, source := range sources {
+		s, files := *cmp.Or(source.Secret, source.ConfigMap), k.files(source)
 		if s.Items == nil {
-			for key := range secrets[name] {
-				s.Items = append(s.Items, secretItem{key, key})
+			for key := range files {
+				s.Items = append(s.Items, fileItem{key, key})
 			}
 		}
 		for _, item := range s.Items {
-			data, ok := secrets[name][item.Key]
+			data, ok := files[item.Key]
 			if !ok {
-				k.t.Fatalf("the Secret %s has no key %s", name, item.Key)
+				k.t.Fatalf("%s has no key %s", cmp.Or(s.Name, s.SecretName), item.Key)
 			}
 			check(k.t, os.WriteFile(filepath.Join(dir, "..data", item.Path), data, mode))
 			check(k.t, os.Symlink("..data/"+item.Path, filepath.Join(dir, item.Path)))

@@ -77,6 +77,9 @@ auto
 {{- if and (not .Values.tls.enabled) (or .Values.tls.required .Values.tls.existingSecret) }}
 {{- fail "tls.required and tls.existingSecret need tls.enabled" }}
 {{- end }}
+{{- if and .Values.tls.caConfigMap (not (and .Values.tls.enabled .Values.tls.caKey)) }}
+{{- fail "tls.caConfigMap needs tls.enabled and tls.caKey" }}
+{{- end }}
 {{- if and .Values.recover.confirm (not .Values.recover.claim) }}
 {{- fail "recover.confirm needs recover.claim, the claim of the surviving volume" }}
 {{- end }}

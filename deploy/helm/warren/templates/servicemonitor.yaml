@@ -27,7 +27,11 @@ spec:
         serverName: {{ .Values.tls.serverName | default (printf "%s-0.%s" (include "warren.fullname" .) (include "warren.podDomain" .)) | quote }}
         {{- with .Values.tls.caKey }}
         ca:
+          {{- if $.Values.tls.caConfigMap }}
+          configMap: {name: {{ quote $.Values.tls.caConfigMap }}, key: {{ quote . }}}
+          {{- else }}
           secret: {name: {{ include "warren.tlsSecret" $ | quote }}, key: {{ quote . }}}
+          {{- end }}
         {{- end }}
       {{- end }}
       {{- with .Values.serviceMonitor.basicAuth }}

@@ -1,5 +1,7 @@
 {{- include "warren.validate" . }}
 {{- $name := include "warren.fullname" . }}
+{{- $preStop := semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version | ternary (int .Values.preStopSeconds) 0 }}
+{{- $caDirectory := empty .Values.tls.caConfigMap | ternary "/etc/warren/tls" "/etc/warren/tls-ca" }}
 {{- $definitions := include "warren.definitionsSecret" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -29,7 +31,7 @@ spec:
         {{- with .Values.podAnnotations }}{{ include "warren.textMap" . | nindent 8 }}{{ end }}
     spec:
       {{- include "warren.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ add $preStop .Values.terminationGracePeriodSeconds }}
       affinity: {{- include "warren.affinity" . | nindent 8 }}
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{- toYaml . | nindent 8 }}
@@ -38,6 +40,11 @@ spec:
         - name: warren
           {{- include "warren.container" . | nindent 10 }}
           args: [serve]
+          {{- if $preStop }}
+          lifecycle:
+            preStop:
+              sleep: {seconds: {{ $preStop }}}
+          {{- end }}
           envFrom:
             - configMapRef:
                 name: {{ $name }}-members
@@ -72,7 +79,7 @@ spec:
               value: /etc/warren/auth/password
             {{- if .Values.tls.enabled }}
             - name: WARREN_TLS_CA
-              value: {{ empty .Values.tls.caKey | ternary "/etc/ssl/certs/ca-certificates.crt" (printf "/etc/warren/tls/%s" .Values.tls.caKey) | quote }}
+              value: {{ empty .Values.tls.caKey | ternary "/etc/ssl/certs/ca-certificates.crt" (printf "%s/%s" $caDirectory .Values.tls.caKey) | quote }}
             - name: WARREN_TLS_SERVER_NAME
               value: {{ .Values.tls.serverName | default (printf "$(WARREN_NODE_ID).%s" (include "warren.podDomain" .)) | quote }}
             {{- end }}
@@ -96,6 +103,9 @@ spec:
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /etc/warren/tls, readOnly: true}
             {{- end }}
+            {{- if .Values.tls.caConfigMap }}
+            - {name: tls-ca, mountPath: {{ $caDirectory }}, readOnly: true}
+            {{- end }}
             {{- if $definitions }}
             - {name: definitions, mountPath: /etc/warren/definitions, readOnly: true}
             {{- end }}
@@ -116,7 +126,12 @@ spec:
                   items:
                     - {key: tls.crt, path: cluster-cert.pem}
                     - {key: tls.key, path: cluster-key.pem}
-                    - {key: ca.crt, path: cluster-ca.pem}
+              {{- with .Values.clusterTLS.caConfigMap }}
+              - configMap:
+                  name: {{ quote . }}
+                  items:
+              {{- end }}
+                    - {key: {{ .Values.clusterTLS.caKey | default "ca.crt" | quote }}, path: cluster-ca.pem}
               - secret:
                   name: {{ include "warren.gossipSecret" . | quote }}
                   items:
@@ -126,6 +141,11 @@ spec:
           secret:
             secretName: {{ include "warren.tlsSecret" . | quote }}
             defaultMode: 288
+        {{- end }}
+        {{- with .Values.tls.caConfigMap }}
+        - name: tls-ca
+          configMap:
+            name: {{ quote . }}
         {{- end }}
         {{- if $definitions }}
         - name: definitions
