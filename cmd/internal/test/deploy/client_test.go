@@ -113,8 +113,13 @@ func (a *application) expectNothingLost(address string) {
 	a.t.Logf("all %d confirmed messages are present", len(a.confirmed))
 }
 
+// An executor runs commands in a node's container.
+type executor interface {
+	exec(input string, args ...string) (string, error)
+}
+
 // expectLoginRequired checks that a node refuses guest and anonymous clients, even from its own host.
-func expectLoginRequired(t *testing.T, node *container) {
+func expectLoginRequired(t *testing.T, node executor) {
 	t.Helper()
 	_, err := node.exec("", "/warren", "list", "queues", "--user=guest", "--password-file=", "--password=guest")
 	wantError(t, err, "ACCESS_REFUSED")
@@ -125,12 +130,14 @@ func expectLoginRequired(t *testing.T, node *container) {
 type clusterStatus struct {
 	ClusterID string `json:"cluster_id"`
 	Members   []struct {
+		ID         string
+		State      string
 		ClusterTLS string `json:"cluster_tls"`
 	}
 }
 
 // expectMembers waits until the cluster has a number of members, and returns its status.
-func expectMembers(t *testing.T, node *container, want int) (status clusterStatus) {
+func expectMembers(t *testing.T, node executor, want int) (status clusterStatus) {
 	t.Helper()
 	eventually(t, func() error {
 		out, err := node.exec("", "/warren", "cluster", "status", "--json")

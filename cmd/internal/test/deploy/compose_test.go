@@ -9,33 +9,32 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 )
 
 type composeService struct {
-	Image       string
-	PullPolicy  string `json:"pull_policy"`
-	Build       *struct{ Context, Dockerfile string }
-	Environment map[string]string
-	Healthcheck struct{ Test []string }
-	Volumes     []struct{ Source, Target string }
-	Ports       []struct {
+	Image      string
+	PullPolicy string `json:"pull_policy"`
+	Build      *struct{ Context, Dockerfile string }
+	Ports      []struct {
 		HostIP    string `json:"host_ip"`
 		Published string
-		Target    int
 	}
+}
+
+// compose returns a Docker Compose command that has only the given variables.
+func compose(env []string, args ...string) *exec.Cmd {
+	cmd := exec.Command("docker-compose", append([]string{"-f", repository + "/deploy/docker/compose.yaml"}, args...)...)
+	cmd.Env = append(env, "HOME="+scratch, "DOCKER_HOST=unix://"+engineSocket)
+	return cmd
 }
 
 // composeServices returns the services as Compose resolves them with the given variables.
 func composeServices(t *testing.T, env ...string) map[string]composeService {
 	t.Helper()
-	cmd := exec.Command("docker-compose", "-f", repository+"/deploy/docker/compose.yaml", "config", "--format", "json")
-	cmd.Env = append(env, "HOME="+scratch)
-	out, err := output(cmd)
+	out, err := output(compose(env, "config", "--format", "json"))
 	check(t, err)
 	var project struct{ Services map[string]composeService }
 	check(t, json.Unmarshal([]byte(out), &project))
@@ -78,126 +77,118 @@ func TestComposePublishesPorts(t *testing.T) {
 	}
 }
 
-// An engine runs the services of the compose file.
-type engine struct {
-	t        *testing.T
-	services map[string]composeService
-	volumes  map[string]string // directories by name
-	running  map[string]*container
+const composePassword = `p$ss "w0rd" #1`
+
+// composeNode is a service of the compose file, with its published ports.
+type composeNode struct{ name, amqp, http string }
+
+var composeNodes = []composeNode{
+	{"n1", "127.0.0.1:5672", "127.0.0.1:15672"},
+	{"n2", "127.0.0.1:5673", "127.0.0.1:15673"},
+	{"n3", "127.0.0.1:5674", "127.0.0.1:15674"},
 }
 
-// instruction returns the argument of an instruction in the Dockerfile's last stage.
-func instruction(t *testing.T, name string) string {
+func (n composeNode) container() string { return "docker-" + n.name + "-1" }
+
+func (n composeNode) exec(input string, args ...string) (string, error) {
+	cmd := exec.Command("podman", append([]string{"exec", "--interactive", n.container()}, args...)...)
+	cmd.Stdin = strings.NewReader(input)
+	return output(cmd)
+}
+
+func (n composeNode) expectExit(t *testing.T, status string) {
 	t.Helper()
-	text, err := os.ReadFile(repository + "/deploy/docker/Dockerfile")
+	eventually(t, func() error {
+		got := run(t, "podman", "inspect", "--format={{.State.Running}} {{.State.ExitCode}}", n.container())
+		if got != "false "+status+"\n" {
+			return fmt.Errorf("%s has not exited with status %s: %s", n.name, status, got)
+		}
+		return nil
+	})
+}
+
+// runCompose runs a command on the compose file, to which it adds only the containers' cgroup.
+func runCompose(t *testing.T, args ...string) string {
+	t.Helper()
+	cmd := compose([]string{"WARREN_DEFAULT_PASSWORD=" + composePassword}, append([]string{"-f", "-"}, args...)...)
+	cmd.Stdin = strings.NewReader(fmt.Sprintf("services: {n1: &all {cgroup_parent: %s}, n2: *all, n3: *all}", engineCgroup(scratch)))
+	out, err := output(cmd)
 	check(t, err)
-	matches := regexp.MustCompile(`(?m)^`+name+` (.*)$`).FindAllStringSubmatch(string(text), -1)
-	if matches == nil {
-		t.Fatalf("the Dockerfile has no %s", name)
-	}
-	return matches[len(matches)-1][1]
+	return out
 }
 
-// start starts a container of a service. args replace the image's command.
-func (e *engine) start(name string, args ...string) *container {
-	spec := containerSpec{name: name, env: strings.Fields(instruction(e.t, "ENV")), volumes: map[string]string{}}
-	_, err := fmt.Sscanf(instruction(e.t, "USER"), "%d:%d", &spec.uid, &spec.gid)
-	check(e.t, err)
-	check(e.t, json.Unmarshal([]byte(instruction(e.t, "ENTRYPOINT")), &spec.command))
-	if args == nil {
-		check(e.t, json.Unmarshal([]byte(instruction(e.t, "CMD")), &args))
-	}
-	spec.command = append(spec.command, args...)
-	for variable, value := range e.services[name].Environment {
-		spec.env = append(spec.env, variable+"="+strings.ReplaceAll(value, "$$", "$")) // config escapes $
-	}
-	for _, v := range e.services[name].Volumes {
-		if e.volumes[v.Source] == "" {
-			e.volumes[v.Source] = newVolume(e.t, int(spec.uid), int(spec.gid), 0o755)
-		}
-		spec.volumes[v.Target] = e.volumes[v.Source]
-	}
-	return startContainer(e.t, spec)
-}
-
-// up starts the services that are not running, and waits until all pass their health checks.
-func (e *engine) up() {
-	e.t.Helper()
-	names := map[string]string{}
-	for name := range e.services {
-		if c := e.running[name]; c == nil || !c.running() {
-			e.running[name] = e.start(name)
-		}
-		names[name] = e.running[name].ip
-	}
-	for _, c := range e.running {
-		c.setHosts(e.t, names)
-	}
-	for name, c := range e.running {
-		eventually(e.t, func() error {
-			if !c.running() {
-				e.t.Fatalf("%s exited: %v", name, c.err)
-			}
-			_, err := c.exec("", e.services[name].Healthcheck.Test[1:]...)
+// composeUp stands for "up --wait". Without systemd, Podman runs health checks only on request.
+func composeUp(t *testing.T, app *application) {
+	t.Helper()
+	runCompose(t, "up", "--detach", "--no-build")
+	for _, n := range composeNodes {
+		app.publish([]string{n.amqp})
+		eventually(t, func() error {
+			_, err := output(exec.Command("podman", "healthcheck", "run", n.container()))
 			return err
 		})
-	}
-}
-
-func (e *engine) stop(signal os.Signal) {
-	for _, c := range e.running {
-		c.stop(signal)
-	}
-}
-
-// published returns the addresses to which the engine forwards connections for a container port.
-func (e *engine) published(port int) (addresses []string) {
-	for name, s := range e.services {
-		for _, p := range s.Ports {
-			if p.Target == port {
-				addresses = append(addresses, fmt.Sprintf("%s:%d", e.running[name].ip, port))
-			}
+		if restarts := run(t, "podman", "inspect", "--format={{.RestartCount}}", n.container()); restarts != "0\n" {
+			t.Fatalf("%s exited, and the engine restarted it", n.name)
 		}
 	}
-	return addresses
+}
+
+func composeLeader(t *testing.T) (leader, follower composeNode) {
+	t.Helper()
+	eventually(t, func() error {
+		status := expectMembers(t, composeNodes[0], 3)
+		byState := map[string][]composeNode{}
+		for _, m := range status.Members {
+			i := slices.IndexFunc(composeNodes, func(n composeNode) bool { return n.name == m.ID })
+			byState[m.State] = append(byState[m.State], composeNodes[i])
+		}
+		if len(byState["leader"]) != 1 || len(byState["follower"]) != 2 {
+			return fmt.Errorf("want a leader and two followers: %+v", status)
+		}
+		leader, follower = byState["leader"][0], byState["follower"][0]
+		return nil
+	})
+	return leader, follower
 }
 
 func TestComposeCluster(t *testing.T) {
 	t.Parallel()
-	app := &application{t: t, user: "warren", password: `p$ss "w0rd" #1`}
-	e := &engine{t, composeServices(t, "WARREN_DEFAULT_PASSWORD="+app.password), map[string]string{}, map[string]*container{}}
-	e.up()
-	expectMembers(t, e.running["n1"], 3)
-	expectLoginRequired(t, e.running["n2"])
-	app.publish(e.published(5672))
-	for _, address := range e.published(15672) {
-		if out := e.running["n1"].warren(t, "definitions", "export", "--http", address); !strings.Contains(out, queue) {
-			t.Errorf("the management API at %s does not list the queue: %s", address, out)
+	startEngine(t)
+	buildImage(t)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(runCompose(t, "logs", "--tail=15"))
+		}
+	})
+	app := &application{t: t, user: "warren", password: composePassword}
+	composeUp(t, app)
+	expectLoginRequired(t, composeNodes[1])
+	for _, n := range composeNodes {
+		out := run(t, os.Getenv("WARREN_BINARY"), "definitions", "export", "--http", n.http, "--user", app.user, "--password", app.password)
+		if !strings.Contains(out, queue) {
+			t.Errorf("the management API at %s does not list the queue: %s", n.http, out)
 		}
 	}
 
-	t.Log("all addresses change at once")
-	e.stop(syscall.SIGKILL)
-	e.up()
-	app.publish(e.published(5672))
+	leader, follower := composeLeader(t)
+	t.Log("the leader is killed:", leader.name)
+	runCompose(t, "kill", leader.name)
+	app.publish([]string{follower.amqp})
+	app.expectNothingLost(follower.amqp)
+	leader.expectExit(t, "137")
 
-	t.Log("the addresses change one by one")
-	for name := range e.services {
-		e.running[name].stop(syscall.SIGTERM)
-		e.up()
-		app.publish(e.published(5672))
-	}
-	expectMembers(t, e.running["n3"], 3)
-	app.expectNothingLost(e.published(5672)[0])
+	t.Log("all containers are replaced")
+	runCompose(t, "down", "--timeout=0")
+	composeUp(t, app)
 
-	t.Log("two volumes are lost")
-	e.stop(syscall.SIGTERM)
-	recovery := e.start("n2", "recover", "--data-dir", "/data", "--yes")
-	<-recovery.exited
-	check(t, recovery.err)
-	delete(e.volumes, "n1")
-	delete(e.volumes, "n3")
-	e.up()
-	expectMembers(t, e.running["n1"], 3)
-	app.expectNothingLost(e.published(5672)[0])
+	t.Log("a node stops gracefully, and two volumes are lost")
+	runCompose(t, "stop", "n1")
+	app.publish([]string{composeNodes[1].amqp}) // a confirm now proves that n2 has every message
+	composeNodes[0].expectExit(t, "0")
+	runCompose(t, "down", "--timeout=0")
+	runCompose(t, "run", "--rm", "n2", "recover", "--data-dir", "/data", "--yes")
+	run(t, "podman", "volume", "rm", "docker_n1", "docker_n3")
+	composeUp(t, app)
+	expectMembers(t, composeNodes[0], 3)
+	app.expectNothingLost(composeNodes[0].amqp)
 }

@@ -122,7 +122,7 @@ func (c *container) newCommand(args []string) *exec.Cmd {
 			Credential: &syscall.Credential{Uid: c.uid, Gid: c.gid, Groups: c.groups}}}
 }
 
-// exec runs a command in the container, as kubectl exec and docker exec do.
+// exec runs a command in the container, as kubectl exec does.
 func (c *container) exec(input string, args ...string) (out string, err error) {
 	done := make(chan struct{})
 	go func() {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -27,9 +26,6 @@ const (
 )
 
 var scratch = os.Getenv(scratchVariable)
-
-// The main thread runs nothing else, so process 1 always stands for the tests' own namespaces.
-func init() { runtime.LockOSThread() }
 
 func TestMain(m *testing.M) {
 	step := isolate
@@ -53,24 +49,25 @@ func isolate() error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	cmd := exec.Command(os.Args[0], os.Args[1:]...)
+	// The shell is process 1, and reaps the container engine's orphans.
+	cmd := exec.Command("bash", append([]string{"-c", `"$0" "$@"; exit`}, os.Args...)...)
 	cmd.Env = append(os.Environ(), scratchVariable+"="+dir, "TMPDIR="+dir, "HOME="+dir,
 		"KUBECONFIG="+filepath.Join(dir, "kubeconfig"))
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL,
 		Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
-	return cmd.Run()
+	return errors.Join(cmd.Run(), removeCgroup(engineCgroup(dir)))
 }
 
 func runIsolated(m *testing.M) error {
-	if os.Getpid() != 1 {
+	if os.Getppid() != 1 {
 		return fmt.Errorf("unset %s", scratchVariable)
 	}
 	if err := syscall.Mount("proc", "/proc", "proc", 0, ""); err != nil {
 		return fmt.Errorf("mount /proc: %w", err)
 	}
 	syscall.Umask(0o022)
-	if err := createBridge(); err != nil {
+	if err := errors.Join(createBridge(), isolateEngine()); err != nil {
 		return err
 	}
 	if m.Run() != 0 {
