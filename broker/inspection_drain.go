@@ -19,7 +19,8 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 		return drain.Report{State: drain.Empty}
 	}
 	l := i.leadership
-	f := drain.Facts{Traffic: s.Traffic, DeadLetters: l.sweeper.Retained(q.Number)}
+	f := drain.Facts{Traffic: s.Traffic, DeadLetters: l.sweeper.Retained(q.Number), Now: time.Now(),
+		DeadLetterAt: i.localTime(s.Usage.DeadLetterAt), HadConsumer: q.HadConsumer}
 	f.DeadLetters.Messages = min(f.DeadLetters.Messages, s.Usage.Dying.Messages)
 	if d := l.existingDispatcher(q.Number); d != nil {
 		f.Obstacles = d.Obstacles()

@@ -18,6 +18,9 @@ type QueueUsage struct {
 
 	DeliveryLimit int64  // from the arguments, a policy or the queue type; negative for none
 	FirstUnheld   uint64 // sequence of the oldest message outside those runs; 0 if there is none
+	// DeadLetterAt is when that message expires and is dead-lettered, in Unix ms. It is 0 without a
+	// TTL or without a dead-letter exchange.
+	DeadLetterAt int64
 }
 
 // measureStep is the number of messages that QueueUsage measures each time it holds the lock.
@@ -49,6 +52,10 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 	u = QueueUsage{Created: q.created, Memory: memory.Contents + memory.Index, InMemory: Amount(stored.Cached),
 		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(unacked),
 		Dying: Amount{q.messages.DyingLen(), q.messages.DyingBytes()}, DeliveryLimit: q.rules.deliveryLimit}
+	if q.rules.deadLetter && u.FirstUnheld != 0 {
+		at, _ := q.messages.ExpiryOf(u.FirstUnheld)
+		u.DeadLetterAt = max(at, -at)
+	}
 	if q.durable {
 		u.Persistent = Amount{q.messages.Len() - stored.Transient.Messages, q.messages.Bytes() - stored.Transient.Bytes}
 	}

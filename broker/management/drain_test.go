@@ -317,3 +317,40 @@ func TestDrainDoesNotCountDeletedRetries(t *testing.T) {
 		o.drain("q", "stalled no_consumer retry_pending", "@.messages=2 drain.reasons.1.messages=1")
 	})
 }
+
+func TestDrainOfRetryQueues(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		ch := o.amqp("/").Channel(1)
+		delaying := amqp091.Map{"x-message-ttl": 600000, "x-dead-letter-exchange": "amq.fanout"}
+		o.backlog(ch, "argument", 2, delaying)
+		o.drain("argument", "waiting ttl_pending", "@.messages=2 @.stuck=false @.next_retry>0")
+		ch.Nack(ch.MustGet("argument").Tag, false, true) // as a tool does to look at it
+		o.drain("argument", "waiting ttl_pending")
+
+		o.backlog(ch, "policy", 1, nil)
+		o.api.Must(http.MethodPut, "/api/policies/%2F/p",
+			`{"pattern":"^policy$","definition":{"message-ttl":600000,"dead-letter-exchange":""}}`)
+		o.drain("policy", "waiting ttl_pending")
+
+		o.backlog(ch, "message", 0, amqp091.Map{"x-dead-letter-exchange": "amq.fanout"})
+		o.api.Must(http.MethodPost, "/api/exchanges/%2F/amq.default/publish",
+			`{"routing_key":"message","payload":"","payload_encoding":"string","properties":{"expiration":"1000"}}`)
+		o.drain("message", "waiting ttl_pending")
+		ch.Put("", "message", "never expires")
+		advance(2 * time.Second)
+		o.drain("message", "stalled no_consumer")
+
+		o.backlog(ch, "discards", 1, amqp091.Map{"x-message-ttl": 600000})
+		o.drain("discards", "stalled no_consumer")
+
+		o.backlog(ch, "work", 1, delaying)
+		ch.Consume("work", "crashes")
+		ch.Deliver()
+		ch.Leave()
+		o.drain("work", "stalled no_consumer")
+		o.leader.Stop()
+		advance(3 * time.Second)
+		o.drain("work", "stalled no_consumer")
+		o.drain("policy", "waiting ttl_pending")
+	})
+}

@@ -19,6 +19,10 @@ type Facts struct {
 	GroupHolders []Consumer // describes Obstacles.GroupHolders
 	NextRetry    time.Time  // Obstacles.NextDue on this node's clock
 	DeadLetters  sweep.Retained
+
+	Now          time.Time
+	DeadLetterAt time.Time // when its TTL dead-letters the oldest ready message; zero if never
+	HadConsumer  bool
 }
 
 // Consumer is the state of one consumer.
@@ -78,7 +82,7 @@ func (d *diagnosis) state() State {
 		return PartlyStalled
 	case stuck:
 		return Stalled
-	case len(d.reasons) == 1 && d.reasons[0].Cause == RetryPending:
+	case len(d.reasons) > 0 && !slices.ContainsFunc(d.reasons, waitsForConsumers):
 		return Waiting
 	case len(d.reasons) > 0:
 		return Busy
@@ -87,6 +91,8 @@ func (d *diagnosis) state() State {
 	}
 	return Draining
 }
+
+func waitsForConsumers(r Reason) bool { return r.Cause != RetryPending && r.Cause != TTLPending }
 
 func (d *diagnosis) hasWorkingConsumer() bool {
 	notReading := slices.ContainsFunc(d.reasons, func(r Reason) bool { return r.Stuck && r.Cause == NotReading })
@@ -104,11 +110,23 @@ func (d *diagnosis) checkQueue() {
 		d.add(Reason{Cause: Unreadable, Stuck: true, Messages: d.ready})
 	}
 	if len(d.Consumers) == 0 && !d.polled {
-		d.add(Reason{Cause: NoConsumer, Stuck: true, Messages: d.ready})
+		d.add(d.withoutConsumer())
 	}
 	if d.Obstacles.OverBudget {
 		d.add(Reason{Cause: OutputBudget, Stuck: d.halted, Messages: d.ready})
 	}
+}
+
+// withoutConsumer tells a queue that delays messages by their TTL from one that lacks a consumer. A
+// work queue may have the same settings, but has had a consumer.
+func (d *diagnosis) withoutConsumer() Reason {
+	switch {
+	case d.DeadLetterAt.IsZero() || d.HadConsumer:
+		return Reason{Cause: NoConsumer, Stuck: true, Messages: d.ready}
+	case d.Now.Sub(d.DeadLetterAt) >= Window:
+		return Reason{Cause: TTLOverdue, Stuck: true, Messages: d.ready, RetryAt: d.DeadLetterAt}
+	}
+	return Reason{Cause: TTLPending, Messages: d.ready, RetryAt: d.DeadLetterAt}
 }
 
 func (d *diagnosis) checkGroups() {

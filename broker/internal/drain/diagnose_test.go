@@ -2,6 +2,7 @@ package drain
 
 import (
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/traffic"
 )
@@ -15,5 +16,15 @@ func TestUnreadableQueueIsStalledAtOnce(t *testing.T) {
 	f.Obstacles.Unreadable = true
 	if r := Diagnose(&f); r.State != Stalled || r.Reasons[0].Cause != Unreadable || r.Reasons[0].Messages != 3 {
 		t.Errorf("an unreadable queue: got %+v", r)
+	}
+}
+
+func TestOverdueRetryQueueIsStalled(t *testing.T) {
+	f := Facts{Traffic: &traffic.Report{Current: traffic.Values{traffic.Ready: 3}}, DeadLetterAt: time.Unix(1, 0)}
+	for late, want := range map[time.Duration]State{-time.Hour: Waiting, time.Second: Waiting, Window: Stalled} {
+		f.Now = f.DeadLetterAt.Add(late)
+		if r := Diagnose(&f); r.State != want || (r.Reasons[0].Cause == TTLOverdue) != (want == Stalled) {
+			t.Errorf("%v late: got %+v, want %s", late, r, want)
+		}
 	}
 }

@@ -21,7 +21,7 @@ type State string
 const (
 	Empty         State = "empty"
 	Draining      State = "draining"       // nothing holds messages back
-	Waiting       State = "waiting"        // only retry delays do
+	Waiting       State = "waiting"        // only retry delays or TTLs do
 	Busy          State = "busy"           // messages wait for consumers, none of which is stuck
 	PartlyStalled State = "partly_stalled" // some messages are stuck while others are processed
 	Stalled       State = "stalled"        // some messages are stuck, and none is processed
@@ -50,6 +50,8 @@ const (
 	DeadLetterTargetFull Cause = "dead_letter_target_full"
 	DeadLetterUnroutable Cause = "dead_letter_unroutable"
 	RetryPending         Cause = "retry_pending"
+	TTLPending           Cause = "ttl_pending"
+	TTLOverdue           Cause = "ttl_overdue"
 	CursorBehind         Cause = "cursor_behind"
 	CursorOvertaken      Cause = "cursor_overtaken"
 )

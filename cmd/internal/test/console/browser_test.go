@@ -157,13 +157,23 @@ func (b *tab) resize(width, height int) {
 	must(b.t, b.page.SetViewport(&proto.EmulationSetDeviceMetricsOverride{Width: width, Height: height, DeviceScaleFactor: 1}))
 }
 
-// screenshot writes the whole page to a PNG file.
-func (b *tab) screenshot(name string) {
+// saveImage writes the window or the whole page to a PNG file.
+func (b *tab) saveImage(name string, wholePage bool) {
 	b.t.Helper()
-	image, err := b.page.Screenshot(true, nil)
+	image, err := b.page.Screenshot(wholePage, nil)
 	must(b.t, err)
 	must(b.t, os.MkdirAll(filepath.Dir(name), 0o755))
 	must(b.t, os.WriteFile(name, image, 0o644))
+}
+
+// capture saves what a laptop's screen shows now, if -screenshots is given.
+func (b *tab) capture(name string) {
+	b.t.Helper()
+	if *screenshots == "" {
+		return
+	}
+	b.resize(1280, 800)
+	b.saveImage(filepath.Join(*screenshots, name+".png"), false)
 }
 
 func (b *tab) logScreen() {

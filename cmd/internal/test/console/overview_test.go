@@ -78,6 +78,22 @@ func TestOverviewChartsAndReducedPage(t *testing.T) {
 	b.see("Ready 7 messages", "Message rates Published")
 	b.until(`() => !document.querySelector('[aria-label*="Published peaked at 0/s"]')`)
 	b.seeNo("Nodes", "Recent events", "Confirm latency")
+
+	expectRetryQueueToWait(c, b)
+}
+
+func expectRetryQueueToWait(c *cluster, b *tab) {
+	c.api("PUT", "policies/%2F/retry", `{"pattern":"img","definition":{"message-ttl":3600000,"dead-letter-exchange":""}}`)
+	b.visit("#/")
+	b.see("Ready 7 messages")
+	b.seeNo("not draining")
+	b.visit("#/queues")
+	b.see("Waiting for TTL")
+	b.capture("retry-list")
+	b.click(markup)
+	b.see("7 messages wait to expire and be dead-lettered")
+	b.seeNo("Start a consumer")
+	b.capture("retry-queue")
 }
 
 func TestOverviewExplainsAnAlarm(t *testing.T) {

@@ -72,7 +72,7 @@ func TestEveryViewInBothThemesAndWidths(t *testing.T) {
 			for _, theme := range []string{"light", "dark"} {
 				b.eval(`(theme) => { document.documentElement.dataset.theme = theme }`, theme)
 				if *screenshots != "" {
-					b.screenshot(filepath.Join(*screenshots, fmt.Sprintf("%s-%s-%d.png", view[0], theme, size[0])))
+					b.saveImage(filepath.Join(*screenshots, fmt.Sprintf("%s-%s-%d.png", view[0], theme, size[0])), true)
 				}
 			}
 		}

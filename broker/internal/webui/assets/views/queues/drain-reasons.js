@@ -141,6 +141,23 @@ const WORDINGS = [
     }),
   ],
   [
+    'ttl_pending',
+    (r) => ({
+      label: 'Waiting for TTL',
+      cause: `${subject(r.messages, 'message', 'waits', 'wait')} to expire and be dead-lettered.`,
+      advice: `The oldest is due at ${dateTime(r.next_retry)}. The queue has never had a consumer, as is usual for a retry queue.`,
+    }),
+  ],
+  [
+    'ttl_overdue',
+    (r) => ({
+      label: 'TTL overdue',
+      cause: `The oldest message expired at ${dateTime(r.next_retry)}, and has not been dead-lettered.`,
+      advice:
+        'The leader is behind with expired messages. Check its load and the overview’s problems.',
+    }),
+  ],
+  [
     'cursor_behind',
     (r) => ({
       label: 'Cursor behind',
