@@ -5,6 +5,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/drain"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // maxOtherDeliveries is how many deliveries to a channel's other consumers are skipped in search of
@@ -48,10 +50,22 @@ func (i *Inspection) describeConsumers(list []*dispatch.Consumer) []drain.Consum
 		c := consumerOf(dc)
 		described[n] = c.describe(now)
 		if client := &c.channel.session.Client; c.channel.session.showsConsumersTo(i.viewer) {
-			described[n].Name = drain.Name{Tag: c.tag, Connection: client.Label()}
+			described[n].Name = consumerName(c.tag, client)
 		}
 	}
 	return described
+}
+
+func consumerName(tag string, c *Client) drain.Name {
+	name := drain.Name{Tag: tag, Connection: c.Label(), Provided: c.Name[:min(len(c.Name), fsm.MaxNameBytes)]}
+	provided, _ := amqp091.Table(c.Properties).Lookup("connection_name")
+	if text, ok := provided.Text(); ok {
+		name.Provided = string(text[:min(len(text), fsm.MaxNameBytes)])
+	}
+	if !c.protocol().ShowsConsumers() { // other users see a shovel's consumer, but not its login
+		name.User = c.User
+	}
+	return name
 }
 
 // describe returns the consumer's state, without its name. now is the age of the leadership.

@@ -31,6 +31,9 @@ type drainReason struct {
 type stuckConsumer struct {
 	Tag        string `json:"consumer_tag"`
 	Connection string `json:"connection_name"`
+	Provided   string `json:"user_provided_name,omitempty"`
+	User       string `json:"user,omitempty"`
+	OldestMs   int64  `json:"oldest_unacknowledged_ms,omitempty"`
 }
 
 func newDrainReason(r drain.Reason) drainReason {
@@ -40,7 +43,8 @@ func newDrainReason(r drain.Reason) drainReason {
 		out.NextRetry = r.RetryAt.UnixMilli()
 	}
 	for _, name := range r.Examples {
-		out.StuckConsumers = append(out.StuckConsumers, stuckConsumer(name))
+		out.StuckConsumers = append(out.StuckConsumers, stuckConsumer{Tag: name.Tag, Connection: name.Connection,
+			Provided: name.Provided, User: name.User, OldestMs: name.Oldest.Milliseconds()})
 	}
 	return out
 }

@@ -84,7 +84,8 @@ func TestDrainWithoutConsumers(t *testing.T) {
 		o.drain("q", "draining")
 		advance(untilStuck)
 		o.drain("q", "stalled unacknowledged", `@.messages=2 @.stuck_consumers.0.consumer_tag="c"`,
-			"drain.oldest_unacknowledged_ms~40000")
+			"drain.oldest_unacknowledged_ms~40000 @.stuck_consumers.0.oldest_unacknowledged_ms~40000",
+			fmt.Sprintf("@.stuck_consumers.0.user=%q", webtest.Root))
 		ch.Nack(held[0].Tag, false, false)
 		o.drain("q", "draining")
 		ch.Ack(held[1].Tag, false)

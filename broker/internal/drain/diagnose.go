@@ -183,6 +183,7 @@ func (r *Reason) count(c Consumer, halted bool) {
 	}
 	r.Stuck = true
 	if c.Name != (Name{}) && len(r.Examples) < maxExamples {
+		c.Name.Oldest = c.Oldest
 		r.Examples = append(r.Examples, c.Name)
 	}
 }

@@ -73,7 +73,13 @@ type Reason struct {
 const maxExamples = 5
 
 // Name identifies a consumer. It is zero for one that the viewer may not see.
-type Name struct{ Tag, Connection string }
+type Name struct {
+	Tag, Connection string
+	Provided        string // the start of the name that the client gave its connection
+	User            string // "" for a shovel
+
+	Oldest time.Duration // Consumer.Oldest; set only in a Reason
+}
 
 // Report is the diagnosis of a queue.
 type Report struct {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestStreamReportsOnlyItsCursorsAndConsumers(t *testing.T) {
-	name := Name{Tag: "t", Connection: "c"}
+	name := Name{Tag: "t", Connection: "c", Oldest: Window}
 	for _, c := range []struct {
 		why     string
 		facts   Facts

@@ -58,6 +58,7 @@ const findUnvisitedRoutes = `async (fragments) => {
 func TestEveryViewInBothThemesAndWidths(t *testing.T) {
 	c := startCluster(t, 3)
 	c.runExample()
+	t.Parallel() // later tests run while the mailer gets stuck
 	<-time.After(*history)
 	b := c.open(0)
 	var fragments []string
@@ -80,6 +81,19 @@ func TestEveryViewInBothThemesAndWidths(t *testing.T) {
 	if missing := b.eval(findUnvisitedRoutes, strings.Join(fragments, " ")); missing != "" {
 		t.Errorf("exampleViews lacks %s", missing)
 	}
+	closeStuckMailer(c, b) // last, because a consumer counts as stuck only after 30 s
+}
+
+func closeStuckMailer(c *cluster, b *tab) {
+	c.awaitAPI("queues/%2F/emails", "stuck_consumers")
+	b.visit("#/queues/%2F/emails")
+	b.until(`() => /Stuck: mailer at 127[.\d]+:\d+ has held a message for [.\d]+ (s|min)/.test(document.body.innerText)`)
+	b.seeNo("at least 30 s")
+	b.capture("stuck-consumer")
+	b.click("Close connection mailer")
+	b.see("Close the connection mailer of user guest")
+	b.submit("Close")
+	b.see("the queue has no consumer")
 }
 
 // A request that the server refuses is an error in the browser's log, so this shows that no view

@@ -41,7 +41,7 @@ const WORDINGS = [
       label: 'Prefetch full',
       cause:
         `${subject(r.consumers, 'consumer', 'has reached its', 'have reached their')} prefetch count` +
-        (r.stuck ? ' and acknowledged nothing for at least 30 s.' : '.'),
+        (r.stuck ? ' and stopped acknowledging.' : '.'),
       advice: r.stuck ? UNSTICK : FASTER,
     }),
   ],
@@ -51,7 +51,7 @@ const WORDINGS = [
       label: 'Prefetch full',
       cause:
         `${subject(r.consumers, 'consumer', 'is', 'are')} held back by a channel-wide prefetch count` +
-        (r.stuck ? ', and nothing was delivered for at least 30 s.' : '.'),
+        (r.stuck ? ', and deliveries have stopped.' : '.'),
       advice: `Deliveries from other queues on the channel count too. ${r.stuck ? UNSTICK : FASTER}`,
     }),
   ],
@@ -102,7 +102,7 @@ const WORDINGS = [
     'unacknowledged',
     (r) => ({
       label: 'Not acknowledged',
-      cause: `${subject(r.messages, 'message', 'was', 'were')} delivered, and nothing was acknowledged for at least 30 s.`,
+      cause: `${subject(r.messages, 'message', 'was', 'were')} delivered, and acknowledgements have stopped.`,
       advice: UNSTICK,
     }),
   ],
@@ -110,7 +110,7 @@ const WORDINGS = [
     'requeue_loop',
     () => ({
       label: 'Requeue loop',
-      cause: 'Messages are redelivered repeatedly, and none has left the queue for at least 30 s.',
+      cause: 'Messages are redelivered repeatedly, and none leaves the queue.',
       advice:
         'Find out why the consumer fails. A policy with a delivery limit and a dead-letter ' +
         'exchange sets such messages aside.',

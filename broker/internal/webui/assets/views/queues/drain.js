@@ -1,12 +1,13 @@
 // Shows why a queue is not draining.
 
+/** @import { Page } from '../../lib/page.js' */
 /** @import { Tone } from '../../lib/types.js' */
 /** @import { Drain, QueueRow } from './types.js' */
 import { h } from '../../lib/dom.js';
 import { MISSING } from '../../lib/format.js';
 import { badge } from '../../ui/layout.js';
-import { connectionLink } from '../../ui/links.js';
 import { explain } from './drain-reasons.js';
+import { stuckConsumers } from './stuck.js';
 
 /** @type {Record<Drain['state'], [label: string, tone: Tone]>} */
 const STATES = {
@@ -52,22 +53,16 @@ export function drainBadge({ drain, type }) {
 
 /**
  * Returns a notice with a queue's state, each reason for it, and what to do.
+ * @param {Page} page
  * @param {Drain} drain
  * @param {string} type of the queue
  * @param {string} calm is shown if there is no reason
  */
-export function drainNotice(drain, type, calm) {
+export function drainNotice(page, drain, type, calm) {
   const [label, tone] = appearance(drain, type);
   const wordings = drain.reasons.map(explain);
   const causes = wordings.map(({ cause }) => cause).join(' ') || calm;
   const advice = [...new Set(wordings.map((wording) => wording.advice))].join(' ');
-  const stuck = new Map(
-    drain.reasons.flatMap((r) => r.stuck_consumers ?? []).map((c) => [JSON.stringify(c), c]),
-  );
-  const links = [...stuck.values()].map((c, i) => [
-    i > 0 ? ', ' : 'Stuck: ',
-    connectionLink(c.connection_name, c.consumer_tag),
-  ]);
   // A working queue alternates between states, so they all take one paragraph. The notice has no
   // role, because screen readers would announce each new count.
   const working = !drain.reasons.some((r) => r.stuck);
@@ -75,7 +70,7 @@ export function drainNotice(drain, type, calm) {
     'div',
     { class: `notice ${tone} stack tight` },
     h('p', {}, h('strong', {}, `${label}. `), causes, working && ` ${advice}`),
+    stuckConsumers(page, drain),
     !working && h('p', {}, advice),
-    links.length > 0 && h('p', {}, links),
   );
 }

@@ -37,7 +37,7 @@ export default async function queueView(page) {
         return { ...loaded, cursors: loaded.queue.stream ? await loadCursors(page, signal) : [] };
       },
       ({ queue, delayed, cursors }) => [
-        queue.drain && drainNotice(queue.drain, queue.type, outlook(queue, delayed)),
+        queue.drain && drainNotice(page, queue.drain, queue.type, outlook(queue, delayed)),
         queue.stream ? streamTotals(queue, queue.stream) : totals(queue),
         grid(charts(queue)),
         queue.stream && cursorsSection(page, cursors, allowed.read),

@@ -12,7 +12,16 @@ export interface DrainReason {
   /** Unix time in milliseconds. */
   next_retry?: number;
   detail?: string;
-  stuck_consumers?: { consumer_tag: string; connection_name: string }[];
+  stuck_consumers?: StuckConsumer[];
+}
+
+export interface StuckConsumer {
+  consumer_tag: string;
+  connection_name: string;
+  user_provided_name?: string;
+  /** Absent for a shovel. */
+  user?: string;
+  oldest_unacknowledged_ms?: number;
 }
 
 export interface Drain {
