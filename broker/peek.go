@@ -24,7 +24,7 @@ const (
 )
 
 // Filter selects the messages that match all of its Headers and its Key, which is a routing key or a
-// topic pattern. The zero value matches every message.
+// topic pattern, and whose body contains Body. The zero value matches every message.
 type Filter = browse.Filter
 
 // HeaderFilter matches the header Name if its text form is Value or, with Exists, if it is present.

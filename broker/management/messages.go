@@ -226,7 +226,7 @@ func (c *call) peekMessages() error {
 			b[name] = query.Get(name)
 		}
 	}
-	p := broker.Peek{Queue: q.Name, Filter: filterOf(query.Get("key"), query["header"]), Room: maxMessageBytes}
+	p := broker.Peek{Queue: q.Name, Filter: filterOf(query.Get("key"), query.Get("body"), query["header"]), Room: maxMessageBytes}
 	numbers := map[string]int{"offset": 0, "limit": 100, "truncate": defaultPeekBytes, "from": 0, "body_offset": 0}
 	for name := range numbers {
 		if numbers[name], err = b.number(name, numbers[name], 1<<53); err != nil {
@@ -249,7 +249,11 @@ func (c *call) peekMessages() error {
 				items[i]["stream_offset"] = got.Messages[i].StreamOffset()
 			}
 		}
-		return c.ok(object{"messages": items, "skipped": got.Skipped, "next": got.Next, "last": got.Last})
+		o := object{"messages": items, "skipped": got.Skipped, "next": got.Next, "last": got.Last}
+		if p.Filter.Body != "" { // older releases ignore the parameter
+			o["body"] = p.Filter.Body
+		}
+		return c.ok(o)
 	})
 }
 
@@ -278,8 +282,8 @@ func peekedObject(m *broker.PeekedMessage) object {
 	return o
 }
 
-func filterOf(key string, headers []string) broker.Filter {
-	f := broker.Filter{Key: key}
+func filterOf(key, text string, headers []string) broker.Filter {
+	f := broker.Filter{Key: key, Body: text}
 	for _, h := range headers {
 		name, value, given := strings.Cut(h, "=")
 		f.Headers = append(f.Headers, broker.HeaderFilter{Name: name, Value: value, Exists: !given})
@@ -331,8 +335,8 @@ func (b body) move(m *broker.Move) (err error) {
 	if m.Target, known = targets[target]; !known {
 		return badRequest("target must be queue, exchange, first_queue, first_exchange or nowhere, not %.40q", target)
 	}
-	key := ""
-	for name, to := range map[string]*string{"to": &m.To, "to_key": &m.Key, "key": &key} {
+	var key, inBody string
+	for name, to := range map[string]*string{"to": &m.To, "to_key": &m.Key, "key": &key, "body": &inBody} {
 		if *to, err = b.text(name, ""); err != nil {
 			return err
 		}
@@ -363,7 +367,7 @@ func (b body) move(m *broker.Move) (err error) {
 	default:
 		return badRequest("headers must be a list of strings of the form NAME=VALUE or NAME")
 	}
-	m.Filter = filterOf(key, headers)
+	m.Filter = filterOf(key, inBody, headers)
 	for name, to := range map[string]*bool{"restore": &m.Restore, "dry_run": &m.DryRun} {
 		if b[name] == "" {
 			return badRequest("%s must be true or false, not an empty string", name)

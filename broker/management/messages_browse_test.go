@@ -78,3 +78,19 @@ func TestDryRunPredictsRouting(t *testing.T) {
 		})
 	}
 }
+
+func TestFilterByBody(t *testing.T) {
+	n := start(t)
+	n.fill("q", "hay", strings.Repeat("x", 100_000)+"né edle", "Né edle")
+	const peek, move = "/api/queues/%2F/q/messages?truncate=1&body=", "/api/queues/%2F/q/move"
+	n.steps([]step{
+		{"GET", peek + "n%C3%A9+e&limit=1", "", 200, `"sequence":2`},
+		{"GET", peek + "edle&limit=1&offset=1", "", 200, `"sequence":3`},
+		{"GET", peek + "edle&key=other", "", 200, `"messages":[]`},
+		{"GET", peek + strings.Repeat("x", 256), "", 400, "at most 255 bytes"},
+		{"POST", move, `{"target":"nowhere","body":null}`, 400, "body"},
+		{"POST", move, `{"target":"nowhere","body":["hay"]}`, 400, "body"},
+		{"POST", move, `{"target":"nowhere","body":"né e"}`, 200, `"moved":1,`},
+		{"GET", peek + "xx", "", 200, `"messages":[]`},
+	})
+}

@@ -63,7 +63,7 @@ var (
 		redundant: []string{"queue", "payload_file"},
 	}
 	moveOptions = options{
-		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto"},
+		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto", "body"},
 		redundant: []string{"matched", "moved", "held", "kept", "reason"}, // clients may echo these from the previous response
 	}
 )

@@ -3,6 +3,7 @@
 package browse
 
 import (
+	"bytes"
 	"strconv"
 	"strings"
 
@@ -14,11 +15,15 @@ import (
 // maxHeaderFilters is the maximum number of headers in a Filter.
 const maxHeaderFilters = 64
 
-// Filter selects the messages that match all of its headers and its key. The zero value matches
+// maxBodyFilter is the maximum length of Filter.Body in bytes.
+const maxBodyFilter = 255
+
+// Filter selects the messages that match its headers, its key and its body. The zero value matches
 // every message. It has no methods, because broker.Filter would publish them.
 type Filter struct {
 	Headers []HeaderFilter
 	Key     string // a routing key or a topic pattern with * and #; "" matches any key
+	Body    string // bytes that the body must contain
 }
 
 // HeaderFilter matches one header. Numbers and booleans are compared in their text form.
@@ -29,7 +34,7 @@ type HeaderFilter struct {
 }
 
 // MatchesAll reports whether the filter is empty.
-func MatchesAll(f *Filter) bool { return f.Key == "" && len(f.Headers) == 0 }
+func MatchesAll(f *Filter) bool { return f.Key == "" && f.Body == "" && len(f.Headers) == 0 }
 
 // Check refuses a filter that is too large.
 func Check(f *Filter) error {
@@ -37,12 +42,19 @@ func Check(f *Filter) error {
 		return failure.Errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - a filter may have at most %d headers, got %d", maxHeaderFilters, len(f.Headers))
 	}
+	if len(f.Body) > maxBodyFilter {
+		return failure.Errorf(fsm.PreconditionFailed,
+			"PRECONDITION_FAILED - the text to find in bodies may have at most %d bytes, got %d", maxBodyFilter, len(f.Body))
+	}
 	return nil
 }
 
 // Matches reports whether the filter selects a message.
 func Matches(f *Filter, m *fsm.Message) bool {
 	if f.Key != "" && f.Key != m.RoutingKey && !matchesTopic(f.Key, m.RoutingKey) {
+		return false
+	}
+	if !bytes.Contains(m.Body, []byte(f.Body)) {
 		return false
 	}
 	if len(f.Headers) == 0 {

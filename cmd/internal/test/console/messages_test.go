@@ -132,6 +132,18 @@ func TestMessageBrowser(t *testing.T) {
 	must(t, b.page.Reload())
 	b.see("1 message,", "needle")
 
+	b.click("Clear")
+	b.see("50 messages")
+	b.fill("Body contains", markup)
+	b.click("Filter")
+	b.see("1 message,", "#1 Unacked")
+	b.visit(messagesView(markup) + "?body=eedl")
+	b.see("1 message,", "needle")
+	b.click("Delete messages")
+	b.see("1 message would be deleted")
+	b.capture("delete-by-body")
+	b.submit("Cancel")
+
 	if after := state(); after != before || strings.Contains(after, `"redelivered":true`) {
 		t.Errorf("browsing changed the queue from\n%s\nto\n%s", before, after)
 	}
@@ -202,9 +214,13 @@ func TestPublishAndMoveMessages(t *testing.T) {
 	must(t, err)
 	b.visit(messagesView(dead) + "?message=2")
 	b.see("Death history", origin+" Rejected by a consumer 1")
+	b.see("Reason From queue First time", "Rejected by a consumer "+origin+" 2") // the year
+	b.until(`() => document.querySelector('dialog h3').textContent === 'Death history'`)
+	b.capture("dead-letter")
 	b.click("Delete")
 	b.see("1 message would be deleted")
 	b.submit("Cancel")
+	b.capture("dead-letter-list")
 	b.click("Redrive")
 	b.see("1 message would be redriven", "Matching 2,502", "held by consumers 1", "unroutable 2,500", "origin is unknown")
 	expectReadyMessages(t, ch, origin, 0)

@@ -68,8 +68,8 @@ export default async function browserView(page) {
 function filterForm(page) {
   let field = filterField(filterIn(page));
   const apply = () => {
-    const { key, headers } = field.value();
-    page.setQuery({ key, header: headers, from: '' });
+    const { key, headers, body } = field.value();
+    page.setQuery({ key, header: headers, body, from: '' });
     page.refresh();
   };
   const clear = () => {

@@ -1,8 +1,9 @@
 // Shows the x-death header. A publisher can set it to anything, so no shape is assumed.
 
-/** @import { Json, JsonObject } from '../../lib/types.js' */
+/** @import { Column, Json, JsonObject } from '../../lib/types.js' */
+/** @import { Message } from './types.js' */
 import { h } from '../../lib/dom.js';
-import { MISSING, dateTime } from '../../lib/format.js';
+import { MISSING, count, dateTime } from '../../lib/format.js';
 import { asText, isObject } from '../../lib/json.js';
 import { path } from '../../lib/url.js';
 import { exchangeName } from '../../ui/links.js';
@@ -44,27 +45,66 @@ export function isDeathHistory(header) {
   );
 }
 
+/** @param {Json | undefined} value */
+const plain = (value) => (value == null ? MISSING : visible(asText(value)));
+
+/** @type {(vhost: string, kind: string, name: Json | undefined) => Node | string} */
+const named = (vhost, kind, name) =>
+  typeof name === 'string' && name !== ''
+    ? h('a', { href: path`#/${kind}/${vhost}/${name}` }, visible(name))
+    : plain(name);
+
+/** @param {Json | undefined} reason */
+const reasonText = (reason) => plain(typeof reason === 'string' ? deathReason(reason) : reason);
+
+/** @param {Json | undefined} time in Unix seconds */
+const timeText = (time) => (typeof time === 'number' ? dateTime(time * 1000) : plain(time));
+
+/**
+ * @param {Message} message
+ * @returns {JsonObject} empty unless the message is a dead letter
+ */
+function lastDeath({ properties }) {
+  const deaths = properties.headers?.['x-death'];
+  return Array.isArray(deaths) && isObject(deaths[0]) ? deaths[0] : {};
+}
+
+/**
+ * Returns the columns that describe the latest entry in each message's history.
+ * @param {string} vhost
+ * @returns {Column<Message>[]}
+ */
+export function deathColumns(vhost) {
+  /** @type {(label: string, cell: Column<Message>['cell']) => Column<Message>} */
+  const column = (label, cell) => ({
+    label,
+    optional: true,
+    cell: (m) => h('div', { class: 'death' }, cell(m)),
+  });
+  return [
+    column('Reason', (m) => [
+      reasonText(lastDeath(m).reason),
+      m.deaths > 1 && h('div', { class: 'muted' }, `${count(m.deaths)} deaths`),
+    ]),
+    column('From queue', (m) => named(vhost, 'queues', lastDeath(m).queue)),
+    column('First time', (m) => timeText(lastDeath(m).time)),
+  ];
+}
+
 /**
  * @param {string} vhost
  * @param {JsonObject[]} deaths the latest first
  */
 export function deathTable(vhost, deaths) {
-  /** @param {Json | undefined} value */
-  const plain = (value) => (value == null ? MISSING : visible(asText(value)));
-  /** @type {(kind: string, name: Json | undefined) => Node | string} */
-  const named = (kind, name) =>
-    typeof name === 'string' && name !== ''
-      ? h('a', { href: path`#/${kind}/${vhost}/${name}` }, visible(name))
-      : plain(name);
   return table({
     label: 'Death history',
     rows: deaths,
     columns: [
-      { label: 'Queue', cell: ({ queue }) => named('queues', queue) },
+      { label: 'Queue', cell: ({ queue }) => named(vhost, 'queues', queue) },
       {
         label: 'Reason',
         cell: ({ reason, 'original-expiration': ttl }) => [
-          plain(typeof reason === 'string' ? deathReason(reason) : reason),
+          reasonText(reason),
           ttl != null && h('div', { class: 'muted' }, 'Expiration: ', plain(ttl), ' ms'),
         ],
       },
@@ -72,12 +112,13 @@ export function deathTable(vhost, deaths) {
       {
         label: 'First time',
         optional: true,
-        cell: ({ time }) => (typeof time === 'number' ? dateTime(time * 1000) : plain(time)),
+        cell: ({ time }) => timeText(time),
       },
       {
         label: 'Exchange',
         optional: true,
-        cell: ({ exchange }) => named('exchanges', exchange === '' ? exchangeName('') : exchange),
+        cell: ({ exchange }) =>
+          named(vhost, 'exchanges', exchange === '' ? exchangeName('') : exchange),
       },
       {
         label: 'Routing keys',

@@ -46,12 +46,12 @@ export function detailDialog(source, message, actions) {
         `Message ${nameOf(source, message.sequence)} `,
         !source.stream && stateBadge(message),
       ),
+      history && part('Death history', history),
       grid(
         part('Delivery', deliveryFacts(source, message)),
         part('Properties', propertyFacts(properties)),
       ),
       part('Body', bodyViewer(source, message, closed.signal)),
-      history && part('Death history', history),
       part('Headers', headerFacts(otherHeaders)),
       h(
         'footer',

@@ -1,4 +1,4 @@
-// The inputs that select messages by routing key and headers.
+// The inputs that select messages by body, routing key and headers.
 
 /** @import { Field } from '../../lib/types.js' */
 /** @import { Filter } from './types.js' */
@@ -10,18 +10,23 @@ import { button } from '../../ui/layout.js';
 export const NO_FILTER = { key: '', headers: [] };
 
 /** @param {Filter} filter */
-export const isFiltered = ({ key, headers }) => key !== '' || headers.length > 0;
+export const isFiltered = ({ key, headers, body }) =>
+  Boolean(body) || key !== '' || headers.length > 0;
 
 /**
  * @param {Filter} filter
  * @returns {Field<Filter>}
  */
 export function filterField(filter) {
+  const body = textField('Body contains', {
+    value: filter.body,
+    placeholder: 'Case-sensitive text',
+  });
   const key = textField('Routing key', { value: filter.key, placeholder: 'Any, or order.*.paid' });
   /** @type {Field<string>[]} */
   const headers = [];
   const more = button('Add header', () => addHeader('').focus(), { kind: 'quiet' });
-  const element = h('div', { class: 'message-filter' }, key.element, more);
+  const element = h('div', { class: 'message-filter' }, body.element, key.element, more);
 
   /** @param {string} value */
   const addHeader = (value) => {
@@ -35,6 +40,7 @@ export function filterField(filter) {
 
   const value = () => ({
     key: key.value(),
+    body: body.value() || undefined,
     headers: headers.map((field) => field.value()).filter(Boolean),
   });
   return { element, value };

@@ -2,7 +2,7 @@
 
 /** @import { Query } from '../../lib/types.js' */
 /** @import { Filter, Message, Peeked } from './types.js' */
-import { get } from '../../lib/api.js';
+import { ApiError, get } from '../../lib/api.js';
 import { path } from '../../lib/url.js';
 
 const PAGE_SIZE = 50;
@@ -45,12 +45,13 @@ function peek({ vhost, queue }, query, signal) {
  * @param {(soFar: Peeked) => boolean} proceed is asked before each further request
  * @returns {Promise<Found>}
  */
-export async function findMessages(source, { key, headers }, from, signal, proceed) {
+export async function findMessages(source, { key, headers, body }, from, signal, proceed) {
   /** @type {Message[]} */
   const messages = [];
   for (let requests = 1, next = from; ; requests++) {
-    const query = { key, header: headers, from: next, limit: PAGE_SIZE - messages.length };
+    const query = { key, header: headers, body, from: next, limit: PAGE_SIZE - messages.length };
     const batch = await peek(source, query, signal);
+    if (body && !batch.body) throw new ApiError(400, 'Upgrade the leader to search bodies.');
     messages.push(...batch.messages);
     next = batch.next > batch.last ? 0 : batch.next;
     const found = { messages, next, last: batch.last };

@@ -16,7 +16,11 @@ import { messageTable } from './rows.js';
  * @returns {Filter}
  */
 export function filterIn({ query }) {
-  return { key: query.get('key') ?? '', headers: query.getAll('header').filter(Boolean) };
+  return {
+    key: query.get('key') ?? '',
+    headers: query.getAll('header').filter(Boolean),
+    body: query.get('body') || undefined,
+  };
 }
 
 /**
@@ -144,6 +148,6 @@ function nothingFound(filter, from) {
   if (from > 0)
     return emptyState(isFiltered(filter) ? 'No further messages match' : 'No further messages');
   if (isFiltered(filter))
-    return emptyState('No messages match', 'A message must match the key and every header.');
+    return emptyState('No messages match', 'A message must match every part of the filter.');
   return emptyState('The queue is empty', 'A delayed message appears here when its delay ends.');
 }

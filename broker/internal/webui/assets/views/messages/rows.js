@@ -7,6 +7,7 @@ import { h } from '../../lib/dom.js';
 import { MISSING, bytes, count } from '../../lib/format.js';
 import { badge, button } from '../../ui/layout.js';
 import { table } from '../../ui/table.js';
+import { deathColumns } from './deaths.js';
 import { decodeText, hexBytes, isBinary } from './formats.js';
 import { nameOf, payloadOf, placeOf } from './peek.js';
 import { visible } from './visible.js';
@@ -42,6 +43,8 @@ export function messageTable(source, messages, open) {
       kind: 'quiet',
       name: `Open message ${nameOf(source, message.sequence)}`,
     });
+  // The columns about dead letters take the space of Size and Deliveries.
+  const dead = messages.some((message) => message.deaths > 0);
   /** @type {(Column<Message> | false)[]} */
   const columns = [
     { label: 'Message', cell: opener },
@@ -51,19 +54,20 @@ export function messageTable(source, messages, open) {
       optional: true,
       cell: ({ routing_key }) => (routing_key ? oneLine(routing_key) : MISSING),
     },
-    {
+    !dead && {
       label: 'Size',
       numeric: true,
       optional: true,
       cell: (message) => bytes(message.payload_bytes),
     },
-    !source.stream && {
-      label: 'Deliveries',
-      numeric: true,
-      optional: true,
-      cell: (message) => count(deliveries(message)),
-    },
-    { label: 'Deaths', numeric: true, optional: true, cell: (message) => count(message.deaths) },
+    !source.stream &&
+      !dead && {
+        label: 'Deliveries',
+        numeric: true,
+        optional: true,
+        cell: (message) => count(deliveries(message)),
+      },
+    ...(dead ? deathColumns(source.vhost) : []),
     {
       label: 'Body',
       cell: (message) =>

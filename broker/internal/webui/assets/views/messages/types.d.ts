@@ -1,11 +1,13 @@
 import type { Json, JsonObject } from '../../lib/types.js';
 
-/** Selects the messages that match the key and all headers. */
+/** Selects the messages that match the key, the body and all headers. */
 export interface Filter {
   /** A routing key or topic pattern. The empty string matches any key. */
   key: string;
   /** Each is NAME=VALUE or NAME. */
   headers: string[];
+  /** Text that the body contains. Absent instead of empty, since older leaders refuse the key. */
+  body?: string;
 }
 
 export interface Holder {
@@ -46,6 +48,8 @@ export interface Peeked {
   next: number;
   /** The sequence of the last message enqueued. */
   last: number;
+  /** The text that was searched for. Absent if the leader cannot search bodies. */
+  body?: string;
 }
 
 export type MoveMode = 'redrive' | 'move' | 'delete';
@@ -60,6 +64,7 @@ export type Destination = {
 export type MoveRequest = Destination & {
   key: string;
   headers: string[];
+  body?: string;
   /** 0 is unlimited, as for next and upto. */
   limit: number;
   next: number;
