@@ -154,3 +154,13 @@ func (i *Inspection) HeadTimestamp(ctx context.Context, q *QueueRow, u *fsm.Queu
 	}
 	return i.leadership.heads.Timestamp(q.Number, q.FirstLive, u.FirstUnheld)
 }
+
+// HoldsDeadLetters reports whether a queue's oldest message is a dead letter of another queue. It may
+// read from disk, unless ctx has ended.
+func (i *Inspection) HoldsDeadLetters(ctx context.Context, q *QueueRow) bool {
+	if q.Messages == 0 || ctx.Err() != nil {
+		return false
+	}
+	origin := i.leadership.heads.Origin(q.Number, q.FirstLive)
+	return origin != "" && origin != q.Name
+}

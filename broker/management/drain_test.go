@@ -355,3 +355,17 @@ func TestDrainOfRetryQueues(t *testing.T) {
 		o.drain("policy", "waiting ttl_pending")
 	})
 }
+
+func TestHolderOfDeadLettersIsMarked(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		ch := o.amqp("/").Channel(1)
+		o.backlog(ch, "dead", 0, nil)
+		o.backlog(ch, "q", 1, amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+		o.get("queues").expect("!0.holds_dead_letters !1.holds_dead_letters")
+		ch.Nack(ch.MustGet("q").Tag, false, false)
+		advance(time.Second)
+		o.get("queues").expect("0.holds_dead_letters=true !1.holds_dead_letters")
+		o.api.Must(http.MethodPost, "/api/queues/%2F/dead/move", `{"target":"first_queue"}`)
+		o.get("queues").expect("!0.holds_dead_letters 1.messages=1 !1.holds_dead_letters")
+	})
+}

@@ -83,6 +83,9 @@ func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter,
 	if timestamp, ok := c.inspection.HeadTimestamp(c.ctx, q, &s.Usage); ok {
 		o["head_message_timestamp"] = timestamp
 	}
+	if c.inspection.HoldsDeadLetters(c.ctx, q) {
+		o["holds_dead_letters"] = true
+	}
 	if q.Exclusive {
 		if owner, ok := c.inspection.OwnerClient(q.QueueInfo); ok {
 			o["owner_pid_details"] = peerDetails(&owner)

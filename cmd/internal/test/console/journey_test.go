@@ -103,6 +103,14 @@ func rejectAndRedrive(c *cluster, b *tab) {
 	must(c.t, message.Reject(false))
 	c.awaitAPI("queues/%2F/"+segment(journeyDead)+"/messages", "x-death")
 
+	b.visit("#/queues/%2F/" + segment(journeyQueue))
+	b.see("Dead-letters to " + journeyDead)
+	b.seeNo("Redrive", "Holds dead letters")
+	b.click(journeyDead)
+	b.see("Holds dead letters", "Redrive", "the oldest is a dead letter")
+	b.seeNo("Start a consumer")
+	b.capture("dead-letter-queue")
+
 	b.visit(messagesView(journeyDead))
 	b.click("Open message #1")
 	b.see("Death history", journeyQueue+" Rejected")
@@ -118,6 +126,9 @@ func rejectAndRedrive(c *cluster, b *tab) {
 	b.submit("Close")
 	expectMessages(journeyDead, 0)
 	expectMessages(journeyQueue, 1)
+	b.visit(messagesView(journeyQueue))
+	b.see(journeyBody)
+	b.seeNo("Redrive")
 }
 
 // restrictUser creates a user who may only read, and then takes that away while it is logged in.

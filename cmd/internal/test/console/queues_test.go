@@ -38,7 +38,8 @@ func TestQueueFromDeclareToDelete(t *testing.T) {
 	}
 	c.awaitAPI(target, `"messages_ready":3`)
 	b.visit("#/queues")
-	b.see("No consumer", "Length limit", "Dead letters")
+	b.see("No consumer", "Length limit", "Dead-letters to "+markup)
+	b.until(`(name) => document.querySelector(".badge a").href.endsWith("#/exchanges/%2F/" + encodeURIComponent(name))`, markup)
 	b.click("State")
 	b.until(`(name) => document.querySelector('tbody a').textContent === name && location.hash.includes('drain')`, name)
 	b.click(name)

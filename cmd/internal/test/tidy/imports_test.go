@@ -129,6 +129,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/term":      {auth, "broker/internal/members", proposer, "cluster", "fsm"},
 	"broker/internal/unacked":   {dispatch},
 	"broker/internal/metering": {
+		"broker/internal/redrive",
 		"broker/internal/census", connio, dispatch, proposer, "broker/internal/streamarg", traffic, "fsm", "protocol/amqp091",
 	},
 

@@ -12,7 +12,8 @@ import { button } from '../../ui/layout.js';
 import { exchangeName } from '../../ui/links.js';
 import { emptyState } from '../../ui/states.js';
 import { toast } from '../../ui/toast.js';
-import { queueHeading, redriveNote } from '../queues/heading.js';
+import { queueHeading, redriveAction } from '../queues/heading.js';
+import { canRedrive } from './deaths.js';
 import { detailDialog } from './detail.js';
 import { NO_FILTER, filterField } from './filter.js';
 import { moveDialog } from './move.js';
@@ -47,10 +48,13 @@ export default async function browserView(page) {
   /** @param {MoveMode} mode */
   const moveMatching = (mode) => () =>
     moveDialog({ ...source, mode, filter: filterIn(page), onDone });
+  const redrive = redriveAction(write, moveMatching('redrive'));
+  /** @param {Message[]} messages */
+  const onShown = (messages) => (redrive.hidden = !messages.some((m) => canRedrive(m, queue)));
   const actions = [
     write && button('Publish message', () => publishDialog({ ...source, onDone })),
     !source.stream && [
-      write ? button('Redrive', moveMatching('redrive')) : redriveNote(),
+      redrive,
       button('Move messages', moveMatching('move')),
       button('Delete messages', moveMatching('delete'), { kind: 'danger' }),
     ],
@@ -60,7 +64,12 @@ export default async function browserView(page) {
   void openLinkedMessage(page, source, open);
   return [
     queueHeading(type, vhost, queue, actions),
-    h('div', { class: 'list stack' }, filterForm(page), messageResults(page, source, open)),
+    h(
+      'div',
+      { class: 'list stack' },
+      filterForm(page),
+      messageResults(page, source, open, onShown),
+    ),
   ];
 }
 
@@ -104,7 +113,7 @@ function filterForm(page) {
  * @param {boolean} mayRedrive
  */
 function openMessage(page, source, message, mayRedrive) {
-  const { sequence, state, deaths } = message;
+  const { sequence, state } = message;
   /** @param {MoveMode} mode */
   const moveThis = (mode) => () => {
     dialog.close();
@@ -114,7 +123,7 @@ function openMessage(page, source, message, mayRedrive) {
     (state === 'ready' || state === 'deferred') && [
       button('Delete', moveThis('delete'), { kind: 'danger' }),
       button('Move', moveThis('move')),
-      mayRedrive && deaths > 0 && button('Redrive', moveThis('redrive')),
+      mayRedrive && canRedrive(message, source.queue) && button('Redrive', moveThis('redrive')),
     ];
   const dialog = detailDialog(source, message, actions);
   page.setQuery({ message: sequence });

@@ -32,6 +32,16 @@ const REASONS = new Map([
 export const deathReason = (reason) => REASONS.get(reason) ?? reason;
 
 /**
+ * Reports whether a message is a dead letter of a queue other than the one that it is in.
+ * @param {Message} message
+ * @param {string} queue
+ */
+export function canRedrive({ properties }, queue) {
+  const origin = properties.headers?.['x-first-death-queue'];
+  return typeof origin === 'string' && origin !== queue;
+}
+
+/**
  * Reports whether deathTable can show everything in a header.
  * @param {Json | undefined} header
  * @returns {header is JsonObject[]}

@@ -37,8 +37,9 @@ export function sequenceIn({ query }, name) {
  * @param {Page} page
  * @param {Source} source
  * @param {(message: Message) => void} open
+ * @param {(messages: Message[]) => void} onShown
  */
-export function messageResults(page, source, open) {
+export function messageResults(page, source, open, onShown) {
   const progress = h('div', { class: 'message-search live-status' });
   /** @type {number[]} where the earlier pages start */
   let earlier = [];
@@ -73,6 +74,7 @@ export function messageResults(page, source, open) {
   /** @param {Found} found */
   const render = (found) => {
     const { messages, next, gaveUp } = found;
+    onShown(messages);
     const from = sequenceIn(page, 'from');
     const before = earlier;
     /** @type {(starts: number[], to: number | undefined) => () => void} */

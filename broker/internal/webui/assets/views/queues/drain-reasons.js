@@ -187,11 +187,22 @@ const WORDINGS = [
 
 const wordings = new Map(WORDINGS);
 
+/** @type {(r: DrainReason) => Wording} */
+const deadLettersWait = (r) => ({
+  label: 'No consumer',
+  cause: `${subject(r.messages, 'message', 'is', 'are')} ready without a consumer, and the oldest is a dead letter.`,
+  advice:
+    'The Messages tab gives the reasons. Redrive failed messages once their cause is fixed. ' +
+    'If an application should consume this queue, check that it runs.',
+});
+
 /**
  * Returns the wording of a reason. One from a newer release is shown by its name.
  * @param {DrainReason} r
+ * @param {boolean} [holdsDeadLetters]
  * @returns {Wording}
  */
-export function explain(r) {
+export function explain(r, holdsDeadLetters) {
+  if (holdsDeadLetters && r.reason === 'no_consumer') return deadLettersWait(r);
   return wordings.get(r.reason)?.(r) ?? { label: r.reason, cause: r.detail ?? '', advice: '' };
 }

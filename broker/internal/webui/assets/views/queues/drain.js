@@ -45,7 +45,7 @@ export function drainBadge({ drain, type }) {
   if (!drain) return MISSING;
   const [label, tone] = appearance(drain, type);
   if (drain.state === 'empty') return h('span', { class: 'muted' }, label);
-  const wordings = drain.reasons.map(explain);
+  const wordings = drain.reasons.map((r) => explain(r));
   const named = ['stalled', 'waiting'].includes(drain.state) && wordings.length > 0;
   const title = wordings.map(({ cause }) => cause).join('\n');
   return badge(named ? wordings[0].label : label, tone, title && `${label}. ${title}`);
@@ -54,13 +54,13 @@ export function drainBadge({ drain, type }) {
 /**
  * Returns a notice with a queue's state, each reason for it, and what to do.
  * @param {Page} page
- * @param {Drain} drain
- * @param {string} type of the queue
+ * @param {QueueRow} queue
  * @param {string} calm is shown if there is no reason
  */
-export function drainNotice(page, drain, type, calm) {
+export function drainNotice(page, { drain, type, holds_dead_letters }, calm) {
+  if (!drain) return null;
   const [label, tone] = appearance(drain, type);
-  const wordings = drain.reasons.map(explain);
+  const wordings = drain.reasons.map((r) => explain(r, holds_dead_letters));
   const causes = wordings.map(({ cause }) => cause).join(' ') || calm;
   const advice = [...new Set(wordings.map((wording) => wording.advice))].join(' ');
   // A working queue alternates between states, so they all take one paragraph. The notice has no

@@ -3,13 +3,15 @@
 /** @import { Json } from '../../lib/types.js' */
 /** @import { Preset } from '../../ui/table-field.js' */
 /** @import { QueueRow } from './types.js' */
+import { h } from '../../lib/dom.js';
 import { asText } from '../../lib/json.js';
 import { badge } from '../../ui/layout.js';
+import { exchangeLink, queueLink } from '../../ui/links.js';
 
 /** @type {(Preset & {feature?: string})[]} feature names the badge of a queue with the argument */
 // prettier-ignore
 export const ARGUMENTS = [
-  { key: 'x-dead-letter-exchange', type: 'string', label: 'Dead-letter exchange', example: 'Empty: the default exchange', feature: 'Dead letters' },
+  { key: 'x-dead-letter-exchange', type: 'string', label: 'Dead-letter exchange', example: 'Empty: the default exchange' },
   { key: 'x-dead-letter-routing-key', type: 'string', label: 'Dead-letter routing key', example: 'Replaces the message’s key' },
   { key: 'x-dead-letter-strategy', type: 'string', label: 'Dead-letter strategy', example: 'at-least-once' },
   { key: 'x-delivery-limit', type: 'number', label: 'Delivery limit', example: '5', feature: 'Delivery limit' },
@@ -59,5 +61,22 @@ export function featureBadges(queue) {
     queue.exclusive && badge('Exclusive', 'neutral', 'It belongs to one connection.'),
     queue.auto_delete && badge('Auto-delete', 'neutral', 'It is deleted after its last consumer.'),
     ...[...settings].map(([feature, lines]) => badge(feature, 'neutral', lines.join('\n'))),
+    deadLetterTarget(queue),
+    queue.holds_dead_letters === true && badge('Holds dead letters', 'info'),
   ].filter((item) => item !== false);
+}
+
+/**
+ * Links to the dead-letter exchange or, for the default exchange, to the queue that the key names.
+ * @param {QueueRow} queue
+ * @returns {HTMLElement | false}
+ */
+function deadLetterTarget(queue) {
+  const [exchange, key] = ['dead-letter-exchange', 'dead-letter-routing-key'].map(
+    (name) => queue.arguments[`x-${name}`] ?? queue.effective_policy_definition[name],
+  );
+  if (typeof exchange !== 'string' || queue.type === 'stream') return false;
+  const direct = exchange === '' && typeof key === 'string' && key !== '';
+  const target = direct ? queueLink(queue.vhost, key) : exchangeLink(queue.vhost, exchange);
+  return h('span', { class: 'badge neutral dead-letter-target' }, 'Dead-letters to ', target);
 }

@@ -1,7 +1,7 @@
 /** @import { Child } from '../../lib/types.js' */
 import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
-import { heading, tabs } from '../../ui/layout.js';
+import { button, heading, tabs } from '../../ui/layout.js';
 
 /**
  * Returns the heading and tabs of a queue's views.
@@ -27,6 +27,16 @@ export function queueHeading(type, vhost, name, actions) {
   ];
 }
 
-/** Stands in for the button of a user who may read a queue but not publish. */
-export const redriveNote = () =>
-  h('small', { class: 'muted' }, 'Redrive needs the write permission on amq.default.');
+/**
+ * Returns the Redrive button, or a note for a user who may not publish. It is hidden until its view
+ * finds dead letters.
+ * @param {boolean} mayPublish
+ * @param {() => void} onclick
+ */
+export function redriveAction(mayPublish, onclick) {
+  const element = mayPublish
+    ? button('Redrive', onclick)
+    : h('small', { class: 'muted' }, 'Redrive needs the write permission on amq.default.');
+  element.hidden = true;
+  return element;
+}

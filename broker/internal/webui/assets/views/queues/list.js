@@ -74,7 +74,7 @@ const columns = [
 
 const FIELDS = [
   ...['name', 'vhost', 'type', 'durable', 'auto_delete', 'exclusive', 'arguments', 'drain'],
-  ...['policy', 'operator_policy', 'effective_policy_definition'],
+  ...['policy', 'operator_policy', 'effective_policy_definition', 'holds_dead_letters'],
   ...columns.flatMap((column) => (column.numeric && column.sort) || []),
 ];
 

@@ -13,7 +13,7 @@ import { publishDialog } from '../messages/publish.js';
 import { cursorsSection, loadCursors } from './cursors.js';
 import { charts, consumers, settings, storage, totals } from './details.js';
 import { drainNotice } from './drain.js';
-import { queueHeading, redriveNote } from './heading.js';
+import { queueHeading, redriveAction } from './heading.js';
 import { deleteDialog, purgeDialog } from './remove.js';
 import { streamContents, streamTotals } from './stream.js';
 
@@ -29,15 +29,19 @@ export default async function queueView(page) {
   ]);
   // Only its connection may change an exclusive queue, but anyone may publish to it.
   const allowed = exclusive ? { configure: false, write: false, read: false } : rights;
+  const redrive = redriveAction(onDefaultExchange.write, () =>
+    moveDialog({ vhost, queue: name, mode: 'redrive', onDone: () => page.refresh() }),
+  );
   return [
-    queueHeading(type, vhost, name, buttons(page, type, allowed, onDefaultExchange.write)),
+    queueHeading(type, vhost, name, buttons(page, type, allowed, onDefaultExchange.write, redrive)),
     page.live(
       async (signal) => {
         const loaded = await load(vhost, name, signal);
+        redrive.hidden = !loaded.queue.holds_dead_letters;
         return { ...loaded, cursors: loaded.queue.stream ? await loadCursors(page, signal) : [] };
       },
       ({ queue, delayed, cursors }) => [
-        queue.drain && drainNotice(page, queue.drain, queue.type, outlook(queue, delayed)),
+        drainNotice(page, queue, outlook(queue, delayed)),
         queue.stream ? streamTotals(queue, queue.stream) : totals(queue),
         grid(charts(queue)),
         queue.stream && cursorsSection(page, cursors, allowed.read),
@@ -89,8 +93,9 @@ function outlook({ messages, stream }, delayed) {
  * @param {string} type of the queue
  * @param {Rights} rights
  * @param {boolean} mayPublish
+ * @param {HTMLElement} redrive
  */
-function buttons(page, type, rights, mayPublish) {
+function buttons(page, type, rights, mayPublish, redrive) {
   const [vhost, queue] = page.params;
   const noun = type === 'stream' ? 'stream' : 'queue';
   const target = { vhost, queue, onDone: () => page.refresh() };
@@ -98,9 +103,7 @@ function buttons(page, type, rights, mayPublish) {
     mayPublish && button('Publish message', () => publishDialog(target), { kind: 'primary' }),
     rights.read &&
       type !== 'stream' && [
-        mayPublish
-          ? button('Redrive', () => moveDialog({ ...target, mode: 'redrive' }))
-          : redriveNote(),
+        redrive,
         button('Move messages', () => moveDialog({ ...target, mode: 'move' })),
         button('Purge', () => purgeDialog(page, vhost, queue), { kind: 'danger' }),
       ],

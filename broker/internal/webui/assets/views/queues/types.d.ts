@@ -49,6 +49,7 @@ export interface QueueRow {
   message_stats?: MessageStats;
   /** Absent while the leader runs an older release. */
   drain?: Drain;
+  holds_dead_letters?: boolean;
 }
 
 /** What only a stream has. Times are Unix milliseconds, and null while it is empty. */
