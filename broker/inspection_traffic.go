@@ -28,36 +28,46 @@ func (i *Inspection) localTime(ms int64) time.Time {
 // TotalTraffic reports the traffic and queue lengths of the cluster. Without the monitoring tag,
 // complete is false: the report covers only the viewer's vhosts, and has no churn.
 func (i *Inspection) TotalTraffic() (r *traffic.Report, complete bool) {
-	var sum traffic.Values
-	var keys []traffic.Key
+	var sum, backlog traffic.Values
+	var keys, backlogKeys []traffic.Key
 	for _, vhost := range i.Vhosts() {
-		v, _ := i.vhostValues(vhost)
+		v, waiting, _ := i.vhostValues(vhost)
+		backlog.Add(&waiting)
 		sum.Add(&v)
 		keys = append(keys, traffic.Key{Kind: traffic.Vhost, Number: vhost.Number})
+		backlogKeys = append(backlogKeys, traffic.Key{Kind: traffic.Backlog, Number: vhost.Number})
 	}
 	if !i.viewer.Is(auth.Monitoring) {
-		return i.sampler.Recorder.Report(time.Now(), time.Time{}, sum, keys...), false
+		r = i.sampler.Recorder.Report(time.Now(), time.Time{}, sum, keys...)
+		r.Backlog = i.sampler.Recorder.Report(time.Now(), time.Time{}, backlog, backlogKeys...)
+		return r, false
 	}
 	v := i.sampler.Total()
 	v[traffic.Ready], v[traffic.Unacked] = sum[traffic.Ready], sum[traffic.Unacked]
-	return i.report(traffic.Total, 0, time.Time{}, v), true
+	r = i.report(traffic.Total, 0, time.Time{}, v)
+	r.Backlog = i.report(traffic.Backlog, 0, time.Time{}, backlog)
+	return r, true
 }
 
 // VhostTraffic reports the traffic and queue lengths of a vhost. The viewer need not see the vhost's
 // contents.
 func (i *Inspection) VhostTraffic(vhost fsm.VhostInfo) *traffic.Report {
 	if !i.viewer.SeesVhost(vhost) {
-		return new(traffic.Report)
+		return &traffic.Report{Backlog: new(traffic.Report)}
 	}
-	v, since := i.vhostValues(vhost)
-	return i.report(traffic.Vhost, vhost.Number, since, v)
+	v, backlog, since := i.vhostValues(vhost)
+	r := i.report(traffic.Vhost, vhost.Number, since, v)
+	r.Backlog = i.report(traffic.Backlog, vhost.Number, since, backlog)
+	return r
 }
 
-func (i *Inspection) vhostValues(vhost fsm.VhostInfo) (v traffic.Values, since time.Time) {
+func (i *Inspection) vhostValues(vhost fsm.VhostInfo) (v, backlog traffic.Values, since time.Time) {
 	v, since = i.leadership.ledger.Vhost(vhost.Number)
-	t := i.leadership.vhostTotals(vhost)
-	v[traffic.Ready], v[traffic.Unacked] = int64(t.Messages-t.Unacked), int64(t.Unacked)
-	return v, since
+	delivered, t := i.leadership.queues.VhostUnacked(vhost), i.machine.VhostTotals(vhost.Number)
+	unacked := min(delivered, t.Messages)
+	v[traffic.Ready], v[traffic.Unacked] = int64(t.Messages-unacked), int64(unacked)
+	backlog[traffic.Ready] = max(v[traffic.Ready]-int64(t.Retained), 0)
+	return v, backlog, since
 }
 
 // ExchangeTraffic reports the messages that entered and left an exchange.

@@ -16,6 +16,7 @@ type catalog struct {
 	bindings  ordered.List[binding]  // see compareBindings
 
 	messages uint64
+	retained uint64 // the part of messages that is in streams
 	delayed  uint64 // without those that vhost.delayedByExchange counts
 	// overLength holds the queues that have more messages than their length limit, which claimed
 	// messages do not count towards.
@@ -50,6 +51,9 @@ func (c *catalog) count(q *queue, messages uint64) {
 		return
 	}
 	c.messages += messages - q.counted
+	if q.stream != nil {
+		c.retained += messages - q.counted
+	}
 	if limit := q.rules.length; limit >= 0 && messages > uint64(limit) {
 		if c.overLength == nil {
 			c.overLength = make(map[uint64]*queue)

@@ -28,6 +28,9 @@ func checkCatalogs(t *rapid.T, m *Machine) {
 		for _, name := range slices.Sorted(maps.Keys(v.queues)) {
 			q := v.queues[name]
 			queues, totals.Messages = append(queues, q.info()), totals.Messages+q.messages.Len()
+			if q.stream != nil {
+				totals.Retained += q.messages.Len()
+			}
 			if q.rules.length >= 0 && q.messages.Len() > uint64(q.rules.length) {
 				overLength++
 			}

@@ -184,12 +184,13 @@ func (m *Machine) ListBindingsTo(number uint64, kind DestinationKind, name strin
 type VhostTotals struct {
 	Queues, Exchanges int
 	Messages, Delayed uint64
+	Retained          uint64 // the part of Messages that is in streams
 }
 
 // VhostTotals returns the totals of a vhost, without visiting its queues.
 func (m *Machine) VhostTotals(number uint64) VhostTotals {
 	return readVhost(m, number, func(v *vhost) VhostTotals {
-		t := VhostTotals{len(v.queues), len(v.exchanges), v.catalog.messages, v.catalog.delayed}
+		t := VhostTotals{len(v.queues), len(v.exchanges), v.catalog.messages, v.catalog.delayed, v.catalog.retained}
 		for _, n := range v.delayedByExchange { // only filled below levelExchangeDelays
 			t.Delayed += n
 		}

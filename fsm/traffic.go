@@ -83,6 +83,7 @@ type QueueTraffic struct {
 	Enqueued uint64 // messages added since the queue was created
 	Messages uint64
 	Claimed  uint64
+	Stream   bool
 }
 
 // scanBatch is the number of objects that a scan visits each time it holds the lock.
@@ -95,7 +96,7 @@ func (m *Machine) ScanQueues(number uint64, visit func(QueueTraffic)) {
 	scan(m, number, func(v *vhost) map[string]*queue { return v.queues }, visit,
 		func(q *queue) (QueueTraffic, bool) {
 			claimed, _ := q.messages.Claimed()
-			return QueueTraffic{q.number, q.messages.Last(), q.messages.Len(), claimed}, q.messages.Last() > 0
+			return QueueTraffic{q.number, q.messages.Last(), q.messages.Len(), claimed, q.stream != nil}, q.messages.Last() > 0
 		})
 }
 

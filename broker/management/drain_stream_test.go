@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -39,5 +40,31 @@ func TestDrainOfAStream(t *testing.T) {
 		resumed := read(4, "resumed", amqp091.Map{"x-stream-cursor": "billing"})
 		resumed.Ack(resumed.Deliver().Tag, false)
 		o.drain("s", "draining")
+	})
+}
+
+func TestBacklogLeavesOutStreams(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		ch := o.amqp("/").Channel(1)
+		o.backlog(ch, "q", 3, nil)
+		o.backlog(ch, "s", 5, amqp091.Map{"x-queue-type": "stream"})
+		ch.MustGet("q")
+		ch.Qos(1, false)
+		ch.ConsumeWith(&amqp091.BasicConsume{Queue: "s", Arguments: amqptest.Table(t, amqp091.Map{"x-stream-offset": "first"})})
+		ch.Deliver()
+		advance(2 * traffic.Interval)
+		const overview = "overview?lengths_age=5&lengths_incr=5"
+		const want = "queue_totals.messages_ready=7 queue_totals.messages_backlog=2 " +
+			"queue_totals.messages_backlog_details.samples.0.sample=2"
+		o.get(overview).expect(want)
+
+		o.root.PutUser("other", "management")
+		other := observed{o.world, o.relayed.As("other")}
+		other.get(overview).expect("queue_totals.messages_backlog=0 queue_totals.messages_backlog_details.samples.0.sample=0")
+		o.root.Permit("%2F", "other", "", "", "")
+		other.get(overview).expect(want)
+
+		o.api.Must("DELETE", "/api/queues/%2F/s", "")
+		o.get("vhosts/%2F").expect("messages_ready=2 messages_backlog=2")
 	})
 }

@@ -27,6 +27,7 @@ func sumOf(name string, of ...traffic.Metric) figure { return figure{name, of} }
 var (
 	lengthFigures = []figure{sumOf("messages", traffic.Ready, traffic.Unacked),
 		sumOf("messages_ready", traffic.Ready), sumOf("messages_unacknowledged", traffic.Unacked)}
+	backlogFigures = []figure{sumOf("messages_backlog", traffic.Ready)} // of Report.Backlog
 	enqueueFigures = []figure{sumOf("publish", traffic.Publish)}
 	publishFigures = []figure{sumOf("publish", traffic.Publish), sumOf("confirm", traffic.Confirm),
 		sumOf("return_unroutable", traffic.ReturnUnroutable), sumOf("drop_unroutable", traffic.DropUnroutable)}

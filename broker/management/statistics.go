@@ -18,6 +18,7 @@ func (c *call) overviewStatistics() (object, error) {
 		"sample_retention_policies": object{"global": retention, "basic": retention, "detailed": retention}}
 	r, complete := c.inspection.TotalTraffic()
 	w.add(lengths, r, w.lengths, lengthFigures)
+	w.add(lengths, r.Backlog, w.lengths, backlogFigures)
 	if complete {
 		w.add(messages, r, w.messageRates, publishFigures)
 		w.add(messages, r, w.messageRates, deliveryFigures)
@@ -39,6 +40,7 @@ func (c *call) addVhostStatistics(v *fsm.VhostInfo, o object) error {
 		return nil
 	}
 	w.add(o, r, w.lengths, lengthFigures)
+	w.add(o, r.Backlog, w.lengths, backlogFigures)
 	w.add(o, r, w.dataRates, dataFigures)
 	w.addMessageStats(o, r, publishFigures, deliveryFigures)
 	return w.err()

@@ -45,6 +45,7 @@ func (s *Sampler) collect(record func(traffic.Key, *traffic.Values)) {
 	s.Clients(put)
 	total, machine := s.Total(), s.Machine
 	idle := s.Queues.Dispatchers() // those of the queues that the scans have not visited
+	var totalBacklog int64
 	exists := map[uint64]bool{}
 	for _, vhost := range machine.Vhosts() {
 		exists[vhost.Number] = true
@@ -52,13 +53,19 @@ func (s *Sampler) collect(record func(traffic.Key, *traffic.Values)) {
 		machine.ScanExchanges(vhost.Number, func(x fsm.ExchangeTraffic) {
 			put(traffic.Exchange, x.Number, ExchangeValues(x))
 		})
+		var backlog int64
 		machine.ScanQueues(vhost.Number, func(q fsm.QueueTraffic) {
 			put(traffic.Queue, q.Number, s.Queues.values(q, idle[q.Number]))
 			delete(idle, q.Number)
 			sum[traffic.Ready] += v[traffic.Ready]
 			sum[traffic.Unacked] += v[traffic.Unacked]
+			if !q.Stream {
+				backlog += v[traffic.Ready]
+			}
 		})
 		put(traffic.Vhost, vhost.Number, sum)
+		put(traffic.Backlog, vhost.Number, traffic.Values{traffic.Ready: backlog})
+		totalBacklog += backlog
 		total[traffic.Ready] += sum[traffic.Ready]
 		total[traffic.Unacked] += sum[traffic.Unacked]
 	}
@@ -66,6 +73,7 @@ func (s *Sampler) collect(record func(traffic.Key, *traffic.Values)) {
 		put(traffic.Queue, number, s.Queues.values(fsm.QueueTraffic{Number: number}, d))
 	}
 	put(traffic.Total, 0, total)
+	put(traffic.Backlog, 0, traffic.Values{traffic.Ready: totalBacklog})
 	s.Ledger.dropDeleted(exists, began)
 }
 

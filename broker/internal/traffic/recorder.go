@@ -26,6 +26,7 @@ const (
 	Queue
 	Connection
 	Channel
+	Backlog // the Ready messages outside streams, of a vhost or, with the number 0, of all
 )
 
 // Key identifies a sampled object. A Number is never reused within its Kind.

@@ -14,6 +14,7 @@ const minWindow = time.Second
 // describe their sum. Not safe for concurrent use.
 type Report struct {
 	Current Values
+	Backlog *Report // see the Kind; nil except for vhosts and their total
 
 	now, born time.Time
 	series    []series

@@ -36,7 +36,7 @@ func TestStreamAndItsCursors(t *testing.T) {
 	message := amqp.Publishing{Body: make([]byte, 900)} // the stream retains five
 	enqueueMessages(t, ch, "events", message, message, message)
 	b.visit("#/queues")
-	b.see("Retaining")
+	b.see("Retaining 3 retained")
 	b.seeNo("No consumer")
 	b.click("events")
 	b.see("Offsets 0 to 2")
@@ -55,8 +55,12 @@ func TestStreamAndItsCursors(t *testing.T) {
 	b.refusedAsExisting()
 
 	enqueueMessages(t, c.channel("publisher"), "events", message, message, message, message)
+	b.visit("#/vhosts/%2F")
+	b.see("Ready 0")
+	c.awaitAPI("overview?lengths_age=5&lengths_incr=5", `"sample":5`)
 	b.visit("#/")
-	b.see("Cursor overtaken")
+	b.see("Cursor overtaken", "Ready 0 without 5 in streams", "Backlog Ready 0")
+	b.capture("overview-stream")
 	b.click("events")
 	b.see("Retention removed 2 messages before cursor "+cursor, "Missed 2", "Offsets 2 to 6")
 	b.click("Reset cursor " + cursor)

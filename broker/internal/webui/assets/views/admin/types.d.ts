@@ -32,6 +32,7 @@ export interface Vhost {
   protected_from_deletion: boolean;
   messages?: number;
   messages_ready?: number;
+  messages_backlog?: number;
   messages_unacknowledged?: number;
   messages_delayed?: number;
   message_stats?: MessageStats;

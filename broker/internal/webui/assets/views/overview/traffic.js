@@ -69,8 +69,15 @@ async function vhostCounters(signal) {
 
 /** @param {Overview} overview */
 export function totals({ object_totals: objects, queue_totals: messages }) {
+  const ready = messages.messages_backlog ?? messages.messages_ready;
+  const retained = messages.messages_ready - ready;
   return tiles([
-    { label: 'Ready', value: count(messages.messages_ready), note: 'messages', href: '#/queues' },
+    {
+      label: 'Ready',
+      value: count(ready),
+      note: retained > 0 ? `without ${count(retained)} in streams` : 'messages',
+      href: '#/queues',
+    },
     {
       label: 'Unacked',
       value: count(messages.messages_unacknowledged),
@@ -101,7 +108,7 @@ export function totals({ object_totals: objects, queue_totals: messages }) {
 export function activity({ overview, counters, latency }, amqp) {
   if (counters?.length === 0) return noVhostState();
   const { object_totals: objects, queue_totals: messages } = overview;
-  const ready = gaugePoints(messages.messages_ready_details);
+  const ready = gaugePoints(messages.messages_backlog_details ?? messages.messages_ready_details);
   const times = ready.map(([time]) => time);
   const rates = RATES.map(([name, keys]) => ({
     name,

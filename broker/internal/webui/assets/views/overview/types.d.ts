@@ -82,6 +82,9 @@ export interface Overview {
   queue_totals: {
     messages_ready: number;
     messages_ready_details?: Details;
+    /** Ready messages outside streams. Absent while the leader runs an older release. */
+    messages_backlog?: number;
+    messages_backlog_details?: Details;
     messages_unacknowledged: number;
     messages_unacknowledged_details?: Details;
   };

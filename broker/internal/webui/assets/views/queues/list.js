@@ -21,7 +21,10 @@ const countColumn = (label, field) => ({
   sort: field,
   numeric: true,
   optional: field !== 'messages_ready',
-  cell: (q) => figure(q[field], count),
+  cell: (q) =>
+    q.type === 'stream' && field === 'messages_ready'
+      ? h('span', { class: 'muted' }, `${count(q[field])} retained`)
+      : figure(q[field], count),
 });
 
 /**

@@ -20,7 +20,12 @@ const columns = [
     ],
   },
   { label: 'Tags', optional: true, cell: (v) => tagBadges(v.tags) },
-  { label: 'Ready', sort: 'messages_ready', numeric: true, cell: (v) => count(v.messages_ready) },
+  {
+    label: 'Ready',
+    sort: 'messages_backlog',
+    numeric: true,
+    cell: (v) => count(v.messages_backlog ?? v.messages_ready),
+  },
   {
     label: 'Unacked',
     sort: 'messages_unacknowledged',
@@ -48,6 +53,7 @@ export default function vhostsView(page) {
   const fields = [
     'description',
     'tags',
+    'messages_ready',
     'protected_from_deletion',
     ...columns.flatMap((c) => c.sort ?? []),
   ];

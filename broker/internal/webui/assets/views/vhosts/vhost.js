@@ -62,7 +62,7 @@ function totals(vhost, connections, queues) {
       href: queues === undefined ? undefined : withQuery('#/queues', query),
     },
     { label: 'Connections', value: count(connections), href: withQuery('#/connections', query) },
-    { label: 'Ready', value: count(vhost.messages_ready), note: delayed },
+    { label: 'Ready', value: count(vhost.messages_backlog ?? vhost.messages_ready), note: delayed },
     { label: 'Unacked', value: count(vhost.messages_unacknowledged) },
     { label: 'Published', value: rate(vhost.message_stats?.publish_details?.rate) },
     { label: 'Delivered', value: rate(vhost.message_stats?.deliver_get_details?.rate) },
