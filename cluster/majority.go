@@ -28,6 +28,7 @@ func (n *Node) watchPauses() {
 	var pauseLog ratelog.Limiter
 	for {
 		if pause := n.transport.Clock.Expect(time.Now().Add(n.pauseTolerance())); pause >= n.config.Timing.Heartbeat {
+			n.pauseTime.Add(int64(pause))
 			n.spawn(func() {
 				pauseLog.Warn(n.log, "this process was paused or starved of CPU", "took", rounded(pause))
 			})

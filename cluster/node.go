@@ -103,6 +103,7 @@ type Node struct {
 	elections   atomic.Uint64
 	syncs       atomic.Uint64
 	syncTime    atomic.Int64 // nanoseconds
+	pauseTime   atomic.Int64 // nanoseconds; see Stats.PausedSeconds
 	slowDiskLog ratelog.Limiter
 
 	// Shutdown state. Close first closes the stopping channel, then cancels ctx, and then closes

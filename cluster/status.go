@@ -198,6 +198,8 @@ type Stats struct {
 	ReplicationPaused            bool // the node does not follow the log for lack of disk space
 	DiskStalled                  bool
 	DiskStalls                   uint64 // stalls since this process started
+	// PausedSeconds sums the times for which this process did not run for a heartbeat timeout or more.
+	PausedSeconds float64
 }
 
 // Stats returns the current statistics.
@@ -205,6 +207,7 @@ func (n *Node) Stats() Stats {
 	s := Stats{State: stateName(n.raft.State()), Term: n.raft.CurrentTerm(),
 		CommitIndex: n.raft.CommitIndex(), LastIndex: n.raft.LastIndex(),
 		LogBytes: n.stores.LogBytes(), Elections: n.elections.Load(), Syncs: n.syncs.Load(), SyncSeconds: time.Duration(n.syncTime.Load()).Seconds()}
+	s.PausedSeconds = time.Duration(n.pauseTime.Load()).Seconds()
 	n.snapshots.fillStats(&s)
 	n.disk.fillStats(&s)
 	s.ReplicationPaused = n.leftBehind()

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -98,11 +97,6 @@ func (c Cluster) judgeFigures(id string, now time.Time) []Result {
 	if d.Clock == nil {
 		return append(Skip("the node's release does not report it", Fsync, Clock, Certificates), files)
 	}
-	fsync := Skip("the node has counted no fsync", Fsync)[0]
-	if d.Syncs > 0 {
-		mean := time.Duration(d.SyncSeconds / float64(d.Syncs) * float64(time.Second))
-		fsync = JudgeFsync(mean, fmt.Sprintf("mean %s in %d fsyncs since the node started", Milliseconds(mean), d.Syncs))
-	}
 	clock := judgeClock(*d.Clock, c.Diagnostics[0].NodeID)
 	switch {
 	case len(c.Diagnostics) == 1:
@@ -110,7 +104,7 @@ func (c Cluster) judgeFigures(id string, now time.Time) []Result {
 	case i == 0:
 		clock = Found(Clock, "the reference for the other nodes")
 	}
-	results := append([]Result{fsync, files, clock}, JudgeCertificates(d.Certificates, now)...)
+	results := append([]Result{c.judgeSyncs(d), judgeCPU(d), files, clock}, JudgeCertificates(d.Certificates, now)...)
 	if len(d.DifferentSettings) > 0 {
 		results = append(results, Found("access settings", "%s and %s differ in %s", c.Diagnostics[0].NodeID, id,
 			strings.Join(d.DifferentSettings, ", ")).

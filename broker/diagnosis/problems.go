@@ -17,10 +17,11 @@ import (
 func (c Cluster) Problems(now time.Time, notReady error) []httpapi.Problem {
 	list := []httpapi.Problem{}
 	for _, r := range c.Check(now) {
-		if r.Check != reported && (r.Status == Warn || r.Status == Fail) {
+		if r.Check != reported && r.Check != cpu && r.Check != Fsync && (r.Status == Warn || r.Status == Fail) {
 			list = merge(list, c.problem(r))
 		}
 	}
+	list = append(list, c.delayProblems()...)
 	for _, d := range c.Diagnostics {
 		for _, p := range d.Problems {
 			p.Nodes = []string{d.NodeID}
@@ -85,8 +86,6 @@ func (c Cluster) problem(r Result) httpapi.Problem {
 		if m := c.member(r.Node); m.LeftBehind() && m.DiskStall == "" {
 			p.Summary = "redundancy is reduced: node " + r.Node + " " + r.Detail
 		}
-	case r.Check == Fsync:
-		p.Runbook = "slow-confirms"
 	}
 	return p
 }

@@ -64,6 +64,16 @@ func TestProblems(t *testing.T) {
 			m[0].DiskFree, c.Diagnostics[1].Certificates = 1<<20, validFor(-1, 3, false)
 			c.Diagnostics[2].Syncs, c.Diagnostics[2].SyncSeconds = 10, 1
 		}, want: []string{"warning [n1] disk-alarm", "warning [n2] : certificates: clients", "warning [n3] slow-confirms"}},
+		"slow earlier, or once": {change: func(c *Cluster, _ members) {
+			d := &c.Diagnostics[0]
+			d.Syncs, d.SyncSeconds, d.LastMinute = 100, 60, &httpapi.Delays{Syncs: 1, SyncSeconds: 0.1}
+		}},
+		"starved": {change: func(c *Cluster, _ members) {
+			for i := range c.Diagnostics {
+				c.Diagnostics[i].LastMinute = &httpapi.Delays{Syncs: 10, SyncSeconds: float64(1 + 3*i), PausedSeconds: float64(i)}
+			}
+		}, want: []string{"critical [n1 n2 n3] slow-confirms: fsync latency in the last minute: node n1 averages 100.0 ms, node n2",
+			"warning [n2 n3] a-node-is-starved-of-cpu: paused or starved of CPU in the last minute: node n2 for 1.0 s, node n3"}},
 		"differences": {change: func(_ *Cluster, m members) { m[1].StateHash, m[2].StateHashIndex, m[2].Version = "bb", 0, "1.1" },
 			want: []string{"critical [n1 n2] states-differ", "warning [] : nodes run different versions: 1.0 on n1, n2; 1.1 on n3"}},
 	} {
@@ -90,5 +100,17 @@ func TestCriticalProblemFailsItsCheck(t *testing.T) {
 	c.Diagnostics[0].Problems = []httpapi.Problem{{Severity: httpapi.Critical}}
 	if !slices.ContainsFunc(c.Check(now), func(r Result) bool { return r.Check == reported && r.Status == Fail }) {
 		t.Errorf("got %+v", c.Check(now))
+	}
+}
+
+func TestStarvationIsNotBlamedOnTheDisk(t *testing.T) {
+	for paused, wantDisk := range []bool{true, false} {
+		c := healthyCluster()
+		c.Diagnostics[0].LastMinute = &httpapi.Delays{Syncs: 10, SyncSeconds: 1, PausedSeconds: float64(paused)}
+		for _, got := range []string{fmt.Sprint(c.Check(now)), fmt.Sprint(c.Problems(now, nil))} {
+			if strings.Contains(got, "SSD") != wantDisk || strings.Contains(got, "starved of CPU") == wantDisk {
+				t.Errorf("after a pause of %d s: got %s", paused, got)
+			}
+		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 )
 
 // Diagnostics holds the figures that only a node's own process can measure. A figure that its
@@ -17,11 +19,17 @@ type Diagnostics struct {
 	Syncs         uint64        `json:"syncs"`        // fsyncs of the Raft log since the process started
 	SyncSeconds   float64       `json:"sync_seconds"` // their total duration
 	Certificates  []Certificate `json:"certificates,omitempty"`
+	// LastMinute is nil for an older release.
+	LastMinute *Delays `json:"last_minute,omitempty"`
 	// DifferentSettings names the access settings in which the node differs from the responding one.
 	DifferentSettings []string `json:"different_settings,omitempty"`
 	// Problems lists what only this node can observe, such as requests that wait for a shared resource.
 	Problems []Problem `json:"problems,omitempty"`
 }
+
+// Delays holds a number of fsyncs, their total duration, and the time for which the process was
+// paused or starved of CPU.
+type Delays = nodeinfo.Delays
 
 // Clock compares a node's wall clock with that of the responding node.
 type Clock struct {

@@ -68,7 +68,8 @@ func cacheDiagnostics[T any](collect func(context.Context) T) func(context.Conte
 
 func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
 	d := httpapi.Diagnostics{NodeID: id, OpenFiles: r.Figures["fd_used"], OpenFileLimit: r.Figures["fd_total"],
-		Syncs: r.Figures["io_sync_count"], SyncSeconds: r.SyncSeconds, Certificates: asCertificates(r.Validity)}
+		Syncs: r.Figures["io_sync_count"], SyncSeconds: r.SyncSeconds, LastMinute: r.Recent,
+		Certificates: asCertificates(r.Validity)}
 	if !r.Time.IsZero() {
 		d.Clock = &httpapi.Clock{OffsetSeconds: r.ClockOffset.Seconds(), ErrorSeconds: r.ClockError.Seconds()}
 	}

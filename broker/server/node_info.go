@@ -23,6 +23,7 @@ func (s *Server) managedNode() management.Node {
 		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self().Clients)
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
 		r.Access = accessDigests(&s.config.Broker)
+		r.Recent = new(s.recentDelays())
 		r.Problems = s.localProblems()
 		return r
 	}

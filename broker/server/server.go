@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/definitions"
 	"github.com/warrenmq/warren/broker/internal/holder"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/timeline"
 	"github.com/warrenmq/warren/broker/native"
 	"github.com/warrenmq/warren/broker/relay"
@@ -93,6 +94,7 @@ type Server struct {
 	sharers    atomic.Pointer[[]sharer]
 	timeline   *timeline.Timeline
 	drops      timeline.Drops
+	recent     nodeinfo.Recent
 
 	loader *definitions.Loader // nil without Config.Definitions
 	tokens *oauth.Verifier     // nil without Config.OAuth
@@ -255,6 +257,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
 	work.Go(func() { s.watchDrops(serving) })
+	work.Go(func() { s.keepHistory(serving) })
 	work.Go(func() { s.watchDefinitions(serving) })
 	work.Go(func() { s.ports.watchCertificates(serving) })
 	if s.tokens != nil {

@@ -33,6 +33,9 @@ type Report struct {
 	// Problems lists what only this node can observe, the most important first. Older releases omit it.
 	Problems []Problem `json:"problems,omitempty"`
 
+	// Recent covers the last minute. Older releases omit it.
+	Recent *Delays `json:"recent,omitempty"`
+
 	// Collect sets ClockOffset to how far Time is ahead of the local clock, within ClockError.
 	ClockOffset, ClockError time.Duration `json:"-"`
 }

@@ -24,7 +24,7 @@ func TestJourney(t *testing.T) {
 	c := startCluster(t, 3)
 	follower := c.firstFollower()
 	b := c.open(follower)
-	b.see("3 nodes answer")
+	b.see("Follower", "Transfer leadership")
 
 	declareAndBind(b)
 	publishAndBrowse(b)

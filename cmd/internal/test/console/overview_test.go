@@ -4,8 +4,13 @@ package console
 
 import (
 	"encoding/json"
+	"os"
+	"os/exec"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/go-rod/rod/lib/input"
 )
@@ -120,6 +125,8 @@ func TestOverviewTransfersLeadershipAndExplainsAnOutage(t *testing.T) {
 		t.Errorf("the leader is %s, want %s", got, others[0])
 	}
 
+	expectOneBannerForPauses(c, b)
+
 	must(t, c.Kill("n2"))
 	must(t, c.Kill("n3"))
 	b.see("Node n1 knows no leader")
@@ -128,4 +135,25 @@ func TestOverviewTransfersLeadershipAndExplainsAnOutage(t *testing.T) {
 	b.seeNo("Transfer leadership")
 	b.click("n2")
 	b.see("Role Unreachable", "Start the node")
+}
+
+// expectOneBannerForPauses stops all nodes for a moment, as a host without a free CPU does.
+func expectOneBannerForPauses(c *cluster, b *tab) {
+	signalAll := func(s syscall.Signal) {
+		for _, p := range c.Processes() {
+			must(c.t, p.Signal(s))
+		}
+	}
+	signalAll(syscall.SIGSTOP)
+	<-time.After(1500 * time.Millisecond) // the fault's length: three heartbeat timeouts
+	signalAll(syscall.SIGCONT)
+	b.visit("#/")
+	b.see("Paused or starved of CPU in the last minute: node n1 for", "s, node n2 for", "s, node n3 for")
+	b.seeNo("SSD")
+	b.capture("overview-starved")
+	// The exit status also depends on the machine's other checks.
+	out, _ := exec.Command(os.Getenv("WARREN_BINARY"), "doctor", "--http", c.HTTP()[0]).CombinedOutput()
+	if text := string(out); !strings.Contains(text, "starved of CPU") || strings.Contains(text, "SSD") {
+		c.t.Errorf("warren doctor printed:\n%s", text)
+	}
 }

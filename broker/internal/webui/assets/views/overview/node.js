@@ -130,7 +130,8 @@ function addresses(member) {
  * @param {Process} [process]
  */
 function processFacts(figures, observer, process) {
-  const { syncs, sync_seconds, clock, certificates = [] } = figures;
+  const { last_minute, clock, certificates = [] } = figures;
+  const { syncs, sync_seconds } = last_minute ?? figures;
   /** @type {(used?: number, limit?: number) => string | undefined} */
   const usage = (used, limit) => (limit ? `${count(used)} of ${count(limit)}` : undefined);
   return facts([
@@ -139,7 +140,10 @@ function processFacts(figures, observer, process) {
     ['Goroutines', process && count(process.proc_used)],
     ['Client sockets', usage(process?.sockets_used, process?.sockets_total)],
     ['Open files', usage(figures.open_files, figures.open_file_limit)],
-    ['Mean fsync time', sync_seconds > 0 && duration((sync_seconds / syncs) * 1000)],
+    [
+      last_minute ? 'Mean fsync, last minute' : 'Mean fsync time',
+      sync_seconds > 0 && duration((sync_seconds / syncs) * 1000),
+    ],
     ['Clock', clock && figures.node_id !== observer && skew(clock, observer)],
     [
       'Certificates',

@@ -61,6 +61,7 @@ export interface Diagnostics {
   open_file_limit: number;
   syncs: number;
   sync_seconds: number;
+  last_minute?: { syncs: number; sync_seconds: number };
   certificates?: { use: string; not_after: string }[];
 }
 
