@@ -110,12 +110,16 @@ const leaderlessTimeouts = 4
 
 func (n *Node) publishLeadership(now Leadership) {
 	n.leaderMu.Lock()
-	before := n.leader
+	before, reason := n.leader, n.reasons.last
+	n.leaderMu.Unlock()
 	if now == before {
-		n.leaderMu.Unlock()
 		return
 	}
-	n.leader = now
+	if before.Server != "" {
+		reason = n.whyEnded(before)
+	}
+	n.leaderMu.Lock()
+	n.leader, n.reasons.last = now, reason
 	close(n.leaderChanged)
 	n.leaderChanged = make(chan struct{})
 	n.leaderMu.Unlock()

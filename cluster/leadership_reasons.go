@@ -33,8 +33,8 @@ type changeReasons struct {
 	mu      sync.Mutex
 	intents []*intent // for the newest term that has any, oldest first
 
-	// last is why the last known leadership ended, or "" if there was none. It is accessed only by
-	// the watchLeadership goroutine.
+	// last is why the last known leadership ended, or "" if there was none. Only the
+	// watchLeadership goroutine writes it, while it holds Node.leaderMu.
 	last string
 	// wasMember means that a configuration has included this node. Those that a joining node replays
 	// do not. It belongs to the same goroutine.
@@ -79,12 +79,21 @@ func (r *changeReasons) leaderExited(l Leadership) {
 	r.stepDown(l.Term, "the process of leader "+peer.NodeID(l.Server)+" exited")
 }
 
+// LeadershipWithReason returns the leadership that this node logged last, and why the previous one
+// ended, which is "" if there was none. It is for reports: use Leadership to decide anything.
+func (n *Node) LeadershipWithReason() (l Leadership, reason string) {
+	n.leaderMu.Lock()
+	l, reason = n.leader, n.reasons.last
+	n.leaderMu.Unlock()
+	if l.Server != "" {
+		l.Leader = n.member(l.Server)
+	}
+	return l, reason
+}
+
 // logLeadership logs a change of the leader with its reason. The line that announces a new leader
 // repeats why the previous leadership ended.
 func (n *Node) logLeadership(before, now Leadership) {
-	if before.Server != "" {
-		n.reasons.last = n.whyEnded(before)
-	}
 	reason := cmp.Or(n.reasons.last, "first leader since this node started")
 	if before.Local {
 		n.log.Warn("lost leadership", "term", now.Term, "reason", reason)

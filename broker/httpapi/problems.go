@@ -43,6 +43,7 @@ type Event struct {
 	Severity Severity  `json:"severity"`
 	Node     string    `json:"node,omitempty"` // the node that changed; empty for the whole cluster
 	Summary  string    `json:"summary"`
+	Reason   string    `json:"reason,omitempty"` // why the last leadership ended, as in the log
 }
 
 // problems serves this node's diagnosis of the cluster. It needs no leader, and waits for none.
@@ -93,9 +94,12 @@ func (a *api) events(w http.ResponseWriter, r *http.Request) {
 	if a.Events != nil {
 		events = append(events, a.Events()...)
 	}
-	hide := a.nameFilter(r)
+	hide, monitors := a.nameFilter(r), a.monitors(r)
 	for i, e := range events {
 		events[i].Summary = hide(e.Summary)
+		if !monitors { // a reason may include an operator's address
+			events[i].Reason = ""
+		}
 	}
 	writeJSON(w, http.StatusOK, events)
 }

@@ -104,8 +104,8 @@ func (s *Server) feedTimeline(ctx context.Context) {
 	work.Go(func() { s.observeMembers(ctx) })
 	for ctx.Err() == nil {
 		changed := s.node.LeadershipChanged()
-		l := s.node.Leadership()
-		s.timeline.ObserveLeader(l.Leader.NodeID, l.Term)
+		l, reason := s.node.LeadershipWithReason()
+		s.timeline.ObserveLeader(l.Leader.NodeID, l.Term, reason)
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -16,12 +16,14 @@ const MaxEvents = 200
 
 // Timeline holds the last MaxEvents events. It is safe for concurrent use.
 type Timeline struct {
+	self string // the observing node
+
 	mu     sync.Mutex
 	events []httpapi.Event // oldest first
 
 	leader     string // "" if there is none
 	lastLeader string // the most recent leader that was not ""
-	term       uint64
+	term       uint64 // of lastLeader
 
 	asked        time.Time         // when the newest observed status was requested
 	members      map[string]member // by node ID; nil before the first status
@@ -36,7 +38,7 @@ type member struct {
 
 // New returns the timeline of a node that starts now.
 func New(node, version string) *Timeline {
-	t := new(Timeline)
+	t := &Timeline{self: node}
 	if version != "" {
 		version = " with version " + version
 	}
@@ -61,21 +63,29 @@ func (t *Timeline) add(kind string, severity httpapi.Severity, node, format stri
 		Summary: fmt.Sprintf(format, args...)})
 }
 
-// ObserveLeader records the leader that the node knows now, which is "" if it knows none.
-func (t *Timeline) ObserveLeader(leader string, term uint64) {
+// ObserveLeader records the leader that the node knows now, which is "" if it knows none. reason is
+// why the previous leadership ended.
+func (t *Timeline) ObserveLeader(leader string, term uint64, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case leader == t.leader && (leader == "" || term == t.term):
+		return
+	case leader == "" && term == t.term && t.leader != t.self:
+		t.add("leader_lost", httpapi.Warning, t.leader, "node %s lost contact with leader %s in term %d", t.self, t.leader, term)
 	case leader == "":
 		t.add("leader_lost", httpapi.Warning, t.leader, "node %s is no longer the leader", t.leader)
+	case leader == t.lastLeader && term == t.term:
+		t.add("leader_elected", httpapi.Info, leader, "node %s is still the leader in term %d; there was no election", leader, term)
+		reason = ""
 	case t.lastLeader == "" || t.lastLeader == leader:
 		t.add("leader_elected", httpapi.Info, leader, "node %s is the leader in term %d", leader, term)
 	default:
 		t.add("leader_elected", httpapi.Info, leader, "the leader changed from %s to %s in term %d", t.lastLeader, leader, term)
 	}
-	if t.leader, t.term = leader, term; leader != "" {
-		t.lastLeader = leader
+	t.events[len(t.events)-1].Reason, t.leader = reason, leader
+	if leader != "" {
+		t.lastLeader, t.term = leader, term
 	}
 }
 

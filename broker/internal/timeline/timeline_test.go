@@ -29,21 +29,21 @@ func expecter(t *testing.T, line *timeline.Timeline) func(want ...string) {
 func TestLeaderEvents(t *testing.T) {
 	line := timeline.New("n1", "1.0")
 	expect := expecter(t, line)
-	line.ObserveLeader("", 1)
+	line.ObserveLeader("", 1, "")
 	expect("node_started n1")
-	line.ObserveLeader("n2", 2)
-	line.ObserveLeader("n2", 2)
-	line.ObserveLeader("n2", 3)
+	line.ObserveLeader("n2", 2, "")
+	line.ObserveLeader("n2", 2, "")
+	line.ObserveLeader("n2", 3, "")
 	expect("leader_elected n2", "leader_elected n2")
-	line.ObserveLeader("", 3)
-	line.ObserveLeader("", 4)
-	line.ObserveLeader("n3", 4)
+	line.ObserveLeader("", 3, "")
+	line.ObserveLeader("", 4, "")
+	line.ObserveLeader("n3", 4, "")
 	expect("leader_lost n2", "leader_elected n3")
 	if got := line.Events()[0].Summary; got != "the leader changed from n2 to n3 in term 4" {
 		t.Errorf("got %q", got)
 	}
 	for term := range uint64(1000) {
-		line.ObserveLeader("n3", term)
+		line.ObserveLeader("n3", term, "")
 	}
 	if events := line.Events(); len(events) != timeline.MaxEvents || !strings.HasSuffix(events[0].Summary, "term 999") {
 		t.Errorf("got %d events, the newest being %+v", len(events), events[0])
@@ -75,4 +75,26 @@ func TestMemberEvents(t *testing.T) {
 	at = at.Add(-time.Second)
 	observe(n1, n2)
 	expect()
+}
+
+func TestLostContactIsNotAnElection(t *testing.T) {
+	line := timeline.New("n1", "")
+	for _, step := range []struct {
+		leader       string
+		term         uint64
+		reason, want string
+	}{
+		{"n3", 13, "", "node n3 is the leader in term 13/"},
+		{"", 13, "silent", "node n1 lost contact with leader n3 in term 13/silent"},
+		{"n3", 13, "silent", "node n3 is still the leader in term 13; there was no election/"},
+		{"", 14, "election", "node n3 is no longer the leader/election"},
+		{"n3", 14, "election", "node n3 is the leader in term 14/election"},
+		{"n1", 15, "transfer", "the leader changed from n3 to n1 in term 15/transfer"},
+		{"", 15, "no majority", "node n1 is no longer the leader/no majority"},
+	} {
+		line.ObserveLeader(step.leader, step.term, step.reason)
+		if e := line.Events()[0]; e.Summary+"/"+e.Reason != step.want {
+			t.Errorf("got %+v, want %q", e, step.want)
+		}
+	}
 }

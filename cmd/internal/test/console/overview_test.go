@@ -120,19 +120,30 @@ func TestOverviewTransfersLeadershipAndExplainsAnOutage(t *testing.T) {
 	b.choose("New leader", others[0])
 	b.see(before + " stops leading")
 	b.submit("Transfer")
-	b.see("The leader changed from "+before+" to "+others[0], others[0]+" Leader none")
+	b.see("The leader changed from "+before+" to "+others[0], others[0]+" Leader none", "Reason: ")
 	if got := c.leaderOf(0); got != others[0] {
 		t.Errorf("the leader is %s, want %s", got, others[0])
 	}
 
+	if got := b.eval(`async () => (await fetch('v1/events', {credentials: 'omit'})).text()`); strings.Contains(got, `"reason"`) {
+		t.Errorf("without a login, the events are %s", got)
+	}
 	expectOneBannerForPauses(c, b)
 
-	must(t, c.Kill("n2"))
-	must(t, c.Kill("n3"))
+	victims := []string{"n2", "n3"}
+	if c.leaderOf(0) == "n2" { // the leader goes last, so that the term stays
+		slices.Reverse(victims)
+	}
+	for _, id := range victims {
+		must(t, c.Kill(id))
+	}
 	b.see("Node n1 knows no leader")
 	must(t, b.page.Reload())
 	b.see("a majority is unreachable", "Runbook", "No message figures", "n2 Unreachable", "Node n3 does not answer")
 	b.seeNo("Transfer leadership")
+	b.eval(`() => { document.querySelector('main details')?.setAttribute('open', ''); scrollTo(0, 9999) }`)
+	b.until(`() => /(lost contact with leader n. in term \d+|n1 is no longer the leader) Warning\s+Reason: /.test(document.body.innerText)`)
+	b.capture("events")
 	b.click("n2")
 	b.see("Role Unreachable", "Start the node")
 }

@@ -100,7 +100,7 @@ export function eventSection(events, observer) {
 
 /** @param {ClusterEvent[]} events */
 function eventList(events) {
-  const items = events.map(({ time, severity, summary }) =>
+  const items = events.map(({ time, severity, summary, reason }) =>
     h(
       'li',
       {},
@@ -111,6 +111,7 @@ function eventList(events) {
         errorText(summary),
         ' ',
         severity !== 'info' && badge(severity, TONES[severity]),
+        reason && h('div', { class: 'muted' }, `Reason: ${reason}`),
       ),
     ),
   );

@@ -50,6 +50,7 @@ export interface ClusterEvent {
   kind: string;
   severity: Severity;
   node?: string;
+  reason?: string;
   summary: string;
 }
 
