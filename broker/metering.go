@@ -2,10 +2,29 @@ package broker
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/metering"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 )
+
+// TrafficSummary is one sample of the whole cluster's backlog, message rates and confirm latency.
+type TrafficSummary = traffic.Summary
+
+// TrafficSummary returns the latest sample. It is zero unless this node leads and has measured rates.
+func (b *Broker) TrafficSummary() TrafficSummary {
+	l := b.serving()
+	if l == nil {
+		return TrafficSummary{}
+	}
+	s := l.sampler.Recorder.Summary(time.Now())
+	for _, confirms := range b.stats.log.Confirm.Samples(time.Now()) {
+		if confirms.End.UnixMilli() == s.Timestamp {
+			s.P50Seconds, s.P99Seconds = float32(confirms.P50.Seconds()), float32(confirms.P99.Seconds())
+		}
+	}
+	return s
+}
 
 // startMetering starts to count a new session's traffic.
 func (s *Session) startMetering(ledger *metering.Ledger) {

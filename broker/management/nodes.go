@@ -34,6 +34,8 @@ type Node struct {
 	Ready        func(context.Context) error                      // nil if the node can serve clients
 	Certificates func() []nodeinfo.Certificate
 	MaxMessage   uint64 // limit on the bytes of a published body, besides the request's; 0 for none
+	// Summaries returns the samples that this node has from any leader, oldest first. It may be nil.
+	Summaries func(from, to time.Time) []broker.TrafficSummary
 }
 
 // bareNode returns the replacement for the zero Node.

@@ -1,6 +1,8 @@
 package management
 
 import (
+	"time"
+
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
@@ -23,6 +25,12 @@ func (c *call) overviewStatistics() (object, error) {
 		w.add(messages, r, w.messageRates, publishFigures)
 		w.add(messages, r, w.messageRates, deliveryFigures)
 		w.add(churn, r, w.churnRates, churnFigures)
+	}
+	if complete && w.lengths.Age > 0 && c.Node.Summaries != nil {
+		from := time.Now().Add(-min(w.lengths.Age, traffic.Retention))
+		if earlier := c.Node.Summaries(from, r.SampledSince()); len(earlier) > 0 {
+			o["earlier_samples"] = earlier
+		}
 	}
 	return o, w.err()
 }

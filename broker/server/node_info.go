@@ -23,14 +23,14 @@ func (s *Server) managedNode() management.Node {
 		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self().Clients)
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
 		r.Access = accessDigests(&s.config.Broker)
-		r.Recent = new(s.recentDelays())
+		r.Recent, r.Traffic = new(s.recentDelays()), s.broker.TrafficSummary()
 		r.Problems = s.localProblems()
 		return r
 	}
 	s.node.SetDescription(func() []byte { return report().Encode() })
 	return management.Node{Listeners: listeners, Report: report, Ready: s.ready, Certificates: s.certificates,
 		Others:     func(ctx context.Context) map[string]nodeinfo.Report { return nodeinfo.Collect(ctx, s.node) },
-		MaxMessage: s.config.AMQP.MaxMessage}
+		MaxMessage: s.config.AMQP.MaxMessage, Summaries: s.summaries.Between}
 }
 
 // figures returns the numbers that the process cannot measure by itself.

@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/holder"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/timeline"
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/broker/native"
 	"github.com/warrenmq/warren/broker/relay"
 	"github.com/warrenmq/warren/cluster"
@@ -95,6 +96,7 @@ type Server struct {
 	timeline   *timeline.Timeline
 	drops      timeline.Drops
 	recent     nodeinfo.Recent
+	summaries  traffic.Summaries
 
 	loader *definitions.Loader // nil without Config.Definitions
 	tokens *oauth.Verifier     // nil without Config.OAuth

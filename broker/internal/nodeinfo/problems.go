@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/cluster"
 )
 
@@ -31,7 +32,7 @@ func (r Report) fit() []byte {
 		data = r.marshal()
 	}
 	if len(data) > cluster.MaxDescription {
-		r.Problems = nil
+		r.Problems, r.Traffic = nil, traffic.Summary{}
 		return r.marshal()
 	}
 	return data

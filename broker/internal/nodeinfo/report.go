@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/cluster"
 )
 
@@ -35,6 +36,9 @@ type Report struct {
 
 	// Recent covers the last minute. Older releases omit it.
 	Recent *Delays `json:"recent,omitempty"`
+
+	// Traffic is the latest sample of a leader. Followers and older releases omit it.
+	Traffic traffic.Summary `json:"traffic,omitzero"`
 
 	// Collect sets ClockOffset to how far Time is ahead of the local clock, within ClockError.
 	ClockOffset, ClockError time.Duration `json:"-"`

@@ -2,6 +2,7 @@
 
 /** @import { Child, Session, User } from './lib/types.js' */
 import { ApiError, RETRY_MS, SESSION_KEY, apiEvents, isTemporary, retrying } from './lib/api.js';
+import { forgetCharts } from './lib/chart-memory.js';
 import { h, replace, update } from './lib/dom.js';
 import { Page } from './lib/page.js';
 import { currentSession, hasRole, logOut } from './lib/session.js';
@@ -72,6 +73,7 @@ function forgetUser() {
 async function showView() {
   page?.close();
   closeDialogs();
+  forgetCharts();
   const user = session?.user;
   if (!session || !user || !shell) return;
   const { main } = shell;

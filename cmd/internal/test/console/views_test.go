@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/go-rod/rod/lib/input"
 )
 
 var (
@@ -81,7 +83,48 @@ func TestEveryViewInBothThemesAndWidths(t *testing.T) {
 	if missing := b.eval(findUnvisitedRoutes, strings.Join(fragments, " ")); missing != "" {
 		t.Errorf("exampleViews lacks %s", missing)
 	}
-	closeStuckMailer(c, b) // last, because a consumer counts as stuck only after 30 s
+	closeStuckMailer(c, b)                  // last, because a consumer counts as stuck only after 30 s
+	must(t, b.page.Navigate("about:blank")) // its node may be the leader
+	expectChartsToSurviveAFailover(c)
+}
+
+// expectChartsToSurviveAFailover checks a view that stays open, and an overview that is opened later.
+func expectChartsToSurviveAFailover(c *cluster) {
+	follower := c.firstFollower()
+	b := c.open(follower)
+	b.expectStatus(503)
+	b.visit("#/queues/%2F/audit")
+	const backlog = `document.querySelector('[aria-label=Backlog] .chart-legend strong').textContent`
+	// The queue only grows, so its oldest value identifies the oldest point.
+	selectOldest := func(title string) {
+		b.until(`(title) => {
+			const plot = document.querySelector('[aria-label="' + title + '"] [role=img]');
+			plot?.focus();
+			return !!plot;
+		}`, title)
+		b.press(input.Home)
+	}
+	selectOldest("Backlog")
+	oldest := b.eval(`() => ` + backlog)
+	failed := b.eval(`() => String(Date.now())`)
+	must(c.t, c.Kill(c.leaderOf(follower)))
+	b.see("Replicas online 2 of 3")
+	selectOldest("Backlog")
+	b.until(`(oldest) => oldest === `+backlog, oldest)
+	b.capture("queue-after-failover")
+
+	b = c.open(follower)
+	b.expectStatus(503)
+	for _, title := range []string{"Message rates", "Backlog", "Confirm latency"} {
+		selectOldest(title)
+		b.until(`(failed) => {
+			const shown = document.activeElement.closest('figure').querySelector('small').textContent;
+			const earlier = (_, i) => new Date(failed - 10000 - i * 1000).toLocaleTimeString('sv-SE');
+			return Array.from({length: 600}, earlier).includes(shown);
+		}`, failed)
+	}
+	b.press(input.Escape)
+	b.capture("overview-after-failover")
 }
 
 func closeStuckMailer(c *cluster, b *tab) {

@@ -153,7 +153,7 @@ var allowedImports = map[string][]string{
 	},
 	"broker/internal/link/stream": {"cluster"},
 
-	"broker/internal/nodeinfo":  {"cluster"},
+	"broker/internal/nodeinfo":  {"cluster", traffic},
 	"broker/internal/parameter": {shovel + "/spec", "fsm"},
 	"broker/internal/termhash":  {"protocol/amqp091"},
 	"broker/internal/timeline":  {"broker/httpapi", "protocol/native"},
@@ -201,7 +201,7 @@ var allowedImports = map[string][]string{
 	"broker/server": {
 		"broker/internal/holder", "broker/internal/metrics",
 		auth + "/websession",
-		"broker/diagnosis", "broker/internal/timeline",
+		"broker/diagnosis", "broker/internal/timeline", traffic,
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
 		auth, auth + "/oauth", "broker/internal/certname", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
 		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, shovel + "/spool", "cluster", "fsm",

@@ -1,6 +1,7 @@
 // A line chart over time, and the conversion of the API's histories to its points.
 
 /** @import { Details } from '../lib/types.js' */
+import { HISTORY_MS, withDrawnPoints } from '../lib/chart-memory.js';
 import { h, svg, update } from '../lib/dom.js';
 import { MISSING, count, dateTime } from '../lib/format.js';
 
@@ -21,6 +22,8 @@ const WIDTH = 600;
 const HEIGHT = 100;
 const MAX_STEPS = 4;
 const MIN_SPAN_MS = 60_000;
+/** Points that are further apart are not joined, as across an outage. */
+const MAX_GAP_MS = 15_000;
 
 /**
  * The time that the user points at. It is kept here because a live region renders its charts again.
@@ -35,7 +38,10 @@ addEventListener('hashchange', () => (cursor = undefined));
  * @returns {Record<string, number>}
  */
 export function historyQuery(...kinds) {
-  return Object.assign({}, ...kinds.map((kind) => ({ [`${kind}_age`]: 600, [`${kind}_incr`]: 5 })));
+  return Object.assign(
+    {},
+    ...kinds.map((kind) => ({ [`${kind}_age`]: HISTORY_MS / 1000, [`${kind}_incr`]: 5 })),
+  );
 }
 
 /**
@@ -67,10 +73,13 @@ export function ratePoints(details) {
 /**
  * Returns a card with a chart. Its legend shows the latest values, or those at the time that the
  * pointer or the arrow keys select. It may be used in a live region.
- * @param {ChartOptions} options
+ * @param {ChartOptions} loaded
  */
-export function chart(options) {
-  const { title, series } = options;
+export function chart(loaded) {
+  const { title } = loaded;
+  const latest = Math.max(...loaded.series.map((s) => s.points.at(-1)?.[0] ?? 0));
+  const series = loaded.series.map((s) => withDrawnPoints(title, s, latest));
+  const options = { ...loaded, series };
   const times = [...new Set(series.flatMap((s) => s.points.map(([time]) => time)))];
   times.sort((a, b) => a - b);
   const content = () => [
@@ -80,7 +89,7 @@ export function chart(options) {
       h('h2', {}, title),
       h('small', { class: 'muted' }, clock(selected()) || options.note),
     ),
-    legend(options, selected() ?? times.at(-1), selected() !== undefined),
+    legend(options, selected() ?? latest, selected() !== undefined),
     values(series).length > 0
       ? plot(options, times, selected(), select)
       : h('p', { class: 'chart-empty muted' }, options.empty ?? 'No data yet'),
@@ -146,7 +155,8 @@ function plot({ title, series, binary, format = count }, times, selected, select
     points.map(([time, value], i) => {
       if (value === null) return '';
       const at = `${x(time)} ${y(value)}`;
-      return points[i - 1]?.[1] == null ? `M${at}h0` : `L${at}`; // h0 draws a lone point
+      const joined = points[i - 1]?.[1] != null && time - points[i - 1][0] <= MAX_GAP_MS;
+      return joined ? `L${at}` : `M${at}h0`; // h0 draws a lone point
     });
 
   const peaks = series.map((s) => `${s.name} peaked at ${format(Math.max(0, ...values([s])))}`);

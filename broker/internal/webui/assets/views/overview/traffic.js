@@ -2,7 +2,7 @@
 
 /** @import { MessageStats, Paged } from '../../lib/types.js' */
 /** @import { Point } from '../../ui/chart.js' */
-/** @import { LatencyHistory, Overview, Traffic } from './types.js' */
+/** @import { LatencyHistory, Overview, RateName, Summary, Traffic } from './types.js' */
 import { ApiError, get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { count, duration, plural, rate } from '../../lib/format.js';
@@ -14,17 +14,17 @@ import { noVhostState } from '../../ui/states.js';
 /** The number of vhosts whose rates are added up for a user without the monitoring tag. */
 const MAX_VHOSTS = 50;
 
-/** @type {[name: string, counters: Extract<keyof MessageStats, `${string}_details`>[]][]} */
+/** @type {[name: string, earlier: RateName, counters: Extract<keyof MessageStats, `${string}_details`>[]][]} */
 const RATES = [
-  ['Published', ['publish_details']],
-  ['Delivered', ['deliver_get_details']],
-  ['Acked', ['ack_details']],
-  ['Redelivered', ['redeliver_details']],
-  ['Unroutable', ['return_unroutable_details', 'drop_unroutable_details']],
+  ['Published', 'published', ['publish_details']],
+  ['Delivered', 'delivered', ['deliver_get_details']],
+  ['Acked', 'acked', ['ack_details']],
+  ['Redelivered', 'redelivered', ['redeliver_details']],
+  ['Unroutable', 'unroutable', ['return_unroutable_details', 'drop_unroutable_details']],
 ];
 /** The rates after these are shown only if they have occurred. */
 const USUAL_RATES = 3;
-const RATE_COLUMNS = RATES.flatMap(([, counters]) => counters.map((c) => `message_stats.${c}`));
+const RATE_COLUMNS = RATES.flatMap(([, , counters]) => counters.map((c) => `message_stats.${c}`));
 
 /**
  * @param {boolean} monitoring whether the user has that tag
@@ -32,7 +32,7 @@ const RATE_COLUMNS = RATES.flatMap(([, counters]) => counters.map((c) => `messag
  * @returns {Promise<Traffic>}
  */
 export async function loadTraffic(monitoring, signal) {
-  const columns = ['object_totals', 'queue_totals', ...RATE_COLUMNS].join();
+  const columns = ['object_totals', 'queue_totals', 'earlier_samples', ...RATE_COLUMNS].join();
   const query = { columns, ...historyQuery('lengths', 'msg_rates') };
   /** @type {Promise<Overview>} */
   const summary = get('api/overview', { query, signal });
@@ -107,14 +107,26 @@ export function totals({ object_totals: objects, queue_totals: messages }) {
  */
 export function activity({ overview, counters, latency }, amqp) {
   if (counters?.length === 0) return noVhostState();
-  const { object_totals: objects, queue_totals: messages } = overview;
+  const {
+    object_totals: objects,
+    queue_totals: messages,
+    earlier_samples: earlier = [],
+  } = overview;
+  /** @type {(field: keyof Summary, points: Point[]) => Point[]} */
+  const continued = (field, points) => [
+    ...earlier.map((s) => /** @type {Point} */ ([s.timestamp, s[field] ?? 0])),
+    ...points,
+  ];
   const ready = gaugePoints(messages.messages_backlog_details ?? messages.messages_ready_details);
   const times = ready.map(([time]) => time);
-  const rates = RATES.map(([name, keys]) => ({
+  const rates = RATES.map(([name, field, keys]) => ({
     name,
-    points: sum(
-      times.slice(1),
-      (counters ?? []).flatMap((stats) => keys.map((key) => ratePoints(stats[key]))),
+    points: continued(
+      field,
+      sum(
+        times.slice(1),
+        (counters ?? []).flatMap((stats) => keys.map((key) => ratePoints(stats[key]))),
+      ),
     ),
   }));
   const occurred = rates.map(({ points }) => points.some(([, value]) => value));
@@ -132,11 +144,14 @@ export function activity({ overview, counters, latency }, amqp) {
     chart({
       title: 'Backlog',
       series: [
-        { name: 'Ready', points: ready },
-        { name: 'Unacked', points: gaugePoints(messages.messages_unacknowledged_details) },
+        { name: 'Ready', points: continued('backlog', ready) },
+        {
+          name: 'Unacked',
+          points: continued('unacked', gaugePoints(messages.messages_unacknowledged_details)),
+        },
       ],
     }),
-    latency && latencyChart(latency, times),
+    latency && latencyChart(latency, earlier, times),
   );
 }
 
@@ -157,15 +172,16 @@ function sum(times, histories) {
 
 /**
  * @param {LatencyHistory} history
+ * @param {Summary[]} earlier
  * @param {number[]} times those of the other charts
  */
-function latencyChart({ samples }, times) {
-  const byTime = new Map(samples.map((sample) => [sample.timestamp, sample]));
+function latencyChart({ samples }, earlier, times) {
+  const byTime = new Map([...earlier, ...samples].map((sample) => [sample.timestamp, sample]));
   /** @type {(field: 'p50_seconds' | 'p99_seconds') => Point[]} */
   const points = (field) =>
-    times.map((time) => {
-      const sample = byTime.get(time);
-      return [time, sample ? sample[field] * 1000 : null];
+    [...earlier.map((s) => s.timestamp), ...times].map((time) => {
+      const seconds = byTime.get(time)?.[field];
+      return [time, seconds ? seconds * 1000 : null];
     });
   return chart({
     title: 'Confirm latency',

@@ -91,7 +91,15 @@ export interface Overview {
     messages_unacknowledged_details?: Details;
   };
   message_stats: MessageStats;
+  earlier_samples?: Summary[];
 }
+
+export type RateName = 'published' | 'delivered' | 'acked' | 'redelivered' | 'unroutable';
+
+/** A sample of an earlier leader. Zeros are left out. */
+export type Summary = { timestamp: number } & Partial<
+  Record<RateName | 'backlog' | 'unacked' | 'p50_seconds' | 'p99_seconds', number>
+>;
 
 export interface LatencyHistory {
   interval_seconds: number;
