@@ -129,11 +129,13 @@ func (d *doctorCommand) report(out io.Writer, results []diagnosis.Result) error 
 		}{failure == nil, results}), failure)
 	}
 	t := newTable(out, "STATUS", "NODE", "CHECK", "RESULT")
+	advised := map[string]bool{} // nodes with the same problem share one remedy
 	for _, r := range results {
 		if r.Node == "" {
 			r.Node = "-"
 		}
-		if r.Remedy != "" {
+		if advice := r.Check + r.Remedy; r.Remedy != "" && !advised[advice] {
+			advised[advice] = true
 			r.Detail += ". Remedy: " + r.Remedy
 		}
 		t.row(r.Status, r.Node, r.Check, r.Detail)

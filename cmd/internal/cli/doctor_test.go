@@ -79,7 +79,7 @@ func TestDoctorAsksRunningNode(t *testing.T) {
 	for _, args := range [][]string{
 		append(settings, "--http-addr", node.http), append(login, "--servers", node.native), append(login, "--http", node.http),
 	} {
-		expectChecks(t, args, "leads a cluster of 1", "warn file limit: 2000 open files", "since the node started",
+		expectChecks(t, args, "leads a cluster of 1", "warn file limit: 2000 open files", "in the last minute",
 			"ok certificates: clients")
 	}
 	expectChecks(t, append(login[:1:1], login[1], "--http", node.http), "fail peers: cannot read the cluster's status")
