@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/command"
+import (
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/pattern"
+)
 
 // checkAccessCommand returns the refusal that a command which adds a user or a permission would
 // get, unless that is NotFound: a default user exists only once the broker has adopted it, which it
@@ -80,7 +83,7 @@ func (s *state) checkPermission(vhost uint64, key permissionKey, p patterns) (*p
 	if r := checkNames(nil, key.exchange); r.Code != OK {
 		return nil, r
 	}
-	if r := p.check(); r.Code != OK {
+	if r := p.check(s.patterns, s.featureLevel); r.Code != OK {
 		return nil, r
 	}
 	var r Result
@@ -98,11 +101,11 @@ func (s *state) checkPermission(vhost uint64, key permissionKey, p patterns) (*p
 	return &permission{permissionKey: key, patterns: p}, Result{}
 }
 
-func (p patterns) check() Result {
+func (p patterns) check(cache *pattern.Cache, level uint16) Result {
 	for _, f := range [...]struct{ name, text string }{
 		{"configure", p.configure}, {"write", p.write}, {"read", p.read},
 	} {
-		if _, err := CompilePattern(f.text); err != nil {
+		if _, err := compileAtLevel(cache, f.text, level); err != nil {
 			return refuse(PreconditionFailed, "invalid %s pattern: %v", f.name, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 const (
 	routeStepsPerCopy   = 16
 	patternStepsPerCopy = 64
+	policiesPerCopy     = 16 // that a change of policies passes over
 	queueDeletionWork   = 5
 	bindingDeletionWork = 2
 	argumentWork        = 4      // sorting and indexing one argument of a binding
@@ -113,7 +114,7 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 	case *Matched:
 		cost = e.Of(c.Command)
 		if v := e.state().vhosts[c.Vhost]; c.Upto == 0 && v != nil && e.state().policiesDigest(v) == c.Policies {
-			cost.Work = 0
+			cost.Work = int64(v.policyLists().len() / patternStepsPerCopy)
 		}
 	default:
 		cost.Work = int64(e.topologyWork(c))
@@ -224,8 +225,12 @@ func (e *Estimator) topologyWork(c Command) (work int) {
 	case DeleteBinding:
 		e.reroute(c.Vhost, 0)
 		return table.Count(c.Arguments) * argumentWork
+	case PutPermission: // compiling a byte of a pattern takes about as long as a copy
+		return len(c.Configure) + len(c.Write) + len(c.Read)
+	case PutTopicPermission:
+		return len(c.Write) + len(c.Read)
 	case PutPolicy:
-		return e.policyWork(c.Vhost)
+		return e.policyWork(c.Vhost) + len(c.Pattern)
 	case DeletePolicy:
 		return e.policyWork(c.Vhost)
 	case DeleteExchange:
@@ -256,7 +261,7 @@ func (e *Estimator) policyWork(vhost uint64) int {
 		return 0
 	}
 	e.reroute(vhost, unknownRouteWork) // a policy can set an alternate exchange
-	return len(v.queues) + len(v.exchanges)
+	return len(v.queues) + len(v.exchanges) + v.policyLists().len()/policiesPerCopy
 }
 
 func (e *Estimator) deletionWork(q *queue) int {

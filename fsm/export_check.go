@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/table"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -249,7 +250,7 @@ func (c *imageCheck) checkUsers() {
 	valid := map[patterns]bool{} // most permissions have the same patterns
 	for _, p := range c.v4.Permissions {
 		x := patterns{p.Configure, p.Write, p.Read}
-		valid[x] = valid[x] || x.check().Code == OK
+		valid[x] = valid[x] || x.check(new(pattern.Cache), c.v3.FeatureLevel).Code == OK
 		c.require(valid[x], "user", p.User, "has an invalid permission")
 	}
 }

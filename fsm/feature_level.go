@@ -23,16 +23,17 @@ type featureLevel struct {
 }
 
 var featureLevels = []featureLevel{
-	0: {imageVersion: 2, hashVersion: HashVersion},
-	1: {imageVersion: 3, hashVersion: 4, migrate: (*state).migrateToTypedPolicies},
-	2: {imageVersion: 4, hashVersion: 5},
-	3: {imageVersion: 5, hashVersion: 6, migrate: (*state).addEventExchange},
-	4: {imageVersion: 6, hashVersion: 7},
-	5: {imageVersion: 7, hashVersion: 8},
-	6: {imageVersion: 8, hashVersion: 9},
-	7: {imageVersion: 9, hashVersion: 10},
-	8: {imageVersion: 10, hashVersion: 11, migrate: (*state).migrateToStreamPolicies},
-	9: {imageVersion: 11, hashVersion: 12, migrate: (*state).tieStoredShovels},
+	0:  {imageVersion: 2, hashVersion: HashVersion},
+	1:  {imageVersion: 3, hashVersion: 4, migrate: (*state).migrateToTypedPolicies},
+	2:  {imageVersion: 4, hashVersion: 5},
+	3:  {imageVersion: 5, hashVersion: 6, migrate: (*state).addEventExchange},
+	4:  {imageVersion: 6, hashVersion: 7},
+	5:  {imageVersion: 7, hashVersion: 8},
+	6:  {imageVersion: 8, hashVersion: 9},
+	7:  {imageVersion: 9, hashVersion: 10},
+	8:  {imageVersion: 10, hashVersion: 11, migrate: (*state).migrateToStreamPolicies},
+	9:  {imageVersion: 11, hashVersion: 12, migrate: (*state).tieStoredShovels},
+	10: {imageVersion: 12, hashVersion: 13},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
@@ -62,6 +63,12 @@ const (
 	// levelRestoredNames is the level from which a restore refuses a message whose exchange or
 	// routing key is longer than MaxNameBytes.
 	levelRestoredNames = 8
+	// levelLargePolicies is the level from which a vhost may have more than MaxPolicies, and
+	// policies and permissions may have large patterns.
+	levelLargePolicies = 10
+	// levelArgumentValues is the level from which a redeclaration may spell a value differently,
+	// and an empty x-queue-type counts as none.
+	levelArgumentValues = 10
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"fmt"
+
 	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
@@ -9,14 +11,26 @@ import (
 type Pattern struct{ matcher *pattern.Pattern }
 
 // CompilePattern compiles a regular expression in RE2 syntax, which may also contain look-ahead and
-// look-behind assertions. It refuses a pattern with more than MaxPatternBytes bytes, 1,000 compiled
-// instructions or 32 assertions.
+// look-behind assertions. It refuses a pattern with more than 40,000 bytes, 40,000 compiled
+// instructions or 32 assertions. Storing one with more than MaxPatternBytes bytes or 1,000
+// instructions needs feature level 10.
 func CompilePattern(text string) (*Pattern, error) {
 	matcher, err := pattern.Compile(text)
 	if err != nil {
 		return nil, err
 	}
 	return &Pattern{matcher}, nil
+}
+
+// compileAtLevel compiles a pattern, and refuses a large one below levelLargePolicies.
+func compileAtLevel(cache *pattern.Cache, text string, level uint16) (*pattern.Pattern, error) {
+	p, err := cache.Compile(text)
+	if err == nil && p.Large() && level < levelLargePolicies {
+		return nil, fmt.Errorf("a pattern that is longer than %d bytes or too complex for %d instructions needs "+
+			"feature level %d, but the cluster is at level %d: upgrade every node and unset --max-feature-level",
+			pattern.MaxBytes, pattern.MaxInstructions, levelLargePolicies, level)
+	}
+	return p, err
 }
 
 // MatchString reports whether s contains a match of the pattern, in time proportional to the length

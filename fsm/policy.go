@@ -29,9 +29,10 @@ type policy struct {
 	keptStreams []uint64 // sorted queue numbers; see migrateToStreamPolicies
 
 	// Derived fields.
-	matches *pattern.Pattern
-	kinds   targetKind // see selectedKinds
-	hash    uint64     // contribution to state.sum
+	matches      *pattern.Pattern
+	kinds        targetKind // see selectedKinds
+	limitsLength bool
+	hash         uint64 // contribution to state.sum
 }
 
 func (p *policy) digest() uint64 {
@@ -68,6 +69,23 @@ func (l policies) find(name string) int {
 	return slices.IndexFunc(l, func(p *policy) bool { return p.name == name })
 }
 
+// position returns the index of one of the policies plus one, or 0 for nil.
+func (l policies) position(p *policy) uint64 {
+	if p == nil {
+		return 0
+	}
+	at, _ := slices.BinarySearchFunc(l, p, (*policy).compare)
+	return uint64(at + 1)
+}
+
+// at is the inverse of position.
+func (l policies) at(position uint64) *policy {
+	if position == 0 || position > uint64(len(l)) {
+		return nil
+	}
+	return l[position-1]
+}
+
 func (l *policies) insert(p *policy) {
 	at, _ := slices.BinarySearchFunc(*l, p, (*policy).compare)
 	*l = slices.Insert(*l, at, p)
@@ -85,10 +103,18 @@ func (v *vhost) policyList(operator bool) *policies {
 	return &v.policies
 }
 
+// derivePolicy sets the fields that follow from p's definition.
+func (s *state) derivePolicy(p *policy) {
+	fields, _ := table.Parse(p.definition, nil)
+	limits := (&settings{policy: fields}).limits(false)
+	p.kinds, p.limitsLength = s.selectedKinds(p), limits.limited()
+}
+
 // insertPolicy adds p to its vhost and computes its hash. It does not update queues or exchanges.
 func (s *state) insertPolicy(p *policy) {
 	p.vhost.policyList(p.operator).insert(p)
-	p.kinds, p.hash = s.selectedKinds(p), p.digest()
+	s.derivePolicy(p)
+	p.hash = p.digest()
 	s.sum += p.hash
 	s.charge(p.vhost, p.size(), 1)
 }
@@ -289,7 +315,7 @@ func isStricter(f, g *table.Field) bool {
 // compilePolicyPattern compiles the pattern of a policy, if the current feature level allows it.
 // Otherwise it returns the reason for the refusal.
 func (s *state) compilePolicyPattern(text string) (compiled *pattern.Pattern, reason string) {
-	compiled, err := s.patterns.Compile(text)
+	compiled, err := compileAtLevel(s.patterns, text, s.featureLevel)
 	var malformed *pattern.SyntaxError
 	switch {
 	case errors.As(err, &malformed):

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -37,19 +38,43 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 		return nil, nil, r
 	}
 	before = v.policyList(c.Operator).named(c.Name)
-	if before == nil && len(*v.policyList(c.Operator)) >= MaxPolicies {
-		return nil, nil, refuse(PreconditionFailed,
-			"cannot set policy '%s': vhost '%s' has reached the limit of %d policies", c.Name, v.name, MaxPolicies)
-	}
 	after = &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name),
 		pattern: text, applyTo: strings.Clone(c.ApplyTo),
 		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition)), matches: matches}
-	after.kinds = s.selectedKinds(after)
+	s.derivePolicy(after)
 	if before != nil {
 		after.keptStreams = before.keptStreams
 	}
+	if r := s.checkPolicyTotals(before, after); r.Code != OK {
+		return nil, nil, r
+	}
 	return before, after, v.checkPolicyLimits(before, after)
 }
+
+// checkPolicyTotals bounds the work of compiling a vhost's patterns and of matching a name.
+func (s *state) checkPolicyTotals(before, after *policy) Result {
+	count, size := 1, after.patternSize()
+	for _, p := range *after.vhost.policyList(after.operator) {
+		if p != before {
+			count, size = count+1, size+p.patternSize()
+		}
+	}
+	var limit string
+	switch {
+	case before == nil && count > MaxPolicies && s.featureLevel < levelLargePolicies:
+		limit = fmt.Sprintf("%d policies; more need feature level %d", MaxPolicies, levelLargePolicies)
+	case before == nil && count > maxLargePolicies:
+		limit = fmt.Sprintf("%d policies", maxLargePolicies)
+	case size > maxTotalPatternSize && s.featureLevel >= levelLargePolicies:
+		limit = fmt.Sprintf("%d bytes or instructions for all patterns; shorten or delete some", maxTotalPatternSize)
+	default:
+		return Result{}
+	}
+	return refuse(PreconditionFailed, "cannot set policy '%s': vhost '%s' has reached the limit of %s",
+		after.name, after.vhost.name, limit)
+}
+
+func (p *policy) patternSize() int { return max(len(p.pattern), p.matches.Instructions()) }
 
 func (s *state) applyPutPolicy(c *PutPolicy) Result {
 	before, after, r := s.checkPutPolicy(c)
@@ -198,11 +223,7 @@ func (m *Machine) MayLimit(vhost uint64, c Command) func(queue string) bool {
 			limiting = append(limiting, after)
 		}
 	}
-	limiting = slices.DeleteFunc(limiting, func(p *policy) bool {
-		fields, _ := table.Parse(p.definition, nil)
-		limits := (&settings{policy: fields}).limits(false)
-		return !limits.limited()
-	})
+	limiting = slices.DeleteFunc(limiting, func(p *policy) bool { return !p.limitsLength })
 	return func(queue string) bool {
 		return limiting.first(policyTarget{name: queue, kind: toClassic | toQuorum}) != nil
 	}

@@ -11,10 +11,12 @@ import (
 // Limits on policies. They bound the cost of matching, which runs for each declared queue or
 // exchange, and for all of a vhost's objects when a policy changes.
 const (
-	MaxPolicies        = 256              // per vhost, for user and operator policies separately
-	MaxPatternBytes    = pattern.MaxBytes // length of the regular expression
-	maxDefinitionBytes = 16 << 10
-	maxPolicyPriority  = 1 << 31
+	MaxPolicies         = 256              // per vhost and kind of policy, below feature level 10
+	MaxPatternBytes     = pattern.MaxBytes // length of the regular expression, below feature level 10
+	maxLargePolicies    = 16_384           // replaces MaxPolicies
+	maxTotalPatternSize = 1 << 20          // per vhost and kind of policy; see patternSize
+	maxDefinitionBytes  = 16 << 10
+	maxPolicyPriority   = 1 << 31
 )
 
 // levelPluginKeys is the level from which a policy may have every key of RabbitMQ and its bundled

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
 	"github.com/warrenmq/warren/fsm/internal/pattern"
@@ -24,8 +25,15 @@ const (
 )
 
 // matchList holds the policies of some objects, sorted. Each element packs an object's number and
-// the positions of its user and operator policy.
+// the positions of its user and operator policy. If the lists are wide, an object has two elements:
+// its number, and both positions.
 type matchList []uint64
+
+// objectMatch is the unpacked form of an object in a matchList.
+type objectMatch struct {
+	number uint64
+	pair   policyPair
+}
 
 // policyLists holds a vhost's user policies and its operator policies.
 type policyLists struct{ user, operator policies }
@@ -36,24 +44,36 @@ func (l policyLists) clone() policyLists {
 	return policyLists{slices.Clone(l.user), slices.Clone(l.operator)}
 }
 
-func (l policyLists) pack(number uint64, pair policyPair) uint64 {
-	user, operator := slices.Index(l.user, pair.user)+1, slices.Index(l.operator, pair.operator)+1
-	return (number<<positionBits|uint64(user))<<positionBits | uint64(operator)
+func (l policyLists) len() int { return len(l.user) + len(l.operator) }
+
+// wide reports whether positions exceed positionBits, which they can from levelLargePolicies on.
+func (l policyLists) wide() bool { return max(len(l.user), len(l.operator)) >= 1<<positionBits }
+
+func (l policyLists) pack(matches []objectMatch) (list matchList) {
+	slices.SortFunc(matches, func(a, b objectMatch) int { return cmp.Compare(a.number, b.number) })
+	for _, m := range matches {
+		user, operator := l.user.position(m.pair.user), l.operator.position(m.pair.operator)
+		if l.wide() {
+			list = append(list, m.number, user<<32|operator)
+		} else {
+			list = append(list, (m.number<<positionBits|user)<<positionBits|operator)
+		}
+	}
+	return list
 }
 
 // lookup returns the listed policies of an object, or otherwise if it is not listed.
 func (l policyLists) lookup(list matchList, number uint64, otherwise policyPair) policyPair {
-	i, _ := slices.BinarySearch(list, number<<(2*positionBits))
-	if i == len(list) || list[i]>>(2*positionBits) != number {
+	elements, numberShift, bits := 1, 2*positionBits, positionBits
+	if l.wide() {
+		elements, numberShift, bits = 2, 0, 32
+	}
+	i, found := sort.Find(len(list)/elements, func(i int) int { return cmp.Compare(number, list[i*elements]>>numberShift) })
+	if !found {
 		return otherwise
 	}
-	at := func(all policies, position uint64) *policy {
-		if position %= 1 << positionBits; position > 0 && position <= uint64(len(all)) {
-			return all[position-1]
-		}
-		return nil
-	}
-	return policyPair{at(l.user, list[i]>>positionBits), at(l.operator, list[i])}
+	positions, mask := list[(i+1)*elements-1], uint64(1)<<bits-1
+	return policyPair{l.user.at(positions >> bits & mask), l.operator.at(positions & mask)}
 }
 
 // steps bounds the work of matching a name against all policies.
@@ -66,23 +86,26 @@ func (l policyLists) steps(name string) (n int) {
 			}
 		}
 	}
-	return n
+	return n + l.len()
 }
 
 // mayBeCostly reports whether matching all objects of v against l could exceed maxInlineSteps.
 func (l policyLists) mayBeCostly(v *vhost) bool {
 	steps := 0
-	for _, p := range slices.Concat(l.user, l.operator) {
+	exceeds := func(p *policy) bool {
 		steps += p.matches.Steps(MaxNameBytes)
+		return steps > maxInlineSteps/max(len(v.queues)+len(v.exchanges), 1)
 	}
-	return steps > maxInlineSteps/max(len(v.queues)+len(v.exchanges), 1)
+	return slices.ContainsFunc(l.user, exceeds) || slices.ContainsFunc(l.operator, exceeds)
 }
 
 // policiesDigest identifies everything but an object's name and kind that decides its policies.
 func (s *state) policiesDigest(v *vhost) uint64 {
 	h := digest.Mix(v.number, uint64(s.featureLevel))
-	for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
-		h = digest.Mix(h, p.hash)
+	for _, all := range []policies{v.policies, v.operatorPolicies} {
+		for _, p := range all {
+			h = digest.Mix(h, p.hash)
+		}
 	}
 	return h
 }
@@ -135,29 +158,39 @@ func (m *Machine) MatchPolicies(ctx context.Context, c Command) (Command, error)
 		return c, nil
 	}
 	result := job.result
+	var matches []objectMatch
 	for _, o := range job.objects {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		if pair := job.match(o.pair, o.target); pair != o.pair {
-			result.Matches = append(result.Matches, job.lists.pack(o.number, pair))
+			matches = append(matches, objectMatch{o.number, pair})
 		}
 	}
-	slices.Sort(result.Matches)
-	result.Command = c
+	result.Matches, result.Command = job.lists.pack(matches), c
 	return &result, nil
 }
 
-// precompile compiles the pattern of a PutPolicy, so that no lock is held meanwhile.
+// precompile compiles the patterns of a command, so that no lock is held meanwhile.
 func (m *Machine) precompile(c Command) {
-	if put, ok := c.(*PutPolicy); ok {
-		c = *put
+	var texts []string
+	switch c := c.(type) {
+	case *PutPolicy:
+		texts = []string{c.Pattern}
+	case PutPolicy:
+		texts = []string{c.Pattern}
+	case PutPermission:
+		texts = []string{c.Configure, c.Write, c.Read}
+	case PutTopicPermission:
+		texts = []string{c.Write, c.Read}
+	default:
+		return
 	}
-	if put, ok := c.(PutPolicy); ok {
-		m.mu.RLock()
-		cache := m.state.patterns
-		m.mu.RUnlock()
-		_, _ = cache.Compile(put.Pattern) // the cache keeps the error too
+	m.mu.RLock()
+	cache := m.state.patterns
+	m.mu.RUnlock()
+	for _, text := range texts {
+		_, _ = cache.Compile(text) // the cache keeps the error too
 	}
 }
 
@@ -274,14 +307,13 @@ type matchesImage struct {
 func (s *state) matchesImages() (images []matchesImage) {
 	for _, v := range s.vhosts {
 		if lists := v.policyLists(); s.featureLevel >= levelMatched && lists.mayBeCostly(v) {
-			i := matchesImage{Vhost: v.number}
+			var matches []objectMatch
 			for o := range s.governed(v) {
 				if o.pair != (policyPair{}) {
-					i.Matches = append(i.Matches, lists.pack(o.number, o.pair))
+					matches = append(matches, objectMatch{o.number, o.pair})
 				}
 			}
-			slices.Sort(i.Matches)
-			images = append(images, i)
+			images = append(images, matchesImage{Vhost: v.number, Matches: lists.pack(matches)})
 		}
 	}
 	slices.SortFunc(images, func(a, b matchesImage) int { return cmp.Compare(a.Vhost, b.Vhost) })

@@ -74,7 +74,7 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	if c.Name == "" {
 		return v, nil, refuse(PreconditionFailed, "a queue needs a name")
 	}
-	q, lenient := v.queues[c.Name], s.featureLevel >= levelLenientDeclare
+	q := v.queues[c.Name]
 	arguments, defaulted := s.resolveArguments(c, v, q)
 	received, _ := table.Parse(arguments, nil)
 	if q == nil {
@@ -99,7 +99,7 @@ func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 		return v, q, inequivalent("auto_delete", "queue", c.Name, v, quoted(c.AutoDelete), quoted(q.autoDelete))
 	}
 	current, _ := table.Parse(q.arguments, nil)
-	if name := firstInequivalent(received, current, lenient); name != "" {
+	if name := firstInequivalent(received, current, s.featureLevel); name != "" {
 		return v, q, inequivalentArgument(name, c, v, received, current)
 	}
 	return v, q, Result{}

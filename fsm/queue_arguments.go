@@ -156,8 +156,8 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, level uint
 // firstInequivalent returns the name of the first argument in which a redeclaration differs from
 // the existing queue, or "". It ignores arguments that do not apply to the queue's type, and treats
 // a missing x-queue-type as classic.
-func firstInequivalent(received, current []table.Field, lenient bool) string {
-	types := declaredTypes(current)
+func firstInequivalent(received, current []table.Field, level uint16) string {
+	types, lenient := declaredTypes(current), level >= levelLenientDeclare
 	for i := range queueArguments {
 		a := &queueArguments[i]
 		if a.types&types == 0 {
@@ -167,7 +167,7 @@ func firstInequivalent(received, current []table.Field, lenient bool) string {
 		if a.name == "x-queue-type" && isClassic(x) && isClassic(y) || lenient && a.toleratesChange(types, y) {
 			continue
 		}
-		if !sameArgument(x, y) {
+		if !sameArgument(x, y) && !(level >= levelArgumentValues && sameMeaning(x, y)) {
 			return a.name
 		}
 	}
@@ -176,6 +176,19 @@ func firstInequivalent(received, current []table.Field, lenient bool) string {
 		return name
 	}
 	return ""
+}
+
+// sameMeaning reports whether two values of an argument, which may be nil, differ only in spelling.
+func sameMeaning(x, y *table.Field) bool {
+	switch {
+	case x == nil || y == nil:
+	case x.Name == "x-max-age":
+		return isInterval(x) && intervalOf(x) == intervalOf(y)
+	case x.Name == "x-queue-leader-locator":
+		balanced := isOneOf("balanced", "random", "least-leaders", "min-masters")
+		return balanced(x) && balanced(y)
+	}
+	return false
 }
 
 func isClassic(f *table.Field) bool { return f == nil || f.Tag == 'S' && string(f.Value) == "classic" }

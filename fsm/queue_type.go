@@ -28,9 +28,10 @@ func refusedByClassic(f table.Field) bool {
 }
 
 // isUndefinedType reports whether f is the x-queue-type that some RabbitMQ versions store and export
-// for a queue that was declared without one.
-func isUndefinedType(f table.Field) bool {
-	return f.Name == "x-queue-type" && f.Tag == 'S' && string(f.Value) == "undefined"
+// for a queue that was declared without one, or the empty one that some clients send.
+func (s *state) isUndefinedType(f table.Field) bool {
+	return f.Name == "x-queue-type" && f.Tag == 'S' &&
+		(string(f.Value) == "undefined" || len(f.Value) == 0 && s.featureLevel >= levelArgumentValues)
 }
 
 // resolveArguments returns the arguments that a declaration stands for: with the vhost's default
@@ -41,7 +42,7 @@ func (s *state) resolveArguments(c *PutQueue, v *vhost, q *queue) (arguments []b
 		return c.Arguments, ""
 	}
 	fields, _ := table.Parse(c.Arguments, nil)
-	fields = slices.DeleteFunc(fields, isUndefinedType)
+	fields = slices.DeleteFunc(fields, s.isUndefinedType)
 	for i := range fields {
 		if n, ok := disguisedInteger(&fields[i]); ok {
 			arguments = table.AppendLong(arguments, fields[i].Name, n)

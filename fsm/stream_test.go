@@ -37,7 +37,7 @@ func TestStreamArgumentsAreValidated(t *testing.T) {
 		"Invalid value for":                 streamNamed("n", "x-stream-filter-size-bytes", int32(15)),
 		"server-named":                      streamNamed("amq.gen-1"),
 		"non-durable":                       {Vhost: 1, Name: "n", Arguments: streamNamed("").Arguments},
-		"inequivalent arg 'x-max-age'":      streamNamed("s", "x-max-age", "60m"),
+		"inequivalent arg 'x-max-age'":      streamNamed("s", "x-max-age", "61m"),
 		"inequivalent arg 'x-queue-type'":   {Vhost: 1, Name: "s", Durable: true},
 		"inequivalent arg 'x-initial":       streamNamed("s", "x-max-age", "1h", "x-initial-cluster-size", int32(3)),
 	} {

@@ -48,6 +48,9 @@ func (b *binding) size() footprint.Size {
 }
 
 func (p *policy) size() footprint.Size {
+	if p.matches.Large() {
+		return footprint.LargePolicy(p.name, p.pattern, p.patternSize(), p.definition)
+	}
 	return footprint.Policy(p.name, p.pattern, p.matches.Instructions(), p.definition)
 }
 

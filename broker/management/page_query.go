@@ -85,7 +85,7 @@ func (m matcher) value(v any) bool {
 
 // parseMatcher returns the case-insensitive filter in a query parameter, or nil if that is empty.
 // Only a regular expression that RE2 refuses, such as one with look-around, is subject to the
-// stricter size limits of fsm.CompilePattern.
+// size limits of fsm.CompilePattern.
 func parseMatcher(values url.Values, parameter string) (matcher, error) {
 	text := values.Get(parameter)
 	switch {

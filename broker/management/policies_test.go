@@ -15,7 +15,7 @@ func TestPolicies(t *testing.T) {
 		{"PUT", p, `{"pattern":"^a","definition":5}`, 400, "definition must be an object"},
 		{"PUT", p, `{"pattern":"(","definition":{"message-ttl":1}}`, 400, "'(' is not a valid regular expression"},
 		{"PUT", p, `{"pattern":"((a{99}){99}){99}","definition":{"message-ttl":1}}`, 400, "not a valid regular expression"},
-		{"PUT", p, `{"pattern":"(abcdefgh){300}","definition":{"message-ttl":1}}`, 400, "is too complex"},
+		{"PUT", p, `{"pattern":"(abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ){999}","definition":{"message-ttl":1}}`, 400, "is too complex"},
 		{"PUT", p, `{"pattern":"^a","definition":{"max-priority":1}}`, 400, "'max-priority' is not a recognised policy setting"},
 		{"PUT", p, `{"pattern":"^a","definition":{"message-ttl":"x"}}`, 400, "'x' is not a valid message TTL"},
 		{"PUT", p, `{"pattern":"^a","definition":{"message-ttl":1},"apply-to":"some"}`, 400, "apply-to 'some'"},

@@ -9,7 +9,7 @@ type Matched struct {
 	Vhost    uint64
 	Policies uint64   // digest of the vhost's policies; if they have changed, Matches is ignored
 	Upto     uint64   // the highest object number that Matches covers
-	Matches  []uint64 // sorted; one for each object whose policies change
+	Matches  []uint64 // the objects whose policies change; see matchList in package fsm
 	Command  Command
 }
 

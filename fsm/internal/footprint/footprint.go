@@ -93,6 +93,12 @@ func Policy(name, pattern string, instructions int, definition []byte) Size {
 	return Size{Policies, len(name) + len(pattern) + len(definition), max(policyBytes, instructions*each)}
 }
 
+// LargePolicy is Policy for a large pattern, whose repetitions share their classes. size is the
+// larger of its bytes and its instructions.
+func LargePolicy(name, pattern string, size int, definition []byte) Size {
+	return Size{Policies, len(name) + len(pattern) + len(definition), size * 2 * instructionBytes}
+}
+
 // Cursor returns the size of a stream's cursor.
 func Cursor(name string) Size { return Size{Cursors, len(name), cursorBytes} }
 

@@ -20,7 +20,7 @@ type cached struct {
 
 // Compile returns what the function Compile returns.
 func (c *Cache) Compile(text string) (*Pattern, error) {
-	if len(text) > MaxBytes {
+	if len(text) > MaxLargeSize {
 		return Compile(text)
 	}
 	for i := range c.entries {

@@ -1,6 +1,7 @@
 package pattern
 
 import (
+	"errors"
 	"fmt"
 	"regexp/syntax"
 	"slices"
@@ -8,11 +9,18 @@ import (
 
 // budget compiles the programs of one pattern and limits their total size.
 type budget struct {
-	text string // the pattern, for errors
-	left int    // instructions
+	text        string // the pattern, for errors
+	limit, left int    // instructions
 }
 
-func newBudget(text string) *budget { return &budget{text: text, left: MaxInstructions} }
+func newBudget(text string, limit int) *budget { return &budget{text: text, limit: limit, left: limit} }
+
+var errTooComplex = errors.New("too complex")
+
+func (b *budget) exceeded() error {
+	return fmt.Errorf("pattern '%.1024s' is %w: it compiles to more than %d instructions; use fewer repetitions",
+		b.text, errTooComplex, b.limit)
+}
 
 func (b *budget) compile(tree *syntax.Regexp) (*syntax.Prog, error) {
 	tree = tree.Simplify()
@@ -26,8 +34,7 @@ func (b *budget) compile(tree *syntax.Regexp) (*syntax.Prog, error) {
 			return compiled, nil
 		}
 	}
-	return nil, fmt.Errorf("pattern '%s' is too complex: it compiles to more than %d instructions; "+
-		"use fewer repetitions", b.text, MaxInstructions)
+	return nil, b.exceeded()
 }
 
 // leastSize returns a lower bound on the instructions that a simplified tree compiles to. It stops
@@ -113,7 +120,7 @@ func (c *compiler) extract(body *syntax.Regexp, g group) (*syntax.Regexp, error)
 	}
 	index := len(c.assertions)
 	if index == MaxAssertions {
-		return nil, fmt.Errorf("pattern '%s' has more than %d assertions: combine some, as in (?!a|b)",
+		return nil, fmt.Errorf("pattern '%.1024s' has more than %d assertions: combine some, as in (?!a|b)",
 			c.budget.text, MaxAssertions)
 	}
 	c.assertions = append(c.assertions, assertion{program: p, negated: g.negated})

@@ -21,7 +21,7 @@ var costly = []string{
 func TestParserFoldsNoWideRange(t *testing.T) {
 	unfolded := regexp.MustCompile(`\(\?-i:\[.*?\]\)|\(\?-i\).*`)
 	for _, text := range costly {
-		source, _, _ := translate(text)
+		source, _, _ := translate(text, false)
 		source = prefold(source)
 		if p, err := Compile(text); err == nil && !p.Extended() {
 			source = p.plain.String()

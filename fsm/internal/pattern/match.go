@@ -21,10 +21,10 @@ type scan struct {
 	runes []rune
 	holds []conditions // by position
 
-	step    uint64                  // incremented per position that a program visits
-	visited [MaxInstructions]uint64 // the step at which each instruction last ran
-	pending []uint16                // instructions to run at the current position
-	next    []uint16                // instructions to run at the following position
+	step    uint64   // incremented per position that a program visits
+	visited []uint64 // the step at which each instruction last ran
+	pending []uint16 // instructions to run at the current position
+	next    []uint16 // instructions to run at the following position
 }
 
 // maxPooledBytes is the length of the longest name whose scratch space is kept for reuse.
@@ -73,6 +73,9 @@ func (s *scan) load(name string) {
 // run starts p at every position, and calls matched with each position at which a match finishes,
 // until matched returns false.
 func (s *scan) run(p *program, matched func(position int) bool) {
+	if len(s.visited) < len(p.instructions) {
+		s.visited = make([]uint64, len(p.instructions))
+	}
 	s.next = s.next[:0]
 	for read := 0; read <= len(s.runes); read++ {
 		if read == 0 || !p.anchored {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Limits on a pattern. They bound the cost of compiling and matching it.
+// Limits on a pattern. They bound the cost of compiling and matching it. See also MaxLargeSize.
 const (
 	MaxBytes        = 1024 // length of the text
 	MaxInstructions = 1000 // size of the compiled pattern, including all of its assertions
@@ -17,11 +17,12 @@ const (
 
 // Pattern is a compiled pattern. It is safe for concurrent use.
 type Pattern struct {
-	plain        *regexp.Regexp // nil if the pattern is extended
+	plain        *regexp.Regexp // nil if the pattern is extended or large
 	extended     *matcher
 	literal      *literal // nil unless a comparison of bytes can take the place of plain
 	required     Pairs    // of the literal text that every match contains
 	instructions int
+	large        bool
 }
 
 // SyntaxError reports a pattern that is malformed or uses an unsupported construct.
@@ -31,20 +32,26 @@ type SyntaxError struct {
 }
 
 func (e *SyntaxError) Error() string {
-	return fmt.Sprintf("'%s' is not a valid regular expression: %v", e.Pattern, e.Cause)
+	return fmt.Sprintf("'%.1024s' is not a valid regular expression: %.1100v", e.Pattern, e.Cause)
 }
 
 // Compile compiles text. It returns a *SyntaxError, or an error that names the limit exceeded.
 func Compile(text string) (*Pattern, error) {
-	if len(text) > MaxBytes {
-		return nil, fmt.Errorf("a pattern of %d bytes is longer than %d", len(text), MaxBytes)
+	if len(text) <= MaxBytes {
+		if p, err := compileSmall(text); !errors.Is(err, errTooComplex) {
+			return p, err
+		}
 	}
+	return compileLarge(text)
+}
+
+func compileSmall(text string) (*Pattern, error) {
 	source := prefold(text)
 	tree, err := syntax.Parse(source, syntax.Perl)
 	if err != nil {
-		return compileExtended(text)
+		return compileExtended(text, false)
 	}
-	b := newBudget(text)
+	b := newBudget(text, MaxInstructions)
 	if _, err := b.compile(tree); err != nil {
 		return nil, err
 	}
@@ -56,24 +63,32 @@ func Compile(text string) (*Pattern, error) {
 		instructions: MaxInstructions - b.left}, nil
 }
 
-func compileExtended(text string) (*Pattern, error) {
-	translated, groups, err := translate(text)
+func compileExtended(text string, large bool) (*Pattern, error) {
+	translated, groups, err := translate(text, large)
 	if err != nil {
 		return nil, &SyntaxError{text, err}
 	}
-	tree, err := syntax.Parse(prefold(translated), syntax.Perl)
+	limit := MaxLargeSize
+	if !large {
+		translated, limit = prefold(translated), MaxInstructions
+	}
+	tree, err := syntax.Parse(translated, syntax.Perl)
 	if err != nil {
 		return nil, &SyntaxError{text, explain(err, text)}
 	}
 	if tree.MaxCap() > len(groups) { // a disagreement with the parser must not stop a replica
 		return nil, &SyntaxError{text, &syntax.Error{Code: syntax.ErrInternalError, Expr: text}}
 	}
-	c := compiler{groups: groups, budget: newBudget(text)}
+	c := compiler{groups: groups, budget: newBudget(text, limit)}
+	if large && repetitions(tree) > limit {
+		return nil, c.budget.exceeded()
+	}
 	m, err := c.compile(tree)
 	if err != nil {
 		return nil, err
 	}
-	return &Pattern{extended: m, required: requiredPairs(tree, groups), instructions: MaxInstructions - c.budget.left}, nil
+	return &Pattern{extended: m, required: requiredPairs(tree, groups), instructions: limit - c.budget.left,
+		large: large}, nil
 }
 
 // explain restates an error in the translated pattern in terms of the original text.
@@ -90,7 +105,7 @@ func explain(err error, text string) error {
 	return err
 }
 
-// Extended reports whether the pattern uses syntax that RE2 lacks.
+// Extended reports whether the pattern is large or uses syntax that RE2 lacks.
 func (p *Pattern) Extended() bool { return p.plain == nil }
 
 // Instructions returns the size that MaxInstructions limits.

@@ -110,10 +110,14 @@ func TestRefusals(t *testing.T) {
 		"trailing backslash":         {`(?!a)\`},
 		"unsupported Perl syntax":    {`(?#a`, `(?`},
 		"invalid UTF-8":              {"(?!\xff)"},
-		"longer than 1024":           {strings.Repeat("a", MaxBytes+1)},
+		"longer than 40000":          {strings.Repeat("a", MaxLargeSize+1)},
+		"Unicode classes":            {`\pL{999}`, `[a\PL]{999}`},
+		"ranges outside ASCII":       {`(?i)[a-é]{999}`, `(?si:[a-\x{1000}]{999})`},
+		"an unclosed [:":             {`[a[:b]{999}`},
+		"16 levels of groups":        {strings.Repeat("(", 17) + "a{999}" + strings.Repeat(")", 17)},
 		"more than 32 assertions": {strings.Repeat("(?=a)", MaxAssertions+1),
 			strings.Repeat("(?=", MaxAssertions+1) + strings.Repeat(")", MaxAssertions+1)},
-		"more than 1000 instructions": {`a{999}`, `(?=a{500})b{500}`, `(?:(?=a)b){400}`,
+		"more than 40000 instructions": {strings.Repeat(`a{999}`, 41), strings.Repeat(`(?=a{999})b{999}`, 21),
 			"(" + strings.Repeat("a", 1000) + "){1000}"},
 	} {
 		for _, text := range patterns {

@@ -39,8 +39,7 @@ func newProgram(compiled *syntax.Prog, backward bool) program {
 	if backward {
 		first = syntax.EmptyEndText
 	}
-	p := program{instructions: make([]instruction, len(compiled.Inst)), start: uint16(compiled.Start),
-		backward: backward, anchored: compiled.StartCond()&first != 0}
+	p := program{instructions: make([]instruction, len(compiled.Inst)), start: uint16(compiled.Start), backward: backward}
 	for pc := range compiled.Inst {
 		from, to := &compiled.Inst[pc], &p.instructions[pc]
 		to.next = uint16(from.Out)
@@ -59,5 +58,24 @@ func newProgram(compiled *syntax.Prog, backward bool) program {
 			to.op, to.required = opRequire, assertionBit(int(from.Arg/2))
 		}
 	}
+	p.anchored = p.startsWith(conditions(first))
 	return p
+}
+
+// startsWith reports whether every alternative requires a condition before it reads or matches.
+func (p *program) startsWith(c conditions) bool {
+	seen := make([]bool, len(p.instructions))
+	for pending := []uint16{p.start}; len(pending) > 0; pending = pending[1:] {
+		switch in := &p.instructions[pending[0]]; {
+		case seen[pending[0]]:
+		case in.op == opRune, in.op == opMatch:
+			return false
+		case in.op == opSplit:
+			pending = append(pending, in.next, in.other)
+		case in.op == opRequire && in.required&c == 0:
+			pending = append(pending, in.next)
+		}
+		seen[pending[0]] = true
+	}
+	return true
 }

@@ -173,7 +173,7 @@ func FuzzCompile(f *testing.F) {
 			t.Fatalf("%q: extended is %t, but regexp returns %v", text, p.Extended(), err)
 		}
 		if !p.Extended() {
-			if q, err := compileExtended(text); err != nil || q.MatchString(name) != want {
+			if q, err := compileExtended(text, false); err != nil || q.MatchString(name) != want {
 				t.Fatalf("%q translated, on %q: want %t; error: %v", text, name, want, err)
 			}
 		}

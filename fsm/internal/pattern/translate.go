@@ -56,8 +56,9 @@ func unsupported(name, text, remedy string) error {
 
 // translate rewrites text in RE2 syntax, with a capturing group in place of each assertion. It
 // returns all capturing groups in the order of their numbers. Malformed text is left for the parser
-// to report.
-func translate(text string) (string, []group, error) {
+// to report. In a large pattern, alternatives begin with an empty group: otherwise the parser
+// extracts their common prefixes, which takes quadratic time.
+func translate(text string, large bool) (string, []group, error) {
 	var out strings.Builder
 	var groups []group
 	for text != "" {
@@ -70,6 +71,9 @@ func translate(text string) (string, []group, error) {
 		}
 		out.WriteString(replacement)
 		text = text[length:]
+		if large && replacement == "|" && text != "" && !strings.ContainsAny(text[:1], "*+?") {
+			out.WriteString("(?:)")
+		}
 	}
 	return out.String(), groups, nil
 }

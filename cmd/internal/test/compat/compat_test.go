@@ -98,6 +98,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	if level >= levelStreamPolicies {
 		n.inEachVhost(t, checkStreamPolicy)
 	}
+	if level >= levelLargePolicies {
+		n.inEachVhost(t, checkLargePolicies)
+	}
 	n.inEachVhost(t, checkVhostLimits)
 	n.stop()
 

@@ -49,6 +49,7 @@ var scenario = []struct {
 	{"ties of shovels", writeShovelTies},
 	{"streams", writeStreams},
 	{"policy for queues that matches a stream", writeStreamPolicy},
+	{"many policies and a large pattern", writeLargePolicies},
 	{"limits on stored bytes and topology", writeVhostLimits},
 }
 
