@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const delayedExchanges = "delayed-exchanges" // the value of delay_header that matches RabbitMQ
@@ -169,7 +171,7 @@ func (m *merge) needs(section string, e object) bool {
 		return true
 	case section == "vhosts":
 		return m.needsVhost(e, current)
-	case withoutClassic(e).canonical(keys) == withoutClassic(current).canonical(keys):
+	case withPlainArguments(e).canonical(keys) == withPlainArguments(current).canonical(keys):
 	case e.text("component") == "shovel": // its passwords may be hidden, so it cannot be compared
 		return m.overwrite
 	case section == "queues" || section == "exchanges":
@@ -206,13 +208,16 @@ func (m *merge) needsVhost(e, current object) bool {
 	return !m.inUse[e.text("name")] && !delaySet
 }
 
-// withoutClassic returns an entry without the argument that only states the usual queue type.
-func withoutClassic(e object) object {
+// withPlainArguments returns an entry for comparing: without the argument that only states the usual
+// queue type, and with x-max-age in one unit.
+func withPlainArguments(e object) object {
 	arguments := e.child("arguments")
-	if arguments.text("x-queue-type") != "classic" {
-		return e
+	if arguments.text("x-queue-type") == "classic" {
+		delete(arguments, "x-queue-type")
 	}
-	delete(arguments, "x-queue-type")
+	if ms, ok := fsm.ParseInterval(arguments.text("x-max-age")); ok {
+		arguments.setText("x-max-age", strconv.FormatInt(ms, 10))
+	}
 	e = maps.Clone(e)
 	e.setChild("arguments", arguments)
 	return e

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -184,4 +185,17 @@ func TestPlanNamesAnAMQPAddressThatWasNotChecked(t *testing.T) {
 	closed.Close()
 	o.AMQP, _ = ParseAMQPURL(closed.Listener.Addr().String())
 	wantFinding(t, prepare(t, o).Plan.Differences, "cannot reach "+o.AMQP.Host, "")
+}
+
+func TestStreamsAreComparedByTheirRetention(t *testing.T) {
+	stream := func(age string) object {
+		return object{"name": []byte(`"s"`), "arguments": []byte(`{"x-max-age":"` + age + `"}`)}
+	}
+	for age, same := range map[string]bool{"24h": true, "25h": false} {
+		var r remarks
+		newMerge(definitions{"queues": {stream("1D")}}, "guest", false, &r).needs("queues", stream(age))
+		if reflect.ValueOf(r).IsZero() != same {
+			t.Errorf("%s: %+v", age, r)
+		}
+	}
 }
