@@ -22,7 +22,9 @@ func (p *planner) planGlobalParameter(e *entry) {
 		e.outcome = passedOver
 		return
 	}
-	e.require("value")
+	if e.find("value") == nil { // null is a valid value
+		e.require("value")
+	}
 	p.storeParameter(e, "")
 }
 
