@@ -129,7 +129,7 @@ func (f *fields) count(key string, limit uint64) (n uint64, given bool) {
 		return 0, false
 	}
 	number, _ := v.(json.Number)
-	n, err := strconv.ParseUint(string(number), 10, 64)
+	n, err := strconv.ParseUint(strings.TrimSuffix(string(number), ".0"), 10, 64)
 	if err != nil || n > limit {
 		f.fail("%s must be a whole number from 0 to %d", key, limit)
 		return 0, false

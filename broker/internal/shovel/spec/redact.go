@@ -2,11 +2,16 @@ package spec
 
 import (
 	"encoding/json"
+	"net/url"
+	"regexp"
 	"strings"
 )
 
 // hidden replaces a password.
 const hidden = "********"
+
+// secretName matches the URI parameters, known or not, whose values are hidden.
+var secretName = regexp.MustCompile(`(?i)pass|pwd|secret|token`)
 
 // Redact returns a definition with every password replaced. A value that is not a JSON object
 // becomes null.
@@ -112,8 +117,9 @@ func redactURI(uri string) string {
 	}
 	parameters := strings.Split(query, "&")
 	for i, p := range parameters {
-		if strings.HasPrefix(p, "password=") {
-			parameters[i] = "password=" + hidden
+		escaped, _, hasValue := strings.Cut(p, "=")
+		if name, _ := url.QueryUnescape(escaped); hasValue && secretName.MatchString(name) {
+			parameters[i] = escaped + "=" + hidden
 		}
 	}
 	return base + "?" + strings.Join(parameters, "&")

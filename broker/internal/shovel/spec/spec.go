@@ -20,7 +20,7 @@ const (
 	defaultPrefetch       = 1000
 	maxPrefetch           = math.MaxUint16
 	defaultReconnectDelay = 5 * time.Second
-	maxReconnectDelay     = 24 * time.Hour
+	maxReconnectDelay     = 365 * 24 * time.Hour
 )
 
 // Spec is a valid definition.
@@ -99,6 +99,7 @@ func Parse(value string) (*Spec, error) {
 	s.AckMode = AckMode(f.keyword("ack-mode", string(OnConfirm), string(OnPublish), string(NoAck)))
 	s.ReconnectDelay = f.seconds("reconnect-delay", defaultReconnectDelay, maxReconnectDelay)
 	f.refuseAMQP10Keys()
+	f.take("internal_owner") // has no effect without internal
 	if f.flag("internal") {
 		f.fail("internal shovels, which belong to a RabbitMQ plugin, are %w", ErrUnsupported)
 	}

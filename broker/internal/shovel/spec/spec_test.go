@@ -82,6 +82,17 @@ func TestURIs(t *testing.T) {
 	}
 }
 
+func TestHarmlessOptionsAreAccepted(t *testing.T) {
+	value := with(`"src-uri":"amqp://127.0.0.1:42600?heartbeat&locale=a;b&verify=none&password=secret` +
+		`&auth_mechanism=amqp_auth_mechanisms:plain","prefetch-count":10.0,"reconnect-delay":604800,"internal_owner":{}`)
+	if s := mustParse(t, value).Source; s.Prefetch != 10 || s.URIs[0].Heartbeat != defaultHeartbeat {
+		t.Errorf("got %+v", s)
+	}
+	if got := Warnings(Redact(value)); len(got) != 1 || !strings.Contains(got[0], `"locale"`) {
+		t.Errorf("warnings %q", got)
+	}
+}
+
 var refusals = []struct {
 	members, want string
 	unsupported   bool
@@ -101,7 +112,10 @@ var refusals = []struct {
 	{`"src-uri":"amqp://u:secret@127.0.0.1:4260000"`, "port", false},
 	{`"src-uri":"amqp://u:********@127.0.0.1:42600"`, "placeholder", false},
 	{`"src-uri":"amqp://127.0.0.1:42600?heartbeat=x"`, `"heartbeat" must be`, false},
-	{`"src-uri":"amqps://127.0.0.1:42600?password=secret"`, "decrypt", true},
+	{`"src-uri":"amqps://127.0.0.1:42600?certfile=c&password=secret"`, "decrypt", true},
+	{`"src-uri":"amqp://127.0.0.1:42600?password=********"`, "placeholder", false},
+	{`"src-uri":"amqps://127.0.0.1:42600?verify=none&p%61ssword=secret&Token=secret"`, "verify_peer", false},
+	{`"src-uri":"amqp://?virtual_host=v"`, "belongs before", false},
 	{`"src-protocol":"amqp10","src-address":"a"`, "amqp10", true},
 	{`"dest-address":"a"`, "only for AMQP 1.0", false},
 	{`"ack-mode":"later"`, "on-confirm, on-publish, no-ack", false},

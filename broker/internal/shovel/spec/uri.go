@@ -35,7 +35,8 @@ type URI struct {
 	FrameMax       uint32        // 0 if the URI sets none
 	TLS            *TLS          // nil for amqp://
 
-	shown string
+	shown   string
+	ignored []string // the names of unknown parameters
 }
 
 // TLS holds the parameters of an amqps:// URI.
@@ -101,7 +102,7 @@ func parseURI(text string, local bool) (URI, error) {
 }
 
 func (u *URI) setParameters(rawQuery string) error {
-	query, err := url.ParseQuery(strings.ReplaceAll(rawQuery, "+", "%2B"))
+	query, err := url.ParseQuery(strings.NewReplacer("+", "%2B", ";", "%3B").Replace(rawQuery))
 	if err != nil {
 		return errors.New("the URI's parameters must have the form ?NAME=VALUE&NAME=VALUE")
 	}
@@ -122,9 +123,12 @@ func (u *URI) setParameters(rawQuery string) error {
 }
 
 func (u *URI) set(name, value string) (err error) {
+	if value == hidden {
+		return errors.New("has the placeholder that listings show; give the real value")
+	}
 	number := func(limit uint64) uint64 {
 		n, failure := strconv.ParseUint(value, 10, 64)
-		if failure != nil || n > limit {
+		if failure != nil && value != "" || n > limit {
 			err = fmt.Errorf("must be a whole number from 0 to %d", limit)
 		}
 		return n
@@ -142,7 +146,7 @@ func (u *URI) set(name, value string) (err error) {
 	case "channel_max": // any limit suffices, because a connection uses one channel
 		number(math.MaxUint16)
 	case "auth_mechanism":
-		mechanism := strings.ToUpper(value)
+		mechanism := strings.ToUpper(strings.TrimPrefix(value, "amqp_auth_mechanisms:"))
 		if mechanism != "PLAIN" && mechanism != "AMQPLAIN" && mechanism != "EXTERNAL" {
 			return fmt.Errorf("names a mechanism that is %w; use plain, amqplain or external", ErrUnsupported)
 		}
@@ -158,16 +162,20 @@ func (u *URI) set(name, value string) (err error) {
 			t.ServerName = value
 		}
 	case "verify":
-		if t.SkipVerify = value == "verify_none"; !t.SkipVerify && value != "verify_peer" {
+		if t.SkipVerify = value == "verify_none"; !t.SkipVerify && value != "verify_peer" && u.TLS != nil {
 			return errors.New("must be verify_peer or verify_none")
 		}
 	case "depth":
 		t.Depth = int(number(math.MaxUint8))
 	case "fail_if_no_peer_cert": // concerns servers only
 	case "password":
-		return fmt.Errorf("is %w; decrypt the key file instead", ErrUnsupported)
+		if t.CertFile != "" { // which sorts first; without a key, nothing needs the password
+			return fmt.Errorf("is %w; decrypt the key file instead", ErrUnsupported)
+		}
+	case "username", "virtual_host", "host", "port": // ignoring one would select another end
+		return errors.New("belongs before the ?, as in amqp://USER@HOST:PORT/VHOST")
 	default:
-		return fmt.Errorf("is %w; remove it", ErrUnsupported)
+		u.ignored = append(u.ignored, name)
 	}
 	return err
 }

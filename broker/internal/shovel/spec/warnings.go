@@ -2,15 +2,25 @@ package spec
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
 // Warnings describes what is probably wrong with a valid definition, which may be redacted.
-func Warnings(value string) []string {
-	s, err := Parse(strings.ReplaceAll(value, ":"+hidden+"@", "@"))
+func Warnings(value string) (warnings []string) {
+	s, err := Parse(strings.NewReplacer(":"+hidden+"@", "@", "="+hidden, "=").Replace(value))
 	if err != nil {
 		return nil
 	}
+	for _, u := range slices.Concat(s.Source.URIs, s.Destination.URIs) {
+		for _, name := range u.ignored {
+			warnings = append(warnings, fmt.Sprintf("the URI parameter %.40q is unknown, and has no effect", name))
+		}
+	}
+	return append(s.loopWarnings(), slices.Compact(warnings)...)
+}
+
+func (s *Spec) loopWarnings() []string {
 	from, to := &s.Source, &s.Destination
 	queue := to.Queue
 	if to.Exchange != nil && *to.Exchange == "" && to.Key != nil {
