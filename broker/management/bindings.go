@@ -1,6 +1,8 @@
 package management
 
 import (
+	"bytes"
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"strings"
@@ -147,6 +149,9 @@ func (c *call) bind() error {
 	if m.Arguments, err = b.arguments(); err != nil {
 		return err
 	}
+	if name, ok := b["properties_key"].(string); ok {
+		m.Arguments = c.storedArguments(e, m, name)
+	}
 	return c.withSession(e.vhost.Name, func(s *broker.Session) error {
 		if err := s.Bind(c.ctx, m); err != nil {
 			return err
@@ -157,6 +162,22 @@ func (c *call) bind() error {
 		c.w.Header().Set("Location", url.PathEscape(e.destination)+"/"+url.PathEscape(propertiesKey(m.Key, m.Arguments)))
 		return c.done(http.StatusCreated)
 	})
+}
+
+// storedArguments returns the arguments of the binding with a properties key if m is its JSON form,
+// and otherwise m's. JSON loses types such as timestamps, so m would become a second binding.
+func (c *call) storedArguments(e bindingEnds, m broker.Binding, propertiesKey string) []byte {
+	_, hash := splitPropertiesKey(propertiesKey)
+	given, _ := json.Marshal(fromTable(m.Arguments)) // decoded tables always encode
+	for b := range listing.All(c.inspection.ListBindingsBetween(e.vhost, e.source, e.kind, e.destination, &m.Key)) {
+		if !isArgumentsHash(hash, b.Arguments) {
+			continue
+		}
+		if shown, _ := json.Marshal(fromTable(b.Arguments)); bytes.Equal(shown, given) {
+			return b.Arguments
+		}
+	}
+	return m.Arguments
 }
 
 func (c *call) unbind() error {

@@ -16,7 +16,7 @@ func (c *call) globalParameterList() []object {
 	var items []object
 	for _, p := range c.inspection.Parameters() {
 		if p.Component == "" && p.Name != clusterIDName {
-			items = append(items, object{"name": p.Name, "value": listedValue(&p)})
+			items = append(items, object{"name": p.Name, "value": c.listedValue(&p)})
 		}
 	}
 	return append(items, object{"name": clusterIDName, "value": id})
@@ -36,12 +36,15 @@ func (c *call) globalParameter() error {
 var errClusterID = badRequest("%s cannot be changed; set %s to name the cluster", clusterIDName, parameter.ClusterName)
 
 func (c *call) putGlobalParameter() error {
-	if c.args[0] == clusterIDName {
-		return errClusterID
-	}
 	value, err := c.parameterValue()
 	if err != nil {
 		return err
+	}
+	if c.args[0] == clusterIDName {
+		if _, id := c.Broker.Self(); value != id {
+			return errClusterID
+		}
+		return c.put(true)
 	}
 	return c.storeParameter("", "", c.args[0], value, c.put)
 }

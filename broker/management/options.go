@@ -1,8 +1,11 @@
 package management
 
 import (
+	"encoding/json"
 	"maps"
 	"net/url"
+	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,51 +13,66 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// options lists the query parameters and body keys that a destructive request may carry. Anything
-// else is refused, because the client may have meant it to restrict what is destroyed.
+// options describes the query parameters and body keys of a destructive request. RabbitMQ ignores
+// unknown ones. Warren refuses those that the client may have meant to restrict what is destroyed.
 type options struct {
 	flags     []string // boolean query parameters
 	keys      []string // accepted body keys whose value must not be null
 	nullable  []string // body keys for which null counts as absent
-	redundant []string // body keys that are accepted but ignored, as "vhost" and "name" always are
+	redundant []string // body keys that are ignored without a warning, as identityKeys always are
 	mode      string   // the value that RabbitMQ's web UI sends in the body key "mode" for this request
+	// single marks a request for one setting, of which no option could select a part. It ignores unknown
+	// options, except conditions and misspellings.
+	single bool
 }
 
 var (
-	deleteQueueOptions    = options{flags: []string{"if-empty", "if-unused"}, redundant: []string{"queue"}, mode: "delete"}
-	purgeOptions          = options{redundant: []string{"queue"}, mode: "purge"}
-	deleteExchangeOptions = options{flags: []string{"if-unused"}, redundant: []string{"exchange"}}
-	closeOptions          = options{redundant: []string{"reason", "username"}}
-	deletePolicyOptions   = options{redundant: []string{"component"}}
-	deleteLimitOptions    = options{redundant: []string{"user", "username"}}
-	putLimitOptions       = options{nullable: []string{"value"}, redundant: []string{"user", "username", "kind"}}
+	identityKeys = []string{"vhost", "name", "component", "warnings", "user_who_performed_action"}
+	// neutralOptions restrict no request. Clients add some of them to every one.
+	neutralOptions = []string{"_", "t", "ts", "nocache", "pretty", "format", "columns", "disable_stats",
+		"enable_queue_totals", "timeout", "nowait", "force", "reason", "comment", "description"}
+	// condition matches the names of options that ask for a request not to take effect in some cases.
+	condition = regexp.MustCompile(`(?i)^(if|unless|only|dry|check|validate|simulate|preview|noop)`)
+
+	singleOptions = options{single: true, redundant: []string{"user", "username"}}
+
+	queueFields           = []string{"queue", "type", "durable", "auto_delete", "exclusive", "arguments", "node"}
+	deleteQueueOptions    = options{flags: []string{"if-empty", "if-unused"}, redundant: queueFields, mode: "delete"}
+	purgeOptions          = options{redundant: queueFields, mode: "purge"}
+	deleteExchangeOptions = options{flags: []string{"if-unused"},
+		redundant: []string{"exchange", "type", "durable", "auto_delete", "internal", "arguments"}}
+	deleteVhostOptions = options{redundant: []string{"tags", "tracing", "default_queue_type", "metadata"}}
+	closeOptions       = options{redundant: []string{"reason", "username"}}
+	putLimitOptions    = options{single: true, nullable: []string{"value"}, redundant: []string{"user", "username", "kind"}}
 
 	// A policy is destructive: its length limit or TTL drops messages that are already queued.
-	putPolicyOptions = options{keys: []string{"pattern", "definition", "apply-to"}, nullable: []string{"priority"}}
+	putPolicyOptions = options{single: true, keys: []string{"pattern", "definition", "apply-to"}, nullable: []string{"priority"}}
 
 	// A misspelled key in these requests could clear a password or leave a user unrestricted.
 	putUserOptions = options{
+		single:    true,
 		keys:      []string{"tags"},
-		nullable:  []string{"password", "password_hash", "hashing_algorithm", "limits"},
-		redundant: []string{"username"},
-	}
-	putPermissionOptions = options{
-		keys:      []string{"configure", "write", "read"},
+		nullable:  []string{"password", "password_hash", "hashing_algorithm", "limits", "administrator", "permissions"},
 		redundant: []string{"user", "username"},
 	}
+	putPermissionOptions = options{
+		single:    true,
+		keys:      []string{"configure", "write", "read"},
+		redundant: []string{"user", "username", "scope"},
+	}
 	putTopicPermissionOptions = options{
+		single:    true,
 		keys:      []string{"exchange", "write", "read"},
 		redundant: []string{"user", "username"},
 	}
 
-	deleteUserOptions       = options{redundant: []string{"username"}}
-	deleteUsersOptions      = options{keys: []string{"users"}}
-	deletePermissionOptions = options{redundant: []string{"user", "username"}}
-	// The key "exchange" is accepted only where the path names an exchange: ignoring it elsewhere
-	// would delete the topic permissions of all exchanges.
-	deleteTopicPermissionOptions = options{redundant: []string{"user", "username", "exchange"}}
+	deleteUsersOptions = options{keys: []string{"users"}}
+	// Ignoring the key "exchange" here would delete the topic permissions of all exchanges.
+	deleteTopicPermissionsOptions = options{redundant: []string{"user", "username"}}
+	deleteTopicPermissionOptions  = options{single: true, redundant: []string{"user", "username", "exchange"}}
 
 	unbindOptions = options{
+		single:    true,
 		redundant: []string{"source", "destination", "destination_type", "properties_key", "routing_key", "arguments"},
 	}
 	getOptions = options{
@@ -79,11 +97,14 @@ func (o options) guard(next handler) handler {
 		if err := o.check(c.r.URL.RawQuery, b); err != nil {
 			return err
 		}
+		for _, key := range o.unknownKeys(b) {
+			c.warn("the key " + key + " is ignored")
+		}
 		return next(c)
 	}
 }
 
-// check refuses unknown, contradictory and null options. Handlers check the types of body values.
+// check refuses harmful unknown, contradictory and null options. Handlers check the types of body values.
 func (o options) check(rawQuery string, b body) error {
 	if err := o.checkQuery(rawQuery); err != nil {
 		return err
@@ -98,12 +119,50 @@ func (o options) check(rawQuery string, b body) error {
 			if b[key] != o.mode {
 				return badRequest("mode must be %s at this path, not %.60v", o.mode, b[key])
 			}
-		case key == "vhost", key == "name", slices.Contains(o.nullable, key), slices.Contains(o.redundant, key):
-		default:
+		}
+	}
+	for _, key := range o.unknownKeys(b) {
+		if !o.ignores(key, b[key], b) {
 			return badRequest("unknown key %.60q in the body; this request takes %s", key, o.describe())
 		}
 	}
 	return nil
+}
+
+func (o options) unknownKeys(b body) []string {
+	known := slices.Concat(o.keys, o.nullable, o.redundant, identityKeys)
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(b)), func(key string) bool {
+		return slices.Contains(known, key) || key == "mode" && o.mode != ""
+	})
+}
+
+// ignores reports whether an unknown option of a request with the body b is harmless.
+func (o options) ignores(name string, value any, b body) bool {
+	switch {
+	case slices.Contains(neutralOptions, name):
+		return true
+	case condition.MatchString(name):
+		text, _ := value.(string)
+		on, isBool := parseBool(text)
+		return value == false || isBool && !on
+	case !o.single:
+		return false
+	}
+	known := slices.Concat(o.keys, o.nullable)
+	intended := diagnosis.Misspelled(name, known)
+	if slices.Contains(known, name) { // a key of the body in the query
+		intended = name
+	}
+	if strings.HasPrefix(strings.ToLower(name), "appl") && slices.Contains(known, "apply-to") {
+		return b["apply-to"] != nil || value == "all"
+	}
+	return intended == "" || reflect.DeepEqual(b[intended], value) || isZero(value)
+}
+
+// isZero reports whether a JSON value says no more than an absent one.
+func isZero(value any) bool {
+	fields, isObject := value.(map[string]any)
+	return isObject && len(fields) == 0 || value == nil || value == false || value == "" || value == json.Number("0")
 }
 
 func (o options) checkQuery(raw string) error {
@@ -112,10 +171,13 @@ func (o options) checkQuery(raw string) error {
 		return badRequest("cannot parse the query %.200q: %v", raw, err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if !slices.Contains(o.flags, name) {
-			return badRequest("unknown query parameter %.60q; this request takes %s", name, o.describe())
-		}
 		for _, text := range query[name] {
+			if !slices.Contains(o.flags, name) {
+				if o.ignores(name, text, nil) {
+					continue
+				}
+				return badRequest("unknown query parameter %.60q; this request takes %s", name, o.describe())
+			}
 			value, ok := parseBool(text)
 			if !ok {
 				return badRequest("%s must be true or false, not %.60q", name, text)
@@ -157,30 +219,39 @@ func queryFlag(query url.Values, name string) bool {
 
 var separators = strings.NewReplacer("-", "", "_", "", " ", "")
 
+// essentialKeys are the keys of declarations and properties without which messages can be lost.
+var essentialKeys = []string{"durable", "type", "internal", "arguments", "routing_key", "headers", "delivery_mode",
+	"default_queue_type", "protected_from_deletion"}
+
 // declaration returns the body of a request that only creates something. Unknown keys are ignored,
-// as in RabbitMQ. The exception is a likely misspelling, which is an error: a key that differs only
-// in case or separators from a known key that the body lacks. Other near misses get a warning.
+// as in RabbitMQ, except those that checkSpelling refuses.
 func (c *call) declaration(known ...string) (body, error) {
 	b, err := c.body()
 	if err != nil {
 		return nil, err
 	}
+	c.warnOfSpelling(b, known)
+	return b, b.checkSpelling(known)
+}
+
+func (c *call) warnOfSpelling(b body, known []string) {
 	for _, key := range slices.Sorted(maps.Keys(b)) {
 		if intended := diagnosis.Misspelled(key, known); intended != "" && b[intended] == nil {
 			c.warn("the key " + key + " is ignored: write " + intended)
 		}
 	}
-	return b, b.checkSpelling(known)
 }
 
-// checkSpelling refuses a key that is a likely misspelling of a known one.
+// checkSpelling refuses a key with a value that differs only in case or separators from a known,
+// essential key that the body lacks.
 func (b body) checkSpelling(known []string) error {
 	for _, want := range known {
-		if _, given := b[want]; given {
+		if _, given := b[want]; given || !slices.Contains(essentialKeys, want) {
 			continue
 		}
-		for key := range b {
-			if len(key) <= fsm.MaxNameBytes && strings.EqualFold(separators.Replace(key), separators.Replace(want)) {
+		for key, value := range b {
+			if len(key) <= fsm.MaxNameBytes && !isZero(value) &&
+				strings.EqualFold(separators.Replace(key), separators.Replace(want)) {
 				return badRequest("unknown key %.60q in the body; write %s", key, want)
 			}
 		}

@@ -48,6 +48,12 @@ func TestDestructiveRequestsWithBadOptionsDoNothing(t *testing.T) {
 		{"DELETE", queuePath, `{"mode":"purge"}`, "mode"},
 		{"PUT", policy, `{"pattern":"","definition":{"max-length":0},"apply_to":"exchanges"}`, "apply_to"},
 		{"PUT", policy, `{"pattern":"","definition":{"max-length":9,"max-length":0}}`, "max-length"},
+		{"PUT", policy, `{"pattern":"","definition":{"max-length":0},"appliesTo":"exchanges"}`, "appliesTo"},
+		{"PUT", policy + "?apply-to=exchanges", `{"pattern":"","definition":{"max-length":0}}`, "apply-to"},
+		{"PUT", policy, `{"pattern":"","definition":{"max-length":0},"priorty":-1}`, "priorty"},
+		{"DELETE", queuePath + "?if_empty=false&if_empty=true", "", "if_empty"},
+		{"DELETE", queuePath + "?fi-empty=true", "", "fi-empty"},
+		{"DELETE", queuePath + "/contents?count=1", "", "count"},
 		{"PUT", "/api/vhost-limits/%2F/max-queues?dry_run=true", `{"value":-1}`, "dry_run"},
 	} {
 		n.steps([]step{{c.method, c.path, c.body, 400, c.named}})
@@ -87,6 +93,27 @@ func TestRedundantKeysOfRabbitMQToolsAreAccepted(t *testing.T) {
 	})
 }
 
+func TestHarmlessOptionsAreIgnored(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const user, permission, patterns = "/api/users/u", "/api/permissions/%2F/u", `"configure":"c","write":"w","read":"r"`
+		w.stepsThroughFollower([]step{
+			{"PUT", user, `{"tags":"","pwd":"p"}`, 400, "clears the password"},
+			{"PUT", user, `{"tags":"","permissions":{"/":{"configure":"(","write":"","read":""}}}`, 400, "not a valid"},
+			{"PUT", user, `{"administrator":true,"email":"e","permissions":{"/":{` + patterns + `}}}`, 201, ""},
+			{"GET", user, "", 200, `["administrator"]`},
+			{"GET", permission, "", 200, `"write":"w"`},
+			{"PUT", permission + "?v=2", `{"scope":"client",` + patterns + `}`, 204, ""},
+			{"PUT", permission, `{"exchange":"x",` + patterns + `}`, 400, "topic-permissions"},
+			{"PUT", queuePath, "", 201, ""},
+			{"DELETE", queuePath + "?if_empty=false&_=1", `{"durable":false}`, 204, ""},
+		})
+		r := w.root.Must("PUT", "/api/policies/%2F/p", `{"pattern":"","definition":{"expires":1},"apply_to":"all"}`)
+		if got := r.Header.Get("Warning"); !strings.Contains(got, "apply_to is ignored") {
+			t.Errorf("warning %q", got)
+		}
+	})
+}
+
 func TestBooleansAndKeywordsIgnoreCase(t *testing.T) {
 	n := start(t)
 	n.fill("q", "one")
@@ -103,7 +130,7 @@ func TestBooleansAndKeywordsIgnoreCase(t *testing.T) {
 func TestDeclarationsRefuseMisspelledKeys(t *testing.T) {
 	start(t).steps([]step{
 		{"PUT", queuePath, `{"Durable":true}`, 400, "write durable"},
-		{"PUT", "/api/exchanges/%2F/x", `{"auto-delete":true}`, 400, "write auto_delete"},
+		{"PUT", "/api/exchanges/%2F/x", `{"auto-delete":true,"Durable":false}`, 201, ""},
 		{"PUT", queuePath, `{"durable":true,"type":"classic","node":null}`, 201, ""},
 		{"POST", "/api/bindings/%2F/e/amq.topic/q/q", `{"routingKey":"k"}`, 400, "write routing_key"},
 	})

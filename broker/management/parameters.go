@@ -27,8 +27,6 @@ var (
 		}
 		return seeParameters.onPath(c)
 	}}
-
-	deleteParameterOptions = options{redundant: []string{"component"}}
 )
 
 func parameterRoutes() []route {
@@ -38,12 +36,12 @@ func parameterRoutes() []route {
 		{get, "parameters/{}/{}", seeParameters, (*call).parameters},
 		{get, "parameters/{}/{}/{}", seeParameters, (*call).parameter},
 		{put, "parameters/{}/{}/{}", changeParameter, (*call).putParameter},
-		{del, "parameters/{}/{}/{}", changeParameter, deleteParameterOptions.guard((*call).deleteParameter)},
+		{del, "parameters/{}/{}/{}", changeParameter, singleOptions.guard((*call).deleteParameter)},
 
 		{get, "global-parameters", anyPolicymaker, (*call).globalParameters},
 		{get, "global-parameters/{}", anyPolicymaker, (*call).globalParameter},
 		{put, "global-parameters/{}", administrator, (*call).putGlobalParameter},
-		{del, "global-parameters/{}", administrator, options{}.guard((*call).deleteGlobalParameter)},
+		{del, "global-parameters/{}", administrator, singleOptions.guard((*call).deleteGlobalParameter)},
 		{put, "cluster-name", administrator, (*call).putClusterName},
 	}
 }
@@ -67,7 +65,7 @@ func (c *call) matchingParameters() ([]object, error) {
 	}
 	for _, p := range c.inspection.Parameters() {
 		if p.Component != "" {
-			add(p.Component, p.Vhost.Name, p.Name, func() any { return listedValue(&p) })
+			add(p.Component, p.Vhost.Name, p.Name, func() any { return c.listedValue(&p) })
 		}
 	}
 	for _, v := range vhosts {
@@ -81,9 +79,10 @@ func (c *call) matchingParameters() ([]object, error) {
 	return items, nil
 }
 
-// listedValue returns a parameter's value without its passwords.
-func listedValue(p *fsm.ParameterInfo) json.RawMessage {
-	if p.Component == spec.Component {
+// listedValue returns a parameter's value. Only administrators, who can also export them, see a
+// shovel's passwords.
+func (c *call) listedValue(p *fsm.ParameterInfo) json.RawMessage {
+	if p.Component == spec.Component && (!c.user.Is(auth.Administrator) || queryFlag(c.r.URL.Query(), "hide_passwords")) {
 		return json.RawMessage(spec.Redact(p.Value))
 	}
 	return json.RawMessage(p.Value)

@@ -115,10 +115,16 @@ func TestShovelParametersHidePasswords(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const path = "/api/parameters/shovel/%2f/s"
 		w.root.Expect("PUT", path, shovelBody, 201, "")
-		listed := w.root.Expect("GET", path, "", 200, "@/source").Body
+		w.root.PutUser("maker", "policymaker,monitoring")
+		w.root.Permit("%2f", "maker", ".*", ".*", ".*")
+		for _, view := range []string{path, "/api/parameters", "/api/shovels/vhost/%2f/s"} {
+			w.relayed.As(webtest.Root).Expect("GET", view, "", 200, "u:s3cret@/source")
+			w.relayed.As("maker").Expect("GET", view, "", 200, "u:********@/source")
+		}
+		listed := w.root.Expect("GET", path+"?hide_passwords=true", "", 200, "@/source").Body
 		w.root.Expect("PUT", path, listed, 204, "")
 		refused := w.root.Expect("PUT", path, strings.Replace(shovelBody, "amqp:", "odd:", 1), 400, "src-uri").Body
-		if all := listed + refused + w.root.Must("GET", "/api/parameters", "").Body; strings.Contains(all, "s3cret") {
+		if all := listed + refused + w.root.Must("GET", "/api/shovels", "").Body; strings.Contains(all, "s3cret") {
 			t.Errorf("a response has the password: %s", all)
 		}
 		if w.log.Count("s3cret") > 0 || w.log.Count("audit=parameter.put", "component=shovel") != 3 {

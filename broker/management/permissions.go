@@ -1,6 +1,7 @@
 package management
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/broker"
@@ -101,7 +102,11 @@ func (c *call) requiredTexts(names ...string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	values := make([]string, len(names))
+	return b.requiredTexts(names...)
+}
+
+func (b body) requiredTexts(names ...string) (values []string, err error) {
+	values = make([]string, len(names))
 	for i, name := range names {
 		if b[name] == nil {
 			return nil, badRequest("key missing: %s", name)
@@ -133,8 +138,36 @@ func (c *call) putPermission() error {
 	if err != nil {
 		return err
 	}
+	if !isZero(c.parsed["exchange"]) { // ignoring it would grant access to every exchange
+		return badRequest(`unknown key "exchange" in the body; use topic-permissions to restrict an exchange`)
+	}
 	p := fsm.PermissionInfo{Vhost: c.args[0], User: c.args[1], Configure: v[0], Write: v[1], Read: v[2]}
 	return c.putGrant(func(s *broker.Session) (bool, error) { return s.PutPermission(c.ctx, p) })
+}
+
+// initialPermissions returns the permissions, by vhost, in the body of a new user.
+func (c *call) initialPermissions(b body, user string) (list []fsm.PermissionInfo, err error) {
+	byVhost, err := b.nested("permissions")
+	if err != nil {
+		return nil, err
+	}
+	for _, vhost := range slices.Sorted(maps.Keys(byVhost)) {
+		if _, exists := c.inspection.Vhost(vhost); !exists {
+			return nil, badRequest("permissions: there is no vhost %.60q", vhost)
+		}
+		fields, _ := byVhost[vhost].(map[string]any)
+		v, err := body(fields).requiredTexts("configure", "write", "read")
+		if err != nil {
+			return nil, err
+		}
+		for _, text := range v {
+			if _, err := fsm.CompilePattern(text); err != nil {
+				return nil, badRequest("permissions: %v", err)
+			}
+		}
+		list = append(list, fsm.PermissionInfo{Vhost: vhost, User: user, Configure: v[0], Write: v[1], Read: v[2]})
+	}
+	return list, nil
 }
 
 func (c *call) putTopicPermission() error {

@@ -181,6 +181,8 @@ func (c *call) publication(exchange string) (m broker.Publication, err error) {
 	if m.RoutingKey, m.Properties, err = b.envelope(); err != nil {
 		return m, err
 	}
+	properties, _ := b.nested("properties") // envelope has checked it
+	c.warnOfSpelling(properties, slices.Sorted(maps.Values(propertyNames)))
 	if m.Body, err = b.payload(); err != nil {
 		return m, err
 	}

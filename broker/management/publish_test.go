@@ -80,7 +80,7 @@ func TestInvalidPublishIsRefused(t *testing.T) {
 			message("q", `{"priority":256}`):                           "between 0 and 255",
 			message("q", `{"expiration":"soon"}`):                      "milliseconds",
 			message("q", `{"message_id":7}`):                           "message_id must be a string",
-			message("q", `{"Content-Type":"a"}`):                       "write content_type",
+			message("q", `{"Delivery-Mode":2}`):                        "write delivery_mode",
 			message("q", `{"headers":{"CC":"q"}}`):                     "CC",
 			message("q", `{"reply_to":"amq.rabbitmq.reply-to"}`):       "needs a consumer",
 			message("q", `{"user_id":"other"}`):                        "authenticated user was 'root'",

@@ -78,23 +78,23 @@ func objectRoutes() []route {
 		{get, "policies/{}", seeContents, forPolicies((*call).vhostPolicies)},
 		{get, "policies/{}/{}", seeContents, forPolicies((*call).policy)},
 		{put, "policies/{}/{}", policymaker, putPolicyOptions.guard(forPolicies((*call).putPolicy))},
-		{del, "policies/{}/{}", policymaker, deletePolicyOptions.guard(forPolicies((*call).deletePolicy))},
+		{del, "policies/{}/{}", policymaker, singleOptions.guard(forPolicies((*call).deletePolicy))},
 		{get, "operator-policies", anyTag, forOperatorPolicies((*call).policies)},
 		{get, "operator-policies/{}", seeContents, forOperatorPolicies((*call).vhostPolicies)},
 		{get, "operator-policies/{}/{}", seeContents, forOperatorPolicies((*call).policy)},
 		{put, "operator-policies/{}/{}", administrator,
 			putPolicyOptions.guard(forOperatorPolicies((*call).putPolicy))},
 		{del, "operator-policies/{}/{}", administrator,
-			deletePolicyOptions.guard(forOperatorPolicies((*call).deletePolicy))},
+			singleOptions.guard(forOperatorPolicies((*call).deletePolicy))},
 
 		{get, "vhost-limits", anyTag, (*call).vhostLimits},
 		{get, "vhost-limits/{}", seeVhost, (*call).oneVhostLimits},
 		{put, "vhost-limits/{}/{}", administrator, putLimitOptions.guard((*call).putVhostLimit)},
-		{del, "vhost-limits/{}/{}", administrator, deleteLimitOptions.guard((*call).deleteVhostLimit)},
+		{del, "vhost-limits/{}/{}", administrator, singleOptions.guard((*call).deleteVhostLimit)},
 		{get, "user-limits", anyTag, (*call).userLimits},
 		{get, "user-limits/{}", anyTag, (*call).oneUserLimits},
 		{put, "user-limits/{}/{}", administrator, putLimitOptions.guard((*call).putUserLimit)},
-		{del, "user-limits/{}/{}", administrator, deleteLimitOptions.guard((*call).deleteUserLimit)},
+		{del, "user-limits/{}/{}", administrator, singleOptions.guard((*call).deleteUserLimit)},
 	}
 }
 
@@ -109,14 +109,14 @@ func userRoutes() []route {
 		{post, "users/bulk-delete", administrator, deleteUsersOptions.guard((*call).deleteUsers)},
 		{get, "users/{}", administrator, (*call).getUser},
 		{put, "users/{}", administrator, putUserOptions.guard((*call).putUser)},
-		{del, "users/{}", administrator, deleteUserOptions.guard((*call).deleteUser)},
+		{del, "users/{}", administrator, singleOptions.guard((*call).deleteUser)},
 
 		{get, "permissions", administrator, listAll((*call).permissions)},
 		{get, "users/{}/permissions", administrator, listOfUser((*call).permissions)},
 		{get, "vhosts/{}/permissions", administrator, listOfVhost((*call).permissions)},
 		{get, "permissions/{}/{}", administrator, (*call).permission},
 		{put, "permissions/{}/{}", administrator, putPermissionOptions.guard((*call).putPermission)},
-		{del, "permissions/{}/{}", administrator, deletePermissionOptions.guard((*call).deletePermission)},
+		{del, "permissions/{}/{}", administrator, singleOptions.guard((*call).deletePermission)},
 
 		{get, "topic-permissions", administrator, listAll((*call).topicPermissions)},
 		{get, "users/{}/topic-permissions", administrator, listOfUser((*call).topicPermissions)},
@@ -124,7 +124,7 @@ func userRoutes() []route {
 		{get, "topic-permissions/{}/{}", administrator, (*call).topicPermission},
 		{get, "topic-permissions/{}/{}/{}", administrator, (*call).topicPermission},
 		{put, "topic-permissions/{}/{}", administrator, putTopicPermissionOptions.guard((*call).putTopicPermission)},
-		{del, "topic-permissions/{}/{}", administrator, deletePermissionOptions.guard((*call).deleteTopicPermissions)},
+		{del, "topic-permissions/{}/{}", administrator, deleteTopicPermissionsOptions.guard((*call).deleteTopicPermissions)},
 		{del, "topic-permissions/{}/{}/{}", administrator,
 			deleteTopicPermissionOptions.guard((*call).deleteTopicPermission)},
 	}

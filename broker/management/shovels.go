@@ -1,7 +1,6 @@
 package management
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -18,7 +17,7 @@ import (
 
 // shovelRoutes returns the routes for the state of shovels. Their definitions are parameters.
 func shovelRoutes() []route {
-	guard := options{redundant: []string{"component"}}.guard
+	guard := singleOptions.guard
 	return []route{
 		{get, "shovels", anyTag, (*call).shovels},
 		{get, "shovels/{}", seeContents, (*call).shovels},
@@ -92,7 +91,7 @@ func (c *call) shovel() error {
 	o := c.shovelObject(&list[i])
 	for _, p := range c.inspection.Parameters() {
 		if p.Component == spec.Component && p.Vhost.Name == c.args[0] && p.Name == c.args[1] {
-			o["component"], o["value"] = p.Component, json.RawMessage(spec.Redact(p.Value))
+			o["component"], o["value"] = p.Component, c.listedValue(&p)
 		}
 	}
 	return c.one(o)

@@ -3,11 +3,13 @@ package management
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/diagnosis"
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/password"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -99,7 +101,7 @@ func (c *call) putUser() error {
 		return err
 	}
 	u := broker.UserChange{Name: c.args[0]}
-	if u.Tags, err = b.tags(); err != nil {
+	if u.Tags, err = b.userTags(); err != nil {
 		return err
 	}
 	if err := b.credentials(&u); err != nil {
@@ -108,6 +110,10 @@ func (c *call) putUser() error {
 	// GET shows no hash for the default user, so sending that object back must not lock it out.
 	u.KeepPassword = b["password"] == nil && u.Hash == "" && c.inspection.IsDefaultUserName(u.Name)
 	limits, err := b.userLimits(u.Name)
+	if err != nil {
+		return err
+	}
+	permissions, err := c.initialPermissions(b, u.Name)
 	if err != nil {
 		return err
 	}
@@ -125,10 +131,30 @@ func (c *call) putUser() error {
 				return err
 			}
 		}
+		for _, p := range permissions {
+			if !created { // as in RabbitMQ
+				c.warn("the key permissions is ignored, because the user exists")
+				break
+			}
+			if _, err := s.PutPermission(c.ctx, p); err != nil {
+				return err
+			}
+		}
 		c.warn(diagnosis.TagWarnings(u.Tags)...)
 		c.warnOfShovels(u.Name)
 		return c.put(!created)
 	})
+}
+
+// userTags is like tags, but also accepts the flag "administrator" of older clients.
+func (b body) userTags() ([]string, error) {
+	if b["tags"] != nil || b["administrator"] == nil {
+		return b.tags()
+	}
+	if is, err := b.flag("administrator"); !is {
+		return nil, err
+	}
+	return []string{auth.AdministratorTag}, nil
 }
 
 // tags returns the required field "tags", which is a list or a comma-separated string.
@@ -182,8 +208,15 @@ func (b body) credentials(u *broker.UserChange) error {
 			return badRequest("%s is null: give it a value or leave it out", name)
 		}
 	}
+	for _, key := range putUserOptions.unknownKeys(b) {
+		if passwordKey.MatchString(key) && !isZero(b[key]) && b[key] != "false" {
+			return badRequest("unknown key %.60q in a body that clears the password; write password or password_hash", key)
+		}
+	}
 	return nil
 }
+
+var passwordKey = regexp.MustCompile(`(?i)pass|pw|hash|secret|credential`)
 
 var userLimitNames = []string{"max-connections", "max-channels", "max-publish-rate"}
 

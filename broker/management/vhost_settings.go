@@ -88,7 +88,9 @@ func (b body) defaultQueueType(current string) (string, error) {
 		return "classic", nil
 	}
 	kind, err := b.keyword("default_queue_type", "")
-	if kind == "undefined" {
+	// GET shows a missing default as classic, so sending its answer back must not set one.
+	echoed := kind == "classic" && current == "" && b["cluster_state"] != nil
+	if kind == "undefined" || echoed {
 		kind = ""
 	}
 	return kind, err
@@ -108,7 +110,7 @@ func (b body) delayByExchange(current bool) (bool, error) {
 
 // protectVhost returns a handler that turns a vhost's protection from deletion on or off.
 func protectVhost(protected bool) handler {
-	return options{}.guard(func(c *call) error {
+	return singleOptions.guard(func(c *call) error {
 		return c.change(func(s *broker.Session) error {
 			return s.UpdateVhostSettings(c.ctx, c.args[0], func(v *fsm.VhostSettings) { v.Protected = protected })
 		})

@@ -80,7 +80,7 @@ func vhostRoutes() []route {
 		{get, "vhosts", anyTag, (*call).vhosts},
 		{get, "vhosts/{}", anyTag, (*call).vhost},
 		{put, "vhosts/{}", administrator, (*call).putVhost},
-		{del, "vhosts/{}", administrator, options{}.guard((*call).deleteVhost)},
+		{del, "vhosts/{}", administrator, deleteVhostOptions.guard((*call).deleteVhost)},
 		{post, "vhosts/{}/deletion/protection", administrator, protectVhost(true)},
 		{del, "vhosts/{}/deletion/protection", administrator, protectVhost(false)},
 	}

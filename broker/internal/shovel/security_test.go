@@ -107,7 +107,8 @@ func TestPasswordsStayHidden(t *testing.T) {
 			r.fromURI = uri
 			r.start()
 			r.home.awaitStatus(want)
-			for _, path := range []string{"/api/shovels", "/api/shovels/%2F", "/api/shovels/vhost/%2F/s", parameterPath} {
+			for _, path := range []string{"/api/shovels", "/api/shovels/%2F", "/api/shovels/vhost/%2F/s?hide_passwords=true",
+				parameterPath + "?hide_passwords=true"} {
 				if body := api.Expect("GET", path, "", 200, "127.0.0.1:42610").Body; strings.Contains(body, webtest.Password) {
 					t.Errorf("%s shows %s", path, body)
 				}
