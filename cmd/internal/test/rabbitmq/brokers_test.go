@@ -45,6 +45,7 @@ func TestWithRabbitMQ(t *testing.T) {
 			"copy of streams":                  testStreamCopy,
 			"shovels from a stream":            testStreamShovels,
 			"slow shovel":                      testSlowShovel,
+			"requests of tools":                testRequests,
 			"slow migration":                   testSlowMigration,
 			"policies and client certificates": secure.testPolicies,
 		} {
