@@ -169,7 +169,7 @@ func TestQueueArgumentValidation(t *testing.T) {
 		value any
 		want  string // the error reason, or "" if the argument is valid
 	}{
-		{"x-queue-type", "stream", `"unsupported queue type 'stream'"`}, {"x-queue-type", "Quorum", `"unsupported queue type 'Quorum'"`}, {"x-queue-type", int32(1), notText},
+		{"x-queue-type", "stream", `"unsupported queue type 'stream'"`}, {"x-queue-type", "Quorum", `"unsupported queue type 'Quorum'"; did you mean quorum?`}, {"x-queue-type", int32(1), notText},
 		{"x-message-ttl", int32(0), ""}, {"x-message-ttl", period - 1, ""}, {"x-message-ttl", period, "{value_too_large,315360000001}"}, {"x-message-ttl", int32(-1), "{value_negative,-1}"},
 		{"x-message-ttl", "10", `"expected integer, got longstr"`}, {"x-message-ttl", true, `"expected integer, got bool"`}, {"x-message-ttl", nil, `"expected integer, got void"`},
 		{"x-expires", int32(0), "{value_zero,0}"}, {"x-expires", int8(1), ""}, {"x-expires", int32(-5), "{value_negative,-5}"}, {"x-expires", period, "{value_too_large,315360000001}"},

@@ -143,7 +143,8 @@ func checkDefinition(definition []byte, operator bool, level uint16) Result {
 func checkPolicySetting(f *table.Field, operator bool, level uint16) Result {
 	k := findPolicyKey(f.Name)
 	if k == nil {
-		return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised policy setting", f.Name)
+		return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised policy setting%s", f.Name,
+			suggestPolicyKey(f.Name))
 	}
 	required := k.scope.user
 	if operator {
@@ -159,7 +160,8 @@ func checkPolicySetting(f *table.Field, operator bool, level uint16) Result {
 			"cluster is at level %d: upgrade every node and unset --max-feature-level", f.Name, required, level)
 	case f.Name == "max-age" && level < LevelStreams: // earlier levels accept any value
 	case !k.valid(f) || longPeriod && level < levelPluginKeys:
-		return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s", f.Text(), k.description)
+		return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s%s", f.Text(), k.description,
+			k.suggestUnquoting(f))
 	}
 	return Result{}
 }

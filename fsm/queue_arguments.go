@@ -122,7 +122,7 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, level uint
 	}
 	if f := table.Find(fields, "x-queue-type"); f != nil {
 		if reason := queueArguments[0].validate(f, fields); reason != "" {
-			return invalid("arg", f.Name, ": "+reason)
+			return invalid("arg", f.Name, ": "+reason+suggestName(string(f.Value), "classic", "quorum", "stream"))
 		}
 	}
 	for i := range queueArguments {

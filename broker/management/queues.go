@@ -1,10 +1,12 @@
 package management
 
 import (
+	"errors"
 	"net/http"
 	"sync"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/jsontable"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -123,6 +125,9 @@ func (c *call) putQueue() error {
 	_, existed := c.inspection.Queue(v, q.Name)
 	return c.withSession(v.Name, func(s *broker.Session) error {
 		if _, err := s.DeclareQueue(c.ctx, q); err != nil {
+			if refusal, ok := errors.AsType[*broker.Error](err); ok && refusal.Code == fsm.PreconditionFailed {
+				return &broker.Error{Code: refusal.Code, Message: jsontable.ExplainQuotes(refusal.Message, q.Arguments)}
+			}
 			return err
 		}
 		c.warn(c.declared(v, q.Arguments).QueueWarnings(c.inspection.VhostSettings(v).DefaultQueueType)...)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/diagnosis"
+	"github.com/warrenmq/warren/broker/internal/jsontable"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -96,7 +97,9 @@ func (p *planner) planQueue(e *entry) {
 		case exists && ignored.Code != fsm.OK:
 			e.keepExisting(ignored)
 		default:
-			if e.record(r, changed); e.ok() && ignored.Code != fsm.OK {
+			r.Message = jsontable.ExplainQuotes(r.Message, c.Arguments)
+			e.record(r, changed)
+			if e.ok() && ignored.Code != fsm.OK {
 				e.warn("an argument has no effect: %s", withoutCode(ignored.Message))
 			}
 		}

@@ -39,7 +39,7 @@ var allowedImports = map[string][]string{
 	"protocol/backupfile":       {},
 	"protocol/native":           {"protocol/amqp091", msgpack},
 
-	"fsm":                   {"fsm/internal/...", "fsm/store", vfs, msgpack, xxhash, raft},
+	"fsm":                   {"fsm/internal/...", "fsm/store", vfs, msgpack, xxhash, raft, "github.com/agnivade/levenshtein"},
 	"fsm/internal/command":  {"fsm/internal/msgstore", "fsm/internal/wire"},
 	"fsm/internal/death":    {"fsm/internal/table"},
 	"fsm/internal/pieces":   {},
