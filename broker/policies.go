@@ -77,7 +77,11 @@ func (l *leadership) changePolicies(ctx context.Context, submissions *proposer.Q
 	}
 	var all []proposer.Submission
 	inUse := l.dispatchersInUse(vhost.Name)
-	mayLimit, ttlVersion := l.machine.MayLimit(vhost.Number, c), l.machine.LifetimesVersion()
+	ttlVersion := l.machine.LifetimesVersion()
+	var mayLimit func(queue string) bool
+	if len(inUse) > 0 { // it visits every policy
+		mayLimit = l.machine.MayLimit(vhost.Number, c)
+	}
 	for _, d := range inUse {
 		if d.IsLimited() || !mayLimit(d.Queue().Name) {
 			continue

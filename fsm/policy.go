@@ -58,17 +58,6 @@ func (p *policy) compare(o *policy) int {
 // policies holds a vhost's user policies or its operator policies, in order of precedence.
 type policies []*policy
 
-func (l policies) named(name string) *policy {
-	if at := l.find(name); at >= 0 {
-		return l[at]
-	}
-	return nil
-}
-
-func (l policies) find(name string) int {
-	return slices.IndexFunc(l, func(p *policy) bool { return p.name == name })
-}
-
 // position returns the index of one of the policies plus one, or 0 for nil.
 func (l policies) position(p *policy) uint64 {
 	if p == nil {
@@ -103,6 +92,32 @@ func (v *vhost) policyList(operator bool) *policies {
 	return &v.policies
 }
 
+// policyIndex is derived from one of a vhost's lists of policies.
+type policyIndex struct {
+	byName      map[string]*policy
+	patternSize int // the total
+}
+
+func (v *vhost) policyIndex(operator bool) *policyIndex {
+	if operator {
+		return &v.operatorIndex
+	}
+	return &v.userIndex
+}
+
+func (i *policyIndex) add(p *policy) {
+	if i.byName == nil {
+		i.byName = map[string]*policy{}
+	}
+	i.byName[p.name] = p
+	i.patternSize += p.patternSize()
+}
+
+func (i *policyIndex) remove(p *policy) {
+	delete(i.byName, p.name)
+	i.patternSize -= p.patternSize()
+}
+
 // derivePolicy sets the fields that follow from p's definition.
 func (s *state) derivePolicy(p *policy) {
 	fields, _ := table.Parse(p.definition, nil)
@@ -113,6 +128,7 @@ func (s *state) derivePolicy(p *policy) {
 // insertPolicy adds p to its vhost and computes its hash. It does not update queues or exchanges.
 func (s *state) insertPolicy(p *policy) {
 	p.vhost.policyList(p.operator).insert(p)
+	p.vhost.policyIndex(p.operator).add(p)
 	s.derivePolicy(p)
 	p.hash = p.digest()
 	s.sum += p.hash
@@ -121,6 +137,7 @@ func (s *state) insertPolicy(p *policy) {
 
 func (s *state) removePolicy(p *policy) {
 	p.vhost.policyList(p.operator).remove(p)
+	p.vhost.policyIndex(p.operator).remove(p)
 	maps.DeleteFunc(p.vhost.effective, func(pair policyPair, _ *effectivePolicy) bool {
 		return pair.user == p || pair.operator == p
 	})

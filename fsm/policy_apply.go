@@ -37,7 +37,7 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 	if r := checkDefinition(c.Definition, c.Operator, s.featureLevel); r.Code != OK {
 		return nil, nil, r
 	}
-	before = v.policyList(c.Operator).named(c.Name)
+	before = v.policyIndex(c.Operator).byName[c.Name]
 	after = &policy{vhost: v, operator: c.Operator, name: strings.Clone(c.Name),
 		pattern: text, applyTo: strings.Clone(c.ApplyTo),
 		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition)), matches: matches}
@@ -53,11 +53,10 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 
 // checkPolicyTotals bounds the work of compiling a vhost's patterns and of matching a name.
 func (s *state) checkPolicyTotals(before, after *policy) Result {
-	count, size := 1, after.patternSize()
-	for _, p := range *after.vhost.policyList(after.operator) {
-		if p != before {
-			count, size = count+1, size+p.patternSize()
-		}
+	index := after.vhost.policyIndex(after.operator)
+	count, size := len(index.byName)+1, index.patternSize+after.patternSize()
+	if before != nil {
+		size -= before.patternSize()
 	}
 	var limit string
 	switch {
@@ -98,7 +97,7 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 	if v == nil {
 		return noVhost(c.Vhost)
 	}
-	p := v.policyList(c.Operator).named(c.Name)
+	p := v.policyIndex(c.Operator).byName[c.Name]
 	if p == nil {
 		return refuse(NotFound, "no policy '%s' in vhost '%s'", c.Name, v.name)
 	}
@@ -195,7 +194,7 @@ func (m *Machine) Policy(vhost uint64, operator bool, name string) (PolicyInfo, 
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if v := m.state.vhosts[vhost]; v != nil {
-		if p := v.policyList(operator).named(name); p != nil {
+		if p := v.policyIndex(operator).byName[name]; p != nil {
 			return p.info(), true
 		}
 	}

@@ -214,7 +214,7 @@ func (s *state) planMatches(c Command) *matchJob {
 		}
 	case DeletePolicy:
 		if v := s.vhosts[c.Vhost]; v != nil {
-			if before := v.policyList(c.Operator).named(c.Name); before != nil {
+			if before := v.policyIndex(c.Operator).byName[c.Name]; before != nil {
 				return s.planChange(before, nil)
 			}
 		}
@@ -241,6 +241,9 @@ func (s *state) planDeclaration(v *vhost, name string, kinds ...targetKind) *mat
 func (s *state) planChange(before, after *policy) *matchJob {
 	changed := cmp.Or(before, after)
 	v := changed.vhost
+	if before == nil && !(policyLists{user: policies{after}}).mayBeCostly(v) { // no other pattern runs
+		return nil
+	}
 	lists := v.policyLists().clone()
 	list := &lists.user
 	if changed.operator {

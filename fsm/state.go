@@ -136,6 +136,7 @@ type vhost struct {
 	hash              uint64            // contribution to state.sum, excluding delayedByExchange and settings
 
 	policies, operatorPolicies policies
+	userIndex, operatorIndex   policyIndex
 	limits                     resourceLimits
 	settings                   VhostSettings
 

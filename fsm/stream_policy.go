@@ -109,7 +109,7 @@ func (s *state) restoreSectionV10(i *sectionV10) error {
 	for _, k := range i.Kept {
 		var p *policy
 		if v := s.vhosts[k.Vhost]; v != nil {
-			p = v.policyList(k.Operator).named(k.Policy)
+			p = v.policyIndex(k.Operator).byName[k.Policy]
 		}
 		if p == nil || !slices.IsSorted(k.Streams) {
 			return missingReference(fmt.Sprintf("policy '%s' of vhost", k.Policy), k.Vhost, "valid streams in vhost", k.Vhost)
