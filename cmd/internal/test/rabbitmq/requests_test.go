@@ -145,6 +145,9 @@ var topologyRequests = []request{
 	same("POST queues/§/q/get?_=1", `{"count":"1","ackmode":"ack_requeue_false","encoding":"auto","truncate":"50000","timeout":5}`),
 	same("POST definitions/§?_=1", `{"queues":[{"name":"imported","durable":true,"auto_delete":false,"arguments":{},"comment":"c"}]}`),
 	same("GET queues/§?page=1&page_size=50&name=&use_regex=false&pagination=true&sort=name&columns=name&lengths_age=60&lengths_incr=5", ""),
+	same("PUT vhosts/§", `{"default_queue_type":"quorum"}`),
+	same("PUT queues/§/typed", `{"durable":true}`),
+	same("GET queues/§/typed?columns=arguments", ""),
 }
 
 func shovelWith(query, members string) string {
