@@ -13,5 +13,8 @@ func (id *Identity) KeyFilter(vhost, exchange, pattern string) KeyFilter {
 	if token := id.token; id.IsToken() {
 		return func(key string) bool { return token.AllowsTopic(Write.String(), vhost, exchange, key) }
 	}
-	return new(patternCache).get(pattern).matches
+	return keyPatterns.get(pattern).matches
 }
+
+// keyPatterns keeps connections with the same topic permission from each compiling it.
+var keyPatterns patternCache

@@ -13,8 +13,11 @@ const MatchAll = ".*"
 // matchEmpty is the pattern that the empty one stands for.
 const matchEmpty = "^$"
 
-// maxPatternsCached bounds a patternCache.
-const maxPatternsCached = 4096
+// The limits of a patternCache.
+const (
+	maxPatternsCached = 4096
+	maxBytesCached    = 1 << 20 // of the patterns' texts
+)
 
 // matcher is a compiled permission pattern. The zero value matches nothing.
 type matcher struct {
@@ -33,6 +36,7 @@ func (m matcher) matches(name string) bool {
 type patternCache struct {
 	mu       sync.Mutex
 	compiled map[string]*fsm.Pattern // guarded by mu
+	bytes    int                     // guarded by mu
 }
 
 // get returns the matcher for a pattern. The empty pattern matches only the empty string, which is
@@ -51,18 +55,23 @@ func (c *patternCache) get(text string) matcher {
 	return matcher{text: text, pattern: pattern}
 }
 
-// add stores a pattern. If the cache is full, an arbitrary one is evicted.
+// add stores a pattern. If the cache is full, arbitrary ones are evicted.
 func (c *patternCache) add(text string, pattern *fsm.Pattern) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.compiled == nil {
 		c.compiled = map[string]*fsm.Pattern{}
 	}
+	if _, added := c.compiled[text]; added {
+		return
+	}
+	c.bytes += len(text)
 	for other := range c.compiled {
-		if len(c.compiled) < maxPatternsCached {
+		if len(c.compiled) < maxPatternsCached && c.bytes <= maxBytesCached {
 			break
 		}
 		delete(c.compiled, other)
+		c.bytes -= len(other)
 	}
 	c.compiled[text] = pattern
 }

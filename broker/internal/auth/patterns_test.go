@@ -1,0 +1,20 @@
+package auth
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestLargePatternsAreSharedWithinALimit(t *testing.T) {
+	long := strings.Repeat("x", 30_000)
+	var c patternCache
+	for i := range 50 {
+		if text := fmt.Sprint("^", i, "$|", long); !c.get(text).matches(fmt.Sprint(i)) || len(c.compiled)*len(long) > maxBytesCached {
+			t.Fatalf("pattern %d does not match, or %d are cached", i, len(c.compiled))
+		}
+	}
+	if n := testing.AllocsPerRun(3, func() { new(Identity).KeyFilter("/", "e", long) }); n > 3 {
+		t.Errorf("each connection compiles the pattern, with %v allocations", n)
+	}
+}
