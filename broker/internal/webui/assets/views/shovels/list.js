@@ -66,7 +66,7 @@ export default function shovelsView(page) {
 
 /** @type {(shovel: Shovel) => Promise<Parameter>} */
 const loadDefinition = ({ vhost, name }) =>
-  get(path`api/parameters/shovel/${vhost}/${name}`, { exact: true });
+  get(path`api/parameters/shovel/${vhost}/${name}?hide_passwords=true`, { exact: true });
 
 /** @param {Shovel} shovel */
 function stateCell({ state, blocked_status: flow, warning, reason = warning }) {
