@@ -42,6 +42,21 @@ func Pair(keyFile []byte, passphrase string, certificates, cas []*x509.Certifica
 	return pair, nil
 }
 
+// ClientPair is Pair for the contents of three files. Its errors are whole sentences. caFile only
+// completes the chain, so it may be nil or invalid.
+func ClientPair(certFile, keyFile, caFile []byte, passphrase string) (tls.Certificate, error) {
+	certificates, err := Certificates(certFile)
+	if err != nil {
+		return tls.Certificate{}, fmt.Errorf("the certificate file %w", err)
+	}
+	cas, _ := Certificates(caFile)
+	pair, err := Pair(keyFile, passphrase, certificates, cas)
+	if err != nil {
+		return tls.Certificate{}, fmt.Errorf("the private key %w", err)
+	}
+	return pair, nil
+}
+
 // chain returns leaf, its issuers, and the rest of given, which may offer a path to another root.
 // It adds no root and no expired certificate from cas.
 func chain(leaf *x509.Certificate, given, cas []*x509.Certificate) []*x509.Certificate {

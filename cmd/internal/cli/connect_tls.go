@@ -11,6 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/pemfile"
+	"github.com/warrenmq/warren/cmd/internal/config"
 )
 
 // connectTLS holds the TLS flags of the commands that connect to a node. Their variables differ
@@ -21,6 +24,8 @@ type connectTLS struct {
 	TLSClientCert string `name:"tls-client-cert" env:"WARREN_TLS_CLIENT_CERT" overridable:"" placeholder:"FILE" help:"PEM file with a client certificate. Without --user or a token, the certificate is the login (SASL EXTERNAL)."`
 	TLSClientKey  string `name:"tls-client-key" env:"WARREN_TLS_CLIENT_KEY" overridable:"" placeholder:"FILE" help:"PEM file with the client certificate's private key (default: the certificate's file)."`
 	TLSServerName string `name:"tls-server-name" env:"WARREN_TLS_SERVER_NAME" overridable:"" placeholder:"NAME" help:"Name that the nodes' certificates must be valid for (default: each node's host)."`
+
+	TLSClientKeyPasswordFile string `name:"tls-client-key-password-file" env:"WARREN_TLS_CLIENT_KEY_PASSWORD_FILE" overridable:"" placeholder:"FILE" help:"File with the passphrase of the client certificate's private key, if that is encrypted."`
 }
 
 // maxPEMBytes limits the size of a certificate or key file.
@@ -50,11 +55,12 @@ func (f *connectTLS) tlsConfig() (config *tls.Config, err error) {
 		return nil, nil
 	}
 	config = &tls.Config{ServerName: f.TLSServerName}
+	var cas string
 	switch {
 	case f.TLSCA != "":
-		config.RootCAs, err = readCAs("--tls-ca", f.TLSCA)
+		config.RootCAs, cas, err = readCAs("--tls-ca", f.TLSCA)
 	case dir != "":
-		config.RootCAs, err = readCAs("WARREN_TLS_DIR", filepath.Join(dir, "ca.pem"))
+		config.RootCAs, cas, err = readCAs("WARREN_TLS_DIR", filepath.Join(dir, "ca.pem"))
 	}
 	if err != nil {
 		return nil, err
@@ -62,7 +68,7 @@ func (f *connectTLS) tlsConfig() (config *tls.Config, err error) {
 	if f.TLSClientCert == "" && f.TLSClientKey == "" {
 		return config, nil
 	}
-	certificate, err := f.clientCertificate()
+	certificate, err := f.clientCertificate(cas)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +77,8 @@ func (f *connectTLS) tlsConfig() (config *tls.Config, err error) {
 	return config, nil
 }
 
-func (f *connectTLS) clientCertificate() (tls.Certificate, error) {
+// clientCertificate completes the chain from cas, the text of the CA file.
+func (f *connectTLS) clientCertificate(cas string) (tls.Certificate, error) {
 	if f.TLSClientCert == "" {
 		return tls.Certificate{}, usageErrorf("--tls-client-key requires --tls-client-cert")
 	}
@@ -85,7 +92,13 @@ func (f *connectTLS) clientCertificate() (tls.Certificate, error) {
 			return tls.Certificate{}, err
 		}
 	}
-	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
+	passphrase := ""
+	if f.TLSClientKeyPasswordFile != "" {
+		if passphrase, err = config.ReadSecret(f.TLSClientKeyPasswordFile); err != nil {
+			return tls.Certificate{}, usageErrorf("--tls-client-key-password-file: %w", errors.Unwrap(err)) // without the path
+		}
+	}
+	pair, err := pemfile.ClientPair([]byte(cert), []byte(key), []byte(cas), passphrase)
 	problem := ""
 	switch {
 	case err == nil && time.Now().After(pair.Leaf.NotAfter):
@@ -96,24 +109,26 @@ func (f *connectTLS) clientCertificate() (tls.Certificate, error) {
 		problem = "the file contains no PEM certificate"
 	case !strings.Contains(key, "PRIVATE KEY"):
 		problem = "no PEM private key was found; give its file with --tls-client-key"
-	case strings.Contains(key, "ENCRYPTED PRIVATE KEY") || strings.Contains(key, "4,ENCRYPTED"):
-		problem = "the private key is encrypted; decrypt it with openssl pkey"
+	case errors.Is(err, pemfile.ErrEncrypted):
+		problem = err.Error() + "; give --tls-client-key-password-file"
+	case errors.Is(err, pemfile.ErrMismatch):
+		problem = err.Error() + "; give a certificate and the key that belongs to it"
 	default:
-		problem = strings.TrimPrefix(err.Error(), "tls: ") + "; give a certificate and the key that belongs to it"
+		problem = err.Error()
 	}
 	return tls.Certificate{}, usageErrorf("--tls-client-cert %s: %s", f.TLSClientCert, problem)
 }
 
-func readCAs(flag, path string) (*x509.CertPool, error) {
+func readCAs(flag, path string) (_ *x509.CertPool, text string, _ error) {
 	text, err := readPEM(flag, path)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(text)) {
-		return nil, usageErrorf("%s: %s contains no PEM certificate; give a CA's certificate, such as ca.pem", flag, path)
+		return nil, "", usageErrorf("%s: %s contains no PEM certificate; give a CA's certificate, such as ca.pem", flag, path)
 	}
-	return pool, nil
+	return pool, text, nil
 }
 
 // readPEM returns the text of a file without byte order marks, which encoding/pem does not skip.

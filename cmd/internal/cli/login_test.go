@@ -78,6 +78,19 @@ func TestBadCertificateFiles(t *testing.T) {
 	}
 }
 
+func TestEncryptedClientKey(t *testing.T) {
+	const dir = "../../../cluster/pemfile/testdata/"
+	flags := connectTLS{TLSClientCert: dir + "certificate.pem", TLSClientKey: dir + "aes256.pem"}
+	for file, want := range map[string]string{secretFile(t, "secret\r\n"): "<nil>", secretFile(t, "wrong"): "check the passphrase",
+		"hunter2": "--tls-client-key-password-file: "} {
+		flags.TLSClientKeyPasswordFile = file
+		_, err := flags.tlsConfig()
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestCertificateAndKeyInOneWindowsFile(t *testing.T) {
 	file := newAuthority(t)
 	both := ""

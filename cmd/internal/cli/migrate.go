@@ -159,7 +159,7 @@ func (s *migrateSource) read(o *migrate.Options) (err error) {
 		return nil
 	}
 	o.TLS = new(tls.Config)
-	if o.TLS.RootCAs, err = readCAs("--from-ca", s.FromCA); err != nil {
+	if o.TLS.RootCAs, _, err = readCAs("--from-ca", s.FromCA); err != nil {
 		return err
 	}
 	o.CAFile, err = filepath.Abs(s.FromCA)

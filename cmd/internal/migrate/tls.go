@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -11,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/warrenmq/warren/cluster/pemfile"
 )
 
 // parameters returns the parameters of an AMQP URL, which may be nil. A + is no space in them.
@@ -47,21 +50,21 @@ func newSourceTLS(o Options) (s sourceTLS, err error) {
 		if err != nil {
 			s.unread = errors.Join(s.unread, fmt.Errorf("this command needs the URL's %s too: %w", name, err))
 		}
-		return text
+		return bytes.TrimPrefix(text, []byte("\ufeff"))
 	}
-	certificate := read("certfile")
+	certificate, authorities := read("certfile"), read("cacertfile")
 	key := certificate
 	if query.Get("keyfile") != "" {
 		key = read("keyfile")
 	}
 	if certificate != nil && key != nil {
-		pair, err := tls.X509KeyPair(certificate, key)
+		pair, err := pemfile.ClientPair(certificate, key, authorities, query.Get("password"))
 		if err != nil {
 			return s, fmt.Errorf("certfile and keyfile of --from-amqp: %w", err)
 		}
 		s.management.Certificates = []tls.Certificate{pair}
 	}
-	if authorities := read("cacertfile"); authorities != nil {
+	if authorities != nil {
 		pool := s.management.RootCAs
 		if pool == nil {
 			pool, _ = x509.SystemCertPool() // nil if the system has none

@@ -64,3 +64,12 @@ func TestTLSParametersOfTheAMQPURL(t *testing.T) {
 		}
 	}
 }
+
+func TestEncryptedKeyInTheAMQPURL(t *testing.T) {
+	const dir = "../../../cluster/pemfile/testdata/"
+	address, err := ParseAMQPURL("amqps://localhost?password=secret&certfile=" + dir + "certificate.pem&keyfile=" + dir + "aes256.pem")
+	must(t, err)
+	if secure, err := newSourceTLS(Options{AMQP: address}); err != nil || len(secure.amqp.Certificates) != 1 {
+		t.Errorf("no client certificate: %v", err)
+	}
+}

@@ -1,39 +1,42 @@
 package amqpclient
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/cluster/pemfile"
 )
 
 const maxPEMBytes = 4 << 20
 
 // tlsConfig returns nil for an amqp:// URI. Files are read for each connection, so renewed
 // certificates need no restart.
-func tlsConfig(u spec.URI) (*tls.Config, error) {
+func tlsConfig(u spec.URI) (_ *tls.Config, err error) {
 	t := u.TLS
 	if t == nil {
 		return nil, nil
 	}
 	host, _, _ := net.SplitHostPort(u.Address)
 	c := &tls.Config{ServerName: cmp.Or(t.ServerName, host), InsecureSkipVerify: t.SkipVerify}
+	var cas []byte
 	if t.CAFile != "" {
-		text, err := readPEM("cacertfile", t.CAFile)
-		if err != nil {
+		if cas, err = readPEM("cacertfile", t.CAFile); err != nil {
 			return nil, err
 		}
-		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(text) {
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(cas) {
 			return nil, fmt.Errorf("cacertfile %q holds no PEM certificate", t.CAFile)
 		}
 	}
 	if t.CertFile != "" {
-		pair, err := readKeyPair(t)
+		pair, err := readKeyPair(t, cas)
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +53,7 @@ func tlsConfig(u spec.URI) (*tls.Config, error) {
 	return c, nil
 }
 
-func readKeyPair(t *spec.TLS) (tls.Certificate, error) {
+func readKeyPair(t *spec.TLS, cas []byte) (tls.Certificate, error) {
 	certificate, err := readPEM("certfile", t.CertFile)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -59,7 +62,11 @@ func readKeyPair(t *spec.TLS) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.X509KeyPair(certificate, key)
+	pair, err := pemfile.ClientPair(certificate, key, cas, t.KeyPassword)
+	if errors.Is(err, pemfile.ErrEncrypted) {
+		err = fmt.Errorf("%w; give its passphrase in the URI parameter password", err)
+	}
+	return pair, err
 }
 
 // readPEM refuses devices and pipes, which could block or never end.
@@ -71,5 +78,5 @@ func readPEM(parameter, path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", parameter, err)
 	}
-	return text, nil
+	return bytes.ReplaceAll(text, []byte("\ufeff"), nil), nil
 }

@@ -42,6 +42,7 @@ type URI struct {
 // TLS holds the parameters of an amqps:// URI.
 type TLS struct {
 	CAFile, CertFile, KeyFile string
+	KeyPassword               string // the passphrase of an encrypted key
 	ServerName                string // "" selects the URI's host
 	SkipVerify                bool
 	Depth                     int // the limit of intermediate certificates; -1 for none
@@ -169,9 +170,7 @@ func (u *URI) set(name, value string) (err error) {
 		t.Depth = int(number(math.MaxUint8))
 	case "fail_if_no_peer_cert": // concerns servers only
 	case "password":
-		if t.CertFile != "" { // which sorts first; without a key, nothing needs the password
-			return fmt.Errorf("is %w; decrypt the key file instead", ErrUnsupported)
-		}
+		t.KeyPassword = value
 	case "username", "virtual_host", "host", "port": // ignoring one would select another end
 		return errors.New("belongs before the ?, as in amqp://USER@HOST:PORT/VHOST")
 	default:

@@ -159,7 +159,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/timeline":  {"broker/httpapi", "protocol/native"},
 	jsontable:                   {"protocol/amqp091"},
 	traffic:                     {},
-	shovel + "/amqpclient":      {netio, shovel + "/spec", "protocol/amqp091"},
+	shovel + "/amqpclient":      {netio, shovel + "/spec", "cluster/pemfile", "protocol/amqp091"},
 	"fsm/internal/shoveltie":    {"fsm/internal/digest"},
 	shovel + "/spool":           {fairshare, vfs},
 	shovel + "/spec":            {jsontable, "protocol/amqp091"},
@@ -234,13 +234,13 @@ var allowedImports = map[string][]string{
 
 	"cmd/warren": {"cmd/internal/cli"},
 	"cmd/internal/cli": {
-		"cluster/ratelog",
+		"cluster/pemfile", "cluster/ratelog",
 		"broker/diagnosis", "protocol/backupfile",
 		"broker/server", "client", "cmd/internal/...", "fsm", "protocol/native", kong, text, "golang.org/x/term",
 	},
 	"cmd/internal/adminapi":   {},
 	"cmd/internal/atomicfile": {},
-	"cmd/internal/migrate":    {"cmd/internal/adminapi", "fsm", amqp091},
+	"cmd/internal/migrate":    {"cluster/pemfile", "cmd/internal/adminapi", "fsm", amqp091},
 	"cmd/internal/config": {
 		"broker/server", "cluster", "cmd/internal/units", kong, sys, text,
 		"github.com/BurntSushi/toml", "github.com/agnivade/levenshtein", "go.yaml.in/yaml/v3",
