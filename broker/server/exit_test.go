@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
@@ -18,4 +19,13 @@ func TestExitStatusOfAStateMachineFailureFollowsItsCause(t *testing.T) {
 			t.Errorf("%v: got exit status %d, want %d", cause, got, want)
 		}
 	}
+}
+
+// A node whose disk hangs while it opens is shut down without having run.
+func TestShovelsStopWithoutAStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // fails if a call blocks
+		s := new(shovels)
+		s.stop(t.Context(), false)
+		s.wait()
+	})
 }

@@ -17,7 +17,7 @@ const unknownSpare = 1 << 30
 // shovels runs the node's shovel runner, which stops before the other components.
 type shovels struct {
 	runner *shovel.Runner
-	cancel context.CancelFunc
+	cancel context.CancelFunc // nil until start
 	done   chan struct{}
 }
 
@@ -52,6 +52,9 @@ func (s *shovels) start() {
 
 // stop tells the shovels to stop. If graceful is set, it waits for them until ctx ends.
 func (s *shovels) stop(ctx context.Context, graceful bool) {
+	if s.cancel == nil {
+		return
+	}
 	s.cancel()
 	if graceful {
 		select {
@@ -63,4 +66,8 @@ func (s *shovels) stop(ctx context.Context, graceful bool) {
 
 func (s *shovels) problems() []nodeinfo.Problem { return shovel.Problems(s.runner) }
 
-func (s *shovels) wait() { <-s.done }
+func (s *shovels) wait() {
+	if s.cancel != nil {
+		<-s.done
+	}
+}
