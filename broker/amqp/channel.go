@@ -19,6 +19,7 @@ type channel struct {
 	published  uint64 // number of publishes since confirm.select
 
 	lastQueue string // name of the last declared queue; only the channel's requests use it
+	prefetch  uint16 // the global prefetch count; only the channel's requests use it
 	confirms  confirms
 
 	// closeSent is true once channel.close or close-ok is in the write buffer. No further frame may

@@ -61,3 +61,18 @@ func (c *channel) get(ctx context.Context, m *amqp091.BasicGet) error {
 	}
 	return err
 }
+
+// qos applies a prefetch count. As in RabbitMQ, qos-ok precedes the deliveries that a higher limit allows.
+func (c *channel) qos(m *amqp091.BasicQos) {
+	raises := m.Global && c.prefetch != 0 && (m.PrefetchCount == 0 || m.PrefetchCount > c.prefetch)
+	if m.Global {
+		c.prefetch = m.PrefetchCount
+	}
+	if raises {
+		c.send(&amqp091.BasicQosOk{})
+	}
+	c.Qos(uint32(m.PrefetchCount), m.Global)
+	if !raises {
+		c.send(&amqp091.BasicQosOk{})
+	}
+}

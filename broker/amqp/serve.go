@@ -152,11 +152,7 @@ func (c *channel) serve(id amqp091.MethodID, args []byte) error {
 		if m.PrefetchSize != 0 {
 			return amqp091.Errorf(amqp091.NotImplemented, id, "prefetch_size!=0 (%d)", m.PrefetchSize)
 		}
-		return c.DoQuick(bytes, func() error {
-			c.Qos(uint32(m.PrefetchCount), m.Global)
-			c.send(&amqp091.BasicQosOk{})
-			return nil
-		})
+		return c.DoQuick(bytes, func() error { c.qos(m); return nil })
 	case *amqp091.ConfirmSelect:
 		return c.confirmSelect(m)
 	case *amqp091.TxSelect:
