@@ -8,6 +8,10 @@ import (
 // Cache keeps the most recent results of Compile, so that a pattern can be compiled before a lock
 // is taken. The zero value is empty. Safe for concurrent use.
 type Cache struct {
+	short, long ring // separate, so that ordinary patterns evict no slow one
+}
+
+type ring struct {
 	next    atomic.Uint32
 	entries [8]atomic.Pointer[cached]
 }
@@ -23,6 +27,13 @@ func (c *Cache) Compile(text string) (*Pattern, error) {
 	if len(text) > MaxLargeSize {
 		return Compile(text)
 	}
+	if len(text) > MaxBytes {
+		return c.long.compile(text)
+	}
+	return c.short.compile(text)
+}
+
+func (c *ring) compile(text string) (*Pattern, error) {
 	for i := range c.entries {
 		if e := c.entries[i].Load(); e != nil && e.text == text {
 			return e.pattern, e.err

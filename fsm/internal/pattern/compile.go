@@ -60,6 +60,7 @@ func leastSize(tree *syntax.Regexp, limit int) (size int) {
 type compiler struct {
 	groups     []group // by group number minus one
 	budget     *budget
+	large      bool
 	assertions []assertion
 }
 
@@ -102,6 +103,8 @@ func (c *compiler) rewrite(tree *syntax.Regexp, backward bool) (*syntax.Regexp, 
 		}
 	}
 	switch {
+	case c.large && out.Op == syntax.OpAlternate:
+		return factor(&out), nil
 	case backward && out.Op == syntax.OpConcat:
 		slices.Reverse(out.Sub)
 	case backward && out.Op == syntax.OpLiteral:

@@ -2,7 +2,9 @@ package pattern
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -37,12 +39,42 @@ func TestLargePatternsMatchLikeRegexp(t *testing.T) {
 	}
 }
 
-// Extracting the common prefix would take the parser seconds, and halve the instructions.
-func TestLargeAlternativesAreNotFactored(t *testing.T) {
-	prefix := strings.Repeat(".", MaxBytes)
-	for _, format := range []string{"%sa|%sb", "(?:x|%sa)|(?:%sb|y)", "(?:%sa)|(?:%sb)"} {
-		if p, err := Compile(fmt.Sprintf(format, prefix, prefix)); err != nil || p.Instructions() < 2*MaxBytes {
-			t.Errorf("%s was factored, or failed: %v", format, err)
+// Few instructions may be active at one position, however long the list is.
+func TestListsOfNamesShareTheirPrefixes(t *testing.T) {
+	for _, format := range []string{`svc%d\.created`, `^svc%d\.created$`, `(^svc%d.*)`, `.*svc%d$`, `\w+%d`} {
+		p, err := Compile(alternatives(format, 1500))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var s scan
+		s.load("svc")
+		s.run(&p.extended.main, func(int) bool { return true })
+		if ran := len(slices.DeleteFunc(s.visited, func(step uint64) bool { return step == 0 })); ran > 40 {
+			t.Errorf("%s: %d instructions ran", format, ran)
+		}
+	}
+}
+
+func TestFactoringKeepsTheMeaning(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	pick := func(n int, from ...string) (text string) {
+		for range random.IntN(n) {
+			text += from[random.IntN(len(from))]
+		}
+		return text
+	}
+	for range 3000 {
+		text := fmt.Sprintf([]string{"%s", "^(%s)$", "^(?!(%s)$)", "^(%s)*$"}[random.IntN(4)], pick(14, "|", "|", "|", "a", "a", "b",
+			"ab", "(?i:a)", "A", "^", "$", ".", ".*", "a*", "a+", "a?", "(ab)*", "a{2}", "[ab]", "[^a]", `\b`, "(a|ab|)", "(?=a)", "(?<!b)"))
+		small, err1 := Compile(text)
+		large, err2 := compileLarge(text)
+		if err1 != nil || err2 != nil {
+			t.Fatal(text, err1, err2)
+		}
+		for range 20 {
+			if name := pick(5, "a", "b", "A", "-"); small.MatchString(name) != large.MatchString(name) {
+				t.Fatalf("%s on %q: the large form gives %t", text, name, large.MatchString(name))
+			}
 		}
 	}
 }
@@ -68,5 +100,17 @@ func BenchmarkCompileLarge(b *testing.B) {
 				_, _ = Compile(text)
 			}
 		})
+	}
+}
+
+func TestShortPatternsEvictNoLongOne(t *testing.T) {
+	var c Cache
+	long := alternatives("name%d", 300)
+	first, _ := c.Compile(long)
+	for i := range 100 {
+		_, _ = c.Compile(fmt.Sprint(i))
+	}
+	if again, err := c.Compile(long); err != nil || again != first {
+		t.Errorf("compiled again: %v", err)
 	}
 }

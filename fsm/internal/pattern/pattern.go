@@ -79,7 +79,7 @@ func compileExtended(text string, large bool) (*Pattern, error) {
 	if tree.MaxCap() > len(groups) { // a disagreement with the parser must not stop a replica
 		return nil, &SyntaxError{text, &syntax.Error{Code: syntax.ErrInternalError, Expr: text}}
 	}
-	c := compiler{groups: groups, budget: newBudget(text, limit)}
+	c := compiler{groups: groups, budget: newBudget(text, limit), large: large}
 	if large && repetitions(tree) > limit {
 		return nil, c.budget.exceeded()
 	}

@@ -1,6 +1,9 @@
 package pattern
 
-import "regexp/syntax"
+import (
+	"regexp/syntax"
+	"slices"
+)
 
 // conditions is the set of zero-width conditions that hold at a position, or that an instruction
 // requires. The low byte is a syntax.EmptyOp, and each assertion has one of the higher bits.
@@ -42,6 +45,9 @@ func newProgram(compiled *syntax.Prog, backward bool) program {
 	p := program{instructions: make([]instruction, len(compiled.Inst)), start: uint16(compiled.Start), backward: backward}
 	for pc := range compiled.Inst {
 		from, to := &compiled.Inst[pc], &p.instructions[pc]
+		if len(from.Rune) <= 2 { // these are stored in a node, and would keep the whole tree in memory
+			from.Rune = slices.Clone(from.Rune)
+		}
 		to.next = uint16(from.Out)
 		switch from.Op {
 		case syntax.InstMatch:
