@@ -227,6 +227,10 @@ func (e *Estimator) topologyWork(c Command) (work int) {
 		return table.Count(c.Arguments) * argumentWork
 	case PutPermission: // compiling a byte of a pattern takes about as long as a copy
 		return len(c.Configure) + len(c.Write) + len(c.Read)
+	case *PutPermission:
+		return e.topologyWork(*c)
+	case *PutTopicPermission:
+		return e.topologyWork(*c)
 	case PutTopicPermission:
 		return len(c.Write) + len(c.Read)
 	case PutPolicy:

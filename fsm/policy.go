@@ -195,6 +195,8 @@ type policyTarget struct {
 	name   string
 	kind   targetKind
 	stream uint64 // the number of a stream; 0 for other objects
+	// proceed, if not nil, is called before each pattern runs. After false, the result is meaningless.
+	proceed func(steps int) bool
 }
 
 // targetKind is a bit set of the object kinds that a policy applies to.
@@ -213,7 +215,8 @@ var applyToKinds = map[string]targetKind{"all": toClassic | toQuorum | toStreams
 	"classic_queues": toClassic, "quorum_queues": toQuorum, "streams": toStreams, "exchanges": toExchanges}
 
 func (p *policy) selects(o policyTarget) bool {
-	return (p.kinds&o.kind != 0 || o.stream != 0 && p.keeps(o.stream)) && p.matches.MatchString(o.name)
+	return (p.kinds&o.kind != 0 || o.stream != 0 && p.keeps(o.stream)) &&
+		(o.proceed == nil || o.proceed(p.matches.Steps(len(o.name)))) && p.matches.MatchString(o.name)
 }
 
 // first returns the first policy that selects o, or nil.

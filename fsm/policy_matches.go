@@ -150,6 +150,12 @@ type matchJob struct {
 // pattern matching. That is c itself unless it is a costly PutPolicy, DeletePolicy, PutQueue or
 // PutExchange. The time is saved only if the vhost's policies do not change until it is applied.
 func (m *Machine) MatchPolicies(ctx context.Context, c Command) (Command, error) {
+	return m.MatchPoliciesPaced(c, func(int) error { return ctx.Err() })
+}
+
+// MatchPoliciesPaced is MatchPolicies, but calls pace before each pattern runs, with a bound on its
+// work in steps of about 15 ns. pace may block, and its error ends the call.
+func (m *Machine) MatchPoliciesPaced(c Command, pace func(steps int) error) (_ Command, err error) {
 	m.precompile(c)
 	m.mu.RLock()
 	job := m.state.planMatches(c)
@@ -159,12 +165,19 @@ func (m *Machine) MatchPolicies(ctx context.Context, c Command) (Command, error)
 	}
 	result := job.result
 	var matches []objectMatch
-	for _, o := range job.objects {
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
+	proceed := func(steps int) bool {
+		if err == nil {
+			err = pace(steps)
 		}
+		return err == nil
+	}
+	for _, o := range job.objects {
+		o.target.proceed = proceed
 		if pair := job.match(o.pair, o.target); pair != o.pair {
 			matches = append(matches, objectMatch{o.number, pair})
+		}
+		if !proceed(0) {
+			return nil, err
 		}
 	}
 	result.Matches, result.Command = job.lists.pack(matches), c
@@ -181,6 +194,10 @@ func (m *Machine) precompile(c Command) {
 		texts = []string{c.Pattern}
 	case PutPermission:
 		texts = []string{c.Configure, c.Write, c.Read}
+	case *PutPermission:
+		m.precompile(*c)
+	case *PutTopicPermission:
+		m.precompile(*c)
 	case PutTopicPermission:
 		texts = []string{c.Write, c.Read}
 	default:

@@ -3,6 +3,7 @@ package proposer
 import (
 	"context"
 	"math"
+	"regexp"
 
 	"golang.org/x/sync/semaphore"
 
@@ -31,14 +32,46 @@ func (p *Proposer) BeginPolicyChange(ctx context.Context, vhost uint64, c fsm.Co
 		return nil, nil, err
 	}
 	end = func() { turn.Release(allPolicies) }
-	if err = p.resultError(p.options.Machine.Check(c)); err == nil {
-		c, err = p.options.Machine.MatchPolicies(ctx, c)
+	if compilesSlowly(c) {
+		if err := p.compiled.Acquire(ctx, 1); err != nil {
+			end()
+			return nil, nil, err
+		}
+		end = func() {
+			p.compiled.Release(1)
+			turn.Release(allPolicies)
+		}
 	}
-	if err != nil {
+	if c, err = p.checkAndMatch(ctx, c); err != nil {
 		end()
 	}
 	return c, end, err
 }
+
+func (p *Proposer) checkAndMatch(ctx context.Context, c fsm.Command) (fsm.Command, error) {
+	cpu := p.matchers.begin(ctx)
+	defer cpu.release()
+	if compilesSlowly(c) { // compiling cannot be interrupted
+		if err := cpu.renew(); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.resultError(p.options.Machine.Check(c)); err != nil {
+		return nil, err
+	}
+	return p.options.Machine.MatchPoliciesPaced(c, cpu.pace)
+}
+
+// maxCompiled limits the slow patterns that are compiled but not applied. More would evict each other
+// from the state machine's cache, and be compiled again while every client waits.
+const maxCompiled = 4
+
+func compilesSlowly(c fsm.Command) bool {
+	put, ok := c.(fsm.PutPolicy)
+	return ok && (len(put.Pattern) > fsm.MaxPatternBytes || longRepetition.MatchString(put.Pattern))
+}
+
+var longRepetition = regexp.MustCompile(`\d\d,?}`)
 
 // declare is Call for a PutQueue or PutExchange.
 func (q *Queue) declare(ctx context.Context, c fsm.Command) (r fsm.Result, err error) {
@@ -50,7 +83,9 @@ func (q *Queue) declare(ctx context.Context, c fsm.Command) (r fsm.Result, err e
 		if err := t.matching.Acquire(ctx, 1); err != nil {
 			return r, err
 		}
-		c, err = q.proposer.options.Machine.MatchPolicies(ctx, c)
+		cpu := q.proposer.matchers.begin(ctx)
+		c, err = q.proposer.options.Machine.MatchPoliciesPaced(c, cpu.pace)
+		cpu.release()
 		t.matching.Release(1)
 		if err != nil {
 			return r, err

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -45,7 +47,9 @@ type proposal struct {
 // An entry is proposed only after Raft has accepted the previous one. Raft could otherwise refuse
 // the first and commit the second, and resent publishes would end up behind later ones.
 type Proposer struct {
-	options Options
+	options  Options
+	matchers cpuSlots            // for compiling and matching the patterns of policies
+	compiled *semaphore.Weighted // see maxCompiled
 
 	mu       sync.Mutex
 	ready    sync.Cond           // signalled when an entry may be due; waits on mu
@@ -70,7 +74,8 @@ type Proposer struct {
 
 // New returns a Proposer. The caller must run Run and DeliverResults on a goroutine each.
 func New(o Options) *Proposer {
-	p := &Proposer{options: o, number: o.LastBatch, holding: map[*Queue]struct{}{},
+	p := &Proposer{options: o, matchers: newCPUSlots(), compiled: semaphore.NewWeighted(maxCompiled),
+		number: o.LastBatch, holding: map[*Queue]struct{}{},
 		ended: make(chan struct{}), results: make(chan *proposal, maxProposals)}
 	p.ready.L = &p.mu
 	return p
