@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,17 +74,19 @@ func (l *leadership) accessChanged(users []string) {
 		}
 	}
 	l.mu.Unlock()
-	for _, s := range affected {
-		s.refreshAccess()
+	deadline := time.Now().Add(maxInlineRevocation)
+	if affected = slices.DeleteFunc(affected, func(s *Session) bool { return s.refreshAccess(deadline) }); len(affected) > 0 {
+		l.revokeLater(affected)
 	}
 }
 
 // refreshAccess applies the user's current permissions. It cancels the consumers of queues that the
-// user may no longer read, and ends the session if the user may no longer have it.
-func (s *Session) refreshAccess() {
+// user may no longer read, and ends the session if the user may no longer have it. The
+// deadline and the result are those of revokeUnreadable.
+func (s *Session) refreshAccess(deadline time.Time) bool {
 	r := &s.rights
 	if r.identity.Load().IsEmbedded() {
-		return
+		return true
 	}
 	r.mu.Lock()
 	access := auth.Revoked(s.Client.User)
@@ -99,37 +102,11 @@ func (s *Session) refreshAccess() {
 	r.access.Store(access)
 	staying := r.lost == ""
 	r.mu.Unlock()
-	if s.consumers.Load() > 0 {
-		for _, ch := range s.listChannels() {
-			for _, c := range ch.unreadable(access) {
-				ch.revoke(c, staying)
-			}
-		}
+	if !staying {
+		deadline = time.Time{} // no pattern runs
 	}
-	s.endIfLost()
-}
-
-// unreadable returns the channel's consumers whose queue the access does not allow to read.
-func (ch *Channel) unreadable(a *auth.Access) (list []*consumer) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	for _, c := range ch.consumers {
-		if c.joined && !a.Allows(auth.Read, c.Dispatcher.Queue().Name) {
-			list = append(list, c)
-		}
-	}
-	return list
-}
-
-// revoke cancels a consumer that has lost its permission. Its deliveries can still be settled.
-func (ch *Channel) revoke(c *consumer, notify bool) {
-	if !ch.dropConsumer(c) {
-		return
-	}
-	ch.session.leave(c)
-	if notify {
-		ch.notifyCancelled(c, Cancellation{Cause: ReadRevoked})
-	}
+	defer s.endIfLost()
+	return s.revokeUnreadable(staying, deadline)
 }
 
 // endIfLost ends a session whose user has lost access to it, unless a response is pending.
@@ -167,7 +144,7 @@ func (s *Session) Answering(respond func()) {
 // checkExpiry ends the session if its token has expired.
 func (s *Session) checkExpiry() {
 	if id := s.rights.identity.Load(); auth.HasToken(id) && id.Expired(time.Now()) {
-		s.refreshAccess()
+		s.refreshAccess(time.Time{})
 	}
 }
 
@@ -190,6 +167,6 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 		return err
 	}
 	s.rights.identity.Store(id)
-	s.refreshAccess()
+	s.refreshAccess(time.Time{})
 	return nil
 }

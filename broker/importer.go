@@ -140,7 +140,10 @@ func (i *Importer) Apply(ctx context.Context, changes []Change) error {
 			window = append(window, pendingChange{v.Name, c})
 		}
 	}
-	return flush()
+	if err := flush(); err != nil {
+		return err
+	}
+	return i.leadership.awaitRevocations(ctx)
 }
 
 // pendingChange is a command and the name of its vhost.

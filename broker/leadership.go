@@ -67,7 +67,8 @@ type leadership struct {
 	sessions    map[fsm.Session]*Session        // guarded by mu
 	lastSession uint64                          // the last session number; guarded by mu
 
-	anonymous string // the mode of anonymous access that accessChanged last saw
+	anonymous string                        // the mode of anonymous access that accessChanged last saw
+	revoked   atomic.Pointer[chan struct{}] // closed when the last revokeLater has finished
 
 	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
 

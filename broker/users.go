@@ -101,6 +101,9 @@ func (s *Session) changeUser(ctx context.Context, name string, c fsm.Command) (c
 	}
 	defer s.leadership.auditRevocations(name, s.actor())()
 	r, err := s.submissions.Call(ctx, c)
+	if err == nil {
+		err = s.leadership.awaitRevocations(ctx)
+	}
 	return r.Created, err
 }
 

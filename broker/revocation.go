@@ -1,0 +1,81 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+)
+
+// maxInlineRevocation is how long checking consumers may delay the results of all clients.
+const maxInlineRevocation = 10 * time.Millisecond
+
+// revokeUnreadable cancels the consumers of queues that the user may no longer read. It returns false
+// if the deadline, which may be zero, passed first.
+func (s *Session) revokeUnreadable(notify bool, deadline time.Time) bool {
+	if s.consumers.Load() == 0 {
+		return true
+	}
+	for _, ch := range s.listChannels() {
+		for _, c := range ch.joinedConsumers() {
+			if !deadline.IsZero() && time.Now().After(deadline) || s.leadership.context.Err() != nil {
+				return false
+			}
+			if !s.access().Allows(auth.Read, c.Dispatcher.Queue().Name) {
+				ch.revoke(c, notify)
+			}
+		}
+	}
+	return true
+}
+
+// revokeLater checks the sessions' consumers in the background, after those of earlier calls.
+func (l *leadership) revokeLater(sessions []*Session) {
+	done := make(chan struct{})
+	previous := l.revoked.Swap(&done)
+	l.start(func() {
+		defer close(done)
+		defer l.revoked.CompareAndSwap(&done, nil)
+		if previous != nil {
+			<-*previous
+		}
+		for _, s := range sessions {
+			s.revokeUnreadable(true, time.Time{})
+		}
+	})
+}
+
+// awaitRevocations waits for the calls of revokeLater so far. A later leader checks every consumer itself.
+func (l *leadership) awaitRevocations(ctx context.Context) error {
+	if done := l.revoked.Load(); done != nil {
+		select {
+		case <-*done:
+		case <-l.context.Done():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (ch *Channel) joinedConsumers() (list []*consumer) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	for _, c := range ch.consumers {
+		if c.joined {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// revoke cancels a consumer that has lost its permission. Its deliveries can still be settled.
+func (ch *Channel) revoke(c *consumer, notify bool) {
+	if !ch.dropConsumer(c) {
+		return
+	}
+	ch.session.leave(c)
+	if notify {
+		ch.notifyCancelled(c, Cancellation{Cause: ReadRevoked})
+	}
+}
