@@ -341,6 +341,9 @@ func (b body) move(m *broker.Move) (err error) {
 			return err
 		}
 	}
+	if b["body"] == "" {
+		return badRequest("body must not be empty; leave it out to select messages with any body")
+	}
 	if m.To != "" && m.Target != broker.TargetQueue && m.Target != broker.TargetExchange {
 		return badRequest("to does not apply to target %s", target)
 	}

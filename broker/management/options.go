@@ -121,6 +121,12 @@ func (o options) check(rawQuery string, b body) error {
 			}
 		}
 	}
+	arguments, _ := b["arguments"].(map[string]any)
+	for _, key := range slices.Sorted(maps.Keys(arguments)) {
+		if !o.single && condition.MatchString(key) {
+			return badRequest("unknown key %.60q in arguments; this request takes %s", key, o.describe())
+		}
+	}
 	for _, key := range o.unknownKeys(b) {
 		if !o.ignores(key, b[key], b) {
 			return badRequest("unknown key %.60q in the body; this request takes %s", key, o.describe())
@@ -139,6 +145,10 @@ func (o options) unknownKeys(b body) []string {
 // ignores reports whether an unknown option of a request with the body b is harmless.
 func (o options) ignores(name string, value any, b body) bool {
 	switch {
+	case name == "force" && !o.single: // false asks for caution
+		text, _ := value.(string)
+		on, _ := parseBool(text)
+		return on || value == true
 	case slices.Contains(neutralOptions, name):
 		return true
 	case condition.MatchString(name):
