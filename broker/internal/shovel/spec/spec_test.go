@@ -112,6 +112,7 @@ var refusals = []struct {
 	{`"src-uri":"amqp://u:secret@127.0.0.1:4260000"`, "port", false},
 	{`"src-uri":"amqp://u:********@127.0.0.1:42600"`, "placeholder", false},
 	{`"src-uri":"amqp://127.0.0.1:42600?heartbeat=x"`, `"heartbeat" must be`, false},
+	{`"src-uri":"amqps://127.0.0.1:42600?certfile=c&password=secret&rest"`, "%26", false},
 	{`"src-uri":"amqp://127.0.0.1:42600?password=********"`, "placeholder", false},
 	{`"src-uri":"amqps://127.0.0.1:42600?verify=none&p%61ssword=secret&Token=secret"`, "verify_peer", false},
 	{`"src-uri":"amqp://?virtual_host=v"`, "belongs before", false},

@@ -120,6 +120,9 @@ func (u *URI) setParameters(rawQuery string) error {
 	if u.TLS != nil && u.TLS.KeyFile != "" && u.TLS.CertFile == "" {
 		return errors.New("the URI parameter keyfile needs certfile")
 	}
+	if u.TLS != nil && u.TLS.KeyPassword != "" && len(u.ignored) > 0 { // listings would show the rest of it
+		return errors.New("the URI has an unknown parameter beside password; remove it, or write an & in the password as %26")
+	}
 	return nil
 }
 
