@@ -123,6 +123,8 @@ func (c ClientTLS) checkFields() (flag string, err error) {
 			"%q must be one of common-name, distinguished-name, dns, email, uri, other-name", c.UserFrom)
 	case c.UserIndex < 0:
 		return "tls-user-index", errors.New("must not be negative")
+	case c.UserIndex > 0 && (c.UserFrom == "" || c.UserFrom == UserFromCommonName || c.UserFrom == UserFromDistinguishedName):
+		return "tls-user-index", errors.New("needs --tls-user-from dns, email, uri or other-name")
 	case c.Mode == ClientTLSOff:
 	case c.CertFile == "" && (c.Mode != "" || c.KeyFile != "" || c.ClientCAFile != "" || asksForCerts):
 		return "tls-cert", errors.New("is required by the other TLS settings; set it or --tls-dir")

@@ -60,8 +60,7 @@ func ClientPair(certFile, keyFile, caFile []byte, passphrase string) (tls.Certif
 // chain returns leaf, its issuers, and the rest of given, which may offer a path to another root.
 // It adds no root and no expired certificate from cas.
 func chain(leaf *x509.Certificate, given, cas []*x509.Certificate) []*x509.Certificate {
-	isRoot := func(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, c.RawSubject) }
-	candidates := slices.Concat(given, slices.DeleteFunc(slices.Clone(cas), isRoot))
+	candidates := slices.Concat(given, slices.DeleteFunc(slices.Concat(verifiedPath(leaf, given, cas), cas), isRoot))
 	path, now := []*x509.Certificate{leaf}, time.Now()
 	inPath := func(c *x509.Certificate) bool { return slices.ContainsFunc(path, c.Equal) }
 	for last := leaf; len(path) < maxChain && !isRoot(last); last = path[len(path)-1] {
@@ -75,6 +74,26 @@ func chain(leaf *x509.Certificate, given, cas []*x509.Certificate) []*x509.Certi
 		path = append(path, candidates[i])
 	}
 	return append(path, slices.DeleteFunc(slices.Clone(given), inPath)...)
+}
+
+func isRoot(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, c.RawSubject) }
+
+// verifiedPath returns a path from leaf to a root in the files, or nil. It decides between the
+// certificates of a cross-signed CA.
+func verifiedPath(leaf *x509.Certificate, given, cas []*x509.Certificate) []*x509.Certificate {
+	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(),
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	for _, c := range slices.Concat(given, cas) {
+		if isRoot(c) {
+			options.Roots.AddCert(c)
+		} else {
+			options.Intermediates.AddCert(c)
+		}
+	}
+	if paths, err := leaf.Verify(options); err == nil {
+		return paths[0]
+	}
+	return nil
 }
 
 func privateKey(data []byte, passphrase string) (crypto.Signer, error) {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"slices"
 )
 
 // Chain returns the certificates that c presents, starting with the leaf. c may be nil.
@@ -30,6 +31,11 @@ var (
 	errUnknownCA = errors.New("no CA in cluster-ca.pem has signed it")
 	errValidity  = errors.New("a certificate in its chain has expired or is not valid yet")
 )
+
+func suitsServer(c *x509.Certificate) bool {
+	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
+		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+}
 
 // checkMutual returns an error if a node with the same CAs would reject the certificate.
 func checkMutual(pair *tls.Certificate, roots *x509.CertPool) error {

@@ -1,7 +1,10 @@
 package tlsconfig_test
 
 import (
+	"crypto/rand"
 	"crypto/x509"
+	"encoding/pem"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -83,6 +86,31 @@ func TestReloadChecksWhatAStartChecks(t *testing.T) {
 			if _, err := tlsconfig.Load(f, nil); (err == nil) != (c.problem == "") || err != nil && len(log.Lines(c.problem)) != 1 {
 				t.Errorf("%s: a start gives %v, and the reload logged %q", c.problem, err, log.Lines(""))
 			}
+		}
+	})
+}
+
+func TestCompletionPrefersThePathToARoot(t *testing.T) {
+	root, absent := tlstest.NewCA(t, "R"), tlstest.NewCA(t, "absent").TLS
+	a := root.Intermediate(t, "A")
+	cross, err := x509.CreateCertificate(rand.Reader, a.TLS.Leaf, absent.Leaf, a.TLS.Leaf.PublicKey, absent.PrivateKey)
+	must(t, err)
+	f := root.Write(t, a.Issue(t, "L"))
+	tlstest.WriteFile(t, f.CA, slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cross}), a.CertPEM, root.CertPEM))
+	if s, _ := load(t, f); !tlsconfig.Chain(s.Certificate())[1].Equal(a.TLS.Leaf) {
+		t.Error("the chain leads to the absent root")
+	}
+}
+
+func TestClientCertificateDoesNotReplaceTheServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := tlstest.NewCA(t, "ca")
+		f, p := ca.Write(t, ca.Issue(t, "old")), ca.Issue(t, "new", func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[1:] })
+		s, log := load(t, f)
+		tlstest.WriteFile(t, f.Cert, p.CertPEM)
+		tlstest.WriteFile(t, f.Key, p.KeyPEM)
+		if got := nameAfterCheck(s); got != "old" || len(log.Lines("server authentication")) != 1 {
+			t.Errorf("uses %q, and logged %q", got, log.Lines(""))
 		}
 	})
 }

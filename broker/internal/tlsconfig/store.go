@@ -171,6 +171,10 @@ func (s *Store) use(id identity, cas *authorities, now time.Time) error {
 		return id.cert.errorf("expired at %s; renew the certificate", stamp(pair.Leaf.NotAfter))
 	case running && now.Before(pair.Leaf.NotBefore):
 		return id.cert.errorf("is not valid until %s and will be loaded then", stamp(pair.Leaf.NotBefore))
+	case !suitsServer(pair.Leaf) && running && suitsServer(old.pair.Leaf):
+		return id.cert.errorf("is not valid for server authentication")
+	case !suitsServer(pair.Leaf) && s.files.Use != BetweenNodes: // clients may not check it
+		s.log.Warn("TLS certificate is not valid for server authentication", "file", s.files.Cert)
 	}
 	if s.files.Use == BetweenNodes {
 		// At the start there is no other certificate, and the clock may be wrong.
