@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
+	"encoding/json"
 	"maps"
 	"net"
 	"slices"
@@ -86,7 +87,7 @@ func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
 
 // accessDigests summarizes the settings that decide who may log in, of which only the leader's count.
 // Sixteen bits reveal a difference, but cannot identify a password.
-func accessDigests(c *broker.Config) map[string]uint16 {
+func accessDigests(c *broker.Config, o OAuth) map[string]uint16 {
 	digest := func(value string) uint16 {
 		sum := sha256.Sum256([]byte(value))
 		return binary.BigEndian.Uint16(sum[:])
@@ -95,7 +96,10 @@ func accessDigests(c *broker.Config) map[string]uint16 {
 	if local == nil {
 		local = []string{auth.Guest}
 	}
+	o.JWKSURL, o.CAFile, o.KeyFiles = "", "", nil // each node may reach the keys in its own way
+	tokens, _ := json.Marshal(o)                  // it has only texts and booleans
 	return map[string]uint16{
+		"--oauth-*":          digest(string(tokens)),
 		"--default-user":     digest(cmp.Or(c.DefaultUser, auth.Guest)),
 		"--default-password": digest(cmp.Or(c.DefaultPassword, auth.Guest)),
 		"--loopback-users":   digest(strings.Join(slices.Sorted(slices.Values(local)), ",")),

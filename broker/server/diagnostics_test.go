@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/httpapi"
 )
 
@@ -28,4 +29,13 @@ func TestDiagnosticsAreCollectedOncePerSecond(t *testing.T) {
 			t.Errorf("the figures were collected %d times, want 2", got)
 		}
 	})
+}
+
+func TestDifferentOAuthSettingsAreNoticed(t *testing.T) {
+	differs := func(o OAuth) bool {
+		return differentSettings(accessDigests(new(broker.Config), OAuth{ScopePrefix: new("")}), accessDigests(new(broker.Config), o)) != nil
+	}
+	if !differs(OAuth{ScopePrefix: new(""), StoredPermissions: true}) || differs(OAuth{ScopePrefix: new(""), CAFile: "ca.pem"}) {
+		t.Error("the source of permissions must count, and a path must not")
+	}
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
@@ -69,6 +70,9 @@ func (s *Server) openTokens(c *broker.Config) (err error) {
 	}
 	config := s.config.OAuth.config()
 	config.Files, config.Dir, config.Logger = s.watch, s.config.Cluster.DataDir, c.Logger
+	if config.StoredPermissions && strings.EqualFold(config.AudienceClaim, "none") {
+		c.Logger.Warn("tokens for any other service can log in as stored users; set --oauth-audience-claim")
+	}
 	s.tokens, err = oauth.New(*config)
 	c.Tokens = s.tokens
 	return err
@@ -85,5 +89,5 @@ func (s *Server) tokenProblems() []nodeinfo.Problem {
 	}
 	return []nodeinfo.Problem{{Runbook: "signing-keys-are-unavailable",
 		Summary: "cannot fetch the OAuth signing keys: " + err.Error(),
-		Advice:  "check the issuer, --oauth-issuer and --oauth-ca; keys that were fetched earlier stay in use"}}
+		Advice:  "check the issuer, --oauth-issuer and --oauth-ca; tokens may be refused"}}
 }

@@ -58,7 +58,7 @@ func (c claims) expiry(now time.Time) (time.Time, *Refusal) {
 	notBefore, notBeforeOK := c.time("nbf")
 	switch {
 	case !expiresOK || !notBeforeOK:
-		return time.Time{}, refuse(ErrMalformed, "%s; %s", c.describe("exp"), c.describe("nbf"))
+		return time.Time{}, refuse(ErrMalformed, "exp and nbf must be numbers; %s; %s", c.describe("exp"), c.describe("nbf"))
 	case expires.IsZero():
 		return time.Time{}, refuse(ErrNoExpiry, "%s", c.describe("exp"))
 	case !now.Before(expires):
@@ -101,7 +101,7 @@ func (c claims) user(paths []string) (string, *Refusal) {
 			}
 		}
 	}
-	return "", refuse(ErrNoUser, "the token has these claims: %s", c.names())
+	return "", refuse(ErrNoUser, "the name must be a string; the token has these claims: %s", c.names())
 }
 
 // validName reports whether name can be a user name or a tag. It refuses U+FFFD, which JSON

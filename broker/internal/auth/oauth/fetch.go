@@ -94,6 +94,7 @@ func (f *fetcher) fetch(ctx context.Context) (p published, err error) {
 		if d, err = f.discover(ctx); err != nil {
 			return p, fmt.Errorf("discovery: %w", err)
 		}
+		f.discovered = d // a slow issuer may need the whole next attempt for the keys
 	}
 	body, err := f.download(ctx, d.Keys)
 	if err != nil {

@@ -171,3 +171,27 @@ func TestKeysWithHarmlessMistakes(t *testing.T) {
 		t.Errorf("%s: got %d keys and %v", sloppy, len(keys), err)
 	}
 }
+
+func TestDiscoveryIsNotRepeatedAfterItUsedUpTheTime(t *testing.T) {
+	var requests []string
+	f, err := newFetcher(Config{Issuer: "http://localhost"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.client.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+		if requests = append(requests, r.URL.Path[1:2]); r.URL.Path == "/keys" {
+			return nil, context.DeadlineExceeded
+		}
+		return &http.Response{StatusCode: 200, Body: io.NopCloser(strings.NewReader(`{"jwks_uri":"http://localhost/keys"}`))}, nil
+	})
+	for range 3 {
+		_, _ = f.fetch(t.Context())
+	}
+	if got := strings.Join(requests, ""); got != ".kk.k" {
+		t.Errorf("requests for discovery (.) and keys (k): %s", got)
+	}
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

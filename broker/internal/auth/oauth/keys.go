@@ -175,7 +175,7 @@ func (c *keyCache) refresh(ctx context.Context) {
 	}
 	if err == nil && c.saved != nil {
 		if err := c.saved.save(p); err != nil {
-			c.warnings.Warn(c.log, "cannot save the OAuth signing keys", "error", err)
+			c.warnings.Warn(c.log, "cannot save the OAuth signing keys; a restart will need the issuer", "error", err)
 		}
 	}
 
