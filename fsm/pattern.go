@@ -33,6 +33,10 @@ func compileAtLevel(cache *pattern.Cache, text string, level uint16) (*pattern.P
 	return p, err
 }
 
+// MatchBounded is MatchString, but returns false instead of taking more than a few milliseconds for a
+// name. The result does not depend on the clock.
+func (p *Pattern) MatchBounded(name string) bool { return p.matcher.MatchBounded(name) }
+
 // MatchString reports whether s contains a match of the pattern, in time proportional to the length
 // of s. It is safe for concurrent use.
 func (p *Pattern) MatchString(s string) bool { return p.matcher.MatchString(s) }

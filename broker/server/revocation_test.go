@@ -20,14 +20,14 @@ func TestSlowRevocationEndsBeforeItIsConfirmed(t *testing.T) {
 	ch, err := conn.Channel()
 	succeed(t, err)
 	name := func(i int) string { return fmt.Sprint(strings.Repeat("a", 200), i) }
-	for i := range 8 {
+	for i := range 30 {
 		succeed(t, declareWith(conn, name(i)))
 		_, err := ch.Consume(name(i), "", false, false, false, false, nil)
 		succeed(t, err)
 	}
 	succeed(t, admin.PutPermission(t.Context(),
-		client.Permission{Vhost: "/", User: "guest", Read: strings.Repeat("a?", 5000) + "[1357]"}))
-	for i := range 8 {
+		client.Permission{Vhost: "/", User: "guest", Read: strings.Repeat("a?", 480) + "[13579]$"}))
+	for i := range 30 {
 		if q, err := ch.QueueDeclarePassive(name(i), true, false, false, false, nil); err != nil || q.Consumers != i%2 {
 			t.Errorf("queue %d has %d consumers: %v", i, q.Consumers, err)
 		}

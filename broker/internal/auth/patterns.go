@@ -29,7 +29,7 @@ type matcher struct {
 var matchAll = matcher{text: MatchAll, all: true}
 
 func (m matcher) matches(name string) bool {
-	return m.all || m.pattern != nil && m.pattern.MatchString(name)
+	return m.all || m.pattern != nil && m.pattern.MatchBounded(name)
 }
 
 // patternCache shares compiled patterns between connections.

@@ -18,3 +18,17 @@ func TestLargePatternsAreSharedWithinALimit(t *testing.T) {
 		t.Errorf("each connection compiles the pattern, with %v allocations", n)
 	}
 }
+
+func TestCostlyMatchGrantsNothing(t *testing.T) {
+	list, optional := "first", strings.Repeat("a?", 5000)
+	for i := range 1500 {
+		list += fmt.Sprintf(`|.*svc%d\.orders`, i)
+	}
+	var c patternCache
+	for text, want := range map[string]bool{list: true, optional[:900] + "s$": true,
+		optional + "s$": false, "^(?!x" + optional + ")": false} {
+		if got := c.get(text).matches(strings.Repeat("a", 240) + "svc1499.orders"); got != want {
+			t.Errorf("%.20s (%d bytes): got %t", text, len(text), got)
+		}
+	}
+}

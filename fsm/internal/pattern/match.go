@@ -21,6 +21,8 @@ type scan struct {
 	runes []rune
 	holds []conditions // by position
 
+	spent, limit int // instructions that have run, and that may; 0 for no limit
+
 	step    uint64   // incremented per position that a program visits
 	visited []uint64 // the step at which each instruction last ran
 	pending []uint16 // instructions to run at the current position
@@ -32,9 +34,11 @@ const maxPooledBytes = 4 << 10
 
 var scans = sync.Pool{New: func() any { return new(scan) }}
 
-func (m *matcher) match(name string) bool {
+// match returns false once more than limit instructions have run, unless limit is 0.
+func (m *matcher) match(name string, limit int) bool {
 	s := scans.Get().(*scan)
 	s.load(name)
+	s.spent, s.limit = 0, limit
 	for i := range m.assertions {
 		a, bit := &m.assertions[i], assertionBit(i)
 		s.run(&a.program, func(position int) bool {
@@ -77,7 +81,7 @@ func (s *scan) run(p *program, matched func(position int) bool) {
 		s.visited = make([]uint64, len(p.instructions))
 	}
 	s.next = s.next[:0]
-	for read := 0; read <= len(s.runes); read++ {
+	for read := 0; read <= len(s.runes) && (s.limit == 0 || s.spent <= s.limit); read++ {
 		if read == 0 || !p.anchored {
 			s.next = append(s.next, p.start)
 		} else if len(s.next) == 0 {
@@ -109,6 +113,7 @@ func (s *scan) advance(p *program, holds conditions, r rune) (matched bool) {
 		pending = pending[:len(pending)-1]
 		for s.visited[pc] != s.step {
 			s.visited[pc] = s.step
+			s.spent++
 			switch in := &p.instructions[pc]; in.op {
 			case opMatch:
 				matched = true

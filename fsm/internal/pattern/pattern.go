@@ -133,5 +133,14 @@ func (p *Pattern) MatchString(s string) bool {
 	if p.plain != nil {
 		return p.plain.MatchString(s)
 	}
-	return p.extended.match(s)
+	return p.extended.match(s, 0)
+}
+
+// MatchBounded is MatchString, but a large pattern does not match if that takes more steps than any
+// small one needs for a name of 255 bytes.
+func (p *Pattern) MatchBounded(s string) bool {
+	if p.large {
+		return p.extended.match(s, MaxInstructions*256)
+	}
+	return p.MatchString(s)
 }
