@@ -75,8 +75,9 @@ type Writer struct {
 	startLength int64  // length of the file when the Writer opened it
 	remove      func() // removes the file; nil unless the Writer created it
 	buffers
-	written int64 // offset up to which the file has been written
-	synced  int64 // offset up to which the file is known to be fsynced
+	entries uint32 // in the index block under construction
+	written int64  // offset up to which the file has been written
+	synced  int64  // offset up to which the file is known to be fsynced
 	gentle  bool
 	err     error
 }
@@ -157,6 +158,7 @@ func (w *Writer) index(e Entry, length int) (Entry, error) {
 		w.block = append(w.block, make([]byte, frameHeaderSize+blockHeaderSize)...)
 	}
 	w.block = appendEntry(w.block, e)
+	w.entries++
 	if len(w.block) >= frameHeaderSize+blockHeaderSize+blockEntries*entryBytes {
 		w.closeBlock()
 	}
@@ -173,7 +175,7 @@ func (w *Writer) closeBlock() {
 	}
 	p := w.block[frameHeaderSize:]
 	p[0] = kindIndex
-	little.PutUint32(p[4:], uint32((len(p)-blockHeaderSize)/entryBytes))
+	little.PutUint32(p[4:], w.entries)
 	little.PutUint64(p[8:], uint64(w.file.Index))
 	w.file.Index = w.file.Length
 	w.file.Length += int64(len(w.block))
@@ -183,7 +185,7 @@ func (w *Writer) closeBlock() {
 		w.flush()
 		w.write(w.block)
 	}
-	w.block = w.block[:0]
+	w.block, w.entries = w.block[:0], 0
 }
 
 func (w *Writer) flush() {
