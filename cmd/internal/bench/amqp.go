@@ -26,6 +26,8 @@ type AMQP struct {
 	// CoalesceWrites buffers socket reads and writes, which lowers the client's CPU use. An
 	// unmodified amqp091-go client makes a system call for every message.
 	CoalesceWrites bool
+	// AckEach makes consumers send one acknowledgement per message instead of cumulative ones.
+	AckEach bool
 	// TLS configures the connections to amqps URLs. If it is nil, each URL's parameters do.
 	TLS *tls.Config
 	// External logs in with the client certificate instead of the URL's user.

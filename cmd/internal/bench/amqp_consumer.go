@@ -19,7 +19,7 @@ func (a *AMQP) Consumer(ctx context.Context, name, queue string, prefetch int) (
 }
 
 // amqpConsumer acknowledges cumulatively: when more than half of its prefetch is unacknowledged, or
-// ackDelay after the first unacknowledged delivery.
+// ackDelay after the first unacknowledged delivery. AMQP.AckEach turns that off.
 type amqpConsumer struct {
 	protocol   *AMQP
 	name       string
@@ -56,7 +56,7 @@ func (c *amqpConsumer) Consume(ctx context.Context, handle func([]byte, bool)) e
 	unacknowledged := 0
 	acknowledge := func() {
 		if unacknowledged > 0 {
-			_ = c.link.ch.Ack(last, true) // if the connection is lost, the messages are redelivered
+			_ = c.link.ch.Ack(last, !c.protocol.AckEach) // if the connection is lost, the messages are redelivered
 			unacknowledged = 0
 		}
 	}
@@ -97,7 +97,7 @@ func (c *amqpConsumer) Consume(ctx context.Context, handle func([]byte, bool)) e
 		}
 		handle(d.Body, d.Redelivered)
 		last = d.DeliveryTag
-		if unacknowledged++; unacknowledged > c.prefetch/2 {
+		if unacknowledged++; unacknowledged > c.prefetch/2 || c.protocol.AckEach {
 			acknowledge()
 			if ctx.Err() != nil {
 				return nil

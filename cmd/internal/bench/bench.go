@@ -37,6 +37,12 @@ type Load struct {
 	// Restart restarts all nodes after the backlog is published, and measures the time to the first
 	// delivery instead of consuming the backlog.
 	Restart bool `json:"restart"`
+	// Lasting leaves the messages queued, and extends the servers' usage to the snapshot that stores
+	// the last of them.
+	Lasting bool `json:"lasting,omitempty"`
+	// AckEach acknowledges every message by itself. Such consumers can fall minutes behind, so they
+	// stop with the publishers, and the run does not look for lost messages.
+	AckEach bool `json:"ack_each,omitempty"`
 }
 
 // Options configures a run.
@@ -46,20 +52,22 @@ type Options struct {
 	Queue    string        // queue to use and keep; if empty, temporary queues are used
 	Timeout  time.Duration // limit for each setup and teardown request
 	Protocol Protocol
-	Cluster  Cluster // required if the load kills or restarts nodes
+	Cluster  Cluster // required if the load kills or restarts nodes, or is lasting
 	// Servers lists the IDs of the processes whose resource usage is measured. It may be nil.
 	Servers []int
 	// Progress, if not nil, is called once per second with the totals so far.
 	Progress func(elapsed time.Duration, confirmed, consumed uint64)
 }
 
-// Cluster lets a run kill and restart nodes.
+// Cluster lets a run kill, restart and observe nodes.
 type Cluster interface {
 	// Leader finds the node that leads a queue and returns a function that kills it with SIGKILL.
 	Leader(ctx context.Context, queue string) (kill func() error, err error)
 	// Restart stops all nodes and starts them again, without waiting for them to become ready. It
 	// returns the time at which the last node stopped.
 	Restart() (stopped time.Time, err error)
+	// AwaitSnapshots waits until every node has a snapshot of all that was confirmed.
+	AwaitSnapshots(ctx context.Context) error
 }
 
 // run holds the state of one call to Run.
@@ -118,7 +126,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	switch {
 	case o.Restart:
 		err = r.restart(ctx, &result)
-	case o.Backlog > 0:
+	case o.Backlog > 0 && !o.Lasting:
 		err = r.drain(ctx, &result)
 	default:
 		err = r.traffic(ctx, &result)
@@ -153,10 +161,12 @@ func (o *Options) Check() error {
 		return errors.New("a queue name cannot be combined with multiple queues or fan-out")
 	case o.Consumers > 0 && o.Consumers < o.Queues:
 		return errors.New("there must be at least one consumer per queue, or no consumers")
-	case o.Backlog < 0 || o.Backlog > 0 && o.Consumers == 0 && !o.Restart:
+	case o.Backlog < 0 || o.Backlog > 0 && o.Consumers == 0 && !o.Restart && !o.Lasting:
 		return errors.New("the backlog must not be negative, and requires consumers")
 	case (o.KillLeader || o.Restart) && o.Cluster == nil:
 		return errors.New("this workload kills nodes, so it requires a local cluster (--local 3)")
+	case o.Lasting && o.Cluster == nil:
+		return errors.New("this workload waits for snapshots, so it requires a local cluster (--local 3)")
 	}
 	return nil
 }

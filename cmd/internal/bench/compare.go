@@ -29,6 +29,8 @@ var (
 	cores        = Metric{"server CPU, cores", true, server(func(s *ServerUsage) float64 { return s.Cores })}
 	written      = Metric{"write amplification", true, server(func(s *ServerUsage) float64 { return s.WrittenRatio })}
 	memory       = Metric{"total RSS, MiB", true, server(func(s *ServerUsage) float64 { return s.ResidentMiB })}
+	cpuPerMiB    = Metric{"server CPU, ms/MiB", true, func(r *Result) float64 { return cpu.value(r) / 1e3 * (1 << 20) / float64(r.Load.Size) }}
+	share        = Metric{"share consumed, %", false, func(r *Result) float64 { return 100 * r.ConsumedPerSecond / max(r.ConfirmedPerSecond, 1) }}
 )
 
 // releasedNames maps a metric's display name to its name in the JSON report, where the two differ.
@@ -55,22 +57,30 @@ func server(of func(*ServerUsage) float64) func(*Result) float64 {
 
 // metrics lists the metrics reported for each workload, most important first.
 var metrics = map[string][]Metric{
-	"w1":  {confirmed, cpu},
-	"w1b": {confirmed, cpu, written},
-	"w1c": {confirmed, cpu, written},
-	"w1d": {confirmed, cpu, written},
-	"w2":  {consumed, cpu},
-	"w2b": {consumed, cpu, written},
-	"w2c": {consumed, cpu, written},
-	"w2d": {consumed, cpu, written},
-	"w3":  {confirmP50, confirmP99},
-	"w4":  {consumed, cpu},
-	"w5":  {endP50, endP99, cores},
-	"w6":  {gap, publisherGap, lost},
-	"w7":  {memory, restarted},
-	"w8":  {consumed, cpu},
-	"w9":  {consumed, cpu},
-	"":    {confirmed, consumed, cpu, written},
+	"w1":   {confirmed, cpu},
+	"w1b":  {confirmed, cpu, written},
+	"w1c":  {confirmed, cpu, written},
+	"w1d":  {confirmed, cpu, written},
+	"w2":   {consumed, cpu},
+	"w2b":  {consumed, cpu, written},
+	"w2c":  {consumed, cpu, written, cpuPerMiB},
+	"w2d":  {consumed, cpu, written, cpuPerMiB},
+	"w3":   {confirmP50, confirmP99},
+	"w4":   {consumed, cpu},
+	"w5":   {endP50, endP99, cores},
+	"w6":   {gap, publisherGap, lost},
+	"w7":   {memory, restarted},
+	"w8":   {consumed, cpu},
+	"w9":   {consumed, cpu},
+	"w10b": {confirmed, cpuPerMiB, written},
+	"w10c": {confirmed, cpuPerMiB, written},
+	"w10d": {confirmed, cpuPerMiB, written},
+	"w11":  {confirmed, written},
+	"p1":   {confirmed, consumed, share, endP50},
+	"p10":  {confirmed, consumed, share, endP50},
+	"p100": {confirmed, consumed, share, endP50},
+	"p250": {confirmed, consumed, share, endP50},
+	"":     {confirmed, consumed, cpu, written},
 }
 
 // Row compares the systems on one metric of one workload.
@@ -95,8 +105,18 @@ func Compare(results []Result, systems []string) []Row {
 		for _, f := range metrics[r.Workload] {
 			rows = append(rows, compare(results, systems, r.Workload, f))
 		}
+		if r.Workload == "w11" && done["w10b"] {
+			rows = append(rows, compare(results, systems, r.Workload, writtenAgainst(compare(results, systems, "w10b", written))))
+		}
 	}
 	return rows
+}
+
+// writtenAgainst divides a system's write amplification by its median with one queue.
+func writtenAgainst(oneQueue Row) Metric {
+	return Metric{"written, against one queue", true, func(r *Result) float64 {
+		return written.value(r) / cmp.Or(oneQueue.Median[r.System], math.NaN())
+	}}
 }
 
 func compare(results []Result, systems []string, workload string, f Metric) Row {

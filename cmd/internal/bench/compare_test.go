@@ -32,3 +32,13 @@ func TestWorkloads(t *testing.T) {
 }
 
 type noCluster struct{ Cluster }
+
+func TestFanOutIsComparedWithOneQueue(t *testing.T) {
+	result := func(system, workload string, written float64) Result {
+		return Result{System: system, Workload: workload, Servers: &ServerUsage{WrittenRatio: written}}
+	}
+	rows := Compare([]Result{result("a", "w10b", 6), result("a", "w11", 300), result("b", "w11", 3)}, []string{"a", "b"})
+	if got := rows[len(rows)-1].Median; !reflect.DeepEqual(got, map[string]float64{"a": 50}) {
+		t.Errorf("got %v, want 50 for a, and nothing for b", got)
+	}
+}

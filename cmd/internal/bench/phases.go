@@ -30,15 +30,24 @@ func (r *run) traffic(ctx context.Context, result *Result) error {
 		return err
 	}
 	before, began := r.sampleUsage(), r.now()
-	wait := r.startPublishers(ctx, publishers, r.o.Duration)
-	kill()
-	<-r.publishing.Done()
-	result.Seconds = time.Duration(r.now() - began).Seconds()
-	result.ConfirmedPerSecond = float64(r.confirmed.Load()) / result.Seconds
-	result.ConsumedPerSecond = float64(r.consumed.Load()) / result.Seconds
-	wait()
-	if r.o.Consumers > 0 {
+	if r.o.Backlog > 0 {
+		r.publishBacklog(ctx, publishers, result)
+	} else {
+		wait := r.startPublishers(ctx, publishers, r.o.Duration)
+		kill()
+		<-r.publishing.Done()
+		result.Seconds = time.Duration(r.now() - began).Seconds()
+		result.ConfirmedPerSecond = float64(r.confirmed.Load()) / result.Seconds
+		result.ConsumedPerSecond = float64(r.consumed.Load()) / result.Seconds
+		wait()
+	}
+	if r.o.Consumers > 0 && !r.o.AckEach {
 		r.awaitDeliveries(ctx)
+	}
+	if r.o.Lasting {
+		if err := r.o.Cluster.AwaitSnapshots(ctx); err != nil {
+			return err
+		}
 	}
 	result.Servers = r.serverUsage(before, r.sampleUsage(), time.Duration(r.now()-began))
 	return nil

@@ -39,7 +39,7 @@ type Result struct {
 	Duplicated uint64  `json:"duplicated"`
 	Unmarked   uint64  `json:"duplicated_unmarked"`
 	// Lost counts confirmed messages that were not delivered, once per queue. It is 0 without
-	// consumers.
+	// consumers, and with Load.AckEach.
 	Lost           uint64  `json:"lost"`
 	GapMS          float64 `json:"gap_ms"`
 	PublisherGapMS float64 `json:"publisher_gap_ms"` // longest confirm gap of one publisher
@@ -127,6 +127,9 @@ func (r *run) fill(result *Result) {
 	if r.o.Consumers > 0 {
 		result.ConsumerGapMS = float64(r.consumerGap.Load()) / 1e6
 		result.Delivered, result.Duplicated, result.Unmarked, result.Lost = totals.Delivered, totals.Duplicated, totals.Unmarked, totals.Lost
+	}
+	if r.o.AckEach {
+		result.Lost = 0
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -33,6 +33,26 @@ var Workloads = []Workload{
 		l.Publishers, l.Consumers, l.Queues, l.Window, l.Prefetch = 100, 100, 100, 100, 500
 	})},
 	{"w9", "fan-out to 10 queues", with(func(l *Load) { l.Consumers, l.Queues, l.Prefetch, l.FanOut = 10, 10, 500, true })},
+	{"w10b", "lasting backlog, 4 KiB", lasting(with(func(l *Load) { l.Size = 4096 }))},
+	{"w10c", "lasting backlog, 64 KiB", lasting(large(64<<10, 0))},
+	{"w10d", "lasting backlog, 1 MiB", lasting(large(1<<20, 0))},
+	// The count is fixed, because a broker that stores a copy per queue writes 1.2 MB per message.
+	{"w11", "lasting backlog of 2,000 messages of 4 KiB, fan-out to 100 queues", lasting(with(func(l *Load) {
+		l.Size, l.Backlog, l.Window, l.Queues, l.FanOut = 4096, 2000, 100, 100, true
+	}))},
+	{"p1", "acknowledge each message, prefetch 1", ackEach(1)},
+	{"p10", "the same with prefetch 10", ackEach(10)},
+	{"p100", "the same with prefetch 100", ackEach(100)},
+	{"p250", "the same with prefetch 250", ackEach(250)},
+}
+
+func lasting(l Load) Load {
+	l.Lasting = true
+	return l
+}
+
+func ackEach(prefetch int) Load {
+	return with(func(l *Load) { l.Consumers, l.Prefetch, l.AckEach = 4, prefetch, true })
 }
 
 func with(change func(*Load)) Load {

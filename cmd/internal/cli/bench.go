@@ -19,7 +19,10 @@ type bench struct {
 	URL        []string      `name:"url" sep:"none" placeholder:"amqp://USER:PASSWORD@HOST:PORT/VHOST" help:"AMQP URL of a node (repeatable). Replaces --servers with --protocol amqp."`
 	Local      int           `placeholder:"N" help:"Start a temporary local N-node cluster for each workload instead of using --servers. With --tls, it uses TLS for clients and between nodes."`
 	ServeFlag  []string      `sep:"none" placeholder:"--FLAG=VALUE" help:"Pass a serve flag to the Warren nodes that bench starts (repeatable)."`
-	Against    []string      `sep:"," placeholder:"rabbitmq,nats" help:"Compare Warren with these brokers on local three-node clusters."`
+	Against    []string      `sep:"," placeholder:"rabbitmq,nats,baseline" help:"Compare Warren with these brokers on local three-node clusters."`
+	Baseline   string        `placeholder:"FILE" help:"Warren binary for --against baseline, such as an earlier release. Its clients use AMQP."`
+	Skip       []string      `placeholder:"COLUMN[:WORKLOAD]" help:"Leave these columns or cells out of a comparison, such as nats,rabbitmq:w7."`
+	Reuse      bool          `help:"In a comparison, start RabbitMQ once for all workloads that stop no node. It idles during the other brokers' turns."`
 	Repeat     int           `default:"1" help:"Number of rounds for --connect, or for --against, which reports medians."`
 	Workload   string        `placeholder:"NAME" help:"Comma-separated workloads, which other flags can adjust: ${workloads}."`
 	Publishers int           `placeholder:"4" help:"Number of publisher connections."`
@@ -29,7 +32,7 @@ type bench struct {
 	Window     int           `placeholder:"1000" help:"Maximum unconfirmed messages per publisher."`
 	Duration   time.Duration `default:"5s" help:"How long to publish."`
 	Rate       float64       `placeholder:"N" help:"Total messages per second (default: unlimited). Latency then counts from each message's scheduled send time."`
-	Backlog    int           `placeholder:"N" help:"Publish N messages, then measure how fast they are consumed. Overrides --duration; ignored by named workloads without a backlog."`
+	Backlog    int           `placeholder:"N" help:"Publish N messages, then measure how fast they are consumed. Overrides --duration; ignored by named workloads other than w4 and w7."`
 	Queue      string        `placeholder:"NAME" help:"Use and keep this durable queue instead of a temporary one."`
 	Prefetch   int           `placeholder:"1000" help:"Prefetch count per consumer."`
 	JSON       bool          `name:"json" help:"Print JSON instead of a table."`
@@ -150,7 +153,7 @@ func (b *bench) workloads() ([]loadgen.Workload, error) {
 		override(&l.Window, b.Window)
 		override(&l.Prefetch, b.Prefetch)
 		override(&l.Rate, b.Rate)
-		if l.Backlog > 0 || all[i].Name == "" {
+		if l.Backlog > 0 && !l.Lasting || all[i].Name == "" {
 			override(&l.Backlog, b.Backlog)
 		}
 	}
@@ -168,7 +171,7 @@ func override[T comparable](setting *T, given T) {
 // runWorkload runs a workload against the given servers, or against a new cluster with --local.
 func (b *bench) runWorkload(ctx context.Context, std Streams, w loadgen.Workload) (loadgen.Result, error) {
 	if b.Local != 0 {
-		system, err := b.localSystem()
+		system, err := b.localSystem(w.Lasting)
 		if err != nil {
 			return loadgen.Result{}, err
 		}
@@ -190,8 +193,13 @@ func (b *bench) runOnNewCluster(ctx context.Context, std Streams, s systems.Syst
 		return loadgen.Result{}, err
 	}
 	defer cluster.Stop()
-	r, err := b.measure(ctx, std, w, s.Name+" "+w.Name, loadgen.Options{Protocol: cluster.Protocol, Cluster: cluster, Servers: cluster.Processes()})
-	r.System, r.Version = s.Name, cluster.Version
+	return b.runOn(ctx, std, s.Name, cluster, w)
+}
+
+// runOn runs a workload against a cluster of the named system.
+func (b *bench) runOn(ctx context.Context, std Streams, system string, cluster *systems.Cluster, w loadgen.Workload) (loadgen.Result, error) {
+	r, err := b.measure(ctx, std, w, system+" "+w.Name, loadgen.Options{Protocol: cluster.Protocol, Cluster: cluster, Servers: cluster.Processes()})
+	r.System, r.Version = system, cluster.Version
 	return r, err
 }
 
@@ -199,7 +207,7 @@ func (b *bench) runOnNewCluster(ctx context.Context, std Streams, s systems.Syst
 func (b *bench) measure(ctx context.Context, std Streams, w loadgen.Workload, title string, o loadgen.Options) (loadgen.Result, error) {
 	o.Load, o.Duration, o.Queue, o.Timeout = w.Load, b.Duration, b.Queue, b.Timeout
 	if a, ok := o.Protocol.(*loadgen.AMQP); ok {
-		a.CoalesceWrites = b.CoalesceWrites
+		a.CoalesceWrites, a.AckEach = b.CoalesceWrites, w.AckEach
 	}
 	if isTerminal(std.Err) {
 		var before uint64

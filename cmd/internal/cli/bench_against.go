@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,15 +16,11 @@ import (
 // compare runs each workload against each system in turn, so that background load on the machine
 // affects all systems alike, and prints the comparison.
 func (b *bench) compare(ctx context.Context, std Streams, workloads []loadgen.Workload) error {
-	all, err := b.systems()
+	names, turns, err := b.planRound(workloads)
 	if err != nil {
 		return err
 	}
-	var names []string
-	for _, s := range all {
-		names = append(names, s.Name)
-	}
-	results, failed := b.runRounds(ctx, std, workloads, all)
+	results, failed := b.runRounds(ctx, std, slices.Repeat(turns, b.Repeat))
 	if len(results) == 0 {
 		return failed
 	}
@@ -36,39 +33,83 @@ func (b *bench) compare(ctx context.Context, std Streams, workloads []loadgen.Wo
 	return errors.Join(err, failed)
 }
 
+// turn is one run of a comparison.
+type turn struct {
+	system   systems.System
+	workload loadgen.Workload
+}
+
+// planRound returns the columns of a comparison and the turns of one round, without those in --skip.
+func (b *bench) planRound(workloads []loadgen.Workload) (columns []string, turns []turn, err error) {
+	known := map[string]bool{}
+	for _, w := range workloads {
+		all, err := b.systems(w.Lasting)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, s := range all {
+			cell, shown := s.Name+":"+w.Name, !slices.Contains(b.Skip, s.Name)
+			if shown && !known[s.Name] {
+				columns = append(columns, s.Name)
+			}
+			if shown && !slices.Contains(b.Skip, cell) {
+				turns = append(turns, turn{s, w})
+			}
+			known[s.Name], known[cell] = true, true
+		}
+	}
+	for _, name := range b.Skip {
+		if !known[name] {
+			return nil, nil, usageErrorf("--skip %s: no such column or workload; the columns are %s", name, strings.Join(columns, ", "))
+		}
+	}
+	if len(turns) == 0 {
+		return nil, nil, usageErrorf("--skip leaves nothing to run")
+	}
+	return columns, turns, nil
+}
+
 // runRounds runs all rounds of a comparison. It returns the results collected so far even if it is
 // interrupted or some runs fail.
-func (b *bench) runRounds(ctx context.Context, std Streams, workloads []loadgen.Workload, all []systems.System) ([]loadgen.Result, error) {
+func (b *bench) runRounds(ctx context.Context, std Streams, turns []turn) ([]loadgen.Result, error) {
 	var results []loadgen.Result
 	var failed error
-	done := 0
-	for range b.Repeat {
-		for _, w := range workloads {
-			for _, s := range all {
-				r, err := b.runOnNewCluster(ctx, std, s, w)
-				if ctx.Err() != nil {
-					return results, errors.Join(errors.New("interrupted"), failed)
+	var reused *systems.Cluster
+	for i, t := range turns {
+		s, w := t.system, t.workload
+		var r loadgen.Result
+		var err error
+		if b.Reuse && s.Name == "rabbitmq" && !w.KillLeader && !w.Restart {
+			if reused == nil {
+				if reused, err = s.Start(ctx); err != nil {
+					return results, errors.Join(err, failed)
 				}
-				line := ""
-				if err == nil {
-					results = append(results, r)
-					line, err = strings.Join(loadgen.FormatMetrics(&r), "; "), r.Failure()
-				}
-				if err != nil {
-					failed = errors.Join(failed, fmt.Errorf("%s %s: %w", s.Name, w.Name, err))
-					line = strings.TrimPrefix(line+"; "+oneLine(err), "; ")
-				}
-				done++
-				system := strings.TrimSpace(s.Name + " " + r.Version)
-				fmt.Fprintf(std.Err, "%s %d/%d %s %s: %s\n", time.Now().Format(time.TimeOnly), done, b.Repeat*len(workloads)*len(all), system, w.Name, line)
+				defer reused.Stop()
 			}
+			r, err = b.runOn(ctx, std, s.Name, reused, w)
+		} else {
+			r, err = b.runOnNewCluster(ctx, std, s, w)
 		}
+		if ctx.Err() != nil {
+			return results, errors.Join(errors.New("interrupted"), failed)
+		}
+		line := ""
+		if err == nil {
+			results = append(results, r)
+			line, err = strings.Join(loadgen.FormatMetrics(&r), "; "), r.Failure()
+		}
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s %s: %w", s.Name, w.Name, err))
+			line = strings.TrimPrefix(line+"; "+oneLine(err), "; ")
+		}
+		system := strings.TrimSpace(s.Name + " " + r.Version)
+		fmt.Fprintf(std.Err, "%s %d/%d %s %s: %s\n", time.Now().Format(time.TimeOnly), i+1, len(turns), system, w.Name, line)
 	}
 	return results, failed
 }
 
 // systems returns Warren over both protocols, followed by the brokers named by --against.
-func (b *bench) systems() ([]systems.System, error) {
+func (b *bench) systems(lasting bool) ([]systems.System, error) {
 	if b.Local != 0 || len(b.URL) > 0 || b.User != "" || b.Queue != "" {
 		return nil, usageErrorf("--against cannot be combined with --local, --url, --user or --queue")
 	}
@@ -81,7 +122,7 @@ func (b *bench) systems() ([]systems.System, error) {
 	}
 	var all []systems.System
 	for _, amqp := range []bool{true, false} {
-		all = append(all, systems.Warren(systems.WarrenOptions{Executable: executable, Size: systems.Size, AMQP: amqp, Flags: b.ServeFlag}))
+		all = append(all, systems.Warren(systems.WarrenOptions{Executable: executable, Size: systems.Size, AMQP: amqp, Lasting: lasting, Flags: b.ServeFlag}))
 	}
 	for _, name := range b.Against {
 		peers := []func() (systems.System, error){systems.RabbitMQ}
@@ -89,8 +130,15 @@ func (b *bench) systems() ([]systems.System, error) {
 		case "rabbitmq":
 		case "nats":
 			peers = []func() (systems.System, error){systems.SyncedNATS, systems.NATS}
+		case "baseline":
+			peers[0] = func() (systems.System, error) {
+				path, err := programPath("--baseline", b.Baseline)
+				s := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true, Lasting: lasting, Flags: b.ServeFlag})
+				s.Name = name
+				return s, err
+			}
 		default:
-			return nil, usageErrorf("--against %s: unknown broker; choose rabbitmq or nats", name)
+			return nil, usageErrorf("--against %s: unknown broker; choose rabbitmq, nats or baseline", name)
 		}
 		for _, find := range peers {
 			s, err := find()

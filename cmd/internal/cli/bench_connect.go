@@ -35,7 +35,7 @@ func (b *bench) connect(ctx context.Context, std Streams) error {
 	o := loadgen.ConnectOptions{Clients: b.Connect, Timeout: b.Timeout}
 	var protocol loadgen.Protocol
 	if b.Local != 0 {
-		system, err := b.localSystem()
+		system, err := b.localSystem(false)
 		if err != nil {
 			return err
 		}

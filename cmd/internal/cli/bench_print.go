@@ -18,7 +18,7 @@ func printResult(out io.Writer, w loadgen.Workload, r loadgen.Result) error {
 	}
 	line("confirmed", r.ConfirmedPerSecond, r.ConfirmMS)
 	switch {
-	case r.Load.Restart:
+	case r.Load.Restart, r.Load.Consumers == 0:
 	case r.Load.Backlog > 0:
 		t.row("drained", fmt.Sprintf("%.0f", r.ConsumedPerSecond), "-", "-", "-", "-")
 	case r.Load.Consumers > 0:
@@ -28,7 +28,9 @@ func printResult(out io.Writer, w loadgen.Workload, r loadgen.Result) error {
 		return err
 	}
 	_, err := fmt.Fprintf(out, "\npublished %d, confirmed %d, errors %d, longest gap between confirms %.0f ms\n", r.Published, r.Confirmed, r.Errors, r.GapMS)
-	if r.Load.Consumers > 0 && err == nil {
+	if r.Load.AckEach && err == nil {
+		_, err = fmt.Fprintf(out, "delivered %d; the queue was not drained\n", r.Delivered)
+	} else if r.Load.Consumers > 0 && err == nil {
 		_, err = fmt.Fprintf(out, "delivered %d, lost %d, duplicated %d (%d without the redelivered flag)\n", r.Delivered, r.Lost, r.Duplicated, r.Unmarked)
 	}
 	if r.Load.KillLeader && err == nil {

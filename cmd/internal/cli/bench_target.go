@@ -23,6 +23,10 @@ func (b *bench) checkLocal() error {
 		return usageErrorf("--permissions requires --local; for an existing cluster, log in with --user")
 	case b.Executable != "" && !starts:
 		return usageErrorf("--executable requires --local or --against")
+	case (b.Baseline != "") != slices.Contains(b.Against, "baseline"):
+		return usageErrorf("--baseline FILE and --against baseline require each other")
+	case (len(b.Skip) > 0 || b.Reuse) && len(b.Against) == 0:
+		return usageErrorf("--skip and --reuse require --against")
 	case len(b.Against) > 0 && b.tlsRequested():
 		return usageErrorf("--against cannot be combined with TLS, because the other brokers run without it")
 	case b.Local != 0 && b.tlsRequested() && b.TLS == nil:
@@ -36,15 +40,20 @@ func (b *bench) executable() (string, error) {
 	if b.Executable == "" {
 		return os.Executable()
 	}
-	path, err := exec.LookPath(b.Executable)
+	return programPath("--executable", b.Executable)
+}
+
+// programPath returns the absolute path of the program that a flag names.
+func programPath(flag, name string) (string, error) {
+	path, err := exec.LookPath(name)
 	if err != nil {
-		return "", usageErrorf("--executable: %w", err)
+		return "", usageErrorf("%s: %w", flag, err)
 	}
 	return filepath.Abs(path)
 }
 
 // localSystem returns the Warren cluster that --local describes.
-func (b *bench) localSystem() (systems.System, error) {
+func (b *bench) localSystem(lasting bool) (systems.System, error) {
 	if b.Local < 0 || b.Local > maxLocal {
 		return systems.System{}, usageErrorf("--local %d: must be between 1 and %d", b.Local, maxLocal)
 	}
@@ -53,7 +62,7 @@ func (b *bench) localSystem() (systems.System, error) {
 	}
 	executable, err := b.executable()
 	return systems.Warren(systems.WarrenOptions{Executable: executable, Size: b.Local, AMQP: b.Protocol == "amqp",
-		TLS: b.tlsRequested(), Permissions: b.Permissions, Flags: b.ServeFlag}), err
+		TLS: b.tlsRequested(), Permissions: b.Permissions, Lasting: lasting, Flags: b.ServeFlag}), err
 }
 
 // protocol returns the driver and server addresses selected by --protocol, --url and --servers.

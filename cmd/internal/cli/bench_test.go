@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -35,6 +36,15 @@ func TestBenchStartsASecureCluster(t *testing.T) {
 	expectOutput(t, load+" --protocol amqp --coalesce-writes", 0, "lost 0")
 }
 
+func TestBenchComparesWithABaseline(t *testing.T) {
+	t.Setenv(asProgram, "1")
+	compare := "bench --against baseline --baseline " + os.Args[0] + " --timeout 1m --duration 100ms --rate 200 " +
+		"--serve-flag=--snapshot-age=1s --workload p1,w10b --skip warren,baseline:p1,warren-amqp:w10b"
+	expectOutput(t, compare, 0, "share consumed")
+	expectOutput(t, compare+",baseline:w1", 2, "no such column or workload")
+	expectOutput(t, compare+",baseline,warren-amqp", 2, "nothing to run")
+}
+
 func TestBenchRejectsConflictingFlags(t *testing.T) {
 	node := nodeWithQueue(t)
 	url := "amqp://user:secret@" + node.amqp
@@ -44,6 +54,9 @@ func TestBenchRejectsConflictingFlags(t *testing.T) {
 		"--local 1 --executable ./missing":   "--executable: ",
 		"--local 1 --tls-ca ca.pem":          "creates its own certificates",
 		"--against nats --tls":               "cannot be combined with TLS",
+		"--against baseline":                 "require each other",
+		"--reuse":                            "require --against",
+		"--workload w10b":                    "requires a local cluster",
 		"--connect=-1":                       "must be between 1 and",
 		"--connect 1 --workload w2":          "cannot be combined with --workload",
 		"--connect 1 --repeat 0":             "must be at least 1",

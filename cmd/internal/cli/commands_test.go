@@ -180,7 +180,7 @@ func TestUsageErrors(t *testing.T) {
 		"bench --workload w0":                        "--workload w0: unknown workload; choose from w1 ",
 		"bench --local 99":                           "--local 99: must be between 1 and 7",
 		"bench --local 1 --url amqp://a":             "--local cannot be combined with --url",
-		"bench --against kafka":                      "--against kafka: unknown broker; choose rabbitmq or nats",
+		"bench --against kafka":                      "--against kafka: unknown broker; choose rabbitmq, nats or baseline",
 		"bench --against nats --local 3":             "--against cannot be combined with --local",
 		"bench --local 1 --size 1":                   "the body size must be at least",
 		"bench --workload w1,w6":                     "this workload kills nodes",

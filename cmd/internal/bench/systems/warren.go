@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
@@ -20,14 +22,22 @@ type WarrenOptions struct {
 	AMQP        bool     // clients use AMQP instead of the native protocol
 	TLS         bool     // clients and nodes use TLS
 	Permissions bool     // clients log in as a stored user with restricted permissions
+	Lasting     bool     // the nodes run with lastingFlags
 	Flags       []string // appended to each node's serve command
 }
+
+// lastingFlags make a short run cost what a lasting backlog does. No snapshot waits for a burst to be
+// consumed, as by default once a backlog keeps growing, and one follows soon after the last message.
+var lastingFlags = []string{"--snapshot-log-bytes=64MiB", "--snapshot-age=3s"}
 
 // Warren returns a Warren cluster.
 func Warren(o WarrenOptions) System {
 	name := "warren"
 	if o.AMQP {
 		name = "warren-amqp"
+	}
+	if o.Lasting {
+		o.Flags = slices.Concat(lastingFlags, o.Flags)
 	}
 	return System{name, func(ctx context.Context) (*Cluster, error) {
 		c, err := newCluster(name)
@@ -115,6 +125,31 @@ func (c *Cluster) Allocations(ctx context.Context) (sum float64, err error) {
 		sum += n
 	}
 	return sum, nil
+}
+
+// AwaitSnapshots implements bench.Cluster. For another broker it returns at once.
+func (c *Cluster) AwaitSnapshots(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	var applied float64
+	for node := range c.HTTP {
+		index, err := c.Metric(ctx, node, "warren_raft_applied_index")
+		if err != nil {
+			return err
+		}
+		applied = max(applied, index)
+	}
+	for node := 0; node < len(c.HTTP); {
+		switch index, err := c.Metric(ctx, node, "warren_snapshot_index"); {
+		case err != nil:
+			return fmt.Errorf("wait for a snapshot of index %.0f: %w", applied, err)
+		case index >= applied:
+			node++
+		default:
+			time.Sleep(250 * time.Millisecond) // each request adds to the measured CPU time
+		}
+	}
+	return nil
 }
 
 // Metric returns the value of a series without labels on a node of such a cluster.
