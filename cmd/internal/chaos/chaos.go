@@ -91,6 +91,9 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 		}
 	}
 	r.start(&r.publishers, "prober", 1, (*agent).probe)
+	if !r.external {
+		r.start(&r.publishers, "piler", int(r.Seed%2), func(a *agent) { a.cyclePiles(r.Backlog, min(r.Duration, maxPileHold)) })
+	}
 	r.startStreamClients()
 
 	faultCtx, cancel := context.WithTimeout(ctx, r.Duration)

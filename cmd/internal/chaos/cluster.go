@@ -58,6 +58,10 @@ type node struct {
 // normally uses a tenth of it.
 const smallDiskBytes = 512 << 20
 
+// diskPerBacklogByte enlarges that disk for Options.Backlog. Each pile may have a copy in two
+// snapshots, in a transfer, and in data that was set aside.
+const diskPerBacklogByte = 16
+
 // Values of --disk-timeout. A shared disk gets a long timeout, so that load from other processes is
 // not mistaken for a hang. The small disk is a private tmpfs and is never slow.
 const (
@@ -71,7 +75,7 @@ var stressFlags = []string{"--snapshot-log-bytes", "2MiB", "--segment-size", "1M
 	"--memory", "512MiB", "--min-disk-free", "16MiB", "--loopback-users", "none"}
 
 // newCluster lays out a cluster in dir without starting its nodes.
-func newCluster(executable, dir string, loopback bool) (*cluster, error) {
+func newCluster(executable, dir string, loopback bool, smallDiskSize int) (*cluster, error) {
 	net, err := network.Open(clusterSize, loopback)
 	if err != nil {
 		return nil, err
@@ -95,7 +99,7 @@ func newCluster(executable, dir string, loopback bool) (*cluster, error) {
 		timeout := diskTimeout
 		if i == clusterSize-1 {
 			// Without a small disk, the "full disk" fault is skipped.
-			if n.disk, err = newSmallDisk(smallDiskBytes); err == nil {
+			if n.disk, err = newSmallDisk(smallDiskSize); err == nil {
 				n.data, timeout = n.disk.path()+"/data", smallDiskTimeout
 			}
 		}

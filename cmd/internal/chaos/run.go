@@ -23,6 +23,7 @@ type Options struct {
 	Duration   time.Duration
 	Seed       uint64
 	Rate       float64  // publishes per second, across all publishers
+	Backlog    int      // bytes of large bodies that Run keeps queued at times; ignored with Target
 	Dir        string   // directory for the nodes and the history; temporary if empty
 	Faults     []string // names of the faults to inject; all if empty
 	Loopback   bool     // use loopback relays even if network namespaces are available
@@ -89,7 +90,7 @@ func (r *run) prepare() (err error) {
 	if err = r.makeDir(); err != nil {
 		return err
 	}
-	if r.cluster, err = newCluster(r.Executable, r.Dir, r.Loopback); err == nil {
+	if r.cluster, err = newCluster(r.Executable, r.Dir, r.Loopback, smallDiskBytes+diskPerBacklogByte*r.Backlog); err == nil {
 		n := r.newNemesis(r.cluster.names(), r.cluster.leader)
 		r.injector = &injector{nemesis: n, cluster: r.cluster, history: r.history, workload: r.workload}
 		n.faults = r.injector.faults()

@@ -22,7 +22,7 @@ const (
 	backlogQueue       = "snapshot-backlog"
 	backlogMessages    = 64
 	backlogMessageSize = 256 << 10
-	snapshotRate       = "4MiB"
+	snapshotRate       = 4 << 20 // bytes per second
 )
 
 // snapshotRounds records the leader failures of snapshotFault.
@@ -52,8 +52,9 @@ func (r *run) prepareSnapshotFault(n *nemesis) {
 		n.faults = slices.DeleteFunc(n.faults, func(f fault) bool { return f.name == snapshotFault })
 		return
 	}
+	rate := snapshotRate + r.Backlog/4 // the two piles add less than 8 s, which is within maxStall
 	for _, node := range r.cluster.nodes {
-		node.Args = append(node.Args, "--snapshot-rate", snapshotRate)
+		node.Args = append(node.Args, "--snapshot-rate", fmt.Sprint(rate))
 	}
 }
 

@@ -66,6 +66,8 @@ var queueSpecs = []queueSpec{
 	{name: priorityQueue, consumed: true, polled: true, arguments: map[string]any{"x-max-priority": maxPriority}},
 	{name: delayedQueue, consumed: true, warrenOnly: true, Rules: history.Rules{Unordered: true}},
 	{name: dedupQueue, warrenOnly: true, Rules: history.Rules{Once: true, Unordered: true}, arguments: map[string]any{"x-deduplication-header": "id"}},
+	{name: pileRoutes[1], warrenOnly: true},
+	{name: pileRoutes[2], warrenOnly: true},
 	// This queue must be last, so that it is never picked as a random destination. Other publishes
 	// to it would wake a starved consumer and hide the bug that it is meant to detect.
 	{name: probeQueue},
@@ -86,7 +88,7 @@ func (w *workload) plainQueues() []string {
 	return queueNames(w.queues[:3], func(queueSpec) bool { return true })
 }
 
-// declare declares the exchange, the queues and their bindings.
+// declare declares the exchanges, the queues and their bindings.
 func (w *workload) declare(ctx context.Context) error {
 	s, err := w.protocols[0].Open(ctx, "topology", nil)
 	if err != nil {
@@ -94,6 +96,9 @@ func (w *workload) declare(ctx context.Context) error {
 	}
 	defer s.Close(ctx)
 	done, err := s.DeclareExchange(ctx, fanoutExchange, "fanout", nil)
+	if done && err == nil && !w.external {
+		done, err = s.DeclareExchange(ctx, pileExchange, "fanout", nil)
+	}
 	for _, p := range w.queues {
 		w.history.Queue(p.name, p.Rules)
 		if done && err == nil {
@@ -104,6 +109,9 @@ func (w *workload) declare(ctx context.Context) error {
 		}
 		if done && err == nil && slices.Contains(w.plainQueues(), p.name) {
 			done, err = s.Bind(ctx, fanoutExchange, p.name, "")
+		}
+		if done && err == nil && !w.external && slices.Contains(pileRoutes, p.name) {
+			done, err = s.Bind(ctx, pileExchange, p.name, "")
 		}
 	}
 	if err == nil && !done {
@@ -116,9 +124,12 @@ func (w *workload) declare(ctx context.Context) error {
 // messages go to the first three queues.
 func (a *agent) compose(publisher string, number int) clients.Publish {
 	n := a.rand.IntN(100)
+	if n < pilePercent && a.pileRoom.Load() > 0 {
+		return a.composeForPiles(publisher, number)
+	}
 	if n < 15 {
 		id := a.history.Publishing(publisher, number, a.plainQueues()...)
-		return clients.Publish{Exchange: fanoutExchange, ID: id, Body: history.Body(a.rand, id)}
+		return clients.Publish{Exchange: fanoutExchange, ID: id, Body: a.body(id)}
 	}
 	queue := a.plainQueues()[n%3]
 	if n >= 80 {
@@ -128,7 +139,7 @@ func (a *agent) compose(publisher string, number int) clients.Publish {
 	p := clients.Publish{Key: queue, ID: id, Body: history.Small(id, a.rand.IntN(200))}
 	switch {
 	case n < 80:
-		p.Body = history.Body(a.rand, id)
+		p.Body = a.body(id)
 	case queue == dedupQueue:
 		p.Headers = map[string]any{"id": id}
 	case queue == priorityQueue:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
+	"github.com/warrenmq/warren/cmd/internal/ledger"
 )
 
 // workload holds the state that all clients of a run share.
@@ -28,7 +29,8 @@ type workload struct {
 	firstDeliveries durations     // how long new consumers waited for a message while no fault was active
 	confirmed       atomic.Uint64 // number of confirmed publishes and transactions of all clients
 	delivered       atomic.Uint64
-	generators      uint64 // number of random number generators given to clients so far
+	pileRoom        atomic.Int64 // body bytes that may still be published to the piles in this cycle
+	generators      uint64       // number of random number generators given to clients so far
 }
 
 // agent is one client of the workload, with its own name, protocol and random number generator.
@@ -56,7 +58,7 @@ func (a *agent) randomDuration(lo, hi time.Duration) time.Duration {
 // recordDelivery verifies the body of a delivery and records the delivery in the history.
 func (w *workload) recordDelivery(consumer string, d *clients.Delivery) {
 	w.delivered.Add(1)
-	if id := history.Read(d.Body); id != d.ID {
+	if history.Read(d.Body) != d.ID && !ledger.IsBody(d.ID, d.Body) {
 		w.history.Violation("queue %s delivered a body that was never published: message ID %q, %d bytes", d.Queue, d.ID, len(d.Body))
 	}
 	w.history.Delivered(consumer, d.Queue, d.ID, d.Redelivered, d.Opened)

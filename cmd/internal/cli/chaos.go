@@ -19,6 +19,7 @@ type chaos struct {
 	Seed     uint64        `placeholder:"N" help:"Seed for faults and client actions, to repeat an earlier run (default: random)."`
 	Faults   []string      `aliases:"harm" placeholder:"KIND,..." help:"Inject only these faults, such as 'kill,clock jump' (default: all)."`
 	Rate     float64       `default:"1000" help:"Messages to publish per second."`
+	Backlog  int           `type:"size" default:"4MiB" help:"Size of a backlog of bodies from 1 KiB to 1 MiB that builds up, lasts and is consumed, in cycles. Not used by --failover, --abuse and --target."`
 	Dir      string        `placeholder:"DIR" help:"Keep node data and logs here (default: a temporary directory, removed on success)."`
 	Loopback bool          `help:"Connect nodes through loopback relays instead of network namespaces, which require root."`
 	TLS      bool          `name:"tls" help:"Require TLS on all ports and a login, and run the clients as a stored user with restricted permissions."`
@@ -44,6 +45,8 @@ func (c *chaos) check() error {
 		return usageErrorf("--tls cannot be combined with --target; give amqps:// URLs instead")
 	case c.TLSCA != "" && (len(c.Target) == 0 || slices.ContainsFunc(c.Target, isPlainAMQP)):
 		return usageErrorf("--tls-ca requires --target with amqps:// URLs")
+	case c.Backlog < 0 || c.Backlog > 128<<20: // one node's disk is in memory, and grows with it
+		return usageErrorf("--backlog must be between 0 and 128MiB")
 	case c.JSON == "":
 		return nil
 	}
@@ -67,7 +70,7 @@ func (c *chaos) Run(ctx context.Context, std Streams) error {
 		c.Seed = uint64(rand.Uint32())
 	}
 	o := runner.Options{Executable: executable, Duration: c.Duration, Seed: c.Seed, Rate: c.Rate, Faults: c.Faults,
-		Dir: c.Dir, Loopback: c.Loopback, TLS: c.TLS, Log: std.Err}
+		Backlog: c.Backlog, Dir: c.Dir, Loopback: c.Loopback, TLS: c.TLS, Log: std.Err}
 	if len(c.Target) > 0 {
 		o.Target = &runner.Target{URLs: c.Target, Hooks: c.Hook}
 	}

@@ -32,3 +32,19 @@ func TestLedgerCounts(t *testing.T) {
 		t.Error("Read accepted a body shorter than a stamp")
 	}
 }
+
+func TestBodyRevealsDamage(t *testing.T) {
+	body := Body("a", 2048)
+	if !IsBody("a", body) {
+		t.Error("an intact body was refused")
+	}
+	for name, damaged := range map[string][]byte{
+		"empty":     nil,
+		"truncated": body[:1024],
+		"mixed":     append(body[:1024:1024], Body("b", 2048)[1024:]...),
+	} {
+		if IsBody("a", damaged) {
+			t.Errorf("the %s body was accepted", name)
+		}
+	}
+}

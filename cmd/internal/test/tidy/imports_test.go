@@ -259,7 +259,7 @@ var allowedImports = map[string][]string{
 		"protocol/native", amqp091,
 	},
 	"cmd/internal/chaos": {
-		"broker/history", "client", "cmd/internal/chaos/...", "cmd/internal/localcluster",
+		"broker/history", "client", "cmd/internal/chaos/...", "cmd/internal/ledger", "cmd/internal/localcluster",
 		"broker/history/amqpcheck", "protocol/amqp091", "protocol/native", vfs, sys,
 	},
 	"cmd/internal/chaos/abuse":      {"cmd/internal/chaos/clients", "protocol/amqp091"},
