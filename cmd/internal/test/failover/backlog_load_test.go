@@ -12,7 +12,7 @@ import (
 
 var messagesFlag = flag.Int("messages", 0, "number of messages that the backlog tests publish (0 for each test's default)")
 
-var sizeFlag = flag.Int("size", 0, "body size in bytes for TestBacklogMemory (0 for 1024)")
+var sizeFlag = flag.Int("size", 0, "body size in bytes for TestBacklogMemory and TestBacklogSurvivors (0 for each test's default)")
 
 // messagesOr returns the value of -messages, or fallback if the flag is not set.
 func messagesOr(fallback int) int {

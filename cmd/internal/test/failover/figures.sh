@@ -42,6 +42,7 @@ figure memory 900 "resident memory with 3,000,000 messages of 1 KiB and a limit 
 figure stall 600 "apply latency during snapshots of 5,000,000 messages" "$dir/fsm.test" "${once[@]}" SnapshotStall
 figure unchanged 600 "cost of a snapshot of 5,000,000 unchanged messages" "$dir/msgstore.test" "${once[@]}" SnapshotHold
 figure disk 900 "disk usage with one unacknowledged message while 20 GB pass through its queue" "${nodes[@]}" '^TestBacklogDisk$'
+figure survivors 900 "disk usage after 2 GiB are drained except for every thousandth message" "${nodes[@]}" '^TestBacklogSurvivors$'
 figure restart 600 "restart time after kill -9 with 5,000,000 messages and 10,000 queues" \
 	"${nodes[@]}" '^TestBacklogIdle$/^10000-queues-of-10-and-4900000$'
 figure throughput 900 "confirms per second with and without frequent snapshots" "${nodes[@]}" '^TestBacklogThroughput$'

@@ -31,7 +31,11 @@ type upgrade struct {
 	flags   []string // common to both releases
 	load    *load
 	counter *counter
+	mixed   *checkedQueue // a backlog that lasts until verify
 }
+
+// mixedSizes is the number of body sizes in upgrade.mixed. They double from 256 bytes to 1 MiB.
+const mixedSizes = 13
 
 func startReleased(t *testing.T, flags ...string) *upgrade {
 	if *released == "" {
@@ -46,8 +50,10 @@ func startReleased(t *testing.T, flags ...string) *upgrade {
 	c.Ready()
 	c.awaitLevel(uint16(*releasedLevel))
 	c.declareFanout()
-	c.Declare("filler")
-	return &upgrade{c, c.nodes[0].args, c.startLoad("all", "", 2, 300, 2), c.startCounter("live")}
+	mixed := &checkedQueue{name: "mixed", size: func(number int) int { return 256 << (number % mixedSizes) }}
+	c.Declare("filler", mixed.name)
+	c.publishChecked(mixed, mixedSizes)
+	return &upgrade{c, c.nodes[0].args, c.startLoad("all", "", 2, 300, 2), c.startCounter("live"), mixed}
 }
 
 // stop stops a node once its health check reports that the cluster keeps a quorum without it.
@@ -118,6 +124,24 @@ func (u *upgrade) restartFromSnapshot(n *node, binary string) {
 	n.AwaitLog("installed remote snapshot")
 }
 
+// growBacklogAndCrash adds bodies that reach a snapshot, and some that are too few to cause
+// another. It then kills and restarts all nodes.
+func (u *upgrade) growBacklogAndCrash() {
+	u.t.Helper()
+	applied := u.Leader().Metric("warren_raft_applied_index")
+	u.publishChecked(u.mixed, mixedSizes)
+	for _, n := range u.nodes {
+		n.wait(minTimeout, "a snapshot", func() error {
+			if index := n.Metric("warren_snapshot_index"); index <= applied {
+				return fmt.Errorf("the last has index %.0f", index)
+			}
+			return nil
+		})
+	}
+	u.publishChecked(u.mixed, mixedSizes-2)
+	u.killAndRestart()
+}
+
 // awaitStatus waits until `cluster status` of the given binary prints want.
 func (u *upgrade) awaitStatus(binary, want string) {
 	u.t.Helper()
@@ -138,6 +162,7 @@ func (u *upgrade) verify() {
 	u.counter.Stop()
 	hash := u.AwaitConverged().Members[0].StateHash
 	u.ExpectKept("kept", published)
+	u.expectChecked(u.mixed, 1)
 	for _, n := range u.nodes {
 		if n.Logged("state", "differ") || n.Logged("damaged") || n.Logged("corrupt") {
 			u.t.Errorf("%s reported a diverged or corrupt state", n.id)
@@ -158,6 +183,7 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 	u.awaitLevel(fsm.MaxFeatureLevel())
 	u.awaitStatus(*released, "leads in term")
 	u.expectAMQPToSurviveATransfer()
+	u.growBacklogAndCrash()
 	u.verify()
 }
 
@@ -171,6 +197,7 @@ func TestUpgradeUnderANewLeader(t *testing.T) {
 	u.restart(u.nodes[2], warren)
 	u.awaitLevel(fsm.MaxFeatureLevel())
 	u.expectAMQPToSurviveATransfer()
+	u.growBacklogAndCrash()
 	u.verify()
 }
 
@@ -180,6 +207,7 @@ func TestUpgradeIsRolledBackWhileTheLevelIsHeld(t *testing.T) {
 	u.restart(u.nodes[1], warren)
 	u.restart(u.nodes[2], warren)
 	u.awaitStatus(warren, "n1 has --max-feature-level set")
+	u.publishChecked(u.mixed, mixedSizes)
 	u.leaveBehind(u.nodes[2]) // the released binary has to open snapshots written by the new one
 	for _, n := range slices.Backward(u.nodes) {
 		u.restart(n, *released)
