@@ -12,7 +12,8 @@
 // # Files
 //
 // The log directory holds the segments (seg-<generation>), a few emptied segments kept for reuse
-// (free-<generation>), and a file named mark. Generations are never reused.
+// (free-<generation>), and a file named mark. Generations are never reused. Snapshots link
+// segments that hold message bodies; package segment decides which files may be changed or reused.
 //
 // A segment is a header followed by groups. A group is the output of one append: a group header
 // and one record per entry. The last group may be followed by zeros or, in a reused file, by stale

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"math"
 	"os"
 	"path"
+	"time"
 
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -67,7 +69,7 @@ func openMark(fs vfs.FS, dir string, haveSegments bool) (vfs.File, mark, error) 
 	n, err := f.ReadAt(data, 0)
 	if err != nil && err != io.EOF {
 		f.Close()
-		return nil, mark{}, classifyReadError(f, err)
+		return nil, mark{}, classifyReadError(name, err)
 	}
 	data = data[:n]
 	best, ok := decodeMark(data)
@@ -99,5 +101,62 @@ func (s *Store) writeMark(m mark) error {
 		return err
 	}
 	s.mark = m
+	return nil
+}
+
+// markLoop updates the mark at most once per MarkDelay. It exits when stop is closed or an update
+// fails.
+func (s *Store) markLoop() {
+	defer close(s.stopped)
+	timer := time.NewTimer(math.MaxInt64)
+	defer timer.Stop()
+	for {
+		select {
+		case <-s.stop:
+			return
+		case <-s.dirty:
+		}
+		timer.Reset(s.opt.MarkDelay)
+		select {
+		case <-s.stop:
+			return
+		case <-timer.C:
+		}
+		if !s.markMu.TryLock() { // another write of the mark file may be hung; retry later
+			select {
+			case s.dirty <- struct{}{}:
+			default:
+			}
+			continue
+		}
+		err := s.syncMarkLocked()
+		s.markMu.Unlock()
+		if err != nil {
+			return
+		}
+	}
+}
+
+// syncMark durably updates the mark file to cover all synced entries.
+func (s *Store) syncMark() error {
+	s.markMu.Lock()
+	defer s.markMu.Unlock()
+	return s.syncMarkLocked()
+}
+
+// syncMarkLocked is syncMark for a caller that holds markMu.
+func (s *Store) syncMarkLocked() error {
+	s.mu.RLock()
+	err := s.err
+	m := s.mark
+	m.complete = s.complete
+	m.tailEnd = uint64(s.synced)
+	s.mu.RUnlock()
+	if err != nil || m == s.mark {
+		return err
+	}
+	if err := s.writeMark(m); err != nil {
+		return s.fail(err)
+	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	shared "github.com/warrenmq/warren/fsm/store/segment"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -100,11 +101,7 @@ func (s *Store) recover() error {
 // It changes no content, so it leaves other errors to the next write.
 func (s *Store) reallocateTail() {
 	tail := s.segments[len(s.segments)-1]
-	info, err := tail.file.Stat()
-	if err == nil && info.Size() < s.opt.SegmentSize && errors.Is(tail.file.Allocate(s.opt.SegmentSize), syscall.ENOSPC) {
-		tail.unallocated = true
-		_ = tail.file.Truncate(info.Size()) // release any partial allocation
-	}
+	tail.unallocated = errors.Is(tail.file.Allocate(), syscall.ENOSPC)
 }
 
 // resync makes the recovered entries durable by rewriting and syncing everything after the mark,
@@ -203,7 +200,7 @@ func (s *Store) load() error {
 		}
 	}
 	for _, seg := range s.segments[:head] {
-		seg.file.Close()
+		seg.file.Retire()
 	}
 	s.segments = s.segments[head:]
 	s.first = max(s.first, s.mark.first)
@@ -274,14 +271,15 @@ func (s *Store) openSegment(generation uint64) (*segment, error) {
 	n, err := f.ReadAt(header[:], 0)
 	if err != nil && err != io.EOF {
 		f.Close()
-		return nil, classifyReadError(f, err)
+		return nil, classifyReadError(name, err)
 	}
 	h, ok := decodeSegmentHeader(header[:n])
 	if !ok || h.generation != generation {
 		f.Close()
 		return nil, &DamageError{File: name, Reason: "invalid segment header"}
 	}
-	return &segment{segmentHeader: h, seeded: h.seed(), file: f, end: segmentHeaderSize}, nil
+	file := shared.Inherit(s.describe(), f, generation == s.mark.tail)
+	return &segment{segmentHeader: h, seeded: h.seed(), file: file, end: segmentHeaderSize}, nil
 }
 
 // checkStaleMark fails if a segment that is newer than the last one named in the mark file contains
@@ -300,7 +298,7 @@ func (s *Store) checkStaleMark(generations []uint64) error {
 			return err
 		}
 		data, err := seg.readAll(nil)
-		seg.file.Close()
+		seg.file.Retire()
 		if err != nil {
 			return err
 		}
@@ -327,7 +325,7 @@ func (s *Store) checkComplete() error {
 	return nil
 }
 
-// retireUnused recycles or removes the segment files that are not part of the log.
+// retireUnused removes the segment files that are not part of the log. They may be linked.
 func (s *Store) retireUnused(generations []uint64) error {
 	free := s.free
 	s.free = nil
@@ -338,7 +336,7 @@ func (s *Store) retireUnused(generations []uint64) error {
 	}
 	for _, g := range generations {
 		if !slices.ContainsFunc(s.segments, func(seg *segment) bool { return seg.generation == g }) {
-			if err := s.retire(g); err != nil {
+			if err := s.retire(g, false); err != nil {
 				return err
 			}
 		}

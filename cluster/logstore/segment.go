@@ -12,7 +12,8 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/raft"
-	"github.com/warrenmq/warren/fsm/store/vfs"
+
+	shared "github.com/warrenmq/warren/fsm/store/segment"
 )
 
 const (
@@ -70,12 +71,14 @@ type position struct {
 type segment struct {
 	segmentHeader
 	seeded  uint32
-	file    vfs.File
+	file    *shared.File
 	base    uint64     // index of entries[0]; undefined if entries is empty
 	entries []position // costs 8 bytes of memory per entry
 	end     int64      // bytes in use, including the header
 	filled  int64      // bytes of the file ever written, including before it was reused; guarded by Store.writeMu
+	dropped int64      // offset up to which dropPages has freed the page cache; guarded by Store.writeMu
 
+	recycled    bool
 	unallocated bool // the disk was too full to preallocate the file
 }
 
@@ -147,7 +150,7 @@ func (s *segment) readAll(data []byte) ([]byte, error) {
 	data = slices.Grow(data[:0], int(info.Size()))[:info.Size()]
 	n, err := s.file.ReadAt(data, 0)
 	if err != nil && err != io.EOF {
-		return nil, classifyReadError(s.file, err)
+		return nil, classifyReadError(s.file.Name(), err)
 	}
 	return data[:n], nil
 }
@@ -164,9 +167,9 @@ type DamageError struct {
 
 // classifyReadError turns EIO into a *DamageError, because unreadable data is as lost as corrupt
 // data. It returns other errors unchanged.
-func classifyReadError(f vfs.File, err error) error {
+func classifyReadError(name string, err error) error {
 	if errors.Is(err, syscall.EIO) {
-		return &DamageError{File: f.Name(), Reason: err.Error(), Err: err}
+		return &DamageError{File: name, Reason: err.Error(), Err: err}
 	}
 	return err
 }
@@ -196,6 +199,7 @@ func (s *segment) scan(data []byte, limit int64) (stop int64, lostSynced bool) {
 		pos, sum, next = n, s.lastSum(), s.lastIndex()+1
 	}
 	s.end = pos
+	s.file.SetEnd(pos)
 	if limit == math.MaxInt64 {
 		for off := pos + 8; off+groupHeaderSize <= int64(len(data)); off += 8 {
 			if g, ok := decodeGroupHeader(data[off:], off, s.seeded); ok && g.synced >= s.next() {

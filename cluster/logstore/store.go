@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -18,6 +19,7 @@ const (
 	DefaultMarkDelay   = time.Second // see Options.MarkDelay
 	DefaultCacheSize   = 4 << 20     // bytes of recent entries kept in memory
 	maxFree            = 2           // emptied segments kept for reuse
+	dropStep           = 2 << 20     // bytes that dropPages frees at once
 	maxSegment         = math.MaxUint32
 	// maxUnsynced is the number of bytes after which the store calls fsync within one append. An
 	// append can be a 128 MiB transaction, and a single fsync of that size could exceed the
@@ -207,10 +209,29 @@ func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 // entry without a gap; an empty log accepts any first index. The caller must not modify the
 // entries' slices afterwards.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
+	s.dropPages()
 	if err := s.WriteLogs(logs); err != nil {
 		return err
 	}
 	return s.Sync()
+}
+
+// dropPages frees the page cache behind the end of a new segment, for the next appends to reuse.
+// The log needs new files while a backlog grows, and a follower does not read those bodies. A
+// recycled file keeps its pages, and so does a leader, which appends with WriteLogs.
+func (s *Store) dropPages() {
+	if !s.writeMu.TryLock() {
+		return
+	}
+	defer s.writeMu.Unlock()
+	if len(s.segments) == 0 {
+		return
+	}
+	tail := s.segments[len(s.segments)-1]
+	if end := (tail.end - s.opt.CacheSize) / dropStep * dropStep; !tail.recycled && end > tail.dropped {
+		tail.file.DropCache(tail.dropped, end-tail.dropped)
+		tail.dropped = end
+	}
 }
 
 // WriteLogs is like StoreLogs but does not wait for the fsync. The entries are readable at once,
@@ -234,11 +255,8 @@ func (s *Store) WriteLogs(logs []*raft.Log) error {
 	}
 	tail := s.segments[len(s.segments)-1]
 	if tail.end+size > s.segmentLimit(tail) && len(tail.entries) > 0 {
-		if err := s.Sync(); err != nil {
+		if err := s.roll(size); err != nil {
 			return err
-		}
-		if err := s.startSegment(tail, len(tail.entries), size, s.complete); err != nil {
-			return s.fail(err)
 		}
 		tail = s.segments[len(s.segments)-1]
 	}
@@ -248,6 +266,19 @@ func (s *Store) WriteLogs(logs []*raft.Log) error {
 	}
 	if s.publish(logs, tail, entries) {
 		return s.Sync()
+	}
+	return nil
+}
+
+// roll syncs and seals the last segment, which must have entries, and starts one with space for an
+// append of groupSize bytes. The caller holds writeMu.
+func (s *Store) roll(groupSize int64) error {
+	if err := s.Sync(); err != nil {
+		return err
+	}
+	tail := s.segments[len(s.segments)-1]
+	if err := s.startSegment(tail, len(tail.entries), groupSize, s.complete); err != nil {
+		return s.fail(err)
 	}
 	return nil
 }
@@ -373,6 +404,7 @@ func (s *Store) publish(logs []*raft.Log, tail *segment, entries []position) (fi
 	}
 	tail.entries = append(tail.entries, entries...)
 	tail.end += int64(len(s.buf))
+	tail.file.SetEnd(tail.end)
 	if s.first == 0 {
 		s.first, first = logs[0].Index, true
 	}
@@ -406,63 +438,6 @@ func (s *Store) fail(err error) error {
 	return s.err
 }
 
-// markLoop updates the mark at most once per MarkDelay. It exits when stop is closed or an update
-// fails.
-func (s *Store) markLoop() {
-	defer close(s.stopped)
-	timer := time.NewTimer(math.MaxInt64)
-	defer timer.Stop()
-	for {
-		select {
-		case <-s.stop:
-			return
-		case <-s.dirty:
-		}
-		timer.Reset(s.opt.MarkDelay)
-		select {
-		case <-s.stop:
-			return
-		case <-timer.C:
-		}
-		if !s.markMu.TryLock() { // another write of the mark file may be hung; retry later
-			select {
-			case s.dirty <- struct{}{}:
-			default:
-			}
-			continue
-		}
-		err := s.syncMarkLocked()
-		s.markMu.Unlock()
-		if err != nil {
-			return
-		}
-	}
-}
-
-// syncMark durably updates the mark file to cover all synced entries.
-func (s *Store) syncMark() error {
-	s.markMu.Lock()
-	defer s.markMu.Unlock()
-	return s.syncMarkLocked()
-}
-
-// syncMarkLocked is syncMark for a caller that holds markMu.
-func (s *Store) syncMarkLocked() error {
-	s.mu.RLock()
-	err := s.err
-	m := s.mark
-	m.complete = s.complete
-	m.tailEnd = uint64(s.synced)
-	s.mu.RUnlock()
-	if err != nil || m == s.mark {
-		return err
-	}
-	if err := s.writeMark(m); err != nil {
-		return s.fail(err)
-	}
-	return nil
-}
-
 // Close brings the mark up to date and closes the files. It is idempotent.
 func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
@@ -485,7 +460,7 @@ func (s *Store) Close() error {
 
 func (s *Store) closeFiles() {
 	for _, seg := range s.segments {
-		seg.file.Close()
+		seg.file.Retire()
 	}
 	s.segments = nil
 	if s.markFile != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+
+	shared "github.com/warrenmq/warren/fsm/store/segment"
 )
 
 // maxRemovalsPerStep limits how many segments are removed while appends are blocked. Each removal
@@ -146,13 +148,13 @@ func (s *Store) startSegment(prev *segment, n int, groupSize int64, complete uin
 	}
 	if err := s.writeMark(m); err != nil {
 		s.markMu.Unlock()
-		seg.file.Close()
+		seg.file.Retire()
 		return err
 	}
 	removed := s.switchTo(seg, prev, n, complete)
 	s.markMu.Unlock()
-	if prev != nil { // release the truncated and preallocated space
-		if err := prev.file.Truncate(prev.end); err != nil {
+	if prev != nil {
+		if err := prev.file.Seal(prev.end); err != nil {
 			return err
 		}
 	}
@@ -196,7 +198,7 @@ func (s *Store) trimCache(first, last uint64) {
 	}
 	for len(s.cache) > 0 && s.cache[0].Index < first {
 		s.cached -= int64(recordSize(s.cache[0]))
-		s.cache = s.cache[1:]
+		s.cache[0], s.cache = nil, s.cache[1:]
 	}
 }
 
@@ -237,8 +239,8 @@ func (s *Store) create(h segmentHeader, size int64) (*segment, error) {
 		f.Close()
 		return nil, err
 	}
-	return &segment{segmentHeader: h, seeded: h.seed(), file: f, end: segmentHeaderSize,
-		filled: max(info.Size(), segmentHeaderSize), unallocated: unallocated}, nil
+	return &segment{segmentHeader: h, seeded: h.seed(), file: shared.New(s.describe(), f), end: segmentHeaderSize,
+		filled: max(info.Size(), segmentHeaderSize), recycled: info.Size() > 0, unallocated: unallocated}, nil
 }
 
 // unallocatedDivisor shortens the segments on a full disk. Only whole segments are freed, and the
@@ -264,18 +266,23 @@ func (s *Store) OutOfSpace() bool {
 // for reuse and removes the rest.
 func (s *Store) recycle(removed []*segment) error {
 	for _, seg := range removed {
-		if err := seg.file.Close(); err != nil {
+		recyclable, err := seg.file.Retire()
+		if err != nil {
 			return err
 		}
-		if err := s.retire(seg.generation); err != nil {
+		if err := s.retire(seg.generation, recyclable); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) retire(generation uint64) error {
-	return s.keepFree(s.path(segmentName(generation)), s.path(fmt.Sprintf("free-%016x", generation)))
+func (s *Store) retire(generation uint64, recyclable bool) error {
+	name := s.path(segmentName(generation))
+	if !recyclable {
+		return s.opt.FS.Remove(name)
+	}
+	return s.keepFree(name, s.path(fmt.Sprintf("free-%016x", generation)))
 }
 
 // keepFree keeps a segment file for later reuse by renaming it to the path free. It removes the
