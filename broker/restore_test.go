@@ -106,7 +106,7 @@ func TestFailedRestoreCanBeRepeated(t *testing.T) {
 		},
 		"newer": func(t *testing.T, a *testNode, export []byte) {
 			export = bytes.Clone(export)
-			export[7]++
+			export[7] = 15
 			wantError(t, a.restore(t.Context(), bytes.NewReader(export)), fsm.PreconditionFailed, "newer release")
 		},
 		"error in place of EOF": func(t *testing.T, a *testNode, export []byte) {

@@ -114,6 +114,7 @@ type Report struct {
 	ClusterID    string // cluster ID in the replicated state; "" until it is written
 	Bytes        uint64 // size of the state that snapshots store on disk
 	SnapshotDue  bool   // a snapshot would free memory that is needed soon
+	Reclaimable  bool   // a snapshot would free disk space
 	Unfinished   uint64 // bytes of partly received messages, which every snapshot writes again
 	BurstBytes   uint64 // size of a burst of queued messages for which a snapshot may wait; may be 0
 	Warning      string // describes ports that are open to other hosts without a login; "" if none is

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/storage"
+	"github.com/warrenmq/warren/fsm/store/segment"
 )
 
 // machine wraps the state machine for Raft. It tracks the applied index and lets goroutines wait
@@ -28,6 +31,9 @@ type machine struct {
 	// A leader commits entries before its own fsync has finished.
 	waitSynced func(index uint64) bool
 	halted     bool // waitSynced has failed; used only on Raft's FSM goroutine
+
+	stores   *storage.Stores // set before Raft starts
+	isLeader func() bool
 
 	onInstall func() // called after restoring a snapshot sent by the leader
 	// recordLevel stores the state's feature level in the identity file.
@@ -55,7 +61,7 @@ func (m *machine) Apply(l *raft.Log) any {
 		return errHalted
 	}
 	began := time.Now()
-	result := m.fsm.Apply(l)
+	result := m.apply(l)
 	if m.observe != nil {
 		m.observe(time.Since(began))
 	}
@@ -65,6 +71,21 @@ func (m *machine) Apply(l *raft.Log) any {
 	m.logBytes.Add(int64(len(l.Data)))
 	m.advance(l.Index)
 	return result
+}
+
+// segmentFSM is a state machine that can leave data in the log. Package fsm describes the method.
+type segmentFSM interface {
+	ApplyAt(l *raft.Log, at segment.Position, cache bool) (retained bool, err error)
+}
+
+func (m *machine) apply(l *raft.Log) any {
+	fsm, ok := m.fsm.(segmentFSM)
+	if !ok {
+		return m.fsm.Apply(l)
+	}
+	retained, err := fsm.ApplyAt(l, m.stores.Locate(l.Index), m.isLeader())
+	m.stores.Applied(l, retained)
+	return err
 }
 
 func (m *machine) advance(index uint64) {

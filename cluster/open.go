@@ -92,7 +92,7 @@ func (n *Node) open() error {
 	n.transport = transport.New(n.streams, transport.Options{
 		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
 		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower, Admit: n.admitAppend,
-		HeartbeatTimeout: c.Timing.Heartbeat,
+		HeartbeatTimeout: c.Timing.Heartbeat, Entries: &n.stores.Entries,
 	})
 	if reason := n.identity.Get().Quarantined; reason != "" {
 		n.eligibility.Quarantined.Store(true)
@@ -143,7 +143,7 @@ func (n *Node) openDataDir() error {
 	n.log = n.log.With("node", id.NodeID)
 	n.machine = &machine{
 		fsm: c.FSM, observe: c.ObserveApply, report: c.Report, progress: c.Restoring, log: n.log,
-		fatal: n.fail, onInstall: n.checkRestoredState, recordLevel: n.recordFeatureLevel,
+		fatal: n.fail, onInstall: n.checkRestoredState, recordLevel: n.recordFeatureLevel, isLeader: n.isLeader,
 		// n.stores is set below, before Raft can call these two functions.
 		waitSynced:     func(index uint64) bool { return n.stores.WaitSynced(index) },
 		newestSnapshot: func() uint64 { i, _ := n.stores.NewestSnapshot(); return i },
@@ -156,6 +156,7 @@ func (n *Node) openDataDir() error {
 	if n.stores, err = storage.Open(n.storageOptions()); err != nil {
 		return err
 	}
+	n.machine.stores = n.stores
 	if id.Log == "" {
 		if err := n.identity.Update(func(v *peer.Record) { v.Log = n.config.LogStore }); err != nil {
 			return err

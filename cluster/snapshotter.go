@@ -101,7 +101,7 @@ func (s *snapshotter) isDue(bytes int64) bool {
 	case stateBytes+max(threshold, s.stateBytes/4) <= s.stateBytes:
 		return true
 	default:
-		return s.stateBytes+threshold <= s.prevStateBytes && since >= reclaimDelay
+		return (state.Reclaimable || s.stateBytes+threshold <= s.prevStateBytes) && since >= reclaimDelay
 	}
 }
 

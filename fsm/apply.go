@@ -5,12 +5,14 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
 // applyContext holds what is valid only while one log entry is applied. It is reset at the start of
 // each entry and is neither hashed nor stored in snapshots.
 type applyContext struct {
 	decoder command.Decoder // the unread part of the entry; a local variable would be allocated
+	bodies  *msgstore.Entries
 
 	command         int    // index of the current command
 	position        uint64 // messages published so far in this entry; the second half of a Message.ID
@@ -45,7 +47,7 @@ func (e *applyContext) userChanged(name string) {
 
 // apply applies one log entry and returns a result for each command, reusing buf if it is large
 // enough. The entry's other effects are left in s.entry. After an error the state is unusable.
-func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Result) (Header, []Result, error) {
+func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries, ring *hashRing, buf []Result) (Header, []Result, error) {
 	start := command.NewDecoder(entry)
 	h := start.Header()
 	if h.Version != command.EntryVersion && len(entry) > 0 {
@@ -54,7 +56,7 @@ func (s *state) apply(index, term uint64, entry []byte, ring *hashRing, buf []Re
 	if start.Failed() {
 		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
-	s.index, s.term, s.entry = index, term, applyContext{}
+	s.index, s.term, s.entry = index, term, applyContext{bodies: bodies}
 	results := slices.Grow(buf[:0], int(h.Count))[:h.Count]
 	if h.Term != term { // the batch was built in a different term than it was logged in (rule 1)
 		for i := range results {
@@ -111,6 +113,9 @@ func (s *state) applyNext(d *command.Decoder, ring *hashRing) (Result, error) {
 		}
 		return s.applySettle(&s.settle), nil
 	default:
+		if op != OpSteps && op != OpMark && op != OpClaim { // these consist of numbers
+			s.entry.bodies.Retain()
+		}
 		c, err := d.Command(op)
 		if err != nil {
 			return Result{}, err

@@ -14,10 +14,11 @@ func (m *Machine) localRecord(queue uint64, corrupt []byte) []byte {
 	if !ok {
 		return nil
 	}
-	if local, localHash := m.frame(queue, sequence); sameFrameHead(local, corrupt) || len(local) == len(corrupt) && localHash == hash {
+	local, localHash := m.frame(queue, sequence)
+	if like := store.InFormOf(local, corrupt); sameFrameHead(like, corrupt) || len(like) == len(corrupt) && localHash == hash {
 		return local
 	}
-	if local, _ := m.frame(queue, m.sequenceOf(queue, hash)); sameFrameHead(local, corrupt) {
+	if local, _ := m.frame(queue, m.sequenceOf(queue, hash)); sameFrameHead(store.InFormOf(local, corrupt), corrupt) {
 		return local
 	}
 	return nil

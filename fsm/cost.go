@@ -3,6 +3,7 @@ package fsm
 import (
 	"math"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -170,7 +171,10 @@ func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (wor
 		cost.Work += int64(more) * int64(len(s.router.keys))
 	}
 	if copies > 1 {
-		size := int64(copyOverhead + len(p.Properties) + len(p.Body))
+		size := int64(copyOverhead + len(p.Properties))
+		if len(p.Body) < msgstore.MinLoggedBody || !e.machine.bodies.InLog() {
+			size += int64(len(p.Body))
+		}
 		if u := s.upload(p.Session, p.Upload); u != nil {
 			size += int64(u.total)
 		}

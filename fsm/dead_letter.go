@@ -114,7 +114,7 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 		properties := StripBCC(d.Properties)
 		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.Key, Properties: properties, Body: body, Deaths: d.Deaths,
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
-		letter.Hash = letter.Digest()
+		s.entry.bodies.Complete(letter)
 		s.entry.capacityChecked = q.rules.retainDeadLetters
 		refused, _ = s.enqueue(queues, letter)
 		s.entry.capacityChecked = false

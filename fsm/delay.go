@@ -110,9 +110,9 @@ func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64) {
 	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties,
 		Body: body, ID: s.messageID(s.entry.position)}
 	s.entry.position++
-	c.Hash = c.Digest()
+	s.entry.bodies.Complete(c)
 	q.messages.Append(c, max(s.clock, 1)+ms)
-	s.enqueuedBytes += c.MemorySize()
+	s.enqueuedBytes += c.Size()
 }
 
 // wouldDrop reports whether q is full and would refuse a message whose delay is over without
@@ -182,7 +182,7 @@ func (s *state) applyRelease(c *Release) Result {
 		properties := negateDelay(p.Properties, s.featureLevel)
 		*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
-		m.Hash = m.Digest()
+		s.entry.bodies.Complete(m)
 		refused, _ := s.enqueue(queues, m) // a queue that refuses here dead-letters the message
 		s.counters.routed += uint64(len(queues) - refused)
 		routed -= uint32(refused)

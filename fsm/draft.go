@@ -42,7 +42,7 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.state
-	s.entry = applyContext{}
+	s.entry = applyContext{bodies: &d.bodies}
 	before := s.objectSum()
 	encoded := command.NewDecoder(command.Append(nil, c))
 	r, err := s.applyNext(&encoded, &d.hashes)

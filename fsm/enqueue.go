@@ -73,7 +73,7 @@ func (s *state) enqueueRouted(q *queue, p *Publish) {
 	m := s.newContent(len(body))
 	*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: s.messageID(s.entry.position), Transient: table.IsTransient(p.Properties)}
-	m.Hash = m.Digest()
+	s.entry.bodies.Complete(m)
 	s.entry.position++
 	s.enqueue([]*queue{q}, m)
 	s.counters.published++

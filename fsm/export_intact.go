@@ -22,7 +22,9 @@ func (m *Machine) ExportIntact(open func(ExportHead) (io.Writer, error)) error {
 		return err
 	}
 	defer s.release()
-	manifest := s.StreamManifest()
+	defer s.PinLog()()
+	manifest := s.PlanStream(false)
+	manifest.Intact = true
 	var length byteCounter
 	_ = manifest.Write(&length) // a byteCounter never fails
 	head := ExportHead{Index: s.index, FeatureLevel: level, Bytes: uint64(length)}
@@ -38,7 +40,7 @@ func (m *Machine) ExportIntact(open func(ExportHead) (io.Writer, error)) error {
 	if err != nil {
 		return err
 	}
-	return s.StreamIntact(w, manifest)
+	return s.WriteStream(w, manifest)
 }
 
 func (m *Machine) snapshotOutsideRestore() (s *snapshot, level uint16, err error) {

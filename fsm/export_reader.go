@@ -89,6 +89,9 @@ func OpenExport(r io.Reader) (*ExportReader, error) {
 	x := &ExportReader{source: failureReader{Reader: r}}
 	x.in = bufio.NewReaderSize(&x.source, restorePartBytes)
 	m, err := store.ReadManifest(x.in)
+	if err == nil && len(m.Segments) > 0 {
+		err = errors.New("it includes log segments, which only a node of its own cluster can use")
+	}
 	if err != nil {
 		return nil, x.explain(err)
 	}

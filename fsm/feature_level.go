@@ -34,6 +34,7 @@ var featureLevels = []featureLevel{
 	8:  {imageVersion: 10, hashVersion: 11, migrate: (*state).migrateToStreamPolicies},
 	9:  {imageVersion: 11, hashVersion: 12, migrate: (*state).tieStoredShovels},
 	10: {imageVersion: 12, hashVersion: 13},
+	11: {imageVersion: 13, hashVersion: 14},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
@@ -69,6 +70,8 @@ const (
 	// levelArgumentValues is the level from which a redeclaration may spell a value differently,
 	// and an empty x-queue-type counts as none.
 	levelArgumentValues = 10
+	// levelLinkedSegments is the level from which message files may refer to bodies in log segments.
+	levelLinkedSegments = 11
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

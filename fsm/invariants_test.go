@@ -366,7 +366,7 @@ func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 // random numbers.
 func TestRule24OnlyOneFileImportsRaft(t *testing.T) {
 	allowed := []string{"github.com/warrenmq/warren/fsm/store", "github.com/warrenmq/warren/fsm/store/vfs", "github.com/vmihailenco/msgpack/v5",
-		"github.com/cespare/xxhash/v2", "github.com/agnivade/levenshtein"}
+		"github.com/warrenmq/warren/fsm/store/segment", "github.com/cespare/xxhash/v2", "github.com/agnivade/levenshtein"}
 	const internal = "github.com/warrenmq/warren/fsm/internal/"
 	own, err := filepath.Glob("*.go")
 	if err != nil {

@@ -145,7 +145,7 @@ func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 	}
 	s.touch(q)
 	s.kill(q, q.messages.Append(c, 0), MaxLength)
-	s.enqueuedBytes += c.MemorySize()
+	s.enqueuedBytes += c.Size()
 	s.counters.routed++
 	s.counters.droppedMaxLength++
 }

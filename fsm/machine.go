@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/spool"
+	"github.com/warrenmq/warren/fsm/store/segment"
 )
 
 // Deadly identifies a command that left messages of a queue awaiting dead-lettering.
@@ -147,9 +148,10 @@ type Machine struct {
 
 	applying sync.Mutex   // held across a state change and its notification, to keep them in order
 	buffer   *entryBuffer // entries applied during a state transfer (see Keep); guarded by applying
-	mu       sync.RWMutex // guards state, files, hashes and failed
+	mu       sync.RWMutex // guards state, files, bodies, hashes and failed
 	state    *state
 	files    *msgstore.Files // message files in use; replaced together with state
+	bodies   msgstore.Entries
 	hashes   hashRing
 	failed   error // the error that stopped Apply
 
@@ -177,6 +179,12 @@ func New(o Options) *Machine {
 // an error for an unknown format version, an unknown opcode or malformed bytes; the node must then
 // stop rather than diverge. It returns nil results if the observer did not keep them.
 func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
+	results, _, err := m.applyAt(index, term, entry, segment.Position{}, false)
+	return results, err
+}
+
+// applyAt implements Apply and raftFSM.ApplyAt.
+func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position, cache bool) (_ []Result, retained bool, _ error) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	if m.buffer != nil { // may write a file during a repair, which has no effect on the state
@@ -186,10 +194,19 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	s := m.state
 	if m.failed != nil || index <= s.index {
 		defer m.mu.Unlock()
-		return nil, m.failed
+		return nil, true, m.failed
 	}
 	churn := s.churn
-	h, results, err := s.apply(index, term, entry, &m.hashes, m.resultBuffer())
+	if s.featureLevel < levelLinkedSegments || m.files == nil {
+		at = segment.Position{}
+	}
+	var cacheBytes uint64
+	if cache {
+		cacheBytes = m.bodyMemory() / entryCacheDivisor
+	}
+	m.bodies.Begin(index, entry, at)
+	h, results, err := s.apply(index, term, entry, &m.bodies, &m.hashes, m.resultBuffer())
+	retained = m.bodies.End(cacheBytes) || m.buffer != nil
 	m.failed = err
 	m.featureLevel.Store(uint32(s.featureLevel))
 	if s.exchangesChanged {
@@ -212,9 +229,9 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)
-		return nil, nil
+		return nil, retained, nil
 	}
-	return results, err
+	return results, retained, err
 }
 
 // Recycle returns an entry's results to the machine for reuse, which avoids most of Apply's

@@ -61,7 +61,7 @@ func (s *state) move(q *queue, m *Moved) Result {
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: s.messageID(s.entry.position), Transient: table.IsTransient(p.Properties)}
-	c.Hash = c.Digest()
+	s.entry.bodies.Complete(c)
 	s.entry.position++
 	s.entry.capacityChecked = true
 	s.enqueue(queues, c)

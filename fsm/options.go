@@ -77,3 +77,6 @@ func (m *Machine) bodyMemory() uint64 {
 
 // minBodyDivisor sets the minimum body cache to BodyMemory / minBodyDivisor.
 const minBodyDivisor = 8
+
+// entryCacheDivisor limits the leader's cache of recent log entries to a share of the body cache.
+const entryCacheDivisor = 4

@@ -150,7 +150,7 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: s.messageID(position), Transient: table.IsTransient(p.Properties)}
-	c.Hash = c.Digest()
+	s.entry.bodies.Complete(c)
 	refused, longest = s.enqueue(queues, c)
 	s.counters.routed += uint64(len(queues) - refused)
 	return routed - uint32(refused), refused, longest
@@ -168,7 +168,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 	var persistent *msgstore.Content // persistent copy of a transient message, for quorum queues (rule 9)
 	for _, q := range queues {
 		limited := q.rules.limited()
-		if limited && !s.entry.capacityChecked && !q.hasCapacity(1, uint64(len(c.Body))) {
+		if limited && !s.entry.capacityChecked && !q.hasCapacity(1, uint64(c.BodySize())) {
 			s.refuseMessage(q, c)
 			refused++
 			continue
@@ -192,7 +192,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 		} else {
 			q.messages.Enqueue(code, c, now, expires)
 		}
-		s.enqueuedBytes += c.MemorySize()
+		s.enqueuedBytes += c.Size()
 		s.touch(q)
 		if q.window.tracksQueue() {
 			s.recordQueued(q, c.Properties)
@@ -213,7 +213,7 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 			s.entry.grown = append(s.entry.grown, q.number)
 		}
 	}
-	s.copiedBytes += uint64(max(len(queues)-refused-1, 0)) * c.MemorySize()
+	s.copiedBytes += uint64(max(len(queues)-refused-1, 0)) * c.Size()
 	if len(s.overfull) > 0 {
 		s.trimOverfull(queues)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/fsm/store"
+	"github.com/warrenmq/warren/fsm/store/segment"
 )
 
 // FSM returns the machine's adapter for hashicorp/raft. Results reach the broker through the
@@ -18,16 +19,23 @@ func (m *Machine) FSM() raft.FSM { return raftFSM{m} }
 type raftFSM struct{ m *Machine }
 
 func (f raftFSM) Apply(entry *raft.Log) any {
-	_, err := f.m.Apply(entry.Index, entry.Term, entry.Data)
-	if err == nil {
-		return nil
+	_, err := f.ApplyAt(entry, segment.Position{}, false)
+	return err
+}
+
+// ApplyAt applies an entry whose data is durable at a position of the log, where larger bodies then
+// stay. With cache, they are also kept in memory for a while. Unless retained is true, the caller
+// may reuse the entry's memory.
+func (f raftFSM) ApplyAt(entry *raft.Log, at segment.Position, cache bool) (retained bool, err error) {
+	if _, retained, err = f.m.applyAt(entry.Index, entry.Term, entry.Data, at, cache); err == nil {
+		return retained, nil
 	}
 	err = fmt.Errorf("apply log entry: %w", err)
 	if f.m.options.OnFatal == nil {
 		panic(err)
 	}
 	f.m.options.OnFatal(err)
-	return err
+	return true, err
 }
 
 // StoreConfiguration does nothing. Without it, Raft would refuse to take a snapshot after a

@@ -174,7 +174,7 @@ func (p *pendingRestore) take(tail []byte) []byte {
 func (s *state) applyRestoreImage(b []byte) error {
 	p := s.pending
 	m, err := store.ReadManifest(bytes.NewReader(b))
-	if err != nil || len(m.State) == 0 || len(p.image) > 0 {
+	if err != nil || len(m.State) == 0 || len(m.Segments) > 0 || len(p.image) > 0 {
 		return errors.New("its manifest is malformed or repeated") // err depends on the release
 	}
 	p.setImage(m.State)

@@ -65,8 +65,8 @@ func (m *Machine) messageFiles() (*msgstore.Files, error) {
 	return m.files, nil
 }
 
-// Uncollected reports whether the last snapshot lacked the disk space to finish compaction. The
-// next snapshot continues it.
+// Uncollected reports whether the last snapshot left compaction for the next one: for lack of disk
+// space, or because releasing a linked log segment takes several snapshots.
 func (m *Machine) Uncollected() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -156,6 +156,7 @@ func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *sn
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		state.writtenBytes = received
+		m.bodies.Evict(s.index)
 	}
 	s.Memory = func() (used, budget uint64) {
 		m.mu.RLock()

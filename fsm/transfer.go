@@ -23,13 +23,20 @@ const spoolDir = "transfer"
 
 // Export writes the whole state at one index as a stream that Replace can read. Apply continues
 // while the stream is written.
-func (m *Machine) Export(w io.Writer) (index uint64, err error) {
+func (m *Machine) Export(w io.Writer) (index uint64, err error) { return m.export(w, false) }
+
+// ExportToPeer is like Export, but a body that several queues share stays shared. OpenExport cannot
+// read the result.
+func (m *Machine) ExportToPeer(w io.Writer) (index uint64, err error) { return m.export(w, true) }
+
+func (m *Machine) export(w io.Writer, segments bool) (index uint64, err error) {
 	s, err := m.takeSnapshot()
 	if err != nil {
 		return 0, err
 	}
 	defer s.release()
-	return s.index, s.Stream(w)
+	defer s.PinLog()()
+	return s.index, s.WriteStream(w, s.PlanStream(segments))
 }
 
 // Replace replaces the whole state with an exported one. Apply then skips entries up to that

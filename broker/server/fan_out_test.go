@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/nodetest"
@@ -17,7 +18,7 @@ func TestWideFanOutBlocksNobody(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const queues, messages = 40, 5
 		var log nodetest.Log
-		nodes := testCluster{nodetest.Start(t, 3, log.Capture, func(c *server.Config) { c.Memory.Unwritten = 256 << 10 }), t}
+		nodes := testCluster{nodetest.Start(t, 3, log.Capture, func(c *server.Config) { c.Memory.Unwritten = 32 << 10 }), t}
 		nodes.AwaitFeatureLevel()
 		leader, followers := nodes.Roles()
 		conn := nodes.dial(followers[0])
@@ -27,7 +28,7 @@ func TestWideFanOutBlocksNobody(t *testing.T) {
 		}
 		ch.Confirm()
 		for range messages {
-			ch.Put("amq.fanout", "", strings.Repeat("x", 10_000))
+			ch.Put("amq.fanout", "", strings.Repeat("x", 1000))
 		}
 		ch.Settled(1, messages)
 		nodes.Await("a snapshot", func() bool { _, unwritten := leader.Machine().Bodies(); return unwritten == 0 })
@@ -53,5 +54,25 @@ func TestWideFanOutBlocksNobody(t *testing.T) {
 		ch.ExpectDepth("0", messages)
 		ch.ExpectDepth("1", messages)
 		nodes.Await("the end of the upload", func() bool { return leader.Machine().Totals().UploadBytes == 0 })
+	})
+}
+
+func TestFanOutOfLargerBodiesIsNotDelayed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := testCluster{nodetest.Start(t, 1, func(c *server.Config) { c.Memory.Unwritten = 1 << 20 }), t}
+		nodes.AwaitFeatureLevel()
+		ch := nodes.dial(nodes.Nodes[0]).Channel(1)
+		for i := range 50 {
+			ch.Bind(ch.Queue(fmt.Sprint(i)), "amq.fanout", "", nil)
+		}
+		ch.Confirm()
+		began := time.Now()
+		for range 20 {
+			ch.Put("amq.fanout", "", strings.Repeat("x", 64<<10))
+		}
+		ch.Settled(1, 20)
+		if took := time.Since(began); took > 100*time.Millisecond {
+			t.Errorf("the confirms took %v of virtual time", took)
+		}
 	})
 }

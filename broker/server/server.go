@@ -236,7 +236,7 @@ func (s *Server) report() cluster.Report {
 	totals, resources := s.machine.Totals(), s.resources()
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
 		Bytes: totals.MessageBytes, Unfinished: totals.UploadBytes, SnapshotDue: s.snapshotDue(), Resources: resources,
-		BurstBytes: s.disk.burstBytes(resources.DiskFree), Warning: s.exposure()}
+		BurstBytes: s.burstBytes(resources.DiskFree), Reclaimable: s.machine.Uncollected(), Warning: s.exposure()}
 }
 
 func (s *Server) stateFailed(err error) {

@@ -71,8 +71,8 @@ func TestFanOutWaitDoesNotBlameConnections(t *testing.T) {
 		}
 		held.Store(true)
 		defer held.Store(false)
-		for range 10 {
-			ch.Put("amq.fanout", "", strings.Repeat("x", tinyBody))
+		for range 500 {
+			ch.Put("amq.fanout", "", strings.Repeat("x", 1000)) // a larger body would not be copied
 		}
 		s.awaitProblem(`are written to disk", "advice": "publish less or to fewer queues`, true)
 	})

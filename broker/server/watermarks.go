@@ -59,6 +59,16 @@ func (s *Server) snapshotDue() bool {
 	return s.callsForSnapshot(unwritten) || s.machine.Mended()
 }
 
+// burstBytes returns cluster.Report.BurstBytes. A snapshot need not wait if most of the recent
+// bytes are bodies in the log, because it does not write those again.
+func (s *Server) burstBytes(free uint64) uint64 {
+	_, unwritten := s.machine.Bodies()
+	if _, recent := s.machine.Received(); unwritten < recent/4 {
+		return 0
+	}
+	return s.disk.burstBytes(free)
+}
+
 // ingested returns the total size of the messages received since startup.
 func (s *Server) ingested() uint64 {
 	all, _ := s.machine.Received()

@@ -132,7 +132,8 @@ func TestTwoCorruptNodesDoNotFlapLeadership(t *testing.T) {
 		first := c.Leader()
 		second, third := (first+1)%Nodes, (first+2)%Nodes
 		c.Crash(third, 0)
-		for i, body := range map[int]string{first: "body 042 ", second: "body 142 "} {
+		for _, i := range []int{first, second} {
+			const body = "body 042 "
 			disk := c.machines[i].disk
 			places := map[string]int64{}
 			findBody(t, disk, path.Join(dataDir, "messages"), body, func(name string, at int64) error { places[name] = at; return nil })

@@ -31,6 +31,8 @@ type reader struct {
 	id      string
 	dir     string
 	parts   []part          // unread parts; the first may be partly read
+	layout  []byte          // encoded
+	pieces  []piece         // decoded from layout by the first ReadAt
 	files   map[string]bool // base names of the linked files
 	stream  vfs.File
 	size    int64  // size of the stream file
@@ -55,7 +57,7 @@ func (s *Store) newReader(meta *raft.SnapshotMeta) (*reader, error) {
 	if !ok {
 		return nil, &ErrDamaged{name, sealedHeaderSize, "the layout is malformed"}
 	}
-	r := &reader{store: s, id: meta.ID, dir: dir, parts: l.parts, want: l.sum, files: make(map[string]bool),
+	r := &reader{store: s, id: meta.ID, dir: dir, parts: l.parts, layout: body, want: l.sum, files: make(map[string]bool),
 		open: make(map[string]vfs.File), bufSize: int(min(meta.Size, readBuffer))}
 	var size, streamed int64
 	for _, p := range l.parts {

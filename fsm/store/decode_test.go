@@ -8,7 +8,7 @@ import (
 )
 
 func sampleManifest() *Manifest {
-	return &Manifest{State: []byte("state"), Queues: []Queue{
+	return &Manifest{State: []byte("state"), Segments: []Segment{{2, 1 << 26}, {5, 0}}, Queues: []Queue{
 		{Number: 1, Last: 10, Count: 3, Bytes: 99, Sum: 1 << 63, NextFile: 4, Changes: []Change{{2, 1, 0}, {9, 3, 1 << 41}},
 			Files: []File{{Number: 1, Length: 1000, Index: 900, Records: 9, Valid: 3, Live: []Extent{{32, 100}, {300, 400}}}}},
 		{Number: 7, Last: 0, NextFile: 1},
@@ -42,7 +42,7 @@ func FuzzManifest(f *testing.F) {
 			return
 		}
 		again, err := ReadManifest(bytes.NewReader(manifestBytes(m)))
-		if err != nil || !reflect.DeepEqual(again.Queues, m.Queues) {
+		if err != nil || !reflect.DeepEqual(again, m) {
 			t.Fatalf("manifest did not round-trip: %v", err)
 		}
 	})
@@ -53,10 +53,12 @@ func FuzzRecord(f *testing.F) {
 	f.Add(r.AppendFrame(nil)[frameHeaderSize:])
 	r.Came, r.Expires, r.Priority, r.Deaths = -7, 9, 1, 2
 	f.Add(r.AppendFrame(nil)[frameHeaderSize:])
+	r.Body, r.Reference = nil, Reference{1, 2, 3}
+	f.Add(r.AppendFrame(nil)[frameHeaderSize:])
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		b := sealFrame(append(make([]byte, frameHeaderSize), payload...), 0)
 		var r Record
-		n, problem := DecodeFrame(b, &r)
+		n, problem := DecodeStored(b, &r)
 		if problem != "" {
 			return
 		}
@@ -64,7 +66,7 @@ func FuzzRecord(f *testing.F) {
 			t.Fatalf("decoded %d of %d bytes, FrameSize is %d", n, len(b), r.FrameSize())
 		}
 		var again Record
-		if _, problem := DecodeFrame(r.AppendFrame(nil), &again); problem != "" || !reflect.DeepEqual(r, again) {
+		if _, problem := DecodeStored(r.AppendFrame(nil), &again); problem != "" || !reflect.DeepEqual(r, again) {
 			t.Fatalf("record did not round-trip: %s", problem)
 		}
 	})

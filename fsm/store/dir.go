@@ -57,6 +57,9 @@ func NewDir(files vfs.FS, name string) (*Dir, error) {
 
 // FileName returns the base name of a queue's message file. All hard links to the file use it.
 func FileName(queue uint64, number uint32) string {
+	if queue == Segments {
+		return segmentFileName(number)
+	}
 	if IsShared(number) {
 		return sharedFileName(number)
 	}
@@ -66,7 +69,7 @@ func FileName(queue uint64, number uint32) string {
 // shard returns the subdirectory that holds a file. The queues' own files are spread over 256
 // subdirectories, so that 100,000 queues do not share one directory.
 func (d *Dir) shard(queue uint64, number uint32) string {
-	if IsShared(number) {
+	if IsShared(number) || queue == Segments {
 		return path.Join(d.path, "shared")
 	}
 	return path.Join(d.path, fmt.Sprintf("%02x", queue&0xff))

@@ -22,13 +22,18 @@
 //	        exchange, routing key, properties, body
 //	block   kind=2 (1), zeros (3), entry count (4), offset of the previous block or 0 (8), entries
 //	entry   sequence (8), hash (8), flags and frame offset (8), frame length (4), body length (4),
-//	        [extra], [arrival]
+//	        [extra], [arrival], [segment number (uvarint)]
 //	extra   expiry time (8), priority (1), deaths (1; always 0 in an entry)
 //	arrival arrival time (8)
 //
 // The flags mark a transient message and the presence of extra and arrival: bits 0, 1 and 2 in a
 // record, and bits 63, 62 and 61 in an entry. An index block has one entry for each record since
 // the previous block, so a restart reads the indexes and not the bodies.
+//
+// A record of kind 3 has a reference in place of its body: the number of a linked segment (4), the
+// body's offset in it (4) and its length (4). Bit 60 of its entry marks the segment number. A linked
+// segment is a file of some node's Raft log, read here as plain bytes; the record's hash verifies
+// the body.
 //
 // A shared file has queue number 0 in its header, followed by one section for each of many queues.
 // A section consists of records and their index block, which points to no previous block. Only the

@@ -17,7 +17,8 @@ func TestIndexWithOptionalFieldsIsReadable(t *testing.T) {
 	}
 	var want []Entry
 	for i := range 100 {
-		e, _ := w.Append(&Record{Sequence: uint64(i), Priority: uint8(i % 2), Came: int64(i % 3)})
+		e, _ := w.Append(&Record{Sequence: uint64(i), Priority: uint8(i % 2), Came: int64(i % 3),
+			Reference: Reference{Segment: uint32(i % 5)}})
 		want = append(want, e)
 	}
 	f, _ := w.Finish()

@@ -6,17 +6,19 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"slices"
 )
 
 // Manifest is the root of a snapshot. It holds all replicated state except the messages, and lists
-// for each queue the file ranges that hold its messages. In a snapshot stream, the live records
-// follow the manifest, ordered by queue and then by file.
+// for each queue the file ranges that hold its messages. In a snapshot stream, the linked
+// segments follow the manifest, and then the live records, ordered by queue and then by file.
 type Manifest struct {
 	State  []byte // everything except messages, encoded by the state machine
 	Queues []Queue
 	// MoreState holds pieces that Write appends to State. ReadManifest returns all of them in State.
 	MoreState [][]byte
+	Segments  []Segment // the segments to which records refer, ascending by Number
 }
 
 // Queue describes a queue's messages in a manifest.
@@ -45,6 +47,8 @@ const changeHasTime = 1 << 32
 const (
 	manifestMagic      = "WRNMAN\x00\x01" // the last byte is the format version
 	manifestHeaderSize = 20               // magic (8), body length (8), CRC-32C of the body (4)
+	// segmentsVersion is the format version of a manifest that lists segments.
+	segmentsVersion = 2
 	// maxManifestVersion is the highest format version reserved for later releases. A version byte
 	// above it is treated as corruption.
 	maxManifestVersion = 15
@@ -72,6 +76,10 @@ func (m *Manifest) Write(w io.Writer) error {
 	rest := binary.AppendUvarint(make([]byte, 0, typicalQueueBytes*len(m.Queues)), uint64(len(m.Queues)))
 	for i := range m.Queues {
 		rest = m.Queues[i].append(rest)
+	}
+	for _, s := range m.Segments {
+		front[7] = segmentsVersion
+		rest = binary.AppendUvarint(binary.AppendUvarint(rest, uint64(s.Number)), uint64(s.Length))
 	}
 	length, sum := 0, uint32(0)
 	for _, b := range slices.Concat([][]byte{front[manifestHeaderSize:]}, state, [][]byte{rest}) {
@@ -128,7 +136,7 @@ func ReadManifest(r io.Reader) (*Manifest, error) {
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, fmt.Errorf("%w: read header: %w", ErrManifest, err)
 	}
-	version, known := head[7], manifestMagic[7]
+	version, known := head[7], byte(segmentsVersion)
 	if string(head[:7]) == manifestMagic[:7] && version > known && version <= maxManifestVersion {
 		// The manifest's checksum does not cover the version byte, but the snapshot store's
 		// checksum does. Read to the end of the stream, where that checksum is verified.
@@ -137,7 +145,7 @@ func ReadManifest(r io.Reader) (*Manifest, error) {
 		}
 		return nil, fmt.Errorf("manifest version is %d, this release reads %d: %w", version, known, ErrNewerFormat)
 	}
-	if string(head[:8]) != manifestMagic {
+	if string(head[:7]) != manifestMagic[:7] || version == 0 || version > known {
 		return nil, fmt.Errorf("%w: magic is %q, expected %q", ErrManifest, head[:8], manifestMagic)
 	}
 	length := little.Uint64(head[8:])
@@ -151,7 +159,11 @@ func ReadManifest(r io.Reader) (*Manifest, error) {
 	if checksum(body) != little.Uint32(head[16:]) {
 		return nil, fmt.Errorf("%w: checksum mismatch in the %d-byte body", ErrManifest, length)
 	}
-	return decodeManifest(body)
+	m, err := decodeManifest(body)
+	if err == nil && len(m.Segments) > 0 != (version == segmentsVersion) {
+		return nil, fmt.Errorf("%w: the fields do not match version %d", ErrManifest, version)
+	}
+	return m, err
 }
 
 // readGrowing reads n bytes. It grows the buffer as data arrives, so a corrupt length cannot force
@@ -225,7 +237,12 @@ func decodeManifest(body []byte) (*Manifest, error) {
 		}
 		m.Queues = append(m.Queues, q)
 	}
-	if f.failed || len(f.b) > 0 {
+	for before := uint64(0); len(f.b) > 0 && !f.failed; {
+		number, length := f.uvarint(), f.uvarint()
+		f.failed = f.failed || number <= before || max(number, length) > math.MaxUint32
+		m.Segments, before = append(m.Segments, Segment{uint32(number), int64(length)}), number
+	}
+	if f.failed {
 		return nil, fmt.Errorf("%w: the fields do not match the body length", ErrManifest)
 	}
 	return m, nil

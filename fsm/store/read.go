@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -20,10 +21,17 @@ func (d *Dir) Read(queue uint64, number uint32, from, to int64) ([]byte, error) 
 		return nil, err
 	}
 	defer d.release(h)
+	if queue == Segments {
+		queue = 0
+	}
+	return readRange(h.file, name, queue, from, to)
+}
+
+func readRange(file io.ReaderAt, name string, queue uint64, from, to int64) ([]byte, error) {
 	b := make([]byte, to-from)
-	err = readFull(h.file, b, from)
+	err := readFull(file, b, from)
 	if errors.Is(err, syscall.EIO) { // retry once: the error may be transient
-		err = readFull(h.file, b, from)
+		err = readFull(file, b, from)
 	}
 	switch {
 	case err == nil:
@@ -61,7 +69,7 @@ func (d *Dir) records(queue uint64, number uint32, e Extent, yield func([]byte, 
 				break // the next read starts at this incomplete record
 			}
 			var r Record
-			n, problem := DecodeFrame(rest, &r)
+			n, problem := DecodeStored(rest, &r)
 			if problem != "" {
 				return &Damage{File: d.Path(queue, number), Offset: at, Queue: queue, What: problem}
 			}
@@ -97,18 +105,31 @@ func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (corruption *
 		case !errors.As(err, &corruption):
 			return corruption, err
 		}
-		for ; at < e.To; at += scanBuffer {
-			to := min(e.To, at+scanBuffer)
-			b, err := d.Read(queue, f.Number, at, to)
-			if errors.As(err, &corruption) {
-				b, err = make([]byte, to-at), nil
-			}
-			if err == nil {
-				err = yield(b)
-			}
-			if err != nil {
-				return corruption, err
-			}
+		unreadable, err := d.copyUnverified(queue, f.Number, Extent{at, e.To}, yield)
+		if corruption = cmp.Or(unreadable, corruption); err != nil {
+			return corruption, err
+		}
+	}
+	return corruption, nil
+}
+
+// CopySegment is like Copy for all bytes of a linked segment, and verifies none of them.
+func (d *Dir) CopySegment(s Segment, yield func([]byte) error) (corruption *Damage, err error) {
+	return d.copyUnverified(Segments, s.Number, Extent{To: s.Length}, yield)
+}
+
+func (d *Dir) copyUnverified(queue uint64, number uint32, e Extent, yield func([]byte) error) (corruption *Damage, err error) {
+	for at := e.From; at < e.To; at += scanBuffer {
+		to := min(e.To, at+scanBuffer)
+		b, err := d.Read(queue, number, at, to)
+		if errors.As(err, &corruption) {
+			b, err = make([]byte, to-at), nil
+		}
+		if err == nil {
+			err = yield(b)
+		}
+		if err != nil {
+			return corruption, err
 		}
 	}
 	return corruption, nil
@@ -118,7 +139,7 @@ func (d *Dir) Copy(queue uint64, f File, yield func([]byte) error) (corruption *
 // returns a *Damage. The parameters queue, number and at are used only to say in that error which
 // file and offset are corrupt.
 func (d *Dir) Decode(b []byte, queue uint64, number uint32, at int64, sequence uint64, r *Record) error {
-	_, problem := DecodeFrame(b, r)
+	_, problem := DecodeStored(b, r)
 	if problem == "" && r.Sequence != sequence {
 		problem = fmt.Sprintf("expected the record of message %d, found message %d", sequence, r.Sequence)
 	}

@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"math"
 )
 
 // Record is a message as stored in a file: its immutable content and its sequence number in the
@@ -19,6 +20,7 @@ type Record struct {
 	Exchange         string
 	RoutingKey       string
 	Properties, Body []byte
+	Reference        Reference // if its Segment is not 0, it is stored instead of Body, which must be empty
 }
 
 const (
@@ -32,8 +34,9 @@ const (
 	// the largest body plus properties.
 	maxFrame = 1 << 30
 
-	kindRecord = 1
-	kindIndex  = 2
+	kindRecord    = 1
+	kindIndex     = 2
+	kindReference = 3
 
 	flagTransient = 1
 	flagExtra     = 2
@@ -50,7 +53,11 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 // FrameSize returns the size of the record's frame in bytes.
 func (r *Record) FrameSize() int64 {
-	return FrameSize(len(r.Exchange)+len(r.RoutingKey)+len(r.Properties)+len(r.Body), r.hasExtra(), r.Came != 0)
+	body := len(r.Body)
+	if r.Reference.Segment != 0 {
+		body = ReferenceBytes
+	}
+	return FrameSize(len(r.Exchange)+len(r.RoutingKey)+len(r.Properties)+body, r.hasExtra(), r.Came != 0)
 }
 
 // FrameSize returns the frame size of a record whose names, properties and body take content bytes.
@@ -110,7 +117,12 @@ func (r *Record) appendFields(b []byte) []byte {
 	}
 	b = append(b, r.Exchange...)
 	b = append(b, r.RoutingKey...)
-	return append(b, r.Properties...)
+	b = append(b, r.Properties...)
+	if r.Reference.Segment != 0 {
+		b[start+frameHeaderSize] = kindReference
+		b = r.Reference.append(b)
+	}
+	return b
 }
 
 func (r *Record) hasExtra() bool { return r.Priority != 0 || r.Expires != 0 || r.Deaths != 0 }
@@ -169,13 +181,19 @@ func openFrame(b []byte) (payload []byte, problem string) {
 
 // DecodeFrame decodes the record at the start of b into r and returns the frame's size. The
 // record's slices and strings alias b, which must not change afterwards. If the frame is not a
-// valid record, problem describes why.
-func DecodeFrame(b []byte, r *Record) (size int, problem string) {
+// valid record with its body, problem describes why.
+func DecodeFrame(b []byte, r *Record) (size int, problem string) { return decodeFrame(b, r, false) }
+
+// DecodeStored is like DecodeFrame, but also accepts a record that refers to its body.
+func DecodeStored(b []byte, r *Record) (size int, problem string) { return decodeFrame(b, r, true) }
+
+func decodeFrame(b []byte, r *Record, mayRefer bool) (size int, problem string) {
 	p, problem := openFrame(b)
 	if problem != "" {
 		return 0, problem
 	}
-	if p[0] != kindRecord || len(p) < recordHeaderSize {
+	refers := mayRefer && p[0] == kindReference
+	if p[0] != kindRecord && !refers || len(p) < recordHeaderSize {
 		return 0, "expected a record frame"
 	}
 	exchange, key, properties := int(little.Uint16(p[2:])), int(little.Uint16(p[4:])), int(little.Uint32(p[6:]))
@@ -208,6 +226,12 @@ func DecodeFrame(b []byte, r *Record) (size int, problem string) {
 	r.Exchange, r.RoutingKey = aliasString(names[:exchange]), aliasString(names[exchange:exchange+key])
 	rest := names[exchange+key:]
 	r.Properties, r.Body = rest[:properties:properties], rest[properties:len(rest):len(rest)]
+	if refers {
+		if len(r.Body) != ReferenceBytes || decodeReference(r.Body).Segment == 0 {
+			return 0, "record has an invalid reference"
+		}
+		r.Body, r.Reference = nil, decodeReference(r.Body)
+	}
 	return frameHeaderSize + len(p), ""
 }
 
@@ -232,11 +256,13 @@ type Entry struct {
 	Priority  uint8
 	Expires   int64
 	Came      int64
+	Segment   uint32 // the linked segment that holds the body; 0 if the record does
 }
 
 // Entry returns the record's index entry, with Offset and Length unset.
 func (r *Record) Entry() Entry {
-	return Entry{Sequence: r.Sequence, Hash: r.Hash, Transient: r.Transient, Priority: r.Priority, Expires: r.Expires, Came: r.Came, Body: uint32(len(r.Body))}
+	return Entry{Sequence: r.Sequence, Hash: r.Hash, Transient: r.Transient, Priority: r.Priority, Expires: r.Expires,
+		Came: r.Came, Body: max(uint32(len(r.Body)), r.Reference.Length), Segment: r.Reference.Segment}
 }
 
 // Flags stored in the high bits of an encoded entry's offset.
@@ -244,6 +270,7 @@ const (
 	entryTransient = 1 << 63
 	entryExtra     = 1 << 62
 	entryArrival   = 1 << 61
+	entrySegment   = 1 << 60
 )
 
 func appendEntry(b []byte, e Entry) []byte {
@@ -258,6 +285,9 @@ func appendEntry(b []byte, e Entry) []byte {
 	if e.Came != 0 {
 		offset |= entryArrival
 	}
+	if e.Segment != 0 {
+		offset |= entrySegment
+	}
 	b = little.AppendUint64(b, e.Sequence)
 	b = little.AppendUint64(b, e.Hash)
 	b = little.AppendUint64(b, offset)
@@ -268,6 +298,9 @@ func appendEntry(b []byte, e Entry) []byte {
 	}
 	if e.Came != 0 {
 		b = little.AppendUint64(b, uint64(e.Came))
+	}
+	if e.Segment != 0 {
+		b = binary.AppendUvarint(b, uint64(e.Segment))
 	}
 	return b
 }
@@ -280,7 +313,7 @@ func parseBlockHeader(p []byte) (count uint64, previous int64, problem string) {
 	}
 	count = uint64(little.Uint32(p[4:]))
 	size, rest := count*entryBytes, uint64(len(p)-blockHeaderSize)
-	if rest < size || rest > size+count*(extraBytes+arrivalBytes) {
+	if rest < size || rest > size+count*(extraBytes+arrivalBytes+binary.MaxVarintLen32) {
 		return 0, 0, "index block entry count does not match the block length"
 	}
 	return count, int64(little.Uint64(p[8:])), ""
@@ -297,7 +330,7 @@ func decodeBlock(p []byte, into []Entry) (entries []Entry, ok bool) {
 		offset := little.Uint64(p[16:])
 		e := Entry{
 			Sequence: little.Uint64(p), Hash: little.Uint64(p[8:]),
-			Offset: int64(offset &^ (entryTransient | entryExtra | entryArrival)), Transient: offset&entryTransient != 0,
+			Offset: int64(offset &^ (entryTransient | entryExtra | entryArrival | entrySegment)), Transient: offset&entryTransient != 0,
 			Length: little.Uint32(p[24:]), Body: little.Uint32(p[28:]),
 		}
 		p = p[entryBytes:]
@@ -310,6 +343,13 @@ func decodeBlock(p []byte, into []Entry) (entries []Entry, ok bool) {
 			if e.Came, p, ok = cutArrival(p); !ok {
 				return into, false
 			}
+		}
+		if offset&entrySegment != 0 {
+			number, n := binary.Uvarint(p)
+			if number == 0 || number > math.MaxUint32 {
+				return into, false
+			}
+			e.Segment, p = uint32(number), p[n:]
 		}
 		into = append(into, e)
 	}

@@ -42,7 +42,7 @@ func (c idleConn) Write(b []byte) (int, error) {
 // serveExport sends this node's whole state to a peer.
 func (r *Repairer) serveExport(from cluster.Member, c net.Conn) {
 	defer c.Close()
-	if _, err := r.machine.Export(idleConn{c}); err != nil {
+	if _, err := r.machine.ExportToPeer(idleConn{c}); err != nil {
 		r.log.Warn("failed to send the state to another node", "to", from.NodeID, "error", err)
 	}
 }

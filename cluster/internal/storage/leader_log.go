@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/entrypool"
 	"github.com/warrenmq/warren/cluster/logstore"
 	"github.com/warrenmq/warren/cluster/watchdog"
 )
@@ -33,6 +34,7 @@ type leaderLog struct {
 	raft.LogStore // fsyncs before StoreLogs returns
 	segments      *logstore.Store
 	watchdog      *watchdog.Watchdog
+	entries       *entrypool.Pool
 	isLeader      func() bool   // reports Raft's state; exact in StoreLogs, which runs on Raft's main goroutine
 	fail          func(error)   // fails the node
 	written       chan struct{} // signals syncLoop; capacity 1
@@ -43,14 +45,15 @@ func (l *leaderLog) IsMonotonic() bool { return true }
 func (l *leaderLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
 func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
+	if !l.isLeader() {
+		l.entries.Storing(logs)
+		return l.LogStore.StoreLogs(logs)
+	}
 	size := 0
 	for _, log := range logs {
 		if size += len(log.Data); log.Type != raft.LogCommand || size > maxUnsynced {
 			return l.LogStore.StoreLogs(logs)
 		}
-	}
-	if !l.isLeader() {
-		return l.LogStore.StoreLogs(logs)
 	}
 	if err := l.watchdog.Do("WriteLogs", func() error { return l.segments.WriteLogs(logs) }); err != nil {
 		return err
@@ -68,6 +71,7 @@ func (l *leaderLog) GetLog(index uint64, log *raft.Log) error {
 	if !l.isLeader() {
 		_ = l.waitSynced(index) // if the store has failed, the read below returns the error
 	}
+	l.entries.Reading(index)
 	return l.LogStore.GetLog(index, log)
 }
 

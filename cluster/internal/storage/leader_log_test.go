@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/entrypool"
 	"github.com/warrenmq/warren/cluster/logstore"
 	"github.com/warrenmq/warren/cluster/watchdog"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -22,7 +23,8 @@ func TestLeaderLogSyncs(t *testing.T) {
 	monitor := watchdog.New(watchdog.Options{Limit: time.Minute})
 	defer monitor.Close()
 	leads := false
-	log := &leaderLog{LogStore: monitor.Log(segments), segments: segments, watchdog: monitor, isLeader: func() bool { return leads }, written: make(chan struct{}, 1)}
+	log := &leaderLog{LogStore: monitor.Log(segments), segments: segments, watchdog: monitor, entries: new(entrypool.Pool),
+		isLeader: func() bool { return leads }, written: make(chan struct{}, 1)}
 	index := uint64(0)
 	for _, c := range []struct {
 		what   string

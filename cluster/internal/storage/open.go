@@ -109,7 +109,7 @@ func (s *Stores) open() (err error) {
 		return err
 	}
 	s.leaderLog = &leaderLog{LogStore: retained, segments: s.segments, watchdog: s.watchdog,
-		isLeader: c.IsLeader, fail: c.OnFailure, written: make(chan struct{}, 1)}
+		entries: &s.Entries, isLeader: c.IsLeader, fail: c.OnFailure, written: make(chan struct{}, 1)}
 	s.Log = s.leaderLog
 	return nil
 }

@@ -9,9 +9,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/entrypool"
 	"github.com/warrenmq/warren/cluster/logstore"
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/cluster/watchdog"
+	"github.com/warrenmq/warren/fsm/store/segment"
 )
 
 const (
@@ -31,6 +33,7 @@ type Stores struct {
 	Log       raft.LogStore
 	Stable    raft.StableStore
 	Snapshots *snapshotstore.Store
+	Entries   entrypool.Pool // stays empty with bolt
 
 	opt       Options
 	leaderLog *leaderLog      // the same as Log; nil with bolt
@@ -124,6 +127,19 @@ func (s *Stores) LogBytes() int64 {
 		return 0
 	}
 	return s.segments.Size()
+}
+
+// Locate returns the position of an entry's data, which is zero with a bolt log.
+func (s *Stores) Locate(index uint64) segment.Position {
+	if s.segments == nil {
+		return segment.Position{}
+	}
+	return s.segments.Locate(index)
+}
+
+// Applied lets the memory of an applied entry be reused, unless the state machine has retained it.
+func (s *Stores) Applied(l *raft.Log, retained bool) {
+	s.Entries.Applied(l, retained, s.segments.Uncache)
 }
 
 // closeLast closes the most recently opened store.

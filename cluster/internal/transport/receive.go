@@ -80,7 +80,12 @@ func (t *Transport) serveRPC(conn io.Closer, in *bufio.Reader, decoder *codec.De
 	default:
 		return raft.RPCResponse{}, fmt.Errorf("unknown Raft RPC type %d", kind)
 	}
-	if err := decoder.Decode(rpc.Command); err != nil {
+	if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.opt.Entries != nil {
+		err = t.opt.Entries.Receive(r, func() error { return decoder.Decode(r) })
+	} else {
+		err = decoder.Decode(rpc.Command)
+	}
+	if err != nil {
 		return raft.RPCResponse{}, err
 	}
 	var snapshot *inboundSnapshot

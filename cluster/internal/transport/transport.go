@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/entrypool"
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/internal/space"
 )
@@ -45,6 +46,7 @@ type Options struct {
 	// Streams.Serve and Run are called.
 	Raft         func() RaftState
 	Log          Log
+	Entries      *entrypool.Pool // provides the buffers of received entries; may be nil
 	Eligibility  *Eligibility
 	SnapshotRate int64 // bytes per second for all snapshot transfers together; 0 for no limit
 	// AcceptSnapshot and CheckFollower, if set, may refuse to receive and to send a snapshot of the

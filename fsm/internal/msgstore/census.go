@@ -23,7 +23,7 @@ func (c *Census) add(s *slot, sign uint64) {
 	if s.state&slotTransient != 0 {
 		c.Transient.add(s, sign)
 	}
-	if s.content != nil {
+	if s.inMemory() {
 		c.Cached.add(s, sign)
 	}
 }

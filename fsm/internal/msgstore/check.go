@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"math"
 
 	"github.com/warrenmq/warren/fsm/store"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -13,8 +14,8 @@ import (
 // at a time. It returns an error if Restore would fail or leave out messages. corrupt is the first
 // corrupt record in a linked file, which Restore does not notice because it reads only indexes.
 func Check(files vfs.FS, r io.Reader, checkState func([]byte) error) (corrupt *store.Damage, err error) {
-	in := bufio.NewReaderSize(r, 1<<20)
-	manifest, err := store.ReadManifest(in)
+	head := &io.LimitedReader{R: r, N: math.MaxInt64}
+	manifest, err := store.ReadManifest(head)
 	if err != nil {
 		return nil, err
 	}
@@ -22,8 +23,16 @@ func Check(files vfs.FS, r io.Reader, checkState func([]byte) error) (corrupt *s
 		return nil, err
 	}
 	source := sourceOf(r)
+	bodies := storedBodies(r, math.MaxInt64-head.N, manifest.Segments)
+	in := bufio.NewReaderSize(r, 1<<20)
 	if !refersToFiles(source, manifest) {
-		return nil, checkRecords(in, manifest)
+		return nil, checkRecords(in, manifest, bodies)
+	}
+	for _, s := range manifest.Segments {
+		name, _ := source.Referred(store.FileName(store.Segments, s.Number))
+		if err := checkSegment(files, name, s); err != nil {
+			return nil, err
+		}
 	}
 	for _, q := range manifest.Queues {
 		for _, f := range q.Files {
@@ -33,14 +42,36 @@ func Check(files vfs.FS, r io.Reader, checkState func([]byte) error) (corrupt *s
 			}
 		}
 	}
-	if err = checkRecords(in, manifest); errors.As(err, &corrupt) {
+	if err = checkRecords(in, manifest, bodies); errors.As(err, &corrupt) {
 		return corrupt, nil
 	}
 	return nil, err
 }
 
+// storedBodies reads from the segments of a stored snapshot, which begin at an offset of its stream.
+func storedBodies(snapshot io.Reader, offset int64, segments []store.Segment) bodyReader {
+	starts := make([]int64, len(segments))
+	for i, s := range segments {
+		starts[i], offset = offset, offset+s.Length
+	}
+	return bodyReader{segments, func(i int, at store.Extent) ([]byte, error) {
+		r, ok := snapshot.(io.ReaderAt)
+		if !ok {
+			return nil, errors.New("verifying linked segments needs an io.ReaderAt")
+		}
+		b := make([]byte, at.To-at.From)
+		_, err := r.ReadAt(b, starts[i]+at.From)
+		return b, err
+	}}
+}
+
 // checkRecords returns a *store.Damage for the first record of the stream that cannot be read.
-func checkRecords(in *bufio.Reader, manifest *store.Manifest) error {
+func checkRecords(in *bufio.Reader, manifest *store.Manifest, bodies bodyReader) error {
+	for _, s := range manifest.Segments {
+		if _, err := io.CopyN(io.Discard, in, s.Length); err != nil {
+			return &store.Damage{File: store.FileName(store.Segments, s.Number), What: err.Error()}
+		}
+	}
 	var frame []byte
 	var offset int64
 	for _, q := range manifest.Queues {
@@ -48,10 +79,11 @@ func checkRecords(in *bufio.Reader, manifest *store.Manifest) error {
 			for end := offset + f.LiveBytes(); offset < end; offset += int64(len(frame)) {
 				var err error
 				var problem string
-				if frame, err = readFrame(in, frame, end-offset, offset); err != nil {
+				if frame, err = readFrame(in, frame, end-offset, offset); err == nil {
+					problem, err = bodies.decode(frame, new(store.Record))
+				}
+				if err != nil {
 					problem = err.Error()
-				} else {
-					_, problem = store.DecodeFrame(frame, new(store.Record))
 				}
 				if problem != "" {
 					return &store.Damage{File: streamName, Offset: offset, Queue: q.Number, What: problem}

@@ -20,9 +20,10 @@ type slot struct {
 	hash    uint64   // Content.Hash, retained after the content is evicted
 	offset  uint64   // offset of the record in the file
 	file    uint32   // message file number; 0 if not written yet
-	length  uint32   // record size in bytes, including its header; set before the record is written
+	length  uint32   // size in bytes of the whole record, with its header and body; the same on every node
 	body    uint32   // body size in bytes
 	state   uint32   // delivery count and slot* flags
+	segment uint32   // the linked segment to which the record refers; 0 if the record holds the body
 }
 
 // The layout of slot.state.
@@ -70,6 +71,28 @@ func (s *slot) size() uint64 {
 		return 0
 	}
 	return s.content.MemorySize()
+}
+
+// inMemory reports whether the slot's content, including the body, is in memory.
+func (s *slot) inMemory() bool { return s.content != nil && s.content.logged.entry == nil }
+
+// omitted returns how much shorter than s.length the stored record is.
+func (s *slot) omitted() uint32 {
+	if s.segment == 0 {
+		return 0
+	}
+	return s.body - store.ReferenceBytes
+}
+
+// extent returns the range of the stored record in its file.
+func (s *slot) extent() store.Extent {
+	return store.Extent{From: int64(s.offset), To: int64(s.offset) + int64(s.length-s.omitted())}
+}
+
+// moveTo points the slot at a stored record.
+func (s *slot) moveTo(p location) {
+	s.file, s.offset, s.segment = p.file, uint64(p.offset), p.segment
+	s.length = p.length + s.omitted()
 }
 
 // listedBytes returns what the message counts towards the size limit of a list: its body, and the
@@ -188,11 +211,10 @@ func (c *chunk) liveBetween(r Run) (total uint64) {
 	return total
 }
 
-// record returns the file record of the message at position, whose content must be in memory.
-func (c *chunk) record(position int) store.Record {
-	content := c.slots[position].content
-	return store.Record{Sequence: c.first() + uint64(position), Hash: content.Hash, ID: content.ID,
-		Transient: content.Transient, Deaths: content.Deaths, Priority: levelCode(c.slots[position].state),
+// record returns the file record of the message at position, given its slot and its content.
+func (c *chunk) record(position int, s *slot, content *Content) store.Record {
+	return store.Record{Sequence: c.first() + uint64(position), Hash: s.hash, ID: content.ID,
+		Transient: s.state&slotTransient != 0, Deaths: content.Deaths, Priority: levelCode(s.state),
 		Came: c.arrivedAt(position), Expires: c.expiresAt(position), Exchange: content.Exchange,
 		RoutingKey: content.RoutingKey, Properties: content.Properties, Body: content.Body}
 }

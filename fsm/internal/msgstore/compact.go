@@ -93,9 +93,9 @@ func (f *Files) compact(q *queueFiles, updates *queueUpdates) (more bool, err er
 // section. A crash at any point leaves the last manifest and its files intact.
 type copyJob struct {
 	queue *queueFiles
-	old   fileList     // the files to copy; after copyRecords, those that were copied
-	moves []recordMove // the copied records
-	file  store.File   // the new file or section
+	old   fileList   // the files to copy; after copyRecords, those that were copied
+	moves []location // the copied records
+	file  store.File // the new file or section
 }
 
 // copyLive runs a job whose destination is a new file of the queue's own.
@@ -123,14 +123,13 @@ func (f *Files) copyLive(j *copyJob, updates *queueUpdates) error {
 // in use; the records already copied from it stay unused.
 func (f *Files) copyRecords(j *copyJob, w *store.Writer) error {
 	records, _ := j.old.live()
-	j.moves = make([]recordMove, 0, records)
+	j.moves = make([]location, 0, records)
 	copied := j.old[:0]
 	for _, from := range j.old {
 		before := len(j.moves)
 		err := f.dir.Records(j.queue.number, from, func(frame []byte, r *store.Record, _ int64) error {
 			e, err := w.AppendFrame(frame, r)
-			j.moves = append(j.moves, recordMove{from: from.Number,
-				location: location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()}})
+			j.moves = append(j.moves, locationOf(e, from.Number, w.Number()))
 			return err
 		})
 		var corruption *store.Damage
@@ -171,7 +170,7 @@ func (f *Files) replaceFiles(jobs []*copyJob, updates *queueUpdates) {
 }
 
 // moveRecords schedules the changes that point a queue's index at the copied records.
-func (f *Files) moveRecords(number uint64, moves []recordMove, updates *queueUpdates) {
+func (f *Files) moveRecords(number uint64, moves []location, updates *queueUpdates) {
 	n := 0
 	for part := range slices.Chunk(moves, chunkSlots) {
 		if n++; n%pageOutInterval == 0 && f.pager.exceedsHeap(len(moves)) {
@@ -184,15 +183,9 @@ func (f *Files) moveRecords(number uint64, moves []recordMove, updates *queueUpd
 					m.packAt(at)
 				}
 				at = part[i].sequence
-				m.setLocation(part[i].location, part[i].from, nil)
+				m.setLocation(part[i], nil)
 			}
 			m.packAt(at)
 		})
 	}
-}
-
-// recordMove is the source file and the new location of a compacted record.
-type recordMove struct {
-	from uint32
-	location
 }

@@ -1,14 +1,16 @@
 package msgstore
 
 import (
-	"strings"
+	"slices"
+	"unsafe"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
 // Content is the immutable part of a message. Several queues may share one Content. Until the
-// message is written to a file, its slices alias the log entry that published it.
+// message is written to a file, its slices alias the log entry that published it, unless
+// Entries.Complete has left its body in the log. Body is empty then.
 type Content struct {
 	Exchange, RoutingKey string
 	Properties, Body     []byte
@@ -16,6 +18,7 @@ type Content struct {
 	ID                   [2]uint64 // index of the publishing log entry, and the message's position in it
 	Transient            bool      // the message is dropped when the whole cluster restarts (rule 13)
 	Deaths               uint8     // number of leading x-death entries written by the broker
+	logged               loggedBody
 }
 
 // contentBytes estimates the memory overhead of a Content beyond its body and properties: the
@@ -37,9 +40,15 @@ func (c *Content) Digest() uint64 {
 // MemorySize returns the estimated bytes of memory that the content uses.
 func (c *Content) MemorySize() uint64 { return contentBytes + uint64(len(c.Body)+len(c.Properties)) }
 
-// recordBytes returns the size of the file record of a message with this content.
+// BodySize returns the size of the body in bytes, wherever it is.
+func (c *Content) BodySize() int { return len(c.Body) + int(c.logged.length) }
+
+// Size returns what MemorySize would if the body were in memory.
+func (c *Content) Size() uint64 { return c.MemorySize() + uint64(c.logged.length) }
+
+// recordBytes returns the size of the whole record of a message with this content.
 func (c *Content) recordBytes(level uint8, arrived, expires int64) uint32 {
-	return uint32(store.FrameSize(len(c.Exchange)+len(c.RoutingKey)+len(c.Properties)+len(c.Body),
+	return uint32(store.FrameSize(len(c.Exchange)+len(c.RoutingKey)+len(c.Properties)+c.BodySize(),
 		level != 0 || expires != 0 || c.Deaths != 0, arrived != 0))
 }
 
@@ -47,6 +56,24 @@ func (c *Content) recordBytes(level uint8, arrived, expires int64) uint32 {
 func (c *Content) copyTo(msg *Message) {
 	msg.Exchange, msg.RoutingKey = c.Exchange, c.RoutingKey
 	msg.Properties, msg.Body, msg.ID, msg.Deaths = c.Properties, c.Body, c.ID, c.Deaths
+	if c.logged.entry != nil {
+		msg.Body = c.logged.cached()
+	}
+}
+
+// content returns the fields of the message that its hash covers.
+func (m *Message) content() *Content {
+	return &Content{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body, ID: m.ID, Deaths: m.Deaths}
+}
+
+// copyFields moves the content's strings and slices to one new allocation.
+func (c *Content) copyFields() {
+	b := make([]byte, 0, len(c.Exchange)+len(c.RoutingKey)+len(c.Properties)+len(c.Body))
+	b = append(append(b, c.Exchange...), c.RoutingKey...)
+	names := unsafe.String(unsafe.SliceData(b), len(b))
+	c.Exchange, c.RoutingKey = names[:len(c.Exchange)], names[len(c.Exchange):]
+	b = append(b[len(b):], c.Properties...)
+	c.Properties, c.Body = slices.Clip(b), append(b[len(b):], c.Body...)
 }
 
 // contentOf returns a Content that shares its strings and slices with the record r.
@@ -82,19 +109,16 @@ func newContentCopies(views []QueueView, keep bool) contentCopies {
 }
 
 // copyOf returns a deep copy of c, so that the log entry that published c can be garbage collected.
-// It returns nil for a large body, which is not kept in memory.
+// It returns nil for a body that is large or in the log, which is not kept in memory.
 func (cs contentCopies) copyOf(c *Content) *Content {
-	if len(c.Body) > largeBody {
+	if len(c.Body) > largeBody || c.logged.entry != nil {
 		return nil
 	}
 	if copied := cs[c]; copied != nil {
 		return copied
 	}
 	copied := *c
-	both := append(append(make([]byte, 0, len(c.Properties)+len(c.Body)), c.Properties...), c.Body...)
-	n := len(c.Properties)
-	copied.Properties, copied.Body = both[:n:n], both[n:]
-	copied.Exchange, copied.RoutingKey = strings.Clone(c.Exchange), strings.Clone(c.RoutingKey)
+	copied.copyFields()
 	if cs != nil {
 		cs[c] = &copied
 	}

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"errors"
 	"slices"
 	"sync"
 
@@ -28,6 +29,13 @@ func (f *Files) ReportCorruption(d *store.Damage) {
 	known := slices.ContainsFunc(f.corruptions.list, func(k *store.Damage) bool { return k.File == d.File && k.Offset == d.Offset })
 	if !known && len(f.corruptions.list) < maxCorruptions {
 		f.corruptions.list = append(f.corruptions.list, d)
+	}
+}
+
+// noteCorruption records err if it is corruption.
+func (f *Files) noteCorruption(err error) {
+	if corruption, ok := errors.AsType[*store.Damage](err); ok {
+		f.ReportCorruption(corruption)
 	}
 }
 
@@ -79,8 +87,8 @@ func (q *Queue) FindHash(hash uint64) (sequence uint64) {
 
 // RecordRef refers to the encoded record of one message. See Queue.RecordOf.
 type RecordRef struct {
-	frame []byte // the encoded record; set only if the message's content is in memory
-	slot  slot
+	record store.Record // without its content
+	slot   slot
 }
 
 // RecordOf returns a reference to the file record of a message, which may be live or awaiting
@@ -92,23 +100,20 @@ func (q *Queue) RecordOf(sequence uint64) (ref RecordRef, ok bool) {
 	}
 	var cache SlotCache
 	c := q.chunks[where]
-	if ref.slot = cache.slots(c)[position]; ref.slot.content != nil {
-		r := c.record(position)
-		ref.frame = r.AppendFrame(nil)
-	}
+	ref.slot = cache.slots(c)[position]
+	ref.record = c.record(position, &ref.slot, new(Content))
 	return ref, true
 }
 
-// Frame returns the encoded record, unverified, and the message's Content.Hash. It reads from the
+// Frame returns the encoded record, with its body, and the message's Content.Hash. It reads from the
 // queue's files if necessary, without needing the queue's lock, and returns nil if that fails.
 func (r RecordRef) Frame(files *Files, queue uint64) (frame []byte, hash uint64) {
-	s := &r.slot
-	if r.frame != nil {
-		return r.frame, s.hash
-	}
-	frame, err := files.dir.Read(queue, s.file, int64(s.offset), int64(s.offset)+int64(s.length))
-	if err != nil {
+	out := []Message{r.slot.message(r.record.Sequence)}
+	msg, record := &out[0], r.record
+	if r.slot.needsLoad(msg) && load(files.dir, queue, out, []PendingRead{{slot: r.slot}}) != nil {
 		return nil, 0
 	}
-	return frame, s.hash
+	record.Exchange, record.RoutingKey, record.Properties = msg.Exchange, msg.RoutingKey, msg.Properties
+	record.Body, record.ID, record.Deaths = msg.Body, msg.ID, msg.Deaths
+	return record.AppendFrame(nil), record.Hash
 }

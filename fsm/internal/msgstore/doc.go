@@ -17,6 +17,12 @@
 // [Restore] rebuilds the queues in a new directory, so a failed restore leaves the current one
 // intact.
 //
+// # Bodies in the log
+//
+// [Entries] replaces a larger body with its position in the log. A snapshot then either links that
+// segment and writes a reference, or copies the body; see linkedSegments. A slot's length is that of
+// the whole record either way, because limits depend on it.
+//
 // # Packing and paging
 //
 // A slot takes about 48 bytes. Every node reads the index to apply an acknowledgement, so paging

@@ -131,7 +131,7 @@ func (q *Queue) ListDying(from uint64, without SequenceSet, count, bytes int) (o
 			break
 		}
 		msg := q.message(c, position, s)
-		if s.content == nil {
+		if s.needsLoad(&msg) {
 			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
 		out = append(out, msg)

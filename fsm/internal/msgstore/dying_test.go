@@ -6,7 +6,7 @@ func TestDyingBacklogStaysPacked(t *testing.T) {
 	const messages = 100 * chunkSlots
 	var q Queue
 	for i := range int64(messages) {
-		q.setLocation(location{sequence: q.Append(&Content{}, 0), offset: i * 50, length: 50, file: 1}, 0, nil)
+		q.setLocation(location{sequence: q.Append(&Content{}, 0), offset: i * 50, length: 50, file: 1}, nil)
 	}
 	for where := range q.chunks {
 		q.pack(where)

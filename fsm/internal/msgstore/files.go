@@ -49,7 +49,7 @@ type Files struct {
 	compactBytes      int64
 	rollBytes         int64
 	space             func() (int64, bool)
-	compactionPending atomic.Bool // the last snapshot lacked the space to finish compaction
+	compactionPending atomic.Bool // another snapshot would free disk space
 
 	corruptions   corruptions
 	needsSnapshot atomic.Bool // the files were repaired or copied, and no snapshot refers to them yet
@@ -58,6 +58,7 @@ type Files struct {
 	queues     map[uint64]*queueFiles
 	shared     map[uint32]int64 // sizes of the finished shared files, by number
 	nextShared uint32           // number of the next shared file
+	segments   linkedSegments
 }
 
 // queueFiles tracks the message files of one queue.
@@ -71,11 +72,13 @@ type queueFiles struct {
 	lowSpace bool            // disk space was low at the last compaction check
 	entry    store.Queue     // the manifest entry, without its files
 	spans    map[uint64]span // file ranges of the chunks in the last snapshot, cached by chunk serial
+	segments segmentUses     // the linked segments that the messages in entry use
 }
 
 func newFiles(dir *store.Dir, o Options) *Files {
 	f := &Files{dir: dir, queues: make(map[uint64]*queueFiles), shared: make(map[uint32]int64), nextShared: store.FirstShared,
-		compactRecords: uint64(o.CompactRecords), compactBytes: o.CompactBytes, rollBytes: rollBytes, space: o.Space}
+		compactRecords: uint64(o.CompactRecords), compactBytes: o.CompactBytes, rollBytes: rollBytes, space: o.Space,
+		segments: newLinkedSegments(dir)}
 	if o.CompactRecords <= 0 {
 		f.compactRecords = defaultCompactRecords
 	}
@@ -101,7 +104,7 @@ func (f *Files) Close() { f.dir.Close() }
 // Retire removes the directory once all leases have ended.
 func (f *Files) Retire() { f.dir.Retire() }
 
-// CompactionPending reports whether the last snapshot lacked the disk space to finish compaction.
+// CompactionPending reports whether the last snapshot left compaction for the next one.
 func (f *Files) CompactionPending() bool { return f.compactionPending.Load() }
 
 // NeedsSnapshot reports whether the files should be included in a snapshot soon: they were repaired
@@ -118,24 +121,16 @@ func (f *Files) forQueue(number uint64) *queueFiles {
 	return q
 }
 
-// writeJob is the work of writing one queue during a snapshot.
-type writeJob struct {
-	view      *QueueView
-	queue     *queueFiles
-	writer    *store.Writer // the unfinished file, or nil
-	created   []uint32      // numbers of the files created by this job
-	locations []location    // where the unwritten messages were written, in order
-	section   store.File    // what writeSection wrote
-}
-
 // write appends each queue's unwritten messages to its files, compacts files that consist mostly of
-// removed messages, and returns the queues' manifest entries. Messages acknowledged before the
+// removed messages, and returns the manifest without a state. Messages acknowledged before the
 // views were taken are never written.
-func (f *Files) write(s *Snapshot, updates *queueUpdates) ([]store.Queue, error) {
+func (f *Files) write(s *Snapshot, updates *queueUpdates) (*store.Manifest, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.compactionPending.Store(false)
-	queues, own, small := f.plan(s)
+	space, lowSpace := f.space()
+	f.segments.begin(s.Views, space)
+	queues, own, small := f.plan(s, lowSpace)
 	f.removeDeletedQueues(s.Views)
 	copied := newContentCopies(s.Views, s.KeepContents)
 	commit := func(jobs []*writeJob) error {
@@ -162,7 +157,7 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) ([]store.Queue, error)
 		}
 		clear(jobs) // free the jobs
 	}
-	err := writeSections(f, small, (*writeJob).writeSection, commit)
+	err := writeSections(f, small, f.writeSection, commit)
 	if err == nil && s.ShareFiles {
 		err = f.compactShared(queues, updates)
 	}
@@ -174,23 +169,30 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) ([]store.Queue, error)
 		entries[i] = q.entry
 		entries[i].Files, entries[i].NextFile = slices.Clone(q.files), q.next
 	}
-	return entries, nil
+	segments, more := f.segments.end(queues)
+	if more {
+		f.compactionPending.Store(true)
+	}
+	return &store.Manifest{Queues: entries, Segments: segments}, nil
 }
 
 // plan returns the files of each of the snapshot's queues, and a job for each queue that changed:
 // in small if the job writes to a shared file, and otherwise in own.
-func (f *Files) plan(s *Snapshot) (queues []*queueFiles, own, small []*writeJob) {
+func (f *Files) plan(s *Snapshot, lowSpace bool) (queues []*queueFiles, own, small []*writeJob) {
 	queues = make([]*queueFiles, len(s.Views))
-	_, lowSpace := f.space()
 	for i := range s.Views {
 		v := &s.Views[i]
 		q := f.forQueue(v.number)
-		switch queues[i] = q; {
-		case q.known && q.version == v.version && (q.lowSpace || !lowSpace):
-		case s.ShareFiles && f.needsSection(v):
-			small = append(small, &writeJob{view: v, queue: q})
-		default:
-			own = append(own, &writeJob{view: v, queue: q})
+		queues[i] = q
+		vacates := f.segments.vacates(q.segments)
+		if q.known && q.version == v.version && (q.lowSpace || !lowSpace) && !vacates {
+			continue
+		}
+		q.known = false
+		if j := (&writeJob{view: v, queue: q, vacates: vacates}); s.ShareFiles && f.needsSection(j) {
+			small = append(small, j)
+		} else {
+			own = append(own, j)
 		}
 	}
 	return queues, own, small
@@ -244,51 +246,29 @@ func (f *Files) append(jobs []*writeJob) (err error) {
 	return finishJobs(jobs)
 }
 
-// appendQueue writes the unwritten messages of one queue. The caller must finish the last file.
-//
-// Like the other long loops of a snapshot, it yields the CPU between chunks. The Go runtime
-// preempts a goroutine only after 10 to 20 ms, which would delay the state machine by that much on
-// a machine with few CPUs.
+// appendQueue writes one queue's records to its own files. The caller must finish the last file.
 func (f *Files) appendQueue(j *writeJob) error {
-	unwritten := j.view.unwritten()
-	if unwritten == 0 {
+	if !j.vacates && j.view.unwritten() == 0 {
 		return nil
 	}
+	runtime.Gosched()
 	roll, rolled := f.rollSize(), false
-	j.locations = make([]location, 0, unwritten) // preallocated, because growing a huge slice cannot be preempted
-	for _, c := range j.view.chunks {
-		if c.unwritten == 0 {
-			continue
-		}
-		runtime.Gosched()
-		for i := range c.unwrittenPositions {
-			if w := j.writer; w != nil && w.Length() >= roll {
-				j.writer, rolled = nil, true
-				if err := j.queue.finishFile(w); err != nil {
-					return err
-				}
-			}
-			if j.writer == nil {
-				w, err := f.openWriter(j, !rolled, roll)
-				if err != nil {
-					return err
-				}
-				j.writer = w.Gentle()
-			}
-			if err := j.appendRecord(j.writer, c, i); err != nil {
-				return err
+	return f.writeRecords(j, func() (*store.Writer, error) {
+		if w := j.writer; w != nil && w.Length() >= roll {
+			j.writer, rolled = nil, true
+			if err := j.queue.finishFile(w); err != nil {
+				return nil, err
 			}
 		}
-	}
-	return nil
-}
-
-// appendRecord writes the message at a position of c, and notes its location.
-func (j *writeJob) appendRecord(w *store.Writer, c *chunk, position int) error {
-	r := c.record(position)
-	e, err := w.Append(&r)
-	j.locations = append(j.locations, location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: w.Number()})
-	return err
+		if j.writer == nil {
+			w, err := f.openWriter(j, !rolled, roll)
+			if err != nil {
+				return nil, err
+			}
+			j.writer = w.Gentle()
+		}
+		return j.writer, nil
+	})
 }
 
 // rollSize returns the file size at which a new file is started.
@@ -356,9 +336,9 @@ func finishJobs(jobs []*writeJob) error {
 // updateEntry compacts a queue's files where worthwhile and rebuilds its manifest entry.
 func (f *Files) updateEntry(j *writeJob, updates *queueUpdates) error {
 	q, v := j.queue, j.view
-	q.known = false
-	entry, used, spans := manifestEntry(v, j.locations, q.spans)
-	q.spans = spans
+	d := manifestEntry(v, j.locations, q.spans)
+	entry, used := d.entry, d.files
+	q.spans, q.segments = d.spans, d.segments
 	for _, live := range used {
 		at, ok := q.files.search(live.Number)
 		if !ok {

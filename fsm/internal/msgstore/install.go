@@ -39,25 +39,31 @@ func (u *queueUpdates) now(number uint64, f func(*Queue)) { u.add(number, chunkS
 // contents of messages near the head of the queue and evicts the others from memory. Either way,
 // the log entries that published the messages can then be garbage collected.
 func (j *writeJob) install(keep bool, copied contentCopies, updates *queueUpdates) {
-	var ahead uint64 // bytes of messages ahead of this chunk, estimated from the average size
+	keep = keep && !j.view.stream
+	var ahead uint64 // bytes of messages ahead of the next one, estimated for those written earlier
 	rest := j.locations
 	for _, c := range j.view.chunks {
-		near := ahead < headCacheBytes && !j.view.stream
-		ahead += uint64(c.count) * (contentBytes + j.view.bytes/max(j.view.count, 1))
-		if c.unwritten == 0 {
+		ahead += uint64(c.count-c.unwritten) * (contentBytes + j.view.bytes/max(j.view.count, 1))
+		n := 0
+		for n < len(rest) && rest[n].sequence < c.first()+chunkSlots {
+			n++
+		}
+		if n == 0 {
 			continue
 		}
-		locations := rest[:c.unwritten]
-		rest = rest[c.unwritten:]
-		copies := make([]*Content, len(locations))
-		if keep && near {
-			for i, p := range locations {
-				copies[i] = copied.copyOf(c.slots[p.sequence-c.first()].content)
+		locations := rest[:n]
+		rest = rest[n:]
+		copies := make([]*Content, n)
+		for i, p := range locations {
+			if keep && p.from == 0 && ahead < headCacheBytes {
+				content := c.slots[p.sequence-c.first()].content
+				copies[i] = copied.copyOf(content)
+				ahead += content.Size()
 			}
 		}
 		updates.add(j.view.number, len(locations), func(m *Queue) {
 			for i, p := range locations {
-				m.setLocation(p, 0, copies[i])
+				m.setLocation(p, copies[i])
 			}
 			m.packAt(c.first())
 		})

@@ -15,36 +15,36 @@ type span struct {
 	file     uint32
 	messages uint32
 	extent   store.Extent
+	segments segmentUses // of the messages' bodies
 }
 
 // chunksPerYield is the number of chunks that manifestEntry processes before it yields the CPU.
 const chunksPerYield = 64
 
 // manifestEntry builds the manifest entry of the queue captured in v. locations lists, in order,
-// where the queue's previously unwritten messages were written. known holds the file ranges cached
-// by the previous call, by chunk serial, and may be nil.
-//
-// It also returns the files in use, with their Live, Valid and Length fields derived from the live
-// records, and the file ranges to cache for the next call, which are nil for a short queue.
-func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (store.Queue, fileList, map[uint64]span) {
+// where messages have been written since then. known holds the spans of the previous call, and may
+// be nil.
+func manifestEntry(v *QueueView, locations []location, known map[uint64]span) entryBuilder {
 	d := entryBuilder{entry: store.Queue{Number: v.number, Last: v.last, Count: v.count, Bytes: v.bytes, Sum: v.sum},
 		sorted: true, locations: locations}
-	var spans map[uint64]span
 	if len(v.chunks) > 2 {
-		spans = make(map[uint64]span, len(known))
+		d.spans = make(map[uint64]span, len(known))
 	}
 	for i, c := range v.chunks {
 		if i%chunksPerYield == chunksPerYield-1 {
 			runtime.Gosched()
 		}
 		s, ok := known[c.serial]
-		if ok {
+		if ok && !d.moved(c.first()+chunkSlots-1) {
 			d.add(s)
 		} else {
 			s, ok = d.addChunk(c)
 		}
-		if ok && spans != nil {
-			spans[c.serial] = s
+		for _, use := range s.segments {
+			d.segments.add(use)
+		}
+		if ok && d.spans != nil {
+			d.spans[c.serial] = s
 		}
 	}
 	for i := range d.files {
@@ -54,33 +54,40 @@ func manifestEntry(v *QueueView, locations []location, known map[uint64]span) (s
 		}
 		file.Records, file.Length = file.Valid, file.Live[len(file.Live)-1].To
 	}
-	return d.entry, d.files, spans
+	return d
 }
 
 // entryBuilder accumulates a manifest entry.
 type entryBuilder struct {
-	entry     store.Queue
-	files     fileList
+	entry    store.Queue
+	files    fileList        // the files in use, with Live, Valid and Length derived from the live records
+	segments segmentUses     // the linked segments in use
+	spans    map[uint64]span // by chunk serial; nil for a short queue
+
 	file      *store.File // the file of the most recently added record
 	sorted    bool        // whether the byte ranges of every file are in ascending order
 	locations []location  // locations of the newly written messages that are still to be added
 }
 
+// moved reports whether a message that is still to be added, up to sequence, has a new location.
+func (d *entryBuilder) moved(sequence uint64) bool {
+	return len(d.locations) > 0 && d.locations[0].sequence <= sequence
+}
+
 // addChunk adds each message of c to the manifest entry. ok is true if the messages form one
-// contiguous file range, whole, that can be cached for the next snapshot.
+// contiguous file range, whole, that can be cached for the next snapshot. whole.segments is
+// complete either way.
 func (d *entryBuilder) addChunk(c *chunk) (whole span, ok bool) {
 	ok = true
 	var cache SlotCache
 	slots, kept := cache.slots(c), c.occupied()
 	for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
-		s := &slots[i]
-		at := span{file: s.file, messages: 1, extent: store.Extent{From: int64(s.offset), To: int64(s.offset) + int64(s.length)}}
-		if s.file == 0 {
-			p := d.locations[0]
-			d.locations = d.locations[1:]
-			at.file, at.extent = p.file, store.Extent{From: p.offset, To: p.offset + int64(p.length)}
-			ok = false
+		s := slots[i]
+		if d.moved(c.first() + uint64(i)) {
+			s.moveTo(d.locations[0])
+			d.locations, ok = d.locations[1:], false
 		}
+		at := span{file: s.file, messages: 1, extent: s.extent()}
 		d.add(at)
 		if s.changed() {
 			d.entry.Changes = append(d.entry.Changes,
@@ -95,6 +102,9 @@ func (d *entryBuilder) addChunk(c *chunk) (whole span, ok bool) {
 			whole.messages++
 		default:
 			ok = false
+		}
+		if s.segment != 0 {
+			whole.segments.add(segmentUse{s.segment, int64(s.body)})
 		}
 	}
 	return whole, ok && whole.messages > 0

@@ -1,5 +1,7 @@
 package msgstore
 
+import "github.com/warrenmq/warren/fsm/store"
+
 // MemoryUsage is the memory that one or more queues use, in bytes.
 type MemoryUsage struct {
 	Contents  uint64 // message contents; a shared message counts once per queue
@@ -41,29 +43,34 @@ func (q *Queue) countUnwritten(s *slot, sign uint64) {
 	}
 }
 
-// location is the position of a message's record in a file.
+// location is the position of a message's new record in a file.
 type location struct {
 	sequence uint64
 	offset   int64
-	length   uint32
+	length   uint32 // as stored
 	file     uint32
+	segment  uint32 // see slot.segment
+	from     uint32 // the file of the previous record; 0 if there is none
 }
 
-// setLocation records that a message has moved to the location p from the file numbered from, where
-// 0 means memory. If the message comes from memory, its content is replaced with copied, or evicted
-// if copied is nil. setLocation does nothing if the message has been removed or is no longer in
-// that file.
-func (q *Queue) setLocation(p location, from uint32, copied *Content) {
+func locationOf(e store.Entry, from, file uint32) location {
+	return location{sequence: e.Sequence, offset: e.Offset, length: e.Length, file: file, segment: e.Segment, from: from}
+}
+
+// setLocation records that a message has moved to the location p. If the message comes from memory,
+// its content is replaced with copied, or evicted if copied is nil. setLocation does nothing if the
+// message has been removed or is no longer in the file p.from.
+func (q *Queue) setLocation(p location, copied *Content) {
 	where, position, ok := q.slotOf(p.sequence)
 	if !ok || !q.chunks[where].contains(position) {
 		return
 	}
 	c := q.writable(where)
 	s := &c.slots[position]
-	if s.file != from {
+	if s.file != p.from {
 		return
 	}
-	if from == 0 {
+	if p.from == 0 {
 		c.unwritten--
 		q.countUnwritten(s, ^uint64(0))
 		if copied == nil {
@@ -72,7 +79,7 @@ func (q *Queue) setLocation(p location, from uint32, copied *Content) {
 			s.content = copied
 		}
 	}
-	s.file, s.offset, s.length = p.file, uint64(p.offset), p.length
+	s.moveTo(p)
 }
 
 // evictContent drops a slot's content from memory.

@@ -17,6 +17,7 @@ const (
 	packedLength
 	packedBody
 	packedState
+	packedSegment
 )
 
 // packable reports whether the chunk can be converted to its compact encoding: it is not packed
@@ -75,10 +76,11 @@ func (c *chunk) pack(slots []slot) {
 			}
 		}
 		add(s.file != before.file, packedFile, uint64(s.file))
-		add(s.offset != before.offset+uint64(before.length), packedOffset, s.offset)
+		add(s.offset != uint64(before.extent().To), packedOffset, s.offset)
 		add(s.length != before.length, packedLength, uint64(s.length))
 		add(s.body != before.body, packedBody, uint64(s.body))
 		add(s.state != before.state, packedState, uint64(s.state))
+		add(s.segment != before.segment, packedSegment, uint64(s.segment))
 		before = s
 	}
 	if cap(b)-len(b) > len(b)/8 {
@@ -106,7 +108,7 @@ func (c *chunk) read(slots []slot, wanted slotSet) {
 			}
 			hash, differs := b[:8], b[8]
 			b = b[9:]
-			if s.offset += uint64(s.length); differs != 0 {
+			if s.offset = uint64(s.extent().To); differs != 0 {
 				b = s.readFields(differs, b)
 			}
 			if wanted[w]&word&-word != 0 {
@@ -139,6 +141,9 @@ func (s *slot) readFields(differs byte, b []byte) []byte {
 	if differs&packedState != 0 {
 		s.state = uint32(take())
 	}
+	if differs&packedSegment != 0 {
+		s.segment = uint32(take())
+	}
 	return b
 }
 
@@ -154,6 +159,16 @@ func (c *chunk) length() int {
 		return c.width
 	}
 	return len(c.slots)
+}
+
+// allSlots returns the slots of c for reading. It allocates them if c is packed.
+func (c *chunk) allSlots() []slot {
+	if c.packed == nil {
+		return c.slots
+	}
+	slots := make([]slot, c.width)
+	c.unpack(slots)
+	return slots
 }
 
 // SlotCache holds the most recently unpacked part of a queue's index, to speed up access to

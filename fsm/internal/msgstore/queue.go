@@ -177,7 +177,7 @@ func (q *Queue) Append(c *Content, expires int64) uint64 { return q.appendIn(0, 
 // appendIn adds a message to the priority level with the given code. arrived is the arrival time to
 // store with the message, as returned by noteArrival.
 func (q *Queue) appendIn(code uint8, c *Content, arrived, expires int64) uint64 {
-	s := slot{content: c, hash: c.Hash, body: uint32(len(c.Body)), state: uint32(code) << slotPriority}
+	s := slot{content: c, hash: c.Hash, body: uint32(c.BodySize()), state: uint32(code) << slotPriority}
 	if c.Transient {
 		s.state |= slotTransient
 	}

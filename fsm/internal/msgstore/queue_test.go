@@ -97,7 +97,7 @@ func (m *modelMessages) check(t *rapid.T, q *messagesView) {
 				t.Fatalf("message %d: count %d hash %x body %d", at, s.deliveries(), s.hash, s.body)
 			}
 			p, written := m.locations[at]
-			if want := (location{at, int64(s.offset), s.length, s.file}); written && want != p || !written && s.content == nil {
+			if want := (location{sequence: at, offset: int64(s.offset), length: s.length, file: s.file, from: p.from}); written && want != p || !written && s.content == nil {
 				t.Fatalf("message %d is at %+v, want %+v (written: %v)", at, want, p, written)
 			}
 			live = append(live, at)
@@ -247,7 +247,7 @@ func TestQueueMatchesModel(t *testing.T) {
 					if keep {
 						copied = &Content{Hash: model.hashes[s], Body: make([]byte, model.bytes[s])}
 					}
-					q.setLocation(p, 0, copied)
+					q.setLocation(p, copied)
 					if p.offset += int64(p.length); s%91 == 0 {
 						p.offset += 7
 					}
@@ -256,8 +256,8 @@ func TestQueueMatchesModel(t *testing.T) {
 			"moved": func(t *rapid.T) {
 				for s, p := range model.locations {
 					if s%5 == 0 && slices.Contains(model.live, s) {
-						to := location{s, p.offset + 1, p.length, 9}
-						q.setLocation(to, p.file, nil)
+						to := location{sequence: s, offset: p.offset + 1, length: p.length, file: 9, from: p.file}
+						q.setLocation(to, nil)
 						model.locations[s] = to
 					}
 				}

@@ -1,27 +1,5 @@
 package msgstore
 
-import (
-	"errors"
-	"fmt"
-	"runtime"
-	"runtime/debug"
-	"runtime/metrics"
-
-	"github.com/warrenmq/warren/fsm/store"
-)
-
-// Limits of a single read from a message file, in bytes.
-const (
-	maxReadBytes = 4 << 20 // total size of the read
-	maxReadGap   = 4 << 10 // largest gap between two records that costs less to read than to skip
-)
-
-// PendingRead identifies a listed message whose content must still be read with Files.Load.
-type PendingRead struct {
-	at   int // index of the message in the slice that was listed
-	slot slot
-}
-
 // List appends live messages to the slice into, starting at sequence number from, and returns the
 // sequence number at which to continue. It stops after count messages or when their bodies reach
 // the size bytes, but lists at least one message. loads identifies the listed messages whose
@@ -47,7 +25,7 @@ func (q *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count
 			break
 		}
 		msg := q.message(c, position, s)
-		if s.content == nil {
+		if s.needsLoad(&msg) {
 			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
 		out = append(out, msg)
@@ -68,75 +46,17 @@ func (q *Queue) message(c *chunk, position int, s *slot) Message {
 	return msg
 }
 
-// Load reads the pending contents of a queue's listed messages into out. The queue need not be
-// locked. The error wraps store.ErrGone if compaction has removed a file since the messages were
-// listed, in which case the caller should list them again. Corruption is also recorded in f.
-func (f *Files) Load(queue uint64, out []Message, loads []PendingRead) error {
-	err := load(f.dir, queue, out, loads)
-	if err != nil {
-		var corruption *store.Damage
-		if errors.As(err, &corruption) {
-			f.ReportCorruption(corruption)
-		}
+// message returns a Message that has only its sequence and the content that is in memory.
+func (s *slot) message(sequence uint64) Message {
+	msg := Message{Sequence: sequence}
+	if s.content != nil {
+		s.content.copyTo(&msg)
 	}
-	return err
+	return msg
 }
 
-// load reads the pending contents into out, combining nearby records into a single read. It needs
-// no lock.
-func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) error {
-	for len(loads) > 0 {
-		first := &loads[0].slot
-		from, to := int64(first.offset), int64(first.offset)+int64(first.length)
-		n := 1
-		for ; n < len(loads); n++ {
-			s := &loads[n].slot
-			start, end := int64(s.offset), int64(s.offset)+int64(s.length)
-			if s.file != first.file || start < to || start-to > maxReadGap || end-from > maxReadBytes {
-				break
-			}
-			to = end
-		}
-		if to-from > largeBody {
-			collectBefore(to - from)
-		}
-		b, err := dir.Read(queue, first.file, from, to)
-		if err != nil {
-			return fmt.Errorf("read messages of queue %d: %w", queue, err)
-		}
-		for _, l := range loads[:n] {
-			at := int64(l.slot.offset)
-			var r store.Record
-			frame := b[at-from : at-from+int64(l.slot.length)]
-			msg := &out[l.at]
-			if err := dir.Decode(frame, queue, l.slot.file, at, msg.Sequence, &r); err != nil {
-				return fmt.Errorf("read messages of queue %d: %w", queue, err)
-			}
-			if r.Hash != l.slot.hash {
-				return fmt.Errorf("read messages of queue %d: %w", queue,
-					&store.Damage{File: dir.Path(queue, l.slot.file), Offset: at, Queue: queue,
-						What: "record belongs to a different message"})
-			}
-			contentOf(&r).copyTo(msg)
-		}
-		loads = loads[n:]
-	}
-	return nil
-}
-
-// collectBefore collects garbage if a buffer of the given size would bring the heap near the
-// runtime's memory limit. The runtime would do so only after the allocation, and by then the
-// previous large body and this one are both resident.
-func collectBefore(bytes int64) {
-	limit := debug.SetMemoryLimit(-1)
-	if bytes < limit/16 { // too small to matter, and too frequent to collect for
-		return
-	}
-	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
-	if metrics.Read(heap); int64(heap[0].Value.Uint64())+bytes > limit/2 {
-		runtime.GC()
-	}
-}
+// needsLoad reports whether the slot's message, as listed, lacks its content or its body.
+func (s *slot) needsLoad(msg *Message) bool { return s.content == nil || len(msg.Body) != int(s.body) }
 
 // eachStored calls yield for each message, including those that await dead-lettering, starting at
 // sequence number from. It stops when yield returns false.
@@ -175,10 +95,11 @@ func (q *Queue) ListStored(from, to uint64, count, bytes int) (out []Message, st
 			next = sequence
 			return false
 		}
-		if s.content == nil {
+		msg := q.message(c, i, s)
+		if s.needsLoad(&msg) {
 			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
-		out, statuses, bytes = append(out, q.message(c, i, s)), append(statuses, s.status()), bytes-s.listedBytes()
+		out, statuses, bytes = append(out, msg), append(statuses, s.status()), bytes-s.listedBytes()
 		return true
 	})
 	return out, statuses, next, loads

@@ -13,9 +13,15 @@ type reference struct {
 	ranges [][2]int64
 }
 
-// refer adds the live records of all queues to a snapshot. Consecutive sections of a shared file
-// take one call.
-func (f *Files) refer(sink FileSink, queues []store.Queue) error {
+// refer adds the linked segments and the live records of all queues to a snapshot. Consecutive
+// sections of a shared file take one call.
+func (f *Files) refer(sink FileSink, m *store.Manifest) error {
+	for _, s := range m.Segments {
+		if err := sink.Refer(f.dir.Path(store.Segments, s.Number), [][2]int64{{0, s.Length}}); err != nil {
+			return fmt.Errorf("refer to linked segment: %w", err)
+		}
+	}
+	queues := m.Queues
 	var r reference
 	flush := func() error {
 		if len(r.ranges) == 0 {

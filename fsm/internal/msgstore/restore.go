@@ -38,6 +38,7 @@ type Restored struct {
 	needsSnapshot bool                                      // the restored files should be included in a snapshot soon
 	shareFiles    bool                                      // small queues in the stream are written to shared files
 	sharedWriter  *store.Writer                             // the unfinished shared file, or nil
+	bodies        bodyReader                                // of the stream
 
 	mu           sync.Mutex // guards the fields below, and Files, while queues are linked
 	Queues       map[uint64]*Queue
@@ -77,6 +78,9 @@ func Restore(r io.Reader, o RestoreOptions) (_ *Restored, err error) {
 		}()
 	}
 	if out.linked = out.Files != nil && refersToFiles(source, manifest); out.linked {
+		if err := out.adoptSegments(source, manifest.Segments); err != nil {
+			return nil, err
+		}
 		return out, out.linkAll(source, manifest.Queues)
 	}
 	switch {
@@ -94,6 +98,9 @@ func Restore(r io.Reader, o RestoreOptions) (_ *Restored, err error) {
 		}
 	}
 	out.shareFiles = o.ShareFiles != nil && o.ShareFiles(manifest.State)
+	if err := out.receiveSegments(in, manifest.Segments); err != nil {
+		return nil, err
+	}
 	if err := out.receiveAll(in, manifest.Queues); err != nil {
 		return nil, err
 	}
@@ -109,6 +116,7 @@ func (r *Restored) Commit(repair bool) error {
 	}
 	r.Files.reportLost(r.Corruptions)
 	r.Files.needsSnapshot.Store(r.needsSnapshot || repair)
+	r.Files.compactionPending.Store(len(r.Files.segments.lengths) > 0) // only a snapshot finds sparse ones
 	return r.root.CleanUp(r.stored)
 }
 

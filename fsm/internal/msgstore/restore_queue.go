@@ -33,7 +33,8 @@ func (b *queueBuilder) add(e *store.Entry, file uint32, c *Content) error {
 		return fmt.Errorf("%w: message %d is outside the queue, whose last sequence is %d",
 			store.ErrManifest, e.Sequence, b.queue.Last)
 	}
-	s := slot{content: c, hash: e.Hash, offset: uint64(e.Offset), file: file, length: e.Length, body: e.Body}
+	s := slot{content: c, hash: e.Hash, body: e.Body}
+	s.moveTo(locationOf(*e, 0, file))
 	var notBefore int64
 	if i, ok := slices.BinarySearchFunc(b.queue.Changes, e.Sequence, bySequence); ok {
 		s.state = b.queue.Changes[i].State &^ slotFixed

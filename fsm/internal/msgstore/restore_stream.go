@@ -95,8 +95,10 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) error {
 			if err != nil {
 				return err
 			}
-			record = store.Record{}
-			_, problem := store.DecodeFrame(frame, &record)
+			problem, err := r.bodies.decode(frame, &record)
+			if err != nil {
+				return err
+			}
 			at := offset
 			left -= int64(len(frame))
 			offset += int64(len(frame))
@@ -113,7 +115,10 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) error {
 				// of the file is skipped.
 				r.Corruptions = append(r.Corruptions, &store.Damage{File: streamName, Offset: at, Queue: q.Number, What: problem})
 				b.lost = true
-				if corrupt++; corrupt > 1 {
+				if record.Reference.Segment == 0 { // a corrupt body says nothing about the framing
+					corrupt++
+				}
+				if corrupt > 1 {
 					if _, err := io.CopyN(io.Discard, in, left); err != nil {
 						return truncatedError(offset, err)
 					}
@@ -125,6 +130,7 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) error {
 			r.progress.messages.Add(1)
 			r.progress.bytes.Add(uint64(len(record.Body)))
 			if r.Files == nil {
+				record.Reference = store.Reference{}
 				e := record.Entry()
 				if err := b.add(&e, 0, contentOf(&record)); err != nil {
 					return err

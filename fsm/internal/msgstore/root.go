@@ -81,6 +81,9 @@ func (r *Root) checkSpace(m *store.Manifest) error {
 		return nil // free space is unknown, so try anyway
 	}
 	var need uint64
+	for _, s := range m.Segments {
+		need += uint64(s.Length)
+	}
 	for i := range m.Queues {
 		for j := range m.Queues[i].Files {
 			need += uint64(m.Queues[i].Files[j].LiveBytes())

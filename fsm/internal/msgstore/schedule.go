@@ -212,10 +212,11 @@ func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []Pen
 		if bytes -= s.listedBytes(); bytes < 0 && len(out) > 0 {
 			break
 		}
-		if s.content == nil {
+		msg := q.message(c, position, s)
+		if s.needsLoad(&msg) {
 			loads = append(loads, PendingRead{at: len(out), slot: *s})
 		}
-		out = append(out, q.message(c, position, s))
+		out = append(out, msg)
 	}
 	return out, loads
 }

@@ -34,9 +34,10 @@ func (f *Files) isSmall(records uint64, bytes int64) bool {
 	return records <= f.compactRecords/smallQueueDivisor && bytes <= smallQueueBytes
 }
 
-// needsSection reports whether the queue is small and has unwritten messages.
-func (f *Files) needsSection(v *QueueView) bool {
-	if !f.isSmall(v.count, int64(v.bytes)) || v.unwritten() == 0 {
+// needsSection reports whether the queue is small and has records to write.
+func (f *Files) needsSection(j *writeJob) bool {
+	v := j.view
+	if !f.isSmall(v.count, int64(v.bytes)) || v.unwritten() == 0 && !j.vacates {
 		return false
 	}
 	var bytes int64
@@ -95,18 +96,11 @@ func writeSections[J any](f *Files, jobs []*J, write func(*J, *store.Writer) err
 	return nil
 }
 
-// writeSection writes the queue's unwritten messages as a section of a shared file.
-func (j *writeJob) writeSection(w *store.Writer) error {
-	j.locations = make([]location, 0, j.view.unwritten())
-	for _, c := range j.view.chunks {
-		for i := range c.unwrittenPositions {
-			if err := j.appendRecord(w, c, i); err != nil {
-				return err
-			}
-		}
-	}
+// writeSection writes a queue's records as a section of a shared file.
+func (f *Files) writeSection(j *writeJob, w *store.Writer) error {
+	err := f.writeRecords(j, func() (*store.Writer, error) { return w, nil })
 	j.section = w.EndSection()
-	return nil
+	return err
 }
 
 // compactShared moves live records to new shared files, as far as disk space allows, and removes

@@ -1,11 +1,8 @@
 package msgstore
 
 import (
-	"errors"
 	"fmt"
 	"io"
-
-	"github.com/warrenmq/warren/fsm/store"
 )
 
 // FileSink is implemented by a snapshot sink that can include files by reference instead of copying
@@ -56,7 +53,7 @@ func (s *Snapshot) Persist(w io.Writer) error {
 		return s.Stream(w)
 	}
 	updates := &queueUpdates{withQueues: s.WithQueues}
-	queues, err := s.Files.write(s, updates)
+	manifest, err := s.Files.write(s, updates)
 	if err != nil {
 		return fmt.Errorf("write message files: %w", err)
 	}
@@ -65,110 +62,9 @@ func (s *Snapshot) Persist(w io.Writer) error {
 		s.releaseMemory(updates)
 		s.Files.pager.pageOut(s.Views, updates.now)
 	}
-	manifest := store.Manifest{MoreState: s.State(), Queues: queues}
+	manifest.MoreState = s.State()
 	if err := manifest.Write(w); err != nil {
 		return fmt.Errorf("write snapshot manifest: %w", err)
 	}
-	return s.Files.refer(sink, queues)
-}
-
-// Stream writes the manifest followed by the records of all messages. Corrupt records are reported
-// and written as they are, since the receiver may have a good copy.
-func (s *Snapshot) Stream(w io.Writer) error { return s.stream(w, s.StreamManifest(), false) }
-
-// StreamIntact is like Stream, but fails at the first corrupt file. manifest must come from
-// StreamManifest.
-func (s *Snapshot) StreamIntact(w io.Writer, manifest *store.Manifest) error {
-	return s.stream(w, manifest, true)
-}
-
-// StreamManifest returns the manifest with which the snapshot's stream begins.
-func (s *Snapshot) StreamManifest() *store.Manifest {
-	manifest := &store.Manifest{MoreState: s.State(), Queues: make([]store.Queue, len(s.Views))}
-	for i := range s.Views {
-		manifest.Queues[i] = streamEntry(&s.Views[i])
-	}
-	return manifest
-}
-
-func (s *Snapshot) stream(w io.Writer, manifest *store.Manifest, intact bool) error {
-	if err := manifest.Write(w); err != nil {
-		return fmt.Errorf("write snapshot manifest: %w", err)
-	}
-	var buf []byte
-	for i := range s.Views {
-		number := s.Views[i].number
-		for _, f := range manifest.Queues[i].Files {
-			var corruption *store.Damage
-			var err error
-			if f.Number == 0 {
-				buf, err = s.Views[i].writeUnwritten(w, buf)
-			} else {
-				corruption, err = s.Files.dir.Copy(number, f, func(b []byte) error {
-					_, err := w.Write(b)
-					return err
-				})
-			}
-			if corruption != nil || errors.As(err, &corruption) {
-				s.Files.ReportCorruption(corruption)
-				if intact {
-					err = corruption
-				}
-			}
-			if err != nil {
-				return fmt.Errorf("write messages of queue %d: %w", number, err)
-			}
-		}
-	}
-	return nil
-}
-
-// streamEntry returns a queue's manifest entry for a stream. Unwritten messages are listed under
-// file 0.
-func streamEntry(v *QueueView) store.Queue {
-	var locations []location
-	var at int64
-	for _, c := range v.chunks {
-		for i := range c.unwrittenPositions {
-			r := c.record(i)
-			length := r.FrameSize()
-			locations = append(locations, location{sequence: r.Sequence, offset: at, length: uint32(length)})
-			at += length
-		}
-	}
-	entry, files, _ := manifestEntry(v, locations, nil)
-	entry.Files = files
-	return entry
-}
-
-// streamBufferBytes is the size up to which records are batched into one write.
-const streamBufferBytes = 256 << 10
-
-// writeUnwritten writes the records of the messages that are not in a file yet.
-func (v *QueueView) writeUnwritten(w io.Writer, buf []byte) ([]byte, error) {
-	buf = buf[:0]
-	for _, c := range v.chunks {
-		for i := range c.unwrittenPositions {
-			r := c.record(i)
-			var body []byte // a large body is not copied
-			if len(r.Body) > streamBufferBytes {
-				buf, body = r.AppendHead(buf), r.Body
-			} else if buf = r.AppendFrame(buf); len(buf) < streamBufferBytes {
-				continue
-			}
-			_, err := w.Write(buf)
-			if err == nil && body != nil {
-				_, err = w.Write(body)
-			}
-			if err != nil {
-				return buf, err
-			}
-			buf = buf[:0]
-		}
-	}
-	if len(buf) == 0 {
-		return buf, nil
-	}
-	_, err := w.Write(buf)
-	return buf, err
+	return s.Files.refer(sink, manifest)
 }

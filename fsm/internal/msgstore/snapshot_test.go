@@ -296,3 +296,15 @@ func TestRule16SnapshotEqualsReplay(t *testing.T) {
 		}
 	})
 }
+
+func TestHeadCacheLimitHoldsWithinAChunk(t *testing.T) {
+	mem := vfs.NewMem()
+	b := newBacklog(t, Options{Files: mem, Dir: "/messages"})
+	b.add(1, headCacheBytes>>20+4, 1<<20)
+	if err := b.snapshot().Persist(newTestSink(t, mem, "/")); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.queues[1].Census().Cached.Bytes; got != headCacheBytes {
+		t.Errorf("%d bytes stay in memory, want %d", got, headCacheBytes)
+	}
+}

@@ -6,6 +6,7 @@ import "slices"
 // lock.
 type messagesView struct {
 	last, version, count, bytes, sum uint64 // count and bytes include messages awaiting dead-lettering
+	stored                           uint64 // see Queue.StoredBytes
 	chunks                           []*chunk
 	stream                           bool
 }
@@ -21,7 +22,7 @@ func (q *Queue) view() *messagesView {
 		q.chunks, q.index = nil, 0
 	}
 	q.viewed = &messagesView{last: q.last, version: q.version, count: q.count + q.dying.count,
-		bytes: q.bytes + q.dying.bytes, sum: q.sum, stream: q.stream,
+		bytes: q.bytes + q.dying.bytes, sum: q.sum, stream: q.stream, stored: q.stored,
 		chunks: slices.Clone(q.chunks)}
 	return q.viewed
 }

@@ -101,6 +101,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	if level >= levelLargePolicies {
 		n.inEachVhost(t, checkLargePolicies)
 	}
+	if level >= levelLinkedSegments {
+		n.inEachVhost(t, checkLinkedSegments)
+	}
 	n.inEachVhost(t, checkVhostLimits)
 	n.stop()
 

@@ -97,7 +97,10 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	}
 
 	if v.snapshots {
-		w.expectMessageFiles()
+		w.expectFiles("shared-*.messages", "0*.messages")
+	}
+	if v.snapshots && v.logStore == "segments" {
+		w.expectFiles("segment-*.bodies")
 	}
 
 	fixture := t.TempDir()
@@ -180,9 +183,9 @@ func (w *writer) snapshot(s *session) uint64 {
 	return w.snapshotIndex()
 }
 
-// expectMessageFiles checks that the snapshots have both shared files and a queue's own file.
-func (w *writer) expectMessageFiles() {
-	for _, pattern := range []string{"shared-*.messages", "0*.messages"} {
+// expectFiles checks that the snapshots link a file for each pattern.
+func (w *writer) expectFiles(patterns ...string) {
+	for _, pattern := range patterns {
 		if names, _ := filepath.Glob(filepath.Join(w.dir, "snapshots", "*", "files", pattern)); len(names) == 0 {
 			w.t.Fatalf("no snapshot has a file named %s", pattern)
 		}

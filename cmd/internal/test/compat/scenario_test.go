@@ -50,6 +50,7 @@ var scenario = []struct {
 	{"streams", writeStreams},
 	{"policy for queues that matches a stream", writeStreamPolicy},
 	{"many policies and a large pattern", writeLargePolicies},
+	{"bodies in linked segments", writeLinkedSegments},
 	{"limits on stored bytes and topology", writeVhostLimits},
 }
 

@@ -69,7 +69,7 @@ func (c *cluster) killAndRestart() {
 	c.Ready()
 }
 
-// A backlog of 2 GiB is drained except for every thousandth message. The test logs the disk space
+// A backlog of 2 GiB is drained except for every thousandth message. The test checks the disk space
 // that the rest keeps in use, and verifies it after a restart.
 func TestBacklogSurvivors(t *testing.T) {
 	if !*long {
@@ -103,6 +103,11 @@ func TestBacklogSurvivors(t *testing.T) {
 		}
 	}
 	report(fmt.Sprintf("%d messages, %d KiB, %v after the drain", left, left*size>>10, shrunk.Sub(drained).Round(time.Second)))
+	for _, n := range c.nodes {
+		if bound := int64(2*left*size + 400<<20); n.diskBytes() > bound { // as docs/sizing.md states
+			t.Errorf("%s uses more than %d MiB", n.id, bound>>20)
+		}
+	}
 	c.killAndRestart()
 	report("restarted")
 	c.expectChecked(q, step)

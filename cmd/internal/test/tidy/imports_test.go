@@ -28,6 +28,7 @@ const (
 	connio    = "broker/internal/connio"
 	dispatch  = "broker/internal/dispatch"
 	proposer  = "broker/internal/proposer"
+	segment   = "fsm/store/segment"
 	jose      = "github.com/go-jose/go-jose/v4"
 )
 
@@ -39,7 +40,7 @@ var allowedImports = map[string][]string{
 	"protocol/backupfile":       {},
 	"protocol/native":           {"protocol/amqp091", msgpack},
 
-	"fsm":                   {"fsm/internal/...", "fsm/store", vfs, msgpack, xxhash, raft, "github.com/agnivade/levenshtein"},
+	"fsm":                   {"fsm/internal/...", "fsm/store", segment, vfs, msgpack, xxhash, raft, "github.com/agnivade/levenshtein"},
 	"fsm/internal/command":  {"fsm/internal/msgstore", "fsm/internal/wire"},
 	"fsm/internal/death":    {"fsm/internal/table"},
 	"fsm/internal/pieces":   {},
@@ -47,7 +48,7 @@ var allowedImports = map[string][]string{
 	"fsm/internal/route":    {"fsm/internal/table"},
 	"fsm/internal/cowlist":  {},
 	"fsm/internal/digest":   {xxhash},
-	"fsm/internal/msgstore": {"fsm/internal/digest", "fsm/store", vfs},
+	"fsm/internal/msgstore": {"fsm/internal/digest", "fsm/store", segment, vfs},
 	"fsm/internal/ordered":  {},
 	"fsm/internal/pattern":  {},
 	"fsm/internal/spool":    {vfs},
@@ -55,14 +56,16 @@ var allowedImports = map[string][]string{
 	"fsm/internal/wire":     {},
 
 	"fsm/internal/footprint": {"fsm/internal/table"},
-	"fsm/store":              {vfs},
+	"fsm/store":              {segment, vfs},
+	segment:                  {vfs},
 	"fsm/store/vfs":          {sys},
 	"fsm/store/vfs/vfstest":  {vfs},
 
-	"cluster":                     {"cluster/internal/...", "cluster/ratelog", "cluster/watchdog", vfs, raft, msgpack},
+	"cluster":                     {"cluster/internal/...", "cluster/ratelog", "cluster/watchdog", segment, vfs, raft, msgpack},
 	"cluster/clustertest":         {"cluster"},
 	"cluster/connlimit":           {},
 	"cluster/internal/certtest":   {},
+	"cluster/internal/entrypool":  {raft},
 	"cluster/internal/logadapter": {hclog, raft},
 	"cluster/internal/peer":       {vfs, msgpack},
 	"cluster/internal/resolve":    {},
@@ -72,16 +75,18 @@ var allowedImports = map[string][]string{
 		"github.com/hashicorp/memberlist",
 	},
 	"cluster/internal/storage": {
+		"cluster/internal/entrypool", segment,
 		"cluster/internal/logadapter", "cluster/internal/peer", "cluster/logstore",
 		"cluster/snapshotstore", "cluster/stablestore", "cluster/watchdog", vfs, raft,
 		"github.com/hashicorp/raft-boltdb/v2", "go.etcd.io/bbolt",
 	},
 	"cluster/internal/transport": {
+		"cluster/internal/entrypool",
 		"cluster/internal/space",
 		"cluster/connlimit", "cluster/internal/logadapter", "cluster/internal/peer", "cluster/ratelog",
 		raft, msgpack, "github.com/hashicorp/go-msgpack/v2/codec",
 	},
-	"cluster/logstore":      {vfs, raft},
+	"cluster/logstore":      {segment, vfs, raft},
 	"cluster/loopback":      {},
 	"cluster/ratelog":       {},
 	"cluster/pemfile":       {"github.com/youmark/pkcs8"},

@@ -1,0 +1,189 @@
+package msgstore
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/store"
+	"github.com/warrenmq/warren/fsm/store/segment"
+)
+
+// Limits on a single read from a file, in bytes.
+const (
+	maxReadBytes = 4 << 20 // total size of the read
+	maxReadGap   = 4 << 10 // largest gap between two ranges that costs less to read than to skip
+)
+
+// PendingRead identifies a listed message whose content must still be read with Files.Load.
+type PendingRead struct {
+	at   int // index of the message in the slice that was listed
+	slot slot
+}
+
+// Load reads the pending contents of a queue's listed messages into out. The queue need not be
+// locked. The error wraps store.ErrGone if compaction has removed a file since the messages were
+// listed, in which case the caller should list them again. Corruption is also recorded in f.
+func (f *Files) Load(queue uint64, out []Message, loads []PendingRead) error {
+	err := load(f.dir, queue, out, loads)
+	f.noteCorruption(err)
+	return err
+}
+
+// load reads the pending contents into out: first the records, then the bodies that are in
+// segments. It needs no lock.
+func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) error {
+	var records, bodies []fileRange
+	for i := range loads {
+		if s := &loads[i].slot; s.content == nil {
+			records = append(slices.Grow(records, len(loads)-i), fileRange{i, source{queue: queue, number: s.file}, s.extent()})
+		} else {
+			b := &s.content.logged
+			bodies = append(bodies, fileRange{i, source{log: b.entry.File}, extentAt(b.start(), b.length)})
+		}
+	}
+	err := readRanges(dir, records, func(at *fileRange, frame []byte) error {
+		var r store.Record
+		s, msg := &loads[at.load].slot, &out[loads[at.load].at]
+		if err := dir.Decode(frame, queue, s.file, at.From, msg.Sequence, &r); err != nil {
+			return err
+		}
+		if r.Hash != s.hash {
+			return at.corruption(dir, "record belongs to a different message")
+		}
+		contentOf(&r).copyTo(msg)
+		if ref := r.Reference; ref.Segment != 0 {
+			bodies = append(bodies, fileRange{at.load, source{queue: store.Segments, number: ref.Segment}, extentAt(ref.Offset, ref.Length)})
+		}
+		return nil
+	})
+	if err == nil {
+		err = readRanges(dir, bodies, func(at *fileRange, body []byte) error {
+			msg := &out[loads[at.load].at]
+			if msg.Body = body; msg.content().Digest() != loads[at.load].slot.hash {
+				return at.corruption(dir, bodyMismatch)
+			}
+			return nil
+		})
+	}
+	if err == nil {
+		return nil
+	}
+	if corruption, ok := errors.AsType[*store.Damage](err); ok {
+		corruption.Queue = queue
+	}
+	return fmt.Errorf("read messages of queue %d: %w", queue, err)
+}
+
+const bodyMismatch = "body does not match the message's hash"
+
+// source is a segment of the log or, if log is nil, a file of a store.Dir.
+type source struct {
+	log    *segment.File
+	queue  uint64
+	number uint32
+}
+
+// fileRange is the record or the body of one message.
+type fileRange struct {
+	load int // index of the PendingRead
+	source
+	store.Extent
+}
+
+func extentAt(offset, length uint32) store.Extent {
+	return store.Extent{From: int64(offset), To: int64(offset) + int64(length)}
+}
+
+func (s source) read(dir *store.Dir, from, to int64) ([]byte, error) {
+	if s.log != nil {
+		return store.ReadLog(s.log, from, to)
+	}
+	return dir.Read(s.queue, s.number, from, to)
+}
+
+func (r *fileRange) corruption(dir *store.Dir, what string) error {
+	if r.log != nil {
+		return &store.Damage{File: r.log.Name(), Offset: r.From, What: what}
+	}
+	return &store.Damage{File: dir.Path(r.queue, r.number), Offset: r.From, What: what}
+}
+
+// readRanges calls yield with the bytes of each range, and combines nearby ranges into one read.
+func readRanges(dir *store.Dir, ranges []fileRange, yield func(*fileRange, []byte) error) error {
+	for len(ranges) > 0 {
+		first, n := &ranges[0], 1
+		from, to := first.From, first.To
+		for ; n < len(ranges); n++ {
+			r := &ranges[n]
+			if r.source != first.source || r.From < to || r.From-to > maxReadGap || r.To-from > maxReadBytes {
+				break
+			}
+			to = r.To
+		}
+		if to-from > largeBody {
+			collectBefore(to - from)
+		}
+		b, err := first.read(dir, from, to)
+		for i := 0; i < n && err == nil; i++ {
+			r := &ranges[i]
+			err = yield(r, b[r.From-from:r.To-from:r.To-from])
+		}
+		if err != nil {
+			return err
+		}
+		ranges = ranges[n:]
+	}
+	return nil
+}
+
+// wholeRecords calls yield, in order, with the record and the body of each of the chunk's messages
+// in which. If one cannot be read, yield receives the error, and the fields that are in memory.
+func (f *Files) wholeRecords(queue uint64, c *chunk, slots []slot, which slotSet, yield func(*slot, store.Record, error) error) error {
+	var out []Message
+	var loads []PendingRead
+	for i := which.from(0); i >= 0; {
+		if s := &slots[i]; s.inMemory() {
+			if err := yield(s, c.record(i, s, s.content), nil); err != nil {
+				return err
+			}
+			i = which.from(i + 1)
+			continue
+		}
+		out, loads = out[:0], loads[:0]
+		for bytes := 0; i >= 0 && !slots[i].inMemory() && bytes < streamBufferBytes; i = which.from(i + 1) {
+			loads = append(loads, PendingRead{len(out), slots[i]})
+			out = append(out, slots[i].message(c.first()+uint64(i)))
+			bytes += int(slots[i].length)
+		}
+		failed := load(f.dir, queue, out, loads) != nil
+		for n := range out {
+			var err error
+			if failed {
+				err = f.Load(queue, out, loads[n:n+1])
+			}
+			s := &loads[n].slot
+			if err := yield(s, c.record(int(out[n].Sequence-c.first()), s, out[n].content()), err); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// collectBefore collects garbage if a buffer of the given size would bring the heap near the
+// runtime's memory limit. The runtime would do so only after the allocation, and by then the
+// previous large body and this one are both resident.
+func collectBefore(bytes int64) {
+	limit := debug.SetMemoryLimit(-1)
+	if bytes < limit/16 { // too small to matter, and too frequent to collect for
+		return
+	}
+	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	if metrics.Read(heap); int64(heap[0].Value.Uint64())+bytes > limit/2 {
+		runtime.GC()
+	}
+}

@@ -1,0 +1,124 @@
+package msgstore
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/store"
+	"github.com/warrenmq/warren/fsm/store/segment"
+)
+
+const (
+	// minLinkDivisor sets the fewest bytes of bodies that justify a file of their own, as a share of
+	// a full segment.
+	minLinkDivisor = 64
+	// maxVacateBytes limits the bodies that one snapshot copies out of linked segments.
+	maxVacateBytes = 256 << 20
+)
+
+// segmentUse is the size of the bodies that some messages have in one linked segment.
+type segmentUse struct {
+	number uint32
+	bytes  int64
+}
+
+// segmentUses may list a segment several times.
+type segmentUses []segmentUse
+
+func (u *segmentUses) add(use segmentUse) {
+	if n := len(*u); n > 0 && (*u)[n-1].number == use.number {
+		(*u)[n-1].bytes += use.bytes
+	} else {
+		*u = append(*u, use)
+	}
+}
+
+// linkedSegments tracks the log segments that a directory of message files links. A segment stays
+// while copying its live bodies, once per queue, would take at least half of its size. Every
+// snapshot counts them anew from the queues' indexes. The snapshot after the one that finds a
+// segment below that half vacates it, by which time a queue that drains in order has left it.
+type linkedSegments struct {
+	dir      *store.Dir
+	last     uint32                   // highest number assigned
+	lengths  map[uint32]int64         // by number
+	fromLog  map[*segment.File]uint32 // the numbers of those that this process linked
+	corrupt  map[uint32]bool          // cannot be vacated
+	sparse   []candidate              // for the next snapshot to vacate
+	vacating map[uint32]bool          // by the current snapshot
+}
+
+func newLinkedSegments(dir *store.Dir) linkedSegments {
+	return linkedSegments{dir: dir, lengths: map[uint32]int64{}, fromLog: map[*segment.File]uint32{},
+		corrupt: map[uint32]bool{}, vacating: map[uint32]bool{}}
+}
+
+func (l *linkedSegments) add(s store.Segment) {
+	l.lengths[s.Number], l.last = s.Length, max(l.last, s.Number)
+}
+
+// begin starts a snapshot. It chooses the segments to vacate within the given disk space, and
+// links those that consist mostly of the bodies of unwritten messages.
+func (l *linkedSegments) begin(views []QueueView, space int64) {
+	clear(l.vacating)
+	if len(l.sparse) > 0 {
+		for _, number := range selectFitting(min(space, max(maxVacateBytes, l.sparse[0].live)), l.sparse) {
+			l.vacating[number] = true
+		}
+	}
+	l.sparse = nil // if vacating fails this snapshot, the next one does without
+	order, live := loggedBytes(views)
+	for _, f := range order {
+		delete(l.vacating, l.fromLog[f])
+		if size, capacity := f.Size(); 2*live[f] >= size && live[f] >= min(capacity/minLinkDivisor, smallFileBytes) {
+			_ = l.link(f) // the bodies are copied instead, for example if the log is on another file system
+		}
+	}
+}
+
+// link links a segment of the log, unless it is linked already.
+func (l *linkedSegments) link(f *segment.File) error {
+	if l.fromLog[f] != 0 {
+		return nil
+	}
+	l.last++
+	if err := l.dir.LinkSegment(l.last, f); err != nil {
+		return err
+	}
+	l.fromLog[f] = l.last
+	l.lengths[l.last], _ = f.Size()
+	return nil
+}
+
+// vacates reports whether any of the segments is being vacated.
+func (l *linkedSegments) vacates(uses segmentUses) bool {
+	return len(l.vacating) > 0 && slices.ContainsFunc(uses, func(u segmentUse) bool { return l.vacating[u.number] })
+}
+
+// end removes the segments to which none of the queues refers, and returns the others. more is true
+// if another snapshot would free disk space.
+func (l *linkedSegments) end(queues []*queueFiles) (used []store.Segment, more bool) {
+	live := make(map[uint32]int64, len(l.lengths))
+	for _, q := range queues {
+		for _, u := range q.segments {
+			live[u.number] += u.bytes
+		}
+	}
+	var all []candidate
+	for _, number := range slices.Sorted(maps.Keys(l.lengths)) {
+		length, live := l.lengths[number], live[number]
+		if live == 0 {
+			delete(l.lengths, number)
+			delete(l.corrupt, number)
+			l.dir.Remove(store.Segments, number)
+			more = true // the previous snapshot still links it
+			continue
+		}
+		used = append(used, store.Segment{Number: number, Length: length})
+		if !l.corrupt[number] {
+			all = append(all, candidate{number: number, length: max(length, live), live: live, dead: length - live})
+		}
+	}
+	maps.DeleteFunc(l.fromLog, func(_ *segment.File, number uint32) bool { return live[number] == 0 })
+	l.sparse = sharedCandidates(all)
+	return used, more || len(l.sparse) > 0
+}
