@@ -64,6 +64,8 @@ type Cluster struct {
 	nativeOnly bool      // makes Run start no AMQP clients
 	events     io.Writer // if not nil, receives the event log of the history of Run
 
+	corrupted bool // Rot has been called
+
 	machines [Nodes]*machine
 	gossip   *gossip
 	timeline *timeline
@@ -214,6 +216,7 @@ func (c *Cluster) Disk(i int) *vfs.Mem { return c.machines[i].disk }
 // Rot flips a random bit in a random file under dir, a subdirectory of node i's data directory.
 // The node must be down. Rot returns the file and whether it corrupted one.
 func (c *Cluster) Rot(i int, dir string) (file string, corrupted bool) {
+	c.corrupted = true
 	disk := c.machines[i].disk
 	var files []string
 	var walk func(dir string)

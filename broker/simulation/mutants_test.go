@@ -66,6 +66,10 @@ var mutants = []mutant{
 		"q.rules.deliveryLimit >= 0 && ", "(q.rules.deliveryLimit >= 0 || q.messages.Deliveries(at) > 1) && "},
 	{"snapshot directory is not fsynced", "cluster/snapshotstore/sink.go",
 		"if err := files.SyncDir(s.dir); err != nil {", "if err := error(nil); err != nil {"},
+	{"linked segment is recycled", "fsm/store/segment/segment.go",
+		"	f.linked = true\n", ""},
+	{"snapshot ends before its links are durable", "cluster/snapshotstore/sink.go",
+		"if len(k.linked) > 0 {", "if false {"},
 }
 
 // TestMutantsMatchSource fails when a source change has made a mutant inapplicable.

@@ -112,7 +112,9 @@ func (n *Nemesis) startAll() {
 func (n *Nemesis) start(i int) {
 	if err := n.cluster.Start(i); err != nil {
 		n.history.Violation("%v", err)
+		return
 	}
+	n.checkStored(i)
 }
 
 func (n *Nemesis) between(minimum, maximum time.Duration) time.Duration {

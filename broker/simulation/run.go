@@ -94,6 +94,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		imports = w.importDefinitions("i1", next())
 		n.clients = append(n.clients, "r1", "r2")
 		w.replay("r1", "r2", next())
+		w.publishBursts("b1", next())
 	}
 	if duration > 0 {
 		if !c.nativeOnly {

@@ -66,6 +66,7 @@ func choosePlans(r *rand.Rand) (plans []plan) {
 		plans = append(plans, plan{name: q, consumed: true, polled: true})
 	}
 	plans = append(plans, plan{name: deadQueue, consumed: true, Rules: history.Rules{Unordered: true}}, plan{name: visitedQueue}, plan{name: steady, consumed: true})
+	plans = append(plans, plan{name: backlogQueue, polled: true})
 	for _, i := range r.Perm(len(featureQueues))[:3] {
 		plans = append(plans, featureQueues[i])
 	}
