@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/quota"
@@ -30,10 +29,20 @@ type adoptedQueue struct {
 
 type adoptedConsumer struct {
 	*consumer
-	queue    *adoptedQueue
-	stamp    link.Stamp
-	timedOut bool // the previous leader requeued one of its deliveries
-	gone     bool // its cursor was reset or deleted, or its queue is being deleted
+	queue     *adoptedQueue
+	stamp     link.Stamp
+	timedOut  bool // the previous leader requeued one of its deliveries
+	gone      bool // its cursor was reset or deleted, or its queue is being deleted
+	unchecked bool // its queue is suspended until its read permission has been matched
+}
+
+// suspendIfRestricted keeps messages from a consumer whose user may have lost the read permission.
+// The whole queue waits, so that its consumers keep their priorities and turns.
+func (c *adoptedConsumer) suspendIfRestricted() {
+	if !c.unchecked && !c.channel.session.access().ReadsAll() {
+		c.unchecked = true
+		c.Dispatcher.Suspend()
+	}
 }
 
 // adopt gives the sessions their channels, and the dispatchers their consumers and deliveries. It
@@ -93,16 +102,19 @@ func (l *leadership) rebuild(sessions []resumed) *adoption {
 // finish cancels the consumers that the previous leader would have cancelled, or did without the
 // holder hearing of it.
 func (t *adoption) finish(sessions []resumed) {
+	unchecked := map[uint64][]*consumer{} // by vhost
 	for _, c := range t.consumers {
 		ch := c.channel
 		ch.mu.Lock()
 		c.joined = true
 		ch.mu.Unlock()
+		if c.suspendIfRestricted(); c.unchecked { // a change of permissions has skipped it until now
+			vhost := ch.session.Vhost.Number
+			unchecked[vhost] = append(unchecked[vhost], c.consumer)
+		}
 		switch {
 		case c.queue.deleted || c.gone:
 			ch.cancelConsumer(c.consumer, Cancellation{Cause: QueueGone})
-		case !ch.session.access().Allows(auth.Read, c.Dispatcher.Queue().Name):
-			ch.revoke(c.consumer, true)
 		case c.timedOut:
 			ch.cancelConsumer(c.consumer, Cancellation{Cause: AckTimeout, Timeout: c.timeout})
 		}
@@ -110,6 +122,9 @@ func (t *adoption) finish(sessions []resumed) {
 	for _, s := range sessions {
 		s.session.resuming.Store(false)
 		s.handling.Unlock()
+	}
+	for _, vhost := range sortedKeys(unchecked) {
+		t.leadership.start(func() { t.leadership.checkAdopted(unchecked[vhost]) })
 	}
 }
 
@@ -182,6 +197,7 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 			ch.window.Remove(&c.Consumer)
 		}
 		if !state.Consumers[i].Retired {
+			c.suspendIfRestricted()
 			t.consumers = append(t.consumers, c)
 		}
 	}
@@ -199,7 +215,7 @@ func (c *adoptedConsumer) addTo(ch *Channel, sub *link.Subscription) {
 		ch.session.countObject(c.object, 1)
 		ch.addConsumer(c.consumer)
 	}
-	if sub.Retired || sub.Leaving || c.gone || !ch.session.access().Allows(auth.Read, sub.Consumer.Queue) {
+	if sub.Retired || sub.Leaving || c.gone {
 		ch.window.Remove(&c.Consumer)
 	}
 }

@@ -58,6 +58,24 @@ func (l *leadership) awaitRevocations(ctx context.Context) error {
 	return nil
 }
 
+// checkAdopted cancels the resumed consumers that may no longer read their queues, and undoes one
+// Suspend for each consumer. Patterns can be slow, so it does not compete with the takeover.
+func (l *leadership) checkAdopted(consumers []*consumer) {
+	select {
+	case <-l.links.serving:
+	case <-l.context.Done():
+	}
+	for _, c := range consumers {
+		if l.context.Err() != nil {
+			return
+		}
+		if ch := c.channel; !ch.session.access().Allows(auth.Read, c.Dispatcher.Queue().Name) {
+			ch.revoke(c, true)
+		}
+		c.Dispatcher.Resume()
+	}
+}
+
 func (ch *Channel) joinedConsumers() (list []*consumer) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()

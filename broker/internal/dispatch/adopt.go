@@ -69,6 +69,22 @@ func (d *Dispatcher) Adopt(consumers []*Consumer, held []Holding) {
 	}
 }
 
+// Suspend keeps the queue's consumers from receiving messages until Resume. Unlike Freeze, it covers
+// streams, allows gets, and does not wait for a delivery in progress. It takes no lock.
+func (d *Dispatcher) Suspend() { d.suspended.Add(1) }
+
+// Resume undoes one Suspend.
+func (d *Dispatcher) Resume() {
+	if d.suspended.Add(-1) > 0 {
+		return
+	}
+	for _, c := range d.Consumers() {
+		c.window.mu.Lock()
+		c.unpark()
+		c.window.mu.Unlock()
+	}
+}
+
 // busyFirst moves the consumers that have deliveries to the front. One of them stays the active
 // consumer of its cursor, even if an older one was absent under the previous leader.
 func busyFirst(consumers []*Consumer) []*Consumer {

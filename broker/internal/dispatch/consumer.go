@@ -82,7 +82,7 @@ func (c *Consumer) deliver(m *fsm.Message, age time.Duration, ackFirst bool) boo
 // ready reports whether the consumer can take a message now. If it cannot, it is marked as parked,
 // so that later calls return false without locking until unpark is called.
 func (c *Consumer) ready() bool {
-	if c.parked.Load() {
+	if c.parked.Load() || c.Dispatcher.suspended.Load() > 0 {
 		return false
 	}
 	w := c.window

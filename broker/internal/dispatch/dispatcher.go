@@ -56,6 +56,8 @@ type Dispatcher struct {
 	stream *stream       // nil unless x-queue-type is stream
 	signal chan struct{} // capacity 1; wakes the delivery loop
 
+	suspended atomic.Int32 // calls of Suspend that Resume has not undone
+
 	mu        combiningLock
 	closed    bool
 	running   bool // the delivery loop is running
