@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/events"
 	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/headway"
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/members"
 	"github.com/warrenmq/warren/broker/internal/metering"
@@ -92,12 +93,20 @@ func (b *Broker) newProposer(l *leadership, lastBatch uint64) *proposer.Proposer
 		Overlap:       b.config.Overlap,
 		MaxUnwritten:  b.config.Watermarks.MaxUnwritten,
 		MaxCopies:     func() int64 { return largebody.CurrentLimits(b.flow).TransactionCopies() },
+		Governor:      l.governor,
 		Fail:          l.fail,
 		Failed:        l.failed,
 		BeforeResults: l.beforeResults,
 		AfterResults:  l.afterResults,
 		Events:        func(e fsm.Events, user func(int) string) { l.events.Applied(e, user) },
 	})
+}
+
+func (l *leadership) governor(queue uint64) *headway.Governor {
+	if d := l.existingDispatcher(queue); d != nil {
+		return d.Governor()
+	}
+	return nil
 }
 
 func (b *Broker) newDispatchEnv(l *leadership) *dispatch.Env {

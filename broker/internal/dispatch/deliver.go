@@ -66,6 +66,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 	if d.claims != nil {
 		d.claims.blocked = false
 	}
+	before, drained := d.delivered, false
 	for range ReadAheadCount {
 		c := d.pick()
 		if c == nil {
@@ -84,7 +85,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 		} else {
 			m, c, more = d.takeGrouped(turn)
 		}
-		if !more {
+		if drained = !more; drained {
 			outgoing.Release(size)
 			break
 		}
@@ -111,6 +112,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			autoAcked = append(autoAcked, m.Sequence)
 		}
 	}
+	d.governor.Delivered(int(d.delivered-before), drained)
 	if d.claims != nil {
 		d.claimForDelivery()
 	}

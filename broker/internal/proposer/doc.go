@@ -29,4 +29,7 @@
 //     75% of their throughput. RPC messages and entries of 64 KiB never linger.
 //   - A full entry may overlap the previous one when there are no consumers, or when messages
 //     average 16 KiB or more.
+//
+// A client that publishes in bulk to one queue misses its turns while that queue's headway.Governor
+// holds publishers back for its consumers.
 package proposer

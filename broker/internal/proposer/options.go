@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/headway"
 	"github.com/warrenmq/warren/broker/internal/latency"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -57,6 +58,8 @@ type Options struct {
 	MaxUnwritten uint64
 	// MaxCopies, which may be nil, returns the limit on the copies of one transaction, or 0 for none.
 	MaxCopies func() int64
+	// Governor, which may be nil, returns the governor of a message queue, or nil. It must not block.
+	Governor func(queue uint64) *headway.Governor
 
 	// Fail is called when Raft reports an error for an entry. It must close the channel Failed,
 	// which stops the Proposer from proposing further entries.

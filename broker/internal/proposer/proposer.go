@@ -21,6 +21,7 @@ type waiter struct {
 	size    int
 	publish bool
 	commit  bool // the command is a transaction
+	yields  bool // see Queue.mayYield
 }
 
 // proposal tracks a log entry from when it is assembled until its results have been delivered.
@@ -120,7 +121,7 @@ func (p *Proposer) Run() {
 			pr, p.spare = p.spare[last], p.spare[:last]
 		}
 		cut, p.lastCut = p.cut(cut[:0], pr), time.Now()
-		if len(cut) == 0 { // only delayed fan-out was waiting
+		if len(cut) == 0 { // only delayed commands were waiting
 			p.spare = append(p.spare, pr)
 			p.signalEnd()
 			p.mu.Unlock()

@@ -36,6 +36,9 @@ type Queue struct {
 	owner      Owner         // constant once the queue is in use
 	held       heldPublishes
 	pipeline
+
+	lastOther   uint64 // position of the last command that is not a publish
+	destination destination
 }
 
 // NewQueue returns a submission queue for a client.
@@ -150,6 +153,9 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 		subs[i].since = now
 		subs[i].pipelined = subs[i].isPublish() && q.addPublish(now) && !subs[i].isRPC()
 		p.noteSubmission(&subs[i])
+		if !subs[i].isPublish() {
+			q.lastOther = q.sent
+		}
 		if s := subs[i].Settlement; s == nil || s.Kind() != fsm.Acknowledge {
 			q.visible = q.sent
 		}

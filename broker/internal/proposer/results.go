@@ -38,6 +38,7 @@ func (p *Proposer) DeliverResults() {
 		}
 		p.options.Stats.LastCommit.Store(int64(time.Since(pr.proposed)))
 		countRouted(pr)
+		p.noteDestinations(pr, now)
 		p.countConfirmed(pr)
 		confirmed := uint64(0)
 		for i := range pr.waiters {

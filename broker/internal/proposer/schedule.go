@@ -34,7 +34,7 @@ type schedule struct {
 	active  []*tenant          // those with queues, in round-robin order
 	cuts    uint64             // calls of cut
 
-	delayed    []*Queue // whose next command is fan-out that must wait
+	delayed    []*Queue // whose next command must wait for the disk, for memory or for consumers
 	retryTimer *time.Timer
 }
 
@@ -102,7 +102,7 @@ const (
 	served    turnEnd = iota // it has had its share, or is empty
 	tooLarge                 // its next command does not fit, and begins the next entry
 	tooCostly                // its vhost must wait for the next entry
-	delayed                  // its next command is fan-out that must wait
+	delayed                  // its next command must wait for the disk, for memory or for consumers
 )
 
 // cut takes submissions until the entry is full. The caller holds mu.
@@ -166,6 +166,9 @@ func (p *Proposer) rotate(t *tenant, end turnEnd) {
 
 // takeTurn moves up to TurnBytes of a queue's commands to the entry.
 func (p *Proposer) takeTurn(e *entry, q *Queue) turnEnd {
+	if q.mustYield() {
+		return delayed
+	}
 	for limit := e.bytes + TurnBytes; q.head < len(q.items) && (q.priority || e.bytes < limit) && !e.full; {
 		s := &q.items[q.head]
 		if s.Settlement != nil {
@@ -207,8 +210,8 @@ func (p *Proposer) take(e *entry, q *Queue) {
 	s := &q.items[q.head]
 	_, commit := s.Command.(*fsm.Transaction)
 	e.commands = append(e.commands, *s)
-	e.waiters = append(e.waiters,
-		waiter{queue: q, done: s.Done, token: s.Token, size: s.Size, publish: s.isPublish(), commit: commit})
+	e.waiters = append(e.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size,
+		publish: s.isPublish(), commit: commit, yields: q.mayYield()})
 	e.bytes += s.Size
 	e.full = s.Last || len(e.commands) == maxEntryCommands
 	p.uncut -= s.Size

@@ -27,6 +27,7 @@ const (
 	failure   = "broker/internal/failure"
 	connio    = "broker/internal/connio"
 	dispatch  = "broker/internal/dispatch"
+	headway   = "broker/internal/headway"
 	proposer  = "broker/internal/proposer"
 	segment   = "fsm/store/segment"
 	jose      = "github.com/go-jose/go-jose/v4"
@@ -99,7 +100,8 @@ var allowedImports = map[string][]string{
 	protocols:                   {},
 	"broker/internal/census":    {protocols, traffic, "fsm"},
 	"broker/internal/connio":    {fairshare},
-	"broker/internal/dispatch":  {"broker/internal/connio", "broker/internal/proposer", "broker/internal/streamarg", traffic, "fsm"},
+	"broker/internal/headway":   {},
+	"broker/internal/dispatch":  {connio, headway, "broker/internal/proposer", "broker/internal/streamarg", traffic, "fsm"},
 	"broker/internal/streamarg": {"fsm", "protocol/amqp091"},
 	"broker/internal/drain":     {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
 	"broker/internal/flow":      {"cluster", "fsm"},
@@ -107,7 +109,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/latency":   {},
 	"broker/internal/listing":   {"fsm"},
 	"broker/internal/netio":     {},
-	"broker/internal/proposer":  {failure, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091", "golang.org/x/sync/semaphore"},
+	"broker/internal/proposer":  {failure, headway, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091", "golang.org/x/sync/semaphore"},
 	"broker/internal/repair":    {"cluster", "fsm"},
 	"broker/internal/sweep":     {"broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
 
