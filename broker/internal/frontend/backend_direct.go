@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // directBackend serves connections from this node's broker. Their sessions can be opened only on
@@ -23,6 +24,8 @@ func (b directBackend) open(_ context.Context, id *auth.Identity, c broker.Clien
 type directSession struct{ *broker.Session }
 
 func (s directSession) VhostName() string { return s.Vhost.Name }
+
+func (s directSession) SendSettlements() {}
 
 func (s directSession) openChannel(id uint32) (backendChannel, error) {
 	ch, err := s.Channel(id)
@@ -59,6 +62,10 @@ func (c *directChannel) Submit(ctx context.Context, messages []broker.Publicatio
 func (c *directChannel) SendPart(ctx context.Context, upload, offset, total uint64, bytes []byte, _ bool,
 	token uint64, done broker.Completer) error {
 	return c.session.BodyPart(ctx, upload, offset, total, bytes, token, done)
+}
+
+func (c *directChannel) BatchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error {
+	return c.SettleTag(kind, tag, multiple)
 }
 
 func (c *directChannel) take(tag uint64, multiple bool) (o broker.Operation, ok bool, err error) {

@@ -87,7 +87,7 @@ func (c *Conn) run(serve func(*Conn)) {
 	c.Wait()
 }
 
-// Read reads from the socket. If there is a session, it first submits the batched publishes, and
+// Read reads from the socket. If there is a session, it first submits what is batched, and
 // waits while the client has too much unread output. It returns os.ErrDeadlineExceeded after a
 // timeout, and [ErrInterrupted] once there is a [Conn.Failure].
 func (c *Conn) Read(b []byte) (int, error) { return c.reads.Read(b) }

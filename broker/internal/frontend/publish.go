@@ -81,8 +81,12 @@ func (c *Channel) Publish(m *Message) error {
 	return nil
 }
 
-// Flush submits the batched publishes.
+// Flush submits the batched settlements and publishes.
 func (s *Session) Flush() {
+	if s.settling {
+		s.settling = false
+		s.backend.SendSettlements()
+	}
 	b := &s.batch
 	if len(b.list) == 0 {
 		return

@@ -31,6 +31,7 @@ type Session struct {
 
 	// Only the reader uses these fields.
 	batch      publishBatch
+	settling   bool // settlements are batched
 	lastUpload uint64
 	closed     bool
 

@@ -10,15 +10,19 @@ import (
 // Settle acknowledges, requeues or rejects a delivery, and with multiple all earlier ones too.
 // Outside a transaction it may overtake queued requests, so that consumers can keep draining queues;
 // see mayOvertake. convert turns a refusal into the protocol's error. A returned error ends the
-// connection.
+// connection. Acknowledgements are batched until the reader waits.
 func (c *Channel) Settle(kind fsm.SettleKind, tag uint64, multiple bool, convert func(error) error) error {
 	if kind != fsm.Acknowledge {
 		c.session.Flush()
 	}
 	// If this fails, the tag may belong to a get that is still queued, so retry after that.
-	if c.tx == nil && c.mayOvertake(kind, multiple) && c.backend.SettleTag(kind, tag, multiple) == nil {
+	if c.tx == nil && c.mayOvertake(kind, multiple) && c.backend.BatchSettlement(kind, tag, multiple) == nil {
+		if c.session.settling = true; kind != fsm.Acknowledge {
+			c.session.Flush()
+		}
 		return nil
 	}
+	c.session.Flush() // the reader may have to wait below
 	settle := c.backend.SettleTag
 	if c.tx != nil {
 		settle = c.tx.settle

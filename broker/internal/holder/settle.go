@@ -35,13 +35,21 @@ func (ch *Channel) take(tag uint64, multiple bool, found func(delivery)) error {
 
 // SettleTag is broker.Channel.SettleTag.
 func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error {
+	defer ch.session.flush()
+	return ch.BatchSettlement(kind, tag, multiple)
+}
+
+// BatchSettlement is SettleTag, but the leader may hear of it only at SendSettlements. Consecutive
+// settlements thus become one operation, and return their credit together.
+func (ch *Channel) BatchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error {
 	s := ch.session
 	s.mu.Lock()
-	err := ch.take(tag, multiple, func(d delivery) { ch.pushSettlement(kind, false, d) })
-	s.mu.Unlock()
-	s.flush()
-	return err
+	defer s.mu.Unlock()
+	return ch.take(tag, multiple, func(d delivery) { ch.pushSettlement(kind, false, d) })
 }
+
+// SendSettlements sends what BatchSettlement has collected.
+func (s *Session) SendSettlements() { s.flush() }
 
 // pushSettlement adds the settlement of a delivery to the log. It extends the last operation if that
 // is a like settlement that no leader has seen. The caller holds the session's mu.
