@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/internal/bodypool"
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/proposer"
@@ -56,6 +57,9 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 			}
 		}
 		messages++
+	}
+	if last := len(subs) - 1; p.Buffer != nil && len(replies) == 0 && last >= 0 && subs[last].Command == nil {
+		subs[last].Done = &lastInBuffer{a, p.Buffer}
 	}
 	s.countPublishes(messages)
 	_ = s.submissions.Submit(a.context, false, subs...) // fails only after the leadership has ended
@@ -114,6 +118,21 @@ func (a *attachment) Complete(op uint64, r fsm.Result) {
 	if r.Code != NotLeader && r.Code != LeadershipLost {
 		a.link.holder.Result(a.lane, op, link.OutcomeOf(&r))
 	}
+}
+
+// lastInBuffer completes the last publish of a link.Publishes.Buffer. Results arrive in order, so log
+// entries then have copies of all its messages.
+type lastInBuffer struct {
+	attachment *attachment
+	buffer     []byte
+}
+
+// Complete implements Completer.
+func (l *lastInBuffer) Complete(op uint64, r fsm.Result) {
+	if r.Code < NotLeader { // otherwise the proposer may still be encoding them
+		bodypool.Put(l.buffer)
+	}
+	l.attachment.Complete(op, r)
 }
 
 // check answers link.CheckPublish. The caller holds handling.

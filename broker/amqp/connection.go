@@ -24,6 +24,7 @@ type connection struct {
 	// Only the reader goroutine uses these fields.
 	partialBytes  int // buffered bytes of incomplete message bodies
 	retainedBytes int // bytes of partly received large bodies that are kept in case of basic.return
+	reservation   reservation
 
 	arena              *arena // pooled memory for incoming messages; nil until a message needs it
 	frameInArena       bool   // the frame being read is stored in an arena
@@ -42,7 +43,8 @@ func newConnection(s *Server, c *frontend.Conn) *connection {
 	n.deliverable, n.stopDeliveries = context.WithCancel(c.Context())
 	c.BeforeRead = func() {
 		n.releaseArena()
-		c.ReportBuffered(n.partialBytes + n.retainedBytes)
+		// Reserved bytes count half, because a total that does not change marks a client as stalled.
+		c.ReportBuffered(n.partialBytes + n.retainedBytes + n.reservation.unfilled()/2)
 	}
 	return n
 }

@@ -33,6 +33,7 @@ type incoming struct {
 	parts                *frontend.Body // nil unless the body is sent to the log in parts
 	retained             [][]byte       // a mandatory message's body parts, kept in case of basic.return
 	inArena              bool           // the message is stored in the connection's pooled memory (an arena)
+	pooled               bool           // the body is from bodypool
 }
 
 // beginMessage starts receiving the message announced by basic.publish.
@@ -50,6 +51,7 @@ func (c *channel) discardMessage() {
 	if c.incoming.inArena {
 		c.connection.incompleteInArenas--
 	}
+	c.connection.reservation.end(&c.incoming)
 	c.incoming = incoming{}
 }
 
@@ -72,6 +74,8 @@ func (c *channel) readContent(f amqp091.Frame) error {
 		if err := c.CheckBodySize(m.Size); err != nil {
 			return c.failContent(err)
 		}
+	case f.Type == amqp091.FrameHeader:
+		n.reservation.reserve(m)
 	// Replies sent through direct reply-to bypass the Raft log, so they are buffered whole instead
 	// of being sent in parts.
 	case broker.IsReply(m.exchange, m.key) && n.partialBytes <= maxPartialBytes+int(m.MaxBytes):
@@ -100,6 +104,10 @@ func (c *channel) sendPart() error {
 		m.parts = c.BeginBody(m.exchange, m.key, m.Size, m.mandatory)
 	}
 	part := m.Pass()
+	if m.pooled {
+		part = bytes.Clone(part) // without the spare capacity
+		n.reservation.end(m)
+	}
 	n.partialBytes -= len(part)
 	if m.mandatory && m.parts.MayReturn() {
 		if n.retainedBytes += len(part); n.retainedBytes > maxRetainedBytes {
@@ -120,7 +128,8 @@ func (c *channel) finishMessage() error {
 			return err
 		}
 	}
-	m := c.incoming
+	m, r := c.incoming, &c.connection.reservation
+	r.largest = max(r.largest, len(m.Body))
 	c.discardMessage()
 	if !c.IsOpen() { // the channel failed meanwhile
 		return nil

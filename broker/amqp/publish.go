@@ -25,7 +25,12 @@ func (c *channel) publish(in *incoming) error {
 	if in.mandatory {
 		m.Return, m.ReturnBytes = c.returnFunc(in.exchange, in.key, m.Body, in.retained), totalBytes(in.retained)
 	}
-	if a := c.connection.arena; a != nil {
+	if in.pooled {
+		m.Buffer = &pooledBody{body: in.Body}
+		m.Buffer.Retain(1)
+		defer m.Buffer.Release()
+		defer c.connection.session.Flush()
+	} else if a := c.connection.arena; a != nil {
 		m.Buffer = a
 	}
 	if err := c.Publish(&m); err != nil {

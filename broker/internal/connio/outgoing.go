@@ -12,7 +12,7 @@ const (
 	minBuffered    = 64 << 10 // deliveries pause above this while the shared budget is exhausted
 	accountingStep = 16 << 10 // granularity of updates to the shared budget
 	MaxBuffered    = 8 << 20  // gets and the connection's reader pause above this
-	maxSpareBuffer = 1 << 20  // larger buffers are never reused
+	maxSpareBuffer = 4 << 20  // larger buffers are never reused
 	smallBuffer    = 16 << 10 // larger buffers are reused only while they are needed
 	writeChunk     = 1 << 20  // the client must read this much within writeTimeout
 )
@@ -226,18 +226,7 @@ func (o *Outgoing) Run() error {
 			if closed {
 				return nil
 			}
-			if idle > 0 {
-				timer.Reset(idle)
-			} else if large { // wake up later to release the buffer
-				timer.Reset(bufferRetention)
-			}
-			select {
-			case <-o.signal:
-			case <-timer.C:
-				if idle > 0 && heartbeat != nil {
-					heartbeat()
-				}
-			}
+			o.await(timer, large, idle, heartbeat)
 			continue
 		}
 		err := o.write(b)
@@ -245,6 +234,36 @@ func (o *Outgoing) Run() error {
 		if err != nil {
 			return err
 		}
+	}
+}
+
+// await waits for a wake-up, or until it has called heartbeat after idle. With large, it meanwhile
+// releases the buffers that stay unused.
+func (o *Outgoing) await(timer *time.Timer, large bool, idle time.Duration, heartbeat func()) {
+	passes := func(d time.Duration) bool {
+		timer.Reset(d)
+		select {
+		case <-o.signal:
+			return false
+		case <-timer.C:
+			return true
+		}
+	}
+	if large && (idle <= 0 || idle > bufferRetention) {
+		if !passes(bufferRetention) {
+			return
+		}
+		idle -= bufferRetention
+		o.mu.Lock()
+		if o.spare = nil; len(o.buf) == 0 {
+			o.buf = nil
+		}
+		o.mu.Unlock()
+	}
+	if idle <= 0 {
+		<-o.signal
+	} else if passes(idle) && heartbeat != nil {
+		heartbeat()
 	}
 }
 
@@ -286,7 +305,7 @@ func (o *Outgoing) finishWrite(b []byte, err error) {
 }
 
 // shouldKeep reports whether a buffer is worth reusing. Large buffers are kept only while they are
-// needed, or every connection that once had a backlog would retain a megabyte. The caller holds mu.
+// needed, or every connection that once had a backlog would retain megabytes. The caller holds mu.
 func (o *Outgoing) shouldKeep(b []byte) bool {
 	switch {
 	case cap(b) <= smallBuffer:

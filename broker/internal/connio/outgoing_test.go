@@ -136,7 +136,10 @@ func TestLargeBufferIsReleased(t *testing.T) {
 		if kept := write(100); kept > 2*smallBuffer {
 			t.Errorf("%d bytes of buffer are kept under light traffic", kept)
 		}
-		write(500_000)
+		o.Beat(time.Minute, nil) // the release does not wait for a heartbeat
+		if kept := write(3 << 20); kept < 3<<20 {
+			t.Errorf("only %d bytes of buffer are kept for large messages", kept)
+		}
 		time.Sleep(5 * bufferRetention)
 		o.mu.Lock()
 		if kept := cap(o.buf) + cap(o.spare); kept > 2*smallBuffer {

@@ -1,6 +1,8 @@
 package link
 
 import (
+	"github.com/warrenmq/warren/broker/internal/bodypool"
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/link/stream"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -94,6 +96,10 @@ func (d *holderDecoder) Receive(lane uint64, message []byte) error {
 	case typeDeliver:
 		if delivery := d.delivery(&r); r.finish() == nil {
 			d.holder.Deliver(lane, delivery)
+			// Only a direct reply or a body above connio.LargeBody may have been retained.
+			if len(message) > stream.LargeMessage && delivery.Tag != 0 && len(d.message.Body) <= connio.LargeBody {
+				bodypool.Put(message)
+			}
 		}
 		d.message = fsm.Message{}
 	case typeAnswer:

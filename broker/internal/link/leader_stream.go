@@ -1,8 +1,7 @@
 package link
 
 import (
-	"bytes"
-
+	"github.com/warrenmq/warren/broker/internal/bodypool"
 	"github.com/warrenmq/warren/broker/internal/link/stream"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -59,9 +58,9 @@ func (d *leaderDecoder) Receive(lane uint64, message []byte) error {
 	switch b := message[1:]; message[0] {
 	case typePublish:
 		if len(message) <= stream.LargeMessage { // the messages outlive this call
-			b = bytes.Clone(b)
+			message = append(bodypool.Get(len(message)), message...)
 		}
-		return d.publish(lane, reader{b: b})
+		return d.publish(lane, message)
 	case typeSettle:
 		return d.settle(lane, reader{b: b})
 	case typeCredit:
@@ -84,8 +83,12 @@ func (d *leaderDecoder) Receive(lane uint64, message []byte) error {
 	return errMalformed
 }
 
-func (d *leaderDecoder) publish(lane uint64, r reader) error {
-	p := &d.publishes
+func (d *leaderDecoder) publish(lane uint64, message []byte) error {
+	p, r := &d.publishes, reader{b: message[1:]}
+	if bodypool.Covers(len(message)) {
+		p.Buffer = message
+		defer func() { p.Buffer = nil }()
+	}
 	p.First, p.Channel, p.List = r.uint(), uint32(r.uint()), p.List[:0]
 	for len(r.b) > 0 {
 		p.List = append(p.List, Publication{Upload: r.uint(), Offset: r.uint(), Total: r.uint(),

@@ -78,6 +78,8 @@ type Publishes struct {
 	First   uint64
 	Channel uint32
 	List    []Publication
+	// Buffer, unless nil, holds the slices of List. The leader owns it, and may pass it to bodypool.Put.
+	Buffer []byte
 }
 
 // Settlement settles deliveries. It needs no receipt; see Holding.

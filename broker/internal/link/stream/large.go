@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unsafe"
+
+	"github.com/warrenmq/warren/broker/internal/bodypool"
 )
 
 const (
@@ -146,8 +148,11 @@ type assembler struct {
 // memory, which would hold up all lanes for as long as it takes to fault in the whole message.
 type partialMessage struct {
 	size     int
+	pooled   []byte // used instead of received for the sizes that bodypool covers
 	received strings.Builder
 }
+
+func (m *partialMessage) missing() int { return m.size - len(m.pooled) - m.received.Len() }
 
 func (a *assembler) begin(lane uint64, size uint32) error {
 	if size <= LargeMessage || size > MaxMessage {
@@ -159,7 +164,11 @@ func (a *assembler) begin(lane uint64, size uint32) error {
 	}
 	a.inProgress[class]++
 	m := &partialMessage{size: int(size)}
-	m.received.Grow(m.size)
+	if bodypool.Covers(m.size) {
+		m.pooled = bodypool.Get(m.size)
+	} else {
+		m.received.Grow(m.size)
+	}
 	a.partial[lane] = m
 	return nil
 }
@@ -167,13 +176,21 @@ func (a *assembler) begin(lane uint64, size uint32) error {
 // add appends a piece to the lane's message, and returns the message once it is complete.
 func (a *assembler) add(lane uint64, piece []byte) ([]byte, error) {
 	m := a.partial[lane]
-	if m == nil || len(piece) > m.size-m.received.Len() {
+	if m == nil || len(piece) > m.missing() {
 		return nil, fmt.Errorf("%w: a piece that belongs to no announced message", errProtocol)
 	}
-	if m.received.Write(piece); m.received.Len() < m.size {
+	if m.pooled != nil {
+		m.pooled = append(m.pooled, piece...)
+	} else {
+		m.received.Write(piece)
+	}
+	if m.missing() > 0 {
 		return nil, nil
 	}
 	delete(a.partial, lane)
 	a.inProgress[classOf(m.size)]--
+	if m.pooled != nil {
+		return m.pooled, nil
+	}
 	return unsafe.Slice(unsafe.StringData(m.received.String()), m.size), nil
 }

@@ -48,7 +48,7 @@ func (a ID) Compare(b ID) int {
 // and may call the stream's methods.
 type Handler interface {
 	// Receive handles one message, which is valid only during the call unless it is longer than
-	// LargeMessage. An error ends the stream.
+	// LargeMessage. Then the handler owns it, and may pass it to bodypool.Put. An error ends the stream.
 	Receive(lane uint64, message []byte) error
 	// Drained reports that Writable has changed from false to true.
 	Drained()

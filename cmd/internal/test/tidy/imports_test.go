@@ -28,6 +28,7 @@ const (
 	connio    = "broker/internal/connio"
 	dispatch  = "broker/internal/dispatch"
 	headway   = "broker/internal/headway"
+	bodypool  = "broker/internal/bodypool"
 	proposer  = "broker/internal/proposer"
 	segment   = "fsm/store/segment"
 	jose      = "github.com/go-jose/go-jose/v4"
@@ -140,8 +141,9 @@ var allowedImports = map[string][]string{
 		"broker/internal/census", connio, dispatch, proposer, "broker/internal/streamarg", traffic, "fsm", "protocol/amqp091",
 	},
 
+	bodypool: {},
 	"broker/internal/link": {
-		auth, "broker/internal/link/stream", "fsm", "protocol/amqp091", "github.com/vmihailenco/msgpack/v5",
+		auth, bodypool, connio, "broker/internal/link/stream", "fsm", "protocol/amqp091", "github.com/vmihailenco/msgpack/v5",
 	},
 	"broker/internal/guard":   {"broker", "broker/internal/proposer", "fsm", "protocol/native"},
 	"broker/internal/receipt": {"broker/internal/link", "fsm"},
@@ -158,7 +160,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/census", fairshare, "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
 	},
-	"broker/internal/link/stream": {"cluster"},
+	"broker/internal/link/stream": {bodypool, "cluster"},
 
 	"broker/internal/nodeinfo":  {"cluster", traffic},
 	"broker/internal/parameter": {shovel + "/spec", "fsm"},
@@ -184,7 +186,7 @@ var allowedImports = map[string][]string{
 		"fsm", "protocol/amqp091",
 	},
 	"broker/amqp": {
-		"broker", auth, "broker/internal/connio", frontend, "broker/internal/holder", protocols, "cluster/ratelog",
+		bodypool, "broker", auth, "broker/internal/connio", frontend, "broker/internal/holder", protocols, "cluster/ratelog",
 		"fsm", "protocol/amqp091",
 	},
 	"broker/native": {
