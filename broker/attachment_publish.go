@@ -58,8 +58,9 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 		}
 		messages++
 	}
-	if last := len(subs) - 1; p.Buffer != nil && len(replies) == 0 && last >= 0 && subs[last].Command == nil {
-		subs[last].Done = &lastInBuffer{a, p.Buffer}
+	buffer, last := link.BufferOf(p), len(subs)-1
+	if buffer != nil && len(replies) == 0 && last >= 0 && subs[last].Command == nil {
+		subs[last].Done = &lastInBuffer{a, buffer}
 	}
 	s.countPublishes(messages)
 	_ = s.submissions.Submit(a.context, false, subs...) // fails only after the leadership has ended
@@ -120,7 +121,7 @@ func (a *attachment) Complete(op uint64, r fsm.Result) {
 	}
 }
 
-// lastInBuffer completes the last publish of a link.Publishes.Buffer. Results arrive in order, so log
+// lastInBuffer completes the last publish in a buffer of the link. Results arrive in order, so log
 // entries then have copies of all its messages.
 type lastInBuffer struct {
 	attachment *attachment

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/quota"
@@ -39,7 +40,7 @@ type adoptedConsumer struct {
 // suspendIfRestricted keeps messages from a consumer whose user may have lost the read permission.
 // The whole queue waits, so that its consumers keep their priorities and turns.
 func (c *adoptedConsumer) suspendIfRestricted() {
-	if !c.unchecked && !c.channel.session.access().ReadsAll() {
+	if !c.unchecked && !auth.ReadsAll(c.channel.session.access()) {
 		c.unchecked = true
 		c.Dispatcher.Suspend()
 	}

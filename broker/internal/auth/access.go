@@ -92,7 +92,7 @@ func (a *Access) Allows(p Permission, name string) bool {
 }
 
 // ReadsAll reports whether the user evidently may read everything in the vhost. It runs no pattern.
-func (a *Access) ReadsAll() bool { return a.patterns[Read].all }
+func ReadsAll(a *Access) bool { return a.patterns[Read].all }
 
 // AllowsPublish is Allows for the write permission on an exchange, which may be "". It is cheap
 // enough to call for each message.

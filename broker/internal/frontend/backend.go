@@ -39,7 +39,7 @@ type backendSession interface {
 	VhostName() string
 	openChannel(id uint32) (backendChannel, error)
 	UpdateSecret(ctx context.Context, secret string) error
-	SendSettlements()
+	sendSettlements()
 	Settled(ctx context.Context) error
 	Ended() <-chan struct{}
 	Reason() string
@@ -88,8 +88,8 @@ type backendChannel interface {
 
 	ReplyAddress() string
 	SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error
-	// BatchSettlement is SettleTag, but may take effect only at the session's SendSettlements.
-	BatchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error
+	// batchSettlement is SettleTag, but may take effect only at the session's sendSettlements.
+	batchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error
 	Recover(ctx context.Context) error
 
 	// take removes outstanding deliveries for a transaction and returns an operation that names

@@ -25,7 +25,7 @@ type directSession struct{ *broker.Session }
 
 func (s directSession) VhostName() string { return s.Vhost.Name }
 
-func (s directSession) SendSettlements() {}
+func (s directSession) sendSettlements() {}
 
 func (s directSession) openChannel(id uint32) (backendChannel, error) {
 	ch, err := s.Channel(id)
@@ -64,7 +64,7 @@ func (c *directChannel) SendPart(ctx context.Context, upload, offset, total uint
 	return c.session.BodyPart(ctx, upload, offset, total, bytes, token, done)
 }
 
-func (c *directChannel) BatchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error {
+func (c *directChannel) batchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error {
 	return c.SettleTag(kind, tag, multiple)
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/holder"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // holderBackend serves connections from this node's holder. Their sessions can be opened on any
@@ -35,9 +36,15 @@ func (s holderSession) permitPublish(exchange, routingKey string, properties []b
 	return s.PermitPublish(&broker.Publication{Exchange: exchange, RoutingKey: routingKey, Properties: properties})
 }
 
+func (s holderSession) sendSettlements() { holder.SendSettlements(s.Session) }
+
 type holderChannel struct{ *holder.Channel }
 
 func (c holderChannel) topology() Topology { return c.Channel }
+
+func (c holderChannel) batchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error {
+	return holder.BatchSettlement(c.Channel, kind, tag, multiple)
+}
 
 func (c holderChannel) take(tag uint64, multiple bool) (o broker.Operation, ok bool, err error) {
 	o.Ranges, err = c.Take(tag, multiple)

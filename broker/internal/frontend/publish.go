@@ -85,7 +85,7 @@ func (c *Channel) Publish(m *Message) error {
 func (s *Session) Flush() {
 	if s.settling {
 		s.settling = false
-		s.backend.SendSettlements()
+		s.backend.sendSettlements()
 	}
 	b := &s.batch
 	if len(b.list) == 0 {

@@ -16,7 +16,7 @@ func (c *Channel) Settle(kind fsm.SettleKind, tag uint64, multiple bool, convert
 		c.session.Flush()
 	}
 	// If this fails, the tag may belong to a get that is still queued, so retry after that.
-	if c.tx == nil && c.mayOvertake(kind, multiple) && c.backend.BatchSettlement(kind, tag, multiple) == nil {
+	if c.tx == nil && c.mayOvertake(kind, multiple) && c.backend.batchSettlement(kind, tag, multiple) == nil {
 		if c.session.settling = true; kind != fsm.Acknowledge {
 			c.session.Flush()
 		}

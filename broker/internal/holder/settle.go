@@ -36,12 +36,13 @@ func (ch *Channel) take(tag uint64, multiple bool, found func(delivery)) error {
 // SettleTag is broker.Channel.SettleTag.
 func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error {
 	defer ch.session.flush()
-	return ch.BatchSettlement(kind, tag, multiple)
+	return BatchSettlement(ch, kind, tag, multiple)
 }
 
 // BatchSettlement is SettleTag, but the leader may hear of it only at SendSettlements. Consecutive
 // settlements thus become one operation, and return their credit together.
-func (ch *Channel) BatchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error {
+// Neither is a method, because those are public.
+func BatchSettlement(ch *Channel, kind fsm.SettleKind, tag uint64, multiple bool) error {
 	s := ch.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +50,7 @@ func (ch *Channel) BatchSettlement(kind fsm.SettleKind, tag uint64, multiple boo
 }
 
 // SendSettlements sends what BatchSettlement has collected.
-func (s *Session) SendSettlements() { s.flush() }
+func SendSettlements(s *Session) { s.flush() }
 
 // pushSettlement adds the settlement of a delivery to the log. It extends the last operation if that
 // is a like settlement that no leader has seen. The caller holds the session's mu.

@@ -86,8 +86,8 @@ func (d *leaderDecoder) Receive(lane uint64, message []byte) error {
 func (d *leaderDecoder) publish(lane uint64, message []byte) error {
 	p, r := &d.publishes, reader{b: message[1:]}
 	if bodypool.Covers(len(message)) {
-		p.Buffer = message
-		defer func() { p.Buffer = nil }()
+		p.buffer = message
+		defer func() { p.buffer = nil }()
 	}
 	p.First, p.Channel, p.List = r.uint(), uint32(r.uint()), p.List[:0]
 	for len(r.b) > 0 {

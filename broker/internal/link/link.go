@@ -78,9 +78,12 @@ type Publishes struct {
 	First   uint64
 	Channel uint32
 	List    []Publication
-	// Buffer, unless nil, holds the slices of List. The leader owns it, and may pass it to bodypool.Put.
-	Buffer []byte
+	buffer  []byte
 }
+
+// BufferOf returns the memory that holds the slices of p.List, or nil. The leader owns it, and may pass
+// it to bodypool.Put.
+func BufferOf(p *Publishes) []byte { return p.buffer }
 
 // Settlement settles deliveries. It needs no receipt; see Holding.
 type Settlement struct {

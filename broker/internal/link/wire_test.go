@@ -20,7 +20,7 @@ import (
 type recorder func(arguments ...any)
 
 func (r recorder) Report(report *Report)             { r(report) }
-func (r recorder) Publish(lane uint64, p *Publishes) { p.Buffer = nil; r(lane, p) }
+func (r recorder) Publish(lane uint64, p *Publishes) { p.buffer = nil; r(lane, p) }
 func (r recorder) Settle(lane uint64, s *Settlement) { r(lane, s) }
 func (r recorder) Credit(lane uint64, bytes int)     { r(lane, bytes) }
 func (r recorder) Request(lane uint64, q *Request)   { r(lane, q) }
