@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/browse"
+	"github.com/warrenmq/warren/broker/internal/consumerlag"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/events"
 	"github.com/warrenmq/warren/broker/internal/fairshare"
-	"github.com/warrenmq/warren/broker/internal/headway"
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/members"
 	"github.com/warrenmq/warren/broker/internal/metering"
@@ -102,7 +102,7 @@ func (b *Broker) newProposer(l *leadership, lastBatch uint64) *proposer.Proposer
 	})
 }
 
-func (l *leadership) governor(queue uint64) *headway.Governor {
+func (l *leadership) governor(queue uint64) *consumerlag.Governor {
 	if d := l.existingDispatcher(queue); d != nil {
 		return d.Governor()
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/headway"
+	"github.com/warrenmq/warren/broker/internal/consumerlag"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 	"github.com/warrenmq/warren/fsm"
@@ -94,8 +94,8 @@ type Dispatcher struct {
 	lastSize      int    // body size of the last message delivered
 	overBudget    bool   // the next message is waiting for the output budget
 
-	meter    traffic.Meter    // needs no lock
-	governor headway.Governor // needs no lock
+	meter    traffic.Meter        // needs no lock
+	governor consumerlag.Governor // needs no lock
 	stalls   stallClock
 
 	readErr error     // the last read error; nil if the queue is readable
@@ -134,7 +134,7 @@ func New(env *Env, q fsm.QueueInfo) *Dispatcher {
 func (d *Dispatcher) Queue() *fsm.QueueInfo { return &d.queue }
 
 // Governor returns what paces the queue's publishers. The dispatcher reports its deliveries to it.
-func (d *Dispatcher) Governor() *headway.Governor { return &d.governor }
+func (d *Dispatcher) Governor() *consumerlag.Governor { return &d.governor }
 
 // Quorum reports whether the queue was declared with x-queue-type quorum.
 func (d *Dispatcher) Quorum() bool { return d.quorum }

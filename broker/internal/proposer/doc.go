@@ -30,6 +30,6 @@
 //   - A full entry may overlap the previous one when there are no consumers, or when messages
 //     average 16 KiB or more.
 //
-// A client that publishes in bulk to one queue misses its turns while that queue's headway.Governor
+// A client that publishes in bulk to one queue misses its turns while that queue's consumerlag.Governor
 // holds publishers back for its consumers.
 package proposer

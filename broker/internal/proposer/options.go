@@ -3,9 +3,9 @@ package proposer
 import (
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/internal/consumerlag"
 	"github.com/warrenmq/warren/broker/internal/failure"
 	"github.com/warrenmq/warren/broker/internal/flow"
-	"github.com/warrenmq/warren/broker/internal/headway"
 	"github.com/warrenmq/warren/broker/internal/latency"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -59,7 +59,7 @@ type Options struct {
 	// MaxCopies, which may be nil, returns the limit on the copies of one transaction, or 0 for none.
 	MaxCopies func() int64
 	// Governor, which may be nil, returns the governor of a message queue, or nil. It must not block.
-	Governor func(queue uint64) *headway.Governor
+	Governor func(queue uint64) *consumerlag.Governor
 
 	// Fail is called when Raft reports an error for an entry. It must close the channel Failed,
 	// which stops the Proposer from proposing further entries.

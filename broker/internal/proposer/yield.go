@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/headway"
+	"github.com/warrenmq/warren/broker/internal/consumerlag"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 type destination struct {
 	number   uint64
 	streak   int
-	governor atomic.Pointer[headway.Governor] // nil below bulkStreak
+	governor atomic.Pointer[consumerlag.Governor] // nil below bulkStreak
 }
 
 // mayYield reports whether delaying the queue would delay only bulk publishes: no settlement, no caller

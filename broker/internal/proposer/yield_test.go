@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/headway"
+	"github.com/warrenmq/warren/broker/internal/consumerlag"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -41,9 +41,9 @@ func TestOnlyBulkPublishesToTheirQueueWaitForConsumers(t *testing.T) {
 		"scarce memory":  {earlier: []uint64{crowded}, next: publishes(busyVhost, "", bulkUnconfirmed, 16<<10)},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var governors [3]headway.Governor
+			var governors [3]consumerlag.Governor
 			f := &tenants{t: t, quietVhost: busyVhost + 1, Proposer: newTestProposer(Options{MaxInFlight: 1 << 20,
-				Governor: func(queue uint64) *headway.Governor { return &governors[queue] }})}
+				Governor: func(queue uint64) *consumerlag.Governor { return &governors[queue] }})}
 			defer f.Close()
 			q, flood := f.submit(busyVhost), f.submit(busyVhost)
 			f.publishTo(q, bulkStreak, c.earlier...)

@@ -7,31 +7,31 @@ import (
 )
 
 const (
-	raft      = "github.com/hashicorp/raft"
-	hclog     = "github.com/hashicorp/go-hclog"
-	msgpack   = "github.com/vmihailenco/msgpack/v5"
-	xxhash    = "github.com/cespare/xxhash/v2"
-	kong      = "github.com/alecthomas/kong"
-	amqp091   = "github.com/rabbitmq/amqp091-go"
-	sys       = "golang.org/x/sys/..."
-	text      = "golang.org/x/text/..."
-	vfs       = "fsm/store/vfs"
-	auth      = "broker/internal/auth"
-	fairshare = "broker/internal/fairshare"
-	frontend  = "broker/internal/frontend"
-	netio     = "broker/internal/netio"
-	traffic   = "broker/internal/traffic"
-	shovel    = "broker/internal/shovel"
-	jsontable = "broker/internal/jsontable"
-	protocols = "broker/internal/protocols"
-	failure   = "broker/internal/failure"
-	connio    = "broker/internal/connio"
-	dispatch  = "broker/internal/dispatch"
-	headway   = "broker/internal/headway"
-	bodypool  = "broker/internal/bodypool"
-	proposer  = "broker/internal/proposer"
-	segment   = "fsm/store/segment"
-	jose      = "github.com/go-jose/go-jose/v4"
+	raft        = "github.com/hashicorp/raft"
+	hclog       = "github.com/hashicorp/go-hclog"
+	msgpack     = "github.com/vmihailenco/msgpack/v5"
+	xxhash      = "github.com/cespare/xxhash/v2"
+	kong        = "github.com/alecthomas/kong"
+	amqp091     = "github.com/rabbitmq/amqp091-go"
+	sys         = "golang.org/x/sys/..."
+	text        = "golang.org/x/text/..."
+	vfs         = "fsm/store/vfs"
+	auth        = "broker/internal/auth"
+	fairshare   = "broker/internal/fairshare"
+	frontend    = "broker/internal/frontend"
+	netio       = "broker/internal/netio"
+	traffic     = "broker/internal/traffic"
+	shovel      = "broker/internal/shovel"
+	jsontable   = "broker/internal/jsontable"
+	protocols   = "broker/internal/protocols"
+	failure     = "broker/internal/failure"
+	connio      = "broker/internal/connio"
+	dispatch    = "broker/internal/dispatch"
+	consumerlag = "broker/internal/consumerlag"
+	bodypool    = "broker/internal/bodypool"
+	proposer    = "broker/internal/proposer"
+	segment     = "fsm/store/segment"
+	jose        = "github.com/go-jose/go-jose/v4"
 )
 
 // allowedImports lists what each package may import besides the standard library. Warren's paths
@@ -97,22 +97,22 @@ var allowedImports = map[string][]string{
 	"cluster/strangers":     {"cluster/connlimit", "cluster/ratelog"},
 	"cluster/watchdog":      {raft},
 
-	"broker":                    {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
-	protocols:                   {},
-	"broker/internal/census":    {protocols, traffic, "fsm"},
-	"broker/internal/connio":    {fairshare},
-	"broker/internal/headway":   {},
-	"broker/internal/dispatch":  {connio, headway, "broker/internal/proposer", "broker/internal/streamarg", traffic, "fsm"},
-	"broker/internal/streamarg": {"fsm", "protocol/amqp091"},
-	"broker/internal/drain":     {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
-	"broker/internal/flow":      {"cluster", "fsm"},
-	fairshare:                   {},
-	"broker/internal/latency":   {},
-	"broker/internal/listing":   {"fsm"},
-	"broker/internal/netio":     {},
-	"broker/internal/proposer":  {failure, headway, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091", "golang.org/x/sync/semaphore"},
-	"broker/internal/repair":    {"cluster", "fsm"},
-	"broker/internal/sweep":     {"broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
+	"broker":                      {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
+	protocols:                     {},
+	"broker/internal/census":      {protocols, traffic, "fsm"},
+	"broker/internal/connio":      {fairshare},
+	"broker/internal/consumerlag": {},
+	"broker/internal/dispatch":    {connio, consumerlag, "broker/internal/proposer", "broker/internal/streamarg", traffic, "fsm"},
+	"broker/internal/streamarg":   {"fsm", "protocol/amqp091"},
+	"broker/internal/drain":       {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
+	"broker/internal/flow":        {"cluster", "fsm"},
+	fairshare:                     {},
+	"broker/internal/latency":     {},
+	"broker/internal/listing":     {"fsm"},
+	"broker/internal/netio":       {},
+	"broker/internal/proposer":    {failure, consumerlag, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091", "golang.org/x/sync/semaphore"},
+	"broker/internal/repair":      {"cluster", "fsm"},
+	"broker/internal/sweep":       {"broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
 
 	auth:                        {auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
 	auth + "/strlist":           {},

@@ -1,4 +1,4 @@
-// Package headway decides when the publishers of a queue wait for its consumers.
+// Package consumerlag decides when the publishers of a queue wait for its consumers.
 //
 // When processors or links are saturated, a client's share of them follows its window. Publishers
 // with 4,000 messages in flight then outrun consumers with a credit of 400, whose acknowledgements
@@ -10,4 +10,4 @@
 // the gain lasts. Otherwise it leaves them alone, and tries less and less often.
 //
 // The package has no clock and no goroutine, and takes no other lock under its own.
-package headway
+package consumerlag

@@ -1,4 +1,4 @@
-package headway
+package consumerlag
 
 import (
 	"testing"
