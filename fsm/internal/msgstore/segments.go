@@ -40,6 +40,7 @@ func (u *segmentUses) add(use segmentUse) {
 type linkedSegments struct {
 	dir      *store.Dir
 	last     uint32                   // highest number assigned
+	minLive  int64                    // see minLinkDivisor; 0 until a segment of the log has been seen
 	lengths  map[uint32]int64         // by number
 	fromLog  map[*segment.File]uint32 // the numbers of those that this process linked
 	corrupt  map[uint32]bool          // cannot be vacated
@@ -69,10 +70,16 @@ func (l *linkedSegments) begin(views []QueueView, space int64) {
 	order, live := loggedBytes(views)
 	for _, f := range order {
 		delete(l.vacating, l.fromLog[f])
-		if size, capacity := f.Size(); 2*live[f] >= size && live[f] >= min(capacity/minLinkDivisor, smallFileBytes) {
+		size, capacity := f.Size()
+		l.minLive = min(capacity/minLinkDivisor, smallFileBytes)
+		if l.worthLinking(live[f], size) {
 			_ = l.link(f) // the bodies are copied instead, for example if the log is on another file system
 		}
 	}
+}
+
+func (l *linkedSegments) worthLinking(live, size int64) bool {
+	return 2*live >= size && live >= l.minLive
 }
 
 // link links a segment of the log, unless it is linked already.
@@ -103,7 +110,6 @@ func (l *linkedSegments) end(queues []*queueFiles) (used []store.Segment, more b
 			live[u.number] += u.bytes
 		}
 	}
-	var all []candidate
 	for _, number := range slices.Sorted(maps.Keys(l.lengths)) {
 		length, live := l.lengths[number], live[number]
 		if live == 0 {
@@ -114,11 +120,10 @@ func (l *linkedSegments) end(queues []*queueFiles) (used []store.Segment, more b
 			continue
 		}
 		used = append(used, store.Segment{Number: number, Length: length})
-		if !l.corrupt[number] {
-			all = append(all, candidate{number: number, length: max(length, live), live: live, dead: length - live})
+		if !l.worthLinking(live, length) && !l.corrupt[number] {
+			l.sparse = append(l.sparse, candidate{number: number, live: live})
 		}
 	}
 	maps.DeleteFunc(l.fromLog, func(_ *segment.File, number uint32) bool { return live[number] == 0 })
-	l.sparse = sharedCandidates(all)
 	return used, more || len(l.sparse) > 0
 }
