@@ -32,8 +32,8 @@ const (
 
 // Delivery rates, as multiples of that without pacing.
 const (
-	trialGain  = 1.4 // starts the pacing
-	pacingGain = 1.2 // continues it
+	trialGain  = 1.4  // starts the pacing
+	pacingGain = 1.05 // continues it
 )
 
 const (
