@@ -48,18 +48,22 @@ func TestSharedBodyIsStoredAndCountedOnce(t *testing.T) {
 	}
 }
 
-func TestBodiesAreCopiedWhereSegmentsCannotBeLinked(t *testing.T) {
-	for name, level := range map[string]uint16{"older level": levelLinkedSegments - 1, "another file system": levelLinkedSegments} {
-		fs := vfs.Faulty(vfs.NewMem())
-		if level == levelLinkedSegments {
-			fs.Add(vfs.Rule{Op: vfs.OpLink, Path: "*.bodies", Count: -1, Err: syscall.EXDEV})
-		}
-		s, n := newScript(level, 1), mustOpenLogged(t, fs)
-		s.publish("0", 20<<10, 1<<10)
-		must(t, n.follow(s.entries), n.snapshot(), s.check(n.Machine))
-		if linked, _ := n.stored("/", ".bodies"); len(linked) > 0 {
-			t.Errorf("%s: linked %v", name, linked)
-		}
+func TestNoSegmentIsLinkedBelowItsLevel(t *testing.T) {
+	s, n := newScript(levelLinkedSegments-1, 1), mustOpenLogged(t, vfs.NewMem())
+	s.publish("0", 20<<10, 1<<10)
+	must(t, n.follow(s.entries), n.snapshot(), s.check(n.Machine))
+	if linked, _ := n.stored("/", ".bodies"); len(linked) > 0 {
+		t.Errorf("linked %v", linked)
+	}
+}
+
+// The leader does not delay such a fan-out, so a copy for each queue could fill the disk.
+func TestBodyStaysSharedIfLogIsOnAnotherFileSystem(t *testing.T) {
+	fs := vfs.Faulty(vfs.NewMem(), vfs.Rule{Op: vfs.OpLink, Path: "/messages/*/*/*.bodies", Count: -1, Err: syscall.EXDEV})
+	s, n := backlogOf(t, fs, 20, 40)
+	must(t, n.snapshot(), s.check(n.Machine))
+	if _, size := n.stored("/messages", ""); size > 2*40*4<<10 {
+		t.Errorf("the messages take %d bytes", size)
 	}
 }
 

@@ -46,15 +46,20 @@ func InFormOf(whole, other []byte) []byte {
 	return r.AppendFrame(nil)
 }
 
-// LinkSegment adds a segment of the log to the directory.
+// LinkSegment adds a segment of the log to the directory. It copies one that cannot be linked, as
+// when the log is on another file system.
 func (d *Dir) LinkSegment(number uint32, f *segment.File) error {
 	if err := d.fs.MkdirAll(d.shard(Segments, number), 0o750); err != nil {
 		return err
 	}
-	return f.Link(d.Path(Segments, number))
+	if err := f.Link(d.Path(Segments, number)); err == nil || !f.Sealed() {
+		return err
+	}
+	size, _ := f.Size()
+	return d.WriteSegment(Segment{number, size}, io.NewSectionReader(f, 0, size))
 }
 
-// WriteSegment adds a segment that another node has sent to the directory, and syncs it.
+// WriteSegment adds a copy of a segment to the directory, and syncs it.
 func (d *Dir) WriteSegment(s Segment, from io.Reader) error {
 	w, err := d.Create(Segments, s.Number)
 	if err != nil {

@@ -129,7 +129,9 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) (*store.Manifest, erro
 	defer f.mu.Unlock()
 	f.compactionPending.Store(false)
 	space, lowSpace := f.space()
-	f.segments.begin(s.Views, space)
+	if err := f.segments.begin(s.Views, space); err != nil {
+		return nil, err
+	}
 	queues, own, small := f.plan(s, lowSpace)
 	f.removeDeletedQueues(s.Views)
 	copied := newContentCopies(s.Views, s.KeepContents)

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -59,7 +60,7 @@ func (l *linkedSegments) add(s store.Segment) {
 
 // begin starts a snapshot. It chooses the segments to vacate within the given disk space, and
 // links those that consist mostly of the bodies of unwritten messages.
-func (l *linkedSegments) begin(views []QueueView, space int64) {
+func (l *linkedSegments) begin(views []QueueView, space int64) error {
 	clear(l.vacating)
 	if len(l.sparse) > 0 {
 		for _, number := range selectFitting(min(space, max(maxVacateBytes, l.sparse[0].live)), l.sparse) {
@@ -73,9 +74,12 @@ func (l *linkedSegments) begin(views []QueueView, space int64) {
 		size, capacity := f.Size()
 		l.minLive = min(capacity/minLinkDivisor, smallFileBytes)
 		if l.worthLinking(live[f], size) {
-			_ = l.link(f) // the bodies are copied instead, for example if the log is on another file system
+			if err := l.link(f); err != nil {
+				return fmt.Errorf("link log segment: %w", err)
+			}
 		}
 	}
+	return nil
 }
 
 func (l *linkedSegments) worthLinking(live, size int64) bool {

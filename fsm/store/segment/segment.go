@@ -90,7 +90,7 @@ func (f *File) ReadAt(b []byte, off int64) (int, error) {
 
 // WriteAt implements io.WriterAt. It fails once the segment is sealed.
 func (f *File) WriteAt(b []byte, off int64) (int, error) {
-	if f.isSealed() {
+	if f.Sealed() {
 		return 0, errSealed
 	}
 	return f.file.WriteAt(b, off)
@@ -99,7 +99,7 @@ func (f *File) WriteAt(b []byte, off int64) (int, error) {
 // Allocate preallocates the segment's capacity. After a failure it releases any partial allocation.
 func (f *File) Allocate() error {
 	info, err := f.file.Stat()
-	if err != nil || f.isSealed() || info.Size() >= f.log.Capacity {
+	if err != nil || f.Sealed() || info.Size() >= f.log.Capacity {
 		return err
 	}
 	if err = f.file.Allocate(f.log.Capacity); err != nil {
@@ -122,7 +122,8 @@ func (f *File) Size() (used, capacity int64) {
 	return f.end, f.log.Capacity
 }
 
-func (f *File) isSealed() bool {
+// Sealed reports whether the segment is immutable.
+func (f *File) Sealed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.sealed
@@ -131,7 +132,7 @@ func (f *File) isSealed() bool {
 // Seal releases the space after end and makes the segment immutable. The bytes before end must be
 // synced. Seal does nothing if the segment is already sealed.
 func (f *File) Seal(end int64) error {
-	if f.isSealed() {
+	if f.Sealed() {
 		return nil
 	}
 	if err := f.file.Truncate(end); err != nil {
@@ -152,7 +153,7 @@ func (f *File) Link(name string) error {
 	if err := f.log.Roll(f); err != nil {
 		return err
 	}
-	if !f.isSealed() {
+	if !f.Sealed() {
 		return errUnsealed
 	}
 	if err := f.log.FS.Link(f.Name(), name); err != nil {
