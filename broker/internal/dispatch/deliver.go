@@ -50,6 +50,9 @@ func (d *Dispatcher) deliverAll() bool {
 	}
 }
 
+// recheckBytes is the body size above which a consumer is checked again just before a delivery.
+const recheckBytes = 4 << 10
+
 // deliverBatch delivers up to ReadAheadCount messages and reports whether there may be more. The
 // caller holds mu, and deliverBatch releases it.
 func (d *Dispatcher) deliverBatch() (more bool) {
@@ -78,6 +81,13 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 		if !outgoing.ReserveFor(d.queue.Number, size) {
 			d.overBudget, more = true, false
 			break
+		}
+		// Any number of queues may have filled the connection since the pick. From here on, the
+		// reservations bound that.
+		if size > recheckBytes && !c.ready() {
+			outgoing.Release(size)
+			more = true
+			continue
 		}
 		turn := c
 		if d.groups == nil {

@@ -122,9 +122,10 @@ func (f *fixture) want(sink *testSink, sequences ...uint64) {
 type testSink struct {
 	sequences []uint64
 	deleted   bool
+	writable  func() bool // nil means always
 }
 
-func (s *testSink) Writable() bool { return true }
+func (s *testSink) Writable() bool { return s.writable == nil || s.writable() }
 func (s *testSink) QueueDeleted()  { s.deleted = true }
 func (s *testSink) Deliver(m *fsm.Message, _ time.Duration) {
 	s.sequences = append(s.sequences, m.Sequence)
@@ -211,5 +212,18 @@ func TestJoinErrors(t *testing.T) {
 		if synctest.Wait(); !sink.deleted || f.env.Consumers.Load() != 0 {
 			t.Errorf("got deleted = %v and %d consumers, want true and 0", sink.deleted, f.env.Consumers.Load())
 		}
+	})
+}
+
+// The dispatchers of a fan-out all find a shared connection writable before the first one delivers.
+func TestConnectionThatFillsAfterThePickGetsNoLargeMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		sink, err := f.join(NewWindow(new(sync.Mutex)), &Consumer{})
+		f.check(err)
+		f.want(sink)
+		sink.writable = func() bool { return f.env.Outgoing.Reserved() == 0 }
+		f.publish(1, make([]byte, 1<<20))
+		f.want(sink)
 	})
 }
