@@ -53,8 +53,9 @@ func (inj *injector) corruptFile(ctx context.Context, node int) error {
 // exitDisk is the exit status of a node whose disk failed.
 const exitDisk = 74
 
-// diskExitTimeout is how long a node may keep running on a failing or hung disk.
-const diskExitTimeout = 20 * time.Second
+// diskExitTimeout is how long a node may keep running on a failing or hung disk. One that is
+// installing a snapshot does not write its log, and has 15 times smallDiskTimeout.
+const diskExitTimeout = 50 * time.Second
 
 // failDisk makes the writes or fsyncs in one of a node's directories fail. The node must exit if
 // its log is affected, and keep running if only snapshots or message files are.
