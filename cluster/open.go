@@ -195,6 +195,9 @@ func (n *Node) newSnapshotter() *snapshotter {
 	}
 	s.index, _ = s.newest()
 	s.at, s.stateBytes = time.Now(), s.report().Bytes
+	if list, _ := n.stores.Snapshots.List(); len(list) > 1 && list[1].Size > list[0].Size {
+		s.prevStateBytes = s.stateBytes + uint64(list[1].Size-list[0].Size) // the next snapshot frees this
+	}
 	return s
 }
 

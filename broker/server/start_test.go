@@ -3,13 +3,18 @@ package server_test
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm/store/vfs"
+	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // A disk error during startup must give the same exit status as one at run time.
@@ -39,4 +44,30 @@ func TestFileSystemWithoutHardLinksIsRefused(t *testing.T) {
 			t.Errorf("%v: the refused start left %v", refusal, left)
 		}
 	}
+}
+
+func TestRestartFreesWhatOnlyTheOlderSnapshotHolds(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		nodes := testCluster{nodetest.Start(t, 1, func(c *server.Config) { c.Cluster.Files, c.Cluster.SnapshotBytes = disk, 256<<10 }), t}
+		nodes.AwaitFeatureLevel()
+		n := nodes.Nodes[0]
+		linked := func() bool {
+			names, _ := vfstest.Walk(disk, "data")
+			return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".bodies") })
+		}
+		ch := nodes.dial(n).Channel(1)
+		ch.Put("", ch.Queue("q"), strings.Repeat("x", 512<<10))
+		nodes.Await("a linked segment", linked)
+		ch.Call(&amqp091.QueuePurge{Queue: "q"})
+		if err := n.Node().Snapshot(); err != nil || !linked() {
+			t.Fatalf("the older snapshot should still link the segment: %v", err)
+		}
+		n.Stop()
+		n.Restart()
+		time.Sleep(time.Minute)
+		if linked() {
+			t.Error("the segment is still linked")
+		}
+	})
 }
