@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -31,11 +32,14 @@ type loggedNode struct {
 	snapshots *snapshotstore.Store
 	index     uint64 // of the last durable entry
 	cache     bool
+	space     int64 // for compaction on a nearly full disk; 0 for an empty disk
 }
 
 // openLogged restores the newest snapshot and replays the log.
 func openLogged(fs vfs.FS) (n *loggedNode, err error) {
-	n = &loggedNode{fs: fs, Machine: New(Options{Files: fs, Dir: "/messages", CollectRecords: 20, OnFatal: func(error) {}})}
+	n = &loggedNode{fs: fs}
+	n.Machine = New(Options{Files: fs, Dir: "/messages", CollectRecords: 20, OnFatal: func(error) {},
+		Room: func() (int64, bool) { return cmp.Or(n.space, 1<<40), n.space > 0 }})
 	if n.snapshots, err = snapshotstore.New(fs, "/snapshots", 2, nil); err != nil {
 		return nil, err
 	}

@@ -83,6 +83,59 @@ func TestDrainedSegmentsAreReleased(t *testing.T) {
 	}
 }
 
+// The other queue's bodies fill most of each segment, and exceed the usual budget of compaction.
+func TestPurgeFreesSpaceOnFullDisk(t *testing.T) {
+	s, n := newScript(levelLinkedSegments, 2), mustOpenLogged(t, vfs.NewMem())
+	for range 8 {
+		s.publish("0", 5<<10)
+		s.publish("1", 10<<10)
+	}
+	must(t, n.follow(s.entries), n.snapshot())
+	s.add(Purge{Queue: s.queues[0]})
+	n.space = 16 << 10
+	must(t, n.follow(s.entries), n.snapshot())
+	for i := 0; i < 10 && n.Uncollected(); i++ {
+		must(t, n.snapshot(), s.check(n.Machine))
+	}
+	if _, size := n.stored("/snapshots", ""); size > 90<<10 {
+		t.Errorf("80 KiB of bodies take %d bytes", size)
+	}
+}
+
+func TestReceiverVerifiesSharedBodyOnce(t *testing.T) {
+	_, n := backlogOf(t, vfs.NewMem(), 20, 10)
+	reads := 0
+	follower := mustOpenLogged(t, vfs.Hook(vfs.NewMem(), func(op vfs.Op, name string, size int, call func(int) error) error {
+		if op == vfs.OpRead && strings.HasSuffix(name, ".bodies") {
+			reads++
+		}
+		return call(size)
+	}))
+	must(t, n.snapshot(), follower.install(n))
+	if p := follower.Restoring(); reads != 10 || p.Bytes != p.OfBytes {
+		t.Errorf("%d reads for 10 bodies; progress %+v", reads, p)
+	}
+}
+
+func TestFileDeletedFromRunningNodeIsCorruption(t *testing.T) {
+	for _, suffix := range []string{".bodies", ".messages"} {
+		for _, snapshot := range []bool{false, true} {
+			s, n := backlogOf(t, vfs.NewMem(), 1, 30)
+			must(t, n.snapshot())
+			names, _ := n.stored("/messages", suffix)
+			must(t, n.fs.Remove(names[0]))
+			use := func() error { return s.check(n.Machine) }
+			if snapshot {
+				use = n.snapshot
+			}
+			err := use()
+			if found, _ := n.Damaged(); err == nil || len(found) != 1 || found[0].File != names[0] {
+				t.Errorf("%s, snapshot %t: reported %v after %v", suffix, snapshot, found, err)
+			}
+		}
+	}
+}
+
 func TestQueueThatDrainsInOrderCopiesNoBody(t *testing.T) {
 	s, n := backlogOf(t, vfs.NewMem(), 1, 100)
 	for upto := uint64(1); upto < 100; upto += 9 {

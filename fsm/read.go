@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"errors"
+	"io/fs"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
@@ -47,7 +48,7 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 // message contents that are only on disk. It retries if compaction removed a file in between. If
 // the queue does not exist, or is deleted before a retry, out keeps its original length.
 func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) []msgstore.PendingRead) (err error) {
-	original := len(*out)
+	original, missing := len(*out), ""
 	for range readAttempts {
 		m.mu.RLock()
 		q, files := m.state.anyQueue(number), m.files
@@ -63,6 +64,12 @@ func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) [
 		}
 		if err = files.Load(number, *out, loads); !errors.Is(err, store.ErrGone) {
 			break
+		}
+		if gone, ok := errors.AsType[*fs.PathError](err); ok {
+			if gone.Path == missing { // compaction updates the index before it removes a file
+				files.ReportMissing(missing)
+			}
+			missing = gone.Path
 		}
 	}
 	return err

@@ -101,7 +101,7 @@ func (d *Dir) acquire(name string) (*handle, error) {
 	if h == nil {
 		f, err := d.fs.OpenFile(name, readOnly, 0)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%w: %s", ErrGone, name)
+			return nil, &fs.PathError{Op: "open", Path: name, Err: ErrGone}
 		} else if err != nil {
 			return nil, fmt.Errorf("open message file: %w", err)
 		}

@@ -54,7 +54,7 @@ func storedBodies(snapshot io.Reader, offset int64, segments []store.Segment) bo
 	for i, s := range segments {
 		starts[i], offset = offset, offset+s.Length
 	}
-	return bodyReader{segments, func(i int, at store.Extent) ([]byte, error) {
+	return bodyReader{segments: segments, verified: map[uint64]slotSet{}, read: func(i int, at store.Extent) ([]byte, error) {
 		r, ok := snapshot.(io.ReaderAt)
 		if !ok {
 			return nil, errors.New("verifying linked segments needs an io.ReaderAt")

@@ -53,13 +53,14 @@ type candidate struct {
 	length, live, dead int64
 }
 
+func byLive(a, b candidate) int {
+	return cmp.Or(cmp.Compare(a.live, b.live), cmp.Compare(a.number, b.number))
+}
+
 // selectFitting returns, in ascending order, the numbers of the candidates whose live bytes fit in
 // space. It prefers those with the fewest live bytes.
 func selectFitting(space int64, candidates []candidate) (numbers []uint32) {
-	slices.SortFunc(candidates, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(a.live, b.live),
-			cmp.Compare(a.number, b.number))
-	})
+	slices.SortFunc(candidates, byLive)
 	for _, c := range candidates {
 		if space -= c.live; space < 0 {
 			break

@@ -32,6 +32,11 @@ func (f *Files) ReportCorruption(d *store.Damage) {
 	}
 }
 
+// ReportMissing records that a file in use has been deleted.
+func (f *Files) ReportMissing(name string) {
+	f.ReportCorruption(&store.Damage{File: name, What: "the file is missing"})
+}
+
 // noteCorruption records err if it is corruption.
 func (f *Files) noteCorruption(err error) {
 	if corruption, ok := errors.AsType[*store.Damage](err); ok {

@@ -129,7 +129,7 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) (*store.Manifest, erro
 	defer f.mu.Unlock()
 	f.compactionPending.Store(false)
 	space, lowSpace := f.space()
-	if err := f.segments.begin(s.Views, space); err != nil {
+	if err := f.segments.begin(s.Views, space, lowSpace); err != nil {
 		return nil, err
 	}
 	queues, own, small := f.plan(s, lowSpace)
@@ -171,7 +171,7 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) (*store.Manifest, erro
 		entries[i] = q.entry
 		entries[i].Files, entries[i].NextFile = slices.Clone(q.files), q.next
 	}
-	segments, more := f.segments.end(queues)
+	segments, more := f.segments.end(queues, lowSpace)
 	if more {
 		f.compactionPending.Store(true)
 	}

@@ -1,7 +1,9 @@
 package msgstore
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -17,7 +19,7 @@ type reference struct {
 // sections of a shared file take one call.
 func (f *Files) refer(sink FileSink, m *store.Manifest) error {
 	for _, s := range m.Segments {
-		if err := sink.Refer(f.dir.Path(store.Segments, s.Number), [][2]int64{{0, s.Length}}); err != nil {
+		if err := f.referTo(sink, store.Segments, s.Number, [][2]int64{{0, s.Length}}); err != nil {
 			return fmt.Errorf("refer to linked segment: %w", err)
 		}
 	}
@@ -27,7 +29,7 @@ func (f *Files) refer(sink FileSink, m *store.Manifest) error {
 		if len(r.ranges) == 0 {
 			return nil
 		}
-		if err := sink.Refer(f.dir.Path(r.queue, r.file), r.ranges); err != nil {
+		if err := f.referTo(sink, r.queue, r.file, r.ranges); err != nil {
 			return fmt.Errorf("refer to message file: %w", err)
 		}
 		return nil
@@ -46,6 +48,16 @@ func (f *Files) refer(sink FileSink, m *store.Manifest) error {
 		}
 	}
 	return flush()
+}
+
+func (f *Files) referTo(sink FileSink, queue uint64, number uint32, ranges [][2]int64) error {
+	err := sink.Refer(f.dir.Path(queue, number), ranges)
+	if errors.Is(err, fs.ErrNotExist) {
+		if _, statErr := f.dir.Size(queue, number); errors.Is(statErr, fs.ErrNotExist) {
+			f.ReportMissing(f.dir.Path(queue, number))
+		}
+	}
+	return err
 }
 
 // continuesWith reports whether next is a later section of the same shared file.

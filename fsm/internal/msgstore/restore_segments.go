@@ -59,9 +59,12 @@ func (r *Restored) receiveSegments(in io.Reader, segments []store.Segment) error
 		}
 		files.segments.add(s)
 	}
-	r.bodies = bodyReader{segments, func(i int, at store.Extent) ([]byte, error) {
+	r.bodies = bodyReader{segments: segments, read: func(i int, at store.Extent) ([]byte, error) {
 		return files.dir.Read(store.Segments, segments[i].Number, at.From, at.To)
 	}}
+	if r.Files != nil {
+		r.bodies.verified = map[uint64]slotSet{}
+	}
 	return nil
 }
 
@@ -80,9 +83,12 @@ func (s streamReader) Read(b []byte) (int, error) {
 type bodyReader struct {
 	segments []store.Segment
 	read     func(i int, at store.Extent) ([]byte, error) // reads from segments[i]
+	// verified has a bit for every MinLoggedBody bytes, in which at most one body begins. If it is
+	// not nil, a body that many queues share is read only once.
+	verified map[uint64]slotSet
 }
 
-// decode decodes a frame into r, and sets r.Body even if the record only refers to it. problem
+// decode decodes a frame into r, and reads into r.Body any body that it refers to. problem
 // describes any corruption of either; if it is the body's, r.Reference is set.
 func (b bodyReader) decode(frame []byte, r *store.Record) (problem string, err error) {
 	*r = store.Record{}
@@ -96,8 +102,20 @@ func (b bodyReader) decode(frame []byte, r *store.Record) (problem string, err e
 	if !found || at.To > b.segments[i].Length {
 		return "body is outside the linked segments", nil
 	}
-	if r.Body, err = b.read(i, at); err == nil && contentOf(r).Digest() != r.Hash {
-		problem = bodyMismatch
+	bit := (uint64(i)<<32 | uint64(at.From)) / MinLoggedBody
+	verified := b.verified[bit/chunkSlots]
+	if verified.has(int(bit % chunkSlots)) {
+		return "", nil
 	}
-	return problem, err
+	if r.Body, err = b.read(i, at); err != nil {
+		return "", err
+	}
+	if contentOf(r).Digest() != r.Hash {
+		return bodyMismatch, nil
+	}
+	if b.verified != nil {
+		verified.add(int(bit % chunkSlots))
+		b.verified[bit/chunkSlots] = verified
+	}
+	return "", nil
 }

@@ -128,7 +128,7 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) error {
 				continue
 			}
 			r.progress.messages.Add(1)
-			r.progress.bytes.Add(uint64(len(record.Body)))
+			r.progress.bytes.Add(uint64(record.Entry().Body))
 			if r.Files == nil {
 				record.Reference = store.Reference{}
 				e := record.Entry()

@@ -15,6 +15,9 @@ const (
 	minLinkDivisor = 64
 	// maxVacateBytes limits the bodies that one snapshot copies out of linked segments.
 	maxVacateBytes = 256 << 20
+	// On a nearly full disk, a segment is vacated once 1/lowSpaceDivisor of it is dead, and
+	// maxVacateBytes is that much smaller.
+	lowSpaceDivisor = 8
 )
 
 // segmentUse is the size of the bodies that some messages have in one linked segment.
@@ -60,10 +63,18 @@ func (l *linkedSegments) add(s store.Segment) {
 
 // begin starts a snapshot. It chooses the segments to vacate within the given disk space, and
 // links those that consist mostly of the bodies of unwritten messages.
-func (l *linkedSegments) begin(views []QueueView, space int64) error {
+func (l *linkedSegments) begin(views []QueueView, space int64, lowSpace bool) error {
 	clear(l.vacating)
 	if len(l.sparse) > 0 {
-		for _, number := range selectFitting(min(space, max(maxVacateBytes, l.sparse[0].live)), l.sparse) {
+		budget := min(space, maxVacateBytes)
+		if lowSpace {
+			budget = min(space, maxVacateBytes/lowSpaceDivisor)
+		}
+		// One segment may exceed space by half, because nothing is freed before it is empty.
+		if least := slices.MinFunc(l.sparse, byLive).live; least-least/3 <= space {
+			budget = max(budget, least)
+		}
+		for _, number := range selectFitting(budget, l.sparse) {
 			l.vacating[number] = true
 		}
 	}
@@ -107,7 +118,7 @@ func (l *linkedSegments) vacates(uses segmentUses) bool {
 
 // end removes the segments to which none of the queues refers, and returns the others. more is true
 // if another snapshot would free disk space.
-func (l *linkedSegments) end(queues []*queueFiles) (used []store.Segment, more bool) {
+func (l *linkedSegments) end(queues []*queueFiles, lowSpace bool) (used []store.Segment, more bool) {
 	live := make(map[uint32]int64, len(l.lengths))
 	for _, q := range queues {
 		for _, u := range q.segments {
@@ -124,7 +135,8 @@ func (l *linkedSegments) end(queues []*queueFiles) (used []store.Segment, more b
 			continue
 		}
 		used = append(used, store.Segment{Number: number, Length: length})
-		if !l.worthLinking(live, length) && !l.corrupt[number] {
+		sparse := !l.worthLinking(live, length) || lowSpace && length-live > length/lowSpaceDivisor
+		if sparse && !l.corrupt[number] {
 			l.sparse = append(l.sparse, candidate{number: number, live: live})
 		}
 	}
