@@ -93,7 +93,7 @@ func TestPurgeFreesSpaceOnFullDisk(t *testing.T) {
 	must(t, n.follow(s.entries), n.snapshot())
 	s.add(Purge{Queue: s.queues[0]})
 	n.space = 16 << 10
-	must(t, n.follow(s.entries), n.snapshot())
+	must(t, n.follow(s.entries), n.snapshot(), n.snapshot())
 	for i := 0; i < 10 && n.Uncollected(); i++ {
 		must(t, n.snapshot(), s.check(n.Machine))
 	}

@@ -125,6 +125,13 @@ func (l *linkedSegments) end(queues []*queueFiles, lowSpace bool) (used []store.
 			live[u.number] += u.bytes
 		}
 	}
+	inLog := make(map[uint32]bool) // vacating these would take space and free none
+	for f, number := range l.fromLog {
+		if f.Pin() {
+			inLog[number] = true
+			f.Unpin()
+		}
+	}
 	for _, number := range slices.Sorted(maps.Keys(l.lengths)) {
 		length, live := l.lengths[number], live[number]
 		if live == 0 {
@@ -135,7 +142,7 @@ func (l *linkedSegments) end(queues []*queueFiles, lowSpace bool) (used []store.
 			continue
 		}
 		used = append(used, store.Segment{Number: number, Length: length})
-		sparse := !l.worthLinking(live, length) || lowSpace && length-live > length/lowSpaceDivisor
+		sparse := !l.worthLinking(live, length) || lowSpace && !inLog[number] && length-live > length/lowSpaceDivisor
 		if sparse && !l.corrupt[number] {
 			l.sparse = append(l.sparse, candidate{number: number, live: live})
 		}
