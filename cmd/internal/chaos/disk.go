@@ -63,11 +63,11 @@ func (inj *injector) failDisk(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
 	bad := conditions.Conditions{Fails: []vfs.Op{vfs.OpWrite, vfs.OpSync}[inj.rand.IntN(2)], In: []string{"/log/", "/messages/", "/snapshots/"}[inj.rand.IntN(3)]}
 	inj.logf("  every %s in %s fails", bad.Fails, bad.In)
+	if bad.In == "/log/" {
+		return inj.awaitDiskExit(ctx, node, bad)
+	}
 	if err := m.setConditions(bad); err != nil {
 		return err
-	}
-	if bad.In == "/log/" {
-		return inj.awaitDiskExit(ctx, node)
 	}
 	inj.hold(ctx, 5*time.Second)
 	return m.setConditions(conditions.Conditions{})
@@ -77,11 +77,12 @@ func (inj *injector) failDisk(ctx context.Context, node int) error {
 // has a short --disk-timeout, so it must exit instead of waiting.
 func (inj *injector) hangDisk(ctx context.Context, node int) error {
 	m := inj.cluster.nodes[node]
-	if err := m.setConditions(conditions.Conditions{Hangs: true}); err != nil {
-		return err
-	}
+	hung := conditions.Conditions{Hangs: true}
 	if m.disk != nil {
-		return inj.awaitDiskExit(ctx, node)
+		return inj.awaitDiskExit(ctx, node, hung)
+	}
+	if err := m.setConditions(hung); err != nil {
+		return err
 	}
 	inj.hold(ctx, 5*time.Second)
 	return m.setConditions(conditions.Conditions{})
@@ -114,11 +115,14 @@ func (inj *injector) stallDisk(ctx context.Context, node int) error {
 	return set(false)
 }
 
-// awaitDiskExit waits for a node to exit because of a disk fault, then restarts it with a healthy
-// disk.
-func (inj *injector) awaitDiskExit(ctx context.Context, node int) error {
+// awaitDiskExit injects a disk fault and waits for the node to exit, then restarts it with a
+// healthy disk.
+func (inj *injector) awaitDiskExit(ctx context.Context, node int, fault conditions.Conditions) error {
 	m := inj.cluster.nodes[node]
-	inj.cluster.faults.begin(node, closes.Down)
+	inj.cluster.faults.begin(node, closes.Down) // first, because the node may react at once
+	if err := m.setConditions(fault); err != nil {
+		return err
+	}
 	if status, err := m.Await(diskExitTimeout); err != nil || status != exitDisk {
 		inj.history.Violation("%s did not exit with the disk failure status: got status %d (%v)", m.Name, status, err)
 	}
