@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
@@ -65,9 +64,6 @@ func TestRestartFreesWhatOnlyTheOlderSnapshotHolds(t *testing.T) {
 		}
 		n.Stop()
 		n.Restart()
-		time.Sleep(time.Minute)
-		if linked() {
-			t.Error("the segment is still linked")
-		}
+		nodes.Await("the segment to be freed", func() bool { return !linked() })
 	})
 }
