@@ -39,6 +39,7 @@ type handle struct {
 	file     vfs.File
 	refs     int
 	lastUsed uint64
+	removed  bool // no longer in Dir.handles; the last release closes it
 }
 
 // ErrGone reports that a message file has been removed. Its live messages are now in another file.
@@ -117,6 +118,9 @@ func (d *Dir) release(h *handle) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	h.refs--
+	if h.removed && h.refs == 0 {
+		h.file.Close()
+	}
 	d.closeIdle()
 }
 
@@ -185,8 +189,11 @@ func (d *Dir) removePending() {
 	for d.leases == 0 && !d.closed && len(d.pendingRemovals) > 0 {
 		name := d.pendingRemovals[0]
 		d.pendingRemovals = d.pendingRemovals[1:]
-		if h := d.handles[name]; h != nil && h.refs == 0 {
-			h.file.Close()
+		if h := d.handles[name]; h != nil {
+			h.removed = true
+			if h.refs == 0 {
+				h.file.Close()
+			}
 			delete(d.handles, name)
 		}
 		_ = d.fs.Remove(name)

@@ -28,3 +28,20 @@ func TestIndexWithOptionalFieldsIsReadable(t *testing.T) {
 		t.Errorf("read %d of %d entries: %v", len(got), len(want), err)
 	}
 }
+
+// An open handle would keep the file's disk space.
+func TestFileRemovedDuringReadIsClosedAfterIt(t *testing.T) {
+	d, _ := NewDir(vfs.NewMem(), "live")
+	w, _ := d.Create(1, 1)
+	_, _ = w.Finish()
+	h, err := d.acquire(d.Path(1, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Remove(1, 1)
+	_, during := h.file.Stat()
+	d.release(h)
+	if _, after := h.file.Stat(); during != nil || after == nil {
+		t.Errorf("during the read: %v; after it: %v", during, after)
+	}
+}
