@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,6 +33,11 @@ func currentUsage() usage {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	fds, _ := os.ReadDir("/proc/self/fd")
+	// The store keeps a bounded number of linked segments open. A removed one has another suffix.
+	fds = slices.DeleteFunc(fds, func(fd os.DirEntry) bool {
+		name, _ := os.Readlink("/proc/self/fd/" + fd.Name())
+		return strings.HasSuffix(name, ".bodies")
+	})
 	return usage{runtime.NumGoroutine(), len(fds), m.HeapAlloc}
 }
 

@@ -195,7 +195,12 @@ func (p *runner) state() (model, error) {
 	}()
 	select {
 	case r := <-done:
-		return r.model, r.error
+		select {
+		case <-process.down: // this read cut the power, and alive ends a moment later
+			return model{}, errHung
+		default:
+			return r.model, r.error
+		}
 	case <-process.alive.Done():
 		return model{}, errHung
 	}
