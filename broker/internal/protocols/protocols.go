@@ -17,6 +17,7 @@ const (
 	HTTP
 	Direct  // the local end of a shovel
 	Unknown // any other name, which a program that embeds the broker may use
+	AMQP10
 
 	Count // the number of protocols
 )
@@ -37,6 +38,7 @@ var table = [Count]struct {
 	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true},
 	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true},
 	Unknown: {auditsDeletions: true},
+	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}"},
 }
 
 // Named returns the protocol with the given Name, or Unknown.

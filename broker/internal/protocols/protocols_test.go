@@ -19,6 +19,7 @@ func TestReleasedNames(t *testing.T) {
 	}
 	for name, want := range map[string]treatment{
 		"AMQP 0-9-1":   {"{0,9,1}", "amqp091", "amqp091", false, false, false, false},
+		"AMQP 1-0":     {"{1,0}", "amqp10", "amqp10", false, false, false, false},
 		"native":       {"native", "native", "native", true, true, true, false},
 		"HTTP":         {"HTTP", "http", "amqp091", true, false, false, true},
 		"Direct 0-9-1": {"Direct 0-9-1", "amqp091", "amqp091", true, false, false, false},
