@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/browse"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/redrive"
+	"github.com/warrenmq/warren/broker/internal/reserved"
 	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -120,7 +121,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 		count = min(count, r.limit)
 	}
 	for scanned, bytes, full := 0, 0, false; scanned < maxScanned && bytes < maxScannedBytes; {
-		kept, next, reserved, err := s.leadership.reader.Read(ctx, info, r.out.Next, math.MaxUint64, count)
+		kept, next, budget, err := s.leadership.reader.Read(ctx, info, r.out.Next, math.MaxUint64, count)
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +129,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
 			full = !r.add(&kept[i])
 		}
-		s.leadership.reader.Release(reserved)
+		s.leadership.reader.Release(budget)
 		if full {
 			break
 		}
@@ -165,7 +166,7 @@ func (r *peekScan) add(m *fsm.Kept) bool {
 	rest := m.Body[min(uint64(len(m.Body)), r.p.BodyOffset):]
 	// Copy the slices, which would otherwise pin the whole buffer read from disk.
 	out.Body = bytes.Clone(rest[:min(len(rest), int(r.p.Truncate))])
-	out.Properties = bytes.Clone(fsm.StripBCC(m.Properties))
+	out.Properties = bytes.Clone(reserved.Strip(fsm.StripBCC(m.Properties)))
 	r.budget -= peekOverhead + len(out.Exchange) + len(out.RoutingKey) + len(out.Properties) + len(out.Body)
 	if r.out.Next = m.Sequence; r.budget < 0 && len(r.out.Messages) > 0 {
 		return false

@@ -23,7 +23,7 @@ func TestAddedHeadersNeverExceedAFrame(t *testing.T) {
 			streamarg.OffsetName: {Message: &fsm.Message{Properties: streamarg.AppendWithOffset(nil, published, 1)}},
 			deliveryCount:        {Quorum: true, Message: &fsm.Message{Properties: published, DeliveryCount: 1}},
 		} {
-			got := deliveryProperties(&d)
+			got := new(connection).deliveryProperties(&d)
 			_, added := got.Headers().Lookup(name)
 			_, kept := got.Headers().Lookup("h")
 			if fits := spare >= 1+len(name)+1+8; len(got) > native.MaxPropertyBytes || added != fits || !kept {

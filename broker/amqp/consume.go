@@ -48,12 +48,12 @@ func (c *channel) get(ctx context.Context, m *amqp091.BasicGet) error {
 		ok := amqp091.BasicGetOk{DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: d.Message.Exchange,
 			RoutingKey: d.Message.RoutingKey, MessageCount: clamp(ready)}
 		if len(d.Message.Body) > connio.LargeBody {
-			c.sendLarge(new(ok), deliveryProperties(d), d.Message.Body)
+			c.sendLarge(new(ok), c.connection.deliveryProperties(d), d.Message.Body)
 			return
 		}
 		c.append(func(b []byte) []byte {
 			b = ok.AppendFrame(b, c.number)
-			return amqp091.AppendContent(b, c.number, deliveryProperties(d), d.Message.Body, c.connection.frameMax)
+			return amqp091.AppendContent(b, c.number, c.connection.deliveryProperties(d), d.Message.Body, c.connection.frameMax)
 		})
 	})
 	if err == nil && !found {

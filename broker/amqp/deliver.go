@@ -3,6 +3,7 @@ package amqp
 import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/reserved"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -11,12 +12,12 @@ func (n *connection) Deliver(d broker.Delivery) {
 	m := d.Message
 	deliver := amqp091.BasicDeliver{ConsumerTag: d.ConsumerTag, DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey}
 	if number := uint16(d.Channel); len(m.Body) > connio.LargeBody {
-		n.Out.AppendLarge(n.largeMessage(number, deliver.AppendFrame(nil, number), deliveryProperties(&d), m.Body))
+		n.Out.AppendLarge(n.largeMessage(number, deliver.AppendFrame(nil, number), n.deliveryProperties(&d), m.Body))
 		return
 	}
 	n.Out.Append(func(b []byte) []byte {
 		b = deliver.AppendFrame(b, uint16(d.Channel))
-		return amqp091.AppendContent(b, uint16(d.Channel), deliveryProperties(&d), m.Body, n.frameMax)
+		return amqp091.AppendContent(b, uint16(d.Channel), n.deliveryProperties(&d), m.Body, n.frameMax)
 	})
 }
 
@@ -54,22 +55,27 @@ const maxPropertyBytes = 128<<10 - amqp091.FrameOverhead - 12
 // deliveryProperties returns the message's properties, adding x-delivery-count for a redelivery
 // from a quorum queue. It omits that header, or a stream's offset, if the result would exceed the
 // largest frame, because a client that checks the size could never receive the message.
-func deliveryProperties(d *broker.Delivery) amqp091.PropertyBytes {
+// Only a client that asked for the reserved headers receives them.
+func (n *connection) deliveryProperties(d *broker.Delivery) amqp091.PropertyBytes {
 	m := d.Message
-	if len(m.Properties) > maxPropertyBytes {
-		return amqp091.PropertyBytes(m.Properties).AppendWithoutHeader(nil, streamOffset)
+	properties := m.Properties
+	if !n.peer.reservedHeaders {
+		properties = reserved.Strip(properties)
+	}
+	if len(properties) > maxPropertyBytes {
+		return amqp091.PropertyBytes(properties).AppendWithoutHeader(nil, streamOffset)
 	}
 	if !d.Quorum || m.DeliveryCount == 0 {
-		return m.Properties
+		return properties
 	}
 	field, err := amqp091.AppendField(nil, deliveryCount, int64(m.DeliveryCount))
 	if err != nil { // unreachable: a short name and an integer always encode
-		return m.Properties
+		return properties
 	}
-	if counted := amqp091.PropertyBytes(m.Properties).AppendWithField(nil, field); len(counted) <= maxPropertyBytes {
+	if counted := amqp091.PropertyBytes(properties).AppendWithField(nil, field); len(counted) <= maxPropertyBytes {
 		return counted
 	}
-	return m.Properties
+	return properties
 }
 
 // Cancelled tells the client that the broker cancelled a consumer. It must act before it returns,

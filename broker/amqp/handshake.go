@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/reserved"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -26,6 +27,7 @@ type clientInfo struct {
 	cancelNotify       bool   // the client accepts basic.cancel from the server
 	blockedNotify      bool   // the client accepts connection.blocked
 	loginFailureNotify bool   // the client accepts connection.close after a failed login
+	reservedHeaders    bool   // the client forwards messages, and needs their reserved headers
 }
 
 // handshake runs the AMQP handshake up to connection.open-ok. It returns nil if the connection is
@@ -202,4 +204,5 @@ func (c *clientInfo) parseProperties(properties amqp091.Table) {
 	}
 	c.cancelNotify, c.blockedNotify = supports("consumer_cancel_notify"), supports("connection.blocked")
 	c.loginFailureNotify = supports("authentication_failure_close")
+	c.reservedHeaders = supports(reserved.Capability)
 }

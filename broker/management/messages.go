@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/reserved"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -26,7 +27,7 @@ const (
 func messageObject(m *fsm.Message, truncate int, encoding string) object {
 	body := m.Body[:min(len(m.Body), truncate)]
 	o := object{"payload_bytes": len(m.Body), "redelivered": m.Redelivered, "exchange": m.Exchange, "routing_key": m.RoutingKey,
-		"properties": propertiesObject(m.Properties)}
+		"properties": propertiesObject(reserved.Strip(m.Properties))}
 	if encoding == "auto" && utf8.Valid(body) {
 		o["payload"], o["payload_encoding"] = string(body), "string"
 	} else {

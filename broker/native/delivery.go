@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/reserved"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -22,7 +23,8 @@ func (n *connection) Deliver(d broker.Delivery) {
 
 func delivery(d *broker.Delivery) native.Delivery {
 	return native.Delivery{ConsumerTag: d.ConsumerTag, DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: d.Message.Exchange,
-		RoutingKey: d.Message.RoutingKey, Queue: d.Queue, Properties: d.Message.Properties, Body: d.Message.Body, ID: d.Message.ID}
+		RoutingKey: d.Message.RoutingKey, Queue: d.Queue, Properties: reserved.Strip(d.Message.Properties),
+		Body: d.Message.Body, ID: d.Message.ID}
 }
 
 // deliver writes a delivery frame, preceded by the body in parts if it does not fit in that frame.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/failure"
+	"github.com/warrenmq/warren/broker/internal/reserved"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -64,7 +65,7 @@ func Matches(f *Filter, m *fsm.Message) bool {
 	for i := range f.Headers {
 		h := &f.Headers[i]
 		value, found := headers.Lookup(h.Name)
-		if !found || !h.Exists && formatValue(value) != h.Value {
+		if !found || reserved.Is([]byte(h.Name)) || !h.Exists && formatValue(value) != h.Value {
 			return false
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/reserved"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -123,7 +124,8 @@ func (d Dialer) login(start *amqp091.ConnectionStart, u spec.URI) (*amqp091.Conn
 	}
 	properties, err := amqp091.AppendMap(nil, amqp091.Map{"product": "Warren", "version": d.Version,
 		"connection_name": d.Name, "capabilities": amqp091.Map{"publisher_confirms": true, "basic.nack": true,
-			"consumer_cancel_notify": true, "connection.blocked": true, "authentication_failure_close": true}})
+			"consumer_cancel_notify": true, "connection.blocked": true, "authentication_failure_close": true,
+			reserved.Capability: true}})
 	if err != nil {
 		return nil, err
 	}
