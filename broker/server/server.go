@@ -46,6 +46,10 @@ type Config struct {
 	NodeTLS   NodeTLS   // TLS and gossip encryption between nodes
 	OAuth     OAuth     // logins with OAuth 2 tokens
 
+	// WebSocketOrigins lists the origins, such as https://app.example.com, whose pages may connect
+	// over WebSocket. "*" allows all. A request without an Origin header is always allowed.
+	WebSocketOrigins []string
+
 	Definitions Definitions // what to import at startup
 	Metrics     Metrics     // the port and the limits of the Prometheus metrics
 

@@ -48,11 +48,12 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	if s.LogLevel == "warning" {
 		s.LogLevel = "warn"
 	}
-	for _, items := range [][]string{s.Join, s.LoopbackUsers, s.ProxyProtocolFrom} {
+	for _, items := range [][]string{s.Join, s.LoopbackUsers, s.ProxyProtocolFrom, s.WebSocketOrigins} {
 		for i := range items {
 			items[i] = strings.TrimSpace(items[i])
 		}
 	}
+	s.WebSocketOrigins = slices.DeleteFunc(s.WebSocketOrigins, func(o string) bool { return o == "" })
 	s.applyHosts(func(flag string) bool { return IsGiven(ctx, flag) })
 	s.applyStateDirectory(ctx)
 	s.diskTimeoutGiven = IsGiven(ctx, "disk-timeout")
@@ -75,6 +76,7 @@ func (s *Serve) Problems() []string {
 	s.checkAddresses(c)
 	s.checkBootstrap(c)
 	s.checkClients(c)
+	s.checkOrigins(c)
 	s.checkAccess(c)
 	s.checkOAuth(c)
 	s.checkNodeTLS(c)

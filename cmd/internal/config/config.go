@@ -49,6 +49,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	config.AMQP.MaxMessage = uint64(s.MaxMessageSize.Bytes)
 	config.Broker.DefaultUser, config.Broker.DefaultPassword = s.DefaultUser, s.DefaultPassword
 	config.Broker.ConsumerTimeout = s.ConsumerTimeout.Duration
+	config.WebSocketOrigins = s.WebSocketOrigins
 	config.Broker.LoopbackUsers = s.LoopbackUsers
 	if slices.Equal(s.LoopbackUsers, []string{noUsers}) {
 		config.Broker.LoopbackUsers = []string{}

@@ -19,7 +19,7 @@ type Serve struct {
 	Advertise string `env:"WARREN_ADVERTISE" placeholder:"HOST" group:"Addresses" help:"Host name or IP address that clients and other nodes dial, with the port of each listener. Defaults to --bind. A flag for one port, such as --advertise-amqp, takes precedence."`
 
 	NativeAddr string `env:"WARREN_NATIVE_ADDR" default:"127.0.0.1:5670" group:"Addresses" help:"Listen address for the native protocol, used by the Go client and the command line."`
-	AMQPAddr   string `name:"amqp-addr" env:"WARREN_AMQP_ADDR" default:"127.0.0.1:5672" group:"Addresses" help:"Listen address for AMQP 0-9-1. Clients may connect to any node, and stay connected when the leader changes."`
+	AMQPAddr   string `name:"amqp-addr" env:"WARREN_AMQP_ADDR" default:"127.0.0.1:5672" group:"Addresses" help:"Listen address for AMQP 0-9-1 and 1.0. Clients may connect to any node, and stay connected when the leader changes."`
 	HTTPAddr   string `name:"http-addr" env:"WARREN_HTTP_ADDR" default:"127.0.0.1:15672" group:"Addresses" help:"Listen address for HTTP: health checks, metrics, cluster status and the management API."`
 	RaftAddr   string `env:"WARREN_RAFT_ADDR" default:"127.0.0.1:5680" group:"Addresses" help:"Listen address for Raft connections from other nodes."`
 	GossipAddr string `env:"WARREN_GOSSIP_ADDR" default:"127.0.0.1:5690" group:"Addresses" help:"Listen address (TCP and UDP) for gossip between nodes."`
@@ -34,6 +34,8 @@ type Serve struct {
 	DefaultPassword string   `env:"WARREN_DEFAULT_PASSWORD" binary:"" default:"guest" placeholder:"TEXT" group:"Clients" help:"Password of the default user. Prefer --default-password-file or the environment, since every process on the host can read flags."`
 	LoopbackUsers   []string `env:"WARREN_LOOPBACK_USERS" sep:"," default:"guest" placeholder:"NAME" group:"Clients" help:"Comma-separated users who may log in only from this host. Use none to allow remote logins for all users."`
 	ConsumerTimeout Duration `env:"WARREN_CONSUMER_TIMEOUT" default:"0s" group:"Clients" help:"How long a delivery may stay unacknowledged before it is requeued and its consumer cancelled; 0s disables the timeout. x-consumer-timeout on a consumer or queue takes precedence."`
+
+	WebSocketOrigins []string `name:"websocket-origins" env:"WARREN_WEBSOCKET_ORIGINS" sep:"," placeholder:"ORIGIN" group:"Clients" help:"Comma-separated origins of the web pages that may connect over WebSocket, such as https://app.example.com. With *, any page may, even to a loopback port. Clients that send no Origin header are always allowed."`
 
 	Access    `embed:""`
 	OAuth     `embed:""`
