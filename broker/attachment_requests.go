@@ -177,6 +177,10 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		return queueAnswer(s.DeclareQueue(ctx, Queue(*r.Queue)))
 	case kind == link.QueueExists:
 		return queueAnswer(s.QueueExists(ctx, r.Name))
+	case kind == link.DescribeQueue:
+		return s.describeQueue(ctx, r.Name)
+	case kind == link.FindBindings && r.Binding != nil:
+		answer.Bindings, err = s.bindingArguments(ctx, Binding(*r.Binding))
 	case kind == link.CountQueue:
 		q, _ := s.machine.QueueByNumber(r.Number)
 		return queueAnswer(s.queueState(q.Name, r.Number, r.Count), nil)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -203,6 +205,30 @@ func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, err
 	return s.queueState(name, q.Number, q.Messages), nil
 }
 
+// describeQueue answers link.DescribeQueue.
+func (s *Session) describeQueue(ctx context.Context, name string) (*link.Answer, error) {
+	answer, err := queueAnswer(s.QueueExists(ctx, name))
+	q := fsm.QueueInfo{Exclusive: true, AutoDelete: true} // describes a reply address
+	if err == nil && !strings.HasPrefix(name, ReplyQueue) {
+		q, err = s.queue(name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	node := s.leadership.node
+	d := &link.QueueDetails{Type: "classic", Leader: nodeinfo.NamePrefix + node.Self().NodeID,
+		Queue: link.Queue{Name: name, Durable: q.Durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete,
+			Arguments: q.Arguments}}
+	if types := textArguments(q.Arguments, "x-queue-type"); len(types) > 0 && types[0] != "" {
+		d.Type = types[0]
+	}
+	for _, m := range node.Members() {
+		d.Replicas = append(d.Replicas, nodeinfo.NamePrefix+m.NodeID)
+	}
+	answer.Details = d
+	return answer, nil
+}
+
 // renewLease restarts the x-expires period of a queue, if it has one. It waits until that is
 // applied, so a queue that still exists afterwards will not expire for a full period.
 func (s *Session) renewLease(ctx context.Context, name string) error {
@@ -326,6 +352,31 @@ func (s *Session) Unbind(ctx context.Context, b Binding) error {
 	_, err := s.submissions.Call(ctx, fsm.DeleteBinding{Vhost: s.Vhost.Number, Source: b.Source,
 		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
 	return err
+}
+
+// Limits of the answer to link.FindBindings.
+const (
+	maxFoundBindings     = 4096
+	maxFoundBindingBytes = 1 << 20 // of their arguments
+)
+
+// bindingArguments returns the arguments of each binding that otherwise equals b.
+func (s *Session) bindingArguments(ctx context.Context, b Binding) (arguments [][]byte, err error) {
+	if err := firstError(s.permitBinding(&b), b.check()); err != nil {
+		return nil, err
+	}
+	if err := s.readBarrier(ctx); err != nil {
+		return nil, err
+	}
+	list, bytes := s.machine.ListBindingsBetween(s.Vhost.Number, b.Source, b.Kind, b.Destination, &b.Key), 0
+	for found := range list.Range(0, list.Len()) {
+		if bytes += len(found.Arguments); bytes > maxFoundBindingBytes || list.Len() > maxFoundBindings {
+			return nil, errorf(fsm.ContentTooLarge, "CONTENT_TOO_LARGE - the result exceeds %d bindings or "+
+				"%d bytes of arguments: list them with the management API", maxFoundBindings, maxFoundBindingBytes)
+		}
+		arguments = append(arguments, found.Arguments)
+	}
+	return arguments, nil
 }
 
 // PutVhost creates a virtual host. A stored user who creates one gets full access to it.

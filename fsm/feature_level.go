@@ -35,11 +35,15 @@ var featureLevels = []featureLevel{
 	9:  {imageVersion: 11, hashVersion: 12, migrate: (*state).tieStoredShovels},
 	10: {imageVersion: 12, hashVersion: 13},
 	11: {imageVersion: 13, hashVersion: 14},
+	12: {imageVersion: 14, hashVersion: 15},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
 // this level on, a Return always changes the delivery count of a message that it requeues.
 const LevelSessions = 5
+
+// LevelAMQP10 is the level from which nodes serve AMQP 1.0, and messages can be annotated.
+const LevelAMQP10 = 12
 
 // Changes to the meaning of existing commands, and the level at which each takes effect.
 const (

@@ -104,3 +104,27 @@ func (ch *Channel) Bind(ctx context.Context, b broker.Binding) error {
 func (ch *Channel) Unbind(ctx context.Context, b broker.Binding) error {
 	return ch.do(ctx, link.Request{Kind: link.Unbind, Binding: (*link.Binding)(&b)})
 }
+
+// DescribeQueue is QueueExists, and also returns the queue's declaration and nodes.
+func DescribeQueue(ctx context.Context, ch *Channel, name string) (broker.QueueState, *link.QueueDetails, error) {
+	a, err := ch.request(ctx, link.Request{Kind: link.DescribeQueue, Name: name})
+	if err != nil {
+		return broker.QueueState{}, nil, err
+	}
+	return queueState(a), a.Details, nil
+}
+
+// Bindings returns the bindings that differ from like at most in their arguments.
+func Bindings(ctx context.Context, ch *Channel, like broker.Binding) ([]broker.Binding, error) {
+	like.Arguments = nil
+	a, err := ch.request(ctx, link.Request{Kind: link.FindBindings, Binding: (*link.Binding)(&like)})
+	if err != nil {
+		return nil, err
+	}
+	list := make([]broker.Binding, len(a.Bindings))
+	for i, arguments := range a.Bindings {
+		list[i] = like
+		list[i].Arguments = arguments
+	}
+	return list, nil
+}

@@ -33,6 +33,11 @@ const (
 	Bind                                   // Channel, Binding
 	Unbind                                 // Channel, Binding
 	Commit                                 // Channel, Operations
+
+	// From fsm.LevelAMQP10:
+
+	DescribeQueue // Channel, Name
+	FindBindings  // Channel, Binding (without arguments)
 )
 
 // HasReceipt reports whether the request writes a command that must not be repeated. Other requests
@@ -88,6 +93,16 @@ type Answer struct {
 
 	Target       Target
 	Subscription *Subscription
+	Details      *QueueDetails
+	Bindings     [][]byte // the arguments of each
+}
+
+// QueueDetails answers DescribeQueue, together with Answer.Count and Answer.Consumers.
+type QueueDetails struct {
+	Queue    Queue
+	Type     string
+	Leader   string
+	Replicas []string
 }
 
 // Target answers CheckPublish. It holds until the leader sends Invalidate with another Version.
