@@ -31,6 +31,8 @@ type attachment struct {
 	holds          []func() // see Session.HoldPublish
 	checked        func()   // ends the hold for the publish that the holder last checked; may be nil
 
+	forwarding sync.Mutex // keeps the replies of forwardAndWait in order; precedes mu
+
 	mu       sync.Mutex // may be held while calling the holder
 	finished uint64     // commands of the session that are applied
 	awaiting []awaited  // ascending
@@ -172,7 +174,7 @@ func (k *memberLink) Settle(lane uint64, s *link.Settlement) {
 // Notify implements link.Leader.
 func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 	if lane == 0 && n.Kind == link.Count {
-		k.leadership.countAfterClose(n.Number, n.Counts)
+		k.leadership.countAfterClose(n)
 		return
 	}
 	a := k.begin(lane)
@@ -192,6 +194,8 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		s.discardUpload(n.Number)
 	case n.Kind == link.Configure && ch != nil && n.Settings != nil:
 		ch.configure(n.Settings)
+	case n.Kind == link.SetLimit && n.Limit != nil:
+		a.setLimit(ch, n.Limit)
 	case n.Kind == link.Take && ch != nil:
 		ch.reserve(n.Tags)
 	case n.Kind == link.PutBack && ch != nil:
@@ -217,6 +221,7 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 
 func (ch *Channel) configure(s *link.Settings) {
 	ch.SetMode(Mode{Confirm: s.Confirm, Transactional: s.Transactional})
+	ch.linkCredit.Store(s.LinkCredit)
 	ch.Qos(s.Prefetch, false)
 	ch.Qos(s.Limit, true)
 }

@@ -25,11 +25,11 @@ func (a *attachment) count(ch *attachedChannel, c *link.Counts) {
 	s.stats.countOutcomes(meter, c)
 }
 
-// countAfterClose adds the counts of a session that has closed to the totals of its vhost. The notice
-// does not name the session's protocol.
-func (l *leadership) countAfterClose(vhost uint64, c *link.Counts) {
-	if c != nil {
-		l.ledger.CountLate(vhost, l.stats.totals.Of(protocols.AMQP091), func(m *traffic.Meter) { l.stats.countOutcomes(m, c) })
+// countAfterClose adds the counts of a session that has closed to the totals of its vhost.
+func (l *leadership) countAfterClose(n *link.Notice) {
+	if c := n.Counts; c != nil {
+		totals := l.stats.totals.Of(protocols.Named(n.Protocol))
+		l.ledger.CountLate(n.Number, totals, func(m *traffic.Meter) { l.stats.countOutcomes(m, c) })
 	}
 }
 

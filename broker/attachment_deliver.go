@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"context"
+
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/unacked"
@@ -85,6 +87,55 @@ func (k *memberLink) Credit(lane uint64, bytes int) {
 		a.handling.Unlock()
 		a.spent.Add(-int64(bytes))
 		a.drained()
+	}
+}
+
+// setLimit handles the notice link.SetLimit. ch may be nil. The caller holds handling.
+func (a *attachment) setLimit(ch *attachedChannel, m *link.Limit) {
+	if m.Confirm {
+		a.event(&link.Event{Kind: link.LimitsConfirmed})
+	}
+	if ch != nil {
+		ch.mu.Lock()
+		c := ch.consumers[m.Tag]
+		found := c != nil && c.id == m.Consumer && c.Link != nil
+		if found {
+			c.endDrain()
+		}
+		ch.mu.Unlock()
+		if found {
+			if c.SetLimit(m.Total); m.Drain {
+				a.startDrain(c, m.Token)
+				return
+			}
+		}
+	}
+	if m.Token != 0 {
+		a.event(&link.Event{Kind: link.LimitApplied, Number: m.Token})
+	}
+}
+
+// startDrain drains a consumer's link credit once the session's publishes and requeues have taken
+// effect. If the consumer or the session ends first, the holder learns of that instead.
+func (a *attachment) startDrain(c *consumer, token uint64) {
+	s := a.session
+	ctx, cancel := context.WithCancel(context.Background())
+	c.channel.mu.Lock()
+	c.stopDrain = cancel
+	c.channel.mu.Unlock()
+	s.leadership.start(func() {
+		if s.submissions.WaitVisible(ctx) == nil { // fails when the leadership ends
+			s.leadership.sweeper.AwaitDeadLetters(ctx, s.submissions)
+			c.Drain(ctx, func() { a.event(&link.Event{Kind: link.LimitApplied, Number: token}) })
+		}
+	})
+}
+
+// endDrain stops the consumer's drain, if one is running. The caller holds the channel's mu.
+func (c *consumer) endDrain() {
+	if c.stopDrain != nil {
+		c.stopDrain()
+		c.stopDrain = nil
 	}
 }
 

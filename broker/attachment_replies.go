@@ -1,6 +1,11 @@
 package broker
 
 import (
+	"context"
+	"math"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -11,11 +16,16 @@ type replyID struct {
 	op     uint64
 }
 
+// replySender receives the outcome of a forwarded reply. It must not block.
+type replySender interface {
+	answerReply(op uint64, o link.Outcome)
+}
+
 // replyRouting tracks the direct replies that an attachment has a part in. The logs of the senders'
-// holders bound it. Guarded by the attachment's mu.
+// holders, or else the session's replyBudget, bound it. Guarded by the attachment's mu.
 type replyRouting struct {
 	// forwarded holds the senders of the replies that this session's holder has not taken yet.
-	forwarded map[replyID]*attachment
+	forwarded map[replyID]replySender
 	closed    bool // the session takes no further replies
 	// outgoing holds this session's replies to requesters that are not resumable. The first is being
 	// sent.
@@ -37,7 +47,7 @@ func (a *attachment) routeReply(op uint64, m Publication) {
 		}
 		a.answerReply(op, link.Outcome{})
 	case ch.session.attachment != nil:
-		ch.session.attachment.forwardReply(ch, a, op, &m)
+		ch.session.attachment.forwardReply(ch, a, replyID{a.session.ID, op}, &m)
 	default:
 		m.Token = op
 		a.mu.Lock()
@@ -66,25 +76,58 @@ func (a *attachment) sendReplies() {
 }
 
 // forwardReply passes a reply to the holder of the requester, which is a's session.
-func (a *attachment) forwardReply(ch *Channel, sender *attachment, op uint64, m *Publication) {
-	id := replyID{sender.session.ID, op}
+func (a *attachment) forwardReply(ch *Channel, sender replySender, id replyID, m *Publication) {
 	a.mu.Lock()
 	closed := a.replies.closed
 	if !closed {
 		if a.replies.forwarded == nil {
-			a.replies.forwarded = map[replyID]*attachment{}
+			a.replies.forwarded = map[replyID]replySender{}
 		}
 		a.replies.forwarded[id] = sender
 	}
 	a.mu.Unlock()
 	if closed {
-		sender.answerReply(op, link.Outcome{})
+		sender.answerReply(id.op, link.Outcome{})
 		return
 	}
 	ch.meter.CountDelivery(true, false)
 	a.session.stats.deliveries.Add(1)
-	a.link.holder.Deliver(a.lane, link.Delivery{Channel: ch.ID, Op: op, Origin: id.origin,
+	a.link.holder.Deliver(a.lane, link.Delivery{Channel: ch.ID, Op: id.op, Origin: id.origin,
 		Message: &fsm.Message{RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}})
+}
+
+// waitingSender is the replySender of forwardAndWait.
+type waitingSender struct {
+	budget  *connio.ReplyBudget
+	size    int64
+	outcome chan link.Outcome // capacity 1
+}
+
+func (w *waitingSender) answerReply(_ uint64, o link.Outcome) {
+	w.budget.Release(w.size)
+	w.outcome <- o
+}
+
+// forwardAndWait sends a reply that no holder repeats to a requester with link credit, whose holder
+// alone knows whether there is capacity for it. It takes over m's charge to the replyBudget.
+func (a *attachment) forwardAndWait(ctx context.Context, ch *Channel, sender *Session, address string,
+	m *fsm.Message) fsm.Result {
+	w := &waitingSender{a.session.replyBudget, replySize(m), make(chan link.Outcome, 1)}
+	p := Publication{RoutingKey: strings.Clone(address), Properties: m.Properties, Body: connio.RetainBody(m.Body)}
+	// The holder expects ascending numbers from each origin. This one stands for the leadership.
+	a.forwarding.Lock()
+	stamp := a.session.leadership.links.nextStamp()
+	a.forwardReply(ch, w, replyID{fsm.Session{Term: stamp.Fence, Number: math.MaxUint64}, stamp.Number}, &p)
+	a.forwarding.Unlock()
+	select {
+	case o := <-w.outcome:
+		if o.Routed > 0 || a.session.leadership.context.Err() == nil {
+			return fsm.Result{Code: o.Code, Routed: o.Routed, Message: o.Message}
+		}
+	case <-sender.ended:
+	case <-ctx.Done():
+	}
+	return fsm.Result{Code: LeadershipLost, Message: "LEADERSHIP_LOST - the direct reply may not have arrived"}
 }
 
 // replyTaken passes the outcome of a forwarded reply to its sender.

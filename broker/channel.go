@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -74,6 +75,8 @@ type Channel struct {
 	opened    time.Time
 	meter     traffic.Meter
 	publishes publishCounts
+
+	linkCredit atomic.Bool // see link.Settings
 
 	// mu guards the following fields, including window. A dispatcher's lock must not be taken while
 	// it is held.

@@ -68,6 +68,7 @@ type consumer struct {
 	arguments []byte
 	object    quota.Object // counted while the consumer is registered
 	joined    bool         // the dispatcher has accepted the consumer; guarded by the channel's mu
+	stopDrain func()       // nil unless a drain may be running; guarded by the channel's mu
 }
 
 // consumerOf returns the consumer that c is part of, or nil if c is nil.
@@ -167,7 +168,11 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	c.timeout = ch.session.leadership.ackTimeout(d.Queue().Number, want.Timeout)
 	ch.mu.Lock()
 	if err = ch.checkNewConsumer(want.Tag); err == nil {
-		c.Prefetch = ch.prefetch
+		if ch.linkCredit.Load() {
+			c.Link = new(dispatch.LinkCredit)
+		} else {
+			c.Prefetch = ch.prefetch
+		}
 		ch.addConsumer(c)
 	}
 	ch.mu.Unlock()
@@ -254,6 +259,7 @@ func (ch *Channel) addConsumer(c *consumer) {
 // holds mu.
 func (ch *Channel) removeConsumer(c *consumer) {
 	ch.window.Remove(&c.Consumer)
+	c.endDrain()
 	if ch.consumers[c.tag] == c {
 		delete(ch.consumers, c.tag)
 		c.report(fsm.EventConsumerDeleted)

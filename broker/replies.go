@@ -155,6 +155,9 @@ func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
 		requester.droppedReplies(1, "the requester's backlog is full")
 		return fsm.Result{Code: fsm.QueueFull, Message: "QUEUE_FULL - the requester is not reading its direct replies"}
 	}
+	if ch.linkCredit.Load() {
+		return requester.attachment.forwardAndWait(ctx, ch, s, p.RoutingKey, m)
+	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	if ch.replies.address != p.RoutingKey {

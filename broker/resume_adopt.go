@@ -33,7 +33,7 @@ type adoptedConsumer struct {
 	queue     *adoptedQueue
 	stamp     link.Stamp
 	timedOut  bool // the previous leader requeued one of its deliveries
-	gone      bool // its cursor was reset or deleted, or its queue is being deleted
+	gone      bool // its cursor was reset or deleted, its filter is invalid, or its queue is being deleted
 	unchecked bool // its queue is suspended until its read permission has been matched
 }
 
@@ -208,11 +208,18 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 // caller holds the channel's mu.
 func (c *adoptedConsumer) addTo(ch *Channel, sub *link.Subscription) {
 	c.Prefetch, c.timeout = sub.Prefetch, sub.Consumer.Timeout
+	if ch.linkCredit.Load() {
+		c.Link = dispatch.ResumeLinkCredit(sub.Limit, sub.Delivered)
+	}
 	if sub.Retired {
 		ch.window.Add(&c.Consumer)
 		ch.noteTimeout(c.timeout)
 	} else {
-		c.object = quota.Consumer(sub.Consumer.Arguments, false)
+		arguments := sub.Consumer.Arguments
+		if len(arguments) == 0 && sub.Stream != nil { // they may have been too large to keep
+			arguments = sub.Stream.Expression
+		}
+		c.object = quota.Consumer(arguments, false)
 		ch.session.countObject(c.object, 1)
 		ch.addConsumer(c.consumer)
 	}

@@ -13,7 +13,7 @@ func streamState(r *dispatch.StreamReader) *link.StreamState {
 	}
 	s := r.State()
 	return &link.StreamState{Next: s.Next, Filter: s.Filter.Values, MatchUnfiltered: s.Filter.MatchUnfiltered,
-		Fingerprint: s.Fingerprint, Cursor: s.Cursor, CursorNumber: s.CursorNumber}
+		Expression: s.Filter.Expression, Fingerprint: s.Fingerprint, Cursor: s.Cursor, CursorNumber: s.CursorNumber}
 }
 
 // resumeConsumers recreates a channel's consumers, in the order of state.Consumers, without adding them
@@ -40,11 +40,13 @@ func (t *adoption) resumeConsumers(ch *Channel, state *link.ChannelState) []adop
 			continue
 		}
 		var reader dispatch.ReaderState
+		var err error
 		if s := sub.Stream; s != nil {
 			reader = dispatch.ReaderState{Next: s.Next, Cursor: s.Cursor, CursorNumber: s.CursorNumber, Requeued: s.Requeued,
-				Fingerprint: s.Fingerprint, Filter: streamarg.Filter{Values: s.Filter, MatchUnfiltered: s.MatchUnfiltered}}
+				Fingerprint: s.Fingerprint}
+			reader.Filter, err = streamarg.NewFilter(s.Filter, s.MatchUnfiltered, s.Expression)
 		}
-		list[i].gone = !q.dispatcher.ResumeReader(&c.Consumer, reader, unacked[sub.ID])
+		list[i].gone = !q.dispatcher.ResumeReader(&c.Consumer, reader, unacked[sub.ID]) || err != nil
 	}
 	return list
 }

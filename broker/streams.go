@@ -58,6 +58,7 @@ func (ch *Channel) streamOptions(d *dispatch.Dispatcher, want *Consumer) (o stre
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	switch {
+	case ch.linkCredit.Load():
 	case ch.prefetch == 0:
 		return o, errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - consumer prefetch count is not set for stream queue '%s' in vhost '%s'", q.Name, q.Vhost)

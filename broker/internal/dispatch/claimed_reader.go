@@ -84,7 +84,7 @@ func (d *Dispatcher) takeClaimed() (fsm.Message, bool) {
 		// Read again, because a log entry may have added a priority level during the first read.
 		m, status = d.nextLimited(true)
 	}
-	claims.blocked = status == readUnclaimed
+	claims.blocked, d.atEnd = status == readUnclaimed, status == readEmpty
 	if status == readOK {
 		claims.reserved--
 		claims.trackSize(m.Sequence, len(m.Body))

@@ -88,7 +88,8 @@ func (d *Dispatcher) capacity() (bounded, unbounded int) {
 		}
 	}
 	credit := claims.credit.bounded.Load()
-	if d.consumers.n > 0 { // a message being requeued frees one credit, so its redelivery needs a claim
+	// A requeue frees prefetch credit, so its redelivery needs a claim. It frees no link credit.
+	if d.consumers.n > d.consumers.linked {
 		credit += int64(d.requeuing.n)
 	}
 	bounded = int(min(credit, maxClaims))

@@ -39,7 +39,8 @@ type Consumer struct {
 	StreamUnacked *atomic.Int64
 	Exclusive     bool
 	Priority      int64
-	Prefetch      uint32 // limit on unacknowledged deliveries; 0 for none
+	Prefetch      uint32      // limit on unacknowledged deliveries; 0 for none
+	Link          *LinkCredit // replaces Prefetch unless it is nil
 
 	// The window's lock guards these fields, but parked may be read without it.
 	window    *Window
@@ -71,6 +72,9 @@ func (c *Consumer) deliver(m *fsm.Message, age time.Duration, ackFirst bool) boo
 		return false
 	}
 	c.UseCredit()
+	if l := c.Link; l != nil {
+		c.updateLink(l.limit, l.delivered+1)
+	}
 	if d := c.Dispatcher; ackFirst && c.acksItself() {
 		d.Settle(d.env.System, fsm.Acknowledge, nil, m.Sequence)
 		d.autoAcked = d.env.System.Position()
@@ -97,12 +101,13 @@ func (c *Consumer) ready() bool {
 	return false
 }
 
-// hasCredit reports whether the prefetch counts allow another delivery. An auto-ack consumer uses
-// no credit, but still waits while the window's limit is reached. The caller holds the window's
-// lock.
+// hasCredit reports whether the prefetch counts and the link credit allow another delivery. An
+// auto-ack consumer has no prefetch count, but still waits while the window's limit is reached. The
+// caller holds the window's lock.
 func (c *Consumer) hasCredit() bool {
 	w := c.window
-	return (c.AutoAck || c.Prefetch == 0 || c.unacked < c.Prefetch) && (w.limit == 0 || uint32(w.used) < w.limit)
+	return (c.AutoAck || c.Prefetch == 0 || c.unacked < c.Prefetch) && (w.limit == 0 || uint32(w.used) < w.limit) &&
+		c.Link.allows()
 }
 
 // unpark makes the dispatcher consider the consumer again. The caller holds the window's lock.
@@ -128,16 +133,16 @@ func (c *Consumer) isRemoved() bool {
 	return c.cancelled
 }
 
-// UseCredit takes the credit for one delivery. It does nothing for an auto-ack consumer. The caller
+// UseCredit takes the prefetch credit for one delivery. An auto-ack consumer uses none. The caller
 // holds the window's lock.
 func (c *Consumer) UseCredit() {
+	c.countStreamUnacked(1)
 	if c.AutoAck {
 		return
 	}
 	c.unacked++
 	c.window.used++
 	c.addCredit(-1)
-	c.countStreamUnacked(1)
 }
 
 func (c *Consumer) countStreamUnacked(n int) {

@@ -15,7 +15,7 @@ type creditPool struct {
 type creditShare struct {
 	pool      *creditPool
 	consumers int
-	prefetch  int64 // unused credit of the consumers that have a prefetch count
+	prefetch  int64 // unused credit of the consumers that have a prefetch count or link credit
 	unlimited int64 // consumers that acknowledge and have no prefetch count
 	autoAck   int64 // consumers that do not acknowledge
 	unacked   int   // unacknowledged deliveries of the consumers
@@ -28,6 +28,8 @@ func (s *creditShare) count(c *Consumer, sign int64) {
 	s.consumers += int(sign)
 	s.unacked += int(sign) * int(c.unacked)
 	switch {
+	case c.Link != nil:
+		s.prefetch += sign * c.Link.left()
 	case c.AutoAck:
 		s.autoAck += sign
 	case c.Prefetch == 0:

@@ -57,7 +57,7 @@ const recheckBytes = 4 << 10
 // caller holds mu, and deliverBatch releases it.
 func (d *Dispatcher) deliverBatch() (more bool) {
 	age := time.Since(d.env.Began) // read once for the whole batch
-	d.overBudget = false
+	d.overBudget, d.atEnd = false, false
 	d.stalls.set(false, age)
 	var autoAcked []uint64
 	var ackFirst, asked bool // see Consumer.deliver; looked up for the first auto-ack delivery
@@ -123,6 +123,9 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 		}
 	}
 	d.governor.Delivered(int(d.delivered-before), drained)
+	if d.draining != nil {
+		d.finishDrains(drained)
+	}
 	if d.claims != nil {
 		d.claimForDelivery()
 	}
@@ -223,6 +226,7 @@ func (d *Dispatcher) take() (m fsm.Message, ok bool) {
 	for {
 		m, status := d.front(false)
 		if status != readOK || !d.skipIfUntimely(&m) {
+			d.atEnd = status == readEmpty
 			return m, status == readOK
 		}
 	}

@@ -85,6 +85,9 @@ type Dispatcher struct {
 	ttlVersion  uint64 // Machine.LifetimesVersion when the buffered messages were read
 	skipped     skippedExpired
 
+	draining map[*Consumer]struct{} // see Consumer.Drain
+	atEnd    bool                   // the last read of this batch found no message, not even one that must wait
+
 	claims *claimState // nil unless the queue has a length limit
 
 	mark          uint64 // delivery mark: highest deliverable sequence (rule 11)

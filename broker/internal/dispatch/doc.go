@@ -6,6 +6,7 @@
 // message is unacknowledged until its settlement is applied, and is not delivered again meanwhile.
 // A requeued message regains its original position. Consumer priorities, single active consumers,
 // message priorities, message groups, TTLs and retry delays are all handled here.
+// A consumer may have LinkCredit instead of a prefetch count.
 //
 // Deliveries are not written to the log. Two kinds of commands make that safe. A delivery mark
 // (rule 11) covers a range of sequences before they are delivered, so that a new leader flags them

@@ -125,6 +125,7 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 	if !d.consumers.remove(c) { // the consumer is still joining, or the dispatcher is closed
 		return 0, autoAcked
 	}
+	delete(d.draining, c)
 	if d.active == c {
 		d.active = nil
 	}

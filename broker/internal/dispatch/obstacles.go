@@ -80,12 +80,15 @@ const (
 	PrefetchFull       // the consumer's own prefetch count is reached
 	WindowFull         // the limit of its Window is reached
 	NotWritable        // its sink refused the last delivery, and has not recovered
+	NoLinkCredit       // its delivery limit is reached
 )
 
 // Block returns why the consumer cannot take a message. The caller holds the window's lock.
 func (c *Consumer) Block() Block {
 	switch {
 	case c.cancelled:
+	case !c.Link.allows():
+		return NoLinkCredit
 	case !c.AutoAck && c.Prefetch > 0 && c.unacked >= c.Prefetch:
 		return PrefetchFull
 	case !c.hasCredit():

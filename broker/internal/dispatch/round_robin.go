@@ -12,6 +12,7 @@ import (
 type roundRobin struct {
 	levels []level // consumers by priority, highest first; no level is empty
 	n      int
+	linked int // consumers with link credit
 }
 
 // level holds the consumers of one priority in joining order.
@@ -67,7 +68,9 @@ func (t *roundRobin) add(c *Consumer) {
 	b := l.blocks[len(l.blocks)-1]
 	b.consumers = append(b.consumers, c)
 	c.moveTo(b)
-	t.n++
+	if t.n++; c.Link != nil {
+		t.linked++
+	}
 }
 
 // remove removes a consumer and reports whether it was present.
@@ -98,7 +101,9 @@ func (t *roundRobin) remove(c *Consumer) bool {
 	} else if last := len(l.blocks) - 1; l.next.block > last {
 		l.next = position{last, len(l.blocks[last].consumers)}
 	}
-	t.n--
+	if t.n--; c.Link != nil {
+		t.linked--
+	}
 	return true
 }
 

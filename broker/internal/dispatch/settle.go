@@ -65,6 +65,9 @@ type settlement struct {
 // backpressure, because the number of deliveries already bounds it.
 func (d *Dispatcher) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*Consumer, sequences ...uint64) {
 	d.TrackRequeue(kind, sequences, 1)
+	if kind == fsm.Return {
+		countRequeues(consumers, 1)
+	}
 	for sequences, consumers := range split(sequences, consumers) {
 		d.submitSettlement(q, kind, consumers, sequences)
 	}
@@ -125,6 +128,9 @@ func (s *settlement) command() fsm.Command {
 // Complete implements proposer.Completer.
 func (s *settlement) Complete(_ uint64, r fsm.Result) {
 	s.dispatcher.finishSettle(r, s.kind, s.sequences, s.consumers)
+	if s.kind == fsm.Return {
+		s.dispatcher.finishRequeues(s.consumers)
+	}
 }
 
 // TrackRequeue records that a requeue of the messages is about to be submitted (by = 1) or has

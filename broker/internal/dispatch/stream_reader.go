@@ -108,6 +108,9 @@ func (r *StreamReader) run() {
 		if err != nil {
 			wait = r.readFailed(err)
 		}
+		if r.consumer.Link != nil && !r.finishDrain() {
+			wait.timeout = leaseRetry
+		}
 		if save := r.saveSkipped(); save > 0 && (wait.timeout == 0 || save < wait.timeout) {
 			wait.timeout = save
 		}
@@ -257,7 +260,7 @@ func (r *StreamReader) deliverNext(m *fsm.Message, age time.Duration) bool {
 	if !r.consumer.deliver(m, age, false) {
 		return false
 	}
-	r.dispatcher.meter.CountDelivery(false, false)
+	r.dispatcher.meter.CountDelivery(r.consumer.AutoAck, false)
 	if r.next, r.known = m.Sequence+1, m.Sequence+1; r.cursor != nil {
 		r.pending.add(m.Sequence)
 	}

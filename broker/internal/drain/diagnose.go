@@ -150,7 +150,8 @@ func (d *diagnosis) checkConsumers() {
 	for _, kind := range []struct {
 		block dispatch.Block
 		cause Cause
-	}{{dispatch.PrefetchFull, PrefetchFull}, {dispatch.WindowFull, ChannelPrefetchFull}, {dispatch.NotWritable, NotReading}} {
+	}{{dispatch.PrefetchFull, PrefetchFull}, {dispatch.WindowFull, ChannelPrefetchFull},
+		{dispatch.NoLinkCredit, NoLinkCredit}, {dispatch.NotWritable, NotReading}} {
 		all, stuck := Reason{Cause: kind.cause, Messages: waiting}, Reason{Cause: kind.cause}
 		halted := d.halted || blocked && kind.cause == NotReading && measure(d.Traffic, ReadWindow).halted
 		for _, c := range d.Consumers {

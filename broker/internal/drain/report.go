@@ -41,6 +41,7 @@ const (
 	NoConsumer           Cause = "no_consumer"
 	PrefetchFull         Cause = "prefetch_full"
 	ChannelPrefetchFull  Cause = "channel_prefetch_full"
+	NoLinkCredit         Cause = "no_link_credit"
 	NotReading           Cause = "consumer_not_reading"
 	OutputBudget         Cause = "output_budget"
 	GroupHeld            Cause = "group_held"

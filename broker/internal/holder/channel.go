@@ -60,6 +60,9 @@ func (ch *Channel) Close() {
 // is answered, so that a new leader can finish it. The caller holds the session's mu.
 func (ch *Channel) markClosed() {
 	ch.closed = true
+	for _, c := range ch.consumers {
+		c.credit.endWait()
+	}
 	ch.endReplies()
 }
 
@@ -104,6 +107,7 @@ func (ch *Channel) Consume(ctx context.Context, want broker.Consumer, started fu
 			ch.consumers, ch.byTag = map[uint64]*consumer{}, map[string]*consumer{}
 		}
 		c := &consumer{Subscription: *a.Subscription}
+		c.credit = ch.newCredit(c)
 		ch.consumers[c.ID], ch.byTag[c.Consumer.Tag] = c, c
 		started(c.Consumer.Tag)
 	}})
@@ -134,8 +138,9 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 func (ch *Channel) retire(c *consumer) {
 	if !c.Retired {
 		c.Retired = true
+		c.credit.endWait()
 		if c.Stream != nil {
-			c.Stream.Filter = nil // its deliveries may keep the consumer for long
+			c.Stream.Filter, c.Stream.Expression = nil, nil // its deliveries may keep the consumer for long
 		}
 		delete(ch.consumers, c.ID)
 		delete(ch.byTag, c.Consumer.Tag)

@@ -11,6 +11,7 @@ import (
 // consumer is a subscription that the leader has started. Guarded by the session's mu.
 type consumer struct {
 	link.Subscription
+	credit *linkCredit // nil without EnableCredit
 
 	// requeued holds the messages that a consumer with a cursor has requeued and not received again.
 	// The log does not record them, so a new leader would let the cursor pass them.
@@ -51,6 +52,9 @@ func (c *consumer) settled(kind fsm.SettleKind, sequence uint64) {
 // state describes the consumer for a report.
 func (c *consumer) state() link.Subscription {
 	s := c.Subscription
+	if l := c.credit; l != nil {
+		s.Limit, s.Delivered, l.told = l.limit, l.delivered, l.limit
+	}
 	if s.Stream != nil {
 		s.Stream = new(*s.Stream)
 		s.Stream.Requeued = slices.Sorted(maps.Keys(c.requeued))

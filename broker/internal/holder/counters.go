@@ -37,7 +37,7 @@ func (c *counters) send() {
 		Returned: c.returned.Swap(0), Dropped: c.dropped.Swap(0),
 		Uncommitted: c.uncommitted.Load(), Unfinished: s.unfinished.Load(), Socket: socket}}
 	s.mu.Lock()
-	open, u, vhost := s.accepts(), s.uplink, s.vhost.Number
+	open, u, vhost, protocol := s.accepts(), s.uplink, s.vhost.Number, s.client.Protocol
 	s.pushNotice(n)
 	s.mu.Unlock()
 	switch {
@@ -45,7 +45,7 @@ func (c *counters) send() {
 		s.flush()
 	case u != nil && n.Counts.Confirmed+n.Counts.Returned+n.Counts.Dropped > 0:
 		// These publishes were in flight when the session closed.
-		n.Channel, n.Number = 0, vhost
+		n.Channel, n.Number, n.Protocol = 0, vhost, protocol
 		s.holder.stats.sendingLate.Lock()
 		defer s.holder.stats.sendingLate.Unlock()
 		u.leader.Notify(0, n)

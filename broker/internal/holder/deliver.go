@@ -32,6 +32,7 @@ func (s *Session) deliver(d *link.Delivery) {
 		c := ch.consumers[d.Consumer]
 		delivery := ch.track(d, c, c.Consumer.AutoAck)
 		delivery.ConsumerTag, delivery.Queue = c.Consumer.Tag, c.Consumer.Queue
+		c.credit.use()
 		s.receiver.Deliver(delivery)
 	}
 	s.credit.left -= d.Cost()

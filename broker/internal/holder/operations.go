@@ -109,6 +109,8 @@ func (s *Session) sendNext() (more bool) {
 	credit := s.credit.take()
 	if in := &s.replies; len(in.taken) > 0 {
 		notice, in.taken = in.taken[0], in.taken[1:]
+	} else if s.hasDueLimit() {
+		notice = s.limits.next()
 	} else if len(s.earlierCalls) > 0 {
 		request, s.earlierCalls = s.prepare(s.earlierCalls[0]), s.earlierCalls[1:]
 	} else if op := s.log.at(s.sent); op != nil && !s.closeMustWait() {
@@ -130,7 +132,8 @@ func (s *Session) sendNext() (more bool) {
 		s.sent++
 		s.dropAnswered()
 	}
-	more = len(s.replies.taken)+len(s.earlierCalls) > 0 || s.sent < s.log.tail() && !s.closeMustWait()
+	more = len(s.replies.taken)+len(s.earlierCalls) > 0 || s.sent < s.log.tail() && !s.closeMustWait() ||
+		s.hasDueLimit()
 	s.mu.Unlock()
 	switch {
 	case publishes:

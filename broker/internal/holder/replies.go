@@ -20,7 +20,9 @@ const senderMemory = time.Minute
 // replyConsumer is a channel's subscription to its direct replies.
 type replyConsumer struct {
 	tag, address string
-	backlog      fifo[*fsm.Message] // replies that wait for the socket, charged to replyInbox.budget
+	backlog      fifo[*fsm.Message] // replies that wait for the socket or for credit, charged to replyInbox.budget
+	arriving     int                // its replies in replyInbox.arrivals
+	credit       *linkCredit        // nil without EnableCredit
 }
 
 // replyInbox receives the direct replies of resumable senders. A sender keeps each reply until it is
@@ -93,7 +95,7 @@ func (ch *Channel) ConsumeReplies(tag string, started func(tag string)) (address
 	a, err := s.call(s.context, &call{request: link.Request{Kind: link.ConsumeReplies, Channel: ch.number, Name: tag},
 		accept: func(a *link.Answer) {
 			if !ch.closed {
-				ch.replies.tag, ch.replies.address = a.Name, a.Address
+				ch.replies.tag, ch.replies.address, ch.replies.credit = a.Name, a.Address, ch.newCredit(nil)
 				started(a.Name)
 			}
 		}})
@@ -124,7 +126,7 @@ func (s *Session) receiveReply(ch *Channel, d *link.Delivery) {
 		s.confirmReply(id, last.outcome(d.Op))
 	case !wanted:
 		s.resolveReply(id, link.Outcome{})
-	case in.arrivals.len()+ch.replies.backlog.len() == 0 && s.receiver.Writable():
+	case in.arrivals.len()+ch.replies.backlog.len() == 0 && ch.takesReply():
 		ch.deliverReply(m)
 		s.resolveReply(id, replyRouted)
 	case in.bytes >= connio.MaxReplyBacklog:
@@ -143,6 +145,7 @@ func (s *Session) deferReply(a arrival) {
 	}
 	*in.arrivals.push(), in.waiting[a.replyID] = a, true
 	in.bytes += replySize(a.message)
+	a.channel.replies.arriving++
 	if in.arrivals.len() == 1 { // the session has not ended, so the holder is still waiting for its work
 		s.holder.work.Go(s.admitReplies)
 	}
@@ -160,8 +163,13 @@ func (s *Session) admitReplies() {
 		s.mu.Lock()
 		in.bytes -= size
 		delete(in.waiting, next.replyID)
-		switch r := &next.channel.replies; {
+		r := &next.channel.replies
+		if r.address == next.message.RoutingKey {
+			r.arriving--
+		}
+		switch {
 		case !fits:
+			r.credit.finishWait()
 			s.resolveReply(next.replyID, replyRefused)
 		case r.address != next.message.RoutingKey:
 			in.budget.Release(size)
@@ -219,9 +227,14 @@ func (s *Session) flushReplies() {
 }
 
 func (ch *Channel) flushReplies() {
-	for ch.replies.backlog.len() > 0 && ch.session.receiver.Writable() {
+	for ch.replies.backlog.len() > 0 && ch.takesReply() {
 		ch.deliverReply(ch.nextReply())
 	}
+	ch.replies.credit.finishWait()
+}
+
+func (ch *Channel) takesReply() bool {
+	return ch.replies.credit.allows() && ch.session.receiver.Writable()
 }
 
 // nextReply removes the first reply from the backlog. The caller holds the session's mu.
@@ -234,18 +247,20 @@ func (ch *Channel) nextReply() *fsm.Message {
 }
 
 // endReplies ends the subscription to replies. Waiting replies are delivered first, or dropped if the
-// channel is closed. The caller holds the session's mu.
+// channel is closed or they have no credit. The caller holds the session's mu.
 func (ch *Channel) endReplies() {
 	for ch.replies.backlog.len() > 0 {
-		if m := ch.nextReply(); !ch.closed {
+		if m := ch.nextReply(); !ch.closed && ch.replies.credit.allows() {
 			ch.deliverReply(m)
 		}
 	}
+	ch.replies.credit.endWait()
 	ch.replies = replyConsumer{}
 }
 
 func (ch *Channel) deliverReply(m *fsm.Message) {
 	ch.lastTag++
+	ch.replies.credit.use()
 	ch.session.receiver.Deliver(broker.Delivery{Channel: ch.number, ConsumerTag: ch.replies.tag, Tag: ch.lastTag,
 		Queue: broker.ReplyQueue, Message: m})
 }

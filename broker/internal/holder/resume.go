@@ -97,6 +97,7 @@ func (s *Session) moveTo(u *uplink) {
 	}
 	s.awaitsReceipts = s.unansweredAfter() != 0
 	s.restartCredit()
+	s.limits.restart()
 	s.gate.set(false)
 	s.targets.clear()
 }

@@ -69,6 +69,7 @@ type Session struct {
 	channels map[uint32]*Channel // including those whose close is unanswered
 	credit   deliveryCredit
 	replies  replyInbox
+	limits   *limitQueue // nil until EnableCredit
 }
 
 // newSession returns a session that the leader does not know yet.
@@ -225,6 +226,10 @@ func (s *Session) handleEvent(e *link.Event) {
 		s.applyReceipts(e.Receipts)
 	case e.Kind == link.Gate:
 		s.gate.set(e.On)
+	case e.Kind == link.LimitApplied && s.limits != nil:
+		s.limitApplied(e.Number)
+	case e.Kind == link.LimitsConfirmed && s.limits != nil:
+		s.limitsConfirmed()
 	case ch == nil:
 	case e.Kind == link.Cancelled:
 		ch.cancelled(e)

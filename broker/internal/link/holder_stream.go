@@ -51,8 +51,15 @@ func (l remoteLeader) Report(r *Report)                { sendMap(l.stream, 0, ty
 func (l remoteLeader) Request(lane uint64, r *Request) { sendMap(l.stream, lane, typeRequest, r) }
 
 func (l remoteLeader) Notify(lane uint64, n *Notice) {
+	if m := n.Limit; n.Kind == SetLimit && m != nil {
+		l.stream.Send(lane, func(b []byte) []byte {
+			b = appendUints(append(b, typeLimit), uint64(n.Channel), m.Consumer, m.Total, m.Token)
+			return appendBytes(appendUints(b, bit(m.Drain), bit(m.Confirm)), m.Tag)
+		}, nil)
+		return
+	}
 	c := n.Counts
-	if n.Kind != Count || c == nil {
+	if n.Kind != Count || c == nil || n.Protocol != "" {
 		sendMap(l.stream, lane, typeNotice, n)
 		return
 	}

@@ -47,6 +47,8 @@ type leaderDecoder struct {
 	names      names
 	publishes  Publishes
 	settlement Settlement
+	notice     Notice
+	limit      Limit
 }
 
 func (d *leaderDecoder) Drained() { d.drained() }
@@ -73,6 +75,8 @@ func (d *leaderDecoder) Receive(lane uint64, message []byte) error {
 		return nil
 	case typeCount:
 		return d.count(lane, reader{b: b})
+	case typeLimit:
+		return d.setLimit(lane, reader{b: b})
 	case typeReport:
 		return receiveMap(lane, b, func(_ uint64, r *Report) { d.leader.Report(r) })
 	case typeRequest:
@@ -115,6 +119,17 @@ func (d *leaderDecoder) settle(lane uint64, r reader) error {
 		return errMalformed
 	}
 	d.leader.Settle(lane, s)
+	return nil
+}
+
+func (d *leaderDecoder) setLimit(lane uint64, r reader) error {
+	d.notice = Notice{Kind: SetLimit, Channel: uint32(r.uint()), Limit: &d.limit}
+	d.limit = Limit{Consumer: r.uint(), Total: r.uint(), Token: r.uint(), Drain: r.uint() != 0,
+		Confirm: r.uint() != 0, Tag: d.names.String(r.bytes())}
+	if err := r.finish(); err != nil {
+		return err
+	}
+	d.leader.Notify(lane, &d.notice)
 	return nil
 }
 

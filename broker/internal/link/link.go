@@ -104,7 +104,7 @@ type Delivery struct {
 	// Op is the get that the delivery answers, or the operation of Origin that published the reply.
 	Op     uint64
 	Ready  uint64      // for a get, the number of messages that are still ready
-	Origin fsm.Session // the sender of a direct reply, if it is resumable and awaits ReplyTaken
+	Origin fsm.Session // the sender of a direct reply, if it awaits ReplyTaken
 
 	Message *fsm.Message
 }

@@ -22,7 +22,8 @@ const (
 	Flush                              // the client waits for the earlier operations
 	Abort                              // Number (a request whose caller has gone); it is still answered
 	ReplyTaken                         // Origin, Number (its operation), Outcome
-	Count                              // Channel, Counts; on lane 0 for a closed session, with Number (its vhost)
+	Count                              // Channel, Counts; on lane 0 for a closed session, with Number (its vhost) and Protocol
+	SetLimit                           // Channel, Limit; it has no Op, and the leader does not retain it
 )
 
 // IsAwaited reports whether Holder.Applied answers the notice. A client can repeat those at will, so
@@ -42,12 +43,26 @@ type Notice struct {
 	Outcome  *Outcome
 	Settings *Settings
 	Counts   *Counts
+	Limit    *Limit
+	Protocol string // a protocols.Protocol.Name; older releases send none, and mean AMQP 0-9-1
+}
+
+// Limit sets the link credit of a consumer, and stops its drain if one is running. It is answered
+// even if the consumer does not exist.
+type Limit struct {
+	Consumer uint64 // a Subscription.ID, or 0 for direct replies, which the holder limits
+	Tag      string
+	Total    uint64 // deliveries allowed since the consumer started
+	Token    uint64 // unless 0, asks for the event LimitApplied
+	Drain    bool   // before that event, deliver what is ready and lower the limit to the deliveries
+	Confirm  bool   // asks for the event LimitsConfirmed
 }
 
 // Settings holds a channel's prefetch counts and mode.
 type Settings struct {
 	Prefetch, Limit        uint32 // for each new consumer, and for the whole channel
 	Confirm, Transactional bool
+	LinkCredit             bool `msgpack:",omitempty"` // consumers have a Limit instead of Prefetch
 }
 
 // Counts holds what only a front end can count. The counters are increments.
@@ -68,17 +83,19 @@ type EventKind uint8
 
 // The kinds of events, with the fields of Event that each uses. The first three use lane 0.
 const (
-	Ready      EventKind = iota + 1 // Number (see Invalidate); the reported sessions have resumed or ended
-	Alarm                           // Reason and Short; both are empty once publishes are not blocked
-	Invalidate                      // Number (the new Target.Version)
-	End                             // Reason, Loss
-	Gate                            // On: publishes need Admit
-	Cancelled                       // Channel, Number (the consumer's ID), Cause, Timeout
-	Expired                         // Channel, Tags: the deliveries timed out and were requeued
-	Restamped                       // Channel, Number (the consumer's ID), Stamp
-	Recorded                        // the session's record is written
-	Receipts                        // Receipts: all that SessionState.After asked for
-	Skipped                         // Channel, Number (the consumer's ID), Next: a stream's consumer has skipped messages
+	Ready           EventKind = iota + 1 // Number (see Invalidate); the reported sessions have resumed or ended
+	Alarm                                // Reason and Short; both are empty once publishes are not blocked
+	Invalidate                           // Number (the new Target.Version)
+	End                                  // Reason, Loss
+	Gate                                 // On: publishes need Admit
+	Cancelled                            // Channel, Number (the consumer's ID), Cause, Timeout
+	Expired                              // Channel, Tags: the deliveries timed out and were requeued
+	Restamped                            // Channel, Number (the consumer's ID), Stamp
+	Recorded                             // the session's record is written
+	Receipts                             // Receipts: all that SessionState.After asked for
+	Skipped                              // Channel, Number (the consumer's ID), Next: a stream's consumer has skipped messages
+	LimitApplied                         // Number (a Limit.Token); follows the deliveries under earlier limits
+	LimitsConfirmed                      // a Limit with Confirm has arrived
 )
 
 // Event is a message that the leader sends on its own initiative.

@@ -62,6 +62,8 @@ type Subscription struct {
 	Leaving  bool         // an unanswered operation cancels the consumer
 	Retired  bool         // the consumer was cancelled, but still has deliveries
 	Stream   *StreamState `msgpack:",omitempty"` // nil unless the queue is a stream
+
+	Limit, Delivered uint64 `msgpack:",omitempty"` // only in a report, with Settings.LinkCredit
 }
 
 // StreamState is the position and the options of a stream's consumer. The leader sets it when the
@@ -70,6 +72,7 @@ type StreamState struct {
 	Next            uint64 // sequence after the last message delivered or skipped; 0 if the cursor decides
 	Filter          []string
 	MatchUnfiltered bool
+	Expression      []byte `msgpack:",omitempty"`
 	Fingerprint     uint64 // of the filter; it outlives Filter when the consumer is retired
 	Cursor          string
 	CursorNumber    uint64

@@ -26,6 +26,7 @@ const (
 	typeAnswer
 	typeEvent
 	typeCount // a Notice of kind Count, which every active connection and channel sends periodically
+	typeLimit // a Notice of kind SetLimit, which some clients cause for every message
 )
 
 var errMalformed = errors.New("malformed link message")

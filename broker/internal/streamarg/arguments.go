@@ -2,6 +2,7 @@
 package streamarg
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
@@ -17,6 +18,7 @@ const (
 	CursorName          = "x-stream-cursor"
 	FilterName          = "x-stream-filter"
 	MatchUnfilteredName = "x-stream-match-unfiltered"
+	ExpressionName      = "x-stream-expression"
 )
 
 // filterHeader is the message header that filters compare.
@@ -36,7 +38,7 @@ func (e *Error) Error() string { return e.Argument + ": " + e.Reason }
 
 // Find returns the name of an argument that only a stream's consumer may have, or "".
 func Find(arguments amqp091.Table) string {
-	for _, name := range [...]string{OffsetName, CursorName, FilterName, MatchUnfilteredName} {
+	for _, name := range [...]string{OffsetName, CursorName, FilterName, MatchUnfilteredName, ExpressionName} {
 		if _, found := arguments.Lookup(name); found {
 			return name
 		}
@@ -62,15 +64,29 @@ func Parse(arguments amqp091.Table) (o Options, err error) {
 				"characters, other than . and ..", fsm.MaxNameBytes)}
 		}
 	}
+	o.Filter, err = parseFilter(arguments)
+	return o, err
+}
+
+func parseFilter(arguments amqp091.Table) (f Filter, err error) {
+	var ok bool
 	if v, found := arguments.Lookup(MatchUnfilteredName); found {
-		if o.Filter.MatchUnfiltered, ok = v.Bool(); !ok {
-			return o, wrongType(MatchUnfilteredName, "a boolean", v)
+		if f.MatchUnfiltered, ok = v.Bool(); !ok {
+			return f, wrongType(MatchUnfilteredName, "a boolean", v)
 		}
 	}
 	if v, found := arguments.Lookup(FilterName); found {
-		o.Filter.Values, err = filterValues(v)
+		if f.Values, err = filterValues(v); err != nil {
+			return f, err
+		}
 	}
-	return o, err
+	if v, found := arguments.Lookup(ExpressionName); found {
+		if v.Tag != 'x' {
+			return f, wrongType(ExpressionName, "a byte array", v)
+		}
+		f.Expression = bytes.Clone(v.Raw)
+	}
+	return NewFilter(f.Values, f.MatchUnfiltered, f.Expression)
 }
 
 // invalidOffset returns RabbitMQ's reason for an invalid x-stream-offset.
@@ -89,12 +105,23 @@ func wrongType(argument, expected string, v amqp091.Value) error {
 type Filter struct {
 	Values          []string // sorted
 	MatchUnfiltered bool     // also select the messages without a value
+	Expression      []byte   // an encoded filter expression; empty for none
+}
+
+// NewFilter builds the filter of a consumer that starts or resumes. It retains its arguments. values
+// is sorted. An error is an *Error.
+func NewFilter(values []string, matchUnfiltered bool, expression []byte) (Filter, error) {
+	if len(expression) > maxExpressionBytes {
+		return Filter{}, &Error{ExpressionName, fmt.Sprintf("expected at most %d bytes", maxExpressionBytes)}
+	}
+	return Filter{Values: values, MatchUnfiltered: matchUnfiltered, Expression: expression}, nil
 }
 
 // Limits of a filter, which each consumer keeps in memory.
 const (
-	maxFilterValues = 4096
-	maxFilterBytes  = 64 << 10
+	maxFilterValues    = 4096
+	maxFilterBytes     = 64 << 10
+	maxExpressionBytes = 32 << 10
 )
 
 func filterValues(v amqp091.Value) (values []string, err error) {
@@ -127,6 +154,9 @@ func (f *Filter) Fingerprint() uint64 {
 	h := fnv.New64a()
 	if len(f.Values) > 0 {
 		fmt.Fprintf(h, "%t %q", f.MatchUnfiltered, f.Values)
+	}
+	if len(f.Expression) > 0 {
+		fmt.Fprintf(h, " expression %s", f.Expression)
 	}
 	return max(h.Sum64(), 1)
 }

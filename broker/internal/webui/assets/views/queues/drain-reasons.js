@@ -56,6 +56,18 @@ const WORDINGS = [
     }),
   ],
   [
+    'no_link_credit',
+    (r) => ({
+      label: 'No link credit',
+      cause:
+        `${subject(r.consumers, 'consumer', 'has', 'have')} no link credit` +
+        (r.stuck ? ', and deliveries have stopped.' : '.'),
+      advice: r.stuck
+        ? 'Check whether the application has paused its receiver or is blocked.'
+        : 'Grant more link credit, or add consumers.',
+    }),
+  ],
+  [
     'consumer_not_reading',
     (r) => ({
       label: r.stuck ? 'Not reading' : 'Slow connection',
