@@ -27,7 +27,7 @@ const (
 // the refusal to the client and closes c.
 //
 // The caller limits the handshake with a deadline on c. It keeps limiting reads until a read
-// deadline is set on the result. Each Write sends one message, and a failed one is final.
+// deadline is set on the result. Each Write starts a message, and a failed one is final.
 func Accept(c net.Conn, subprotocol string, origins []string) (net.Conn, error) {
 	limited := &io.LimitedReader{R: c, N: maxRequestBytes}
 	upgraded := newConn(c)

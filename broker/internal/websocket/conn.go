@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 const (
 	readBytes    = 16 << 10              // of a message that are read at a time
+	messageBytes = 32 << 10              // in a message that is sent; client libraries limit their size
 	maxPongs     = 16                    // that wait for the socket; older ones are dropped
 	closeTimeout = 50 * time.Millisecond // for a close frame to fit in the socket's buffer
 )
@@ -125,15 +127,18 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (c *conn) Write(b []byte) (int, error) {
+func (c *conn) Write(b []byte) (n int, err error) {
 	c.updateWrites(func() { c.writers++ })
 	defer c.updateWrites(func() { c.writers-- })
 	c.writing <- struct{}{}
 	defer func() { <-c.writing }()
-	if err := c.messages.Write(context.Background(), websocket.MessageBinary, b); err != nil {
-		return 0, err
+	for message := range slices.Chunk(b, messageBytes) {
+		if err := c.messages.Write(context.Background(), websocket.MessageBinary, message); err != nil {
+			return n, err
+		}
+		n += len(message)
 	}
-	return len(b), nil
+	return n, nil
 }
 
 // updateWrites calls change under mu. It applies the write deadline to the socket only during a
