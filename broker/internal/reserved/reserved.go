@@ -40,8 +40,9 @@ func Strip(properties []byte) []byte {
 	if !amqp091.PropertyBytes(properties).Has(amqp091.PropertyHeaders) {
 		return properties
 	}
-	// Searching is faster than parsing, and nearly every delivery ends here.
-	if !bytes.Contains(properties, []byte(prefix)) {
+	// Searching is faster than parsing, and nearly every delivery ends here. The search omits "x-",
+	// because it would stop at every header that starts with it.
+	if !bytes.Contains(properties, []byte(prefix[len("x-"):])) {
 		return properties
 	}
 	p := amqp091.PropertyBytes(properties)
