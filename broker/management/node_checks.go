@@ -40,10 +40,11 @@ func (c *call) portListener() error {
 	return c.ok(object{"status": "ok", "port": want})
 }
 
-// protocolAliases maps other names of a protocol to the one that listeners have. RabbitMQ's names
-// for AMQP 1.0 are missing because Warren does not speak it.
+// protocolAliases maps other names of a protocol to the one that listeners have. One listener serves
+// both versions of AMQP.
 var protocolAliases = map[string]string{
 	"amqp091": nodeinfo.AMQP, "amqp0.9.1": nodeinfo.AMQP, "amqp0-9-1": nodeinfo.AMQP, "amqp0_9_1": nodeinfo.AMQP,
+	"amqp10": nodeinfo.AMQP, "amqp1.0": nodeinfo.AMQP, "amqp1-0": nodeinfo.AMQP, "amqp1_0": nodeinfo.AMQP, "amqp1": nodeinfo.AMQP,
 	"amqps": nodeinfo.AMQPS, "amqp+tls": nodeinfo.AMQPS, "amqp+ssl": nodeinfo.AMQPS, "amqp/tls": nodeinfo.AMQPS,
 	"http1": nodeinfo.HTTP, "http1.1": nodeinfo.HTTP, "http_api": nodeinfo.HTTP, "management": nodeinfo.HTTP,
 	"management_ui": nodeinfo.HTTP, "ui": nodeinfo.HTTP, "prometheus": nodeinfo.Metrics,

@@ -111,6 +111,7 @@ func TestAskedNodeAnswersHealthChecks(t *testing.T) {
 			expect("protocol-listener/AMQP091", 200, `"protocol":"amqp"`)
 			expect("protocol-listener/http%2Fprometheus,clustering", 200, "ok")
 			expect("protocol-listener/amqp,mqtt", 503, `"missing":"mqtt"`)
+			expect("protocol-listener/amqp10,AMQP1.0,amqp1_0", 200, `"protocol":"amqp,amqp,amqp"`)
 			expect("protocol-listener/amqps", 503, `"missing":"amqp/ssl"`)
 			expect("certificate-expiration/1/years", 200, "ok")
 			expect("certificate-expiration/1/eons", 400, "weeks")

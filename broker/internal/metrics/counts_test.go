@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -179,5 +182,18 @@ func TestCountersNeitherFallNorJumpAcrossLeaderChanges(t *testing.T) {
 			m.check(leader.Broker().HandOver(t.Context()))
 			m.Await("the old leader to step down", func() bool { return !leader.Broker().Where().Serving })
 		}
+	})
+}
+
+func TestAMQP10HasItsOwnSeries(t *testing.T) {
+	monitor(t, 10, func(t *testing.T, m monitored) {
+		b, name := m.Leader().Broker(), protocols.AMQP10.Name()
+		id, refusal := b.Authenticate(t.Context(), auth.Login{User: webtest.Root, Secret: webtest.Password, Protocol: name})
+		if refusal != nil {
+			t.Fatal(refusal)
+		}
+		defer must(b.OpenAs(id, broker.Client{Protocol: name}, "/", struct{ broker.Receiver }{})).Close()
+		m.sum("/metrics").expect(t, samples{"connections": 1, "connections_opened_total": 1,
+			`auth_attempts_total{protocol="amqp10"}`: 1, "auth_attempts" + overAMQP: 0, `global_consumers{protocol="amqp10"}`: 0})
 	})
 }

@@ -86,10 +86,11 @@ func TestSelectedVhostsBringTheirUsers(t *testing.T) {
 // rabbitResponses have the shapes of RabbitMQ's, with an export that omits transient objects and
 // the settings of vhosts.
 var rabbitResponses = map[string]string{
-	"/api/whoami":      `{"name": "admin", "tags": "administrator"}`,
-	"/api/overview":    `{"rabbitmq_version": "4.1.0", "cluster_name": "rabbit@host"}`,
-	"/api/nodes":       `[[], {"enabled_plugins": ["rabbitmq_management", "rabbitmq_mqtt", "rabbitmq_prometheus"]}]`,
-	"/api/connections": `[{"vhost": "v", "protocol": "AMQP 0-9-1"}, {"vhost": "v", "protocol": "MQTT 3.1.1"}]`,
+	"/api/whoami":   `{"name": "admin", "tags": "administrator"}`,
+	"/api/overview": `{"rabbitmq_version": "4.1.0", "cluster_name": "rabbit@host"}`,
+	"/api/nodes":    `[[], {"enabled_plugins": ["rabbitmq_management", "rabbitmq_amqp1_0", "rabbitmq_mqtt", "rabbitmq_prometheus"]}]`,
+	"/api/connections": `[{"vhost": "v", "protocol": "AMQP 0-9-1"}, {"vhost": "v", "protocol": "MQTT 3.1.1"},
+		{"vhost": "v", "protocol": "AMQP 1-0"}, {"vhost": "v", "protocol": "STOMP 1.0"}]`,
 	"/api/vhosts": `[{"name": "v", "description": "listed", "default_queue_type": "undefined",
 		"messages": 9, "cluster_state": {"rabbit@host": "running"}}]`,
 	"/api/exchanges": `[{"vhost": "v", "name": "", "type": "direct"}, {"vhost": "v", "name": "amq.topic", "type": "topic"},
@@ -128,6 +129,11 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	for text, object := range map[string]string{"20 deliveries": "replicated", "counts as 4": "replicated",
 		"ha-mode": `"ha"`, "settings of its own": "rabbitmq_prometheus"} {
 		wantFinding(t, plan.Differences, text, object)
+	}
+	wantFinding(t, plan.Differences, "serves AMQP 1.0", "AMQP 1-0")
+	wantFinding(t, plan.Skipped, "protocols", "STOMP 1.0")
+	if report := fmt.Sprint(plan.Skipped); strings.Contains(report, "AMQP 1") || strings.Contains(report, "amqp1_0") {
+		t.Errorf("AMQP 1.0 is reported as unsupported: %s", report)
 	}
 	if report := fmt.Sprint(plan.Differences); strings.Contains(report, "cluster_state") {
 		t.Errorf("statistics were taken for settings: %s", report)

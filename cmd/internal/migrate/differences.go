@@ -10,10 +10,10 @@ import (
 // servedPlugins are the plugins whose function Warren has built in.
 var servedPlugins = []string{"management", "management_agent", "web_dispatch", "shovel",
 	"shovel_management", "consistent_hash_exchange", "event_exchange", "delayed_message_exchange",
-	"message_deduplication"}
+	"message_deduplication", "amqp1_0"}
 
 // configuredPlugins are the plugins whose function Warren has under settings of its own, by prefix.
-var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_mechanism_ssl", "peer_discovery"}
+var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}
 
 const holdingPrefix = " (messages: "
 
@@ -25,7 +25,7 @@ func holding(messages int64) string {
 	return fmt.Sprintf("%s%d)", holdingPrefix, messages)
 }
 
-// noteUsage reports the plugins and protocols that Warren lacks.
+// noteUsage reports the plugins and protocols that Warren lacks or treats differently.
 func (r *remarks) noteUsage(u usage) {
 	for _, plugin := range u.plugins {
 		name, ok := strings.CutPrefix(plugin, "rabbitmq_")
@@ -38,9 +38,13 @@ func (r *remarks) noteUsage(u usage) {
 		}
 	}
 	for _, protocol := range slices.Sorted(maps.Keys(u.protocols)) {
-		if !strings.Contains(protocol, "0-9") && !strings.Contains(protocol, "0-8") && protocol != "" {
-			r.skipped.add("Clients use protocols that Warren does not serve.",
-				fmt.Sprintf("%s (connections: %d)", protocol, u.protocols[protocol]))
+		label := fmt.Sprintf("%s (connections: %d)", protocol, u.protocols[protocol])
+		switch {
+		case strings.Contains(protocol, "AMQP 1"):
+			r.differences.add("Warren serves AMQP 1.0, but an address never creates a queue, "+
+				"and queued messages are moved in their AMQP 0-9-1 form.", label)
+		case !strings.Contains(protocol, "0-9") && !strings.Contains(protocol, "0-8") && protocol != "":
+			r.skipped.add("Clients use protocols that Warren does not serve.", label)
 		}
 	}
 }

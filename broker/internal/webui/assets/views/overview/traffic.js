@@ -199,7 +199,7 @@ function latencyChart({ samples }, earlier, times) {
 function firstSteps(amqp) {
   const steps = [
     [link('#/queues', 'Declare a queue'), ', or let your application declare it.'],
-    ['Connect any AMQP 0-9-1 client', amqp && [' to ', h('code', {}, amqp)], '.'],
+    ['Connect any AMQP 0-9-1 or 1.0 client', amqp && [' to ', h('code', {}, amqp)], '.'],
     ['Publish from your application, or by hand to ', link('#/exchanges', 'an exchange'), '.'],
   ];
   return section('Get started', [
