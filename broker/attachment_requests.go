@@ -206,6 +206,8 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		}
 	case kind == link.Cancel:
 		err = ch.Cancel(ctx, r.Name)
+	case kind == link.Annotate && r.Annotation != nil:
+		err = s.annotate(ctx, fsm.Annotate(*r.Annotation))
 	case kind == link.Commit:
 		answer.Parts, err = commitOperations(ctx, ch.Channel, r.Operations)
 	default:

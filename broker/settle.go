@@ -5,9 +5,11 @@ import (
 	"math"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/unacked"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // Range is an inclusive range of delivery tags.
@@ -138,6 +140,27 @@ func (ch *Channel) settle(kind fsm.SettleKind, t *unacked.Set) {
 		later := creditedLater(kind, p)
 		p.Settler.Settle(ch.session.submissions, kind, later, p.Sequences()...)
 	}
+}
+
+// annotate answers link.Annotate. Every requeue changes the delivery count, so the command cannot
+// affect a message that the session has lost, for example to a timeout.
+func (s *Session) annotate(ctx context.Context, c fsm.Annotate) error {
+	q, found := s.machine.QueueByNumber(c.Queue)
+	if !found || s.machine.DeliveryCounts(c.Queue, []uint64{c.Sequence})[0] != int64(c.DeliveryCount) {
+		return nil
+	}
+	if err := s.permitQueue(auth.Read, q.Name); err != nil {
+		return err
+	}
+	if len(c.Fields) > fsm.MaxAnnotationBytes {
+		return errorf(fsm.ContentTooLarge,
+			"CONTENT_TOO_LARGE - annotations exceed the limit of %d bytes per message", fsm.MaxAnnotationBytes)
+	}
+	if err := amqp091.Table(c.Fields).Check(); err != nil {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid annotations: %v", err)
+	}
+	_, err := s.submissions.Call(ctx, c)
+	return err
 }
 
 // Recover requeues all outstanding deliveries of the channel and waits until that is applied.

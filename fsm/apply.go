@@ -172,6 +172,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyPublish(c)
 	case *Settle:
 		return s.applySettle(c)
+	case *Annotate:
+		return s.applyAnnotate(c)
 	case *Expire:
 		return s.applyExpire(c)
 	case *DeadLetter:

@@ -78,6 +78,7 @@ type (
 	Steps                 = command.Steps
 	PutCursor             = command.PutCursor
 	AdvanceCursor         = command.AdvanceCursor
+	Annotate              = command.Annotate
 	DeleteCursor          = command.DeleteCursor
 	CopyToStream          = command.CopyToStream
 	PutShovelPosition     = command.PutShovelPosition
@@ -160,6 +161,7 @@ const (
 	OpSteps                 = command.OpSteps
 	OpPutCursor             = command.OpPutCursor
 	OpAdvanceCursor         = command.OpAdvanceCursor
+	OpAnnotate              = command.OpAnnotate
 	OpDeleteCursor          = command.OpDeleteCursor
 	OpCopyToStream          = command.OpCopyToStream
 	OpPutShovelPosition     = command.OpPutShovelPosition

@@ -231,7 +231,7 @@ func (m *Machine) DyingByVhost() map[uint64][]uint64 {
 // ReadDying returns a queue's messages that await dead-lettering, in order, starting at sequence
 // from. It stops at count messages or the given bytes of bodies, but returns at least one message
 // if there is one. It skips the messages in without, which must all be dying, and does not read
-// their bodies. Properties are as published, including BCC. Errors are the same as for Read.
+// their bodies. Properties include BCC. Errors are the same as for Read.
 func (m *Machine) ReadDying(number, from uint64, without DyingSet, count, bytes int) (out []Message, err error) {
 	var listed []Message
 	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {

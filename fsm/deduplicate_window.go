@@ -99,6 +99,7 @@ func (s *state) insertWindow(v *vhost, number uint64, rules deduplication) *dedu
 	}
 	w := &dedupWindow{number: number, usage: &v.usage, rules: rules, positions: map[valueKey]uint64{}}
 	s.windows[number], v.usage.windows[number] = w, w
+	v.usage.headers.Count(rules.header, 1)
 	return w
 }
 
@@ -125,6 +126,7 @@ func (s *state) removeWindow(w *dedupWindow) {
 	}
 	delete(s.windows, w.number)
 	delete(w.usage.windows, w.number)
+	w.usage.headers.Count(w.rules.header, -1)
 	if w.hasExpiry() {
 		heap.Remove(&s.expiringWindows, w.heapIndex)
 	}

@@ -32,6 +32,7 @@ func richState(t failer) *Machine {
 		publish("amq.fanout", nil), publish("amq.fanout", nil), publish("hash", nil), publish("amq.match", nil),
 		publish("later", encodeTable("x-delay", int32(5000))),
 		Publish{Vhost: 1, RoutingKey: "retry", Producer: []byte("p"), Sequence: 1},
+		Annotate{Queue: first, Sequence: 2, Fields: encodeTable("x-a", "1")},
 		Settle{Queue: first, Kind: Return, Runs: []Run{{From: 1, To: 1}}}, Settle{Queue: first, Kind: Reject, Runs: []Run{{From: 2, To: 2}}},
 		PutPolicy{Vhost: 1, Name: "p", Pattern: "once", ApplyTo: "all", Definition: encodeTable("max-length", int32(9))},
 		streamNamed("stream", "x-max-age", "1s", "x-max-length-bytes", int32(200)), PutCursor{Queue: first + 5, Name: "c"},
@@ -113,6 +114,8 @@ func TestInconsistentExportsAreRefused(t *testing.T) {
 	}{
 		{"newer release", func(i *image) { i.Version++ }},
 		{"newer release", func(i *image) { i.v3.FeatureLevel++ }},
+		{"invalid annotations", func(i *image) { i.v14.Annotations[0].Queue = 99 }},
+		{"invalid annotations", func(i *image) { i.v14.Annotations[0].Fields = encodeTable("x-death", "1") }},
 		{"versions do not match", func(i *image) { i.HashVersion-- }},
 		{"out of range", func(i *image) { i.Clock = -1 }},
 		{"invalid number", func(i *image) { i.LastNumber = 3 }},

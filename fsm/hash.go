@@ -81,7 +81,7 @@ func (s *state) hash() uint64 {
 }
 
 // objectSum returns the sum of all objects' hashes.
-func (s *state) objectSum() uint64 { return s.sum + s.producers.Sum() }
+func (s *state) objectSum() uint64 { return s.sum + s.producers.Sum() + s.annotations.Sum() }
 
 // hashRing holds this node's recent state hashes. It is not replicated.
 type hashRing struct {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/producer"
 )
@@ -50,6 +51,7 @@ type image struct {
 	v9  sectionV9  // and for version 9; version 8 adds none
 	v10 sectionV10 // and for version 10
 	v11 sectionV11 // and for version 11
+	v14 sectionV14 // and for version 14; versions 12 and 13 add none
 }
 
 type bootImage struct {
@@ -162,6 +164,8 @@ type stateView struct {
 	producers producer.View
 	windows   []windowView
 	access    accessView
+
+	annotations annotation.View
 }
 
 // view captures the state, sharing immutable objects and copying mutable ones such as queues. The
@@ -181,7 +185,7 @@ func (s *state) viewWithoutQueues() *stateView {
 		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
 		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.producers.LastStamp,
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
-	v.access = s.access.view()
+	v.access, v.annotations = s.access.view(), s.annotations.View()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
@@ -249,6 +253,7 @@ func (v *stateView) complete() *image {
 			Destination: b.destination(), Key: b.key, Arguments: b.arguments})
 	}
 	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
+	i.v14.Annotations = v.annotations.Images()
 	for n := range v.windows {
 		i.Windows = append(i.Windows, v.windows[n].image())
 	}

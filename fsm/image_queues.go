@@ -44,9 +44,10 @@ type (
 
 // Typical encoded sizes without names, keys and arguments, in bytes.
 const (
-	exchangeImageBytes = 32
-	queueImageBytes    = 48
-	bindingImageBytes  = 16
+	exchangeImageBytes   = 32
+	queueImageBytes      = 48
+	bindingImageBytes    = 16
+	annotationImageBytes = 16
 )
 
 // EncodeMsgpack implements msgpack.CustomEncoder.
@@ -80,7 +81,7 @@ func encodeEach[T any](e *msgpack.Encoder, all []T, encode func(*T) error) error
 }
 
 // newWriter returns a writer that refers to the large arguments of the image's exchanges, queues and
-// bindings, and has capacity for the rest of them.
+// bindings and to its large annotations, and has capacity for the rest of them.
 func (i *image) newWriter() *pieces.Writer {
 	w, n := pieces.NewWriter(), 0
 	add := func(bytes int, arguments []byte) {
@@ -96,6 +97,9 @@ func (i *image) newWriter() *pieces.Writer {
 	}
 	for at := range i.Bindings {
 		add(bindingImageBytes+len(i.Bindings[at].Key), i.Bindings[at].Arguments)
+	}
+	for at := range i.v14.Annotations {
+		add(annotationImageBytes, i.v14.Annotations[at].Fields)
 	}
 	w.Grow(n)
 	return w

@@ -63,7 +63,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v10); err != nil || version < 11 {
 		return err
 	}
-	return code(&i.v11)
+	if err := code(&i.v11); err != nil || version < 14 {
+		return err
+	}
+	return code(&i.v14)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -12,6 +12,8 @@ import (
 // apply applies a command to the model. The command must be within the size limits.
 func (m *model) apply(c Command) Result {
 	switch c := c.(type) {
+	case *Annotate:
+		return m.annotate(c)
 	case *PutVhost:
 		if findFirst(m.vhosts, func(v *modelVhost) bool { return v.name == c.Name }) != nil {
 			return Result{}

@@ -324,6 +324,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 		}
 		m.checkAccess(t, first)
 		m.checkSessions(t, first)
+		m.checkAnnotations(t, first)
 		if _, err := second.Apply(m.index, m.term, bytes.Clone(entry)); err != nil {
 			t.Fatal(err)
 		}
@@ -344,6 +345,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 	m.check(t, second)
 	m.checkAccess(t, second)
 	m.checkSessions(t, second)
+	m.checkAnnotations(t, second)
 	if a, b := first.state.view().encode(), second.state.view().encode(); len(m.uploads) == 0 && !bytes.Equal(a, b) {
 		t.Fatalf("equal states are encoded as %x and %x", a, b)
 	}

@@ -92,6 +92,8 @@ type modelMessage struct {
 	history   []modelDeath // newest first
 	arrived   int64        // arrival time; negated if the queue's TTL was 0 on arrival
 	step      int          // number of the modelStep in which the message arrived; 0 if the queue had a TTL
+
+	annotations map[string]string // also merged into Properties
 }
 
 type modelDeath struct {

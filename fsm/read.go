@@ -47,6 +47,7 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 // listAndLoad calls list with the read lock held to fill out, then releases the lock and loads the
 // message contents that are only on disk. It retries if compaction removed a file in between. If
 // the queue does not exist, or is deleted before a retry, out keeps its original length.
+// It merges the messages' annotations into their headers.
 func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) []msgstore.PendingRead) (err error) {
 	original, missing := len(*out), ""
 	for range readAttempts {
@@ -58,11 +59,16 @@ func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) [
 			return nil
 		}
 		loads := list(q)
+		annotations := m.state.annotationsOf(q, (*out)[original:])
 		m.mu.RUnlock()
-		if len(loads) == 0 {
+		if err = nil; len(loads) > 0 {
+			err = files.Load(number, *out, loads)
+		}
+		if err == nil {
+			mergeAnnotations((*out)[original:], annotations)
 			return nil
 		}
-		if err = files.Load(number, *out, loads); !errors.Is(err, store.ErrGone) {
+		if !errors.Is(err, store.ErrGone) {
 			break
 		}
 		if gone, ok := errors.AsType[*fs.PathError](err); ok {
@@ -120,7 +126,7 @@ func (m *Machine) sizeOf(number uint64, find func(*queue) (uint64, bool)) int {
 
 // Kept is any message stored in a queue, including one that awaits dead-lettering.
 type Kept struct {
-	Message       // Properties are as published, including BCC
+	Message       // Properties include BCC
 	Dying    bool // awaits dead-lettering; Reason is the cause
 	Reason   Reason
 	Claimed  bool  // claimed for delivery; see Claim

@@ -24,6 +24,9 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 		return err
 	}
 	i.renumber(p.base, s.access.lastUser)
+	if err := i.v14.checkMessages(queues); err != nil {
+		return err
+	}
 	target := s.view()
 	target.v4 = target.access.section()
 	i.keepCluster(&target.image)
@@ -118,6 +121,9 @@ func (i *image) renumber(base, userBase uint64) {
 		if vhost != 0 {
 			i.v11.ProducerVhosts[n] += base
 		}
+	}
+	for n := range i.v14.Annotations {
+		i.v14.Annotations[n].Queue += base
 	}
 	i.v4.LastUser += userBase
 	for n := range i.v4.Users {

@@ -3,6 +3,7 @@ package fsm
 import (
 	"container/list"
 
+	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/footprint"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
@@ -38,6 +39,7 @@ type state struct {
 
 	parameterCounts parameterCounts
 	producers       producer.Table
+	annotations     annotation.Table
 	windows         map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
 
 	// Derived indexes and totals.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/footprint"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
@@ -16,6 +17,7 @@ type vhostUsage struct {
 	exchanges    int // without built-in ones
 	windows      map[uint64]*dedupWindow
 	dedupEntries uint64
+	headers      annotation.Protected
 }
 
 // charge adds an object to the topology of v if sign is 1, and removes it if sign is -1.
@@ -27,6 +29,7 @@ func (s *state) charge(v *vhost, size footprint.Size, sign int) {
 func (s *state) chargeQueue(q *queue, sign int) {
 	if !q.isDelayQueue() {
 		s.charge(q.vhost, footprint.Queue(q.name, q.arguments), sign)
+		q.vhost.usage.headers.CountArgument(q.arguments, "x-group-key", sign)
 	}
 }
 
@@ -34,6 +37,7 @@ func (s *state) chargeExchange(e *exchange, sign int) {
 	if e.name != "" && !strings.HasPrefix(e.name, "amq.") {
 		e.vhost.usage.exchanges += sign
 		s.charge(e.vhost, footprint.Exchange(e.name, e.arguments), sign)
+		e.vhost.usage.headers.CountArgument(e.arguments, "hash-header", sign)
 	}
 }
 

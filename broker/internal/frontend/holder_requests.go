@@ -47,3 +47,15 @@ func (c *Channel) Bindings(ctx context.Context, like broker.Binding) ([]broker.B
 	}
 	return holder.Bindings(ctx, b.Channel, like)
 }
+
+// Annotate adds headers to the message of a delivery that is unacknowledged or taken by an
+// uncommitted transaction, and waits until that is applied. A rollback does not remove them. See
+// [fsm.Annotate] for fields and the limits. It does nothing for a stream, or for a delivery that the
+// channel no longer holds. It needs the read permission, and ignores alarms.
+func (c *Channel) Annotate(ctx context.Context, tag uint64, fields []byte) error {
+	b, ok := c.backend.(holderChannel)
+	if !ok {
+		return needsHolder()
+	}
+	return holder.Annotate(ctx, b.Channel, tag, fields)
+}

@@ -38,6 +38,7 @@ const (
 
 	DescribeQueue // Channel, Name
 	FindBindings  // Channel, Binding (without arguments)
+	Annotate      // Channel, Annotation
 )
 
 // HasReceipt reports whether the request writes a command that must not be repeated. Other requests
@@ -69,6 +70,15 @@ type Request struct {
 	Consumer    *Consumer
 	Publication *Publication
 	Operations  []Operation
+	Annotation  *Annotation
+}
+
+// Annotation mirrors fsm.Annotate. It identifies a delivery as a Holding does, so it stays valid
+// under a later leader.
+type Annotation struct {
+	Queue, Sequence uint64
+	DeliveryCount   uint64
+	Fields          []byte
 }
 
 // Answer answers a Request. Only the fields that apply to its kind are set.

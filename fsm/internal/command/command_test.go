@@ -49,6 +49,7 @@ func samples() []Command {
 		&OpenSession{s, "n1"}, &MarkLate{"n1", true}, &LeaderResumed{"n1", boots},
 		&Steps{[]Step{{s, 1 << 33, 0, 300}, {Session{2, 1}, 1, 300, 1}}}, &Steps{},
 		&PutCursor{9, "c", 300, true}, &AdvanceCursor{9, "c", 10, 1 << 33}, &DeleteCursor{9, "c"},
+		&Annotate{9, 300, 2, []byte("\x03x-aV")},
 		&Transaction{[]Command{&AdvanceCursor{9, "c", 10, 300}}},
 		&CopyToStream{Enqueue{"q", []Publish{{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}},
 			[]uint64{1 << 33}, "c", 300},

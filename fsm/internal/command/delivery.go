@@ -95,3 +95,25 @@ func decodeMark(d *Decoder) Command {
 	d.ExpectArray(2)
 	return &Mark{Queue: d.Uint(), Upto: d.Uint()}
 }
+
+// Annotate adds Fields, a field table without its length prefix, to the headers of one queue's copy
+// of a message. It ignores names that lack the prefix "x-" or that the broker interprets. It has no
+// effect on a stream, or unless the message is live and still has the given DeliveryCount. Beyond a
+// limit it fails with ContentTooLarge.
+type Annotate struct {
+	Queue, Sequence uint64
+	DeliveryCount   uint64
+	Fields          []byte
+}
+
+func (Annotate) opcode() Opcode { return OpAnnotate }
+
+func (c Annotate) appendTo(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 4), c.Queue), c.Sequence)
+	return wire.AppendBin(wire.AppendUint(b, c.DeliveryCount), c.Fields)
+}
+
+func decodeAnnotate(d *Decoder) Command {
+	d.ExpectArray(4)
+	return &Annotate{Queue: d.Uint(), Sequence: d.Uint(), DeliveryCount: d.Uint(), Fields: d.Bin()}
+}

@@ -71,6 +71,7 @@ const (
 	OpOnce                  Opcode = 94
 	OpPutShovel             Opcode = 95
 	OpMatched               Opcode = 100
+	OpAnnotate              Opcode = 101
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -151,6 +152,7 @@ func init() {
 		OpOnce:                  {level: 8, decode: decodeOnce},
 		OpPutShovel:             {level: 9, decode: decodePutShovel},
 		OpMatched:               {level: 9, decode: decodeMatched},
+		OpAnnotate:              {level: 12, decode: decodeAnnotate},
 	}
 }
 

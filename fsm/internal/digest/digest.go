@@ -32,6 +32,7 @@ const (
 	SeedParameter  = 0x510e527fade682d1
 	SeedSession    = 0x9b05688c2b3e6c1f
 	SeedCursor     = 0x5be0cd19137e2179
+	SeedAnnotation = 0x629a292a367cd507
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

@@ -40,6 +40,7 @@ type Queue struct {
 	serial     uint64        // last value assigned to chunk.serial
 	sum        uint64        // sum of the hash contributions of all messages
 	viewed     *messagesView // the latest point-in-time view; nil after a change
+	watch      *watch        // nil unless a message is watched
 }
 
 // contribution returns the amount that one message adds to its queue's hash sum.
@@ -86,6 +87,11 @@ func (q *Queue) TrackBytes(total *Sizes) {
 // registered with TrackBytes.
 func (q *Queue) Reset() {
 	q.trackBytes(-q.count-q.dying.count, -q.bytes-q.dying.bytes, -q.stored)
+	if q.watch != nil {
+		for index, watched := range q.watch.sequences.chunks {
+			q.reportRemoved(index, watched)
+		}
+	}
 	*q = Queue{}
 }
 

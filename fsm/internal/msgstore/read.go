@@ -148,6 +148,18 @@ func (q *Queue) BodySize(sequence uint64) int {
 	return int(c.slots[position].body)
 }
 
+// MetadataSize returns the size of a live message's record without the body, which exceeds that of
+// its properties and is the same on every node. ok is false if the message is not live.
+func (q *Queue) MetadataSize(sequence uint64) (bytes int, ok bool) {
+	where, position, ok := q.at(sequence)
+	if !ok {
+		return 0, false
+	}
+	var cache SlotCache
+	s := &cache.slots(q.chunks[where])[position]
+	return int(s.length - s.body), true
+}
+
 // packedSize returns the body size at a position of a packed chunk. It is a separate function to
 // keep the large SlotCache out of its caller's stack frame.
 func (c *chunk) packedSize(position int) int {

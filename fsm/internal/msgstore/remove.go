@@ -118,6 +118,9 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 			q.tally(c, cache.slots(c), selected[i], ^uint64(0))
 		}
 		if remaining == (slotSet{}) && c.dying == (slotSet{}) {
+			if q.watch != nil {
+				q.reportRemoved(c.index, selected[i])
+			}
 			if leveled := selected[i].and(c.leveled); leveled != (slotSet{}) {
 				q.removeFromLevels(c, cache.slots(c), leveled)
 			}
@@ -192,6 +195,9 @@ func (q *Queue) tally(c *chunk, slots []slot, which slotSet, sign uint64) {
 // most of its messages are gone.
 func (q *Queue) clearSlots(where int, slots []slot, which slotSet) *chunk {
 	c := q.own(where)
+	if q.watch != nil {
+		q.reportRemoved(c.index, which)
+	}
 	if leveled := which.and(c.leveled); leveled != (slotSet{}) {
 		q.removeFromLevels(c, slots, leveled)
 		c.leveled = c.leveled.without(which)

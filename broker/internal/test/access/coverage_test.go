@@ -147,6 +147,7 @@ var brokerOpcodes = map[string]string{
 	"CopyToStream":      "a shovel copies a stream; its ends were checked when it was set",
 	"PutShovelPosition": "a shovel has forwarded messages from a stream",
 	"AdvanceCursor":     "follows the acknowledgement of a permitted delivery",
+	"Annotate":          "only over AMQP 1.0; broker/internal/frontend tests its read permission",
 	"DeleteCursor":      "only over HTTP; see the matrix in broker/management",
 	"BeginRestore":      "only over HTTP; see the matrix in broker/management",
 	"RestorePart":       "only over HTTP; see the matrix in broker/management",

@@ -1,0 +1,104 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/fsm/internal/annotation"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+// MaxAnnotationBytes limits the encoded annotations of one message; see Annotate.
+const MaxAnnotationBytes = annotation.MaxMessageBytes
+
+func (q *queue) annotationKey(sequence uint64) annotation.Key {
+	return annotation.Key{Queue: q.number, Sequence: sequence}
+}
+
+func (q *queue) takesAnnotations() bool { return q != nil && q.stream == nil && !q.isDelayQueue() }
+
+func (s *state) applyAnnotate(c *Annotate) Result {
+	q := s.queues[c.Queue]
+	if !q.takesAnnotations() {
+		return Result{}
+	}
+	metadata, live := q.messages.MetadataSize(c.Sequence)
+	if !live || uint64(q.messages.Deliveries(c.Sequence)) != c.DeliveryCount {
+		return Result{}
+	}
+	fields := annotation.Merge(s.annotations.Get(q.annotationKey(c.Sequence)), c.Fields, q.vhost.usage.headers)
+	if len(fields) == 0 {
+		return Result{}
+	}
+	if err := s.putAnnotations(q, c.Sequence, fields, metadata); err != nil {
+		return refuse(ContentTooLarge, "%v", err)
+	}
+	return Result{}
+}
+
+// putAnnotations stores a message's annotations until it leaves q.
+func (s *state) putAnnotations(q *queue, sequence uint64, fields []byte, metadata int) error {
+	if err := s.annotations.Put(q.vhost.number, q.annotationKey(sequence), fields, metadata); err != nil {
+		return err
+	}
+	q.messages.Watch(sequence, func(removed uint64) { s.annotations.Remove(q.annotationKey(removed)) })
+	return nil
+}
+
+// annotationsOf returns the annotations of each of some messages of q, or nil if q has none.
+func (s *state) annotationsOf(q *queue, messages []Message) [][]byte {
+	if !q.messages.HasWatched() {
+		return nil
+	}
+	list := make([][]byte, len(messages))
+	for i := range messages {
+		list[i] = s.annotations.Get(q.annotationKey(messages[i].Sequence))
+	}
+	return list
+}
+
+// mergeAnnotations adds a result of annotationsOf to the loaded messages. It needs no lock.
+func mergeAnnotations(messages []Message, annotations [][]byte) {
+	for i, fields := range annotations {
+		if fields != nil {
+			messages[i].Properties = annotation.Apply(messages[i].Properties, fields)
+		}
+	}
+}
+
+// sectionV14 is the state that image version 14 adds.
+type sectionV14 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Annotations []annotation.Image
+}
+
+// restoreSectionV14 adds the section to a state that has its queues, possibly without messages.
+func (s *state) restoreSectionV14(i *sectionV14) error {
+	if len(i.Annotations) == 0 {
+		return nil
+	}
+	queues := map[uint64]*queue{} // anyQueue finds a draining queue only by its messages
+	for e := s.byNumber.Front(); e != nil; e = e.Next() {
+		q := e.Value.(*queue)
+		queues[q.number] = q
+	}
+	for _, a := range i.Annotations {
+		q := queues[a.Queue]
+		if !q.takesAnnotations() || !annotation.Valid(a.Fields) || s.putAnnotations(q, a.Sequence, a.Fields, 0) != nil {
+			return fmt.Errorf("%w: message %d of queue %d has invalid annotations", store.ErrManifest, a.Sequence, a.Queue)
+		}
+	}
+	return nil
+}
+
+// checkMessages returns an error unless the annotated messages of a verified image exist.
+func (i *sectionV14) checkMessages(queues map[uint64]*msgstore.Queue) error {
+	for _, a := range i.Annotations {
+		if next, ok := queues[a.Queue].NextStored(a.Sequence); !ok || next != a.Sequence {
+			return missingReference("queue", a.Queue, "annotated message", a.Sequence)
+		}
+	}
+	return nil
+}
