@@ -98,7 +98,8 @@ func TestAnnotationsSkipHeadersThatTheBrokerInterprets(t *testing.T) {
 		PutExchange{Vhost: 1, Name: "hash", Type: consistentHash, Arguments: encodeTable("hash-header", "x-h")})
 	w.reload()
 	annotate := func() {
-		for _, name := range []string{"x-g", "x-d", "x-h", "CC", "x-death", "x-first-death-queue", "x-delay", pluginHeader} {
+		for _, name := range []string{"x-g", "x-d", "x-h", "CC", "x-death", "x-first-death-queue", "x-delay", pluginHeader,
+			"x-warren-amqp10"} {
 			w.is(name, w.annotate(q, 1, name, "1").Code, OK)
 		}
 	}

@@ -13,8 +13,9 @@ import (
 // must not forge a message's history, delay it, or make another message count as its duplicate.
 var (
 	reservedNames = []string{"x-death", "x-opt-deaths", "x-delay", "x-deduplication-header", "x-cache-ttl",
-		"x-delivery-count", "x-acquired-count", "x-exchange", "x-routing-key", "x-cc", "x-basic-type"}
-	reservedPrefixes = []string{"x-first-death-", "x-last-death-", "x-stream-", "x-shovelled", "x-amqp", "x-warren-"}
+		"x-delivery-count", "x-acquired-count", "x-exchange", "x-routing-key", "x-cc", "x-basic-type",
+		"x-message-id", "x-correlation-id", "x-warren-amqp10"}
+	reservedPrefixes = []string{"x-first-death-", "x-last-death-", "x-stream-", "x-shovelled"}
 )
 
 // Protected counts the queues and exchanges of a vhost that group, deduplicate or hash by each
