@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -118,12 +119,15 @@ func (im *importer) missing(m *fsm.Machine) string {
 	return ""
 }
 
-// compareImports waits until every node has the confirmed imports, and the shovels have moved the
-// confirmed messages.
+// compareImports waits until every node has the confirmed imports and annotations, and the shovels
+// have moved the confirmed messages.
 func (n *Nemesis) compareImports(im *importer) {
 	for deadline := time.Now().Add(drainTimeout); ; time.Sleep(poll) {
 		n.checkNodes()
-		missing := func(i int) string { return im.missing(n.cluster.Server(i).Machine()) }
+		missing := func(i int) string {
+			m := n.cluster.Server(i).Machine()
+			return cmp.Or(im.missing(m), n.annotator.missing(m))
+		}
 		lacking := slices.DeleteFunc(n.cluster.Up(), func(i int) bool { return missing(i) == "" })
 		if len(lacking) == 0 {
 			return

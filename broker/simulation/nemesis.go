@@ -19,6 +19,7 @@ type Nemesis struct {
 	amqp      *amqpClients   // may be nil
 	lossyNode int            // only this node ever loses data, since earlier corruption can stay undetected
 	Did       map[string]int // number of injected faults, by name
+	annotator annotator
 }
 
 // fault is something that a nemesis can do to node i.
@@ -69,6 +70,7 @@ func (n *Nemesis) Run(ctx context.Context) {
 		if ctx.Err() != nil {
 			break
 		}
+		n.annotator.annotate(n.cluster)
 		pick := n.rand.IntN(total)
 		for _, f := range faults {
 			if pick -= f.weight; pick < 0 {

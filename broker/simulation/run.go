@@ -30,7 +30,8 @@ type Report struct {
 	Imports     int // number of confirmed imports of definitions
 	Shovelled   int // number of confirmed messages that shovels had to move
 
-	amqp amqpReport
+	amqp      amqpReport
+	annotated int64 // the last round of annotations that is known to be committed
 }
 
 // Run starts the cluster and runs a client workload while a nemesis injects faults for the given
@@ -109,7 +110,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		n.healAll()
 		cancel()
 	}
-	r.Did = n.Did
+	r.Did, r.annotated = n.Did, n.annotator.committed
 
 	stopProducing()
 	var amqpResult amqpcheck.Result

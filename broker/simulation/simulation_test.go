@@ -78,9 +78,9 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 			t.Parallel()
 			began := time.Now()
 			r := simulate(t, seed, func(c *Cluster) { prepare(seed, c) })
-			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; AMQP %+v; %v",
+			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; AMQP %+v; %v",
 				seed, r.Virtual.Round(time.Millisecond),
-				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.amqp, r.Did)
+				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.amqp, r.Did)
 			if len(r.Violations) > 0 {
 				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run '%s$' -seeds 1 -seed %d -count 10",
 					seed, strings.Join(r.Violations, "\n"), name, seed)

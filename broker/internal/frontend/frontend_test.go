@@ -30,7 +30,8 @@ type lineCluster struct {
 	*nodetest.Cluster
 	t       *testing.T
 	servers map[*nodetest.Node]*frontend.Server
-	memory  atomic.Uint64 // raises the alarm above 1000
+	memory  atomic.Uint64                        // raises the alarm above 1000
+	script  atomic.Pointer[func(*frontend.Conn)] // if set, serves the next connection instead
 }
 
 func withLineCluster(t *testing.T, test func(t *testing.T, c *lineCluster)) {
@@ -38,6 +39,7 @@ func withLineCluster(t *testing.T, test func(t *testing.T, c *lineCluster)) {
 		c := &lineCluster{t: t, servers: map[*nodetest.Node]*frontend.Server{}}
 		c.Cluster = nodetest.Start(t, 3, func(config *server.Config) {
 			config.Broker.Watermarks = broker.Watermarks{MaxMemory: 1000, MemoryUsed: c.memory.Load}
+			nodetest.WithHTTP(config)
 		})
 		for _, n := range c.Nodes {
 			c.serve(n)
@@ -57,7 +59,13 @@ func (c *lineCluster) serve(n *nodetest.Node) {
 		c.t.Fatal(err)
 	}
 	s := frontend.NewServer(frontend.Options{Broker: n.Broker(), Logger: slog.New(slog.DiscardHandler),
-		Protocol: protocols.Unknown, HandshakeTimeout: 10 * time.Second}, serveLines)
+		Protocol: protocols.Unknown, HandshakeTimeout: 10 * time.Second}, func(conn *frontend.Conn) {
+		if script := c.script.Swap(nil); script != nil {
+			(*script)(conn)
+		} else {
+			serveLines(conn)
+		}
+	})
 	c.servers[n] = s
 	var work sync.WaitGroup
 	work.Go(func() { h.Run(c.t.Context()) })
