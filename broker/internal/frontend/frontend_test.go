@@ -35,6 +35,10 @@ type lineCluster struct {
 }
 
 func withLineCluster(t *testing.T, test func(t *testing.T, c *lineCluster)) {
+	withProtocol(t, serveLines, test)
+}
+
+func withProtocol(t *testing.T, protocol func(*frontend.Conn), test func(t *testing.T, c *lineCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &lineCluster{t: t, servers: map[*nodetest.Node]*frontend.Server{}}
 		c.Cluster = nodetest.Start(t, 3, func(config *server.Config) {
@@ -42,7 +46,7 @@ func withLineCluster(t *testing.T, test func(t *testing.T, c *lineCluster)) {
 			nodetest.WithHTTP(config)
 		})
 		for _, n := range c.Nodes {
-			c.serve(n)
+			c.serve(n, protocol)
 		}
 		c.AwaitFeatureLevel()
 		test(t, c)
@@ -51,7 +55,7 @@ func withLineCluster(t *testing.T, test func(t *testing.T, c *lineCluster)) {
 
 // serve opens a node's port. The node's own holder is private, so another one replaces it before the
 // first election.
-func (c *lineCluster) serve(n *nodetest.Node) {
+func (c *lineCluster) serve(n *nodetest.Node, protocol func(*frontend.Conn)) {
 	h := holder.New(holder.Options{Node: n.Node()})
 	n.Broker().SetHolder(h)
 	l, err := c.Net.Machine(n.ID).Listen(n.ID + linePort)
@@ -63,7 +67,7 @@ func (c *lineCluster) serve(n *nodetest.Node) {
 		if script := c.script.Swap(nil); script != nil {
 			(*script)(conn)
 		} else {
-			serveLines(conn)
+			protocol(conn)
 		}
 	})
 	c.servers[n] = s

@@ -116,6 +116,8 @@ func everyMessage(body []byte) []func(Leader, Holder) {
 		func(l Leader, _ Holder) {
 			l.Notify(lane, &Notice{Op: 9, Kind: Count, Number: 9, Counts: &Counts{Unfinished: -1}})
 		},
+		func(l Leader, _ Holder) { l.Notify(0, &Notice{Kind: Count, Counts: filled[Counts](), Protocol: "p"}) },
+		func(l Leader, _ Holder) { l.Notify(lane, &Notice{Kind: SetLimit, Channel: 2, Limit: filled[Limit]()}) },
 		func(_ Leader, h Holder) { h.Result(lane, 1<<50, *filled[Outcome]()) },
 		func(_ Leader, h Holder) { h.Applied(lane, 1<<50) },
 		func(_ Leader, h Holder) { h.Deliver(lane, delivery) },

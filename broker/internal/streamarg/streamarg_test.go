@@ -52,6 +52,8 @@ func TestInvalidArgumentsNameTheirCause(t *testing.T) {
 		"at least one value":                 {FilterName: []any{}},
 		"or an array of strings":             {FilterName: []any{"a", int32(1)}},
 		"at most 4096 values":                {FilterName: slices.Repeat([]any{""}, maxFilterValues+1)},
+		"expected a byte array":              {ExpressionName: "a"},
+		"32768 bytes":                        {ExpressionName: make([]byte, maxExpressionBytes+1)},
 		"65536 bytes":                        {FilterName: strings.Repeat("v", maxFilterBytes+1)},
 	} {
 		if _, err := Parse(encode(t, arguments)); !strings.Contains(fmt.Sprint(err), cause) {
@@ -112,4 +114,17 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("got %+v", o)
 		}
 	})
+}
+
+func TestExpressionIsCopiedAndChangesTheFingerprint(t *testing.T) {
+	arguments := encode(t, amqp091.Map{ExpressionName: []byte("e")})
+	o, err := Parse(arguments)
+	name := Find(arguments)
+	if clear(arguments); err != nil || name != ExpressionName || string(o.Filter.Expression) != "e" {
+		t.Fatalf("got %+v, %v and the name %q", o, err, name)
+	}
+	const released = 0xcbf29ce484222325 // the fingerprint of no filter
+	if with, without := o.Filter.Fingerprint(), new(Filter).Fingerprint(); with == released || without != released {
+		t.Errorf("got the fingerprints %x with an expression and %x without", with, without)
+	}
 }
