@@ -22,7 +22,8 @@ type streamBatch struct {
 
 // read reads the next batch of a stream, from a sequence on.
 func (b *streamBatch) read(env *Env, stream, from uint64, plan readPlan, filter *streamarg.Filter) (fsm.StreamRead, error) {
-	buffer := messageLists.Get().(*messageList)
+	buffer, passes := messageLists.Get().(*messageList), 1+filter.Compiled.Passes
+	plan.bytes = max(plan.bytes/(1+passes/16), 1) // a costly filter must not prolong the reader's turn
 	read, err := env.Machine.ReadStream(stream, from, min(b.count, plan.count), plan.bytes, *buffer)
 	if b.end, b.behind, b.cost = 0, 0, 0; err != nil || len(read.Messages) == 0 {
 		messageLists.Put(buffer)
@@ -34,7 +35,7 @@ func (b *streamBatch) read(env *Env, stream, from uint64, plan readPlan, filter 
 	size := 0
 	for i := range all {
 		b.bytes += int64(messageBytes + 2*len(all[i].Properties) + len(all[i].Body))
-		b.cost += int64(skippedCost + len(all[i].Properties) + len(all[i].Body))
+		b.cost += int64(skippedCost + passes*len(all[i].Properties) + len(all[i].Body))
 		if filter.Matches(all[i].Properties) {
 			b.cost += deliveredCost - skippedCost
 			b.messages = append(b.messages, all[i])

@@ -8,6 +8,7 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/expression"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -101,20 +102,28 @@ func wrongType(argument, expected string, v amqp091.Value) error {
 	return &Error{argument, fmt.Sprintf("expected %s, got %s", expected, v.TypeName())}
 }
 
-// Filter selects messages by their x-stream-filter-value header. The zero value selects all.
+// Filter selects messages by their x-stream-filter-value header and by an expression. The zero value
+// selects all.
 type Filter struct {
 	Values          []string // sorted
 	MatchUnfiltered bool     // also select the messages without a value
-	Expression      []byte   // an encoded filter expression; empty for none
+	Expression      []byte   // as expression.Compile takes it; empty for none
+	Compiled        expression.Filter
 }
 
 // NewFilter builds the filter of a consumer that starts or resumes. It retains its arguments. values
 // is sorted. An error is an *Error.
-func NewFilter(values []string, matchUnfiltered bool, expression []byte) (Filter, error) {
-	if len(expression) > maxExpressionBytes {
-		return Filter{}, &Error{ExpressionName, fmt.Sprintf("expected at most %d bytes", maxExpressionBytes)}
+func NewFilter(values []string, matchUnfiltered bool, encoded []byte) (f Filter, err error) {
+	f = Filter{Values: values, MatchUnfiltered: matchUnfiltered, Expression: encoded}
+	if len(encoded) > maxExpressionBytes {
+		err = fmt.Errorf("expected at most %d bytes", maxExpressionBytes)
+	} else if len(encoded) > 0 {
+		f.Compiled, err = expression.Compile(encoded)
 	}
-	return Filter{Values: values, MatchUnfiltered: matchUnfiltered, Expression: expression}, nil
+	if err != nil {
+		return Filter{}, &Error{ExpressionName, err.Error()}
+	}
+	return f, nil
 }
 
 // Limits of a filter, which each consumer keeps in memory.
@@ -161,8 +170,13 @@ func (f *Filter) Fingerprint() uint64 {
 	return max(h.Sum64(), 1)
 }
 
-// Matches reports whether the filter selects a message. A value that is not a string counts as none.
+// Matches reports whether the filter selects a message.
 func (f *Filter) Matches(properties amqp091.PropertyBytes) bool {
+	return f.matchesValue(properties) && f.Compiled.Matches(properties)
+}
+
+// matchesValue counts a value that is empty or not a string as none.
+func (f *Filter) matchesValue(properties amqp091.PropertyBytes) bool {
 	if len(f.Values) == 0 {
 		return true
 	}
@@ -172,7 +186,7 @@ func (f *Filter) Matches(properties amqp091.PropertyBytes) bool {
 		return f.MatchUnfiltered
 	}
 	_, found := slices.BinarySearch(f.Values, string(text))
-	return found
+	return found || len(text) == 0 && f.MatchUnfiltered
 }
 
 // offsetField is the start of the encoded offset header, whose value is a signed 64-bit integer.

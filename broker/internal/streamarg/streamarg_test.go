@@ -117,10 +117,11 @@ func FuzzParse(f *testing.F) {
 }
 
 func TestExpressionIsCopiedAndChangesTheFingerprint(t *testing.T) {
-	arguments := encode(t, amqp091.Map{ExpressionName: []byte("e")})
+	const emptyList = "\x45"
+	arguments := encode(t, amqp091.Map{ExpressionName: []byte(emptyList)})
 	o, err := Parse(arguments)
 	name := Find(arguments)
-	if clear(arguments); err != nil || name != ExpressionName || string(o.Filter.Expression) != "e" {
+	if clear(arguments); err != nil || name != ExpressionName || string(o.Filter.Expression) != emptyList {
 		t.Fatalf("got %+v, %v and the name %q", o, err, name)
 	}
 	const released = 0xcbf29ce484222325 // the fingerprint of no filter
