@@ -41,6 +41,7 @@ type Outgoing struct {
 	pending    []Pending // producers whose frames are appended to buf before the next write
 	spare      []byte
 	writing    int       // bytes in the write in progress
+	withheld   int       // see Withhold
 	charged    int       // bytes charged to budget
 	lastFilled time.Time // when a large buffer was last needed
 	throttled  bool
@@ -67,12 +68,29 @@ func SetOwner(o *Outgoing, owner *Owner) {
 	o.owner = owner
 }
 
+// Withhold charges a message that waits outside of o for the protocol's flow control. It counts
+// towards Writable and the shared budgets, but does not stop the connection's reader. Call release
+// before appending a frame, whose write then resumes the deliveries.
+func Withhold(o *Outgoing, bytes int) (release func()) {
+	adjust := func(change int) {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		if bytes > LargeBody {
+			o.budget.pool().adjust(o.owner, int64(bytes), int64(change))
+		}
+		o.withheld += change
+		o.account()
+	}
+	adjust(bytes)
+	return func() { adjust(-bytes) }
+}
+
 // waiting returns the number of bytes that have not been written. The caller holds mu.
 func (o *Outgoing) waiting() int { return o.largeBytes + len(o.buf) + o.writing }
 
 // account charges the buffered bytes to the shared budget. The caller holds mu.
 func (o *Outgoing) account() {
-	now := o.waiting()
+	now := o.waiting() + o.withheld
 	if change := now - o.charged; o.budget != nil &&
 		(change >= accountingStep || -change >= accountingStep || now == 0 && change != 0) {
 		o.budget.bytes.Add(int64(change))
@@ -147,7 +165,7 @@ func (o *Outgoing) wake() {
 func (o *Outgoing) Writable() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	waiting := o.waiting()
+	waiting := o.waiting() + o.withheld
 	if o.closed || waiting >= highWater ||
 		waiting >= minBuffered && o.budget != nil && o.budget.bytes.Load() >= o.budget.limit {
 		o.throttled = true

@@ -45,7 +45,7 @@ type Channel struct {
 	tx        *Transaction  // nil unless the channel is transactional
 	closeDone chan struct{} // nil until Close; closed once that request has run
 
-	txBytes        atomic.Int64 // bytes buffered in the open transaction
+	txBytes        atomic.Int64 // bytes buffered in open transactions
 	pendingReturns atomic.Int32 // publishes with Message.Return that await their result
 	uploads        uploads
 	settlements    queuedSettlements
@@ -98,6 +98,12 @@ func (c *Channel) Do(bytes int, request func() error) {
 	c.enqueue(bytes, request, func() {})
 }
 
+// DoLater is like Do, but does not block, and any goroutine may call it. The reader's next requests
+// may overtake it.
+func (c *Channel) DoLater(request func() error) {
+	c.session.conn.Go(func() { c.enqueue(0, request, func() {}) })
+}
+
 // DoQuick is like Do for a request that does not wait for the log, and so can run on the reader if
 // the channel is idle. It also follows the returns of earlier publishes. A returned error ends the
 // connection.
@@ -115,13 +121,19 @@ func (c *Channel) DoQuick(bytes int, request func() error) error {
 	return nil
 }
 
+// AwaitIdle waits until the channel's queued requests, including its close, have run.
+func (c *Channel) AwaitIdle() { c.requests.Rest() }
+
 // AwaitReturns lets a request wait until each earlier publish with Message.Return has a result.
 func (c *Channel) AwaitReturns() error {
 	if c.pendingReturns.Load() == 0 {
 		return nil
 	}
-	return c.session.backend.Settled(c.context)
+	return c.AwaitApplied()
 }
+
+// AwaitApplied lets a request wait until the earlier publishes and settlements have their results.
+func (c *Channel) AwaitApplied() error { return c.session.backend.Settled(c.context) }
 
 // enqueue queues a request, and calls then after it has run or been skipped.
 func (c *Channel) enqueue(bytes int, request func() error, then func()) {

@@ -146,7 +146,7 @@ func (c *Channel) closeFailed() {
 // applied. It returns false if the connection is closing, which may have interrupted some of them.
 func (c *Channel) release() bool {
 	c.backend.Close()
-	c.releaseTransactionBytes()
+	c.releaseTransactionBytes(c.txBytes.Load())
 	c.abandonUploads()
 	ctx := c.session.conn.context
 	return c.session.backend.Settled(ctx) == nil && ctx.Err() == nil

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/nodetest"
@@ -135,6 +136,7 @@ func (m *creditModel) finish(c creditCluster) {
 		m.settle(r, func() bool { return false })
 	}
 	time.Sleep(time.Second) // the acknowledgements release their groups
+	synctest.Wait()
 	for _, r := range m.receivers {
 		r.setLimit(1 << 30)
 		r.synchronize(true)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -188,6 +189,7 @@ func TestCreditIsExact(t *testing.T) {
 		r.settle(fsm.Acknowledge, 1)
 		r.session.Flush()
 		time.Sleep(time.Second)
+		synctest.Wait()
 		r.want(1, 2)
 		r.settle(fsm.Return, 2)
 		r.drain(100)
@@ -270,6 +272,7 @@ func TestCreditOfDirectReplies(t *testing.T) {
 		c.changeLeader()
 		r.check(r.await(false, nodetest.Timeout))
 		time.Sleep(time.Second) // the old leader steps down
+		synctest.Wait()
 		native(4, 0)
 		r.drain(100)
 		r.want(1, 2, 3, 4)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -109,6 +110,7 @@ func TestAnnotationSurvivesLeaderChangeAndDeadLettering(t *testing.T) {
 			tag, leader, result := c.get("q", ""), c.cluster.Leader(), make(chan error, 1)
 			go func() { result <- c.annotate(tag, "1") }()
 			time.Sleep(time.Duration(delay) * nodetest.Latency)
+			synctest.Wait()
 			leader.Kill()
 			c.want(fsm.OK, <-result)
 			c.settle(fsm.Return, tag)

@@ -8,6 +8,14 @@ import (
 // maxBatch is the number of publishes at which a batch is submitted.
 const maxBatch = 256
 
+// Flags in a message's token, which decide how the statistics count it.
+const (
+	Unconfirmed = 1 << 63 // the protocol needs the result, but its client gets no confirm
+	Returned    = 1 << 62 // the confirm tells the client if no queue matched
+)
+
+func needsConfirm(token uint64) bool { return token != 0 && token&Unconfirmed == 0 }
+
 // Message is a message to publish. Its properties are valid in the encoding of AMQP 0-9-1. The
 // protocol must not modify its slices afterwards, except as Buffer allows.
 type Message struct {
@@ -35,7 +43,7 @@ type Buffer interface {
 type publishBatch struct {
 	channel   *Channel
 	buffer    Buffer
-	confirmed bool // they have tokens
+	confirmed bool // their client gets confirms
 	list      []broker.Publication
 }
 
@@ -66,7 +74,7 @@ func (c *Channel) Publish(m *Message) error {
 		c.Fail(c.handler.PublishError(err))
 		return nil
 	}
-	b, confirmed := &s.batch, m.Token != 0
+	b, confirmed := &s.batch, needsConfirm(m.Token)
 	if b.channel != c || b.confirmed != confirmed || b.buffer != nil && b.buffer != m.Buffer {
 		s.Flush()
 		if !c.IsOpen() { // the batch was refused, so no later message may be published
@@ -130,7 +138,7 @@ func (c *Channel) publishSingly(m *Message) error {
 	p := &singlePublish{channel: c, tx: c.tx, list: [1]broker.Publication{m.Publication}, sendBack: m.Return,
 		returnBytes: m.ReturnBytes}
 	if p.tx == nil {
-		c.backend.CountPublishes(1, m.Token != 0)
+		c.backend.CountPublishes(1, needsConfirm(m.Token))
 		if m.Return != nil {
 			c.pendingReturns.Add(1)
 		}
@@ -189,7 +197,7 @@ type completer struct{ channel *Channel }
 // Complete implements broker.Completer.
 func (c completer) Complete(token uint64, r fsm.Result) {
 	if r.Code == fsm.OK && r.Routed == 0 {
-		c.channel.backend.CountUnroutable(false)
+		c.channel.backend.CountUnroutable(token&Returned != 0)
 	}
 	c.channel.answer(token, &r)
 }

@@ -21,6 +21,12 @@ type Handler interface {
 	Blocked(reason string)
 }
 
+// AlarmHandler is a Handler whose protocol can stop a client before it publishes.
+type AlarmHandler interface {
+	// AlarmChanged reports that the result of [Session.HasAlarm] may have changed.
+	AlarmChanged()
+}
+
 // Session is a client's session in one vhost. When it ends, its connection is interrupted.
 type Session struct {
 	conn    *Conn
@@ -65,7 +71,10 @@ func (c *Conn) Open(id *auth.Identity, client broker.Client, vhost string, h Han
 // Vhost returns the name of the session's vhost. Any goroutine may call it.
 func (s *Session) Vhost() string { return s.backend.VhostName() }
 
-// UpdateSecret replaces the token that the client logged in with.
+// HasAlarm reports whether an alarm blocks publishes. Any goroutine may call it, with any lock.
+func (s *Session) HasAlarm() bool { return s.alarms.Blocked() }
+
+// UpdateSecret replaces the token that the client logged in with. A request may call it.
 func (s *Session) UpdateSecret(secret string) error {
 	return s.backend.UpdateSecret(s.conn.context, secret)
 }
@@ -148,6 +157,9 @@ func (s *Session) hasEnded() bool {
 func (s *Session) watch() {
 	for {
 		reason, changed := s.alarms.Flow()
+		if h, ok := s.handler.(AlarmHandler); ok {
+			h.AlarmChanged()
+		}
 		if reason == "" {
 			s.setBlocked("")
 		} else {

@@ -40,6 +40,15 @@ func (c *Channel) Settle(kind fsm.SettleKind, tag uint64, multiple bool, convert
 	return c.runOrEnqueue(0, request)
 }
 
+// SettleNow lets a request settle deliveries, outside of any transaction. It skips those that are
+// not outstanding.
+func (c *Channel) SettleNow(kind fsm.SettleKind, tags ...uint64) {
+	for _, tag := range tags {
+		_ = c.backend.batchSettlement(kind, tag, false)
+	}
+	c.session.backend.sendSettlements()
+}
+
 // mayOvertake reports whether a settlement may run ahead of the channel's queued requests. An ack
 // may. Nacks and rejects may only while publishes are blocked or throttled, so that consuming
 // continues; otherwise they stay ordered after requests such as a purge.

@@ -13,6 +13,7 @@ type Transaction struct {
 	returns    map[int]ReturnFunc // by index in operations
 	publishes  int                // number of publishes in operations
 	inline     uint64             // their size, without the bodies that were uploaded
+	bytes      int64              // its part of Channel.txBytes
 }
 
 // EnableTransactions makes the channel's later publishes and settlements wait for a commit.
@@ -21,6 +22,16 @@ func (c *Channel) EnableTransactions() {
 		c.tx = &Transaction{channel: c}
 		c.backend.SetMode(broker.Mode{Transactional: true})
 	}
+}
+
+// NewTransaction returns a transaction for a protocol that can have several on a channel.
+func (c *Channel) NewTransaction() *Transaction { return &Transaction{channel: c} }
+
+// Within adds to t what f publishes and settles. Only the reader may call it.
+func (t *Transaction) Within(f func() error) error {
+	t.channel.tx = t
+	defer func() { t.channel.tx = nil }()
+	return f()
 }
 
 // Transaction returns the channel's transaction, or nil before EnableTransactions.
@@ -35,6 +46,7 @@ func (t *Transaction) publish(p broker.Publication, sendBack ReturnFunc, returnB
 		return markOverBudget(err)
 	}
 	bytes += int64(returnBytes)
+	t.bytes += bytes
 	c.txBytes.Add(bytes)
 	s.backend.Unfinished(bytes)
 	if s.txBytes.Add(bytes) > fsm.MaxTransactionBytes || len(t.operations) >= fsm.MaxTransactionOperations {
@@ -79,6 +91,9 @@ func (t *Transaction) Commit() error {
 	c := t.channel
 	r, err := c.backend.Commit(c.publishing, t.operations)
 	if err != nil {
+		for i := range t.operations {
+			c.abandonUpload(t.operations[i].Upload)
+		}
 		return err
 	}
 	for i := range t.operations {
@@ -112,15 +127,16 @@ func (t *Transaction) Rollback() {
 }
 
 func (t *Transaction) reset() {
-	t.operations, t.returns, t.publishes, t.inline = nil, nil, 0, 0
 	t.channel.backend.SetUncommitted(0)
-	t.channel.releaseTransactionBytes()
+	t.channel.releaseTransactionBytes(t.bytes)
+	t.operations, t.returns, t.publishes, t.inline, t.bytes = nil, nil, 0, 0, 0
 }
 
-// releaseTransactionBytes subtracts the channel's transaction from the memory charged to the
-// session.
-func (c *Channel) releaseTransactionBytes() {
-	if bytes := c.txBytes.Swap(0); bytes > 0 {
+// releaseTransactionBytes subtracts bytes of the channel's transactions from the memory charged to
+// the session.
+func (c *Channel) releaseTransactionBytes(bytes int64) {
+	if bytes > 0 {
+		c.txBytes.Add(-bytes)
 		c.session.txBytes.Add(-bytes)
 		c.session.backend.Unfinished(-bytes)
 	}
