@@ -33,6 +33,9 @@ func connection(r *broker.ConnectionRow, node string) object {
 		"channels":           r.Channels, "channel_max": r.Client.ChannelMax, "frame_max": r.Client.FrameMax,
 		"timeout": int(r.Client.Heartbeat.Seconds()), "connected_at": r.Connected, "type": "network",
 		"client_properties": fromTable(r.Client.Properties)}
+	if id, found := amqp091.Table(r.Client.Properties).Lookup("container_id"); found { // of an AMQP 1.0 client
+		o["container_id"] = string(id.Raw)
+	}
 	return withProvidedName(o, &r.Client)
 }
 

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/preface"
 	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -50,15 +50,15 @@ func (r *connection) run() {
 	defer s.broker.Greeted(r.client)
 	stop := context.AfterFunc(s.context, func() { _ = r.client.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
-	header := make([]byte, headerSize)
 	_ = r.client.SetReadDeadline(time.Now().Add(handshakeTimeout))
 	if s.context.Err() != nil {
 		return
 	}
-	if _, err := io.ReadFull(r.client, header); err != nil {
+	protocol, header, err := preface.Read(r.client)
+	if err != nil {
 		return
 	}
-	if !refusal.IsAMQPHeader(header) {
+	if protocol == preface.Unknown {
 		_, _ = r.client.Write(amqp091.ProtocolHeader[:])
 		return
 	}
@@ -68,23 +68,26 @@ func (r *connection) run() {
 	_ = r.client.SetReadDeadline(time.Time{})
 	for range maxLeaders {
 		upstream, serve, err := r.connectToLeader(s.context)
+		if upstream != nil && protocol != preface.AMQP091 { // only AMQP 0-9-1 is relayed
+			_ = upstream.Close()
+			err = errors.New(refusal.NotUpgraded)
+		}
 		if err != nil {
-			refusal.AMQPAfterHeader(s.context, r.client, amqp091.ConnectionForced, err.Error())
+			refusal.AMQPAfterHeader(s.context, r.client, protocol, amqp091.ConnectionForced, err.Error())
 			return
 		}
 		if serve != nil {
 			s.broker.Greeted(r.client)
 			s.broker.Leave(1)
 			r.sockets--
-			serve(&clientConn{Conn: r.client, first: header, tls: netio.TLSOf(r.client),
-				remote: r.client.RemoteAddr(), local: r.client.LocalAddr()})
+			serve(preface.Replay(r.client, header))
 			return
 		}
 		if lost := r.forward(upstream, header); !lost {
 			return
 		}
 	}
-	refusal.AMQPAfterHeader(s.context, r.client, amqp091.ConnectionForced, "the leader keeps changing; connect again")
+	refusal.AMQPAfterHeader(s.context, r.client, protocol, amqp091.ConnectionForced, "the leader keeps changing; connect again")
 }
 
 // connectToLeader waits for a leader and connects to it. If this node is to serve the client

@@ -31,22 +31,11 @@ var (
 	errServeLocally = errors.New("the leader has asked this node to serve the client itself")
 )
 
-// clientConn is a connection that reports the original client's addresses and TLS details, and
-// replays bytes that were already read from it.
+// clientConn is a connection that reports the original client's addresses and TLS details.
 type clientConn struct {
 	net.Conn
-	first         []byte // bytes already read from the connection, which Read returns first
 	remote, local net.Addr
 	tls           *netio.TLSInfo // nil for a plain-text client
-}
-
-func (p *clientConn) Read(b []byte) (int, error) {
-	if len(p.first) > 0 {
-		n := copy(b, p.first)
-		p.first = p.first[n:]
-		return n, nil
-	}
-	return p.Conn.Read(b)
 }
 
 // RemoteAddr returns the client's address.

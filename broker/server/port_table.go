@@ -78,7 +78,7 @@ var portTable = [portCount]portSpec{
 		address:   func(c *Config) string { return c.AMQPAddr },
 		announced: func(a cluster.Addresses) string { return a.AMQP },
 		serve:     func(s *Server, l *listener.Listener) { _ = s.relay.Serve(l) },
-		close:     func(s *Server, ctx context.Context) { s.amqp.Close(ctx); s.relay.Close(ctx) },
+		close:     func(s *Server, ctx context.Context) { s.amqp.close(ctx); s.relay.Close(ctx) },
 	},
 	httpPort: {
 		name: "http", plainAs: nodeinfo.HTTP, secureAs: nodeinfo.HTTPS, anonymousAs: "the HTTP port's /v1 routes",

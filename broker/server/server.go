@@ -89,7 +89,7 @@ type Server struct {
 	node       *cluster.Node
 	broker     *broker.Broker
 	native     *native.Server
-	amqp       *amqp.Server
+	amqp       *amqpFront
 	holder     *holder.Holder // keeps the sessions of AMQP connections across leader changes
 	relay      *relay.Server  // passes clients to the AMQP server, or relays them to the leader
 	shovels    *shovels
@@ -221,8 +221,8 @@ func (s *Server) open() (err error) {
 	s.broker.SetHolder(s.holder)
 	s.native = native.NewServer(s.broker, c.Logger)
 	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger
-	s.amqp = amqp.NewServer(s.broker, c.AMQP)
-	s.relay = relay.NewServer(s.broker, s.node, &amqpFront{s.amqp, s.holder, s.machine}, c.Logger)
+	s.amqp = newAMQPFront(s.broker, s.holder, s.machine, &c, s.node.Self().NodeID)
+	s.relay = relay.NewServer(s.broker, s.node, s.amqp, c.Logger)
 	s.shovels = newShovels(s.broker, &c, s.unwritten)
 	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()

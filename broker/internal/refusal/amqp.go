@@ -2,11 +2,11 @@ package refusal
 
 import (
 	"context"
-	"io"
 	"net"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/preface"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -33,31 +33,34 @@ func AMQPClose(code amqp091.Code, reason string) []byte {
 // protocol is sent the AMQP protocol header.
 func AMQP(c net.Conn, reason string) {
 	_ = c.SetDeadline(time.Now().Add(timeout))
-	var header [len(amqp091.ProtocolHeader)]byte
-	if _, err := io.ReadFull(c, header[:]); err != nil {
-		return
-	}
-	if !IsAMQPHeader(header[:]) {
+	switch p, _, err := preface.Read(c); {
+	case err != nil:
+	case p == preface.Unknown:
 		_, _ = c.Write(amqp091.ProtocolHeader[:])
-		return
+	default:
+		refuse(c, p, amqp091.NotAllowed, reason)
 	}
-	closeAtOpen(c, AMQPClose(amqp091.NotAllowed, reason))
 }
 
-// IsAMQPHeader reports whether header is the protocol header of AMQP 0-9-1, or that of 0-9, which
-// some 0-9-1 clients send.
-func IsAMQPHeader(header []byte) bool {
-	return string(header) == string(amqp091.ProtocolHeader[:]) || string(header) == "AMQP\x01\x01\x00\x09"
-}
-
-// AMQPAfterHeader refuses a client whose protocol header has been read, and waits for it to close
-// its side. The end of ctx shortens the wait.
-func AMQPAfterHeader(ctx context.Context, c net.Conn, code amqp091.Code, reason string) {
+// AMQPAfterHeader refuses a client whose preface has been read, and waits for it to close its side.
+// The end of ctx shortens the wait.
+func AMQPAfterHeader(ctx context.Context, c net.Conn, p preface.Protocol, code amqp091.Code, reason string) {
 	_ = c.SetDeadline(time.Now().Add(timeout))
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now().Add(lingerTimeout)) })()
-	if closeAtOpen(c, AMQPClose(code, reason)) {
+	if refuse(c, p, code, reason) {
 		netio.Linger(c, lingerTimeout)
 	}
+}
+
+// refuse sends the reason in the client's protocol. It returns false if the client failed.
+func refuse(c net.Conn, p preface.Protocol, code amqp091.Code, reason string) bool {
+	switch p {
+	case preface.AMQP10:
+		return closeAMQP10(c, code, reason)
+	case preface.WebSocket:
+		return refuseUpgrade(c, code, reason)
+	}
+	return closeAtOpen(c, AMQPClose(code, reason))
 }
 
 // closeAtOpen runs the handshake up to connection.open and answers that with closeFrame, because

@@ -17,6 +17,10 @@ import (
 
 var update = flag.Bool("update", false, "rewrite added.txt")
 
+// unsupported lists the importable packages that are no part of the API, as their comments say. No
+// release has promised them.
+var unsupported = []string{"broker/amqp10", "protocol/amqp10"}
+
 func TestReleasedAPI(t *testing.T) {
 	current, released := describe(publicPackages(t)), readLines(t, "released.txt")
 	for _, line := range without(released, current) {
@@ -119,7 +123,7 @@ func publicPackages(t *testing.T) []*types.Package {
 	for line := range strings.Lines(string(output)) {
 		var name string
 		name, exportFile, _ = strings.Cut(strings.TrimSpace(line), " ")
-		if exportFile == "" || internal(name) {
+		if exportFile == "" || internal(name) || slices.Contains(unsupported, strings.TrimPrefix(name, module)) {
 			continue
 		}
 		p, err := loader.Import(name)

@@ -30,6 +30,7 @@ const (
 	consumerlag = "broker/internal/consumerlag"
 	bodypool    = "broker/internal/bodypool"
 	proposer    = "broker/internal/proposer"
+	reserved    = "broker/internal/reserved"
 	segment     = "fsm/store/segment"
 	jose        = "github.com/go-jose/go-jose/v4"
 )
@@ -37,25 +38,27 @@ const (
 // allowedImports lists what each package may import besides the standard library. Warren's paths
 // omit the module, and "x/..." includes everything below x. Keep docs/architecture.md in step.
 var allowedImports = map[string][]string{
+	"protocol/amqp10":           {},
 	"protocol/amqp091":          {},
 	"protocol/amqp091/generate": {},
 	"protocol/backupfile":       {},
 	"protocol/native":           {"protocol/amqp091", msgpack},
 
-	"fsm":                   {"fsm/internal/...", "fsm/store", segment, vfs, msgpack, xxhash, raft, "github.com/agnivade/levenshtein"},
-	"fsm/internal/command":  {"fsm/internal/msgstore", "fsm/internal/wire"},
-	"fsm/internal/death":    {"fsm/internal/table"},
-	"fsm/internal/pieces":   {},
-	"fsm/internal/producer": {"fsm/internal/cowlist", "fsm/internal/digest"},
-	"fsm/internal/route":    {"fsm/internal/table"},
-	"fsm/internal/cowlist":  {},
-	"fsm/internal/digest":   {xxhash},
-	"fsm/internal/msgstore": {"fsm/internal/digest", "fsm/store", segment, vfs},
-	"fsm/internal/ordered":  {},
-	"fsm/internal/pattern":  {},
-	"fsm/internal/spool":    {vfs},
-	"fsm/internal/table":    {},
-	"fsm/internal/wire":     {},
+	"fsm":                     {"fsm/internal/...", "fsm/store", segment, vfs, msgpack, xxhash, raft, "github.com/agnivade/levenshtein"},
+	"fsm/internal/annotation": {"fsm/internal/cowlist", "fsm/internal/digest", "fsm/internal/table"},
+	"fsm/internal/command":    {"fsm/internal/msgstore", "fsm/internal/wire"},
+	"fsm/internal/death":      {"fsm/internal/table"},
+	"fsm/internal/pieces":     {},
+	"fsm/internal/producer":   {"fsm/internal/cowlist", "fsm/internal/digest"},
+	"fsm/internal/route":      {"fsm/internal/table"},
+	"fsm/internal/cowlist":    {},
+	"fsm/internal/digest":     {xxhash},
+	"fsm/internal/msgstore":   {"fsm/internal/digest", "fsm/store", segment, vfs},
+	"fsm/internal/ordered":    {},
+	"fsm/internal/pattern":    {},
+	"fsm/internal/spool":      {vfs},
+	"fsm/internal/table":      {},
+	"fsm/internal/wire":       {},
 
 	"fsm/internal/footprint": {"fsm/internal/table"},
 	"fsm/store":              {segment, vfs},
@@ -97,13 +100,24 @@ var allowedImports = map[string][]string{
 	"cluster/strangers":     {"cluster/connlimit", "cluster/ratelog"},
 	"cluster/watchdog":      {raft},
 
-	"broker":                      {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
-	protocols:                     {},
+	"broker":  {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
+	protocols: {},
+	"broker/amqp10": {
+		"broker", auth, connio, "broker/internal/convert", "broker/internal/expression",
+		frontend, "broker/internal/holder", "broker/internal/preface", protocols, "broker/internal/refusal",
+		"broker/internal/streamarg", "broker/internal/websocket", "cluster/ratelog", "fsm", "protocol/amqp091",
+		"protocol/amqp10",
+	},
+	"broker/internal/websocket":   {"github.com/coder/websocket", netio},
+	"broker/internal/reserved":    {"protocol/amqp091"},
+	"broker/internal/preface":     {netio, "protocol/amqp091", "protocol/amqp10"},
+	"broker/internal/expression":  {"broker/internal/convert", "protocol/amqp091", "protocol/amqp10"},
+	"broker/internal/convert":     {reserved, "fsm", "protocol/amqp091", "protocol/amqp10"},
 	"broker/internal/census":      {protocols, traffic, "fsm"},
 	"broker/internal/connio":      {fairshare},
 	"broker/internal/consumerlag": {},
 	"broker/internal/dispatch":    {connio, consumerlag, "broker/internal/proposer", "broker/internal/streamarg", traffic, "fsm"},
-	"broker/internal/streamarg":   {"fsm", "protocol/amqp091"},
+	"broker/internal/streamarg":   {"broker/internal/expression", "fsm", "protocol/amqp091"},
 	"broker/internal/drain":       {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
 	"broker/internal/flow":        {"cluster", "fsm"},
 	fairshare:                     {},
@@ -124,12 +138,12 @@ var allowedImports = map[string][]string{
 	auth + "/usercheck":         {auth, "cluster"},
 	auth + "/throttle":          {},
 	"broker/internal/listener":  {netio, "broker/internal/certname", "broker/internal/tlsconfig", "cluster/ratelog", "github.com/pires/go-proxyproto"},
-	"broker/internal/refusal":   {netio, "protocol/..."},
+	"broker/internal/refusal":   {"broker/internal/preface", netio, "protocol/..."},
 	"broker/internal/tlsconfig": {"cluster/pemfile", "golang.org/x/text/..."},
 	"broker/internal/certname":  {},
 
 	failure:                     {"fsm"},
-	"broker/internal/browse":    {connio, dispatch, failure, proposer, "broker/internal/repair", "fsm", "protocol/amqp091"},
+	"broker/internal/browse":    {reserved, connio, dispatch, failure, proposer, "broker/internal/repair", "fsm", "protocol/amqp091"},
 	"broker/internal/largebody": {connio, failure, fairshare, "broker/internal/flow", "broker/internal/link", proposer, "fsm"},
 	"broker/internal/members":   {traffic, "cluster", "protocol/native"},
 	"broker/internal/quota":     {failure, "broker/internal/flow", "fsm"},
@@ -168,7 +182,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/timeline":  {"broker/httpapi", "protocol/native"},
 	jsontable:                   {"protocol/amqp091"},
 	traffic:                     {},
-	shovel + "/amqpclient":      {netio, shovel + "/spec", "cluster/pemfile", "protocol/amqp091"},
+	shovel + "/amqpclient":      {netio, reserved, shovel + "/spec", "cluster/pemfile", "protocol/amqp091"},
 	"fsm/internal/shoveltie":    {"fsm/internal/digest"},
 	shovel + "/spool":           {fairshare, vfs},
 	shovel + "/spec":            {jsontable, "protocol/amqp091"},
@@ -186,21 +200,24 @@ var allowedImports = map[string][]string{
 		"fsm", "protocol/amqp091",
 	},
 	"broker/amqp": {
+		reserved,
 		bodypool, "broker", auth, "broker/internal/connio", frontend, "broker/internal/holder", protocols, "cluster/ratelog",
 		"fsm", "protocol/amqp091",
 	},
 	"broker/native": {
+		reserved,
 		"broker", auth, "broker/internal/connio", frontend, "broker/internal/guard", "broker/internal/listing", protocols,
 		"broker/internal/flow", "fsm", "protocol/native",
 	},
 	"broker/management": {
+		reserved,
 		protocols,
 		"broker/diagnosis", fairshare, "broker/internal/latency", "broker/internal/listing",
 		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
 		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
 		"broker/internal/flow", "broker/internal/termhash", traffic, "fsm", "protocol/...", text,
 	},
-	"broker/relay": {"broker", fairshare, frontend, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
+	"broker/relay": {"broker/internal/preface", "broker", fairshare, frontend, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
 		protocols,
 		"broker/internal/nodeinfo", "broker/internal/webui",
@@ -208,6 +225,8 @@ var allowedImports = map[string][]string{
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
+		frontend,
+		"broker/amqp10",
 		"broker/internal/holder", "broker/internal/metrics",
 		auth + "/websession",
 		"broker/diagnosis", "broker/internal/timeline", traffic,

@@ -1,0 +1,68 @@
+package amqp10
+
+import (
+	"net/url"
+	"strings"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp10"
+)
+
+const managementAddress = "/management"
+
+// address is where a message is published. With the default exchange, key is the name of a queue.
+type address struct {
+	exchange, key string
+	keyInSubject  bool // the form /exchange/X takes the key from each message
+}
+
+// isQueue reports whether the address names a queue, rather than an exchange or a reply consumer.
+func (a address) isQueue() bool { return a.exchange == "" && !broker.IsReply(a.exchange, a.key) }
+
+func parseAddress(text string) (a address, err error) {
+	if text != "" && text[0] != '/' {
+		return address{key: text}, checkNames(text)
+	}
+	parts, err := splitPath(text)
+	if err != nil {
+		return a, err
+	}
+	switch n, kind := len(parts), parts[0]; {
+	case n == 2 && (kind == "queues" || kind == "queue"), n == 3 && kind == "amq" && parts[1] == "queue":
+		a.key = parts[n-1]
+	case n == 2 && kind == "topic":
+		a.exchange, a.key = "amq.topic", parts[1]
+	case (n == 2 || n == 3) && (kind == "exchanges" || kind == "exchange"):
+		a = address{parts[1], strings.Join(parts[2:], ""), n == 2 && kind == "exchange"}
+		if a.exchange == "" || a.exchange == "amq.default" {
+			return a, amqp10.Errorf(amqp10.InvalidField, "address '%s' names the default exchange; use /queues/NAME", text)
+		}
+	}
+	if a == (address{}) {
+		return a, amqp10.Errorf(amqp10.InvalidField,
+			"address '%s' is not /queues/NAME, /exchanges/NAME or /exchanges/NAME/KEY; write a '/' in a name as %%2F", text)
+	}
+	return a, nil
+}
+
+// splitPath returns the decoded segments of a path: at least one, and at most four.
+func splitPath(path string) (parts []string, err error) {
+	parts = strings.SplitN(strings.TrimPrefix(path, "/"), "/", 4)
+	for i := range parts {
+		if parts[i], err = url.PathUnescape(parts[i]); err != nil {
+			return nil, amqp10.Errorf(amqp10.InvalidField, "address '%s' has an %v", path, err)
+		}
+	}
+	return parts, checkNames(parts...)
+}
+
+// checkNames refuses a name or key that AMQP 0-9-1 could not express.
+func checkNames(names ...string) error {
+	for _, name := range names {
+		if len(name) > fsm.MaxNameBytes {
+			return amqp10.Errorf(amqp10.InvalidField, "the name '%.40s...' is longer than %d bytes", name, fsm.MaxNameBytes)
+		}
+	}
+	return nil
+}

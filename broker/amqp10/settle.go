@@ -1,0 +1,108 @@
+package amqp10
+
+import (
+	"github.com/warrenmq/warren/broker/internal/convert"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp10"
+)
+
+// settlement is a client's outcome for deliveries that it has received.
+type settlement struct {
+	outcome     amqp10.Descriptor // 0 if the state is not an outcome
+	kind        fsm.SettleKind
+	annotations []byte // as headers
+	settled     bool   // the client has forgotten the deliveries
+}
+
+func settlementOf(state amqp10.Value, settled bool) settlement {
+	o := settlement{outcome: state.Descriptor(), kind: fsm.Return, settled: settled}
+	switch o.outcome {
+	case amqp10.TypeAccepted:
+		o.kind = fsm.Acknowledge
+	case amqp10.TypeRejected:
+		o.kind = fsm.Reject
+	case amqp10.TypeReleased:
+	case amqp10.TypeModified:
+		if undeliverable := state.Field(1).Number() != 0; undeliverable {
+			o.kind = fsm.Reject
+		}
+		o.annotations = convert.Modified(state.Field(2))
+	default:
+		o.outcome = 0
+	}
+	return o
+}
+
+func (s *session) disposition(body amqp10.Value) error {
+	var d amqp10.Disposition
+	if err := amqp10.Decode(body, &d); err != nil || !d.Receiver { // the server settles what it receives
+		return err
+	}
+	state, transactional := d.State, d.State.Descriptor() == amqp10.TypeTransactionalState
+	if transactional {
+		state = state.Field(1)
+	}
+	o := settlementOf(state, d.Settled)
+	if o.outcome == 0 && !o.settled {
+		return nil
+	}
+	s.found = s.unsettled.find(s.found[:0], d.First, d.Last.Or(d.First))
+	if transactional {
+		return s.settleInTransaction(d.State.Field(0), s.found, o)
+	}
+	for _, d := range s.found {
+		if d.tx != nil && !d.tx.discharged { // the transaction decides
+			d.tx.noteSettled(d, o.settled)
+		} else if err := s.settle(d, o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// settle applies an outcome outside of a transaction. A returned error closes the connection.
+func (s *session) settle(d delivery, o settlement) (err error) {
+	s.unsettled.remove(d.id)
+	if o.annotations == nil {
+		// The tag is unknown only if the broker has requeued the delivery, which detaches its link.
+		err = s.Settle(o.kind, d.tag, false, func(error) error { return nil })
+	} else {
+		s.Do(len(o.annotations), func() error {
+			kind := o.kind
+			if s.annotate(d, o.annotations) != nil {
+				kind = fsm.Return
+			}
+			s.SettleNow(kind, d.tag)
+			return nil
+		})
+	}
+	if !o.settled {
+		s.Do(0, func() error {
+			err := s.AwaitApplied()
+			if err == nil {
+				s.confirmSettlement(d, o.outcome)
+			}
+			return err
+		})
+	}
+	return err
+}
+
+// annotate lets a request add headers to a delivery's message. An error detaches the link.
+func (s *session) annotate(d delivery, headers []byte) error {
+	err := s.Annotate(s.Context(), d.tag, headers)
+	if err != nil {
+		s.SetLimit(d.link.tag, 0)
+		d.link.fail(err)
+	}
+	return err
+}
+
+// confirmSettlement settles a delivery to which the client has only given an outcome.
+func (s *session) confirmSettlement(d delivery, outcome amqp10.Descriptor) {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	if d.link.state == attached {
+		send(s, &amqp10.Disposition{First: d.id, Settled: true, State: outcome.Of()})
+	}
+}
