@@ -105,6 +105,7 @@ func testFixture(t *testing.T, name string, v variant) {
 		n.inEachVhost(t, checkLinkedSegments)
 	}
 	n.inEachVhost(t, checkVhostLimits)
+	checkAnnotations(t, n, level)
 	n.stop()
 
 	n = openAt(61 * time.Minute)

@@ -58,6 +58,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	var r record
 
 	writeRestore(t, binary, w)
+	writeAnnotations(t, w, v)
 	writeResumable(t, binary, w, "n2")
 	early := w.connect(earlyVhost)
 	for _, step := range scenario {
@@ -86,8 +87,13 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	amend(late, "e")
 	amend(late, "f")
 	idle := takeCheckpoint(late, "amendments")
-	await(t, "an audit entry", func() bool { return takeCheckpoint(late, "").Index > idle.Index })
-	r.Checkpoints = append(r.Checkpoints, idle, takeCheckpoint(late, "audit"))
+	r.Checkpoints = append(r.Checkpoints, idle)
+	// A node that restarts with linked segments takes a snapshot before its first audit.
+	linksSegments := v.snapshots && v.logStore == "segments"
+	if !linksSegments {
+		await(t, "an audit entry", func() bool { return takeCheckpoint(late, "").Index > idle.Index })
+		r.Checkpoints = append(r.Checkpoints, takeCheckpoint(late, "audit"))
+	}
 	status, err := late.conn.ClusterStatus(late.ctx)
 	check(t, err)
 	w.kill()
@@ -99,7 +105,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	if v.snapshots {
 		w.expectFiles("shared-*.messages", "0*.messages")
 	}
-	if v.snapshots && v.logStore == "segments" {
+	if linksSegments {
 		w.expectFiles("segment-*.bodies")
 	}
 

@@ -82,6 +82,7 @@ func testRestore(t *testing.T, name string, v variant) {
 	observe(t, n.endpoint).expect(t, "after a restore", r.Objects)
 	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
+	checkAnnotations(t, n, level)
 	if level >= usersLevel {
 		n.inEachVhost(t, checkLogins)
 	}
