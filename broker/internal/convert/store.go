@@ -118,9 +118,11 @@ func checkTypes(m *amqp10.Message, p *amqp10.Properties) error {
 // appendHeaders appends the headers that a consumer of AMQP 0-9-1 sees.
 func appendHeaders(b []byte, m *amqp10.Message, p *amqp10.Properties) []byte {
 	for key, v := range m.Annotations.Content().Pairs() {
-		if name := key.Bytes(); string(name) == ccAnnotation {
+		switch name := key.Bytes(); {
+		case string(name) == ccAnnotation:
 			b = AppendField(b, "CC", v)
-		} else if becomesHeader(name) {
+		case string(name) == "x-stream-filter-value" && len(v.Bytes()) == 0: // clients use it for none
+		case becomesHeader(name):
 			b = AppendField(b, name, v)
 		}
 	}

@@ -175,7 +175,7 @@ func (f *Filter) Matches(properties amqp091.PropertyBytes) bool {
 	return f.matchesValue(properties) && f.Compiled.Matches(properties)
 }
 
-// matchesValue counts a value that is empty or not a string as none.
+// matchesValue counts a value that is not a string as none.
 func (f *Filter) matchesValue(properties amqp091.PropertyBytes) bool {
 	if len(f.Values) == 0 {
 		return true
@@ -186,7 +186,7 @@ func (f *Filter) matchesValue(properties amqp091.PropertyBytes) bool {
 		return f.MatchUnfiltered
 	}
 	_, found := slices.BinarySearch(f.Values, string(text))
-	return found || len(text) == 0 && f.MatchUnfiltered
+	return found
 }
 
 // offsetField is the start of the encoded offset header, whose value is a signed 64-bit integer.
