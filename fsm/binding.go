@@ -103,7 +103,7 @@ func (e *exchange) index(b *binding) {
 			e.headers = new(route.HeadersIndex[*binding])
 		}
 		b.criteria = e.headers.Add(b, b.arguments)
-	case consistentHash, modulusHash:
+	case consistentHash, modulusHash, localRandom:
 		e.hashing.add(b)
 	}
 }
@@ -120,7 +120,7 @@ func (e *exchange) unindex(b *binding) {
 		b.node.Remove(b)
 	case headers:
 		e.headers.Remove(b, b.criteria)
-	case consistentHash, modulusHash:
+	case consistentHash, modulusHash, localRandom:
 		e.hashing.remove(b)
 	}
 }

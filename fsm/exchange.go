@@ -37,17 +37,21 @@ func routingType(kind string, arguments []table.Field) string {
 
 // checkExchangeType refuses a type that is unknown or that the feature level does not allow.
 func (s *state) checkExchangeType(kind string) Result {
+	var level uint16
 	switch kind {
 	case direct, fanout, topic, headers, delayedMessage:
-		return Result{}
 	case consistentHash, modulusHash, deduplicating:
-		if s.featureLevel >= levelPluginExchanges {
-			return Result{}
-		}
-		return refuse(CommandInvalid, "exchange type '%s' needs feature level %d, but the cluster is at level %d: "+
-			"upgrade every node and unset --max-feature-level", kind, levelPluginExchanges, s.featureLevel)
+		level = levelPluginExchanges
+	case localRandom:
+		level = LevelAMQP10
+	default:
+		return refuse(CommandInvalid, "unknown exchange type '%s'", kind)
 	}
-	return refuse(CommandInvalid, "unknown exchange type '%s'", kind)
+	if s.featureLevel < level {
+		return refuse(CommandInvalid, "exchange type '%s' needs feature level %d, but the cluster is at level %d: "+
+			"upgrade every node and unset --max-feature-level", kind, level, s.featureLevel)
+	}
+	return Result{}
 }
 
 // checkExchangeArguments validates the arguments of a new exchange that depend on its type.

@@ -17,6 +17,7 @@ const (
 	delayedMessage = "x-delayed-message"       // routes like the type named by x-delayed-type
 	consistentHash = "x-consistent-hash"       // routes to one destination; binding keys are weights
 	modulusHash    = "x-modulus-hash"          // routes to one destination; binding keys are ignored
+	localRandom    = "x-local-random"          // like modulusHash, but the time and the properties count too
 	deduplicating  = "x-message-deduplication" // routes like fanout, except duplicates
 )
 
@@ -92,12 +93,12 @@ func (r *router) pass(e *exchange, properties []byte, from origin, now int64) (d
 		r.delays = append(r.delays, e)
 		return false
 	case e.routes != deduplicating || from == fromMove || r.estimating:
-		found = r.follow(e, properties)
+		found = r.follow(e, properties, now)
 	case e.window.has(properties, now):
 		r.duplicate = append(r.duplicate, e)
 	default:
 		r.passed = append(r.passed, e)
-		found = r.follow(e, properties)
+		found = r.follow(e, properties, now)
 	}
 	return !found && e.alternate != ""
 }
@@ -155,7 +156,7 @@ func (r *router) take(list bindingList) bool {
 }
 
 // follow matches the message against the bindings of e and reports whether any matched.
-func (r *router) follow(e *exchange, properties []byte) (found bool) {
+func (r *router) follow(e *exchange, properties []byte, now int64) (found bool) {
 	r.matcher.Steps += len(r.keys)
 	switch {
 	case e.name == "":
@@ -188,7 +189,7 @@ func (r *router) follow(e *exchange, properties []byte) (found bool) {
 		}
 	case e.hashing != nil:
 		r.matcher.Steps += len(e.from)
-		if b := e.hashing.choose(r.key[0], properties); b != nil {
+		if b := e.hashing.choose(r.key[0], properties, now); b != nil {
 			found = r.take(bindingList{b})
 		}
 	case e.headers != nil:

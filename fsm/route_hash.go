@@ -21,6 +21,7 @@ import (
 type hashRouter struct {
 	header     *string                        // the header to hash, or nil
 	property   func(properties []byte) []byte // reads the property to hash, or is nil
+	random     bool                           // hash all that varies between messages
 	candidates []candidate                    // unordered; binding.at[route.InIndex] is the index
 }
 
@@ -40,8 +41,8 @@ var hashProperties = map[string]func(properties []byte) []byte{
 
 // newHashRouter returns nil unless the routing type routes by hash.
 func newHashRouter(routes string, arguments []table.Field) *hashRouter {
-	if routes == modulusHash {
-		return new(hashRouter)
+	if routes == modulusHash || routes == localRandom {
+		return &hashRouter{random: routes == localRandom}
 	}
 	if routes != consistentHash {
 		return nil
@@ -130,11 +131,14 @@ func (h *hashRouter) keyOf(routingKey string, properties []byte) uint64 {
 }
 
 // choose returns the binding that a message follows, or nil if there are no bindings.
-func (h *hashRouter) choose(routingKey string, properties []byte) *binding {
+func (h *hashRouter) choose(routingKey string, properties []byte, now int64) *binding {
 	if len(h.candidates) == 0 {
 		return nil
 	}
 	key := h.keyOf(routingKey, properties)
+	if h.random {
+		key = digest.Bytes(digest.Mix(key, uint64(now)), properties)
+	}
 	best := &h.candidates[0]
 	nearest := distance(best.draw(key))
 	for i := 1; i < len(h.candidates); i++ {

@@ -81,6 +81,20 @@ func TestHashChoiceIsStable(t *testing.T) {
 	w.is("equal after binding again", slices.Equal(w.shards(2000), before), true)
 }
 
+func TestLocalRandomSpreadsOneKey(t *testing.T) {
+	w, commands := newHarnessAt(t, LevelAMQP10), hashExchange(1, 9)
+	commands[0] = PutExchange{Vhost: 1, Name: "x", Type: localRandom, Durable: true}
+	w.is("below its level", newHarnessAt(t, LevelAMQP10-1).state.checkExchangeType(localRandom).Code, CommandInvalid)
+	w.do(commands...)
+	w.reload()
+	counts := map[string]int{}
+	for now := range int64(1000) {
+		counts[w.state.vhosts[1].exchanges["x"].hashing.choose("key", nil, now).queue.name]++
+	}
+	// The choice is replicated behaviour: these counts must never change.
+	w.is("messages", fmt.Sprint(counts), "map[0:534 1:466]")
+}
+
 func TestDistanceIsALogarithm(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		x := rapid.Uint32().Draw(t, "x")
@@ -109,7 +123,7 @@ func BenchmarkRouteHash(b *testing.B) {
 				h.add(&binding{source: e, queue: &queue{name: strconv.Itoa(i)}, key: "1000000"})
 			}
 			for i := 0; b.Loop(); i++ {
-				h.choose(strconv.Itoa(i), nil)
+				h.choose(strconv.Itoa(i), nil, 0)
 			}
 		})
 	}
@@ -130,7 +144,7 @@ func FuzzHashKey(f *testing.F) {
 		}
 		b := &binding{source: &exchange{}, queue: &queue{}}
 		for _, h := range routers {
-			if h.add(b); h.choose(key, message) != b {
+			if h.add(b); h.choose(key, message, 0) != b {
 				t.Fatalf("properties %q reach no binding", message)
 			}
 		}

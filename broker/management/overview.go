@@ -21,6 +21,7 @@ var exchangeTypes = []object{
 	{"name": "topic", "description": "AMQP topic exchange, as per the AMQP specification", "enabled": true},
 	{"name": "x-consistent-hash", "description": "Routes by the hash of a key, header or property", "enabled": true},
 	{"name": "x-delayed-message", "description": "Delayed Message Exchange.", "enabled": true},
+	{"name": "x-local-random", "description": "Routes to one binding at random", "enabled": true},
 	{"name": "x-message-deduplication", "description": "Fanout exchange that drops duplicates", "enabled": true},
 	{"name": "x-modulus-hash", "description": "Routes by the hash of the key, modulo the bindings", "enabled": true},
 }
