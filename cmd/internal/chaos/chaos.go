@@ -95,6 +95,7 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 		r.start(&r.publishers, "piler", int(r.Seed%2), func(a *agent) { a.cyclePiles(r.Backlog, min(r.Duration, maxPileHold)) })
 	}
 	r.startStreamClients()
+	finishDriven := r.startDriven()
 
 	faultCtx, cancel := context.WithTimeout(ctx, r.Duration)
 	defer cancel()
@@ -104,6 +105,7 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 	}
 	r.logf("all faults healed; %d messages confirmed so far", r.confirmed.Load())
 	r.reportError("after healing: ", awaitHealthy(ctx))
+	driven := finishDriven()
 	r.stopPublishing()
 	if !waitWithTimeout(&r.publishers, drainTimeout) {
 		r.history.Violation("some publishes were still unanswered %v after healing", drainTimeout)
@@ -113,6 +115,7 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 		if r.survival, err = r.judgeConnections(r.resumable.Finish()); err != nil {
 			return err
 		}
+		r.judgeDriven(driven)
 	}
 	r.drain(ctx)
 	return ctx.Err()

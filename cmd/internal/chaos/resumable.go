@@ -138,6 +138,21 @@ func (r *run) judgeConnections(result amqpcheck.Result) (*Survival, error) {
 		}
 		timeline.AddLog(i, log)
 	}
+	return r.summarize(result), nil
+}
+
+// judgeDriven does the same for the connections of Options.Driver, after judgeConnections.
+func (r *run) judgeDriven(connections []amqpcheck.Connection) {
+	if r.Driver == nil {
+		return
+	}
+	s := r.summarize(amqpcheck.Result{Connections: connections})
+	r.logf("%s: connections survived a leader change %d times, and %d were closed", r.Driver.Name, s.Survived, len(s.Closed))
+	r.survival.Closed = append(r.survival.Closed, s.Closed...)
+}
+
+func (r *run) summarize(result amqpcheck.Result) *Survival {
+	timeline := &r.cluster.faults.Timeline
 	s := &Survival{Counts: result.Counts, Connections: len(result.Connections), Closed: []Closed{}}
 	first := time.Now()
 	for _, c := range result.Connections {
@@ -152,7 +167,7 @@ func (r *run) judgeConnections(result amqpcheck.Result) (*Survival, error) {
 	}
 	s.LeaderChanges = timeline.LeaderChanges(first, time.Now())
 	slices.SortFunc(s.Closed, func(a, b Closed) int { return cmp.Compare(a.Seconds, b.Seconds) })
-	return s, nil
+	return s
 }
 
 func (r *run) judgeClose(c amqpcheck.Connection) Closed {

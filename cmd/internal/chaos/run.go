@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
+	"github.com/warrenmq/warren/cmd/internal/driver"
 )
 
 // Options configures a run.
@@ -30,6 +32,9 @@ type Options struct {
 	TLS        bool     // require TLS on all ports and a login, and run the clients as a stored user
 	Target     *Target  // an existing cluster to test; Dir then holds only the history
 	Log        io.Writer
+
+	// Driver adds clients of another protocol to Run. It must be nil with a Target.
+	Driver *driver.Driver
 }
 
 // run holds the state of one run: the cluster, the clients and the history.
@@ -49,6 +54,9 @@ type run struct {
 
 func newRun(o Options) *run {
 	r := &run{Options: o, begin: time.Now(), temporary: o.Dir == "", workload: &workload{history: history.New(), seed: o.Seed, rate: o.Rate / numPublishers, queues: queueSpecs}}
+	if o.Driver != nil {
+		r.queues = slices.Insert(slices.Clone(r.queues), len(r.queues)-1, queueSpec{name: drivenQueue})
+	}
 	// Violations are printed immediately, in case the run is interrupted.
 	r.history.Tell(func(violation string) { r.print("VIOLATION: " + violation) })
 	return r

@@ -44,10 +44,14 @@ type agent struct {
 
 // start runs work as a new client in group. The client's number selects its protocol.
 func (w *workload) start(group *sync.WaitGroup, kind string, number int, work func(*agent)) {
-	w.generators++
 	protocol := w.protocols[number%len(w.protocols)]
-	a := &agent{workload: w, name: fmt.Sprintf("%s%d-%s", kind, number+1, protocol), protocol: protocol, rand: rand.New(rand.NewPCG(w.seed, w.generators))}
+	a := w.newAgent(fmt.Sprintf("%s%d-%s", kind, number+1, protocol), protocol)
 	group.Go(func() { work(a) })
+}
+
+func (w *workload) newAgent(name string, protocol clients.Protocol) *agent {
+	w.generators++
+	return &agent{workload: w, name: name, protocol: protocol, rand: rand.New(rand.NewPCG(w.seed, w.generators))}
 }
 
 // randomDuration returns a random duration in [lo, hi).

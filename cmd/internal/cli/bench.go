@@ -11,6 +11,7 @@ import (
 	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/bench/systems"
 	"github.com/warrenmq/warren/cmd/internal/bench/usage"
+	"github.com/warrenmq/warren/cmd/internal/driver"
 )
 
 type bench struct {
@@ -42,6 +43,8 @@ type bench struct {
 	Executable  string `placeholder:"FILE" help:"Warren binary for the nodes that bench starts (default: this one)."`
 
 	CoalesceWrites bool `help:"Batch the AMQP client's socket reads and writes to save CPU. An unmodified amqp091-go client does not."`
+
+	driver *driver.Driver // nil in warren itself
 }
 
 // ballastBytes is the size of an allocation that makes the load generator's garbage collector run
@@ -59,7 +62,10 @@ func workloadNames() string {
 }
 
 // Run runs the benchmark. It fails if a message is lost or a client reports an error.
-func (b *bench) Run(ctx context.Context, std Streams) error {
+func (b *bench) Run(ctx context.Context, std Streams, d *driver.Driver) error {
+	if b.driver = d; d != nil && (len(b.Against) == 0 && (b.Local == 0 || b.Protocol != "amqp") || b.Connect != 0 || b.tlsRequested()) {
+		return usageErrorf("the %s client requires --against or --local with --protocol amqp, and does not support --connect or --tls", d.Name)
+	}
 	ballast := make([]byte, ballastBytes)
 	defer runtime.KeepAlive(ballast)
 	workloads, err := b.workloads()
@@ -175,7 +181,7 @@ func (b *bench) runWorkload(ctx context.Context, std Streams, w loadgen.Workload
 		if err != nil {
 			return loadgen.Result{}, err
 		}
-		return b.runOnNewCluster(ctx, std, system, w)
+		return b.runOnNewCluster(ctx, std, system.With(b.driver), w)
 	}
 	protocol, addresses, err := b.protocol()
 	if err != nil {
@@ -206,7 +212,10 @@ func (b *bench) runOn(ctx context.Context, std Streams, system string, cluster *
 // measure runs a workload and shows progress if standard error is a terminal.
 func (b *bench) measure(ctx context.Context, std Streams, w loadgen.Workload, title string, o loadgen.Options) (loadgen.Result, error) {
 	o.Load, o.Duration, o.Queue, o.Timeout = w.Load, b.Duration, b.Queue, b.Timeout
-	if a, ok := o.Protocol.(*loadgen.AMQP); ok {
+	switch a := o.Protocol.(type) {
+	case loadgen.Driven:
+		a.CoalesceWrites = b.CoalesceWrites
+	case *loadgen.AMQP:
 		a.CoalesceWrites, a.AckEach = b.CoalesceWrites, w.AckEach
 	}
 	if isTerminal(std.Err) {

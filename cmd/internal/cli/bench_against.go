@@ -79,7 +79,7 @@ func (b *bench) runRounds(ctx context.Context, std Streams, turns []turn) ([]loa
 		s, w := t.system, t.workload
 		var r loadgen.Result
 		var err error
-		if b.Reuse && s.Name == "rabbitmq" && !w.KillLeader && !w.Restart {
+		if b.Reuse && strings.HasPrefix(s.Name, "rabbitmq") && !w.KillLeader && !w.Restart {
 			if reused == nil {
 				if reused, err = s.Start(ctx); err != nil {
 					return results, errors.Join(err, failed)
@@ -124,6 +124,9 @@ func (b *bench) systems(lasting bool) ([]systems.System, error) {
 	for _, amqp := range []bool{true, false} {
 		all = append(all, systems.Warren(systems.WarrenOptions{Executable: executable, Size: systems.Size, AMQP: amqp, Lasting: lasting, Flags: b.ServeFlag}))
 	}
+	if b.driver != nil { // it comes first, and replaces the native protocol
+		all[0], all[1] = all[0].With(b.driver), all[0]
+	}
 	for _, name := range b.Against {
 		peers := []func() (systems.System, error){systems.RabbitMQ}
 		switch name {
@@ -144,6 +147,9 @@ func (b *bench) systems(lasting bool) ([]systems.System, error) {
 			s, err := find()
 			if err != nil {
 				return nil, err
+			}
+			if name == "rabbitmq" {
+				s = s.With(b.driver)
 			}
 			all = append(all, s)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	runner "github.com/warrenmq/warren/cmd/internal/chaos"
+	"github.com/warrenmq/warren/cmd/internal/driver"
 )
 
 type chaos struct {
@@ -58,7 +59,10 @@ func (c *chaos) check() error {
 }
 
 // Run runs the selected test and fails if any guarantee was violated.
-func (c *chaos) Run(ctx context.Context, std Streams) error {
+func (c *chaos) Run(ctx context.Context, std Streams, d *driver.Driver) error {
+	if d != nil && (len(c.Target) > 0 || c.Failover != 0 || c.Abuse) {
+		return usageErrorf("the %s client does not support --target, --failover or --abuse", d.Name)
+	}
 	if err := c.check(); err != nil {
 		return err
 	}
@@ -70,7 +74,7 @@ func (c *chaos) Run(ctx context.Context, std Streams) error {
 		c.Seed = uint64(rand.Uint32())
 	}
 	o := runner.Options{Executable: executable, Duration: c.Duration, Seed: c.Seed, Rate: c.Rate, Faults: c.Faults,
-		Backlog: c.Backlog, Dir: c.Dir, Loopback: c.Loopback, TLS: c.TLS, Log: std.Err}
+		Backlog: c.Backlog, Dir: c.Dir, Loopback: c.Loopback, TLS: c.TLS, Log: std.Err, Driver: d}
 	if len(c.Target) > 0 {
 		o.Target = &runner.Target{URLs: c.Target, Hooks: c.Hook}
 	}

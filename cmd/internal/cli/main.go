@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/driver"
 	"github.com/warrenmq/warren/cmd/internal/systemd"
 )
 
@@ -71,7 +72,10 @@ const exitConfig = 78
 
 // Main runs a command line and returns the exit status: 0 for success, 1 for failure, 2 for a usage
 // error, 78 for invalid node settings, or a status from server.ExitCode.
-func Main(args []string, std Streams) (status int) {
+func Main(args []string, std Streams) int { return MainWith(nil, args, std) }
+
+// MainWith is Main with another protocol's client, which may be nil, for "bench" and "chaos".
+func MainWith(d *driver.Driver, args []string, std Streams) (status int) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
@@ -113,7 +117,7 @@ func Main(args []string, std Streams) (status int) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
 	command.BindTo(ctx, (*context.Context)(nil))
-	command.Bind(systemd.TakeSocket())
+	command.Bind(systemd.TakeSocket(), d)
 	err = runCommand(command, std)
 	var code exitError
 	switch {

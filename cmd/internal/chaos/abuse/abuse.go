@@ -78,10 +78,12 @@ var prefixes = [][]byte{
 	[]byte("GET / HTTP/1.1\r\nX: "),
 	[]byte("POST /api/exchanges/%2F/amq.default/publish HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"),
 	[]byte("AMQP\x00\x00\x09\x01"),
-	[]byte("AMQP\x00\x01\x00\x00"),
-	{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, // TLS
-	{0, 0, 0, 0x12},                         // the start of a native protocol hello frame
-	{0, 0, 0, 9, 0, 0xff, 0xff},             // a native protocol publish frame, sent before hello
+	[]byte("AMQP\x00\x01\x00\x00"), // AMQP 1.0 without SASL, which is refused
+	[]byte("AMQP\x03\x01\x00\x00"),
+	[]byte("AMQP\x03\x01\x00\x00\x00\x00\x00\x40\x02\x01\x00\x00\x00\x53\x41"), // the start of sasl-init
+	{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3},                                    // TLS
+	{0, 0, 0, 0x12},                                                            // the start of a native protocol hello frame
+	{0, 0, 0, 9, 0, 0xff, 0xff},                                                // a native protocol publish frame, sent before hello
 	{0, 0, 0, 0x12, 0xff, 0xff, 0xff, 0xff},
 	{0, 0, 0, 0x12, 0x7f, 0xff, 0xff, 0xff},
 	{0, 0, 0, 0x12, 0, 0, 0xff, 0xff, 0x9f, 0xdb, 0xff, 0xff, 0xff, 0xff}, // a 4 GiB string
