@@ -98,7 +98,7 @@ func (a *AMQP) open(ctx context.Context, name string) (*link, error) {
 // wrap returns the socket, with buffering added if CoalesceWrites is set.
 func (a *AMQP) wrap(socket net.Conn) net.Conn {
 	if a.CoalesceWrites {
-		return newCoalescingConn(socket)
+		return newCoalescingConn(socket, 0)
 	}
 	return socket
 }

@@ -17,6 +17,7 @@ const coalesceBytes = 64 << 10
 type coalescingConn struct {
 	net.Conn
 	reader *bufio.Reader
+	delay  time.Duration // how long a write waits for more data
 	done   chan struct{} // closed when writeLoop returns
 
 	mu      sync.Mutex // guards the fields below
@@ -26,8 +27,8 @@ type coalescingConn struct {
 	err     error // first write error
 }
 
-func newCoalescingConn(conn net.Conn) *coalescingConn {
-	c := &coalescingConn{Conn: conn, reader: bufio.NewReaderSize(conn, coalesceBytes), done: make(chan struct{})}
+func newCoalescingConn(conn net.Conn, delay time.Duration) *coalescingConn {
+	c := &coalescingConn{Conn: conn, delay: delay, reader: bufio.NewReaderSize(conn, coalesceBytes), done: make(chan struct{})}
 	c.changed = sync.NewCond(&c.mu)
 	go c.writeLoop()
 	return c
@@ -68,6 +69,11 @@ func (c *coalescingConn) writeLoop() {
 				return
 			}
 			c.changed.Wait()
+		}
+		if c.delay > 0 && len(c.buffer) < coalesceBytes/2 {
+			c.mu.Unlock()
+			time.Sleep(c.delay)
+			c.mu.Lock()
 		}
 		writing, c.buffer = c.buffer, writing[:0]
 		c.changed.Broadcast()

@@ -10,7 +10,7 @@ import (
 // All data arrives in order and in few writes, including data written just before Close.
 func TestCoalescingConnPreservesData(t *testing.T) {
 	near, far := net.Pipe()
-	c := newCoalescingConn(near)
+	c := newCoalescingConn(near, 0)
 	var want []byte
 	for i := range 1000 {
 		line := bytes.Repeat([]byte{byte(i)}, 50)
@@ -48,7 +48,7 @@ func TestCoalescingConnPreservesData(t *testing.T) {
 // Write blocks while the peer is not reading, and fails once the connection closes.
 func TestCoalescingConnAppliesBackpressure(t *testing.T) {
 	near, far := net.Pipe()
-	c := newCoalescingConn(near)
+	c := newCoalescingConn(near, 0)
 	ended := make(chan int)
 	go func() {
 		written := 0

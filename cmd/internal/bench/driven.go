@@ -41,7 +41,11 @@ func (d Driven) dial(ctx context.Context, o driver.Options, window int) (*driven
 	if err != nil {
 		return nil, err
 	}
-	c := &drivenClient{socket: d.wrap(socket), receipts: make(chan driver.Receipt, window)}
+	if d.CoalesceWrites {
+		// A library that waits for each write yields to the writer, which would find a single frame.
+		socket = newCoalescingConn(socket, ackDelay)
+	}
+	c := &drivenClient{socket: socket, receipts: make(chan driver.Receipt, window)}
 	o.User, o.Password = uri.Username, uri.Password
 	if c.conn, err = d.Driver.Open(ctx, c.socket, o); err != nil {
 		c.interrupt()

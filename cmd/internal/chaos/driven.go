@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 	"github.com/warrenmq/warren/cmd/internal/driver"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 const (
@@ -92,6 +93,10 @@ func (c *drivenClient) connect(running context.Context, name string) {
 	conn, err := c.driver.Open(ctx, socket, c.options)
 	if err != nil {
 		c.history.Note("connection %s could not be opened: %v", name, err)
+		if closed, ok := errors.AsType[*driver.ClosedError](err); ok && closed.Code != amqp091.ConnectionForced {
+			record.Opened = now
+			c.recordEnd(record, err)
+		}
 		return
 	}
 	defer conn.Close()
@@ -121,7 +126,10 @@ func (c *drivenClient) connect(running context.Context, name string) {
 		}
 	}
 	parts.Wait()
-	cause := context.Cause(ctx)
+	c.recordEnd(record, context.Cause(ctx))
+}
+
+func (c *drivenClient) recordEnd(record amqpcheck.Connection, cause error) {
 	record.Ended, record.Forced, record.Text = time.Now(), cause != context.Canceled, cause.Error()
 	if closed, ok := errors.AsType[*driver.ClosedError](cause); ok {
 		record.Code = closed.Code
