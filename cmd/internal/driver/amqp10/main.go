@@ -34,8 +34,8 @@ type conn struct {
 func open(ctx context.Context, socket net.Conn, o driver.Options) (_ driver.Conn, err error) {
 	c, address := new(conn), "/queues/"+url.PathEscape(o.Queue)
 	// Without timeouts, only the broker or the network can end the connection.
-	c.conn, err = amqp.NewConn(ctx, socket, &amqp.ConnOptions{ContainerID: o.Name, HostName: "vhost:/",
-		SASLType: amqp.SASLTypePlain(o.User, o.Password), IdleTimeout: -1, WriteTimeout: -1})
+	c.conn, err = amqp.NewConn(ctx, noWriteTimeout{socket}, &amqp.ConnOptions{ContainerID: o.Name, HostName: "vhost:/",
+		SASLType: amqp.SASLTypePlain(o.User, o.Password), IdleTimeout: -1})
 	if err != nil {
 		return nil, classify(err)
 	}
@@ -54,7 +54,12 @@ func open(ctx context.Context, socket net.Conn, o driver.Options) (_ driver.Conn
 	return c, nil
 }
 
-// noDeadline hides a deadline, which the library would set on the socket for every frame.
+// noWriteTimeout replaces the option of the library, with which its first keepalive times out.
+type noWriteTimeout struct{ net.Conn }
+
+func (noWriteTimeout) SetWriteDeadline(time.Time) error { return nil }
+
+// noDeadline hides a deadline, at which the library may fail a send before the context is done.
 type noDeadline struct{ context.Context }
 
 func (noDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
