@@ -260,7 +260,9 @@ var allowedImports = map[string][]string{
 
 	"broker/diagnosis": {"broker/httpapi", "fsm", "protocol/native", "github.com/agnivade/levenshtein"},
 
-	"cmd/warren": {"cmd/internal/cli"},
+	"cmd/warren":                 {"cmd/internal/cli"},
+	"cmd/internal/driver/amqp10": {"github.com/Azure/go-amqp", "cmd/internal/cli", "cmd/internal/driver", "protocol/amqp091"},
+	"cmd/internal/driver":        {"protocol/amqp091"},
 	"cmd/internal/cli": {
 		"cluster/pemfile", "cluster/ratelog",
 		"broker/diagnosis", "protocol/backupfile",
@@ -274,10 +276,12 @@ var allowedImports = map[string][]string{
 		"github.com/BurntSushi/toml", "github.com/agnivade/levenshtein", "go.yaml.in/yaml/v3",
 	},
 	"cmd/internal/bench": {
+		"cmd/internal/driver",
 		"client", "cmd/internal/bench/usage", "cmd/internal/ledger", amqp091,
 		"github.com/HdrHistogram/hdrhistogram-go", "github.com/nats-io/nats.go/...",
 	},
 	"cmd/internal/bench/systems": {
+		"cmd/internal/driver",
 		"client", "cluster/loopback", "cmd/internal/adminapi", "cmd/internal/bench", "cmd/internal/localcluster",
 	},
 	"cmd/internal/bench/ratios": {"cmd/internal/bench/...", amqp091},
@@ -287,6 +291,7 @@ var allowedImports = map[string][]string{
 		"protocol/native", amqp091,
 	},
 	"cmd/internal/chaos": {
+		"cmd/internal/driver",
 		"broker/history", "client", "cmd/internal/chaos/...", "cmd/internal/ledger", "cmd/internal/localcluster",
 		"broker/history/amqpcheck", "protocol/amqp091", "protocol/native", vfs, sys,
 	},
