@@ -69,6 +69,9 @@ var descriptorsByName = map[string]Descriptor{
 // Descriptor returns the code of a described value, also if that is given by name. It returns 0 for
 // an unknown name, and for a value without a descriptor.
 func (v Value) Descriptor() Descriptor {
+	if len(v) > 2 && v[0] == codeDescribed && v[1] == codeSmallUlong {
+		return Descriptor(v[2])
+	}
 	switch d, _ := v.Unwrap(); d.Kind() {
 	case Ulong:
 		return Descriptor(d.Number())

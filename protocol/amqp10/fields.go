@@ -52,9 +52,10 @@ func (f *fields) put(b []byte) *fields {
 // interchangeable, and so are the unsigned types.
 func (f *fields) take(k Kind) (v Value) {
 	f.count++
-	if len(f.b) > 0 {
-		v, f.b = next(f.b)
+	if len(f.b) == 0 {
+		return nil
 	}
+	v, f.b = next(f.b)
 	switch got := v.Kind(); {
 	case got == Null:
 	case got == k, k == anyKind, v.IsText() && (k == String || k == Symbol):

@@ -73,16 +73,19 @@ func parseMessage(b []byte, shallow bool) (m Message, err error) {
 }
 
 // AppendDataPrefix appends what precedes size bytes in a data section. As far as the size allows,
-// it uses the encoding of the data section like, which may be nil.
+// it uses the encoding of the data section like or, if that is nil, the shortest one.
 func AppendDataPrefix(b []byte, like Value, size int) []byte {
-	code := kinds[Binary].codes[0]
-	if content := like.Content(); like == nil {
-		b = TypeData.Append(b)
-	} else if b = append(b, like[:len(like)-len(content)]...); size <= 0xff {
+	if like == nil {
+		like = emptyData
+	}
+	code, content := kinds[Binary].codes[0], like.Content()
+	if size <= 0xff {
 		code = content[0]
 	}
-	return appendUnsigned(append(b, code), width(code), uint64(size))
+	return appendUnsigned(append(append(b, like[:len(like)-len(content)]...), code), width(code), uint64(size))
 }
+
+var emptyData = TypeData.Describe(Binary.Text(""))
 
 // The indexes of Properties.
 const (

@@ -26,6 +26,9 @@ func (c *validator) split(b []byte) (v Value, rest []byte, err error) {
 
 // values validates a constructor and count values that share it.
 func (c *validator) values(b []byte, count uint64, depth int) (rest []byte, err error) {
+	if len(b) > 2 && b[0] == codeDescribed && b[1] == codeSmallUlong {
+		b, depth = b[3:], depth+1
+	}
 	switch {
 	case depth > maxDepth:
 		return nil, Errorf(DecodeError, "values are nested more than %d levels deep", maxDepth)

@@ -51,12 +51,13 @@ var kinds = [...]struct{ name, codes string }{
 
 // Constructors that are handled individually.
 const (
-	codeDescribed = 0x00
-	codeNull      = 0x40
-	codeTrue      = 0x41
-	codeFalse     = 0x42
-	firstSized    = 0xa0 // constructors from here on are followed by a size
-	firstCounted  = 0xc0 // and from here on, also by a count
+	codeDescribed  = 0x00
+	codeNull       = 0x40
+	codeTrue       = 0x41
+	codeFalse      = 0x42
+	codeSmallUlong = 0x53 // of nearly every descriptor
+	firstSized     = 0xa0 // constructors from here on are followed by a size
+	firstCounted   = 0xc0 // and from here on, also by a count
 )
 
 // kindOf is 0 for an unknown constructor.
@@ -77,6 +78,9 @@ func width(code byte) int {
 }
 
 func unsigned(b []byte) (n uint64) {
+	if len(b) == 4 {
+		return uint64(be.Uint32(b))
+	}
 	for _, x := range b {
 		n = n<<8 | uint64(x)
 	}
@@ -130,6 +134,9 @@ func (v Value) Bytes() []byte {
 func (v Value) Unwrap() (descriptor, content Value) {
 	if v.Kind() != Described {
 		return nil, v
+	}
+	if v[1] == codeSmallUlong {
+		return v[1:3], v[3:]
 	}
 	return next(v[1:])
 }

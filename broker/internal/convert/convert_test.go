@@ -135,6 +135,8 @@ func FuzzBareMessageIsUnchanged(f *testing.F) {
 	f.Add(must((&amqp.Message{Value: map[string]any{"a": []int32{1}}, Footer: amqp.Annotations{"x": 1}}).MarshalBinary()))
 	f.Add(must((&amqp.Message{Data: [][]byte{{1}, {2}}}).MarshalBinary()))
 	f.Add([]byte("\x00\x53\x73\x45\x00\xa3\x10amqp:data:binary\xb0\x00\x00\x00\x01a"))
+	f.Add([]byte("\x00\x53\x75\xa0\x01a"))
+	f.Add([]byte("\x00\x53\x75\xb0\x00\x00\x00\x01a"))
 	bare := func(b []byte) []byte {
 		m := must(amqp10.ParseMessage(b))
 		return slices.Concat(m.Properties, m.Application, m.Body, m.Footer)
@@ -163,4 +165,25 @@ func FuzzStoredMessageLoads(f *testing.F) {
 			t.Fatalf("got the properties %x, %v", m.Properties, err)
 		}
 	})
+}
+
+// BenchmarkMessage measures the decoding, conversions and encoding of one delivered message.
+func BenchmarkMessage(b *testing.B) {
+	for name, m := range map[string]amqp.Message{"plain": {}, "properties": {
+		Properties: &amqp.MessageProperties{MessageID: "id", Subject: new("s")}, ApplicationProperties: map[string]any{"n": 1}}} {
+		m.Header, m.Data = &amqp.MessageHeader{Durable: true}, [][]byte{make([]byte, 256)}
+		t := amqp10.Transfer{DeliveryID: amqp10.Some(1000), DeliveryTag: amqp10.Binary.Text("tag")}
+		frame := append(amqp10.Append(nil, &t), must(m.MarshalBinary())...)
+		b.Run(name, func(b *testing.B) {
+			var stored fsm.Message
+			var head, out []byte
+			for b.Loop() {
+				v, payload, _ := amqp10.Split(frame)
+				m := must(amqp10.ParseMessage(must(payload, amqp10.Decode(v, &t))))
+				stored.Properties, stored.Body, _ = Store(stored.Properties[:0], &m)
+				head, _ = Load(head[:0], &stored)
+				out = amqp10.AppendFrame(out[:0], 0, &t, head, stored.Body)
+			}
+		})
+	}
 }

@@ -28,7 +28,8 @@ var (
 
 // Store appends the stored properties of m to b. The body that it returns aliases m.
 func Store(b []byte, m *amqp10.Message) (properties, body []byte, err error) {
-	if len(m.Annotations)+len(m.Properties)+len(m.Application)+len(m.Footer) > MaxProperties {
+	sections := len(m.Annotations) + len(m.Properties) + len(m.Application) + len(m.Footer)
+	if sections > MaxProperties {
 		return nil, nil, errTooLarge
 	}
 	var h amqp10.Header
@@ -43,7 +44,7 @@ func Store(b []byte, m *amqp10.Message) (properties, body []byte, err error) {
 	if m.IsData {
 		body, kind = amqp10.Value(m.Body).Content().Bytes(), m.Annotations.Content().Lookup(typeAnnotation).Bytes()
 	}
-	start, flags := len(b), amqp091.PropertyHeaders|amqp091.PropertyDeliveryMode
+	start, flags := len(b), amqp091.PropertyDeliveryMode
 	b = append(b, 0, 0)
 	text := func(property amqp091.Property, s []byte) {
 		if len(s) > 0 && len(s) <= maxShortString {
@@ -52,8 +53,12 @@ func Store(b []byte, m *amqp10.Message) (properties, body []byte, err error) {
 	}
 	text(amqp091.PropertyContentType, p[amqp10.ContentType].Bytes())
 	text(amqp091.PropertyContentEncoding, p[amqp10.ContentEncoding].Bytes())
-	table := len(b) + 4
-	b = endLong(appendOriginal(appendHeaders(append(b, 0, 0, 0, 0), m, &p), m), table)
+	// Load needs no help to restore a message that is only data, in its shortest encoding.
+	if sections > 0 || !m.IsData || !bytes.HasPrefix(m.Body, amqp10.AppendDataPrefix(make([]byte, 0, 8), nil, len(body))) {
+		table := len(b) + 4
+		b = endLong(appendOriginal(appendHeaders(append(b, 0, 0, 0, 0), m, &p), m), table)
+		flags |= amqp091.PropertyHeaders
+	}
 	b = append(b, amqp091.Transient)
 	if h.Durable {
 		b[len(b)-1] = amqp091.Persistent
@@ -86,6 +91,9 @@ func Store(b []byte, m *amqp10.Message) (properties, body []byte, err error) {
 // checkTypes refuses properties and keys that would make a consumer's decoder fail.
 func checkTypes(m *amqp10.Message, p *amqp10.Properties) error {
 	for i, v := range p {
+		if v == nil {
+			continue
+		}
 		k, ok := v.Kind(), v.IsText()
 		switch i {
 		case amqp10.MessageID, amqp10.CorrelationID:
@@ -97,7 +105,7 @@ func checkTypes(m *amqp10.Message, p *amqp10.Properties) error {
 		case amqp10.GroupSequence:
 			ok = v.IsInteger()
 		}
-		if v != nil && !ok {
+		if !ok {
 			return amqp10.Errorf(amqp10.DecodeError, "field %d of the properties must not have type %s", i+1, k)
 		}
 	}
