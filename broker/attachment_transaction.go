@@ -53,20 +53,35 @@ func countTags(runs []fsm.Run) (n int) {
 // commitOperations answers link.Commit.
 func commitOperations(ctx context.Context, ch *Channel, list []link.Operation) ([]link.Outcome, error) {
 	operations := make([]Operation, len(list))
+	complete := true
 	for i, o := range list {
 		if o.Publication != nil {
 			operations[i].Publication = publicationOf(o.Publication)
 			continue
 		}
 		operations[i] = Operation{Settle: true, Kind: min(o.Kind, fsm.Return), Held: ch.takeReserved(o.Tags)}
-		if operations[i].Held.deliveries.Len() != countTags(o.Tags) { // some timed out before the holder took them
-			return nil, errRequeued()
-		}
+		complete = complete && operations[i].Held.deliveries.Len() == countTags(o.Tags)
+	}
+	if !complete { // some timed out before the holder took them
+		putBackHeld(ch, operations)
+		return nil, errRequeued()
 	}
 	r, err := ch.Commit(ctx, operations)
+	if err != nil {
+		putBackHeld(ch, operations)
+	}
 	parts := make([]link.Outcome, len(r.Parts))
 	for i := range r.Parts {
 		parts[i] = link.OutcomeOf(&r.Parts[i])
 	}
 	return parts, err
+}
+
+// putBackHeld makes the deliveries that a refused commit has not reached outstanding again.
+func putBackHeld(ch *Channel, operations []Operation) {
+	held := make([]*Held, len(operations))
+	for i := range operations {
+		held[i] = operations[i].Held
+	}
+	ch.PutBack(held...)
 }
