@@ -150,7 +150,7 @@ func TestBadInputOtherProtocols(t *testing.T) {
 		random[i] = byte(rand.IntN(256))
 	}
 	for _, input := range []string{"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + string(random[:500]), "\xff" + string(random),
-		"AMQP\x00\x01\x00\x00", "AMQP\x03\x01\x00\x00"} {
+		"AMQP\x00\x02\x00\x00"} {
 		c := amqptest.Connect(t, v.address)
 		c.Raw([]byte(input))
 		c.ExpectBytes(amqp091.ProtocolHeader[:])

@@ -30,8 +30,8 @@ func TestAMQP09HeaderIsAccepted(t *testing.T) {
 
 func TestUnsupportedHeadersGetOwnHeader(t *testing.T) {
 	t.Parallel()
-	each(t, map[string]string{"0-9-0": "AMQP\x00\x00\x09\x00", "0-10": "AMQP\x01\x01\x00\x0a", "1.0": "AMQP\x00\x01\x00\x00",
-		"1.0 SASL": "AMQP\x03\x01\x00\x00", "1.0 TLS": "AMQP\x02\x01\x00\x00", "http": "GET / HT", "tls": "\x16\x03\x01\x00\xc8\x01\x00\x00", "zeros": strings.Repeat("\x00", 8)},
+	each(t, map[string]string{"0-9-0": "AMQP\x00\x00\x09\x00", "0-10": "AMQP\x01\x01\x00\x0a", "1.1": "AMQP\x00\x01\x01\x00",
+		"http": "GET / HT", "tls": "\x16\x03\x01\x00\xc8\x01\x00\x00", "zeros": strings.Repeat("\x00", 8)},
 		func(t *testing.T, header string) {
 			c := amqptest.Connect(t, address(t))
 			c.Raw([]byte(header))

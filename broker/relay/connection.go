@@ -16,8 +16,6 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-const headerSize = len(amqp091.ProtocolHeader)
-
 // maxLeaders is the maximum number of successive leaders to which the relay forwards one client.
 // The relay tries the next leader if the current one is lost before it responds.
 const maxLeaders = 5

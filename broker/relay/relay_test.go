@@ -14,6 +14,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
+const headerSize = len(amqp091.ProtocolHeader)
+
 func TestLeaderServesAndFollowersRelay(t *testing.T) {
 	n := newFakeCluster()
 	n.lead("a")
