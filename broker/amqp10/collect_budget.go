@@ -12,6 +12,7 @@ import (
 const (
 	freeCollectBytes = fsm.MaxInlineBody + maxFrameSize // a connection never waits for this much
 	collectTimeout   = time.Minute
+	collectRetry     = 100 * time.Millisecond // other connections may have released memory
 )
 
 // collectBudget bounds the memory of a node's incomplete messages. A transfer does not declare its size,
@@ -33,18 +34,23 @@ type collectAccount struct {
 
 // acquire waits until the connection may collect more bytes.
 func (b *collectBudget) acquire(ctx context.Context, a *collectAccount, vhost string, bytes int) error {
+	var last <-chan struct{}
+	var since time.Time
 	for {
-		turn := b.tryAcquire(a, vhost, bytes)
-		if turn == nil {
+		switch turn := b.tryAcquire(a, vhost, bytes); {
+		case turn == nil:
 			return nil
-		}
-		select {
-		case <-turn:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(collectTimeout):
+		case turn != last:
+			last, since = turn, time.Now()
+		case time.Since(since) >= collectTimeout:
 			return amqp10.Errorf(amqp10.ResourceLimitExceeded,
 				"another connection has held the memory for large messages for %v; retry, or raise --memory", collectTimeout)
+		}
+		select {
+		case <-last:
+		case <-time.After(collectRetry):
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 }

@@ -155,7 +155,7 @@ func (n *connection) release(cause error) error {
 		s.stop(nil)
 	}
 	if reason := n.broker.Reason(); interrupted(cause) && reason != "" {
-		return amqp10.Errorf(amqp10.ConnectionForced, "%s", reason)
+		return amqp10.Errorf(amqp10.ConnectionForced, "Connection forced: %s", reason)
 	}
 	return cause
 }
@@ -206,6 +206,7 @@ func (n *connection) AlarmChanged() {
 	defer n.mu.Unlock()
 	for _, s := range n.sessions {
 		if s != nil {
+			s.setPaused(s.paused)
 			for _, l := range s.publishers {
 				l.updateCredit()
 			}

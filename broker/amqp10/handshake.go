@@ -1,6 +1,7 @@
 package amqp10
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -70,7 +71,7 @@ func (n *connection) exchangeHeader(want string) error {
 
 func (n *connection) readCredentials() (l auth.Login, err error) {
 	offered := symbols("PLAIN", "ANONYMOUS")
-	if n.UsesTLS() {
+	if n.HasCertificateUser() { // some clients prefer EXTERNAL to their password
 		offered = symbols("PLAIN", "ANONYMOUS", "EXTERNAL")
 	}
 	v, err := n.ask(amqp10.TypeSASLMechanisms.Of(offered), amqp10.TypeSASLInit)
@@ -142,6 +143,8 @@ func (n *connection) open(id *auth.Identity, mechanism string) error {
 		return err
 	}
 	n.reader.MaxFrameSize = maxFrameSize
+	// Only a write detects a lost client while backpressure stops the reader.
+	idle = min(cmp.Or(idle, idleTimeout), idleTimeout)
 	n.Out.Beat(idle/2, func() { n.Out.Append(func(b []byte) []byte { return append(b, amqp10.EmptyFrame...) }) })
 	n.FinishHandshake(2 * idleTimeout)
 	return nil

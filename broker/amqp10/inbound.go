@@ -34,6 +34,7 @@ type inbound struct {
 	count, credit uint32 // the standard's delivery-count and link-credit
 	pending       uint32 // deliveries without an outcome
 	revoked       bool   // credit was taken back, so the client may have exceeded it in good faith
+	abandoned     bool   // see abandonBlocked
 }
 
 func (l *inbound) open(request, reply *amqp10.Attach) (err error) {
@@ -50,7 +51,7 @@ func (l *inbound) open(request, reply *amqp10.Attach) (err error) {
 	switch text := string(t.Address.Bytes()); {
 	case err != nil:
 	case t.Dynamic:
-		l.address.key, err = l.declareTemporary()
+		l.address.key, err = l.declareTemporary(t.Capabilities)
 		t.Address = convert.QueueAddress(l.address.key)
 	case text == "":
 		l.kind = anonymousTarget
@@ -141,5 +142,8 @@ func (l *inbound) close() error {
 	l.session.conn.mu.Lock()
 	defer l.session.conn.mu.Unlock()
 	delete(l.session.publishers, l.serial)
+	if l.abandoned && l.pending > 0 && l.cause == nil {
+		l.cause = amqp10.Errorf(amqp10.ResourceLimitExceeded, "%d messages were dropped because an alarm blocks publishing", l.pending)
+	}
 	return err
 }

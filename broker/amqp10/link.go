@@ -20,8 +20,6 @@ type link struct {
 	handle  uint32
 	serial  uint32 // unlike the handle, not reused soon
 
-	temporary string // the queue of a dynamic node; only requests use it
-
 	// The connection's mu guards these fields.
 	state linkState
 	cause error // why the server detaches the link
@@ -134,6 +132,7 @@ func (s *session) detach(body amqp10.Value) error {
 	delete(s.links, d.Handle)
 	if in, ok := l.role.(*inbound); ok {
 		in.discardPartial()
+		in.abandonBlocked()
 		s.abandonTransactions(in)
 	}
 	s.Do(0, func() error { return l.finish(d.Closed) })
@@ -170,7 +169,7 @@ func (l *link) finish(closed bool) error {
 	if err := l.role.close(); err != nil {
 		return sessionError{err}
 	}
-	if err := l.deleteTemporary(); err != nil {
+	if err := s.deleteTemporary(l); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -185,21 +184,28 @@ func (l *link) finish(closed bool) error {
 }
 
 // declareTemporary creates the queue of a dynamic node.
-func (l *link) declareTemporary() (name string, err error) {
+func (l *link) declareTemporary(capabilities amqp10.Value) (name string, err error) {
+	if hasSymbol(capabilities, "temporary-topic") {
+		return "", amqp10.Errorf(amqp10.NotImplemented, "temporary topics are not supported; use a temporary queue")
+	}
 	q, err := l.session.DeclareQueue(l.session.Context(), broker.Queue{Exclusive: true})
-	l.temporary = q.Name
+	if err == nil {
+		l.session.temporary.Store(l, q.Name)
+	}
 	return q.Name, err
 }
 
-// deleteTemporary deletes that queue. If this is refused, it ends with the connection.
-func (l *link) deleteTemporary() error {
-	if l.temporary == "" {
-		return nil
+// deleteTemporary deletes that queue of a link or, with nil, of all links. If this is refused, the queue
+// ends with the connection.
+func (s *session) deleteTemporary(l *link) error {
+	for owner, name := range s.temporary.Range {
+		if l == nil || owner == l {
+			if _, err := s.DeleteQueue(s.conn.Context(), name.(string), false, false); interrupted(err) {
+				return err
+			}
+			s.temporary.Delete(owner)
+		}
 	}
-	if _, err := l.session.DeleteQueue(l.session.Context(), l.temporary, false, false); interrupted(err) {
-		return err
-	}
-	l.temporary = ""
 	return nil
 }
 

@@ -110,10 +110,11 @@ func messageCount(n uint64, err error) (int, amqp10.Value, error) {
 
 func (r *request) encodeQueue(q *frontend.QueueDetails) amqp10.Value {
 	text := convert.Text
+	boolean := map[bool]amqp10.Value{false: {0x56, 0}, true: {0x56, 1}} // the JavaScript client needs this encoding
 	return amqp10.Map.Of(
 		text("name"), text(q.Name), text("vhost"), text(r.session.Vhost()), text("type"), text(q.Type),
-		text("durable"), amqp10.Boolean(q.Durable), text("exclusive"), amqp10.Boolean(q.Exclusive),
-		text("auto_delete"), amqp10.Boolean(q.AutoDelete), text("arguments"), convert.Map(q.Arguments, amqp10.String),
+		text("durable"), boolean[q.Durable], text("exclusive"), boolean[q.Exclusive],
+		text("auto_delete"), boolean[q.AutoDelete], text("arguments"), convert.Map(q.Arguments, amqp10.String),
 		text("leader"), text(q.Leader), text("replicas"), arrayOf(amqp10.String, q.Replicas),
 		text("message_count"), amqp10.Ulong.Number(q.Ready), text("consumer_count"), amqp10.Uint.Number(uint64(q.Consumers)),
 	)

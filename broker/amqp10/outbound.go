@@ -103,7 +103,7 @@ func (l *outbound) consume(source *amqp10.Source, properties amqp10.Value) (err 
 
 func (l *outbound) findQueue(source *amqp10.Source) (string, error) {
 	if source.Dynamic {
-		return l.declareTemporary()
+		return l.declareTemporary(source.Capabilities)
 	}
 	a, err := parseAddress(string(source.Address.Bytes()))
 	if err == nil && a.exchange != "" {
@@ -119,11 +119,12 @@ func (l *outbound) deliver(d *broker.Delivery) {
 	n, m := l.session.conn, outgoing{link: l, tag: d.Tag, body: d.Message.Body}
 	m.head, m.footer = convert.Load(n.head[:0], d.Message)
 	n.head = m.head
-	if l.maxSize > 0 && uint64(m.size()) > l.maxSize {
+	tooLarge := l.maxSize > 0 && uint64(m.size()) > l.maxSize
+	if tooLarge {
 		l.failLocked(amqp10.Errorf(amqp10.MessageSizeExceeded, "a message of %d bytes exceeds the link's max-message-size of %d",
 			m.size(), l.maxSize))
 	}
-	if l.state != attached && (!l.settled || l.cause != nil) {
+	if tooLarge || l.state != attached && !l.settled { // a settled delivery cannot be requeued
 		l.withheld = append(l.withheld, d.Tag)
 		return
 	}

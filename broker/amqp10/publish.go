@@ -14,6 +14,7 @@ import (
 const serialMask = 1<<30 - 1
 
 var (
+	nullBody  = amqp10.TypeAMQPValue.Describe(nil)
 	accepted  = amqp10.TypeAccepted.Of()
 	released  = amqp10.TypeReleased.Of()
 	queueFull = rejected(amqp10.Errorf(amqp10.ResourceLimitExceeded, "a queue or the vhost has reached its limit of messages or bytes"))
@@ -23,6 +24,10 @@ func rejected(err error) amqp10.Value { return amqp10.TypeRejected.Of(encodeErro
 
 // receive takes ownership of a complete message. A returned error closes the connection.
 func (l *inbound) receive(r receipt, encoded []byte) error {
+	// RabbitMQ's Python client puts a null body before the properties.
+	if l.kind == managementTarget && bytes.HasPrefix(encoded, nullBody) {
+		encoded = append(encoded[len(nullBody):], nullBody...)
+	}
 	m, err := amqp10.ParseMessage(encoded)
 	switch {
 	case err != nil:
@@ -45,6 +50,11 @@ func (l *inbound) receive(r receipt, encoded []byte) error {
 	p.Token = uint64(l.serial)<<32 | uint64(r.id) | frontend.Returned
 	if r.settled {
 		p.Token ^= frontend.Returned | frontend.Unconfirmed
+	}
+	if n := l.session.conn; n.broker.HasAlarm() {
+		n.mu.Lock()
+		l.session.setPaused(true)
+		n.mu.Unlock()
 	}
 	return l.session.Publish(&p)
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
-	"github.com/warrenmq/warren/broker/internal/holder"
 	"github.com/warrenmq/warren/broker/internal/preface"
 	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/refusal"
@@ -19,8 +18,7 @@ import (
 
 // Config holds the dependencies and settings of a Server.
 type Config struct {
-	Frontend      frontend.Options // NewServer sets Protocol
-	Holder        *holder.Holder
+	Frontend      frontend.Options // needs a Holder; NewServer sets Protocol
 	FeatureLevel  func() uint16
 	ClusterName   func() string
 	Node, Version string
@@ -65,7 +63,7 @@ func (s *Server) ServeConn(socket net.Conn, other func(net.Conn)) {
 	case c == nil:
 		_ = socket.Close()
 	case protocol == preface.AMQP10:
-		s.front.ServeConn(c, s.config.Holder)
+		s.front.ServeConn(c, nil)
 	default:
 		other(c)
 	}

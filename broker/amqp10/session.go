@@ -2,6 +2,7 @@ package amqp10
 
 import (
 	"math"
+	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/protocol/amqp10"
@@ -20,6 +21,7 @@ type session struct {
 	number    uint16
 	outcomes  outcomes
 	unsettled unsettledSet
+	temporary sync.Map // the queue of each *link with a dynamic node
 
 	// Only the reader uses these fields.
 	links        map[uint32]*link // by handle, until the client detaches them
@@ -33,7 +35,9 @@ type session struct {
 	publishers   map[uint32]*inbound  // by serial
 	nextIncoming uint32               // transfer ID
 	window       window
-	stopped      bool // nothing more is sent
+	unconfirmed  []retired // see confirmLater
+	paused       bool      // the incoming window is closed
+	stopped      bool      // nothing more is sent
 }
 
 // begin starts a session.
@@ -134,7 +138,9 @@ func send[P amqp10.Composite](s *session, p P) {
 // sendFlow adds the session's state to f, and sends it. The caller holds the connection's mu.
 func (s *session) sendFlow(f amqp10.Flow) {
 	f.NextIncomingID, f.NextOutgoingID = amqp10.Some(s.nextIncoming), s.window.nextTransfer
-	f.IncomingWindow, f.OutgoingWindow = openWindow, openWindow
+	if f.OutgoingWindow = openWindow; !s.paused {
+		f.IncomingWindow = openWindow
+	}
 	send(s, &f)
 }
 
@@ -147,9 +153,10 @@ func (s *session) fail(err error) {
 // releaseLinks frees what closing the channel does not. Only the reader may call it.
 func (s *session) releaseLinks() {
 	s.discardPartial()
-	for _, l := range s.links {
-		s.Do(0, l.deleteTemporary)
+	if s.conn.broker.HasAlarm() { // blocked publishes may have filled the request queue
+		s.AbandonBlocked()
 	}
+	s.Do(0, func() error { return s.deleteTemporary(nil) })
 	s.links, s.transactions = nil, nil
 }
 
@@ -184,6 +191,7 @@ func (s *session) stop(end amqp10.Value) {
 func (s *session) Failed(err error) {
 	s.conn.warn("ended AMQP 1.0 session after a client error", err)
 	s.stop(amqp10.TypeEnd.Of(encodeError(err)))
+	s.conn.Go(func() { _ = s.deleteTemporary(nil) }) // the channel runs no more requests
 }
 
 // PublishError implements frontend.ChannelHandler.

@@ -76,16 +76,39 @@ func (s *session) settle(d delivery, o settlement) (err error) {
 			return nil
 		})
 	}
-	if !o.settled {
+	switch {
+	case o.settled:
+	case o.kind == fsm.Acknowledge && d.tx == nil: // it has overtaken the queued requests
+		s.confirmLater(d, o.outcome)
+	default:
 		s.Do(0, func() error {
-			err := s.AwaitApplied()
-			if err == nil {
-				s.confirmSettlement(d, o.outcome)
-			}
-			return err
+			s.confirmLater(d, o.outcome)
+			return nil
 		})
 	}
 	return err
+}
+
+// confirmLater confirms a settlement once it is applied. One goroutine waits for all of them.
+func (s *session) confirmLater(d delivery, outcome amqp10.Descriptor) {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	if s.unconfirmed = append(s.unconfirmed, retired{d, outcome, false}); len(s.unconfirmed) == 1 {
+		due := s.unconfirmed
+		s.conn.Go(func() { s.confirmAll(due) })
+	}
+}
+
+func (s *session) confirmAll(due []retired) {
+	for len(due) > 0 && s.AwaitApplied() == nil && s.IsOpen() {
+		for _, r := range due {
+			s.confirmSettlement(r.delivery, r.outcome)
+		}
+		s.conn.mu.Lock()
+		due = append([]retired(nil), s.unconfirmed[len(due):]...)
+		s.unconfirmed = due
+		s.conn.mu.Unlock()
+	}
 }
 
 // annotate lets a request add headers to a delivery's message. An error detaches the link.

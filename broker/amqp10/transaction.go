@@ -26,7 +26,7 @@ type transaction struct {
 	retired    map[uint32]retired // by delivery ID
 }
 
-// retired is a delivery that has an outcome in a transaction.
+// retired is a delivery that has an outcome that is not applied yet.
 type retired struct {
 	delivery
 	outcome amqp10.Descriptor
@@ -37,7 +37,7 @@ func (t *transaction) fail(err error) { t.failure.CompareAndSwap(nil, errorOf(er
 
 // noteSettled records whether the client has since settled a delivery that is part of t.
 func (t *transaction) noteSettled(d delivery, settled bool) {
-	t.retired[d.id] = retired{d, t.retired[d.id].outcome, settled}
+	t.retired[d.id] = retired{d, t.retired[d.id].outcome, settled || t.retired[d.id].settled}
 }
 
 func (s *session) findTransaction(id amqp10.Value) (*transaction, error) {
@@ -117,8 +117,10 @@ func (s *session) settleInTransaction(id amqp10.Value, list []delivery, o settle
 	}
 	for _, d := range list {
 		switch {
-		case t != nil && d.tx == t:
-			t.noteSettled(d, o.settled)
+		case t != nil && d.tx != nil && !d.tx.discharged:
+			if d.tx.noteSettled(d, o.settled); d.tx != t {
+				t.fail(errNotOutstanding)
+			}
 		case t != nil:
 			if err := s.retire(t, d, o); err != nil {
 				return err

@@ -27,8 +27,8 @@ var _ relay.ResumingFront = (*amqpFront)(nil)
 func newAMQPFront(b *broker.Broker, h *holder.Holder, m *fsm.Machine, c *Config, node string) *amqpFront {
 	return &amqpFront{holder: h, machine: m, amqp091: amqp.NewServer(b, c.AMQP),
 		amqp10: amqp10.NewServer(amqp10.Config{
-			Frontend: frontend.Options{Broker: b, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
-			Holder:   h, FeatureLevel: m.FeatureLevel, ClusterName: b.ClusterName, Node: node, Version: c.Cluster.Version,
+			Frontend:     frontend.Options{Broker: b, Holder: h, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
+			FeatureLevel: m.FeatureLevel, ClusterName: b.ClusterName, Node: node, Version: c.Cluster.Version,
 			MaxMessage: c.AMQP.MaxMessage, CollectMemory: int(c.Memory.InFlight), WebSocketOrigins: c.WebSocketOrigins})}
 }
 

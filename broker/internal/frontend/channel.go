@@ -39,7 +39,7 @@ type Channel struct {
 	// publishing is the context of the operations that an alarm can block. It is cancelled when the
 	// channel closes, or earlier to abandon them.
 	publishing     context.Context
-	stopPublishing context.CancelFunc
+	stopPublishing context.CancelFunc // the reader replaces it, with both Session.mu and mu
 
 	// Only the reader uses these fields.
 	tx        *Transaction  // nil unless the channel is transactional

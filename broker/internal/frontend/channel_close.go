@@ -1,6 +1,9 @@
 package frontend
 
-import "cmp"
+import (
+	"cmp"
+	"context"
+)
 
 // The stages in the life cycle of a channel.
 const (
@@ -129,6 +132,22 @@ func (c *Channel) abortBlockedPublishes() {
 	if c.session.alarms.Blocked() { // the watcher handles an alarm that starts later
 		c.stopPublishing()
 	}
+}
+
+// AbandonBlocked drops the publishes and commits so far that have to wait, as closing does during an
+// alarm. They get no confirm, and the channel stays open.
+func (c *Channel) AbandonBlocked() {
+	next, stop := context.WithCancel(c.context)
+	c.session.mu.Lock()
+	c.mu.Lock()
+	c.stopPublishing()
+	c.stopPublishing = stop
+	c.mu.Unlock()
+	c.session.mu.Unlock()
+	c.Do(0, func() error {
+		c.publishing = next
+		return nil
+	})
 }
 
 // closeFailed releases a failed channel and tells its handler, at most once. It must run in order

@@ -192,6 +192,12 @@ func (c *Conn) Peer() string { return c.socket.RemoteAddr().String() }
 // UsesTLS reports whether the client connected with TLS.
 func (c *Conn) UsesTLS() bool { return netio.TLSOf(c.socket.Conn) != nil }
 
+// HasCertificateUser reports whether the client has presented a certificate that names a user.
+func (c *Conn) HasCertificateUser() bool {
+	secure := netio.TLSOf(c.socket.Conn)
+	return secure != nil && secure.User != ""
+}
+
 // CountRefusal counts a request that was answered with an error, in the node's statistics.
 func (c *Conn) CountRefusal() { c.options.Broker.Refused() }
 

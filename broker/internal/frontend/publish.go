@@ -174,7 +174,9 @@ func (p *singlePublish) run() error {
 	} else {
 		err = c.backend.Publish(c.publishing, p.list[:], done)
 	}
-	if err == nil && m.Upload != 0 {
+	if err != nil {
+		c.abandonUpload(m.Upload)
+	} else if m.Upload != 0 {
 		c.uploads.remove(m.Upload)
 	}
 	return err

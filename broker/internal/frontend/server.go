@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -16,6 +17,8 @@ type Options struct {
 	Broker   *broker.Broker
 	Logger   *slog.Logger
 	Protocol protocols.Protocol
+	// Holder, which may be nil, replaces a nil argument of Serve and ServeConn.
+	Holder *holder.Holder
 	// HandshakeTimeout limits all reads until [Conn.FinishHandshake].
 	HandshakeTimeout time.Duration
 	// EndsWithOutput is for a protocol that ends a connection by closing Conn.Out: the socket closes
@@ -37,7 +40,7 @@ func NewServer(o Options, serve func(*Conn)) *Server {
 }
 
 // Serve accepts clients, within the node's socket limit, until the caller closes l. Their sessions
-// are opened in h or, if it is nil, in this node's broker.
+// are opened in h or, without any holder, in this node's broker.
 func (s *Server) Serve(l net.Listener, h *holder.Holder) {
 	b := s.options.Broker
 	s.acceptor.Accept(l, func(socket net.Conn) {
@@ -69,6 +72,7 @@ func (s *Server) ServeConn(socket net.Conn, h *holder.Holder) {
 
 // track returns a connection whose handshake has started, or nil if the server is closed.
 func (s *Server) track(socket net.Conn, h *holder.Holder) *Conn {
+	h = cmp.Or(h, s.options.Holder)
 	var b backend = holderBackend{h}
 	if h == nil {
 		b = directBackend{s.options.Broker}
