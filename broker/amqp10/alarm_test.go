@@ -3,6 +3,7 @@ package amqp10_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	wire "github.com/warrenmq/warren/protocol/amqp10"
 )
@@ -59,6 +60,20 @@ func TestClosingDuringAnAlarm(t *testing.T) {
 		c.setAlarm(false)
 		links[2].fill("q", large(1100_000))
 		c.equal(c.ready("q"), 1)
+	})
+}
+
+func TestBusySenderLeavesConsumersRunningDuringAnAlarm(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		sender, l, sent := s.sender("q"), s.receiver("q"), 0
+		for c.memory.Store(2 * memoryLimit); s.serverWindow > 0 && sender.count != sender.limit; sent++ {
+			sender.post(large(10_000))
+			s.pass(2 * time.Millisecond)
+		}
+		stored := l.drain(10_000)
+		c.equal(len(stored) < sent, true)
+		c.setAlarm(false)
+		c.equal([]any{sender.detach(), len(s.outcomes), len(stored) + c.ready("q")}, []any{clean, sent, sent})
 	})
 }
 

@@ -35,6 +35,13 @@ func TestHandshake(t *testing.T) {
 			answer, _ := io.ReadAll(socket)
 			c.equal(string(answer), wire.SASLHeader)
 		}
+		s.flow(wire.Flow{Echo: true})
+		s.until("echo", func() bool { return s.serverWindow > 0 })
+		challenged := c.Dial(c.node.AMQPAddr())
+		init := wire.AppendValueFrame([]byte(wire.SASLHeader), 0, wire.TypeSASLInit.Of(symbol("PLAIN")))
+		_, _ = challenged.Write(wire.AppendValueFrame(init, 0, wire.TypeSASLResponse.Of(root.Field(1))))
+		answers, _ := io.ReadAll(challenged)
+		c.equal(strings.HasSuffix(string(answers), string(wire.TypeSASLOutcome.Of(wire.Ubyte.Number(0)))), true)
 		for i, test := range []struct {
 			init wire.Value
 			open wire.Open
@@ -87,6 +94,11 @@ func TestBadFramesRequeueDeliveries(t *testing.T) {
 			{frame(nil, 0, wire.TypeFlow.Describe(wire.Value{0xc0, 1, 200})), wire.DecodeError, ""},
 			{frame(nil, 0, wire.TypeEnd.Of(nested)), wire.DecodeError, ""},
 			{frame(nil, 0, wire.TypeFlow.Of(text("x"))), wire.DecodeError, ""},
+			{frame(nil, 0, wire.TypeBegin.Of()), wire.DecodeError, ""},
+			{frame(nil, 0, wire.TypeAttach.Of()), wire.DecodeError, ""},
+			{frame(nil, 0, wire.TypeTransfer.Of()), wire.DecodeError, ""},
+			{frame(nil, 0, wire.TypeDisposition.Of()), wire.DecodeError, ""},
+			{frame(nil, 0, wire.TypeDetach.Of()), wire.DecodeError, ""},
 			{frame(nil, 0, root), wire.DecodeError, ""},
 			{frame(nil, 0, wire.TypeOpen.Of()), wire.IllegalState, ""},
 			{frame(nil, 1, wire.TypeEnd.Of()), wire.IllegalState, ""},
@@ -94,6 +106,7 @@ func TestBadFramesRequeueDeliveries(t *testing.T) {
 			{wire.AppendFrame(nil, 64, &wire.Begin{}), wire.FramingError, ""},
 			{wire.AppendFrame(nil, 0, &wire.Attach{}), "", wire.HandleInUse},
 			{wire.AppendFrame(nil, 0, &wire.Detach{Handle: 9}), "", wire.UnattachedHandle},
+			{wire.AppendFrame(nil, 0, &wire.Transfer{Handle: 9}), "", wire.UnattachedHandle},
 			{wire.AppendFrame(nil, 0, &wire.Transfer{}), "", wire.IllegalState},
 			{frame(nil, 0, described("amqp:end:list", wire.Value{0x45})), "", clean},
 		} {
@@ -217,5 +230,21 @@ func TestListingsMetricsAndEvents(t *testing.T) {
 				c.equal(strings.Contains(body, part), true, part)
 			}
 		}
+	})
+}
+
+func TestUnknownResultsGetNoOutcome(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		s.fill("q", "a")
+		sender, l, tx, m := s.sender("q"), s.receiver("q"), s.begin().transaction(), s.begin().manager()
+		held := l.get()
+		tx.publish("q", "b")
+		c.Partition(c.node)
+		put(s, &wire.Disposition{Receiver: true, First: held.id, State: accepted})
+		publish, commit, request := sender.post("c"), tx.post(tx.discharge(false)), m.ask("PUT /queues/new", nil)
+		put(s, &wire.Detach{Handle: l.handle})
+		s.pass(time.Minute)
+		c.equal([]any{s.closed, l.detached}, []any{wire.ConnectionForced, ""})
+		c.equal([]any{s.outcomes[publish], tx.outcomes[commit], m.requests.outcomes[request], s.confirmed[held.id]}, "[[] [] [] []]")
 	})
 }

@@ -202,9 +202,12 @@ func FuzzFrameSequences(f *testing.F) {
 			s.fill("q", strings.Repeat("m "+large(20_000)+" ", 5))
 			for range 12 {
 				s := randomClient{c.login(root, wire.Open{MaxFrameSize: some(8192)}).beginWith(5), r, map[uint32]wire.Attach{}}
-				for range 300 {
-					s.step()
+				for i := range 300 {
+					if s.step(); i == 150 {
+						pick(r, func() {}, c.changeLeader, func() { c.setAlarm(true) })()
+					}
 				}
+				c.setAlarm(false)
 				if r.IntN(3) > 0 { // the session holds nothing without its links
 					for handle := range s.requested {
 						put(s.session, &wire.Detach{Handle: handle})

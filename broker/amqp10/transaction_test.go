@@ -109,6 +109,13 @@ func TestConcurrentTransactions(t *testing.T) {
 		b.accept(held[1], true)
 		c.equal([]any{b.commit(), a.rollback(), c.ready("q")}, []any{wire.TransactionRollback, "accepted", 1})
 
+		a = s.transaction() // the client repeats a state after its rollback
+		m := l.get()
+		a.accept(m, false)
+		c.equal([]any{a.rollback(), c.ready("q")}, "[accepted 0]")
+		a.accept(m, true)
+		c.equal(c.ready("q"), 1)
+
 		c.equal(a.send("m"), wire.DecodeError)
 		c.equal(a.send(wire.TypeAMQPValue.Describe(wire.TypeDeclare.Of(text("global")))), wire.NotImplemented)
 		for range 16 {
