@@ -2,8 +2,10 @@ package amqp10_test
 
 import (
 	"fmt"
+	"net"
 	"reflect"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -68,23 +70,29 @@ func (c *cluster) disconnect() {
 		_ = client.socket.Close()
 	}
 	c.clients = nil
-	for _, path := range []string{"amqp.amqp10.collecting.bytes", "broker.waiting.bytes.v", "broker.outgoing.bytes.v",
-		"broker.outgoing.reserved.v", "amqp.holder.inFlight.v", "amqp.holder.replies.bytes.v"} {
-		c.Await("the release of "+path, func() bool { return c.private(path).IsZero() })
+	for _, path := range []string{"broker.waiting.bytes", "broker.outgoing.bytes", "broker.outgoing.reserved",
+		"amqp.holder.inFlight", "amqp.holder.replies.bytes"} {
+		c.Await("the release of "+path, func() bool { return private[atomic.Int64](c, path).Load() == 0 })
 	}
-	c.Await("the end of the connections", func() bool { return c.private("amqp.amqp10.front.acceptor.sockets").Len() == 0 })
+	const acceptor, collecting = "amqp.amqp10.front.acceptor.", "amqp.amqp10.collecting."
+	c.Await("the end of the connections", func() bool {
+		mu := private[sync.Mutex](c, acceptor+"mu")
+		mu.Lock()
+		defer mu.Unlock()
+		return len(*private[map[net.Conn]func()](c, acceptor+"sockets")) == 0
+	})
+	c.equal(*private[int](c, collecting+"bytes"), 0, "collected bytes")
 }
 
 // private returns a field of the node's server, for the budgets that no API reports.
-func (c *cluster) private(path string) reflect.Value {
-	synctest.Wait()
+func private[T any](c *cluster, path string) *T {
 	v := reflect.ValueOf(c.node.Server)
 	for name := range strings.SplitSeq(path, ".") {
 		if v = reflect.Indirect(v).FieldByName(name); !v.IsValid() {
 			c.Fatalf("%s has no field %s", path, name)
 		}
 	}
-	return v
+	return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Interface().(*T)
 }
 
 func (c *cluster) ok(err error) {
@@ -121,7 +129,7 @@ func (c *cluster) setAlarm(on bool) {
 	if c.memory.Store(0); on {
 		c.memory.Store(2 * memoryLimit)
 	}
-	c.Await("the alarm to change", func() bool { return c.private("amqp.holder.alarm.blocked.v").IsZero() != on })
+	c.Await("the alarm to change", func() bool { return private[atomic.Bool](c, "amqp.holder.alarm.blocked").Load() == on })
 }
 
 // changeLeader crashes the leader, or moves the leadership if that node has the clients.

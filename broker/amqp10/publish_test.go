@@ -94,7 +94,7 @@ func TestSenderCreditThroughALeaderChange(t *testing.T) {
 		for i := range 2500 {
 			s.until("credit", func() bool { return l.count != l.limit })
 			if l.transfer(wire.Transfer{Settled: i%2 == 0}, "m"); i == 1500 {
-				time.Sleep(3 * time.Millisecond)
+				s.pass(3 * time.Millisecond)
 				c.changeLeader()
 			}
 		}

@@ -78,7 +78,7 @@ func (s *Server) identify(socket net.Conn) (net.Conn, preface.Protocol) {
 	deadline := time.Now().Add(o.HandshakeTimeout)
 	_ = socket.SetDeadline(deadline)
 	protocol, read, err := preface.Read(socket)
-	c := preface.Replay(socket, read)
+	c := preface.Replay(socket, read, o.HandshakeTimeout-time.Until(deadline))
 	switch {
 	case err != nil:
 		return nil, protocol

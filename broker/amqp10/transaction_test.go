@@ -135,7 +135,7 @@ func TestCommitThroughALeaderChange(t *testing.T) {
 			tx.accept(l.get(), step%2 == 0)
 			tx.publish("q", "out")
 			id := tx.post(tx.discharge(false))
-			time.Sleep(time.Duration(step) * 1300 * time.Microsecond)
+			s.pass(time.Duration(step) * 1300 * time.Microsecond)
 			c.changeLeader()
 			c.equal([]any{tx.outcome(id), s.end(), s.begin().receiver("q").drain(9)}, "[accepted no error [out]]", step)
 		})
@@ -149,14 +149,14 @@ func TestConsumerTimeoutPreventsACommit(t *testing.T) {
 		s.fill("timed", "a")
 		s.fill("q", "b c")
 		for wait := time.Duration(0); !c.Failed(); wait -= time.Millisecond {
-			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+			s.pass(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 			tx, l, others := s.transaction(), s.receiver("timed"), s.receiver("q").drain(2)
 			m := l.get()
 			if start := time.Now(); wait == 0 {
 				c.equal(l.await(&l.detached), wire.PreconditionFailed)
 				wait = time.Since(start)
 			} else {
-				time.Sleep(wait)
+				s.pass(wait)
 			}
 			for _, m := range []*message{others[0], m, others[1]} {
 				tx.accept(m, true)

@@ -78,7 +78,7 @@ func (r *connection) run() {
 			s.broker.Greeted(r.client)
 			s.broker.Leave(1)
 			r.sockets--
-			serve(preface.Replay(r.client, header))
+			serve(preface.Replay(r.client, header, 0))
 			return
 		}
 		if lost := r.forward(upstream, header); !lost {

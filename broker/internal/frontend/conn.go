@@ -71,7 +71,11 @@ func (c *Conn) run(serve func(*Conn)) {
 			_ = c.socket.Close()
 		}
 	})
-	c.reads.SetDeadline(time.Now().Add(c.options.HandshakeTimeout))
+	timeout := c.options.HandshakeTimeout
+	if socket, ok := c.socket.Conn.(interface{ Elapsed() time.Duration }); ok { // see preface.Replay
+		timeout -= socket.Elapsed()
+	}
+	c.reads.SetDeadline(time.Now().Add(timeout))
 	serve(c)
 	if s := c.session; s != nil && !s.closed {
 		s.Drain(false)

@@ -58,11 +58,15 @@ func Read(c net.Conn) (Protocol, []byte, error) {
 }
 
 // Replay returns a connection that yields the bytes that were read from c, and then continues with c.
-func Replay(c net.Conn, read []byte) net.Conn { return &replayed{c, read} }
+// The time that has elapsed counts against the front end's handshake timeout.
+func Replay(c net.Conn, read []byte, elapsed time.Duration) net.Conn {
+	return &replayed{c, read, elapsed}
+}
 
 type replayed struct {
 	net.Conn
-	first []byte
+	first   []byte
+	elapsed time.Duration
 }
 
 func (r *replayed) Read(b []byte) (int, error) {
@@ -74,5 +78,6 @@ func (r *replayed) Read(b []byte) (int, error) {
 	return n, nil
 }
 
+func (r *replayed) Elapsed() time.Duration  { return r.elapsed }
 func (r *replayed) CloseWrite() error       { return netio.CloseWrite(r.Conn) }
 func (r *replayed) TLSInfo() *netio.TLSInfo { return netio.TLSOf(r.Conn) }

@@ -36,7 +36,7 @@ func FuzzRead(f *testing.F) {
 		if want, ok := known[input]; ok && got != want || (err != nil) != (len(input) < 8) || len(read) > maxRequestBytes+1024 {
 			t.Fatalf("got protocol %d and %v after %d bytes", got, err, len(read))
 		}
-		if all, _ := io.ReadAll(Replay(c, read)); err == nil && string(all) != input {
+		if all, _ := io.ReadAll(Replay(c, read, 0)); err == nil && string(all) != input {
 			t.Fatalf("replayed %q", all)
 		}
 	})
