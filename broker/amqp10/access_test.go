@@ -92,6 +92,7 @@ func TestResourceLimits(t *testing.T) {
 		start := time.Now()
 		s.fill("q", strings.Repeat("m ", 30))
 		c.equal(time.Since(start).Round(time.Second), "3s")
-		c.equal(s.begin().closed, wire.NotAllowed)
+		third := s.begin()
+		c.equal([]any{third.end(), s.sender("q").send("m")}, []any{wire.NotAllowed, "accepted"})
 	})
 }

@@ -28,6 +28,7 @@ type connection struct {
 
 	// Only the reader uses these fields.
 	collected       collectAccount
+	refused         [maxSessions]bool // sessions that were ended at once, and await the client's end
 	lastTransaction uint64
 	unsentLimits    *frontend.Channel // a channel whose SendLimits is due; may be nil
 	properties      []byte            // scratch space
@@ -37,6 +38,11 @@ type connection struct {
 	head          []byte                // scratch space
 	responseBytes int                   // of management responses that wait for credit or a window
 }
+
+var (
+	_ frontend.Withholder   = (*connection)(nil)
+	_ frontend.AlarmHandler = (*connection)(nil)
+)
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
 	n := &connection{Conn: c, server: s, reader: amqp10.NewReader(c, loginFrameSize)}
@@ -85,6 +91,9 @@ func (n *connection) serve(f *amqp10.Frame) error {
 		return amqp10.Errorf(amqp10.DecodeError, "a frame has no performative, but the descriptor 0x%x", d)
 	case f.Channel >= maxSessions:
 		return amqp10.Errorf(amqp10.FramingError, "channel %d exceeds the channel-max of %d", f.Channel, maxSessions-1)
+	case n.refused[f.Channel]:
+		n.refused[f.Channel] = d != amqp10.TypeEnd
+		return nil
 	case d == amqp10.TypeBegin:
 		return n.begin(f)
 	case n.sessions[f.Channel] == nil || n.sessions[f.Channel].endReceived:
@@ -174,12 +183,14 @@ func (n *connection) sendValue(channel uint16, v amqp10.Value) {
 }
 
 // Deliver implements frontend.Handler.
-func (n *connection) Deliver(d broker.Delivery) {
+func (n *connection) Deliver(d broker.Delivery) { n.Offer(d) }
+
+// Offer implements frontend.Withholder.
+func (n *connection) Offer(d broker.Delivery) (sent bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l := n.sessions[d.Channel-1].consumers[d.ConsumerTag]; l != nil {
-		l.deliver(&d)
-	}
+	l := n.sessions[d.Channel-1].consumers[d.ConsumerTag]
+	return l != nil && l.deliver(&d)
 }
 
 // Cancelled implements frontend.Handler.

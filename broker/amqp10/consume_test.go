@@ -188,6 +188,32 @@ func TestClosedWindowPausesDeliveries(t *testing.T) {
 	})
 }
 
+func TestSettledLinkRequeuesWhatItHasNotSent(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		s.fill("q", "a b c d e f g h")
+		for i, end := range []func(*link) string{(*link).detach, (*link).end, (*link).close} {
+			l := s.beginWith(1).attach(settled(from(wire.Source{Address: text("q")}))).grant(9)
+			l.next()
+			c.changeLeader()
+			l.widen(1)
+			l.next()
+			c.equal([]any{end(l), c.ready("q")}, []any{clean, 6 - 2*i})
+		}
+	})
+}
+
+func TestQuorumRedeliveryHasItsCount(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		c.declare("quorum", table{"x-queue-type": "quorum"})
+		for queue, want := range map[string]string{"q": "<nil>", "quorum": "1"} {
+			s.fill(queue, "m")
+			l := s.receiver(queue)
+			s.settle(l.get(), wire.TypeReleased.Of())
+			c.equal(l.get().Annotations["x-delivery-count"], want)
+		}
+	})
+}
+
 func TestStreamsThroughALeaderChange(t *testing.T) {
 	run(t, func(c *cluster, s *session) {
 		c.declare("s", stream)

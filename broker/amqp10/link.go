@@ -190,7 +190,9 @@ func (l *link) declareTemporary(capabilities amqp10.Value) (name string, err err
 	}
 	q, err := l.session.DeclareQueue(l.session.Context(), broker.Queue{Exclusive: true})
 	if err == nil {
-		l.session.temporary.Store(l, q.Name)
+		l.session.conn.mu.Lock()
+		defer l.session.conn.mu.Unlock()
+		l.session.temporary[l] = q.Name
 	}
 	return q.Name, err
 }
@@ -198,12 +200,18 @@ func (l *link) declareTemporary(capabilities amqp10.Value) (name string, err err
 // deleteTemporary deletes that queue of a link or, with nil, of all links. If this is refused, the queue
 // ends with the connection.
 func (s *session) deleteTemporary(l *link) error {
-	for owner, name := range s.temporary.Range {
+	var names []string
+	s.conn.mu.Lock()
+	for owner, name := range s.temporary {
 		if l == nil || owner == l {
-			if _, err := s.DeleteQueue(s.conn.Context(), name.(string), false, false); interrupted(err) {
-				return err
-			}
-			s.temporary.Delete(owner)
+			names = append(names, name)
+			delete(s.temporary, owner)
+		}
+	}
+	s.conn.mu.Unlock()
+	for _, name := range names {
+		if _, err := s.DeleteQueue(s.conn.Context(), name, false, false); interrupted(err) {
+			return err
 		}
 	}
 	return nil

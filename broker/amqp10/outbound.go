@@ -114,21 +114,21 @@ func (l *outbound) findQueue(source *amqp10.Source) (string, error) {
 
 func (l *outbound) start() { l.session.conn.Go(l.applyFlows) }
 
-// deliver sends a message of the link's consumer. The caller holds the connection's mu.
-func (l *outbound) deliver(d *broker.Delivery) {
+// deliver sends a message of the link's consumer, now or later. The caller holds the connection's mu.
+func (l *outbound) deliver(d *broker.Delivery) (sent bool) {
 	n, m := l.session.conn, outgoing{link: l, tag: d.Tag, body: d.Message.Body}
-	m.head, m.footer = convert.Load(n.head[:0], d.Message)
+	m.head, m.footer = convert.Load(n.head[:0], d.Message, d.Quorum)
 	n.head = m.head
-	tooLarge := l.maxSize > 0 && uint64(m.size()) > l.maxSize
-	if tooLarge {
+	if l.maxSize > 0 && uint64(m.size()) > l.maxSize {
 		l.failLocked(amqp10.Errorf(amqp10.MessageSizeExceeded, "a message of %d bytes exceeds the link's max-message-size of %d",
 			m.size(), l.maxSize))
 	}
-	if tooLarge || l.state != attached && !l.settled { // a settled delivery cannot be requeued
+	if l.state != attached {
 		l.withheld = append(l.withheld, d.Tag)
-		return
+		return false
 	}
 	l.send(&m)
+	return l.unsent == 0
 }
 
 // send uses a credit for a message. The caller holds the connection's mu.

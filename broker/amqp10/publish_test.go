@@ -131,7 +131,7 @@ func TestSizeLimits(t *testing.T) {
 		small.Source = wire.TypeSource.Of(text("settled"))
 		l = s.attach(settled(small)).grant(9)
 		c.equal(l.await(&l.detached), wire.MessageSizeExceeded)
-		c.equal(len(l.inbox)+c.ready("settled"), 2, "messages that fit")
+		c.equal(c.ready("settled"), 3)
 	}, func(c *server.Config) { c.AMQP.MaxMessage = limit })
 }
 

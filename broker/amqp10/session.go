@@ -2,9 +2,9 @@ package amqp10
 
 import (
 	"math"
-	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 
@@ -21,7 +21,6 @@ type session struct {
 	number    uint16
 	outcomes  outcomes
 	unsettled unsettledSet
-	temporary sync.Map // the queue of each *link with a dynamic node
 
 	// Only the reader uses these fields.
 	links        map[uint32]*link // by handle, until the client detaches them
@@ -33,6 +32,7 @@ type session struct {
 	// The connection's mu guards these fields.
 	consumers    map[string]*outbound // by consumer tag
 	publishers   map[uint32]*inbound  // by serial
+	temporary    map[*link]string     // the queues of dynamic nodes
 	nextIncoming uint32               // transfer ID
 	window       window
 	unconfirmed  []retired // see confirmLater
@@ -57,10 +57,18 @@ func (n *connection) begin(f *amqp10.Frame) error {
 		return amqp10.Errorf(amqp10.IllegalState, "channel %d already has a session, or answers no begin", f.Channel)
 	}
 	s := &session{conn: n, number: f.Channel, links: map[uint32]*link{}, transactions: map[string]*transaction{},
-		consumers: map[string]*outbound{}, publishers: map[uint32]*inbound{}, nextIncoming: b.NextOutgoingID}
+		consumers: map[string]*outbound{}, publishers: map[uint32]*inbound{}, temporary: map[*link]string{},
+		nextIncoming: b.NextOutgoingID}
 	var err error
-	if s.Channel, err = n.broker.OpenChannel(number, s); err != nil {
+	if s.Channel, err = n.broker.OpenChannel(number, s); interrupted(err) {
 		return err
+	}
+	n.sendValue(f.Channel, amqp10.Append(nil, &amqp10.Begin{RemoteChannel: amqp10.Some(uint32(f.Channel)),
+		NextOutgoingID: firstSerial, IncomingWindow: openWindow, OutgoingWindow: openWindow, HandleMax: amqp10.Some(maxLinks - 1)}))
+	if err != nil {
+		n.refused[f.Channel] = true
+		s.Failed(err)
+		return nil
 	}
 	s.window = window{out: n.Out, channel: f.Channel, maxPayload: n.frameSize - transferOverhead, unsettled: &s.unsettled,
 		nextTransfer: firstSerial, nextDelivery: firstSerial, frames: b.IncomingWindow}
@@ -70,8 +78,6 @@ func (n *connection) begin(f *amqp10.Frame) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.sessions[f.Channel] = s
-	send(s, &amqp10.Begin{RemoteChannel: amqp10.Some(uint32(f.Channel)), NextOutgoingID: firstSerial,
-		IncomingWindow: openWindow, OutgoingWindow: openWindow, HandleMax: amqp10.Some(maxLinks - 1)})
 	return nil
 }
 
@@ -115,11 +121,14 @@ func (s *session) flow(body amqp10.Value) error {
 		return err
 	}
 	s.conn.mu.Lock()
-	s.window.update(f.NextIncomingID.Or(firstSerial), f.IncomingWindow)
+	sent := s.window.update(f.NextIncomingID.Or(firstSerial), f.IncomingWindow)
 	if f.Echo && !f.Handle.Set {
 		s.sendFlow(amqp10.Flow{})
 	}
 	s.conn.mu.Unlock()
+	if sent != nil {
+		s.SettleNow(fsm.Acknowledge, sent...)
+	}
 	if f.Handle.Set {
 		if l := s.link(f.Handle.N); l != nil {
 			l.role.flow(f)

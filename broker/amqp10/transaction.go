@@ -76,9 +76,8 @@ func (l *inbound) coordinate(r receipt, m *amqp10.Message) error {
 	}
 	s.conn.lastTransaction++
 	id := strconv.FormatUint(s.conn.lastTransaction, 10)
-	t := &transaction{Transaction: s.NewTransaction(), id: amqp10.Binary.Text(id), coordinator: l,
-		queues: map[string]bool{}, retired: map[uint32]retired{}}
-	s.transactions[id] = t
+	t := &transaction{id: amqp10.Binary.Text(id), coordinator: l, queues: map[string]bool{}, retired: map[uint32]retired{}}
+	t.Transaction, s.transactions[id] = s.NewTransaction(t.fail), t
 	l.answer(r, amqp10.TypeDeclared.Of(t.id))
 	return nil
 }
@@ -95,6 +94,10 @@ func bodyValue(m *amqp10.Message) amqp10.Value {
 func (l *inbound) publishInTransaction(r receipt, m frontend.Message) error {
 	if r.tx.discharged {
 		return l.refuse(r, amqp10.Errorf(amqp10.UnknownTransaction, "the transaction was discharged during the transfer"))
+	}
+	if err := r.tx.failure.Load(); err != nil {
+		l.answer(r, rejected(amqp10.Errorf(amqp10.TransactionRollback, "the transaction cannot commit: %s", err.Description)))
+		return nil
 	}
 	if (address{exchange: m.Exchange, key: m.RoutingKey}).isQueue() {
 		r.tx.queues[m.RoutingKey] = true

@@ -58,6 +58,12 @@ func TestTransactionsAreAtomic(t *testing.T) {
 			"full queue":    {func(t transaction) string { t.publish("full", "m"); return t.commit() }, wire.TransactionRollback},
 			"missing queue": {func(t transaction) string { t.publish("", addressed("none")); return t.commit() }, wire.TransactionRollback},
 			"malformed":     {func(t transaction) string { t.publish("q", yes); return t.commit() }, wire.TransactionRollback},
+			"too large": {func(t transaction) string {
+				l := t.sender("q")
+				for l.outcome(l.transfer(wire.Transfer{State: t.state(nil)}, large(30_000))) == "accepted" {
+				}
+				return t.commit()
+			}, wire.TransactionRollback},
 			"incomplete": {func(t transaction) string {
 				t.sender("q").transfer(wire.Transfer{State: t.state(nil), More: true}, "m")
 				return t.commit()

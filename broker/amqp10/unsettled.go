@@ -17,8 +17,9 @@ type delivery struct {
 // unsettledSet holds a session's deliveries. A search may be long, so add does not wait for it. Safe
 // for concurrent use.
 type unsettledSet struct {
-	mu   sync.Mutex
-	byID map[uint32]delivery
+	mu    sync.Mutex
+	byID  map[uint32]delivery
+	spare []delivery // the next backing array of added
 
 	adding sync.Mutex
 	added  []delivery // not yet in byID
@@ -35,7 +36,7 @@ func (u *unsettledSet) lock() {
 	u.mu.Lock()
 	u.adding.Lock()
 	added := u.added
-	u.added = nil
+	u.added = u.spare[:0]
 	u.adding.Unlock()
 	if u.byID == nil {
 		u.byID = map[uint32]delivery{}
@@ -43,6 +44,7 @@ func (u *unsettledSet) lock() {
 	for _, d := range added {
 		u.byID[d.id] = d
 	}
+	u.spare = added
 }
 
 // find appends the deliveries in a range to an empty list, oldest first. Its cost follows the smaller

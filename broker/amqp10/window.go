@@ -54,13 +54,18 @@ func (w *window) keep(m outgoing, size int) {
 	w.waiting = append(w.waiting, m)
 }
 
-// update applies the window of a client that expects the transfer ID next.
-func (w *window) update(next, frames uint32) {
+// update applies the window of a client that expects the transfer ID next. It returns the tags of the
+// settled deliveries that this has sent, which the caller acknowledges.
+func (w *window) update(next, frames uint32) (settled []uint64) {
 	w.frames = remaining(w.nextTransfer, next, frames)
 	for len(w.waiting) > 0 && w.write(&w.waiting[0]) {
+		if m := &w.waiting[0]; m.link.settled {
+			settled = append(settled, m.tag)
+		}
 		w.waiting[0] = outgoing{}
 		w.waiting = w.waiting[1:]
 	}
+	return settled
 }
 
 // drop removes and returns the waiting messages of a link.

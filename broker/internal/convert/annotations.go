@@ -51,11 +51,14 @@ func Modified(annotations amqp10.Value) (headers []byte) {
 
 // appendAnnotations appends a delivery's annotations: its exchange and routing key, the headers that
 // do not stem from the original sections s, and the remaining original annotations.
-func appendAnnotations(b []byte, stored *fsm.Message, s *amqp10.Message, original bool) []byte {
+func appendAnnotations(b []byte, stored *fsm.Message, s *amqp10.Message, original, quorum bool) []byte {
 	m := beginMap(amqp10.TypeMessageAnnotations.Append(b), amqp10.Symbol)
 	m.b = appendText(amqp10.AppendBytes(m.b, amqp10.Symbol, exchangeAnnotation), amqp10.String, stored.Exchange)
 	m.b = appendText(amqp10.AppendBytes(m.b, amqp10.Symbol, keyAnnotation), amqp10.String, stored.RoutingKey)
 	m.pairs = 2
+	if quorum && stored.DeliveryCount > 0 {
+		m.add("x-delivery-count", amqp10.Long.Number(uint64(stored.DeliveryCount)))
+	}
 	p := amqp091.PropertyBytes(stored.Properties)
 	if kind, found := p.Value(amqp091.PropertyType); found && !original {
 		m.add(typeAnnotation, Text(string(kind)))

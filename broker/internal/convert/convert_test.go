@@ -45,7 +45,7 @@ func store(encoded []byte) (*fsm.Message, error) {
 }
 
 func load(m *fsm.Message) []byte {
-	head, footer := Load(nil, m)
+	head, footer := Load(nil, m, false)
 	return slices.Concat(head, m.Body, footer)
 }
 
@@ -181,7 +181,7 @@ func BenchmarkMessage(b *testing.B) {
 				v, payload, _ := amqp10.Split(frame)
 				m := must(amqp10.ParseMessage(must(payload, amqp10.Decode(v, &t))))
 				stored.Properties, stored.Body, _ = Store(stored.Properties[:0], &m)
-				head, _ = Load(head[:0], &stored)
+				head, _ = Load(head[:0], &stored, false)
 				out = amqp10.AppendFrame(out[:0], 0, &t, head, stored.Body)
 			}
 		})

@@ -16,15 +16,15 @@ import (
 )
 
 // Load appends to b what precedes the stored body in a delivery of m. The footer follows the body,
-// and aliases m.
-func Load(b []byte, m *fsm.Message) (head, footer []byte) {
+// and aliases m. A redelivery from a quorum queue also has its count as an annotation.
+func Load(b []byte, m *fsm.Message, quorum bool) (head, footer []byte) {
 	p := amqp091.PropertyBytes(m.Properties)
 	h := HeaderOf(p)
 	if h.FirstAcquirer = !m.Redelivered; m.DeliveryCount > 0 {
 		h.DeliveryCount = amqp10.Some(m.DeliveryCount)
 	}
 	s, original := Sections(p)
-	b = appendAnnotations(amqp10.Append(b, &h), m, &s, original)
+	b = appendAnnotations(amqp10.Append(b, &h), m, &s, original, quorum)
 	b = append(append(b, s.Properties...), s.Application...)
 	switch {
 	case s.IsData:

@@ -159,7 +159,10 @@ func (p *singlePublish) run() error {
 	if err == nil && p.tx != nil {
 		err = p.tx.publish(*m, p.sendBack, p.returnBytes)
 	}
-	if err != nil {
+	if err != nil && p.tx != nil && p.tx.refused != nil {
+		c.abandonUpload(m.Upload)
+		p.tx.refused(err)
+	} else if err != nil {
 		return c.handler.PublishError(err)
 	}
 	if p.tx != nil {

@@ -40,8 +40,8 @@ func (c *Channel) Settle(kind fsm.SettleKind, tag uint64, multiple bool, convert
 	return c.runOrEnqueue(0, request)
 }
 
-// SettleNow lets a request settle deliveries, outside of any transaction. It skips those that are
-// not outstanding.
+// SettleNow settles deliveries at once, outside of any transaction. It skips those that are not
+// outstanding. A request may call it too.
 func (c *Channel) SettleNow(kind fsm.SettleKind, tags ...uint64) {
 	for _, tag := range tags {
 		_ = c.backend.batchSettlement(kind, tag, false)

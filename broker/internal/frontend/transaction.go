@@ -9,6 +9,7 @@ import (
 // the channel's requests use it, so it needs no lock.
 type Transaction struct {
 	channel    *Channel
+	refused    func(error) // may be nil
 	operations []broker.Operation
 	returns    map[int]ReturnFunc // by index in operations
 	publishes  int                // number of publishes in operations
@@ -24,8 +25,11 @@ func (c *Channel) EnableTransactions() {
 	}
 }
 
-// NewTransaction returns a transaction for a protocol that can have several on a channel.
-func (c *Channel) NewTransaction() *Transaction { return &Transaction{channel: c} }
+// NewTransaction returns a transaction for a protocol that can have several on a channel. A publish
+// that it refuses is reported to refused, and does not fail the channel. The protocol must then roll back.
+func (c *Channel) NewTransaction(refused func(error)) *Transaction {
+	return &Transaction{channel: c, refused: refused}
+}
 
 // Within adds to t what f publishes and settles. Only the reader may call it.
 func (t *Transaction) Within(f func() error) error {

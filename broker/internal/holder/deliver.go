@@ -29,14 +29,38 @@ func (s *Session) deliver(d *link.Delivery) {
 		}
 		s.answer(&link.Answer{Op: d.Op})
 	case ch != nil && !ch.closed && ch.consumers[d.Consumer] != nil:
-		c := ch.consumers[d.Consumer]
-		delivery := ch.track(d, c, c.Consumer.AutoAck)
-		delivery.ConsumerTag, delivery.Queue = c.Consumer.Tag, c.Consumer.Queue
-		c.credit.use()
-		s.receiver.Deliver(delivery)
+		ch.deliverTo(ch.consumers[d.Consumer], d)
 	}
 	s.credit.left -= d.Cost()
 	s.renewCredit()
+}
+
+// Withholder is a receiver whose flow control may keep a delivery from its client. Offer replaces Deliver
+// for an auto-ack consumer with link credit. Unless it has sent the delivery, the front end settles it.
+type Withholder interface {
+	Offer(d broker.Delivery) (sent bool)
+}
+
+// deliverTo passes on a consumer's message. The caller holds the session's mu.
+func (ch *Channel) deliverTo(c *consumer, d *link.Delivery) {
+	var w Withholder
+	if c.credit != nil && c.Consumer.AutoAck {
+		w, _ = ch.session.receiver.(Withholder)
+	}
+	delivery := ch.track(d, c, c.Consumer.AutoAck && w == nil)
+	delivery.ConsumerTag, delivery.Queue = c.Consumer.Tag, c.Consumer.Queue
+	c.credit.use()
+	if w == nil {
+		ch.session.receiver.Deliver(delivery)
+	} else if w.Offer(delivery) {
+		entry, _ := ch.unacked.take(delivery.Tag)
+		ch.acknowledge(entry)
+	}
+}
+
+func (ch *Channel) acknowledge(d delivery) {
+	ch.pushSettlement(fsm.Acknowledge, true, d)
+	ch.session.holder.outbox.flushLater(ch.session)
 }
 
 // track assigns a delivery its tag and records it. With autoAck it also acknowledges the delivery,
@@ -48,8 +72,7 @@ func (ch *Channel) track(d *link.Delivery, c *consumer, autoAck bool) broker.Del
 	entry := delivery{tag: ch.lastTag, leaderTag: d.Tag, queue: d.Queue, sequence: m.Sequence,
 		count: m.DeliveryCount, consumer: c}
 	if autoAck {
-		ch.pushSettlement(fsm.Acknowledge, true, entry)
-		s.holder.outbox.flushLater(s)
+		ch.acknowledge(entry)
 	} else {
 		entry.at = s.now()
 		ch.unacked.add(entry)
