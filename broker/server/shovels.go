@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/shovel"
-	"github.com/warrenmq/warren/broker/internal/shovel/spool"
+	"github.com/warrenmq/warren/broker/internal/spool"
 )
 
 // unknownSpare limits the spool on a file system that does not report its free space, in bytes.

@@ -109,7 +109,7 @@ func TestAnnotationSurvivesLeaderChangeAndDeadLettering(t *testing.T) {
 		withChannel(t, deadLetters+more, func(t *testing.T, c scripted) {
 			tag, leader, result := c.get("q", ""), c.cluster.Leader(), make(chan error, 1)
 			go func() { result <- c.annotate(tag, "1") }()
-			synctest.Wait() // the request is on its way
+			synctest.Wait() // the request is in flight
 			time.Sleep(time.Duration(delay) * nodetest.Latency)
 			synctest.Wait()
 			leader.Kill()

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/shovel/spool"
+	"github.com/warrenmq/warren/broker/internal/spool"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
-	"github.com/warrenmq/warren/broker/internal/shovel/spool"
+	"github.com/warrenmq/warren/broker/internal/spool"
 	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )

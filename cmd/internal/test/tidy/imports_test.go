@@ -184,11 +184,11 @@ var allowedImports = map[string][]string{
 	traffic:                     {},
 	shovel + "/amqpclient":      {netio, reserved, shovel + "/spec", "cluster/pemfile", "protocol/amqp091"},
 	"fsm/internal/shoveltie":    {"fsm/internal/digest"},
-	shovel + "/spool":           {fairshare, vfs},
+	"broker/internal/spool":     {fairshare, vfs},
 	shovel + "/spec":            {jsontable, "protocol/amqp091"},
 
 	// These two use broker as the front ends do.
-	shovel: {"broker", auth, protocols, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091",
+	shovel: {"broker/internal/spool", "broker", auth, protocols, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091",
 		"broker/internal/connio", "broker/internal/fairshare", "broker/internal/nodeinfo"},
 	"broker/internal/definitions": {
 		"broker", auth, auth + "/password", jsontable, "broker/internal/parameter", shovel + "/spec", "fsm", text,
@@ -232,7 +232,7 @@ var allowedImports = map[string][]string{
 		"broker/diagnosis", "broker/internal/timeline", traffic,
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
 		auth, auth + "/oauth", "broker/internal/certname", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
-		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, shovel + "/spool", "cluster", "fsm",
+		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, "broker/internal/spool", "cluster", "fsm",
 		"protocol/...", vfs,
 	},
 

@@ -1,6 +1,5 @@
-// Package spool keeps deliveries on disk that a shovel has to read but has no memory for. The files
-// are not synced and do not outlast the process, because their messages are still unacknowledged at
-// the source.
+// Package spool keeps messages on disk that a node has to read but has no memory for. The files are not
+// synced and do not outlast the process, so the messages must not be acknowledged to their sender yet.
 package spool
 
 import (
