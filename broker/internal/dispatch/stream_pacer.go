@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"maps"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 // get, so the replays of a leadership share maxReplayReads concurrent reads, replayBytes for the
 // sizes of their reads and, while clients publish, one rate limit. Each reader is exempt from that
 // rate for catchUpFactor messages per new message of its stream, so that it gains on the publishers.
+// Vhosts divide the rate equally, and take turns for the reads.
 
 // replayLimits is what the replays of all streams share. The zero value is ready for use. Safe for
 // concurrent use; mu is a leaf. Times count from Env.Began.
@@ -23,17 +25,58 @@ type replayLimits struct {
 	readers atomic.Int64 // readers that replay
 
 	mu        sync.Mutex
-	published uint64        // publishes of all clients at the last observation
-	observed  time.Duration // time of the last observation
-	watching  bool          // there has been an observation
-	busyUntil time.Duration // the rate applies until then
-	booked    time.Duration // the reads so far have used the rate until then
+	published uint64                   // publishes of all clients at the last observation
+	observed  time.Duration            // time of the last observation
+	watching  bool                     // there has been an observation
+	busyUntil time.Duration            // the rate applies until then
+	booked    map[string]time.Duration // by vhost: its reads so far have used its share of the rate until then
+	lines     map[string]*readLine     // by vhost, while it has readers in line
+}
+
+// readLine keeps a vhost's further readers from queuing for replayLimits.reads ahead of other vhosts.
+type readLine struct {
+	admitted chan struct{}
+	readers  int
 }
 
 func (l *replayLimits) init() {
 	l.once.Do(func() {
 		l.reads, l.rate = make(chan struct{}, maxReplayReads), replayRatePerCPU*int64(runtime.GOMAXPROCS(0))
+		l.booked, l.lines = map[string]time.Duration{}, map[string]*readLine{}
 	})
+}
+
+// inTurn calls read as one of the concurrent reads, unless stopped or ended is closed first.
+func (l *replayLimits) inTurn(vhost string, stopped, ended <-chan struct{}, read func()) {
+	l.init()
+	line := l.countInLine(vhost, 1)
+	defer l.countInLine(vhost, -1)
+	for _, slots := range [...]chan struct{}{line.admitted, l.reads} {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-stopped:
+			return
+		case <-ended:
+			return
+		}
+	}
+	read()
+}
+
+func (l *replayLimits) countInLine(vhost string, change int) *readLine {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	line := l.lines[vhost]
+	if line == nil {
+		line = &readLine{admitted: make(chan struct{}, maxReplayReads)}
+		l.lines[vhost] = line
+	}
+	line.readers += change
+	if line.readers == 0 {
+		delete(l.lines, vhost)
+	}
+	return line
 }
 
 // share returns the plan of a replay's read without the rate. A read passes through its connection's
@@ -53,18 +96,20 @@ func (l *replayLimits) observe(published uint64, now time.Duration) time.Duratio
 	}
 	l.published, l.observed, l.watching = max(l.published, published), max(l.observed, now), true
 	if now >= l.busyUntil {
-		l.booked = 0
+		clear(l.booked)
 	}
 	return max(l.busyUntil-now, 0)
 }
 
-// book charges a read to the rate, and returns the time of that reader's next turn. Readers thus
-// take turns in the order of their reads.
-func (l *replayLimits) book(cost int64, now time.Duration) time.Duration {
+// book charges a read to its vhost's share of the rate, and returns the time of that reader's next
+// turn. A vhost's readers thus take turns in the order of their reads.
+func (l *replayLimits) book(vhost string, cost int64, now time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.booked = max(l.booked, now-replaySlack) + time.Duration(cost*int64(time.Second)/l.rate)
-	return l.booked
+	l.booked[vhost] = max(l.booked[vhost], now-replaySlack)
+	maps.DeleteFunc(l.booked, func(_ string, until time.Duration) bool { return until < now-replaySlack })
+	l.booked[vhost] += time.Duration(cost*int64(time.Second)/l.rate) * time.Duration(len(l.booked))
+	return l.booked[vhost]
 }
 
 // replayPace is one reader's use of the replayLimits. Only its goroutine uses it.
@@ -123,9 +168,9 @@ func (p *replayPace) plan(l *replayLimits, next, end, published uint64, now time
 }
 
 // record accounts for a planned read of some messages, at a cost in the unit of the rate.
-func (p *replayPace) record(l *replayLimits, plan readPlan, messages uint64, cost int64, now time.Duration) {
+func (p *replayPace) record(l *replayLimits, vhost string, plan readPlan, messages uint64, cost int64, now time.Duration) {
 	if plan.charged {
-		p.turn = l.book(cost, now)
+		p.turn = l.book(vhost, cost, now)
 	} else {
 		p.exempt -= min(p.exempt, messages)
 	}

@@ -215,3 +215,22 @@ func TestManyReplaysEachReadLess(t *testing.T) {
 		t.Errorf("the only replay has the plan %+v", plan)
 	}
 }
+
+func TestReplaysOfOneVhostDoNotStarveAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newReplayFixture(t, nil)
+		f.publish(10*pacedPerSecond, nil)
+		f.becomeBusy()
+		for range 100 {
+			f.read("first")
+		}
+		queue := f.d.queue
+		queue.Vhost = "other"
+		f.d = New(f.env, queue)
+		other := f.read("first")
+		during(5*time.Second, f.publishElsewhere)
+		if got, want := other.seen.Load(), uint64(5*pacedPerSecond/2); got < want*9/10 || got > want*11/10 {
+			t.Errorf("the other vhost replayed %d messages, want about %d", got, want)
+		}
+	})
+}

@@ -170,24 +170,23 @@ func (r *StreamReader) step() (more bool, wait readerWait, err error) {
 
 // readAndDeliver reads a batch and delivers as much of it as the consumer can take.
 func (r *StreamReader) readAndDeliver(plan readPlan) (more bool, wait readerWait, err error) {
-	env := r.dispatcher.env
-	if plan.replay {
-		select {
-		case env.replays.reads <- struct{}{}:
-			defer func() { <-env.replays.reads }()
-		case <-r.stopped:
-			return false, wait, nil
-		case <-env.Ended:
-			return false, wait, nil
-		}
+	if !plan.replay && len(r.filter.Expression) == 0 { // an expression can make a live read as costly
+		return r.readAndDeliverNow(plan)
 	}
+	d := r.dispatcher
+	d.env.replays.inTurn(d.queue.Vhost, r.stopped, d.env.Ended, func() { more, wait, err = r.readAndDeliverNow(plan) })
+	return more, wait, err
+}
+
+func (r *StreamReader) readAndDeliverNow(plan readPlan) (more bool, wait readerWait, err error) {
+	env := r.dispatcher.env
 	read, err := r.batch.read(env, r.dispatcher.queue.Number, r.next, plan, &r.filter)
 	if err != nil {
 		return false, wait, err
 	}
 	r.skipRemoved(read.First)
 	messages, cost := max(len(read.Messages), 1), r.batch.cost+int64(read.Oversized)
-	r.pace.record(&env.replays, plan, uint64(messages), cost, time.Since(env.Began))
+	r.pace.record(&env.replays, r.dispatcher.queue.Vhost, plan, uint64(messages), cost, time.Since(env.Began))
 	if read.Behind == 0 {
 		r.pace.count(&env.replays, false)
 	}
@@ -270,7 +269,8 @@ func (r *StreamReader) deliverNext(m *fsm.Message, age time.Duration) bool {
 // withMessage reads the first message from a sequence on, whose body has the given size, and calls
 // use with mu held. m is nil if there is none. The message is in memory only while the output budget
 // covers it.
-func (r *StreamReader) withMessage(from uint64, size int, use func(m *fsm.Message)) (more bool, wait readerWait, err error) {
+func (r *StreamReader) withMessage(from uint64, size int,
+	use func(m *fsm.Message, matches bool)) (more bool, wait readerWait, err error) {
 	d := r.dispatcher
 	if !d.env.Outgoing.ReserveFor(d.queue.Number, size) {
 		return false, readerWait{timeout: connio.ReserveRetry}, nil
@@ -285,18 +285,19 @@ func (r *StreamReader) withMessage(from uint64, size int, use func(m *fsm.Messag
 		m = &read.Messages[0]
 		m.Properties = streamarg.AppendWithOffset(nil, m.Properties, m.Sequence)
 	}
+	matches := m != nil && r.filter.Matches(m.Properties) // settlements must not wait for this
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	use(m)
+	use(m, matches)
 	return true, wait, nil
 }
 
 // deliverOversized delivers the next message, which is too large for a batch.
 func (r *StreamReader) deliverOversized(size int) (more bool, wait readerWait, err error) {
-	return r.withMessage(r.next, size, func(m *fsm.Message) {
+	return r.withMessage(r.next, size, func(m *fsm.Message, matches bool) {
 		switch {
 		case m == nil:
-		case r.filter.Matches(m.Properties):
+		case matches:
 			r.deliverNext(m, time.Since(r.dispatcher.env.Began))
 		default:
 			r.next = m.Sequence + 1
@@ -310,7 +311,7 @@ func (r *StreamReader) redeliver() (more bool, wait readerWait, err error) {
 	r.mu.Lock()
 	sequence := r.requeued[0]
 	r.mu.Unlock()
-	return r.withMessage(sequence, d.env.Machine.NextSize(d.queue.Number, 0, sequence), func(m *fsm.Message) {
+	return r.withMessage(sequence, d.env.Machine.NextSize(d.queue.Number, 0, sequence), func(m *fsm.Message, _ bool) {
 		switch {
 		case r.requeued[0] != sequence: // an earlier message was requeued during the read
 		case m == nil:
