@@ -71,17 +71,17 @@ func (c *cluster) disconnect() {
 	}
 	c.clients = nil
 	for _, path := range []string{"broker.waiting.bytes", "broker.outgoing.bytes", "broker.outgoing.reserved",
-		"amqp.holder.inFlight", "amqp.holder.replies.bytes"} {
+		"amqp.holder.inFlight", "amqp.holder.replies.bytes", "amqp.amqp10.partialMemory"} {
 		c.Await("the release of "+path, func() bool { return private[atomic.Int64](c, path).Load() == 0 })
 	}
-	const acceptor, collecting = "amqp.amqp10.front.acceptor.", "amqp.amqp10.collecting."
+	const acceptor = "amqp.amqp10.front.acceptor."
 	c.Await("the end of the connections", func() bool {
 		mu := private[sync.Mutex](c, acceptor+"mu")
 		mu.Lock()
 		defer mu.Unlock()
 		return len(*private[map[net.Conn]func()](c, acceptor+"sockets")) == 0
 	})
-	c.equal(*private[int](c, collecting+"bytes"), 0, "collected bytes")
+	c.equal(*private[uint64](c, "amqp.amqp10.config.Spool.all.files"), 0, "spooled files")
 }
 
 // private returns a field of the node's server, for the budgets that no API reports.

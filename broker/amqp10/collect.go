@@ -2,9 +2,10 @@ package amqp10
 
 import (
 	"bytes"
-	"slices"
+	"hash/maphash"
 
 	"github.com/warrenmq/warren/broker/internal/convert"
+	"github.com/warrenmq/warren/broker/internal/spool"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
@@ -12,8 +13,11 @@ import (
 const (
 	// maxOtherPartial is how many bytes a connection may collect besides one message of the largest size.
 	maxOtherPartial = 16 << 20
-	// minChunk is the size up to which the payloads of small frames are joined.
-	minChunk = 32 << 10
+	// maxPartialMemory is how much of that stays in memory. A transfer does not declare its size, so a
+	// larger message cannot reserve memory, and goes to the spool until it is complete.
+	maxPartialMemory = fsm.MaxInlineBody + maxFrameSize
+	// minPartialMemory replaces it while all connections together exceed Config.PartialMemory.
+	minPartialMemory = 32 << 10
 )
 
 // receipt identifies an incoming delivery for its outcome.
@@ -28,8 +32,7 @@ type incoming struct {
 	receipt
 	started bool
 	refusal error // the remaining frames are discarded
-	chunks  [][]byte
-	bytes   int
+	data    spool.Buffer
 }
 
 // transfer collects a delivery's frames, and passes on the complete message.
@@ -66,8 +69,8 @@ func (s *session) transfer(f *amqp10.Frame) error {
 	if t.MessageFormat.N != 0 {
 		p.refusal = amqp10.Errorf(amqp10.NotImplemented, "message-format 0x%x is not supported", t.MessageFormat.N)
 	}
-	if (t.More || p.chunks != nil) && p.refusal == nil && !t.Aborted {
-		p.refusal = l.collect(f.Payload)
+	if (t.More || p.data.Len() > 0) && p.refusal == nil && !t.Aborted {
+		p.refusal = l.collect(f.Payload, t.More)
 	}
 	if t.More && !t.Aborted && !is(p.refusal, amqp10.MessageSizeExceeded) {
 		return nil
@@ -82,35 +85,43 @@ func (s *session) transfer(f *amqp10.Frame) error {
 		return nil
 	case p.refusal != nil:
 		return l.refuse(p.receipt, p.refusal)
-	case p.chunks == nil:
+	case p.data.Len() == 0:
 		return l.receive(p.receipt, bytes.Clone(f.Payload))
+	case p.data.Len() == len(p.data.Tail):
+		return l.receive(p.receipt, p.data.Tail)
 	}
-	message := slices.Concat(p.chunks...)
-	p.chunks = nil
-	return l.receive(p.receipt, message)
+	return l.receiveSpooled(p.receipt, &p.data)
 }
 
-// collect keeps a frame's payload. It blocks while the node has no memory for it.
-func (l *inbound) collect(payload []byte) error {
-	p, n := &l.partial, l.session.conn
-	if err := l.checkSize(p.bytes + len(payload) - convert.MaxProperties); err != nil {
+// collect keeps a frame's payload.
+func (l *inbound) collect(payload []byte, more bool) error {
+	data, n := &l.partial.data, l.session.conn
+	if err := l.checkSize(data.Len() + len(payload) - convert.MaxProperties); err != nil {
 		return err
 	}
-	if n.collected.bytes > p.bytes && l.checkSize(n.collected.bytes-maxOtherPartial) != nil {
+	if n.partialBytes > data.Len() && l.checkSize(n.partialBytes-maxOtherPartial) != nil {
 		return amqp10.Errorf(amqp10.ResourceLimitExceeded, "incomplete messages on this connection have reached %d bytes; "+
-			"send large messages one at a time", n.collected.bytes)
+			"send large messages one at a time", n.partialBytes)
 	}
-	n.broker.Flush()
-	if err := n.server.collecting.acquire(n.Context(), &n.collected, n.broker.Vhost(), len(payload)); err != nil {
-		return err
-	}
-	p.bytes += len(payload)
-	if last := len(p.chunks) - 1; last >= 0 && len(p.chunks[last]) < minChunk {
-		p.chunks[last] = append(p.chunks[last], payload...)
-	} else {
-		p.chunks = append(p.chunks, bytes.Clone(payload))
+	data.Tail = append(data.Tail, payload...)
+	n.partialBytes += len(payload)
+	if size := len(data.Tail); !n.countPartialMemory(len(payload)) && more && size > 0 {
+		if err := data.Spill(n.server.config.Spool, maphash.String(n.server.seed, n.broker.Vhost())); err != nil {
+			l.discardData()
+			return spoolError(err)
+		}
+		n.countPartialMemory(-size)
 	}
 	return nil
+}
+
+// countPartialMemory changes the memory of incomplete messages, and reports whether it is within the limits.
+func (n *connection) countPartialMemory(change int) (fits bool) {
+	n.partialMemory += change
+	if n.server.partialMemory.Add(int64(change)) > n.server.config.PartialMemory {
+		return n.partialMemory <= minPartialMemory
+	}
+	return n.partialMemory <= maxPartialMemory
 }
 
 // checkSize returns an error if a body of at least this size is too large.
@@ -129,8 +140,15 @@ func (l *inbound) checkSize(size int) error {
 
 // discardPartial forgets the current delivery. If that is incomplete, its transaction cannot commit.
 func (l *inbound) discardPartial() {
-	if n := l.session.conn; l.partial.bytes > 0 {
-		n.server.collecting.release(&n.collected, n.broker.Vhost(), l.partial.bytes)
+	if l.partial.data.Len() > 0 {
+		l.discardData()
 	}
 	l.partial = incoming{}
+}
+
+func (l *inbound) discardData() {
+	data, n := &l.partial.data, l.session.conn
+	n.partialBytes -= data.Len()
+	n.countPartialMemory(-len(data.Tail))
+	data.Reset()
 }

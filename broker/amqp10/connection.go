@@ -27,7 +27,8 @@ type connection struct {
 	frameSize int // of outgoing frames
 
 	// Only the reader uses these fields.
-	collected       collectAccount
+	partialBytes    int               // of incomplete messages
+	partialMemory   int               // the part of them that is not in the spool
 	refused         [maxSessions]bool // sessions that were ended at once, and await the client's end
 	lastTransaction uint64
 	unsentLimits    *frontend.Channel // a channel whose SendLimits is due; may be nil
@@ -47,7 +48,7 @@ var (
 func newConnection(s *Server, c *frontend.Conn) *connection {
 	n := &connection{Conn: c, server: s, reader: amqp10.NewReader(c, loginFrameSize)}
 	c.BeforeRead = func() {
-		c.ReportBuffered(n.collected.bytes)
+		c.ReportBuffered(n.partialMemory)
 		if n.unsentLimits != nil {
 			n.unsentLimits.SendLimits()
 			n.unsentLimits = nil

@@ -117,8 +117,8 @@ func TestRefusedLinks(t *testing.T) {
 			want   wire.Condition
 		}{
 			{filtered("q", described("apache.org:selector-filter:string", text("a=1"))), wire.NotImplemented},
-			{filtered("q", described("amqp:sql-filter", text("a=1"))), wire.PreconditionFailed},
-			{filtered("q", described("rabbitmq:stream-filter", text("a"))), wire.PreconditionFailed},
+			{filtered("q", described("amqp:sql-filter", text("a=1"))), wire.NotImplemented},
+			{filtered("q", described("rabbitmq:stream-filter", text("a"))), wire.NotImplemented},
 			{filtered("s", described("amqp:sql-filter", text("a ="))), wire.InvalidField},
 			{filtered("s", described("rabbitmq:stream-offset-spec", text("soon"))), wire.PreconditionFailed},
 			{from(wire.Source{Address: text("q"), DistributionMode: symbol("copy")}), wire.NotImplemented},

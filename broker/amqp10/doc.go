@@ -8,8 +8,8 @@
 // # Goroutines and locks
 //
 // The connection's reader handles frames. What waits for the leader runs as a request of the session's
-// channel, in order. A link has a goroutine while it drains or owes an echo, and a session while it
-// owes settlements.
+// channel, in order. A link has a goroutine while it drains or owes an echo, a session while it owes
+// settlements, and a large message while it waits for the window.
 //
 // connection.mu guards the flow state of all sessions and links. The holder's callbacks take it, so it
 // is never held while calling the holder, and only for bounded work. It precedes the lock of the write

@@ -88,11 +88,12 @@ func (l *outbound) consume(source *amqp10.Source, properties amqp10.Value) (err 
 		return err
 	}
 	l.queue = c.Queue
-	if string(source.DistributionMode.Bytes()) == "copy" {
+	if string(source.DistributionMode.Bytes()) == "copy" || source.Filter != nil {
 		if q, err := s.DescribeQueue(s.Context(), c.Queue); err != nil {
 			return err
 		} else if q.Type != "stream" {
-			return amqp10.Errorf(amqp10.NotImplemented, "queue '%s' cannot be browsed (distribution-mode copy); use a stream", c.Queue)
+			return amqp10.Errorf(amqp10.NotImplemented,
+				"queue '%s' is not a stream, so it cannot be filtered or browsed (distribution-mode copy)", c.Queue)
 		}
 	}
 	if err := c.ReadArguments(s.conn.broker.Vhost()); err != nil {

@@ -38,14 +38,19 @@ func (l *inbound) receive(r receipt, encoded []byte) error {
 		return l.coordinate(r, &m)
 	}
 	var p frontend.Message
-	if err := l.prepare(&p.Publication, &m); err != nil {
+	if err := l.prepare(r, &p.Publication, &m); err != nil {
 		return l.refuse(r, err)
 	}
 	if len(encoded) > 2*(len(p.Body)+len(p.Properties)) { // the dropped sections count against no budget
 		p.Body = bytes.Clone(p.Body)
 	}
+	return l.publish(r, &p)
+}
+
+// publish passes on a prepared message. A returned error closes the connection.
+func (l *inbound) publish(r receipt, p *frontend.Message) error {
 	if r.tx != nil {
-		return l.publishInTransaction(r, p)
+		return l.publishInTransaction(r, *p)
 	}
 	p.Token = uint64(l.serial)<<32 | uint64(r.id) | frontend.Returned
 	if r.settled {
@@ -56,11 +61,14 @@ func (l *inbound) receive(r receipt, encoded []byte) error {
 		l.session.setPaused(true)
 		n.mu.Unlock()
 	}
-	return l.session.Publish(&p)
+	return l.session.Publish(p)
 }
 
 // prepare converts and checks a message, because a refusal by the leader would end the session.
-func (l *inbound) prepare(p *broker.Publication, m *amqp10.Message) error {
+func (l *inbound) prepare(r receipt, p *broker.Publication, m *amqp10.Message) error {
+	if err := r.tx.checkOpen(); err != nil {
+		return err
+	}
 	a, err := l.addressOf(m)
 	if err != nil {
 		return amqp10.Errorf(amqp10.PreconditionFailed, "%s", errorOf(err).Description)

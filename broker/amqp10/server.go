@@ -3,13 +3,16 @@ package amqp10
 import (
 	"cmp"
 	"context"
+	"hash/maphash"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/preface"
 	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/broker/internal/spool"
 	"github.com/warrenmq/warren/broker/internal/websocket"
 	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
@@ -23,14 +26,16 @@ type Config struct {
 	ClusterName   func() string
 	Node, Version string
 
-	MaxMessage       uint64 // bytes of a body; 0 selects the default
-	CollectMemory    int    // bytes for large messages whose frames are being collected
+	MaxMessage       uint64       // bytes of a body; 0 selects the default
+	PartialMemory    int64        // bytes for the messages whose frames are being collected; 0 selects the default
+	Spool            *spool.Spool // for those that are large, or exceed PartialMemory
 	WebSocketOrigins []string
 }
 
 const (
-	defaultMaxMessage = 128 << 20
-	defaultHandshake  = 10 * time.Second
+	defaultMaxMessage    = 128 << 20
+	defaultPartialMemory = 64 << 20
+	defaultHandshake     = 10 * time.Second
 
 	// A node that has just started may take a moment to apply the cluster's feature level.
 	levelTimeout = 3 * time.Second
@@ -39,19 +44,21 @@ const (
 
 // Server serves AMQP 1.0 connections. It is safe for concurrent use.
 type Server struct {
-	config     Config
-	front      *frontend.Server
-	collecting collectBudget
-	warning    ratelog.Limiter
-	context    context.Context // cancelled by Close
-	cancel     context.CancelFunc
+	config        Config
+	front         *frontend.Server
+	partialMemory atomic.Int64 // of all connections
+	seed          maphash.Seed // numbers the vhosts in the spool
+	warning       ratelog.Limiter
+	context       context.Context // cancelled by Close
+	cancel        context.CancelFunc
 }
 
 // NewServer returns a server, which the caller must close.
 func NewServer(c Config) *Server {
 	c.MaxMessage = min(cmp.Or(c.MaxMessage, defaultMaxMessage), fsm.MaxBody)
+	c.PartialMemory = cmp.Or(c.PartialMemory, defaultPartialMemory)
 	c.Frontend.Protocol, c.Frontend.HandshakeTimeout = protocols.AMQP10, cmp.Or(c.Frontend.HandshakeTimeout, defaultHandshake)
-	s := &Server{config: c, collecting: collectBudget{limit: c.CollectMemory}, warning: ratelog.Limiter{Burst: 10}}
+	s := &Server{config: c, seed: maphash.MakeSeed(), warning: ratelog.Limiter{Burst: 10}}
 	s.context, s.cancel = context.WithCancel(context.Background())
 	s.front = frontend.NewServer(c.Frontend, func(c *frontend.Conn) { newConnection(s, c).run() })
 	return s

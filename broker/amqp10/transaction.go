@@ -35,6 +35,18 @@ type retired struct {
 
 func (t *transaction) fail(err error) { t.failure.CompareAndSwap(nil, errorOf(err)) }
 
+// checkOpen returns why t, which may be nil, takes no more messages.
+func (t *transaction) checkOpen() error {
+	switch {
+	case t == nil:
+	case t.discharged:
+		return amqp10.Errorf(amqp10.UnknownTransaction, "the transaction was discharged during the transfer")
+	case t.failure.Load() != nil:
+		return amqp10.Errorf(amqp10.TransactionRollback, "the transaction cannot commit: %s", t.failure.Load().Description)
+	}
+	return nil
+}
+
 // noteSettled records whether the client has since settled a delivery that is part of t.
 func (t *transaction) noteSettled(d delivery, settled bool) {
 	t.retired[d.id] = retired{d, t.retired[d.id].outcome, settled || t.retired[d.id].settled}
@@ -92,13 +104,6 @@ func bodyValue(m *amqp10.Message) amqp10.Value {
 
 // publishInTransaction buffers a message. Its outcome is provisional until the commit.
 func (l *inbound) publishInTransaction(r receipt, m frontend.Message) error {
-	if r.tx.discharged {
-		return l.refuse(r, amqp10.Errorf(amqp10.UnknownTransaction, "the transaction was discharged during the transfer"))
-	}
-	if err := r.tx.failure.Load(); err != nil {
-		l.answer(r, rejected(amqp10.Errorf(amqp10.TransactionRollback, "the transaction cannot commit: %s", err.Description)))
-		return nil
-	}
 	if (address{exchange: m.Exchange, key: m.RoutingKey}).isQueue() {
 		r.tx.queues[m.RoutingKey] = true
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/protocol/amqp10"
@@ -12,6 +13,11 @@ import (
 const (
 	transferOverhead = 48  // bytes of a transfer frame without its payload, at most
 	outgoingOverhead = 256 // memory of a waiting message besides its bytes
+
+	// A waiting large message uses memory that other clients need, so the window must pass minProgress
+	// bytes in each stallTimeout, as a socket must.
+	minProgress  = 1 << 20
+	stallTimeout = 30 * time.Second
 )
 
 // outgoing is what remains to be sent of a message.
@@ -36,6 +42,7 @@ type window struct {
 
 	nextTransfer, nextDelivery uint32
 	frames                     uint32 // that the client still accepts
+	written                    uint64 // bytes of messages so far
 	waiting                    []outgoing
 }
 
@@ -51,7 +58,34 @@ func (w *window) send(m *outgoing) {
 func (w *window) keep(m outgoing, size int) {
 	m.head, m.body, m.footer = bytes.Clone(m.head), connio.RetainBody(m.body), bytes.Clone(m.footer)
 	m.release = connio.Withhold(w.out, size+outgoingOverhead)
+	if size > connio.LargeBody {
+		release, sent := m.release, make(chan struct{})
+		m.release = func() { release(); close(sent) }
+		link, written := m.link, w.written
+		link.session.conn.Go(func() { w.watch(link, written, sent) })
+	}
 	w.waiting = append(w.waiting, m)
+}
+
+// watch detaches a link if the window stalls before its large message is sent or dropped.
+func (w *window) watch(l *outbound, written uint64, sent <-chan struct{}) {
+	for n := l.session.conn; ; {
+		select {
+		case <-sent:
+			return
+		case <-n.Context().Done():
+			return
+		case <-time.After(stallTimeout):
+		}
+		n.mu.Lock()
+		if l.unsent > 0 && w.written-written < minProgress {
+			l.failLocked(amqp10.Errorf(amqp10.ResourceLimitExceeded, "the session's incoming window passed less than %d bytes "+
+				"in %v while a large message waited; widen it, or grant less link credit", minProgress, stallTimeout))
+			l.dropUnsent()
+		}
+		written = w.written
+		n.mu.Unlock()
+	}
 }
 
 // update applies the window of a client that expects the transfer ID next. It returns the tags of the
@@ -103,6 +137,7 @@ func (w *window) write(m *outgoing) bool {
 		space := w.maxPayload
 		head, body, footer := cut(&m.head, &space), cut(&m.body, &space), cut(&m.footer, &space)
 		w.out.Append(func(b []byte) []byte { return amqp10.AppendFrame(b, w.channel, &t, head, body, footer) })
+		w.written += uint64(w.maxPayload - space)
 		w.frames, w.nextTransfer = w.frames-1, w.nextTransfer+1
 		if !t.More {
 			m.link.sent(m)
@@ -118,6 +153,7 @@ func (w *window) writeLarge(m *outgoing) {
 	t, channel := amqp10.Transfer{Handle: m.link.handle, Settled: m.link.settled, More: true}, w.channel
 	w.out.AppendLarge(connio.Large{Body: [][]byte{cut(&m.body, new(int(frames)*w.maxPayload))}, PieceBytes: w.maxPayload,
 		AppendPiece: func(b, piece []byte, _ int) []byte { return amqp10.AppendFrame(b, channel, &t, piece) }})
+	w.written += uint64(frames) * uint64(w.maxPayload)
 	w.frames, w.nextTransfer = w.frames-frames, w.nextTransfer+frames
 }
 

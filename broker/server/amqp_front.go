@@ -29,7 +29,8 @@ func newAMQPFront(b *broker.Broker, h *holder.Holder, m *fsm.Machine, c *Config,
 		amqp10: amqp10.NewServer(amqp10.Config{
 			Frontend:     frontend.Options{Broker: b, Holder: h, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
 			FeatureLevel: m.FeatureLevel, ClusterName: b.ClusterName, Node: node, Version: c.Cluster.Version,
-			MaxMessage: c.AMQP.MaxMessage, CollectMemory: int(c.Memory.InFlight), WebSocketOrigins: c.WebSocketOrigins})}
+			MaxMessage: c.AMQP.MaxMessage, PartialMemory: c.Memory.InFlight, Spool: newSpool(c, "transfer-spool"),
+			WebSocketOrigins: c.WebSocketOrigins})}
 }
 
 // Resumable reports whether every member supports resumable sessions.

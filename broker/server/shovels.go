@@ -3,16 +3,11 @@ package server
 import (
 	"context"
 	"net"
-	"path/filepath"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/shovel"
-	"github.com/warrenmq/warren/broker/internal/spool"
 )
-
-// unknownSpare limits the spool on a file system that does not report its free space, in bytes.
-const unknownSpare = 1 << 30
 
 // shovels runs the node's shovel runner, which stops before the other components.
 type shovels struct {
@@ -28,17 +23,10 @@ func newShovels(b *broker.Broker, c *Config, unwritten func() uint64) *shovels {
 	if c.Cluster.Network != nil {
 		dial = c.Cluster.Network.Dial
 	}
-	spare := func() uint64 {
-		free, err := c.Cluster.DiskFree()
-		if err != nil {
-			return unknownSpare
-		}
-		return free - min(free, 2*c.MinDiskFree) // the node reclaims space below that
-	}
 	return &shovels{done: make(chan struct{}), runner: shovel.New(shovel.Config{Broker: b, Dial: dial,
 		Logger: c.Logger, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Memory: int(c.Memory.InFlight),
 		Unwritten: unwritten, MaxUnwritten: c.Memory.Unwritten,
-		Spool: spool.New(c.Cluster.Files, filepath.Join(c.Cluster.DataDir, "shovel-spool"), spare)})}
+		Spool: newSpool(c, "shovel-spool")})}
 }
 
 func (s *shovels) start() {

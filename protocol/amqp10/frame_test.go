@@ -3,6 +3,7 @@ package amqp10
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"reflect"
 	"strings"
@@ -121,6 +122,32 @@ func FuzzFrames(f *testing.F) {
 			if m, err := ParseMessage(f.Payload); err == nil && !IsBody(m.Body, false) {
 				t.Fatalf("the body %x is invalid", m.Body)
 			}
+		}
+	})
+}
+
+func FuzzOutlineAgreesWithParseMessage(f *testing.F) {
+	for _, seed := range []string{"00537045 005375b00000000161 005378c10100", "005375a00161 005375a000", "005376c0020143",
+		"005377 005301 e0020241", "00537345 005377 5401", "005375a005", "005377ff"} {
+		f.Add(unhex(seed))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		got, body, err := Outline(bytes.NewReader(b), int64(len(b)))
+		want, invalid := ParseMessage(b)
+		if _, misshapen := parseMessage(b, true); misshapen != nil && err == nil {
+			t.Fatalf("accepted despite %v", misshapen)
+		}
+		if invalid != nil || len(b) > maxSectionHead {
+			return
+		}
+		if want.IsData {
+			want.Body = Value(want.Body).Content().Bytes()
+		}
+		if err == nil {
+			got.Body, err = io.ReadAll(body)
+		}
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("got %+v, %v; want %+v", got, err, want)
 		}
 	})
 }

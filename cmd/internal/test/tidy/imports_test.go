@@ -103,6 +103,7 @@ var allowedImports = map[string][]string{
 	"broker":  {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
 	protocols: {},
 	"broker/amqp10": {
+		"broker/internal/spool",
 		"broker", auth, connio, "broker/internal/convert", "broker/internal/expression",
 		frontend, "broker/internal/holder", "broker/internal/preface", protocols, "broker/internal/refusal",
 		"broker/internal/streamarg", "broker/internal/websocket", "cluster/ratelog", "fsm", "protocol/amqp091",
