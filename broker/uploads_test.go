@@ -60,3 +60,22 @@ func TestStalledUploadsAreClosed(t *testing.T) {
 		}
 	})
 }
+
+// No message can be published during the alarm, so further bytes of one are no progress.
+func TestGrowingIncompleteMessageCannotProlongTheAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var used atomic.Uint64
+		w := startNode(t, Config{Watermarks: Watermarks{MemoryUsed: used.Load, MaxMemory: 16 << 20}}).connect()
+		w.session.Unfinished(8 << 20)
+		for _, memory := range []uint64{0, 20 << 20} {
+			used.Store(memory)
+			for range 15 {
+				time.Sleep(time.Second)
+				w.session.Unfinished(10)
+			}
+			if reason := w.session.Reason(); strings.Contains(reason, "incomplete messages") != (memory > 0) {
+				t.Errorf("with %d bytes in use, the close reason is %q", memory, reason)
+			}
+		}
+	})
+}

@@ -47,6 +47,7 @@ func (g *Gate) evictIncomplete(accounts iter.Seq[*Account], now time.Duration) {
 		limit = min(limit, bound)
 	}
 	limit /= incompleteDivisor
+	alarm := g.env.Flow.Low()&flow.Memory != 0
 	var total uint64
 	var stalled []*Account
 	for a := range accounts {
@@ -55,15 +56,18 @@ func (g *Gate) evictIncomplete(accounts iter.Seq[*Account], now time.Duration) {
 			continue
 		default:
 		}
-		if bytes := uint64(a.Buffered.Load()) + g.env.Machine.UploadBytes(a.owner.ID); bytes != a.used {
-			a.used, a.changed = bytes, now
+		// The alarm keeps a message from being published, so only freeing memory is progress then.
+		bytes := uint64(a.Buffered.Load()) + g.env.Machine.UploadBytes(a.owner.ID)
+		if bytes != a.used && (!alarm || a.used == 0 || bytes <= a.used/2) {
+			a.changed = now
 		}
+		a.used = bytes
 		total += a.used
 		if a.used > 0 && !a.owner.Operator && now-a.changed >= stallTimeout {
 			stalled = append(stalled, a)
 		}
 	}
-	if total <= limit || g.env.Flow.Low()&flow.Memory == 0 && g.env.Machine.Totals().UploadBytes <= fsm.MaxUploadBytes/2 {
+	if total <= limit || !alarm && g.env.Machine.Totals().UploadBytes <= fsm.MaxUploadBytes/2 {
 		return
 	}
 	slices.SortStableFunc(stalled, func(x, y *Account) int {

@@ -97,7 +97,7 @@ type Account struct {
 
 	// Only EvictStalled uses these fields.
 	used    uint64        // Buffered plus the bytes uploaded to the replicated state
-	changed time.Duration // when used last changed, measured from the start of the leadership
+	changed time.Duration // when used last showed progress, measured from the start of the leadership
 
 	// The uploads that the session has begun, and has neither published nor dropped.
 	open     map[uint64]reservation // by upload number
