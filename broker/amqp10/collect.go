@@ -33,6 +33,8 @@ type incoming struct {
 	started bool
 	refusal error // the remaining frames are discarded
 	data    spool.Buffer
+
+	spoolFailed bool // the message stays in memory while the node's budget allows
 }
 
 // transfer collects a delivery's frames, and passes on the complete message.
@@ -105,23 +107,28 @@ func (l *inbound) collect(payload []byte, more bool) error {
 	}
 	data.Tail = append(data.Tail, payload...)
 	n.partialBytes += len(payload)
-	if size := len(data.Tail); !n.countPartialMemory(len(payload)) && more && size > 0 {
-		if err := data.Spill(n.server.config.Spool, maphash.String(n.server.seed, n.broker.Vhost())); err != nil {
-			l.discardData()
-			return spoolError(err)
-		}
+	size, overBudget := len(data.Tail), n.countPartialMemory(len(payload))
+	mustSpill := overBudget && n.partialMemory > minPartialMemory
+	shouldSpill := n.partialMemory > maxPartialMemory && !l.partial.spoolFailed
+	if !more || size == 0 || !mustSpill && !shouldSpill {
+		return nil
+	}
+	switch err := data.Spill(n.server.config.Spool, maphash.String(n.server.seed, n.broker.Vhost())); {
+	case err == nil:
 		n.countPartialMemory(-size)
+	case mustSpill:
+		l.discardData()
+		return spoolError(err)
+	default:
+		l.partial.spoolFailed = true
 	}
 	return nil
 }
 
-// countPartialMemory changes the memory of incomplete messages, and reports whether it is within the limits.
-func (n *connection) countPartialMemory(change int) (fits bool) {
+// countPartialMemory changes the memory of incomplete messages, and compares the node's with its budget.
+func (n *connection) countPartialMemory(change int) (overBudget bool) {
 	n.partialMemory += change
-	if n.server.partialMemory.Add(int64(change)) > n.server.config.PartialMemory {
-		return n.partialMemory <= minPartialMemory
-	}
-	return n.partialMemory <= maxPartialMemory
+	return n.server.partialMemory.Add(int64(change)) > n.server.config.PartialMemory
 }
 
 // checkSize returns an error if a body of at least this size is too large.

@@ -60,16 +60,17 @@ func TestSpooledMessageIsUnchanged(t *testing.T) {
 	})
 }
 
-func TestLargeMessageIsRejectedIfTheSpoolFails(t *testing.T) {
+func TestFailingSpoolRejectsWhatExceedsTheMemoryBudget(t *testing.T) {
 	var failing atomic.Value // the vfs.Op that fails in the spool
 	run(t, func(c *cluster, s *session) {
 		l := s.sender("q")
-		for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpRead} {
+		for op, fitting := range map[vfs.Op]int{vfs.OpWrite: 3 << 20, vfs.OpRead: 1 << 20} {
 			failing.Store(op)
-			c.equal([]any{l.send(large(3 << 20)), l.send(large(1 << 20))}, []any{wire.ResourceLimitExceeded, "accepted"}, op)
+			c.equal([]any{l.send(large(5 << 20)), l.send(large(fitting))}, []any{wire.ResourceLimitExceeded, "accepted"}, op)
 		}
 		c.equal(c.ready("q"), 2)
 	}, func(c *server.Config) {
+		c.Memory.InFlight = 4 << 20
 		c.Cluster.Files = vfs.Hook(c.Cluster.Files, func(op vfs.Op, name string, size int, call func(int) error) error {
 			if failing.Load() == op && strings.Contains(name, "transfer-spool") {
 				return syscall.ENOSPC
