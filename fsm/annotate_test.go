@@ -56,8 +56,11 @@ func TestAnnotationsBelongToOneQueueAndSurviveRestores(t *testing.T) {
 
 func TestRestoreRefusesAnnotationsWithoutAMessage(t *testing.T) {
 	w, target := newTarget(t), newTarget(t)
-	w.is("put", w.state.putAnnotations(w.state.queues[w.queue("q")], 1, encodeTable("x-a", "1"), 0), nil)
-	results := target.do(restoreCommands(w, exportOf(w, w.Machine))...)
+	q := w.queue("q")
+	commands := restoreCommands(w, exportOf(w, w.Machine)) // the reader would refuse a later export
+	w.is("put", w.state.putAnnotations(w.state.queues[q], 1, encodeTable("x-a", "1"), 0), nil)
+	commands[1] = RestoreImage{Bytes: withState(w, commands[1].(RestoreImage).Bytes, w.state.view().encode())}
+	results := target.do(commands...)
 	w.wantRefusal(results[len(results)-1], "no annotated message")
 }
 

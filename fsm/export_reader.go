@@ -63,6 +63,8 @@ type ExportReader struct {
 	queues   []store.Queue         // the queues that have not been read to the end
 	messages *msgstore.QueueReader // reads queues[0]; nil between two queues
 
+	annotated map[uint64][]uint64 // by queue, the sequences of messages that must exist
+
 	unsent []byte               // the rest of the current manifest or batch
 	last   func([]byte) Command // makes the command for the last part of unsent
 	err    error
@@ -111,7 +113,10 @@ func OpenExport(r io.Reader) (*ExportReader, error) {
 	}
 	var encoded bytes.Buffer
 	_ = outline.Write(&encoded) // writing to memory cannot fail
-	x.Summary, x.queues = summarize(i, m.Queues), m.Queues
+	x.Summary, x.queues, x.annotated = summarize(i, m.Queues), m.Queues, map[uint64][]uint64{}
+	for _, a := range i.v14.Annotations {
+		x.annotated[a.Queue] = append(x.annotated[a.Queue], a.Sequence)
+	}
 	x.unsent, x.last = encoded.Bytes(), func(b []byte) Command { return RestoreImage{Bytes: b} }
 	return x, nil
 }
@@ -180,6 +185,11 @@ func (x *ExportReader) readBatch() (err error) {
 	}
 	switch {
 	case err == io.EOF:
+		for _, sequence := range x.annotated[number] {
+			if !x.messages.Has(sequence) {
+				return x.explain(fmt.Errorf("queue %d has no annotated message %d", number, sequence))
+			}
+		}
 		x.queues, x.messages = x.queues[1:], nil
 	case err != nil:
 		return x.explain(fmt.Errorf("queue %d: %w", number, err))

@@ -179,6 +179,12 @@ func (r *QueueReader) Append(b []byte) ([]byte, error) {
 	return out, r.count(&p)
 }
 
+// Has reports whether Append has returned the message with this sequence.
+func (r *QueueReader) Has(sequence uint64) bool {
+	seen := r.seen[(sequence-1)/chunkSlots]
+	return seen.has(int((sequence - 1) % chunkSlots))
+}
+
 var errTruncatedRecord = errors.New("the stream ends inside a message")
 
 // count adds a message to the totals.
