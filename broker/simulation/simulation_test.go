@@ -36,7 +36,7 @@ func simulate(t *testing.T, seed uint64, prepare func(*Cluster)) (r Report) {
 // TestSeeds runs the simulation for the seeds selected by -seed and -seeds. A seed fixes the random
 // choices but not goroutine scheduling, so reproducing a failure may take several runs.
 func TestSeeds(t *testing.T) {
-	count := scaled(1, 100) // each seed takes about two seconds of CPU time
+	count := scaled(1, 200) // each seed takes about two seconds of CPU time
 	if testing.Short() {
 		count = scaled(1, 4)
 	}
