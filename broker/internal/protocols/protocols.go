@@ -18,6 +18,8 @@ const (
 	Direct  // the local end of a shovel
 	Unknown // any other name, which a program that embeds the broker may use
 	AMQP10
+	MQTT311 // also MQTT 3.1
+	MQTT5
 
 	Count // the number of protocols
 )
@@ -39,6 +41,8 @@ var table = [Count]struct {
 	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true},
 	Unknown: {auditsDeletions: true},
 	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}"},
+	MQTT311: {name: "MQTT 3-1-1", label: "mqtt311", eventName: "{'MQTT',{3,1,1}}"},
+	MQTT5:   {name: "MQTT 5-0", label: "mqtt50", eventName: "{'MQTT',{5,0}}"},
 }
 
 // Named returns the protocol with the given Name, or Unknown.
@@ -59,6 +63,9 @@ func (p Protocol) Name() string { return table[p].name }
 
 // Label returns the value of the metric label "protocol", or "" if p has no series of its own.
 func (p Protocol) Label() string { return table[p].label }
+
+// IsMQTT reports whether p is a version of MQTT.
+func (p Protocol) IsMQTT() bool { return p == MQTT311 || p == MQTT5 }
 
 // LoginsCountAs returns the protocol whose metrics include p's logins.
 func (p Protocol) LoginsCountAs() Protocol {

@@ -20,6 +20,8 @@ func TestReleasedNames(t *testing.T) {
 	for name, want := range map[string]treatment{
 		"AMQP 0-9-1":   {"{0,9,1}", "amqp091", "amqp091", false, false, false, false},
 		"AMQP 1-0":     {"{1,0}", "amqp10", "amqp10", false, false, false, false},
+		"MQTT 3-1-1":   {"{'MQTT',{3,1,1}}", "mqtt311", "mqtt311", false, false, false, false},
+		"MQTT 5-0":     {"{'MQTT',{5,0}}", "mqtt50", "mqtt50", false, false, false, false},
 		"native":       {"native", "native", "native", true, true, true, false},
 		"HTTP":         {"HTTP", "http", "amqp091", true, false, false, true},
 		"Direct 0-9-1": {"Direct 0-9-1", "amqp091", "amqp091", true, false, false, false},
