@@ -97,6 +97,7 @@ func convertedSections(stored amqp091.PropertyBytes) amqp10.Message {
 			m.IsData = string(value) != encodedType
 		case amqp091.PropertyHeaders:
 			m.Application = applicationProperties(value)
+			restoreMQTT(&p, value)
 		}
 	}
 	m.Properties = p.Section()

@@ -139,7 +139,7 @@ func appendHeaders(b []byte, m *amqp10.Message, p *amqp10.Properties) []byte {
 			b = AppendField(b, name, v)
 		}
 	}
-	return appendLongID(appendLongID(b, "x-message-id", p[amqp10.MessageID]), "x-correlation-id", p[amqp10.CorrelationID])
+	return appendLongID(appendLongID(b, "x-message-id", p[amqp10.MessageID]), CorrelationHeader, p[amqp10.CorrelationID])
 }
 
 // appendLongID appends a header for an identifier that does not fit its property.

@@ -16,9 +16,10 @@ const prefix = "x-warren-"
 const (
 	AMQP10         = prefix + "amqp10"          // the original sections, without the body
 	AMQP10Modified = prefix + "amqp10-modified" // the annotations of modified outcomes
+	MQTT           = prefix + "mqtt"            // the QoS, RETAIN, the publisher and the original properties
 )
 
-var names = [...]string{AMQP10, AMQP10Modified}
+var names = [...]string{AMQP10, AMQP10Modified, MQTT}
 
 // Capability is announced by an AMQP 0-9-1 client that forwards messages, such as a shovel, to
 // receive the reserved headers.
