@@ -18,7 +18,7 @@ import (
 var (
 	sections = []byte{0, 0x53, 0xff}
 	marked   = amqp091.Properties{DeliveryMode: amqp091.Persistent,
-		Headers: amqp091.Map{"visible": "yes", reserved.AMQP10: sections, reserved.AMQP10Modified: sections}}
+		Headers: amqp091.Map{"visible": "yes", reserved.AMQP10: sections, reserved.AMQP10Modified: sections, reserved.MQTT: sections}}
 )
 
 func must[T any](v T, err error) T {
@@ -47,7 +47,7 @@ func TestClientsDoNotSeeReservedHeaders(t *testing.T) {
 		ch, ctx := channel(t, c, false), t.Context()
 		hidden := func(path string, headers any) {
 			t.Helper()
-			if text := fmt.Sprintf("%s", headers); !strings.Contains(text, "visible") || strings.Contains(text, reserved.AMQP10) {
+			if text := fmt.Sprintf("%s", headers); !strings.Contains(text, "visible") || strings.Contains(text, "x-warren-") {
 				t.Errorf("%s shows %.300q", path, text)
 			}
 		}
@@ -107,7 +107,7 @@ func TestCopiesKeepReservedHeaders(t *testing.T) {
 			t.Helper()
 			ch.ExpectDepth(queue, 1)
 			d := ch.MustGet(queue)
-			for _, name := range []string{reserved.AMQP10, reserved.AMQP10Modified} {
+			for _, name := range []string{reserved.AMQP10, reserved.AMQP10Modified, reserved.MQTT} {
 				if v, _ := d.Headers().Lookup(name); v.Tag != 'x' || !bytes.Equal(v.Raw, sections) {
 					t.Fatalf("%s changed %s: %q", path, name, d.Headers())
 				}

@@ -17,7 +17,7 @@ func TestReservedHeadersAreForwarded(t *testing.T) {
 		return func(t *testing.T, r *route) {
 			bodies := []string{"small", strings.Repeat("large", 300_000)}
 			for _, body := range bodies {
-				r.from.PutWith("", "in", body, withHeaders(amqp091.Map{reserved.AMQP10: sections, reserved.AMQP10Modified: sections}))
+				r.from.PutWith("", "in", body, withHeaders(amqp091.Map{reserved.AMQP10: sections, reserved.AMQP10Modified: sections, reserved.MQTT: sections}))
 			}
 			r.start(members)
 			r.home.awaitStatus(status{State: "running", Forwarded: len(bodies)})
@@ -31,7 +31,7 @@ func TestReservedHeadersAreForwarded(t *testing.T) {
 			ch.Qos(10, false)
 			ch.ConsumeWith(consume)
 			for _, d := range ch.ExpectBodies(bodies...) {
-				for _, name := range []string{reserved.AMQP10, reserved.AMQP10Modified} {
+				for _, name := range []string{reserved.AMQP10, reserved.AMQP10Modified, reserved.MQTT} {
 					if v, _ := d.Headers().Lookup(name); v.Tag != 'x' || !bytes.Equal(v.Raw, sections) {
 						t.Errorf("%s changed: %q", name, d.Headers())
 					}
