@@ -36,6 +36,7 @@ type applyContext struct {
 	deadlines         []Deadlines
 	deaths            Deaths
 	steps             []Step
+	displaced         []Displaced
 }
 
 // userChanged records that the named user or its permissions changed.
@@ -262,6 +263,22 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyCopyToStream(c)
 	case *PutShovelPosition:
 		return s.applyPutShovelPosition(c)
+	case *ConnectMQTT:
+		return s.applyConnectMQTT(c)
+	case *DisconnectMQTT:
+		return s.applyDisconnectMQTT(c)
+	case *SubscribeMQTT:
+		return s.applySubscribeMQTT(c)
+	case *UnsubscribeMQTT:
+		return s.applyUnsubscribeMQTT(c)
+	case *PublishMQTT:
+		return s.applyPublishMQTT(c)
+	case *AdvanceMQTT:
+		return s.applyAdvanceMQTT(c)
+	case *DeleteMQTTSession:
+		return s.applyDeleteMQTTSession(c)
+	case *DeleteRetained:
+		return s.applyDeleteRetained(c)
 	case *Matched:
 		return s.applyMatched(c)
 	case *Once:

@@ -112,6 +112,8 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 		e.addRoute(&cost, e.state().vhostNames[EventVhost],
 			&Publish{Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}, fromPublisher)
 		cost.Refusal = Result{} // an event cannot wait, and has a single short key
+	case ConnectMQTT, SubscribeMQTT, UnsubscribeMQTT, AdvanceMQTT, DeleteMQTTSession:
+		e.addMQTT(&cost, c)
 	case *Matched:
 		cost = e.Of(c.Command)
 		if v := e.state().vhosts[c.Vhost]; c.Upto == 0 && v != nil && e.state().policiesDigest(v) == c.Policies {

@@ -10,6 +10,8 @@ type Deadlines struct {
 	Release int64  // a delayed message is due; only for a delay queue
 	// UnusedSince is the start of the x-expires period, for DeleteUnused.
 	UnusedSince int64
+	// MQTT is when a will, session or retained message of the vhost is due. Queue is then 0.
+	MQTT int64
 }
 
 // deadlines returns the deadlines of q and whether it has any.
@@ -52,7 +54,7 @@ func (m *Machine) Deadlines(queue uint64) (d Deadlines) {
 	return d
 }
 
-// AllDeadlines lists the queues that have a deadline, in no order. It visits every queue;
+// AllDeadlines lists the queues and vhosts that have a deadline, in no order. It visits every queue;
 // Applied.Deadlines reports later changes.
 func (m *Machine) AllDeadlines() (list []Deadlines) {
 	m.mu.RLock()
@@ -60,6 +62,11 @@ func (m *Machine) AllDeadlines() (list []Deadlines) {
 	for _, q := range m.state.queues {
 		if d, ok := q.deadlines(); ok {
 			list = append(list, d)
+		}
+	}
+	for number := range m.state.vhosts {
+		if due := m.state.mqttDue(number); due != 0 {
+			list = append(list, Deadlines{Vhost: number, MQTT: due})
 		}
 	}
 	return list

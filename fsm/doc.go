@@ -76,6 +76,7 @@
 //   - command: the commands, their results and the entry encoding, which command.go publishes
 //   - route: the indexes of topic and headers exchanges
 //   - producer: the outcomes of each producer's publishes, by which retries are deduplicated
+//   - mqttsession, retained: the state of MQTT, in the tables of package keyed
 //   - death: x-death headers and the detection of dead-letter cycles
 //   - msgstore: the messages of each queue, in memory and in message files
 //   - table: AMQP field tables and message properties

@@ -36,6 +36,7 @@ var featureLevels = []featureLevel{
 	10: {imageVersion: 12, hashVersion: 13},
 	11: {imageVersion: 13, hashVersion: 14},
 	12: {imageVersion: 14, hashVersion: 15},
+	13: {imageVersion: 15, hashVersion: 16},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
@@ -44,6 +45,9 @@ const LevelSessions = 5
 
 // LevelAMQP10 is the level from which nodes serve AMQP 1.0, and messages can be annotated.
 const LevelAMQP10 = 12
+
+// LevelMQTT is the level from which nodes serve MQTT.
+const LevelMQTT = 13
 
 // Changes to the meaning of existing commands, and the level at which each takes effect.
 const (

@@ -12,7 +12,10 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/keyed"
+	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/producer"
+	"github.com/warrenmq/warren/fsm/internal/retained"
 )
 
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the
@@ -52,6 +55,7 @@ type image struct {
 	v10 sectionV10 // and for version 10
 	v11 sectionV11 // and for version 11
 	v14 sectionV14 // and for version 14; versions 12 and 13 add none
+	v15 sectionV15 // and for version 15
 }
 
 type bootImage struct {
@@ -165,7 +169,9 @@ type stateView struct {
 	windows   []windowView
 	access    accessView
 
-	annotations annotation.View
+	annotations  annotation.View
+	mqttSessions keyed.View[mqttsession.Session]
+	retained     keyed.View[retained.Message]
 }
 
 // view captures the state, sharing immutable objects and copying mutable ones such as queues. The
@@ -186,6 +192,7 @@ func (s *state) viewWithoutQueues() *stateView {
 		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.producers.LastStamp,
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
 	v.access, v.annotations = s.access.view(), s.annotations.View()
+	v.mqttSessions, v.retained = s.mqttSessions.View(), s.retained.View()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
@@ -254,6 +261,7 @@ func (v *stateView) complete() *image {
 	}
 	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
 	i.v14.Annotations = v.annotations.Images()
+	i.v15 = sectionV15{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
 	for n := range v.windows {
 		i.Windows = append(i.Windows, v.windows[n].image())
 	}

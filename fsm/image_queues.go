@@ -101,6 +101,12 @@ func (i *image) newWriter() *pieces.Writer {
 	for at := range i.v14.Annotations {
 		add(annotationImageBytes, i.v14.Annotations[at].Fields)
 	}
+	for _, m := range i.v15.Sessions {
+		add(queueImageBytes+len(m.Client)+len(m.Will.Topic)+len(m.Will.Properties)+bindingImageBytes*len(m.Subscriptions), m.Will.Body)
+	}
+	for _, m := range i.v15.Retained {
+		add(queueImageBytes+len(m.Topic)+len(m.Properties), m.Body)
+	}
 	w.Grow(n)
 	return w
 }

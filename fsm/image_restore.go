@@ -122,6 +122,9 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err := s.restoreSectionV14(&i.v14); err != nil {
 		return err
 	}
+	if err := s.restoreSectionV15(&i.v15); err != nil {
+		return err
+	}
 	return s.restoreSectionV6(&i.v6, queues)
 }
 

@@ -66,7 +66,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v11); err != nil || version < 14 {
 		return err
 	}
-	return code(&i.v14)
+	if err := code(&i.v14); err != nil || version < 15 {
+		return err
+	}
+	return code(&i.v15)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -45,6 +45,9 @@ func (s *state) beginLeadership(leader string, cold bool, boots []MemberBoot) {
 		}
 	}
 	s.resetQueues(cold)
+	if cold { // clients could not reconnect while the cluster was down
+		s.mqttSessions.Restart(s.clock)
+	}
 	s.recordBoots(boots)
 }
 

@@ -36,8 +36,9 @@ type Applied struct {
 	Users  []string // the users that such a change concerns, in no order and possibly repeated
 	// Parameters is set if a parameter was created, replaced or deleted.
 	Parameters bool
-	// Deadlines lists the modified queues that have any deadline.
+	// Deadlines lists the modified queues that have any deadline, and the vhosts with a new one for MQTT.
 	Deadlines []Deadlines
+	Displaced []Displaced
 	Events    Events
 	Churn     QueueChurn // of this entry alone
 	Deaths    Deaths
@@ -225,7 +226,7 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
 		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,
 		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events(),
-		Churn: s.churn.since(churn), Deaths: e.deaths}
+		Churn: s.churn.since(churn), Deaths: e.deaths, Displaced: e.displaced}
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)

@@ -163,7 +163,12 @@ func (s *state) enqueue(queues []*queue, c *msgstore.Content) (refused int, long
 	if !limited {
 		ttl = -1
 	}
-	now, expires := max(s.clock, 1), s.expiry(ttl)
+	return s.enqueueUntil(queues, c, s.expiry(ttl))
+}
+
+// enqueueUntil is enqueue with a given Message.Expires.
+func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64) (refused int, longest *queue) {
+	now := max(s.clock, 1)
 	priority, hasPriority := table.Priority(c.Properties)
 	var persistent *msgstore.Content // persistent copy of a transient message, for quorum queues (rule 9)
 	for _, q := range queues {

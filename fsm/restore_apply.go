@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/death"
 	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/keyed"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -67,8 +68,8 @@ func (s *state) storedQueue(number uint64) *queue {
 }
 
 // CheckRestore returns the refusal that BeginRestore would get now. A state is empty if it has no
-// queues, bindings, policies or parameters, and only the built-in vhost and exchanges. It may have
-// users and permissions.
+// queues, bindings, policies, parameters or MQTT state, and only the built-in vhost and exchanges. It
+// may have users and permissions.
 func (m *Machine) CheckRestore() Result {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -103,7 +104,8 @@ func (s *state) checkEmpty() Result {
 		count int
 	}{{"vhosts besides '/'", vhosts}, {"queues", s.byNumber.Len() - s.countDelayQueues()},
 		{"delay queues", s.countDelayQueues()}, {"exchanges", exchanges},
-		{"bindings", s.bindings.Len()}, {"policies", policies}, {"parameters", parameters}} {
+		{"bindings", s.bindings.Len()}, {"policies", policies}, {"parameters", parameters},
+		{"MQTT sessions", int(s.mqttSessions.Total()[keyed.Count])}, {"retained messages", int(s.retained.Total()[keyed.Count])}} {
 		if c.count > 0 {
 			found = append(found, fmt.Sprintf("%s: %d", c.kind, c.count))
 		}

@@ -41,6 +41,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 		s.raiseFeatureLevel(s.featureLevel + 1)
 	}
 	s.resetQueues(true)
+	s.mqttSessions.Restart(s.clock)
 	s.unclaimAll()
 	for _, q := range sortedQueues(s.queues) {
 		if q.exclusive {
@@ -125,6 +126,7 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v14.Annotations {
 		i.v14.Annotations[n].Queue += base
 	}
+	i.v15.renumber(base)
 	i.v4.LastUser += userBase
 	for n := range i.v4.Users {
 		i.v4.Users[n].Number += userBase

@@ -53,6 +53,7 @@ func (s *state) deleteRecord(id Session) {
 	if r, ok := s.records[id]; ok {
 		delete(s.records, id)
 		s.sum -= r.digest()
+		s.releaseMQTTSession(id)
 	}
 }
 

@@ -6,9 +6,11 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/footprint"
+	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/producer"
+	"github.com/warrenmq/warren/fsm/internal/retained"
 	"github.com/warrenmq/warren/fsm/internal/route"
 )
 
@@ -40,6 +42,8 @@ type state struct {
 	parameterCounts parameterCounts
 	producers       producer.Table
 	annotations     annotation.Table
+	mqttSessions    mqttsession.Table
+	retained        retained.Table
 	windows         map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
 
 	// Derived indexes and totals.

@@ -77,6 +77,8 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	s.removeVhostPermissions(v)
 	s.removeVhostParameters(v)
 	s.producers.DropVhost(v.number)
+	s.mqttSessions.RemoveVhost(v.number)
+	s.retained.DeleteVhost(v.number)
 	s.untieDeletedVhost(v.name)
 	s.setVhostSettings(v, VhostSettings{})
 	s.entry.accessChanged = true

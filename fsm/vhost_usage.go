@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/footprint"
+	"github.com/warrenmq/warren/fsm/internal/keyed"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
@@ -60,7 +61,8 @@ func (p *policy) size() footprint.Size {
 
 // topologyMemory estimates the bytes that no snapshot can move out of memory.
 func (s *state) topologyMemory() uint64 {
-	return s.topology.Memory + s.dedupEntries*footprint.DedupValueBytes
+	return s.topology.Memory + s.dedupEntries*footprint.DedupValueBytes +
+		s.mqttSessions.Total()[keyed.Memory] + s.retained.Total()[keyed.Memory]
 }
 
 // VhostUsage is what a vhost holds, in bytes.
@@ -71,7 +73,7 @@ type VhostUsage struct {
 	// Estimates of this node's memory. Unwritten is the part of Messages that is not in a file yet.
 	Messages, Unwritten                                           uint64
 	Queues, Exchanges, Bindings, Policies, Cursors, Deduplication uint64
-	Producers                                                     uint64
+	Producers, MQTT                                               uint64
 }
 
 // VhostUsages returns the usage of each vhost, in no particular order. Its cost is linear in the
@@ -91,7 +93,8 @@ func (m *Machine) VhostUsages() []VhostUsage {
 			Messages: u.memory.Contents + u.memory.Index, Unwritten: u.memory.Unwritten,
 			Queues: of[footprint.Queues], Exchanges: of[footprint.Exchanges], Bindings: of[footprint.Bindings],
 			Policies: of[footprint.Policies], Cursors: of[footprint.Cursors],
-			Deduplication: u.dedupEntries * footprint.DedupValueBytes, Producers: m.state.producers.Bytes(v.number)})
+			Deduplication: u.dedupEntries * footprint.DedupValueBytes, Producers: m.state.producers.Bytes(v.number),
+			MQTT: m.state.mqttMemory(v)})
 	}
 	return list
 }
@@ -99,7 +102,7 @@ func (m *Machine) VhostUsages() []VhostUsage {
 // VhostSize is the size of a vhost, in bytes.
 type VhostSize struct {
 	StoredBytes, TopologyBytes uint64 // what max-stored-bytes and max-topology-bytes limit
-	// Memory estimates the memory of the vhost's topology and deduplication values, and
+	// Memory estimates the memory of the vhost's topology, deduplication values and MQTT state, and
 	// ClusterMemory that of all vhosts.
 	Memory, ClusterMemory uint64
 	Messages              uint64 // what max-messages limits
@@ -114,12 +117,12 @@ func (m *Machine) VhostSize(vhost uint64) VhostSize {
 	if v := m.state.vhosts[vhost]; v != nil {
 		size.StoredBytes, size.TopologyBytes = v.usage.messages.Stored, v.usage.topology.Bytes
 		size.Messages, size.Alone = v.usage.messages.Count, len(m.state.vhosts) == 1
-		size.Memory = v.usage.topology.Memory + v.usage.dedupEntries*footprint.DedupValueBytes
+		size.Memory = v.usage.topology.Memory + v.usage.dedupEntries*footprint.DedupValueBytes + m.state.mqttMemory(v)
 	}
 	return size
 }
 
-// Growth returns what a PutQueue, PutExchange, PutBinding, PutPolicy or PutCursor value would add to
+// Growth returns what a PutQueue, PutExchange, PutBinding, PutPolicy, PutCursor or MQTT command would add to
 // VhostSize.Memory. It is 0 if the object exists or something that it refers to does not.
 func (m *Machine) Growth(c Command) uint64 {
 	if c, ok := c.(PutBinding); ok {
@@ -148,7 +151,7 @@ func (m *Machine) Growth(c Command) uint64 {
 			return footprint.Cursor(c.Name).Memory()
 		}
 	}
-	return 0
+	return s.mqttGrowth(c)
 }
 
 // bindingGrowth looks for the binding like findBinding, but parses its arguments outside the lock.

@@ -60,6 +60,7 @@ func Holdings(cause flow.Cause, vhosts []fsm.VhostUsage, clients *Usage) (list [
 			add(v.Exchanges, "exchanges", unused)
 			add(v.Bindings, "bindings", unused)
 			add(v.Policies, "policies", unused)
+			add(v.MQTT, "MQTT sessions and retained messages", unused)
 			add(v.Cursors, "cursors", unused)
 			add(v.Deduplication, "deduplication values", "shorten their windows, or set max-topology-bytes")
 			add(v.Producers, "producer IDs", "reuse native connections, and set max-topology-bytes")

@@ -49,6 +49,8 @@ func Size(c Command) int {
 		return fixed + len(c.Exchange) + len(c.RoutingKey) + len(c.Properties) + len(c.Body) + len(c.Producer)
 	case Publish:
 		return Size(&c)
+	case *PublishMQTT:
+		return fixed + Size(&c.Message)
 	case *Enqueue:
 		return fixed + c.size()
 	case Enqueue:

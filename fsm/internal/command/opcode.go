@@ -72,6 +72,14 @@ const (
 	OpPutShovel             Opcode = 95
 	OpMatched               Opcode = 100
 	OpAnnotate              Opcode = 101
+	OpConnectMQTT           Opcode = 102
+	OpDisconnectMQTT        Opcode = 103
+	OpSubscribeMQTT         Opcode = 104
+	OpUnsubscribeMQTT       Opcode = 105
+	OpPublishMQTT           Opcode = 106
+	OpAdvanceMQTT           Opcode = 107
+	OpDeleteMQTTSession     Opcode = 108
+	OpDeleteRetained        Opcode = 109
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -153,6 +161,14 @@ func init() {
 		OpPutShovel:             {level: 9, decode: decodePutShovel},
 		OpMatched:               {level: 9, decode: decodeMatched},
 		OpAnnotate:              {level: 12, decode: decodeAnnotate},
+		OpConnectMQTT:           {level: 13, decode: decodeConnectMQTT},
+		OpDisconnectMQTT:        {level: 13, decode: decodeDisconnectMQTT},
+		OpSubscribeMQTT:         {level: 13, decode: decodeSubscribeMQTT},
+		OpUnsubscribeMQTT:       {level: 13, decode: decodeUnsubscribeMQTT},
+		OpPublishMQTT:           {level: 13, decode: decodePublishMQTT},
+		OpAdvanceMQTT:           {level: 13, decode: decodeAdvanceMQTT},
+		OpDeleteMQTTSession:     {level: 13, decode: decodeDeleteMQTTSession},
+		OpDeleteRetained:        {level: 13, decode: decodeDeleteRetained},
 	}
 }
 

@@ -33,6 +33,9 @@ const (
 	SeedSession    = 0x9b05688c2b3e6c1f
 	SeedCursor     = 0x5be0cd19137e2179
 	SeedAnnotation = 0x629a292a367cd507
+
+	SeedMQTTSession = 0x9159015a3070dd17
+	SeedRetained    = 0x152fecd8f70e5939
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

@@ -58,6 +58,14 @@ func (l *List[T]) writable(index int) *block[T] {
 	return b
 }
 
+// First returns the first element, or nil.
+func (l *List[T]) First() *T {
+	if len(l.blocks) == 0 {
+		return nil
+	}
+	return l.blocks[0].items[0]
+}
+
 // Insert adds x before the first element for which p is not negative.
 func (l *List[T]) Insert(x *T, p Probe[T]) {
 	if len(l.blocks) == 0 {

@@ -7,6 +7,7 @@ package topic
 import (
 	"crypto/sha256"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -115,4 +116,23 @@ func Queue(client, filter string) string {
 		return SessionQueue(client)
 	}
 	return fmt.Sprintf("%sshare-%.40s-%.16x", queuePrefix, group, sha256.Sum256([]byte(filter)))
+}
+
+// retainedPrefix starts no name of a real exchange, because amq.* is reserved.
+const retainedPrefix = "amq.mqtt.retained."
+
+// RetainedExchange returns the exchange name that marks a queued copy of a retained message. It names
+// the subscription's QoS and identifier, so that all copies can share their properties.
+func RetainedExchange(qos uint8, id uint32) string {
+	return fmt.Sprintf("%s%d.%d", retainedPrefix, qos, id)
+}
+
+// ParseRetainedExchange is the inverse of RetainedExchange.
+func ParseRetainedExchange(name string) (qos uint8, id uint32, ok bool) {
+	rest, ok := strings.CutPrefix(name, retainedPrefix)
+	if !ok || len(rest) < 3 || rest[0]-'0' > 2 {
+		return 0, 0, false
+	}
+	n, err := strconv.ParseUint(rest[2:], 10, 28)
+	return rest[0] - '0', uint32(n), err == nil
 }

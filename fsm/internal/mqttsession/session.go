@@ -1,0 +1,157 @@
+// Package mqttsession holds the sessions of MQTT clients, except for their queues and bindings. Its
+// limits and rules may change only with a feature level. The caller synchronizes access.
+package mqttsession
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/keyed"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
+)
+
+// MaxSubscriptions limits the subscriptions of a session.
+const MaxSubscriptions = 1024
+
+// Indexes of keyed.Usage.
+const (
+	willBytes = keyed.Memory + 1 + iota
+	packetIDBytes
+)
+
+// Estimates of memory besides text, during a snapshot.
+const (
+	overhead             = 640
+	subscriptionOverhead = 64
+)
+
+// Limits are the cluster's limits on sessions.
+var Limits = []keyed.Limit{
+	{Index: keyed.Count, Max: 100_000, Unit: "MQTT sessions"},
+	{Index: willBytes, Max: 64 << 20, Unit: "bytes of wills"},
+	{Index: packetIDBytes, Max: 16 << 20, Unit: "bytes of QoS 2 packet IDs"},
+}
+
+// Session is the state of one client ID. Snapshots encode its exported fields, which therefore never
+// change. Its slices are immutable.
+type Session struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Vhost                  uint64
+	Client                 string
+	OwnerTerm, OwnerNumber uint64 // the connection; 0 if there is none
+	Resumed                bool   // the session existed before its last connection
+	Since                  int64  // when that connection began or ended, in Unix ms
+	Expiry                 uint32 // seconds
+	Queue                  uint64 // the number of its queue, which may have been deleted; 0 if none
+	Inbound                Set    // packet IDs of QoS 2 publishes, until their PUBREL
+	Outbound               Set    // sequences of QoS 2 deliveries, until their PUBCOMP
+
+	// Only methods change these fields, so that each packet ID need not hash them again.
+	Will          command.MQTTWill
+	Subscriptions []command.MQTTSubscription // by filter
+
+	hash, memory uint64 // of Will and Subscriptions; 0 if unknown
+}
+
+// Owner returns the session's connection, or the zero value.
+func (s *Session) Owner() command.Session {
+	return command.Session{Term: s.OwnerTerm, Number: s.OwnerNumber}
+}
+
+// SetOwner records that a connection begins or, with the zero value, ends.
+func (s *Session) SetOwner(owner command.Session, now int64) {
+	s.OwnerTerm, s.OwnerNumber, s.Since = owner.Term, owner.Number, max(now, 1)
+}
+
+// SetWill replaces the will with a copy of w.
+func (s *Session) SetWill(w command.MQTTWill) {
+	w.Topic, w.Properties, w.Body = strings.Clone(w.Topic), append([]byte(nil), w.Properties...), append([]byte(nil), w.Body...)
+	s.Will, s.hash = w, 0
+}
+
+// Ends returns when the session expires, in Unix ms, or 0 while it is connected.
+func (s *Session) Ends() int64 {
+	if s.Owner() != (command.Session{}) {
+		return 0
+	}
+	return s.Since + int64(s.Expiry)*1000
+}
+
+// Due is like Ends, but returns the time of the will if that is earlier.
+func (s *Session) Due() int64 {
+	if s.Will.Topic == "" {
+		return s.Ends()
+	}
+	return min(s.Ends(), s.Since+int64(s.Will.Delay)*1000)
+}
+
+// Find returns the position of a filter in Subscriptions.
+func (s *Session) Find(filter string) (at int, found bool) {
+	return slices.BinarySearchFunc(s.Subscriptions, filter,
+		func(x command.MQTTSubscription, filter string) int { return strings.Compare(x.Filter, filter) })
+}
+
+// Subscribe adds or replaces a subscription.
+func (s *Session) Subscribe(x command.MQTTSubscription) {
+	s.Unsubscribe(x.Filter)
+	at, _ := s.Find(x.Filter)
+	x.Filter = strings.Clone(x.Filter)
+	s.Subscriptions, s.hash = slices.Concat(s.Subscriptions[:at], []command.MQTTSubscription{x}, s.Subscriptions[at:]), 0
+}
+
+// Unsubscribe removes a subscription, and reports whether it existed.
+func (s *Session) Unsubscribe(filter string) bool {
+	at, found := s.Find(filter)
+	if found {
+		s.Subscriptions, s.hash = slices.Concat(s.Subscriptions[:at], s.Subscriptions[at+1:]), 0
+	}
+	return found
+}
+
+// Row returns a copy of the session with its hash and usage.
+func (s Session) Row() *keyed.Row[Session] {
+	w := &s.Will
+	will, ids := uint64(len(w.Topic)+len(w.Properties)+len(w.Body)), uint64(len(s.Inbound)+len(s.Outbound))*blockBytes
+	if s.hash == 0 {
+		h := digest.Bytes(digest.Bytes(digest.String(digest.SeedMQTTSession, w.Topic), w.Properties), w.Body)
+		s.hash, s.memory = digest.Bools(digest.Mix(h, uint64(w.Delay)), w.Retain), overhead+2*(will+uint64(len(s.Client)))
+		for _, x := range s.Subscriptions {
+			h := digest.Mix(digest.String(s.hash, x.Filter), uint64(x.ID)<<8|uint64(x.QoS))
+			s.hash = digest.Bools(h, x.NoLocal, x.RetainAsPublished)
+			s.memory += subscriptionOverhead + 2*uint64(len(x.Filter))
+		}
+	}
+	h := digest.Bools(digest.String(s.hash, s.Client), s.Resumed)
+	for _, n := range [...]uint64{s.Vhost, s.OwnerTerm, s.OwnerNumber, uint64(s.Since), uint64(s.Expiry), s.Queue} {
+		h = digest.Mix(h, n)
+	}
+	for _, set := range [...]Set{s.Inbound, s.Outbound} {
+		h = digest.Mix(h, uint64(len(set)))
+		for _, b := range set {
+			h = digest.Mix(digest.Mix(h, b[0]), b[1])
+		}
+	}
+	return &keyed.Row[Session]{Name: s.Client, Due: s.Due(), Hash: h, Value: s,
+		Usage: keyed.Usage{keyed.Count: 1, keyed.Memory: s.memory + 2*ids, willBytes: will, packetIDBytes: ids}}
+}
+
+// ValidSubscription reports whether a session can have a subscription.
+func ValidSubscription(x command.MQTTSubscription) bool {
+	return topic.ValidFilter(x.Filter) && x.ID < 1<<28 && (x.QoS < 2 || x.QoS == 2 && !topic.IsShared(x.Filter))
+}
+
+// Valid reports whether commands can produce the session.
+func (s *Session) Valid() bool {
+	for i, x := range s.Subscriptions {
+		if !ValidSubscription(x) || i > 0 && s.Subscriptions[i-1].Filter >= x.Filter {
+			return false
+		}
+	}
+	return topic.ValidClient(s.Client) && (s.Will.Topic == "" || topic.Valid(s.Will.Topic)) && s.Since > 0 &&
+		len(s.Will.Body) <= command.MaxWillBytes && len(s.Subscriptions) <= MaxSubscriptions &&
+		s.Inbound.valid(1<<16) && s.Outbound.valid(1<<63)
+}

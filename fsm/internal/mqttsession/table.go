@@ -1,0 +1,89 @@
+package mqttsession
+
+import (
+	"maps"
+
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/keyed"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
+)
+
+// Table holds the sessions of all vhosts. Only Put, Remove and RemoveVhost may change it. The zero
+// value is empty.
+type Table struct {
+	keyed.Table[Session]
+	byOwner map[command.Session]*Session
+	members map[share]int
+}
+
+// share identifies a shared subscription.
+type share struct {
+	vhost  uint64
+	filter string
+}
+
+// OwnedBy returns a copy of a connection's session.
+func (t *Table) OwnedBy(owner command.Session) (_ Session, found bool) {
+	if s := t.byOwner[owner]; s != nil {
+		return *s, true
+	}
+	return Session{}, false
+}
+
+// Members returns how many sessions have a shared subscription.
+func (t *Table) Members(vhost uint64, filter string) int { return t.members[share{vhost, filter}] }
+
+// Put adds or replaces a session.
+func (t *Table) Put(r *keyed.Row[Session]) {
+	if t.byOwner == nil {
+		t.byOwner, t.members = map[command.Session]*Session{}, map[share]int{}
+	}
+	s, old := &r.Value, t.Get(r.Value.Vhost, r.Name)
+	if n := len(s.Subscriptions); old != nil && n > 0 && n == len(old.Subscriptions) && &s.Subscriptions[0] == &old.Subscriptions[0] {
+		delete(t.byOwner, old.Owner())
+	} else {
+		t.Remove(s.Vhost, s.Client)
+		t.countShares(s, 1)
+	}
+	t.Set(s.Vhost, r)
+	if s.Owner() != (command.Session{}) {
+		t.byOwner[s.Owner()] = s
+	}
+}
+
+// Remove removes a session, if it exists.
+func (t *Table) Remove(vhost uint64, client string) {
+	if s := t.Get(vhost, client); s != nil {
+		delete(t.byOwner, s.Owner())
+		t.countShares(s, -1)
+		t.Delete(vhost, client)
+	}
+}
+
+// RemoveVhost removes the sessions of a vhost.
+func (t *Table) RemoveVhost(vhost uint64) {
+	if t.Usage(vhost)[keyed.Count] > 0 {
+		maps.DeleteFunc(t.byOwner, func(_ command.Session, s *Session) bool { return s.Vhost == vhost })
+		maps.DeleteFunc(t.members, func(k share, _ int) bool { return k.vhost == vhost })
+	}
+	t.DeleteVhost(vhost)
+}
+
+func (t *Table) countShares(s *Session, change int) {
+	for _, x := range s.Subscriptions {
+		if k := (share{s.Vhost, x.Filter}); topic.IsShared(x.Filter) {
+			t.members[k] += change
+			if t.members[k] == 0 {
+				delete(t.members, k)
+			}
+		}
+	}
+}
+
+// Restart disconnects every session, and starts its timers again.
+func (t *Table) Restart(now int64) {
+	for _, s := range t.View().Values() {
+		s.SetOwner(command.Session{}, now)
+		t.Put(s.Row())
+	}
+}

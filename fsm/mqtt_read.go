@@ -1,0 +1,107 @@
+package fsm
+
+import (
+	"github.com/warrenmq/warren/fsm/internal/keyed"
+	"github.com/warrenmq/warren/fsm/internal/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/retained"
+)
+
+// MQTTSessionInfo describes an MQTT session. Callers must not modify its slices.
+type MQTTSessionInfo struct {
+	Client        string
+	Owner         Session // zero unless a client is connected
+	Resumed       bool    // the session existed before its last connection
+	Since, Ends   int64   // when that connection began or ended, and when the session expires, or 0; Unix ms
+	Expiry        uint32  // seconds
+	WillTopic     string  // "" without a will
+	Subscriptions []MQTTSubscription
+
+	Queue          string // "" if the session has none
+	Messages, Last uint64 // in that queue, and its highest sequence
+
+	// Unfinished QoS 2 exchanges, ascending; only Machine.MQTTSession sets them.
+	Inbound  []uint64 // packet IDs of publishes
+	Sent     []uint64 // sequences of deliveries whose messages are still queued
+	Received []uint64 // sequences of the other deliveries
+}
+
+// RetainedMessage is the last retained MQTT message of a topic. Callers must not modify its slices.
+type RetainedMessage = retained.Message
+
+func (s *state) mqttSessionInfo(m *mqttsession.Session) MQTTSessionInfo {
+	info := MQTTSessionInfo{Client: m.Client, Owner: m.Owner(), Resumed: m.Resumed, Since: m.Since, Ends: m.Ends(),
+		Expiry: m.Expiry, WillTopic: m.Will.Topic, Subscriptions: m.Subscriptions}
+	if q := s.queues[m.Queue]; q != nil {
+		info.Queue, info.Messages, info.Last = q.name, q.messages.Len(), q.messages.Last()
+	}
+	return info
+}
+
+// MQTTSession returns the session of a client ID.
+func (m *Machine) MQTTSession(vhost uint64, client string) (info MQTTSessionInfo, found bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	session := m.state.mqttSessions.Get(vhost, client)
+	if session == nil {
+		return info, false
+	}
+	info = m.state.mqttSessionInfo(session)
+	info.Inbound = session.Inbound.List()
+	if q := m.state.queues[session.Queue]; q != nil {
+		for _, n := range session.Outbound.List() {
+			if next, ok := q.messages.Next(n); ok && next == n {
+				info.Sent = append(info.Sent, n)
+			} else {
+				info.Received = append(info.Received, n)
+			}
+		}
+	}
+	return info, true
+}
+
+// RetainedMessage returns the retained message of a topic.
+func (m *Machine) RetainedMessage(vhost uint64, topic string) (_ RetainedMessage, found bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if message := m.state.retained.Get(vhost, topic); message != nil {
+		return *message, true
+	}
+	return RetainedMessage{}, false
+}
+
+// MQTTSessions lists the sessions of a vhost by client ID.
+func (m *Machine) MQTTSessions(vhost uint64, keep NameFilter) Listing[MQTTSessionInfo] {
+	return listKeyed(m, func() *keyed.Table[mqttsession.Session] { return &m.state.mqttSessions.Table }, vhost, keep,
+		func(r *keyed.Row[mqttsession.Session]) MQTTSessionInfo { return m.state.mqttSessionInfo(&r.Value) })
+}
+
+// RetainedMessages lists the retained messages of a vhost by topic.
+func (m *Machine) RetainedMessages(vhost uint64, keep NameFilter) Listing[RetainedMessage] {
+	return listKeyed(m, func() *keyed.Table[RetainedMessage] { return &m.state.retained.Table }, vhost, keep,
+		func(r *keyed.Row[RetainedMessage]) RetainedMessage { return r.Value })
+}
+
+func listKeyed[T, Row any](m *Machine, table func() *keyed.Table[T], vhost uint64, keep NameFilter,
+	describe func(*keyed.Row[T]) Row) Listing[Row] {
+	m.mu.RLock()
+	view := table().WithPrefix(vhost, "")
+	m.mu.RUnlock()
+	if keep != nil {
+		view = view.Where(func(r *keyed.Row[T]) bool { return keep(r.Name) })
+	}
+	return viewListing[keyed.Row[T], Row]{view, describe, m}
+}
+
+// DueMQTT returns the commands for up to limit sessions and as many retained messages of a vhost that
+// are due at now, and the vhost's Deadlines.MQTT.
+func (m *Machine) DueMQTT(vhost uint64, now int64, limit int) (commands []Command, next int64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for r := range m.state.mqttSessions.Due(vhost, now, limit) {
+		commands = append(commands, DeleteMQTTSession{Vhost: vhost, Client: r.Name, IfDue: true})
+	}
+	for r := range m.state.retained.Due(vhost, now, limit) {
+		commands = append(commands, DeleteRetained{Vhost: vhost, Topic: r.Name, IfDue: true})
+	}
+	return commands, m.state.mqttDue(vhost)
+}

@@ -1,0 +1,269 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/keyed"
+	"github.com/warrenmq/warren/fsm/internal/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/table"
+	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
+)
+
+// Displaced is a connection that has lost its MQTT session, and its record.
+type Displaced struct {
+	Session Session
+	Deleted bool // otherwise another connection has taken the session over
+}
+
+// The type of MQTT's queues does not follow the vhost's default, whose delivery limit would drop
+// messages. A single active consumer waits until its predecessor's deliveries are requeued.
+var (
+	sharedQueueArguments  = table.AppendText(nil, "x-queue-type", "classic")
+	sessionQueueArguments = slices.Concat(sharedQueueArguments, []byte("\x18x-single-active-consumert\x01"))
+)
+
+// withMQTTSession calls apply with a copy of a connection's session, and stores it if that succeeds.
+func (s *state) withMQTTSession(owner Session, apply func(*mqttsession.Session) Result) Result {
+	m, ok := s.mqttSessions.OwnedBy(owner)
+	if !ok {
+		return refuse(NotAllowed, "the connection has lost its MQTT session")
+	}
+	r := apply(&m)
+	if r.Code == OK {
+		s.mqttSessions.Put(m.Row())
+	}
+	return r
+}
+
+// checkMQTTSession refuses a new or changed session that exceeds a limit of the cluster. With
+// declares, max-topology-bytes applies too.
+func (s *state) checkMQTTSession(m *mqttsession.Session, declares bool) Result {
+	growth := s.mqttSessions.Growth(m.Vhost, m.Row())
+	if !declares {
+		growth[keyed.Memory] = 0
+	}
+	return checkMQTTGrowth(s, &s.mqttSessions.Table, s.vhosts[m.Vhost], growth, mqttsession.Limits)
+}
+
+// checkMQTTGrowth compares each table with max-topology-bytes on its own, or publishing would make
+// connections and declarations fail.
+func checkMQTTGrowth[T any](s *state, t *keyed.Table[T], v *vhost, growth keyed.Usage, limits []keyed.Limit) Result {
+	if err := t.Check(v.number, growth, limits, len(s.vhosts) == 1); err != nil {
+		return refuse(QueueFull, "%v", err)
+	}
+	if n := growth[keyed.Memory]; n > 0 && !v.limits.allows(limitTopologyBytes, t.Usage(v.number)[keyed.Memory]+n) {
+		return refuse(QueueFull, "the %s of vhost '%s' would exceed its max-topology-bytes", limits[0].Unit, v.name)
+	}
+	return Result{}
+}
+
+// connected returns the session that c results in. One whose queue was deleted has lost its messages,
+// and is not resumed.
+func (s *state) connected(c *ConnectMQTT) mqttsession.Session {
+	m := mqttsession.Session{Vhost: c.Vhost, Client: strings.Clone(c.Client)}
+	if old := s.mqttSessions.Get(c.Vhost, c.Client); old != nil && !c.Clean && old.Expiry > 0 &&
+		!s.hasPassed(old.Ends()) && (old.Queue == 0 || s.queues[old.Queue] != nil) {
+		m = *old
+		m.Resumed = true
+	}
+	m.Expiry = c.Expiry
+	m.SetOwner(c.Owner, s.clock)
+	m.SetWill(c.Will)
+	return m
+}
+
+func (s *state) hasPassed(due int64) bool { return due != 0 && due <= max(s.clock, 1) }
+
+func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
+	if _, repeated := s.mqttSessions.OwnedBy(c.Owner); repeated {
+		return Result{}
+	}
+	m := s.connected(c)
+	switch {
+	case s.vhosts[c.Vhost] == nil:
+		return noVhost(c.Vhost)
+	case !s.isRecorded(c.Owner):
+		return refuse(NotAllowed, "the connection has ended")
+	case !m.Valid():
+		return refuse(PreconditionFailed, "the client ID or the will is invalid")
+	}
+	if r := s.checkMQTTSession(&m, true); r.Code != OK {
+		return r
+	}
+	for _, x := range m.Subscriptions { // an operator may have deleted a binding or a shared queue
+		if r := s.bindSubscription(&m, x.Filter); r.Code != OK {
+			return r
+		}
+	}
+	s.displace(c.Vhost, c.Client, false)
+	s.endMQTTSession(c.Vhost, c.Client, m.Resumed)
+	s.mqttSessions.Put(m.Row())
+	return Result{}
+}
+
+func (s *state) applyDisconnectMQTT(c *DisconnectMQTT) Result {
+	return s.withMQTTSession(c.Owner, func(m *mqttsession.Session) Result {
+		m.Expiry = c.Expiry
+		if !c.KeepWill {
+			m.SetWill(MQTTWill{})
+		}
+		return Result{}
+	})
+}
+
+// releaseMQTTSession starts the timers of the session, if any, of a connection that has ended.
+func (s *state) releaseMQTTSession(owner Session) {
+	if m, ok := s.mqttSessions.OwnedBy(owner); ok {
+		m.SetOwner(Session{}, s.clock)
+		s.mqttSessions.Put(m.Row())
+		s.entry.deadlines = append(s.entry.deadlines, Deadlines{Vhost: m.Vhost, MQTT: m.Due()})
+	}
+}
+
+// displace ends the connection of a client ID, if it has one.
+func (s *state) displace(vhost uint64, client string, deleted bool) {
+	if m := s.mqttSessions.Get(vhost, client); m != nil && m.Owner() != (Session{}) {
+		s.entry.displaced = append(s.entry.displaced, Displaced{m.Owner(), deleted})
+		s.applyClientGone(&ClientGone{Session: m.Owner()})
+	}
+}
+
+func (s *state) applyDeleteMQTTSession(c *DeleteMQTTSession) Result {
+	if !c.IfDue {
+		s.displace(c.Vhost, c.Client, true)
+	}
+	return s.endMQTTSession(c.Vhost, c.Client, c.IfDue)
+}
+
+// endMQTTSession removes a session and publishes its will, or with ifDue does what is due of that.
+func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) Result {
+	m := s.mqttSessions.Get(vhost, client)
+	switch {
+	case m == nil:
+		return refuse(NotFound, "no MQTT session '%s'", client)
+	case !ifDue || s.hasPassed(m.Ends()):
+		s.mqttSessions.Remove(vhost, client)
+		if q := s.queues[m.Queue]; q != nil {
+			s.deleteQueue(q)
+		}
+		for _, x := range m.Subscriptions {
+			s.deleteUnshared(vhost, x.Filter)
+		}
+	case s.hasPassed(m.Due()):
+		rest := *m
+		rest.SetWill(MQTTWill{})
+		s.mqttSessions.Put(rest.Row())
+	default:
+		return Result{}
+	}
+	return Result{Message: s.publishWill(m).Message}
+}
+
+// subscriptionTopology returns the queue and the binding of a subscription.
+func subscriptionTopology(m *mqttsession.Session, filter string) (PutQueue, PutBinding) {
+	q := PutQueue{Vhost: m.Vhost, Name: mqtt.Queue(m.Client, filter), Durable: true, Arguments: sessionQueueArguments}
+	if mqtt.IsShared(filter) {
+		q.Arguments = sharedQueueArguments
+	}
+	return q, PutBinding{Vhost: m.Vhost, Source: mqtt.Exchange, Kind: ToQueue, Destination: q.Name, Key: mqtt.BindingKey(filter)}
+}
+
+// bindSubscription creates what a subscription lacks of its queue and binding. After a refusal, it has
+// created neither.
+func (s *state) bindSubscription(m *mqttsession.Session, filter string) Result {
+	v, shared := s.vhosts[m.Vhost], mqtt.IsShared(filter)
+	declaration, binding := subscriptionTopology(m, filter)
+	switch q := v.queues[declaration.Name]; {
+	case shared:
+	case m.Queue != 0 && s.queues[m.Queue] == nil:
+		return noQueue(v, declaration.Name)
+	case m.Queue != 0:
+		return s.applyPutBinding(&binding)
+	case q != nil && !q.exclusive && q.messages.Len() == 0: // imported definitions have the queues, but no sessions
+		s.deleteQueue(q)
+	}
+	declared := s.applyPutQueue(&declaration)
+	if declared.Code != OK {
+		return declared
+	}
+	r := s.applyPutBinding(&binding)
+	if r.Code != OK && declared.Created {
+		s.deleteQueue(s.queues[declared.Queue])
+	} else if !shared {
+		m.Queue = declared.Queue
+	}
+	return r
+}
+
+// unbindSubscription deletes the binding of a filter, unless a subscription needs it: a/* and a/+
+// have the same key.
+func (s *state) unbindSubscription(m *mqttsession.Session, filter string) {
+	_, b := subscriptionTopology(m, filter)
+	if !mqtt.IsShared(filter) && !slices.ContainsFunc(m.Subscriptions, func(x MQTTSubscription) bool {
+		return len(x.Filter) == len(filter) && mqtt.BindingKey(x.Filter) == b.Key
+	}) {
+		s.applyDeleteBinding((*DeleteBinding)(&b))
+	}
+}
+
+// deleteUnshared deletes the queue of a shared subscription that has no members.
+func (s *state) deleteUnshared(vhost uint64, filter string) {
+	if mqtt.IsShared(filter) && s.mqttSessions.Members(vhost, filter) == 0 {
+		s.applyDeleteQueue(&DeleteQueue{Vhost: vhost, Name: mqtt.Queue("", filter)})
+	}
+}
+
+func (s *state) applySubscribeMQTT(c *SubscribeMQTT) Result {
+	return s.withMQTTSession(c.Owner, func(m *mqttsession.Session) Result {
+		before, filter := *m, c.Subscription.Filter
+		m.Subscribe(c.Subscription)
+		switch {
+		case !mqttsession.ValidSubscription(c.Subscription):
+			return refuse(PreconditionFailed, "the subscription is invalid")
+		case len(m.Subscriptions) > mqttsession.MaxSubscriptions:
+			return refuse(QueueFull, "a session has at most %d subscriptions", mqttsession.MaxSubscriptions)
+		}
+		r := s.checkMQTTSession(m, true)
+		if r.Code == OK {
+			r = s.bindSubscription(m, filter)
+		}
+		if r.Code != OK {
+			return r
+		}
+		if r = s.enqueueRetained(m, c); r.Code != OK { // only an existing queue shows its policy's limits
+			before.Queue = m.Queue
+			s.mqttSessions.Put(before.Row())
+			s.unbindSubscription(&before, filter)
+		}
+		return r
+	})
+}
+
+func (s *state) applyUnsubscribeMQTT(c *UnsubscribeMQTT) Result {
+	return s.withMQTTSession(c.Owner, func(m *mqttsession.Session) Result {
+		if m.Unsubscribe(c.Filter) {
+			s.mqttSessions.Put(m.Row())
+			s.unbindSubscription(m, c.Filter)
+			s.deleteUnshared(m.Vhost, c.Filter)
+		}
+		return Result{}
+	})
+}
+
+func (s *state) applyAdvanceMQTT(c *AdvanceMQTT) Result {
+	return s.withMQTTSession(c.Owner, func(m *mqttsession.Session) Result {
+		q := s.queues[m.Queue]
+		if len(c.Sending) > 0 && (q == nil || slices.Min(c.Sending) == 0 || slices.Max(c.Sending) > q.messages.Last()) {
+			return deletedQueue(m.Queue)
+		}
+		m.Inbound, m.Outbound = m.Inbound.With(nil, c.Released), m.Outbound.With(c.Sending, c.Completed)
+		if r := s.checkMQTTSession(m, false); r.Code != OK {
+			return r
+		}
+		for _, n := range c.Received {
+			s.applySettle(&Settle{Queue: m.Queue, Kind: Acknowledge, Runs: []Run{{From: n, To: n}}})
+		}
+		return Result{}
+	})
+}
