@@ -31,7 +31,7 @@ func (s *Session) grantAccess(id *auth.Identity) error {
 	if err != nil {
 		return err
 	}
-	access := user.Access(s.Vhost)
+	access := auth.ClientAccess(user, s.Vhost, s.mqttID)
 	if !s.mayStay(access) {
 		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - %s", s.vhostRefusal())
 		s.control.audit.Refusal(s.actor(), auth.WithScopes(err, id))
@@ -92,7 +92,7 @@ func (s *Session) refreshAccess(deadline time.Time) bool {
 	access := auth.Revoked(s.Client.User)
 	if user, err := s.control.users.Resolve(r.identity.Load()); err != nil {
 		r.lost = cmp.Or(r.lost, err.Error())
-	} else if current := user.Access(s.Vhost); s.mayStay(current) && r.lost == "" {
+	} else if current := auth.ClientAccess(user, s.Vhost, s.mqttID); s.mayStay(current) && r.lost == "" {
 		access = current
 	} else if _, exists := s.machine.Vhost(s.Vhost.Name); !exists && s.Vhost.Number != 0 {
 		r.lost = cmp.Or(r.lost, fmt.Sprintf("vhost '%s' is deleted", s.Vhost.Name))

@@ -18,6 +18,9 @@ func (a *attachment) Deliver(d Delivery) {
 		delivery.Tag, delivery.Message = 0, &fsm.Message{RoutingKey: d.Message.RoutingKey,
 			Properties: d.Message.Properties, Body: connio.RetainBody(d.Message.Body)}
 	}
+	if expires := d.Message.Expires; expires != 0 && a.session.mqttID != "" {
+		delivery.Lifetime = min(max(expires-a.session.leadership.clock.Now(), 1), expires)
+	}
 	a.send(delivery)
 }
 

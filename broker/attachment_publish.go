@@ -55,11 +55,17 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 			if sub.Size = fsm.Size(&sub.Publish); m.Upload != 0 {
 				closed = append(closed, m.Upload)
 			}
+			if s.mqttID != "" {
+				if err := s.extendForMQTT(sub); err != nil {
+					k.holder.Result(lane, op, link.Outcome{Code: fsm.QueueFull, Message: err.Error()})
+					*sub, subs = proposer.Submission{}, subs[:len(subs)-1]
+				}
+			}
 		}
 		messages++
 	}
 	buffer, last := link.BufferOf(p), len(subs)-1
-	if buffer != nil && len(replies) == 0 && last >= 0 && subs[last].Command == nil {
+	if buffer != nil && len(replies) == 0 && last >= 0 && subs[last].Command == nil && subs[last].Extended == nil {
 		subs[last].Done = &lastInBuffer{a, buffer}
 	}
 	s.countPublishes(messages)

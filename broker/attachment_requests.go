@@ -192,6 +192,8 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		err = s.Bind(ctx, Binding(*r.Binding))
 	case kind == link.Unbind && r.Binding != nil:
 		err = s.Unbind(ctx, Binding(*r.Binding))
+	case r.MQTT != nil && s.mqttID != "":
+		answer.MQTT, err = s.runMQTT(ctx, r.MQTT)
 	case ch == nil:
 		err = errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is closed", r.Channel)
 	case kind == link.Get:

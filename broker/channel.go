@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/browse"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/traffic"
@@ -119,7 +118,7 @@ func (ch *Channel) Qos(count uint32, perChannel bool) {
 // requeued.
 func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 	answer func(*Delivery, uint64)) (found bool, err error) {
-	if err := ch.session.permitQueue(auth.Read, queue); err != nil {
+	if err := ch.session.permitConsuming(queue); err != nil {
 		return false, err
 	}
 	s := ch.session

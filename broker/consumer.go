@@ -129,7 +129,7 @@ func (ch *Channel) Consume(ctx context.Context, want Consumer, started func(tag 
 
 // consume is Consume for a consumer with an id.
 func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, started func(*consumer)) error {
-	if err := ch.session.permitQueue(auth.Read, want.Queue); err != nil {
+	if err := ch.session.permitConsuming(want.Queue); err != nil {
 		return err
 	}
 	if want.Tag == "" {
@@ -165,7 +165,9 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if err := ch.session.admitObject(c.object); err != nil {
 		return err
 	}
-	c.timeout = ch.session.leadership.ackTimeout(d.Queue().Number, want.Timeout)
+	if ch.session.mqttID == "" { // MQTT redelivers only after a reconnect
+		c.timeout = ch.session.leadership.ackTimeout(d.Queue().Number, want.Timeout)
+	}
 	ch.mu.Lock()
 	if err = ch.checkNewConsumer(want.Tag); err == nil {
 		if ch.linkCredit.Load() {

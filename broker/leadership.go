@@ -117,6 +117,7 @@ func (n *lastNumbers) set(term, batch, session uint64) {
 // beforeResults puts the permissions, rate limits and length limits that a log entry changed into
 // effect, before the client that set them is answered.
 func (l *leadership) beforeResults(a *fsm.Applied) {
+	l.endDisplaced(a.Displaced)
 	if a.Access {
 		l.accessChanged(a.Users)
 		l.proposer.ForgetDeletedVhosts()

@@ -114,6 +114,7 @@ func (l *leadership) resumeLate(k *memberLink) error {
 			return err
 		}
 	}
+	endDisplacedLate(sessions, l.machine.SessionRecords())
 	l.rejoin(sessions)
 	return nil
 }

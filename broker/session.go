@@ -65,6 +65,7 @@ type Session struct {
 	leadership  *leadership
 	operator    bool   // opened by Operate; not counted as a connection
 	serial      uint64 // unique within the leadership
+	mqttID      string // "" unless the client speaks MQTT
 	receiver    Receiver
 	attachment  *attachment // nil unless the session is resumable
 	submissions *proposer.Queue

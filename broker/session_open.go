@@ -61,6 +61,7 @@ func (l *leadership) unopenedSession(client Client, vhost fsm.VhostInfo) *Sessio
 // newSession returns a session that the caller passes to admit or readmit.
 func (l *leadership) newSession(client Client, r Receiver, kind sessionKind) *Session {
 	s := l.unopenedSession(client, fsm.VhostInfo{})
+	s.mqttID = client.mqttID()
 	s.Connected, s.operator, s.receiver = time.Now(), kind == operatorSession, r
 	s.submissions, s.replyBudget = l.proposer.NewQueue(), connio.NewReplyBudget(l.replyBacklog)
 	s.ended, s.channels = make(chan struct{}), map[uint32]*Channel{}
@@ -112,7 +113,7 @@ func (l *leadership) readmit(s *Session, id *auth.Identity) error {
 	if err != nil {
 		return err
 	}
-	access := user.Access(s.Vhost)
+	access := auth.ClientAccess(user, s.Vhost, s.mqttID)
 	if !s.mayStay(access) {
 		return errors.New(s.vhostRefusal())
 	}

@@ -230,7 +230,6 @@ const (
 	MaxMoved                 = command.MaxMoved
 	MaxNameBytes             = command.MaxNameBytes
 	MaxPermissions           = command.MaxPermissions
-	MaxWillBytes             = command.MaxWillBytes
 	MaxProducerBytes         = command.MaxProducerBytes
 	MaxTopicPermissions      = command.MaxTopicPermissions
 	MaxTransactionBytes      = command.MaxTransactionBytes

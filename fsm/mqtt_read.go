@@ -105,3 +105,11 @@ func (m *Machine) DueMQTT(vhost uint64, now int64, limit int) (commands []Comman
 	}
 	return commands, m.state.mqttDue(vhost)
 }
+
+// SendsRetained reports whether c would enqueue a message now.
+func (m *Machine) SendsRetained(vhost uint64, c SubscribeMQTT) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	list, _, _ := m.state.retainedFor(vhost, &c)
+	return len(list) > 0
+}

@@ -4,11 +4,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/keyed"
 	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/table"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
+
+// MaxMQTTSubscriptions limits the subscriptions of a session.
+const MaxMQTTSubscriptions = mqttsession.MaxSubscriptions
 
 // Displaced is a connection that has lost its MQTT session, and its record.
 type Displaced struct {
@@ -85,6 +89,8 @@ func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
 		return noVhost(c.Vhost)
 	case !s.isRecorded(c.Owner):
 		return refuse(NotAllowed, "the connection has ended")
+	case len(c.Will.Body) > command.MaxWillBytes:
+		return refuse(QueueFull, "a will has at most %d bytes", command.MaxWillBytes)
 	case !m.Valid():
 		return refuse(PreconditionFailed, "the client ID or the will is invalid")
 	}

@@ -1,12 +1,14 @@
 package auth
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"strings"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 // Permission is one of the three rights that a user can have on a queue or an exchange.
@@ -49,7 +51,10 @@ type Access struct {
 func Revoked(name string) *Access { return &Access{Principal: &Principal{Name: name}} }
 
 // Access returns the principal's permissions in a vhost. The zero VhostInfo grants none.
-func (p *Principal) Access(v fsm.VhostInfo) *Access {
+func (p *Principal) Access(v fsm.VhostInfo) *Access { return ClientAccess(p, v, "") }
+
+// ClientAccess is Principal.Access for a connection that may have an MQTT client ID.
+func ClientAccess(p *Principal, v fsm.VhostInfo, clientID string) *Access {
 	a := &Access{Principal: p, vhost: v.Name}
 	switch d := p.directory; {
 	case d == nil || v.Number == 0:
@@ -64,18 +69,23 @@ func (p *Principal) Access(v fsm.VhostInfo) *Access {
 		}
 		a.Connects, a.Writes = true, entry.Write != "" && entry.Write != matchEmpty
 		a.patterns = [3]matcher{d.patterns.get(entry.Configure), d.patterns.get(entry.Write), d.patterns.get(entry.Read)}
-		a.loadTopics(d.state.UserTopicPermissions(v.Number, p.Name))
+		a.loadTopics(d.state.UserTopicPermissions(v.Number, p.Name), clientID)
 	}
 	return a
 }
 
-// loadTopics compiles topic permissions. In their patterns, {username} and {vhost} stand for those
-// names, which match literally.
-func (a *Access) loadTopics(entries []fsm.TopicPermissionInfo) {
+// loadTopics compiles topic permissions. In their patterns, {username}, {vhost} and {client_id}
+// stand for those names, which match literally.
+func (a *Access) loadTopics(entries []fsm.TopicPermissionInfo, clientID string) {
 	if len(entries) == 0 {
 		return
 	}
-	variables := strings.NewReplacer("{username}", regexp.QuoteMeta(a.Name), "{vhost}", regexp.QuoteMeta(a.vhost))
+	client := regexp.QuoteMeta(topic.Key(cmp.Or(clientID, "{client_id}")))
+	if strings.ContainsAny(clientID, "#*") { // a binding key with this ID would match the topics of all clients
+		client = `[^\s\S]`
+	}
+	variables := strings.NewReplacer("{username}", regexp.QuoteMeta(a.Name), "{vhost}", regexp.QuoteMeta(a.vhost),
+		"{client_id}", client)
 	compile := func(text string) matcher { return a.directory.patterns.get(variables.Replace(text)) }
 	a.topics = make(map[string][3]matcher, len(entries))
 	for _, e := range entries {

@@ -22,6 +22,12 @@ type ChannelHandler interface {
 	Failed(err error)
 }
 
+// Explainer is a ChannelHandler whose protocol can tell a client which limit its message exceeded.
+type Explainer interface {
+	// Refused replaces Confirm for fsm.QueueFull.
+	Refused(token uint64, reason string)
+}
+
 // Channel is an ordered sequence of requests, with its own consumers and delivery tags. The methods
 // of Topology and Consumers are called from requests; see [Channel.Do].
 type Channel struct {

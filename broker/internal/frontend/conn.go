@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/traffic"
 )
 
@@ -23,6 +24,8 @@ type Conn struct {
 	Out *broker.Outgoing
 	// BeforeRead, if set, is called ahead of each read from the socket.
 	BeforeRead func()
+	// Protocol starts as Options.Protocol. The reader may set another version before Login.
+	Protocol protocols.Protocol
 
 	options *Options
 	backend backend
@@ -52,9 +55,9 @@ type Meter interface {
 }
 
 func newConn(o *Options, b backend, socket net.Conn) *Conn {
-	c := &Conn{options: o, backend: b, socket: &traffic.Socket{Conn: socket}, waiting: o.Broker.NewWaiting()}
+	c := &Conn{Protocol: o.Protocol, options: o, backend: b, socket: &traffic.Socket{Conn: socket}, waiting: o.Broker.NewWaiting()}
 	c.reads = netio.NewDeadlineReader(c.socket, c.prepareRead)
-	c.Out = o.Broker.NewOutgoing(c.socket, c.drained)
+	c.Out = o.Broker.NewOutgoing(c.socket, c.Drained)
 	c.context, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -130,7 +133,7 @@ func (c *Conn) Linger(timeout time.Duration) {
 // of l. A login by certificate takes its user from the TLS handshake.
 func (c *Conn) Login(l auth.Login) (*auth.Identity, *auth.LoginError) {
 	secure := netio.TLSOf(c.socket.Conn)
-	l.Peer, l.Local, l.Protocol, l.TLS = c.Peer(), c.socket.LocalAddr().String(), c.options.Protocol.Name(), secure != nil
+	l.Peer, l.Local, l.Protocol, l.TLS = c.Peer(), c.socket.LocalAddr().String(), c.Protocol.Name(), secure != nil
 	if l.Method == auth.ByCertificate {
 		l.User = ""
 		if secure != nil {
@@ -142,7 +145,7 @@ func (c *Conn) Login(l auth.Login) (*auth.Identity, *auth.LoginError) {
 
 // Describe returns client with the connection's addresses, protocol and TLS details.
 func (c *Conn) Describe(client broker.Client) broker.Client {
-	client.Peer, client.Local, client.Protocol = c.Peer(), c.socket.LocalAddr().String(), c.options.Protocol.Name()
+	client.Peer, client.Local, client.Protocol = c.Peer(), c.socket.LocalAddr().String(), c.Protocol.Name()
 	if secure := netio.TLSOf(c.socket.Conn); secure != nil {
 		client.SetTLS(secure)
 	}
@@ -165,8 +168,9 @@ func (c *Conn) ReportBuffered(bytes int) {
 	}
 }
 
-// drained tells the session that the write buffer has capacity for deliveries again.
-func (c *Conn) drained() {
+// Drained tells the session that the write buffer has capacity for deliveries again. A protocol calls
+// it, on any goroutine and without locks, after it has dropped withheld messages.
+func (c *Conn) Drained() {
 	c.mu.Lock()
 	m := c.meter
 	c.mu.Unlock()

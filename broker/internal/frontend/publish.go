@@ -226,7 +226,9 @@ func (b *bufferCompleter) Complete(token uint64, r fsm.Result) {
 func (c *Channel) answer(token uint64, r *fsm.Result) {
 	switch {
 	case r.Code == fsm.OK || r.Code == fsm.QueueFull:
-		if token != 0 {
+		if e, ok := c.handler.(Explainer); ok && token != 0 && r.Code != fsm.OK {
+			e.Refused(token, r.Message)
+		} else if token != 0 {
 			c.handler.Confirm(token, r.Code, r.Routed > 0)
 		}
 	case r.Code < broker.NotLeader:

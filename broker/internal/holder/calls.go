@@ -114,3 +114,16 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 	s.targets.clear()
 	return err
 }
+
+// ChangeMQTT applies a command to the MQTT session of a channel's connection.
+func ChangeMQTT(ctx context.Context, ch *Channel, c link.MQTTCommand) (*fsm.MQTTSessionInfo, error) {
+	r := link.Request{Kind: link.ChangeMQTT, Channel: ch.number, MQTT: &c}
+	if c.Subscribe != nil {
+		r.Kind = link.SubscribeMQTT
+	}
+	a, err := ch.session.call(ctx, &call{request: r})
+	if err != nil {
+		return nil, err
+	}
+	return a.MQTT, nil
+}

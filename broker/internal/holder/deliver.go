@@ -41,6 +41,12 @@ type Withholder interface {
 	Offer(d broker.Delivery) (sent bool)
 }
 
+// Selector is a receiver that decides for each message whether its client acknowledges it. Select
+// replaces Deliver, and the holder acknowledges a delivery that is done. See link.Delivery for lifetime.
+type Selector interface {
+	Select(d broker.Delivery, lifetime int64) (done bool)
+}
+
 // deliverTo passes on a consumer's message. The caller holds the session's mu.
 func (ch *Channel) deliverTo(c *consumer, d *link.Delivery) {
 	var w Withholder
@@ -50,9 +56,15 @@ func (ch *Channel) deliverTo(c *consumer, d *link.Delivery) {
 	delivery := ch.track(d, c, c.Consumer.AutoAck && w == nil)
 	delivery.ConsumerTag, delivery.Queue = c.Consumer.Tag, c.Consumer.Queue
 	c.credit.use()
-	if w == nil {
+	done := false
+	if selector, ok := ch.session.receiver.(Selector); ok {
+		done = selector.Select(delivery, d.Lifetime)
+	} else if w != nil {
+		done = w.Offer(delivery)
+	} else {
 		ch.session.receiver.Deliver(delivery)
-	} else if w.Offer(delivery) {
+	}
+	if done {
 		entry, _ := ch.unacked.take(delivery.Tag)
 		ch.acknowledge(entry)
 	}

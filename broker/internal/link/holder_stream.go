@@ -123,7 +123,11 @@ func (d *holderDecoder) delivery(r *reader) Delivery {
 	delivery := Delivery{Channel: uint32(r.uint()), Quorum: r.uint() != 0, Tag: r.uint(), Queue: r.uint(),
 		Consumer: r.uint(), Op: r.uint(), Ready: r.uint(), Origin: fsm.Session{Term: r.uint(), Number: r.uint()},
 		Message: &d.message}
-	d.message = fsm.Message{Sequence: r.uint(), DeliveryCount: uint32(r.uint()), Redelivered: r.uint() != 0,
+	sequence, count, flags := r.uint(), r.uint(), r.uint()
+	if flags&2 != 0 {
+		delivery.Lifetime = int64(r.uint())
+	}
+	d.message = fsm.Message{Sequence: sequence, DeliveryCount: uint32(count), Redelivered: flags&1 != 0,
 		Exchange: d.names.String(r.bytes()), RoutingKey: d.names.String(r.bytes()),
 		Properties: r.bytes(), Body: r.bytes()}
 	return delivery

@@ -30,7 +30,11 @@ func (h remoteHolder) Deliver(lane uint64, d Delivery) {
 	m := d.Message
 	h.stream.Send(lane, func(b []byte) []byte {
 		b = appendUints(append(b, typeDeliver), uint64(d.Channel), bit(d.Quorum), d.Tag, d.Queue, d.Consumer,
-			d.Op, d.Ready, d.Origin.Term, d.Origin.Number, m.Sequence, uint64(m.DeliveryCount), bit(m.Redelivered))
+			d.Op, d.Ready, d.Origin.Term, d.Origin.Number, m.Sequence, uint64(m.DeliveryCount),
+			bit(m.Redelivered)|bit(d.Lifetime != 0)<<1)
+		if d.Lifetime != 0 {
+			b = appendUints(b, uint64(d.Lifetime))
+		}
 		b = appendBytes(appendBytes(appendBytes(b, m.Exchange), m.RoutingKey), m.Properties)
 		return appendUints(b, uint64(len(m.Body)))
 	}, m.Body)

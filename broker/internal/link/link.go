@@ -106,6 +106,10 @@ type Delivery struct {
 	Ready  uint64      // for a get, the number of messages that are still ready
 	Origin fsm.Session // the sender of a direct reply, if it awaits ReplyTaken
 
+	// Lifetime is the ms until the message expires, or negative for a TTL of 0. It is 0 unless the
+	// session is an MQTT client's, because older nodes cannot decode it.
+	Lifetime int64
+
 	Message *fsm.Message
 }
 

@@ -39,11 +39,17 @@ const (
 	DescribeQueue // Channel, Name
 	FindBindings  // Channel, Binding (without arguments)
 	Annotate      // Channel, Annotation
+
+	// From fsm.LevelMQTT:
+	ChangeMQTT    // MQTT, with a command that can be repeated
+	SubscribeMQTT // MQTT
 )
 
 // HasReceipt reports whether the request writes a command that must not be repeated. Other requests
 // are sent again if their answer is lost.
-func (k RequestKind) HasReceipt() bool { return k >= DeclareExchange && k <= Commit }
+func (k RequestKind) HasReceipt() bool {
+	return k >= DeclareExchange && k <= Commit || k == SubscribeMQTT
+}
 
 // ChangesTopology reports whether the request declares, deletes, purges, binds or unbinds.
 func (k RequestKind) ChangesTopology() bool { return k.HasReceipt() && k != Commit }
@@ -71,6 +77,7 @@ type Request struct {
 	Publication *Publication
 	Operations  []Operation
 	Annotation  *Annotation
+	MQTT        *MQTTCommand
 }
 
 // Annotation mirrors fsm.Annotate. It identifies a delivery as a Holding does, so it stays valid
@@ -104,6 +111,7 @@ type Answer struct {
 	Target       Target
 	Subscription *Subscription
 	Details      *QueueDetails
+	MQTT         *fsm.MQTTSessionInfo
 	Bindings     [][]byte // the arguments of each
 }
 

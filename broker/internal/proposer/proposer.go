@@ -162,7 +162,9 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 		if s.Prepare != nil {
 			s.Command = s.Prepare()
 		}
-		if s.Command == nil {
+		if s.Command == nil && s.Extended != nil {
+			size += s.Size
+		} else if s.Command == nil {
 			size += s.Publish.EncodedSize() // exact, so that the buffer need not grow
 		} else {
 			size += fsm.Size(s.Command)
@@ -176,6 +178,8 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 	for i := range cut {
 		if s := &cut[i]; s.Command != nil {
 			b.Append(s.Command)
+		} else if s.Extended != nil {
+			b.Append(s.Extended)
 		} else {
 			b.AppendPublish(&s.Publish)
 		}

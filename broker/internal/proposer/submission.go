@@ -24,6 +24,8 @@ type Submission struct {
 	// allocation per message.
 	Publish fsm.Publish
 	Command fsm.Command
+	// Extended, if set, is logged in place of Publish, which it contains and is scheduled like.
+	Extended *fsm.PublishMQTT
 	// Prepare, if set, builds the command when the log entry is assembled. The feature level and the
 	// cost are taken from Command, which must therefore hold a similar one if they matter.
 	Prepare func() fsm.Command

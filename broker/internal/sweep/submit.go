@@ -29,7 +29,7 @@ func (s *Sweeper) reserve(waiter uint64, bytes int) (release func(), err error) 
 // submitMessage submits a command that carries a stored message, uploading a large body first.
 func (s *Sweeper) submitMessage(ctx context.Context, q *proposer.Queue, m *fsm.Message,
 	command func(fsm.Publish) fsm.Command, done proposer.CompleterFunc) error {
-	if err := s.throttle(ctx, MessageOverhead+len(m.Properties)+len(m.Body)); err != nil {
+	if err := s.Throttle(ctx, MessageOverhead+len(m.Properties)+len(m.Body)); err != nil {
 		return err
 	}
 	p := fsm.Publish{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}
@@ -43,10 +43,10 @@ func (s *Sweeper) submitMessage(ctx context.Context, q *proposer.Queue, m *fsm.M
 	return q.Submit(ctx, false, proposer.NewSubmission(c, done)) // the size of the batch bounds q
 }
 
-// throttle limits the rate of dead letters and delayed messages while publishes are blocked,
+// Throttle limits the rate of wills, dead letters and delayed messages while publishes are blocked,
 // because they use as much disk space as publishes. It does not block them entirely, since moving
 // them may be what frees space.
-func (s *Sweeper) throttle(ctx context.Context, bytes int) error {
+func (s *Sweeper) Throttle(ctx context.Context, bytes int) error {
 	reason, changed := s.env.Flow.State()
 	if reason == "" {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -82,6 +83,10 @@ type Sweeper struct {
 	// slow holds, by vhost, the batches that outlasted their round. Only releaseDelayed uses it.
 	slow map[uint64]*release
 
+	mqtt         *schedule // lists vhosts
+	mqttBusy     sync.Map  // the vhosts with a step in flight
+	refusedWills ratelog.Limiter
+
 	retainedMu sync.Mutex
 	retained   map[uint64]Retained // by queue number
 }
@@ -99,6 +104,7 @@ func New(env Env) *Sweeper {
 		expiry:    newSchedule(),
 		unused:    newSchedule(),
 		release:   newSchedule(),
+		mqtt:      newSchedule(),
 		longLists: make(chan []fsm.Deadlines, 1),
 		overdue:   map[uint64]int64{},
 		retained:  map[uint64]Retained{},
@@ -115,6 +121,7 @@ func (s *Sweeper) Start(ctx context.Context, spawn func(func())) {
 	}
 	spawn(func() { s.expiry.run(ctx, s.env.Clock, s.expireMessages) })
 	spawn(func() { s.unused.run(ctx, s.env.Clock, s.deleteUnused) })
+	spawn(func() { s.mqtt.run(ctx, s.env.Clock, s.expireMQTT) })
 	spawn(func() {
 		s.release.run(ctx, s.env.Clock, s.releaseDelayed)
 		for _, b := range s.slow {
@@ -170,6 +177,7 @@ func (s *Sweeper) addDeadlines(deadlines []fsm.Deadlines) {
 		s.expiry.add(d.Queue, d.Expiry)
 		s.unused.add(d.Queue, d.Unused)
 		s.release.add(d.Vhost, d.Release)
+		s.mqtt.add(d.Vhost, d.MQTT)
 	}
 }
 
