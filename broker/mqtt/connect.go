@@ -1,0 +1,171 @@
+package mqtt
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/internal/mqttconvert"
+	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+	"github.com/warrenmq/warren/protocol/mqtt"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
+)
+
+const (
+	maxConnect     = 128 << 10
+	maxPacket      = 16 << 20
+	maxAliases     = 16
+	receiveMaximum = 1024 // in each direction
+	window311      = 100  // unacknowledged deliveries below version 5
+
+	// A cluster that has just started may take a moment to reach the feature level.
+	levelTimeout = 3 * time.Second
+	levelPoll    = 20 * time.Millisecond
+)
+
+// connect handles CONNECT, and answers it unless it returns an error.
+func (n *connection) connect(p *mqtt.Packet) error {
+	command, err := n.negotiate(p)
+	if err == nil {
+		err = n.open(p.Login)
+	}
+	if err != nil {
+		return err
+	}
+	n.channel.EnableConfirms()
+	n.channel.Qos(uint32(n.out.window), true)
+	upgraded := func() bool { return n.server.config.FeatureLevel() >= fsm.LevelMQTT }
+	for start := time.Now(); !upgraded() && time.Since(start) < levelTimeout && n.Context().Err() == nil; {
+		time.Sleep(levelPoll)
+	}
+	state, err := n.channel.ChangeMQTT(n.Context(), frontend.MQTTCommand{Connect: command})
+	if err != nil && !upgraded() {
+		return mqtt.Errorf(mqtt.ServerUnavailable, "MQTT is served once every node is upgraded: %v", err)
+	}
+	if err == nil {
+		err = n.resume(state)
+	}
+	if err != nil {
+		_ = n.disconnect(&mqtt.Packet{}) // a refused client leaves no will
+		return err
+	}
+	properties := mqtt.Properties(nil).WithUint(mqtt.SessionExpiry, n.expiry).WithUint(mqtt.ReceiveMaximum, receiveMaximum).
+		WithUint(mqtt.MaximumPacketSize, maxPacket).WithUint(mqtt.TopicAliasMaximum, maxAliases)
+	if p.Login.ClientID == "" {
+		properties = properties.WithText(mqtt.AssignedClientID, n.client)
+	}
+	n.send(&mqtt.Packet{Type: mqtt.Connack, SessionPresent: state.Resumed && n.version != mqtt.V31,
+		Message: mqtt.Message{Properties: properties}})
+	n.connected, n.reader.MaxPacket = true, maxPacket
+	n.FinishHandshake(time.Duration(p.Login.KeepAlive) * time.Second * 3 / 2)
+	n.update(func() {
+		n.in.resume(state.Inbound)
+		n.out.resume(state)
+	})
+	return nil
+}
+
+// resume starts the consumers of a session.
+func (n *connection) resume(state *fsm.MQTTSessionInfo) (err error) {
+	if state.Queue != "" {
+		err = n.consume("")
+	}
+	for i := 0; i < len(state.Subscriptions) && err == nil; i++ {
+		err = n.addSubscription(state.Subscriptions[i])
+	}
+	return err
+}
+
+// negotiate applies the settings of a CONNECT, and returns its command.
+func (n *connection) negotiate(p *mqtt.Packet) (c *fsm.ConnectMQTT, err error) {
+	get := func(id mqtt.Property, otherwise uint32) uint32 {
+		if value, ok := p.Properties.Uint(id); ok {
+			return value
+		}
+		return otherwise
+	}
+	l := p.Login
+	n.client = cmp.Or(l.ClientID, "warren-"+rand.Text()[:16])
+	n.maxPacket, n.explains = int(min(get(mqtt.MaximumPacketSize, largestPacket), largestPacket)), get(mqtt.RequestProblemInfo, 1) == 1
+	n.out.client, n.out.window = n.client, window311
+	if n.version == mqtt.V5 {
+		n.Protocol, n.out.window = protocols.MQTT5, int(min(get(mqtt.ReceiveMaximum, receiveMaximum), receiveMaximum))
+		n.expiry = n.server.limitExpiry(get(mqtt.SessionExpiry, 0))
+	} else if !l.CleanStart {
+		n.expiry = n.server.limitExpiry(math.MaxUint32)
+	}
+	c = &fsm.ConnectMQTT{Clean: l.CleanStart, Expiry: n.expiry}
+	switch _, enhanced := p.Properties.Bytes(mqtt.AuthMethod); {
+	case enhanced:
+		return nil, mqtt.Errorf(mqtt.BadAuthMethod, "enhanced authentication is not supported; send a password or a token")
+	case !topic.ValidClient(n.client):
+		return nil, mqtt.Errorf(mqtt.InvalidClientID, "a client ID has at most %d bytes", topic.MaxClientBytes)
+	case l.ClientID == "" && !l.CleanStart && n.version != mqtt.V5:
+		return nil, mqtt.Errorf(mqtt.InvalidClientID, "a persistent session needs a client ID")
+	case l.Will == nil:
+		return c, nil
+	}
+	w := l.Will
+	n.hasWill, c.Will = true, fsm.MQTTWill{Topic: w.Topic, Body: bytes.Clone(w.Payload), Retain: w.Retain}
+	c.Will.Delay, _ = w.Properties.Uint(mqtt.WillDelay)
+	if err = n.checkMessage(w, len(w.Payload)); err == nil {
+		c.Will.Properties, err = mqttconvert.Store(nil, w, n.client, 0)
+	}
+	return c, err
+}
+
+func (s *Server) limitExpiry(seconds uint32) uint32 {
+	return uint32(min(time.Duration(seconds), s.config.MaxSessionExpiry/time.Second))
+}
+
+// open logs the client in, and opens its session and channel.
+func (n *connection) open(l *mqtt.Login) (err error) {
+	vhost, login := "/", auth.Login{User: l.User, Secret: l.Password, Mechanism: "PLAIN"}
+	if at := strings.LastIndexByte(l.User, ':'); at >= 0 {
+		vhost, login.User = cmp.Or(l.User[:at], vhost), l.User[at+1:]
+	}
+	if l.Password == "" && n.HasCertificateUser() {
+		login.Method, login.Mechanism = auth.ByCertificate, "EXTERNAL"
+	} else if login.User == "" {
+		login.User, login.Secret = auth.Guest, cmp.Or(l.Password, auth.Guest)
+	}
+	id, refused := n.Login(login)
+	if refused != nil {
+		return refused
+	}
+	client := broker.Client{Name: n.client, Mechanism: login.Mechanism, Heartbeat: time.Duration(l.KeepAlive) * time.Second}
+	client.Properties, _ = amqp091.AppendField(nil, frontend.ClientIDProperty, n.client) // a string cannot fail
+	if n.session, err = n.Open(id, client, vhost[:min(len(vhost), fsm.MaxNameBytes+1)], n); err != nil {
+		return openError(err, vhost, id.Name)
+	}
+	n.channel, err = n.session.OpenChannel(1, n)
+	return err
+}
+
+// disconnect handles DISCONNECT. It overtakes queued publishes, because the client may already be
+// connecting again, which would publish its will.
+func (n *connection) disconnect(p *mqtt.Packet) error {
+	c := fsm.DisconnectMQTT{Expiry: n.expiry, KeepWill: p.Reason != mqtt.Success}
+	if expiry, ok := p.Properties.Uint(mqtt.SessionExpiry); ok {
+		if expiry > 0 && n.expiry == 0 {
+			return mqtt.Errorf(mqtt.ProtocolError, "DISCONNECT sets a session expiry, but CONNECT had none")
+		}
+		c.Expiry = n.server.limitExpiry(expiry)
+	}
+	n.pause(true)
+	n.session.Flush()
+	if c.Expiry != n.expiry || n.hasWill && !c.KeepWill {
+		// A failed write must not cancel the command. It fails only if the session has ended.
+		_, _ = n.channel.ChangeMQTT(context.WithoutCancel(n.Context()), frontend.MQTTCommand{Disconnect: &c})
+	}
+	return errDisconnected
+}

@@ -1,0 +1,199 @@
+package mqtt
+
+import (
+	"cmp"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/mqtt"
+)
+
+// lingerTimeout lets a client read the last packet, which a reset for unread input could destroy.
+const lingerTimeout = 500 * time.Millisecond
+
+// connection is the server side of one connection.
+type connection struct {
+	*frontend.Conn
+	writer
+	server *Server
+
+	// These fields are constant after CONNECT.
+	session            *frontend.Session
+	channel            *frontend.Channel
+	client             string
+	expiry             uint32 // seconds
+	hasWill, connected bool
+
+	// Only the reader uses these fields.
+	reader     *mqtt.Reader
+	aliases    []string
+	partBytes  int    // of the buffer for a part of a large payload
+	properties []byte // scratch space
+
+	consuming bool // the session's own queue has its consumer; the channel's worker owns it
+
+	mu    sync.Mutex // guards the fields below
+	in    inbound
+	out   outbound
+	steps steps
+	idle  chan struct{} // closed when all steps are applied; nil if there are none
+}
+
+var (
+	_ frontend.Selector  = (*connection)(nil)
+	_ frontend.Explainer = (*connection)(nil)
+)
+
+func newConnection(s *Server, c *frontend.Conn) *connection {
+	n := &connection{Conn: c, server: s, reader: mqtt.NewReader(c, maxConnect), writer: writer{buffer: c.Out, maxPacket: largestPacket}}
+	n.reader.MaxBuffered = fsm.MaxInlineBody
+	n.in = inbound{writer: &n.writer, steps: &n.steps}
+	n.out = outbound{writer: &n.writer, steps: &n.steps, paused: true, warn: n.warn}
+	c.BeforeRead = func() { c.ReportBuffered(n.reader.Buffered() + n.partBytes) }
+	return n
+}
+
+func (n *connection) run() {
+	var p mqtt.Packet
+	err := n.reader.Next(&p)
+	n.version = n.reader.Version
+	if err == nil {
+		err = n.connect(&p)
+	}
+	for err == nil {
+		if err = n.reader.Next(&p); err == nil {
+			err = n.serve(&p)
+		}
+		if n.Context().Err() != nil { // nothing may be published after a refusal that closes the connection
+			err = cmp.Or(err, frontend.ErrInterrupted)
+		}
+	}
+	n.close(err)
+}
+
+// serve handles one packet. A returned error closes the connection.
+func (n *connection) serve(p *mqtt.Packet) error {
+	switch p.Type {
+	case mqtt.Publish:
+		return n.publish(p)
+	case mqtt.Pubrel:
+		n.update(func() { n.in.release(p.ID) })
+	case mqtt.Puback, mqtt.Pubrec, mqtt.Pubcomp:
+		var tag uint64
+		n.update(func() { tag = n.out.acknowledge(p) })
+		if tag != 0 {
+			return n.channel.Settle(fsm.Acknowledge, tag, false, func(err error) error { return err })
+		}
+	case mqtt.Subscribe, mqtt.Unsubscribe:
+		n.changeSubscriptions(p)
+	case mqtt.Pingreq:
+		n.send(&mqtt.Packet{Type: mqtt.Pingresp})
+	case mqtt.Disconnect:
+		return n.disconnect(p)
+	default:
+		return mqtt.Errorf(mqtt.ProtocolError, "a connected client may not send %v", p.Type)
+	}
+	return nil
+}
+
+// close lets the packets so far take effect, releases the session, and then tells the client the cause.
+func (n *connection) close(cause error) {
+	e := n.closingError(cause)
+	if n.session != nil {
+		n.pause(true)
+		n.session.Flush()
+		n.awaitSteps()
+		n.session.Drain(false)
+		_ = n.session.Close() // the client repeats what was not acknowledged
+		n.update(n.out.discard)
+	}
+	switch {
+	case e == nil:
+		return
+	case n.connected && n.version == mqtt.V5:
+		n.explain(mqtt.Packet{Type: mqtt.Disconnect, Reason: e.Reason}, e.Text)
+	case n.connected || e.Reason == mqtt.KeepAliveTimeout:
+	case n.version == mqtt.V5 || e.Reason != mqtt.MalformedPacket && e.Reason != mqtt.ProtocolError && e.Reason != mqtt.PacketTooLarge:
+		n.explain(mqtt.Packet{Type: mqtt.Connack, Reason: e.Reason}, e.Text)
+	}
+	n.Out.Close()
+	n.Linger(lingerTimeout)
+}
+
+// closingError logs and returns why the server closes the connection, or nil if the client does.
+func (n *connection) closingError(cause error) *mqtt.Error {
+	if cause == errDisconnected {
+		return nil
+	}
+	cause = cmp.Or(n.Failure(), cause)
+	e := errorOf(cause)
+	if n.session != nil && n.session.Reason() != "" {
+		e = mqtt.Errorf(mqtt.AdministrativeAction, "%s", n.session.Reason())
+		if e.Text == frontend.TakenOver {
+			e.Reason = mqtt.SessionTakenOver
+		}
+	} else if broker.AsError(cause).Code == frontend.Forced {
+		e.Reason = mqtt.ServerShuttingDown
+	} else {
+		if _, logged := errors.AsType[*auth.LoginError](cause); logged {
+			n.CountRefusal()
+		} else if e != nil {
+			n.warn("closed MQTT connection after an error", e)
+		}
+		return e
+	}
+	if e.Reason != mqtt.ServerShuttingDown {
+		n.server.warning.Warn(n.server.config.Frontend.Logger, "closed MQTT connection", "peer", n.Peer(), "client", n.client, "reason", e.Text)
+	}
+	if !n.connected {
+		e.Reason = mqtt.ServerUnavailable
+	}
+	return e
+}
+
+// warn counts and logs a refusal.
+func (n *connection) warn(event string, e *mqtt.Error) {
+	n.CountRefusal()
+	n.server.warning.Warn(n.server.config.Frontend.Logger, event, "peer", n.Peer(),
+		"client", n.client[:min(len(n.client), fsm.MaxNameBytes)], "reason", e.Text)
+}
+
+// pause keeps deliveries from being matched and sent, or ends that.
+func (n *connection) pause(paused bool) {
+	n.update(func() {
+		n.out.paused = paused
+		n.out.flush()
+	})
+}
+
+// Select implements frontend.Selector.
+func (n *connection) Select(d broker.Delivery, lifetime int64) (done bool) {
+	n.update(func() { done = n.out.offer(&d, lifetime) })
+	return done
+}
+
+// Deliver implements frontend.Handler. Select replaces it.
+func (n *connection) Deliver(broker.Delivery) {}
+
+// Cancelled implements frontend.Handler.
+func (n *connection) Cancelled(c broker.Cancellation) {
+	if c.Cause == broker.ReadRevoked {
+		n.channel.Abort(mqtt.Errorf(mqtt.NotAuthorized, "the user may no longer read the queue of a subscription"))
+	} else {
+		n.channel.Abort(mqtt.Errorf(mqtt.AdministrativeAction, "the queue of a subscription was deleted"))
+	}
+}
+
+// Blocked implements frontend.Handler. A client notices an alarm only by its missing acknowledgements.
+func (n *connection) Blocked(string) {}
+
+// PublishError implements frontend.ChannelHandler.
+func (n *connection) PublishError(err error) error { return err }
+
+// Failed implements frontend.ChannelHandler. No error ends only the channel.
+func (n *connection) Failed(error) {}

@@ -1,0 +1,12 @@
+// Package mqtt serves MQTT 3.1, 3.1.1 and 5, also over WebSocket. A connection is a resumable session
+// with one channel. What outlives it is replicated state; see fsm.ConnectMQTT and docs/mqtt.md.
+//
+// The package is exported for Warren's own use, and may change in any release.
+//
+// # Goroutines and locks
+//
+// Besides the goroutines of package frontend, a connection has one while it has steps to apply; see
+// steps.go. Subscriptions change on the channel's worker. The holder calls the connection with its
+// locks held, so connection.mu follows those, and is not held while calling the channel, except for
+// Abort and the counters.
+package mqtt

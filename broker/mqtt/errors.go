@@ -1,0 +1,50 @@
+package mqtt
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/mqtt"
+)
+
+var errDisconnected = errors.New("the client has sent DISCONNECT")
+
+// reasons translates the broker's refusals. It reports most limits as NotAllowed or PreconditionFailed.
+var reasons = map[fsm.Code]mqtt.Reason{
+	fsm.AccessRefused:      mqtt.NotAuthorized,
+	fsm.QueueFull:          mqtt.QuotaExceeded,
+	fsm.ContentTooLarge:    mqtt.QuotaExceeded,
+	fsm.NotAllowed:         mqtt.QuotaExceeded,
+	fsm.PreconditionFailed: mqtt.QuotaExceeded,
+	broker.Overloaded:      mqtt.QuotaExceeded,
+}
+
+// errorOf returns what to tell the client about an error, or nil if that is none or the socket's.
+func errorOf(err error) *mqtt.Error {
+	if e, ok := errors.AsType[*auth.LoginError](err); ok {
+		return mqtt.Errorf([...]mqtt.Reason{auth.Refused: mqtt.BadCredentials, auth.Throttled: mqtt.ServerBusy,
+			auth.Unavailable: mqtt.ServerUnavailable}[e.Outcome], "%v", e)
+	}
+	if e, ok := errors.AsType[*broker.Error](err); ok {
+		return mqtt.Errorf(max(reasons[e.Code], mqtt.UnspecifiedError), "%s", e.Message)
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return mqtt.Errorf(mqtt.KeepAliveTimeout, "the client sent no packet in time")
+	}
+	e, _ := errors.AsType[*mqtt.Error](err)
+	return e
+}
+
+// openError tells a missing or forbidden vhost from a limit, which has the same code.
+func openError(err error, vhost, user string) error {
+	if e := broker.AsError(err); e.Code == fsm.NotAllowed &&
+		(strings.HasSuffix(e.Message, " not found") || strings.HasSuffix(e.Message, fmt.Sprintf("refused for user '%s'", user))) {
+		return mqtt.Errorf(mqtt.BadCredentials, "vhost %.255q does not exist, or user %q has no access to it", vhost, user)
+	}
+	return err
+}

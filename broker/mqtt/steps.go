@@ -1,0 +1,79 @@
+package mqtt
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// stepsTimeout is how long a closing connection waits for its steps. Those that are lost are repeated
+// when the session resumes.
+const stepsTimeout = 10 * time.Second
+
+// steps collects what the leader must learn. One batch is in flight at a time, and each QoS 2 exchange
+// waits for its step, so a batch can be repeated after a leader change.
+type steps struct {
+	fsm.AdvanceMQTT
+	done, requeued []uint64 // delivery tags
+}
+
+func (s *steps) advances() bool {
+	return len(s.Released)+len(s.Sending)+len(s.Received)+len(s.Completed) > 0
+}
+
+func (s *steps) isEmpty() bool { return !s.advances() && len(s.done)+len(s.requeued) == 0 }
+
+// update calls change with mu held, and has the steps applied that it adds.
+func (n *connection) update(change func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	change()
+	if n.idle == nil && !n.steps.isEmpty() {
+		n.idle = make(chan struct{})
+		n.Go(n.applySteps)
+	}
+}
+
+func (n *connection) applySteps() {
+	for batch := n.nextSteps(&steps{}); batch != nil; batch = n.nextSteps(batch) {
+		n.channel.SettleNow(fsm.Acknowledge, batch.done...)
+		n.channel.SettleNow(fsm.Return, batch.requeued...)
+		n.Drained()
+		if !batch.advances() {
+			continue
+		}
+		if _, err := n.channel.ChangeMQTT(n.Context(), frontend.MQTTCommand{Advance: &batch.AdvanceMQTT}); err != nil {
+			n.channel.Abort(err)
+			return
+		}
+	}
+}
+
+// nextSteps continues the exchanges that waited for a batch, and returns the next one, or nil.
+func (n *connection) nextSteps(applied *steps) *steps {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.in.complete(applied.Released)
+	n.out.advance(&applied.AdvanceMQTT)
+	if n.steps.isEmpty() {
+		close(n.idle)
+		n.idle = nil
+		return nil
+	}
+	next := n.steps
+	n.steps = steps{}
+	return &next
+}
+
+func (n *connection) awaitSteps() {
+	var idle chan struct{}
+	n.update(func() { idle = n.idle })
+	if idle != nil {
+		select {
+		case <-idle:
+		case <-n.Context().Done():
+		case <-time.After(stepsTimeout):
+		}
+	}
+}
