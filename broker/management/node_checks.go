@@ -41,11 +41,13 @@ func (c *call) portListener() error {
 }
 
 // protocolAliases maps other names of a protocol to the one that listeners have. One listener serves
-// both versions of AMQP.
+// all versions of a protocol, also over WebSocket.
 var protocolAliases = map[string]string{
 	"amqp091": nodeinfo.AMQP, "amqp0.9.1": nodeinfo.AMQP, "amqp0-9-1": nodeinfo.AMQP, "amqp0_9_1": nodeinfo.AMQP,
 	"amqp10": nodeinfo.AMQP, "amqp1.0": nodeinfo.AMQP, "amqp1-0": nodeinfo.AMQP, "amqp1_0": nodeinfo.AMQP, "amqp1": nodeinfo.AMQP,
 	"amqps": nodeinfo.AMQPS, "amqp+tls": nodeinfo.AMQPS, "amqp+ssl": nodeinfo.AMQPS, "amqp/tls": nodeinfo.AMQPS,
+	"mqtt3.1": nodeinfo.MQTT, "mqtt311": nodeinfo.MQTT, "mqtt3.1.1": nodeinfo.MQTT, "mqtt50": nodeinfo.MQTT, "web-mqtt": nodeinfo.MQTT,
+	"mqtts": nodeinfo.MQTTS, "mqtt+tls": nodeinfo.MQTTS, "mqtt+ssl": nodeinfo.MQTTS, "mqtt/tls": nodeinfo.MQTTS,
 	"http1": nodeinfo.HTTP, "http1.1": nodeinfo.HTTP, "http_api": nodeinfo.HTTP, "management": nodeinfo.HTTP,
 	"management_ui": nodeinfo.HTTP, "ui": nodeinfo.HTTP, "prometheus": nodeinfo.Metrics,
 	"cli": nodeinfo.Clustering, "distribution": nodeinfo.Clustering, "native": nodeinfo.Native,

@@ -19,6 +19,8 @@ const (
 	nativePort portID = iota
 	amqpsPort
 	amqpPort
+	mqttsPort
+	mqttPort
 	httpPort
 	metricsPort
 	portCount
@@ -51,6 +53,7 @@ type portSpec struct {
 
 const (
 	tlsIsOff   = "TLS is off on this node; connect without TLS, or see --tls-cert and --client-tls"
+	mqttNotTLS = "\x20\x03\x00\x81\x00" // CONNACK for a malformed packet; as long as a TLS record header
 	httpNotTLS = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
 )
 
@@ -79,6 +82,21 @@ var portTable = [portCount]portSpec{
 		announced: func(a cluster.Addresses) string { return a.AMQP },
 		serve:     func(s *Server, l *listener.Listener) { _ = s.relay.Serve(l) },
 		close:     func(s *Server, ctx context.Context) { s.amqp.close(ctx); s.relay.Close(ctx) },
+	},
+	mqttsPort: {
+		name: "mqtts", secureAs: nodeinfo.MQTTS, hostOnly: true,
+		tlsRemedy: "connect with mqtts:// or wss://", refusePlain: refusal.MQTT,
+		address:   func(c *Config) string { return c.MQTT.TLSAddr },
+		announced: func(a cluster.Addresses) string { return a.AMQP },
+		serve:     func(s *Server, l *listener.Listener) { s.mqtt.Serve(l) },
+	},
+	mqttPort: {
+		name: "mqtt", plainAs: nodeinfo.MQTT, securePort: mqttsPort, title: "MQTT", hostOnly: true,
+		notTLS: []byte(mqttNotTLS), refusePlain: refusal.MQTT,
+		address:   func(c *Config) string { return c.MQTT.Addr },
+		announced: func(a cluster.Addresses) string { return a.AMQP },
+		serve:     func(s *Server, l *listener.Listener) { s.mqtt.Serve(l) },
+		close:     func(s *Server, ctx context.Context) { s.mqtt.Close(ctx) },
 	},
 	httpPort: {
 		name: "http", plainAs: nodeinfo.HTTP, secureAs: nodeinfo.HTTPS, anonymousAs: "the HTTP port's /v1 routes",

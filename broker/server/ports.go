@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -38,6 +39,9 @@ func (s *Server) openPorts() error {
 	store, flag, err := c.load(s.log)
 	if err != nil {
 		return fmt.Errorf("--%s: %w", flag, err)
+	}
+	if store == nil && s.config.MQTT.TLSAddr != "" {
+		return errors.New("--mqtts-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
 	}
 	p.certificates = store
 	var secure *listener.TLS

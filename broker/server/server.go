@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/timeline"
 	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/mqtt"
 	"github.com/warrenmq/warren/broker/native"
 	"github.com/warrenmq/warren/broker/relay"
 	"github.com/warrenmq/warren/cluster"
@@ -50,6 +51,7 @@ type Config struct {
 	// over WebSocket. "*" allows all. A request without an Origin header is always allowed.
 	WebSocketOrigins []string
 
+	MQTT        MQTT        // the ports for MQTT clients
 	Definitions Definitions // what to import at startup
 	Metrics     Metrics     // the port and the limits of the Prometheus metrics
 
@@ -90,7 +92,8 @@ type Server struct {
 	broker     *broker.Broker
 	native     *native.Server
 	amqp       *amqpFront
-	holder     *holder.Holder // keeps the sessions of AMQP connections across leader changes
+	mqtt       *mqtt.Server
+	holder     *holder.Holder // keeps the sessions of AMQP and MQTT connections across leader changes
 	relay      *relay.Server  // passes clients to the AMQP server, or relays them to the leader
 	shovels    *shovels
 	web        *http.Server
@@ -223,6 +226,7 @@ func (s *Server) open() (err error) {
 	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger
 	s.amqp = newAMQPFront(s.broker, s.holder, s.machine, &c, s.node.Self().NodeID)
 	s.relay = relay.NewServer(s.broker, s.node, s.amqp, c.Logger)
+	s.mqtt = s.newMQTT()
 	s.shovels = newShovels(s.broker, &c, s.unwritten)
 	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()

@@ -79,6 +79,8 @@ type Listener struct {
 const (
 	AMQP       = "amqp"
 	AMQPS      = "amqp/ssl"
+	MQTT       = "mqtt"
+	MQTTS      = "mqtt/ssl"
 	Native     = "warren"
 	HTTP       = "http"
 	HTTPS      = "https"

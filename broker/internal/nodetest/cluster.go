@@ -69,6 +69,9 @@ func (c *Cluster) Add(configure ...func(*server.Config)) *Node {
 // WithHTTP gives a node an HTTP port.
 func WithHTTP(c *server.Config) { c.HTTPAddr = c.Cluster.NodeID + ":15672" }
 
+// WithMQTT gives a node an MQTT port.
+func WithMQTT(c *server.Config) { c.MQTT.Addr = c.Cluster.NodeID + ":1883" }
+
 // OnDisk keeps each node's data in a real directory below root, named after the node.
 func OnDisk(root string) func(*server.Config) {
 	return func(c *server.Config) {

@@ -49,8 +49,9 @@ func FuzzRejection(f *testing.F) {
 	f.Add(amqpLogin(10))
 	f.Add([]byte("AMQP\x00\x00\x09\x01\x01\x00\x00\xff\xff\xff\xff"))
 	f.Add(native.Append(nil, &native.Hello{}))
+	f.Add([]byte("\x10\x0d\x00\x04MQTT\x05\x02\x00\x00\x00\x00\x00"))
 	f.Fuzz(func(t *testing.T, input []byte) {
-		if n := max(len(answer(AMQP, input)), len(answer(Native, input))); n > 1024 {
+		if n := max(len(answer(AMQP, input)), len(answer(Native, input)), len(answer(MQTT, input))); n > 1024 {
 			t.Fatalf("the answer has %d bytes", n)
 		}
 	})

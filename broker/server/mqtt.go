@@ -1,0 +1,31 @@
+package server
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/mqtt"
+)
+
+// MQTT configures the ports for MQTT clients. The zero value disables both.
+type MQTT struct {
+	// Addr and TLSAddr are the listen addresses without and with TLS. An empty one disables that
+	// listener. Both also serve WebSocket. TLSAddr needs Config.ClientTLS.
+	Addr, TLSAddr string
+	// MaxSessionExpiry limits how long a session outlives its connection; one day by default.
+	MaxSessionExpiry time.Duration
+}
+
+func (s *Server) newMQTT() *mqtt.Server {
+	c := &s.config
+	return mqtt.NewServer(mqtt.Config{
+		Frontend:     frontend.Options{Broker: s.broker, Holder: s.holder, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
+		FeatureLevel: s.machine.FeatureLevel, MaxMessage: c.AMQP.MaxMessage,
+		MaxSessionExpiry: c.MQTT.MaxSessionExpiry, WebSocketOrigins: c.WebSocketOrigins})
+}
+
+// MQTTAddr returns the address of the MQTT listener, or "" if it is disabled.
+func (s *Server) MQTTAddr() string { return s.ports.bound[mqttPort] }
+
+// MQTTSAddr returns the address of the listener for MQTT over TLS, or "" if it is disabled.
+func (s *Server) MQTTSAddr() string { return s.ports.bound[mqttsPort] }
