@@ -13,6 +13,7 @@ import (
 type clusterLocal struct {
 	DataDir      string        `nonempty:"" default:"./warren-cluster" help:"Directory for the nodes' data and logs. Created if missing."`
 	PortOffset   int           `placeholder:"N" help:"Add this number to every port. Without it, n1 has the default ports, and those of n2 and n3 are 100 and 200 higher."`
+	MQTT         bool          `name:"mqtt" help:"Also serve MQTT, on the ports 1883, 1983 and 2083."`
 	RestartDelay time.Duration `default:"3s" help:"How long a node that has exited stays down before it is restarted."`
 }
 
@@ -35,6 +36,6 @@ func (l *clusterLocal) Run(ctx context.Context, std Streams) error {
 	}
 	signal.Ignore(syscall.SIGPIPE) // Ctrl-C also ends a reader of the output, such as tee
 	return localcluster.Persistent{Executable: executable, Dir: l.DataDir, PortOffset: l.PortOffset,
-		RestartDelay: l.RestartDelay,
-		Print:        func(line string) { _ = printLine(std.Out, "%s", line) }}.Run(ctx)
+		RestartDelay: l.RestartDelay, MQTT: l.MQTT,
+		Print: func(line string) { _ = printLine(std.Out, "%s", line) }}.Run(ctx)
 }

@@ -115,12 +115,15 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	if err != nil {
 		return nil, startFailure(err)
 	}
-	amqps := node.AMQPSAddr()
-	if amqps != "" {
-		amqps = "; amqps " + amqps
+	optional := ""
+	for _, port := range []struct{ name, address string }{
+		{"amqps", node.AMQPSAddr()}, {"mqtt", node.MQTTAddr()}, {"mqtts", node.MQTTSAddr()}} {
+		if port.address != "" {
+			optional += "; " + port.name + " " + port.address
+		}
 	}
 	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s\n", server.Version(),
-		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir, amqps)
+		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir, optional)
 	fmt.Fprint(std.Out, s.Hints(node.NativeAddr(), node.AMQPAddr(), node.AMQPSAddr(), node.HTTPAddr()))
 	return node, nil
 }

@@ -176,7 +176,24 @@ func (s *Serve) checkAddresses(c *check) {
 		}
 	}
 	s.checkAMQPSAddr(c, usedBy)
+	if tls := s.clientTLS(); tls.Enabled() {
+		usedBy[tls.AMQPSAddr] = "amqps"
+	}
 	s.checkMetrics(c, usedBy)
+	s.checkMQTT(c, usedBy)
+}
+
+// optionalAddress validates --NAME-addr if it is set, and adds it to usedBy.
+func (c *check) optionalAddress(name, address string, usedBy map[string]string) {
+	if address == "" {
+		return
+	}
+	if _, port, err := splitAddress(address); err != nil {
+		c.add(name+"-addr", "%q: %v", address, err)
+	} else if other := usedBy[address]; other != "" && port != 0 {
+		c.add(name+"-addr", "%s is already used by --%s-addr", address, other)
+	}
+	usedBy[address] = name
 }
 
 // splitAddress parses HOST:PORT. The port must be a number, not a service name.

@@ -57,6 +57,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	s.applyAccess(&config)
 	s.applyDefinitions(&config)
 	s.applyMetrics(&config)
+	s.applyMQTT(&config)
 	s.applyOAuth(&config)
 	s.applyNodeTLS(&config)
 	s.applyClientTLS(&config)

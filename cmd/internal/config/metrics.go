@@ -13,17 +13,7 @@ type Metrics struct {
 
 func (s *Serve) checkMetrics(c *check, usedBy map[string]string) {
 	c.count("metrics-max-queues", s.MetricsMaxQueues, 0, maxMetricsQueues)
-	if s.MetricsAddr == "" {
-		return
-	}
-	if tls := s.clientTLS(); tls.Enabled() {
-		usedBy[tls.AMQPSAddr] = "amqps"
-	}
-	if _, port, err := splitAddress(s.MetricsAddr); err != nil {
-		c.add("metrics-addr", "%q: %v", s.MetricsAddr, err)
-	} else if other := usedBy[s.MetricsAddr]; other != "" && port != 0 {
-		c.add("metrics-addr", "%s is already used by --%s-addr", s.MetricsAddr, other)
-	}
+	c.optionalAddress("metrics", s.MetricsAddr, usedBy)
 }
 
 func (s *Serve) applyMetrics(config *server.Config) {

@@ -42,6 +42,7 @@ type Serve struct {
 	NodeTLS   `embed:""`
 	ClientTLS `embed:""`
 
+	MQTT        `embed:""`
 	Definitions `embed:""`
 	Metrics     `embed:""`
 
@@ -54,7 +55,7 @@ type Serve struct {
 	IndexMemoryMessages Count    `env:"WARREN_INDEX_MEMORY_MESSAGES" default:"1000000" group:"Storage" help:"Messages per queue, counted from the head, whose disk locations stay in memory (10 bytes each). Later messages are indexed on disk and use 1 byte of memory each."`
 	DiskTimeout         Duration `env:"WARREN_DISK_TIMEOUT" default:"60s" group:"Storage" help:"Exit with status 74 if an operation on the Raft log takes longer than this. A stalled leader gives way after a second if another node can lead."`
 	Memory              Size     `env:"WARREN_MEMORY" default:"auto" group:"Storage" help:"Memory budget of the node. Message bodies beyond their share stay on disk. Near the limit, publishers are throttled, then blocked; consumers continue. One message may have a quarter of it. auto is 60% of the machine or cgroup (container) limit; values above that limit are rejected."`
-	MaxMessageSize      Size     `env:"WARREN_MAX_MESSAGE_SIZE" default:"128MiB" group:"Storage" help:"Largest body that this node accepts over AMQP or HTTP, or from a shovel's remote source. At most 128MiB; --memory may allow less."`
+	MaxMessageSize      Size     `env:"WARREN_MAX_MESSAGE_SIZE" default:"128MiB" group:"Storage" help:"Largest body that this node accepts over AMQP, MQTT or HTTP, or from a shovel's remote source. At most 128MiB; --memory may allow less."`
 	HugePages           Size     `env:"WARREN_HUGE_PAGES" default:"auto" group:"Storage" help:"Heap size to back with transparent huge pages, if the kernel's mode is madvise or always. Saves CPU, especially with large messages or in virtual machines, but increases resident memory. auto is a quarter of --memory, up to 1GiB, or none if --memory is below 256MiB; 0 disables huge pages."`
 	MinDiskFree         Size     `env:"WARREN_MIN_DISK_FREE" default:"200MiB" group:"Storage" help:"Free space below which the disk counts as full; see --disk-quorum. An additional quarter of this size is preallocated in the file named reserve, for use if the disk fills up."`
 	DiskQuorum          string   `env:"WARREN_DISK_QUORUM" values:"majority,all" default:"majority" group:"Storage" help:"Voters that must have --min-disk-free, or publishers are blocked: majority (a full node falls behind and catches up later) or all. Consumers continue. Use the same value on every node."`

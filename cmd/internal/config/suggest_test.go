@@ -18,6 +18,8 @@ func TestMistakenSettingsAreExplained(t *testing.T) {
 		{"a.toml", "# copied\ndefault_pass = horse", tablePage},
 		{"a.yaml", "heartbeat = 60\ndefault_pass = horse", tablePage},
 		{"rabbitmq.conf", `default_pass = horse`, tablePage},
+		{"a.toml", `mqtt.listeners.tcp.default = 1883`, "mqtt-addr"},
+		{"a.yaml", `web_mqtt.tcp.port: 15675`, tablePage},
 		{"advanced.config", `[].`, tablePage},
 		{"a.toml", `colour = "red"`, "unknown setting \"colour\"\n"},
 		{"a.toml", `tls = "on"`, "unknown setting \"tls\"\n"},

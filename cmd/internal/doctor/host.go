@@ -101,8 +101,10 @@ func checkAddresses(ctx context.Context, c server.Config) (results []diagnosis.R
 	if c.ClientTLS.Enabled() {
 		listeners = append(listeners, listener{"amqps", "tcp", c.ClientTLS.AMQPSAddr})
 	}
-	if c.Metrics.Addr != "" {
-		listeners = append(listeners, listener{"metrics", "tcp", c.Metrics.Addr})
+	for _, l := range []listener{{"mqtt", "tcp", c.MQTT.Addr}, {"mqtts", "tcp", c.MQTT.TLSAddr}, {"metrics", "tcp", c.Metrics.Addr}} {
+		if l.address != "" {
+			listeners = append(listeners, l)
+		}
 	}
 	var free []string
 	for _, l := range listeners {

@@ -32,6 +32,7 @@ type Nodes struct {
 type node struct {
 	Process
 	native, amqp, http string
+	mqtt               string // "" if MQTT is off
 }
 
 // New configures a cluster of size nodes in dir, on free loopback ports, without starting it. flags
@@ -92,6 +93,27 @@ func (n *Nodes) EnableTLS() error {
 	return err
 }
 
+// EnableMQTT gives each node an MQTT port, which after EnableTLS is one for TLS. It must be called
+// before the nodes start.
+func (n *Nodes) EnableMQTT() error {
+	addresses, err := loopback.Addresses(len(n.all))
+	if err == nil {
+		n.setMQTT(addresses)
+	}
+	return err
+}
+
+func (n *Nodes) setMQTT(addresses []string) {
+	flag := "--mqtt-addr"
+	if n.access.TLS != nil {
+		flag = "--mqtts-addr"
+	}
+	for i, address := range addresses {
+		m := n.all[i]
+		m.mqtt, m.Args = address, append(m.Args, flag, address)
+	}
+}
+
 // EnablePermissions makes the nodes refuse anonymous clients, and makes Form create a user with
 // restricted permissions. It must be called before Form.
 func (n *Nodes) EnablePermissions() {
@@ -116,6 +138,15 @@ func (n *Nodes) AMQP() []string {
 	var servers []string
 	for _, m := range n.all {
 		servers = append(servers, m.amqp)
+	}
+	return servers
+}
+
+// MQTT returns the nodes' addresses from EnableMQTT.
+func (n *Nodes) MQTT() []string {
+	var servers []string
+	for _, m := range n.all {
+		servers = append(servers, m.mqtt)
 	}
 	return servers
 }

@@ -19,6 +19,7 @@ import (
 const (
 	persistentSize = 3
 	portStep       = 100
+	mqttPort       = 1883
 
 	// MaxPortOffset is the largest Persistent.PortOffset at which all ports exist.
 	MaxPortOffset = 65535 - 15672 - (persistentSize-1)*portStep
@@ -32,6 +33,7 @@ type Persistent struct {
 	Executable   string
 	Dir          string
 	PortOffset   int               // added to every port
+	MQTT         bool              // also open an MQTT port on each node
 	RestartDelay time.Duration     // how long a node that has exited stays down
 	Print        func(line string) // receives the addresses and events
 }
@@ -44,14 +46,21 @@ func (p Persistent) Run(ctx context.Context) error {
 		return err
 	}
 	defer lock.Close()
-	addresses, err := p.freeAddresses()
+	addresses, err := p.freeAddresses(defaultPorts[:]...)
 	if err != nil {
 		return err
+	}
+	var mqtt []string
+	if p.MQTT {
+		if mqtt, err = p.freeAddresses(mqttPort); err != nil {
+			return err
+		}
 	}
 	nodes, err := newNodes(p.Executable, p.Dir, addresses, nil)
 	if err != nil {
 		return err
 	}
+	nodes.setMQTT(mqtt)
 	s := &supervisor{nodes: nodes, delay: p.RestartDelay, print: p.Print}
 	p.Print("Starting three nodes in " + nodes.dir)
 	if err = nodes.Form(ctx); err == nil {
@@ -83,11 +92,11 @@ func (p Persistent) lock() (io.Closer, error) {
 	return lock, err
 }
 
-// freeAddresses returns the nodes' addresses, or an error that names those in use.
-func (p Persistent) freeAddresses() (all []string, err error) {
+// freeAddresses returns each node's addresses for the ports, or an error that names those in use.
+func (p Persistent) freeAddresses(ports ...int) (all []string, err error) {
 	var busy []string
 	for i := range persistentSize {
-		for _, port := range defaultPorts {
+		for _, port := range ports {
 			address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port+i*portStep+p.PortOffset))
 			all = append(all, address)
 			if l, failed := net.Listen("tcp", address); failed != nil {
@@ -114,8 +123,11 @@ func (p Persistent) printAddresses(nodes *Nodes) {
 		lines = append(lines, fmt.Sprintf(row, m.Name, m.PID(), m.native, m.amqp, m.http, filepath.Join(p.Dir, m.Name, "log")))
 	}
 	first := nodes.all[0]
-	for _, line := range append(lines, "",
-		"AMQP clients:  amqp://guest:guest@"+first.amqp+"/",
+	lines = append(lines, "", "AMQP clients:  amqp://guest:guest@"+first.amqp+"/")
+	if p.MQTT {
+		lines = append(lines, "MQTT clients:  mqtt://"+strings.Join(nodes.MQTT(), ", mqtt://"))
+	}
+	for _, line := range append(lines,
 		"Web console:   http://"+first.http+"/",
 		"Commands:      export WARREN_SERVERS="+strings.Join(nodes.Servers(), ","),
 		"",

@@ -1,0 +1,34 @@
+package config
+
+import (
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/server"
+)
+
+// maxSessionExpiry is the longest finite interval that MQTT can express.
+const maxSessionExpiry = (math.MaxUint32 - 1) * time.Second
+
+// MQTT holds the settings for MQTT clients.
+type MQTT struct {
+	MQTTAddr             string   `name:"mqtt-addr" env:"WARREN_MQTT_ADDR" placeholder:"HOST:PORT" group:"MQTT" help:"Listen address for MQTT 3.1.1 and 5, also over WebSocket, such as 127.0.0.1:1883. Off by default."`
+	MQTTSAddr            string   `name:"mqtts-addr" env:"WARREN_MQTTS_ADDR" placeholder:"HOST:PORT" group:"MQTT" help:"Listen address for MQTT over TLS, also over WebSocket, such as :8883. Needs --tls-cert or --tls-dir. Off by default."`
+	MQTTMaxSessionExpiry Duration `name:"mqtt-max-session-expiry" env:"WARREN_MQTT_MAX_SESSION_EXPIRY" default:"24h" group:"MQTT" help:"Longest time that an MQTT session and its messages are kept without a connection. Persistent 3.1.1 sessions are kept this long. Use the same value on all nodes."`
+}
+
+func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {
+	c.optionalAddress("mqtt", s.MQTTAddr, usedBy)
+	c.optionalAddress("mqtts", s.MQTTSAddr, usedBy)
+	if s.MQTTSAddr != "" && !s.clientTLS().Enabled() {
+		c.add("mqtts-addr", "needs TLS for clients, which is off; see --tls-cert and --client-tls, or use --mqtt-addr")
+	}
+	c.duration("mqtt-max-session-expiry", s.MQTTMaxSessionExpiry, time.Second)
+	if d := s.MQTTMaxSessionExpiry.Duration; d > maxSessionExpiry {
+		c.add("mqtt-max-session-expiry", "%v is above the maximum of %v", d, maxSessionExpiry)
+	}
+}
+
+func (s *Serve) applyMQTT(config *server.Config) {
+	config.MQTT = server.MQTT{Addr: s.MQTTAddr, TLSAddr: s.MQTTSAddr, MaxSessionExpiry: s.MQTTMaxSessionExpiry.Duration}
+}
