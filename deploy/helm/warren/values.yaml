@@ -38,6 +38,10 @@ tls:
   # A ConfigMap that holds caKey in place of the Secret. It is mounted at /etc/warren/tls-ca.
   caConfigMap: ""
 
+# MQTT, also over WebSocket: on port 1883 unless tls.required, and on port 8883 with tls.enabled.
+mqtt:
+  enabled: false
+
 # Mutual TLS and encrypted gossip between nodes. The chart generates what is not given.
 clusterTLS:
   # A Secret with tls.crt, tls.key and ca.crt. Its CA must issue certificates to nobody else.

@@ -44,6 +44,7 @@ func TestInvalidValuesAreExplained(t *testing.T) {
 		`tls: {caConfigMap: trust}`:                       "tls.caConfigMap needs",
 		`settings: {Bootstrap_Expect: 1}`:                 "use the value replicaCount",
 		`settings: {status-acess: login}`:                 "settings.status-acess is not a setting",
+		`settings: {mqtt-addr: ":1"}`:                     "use the value mqtt.enabled",
 		`settings: {amqp-addr: ":1"}`:                     "cannot be changed",
 		`resources: {limits: {memory: 512m}}`:             "less than the 64Mi",
 		`resources: {limits: {memory: 1GB}}`:              "not a quantity",
@@ -108,6 +109,28 @@ func TestOptionalFields(t *testing.T) {
 		out = strings.Join(strings.Fields(out), " ")
 		if strings.Contains(out, c.absent) || slices.ContainsFunc(c.want, func(s string) bool { return !strings.Contains(out, s) }) {
 			t.Errorf("with %s, want %q and no %q: %s", c.flags, c.want, c.absent, out)
+		}
+	}
+}
+
+func TestMQTTSwitch(t *testing.T) {
+	for values, open := range map[string][]string{
+		"mqtt=null":                            nil,
+		"settings.mqtt-max-session-expiry=1h":  nil,
+		"mqtt.enabled=true,tls.required=false": {"mqtt", "mqtts"},
+		"mqtt.enabled=true,tls.required=true":  {"mqtts"},
+		"mqtt.enabled=true,tls.required=false,tls.enabled=false,tls.existingSecret=": {"mqtt"},
+	} {
+		out, err := template("--values=testdata/existing.yaml", "--set", values)
+		check(t, err)
+		out = strings.Join(strings.Fields(out), " ")
+		for name, port := range map[string]string{"mqtt": "1883", "mqtts": "8883"} {
+			for _, text := range []string{"WARREN_" + strings.ToUpper(name) + `_ADDR value: ":` + port,
+				name + ", containerPort: " + port, name + ", port: " + port, "{port: " + port} {
+				if want := slices.Contains(open, name); strings.Contains(out, text) != want {
+					t.Errorf("with %s, the presence of %q is not %v", values, text, want)
+				}
+			}
 		}
 	}
 }

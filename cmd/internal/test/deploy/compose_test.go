@@ -15,10 +15,11 @@ import (
 )
 
 type composeService struct {
-	Image      string
-	PullPolicy string `json:"pull_policy"`
-	Build      *struct{ Context, Dockerfile string }
-	Ports      []struct {
+	Image       string
+	PullPolicy  string `json:"pull_policy"`
+	Build       *struct{ Context, Dockerfile string }
+	Environment map[string]string
+	Ports       []struct {
 		HostIP    string `json:"host_ip"`
 		Published string
 	}
@@ -73,6 +74,19 @@ func TestComposePublishesPorts(t *testing.T) {
 		}
 		if got := strings.Join(published, " "); got != want {
 			t.Errorf("with %q, the ports are %s, want %s", env, got, want)
+		}
+	}
+}
+
+func TestComposeMQTTSwitch(t *testing.T) {
+	out, err := output(compose([]string{"N3_MQTT_PORT=2000"}, "-f", repository+"/deploy/docker/mqtt.yaml", "config", "--format", "json"))
+	check(t, err)
+	var project struct{ Services map[string]composeService }
+	check(t, json.Unmarshal([]byte(out), &project))
+	for name, port := range map[string]string{"n1": "1883", "n2": "1884", "n3": "2000"} {
+		if s := project.Services[name]; len(s.Ports) != 3 || !strings.Contains(fmt.Sprint(s.Ports), "{127.0.0.1 "+port+"}") ||
+			s.Environment["WARREN_MQTT_ADDR"] != ":1883" || s.Environment["WARREN_NODE_ID"] != name {
+			t.Errorf("%s has the ports %v and the variables %v", name, s.Ports, s.Environment)
 		}
 	}
 }

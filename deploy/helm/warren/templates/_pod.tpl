@@ -71,13 +71,27 @@ amqps: 5671
 {{- end }}
 http: 15672
 native: 5670
+{{- include "warren.mqttPorts" . }}
+{{- end }}
+
+{{/* helm upgrade --reuse-values leaves mqtt unset if the installed chart lacked it. */}}
+{{- define "warren.mqttPorts" -}}
+{{- if (.Values.mqtt).enabled }}
+{{- if not .Values.tls.required }}
+mqtt: 1883
+{{- end }}
+{{- if .Values.tls.enabled }}
+mqtts: 8883
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* The variables for .Values.settings and their defaults. */}}
 {{- define "warren.settings" -}}
 {{- $ownedBy := dict "bootstrap-expect" "replicaCount" "join" "replicaCount" "data-dir" "persistence"
   "default-user" "auth" "default-password" "auth" "default-password-file" "auth" "load-definitions" "definitions"
-  "client-tls" "tls" "tls-cert" "tls" "tls-key" "tls" "tls-dir" "clusterTLS" }}
+  "client-tls" "tls" "tls-cert" "tls" "tls-key" "tls" "tls-dir" "clusterTLS"
+  "mqtt-addr" "mqtt.enabled" "mqtts-addr" "mqtt.enabled" }}
 {{- $settings := dict "anonymous" "none" "bind" "0.0.0.0" "cluster-tls" "require" "log-format" "json" "memory" (include "warren.memory" .) }}
 {{- range $key, $value := .Values.settings }}
 {{- $name := lower $key | replace "_" "-" }}
@@ -93,6 +107,9 @@ native: 5670
 {{- else if not (kindIs "invalid" $value) }}
 {{- $_ := set $settings $name (include "warren.text" $value) }}
 {{- end }}
+{{- end }}
+{{- range $port, $number := include "warren.mqttPorts" . | fromYaml }}
+{{- $_ := set $settings (printf "%s-addr" $port) (printf ":%v" $number) }}
 {{- end }}
 {{- $_ := set $settings "default-user" (include "warren.username" .) }}
 {{- $_ := set $settings "user" (include "warren.username" .) }}
