@@ -88,7 +88,7 @@ func TestSelectedVhostsBringTheirUsers(t *testing.T) {
 var rabbitResponses = map[string]string{
 	"/api/whoami":   `{"name": "admin", "tags": "administrator"}`,
 	"/api/overview": `{"rabbitmq_version": "4.1.0", "cluster_name": "rabbit@host"}`,
-	"/api/nodes":    `[[], {"enabled_plugins": ["rabbitmq_management", "rabbitmq_amqp1_0", "rabbitmq_mqtt", "rabbitmq_prometheus"]}]`,
+	"/api/nodes":    `[[], {"enabled_plugins": ["rabbitmq_management", "rabbitmq_amqp1_0", "rabbitmq_mqtt", "rabbitmq_stomp", "rabbitmq_prometheus"]}]`,
 	"/api/connections": `[{"vhost": "v", "protocol": "AMQP 0-9-1"}, {"vhost": "v", "protocol": "MQTT 3.1.1"},
 		{"vhost": "v", "protocol": "AMQP 1-0"}, {"vhost": "v", "protocol": "STOMP 1.0"}]`,
 	"/api/vhosts": `[{"name": "v", "description": "listed", "default_queue_type": "undefined",
@@ -122,12 +122,13 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	o.DefinitionsOnly = true
 	plan, _ := migrate(t, o)
 	for text, object := range map[string]string{"amq.": "amq.gen-1",
-		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_mqtt",
-		"protocols": "MQTT 3.1.1", "cluster name": "prod", "x-message-ttl": `"invalid"`} {
+		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_stomp",
+		"cluster name": "prod", "x-message-ttl": `"invalid"`} {
 		wantFinding(t, plan.Skipped, text, object)
 	}
 	for text, object := range map[string]string{"20 deliveries": "replicated", "counts as 4": "replicated",
-		"ha-mode": `"ha"`, "settings of its own": "rabbitmq_prometheus"} {
+		"ha-mode": `"ha"`, "settings of its own": "rabbitmq_prometheus",
+		"serves MQTT": "MQTT 3.1.1", "retained messages": "rabbitmq_mqtt"} {
 		wantFinding(t, plan.Differences, text, object)
 	}
 	wantFinding(t, plan.Differences, "serves AMQP 1.0", "AMQP 1-0")

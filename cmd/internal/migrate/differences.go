@@ -15,6 +15,8 @@ var servedPlugins = []string{"management", "management_agent", "web_dispatch", "
 // configuredPlugins are the plugins whose function Warren has under settings of its own, by prefix.
 var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}
 
+const mqttDifference = "Warren serves MQTT with --mqtt-addr or --mqtts-addr, but sessions and retained messages are not migrated."
+
 const holdingPrefix = " (messages: "
 
 // holding returns a suffix for the label of an object that has messages.
@@ -31,6 +33,8 @@ func (r *remarks) noteUsage(u usage) {
 		name, ok := strings.CutPrefix(plugin, "rabbitmq_")
 		switch {
 		case ok && slices.Contains(servedPlugins, name):
+		case name == "mqtt" || name == "web_mqtt":
+			r.differences.add(mqttDifference, plugin)
 		case slices.ContainsFunc(configuredPlugins, func(p string) bool { return strings.HasPrefix(name, p) }):
 			r.differences.add("Warren replaces these plugins with settings of its own, which are not copied.", plugin)
 		default:
@@ -43,6 +47,8 @@ func (r *remarks) noteUsage(u usage) {
 		case strings.Contains(protocol, "AMQP 1"):
 			r.differences.add("Warren serves AMQP 1.0, but an address never creates a queue, "+
 				"and queued messages are moved in their AMQP 0-9-1 form.", label)
+		case strings.Contains(protocol, "MQTT"):
+			r.differences.add(mqttDifference, label)
 		case !strings.Contains(protocol, "0-9") && !strings.Contains(protocol, "0-8") && protocol != "":
 			r.skipped.add("Clients use protocols that Warren does not serve.", label)
 		}

@@ -147,7 +147,7 @@ func (q *queue) excluded() string {
 	case strings.HasPrefix(q.Name, "amq."):
 		return "Only a broker can choose a name that starts with amq.; clients declare such queues again."
 	case strings.HasPrefix(q.Name, "mqtt-subscription-") || strings.Contains(strings.ToLower(q.Type), "mqtt"):
-		return "Warren has no MQTT, so it does not need the queues of MQTT sessions."
+		return "MQTT sessions and their messages are not migrated; their clients must subscribe again."
 	case q.Arguments.text("x-internal-purpose") == "federation":
 		return federationInternals
 	}
