@@ -1,4 +1,4 @@
-// Command ratios compares the AMQP connections and streams of a Warren binary with those of an
+// Command ratios compares the connections, streams and MQTT of a Warren binary with those of an
 // earlier binary and of RabbitMQ, on local three-node clusters. The systems take turns in every
 // round, because only ratios from one run are meaningful on a shared machine. ../scripts/ratios builds and
 // runs it, and docs/benchmarks.md describes the measurements.
@@ -38,6 +38,8 @@ const (
 type settings struct {
 	warren, baseline string // executables
 	rabbitMQ         bool
+	mosquitto        string // executable
+	mqtt             bool   // Warren has MQTT ports
 	rounds           int
 	duration         time.Duration
 	workloads        string
@@ -63,6 +65,10 @@ var measurements = map[string]measurement{
 	"resume": {measureResume, 3, 0},
 	"load":   {measureLoad, 5, 2 * time.Second},
 	"churn":  {measureChurn, 5, 500 * time.Millisecond},
+
+	"mqtt":         {measureMQTT, 3, 3 * time.Second},
+	"mqtt-load":    {measureMQTTLoad, 3, 3 * time.Second},
+	"mqtt-clients": {measureMQTTClients, 3, 0},
 
 	"stream":           {measureStream, 3, 0},
 	"stream-isolation": {measureIsolation, 5, 2 * time.Second},
@@ -96,6 +102,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&s.warren, "warren", "", "Warren binary to measure")
 	flags.StringVar(&s.baseline, "baseline", "", "earlier Warren binary to compare with")
 	flags.BoolVar(&s.rabbitMQ, "rabbitmq", false, "compare with RabbitMQ")
+	flags.StringVar(&s.mosquitto, "mosquitto", "", "mqtt: Mosquitto binary to compare with")
 	flags.IntVar(&s.rounds, "rounds", m.rounds, "number of samples of each system")
 	flags.DurationVar(&s.duration, "duration", m.duration, "length of one sample, if the measurement has a default")
 	flags.StringVar(&s.workloads, "workloads", "w1,w2,w4,w8", "load: workloads of warren bench")
@@ -108,7 +115,7 @@ func run(ctx context.Context, args []string) error {
 		return nil
 	})
 	flags.IntVar(&s.backlog, "backlog", 200_000, "load: messages in a workload that has a backlog")
-	flags.IntVar(&s.connections, "connections", 10_000, "resume: number of connections")
+	flags.IntVar(&s.connections, "connections", 10_000, "resume, mqtt: number of connections")
 	flags.BoolVar(&s.exclusive, "exclusive", false, "resume: give each connection an exclusive queue")
 	flags.IntVar(&s.messages, "messages", 0, "streams: number of messages, instead of the measurement's own")
 	flags.Func("size", "streams: body size in bytes, instead of the measurement's own; repeatable", func(text string) error {
@@ -144,7 +151,8 @@ func (s settings) systems() ([]systems.System, error) {
 		if err != nil {
 			return nil, err
 		}
-		start := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true, Flags: s.serveFlags}).Start
+		start := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true, MQTT: s.mqtt,
+			Flags: s.serveFlags}).Start
 		all = append(all, systems.System{Name: w.name, Start: start})
 	}
 	if !s.rabbitMQ {
@@ -177,6 +185,9 @@ func start(ctx context.Context, s systems.System) (cluster, error) {
 	if err != nil {
 		return cluster{}, fmt.Errorf("%s: %w", s.Name, err)
 	}
+	if c.Protocol == nil { // the system has no queues
+		return cluster{c, s.Name}, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.Protocol.Declare(ctx, bench.Topology{Queues: []string{mainQueue}}); err != nil {
@@ -195,6 +206,11 @@ func onRunningClusters(ctx context.Context, s settings, sample func(cluster) err
 	if err != nil {
 		return err
 	}
+	return inRounds(ctx, all, s.rounds, start, sample)
+}
+
+func inRounds(ctx context.Context, all []systems.System, rounds int,
+	start func(context.Context, systems.System) (cluster, error), sample func(cluster) error) error {
 	var running []cluster
 	for _, system := range all {
 		c, err := start(ctx, system)
@@ -204,7 +220,7 @@ func onRunningClusters(ctx context.Context, s settings, sample func(cluster) err
 		defer c.Stop()
 		running = append(running, c)
 	}
-	for round := range s.rounds {
+	for round := range rounds {
 		for _, c := range inTurn(running, round) {
 			if err := sample(c); err != nil {
 				return fmt.Errorf("%s: %w", c.name, err)

@@ -182,6 +182,9 @@ func (r *rabbitMQ) configureNode(i int, amqp, distribution string) error {
 	name := fmt.Sprintf("rabbit%d", i+1)
 	_, port, _ := net.SplitHostPort(distribution)
 	config := "listeners.tcp.1 = " + amqp + "\n" + r.config
+	if r.MQTT != nil {
+		config += "mqtt.listeners.tcp.1 = " + r.MQTT[i] + "\n"
+	}
 	// RabbitMQ 4 delays startup while listed peers are unreachable, so the first node lists none,
 	// and each other node lists only the first node and itself.
 	if i > 0 {

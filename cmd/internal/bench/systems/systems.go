@@ -32,6 +32,7 @@ type Cluster struct {
 	Protocol bench.Protocol
 	AMQP     []string // each node's AMQP URL, if Protocol is AMQP
 	HTTP     []string // each node's HTTP address, for Warren
+	MQTT     []string // each node's MQTT address, if it has one
 	Version  string   // for RabbitMQ
 
 	dir     string

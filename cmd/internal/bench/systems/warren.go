@@ -20,6 +20,7 @@ type WarrenOptions struct {
 	Executable  string
 	Size        int      // number of nodes
 	AMQP        bool     // clients use AMQP instead of the native protocol
+	MQTT        bool     // the nodes also have an MQTT port
 	TLS         bool     // clients and nodes use TLS
 	Permissions bool     // clients log in as a stored user with restricted permissions
 	Lasting     bool     // the nodes run with lastingFlags
@@ -64,6 +65,12 @@ func startWarren(ctx context.Context, c *Cluster, o WarrenOptions) error {
 		if err := all.EnableTLS(); err != nil {
 			return err
 		}
+	}
+	if o.MQTT {
+		if err := all.EnableMQTT(); err != nil {
+			return err
+		}
+		c.MQTT = all.MQTT()
 	}
 	if o.Permissions {
 		all.EnablePermissions()
