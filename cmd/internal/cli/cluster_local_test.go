@@ -21,10 +21,11 @@ type localRun struct {
 	process
 	lines *bufio.Scanner
 	pids  map[string]int
+	mqtt  string // the address of n3
 }
 
 // startLocal starts a cluster in dir on free ports, and waits until it is ready.
-func startLocal(t *testing.T, dir string) *localRun {
+func startLocal(t *testing.T, dir string, mqtt bool) *localRun {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -34,7 +35,7 @@ func startLocal(t *testing.T, dir string) *localRun {
 		r := &localRun{process: process{t: t}, pids: map[string]int{}}
 		// The ports stay below the ephemeral range.
 		r.cmd = exec.Command(exe, "cluster", "local", "--data-dir", dir, "--restart-delay", "100ms",
-			"--port-offset", strconv.Itoa(500+rand.IntN(3500)))
+			"--port-offset", strconv.Itoa(500+rand.IntN(3500)), fmt.Sprint("--mqtt=", mqtt))
 		r.cmd.Env = append(os.Environ(), asProgram+"=1", "WARREN_BIND=invalid:1", "WARREN_CONFIG=missing.toml")
 		out, err := r.cmd.StdoutPipe()
 		if err != nil {
@@ -52,6 +53,9 @@ func startLocal(t *testing.T, dir string) *localRun {
 			row := r.await(`^(n\d) +(\d+) +(\S+) +\S+ +(\S+)`)
 			r.pids[row[1]], _ = strconv.Atoi(row[2])
 			r.http = row[4]
+		}
+		if mqtt {
+			r.mqtt = r.await(`mqtt://(\S+)$`)[1]
 		}
 		r.native = r.await(`WARREN_SERVERS=(\S+)`)[1]
 		return r
@@ -77,7 +81,7 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 		t.Skip("too slow for -short: it starts a cluster of three processes twice")
 	}
 	dir := t.TempDir()
-	r := startLocal(t, dir)
+	r := startLocal(t, dir, false)
 	warren(t, "", "declare", "queue", "q", "--durable", "--servers", r.native, "--timeout", "1m")
 	warren(t, "", "publish", "", "q", "--body", "kept", "--servers", r.native, "--timeout", "1m")
 	if _, failure, status := try("", "cluster", "local", "--data-dir", dir); status != 1 ||
@@ -100,7 +104,12 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 		}
 	}
 
-	r = startLocal(t, dir)
+	r = startLocal(t, dir, true)
+	c, err := net.Dial("tcp", r.mqtt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
 	if got := warren(t, "", "get", "q", "--servers", r.native, "--timeout", "1m"); got != "kept\n" {
 		t.Errorf("after a second start, the queue holds %q", got)
 	}
