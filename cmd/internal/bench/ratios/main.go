@@ -93,6 +93,9 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 3 && args[0] == replayCommand {
 		return runReplayCommand(ctx, args[1], args[2])
 	}
+	if len(args) == 2 && args[0] == probeCommand {
+		return runProbeCommand(ctx, args[1])
+	}
 	if len(args) == 0 || measurements[args[0]].run == nil {
 		return fmt.Errorf("the first argument must be one of %s", strings.Join(slices.Sorted(maps.Keys(measurements)), ", "))
 	}

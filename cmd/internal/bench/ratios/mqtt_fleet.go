@@ -6,17 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
-
-	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/cmd/internal/bench"
 	"github.com/warrenmq/warren/cmd/internal/bench/systems"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
-
-// probePause is the time between the messages of the unrelated AMQP publisher.
-const probePause = 10 * time.Millisecond
 
 // measureMQTTClients measures what it costs Warren when many clients act at once. Each sample has a new
 // cluster.
@@ -122,51 +116,4 @@ func (f *fleet) resume(ctx context.Context, i int) error {
 	}
 	_, err := f.clients[i].receive()
 	return err
-}
-
-// worstConfirm returns the highest confirm latency of an AMQP publisher on a follower during a step.
-func (c cluster) worstConfirm(ctx context.Context, step func() error) (worst time.Duration, err error) {
-	leader, err := c.leader(ctx)
-	if err != nil {
-		return 0, err
-	}
-	conn, err := amqp.Dial(pick(onFollowers, c.AMQP, leader)[0])
-	if err != nil {
-		return 0, err
-	}
-	defer conn.Close()
-	channel, err := conn.Channel()
-	if err != nil {
-		return 0, err
-	}
-	if err := channel.Confirm(false); err != nil {
-		return 0, err
-	}
-	done := make(chan error, 1) // receives the step's result
-	go func() { done <- step() }()
-	for {
-		begin := time.Now()
-		if err := publishConfirmed(ctx, channel); err != nil {
-			return 0, errors.Join(err, <-done)
-		}
-		worst = max(worst, time.Since(begin))
-		select {
-		case err := <-done:
-			return worst, err
-		case <-time.After(probePause):
-		}
-	}
-}
-
-func publishConfirmed(ctx context.Context, channel *amqp.Channel) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	confirm, err := channel.PublishWithDeferredConfirm("", mainQueue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent})
-	if err != nil {
-		return err
-	}
-	if ok, err := confirm.WaitContext(ctx); !ok {
-		return cmp.Or(err, errors.New("an AMQP message was not confirmed"))
-	}
-	return nil
 }
