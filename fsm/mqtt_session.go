@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/keyed"
 	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/table"
@@ -89,8 +88,6 @@ func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
 		return noVhost(c.Vhost)
 	case !s.isRecorded(c.Owner):
 		return refuse(NotAllowed, "the connection has ended")
-	case len(c.Will.Body) > command.MaxWillBytes:
-		return refuse(QueueFull, "a will has at most %d bytes", command.MaxWillBytes)
 	case !m.Valid():
 		return refuse(PreconditionFailed, "the client ID or the will is invalid")
 	}

@@ -22,6 +22,7 @@ import (
 
 const (
 	maxConnect     = 128 << 10
+	maxWill        = 64 << 10
 	maxPacket      = 16 << 20
 	maxAliases     = 16
 	receiveMaximum = 1024 // in each direction
@@ -113,6 +114,8 @@ func (n *connection) negotiate(p *mqtt.Packet) (c *fsm.ConnectMQTT, err error) {
 		return nil, mqtt.Errorf(mqtt.InvalidClientID, "a persistent session needs a client ID")
 	case l.Will == nil:
 		return c, nil
+	case len(l.Will.Properties)+len(l.Will.Payload) > maxWill:
+		return nil, mqtt.Errorf(mqtt.QuotaExceeded, "a will has at most %d bytes, including its properties", maxWill)
 	}
 	w := l.Will
 	n.hasWill, c.Will = true, fsm.MQTTWill{Topic: w.Topic, Body: bytes.Clone(w.Payload), Retain: w.Retain}

@@ -14,7 +14,7 @@ import (
 )
 
 // lingerTimeout lets a client read the last packet, which a reset for unread input could destroy.
-const lingerTimeout = 500 * time.Millisecond
+const lingerTimeout = 2 * time.Second
 
 // connection is the server side of one connection.
 type connection struct {
@@ -121,8 +121,7 @@ func (n *connection) close(cause error) {
 	case n.version == mqtt.V5 || e.Reason != mqtt.MalformedPacket && e.Reason != mqtt.ProtocolError && e.Reason != mqtt.PacketTooLarge:
 		n.explain(mqtt.Packet{Type: mqtt.Connack, Reason: e.Reason}, e.Text)
 	}
-	n.Out.Close()
-	n.Linger(lingerTimeout)
+	n.Hangup(lingerTimeout)
 }
 
 // closingError logs and returns why the server closes the connection, or nil if the client does.

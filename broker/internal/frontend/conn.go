@@ -34,6 +34,7 @@ type Conn struct {
 	waiting *broker.Waiting
 	context context.Context
 	cancel  context.CancelFunc
+	written chan struct{}  // closed when the writer has exited
 	work    sync.WaitGroup // all goroutines but the reader
 
 	// Only the reader uses these fields.
@@ -66,9 +67,9 @@ func newConn(o *Options, b backend, socket net.Conn) *Conn {
 func (c *Conn) run(serve func(*Conn)) {
 	defer c.options.Broker.Greeted(c.socket.Conn)
 	defer c.unclaimSocket()
-	written := make(chan struct{})
+	c.written = make(chan struct{})
 	c.work.Go(func() {
-		defer close(written)
+		defer close(c.written)
 		if c.Out.Run() != nil || c.options.EndsWithOutput {
 			c.cancel() // wakes the reader, which may be waiting for a blocked publish
 			_ = c.socket.Close()
@@ -87,7 +88,7 @@ func (c *Conn) run(serve func(*Conn)) {
 	c.cancel()
 	c.Out.Close()
 	select {
-	case <-written:
+	case <-c.written:
 	case <-time.After(cleanupTimeout): // the client is not reading
 	}
 	_ = c.socket.Close()
@@ -127,6 +128,17 @@ func (c *Conn) ResumeReads(timeout time.Duration) {
 func (c *Conn) Linger(timeout time.Duration) {
 	c.ResumeReads(timeout)
 	_, _ = io.Copy(io.Discard, c.reads)
+}
+
+// Hangup is Linger for a protocol whose client learns of the end only from its socket. It closes Out,
+// and then the socket's sending half.
+func (c *Conn) Hangup(timeout time.Duration) {
+	c.Out.Close()
+	c.Go(func() {
+		<-c.written
+		_ = netio.CloseWrite(c.socket.Conn)
+	})
+	c.Linger(timeout)
 }
 
 // Login authenticates the client. The protocol sets the method, the mechanism and the credentials

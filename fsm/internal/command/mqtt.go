@@ -9,9 +9,6 @@ import (
 // A command with an Owner fails with NotAllowed unless that connection has an MQTT session, so a
 // connection that was replaced has no effect. An exceeded limit is QueueFull.
 
-// MaxWillBytes limits the payload of a will.
-const MaxWillBytes = 64 << 10
-
 // MQTTWill is the message that is published if a connection is lost. There is none if Topic is "".
 // Snapshots encode its fields, which therefore never change.
 type MQTTWill struct {

@@ -152,6 +152,6 @@ func (s *Session) Valid() bool {
 		}
 	}
 	return topic.ValidClient(s.Client) && (s.Will.Topic == "" || topic.Valid(s.Will.Topic)) && s.Since > 0 &&
-		len(s.Will.Body) <= command.MaxWillBytes && len(s.Subscriptions) <= MaxSubscriptions &&
+		len(s.Will.Body) <= command.MaxInlineBody && len(s.Subscriptions) <= MaxSubscriptions &&
 		s.Inbound.valid(1<<16) && s.Outbound.valid(1<<63)
 }
