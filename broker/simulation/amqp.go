@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
+	"github.com/warrenmq/warren/broker/history/mqttcheck"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -27,6 +28,7 @@ const (
 // amqpClients runs the clients of package amqpcheck on every node, and judges their closes.
 type amqpClients struct {
 	*amqpcheck.Workload
+	mqtt    *mqttcheck.Workload // shares the bursts; may be nil
 	cluster *Cluster
 	history *history.History
 	origin  time.Time // of the history
@@ -60,6 +62,9 @@ func startAMQP(c *Cluster, h *history.History, origin time.Time, seed uint64) *a
 		h.Violation("%v", err)
 		return nil
 	}
+	if c.mqtt {
+		a.mqtt = startMQTT(c, h, seed)
+	}
 	a.watchStreams()
 	return a
 }
@@ -87,6 +92,9 @@ func (a *amqpClients) beforeFault(ctx context.Context) {
 	a.watchStreams()
 	if a.faults++; a.cluster.failovers || a.faults%burstEvery == 1 {
 		a.Burst(burstLength)
+		if a.mqtt != nil {
+			a.mqtt.Burst(burstLength)
+		}
 		pause(ctx, burstLead)
 	}
 }

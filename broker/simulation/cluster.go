@@ -62,6 +62,7 @@ type Cluster struct {
 	// failovers makes Run use only AMQP clients, and faults that mostly change the leader.
 	failovers  bool
 	nativeOnly bool      // makes Run start no AMQP clients
+	mqtt       bool      // makes Run start MQTT clients beside the AMQP clients
 	events     io.Writer // if not nil, receives the event log of the history of Run
 
 	corrupted bool // Rot has been called
@@ -132,6 +133,9 @@ func (c *Cluster) Start(i int) error {
 		Memory: server.Memory{Bodies: bodyMemory}, CollectRecords: collectRecords, Logger: log,
 		Broker: broker.Config{EntryBytes: c.entry, Overlap: true, LoopbackUsers: []string{},
 			ClockError: func() time.Duration { return time.Duration(m.clock.Load()) }},
+	}
+	if c.mqtt {
+		config.MQTT.Addr = m.name + mqttPort
 	}
 	if c.Configure != nil {
 		c.Configure(&config)

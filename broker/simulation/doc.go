@@ -21,4 +21,7 @@
 // one session record per open connection. TestFailovers runs only these clients, with faults that
 // mostly change the leader. A run of ten seeds or more fails if the connections survived too few
 // leader changes; -v prints the number.
+//
+// Every eighth seed of TestSeeds and TestFailovers adds the clients of package mqttcheck, whose closes
+// are judged in the same way. With -mqtt, every seed does.
 package simulation

@@ -8,4 +8,5 @@ var (
 	mutate  = flag.Bool("mutate", false, "run TestMutants, which checks that each source mutation is detected (takes minutes)")
 	events  = flag.Bool("events", false, "print what the clients send and observe")
 	verbose = flag.Bool("nodelog", false, "print the nodes' logs")
+	allMQTT = flag.Bool("mqtt", false, "run MQTT clients with every seed, instead of every eighth")
 )

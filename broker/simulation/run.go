@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
+	"github.com/warrenmq/warren/broker/history/mqttcheck"
 )
 
 // Timeouts of a run's phases and the polling interval, in virtual time.
@@ -31,6 +32,7 @@ type Report struct {
 	Shovelled   int // number of confirmed messages that shovels had to move
 
 	amqp      amqpReport
+	mqtt      mqttReport
 	annotated int64 // the last round of annotations that is known to be committed
 }
 
@@ -114,7 +116,11 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 
 	stopProducing()
 	var amqpResult amqpcheck.Result
+	var mqttResult mqttcheck.Result
 	if n.amqp != nil {
+		if n.amqp.mqtt != nil { // first, because its connections have session records too
+			mqttResult = n.amqp.mqtt.Finish()
+		}
 		amqpResult = n.amqp.finish()
 	}
 	ended := make(chan struct{})
@@ -157,6 +163,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	c.Wait()
 	if n.amqp != nil {
 		r.amqp = n.amqp.judge(amqpResult)
+		r.mqtt = mqttReport{mqttResult.Counts, n.amqp.judge(amqpcheck.Result{Connections: mqttResult.Connections}).Survived}
 	}
 	r.Violations, r.Counts = h.Finish(enqueued)
 	return r

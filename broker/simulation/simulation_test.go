@@ -41,13 +41,13 @@ func TestSeeds(t *testing.T) {
 		count = scaled(1, 4)
 	}
 	runSeeds(t, count, 8, func(seed uint64, c *Cluster) {
-		if seed%4 == 2 { // with these seeds, the feature level rises during the faults
+		if seed%4 == 2 && !c.mqtt { // with these seeds, the feature level rises during the faults
 			holdLevelUntilRestart(c)
 		}
 	})
 }
 
-// TestFailovers is like TestSeeds, with only AMQP clients and with more leader changes.
+// TestFailovers is like TestSeeds, without native clients and with more leader changes.
 func TestFailovers(t *testing.T) {
 	count := scaled(1, 10)
 	if testing.Short() {
@@ -77,13 +77,16 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
-			r := simulate(t, seed, func(c *Cluster) { prepare(seed, c) })
-			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; AMQP %+v; %v",
+			r := simulate(t, seed, func(c *Cluster) {
+				c.mqtt = *allMQTT || seed%8 == 1
+				prepare(seed, c)
+			})
+			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; AMQP %+v; MQTT %+v; %v",
 				seed, r.Virtual.Round(time.Millisecond),
-				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.amqp, r.Did)
+				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.amqp, r.mqtt, r.Did)
 			if len(r.Violations) > 0 {
-				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run '%s$' -seeds 1 -seed %d -count 10",
-					seed, strings.Join(r.Violations, "\n"), name, seed)
+				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run '%s$' -seeds 1 -seed %d -mqtt=%t -count 10",
+					seed, strings.Join(r.Violations, "\n"), name, seed, *allMQTT)
 			}
 			mu.Lock()
 			defer mu.Unlock()
