@@ -54,6 +54,13 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 		defer context.AfterFunc(ctx, r.resumable.Stop)()
 		r.injector.burst = r.resumable.Burst
 	}
+	if r.mqtt, err = r.startMQTT(ctx); err != nil {
+		return report, err
+	}
+	if r.mqtt != nil {
+		defer r.mqtt.Stop()
+		r.injector.burst = func(d time.Duration) { r.resumable.Burst(d); r.mqtt.Burst(d) }
+	}
 	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error { _, err := r.cluster.awaitHealthy(ctx, drainTimeout); return err }); err != nil {
 		return report, err
 	}
@@ -111,11 +118,15 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 		r.history.Violation("some publishes were still unanswered %v after healing", drainTimeout)
 	}
 	if r.resumable != nil { // only now, because the other publishers may saturate the cluster
+		mqtt := r.finishMQTT()
 		var err error
 		if r.survival, err = r.judgeConnections(r.resumable.Finish()); err != nil {
 			return err
 		}
-		r.judgeDriven(driven)
+		r.judgeOthers("MQTT", mqtt)
+		if r.Driver != nil {
+			r.judgeOthers(r.Driver.Name, driven)
+		}
 	}
 	r.drain(ctx)
 	return ctx.Err()

@@ -80,7 +80,7 @@ func TestDrivenClientReportsDefects(t *testing.T) {
 			ctx, stop := context.WithCancel(t.Context())
 			defer time.AfterFunc(answerTimeout+time.Second+time.Millisecond, stop).Stop()
 			c.connect(ctx, "c")
-			r.judgeDriven(c.connections)
+			r.judgeOthers(r.Driver.Name, c.connections)
 			violations, _ := r.history.Finish(nil)
 			if got := strings.Join(violations, "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
 				t.Errorf("%s with node %d down: got violations %q, want %q", test.defect, test.down, got, test.want)

@@ -115,12 +115,16 @@ func (c *cluster) awaitFeatureLevel(ctx context.Context, level uint16) (allowed 
 // dialAMQP connects to a node's AMQP port, with TLS if the cluster requires it.
 func (c *cluster) dialAMQP(ctx context.Context, _ string, node int) (net.Conn, error) {
 	reach := c.net.Reach(node)
+	return c.dialEither(ctx, reach.AMQP, reach.AMQPS)
+}
+
+func (c *cluster) dialEither(ctx context.Context, plain, secure string) (net.Conn, error) {
 	if c.access.TLS == nil {
-		return c.net.Dial(ctx, "tcp", reach.AMQP)
+		return c.net.Dial(ctx, "tcp", plain)
 	}
 	config := c.access.TLS.Clone()
-	config.ServerName, _, _ = net.SplitHostPort(reach.AMQPS)
-	socket, err := c.net.Dial(ctx, "tcp", reach.AMQPS)
+	config.ServerName, _, _ = net.SplitHostPort(secure)
+	socket, err := c.net.Dial(ctx, "tcp", secure)
 	if err != nil {
 		return nil, err
 	}
@@ -141,13 +145,13 @@ func (r *run) judgeConnections(result amqpcheck.Result) (*Survival, error) {
 	return r.summarize(result), nil
 }
 
-// judgeDriven does the same for the connections of Options.Driver, after judgeConnections.
-func (r *run) judgeDriven(connections []amqpcheck.Connection) {
-	if r.Driver == nil {
+// judgeOthers does the same for the connections of another protocol, after judgeConnections.
+func (r *run) judgeOthers(protocol string, connections []amqpcheck.Connection) {
+	if len(connections) == 0 {
 		return
 	}
 	s := r.summarize(amqpcheck.Result{Connections: connections})
-	r.logf("%s: connections survived a leader change %d times, and %d were closed", r.Driver.Name, s.Survived, len(s.Closed))
+	r.logf("%s: connections survived a leader change %d times, and %d were closed", protocol, s.Survived, len(s.Closed))
 	r.survival.Closed = append(r.survival.Closed, s.Closed...)
 }
 

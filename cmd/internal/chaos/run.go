@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
+	"github.com/warrenmq/warren/broker/history/mqttcheck"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
 	"github.com/warrenmq/warren/cmd/internal/driver"
@@ -45,6 +46,7 @@ type run struct {
 	injector    *injector
 	native      *clients.Native     // also an element of protocols
 	resumable   *amqpcheck.Workload // nil unless connections must survive leader changes
+	mqtt        *mqttcheck.Workload // nil unless the cluster serves MQTT
 	survival    *Survival           // the result of resumable
 	temporary   bool                // Dir is removed at the end, unless the run failed
 	historyFile *historyFile

@@ -25,10 +25,10 @@ type relays struct {
 }
 
 // addressesPerNode is the number of fields in Addresses.
-const addressesPerNode = 6
+const addressesPerNode = 8
 
 func (a *Addresses) all() [addressesPerNode]*string {
-	return [addressesPerNode]*string{&a.Native, &a.AMQP, &a.AMQPS, &a.HTTP, &a.Raft, &a.Gossip}
+	return [addressesPerNode]*string{&a.Native, &a.AMQP, &a.AMQPS, &a.MQTT, &a.MQTTS, &a.HTTP, &a.Raft, &a.Gossip}
 }
 
 // openRelays creates a network of relays on loopback addresses.
