@@ -38,7 +38,8 @@ func richState(t failer) *Machine {
 		streamNamed("stream", "x-max-age", "1s", "x-max-length-bytes", int32(200)), PutCursor{Queue: first + 5, Name: "c"},
 		Publish{Vhost: 1, RoutingKey: "stream"},
 		PutUser{Name: "u"}, PutPermission{Vhost: 1, User: "u", Read: ".*"}, PutParameter{Name: "n", Value: "1"},
-		PutVhost{Name: "v"}, OpenSession{Session: Session{Term: 1, Number: 1}, Holder: "n1"})
+		PutVhost{Name: "v"}, OpenSession{Session: firstOwner, Holder: "n1"}, connectMQTT(firstOwner, 1, "c")[1],
+		retainMQTT(firstOwner, 1, "t", "m"), subscribeMQTT(firstOwner, "t"), AdvanceMQTT{Owner: firstOwner, Sending: []uint64{1}})
 	for n, r := range applyNextEntry(t, 1, 1000, commands, m) {
 		if r.Code != OK {
 			t.Fatalf("%T: %s", commands[n], r.Message)
@@ -51,7 +52,7 @@ func TestVerifyExportSummarizes(t *testing.T) {
 	m := richState(t)
 	got, err := VerifyExport(bytes.NewReader(exportOf(t, m)))
 	want := ExportSummary{Index: 1, Term: 1, Clock: 1000, FeatureLevel: MaxFeatureLevel(), Hash: m.state.hash(), Vhosts: 2, Exchanges: 17,
-		Queues: 3, Bindings: 3, Policies: 1, Users: 1, Parameters: 1, Messages: 7, MessageBytes: 20}
+		Queues: 4, Bindings: 4, Policies: 1, Users: 1, Parameters: 1, Messages: 8, MessageBytes: 21}
 	if err != nil || got != want {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
@@ -133,7 +134,10 @@ func TestInconsistentExportsAreRefused(t *testing.T) {
 		{"without a queue", func(i *image) { i.Queues = i.Queues[1:] }},
 		{"without an exchange", func(i *image) { i.Queues[2].Arguments = encodeTable("exchange", "gone") }},
 		{"binding", func(i *image) { i.Bindings[1].Arguments = encodeTable("x-match", "odd") }},
-		{"binding", func(i *image) { i.Bindings[2].Key = "0" }},
+		{"binding", func(i *image) { i.Bindings[3].Key = "0" }},
+		{"MQTT session", func(i *image) { i.v15.Sessions[0].Queue = i.Queues[0].Number }},
+		{"MQTT session", func(i *image) { i.v15.Sessions[0].Subscriptions[0].Filter = "" }},
+		{"retained message", func(i *image) { i.v15.Retained[0].Topic = "#" }},
 		{"binding", func(i *image) { i.Bindings = append(i.Bindings, i.Bindings[0]) }},
 		{"producer", func(i *image) { i.Producers[0].Highest = 0 }},
 		{"stream", func(i *image) { i.Queues[3].AutoDelete = true }},

@@ -365,7 +365,8 @@ func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 // raft.go may import Raft, and nothing may import a source of nondeterminism such as a clock or
 // random numbers.
 func TestRule24OnlyOneFileImportsRaft(t *testing.T) {
-	allowed := []string{"github.com/warrenmq/warren/fsm/store", "github.com/warrenmq/warren/fsm/store/vfs", "github.com/vmihailenco/msgpack/v5",
+	allowed := []string{"github.com/warrenmq/warren/protocol/mqtt/topic",
+		"github.com/warrenmq/warren/fsm/store", "github.com/warrenmq/warren/fsm/store/vfs", "github.com/vmihailenco/msgpack/v5",
 		"github.com/warrenmq/warren/fsm/store/segment", "github.com/cespare/xxhash/v2", "github.com/agnivade/levenshtein"}
 	const internal = "github.com/warrenmq/warren/fsm/internal/"
 	own, err := filepath.Glob("*.go")

@@ -1,0 +1,144 @@
+package fsm
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
+)
+
+func connectMQTT(owner Session, vhost uint64, client string) []Command {
+	return []Command{OpenSession{Session: owner, Holder: "n1"}, ConnectMQTT{Owner: owner, Vhost: vhost, Client: client, Expiry: 10,
+		Will: MQTTWill{Topic: "will", Properties: properties(nil, 2), Body: []byte(client), Delay: 1}}}
+}
+
+func subscribeMQTT(owner Session, filter string) SubscribeMQTT {
+	return SubscribeMQTT{Owner: owner, Subscription: MQTTSubscription{Filter: filter, QoS: 1}, SendRetained: true}
+}
+
+func retainMQTT(owner Session, vhost uint64, topic, body string) PublishMQTT {
+	return PublishMQTT{Owner: owner, Retain: true, Message: Publish{Vhost: vhost, Exchange: mqtt.Exchange,
+		RoutingKey: mqtt.Key(topic), Properties: properties(nil, 2), Body: []byte(body)}}
+}
+
+var firstOwner, secondOwner = Session{Term: 1, Number: 1}, Session{Term: 1, Number: 2}
+
+// A machine that is often reloaded from its image must agree with one that never is. In both, the
+// bindings must be exactly those of the subscriptions.
+func TestRandomMQTTCommands(t *testing.T) {
+	for seed := range uint64(scaled(10, 40)) {
+		random, w, reloaded, last := rand.New(rand.NewPCG(seed, 0)), newTarget(t), newTarget(t), uint64(3)
+		pick := func(list ...string) string { return list[random.IntN(len(list))] }
+		for range 300 {
+			owner, next := Session{Term: 1, Number: last - random.Uint64N(3)}, Session{Term: 1, Number: last + 1}
+			client, filter := pick("a", "b", "c"), pick("#", "a/+", "a/*", "a/#", "$share/g/a/+", "$share/h/#", "bad#")
+			publish, n := retainMQTT(owner, 1, pick("a", "a/b", "$a"), pick("", "m")), []uint64{random.Uint64N(4)}
+			publish.PacketID = uint16(n[0])
+			due, _ := w.DueMQTT(1, w.now, 2)
+			choices := [][]Command{connectMQTT(next, 1, client), connectMQTT(next, 1, client), due, {publish},
+				{OpenSession{Session: next}, ConnectMQTT{Owner: next, Vhost: 1, Client: client, Clean: true}},
+				{subscribeMQTT(owner, filter)}, {subscribeMQTT(owner, filter)}, {UnsubscribeMQTT{Owner: owner, Filter: filter}},
+				{AdvanceMQTT{Owner: owner, Sending: n, Released: n}}, {AdvanceMQTT{Owner: owner, Received: n, Completed: n}},
+				{DisconnectMQTT{Owner: owner, Expiry: 2}}, {ClientGone{Session: owner}},
+				{PutLimit{Vhost: 1, Name: pick("max-bindings", "max-queues", "max-messages"), Value: 1 + random.Int64N(9)}},
+				{DeleteMQTTSession{Vhost: 1, Client: client}}, {LeaderStarted{Leader: "n1", Cold: n[0] == 0}}}
+			commands := choices[random.IntN(len(choices)-2*random.IntN(2))]
+			w.now += random.Int64N(1000)
+			reloaded.now = w.now
+			w.is("results", reloaded.do(commands...), w.do(commands...))
+			reloaded.reload()
+			w.is("hash", reloaded.state.hash(), w.state.hash())
+			if w.state.isRecorded(next) {
+				last++
+			}
+			got, want := map[string]bool{}, map[string]bool{}
+			for _, m := range allRows(w.MQTTSessions(1, nil)) {
+				w.is("owner is recorded", w.state.isRecorded(m.Owner), m.Ends == 0)
+				want[m.Queue] = true
+				for _, x := range m.Subscriptions {
+					queue := mqtt.Queue(m.Client, x.Filter)
+					want[queue], want[queue+mqtt.BindingKey(x.Filter)] = true, true
+				}
+			}
+			for name, q := range w.state.vhosts[1].queues {
+				got[name] = true
+				for _, b := range q.into {
+					got[name+b.key] = true
+				}
+			}
+			delete(want, "")
+			if !maps.Equal(got, want) || t.Failed() {
+				t.Fatalf("seed %d, after %+v: got %v, want %v", seed, commands, got, want)
+			}
+		}
+		w.do(DeleteVhost{Name: "/"})
+		w.is("memory and hash", w.state.topologyMemory()+w.state.mqttSessions.Sum()+w.state.retained.Sum(), uint64(0))
+	}
+}
+
+func TestReplacedMQTTConnectionHasNoEffect(t *testing.T) {
+	w, publish := newTarget(t), retainMQTT(firstOwner, 1, "t", "a")
+	publish.PacketID = 7
+	w.do(append(connectMQTT(firstOwner, 1, "c"), subscribeMQTT(firstOwner, "#"), publish)...)
+	w.do(slices.Repeat(connectMQTT(secondOwner, 1, "c"), 2)...)
+	for _, c := range []Command{connectMQTT(firstOwner, 1, "c")[1], subscribeMQTT(firstOwner, "t"), publish,
+		UnsubscribeMQTT{Owner: firstOwner, Filter: "#"}, DisconnectMQTT{Owner: firstOwner}, AdvanceMQTT{Owner: firstOwner, Released: []uint64{7}}} {
+		w.is(fmt.Sprintf("%T", c), w.one(c).Code, NotAllowed)
+	}
+	publish.Owner = secondOwner
+	w.is("duplicate", w.one(publish).Duplicate, true)
+	w.is("messages", w.bodies(w.queueNumber(mqtt.SessionQueue("c"))), "a")
+}
+
+func TestRestoreRestartsMQTTTimers(t *testing.T) {
+	w, target := newTarget(t), newTarget(t)
+	w.do(slices.Concat(connectMQTT(firstOwner, 1, "a"), connectMQTT(secondOwner, 1, "b"))...)
+	w.do(retainMQTT(firstOwner, 1, "t", "m"))
+	w.wantRefusal(w.CheckRestore(), "MQTT sessions: 2, retained messages: 1")
+	w.do(subscribeMQTT(secondOwner, "#"), DisconnectMQTT{Owner: secondOwner, Expiry: 10}, ClientGone{Session: secondOwner})
+	target.now += 1 << 30
+	target.restoreFrom(w, FinishRestore{})
+	v := target.state.vhostNames["/"]
+	w.is("deadlines", target.AllDeadlines(), []Deadlines{{Vhost: v.number, MQTT: target.state.clock + 1000}})
+	target.now += 1000
+	due, _ := target.DueMQTT(v.number, target.now, 9)
+	target.do(slices.Concat(due, due, connectMQTT(firstOwner, v.number, "b"), []Command{subscribeMQTT(firstOwner, "t")})...)
+	w.is("messages", target.bodies(v.queues[mqtt.SessionQueue("b")].number), "m a m")
+}
+
+func TestVhostsShareTheLimitOnRetainedMessages(t *testing.T) {
+	w, body := newTarget(t), strings.Repeat("m", MaxInlineBody-100)
+	other := w.producerVhost("other")
+	w.do(slices.Concat(connectMQTT(firstOwner, 1, "c"), connectMQTT(secondOwner, other, "c"))...)
+	fill := func(owner Session, vhost uint64) (n int) {
+		for w.one(retainMQTT(owner, vhost, fmt.Sprint(n), body)).Code == OK {
+			n++
+		}
+		return n
+	}
+	w.is("stored", []int{fill(firstOwner, 1), fill(secondOwner, other)}, []int{56, 4})
+	w.is("replacing", w.one(retainMQTT(firstOwner, 1, "0", body)).Code, OK)
+	w.is("copies", w.cost(subscribeMQTT(firstOwner, "#")).Copies, int64(56))
+}
+
+func BenchmarkSubscribeMQTT(b *testing.B) {
+	for _, matches := range []int{10_000, 100_000} {
+		b.Run(fmt.Sprint(matches), func(b *testing.B) {
+			m, commands := New(Options{}), append(raiseTo(LevelMQTT), connectMQTT(firstOwner, 1, "c")...)
+			for n := range matches {
+				commands = append(commands, retainMQTT(firstOwner, 1, fmt.Sprint("devices/", n, "/state"), strings.Repeat("m", 100)))
+			}
+			applyNextEntry(b, 1, 1000, commands, m)
+			for b.Loop() {
+				r := applyNextEntry(b, 1, 1000, []Command{Purge{Queue: m.state.lastNumber}, subscribeMQTT(firstOwner, "+/+/state")}, m)
+				if r[1].Messages != uint64(matches) {
+					b.Fatal(r[1])
+				}
+			}
+		})
+	}
+}
