@@ -36,10 +36,16 @@ const (
 // connect handles CONNECT, and answers it unless it returns an error.
 func (n *connection) connect(p *mqtt.Packet) error {
 	command, err := n.negotiate(p)
-	if err == nil {
-		err = n.open(p.Login)
-	}
 	if err != nil {
+		return err
+	}
+	login := n.credentials(p.Login)
+	id, refused := n.Login(login)
+	if refused != nil {
+		return refused
+	}
+	defer n.takeTurn()()
+	if err := n.open(id, login.Mechanism, p.Login.KeepAlive); err != nil {
 		return err
 	}
 	n.channel.EnableConfirms()
@@ -130,8 +136,8 @@ func (s *Server) limitExpiry(seconds uint32) uint32 {
 	return uint32(min(time.Duration(seconds), s.config.MaxSessionExpiry/time.Second))
 }
 
-// open logs the client in, and opens its session and channel.
-func (n *connection) open(l *mqtt.Login) (err error) {
+// credentials returns the client's login, and sets its vhost.
+func (n *connection) credentials(l *mqtt.Login) auth.Login {
 	vhost, login := "/", auth.Login{User: l.User, Secret: l.Password, Mechanism: "PLAIN"}
 	if at := strings.LastIndexByte(l.User, ':'); at >= 0 {
 		vhost, login.User = cmp.Or(l.User[:at], vhost), l.User[at+1:]
@@ -141,14 +147,16 @@ func (n *connection) open(l *mqtt.Login) (err error) {
 	} else if login.User == "" {
 		login.User, login.Secret = auth.Guest, cmp.Or(l.Password, auth.Guest)
 	}
-	id, refused := n.Login(login)
-	if refused != nil {
-		return refused
-	}
-	client := broker.Client{Name: n.client, Mechanism: login.Mechanism, Heartbeat: time.Duration(l.KeepAlive) * time.Second}
+	n.vhost = vhost[:min(len(vhost), fsm.MaxNameBytes+1)]
+	return login
+}
+
+// open opens the connection's session and channel.
+func (n *connection) open(id *auth.Identity, mechanism string, keepAlive uint16) (err error) {
+	client := broker.Client{Name: n.client, Mechanism: mechanism, Heartbeat: time.Duration(keepAlive) * time.Second}
 	client.Properties, _ = amqp091.AppendField(nil, frontend.ClientIDProperty, n.client) // a string cannot fail
-	if n.session, err = n.Open(id, client, vhost[:min(len(vhost), fsm.MaxNameBytes+1)], n); err != nil {
-		return openError(err, vhost, id.Name)
+	if n.session, err = n.Open(id, client, n.vhost, n); err != nil {
+		return openError(err, n.vhost, id.Name)
 	}
 	n.channel, err = n.session.OpenChannel(1, n)
 	return err
@@ -172,3 +180,5 @@ func (n *connection) disconnect(p *mqtt.Packet) error {
 	}
 	return errDisconnected
 }
+
+func (n *connection) takeTurn() (done func()) { return n.server.turns.take(n.Context(), n.vhost) }

@@ -25,7 +25,7 @@ type connection struct {
 	// These fields are constant after CONNECT.
 	session            *frontend.Session
 	channel            *frontend.Channel
-	client             string
+	vhost, client      string
 	expiry             uint32 // seconds
 	hasWill, connected bool
 
@@ -108,8 +108,10 @@ func (n *connection) close(cause error) {
 		n.pause(true)
 		n.session.Flush()
 		n.awaitSteps()
+		done := n.takeTurn()
 		n.session.Drain(false)
 		_ = n.session.Close() // the client repeats what was not acknowledged
+		done()
 		n.update(n.out.discard)
 	}
 	switch {

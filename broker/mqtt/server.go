@@ -30,6 +30,7 @@ type Server struct {
 	acceptor *frontend.Acceptor
 	front    *frontend.Server
 	warning  ratelog.Limiter
+	turns    turns
 }
 
 // NewServer returns a server, which the caller must close.

@@ -71,7 +71,9 @@ func (n *connection) changeSubscriptions(p *mqtt.Packet) {
 		n.pause(ack.Type == mqtt.Suback)
 		text := ""
 		for _, f := range filters {
+			done := n.takeTurn()
 			reason, err := change(f)
+			done()
 			if e := errorOf(err); e != nil && e.Reason != mqtt.UnspecifiedError {
 				n.warn("refused MQTT subscription", e)
 				reason, text = e.Reason, e.Text
