@@ -48,6 +48,9 @@ func run(t *testing.T, test func(c *cluster), configure ...func(*server.Config))
 	})
 }
 
+// pass advances virtual time.
+func pass(d time.Duration) { time.Sleep(d) }
+
 func (c *cluster) api() webtest.Client { return c.Client("client", c.Leader()).As(webtest.Root) }
 
 func (c *cluster) policy(pattern, definition string) {

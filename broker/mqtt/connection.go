@@ -54,7 +54,11 @@ func newConnection(s *Server, c *frontend.Conn) *connection {
 	n.reader.MaxBuffered = fsm.MaxInlineBody
 	n.in = inbound{writer: &n.writer, steps: &n.steps}
 	n.out = outbound{writer: &n.writer, steps: &n.steps, paused: true, warn: n.warn}
-	c.BeforeRead = func() { c.ReportBuffered(n.reader.Buffered() + n.partBytes) }
+	c.BeforeRead = func() {
+		bytes := n.reader.Buffered() + n.partBytes
+		n.update(func() { bytes += n.in.excess() })
+		c.ReportBuffered(bytes)
+	}
 	return n
 }
 
@@ -90,6 +94,9 @@ func (n *connection) serve(p *mqtt.Packet) error {
 			return n.channel.Settle(fsm.Acknowledge, tag, false, func(err error) error { return err })
 		}
 	case mqtt.Subscribe, mqtt.Unsubscribe:
+		if len(p.Filters) > maxFilters {
+			return mqtt.Errorf(mqtt.QuotaExceeded, "a packet has at most %d filters", maxFilters)
+		}
 		n.changeSubscriptions(p)
 	case mqtt.Pingreq:
 		n.send(&mqtt.Packet{Type: mqtt.Pingresp})

@@ -1,8 +1,6 @@
 package mqtt
 
 import (
-	"math"
-
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
@@ -42,12 +40,15 @@ func (in *inbound) resume(ids []uint64) {
 	}
 }
 
+// excess returns the bytes for the packet IDs beyond receiveMaximum, which binds only version 5.
+func (in *inbound) excess() int { return 16 * max(len(in.ids)-receiveMaximum, 0) }
+
 // add registers a publish and returns its token, or 0 if it must not be published.
 func (in *inbound) add(p *mqtt.Packet) (token uint64, err error) {
 	a := answer{kind: mqtt.Puback, id: p.ID}
 	switch state, known := in.ids[p.ID]; {
-	case len(in.answers) > 2*math.MaxUint16:
-		return 0, mqtt.Errorf(mqtt.ReceiveMaximumExceeded, "more publishes are unacknowledged than there are packet IDs")
+	case len(in.answers) > 2*(in.unacked+len(in.ids))+receiveMaximum:
+		return 0, mqtt.Errorf(mqtt.ReceiveMaximumExceeded, "too many repeated publishes are unacknowledged")
 	case p.QoS == 2 && state.released:
 		return 0, mqtt.Errorf(mqtt.ProtocolError, "packet ID %d was used again before its PUBCOMP", p.ID)
 	case p.QoS == 2 && known:

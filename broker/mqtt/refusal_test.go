@@ -12,16 +12,17 @@ func TestBadPacketsCloseOnlyTheirConnection(t *testing.T) {
 	run(t, func(c *cluster) {
 		other := c.connect("other").subscribe("#", 0)
 		for packet, code := range map[string]string{
-			"\x30\xff\xff\xff\xff\x01":                      "0x81",
-			"\x36\x06\x00\x01t\x00\x01\x00":                 "0x81", // QoS 3
-			"\x30\x03\x00\x09t":                             "0x81",
-			"\x30\xff\xff\xff\x7f":                          "0x95",
-			"\x30\x07\x00\x01t\x03\x23\x00\x11":             "0x94",
-			"\x30\x06\x00\x00\x03\x23\x00\x01":              "0x82", // an alias without a topic
-			"\x30\x06\x00\x01t\x02\x0b\x01":                 "0x82", // a subscription identifier
-			"\xd0\x00":                                      "0x82", // PINGRESP
-			"\xe0\x07\x00\x05\x11\x00\x00\x00\x01":          "0x82", // a session expiry only at the end
-			string(mqtt.Append(nil, mqtt.V5, &other.hello)): "0x82",
+			"\x30\xff\xff\xff\xff\x01":                                     "0x81",
+			"\x36\x06\x00\x01t\x00\x01\x00":                                "0x81", // QoS 3
+			"\x30\x03\x00\x09t":                                            "0x81",
+			"\x30\xff\xff\xff\x7f":                                         "0x95",
+			"\x30\x07\x00\x01t\x03\x23\x00\x11":                            "0x94",
+			"\x30\x06\x00\x00\x03\x23\x00\x01":                             "0x82", // an alias without a topic
+			"\x30\x06\x00\x01t\x02\x0b\x01":                                "0x82", // a subscription identifier
+			"\xd0\x00":                                                     "0x82", // PINGRESP
+			"\xe0\x07\x00\x05\x11\x00\x00\x00\x01":                         "0x82", // a session expiry only at the end
+			"\xa2\x86\x60\x00\x01\x00" + strings.Repeat("\x00\x01t", 4097): "0x97",
+			string(mqtt.Append(nil, mqtt.V5, &other.hello)):                "0x82",
 		} {
 			k := c.connect("")
 			_, _ = k.socket.Write([]byte(packet))
@@ -106,10 +107,10 @@ func TestAlarmStopsOnlyPublishes(t *testing.T) {
 		s.publish("u", 1, "m").send(mqtt.Packet{Type: mqtt.Pingreq}).answer(mqtt.Pubrec, 2).expect("PINGRESP, PUBREL 2")
 		s.answer(mqtt.Pubcomp, 2).expect("t=b q2 3")
 		p.subscribe("x", 0).request(mqtt.Filter{Text: "r"})
-		time.Sleep(5 * time.Second)
+		pass(5 * time.Second)
 		p.expect("SUBACK 9 0x97").because("alarm")
 		c.memory.Store(0)
-		time.Sleep(3 * time.Second)
+		pass(3 * time.Second)
 		s.expect("PUBACK 1 0x10")
 	})
 }

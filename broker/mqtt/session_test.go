@@ -14,7 +14,7 @@ func TestSessionResumesAndIsTakenOverOnOtherNodes(t *testing.T) {
 		s, p := c.connect("s", v311).subscribe("t", 1), c.connect("p")
 		p.publish("t", 1, "a b c").expect("PUBACK 1, PUBACK 2, PUBACK 3")
 		s.expect("t=a q1 2, t=b q1 3, t=c q1 4").answer(mqtt.Puback, 3)
-		time.Sleep(3 * time.Second) // beyond the consumer timeout
+		pass(3 * time.Second) // beyond the consumer timeout
 		s.expect("").drop()
 		s = c.dial("s", persistent, with(mqtt.ReceiveMaximum, 1)).expect("CONNACK present, t=a q1 2 dup")
 		next := c.dial("s", persistent).expect("CONNACK present, t=a q1 2 dup, t=c q1 4 dup")
@@ -36,7 +36,7 @@ func TestSessionExpires(t *testing.T) {
 			send(mqtt.Packet{Type: mqtt.Disconnect, Message: mqtt.Message{Properties: property(mqtt.SessionExpiry, 0)}}).expect("closed")
 		c.equal(c.queues(), 1)
 		c.Leader().Kill()
-		time.Sleep(6 * time.Second)
+		pass(6 * time.Second)
 		c.equal(c.queues(), 0)
 		c.connect("s", persistent)
 	}, func(c *server.Config) { c.MQTT.MaxSessionExpiry = 5 * time.Second })
@@ -54,7 +54,7 @@ func TestWills(t *testing.T) {
 		c.connect("k", will("delayed", 2), persistent, clean).drop()
 		silent := c.connect("silent", will("silent", 0), func(k *client) { k.hello.Login.KeepAlive = 2 })
 		w.expect("will=asked, will=ended, will=replaced, will=cleaned")
-		time.Sleep(3 * time.Second)
+		pass(3 * time.Second)
 		w.expect("will=delayed, will=silent")
 		silent.expect("DISCONNECT 0x8d, closed")
 	})
@@ -67,12 +67,12 @@ func TestOnlyTheFailedNodesWillsArePublished(t *testing.T) {
 		k := c.connect("kept", will("kept", 0)).subscribe("t", 2).publish("t", 2, "a").expect("PUBREC 1, t=a q2 2")
 		leader.Kill()
 		k.answer(mqtt.Pubrel, 1).answer(mqtt.Pubrec, 2)
-		time.Sleep(40 * time.Second)
+		pass(40 * time.Second)
 		k.expect("PUBCOMP 1, PUBREL 2")
 		leader.Restart()
 		c.AwaitConvergence()
 		c.equal(c.Leader().Node().TransferLeadership(c.Context()), nil)
-		time.Sleep(5 * time.Second)
+		pass(5 * time.Second)
 		w.expect("will=lost")
 	})
 }
@@ -85,7 +85,7 @@ func TestQoS2ContinuesAfterARestartOfTheCluster(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.Kill()
 		}
-		time.Sleep(time.Hour) // does not count towards the expiry
+		pass(time.Hour) // does not count towards the expiry
 		for _, n := range c.Nodes {
 			n.Restart()
 		}
@@ -101,13 +101,13 @@ func TestQoS2ReleasesTheIDOfAMessageThatIsGone(t *testing.T) {
 		expiring := mqtt.Message{Topic: "t", QoS: 2, Payload: []byte("x"), Properties: property(mqtt.MessageExpiry, 1)}
 		p.post(expiring)
 		s.expect("t=x q2 2").drop()
-		time.Sleep(2 * time.Second)
+		pass(2 * time.Second)
 		s = c.dial("s", persistent).expect("CONNACK present, PUBREL 2").answer(mqtt.Pubcomp, 2)
 
 		p.post(expiring).publish("t", 2, "a b")
 		s.expect("t=x q2 3, t=a q2 4, t=b q2 5").send(mqtt.Packet{Type: mqtt.Pubrec, ID: 5, Reason: mqtt.QuotaExceeded})
 		s.unsubscribe("t").expect("UNSUBACK 9 0x0")
-		time.Sleep(2 * time.Second)
+		pass(2 * time.Second)
 		c.dial("s", persistent).expect("CONNACK present, PUBREL 3, t=a q2 4 dup")
 	})
 }
@@ -127,7 +127,7 @@ func TestPacketIDWaitsWhileItIsInUse(t *testing.T) {
 	run(t, func(c *cluster) {
 		s := c.connect("s", on(c.Leader())).subscribe("+", 1)
 		c.connect("p", on(c.Leader())).publish("t", 1, "a").publish("$skipped", 0, strings.Repeat("m ", 32766)).publish("t", 1, "b")
-		time.Sleep(3 * time.Second)
+		pass(3 * time.Second)
 		s.expect("t=a q1 2").answer(mqtt.Puback, 2).expect("t=b q1 2")
 	})
 }

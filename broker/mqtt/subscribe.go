@@ -12,6 +12,7 @@ import (
 
 const (
 	sessionTag  = "mqtt" // the consumer of the session's own queue; that of a shared one is its filter
+	maxFilters  = 4096   // of one packet
 	filterBytes = 24     // memory of a queued filter besides its text
 )
 
