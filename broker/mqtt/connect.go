@@ -44,8 +44,12 @@ func (n *connection) connect(p *mqtt.Packet) error {
 	if refused != nil {
 		return refused
 	}
+	keepAlive := p.Login.KeepAlive
+	if limit := uint16(min(n.server.config.MaxKeepAlive/time.Second, math.MaxUint16)); limit > 0 && n.version == mqtt.V5 {
+		keepAlive = min(cmp.Or(keepAlive, limit), limit)
+	}
 	defer n.takeTurn()()
-	if err := n.open(id, login.Mechanism, p.Login.KeepAlive); err != nil {
+	if err := n.open(id, login.Mechanism, keepAlive); err != nil {
 		return err
 	}
 	n.channel.EnableConfirms()
@@ -67,13 +71,16 @@ func (n *connection) connect(p *mqtt.Packet) error {
 	}
 	properties := mqtt.Properties(nil).WithUint(mqtt.SessionExpiry, n.expiry).WithUint(mqtt.ReceiveMaximum, receiveMaximum).
 		WithUint(mqtt.MaximumPacketSize, maxPacket).WithUint(mqtt.TopicAliasMaximum, maxAliases)
+	if keepAlive != p.Login.KeepAlive {
+		properties = properties.WithUint(mqtt.ServerKeepAlive, uint32(keepAlive))
+	}
 	if p.Login.ClientID == "" {
 		properties = properties.WithText(mqtt.AssignedClientID, n.client)
 	}
 	n.send(&mqtt.Packet{Type: mqtt.Connack, SessionPresent: state.Resumed && n.version != mqtt.V31,
 		Message: mqtt.Message{Properties: properties}})
 	n.connected, n.reader.MaxPacket = true, maxPacket
-	n.FinishHandshake(time.Duration(p.Login.KeepAlive) * time.Second * 3 / 2)
+	n.FinishHandshake(time.Duration(keepAlive) * time.Second * 3 / 2)
 	n.update(func() {
 		n.in.resume(state.Inbound)
 		n.out.resume(state)

@@ -21,6 +21,7 @@ type Config struct {
 
 	MaxMessage       uint64        // bytes of a payload; 0 leaves only the limit on packets
 	MaxSessionExpiry time.Duration // 0 selects one day
+	MaxKeepAlive     time.Duration // of version 5 clients; 0 for no limit
 	WebSocketOrigins []string
 }
 

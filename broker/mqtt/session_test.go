@@ -146,3 +146,14 @@ func TestOperatorsChangeTheQueueOfASession(t *testing.T) {
 		c.connect("s", persistent)
 	})
 }
+
+func TestServerLimitsTheKeepAlive(t *testing.T) {
+	run(t, func(c *cluster) {
+		old, k := c.connect("old", v311), c.connect("k")
+		period, _ := k.got[0].Properties.Uint(mqtt.ServerKeepAlive)
+		c.equal(period, 2)
+		pass(3 * time.Second)
+		k.expect("DISCONNECT 0x8d, closed")
+		old.expect("")
+	}, func(c *server.Config) { c.MQTT.MaxKeepAlive = 2 * time.Second })
+}

@@ -14,6 +14,8 @@ type MQTT struct {
 	Addr, TLSAddr string
 	// MaxSessionExpiry limits how long a session outlives its connection; one day by default.
 	MaxSessionExpiry time.Duration
+	// MaxKeepAlive, unless 0, replaces a longer or missing keep-alive period of an MQTT 5 client.
+	MaxKeepAlive time.Duration
 }
 
 func (s *Server) newMQTT() *mqtt.Server {
@@ -21,7 +23,7 @@ func (s *Server) newMQTT() *mqtt.Server {
 	return mqtt.NewServer(mqtt.Config{
 		Frontend:     frontend.Options{Broker: s.broker, Holder: s.holder, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
 		FeatureLevel: s.machine.FeatureLevel, MaxMessage: c.AMQP.MaxMessage,
-		MaxSessionExpiry: c.MQTT.MaxSessionExpiry, WebSocketOrigins: c.WebSocketOrigins})
+		MaxSessionExpiry: c.MQTT.MaxSessionExpiry, MaxKeepAlive: c.MQTT.MaxKeepAlive, WebSocketOrigins: c.WebSocketOrigins})
 }
 
 // MQTTAddr returns the address of the MQTT listener, or "" if it is disabled.

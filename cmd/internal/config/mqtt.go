@@ -14,6 +14,7 @@ const maxSessionExpiry = (math.MaxUint32 - 1) * time.Second
 type MQTT struct {
 	MQTTAddr             string   `name:"mqtt-addr" env:"WARREN_MQTT_ADDR" placeholder:"HOST:PORT" group:"MQTT" help:"Listen address for MQTT 3.1.1 and 5, also over WebSocket, such as 127.0.0.1:1883. Off by default."`
 	MQTTSAddr            string   `name:"mqtts-addr" env:"WARREN_MQTTS_ADDR" placeholder:"HOST:PORT" group:"MQTT" help:"Listen address for MQTT over TLS, also over WebSocket, such as :8883. Needs --tls-cert or --tls-dir. Off by default."`
+	MQTTMaxKeepAlive     Duration `name:"mqtt-max-keep-alive" env:"WARREN_MQTT_MAX_KEEP_ALIVE" default:"0s" group:"MQTT" help:"Keep-alive period for MQTT 5 clients that ask for a longer one or none, so that lost connections are noticed and their wills published. 0s keeps their own."`
 	MQTTMaxSessionExpiry Duration `name:"mqtt-max-session-expiry" env:"WARREN_MQTT_MAX_SESSION_EXPIRY" default:"24h" group:"MQTT" help:"Longest time that an MQTT session and its messages are kept without a connection. Persistent 3.1.1 sessions are kept this long. Use the same value on all nodes."`
 }
 
@@ -23,6 +24,10 @@ func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {
 	if s.MQTTSAddr != "" && !s.clientTLS().Enabled() {
 		c.add("mqtts-addr", "needs TLS for clients, which is off; see --tls-cert and --client-tls, or use --mqtt-addr")
 	}
+	c.duration("mqtt-max-keep-alive", s.MQTTMaxKeepAlive, 0)
+	if d := s.MQTTMaxKeepAlive.Duration; d%time.Second != 0 || d > math.MaxUint16*time.Second {
+		c.add("mqtt-max-keep-alive", "%v is not a whole number of seconds up to %d", d, math.MaxUint16)
+	}
 	c.duration("mqtt-max-session-expiry", s.MQTTMaxSessionExpiry, time.Second)
 	if d := s.MQTTMaxSessionExpiry.Duration; d > maxSessionExpiry {
 		c.add("mqtt-max-session-expiry", "%v is above the maximum of %v", d, maxSessionExpiry)
@@ -30,5 +35,6 @@ func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {
 }
 
 func (s *Serve) applyMQTT(config *server.Config) {
-	config.MQTT = server.MQTT{Addr: s.MQTTAddr, TLSAddr: s.MQTTSAddr, MaxSessionExpiry: s.MQTTMaxSessionExpiry.Duration}
+	config.MQTT = server.MQTT{Addr: s.MQTTAddr, TLSAddr: s.MQTTSAddr, MaxSessionExpiry: s.MQTTMaxSessionExpiry.Duration,
+		MaxKeepAlive: s.MQTTMaxKeepAlive.Duration}
 }

@@ -23,6 +23,7 @@ func TestMQTTSettings(t *testing.T) {
 		"--mqtt-addr=127.0.0.1:5672":         "already used by --amqp-addr",
 		"--mqtt-addr=:1 --metrics-addr=:1":   "already used by --metrics-addr",
 		"--mqtts-addr=:8883":                 "--mqtts-addr: needs TLS",
+		"--mqtt-max-keep-alive=5ms":          "whole number",
 		"--mqtt-max-session-expiry=0s":       "below the minimum",
 		"--mqtt-max-session-expiry=2000000h": "above the maximum",
 	} {

@@ -49,7 +49,7 @@ func unknownSetting(key string, flags []string) error {
 	if rabbitMQKey.MatchString(key) {
 		advice = rabbitMQAdvice
 		if strings.Contains(flagName(key), "mqtt") {
-			return fmt.Errorf("unknown setting %q; MQTT has mqtt-addr, mqtts-addr and mqtt-max-session-expiry%s", key, advice)
+			return fmt.Errorf("unknown setting %q; MQTT has mqtt-addr, mqtts-addr, mqtt-max-keep-alive and mqtt-max-session-expiry%s", key, advice)
 		}
 	}
 	if similar := nearest(flagName(key), flags); similar != "" {
