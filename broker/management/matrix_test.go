@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/management"
 )
@@ -33,7 +34,7 @@ func (p persona) name() string { return "user." + p.tag + "." + p.kind + "." }
 
 func (p persona) pattern(right string) string {
 	if strings.Contains(p.rights, right) {
-		return "^(vhome-|vother-|amq.default$|aliveness-test$)"
+		return "^(vhome-|vother-|amq.default$|aliveness-test$|amq.topic$|mqtt-subscription-vhome-)"
 	}
 	return ""
 }
@@ -228,7 +229,7 @@ func TestMatrix(t *testing.T) {
 				return // later entries would repeat the failure
 			}
 		}
-	})
+	}, nodetest.WithMQTT)
 }
 
 // The matrix checks that lists hide enough. This test checks that they do not hide too much.

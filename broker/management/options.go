@@ -17,6 +17,7 @@ import (
 // unknown ones. Warren refuses those that the client may have meant to restrict what is destroyed.
 type options struct {
 	flags     []string // boolean query parameters
+	texts     []string // other query parameters
 	keys      []string // accepted body keys whose value must not be null
 	nullable  []string // body keys for which null counts as absent
 	redundant []string // body keys that are ignored without a warning, as identityKeys always are
@@ -183,7 +184,7 @@ func (o options) checkQuery(raw string) error {
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		for _, text := range query[name] {
 			if !slices.Contains(o.flags, name) {
-				if o.ignores(name, text, nil) {
+				if slices.Contains(o.texts, name) || o.ignores(name, text, nil) {
 					continue
 				}
 				return badRequest("unknown query parameter %.60q; this request takes %s", name, o.describe())
@@ -202,8 +203,8 @@ func (o options) checkQuery(raw string) error {
 
 func (o options) describe() string {
 	switch {
-	case len(o.flags) > 0:
-		return "these query parameters: " + strings.Join(o.flags, ", ")
+	case len(o.flags)+len(o.texts) > 0:
+		return "these query parameters: " + strings.Join(slices.Concat(o.flags, o.texts), ", ")
 	case len(o.keys) > 0:
 		return "these body keys: " + strings.Join(slices.Concat(o.keys, o.nullable), ", ")
 	}

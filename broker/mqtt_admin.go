@@ -1,0 +1,71 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
+)
+
+// ListMQTTSessions lists the MQTT sessions of a vhost by client ID.
+func (i *Inspection) ListMQTTSessions(v fsm.VhostInfo) fsm.Listing[fsm.MQTTSessionInfo] {
+	return i.machine.MQTTSessions(i.contents(v), nil)
+}
+
+// MQTTSession returns the session of a client ID.
+func (i *Inspection) MQTTSession(v fsm.VhostInfo, client string) (fsm.MQTTSessionInfo, bool) {
+	return i.machine.MQTTSession(i.contents(v), client)
+}
+
+// ListRetained lists the retained messages of a vhost by topic. The viewer may be shown their
+// contents only through Session.Retained.
+func (i *Inspection) ListRetained(v fsm.VhostInfo) fsm.Listing[fsm.RetainedMessage] {
+	return i.machine.RetainedMessages(i.contents(v), nil)
+}
+
+// DeleteMQTTSession closes a client's connection, publishes its will, and deletes its session and
+// queue. It needs the configure permission on that queue, even if there is none yet, and on those of
+// the session's shared subscriptions.
+func (s *Session) DeleteMQTTSession(ctx context.Context, client string) (err error) {
+	defer s.audit("mqtt-session.delete", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", client))
+	if err := s.permitQueue(auth.Configure, topic.SessionQueue(client)); err != nil {
+		return err
+	}
+	info, found := s.machine.MQTTSession(s.Vhost.Number, client)
+	if !found {
+		return errorf(fsm.NotFound, "NOT_FOUND - no MQTT session '%s' in vhost '%s'", client, s.Vhost.Name)
+	}
+	if err := s.permitMQTTSession(&info, false); err != nil {
+		return err
+	}
+	_, err = s.submissions.Call(ctx, fsm.DeleteMQTTSession{Vhost: s.Vhost.Number, Client: client})
+	return err
+}
+
+// Retained returns the retained message of an MQTT topic, if the user may read that topic.
+func (s *Session) Retained(name string) (fsm.RetainedMessage, error) {
+	return s.findRetained(auth.Read, name)
+}
+
+// DeleteRetained deletes the retained message of an MQTT topic, if the user may publish to that
+// topic. Subscribers receive nothing.
+func (s *Session) DeleteRetained(ctx context.Context, name string) (err error) {
+	defer s.audit("mqtt-retained.delete", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", name))
+	if _, err = s.findRetained(auth.Write, name); err == nil {
+		_, err = s.submissions.Call(ctx, fsm.DeleteRetained{Vhost: s.Vhost.Number, Topic: name})
+	}
+	return err
+}
+
+func (s *Session) findRetained(p auth.Permission, name string) (fsm.RetainedMessage, error) {
+	if err := firstError(s.permitExchange(p, topic.Exchange), s.permitTopic(p, topic.Exchange, topic.Key(name))); err != nil {
+		return fsm.RetainedMessage{}, err
+	}
+	m, found := s.machine.RetainedMessage(s.Vhost.Number, name)
+	if !found {
+		return m, errorf(fsm.NotFound, "NOT_FOUND - no retained message for topic '%s' in vhost '%s'", name, s.Vhost.Name)
+	}
+	return m, nil
+}
