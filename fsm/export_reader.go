@@ -31,6 +31,8 @@ type ExportSummary struct {
 	Vhosts, Exchanges, Queues, Bindings, Policies, Users, Parameters int
 	// Messages and MessageBytes include delayed messages and those that await dead-lettering.
 	Messages, MessageBytes uint64
+
+	MQTTSessions, RetainedMessages int
 }
 
 // VerifyExport reads an export to the end and checks every record, every reference and the state
@@ -124,7 +126,8 @@ func OpenExport(r io.Reader) (*ExportReader, error) {
 func summarize(i *image, queues []store.Queue) ExportSummary {
 	s := ExportSummary{Index: i.Index, Term: i.Term, Clock: i.Clock, Cluster: i.Cluster,
 		FeatureLevel: i.v3.FeatureLevel, Hash: i.Hash, Vhosts: len(i.Vhosts), Exchanges: len(i.Exchanges),
-		Bindings: len(i.Bindings), Policies: len(i.Policies), Users: len(i.v4.Users), Parameters: len(i.v5.Parameters)}
+		Bindings: len(i.Bindings), Policies: len(i.Policies), Users: len(i.v4.Users), Parameters: len(i.v5.Parameters),
+		MQTTSessions: len(i.v15.Sessions), RetainedMessages: len(i.v15.Retained)}
 	for n, q := range i.Queues {
 		if q.Name != "" && !q.Lingers {
 			s.Queues++

@@ -54,6 +54,10 @@ func (c *verifyBackup) Run(ctx context.Context, std Streams) error {
 	t.row("bindings", held.Bindings)
 	t.row("queues", held.Queues)
 	t.row("messages", fmt.Sprintf("%d (%s)", held.Messages, units.FormatSize(held.MessageBytes)))
+	if held.MQTTSessions+held.Retained > 0 {
+		t.row("MQTT sessions", held.MQTTSessions)
+		t.row("retained messages", held.Retained)
+	}
 	if err := t.flush(); err != nil {
 		return err
 	}
@@ -79,6 +83,8 @@ type backupContents struct {
 	Queues       int       `json:"queues"`
 	Messages     uint64    `json:"messages"`
 	MessageBytes uint64    `json:"message_bytes"`
+	MQTTSessions int       `json:"mqtt_sessions"`
+	Retained     int       `json:"retained_messages"`
 }
 
 func (c *backupContents) String() string {
@@ -103,7 +109,8 @@ func checkBackup(in io.Reader, shown *progress) (*backupContents, error) {
 	return &backupContents{Created: h.Created, Release: h.Release, Cluster: h.Cluster, Node: h.Node, Index: s.Index,
 		StateHash: fmt.Sprintf("%016x", s.Hash), FeatureLevel: s.FeatureLevel, Bytes: file.Offset(), Vhosts: s.Vhosts,
 		Users: s.Users, Policies: s.Policies, Parameters: s.Parameters, Exchanges: s.Exchanges, Bindings: s.Bindings,
-		Queues: s.Queues, Messages: s.Messages, MessageBytes: s.MessageBytes}, nil
+		Queues: s.Queues, Messages: s.Messages, MessageBytes: s.MessageBytes,
+		MQTTSessions: s.MQTTSessions, Retained: s.RetainedMessages}, nil
 }
 
 // backupInput is a backup that the user has named.

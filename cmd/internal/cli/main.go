@@ -39,6 +39,7 @@ type commands struct {
 	Move    move           `cmd:"" destructive:"" help:"Move messages to another queue or an exchange."`
 	Redrive redrive        `cmd:"" destructive:"" help:"Move dead letters back to the queues that first dead-lettered them."`
 	Cursors cursorsCommand `cmd:"" destructive:"" help:"List, reset or delete the cursors of a stream."`
+	MQTT    mqttCommand    `cmd:"" name:"mqtt" destructive:"" help:"List, show or delete MQTT sessions and retained messages."`
 	List    list           `cmd:"" help:"List queues, exchanges and other objects."`
 	Migrate migrateCommand `cmd:"" destructive:"" help:"Copy the definitions of RabbitMQ or another cluster, and move its messages here."`
 	Backup  backupCommand  `cmd:"" destructive:"" help:"Back up a running cluster with --to FILE, or verify a backup."`
