@@ -30,6 +30,7 @@ export const routes = [
   { pattern: 'channels', menu: ['Clients', 'Channels'], load: () => import('./views/clients/channels.js') },
   { pattern: 'channels/*', load: () => import('./views/clients/channel.js') },
   { pattern: 'consumers', menu: ['Clients', 'Consumers'], load: () => import('./views/clients/consumers.js') },
+  { pattern: 'mqtt', menu: ['Clients', 'MQTT'], load: () => import('./views/mqtt/list.js') },
 
   { pattern: 'users', role: 'administrator', menu: ['Administration', 'Users'], load: () => import('./views/users/list.js') },
   { pattern: 'users/*', role: 'administrator', load: () => import('./views/users/user.js') },

@@ -33,6 +33,7 @@ func (c *cluster) exampleViews() [][2]string {
 		{"routing", "#/routing?vhost=%2F&exchange=orders&key=order.eu.paid"},
 		{"connections", "#/connections"}, {"connection", "#/connections/" + first("connections")},
 		{"channels", "#/channels"}, {"channel", "#/channels/" + first("channels")}, {"consumers", "#/consumers"},
+		{"mqtt", "#/mqtt"},
 		{"users", "#/users"}, {"user", "#/users/billing"}, {"vhosts", "#/vhosts"}, {"vhost", "#/vhosts/%2F"},
 		{"policies", "#/policies"}, {"limits", "#/limits"}, {"shovels", "#/shovels"}, {"definitions", "#/definitions"},
 	}
@@ -146,7 +147,7 @@ func TestMenuOffersOnlyWhatEachTagAllows(t *testing.T) {
 	c.restartFirstWith("--status-access=login")
 	c.runExample()
 	b := c.openLoginForm(0)
-	const common = "#/ #/queues #/exchanges #/bindings #/routing #/connections #/channels #/consumers "
+	const common = "#/ #/queues #/exchanges #/bindings #/routing #/connections #/channels #/consumers #/mqtt "
 	for tag, menu := range map[string]string{
 		"management":    common + "#/vhosts #/policies #/limits",
 		"monitoring":    common + "#/vhosts #/policies #/limits #/shovels",

@@ -76,7 +76,10 @@ function details(c) {
     ['Node', c.node.replace(NODE_PREFIX, '')],
     ['Protocol', c.protocol],
     ['Login mechanism', c.auth_mechanism],
-    ['Heartbeat', c.timeout > 0 ? duration(c.timeout * 1000) : 'Off'],
+    [
+      c.protocol.startsWith('MQTT') ? 'Keep-alive' : 'Heartbeat',
+      c.timeout > 0 ? duration(c.timeout * 1000) : 'Off',
+    ],
     ['Channel limit', c.channel_max > 0 && count(c.channel_max)],
     ['Frame size limit', c.frame_max > 0 && bytes(c.frame_max)],
     ['TLS', c.ssl ? (c.ssl_protocol?.replace('tlsv', 'Version ') ?? 'On') : 'Off'],

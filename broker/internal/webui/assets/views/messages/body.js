@@ -24,7 +24,21 @@ const BLOCK = /.{1,16384}$|.{1,16384}\n|.{1,16384}/gsu;
  * @param {AbortSignal} signal
  */
 export function bodyViewer(source, message, signal) {
-  const size = message.payload_bytes;
+  return payloadViewer(
+    message.payload_bytes,
+    payloadOf(message),
+    `message-${message.sequence}.bin`,
+    (known, size) => readBody(source, message, known, size, signal),
+  );
+}
+
+/**
+ * @param {number} size of the whole body, in bytes
+ * @param {Uint8Array} data its beginning
+ * @param {string} fileName of a download
+ * @param {(known: Uint8Array, size: number) => ReturnType<typeof readBody>} extend
+ */
+export function payloadViewer(size, data, fileName, extend) {
   if (size === 0) return h('p', { class: 'muted' }, 'The body is empty.');
   const toolbar = h('div', { class: 'toolbar' });
   const content = h('pre', {
@@ -36,7 +50,6 @@ export function bodyViewer(source, message, signal) {
   const remarks = h('div', { class: 'toolbar live-status' });
   const status = h('div', { class: 'live-status' });
   const element = h('div', { class: 'stack tight' }, toolbar, content, remarks, status);
-  let data = payloadOf(message);
   /** @type {Format | undefined} */
   let chosen;
 
@@ -56,16 +69,13 @@ export function bodyViewer(source, message, signal) {
   const nextSize = () => SHOWN_BYTES.find((limit) => limit > data.length);
   const loadMore = () =>
     whileBusy(async () => {
-      data = await readBody(source, message, data, nextSize() ?? data.length, signal);
+      data = await extend(data, nextSize() ?? data.length);
       render();
     });
   const download = () =>
     whileBusy(async () => {
-      const body = await readBody(source, message, data, size, signal);
-      saveFile(
-        new Blob([body], { type: 'application/octet-stream' }),
-        `message-${message.sequence}.bin`,
-      );
+      const body = await extend(data, size);
+      saveFile(new Blob([body], { type: 'application/octet-stream' }), fileName);
     });
 
   /** @type {(format: Format, pressed: boolean) => Child} */

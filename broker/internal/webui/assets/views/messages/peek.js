@@ -74,7 +74,7 @@ export async function findMessage(source, sequence, signal, part) {
 
 /**
  * Returns the part of a body that a response holds.
- * @param {Message} message
+ * @param {Pick<Message, 'payload' | 'payload_encoding'>} message
  */
 export function payloadOf({ payload, payload_encoding }) {
   if (payload_encoding === 'string') return new TextEncoder().encode(payload);
