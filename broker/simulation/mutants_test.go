@@ -38,6 +38,20 @@ var sessionMutants = []mutant{
 		"	t.advanceCursors()\n", ""},
 }
 
+// mqttMutants must be detected by TestFailovers with -mqtt.
+var mqttMutants = []mutant{
+	{"MQTT packet ID is not recorded", "fsm/mqtt_publish.go",
+		"m.Inbound = m.Inbound.With([]uint64{id}, nil)", ""},
+	{"MQTT PUBREL is not repeated", "broker/mqtt/outbound.go",
+		"range state.Received {", "range state.Received[:0] {"},
+	{"MQTT delivery is settled before its PUBACK", "broker/mqtt/outbound.go",
+		"return p.QoS == 0\n", "if p.QoS == 1 {\ndelete(o.exchanges, p.ID)\n}\nreturn p.QoS < 2\n"},
+	{"MQTT takeover drops the will", "fsm/mqtt_session.go",
+		"s.endMQTTSession(c.Vhost, c.Client, m.Resumed)", "if !m.Resumed {\ns.endMQTTSession(c.Vhost, c.Client, false)\n}"},
+	{"MQTT DISCONNECT keeps the will", "fsm/mqtt_session.go",
+		"if !c.KeepWill {", "if false {"},
+}
+
 // mutants must be detected by TestDirected or TestSeeds.
 var mutants = []mutant{
 	{"log is not fsynced", "cluster/logstore/store.go",
@@ -74,7 +88,7 @@ var mutants = []mutant{
 
 // TestMutantsMatchSource fails when a source change has made a mutant inapplicable.
 func TestMutantsMatchSource(t *testing.T) {
-	for _, m := range slices.Concat(mutants, sessionMutants) {
+	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants) {
 		source, err := os.ReadFile(filepath.Join("../..", m.file))
 		if err != nil {
 			t.Fatal(err)
@@ -95,7 +109,7 @@ func TestMutants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range slices.Concat(mutants, sessionMutants) {
+	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants) {
 		t.Run(m.name, func(t *testing.T) {
 			original := filepath.Join(root, m.file)
 			source, err := os.ReadFile(original)
@@ -125,15 +139,15 @@ func TestMutants(t *testing.T) {
 				}
 				return found
 			}
-			test := "^TestSeeds$"
-			if slices.Contains(sessionMutants, m) {
+			test, mqtt := "^TestSeeds$", slices.Contains(mqttMutants, m)
+			if mqtt || slices.Contains(sessionMutants, m) {
 				test = "^TestFailovers$"
 			} else if finds("-test.run", "^TestDirected$") {
 				return
 			}
 			const step = 4
 			for seed := *first; seed < *first+within; seed += step {
-				if finds("-test.run", test, "-seeds", fmt.Sprint(step), "-seed", fmt.Sprint(seed)) {
+				if finds("-test.run", test, "-seeds", fmt.Sprint(step), "-seed", fmt.Sprint(seed), fmt.Sprint("-mqtt=", mqtt)) {
 					return
 				}
 			}
