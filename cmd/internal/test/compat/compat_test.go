@@ -106,6 +106,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	}
 	n.inEachVhost(t, checkVhostLimits)
 	checkAnnotations(t, n, level)
+	if level >= fsm.LevelMQTT {
+		n.inEachVhost(t, checkMQTT)
+	}
 	n.stop()
 
 	n = openAt(61 * time.Minute)
@@ -113,6 +116,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkTimersFired)
 	n.inEachImported(t, level, checkImportedDelays)
 	n.inEachWithStreams(t, level, checkStreamsAged)
+	if level >= fsm.LevelMQTT {
+		n.inEachVhost(t, checkMQTTTimersFired)
+	}
 }
 
 // checkReplay compares the state hashes with those that the fixture's binary reported.
@@ -143,18 +149,23 @@ type node struct {
 	serve, stop func()
 }
 
-func open(t *testing.T, dir string, v variant) *node {
+func open(t *testing.T, dir string, v variant, configure ...func(*server.Config)) *node {
 	network := clustertest.NewNetwork()
-	s, err := server.New(server.Config{
+	config := server.Config{
 		NativeAddr: "n1:5670",
 		HTTPAddr:   "n1:15672",
+		MQTT:       server.MQTT{Addr: "n1:1883"},
 		Logger:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Broker:     broker.Config{LoopbackUsers: []string{}},
 		Cluster: cluster.Config{DataDir: dir, LogStore: v.logStore, SegmentBytes: 1 << 20, BootstrapExpect: 1,
 			RaftAddr: "n1:5680", Network: network.Machine("n1"), Discovery: clustertest.NewDirectory().Join},
-	})
+	}
+	for _, change := range configure {
+		change(&config)
+	}
+	s, err := server.New(config)
 	check(t, err)
-	n := &node{Server: s, endpoint: endpoint{native: s.NativeAddr(), dial: network.Machine("client").Dial}}
+	n := &node{Server: s, endpoint: endpoint{native: s.NativeAddr(), mqtt: s.MQTTAddr(), dial: network.Machine("client").Dial}}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	n.serve = sync.OnceFunc(func() {

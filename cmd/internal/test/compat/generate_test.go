@@ -143,6 +143,7 @@ func startWriter(t *testing.T, binary string, v variant) *writer {
 	n, err := localcluster.New(binary, dir, 1, "--log-store", v.logStore, "--snapshot-log-bytes", snapshotBytes,
 		"--segment-size", "1MiB", "--min-disk-free", "0", "--disk-timeout", "1m")
 	check(t, err)
+	check(t, n.EnableMQTT())
 	check(t, n.StartAll())
 	t.Cleanup(func() {
 		if log, err := os.ReadFile(n.Processes()[0].Log()); err == nil && t.Failed() {
@@ -152,7 +153,8 @@ func startWriter(t *testing.T, binary string, v variant) *writer {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
-	return &writer{t: t, nodes: n, dir: filepath.Join(dir, "n1", "data"), endpoint: endpoint{n.Servers()[0], n.AMQP()[0], n.HTTP()[0], dial}}
+	return &writer{t: t, nodes: n, dir: filepath.Join(dir, "n1", "data"),
+		endpoint: endpoint{n.Servers()[0], n.AMQP()[0], n.HTTP()[0], n.MQTT()[0], dial}}
 }
 
 // connect creates a virtual host and returns a session that stays open until the node is killed.

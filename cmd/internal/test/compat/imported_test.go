@@ -32,7 +32,7 @@ const definitionsTemplate = `{
 }`
 
 // request sends a management request, which only the process that writes a fixture serves.
-func (s *session) request(method, path, body string) {
+func (s *session) request(method, path, body string) string {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.ctx, method, "http://guest:guest@"+s.node.http+"/api/"+path,
 		strings.NewReader(body))
@@ -40,9 +40,11 @@ func (s *session) request(method, path, body string) {
 	response, err := http.DefaultClient.Do(r)
 	check(s.t, err)
 	defer response.Body.Close()
-	if answer, _ := io.ReadAll(response.Body); response.StatusCode/100 != 2 {
+	answer, _ := io.ReadAll(response.Body)
+	if response.StatusCode/100 != 2 {
 		s.t.Fatalf("%s %s: %s %s", method, path, response.Status, answer)
 	}
+	return string(answer)
 }
 
 // writeImported uses every command of the level.

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
 
@@ -83,6 +84,9 @@ func testRestore(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
 	checkAnnotations(t, n, level)
+	if level >= fsm.LevelMQTT {
+		n.inEachVhost(t, checkMQTT)
+	}
 	if level >= usersLevel {
 		n.inEachVhost(t, checkLogins)
 	}
@@ -96,6 +100,9 @@ func testRestore(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkTimersFired)
 	n.inEachImported(t, level, checkImportedDelays)
 	n.inEachWithStreams(t, level, checkStreamsAged)
+	if level >= fsm.LevelMQTT {
+		n.inEachVhost(t, checkMQTTTimersFired)
+	}
 }
 
 func (n *node) restore(t *testing.T, file io.Reader) {

@@ -29,6 +29,7 @@ var scenario = []struct {
 	name  string
 	write func(*session)
 }{
+	{"MQTT", writeMQTT},
 	{"routing", writeRouting},
 	{"messages", writeMessages},
 	{"queue features", writeQueueFeatures},

@@ -29,8 +29,8 @@ func await(t *testing.T, what string, condition func() bool) {
 
 // endpoint holds a node's addresses and the function that dials them.
 type endpoint struct {
-	native, amqp, http string
-	dial               func(ctx context.Context, address string) (net.Conn, error)
+	native, amqp, http, mqtt string
+	dial                     func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // session is a client of one virtual host. Its methods fail the test on any error.
