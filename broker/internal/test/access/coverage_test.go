@@ -159,6 +159,14 @@ var brokerOpcodes = map[string]string{
 	"PutShovel":         "only over HTTP; see the matrix in broker/management",
 	"DeleteParameter":   "only over HTTP, or when a shovel has finished",
 	"AdoptDefaultUser":  "precedes an administrator's change of the default user",
+	"DeleteMQTTSession": "when it is due, or over HTTP; see the matrix in broker/management",
+	"DeleteRetained":    "when it is due, or over HTTP; see the matrix in broker/management",
+	"ConnectMQTT":       "only over MQTT; see the tests of broker/mqtt",
+	"DisconnectMQTT":    "only over MQTT; see the tests of broker/mqtt",
+	"SubscribeMQTT":     "only over MQTT; see the tests of broker/mqtt",
+	"UnsubscribeMQTT":   "only over MQTT; see the tests of broker/mqtt",
+	"PublishMQTT":       "only over MQTT; see the tests of broker/mqtt",
+	"AdvanceMQTT":       "only over MQTT; see the tests of broker/mqtt",
 }
 
 func TestEveryOpcodeHasAnEntry(t *testing.T) {
