@@ -19,7 +19,8 @@ var update = flag.Bool("update", false, "rewrite added.txt")
 
 // unsupported lists the importable packages that are no part of the API, as their comments say. No
 // release has promised them.
-var unsupported = []string{"broker/amqp10", "protocol/amqp10"}
+var unsupported = []string{"broker/amqp10", "protocol/amqp10", "broker/mqtt", "broker/history/mqttcheck",
+	"protocol/mqtt", "protocol/mqtt/mqtttest", "protocol/mqtt/topic"}
 
 func TestReleasedAPI(t *testing.T) {
 	current, released := describe(publicPackages(t)), readLines(t, "released.txt")

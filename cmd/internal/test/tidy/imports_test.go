@@ -38,13 +38,16 @@ const (
 // allowedImports lists what each package may import besides the standard library. Warren's paths
 // omit the module, and "x/..." includes everything below x. Keep docs/architecture.md in step.
 var allowedImports = map[string][]string{
+	"protocol/mqtt":             {"protocol/mqtt/topic"},
+	"protocol/mqtt/mqtttest":    {"protocol/mqtt"},
+	"protocol/mqtt/topic":       {},
 	"protocol/amqp10":           {},
 	"protocol/amqp091":          {},
 	"protocol/amqp091/generate": {},
 	"protocol/backupfile":       {},
 	"protocol/native":           {"protocol/amqp091", msgpack},
 
-	"fsm":                     {"fsm/internal/...", "fsm/store", segment, vfs, msgpack, xxhash, raft, "github.com/agnivade/levenshtein"},
+	"fsm":                     {"protocol/mqtt/topic", "fsm/internal/...", "fsm/store", segment, vfs, msgpack, xxhash, raft, "github.com/agnivade/levenshtein"},
 	"fsm/internal/annotation": {"fsm/internal/cowlist", "fsm/internal/digest", "fsm/internal/table"},
 	"fsm/internal/command":    {"fsm/internal/msgstore", "fsm/internal/wire"},
 	"fsm/internal/death":      {"fsm/internal/table"},
@@ -60,6 +63,11 @@ var allowedImports = map[string][]string{
 	"fsm/internal/table":      {},
 	"fsm/internal/wire":       {},
 
+	"fsm/internal/keyed": {"fsm/internal/ordered"},
+	"fsm/internal/mqttsession": {
+		"fsm/internal/command", "fsm/internal/digest", "fsm/internal/keyed", "protocol/mqtt/topic",
+	},
+	"fsm/internal/retained":  {"fsm/internal/digest", "fsm/internal/keyed", "protocol/mqtt/topic"},
 	"fsm/internal/footprint": {"fsm/internal/table"},
 	"fsm/store":              {segment, vfs},
 	segment:                  {vfs},
@@ -109,6 +117,18 @@ var allowedImports = map[string][]string{
 		"broker/internal/streamarg", "broker/internal/websocket", "cluster/ratelog", "fsm", "protocol/amqp091",
 		"protocol/amqp10",
 	},
+	"broker/history/mqttcheck": {
+		"broker/history", "broker/history/amqpcheck", "protocol/amqp091", "protocol/mqtt",
+	},
+	"broker/internal/mqttconvert": {
+		"broker/internal/convert", reserved, "protocol/amqp091", "protocol/amqp10", "protocol/mqtt",
+		"protocol/mqtt/topic",
+	},
+	"broker/mqtt": {
+		"broker", auth, connio, frontend, "broker/internal/mqttconvert", "broker/internal/preface", protocols,
+		"broker/internal/websocket", "cluster/ratelog", "fsm", "protocol/amqp091", "protocol/mqtt",
+		"protocol/mqtt/topic",
+	},
 	"broker/internal/websocket":   {"github.com/coder/websocket", netio},
 	"broker/internal/reserved":    {"protocol/amqp091"},
 	"broker/internal/preface":     {netio, "protocol/amqp091", "protocol/amqp10"},
@@ -127,9 +147,9 @@ var allowedImports = map[string][]string{
 	"broker/internal/netio":       {},
 	"broker/internal/proposer":    {failure, consumerlag, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091", "golang.org/x/sync/semaphore"},
 	"broker/internal/repair":      {"cluster", "fsm"},
-	"broker/internal/sweep":       {"broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
+	"broker/internal/sweep":       {"cluster/ratelog", "broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
 
-	auth:                        {auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
+	auth:                        {"protocol/mqtt/topic", auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
 	auth + "/strlist":           {},
 	auth + "/httpauth":          {auth, fairshare, protocols},
 	auth + "/websession":        {"broker", auth, auth + "/httpauth", netio, protocols},
@@ -211,6 +231,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/flow", "fsm", "protocol/native",
 	},
 	"broker/management": {
+		"broker/internal/mqttconvert",
 		reserved,
 		protocols,
 		"broker/diagnosis", fairshare, "broker/internal/latency", "broker/internal/listing",
@@ -226,6 +247,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
+		"broker/mqtt",
 		frontend,
 		"broker/amqp10",
 		"broker/internal/holder", "broker/internal/metrics",
@@ -252,6 +274,7 @@ var allowedImports = map[string][]string{
 	"broker/faults":        {},
 	"broker/history":       {},
 	"broker/simulation": {
+		"broker/history/mqttcheck",
 		"broker", "broker/history", "broker/server", "client", "cluster", "cluster/stablestore",
 		"fsm", "fsm/store", vfs, "broker/history/amqpcheck", "protocol/amqp091",
 	},
@@ -285,13 +308,14 @@ var allowedImports = map[string][]string{
 		"cmd/internal/driver",
 		"client", "cluster/loopback", "cmd/internal/adminapi", "cmd/internal/bench", "cmd/internal/localcluster",
 	},
-	"cmd/internal/bench/ratios": {"cmd/internal/bench/...", amqp091},
+	"cmd/internal/bench/ratios": {"protocol/mqtt", "cmd/internal/bench/...", amqp091},
 	"cmd/internal/bench/usage":  {sys},
 	"cmd/internal/bench/scale": {
 		"client", "cmd/internal/adminapi", "cmd/internal/bench/...", "cmd/internal/localcluster",
 		"protocol/native", amqp091,
 	},
 	"cmd/internal/chaos": {
+		"broker/history/mqttcheck",
 		"cmd/internal/driver",
 		"broker/history", "client", "cmd/internal/chaos/...", "cmd/internal/ledger", "cmd/internal/localcluster",
 		"broker/history/amqpcheck", "protocol/amqp091", "protocol/native", vfs, sys,
