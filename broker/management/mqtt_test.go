@@ -28,10 +28,15 @@ func TestEveryMQTTNameCanBeAddressed(t *testing.T) {
 				segments = append(segments, url.PathEscape(name))
 			}
 			for _, segment := range segments {
-				c := w.connectMQTT("/", name)
+				id, kinds := name, map[string]string{"sessions": "client_id", "retained": "topic"}
+				if strings.Contains(name, "\n") { // only a topic can have a line break
+					id = "c"
+					delete(kinds, "sessions")
+				}
+				c := w.connectMQTT("/", id)
 				c.Subscribe(mqtt.Filter{Text: "other"})
 				c.Retain(name, "x")
-				for kind, field := range map[string]string{"sessions": "client_id", "retained": "topic"} {
+				for kind, field := range kinds {
 					path, got := "/api/mqtt/"+kind+"/%2F/"+segment, map[string]any{}
 					if w.check(json.Unmarshal([]byte(api.Must("GET", path, "").Body), &got)); got[field] != name {
 						t.Errorf("%s: got %v", path, got)

@@ -121,8 +121,8 @@ func (n *connection) negotiate(p *mqtt.Packet) (c *fsm.ConnectMQTT, err error) {
 	switch _, enhanced := p.Properties.Bytes(mqtt.AuthMethod); {
 	case enhanced:
 		return nil, mqtt.Errorf(mqtt.BadAuthMethod, "enhanced authentication is not supported; send a password or a token")
-	case !topic.ValidClient(n.client):
-		return nil, mqtt.Errorf(mqtt.InvalidClientID, "a client ID has at most %d bytes", topic.MaxClientBytes)
+	case !topic.ValidClient(n.client) || hasLineBreak(n.client):
+		return nil, mqtt.Errorf(mqtt.InvalidClientID, "a client ID has at most %d bytes, and no line break", topic.MaxClientBytes)
 	case l.ClientID == "" && !l.CleanStart && n.version != mqtt.V5:
 		return nil, mqtt.Errorf(mqtt.InvalidClientID, "a persistent session needs a client ID")
 	case l.Will == nil:
@@ -189,3 +189,6 @@ func (n *connection) disconnect(p *mqtt.Packet) error {
 }
 
 func (n *connection) takeTurn() (done func()) { return n.server.turns.take(n.Context(), n.vhost) }
+
+// hasLineBreak finds text that may not be part of a queue's name, which the API and definitions refuse.
+func hasLineBreak(text string) bool { return strings.ContainsAny(text, "\r\n") }

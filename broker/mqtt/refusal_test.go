@@ -36,10 +36,12 @@ func TestBadPacketsCloseOnlyTheirConnection(t *testing.T) {
 func TestRefusedConnections(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.api().PutUser("u", "")
-		c.connect(strings.Repeat("c", 233), as("/:root")).subscribe("t", 0)
+		c.connect(strings.Repeat("c", 233), as("/:root")).subscribe("t", 0).
+			request(mqtt.Filter{Text: "$share/a\rb/t"}).expect("SUBACK 9 0x8f")
 		for code, list := range map[string][]option{
 			"0x86": {as("nobody"), as("u"), as("missing:root"), func(k *client) { k.hello.Login = &mqtt.Login{} }},
-			"0x85": {func(k *client) { k.hello.Login.ClientID = strings.Repeat("c", 234) }},
+			"0x85": {func(k *client) { k.hello.Login.ClientID = strings.Repeat("c", 234) },
+				func(k *client) { k.hello.Login.ClientID = "a\nb" }},
 			"0x8c": {func(k *client) { k.hello.Properties = mqtt.Properties{}.WithText(mqtt.AuthMethod, "x") }},
 			"0x97": {will(strings.Repeat("w", 64<<10-1), 0)},
 		} {

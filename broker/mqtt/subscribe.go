@@ -96,6 +96,8 @@ func (n *connection) subscribe(f mqtt.Filter, id uint32) (mqtt.Reason, error) {
 	switch {
 	case !topic.ValidFilter(f.Text):
 		return 0, mqtt.Errorf(mqtt.InvalidFilter, "filter %.64q is invalid or longer than %d bytes", f.Text, topic.MaxBytes)
+	case hasLineBreak(topic.Queue("", f.Text)):
+		return 0, mqtt.Errorf(mqtt.InvalidFilter, "the group of a shared subscription may not have a line break")
 	case !existed && len(n.out.subscriptions.byFilter) >= fsm.MaxMQTTSubscriptions:
 		return 0, mqtt.Errorf(mqtt.QuotaExceeded, "a session has at most %d subscriptions", fsm.MaxMQTTSubscriptions)
 	case topic.IsShared(f.Text):

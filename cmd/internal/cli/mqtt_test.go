@@ -22,16 +22,16 @@ func TestMQTTCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const id = "a\x1b\n\u009b"
+	const id = "a\x1b\b\u009b"
 	c := mqtttest.Connect(t, conn, mqtt.Login{ClientID: id})
 	c.Subscribe(mqtt.Filter{Text: "x/+", QoS: 2})
 	c.Retain("..", "\xff")
 	c.Retain("-a//%2F", "text")
 
-	expectOutput(t, "mqtt sessions list", 0, `"a\x1b\n\u009b"  true       1`)
+	expectOutput(t, "mqtt sessions list", 0, `"a\x1b\b\u009b"  true       1`)
 	expectOutput(t, "mqtt sessions list other --json", 0, "[]\n")
 	expectOutput(t, "mqtt sessions show "+id, 0, "x/+  QoS 2")
-	expectOutput(t, "mqtt sessions show --json "+id, 0, `"client_id": "a\u001b\n\u009b"`)
+	expectOutput(t, "mqtt sessions show --json "+id, 0, `"client_id": "a\u001b\b\u009b"`)
 	expectOutput(t, "list connections", 0, "MQTT 5-0")
 	expectOutput(t, "mqtt retained list %2f", 0, "-a//%2F  1    4")
 	expectOutput(t, "mqtt retained list --vhost v", 1, "no virtual host v")
