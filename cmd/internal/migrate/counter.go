@@ -69,7 +69,12 @@ func (c *counter) connect(ctx context.Context, vhost string) (*vhostConnection, 
 			config = c.tls.Clone()
 		}
 		config.ServerName = cmp.Or(config.ServerName, c.address.Hostname())
-		stream = tls.Client(socket, config)
+		secure := tls.Client(socket, config)
+		if err := secure.HandshakeContext(ctx); err != nil { // amqp.Open could hide the cause
+			socket.Close()
+			return nil, err
+		}
+		stream = secure
 	}
 	conn, err := amqp.Open(stream, amqp.Config{Vhost: vhost, Locale: "en_US", Heartbeat: 10 * time.Second,
 		SASL:       c.logins(),
