@@ -11,7 +11,6 @@ import (
 
 const (
 	queueTypeArgument = "x-queue-type"
-	mqttSessionPrefix = "mqtt-subscription-"
 	reservedPrefix    = "amq."
 )
 
@@ -89,8 +88,6 @@ func (p *planner) planQueue(e *entry) {
 		p.skipObject(e, "Warren has no queue type %.60q", kind)
 	case !exists && (exclusive || strings.HasPrefix(e.name, reservedPrefix)):
 		p.skipObject(e, "an exclusive or server-named queue belongs to the client that declared it")
-	case !exists && strings.HasPrefix(e.name, mqttSessionPrefix):
-		p.skipObject(e, "definitions do not include MQTT sessions; the client creates this queue by subscribing")
 	default:
 		c.Vhost = v.Number
 		ignored := p.draft.CheckIgnoredArguments(&c)
