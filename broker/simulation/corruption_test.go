@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -166,6 +167,35 @@ func TestTwoCorruptNodesDoNotFlapLeadership(t *testing.T) {
 			return true
 		}) {
 			t.Error("the nodes were not repaired after the third node returned")
+		}
+	})
+}
+
+// A leader has always applied more than its followers while clients publish.
+func TestBusyLeaderThatCouldNotStepDownIsRepaired(t *testing.T) {
+	withMessages(t, func(ctx context.Context, c *Cluster, _ *client.Connection, ch *client.Channel) {
+		node, machine := c.Leader(), c.Server(c.Leader()).Machine()
+		c.Crash((node+1)%Nodes, 0)
+		c.Crash((node+2)%Nodes, 0)
+		machine.FoundDamage("file", 0, "planted")
+		time.Sleep(12 * time.Second) // the first repair fails
+		busy, stop := context.WithCancel(ctx)
+		var publisher sync.WaitGroup
+		defer publisher.Wait()
+		defer stop()
+		publisher.Go(func() {
+			for ; busy.Err() == nil; time.Sleep(10 * time.Millisecond) {
+				_, _ = ch.Publish(busy, "", "nowhere", client.Message{})
+			}
+		})
+		c.mustStart(t, (node+1)%Nodes)
+		if leader := c.awaitServing(t); leader != node {
+			if err := c.Server(leader).Node().TransferLeadership(ctx); err != nil {
+				t.Error(err)
+			}
+		}
+		if !await(6*time.Second, func() bool { return c.isIntact(node) }) {
+			t.Error("the next repair has failed too")
 		}
 	})
 }

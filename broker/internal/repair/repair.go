@@ -138,7 +138,10 @@ func (r *Repairer) Run(ctx context.Context) {
 // files would otherwise pass it back and forth.
 func (r *Repairer) repairCorruption(ctx context.Context) {
 	if corrupt, missing := r.machine.Damaged(); missing || len(corrupt) > 0 {
-		if !r.backingOff() {
+		if !r.HasPeers() {
+			r.log.Error("message files are corrupt, and there is no other node to repair them from", "files",
+				corrupt, "missing", missing)
+		} else if !r.backingOff() {
 			r.log.Error("message files are corrupt; fetching the state from another node", "files",
 				corrupt, "missing", missing)
 		}

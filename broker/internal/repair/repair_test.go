@@ -22,7 +22,10 @@ type exportingNode struct {
 	attempts int
 }
 
-func (s *exportingNode) DialStream(context.Context, string, cluster.StreamKind) (net.Conn, error) {
+func (s *exportingNode) DialStream(_ context.Context, _ string, kind cluster.StreamKind) (net.Conn, error) {
+	if kind != streamExport {
+		return nil, net.ErrClosed
+	}
 	s.attempts++
 	here, there := net.Pipe()
 	go func() {

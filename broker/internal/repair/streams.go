@@ -11,8 +11,16 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
+const (
+	peerTimeout = 2 * time.Second // a peer that is far ahead has no hash for the index either
+	peerPoll    = 20 * time.Millisecond
+)
+
+var errNoHash = errors.New("the peer has no hash for that index, or uses another hash version")
+
 func (r *Repairer) fetchState(ctx context.Context, server string) error {
 	defer r.machine.Keep()()
+	r.awaitPeer(ctx, server)
 	dial, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	c, err := r.node.DialStream(dial, server, streamExport)
@@ -23,6 +31,19 @@ func (r *Repairer) fetchState(ctx context.Context, server string) error {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
 	return r.machine.Replace(idleConn{c})
+}
+
+// awaitPeer lets a peer apply what this node has applied, because an older state cannot be brought up
+// to date. Without that, a busy leader would never be repaired.
+func (r *Repairer) awaitPeer(ctx context.Context, server string) {
+	index, _ := r.machine.Applied()
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	for ; ctx.Err() == nil; time.Sleep(peerPoll) {
+		if _, err := r.askHash(ctx, server, index); !errors.Is(err, errNoHash) {
+			return
+		}
+	}
 }
 
 // idleConn fails a read or write after idleTimeout. A transfer that makes progress may take any
@@ -91,7 +112,7 @@ func (r *Repairer) askHash(ctx context.Context, server string, index uint64) (ui
 	}
 	if answer[0] != byte(r.machine.HashVersion()) {
 		// One of the nodes may not have applied a feature level change yet.
-		return 0, errors.New("the peer has no hash for that index, or uses another hash version")
+		return 0, errNoHash
 	}
 	return binary.BigEndian.Uint64(answer[1:]), nil
 }
