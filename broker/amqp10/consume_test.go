@@ -258,3 +258,14 @@ func TestStreamsThroughALeaderChange(t *testing.T) {
 		c.equal([]any{m, m.Annotations["x-stream-offset"]}, "[b1 1]")
 	})
 }
+
+func TestStreamThatGrowsWhileItsReaderHasNoCredit(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		c.declare("s", stream)
+		sender := s.sender("s")
+		c.equal([]any{sender.send("a"), sender.send("b")}, "[accepted accepted]")
+		l := s.attach(filtered("s", described("rabbitmq:stream-offset-spec", text("first"))))
+		c.equal([]any{l.get(), sender.send("c")}, "[a accepted]")
+		c.equal([]any{l.grant(9).next(), l.next()}, "[b c]")
+	})
+}

@@ -157,8 +157,8 @@ func (r *StreamReader) step() (more bool, wait readerWait, err error) {
 		return r.redeliver()
 	}
 	if len(r.batch.messages) > 0 {
-		more, wait = r.deliverRead()
-		return more, wait, nil
+		_, wait = r.deliverRead()
+		return wait.messages, wait, nil // the stream may have grown since the batch was read
 	}
 	end, published := env.Machine.StreamEnd(r.dispatcher.queue.Number)
 	plan := r.pace.plan(&env.replays, r.next, end, published, time.Since(env.Began))
