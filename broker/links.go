@@ -83,10 +83,15 @@ func (l *leadership) startLinks() {
 	l.start(func() {
 		tick := time.NewTicker(membersInterval)
 		defer tick.Stop()
-		for {
+		for sent := uint64(0); ; {
 			select {
 			case <-tick.C:
 				l.updateMembers()
+				// The next leader may lack the receipts back to the index of a holder whose node lags.
+				if index, _ := l.machine.Applied(); index != sent {
+					sent = index
+					ls.broadcast(&link.Event{Kind: link.Progress, Number: index})
+				}
 			case <-ls.context.Done():
 				return
 			}
@@ -135,7 +140,10 @@ func (ls *links) invalidateTargets(access bool, exchanges uint64) {
 		return
 	}
 	ls.exchanges = exchanges
-	e := &link.Event{Kind: link.Invalidate, Number: ls.version.Add(1)}
+	ls.broadcast(&link.Event{Kind: link.Invalidate, Number: ls.version.Add(1)})
+}
+
+func (ls *links) broadcast(e *link.Event) {
 	for _, k := range ls.currentLinks() {
 		k.holder.Event(0, e)
 	}

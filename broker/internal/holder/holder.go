@@ -143,7 +143,7 @@ func (h *Holder) list() []*Session {
 	return slices.Collect(maps.Values(h.sessions))
 }
 
-// NoteApplied implements link.Local. It keeps the highest index, because a node with a full disk
+// NoteApplied implements link.Local. It keeps the highest index, because a node that lags behind
 // learns the leader's before it applies older entries.
 func (h *Holder) NoteApplied(index uint64) {
 	for old := h.applied.Load(); index > old && !h.applied.CompareAndSwap(old, index); old = h.applied.Load() {

@@ -96,6 +96,7 @@ const (
 	Skipped                              // Channel, Number (the consumer's ID), Next: a stream's consumer has skipped messages
 	LimitApplied                         // Number (a Limit.Token); follows the deliveries under earlier limits
 	LimitsConfirmed                      // a Limit with Confirm has arrived
+	Progress                             // Number (the leader's applied index), on lane 0; earlier releases ignore it
 )
 
 // Event is a message that the leader sends on its own initiative.

@@ -18,7 +18,8 @@ import (
 // snapshotWaitTest is a cluster whose new leader needs a follower that is installing a snapshot.
 type snapshotWaitTest struct {
 	*nodetest.Cluster
-	behind   *nodetest.Node
+	leader, next, behind *nodetest.Node
+
 	blocked  atomic.Bool         // the follower's disk does not write the snapshot
 	conns    []*amqptest.Conn    // to the new leader and to the follower
 	channels []*amqptest.Channel // one for each connection, with an exclusive queue
@@ -26,7 +27,7 @@ type snapshotWaitTest struct {
 	log      nodetest.Log
 }
 
-func whileLeaderAwaitsSnapshot(t *testing.T, test func(*testing.T, *snapshotWaitTest)) {
+func whileSnapshotIsInstalled(t *testing.T, test func(*testing.T, *snapshotWaitTest)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := &snapshotWaitTest{}
@@ -44,7 +45,7 @@ func whileLeaderAwaitsSnapshot(t *testing.T, test func(*testing.T, *snapshotWait
 			return ch
 		}
 		leader, followers := s.Roles()
-		s.behind = followers[1]
+		s.leader, s.next, s.behind = leader, followers[0], followers[1]
 		s.behind.Stop()
 		ch := connect(followers[0])
 		ch.Declare(amqptest.Quorum("q"))
@@ -64,12 +65,18 @@ func whileLeaderAwaitsSnapshot(t *testing.T, test func(*testing.T, *snapshotWait
 		s.behind.Restart()
 		s.Await("the transfer", func() bool { return s.log.Count("sending a snapshot") > 0 })
 		connect(s.behind)
-		leader.Kill()
+		test(t, s)
+	})
+}
+
+func whileLeaderAwaitsSnapshot(t *testing.T, test func(*testing.T, *snapshotWaitTest)) {
+	whileSnapshotIsInstalled(t, func(t *testing.T, s *snapshotWaitTest) {
+		s.leader.Kill()
 		s.Await("the new leader to wait", func() bool {
 			return s.log.Count("waiting for a follower's snapshot", "follower="+s.behind.ID) > 0
 		})
 		time.Sleep(25 * time.Second)
-		if followers[0].Serving() {
+		if s.next.Serving() {
 			t.Fatal("the leader serves without the follower")
 		}
 		test(t, s)
@@ -103,5 +110,23 @@ func TestNodeThatIsCutOffStopsWaitingForTheSnapshot(t *testing.T) {
 		if n := s.log.Count("closed AMQP connections", "no contact with a leader"); n != 2 {
 			t.Errorf("%d nodes have closed their connections, want 2", n)
 		}
+	})
+}
+
+// A restarted node has receipts only from its snapshot on, which the lagging node has not reached.
+func TestLaggingNodeResumesOnALeaderThatHasRestarted(t *testing.T) {
+	whileSnapshotIsInstalled(t, func(t *testing.T, s *snapshotWaitTest) {
+		s.next.Stop()
+		s.next.Restart()
+		ch := s.channels[1]
+		ch.Put("", "q", "answered")
+		time.Sleep(time.Second)
+		s.Partition(s.leader)
+		ch.Put("", "q", "unanswered")
+		time.Sleep(5 * time.Second)
+		s.blocked.Store(false)
+		s.Await("a new leader", s.next.Serving)
+		time.Sleep(time.Second)
+		s.conns[1].Channel(2).ExpectDepth("q", 32)
 	})
 }
