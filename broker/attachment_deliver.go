@@ -21,6 +21,10 @@ func (a *attachment) Deliver(d Delivery) {
 	if expires := d.Message.Expires; expires != 0 && a.session.mqttID != "" {
 		delivery.Lifetime = min(max(expires-a.session.leadership.clock.Now(), 1), expires)
 	}
+	if d.Message.WithBCC != nil && a.session.mqttID != "" { // the front end needs the keys, and sends no arrays
+		delivery.Message = new(*d.Message)
+		delivery.Message.Properties = *d.Message.WithBCC
+	}
 	a.send(delivery)
 }
 

@@ -59,9 +59,11 @@ func (s *Session) connectMQTT(ctx context.Context, c fsm.ConnectMQTT) (*fsm.MQTT
 	if err := s.permitMQTTSession(&info, !c.Clean && info.Expiry > 0); err != nil {
 		return nil, err
 	}
-	if _, err := s.declare(ctx, c); err != nil {
+	r, err := s.declare(ctx, c)
+	if err != nil {
 		return nil, err
 	}
+	s.leadership.sweeper.LogRefusedWill(c.Client, r)
 	if info, _ = s.machine.MQTTSession(c.Vhost, c.Client); info.Owner != s.ID {
 		return nil, errorf(fsm.ResourceLocked, "RESOURCE_LOCKED - %s", link.TakenOver)
 	}

@@ -40,7 +40,8 @@ func (s *Session) DeleteMQTTSession(ctx context.Context, client string) (err err
 	if err := s.permitMQTTSession(&info, false); err != nil {
 		return err
 	}
-	_, err = s.submissions.Call(ctx, fsm.DeleteMQTTSession{Vhost: s.Vhost.Number, Client: client})
+	r, err := s.submissions.Call(ctx, fsm.DeleteMQTTSession{Vhost: s.Vhost.Number, Client: client})
+	s.leadership.sweeper.LogRefusedWill(client, r)
 	return err
 }
 

@@ -48,12 +48,21 @@ func willOf(m *mqttsession.Session) *Publish {
 	return &Publish{Vhost: m.Vhost, Exchange: mqtt.Exchange, RoutingKey: mqtt.Key(w.Topic), Properties: w.Properties, Body: w.Body}
 }
 
-// publishWill does as much as the limits allow, because no client can repeat a will.
-func (s *state) publishWill(m *mqttsession.Session) Result {
+// publishWill does as much as the limits allow, because no client can repeat a will. With mayWait,
+// one that a full vhost refuses is tried again later.
+func (s *state) publishWill(m *mqttsession.Session, mayWait bool) Result {
 	if m.Will.Topic == "" {
 		return Result{}
 	}
 	p := willOf(m)
+	if e := s.vhosts[m.Vhost].exchanges[p.Exchange]; e != nil && mayWait {
+		if later, ok := m.PostponeWill(max(s.clock, 1)); ok {
+			if r := s.checkVhostBytes(e, p); r.Code != OK {
+				s.mqttSessions.Put(later.Row())
+				return r
+			}
+		}
+	}
 	r := s.applyPublish(p)
 	if m.Will.Retain {
 		if refusal := s.checkRetain(p); refusal.Code != OK {

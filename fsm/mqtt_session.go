@@ -13,6 +13,9 @@ import (
 // MaxMQTTSubscriptions limits the subscriptions of a session.
 const MaxMQTTSubscriptions = mqttsession.MaxSubscriptions
 
+// LostMQTTSession ends the refusal of a command whose connection was displaced.
+const LostMQTTSession = "the connection has lost its MQTT session"
+
 // Displaced is a connection that has lost its MQTT session, and its record.
 type Displaced struct {
 	Session Session
@@ -30,7 +33,7 @@ var (
 func (s *state) withMQTTSession(owner Session, apply func(*mqttsession.Session) Result) Result {
 	m, ok := s.mqttSessions.OwnedBy(owner)
 	if !ok {
-		return refuse(NotAllowed, "the connection has lost its MQTT session")
+		return refuse(NotAllowed, LostMQTTSession)
 	}
 	r := apply(&m)
 	if r.Code == OK {
@@ -100,9 +103,9 @@ func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
 		}
 	}
 	s.displace(c.Vhost, c.Client, false)
-	s.endMQTTSession(c.Vhost, c.Client, m.Resumed)
+	refusal := s.endMQTTSession(c.Vhost, c.Client, m.Resumed)
 	s.mqttSessions.Put(m.Row())
-	return Result{}
+	return Result{Message: refusal}
 }
 
 func (s *state) applyDisconnectMQTT(c *DisconnectMQTT) Result {
@@ -133,18 +136,22 @@ func (s *state) displace(vhost uint64, client string, deleted bool) {
 }
 
 func (s *state) applyDeleteMQTTSession(c *DeleteMQTTSession) Result {
+	if s.mqttSessions.Get(c.Vhost, c.Client) == nil {
+		return refuse(NotFound, "no MQTT session '%s'", c.Client)
+	}
 	if !c.IfDue {
 		s.displace(c.Vhost, c.Client, true)
 	}
-	return s.endMQTTSession(c.Vhost, c.Client, c.IfDue)
+	return Result{Message: s.endMQTTSession(c.Vhost, c.Client, c.IfDue)}
 }
 
-// endMQTTSession removes a session and publishes its will, or with ifDue does what is due of that.
-func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) Result {
+// endMQTTSession removes a session and publishes its will, or with ifDue does what is due of that. It
+// returns why the will was refused, or "".
+func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) (refusal string) {
 	m := s.mqttSessions.Get(vhost, client)
 	switch {
 	case m == nil:
-		return refuse(NotFound, "no MQTT session '%s'", client)
+		return ""
 	case !ifDue || s.hasPassed(m.Ends()):
 		s.mqttSessions.Remove(vhost, client)
 		if q := s.queues[m.Queue]; q != nil {
@@ -158,9 +165,9 @@ func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) Result {
 		rest.SetWill(MQTTWill{})
 		s.mqttSessions.Put(rest.Row())
 	default:
-		return Result{}
+		return ""
 	}
-	return Result{Message: s.publishWill(m).Message}
+	return s.publishWill(m, ifDue).Message
 }
 
 // subscriptionTopology returns the queue and the binding of a subscription.

@@ -94,6 +94,21 @@ func TestReplacedMQTTConnectionHasNoEffect(t *testing.T) {
 	w.is("messages", w.bodies(w.queueNumber(mqtt.SessionQueue("c"))), "a")
 }
 
+func TestWillWaitsAnHourInAFullVhost(t *testing.T) {
+	w := newTarget(t)
+	w.do(slices.Concat(connectMQTT(firstOwner, 1, "a"), connectMQTT(secondOwner, 1, "b"))...)
+	w.do(subscribeMQTT(secondOwner, "#"), retainMQTT(firstOwner, 1, "t", "m"),
+		PutLimit{Vhost: 1, Name: "max-messages", Value: 1}, ClientGone{Session: firstOwner})
+	for i, seconds := range []int64{1, 9, 10, 3589, 1} {
+		w.now += 1000 * seconds
+		due, _ := w.DueMQTT(1, w.now, 9)
+		w.is("attempts", len(w.do(due...)), 1)
+		w.reload()
+		w.is("resumable", w.state.connected(&ConnectMQTT{Vhost: 1, Client: "a"}).Resumed, i == 0)
+	}
+	w.is("sessions", w.MQTTSessions(1, nil).Len(), 1)
+}
+
 func TestRestoreRestartsMQTTTimers(t *testing.T) {
 	w, target := newTarget(t), newTarget(t)
 	w.do(slices.Concat(connectMQTT(firstOwner, 1, "a"), connectMQTT(secondOwner, 1, "b"))...)

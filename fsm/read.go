@@ -3,9 +3,11 @@ package fsm
 import (
 	"errors"
 	"io/fs"
+	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
+	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 // readAttempts limits how often a read is retried after compaction removed the message's file.
@@ -27,9 +29,10 @@ type listFunc func(q *queue, into []Message) ([]Message, uint64, []msgstore.Pend
 
 // read implements Read and ReadLevel.
 func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out []Message, next uint64, err error) {
-	listed, next := into, from
+	listed, next, forMQTT := into, from, false
 	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
 		listed, next, loads = list(q, into)
+		forMQTT = strings.HasPrefix(q.name, mqtt.QueuePrefix)
 		for i := len(into); i < len(listed); i++ {
 			listed[i].Redelivered = listed[i].Redelivered || listed[i].Sequence <= q.redeliveryMark
 		}
@@ -39,7 +42,12 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 		return into, from, err
 	}
 	for i := len(into); i < len(listed); i++ {
-		listed[i].Properties = StripBCC(listed[i].Properties)
+		m := &listed[i]
+		stripped := StripBCC(m.Properties)
+		if forMQTT && len(stripped) != len(m.Properties) {
+			m.WithBCC = new(m.Properties)
+		}
+		m.Properties = stripped
 	}
 	return listed, next, nil
 }

@@ -31,6 +31,9 @@ func errorOf(err error) *mqtt.Error {
 			auth.Unavailable: mqtt.ServerUnavailable}[e.Outcome], "%v", e)
 	}
 	if e, ok := errors.AsType[*broker.Error](err); ok {
+		if e.Code == fsm.NotAllowed && strings.HasSuffix(e.Message, fsm.LostMQTTSession) { // ahead of the session's end
+			return mqtt.Errorf(mqtt.SessionTakenOver, fsm.LostMQTTSession)
+		}
 		return mqtt.Errorf(max(reasons[e.Code], mqtt.UnspecifiedError), "%s", e.Message)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {

@@ -2,6 +2,7 @@ package mqtt_test
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 	"time"
 
@@ -103,5 +104,35 @@ func TestLargeMessages(t *testing.T) {
 		small.expect("t=m q1 3")
 		p.send(mqtt.Packet{Type: mqtt.Publish, Message: mqtt.Message{Topic: "t", Payload: body}, Pending: 1}).drop()
 		c.equal(c.Leader().Machine().Totals().UploadBytes, 0)
+	})
+}
+
+func TestMessageRoutedByCCArrivesUnderThatKey(t *testing.T) {
+	run(t, func(c *cluster) {
+		all, cc, bcc := c.connect("all").subscribe("#", 0), c.connect("cc").subscribe("$share/g/b/+", 0), c.connect("bcc").subscribe("c", 0)
+		m := amqp.Publishing{Headers: amqp.Table{"CC": []any{"b.#", "b.1"}, "BCC": []any{"c"}}, Body: []byte("m")}
+		c.equal(c.amqp().Publish("amq.topic", "z", false, false, m), nil)
+		all.expect("z=m")
+		c.equal(len(all.got[0].Properties), 0)
+		cc.expect("b/1=m")
+		bcc.expect("c=m")
+	})
+}
+
+func TestUndeliverableMessageGoesToAnotherMemberOrIsDeadLettered(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.policy("share|own", `{"dead-letter-exchange":"amq.topic","dead-letter-routing-key":"dead"}`)
+		limit, body := with(mqtt.MaximumPacketSize, 100), strings.Repeat("m", 100)
+		small, large := c.connect("small", limit).subscribe("$share/g/t", 0), c.connect("large").subscribe("$share/g/t", 0)
+		dead, p := c.connect("watcher").subscribe("dead", 0), c.connect("p").publish("t", 1, body+" "+body)
+		large.expect("t=mmmmmmmm, t=mmmmmmmm").drop()
+		p.publish("t", 1, body+" short")
+		small.expect("t=short")
+		dead.expect("dead=mmmmmmmm")
+
+		c.connect("own", limit).subscribe("#", 0) // which also gets its own dead letters
+		p.publish("u", 1, body)
+		dead.expect("dead=mmmmmmmm")
+		c.equal(c.Leader().Machine().Totals().Messages, 0)
 	})
 }

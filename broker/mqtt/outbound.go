@@ -19,6 +19,7 @@ const (
 	// a message keeps its ID on any node. Shared subscriptions use the rest.
 	ownIDs           = 1<<15 - 1
 	deliveryOverhead = 512 // memory of a waiting delivery besides its bytes
+	maxOffers        = 16  // of a shared message to members that cannot receive it
 )
 
 func packetID(sequence uint64) uint16 { return uint16(sequence%ownIDs + 1) }
@@ -30,8 +31,8 @@ type delivery struct {
 	consumer string
 	expires  time.Time // zero for never, and for a TTL of 0
 	expiring bool
-	packet   mqtt.Packet // set by assign; it has no type if the message is not sent
-	requeue  bool
+	packet   mqtt.Packet    // set by assign; it has no type if the message is not sent
+	outcome  fsm.SettleKind // of a delivery that needs no answer from the client
 	release  func()
 }
 
@@ -84,7 +85,7 @@ func (o *outbound) offer(from *broker.Delivery, lifetime int64) (done bool) {
 		d.expires = time.Now().Add(time.Duration(lifetime) * time.Millisecond)
 	}
 	if len(o.waiting) == 0 && !o.paused && o.assign(&d) {
-		if d.packet.QoS < 2 && !d.requeue {
+		if d.packet.QoS < 2 && d.outcome == fsm.Acknowledge {
 			return o.write(&d)
 		}
 		o.assigned++
@@ -107,10 +108,8 @@ func (o *outbound) flush() {
 		d := o.waiting[0]
 		o.waiting[0], o.waiting = nil, o.waiting[1:]
 		d.release()
-		if d.requeue {
-			o.steps.requeued = append(o.steps.requeued, d.tag)
-		} else if o.write(d) {
-			o.steps.done = append(o.steps.done, d.tag)
+		if o.write(d) {
+			o.steps.settle(d.outcome, d.tag)
 		}
 	}
 }
@@ -136,7 +135,8 @@ func (o *outbound) inUse(id uint16) bool {
 // delivery must wait.
 func (o *outbound) assign(d *delivery) bool {
 	own := d.consumer == sessionTag
-	if d.requeue = !own && !o.subscriptions.has(d.consumer); d.requeue {
+	if !own && !o.subscriptions.has(d.consumer) {
+		d.outcome = fsm.Return
 		return true
 	}
 	for ; own && len(o.sent) > 0 && o.sent[0] < d.Sequence; o.sent = o.sent[1:] { // expired or dropped since the resume
@@ -176,11 +176,12 @@ func (o *outbound) mayHaveSent(d *delivery) bool {
 // packetOf matches a message again, because bindings match too much, and returns its PUBLISH without
 // an ID. A repeated QoS 2 message no longer needs a subscription.
 func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool) {
-	p := mqtt.Packet{Type: mqtt.Publish, Message: mqtt.Message{Topic: topic.FromKey(d.RoutingKey)}}
-	if !topic.Valid(p.Topic) {
-		o.warn("dropped a message for an MQTT client", mqtt.Errorf(mqtt.InvalidTopic, "routing key %q is no valid topic", d.RoutingKey))
+	name, refusal := o.subscriptions.topicOf(d.consumer, &d.Message)
+	if refusal != nil {
+		o.reject(d, refusal)
 		return mqtt.Packet{}, false
 	}
+	p := mqtt.Packet{Type: mqtt.Publish, Message: mqtt.Message{Topic: name}}
 	origin := mqttconvert.OriginOf(d.Properties)
 	qos, id, retained := topic.ParseRetainedExchange(d.Exchange)
 	ids := append(make([]uint32, 0, 4), id)
@@ -204,12 +205,24 @@ func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool)
 	if o.version == mqtt.V5 {
 		p.Properties = d.properties(ids)
 	}
-	if !o.fits(&p) {
-		o.warn("dropped a message for an MQTT client", mqtt.Errorf(mqtt.PacketTooLarge,
+	switch {
+	case o.fits(&p):
+		return p, true
+	case d.consumer != sessionTag && d.DeliveryCount+1 < maxOffers:
+		d.outcome = fsm.Return
+	default:
+		o.reject(d, mqtt.Errorf(mqtt.PacketTooLarge,
 			"a message on %q exceeds the client's maximum packet size of %d bytes", p.Topic, o.maxPacket))
-		return mqtt.Packet{}, false
 	}
-	return p, true
+	return mqtt.Packet{}, false
+}
+
+// reject has a message dead-lettered, unless its x-death header names an MQTT queue: it would circle.
+func (o *outbound) reject(d *delivery, cause *mqtt.Error) {
+	o.warn("rejected a message for an MQTT client", cause)
+	if !bytes.Contains(d.Properties, []byte(topic.QueuePrefix)) {
+		d.outcome = fsm.Reject
+	}
 }
 
 // properties returns those of the message, its remaining lifetime and the subscription identifiers.
@@ -261,7 +274,7 @@ func (o *outbound) advance(applied *fsm.AdvanceMQTT) {
 		o.exchanges[packetID(sequence)] = exchange{}
 	}
 	for _, sequence := range applied.Received { // the message is gone, but still uses the prefetch count
-		o.steps.done = append(o.steps.done, o.exchanges[packetID(sequence)].tag)
+		o.steps.settle(fsm.Acknowledge, o.exchanges[packetID(sequence)].tag)
 	}
 	for _, sequence := range applied.Completed {
 		delete(o.exchanges, packetID(sequence))

@@ -60,6 +60,46 @@ func TestWills(t *testing.T) {
 	})
 }
 
+func TestWillWaitsForRoomInItsVhost(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-messages", `{"value":1}`)
+		w := c.connect("watcher").subscribe("will", 0).subscribe("t", 1)
+		c.connect("p").publish("t", 1, "m").expect("PUBACK 1")
+		c.connect("a", will("ended", 0)).subscribe("u", 0).drop()
+		c.connect("b", will("kept", 1), persistent).drop()
+		pass(15 * time.Second)
+		c.equal(c.queues(), 1)
+		w.expect("t=m q1 2").answer(mqtt.Puback, 2)
+		pass(20 * time.Second)
+		w.expect("will=ended, will=kept")
+		c.dial("b", persistent).expect("CONNACK present")
+	})
+}
+
+func TestTakeoverOfABusyConnectionNamesItsCause(t *testing.T) {
+	run(t, func(c *cluster) {
+		for i := range 12 {
+			old := c.connect("k")
+			c.dial("k")
+			for range 40 {
+				switch pass(250 * time.Microsecond); i % 2 {
+				case 0:
+					old.publish("t", 2, "m")
+				case 1:
+					old.request(mqtt.Filter{Text: "u"})
+				}
+			}
+			all := ""
+			for _, p := range old.receive() {
+				all += describe(p) + ", "
+			}
+			if strings.Contains(all, "0x97") || !strings.Contains(all, "DISCONNECT 0x8e") {
+				t.Errorf("got %s", all)
+			}
+		}
+	})
+}
+
 func TestOnlyTheFailedNodesWillsArePublished(t *testing.T) {
 	run(t, func(c *cluster) {
 		w, leader := c.connect("watcher").subscribe("will", 0), c.Leader()

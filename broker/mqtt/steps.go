@@ -15,14 +15,19 @@ const stepsTimeout = 10 * time.Second
 // waits for its step, so a batch can be repeated after a leader change.
 type steps struct {
 	fsm.AdvanceMQTT
-	done, requeued []uint64 // delivery tags
+	settled [fsm.Return + 1][]uint64 // delivery tags, by outcome
+	settles bool
+}
+
+func (s *steps) settle(kind fsm.SettleKind, tag uint64) {
+	s.settled[kind], s.settles = append(s.settled[kind], tag), true
 }
 
 func (s *steps) advances() bool {
 	return len(s.Released)+len(s.Sending)+len(s.Received)+len(s.Completed) > 0
 }
 
-func (s *steps) isEmpty() bool { return !s.advances() && len(s.done)+len(s.requeued) == 0 }
+func (s *steps) isEmpty() bool { return !s.advances() && !s.settles }
 
 // update calls change with mu held, and has the steps applied that it adds.
 func (n *connection) update(change func()) {
@@ -37,8 +42,9 @@ func (n *connection) update(change func()) {
 
 func (n *connection) applySteps() {
 	for batch := n.nextSteps(&steps{}); batch != nil; batch = n.nextSteps(batch) {
-		n.channel.SettleNow(fsm.Acknowledge, batch.done...)
-		n.channel.SettleNow(fsm.Return, batch.requeued...)
+		for kind, tags := range batch.settled {
+			n.channel.SettleNow(fsm.SettleKind(kind), tags...)
+		}
 		n.Drained()
 		if !batch.advances() {
 			continue

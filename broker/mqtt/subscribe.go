@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	sessionTag  = "mqtt" // the consumer of the session's own queue; that of a shared one is its filter
-	maxFilters  = 4096   // of one packet
-	filterBytes = 24     // memory of a queued filter besides its text
+	sessionTag  = "mqtt"  // the consumer of the session's own queue; that of a shared one is its filter
+	maxFilters  = 4096    // of one packet
+	filterBytes = 24      // memory of a queued filter besides its text
+	maxMatches  = 1 << 14 // comparisons of one message's CC and BCC keys with filters
 )
 
 // subscriptions indexes the subscriptions of a session. The zero value is empty.
@@ -57,6 +58,28 @@ func (s *subscriptions) match(consumer, name string, found func(fsm.MQTTSubscrip
 	}
 }
 
+// topicOf returns the topic of a message's routing key, unless only a key in CC or BCC matches.
+func (s *subscriptions) topicOf(consumer string, m *fsm.Message) (string, *mqtt.Error) {
+	keys, found := fsm.RoutingKeysInHeaders(m.Properties), false
+	if len(keys) > 0 {
+		keys = slices.Insert(keys, 0, m.RoutingKey)
+	}
+	for i, key := range keys {
+		if i*len(s.wildcards) > maxMatches {
+			return "", mqtt.Errorf(mqtt.QuotaExceeded, "%d routing keys are too many for %d filters", len(keys), len(s.wildcards))
+		}
+		if name := topic.FromKey(key); topic.Valid(name) {
+			if s.match(consumer, name, func(fsm.MQTTSubscription) { found = true }); found {
+				return name, nil
+			}
+		}
+	}
+	if name := topic.FromKey(m.RoutingKey); topic.Valid(name) {
+		return name, nil
+	}
+	return "", mqtt.Errorf(mqtt.InvalidTopic, "routing key %q is no valid topic", m.RoutingKey)
+}
+
 // changeSubscriptions handles SUBSCRIBE and UNSUBSCRIBE. Deliveries wait meanwhile, so that each is
 // matched with the subscription that has queued it.
 func (n *connection) changeSubscriptions(p *mqtt.Packet) {
@@ -75,7 +98,7 @@ func (n *connection) changeSubscriptions(p *mqtt.Packet) {
 			done := n.takeTurn()
 			reason, err := change(f)
 			done()
-			if e := errorOf(err); e != nil && e.Reason != mqtt.UnspecifiedError {
+			if e := errorOf(err); e != nil && e.Reason != mqtt.UnspecifiedError && e.Reason != mqtt.SessionTakenOver {
 				n.warn("refused MQTT subscription", e)
 				reason, text = e.Reason, e.Text
 			} else if err != nil {

@@ -47,7 +47,7 @@ var mqttMutants = []mutant{
 	{"MQTT delivery is settled before its PUBACK", "broker/mqtt/outbound.go",
 		"return p.QoS == 0\n", "if p.QoS == 1 {\ndelete(o.exchanges, p.ID)\n}\nreturn p.QoS < 2\n"},
 	{"MQTT takeover drops the will", "fsm/mqtt_session.go",
-		"s.endMQTTSession(c.Vhost, c.Client, m.Resumed)", "if !m.Resumed {\ns.endMQTTSession(c.Vhost, c.Client, false)\n}"},
+		"s.endMQTTSession(c.Vhost, c.Client, m.Resumed)", "\"\"\nif !m.Resumed {\ns.endMQTTSession(c.Vhost, c.Client, false)\n}"},
 	{"MQTT DISCONNECT keeps the will", "fsm/mqtt_session.go",
 		"if !c.KeepWill {", "if false {"},
 }

@@ -26,8 +26,8 @@ func (s *Sweeper) expireMQTT(ctx context.Context, now int64, vhosts []uint64) ro
 		step := make([]proposer.Submission, len(commands))
 		for i, c := range commands {
 			step[i] = proposer.NewSubmission(c, proposer.CompleterFunc(func(r fsm.Result) {
-				if c, ok := c.(fsm.DeleteMQTTSession); ok && r.Code == fsm.OK && r.Message != "" {
-					s.refusedWills.Warn(s.env.Logger, "MQTT will was refused", "client", c.Client, "reason", r.Message)
+				if c, ok := c.(fsm.DeleteMQTTSession); ok {
+					s.LogRefusedWill(c.Client, r)
 				}
 				if i == len(commands)-1 {
 					s.mqttBusy.Delete(vhost)
@@ -39,4 +39,11 @@ func (s *Sweeper) expireMQTT(ctx context.Context, now int64, vhosts []uint64) ro
 		_ = s.env.System.ForVhost(vhost).Submit(ctx, false, step...) // fails only when the leadership ends
 	}
 	return round{}
+}
+
+// LogRefusedWill takes the result of a command that may have published a client's will.
+func (s *Sweeper) LogRefusedWill(client string, r fsm.Result) {
+	if r.Code == fsm.OK && r.Message != "" {
+		s.refusedWills.Warn(s.env.Logger, "MQTT will was refused", "client", client, "reason", r.Message)
+	}
 }

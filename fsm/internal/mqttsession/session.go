@@ -3,6 +3,7 @@
 package mqttsession
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -14,6 +15,11 @@ import (
 
 // MaxSubscriptions limits the subscriptions of a session.
 const MaxSubscriptions = 1024
+
+const (
+	willRetry    = 10   // seconds between attempts to publish a will in a full vhost
+	willPatience = 3600 // seconds for which they continue after the session has ended
+)
 
 // Indexes of keyed.Usage.
 const (
@@ -87,6 +93,20 @@ func (s *Session) Due() int64 {
 		return s.Ends()
 	}
 	return min(s.Ends(), s.Since+int64(s.Will.Delay)*1000)
+}
+
+// PostponeWill returns the session with its will due later, or false if that has waited long enough.
+// A session that has ended keeps only its will. Its Queue is then its vhost's number, which no queue has,
+// so that it cannot be resumed.
+func (s Session) PostponeWill(now int64) (_ Session, ok bool) {
+	if s.Ends() <= now {
+		if s.Queue == s.Vhost {
+			return s, false
+		}
+		s = Session{Vhost: s.Vhost, Client: s.Client, Since: now, Expiry: willPatience, Queue: s.Vhost, Will: s.Will}
+	}
+	s.Will.Delay, s.hash = uint32(min((now-s.Since)/1000+willRetry, math.MaxUint32)), 0
+	return s, true
 }
 
 // Find returns the position of a filter in Subscriptions.

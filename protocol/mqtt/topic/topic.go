@@ -18,10 +18,12 @@ const (
 	// MaxBytes limits a topic or a filter.
 	MaxBytes = 255
 	// MaxClientBytes limits a client ID, so that the name of its queue fits.
-	MaxClientBytes = MaxBytes - len(queuePrefix+queueSuffix)
+	MaxClientBytes = MaxBytes - len(QueuePrefix+queueSuffix)
+	// QueuePrefix starts the names of all queues of subscriptions.
+	QueuePrefix = "mqtt-subscription-"
 
-	queuePrefix, queueSuffix = "mqtt-subscription-", "qos1"
-	sharePrefix              = "$share/"
+	queueSuffix = "qos1"
+	sharePrefix = "$share/"
 )
 
 var (
@@ -99,11 +101,11 @@ func Match(filter, topic string) bool {
 }
 
 // SessionQueue returns the name of the queue for a client's subscriptions that are not shared.
-func SessionQueue(client string) string { return queuePrefix + client + queueSuffix }
+func SessionQueue(client string) string { return QueuePrefix + client + queueSuffix }
 
 // ClientOf is the inverse of SessionQueue.
 func ClientOf(queue string) (client string, ok bool) {
-	if client, ok = strings.CutPrefix(queue, queuePrefix); !ok {
+	if client, ok = strings.CutPrefix(queue, QueuePrefix); !ok {
 		return "", false
 	}
 	return strings.CutSuffix(client, queueSuffix)
@@ -115,7 +117,7 @@ func Queue(client, filter string) string {
 	if group == "" {
 		return SessionQueue(client)
 	}
-	return fmt.Sprintf("%sshare-%.40s-%.16x", queuePrefix, group, sha256.Sum256([]byte(filter)))
+	return fmt.Sprintf("%sshare-%.40s-%.16x", QueuePrefix, group, sha256.Sum256([]byte(filter)))
 }
 
 // retainedPrefix starts no name of a real exchange, because amq.* is reserved.
