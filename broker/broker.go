@@ -194,6 +194,7 @@ func New(c Config) *Broker {
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
 	if c.Watermarks.Budget > 0 {
 		b.outgoing.Large = largebody.NewDeliveryPool(b.flow)
+		b.outgoing.Partials.Limit = c.Watermarks.Budget / 4
 	}
 	return b
 }

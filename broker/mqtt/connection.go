@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -146,7 +147,9 @@ func (n *connection) closingError(cause error) *mqtt.Error {
 			e.Reason = mqtt.SessionTakenOver
 		}
 	} else if broker.AsError(cause).Code == frontend.Forced {
-		e.Reason = mqtt.ServerShuttingDown
+		if e.Reason = mqtt.ServerShuttingDown; strings.HasSuffix(e.Text, frontend.Stalled) {
+			e.Reason = mqtt.QuotaExceeded
+		}
 	} else {
 		if _, logged := errors.AsType[*auth.LoginError](cause); logged {
 			n.CountRefusal()
@@ -191,7 +194,7 @@ func (n *connection) Deliver(broker.Delivery) {}
 // Cancelled implements frontend.Handler.
 func (n *connection) Cancelled(c broker.Cancellation) {
 	if c.Cause == broker.ReadRevoked {
-		n.channel.Abort(mqtt.Errorf(mqtt.NotAuthorized, "the user may no longer read the queue of a subscription"))
+		n.channel.Abort(mqtt.Errorf(mqtt.NotAuthorized, "the user may no longer read the topic or the queue of a subscription"))
 	} else {
 		n.channel.Abort(mqtt.Errorf(mqtt.AdministrativeAction, "the queue of a subscription was deleted"))
 	}

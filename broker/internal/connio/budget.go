@@ -31,6 +31,8 @@ type Budget struct {
 	// Large, which may be nil, bounds the bodies above LargeBody that Reserve admits. Set it before
 	// the first call.
 	Large *Pool
+	// Partials bounds what the same connections have partly received.
+	Partials Partials
 }
 
 // pool returns Large. b may be nil.

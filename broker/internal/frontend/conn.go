@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/traffic"
@@ -38,9 +39,10 @@ type Conn struct {
 	work    sync.WaitGroup // all goroutines but the reader
 
 	// Only the reader uses these fields.
-	session       *Session // nil until Open
-	buffered      int      // bytes, as last passed to ReportBuffered
-	releaseSocket func()   // nil until ClaimSocket
+	session       *Session        // nil until Open
+	buffered      int             // bytes, as last passed to ReportBuffered
+	releaseSocket func()          // nil until ClaimSocket
+	partial       *connio.Partial // likewise
 
 	mu       sync.Mutex // guards the fields below
 	meter    Meter      // set by the reader; nil until Attach
@@ -98,7 +100,10 @@ func (c *Conn) run(serve func(*Conn)) {
 // Read reads from the socket. If there is a session, it first submits what is batched, and
 // waits while the client has too much unread output. It returns os.ErrDeadlineExceeded after a
 // timeout, and [ErrInterrupted] once there is a [Conn.Failure].
-func (c *Conn) Read(b []byte) (int, error) { return c.reads.Read(b) }
+func (c *Conn) Read(b []byte) (int, error) {
+	defer c.partial.EndRead()
+	return c.reads.Read(b)
+}
 
 func (c *Conn) prepareRead() {
 	if c.BeforeRead != nil {
@@ -108,6 +113,7 @@ func (c *Conn) prepareRead() {
 		c.session.Flush()
 		c.WaitForCapacity()
 	}
+	c.partial.BeginRead(c.context, c.buffered)
 }
 
 // FinishHandshake lifts the limits on new connections. Afterwards, a read fails if nothing arrives

@@ -2,6 +2,9 @@ package frontend
 
 import "github.com/warrenmq/warren/broker/internal/connio"
 
+// Stalled is the reason for closing a client that does not complete a message.
+const Stalled = "an incomplete message has stalled while other clients of the vhost wait for its memory"
+
 // ClaimSocket charges the socket to a vhost or, if that is "", to the user, and then calls open. It
 // replaces an earlier claim. After an error, the socket may be closed in favor of a new one, as during
 // its handshake. [Conn.Open] calls it; a protocol that finishes its handshake without a session must
@@ -21,10 +24,13 @@ func (c *Conn) ClaimSocket(vhost, user string, open func() error) (err error) {
 	}
 	b.Greeted(c.socket.Conn)
 	connio.SetOwner(c.Out, &connio.Owner{Vhost: vhost, Evict: c.evict})
+	c.partial = connio.NewPartial(c.Out, vhost, func() { c.interrupt(errorf(Forced, Stalled)) })
 	return nil
 }
 
 func (c *Conn) unclaimSocket() {
+	c.partial.BeginRead(c.context, 0)
+	c.partial = nil
 	if c.releaseSocket != nil {
 		c.releaseSocket()
 		c.releaseSocket = nil
