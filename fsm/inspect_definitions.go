@@ -35,6 +35,7 @@ type VhostDefinitions struct {
 	queues    ordered.View[queue]
 	exchanges ordered.View[exchange]
 	bindings  ordered.View[binding]
+	ofMQTT    func() map[string]bool // names of the queues of MQTT sessions
 }
 
 // Definitions returns the definitions of the named vhost, or of the whole cluster for "". Unlike
@@ -48,10 +49,10 @@ func (m *Machine) Definitions(name string) *Definitions {
 		access, d.userLimits = s.access.view(), maps.Clone(s.userLimits)
 		d.Vhosts = make([]VhostDefinitions, 0, len(s.vhosts))
 		for _, v := range s.vhosts {
-			d.Vhosts = append(d.Vhosts, v.definitions())
+			d.Vhosts = append(d.Vhosts, s.definitionsOf(v))
 		}
 	} else if v := s.vhostNames[name]; v != nil {
-		d.Vhosts = []VhostDefinitions{v.definitions()}
+		d.Vhosts = []VhostDefinitions{s.definitionsOf(v)}
 	}
 	m.mu.Unlock()
 
@@ -63,9 +64,10 @@ func (m *Machine) Definitions(name string) *Definitions {
 	return d
 }
 
-func (v *vhost) definitions() VhostDefinitions {
+func (s *state) definitionsOf(v *vhost) VhostDefinitions {
 	d := VhostDefinitions{VhostInfo: VhostInfo{v.number, v.name}, Settings: v.settings, Limits: v.limits.toLimits(),
-		queues: v.catalog.queues.View(), exchanges: v.declaredExchanges(), bindings: v.catalog.bindings.View()}
+		queues: v.catalog.queues.View(), exchanges: v.declaredExchanges(), bindings: v.catalog.bindings.View(),
+		ofMQTT: s.mqttSessions.QueueNames(v.number)}
 	for _, p := range v.policies {
 		d.Policies = append(d.Policies, p.info())
 	}
@@ -87,21 +89,24 @@ func (d *Definitions) UserLimits(user string) Limits {
 	return limits.toLimits()
 }
 
-// Queues yields the queues by name, without exclusive ones. Only their declarations are set.
+// Queues yields the queues by name, without those of connections and MQTT sessions. Only their
+// declarations are set.
 func (d *VhostDefinitions) Queues() iter.Seq[QueueInfo] {
-	return describeEach(d.queues, func(q *queue) (QueueInfo, bool) { return q.declaration(), !q.exclusive })
+	return describeEach(d.queues, func(q *queue) (QueueInfo, bool) { return q.declaration(), d.includes(q) })
 }
+
+func (d *VhostDefinitions) includes(q *queue) bool { return !q.exclusive && !d.ofMQTT()[q.name] }
 
 // Exchanges yields the exchanges by name, without built-in ones. Only their declarations are set.
 func (d *VhostDefinitions) Exchanges() iter.Seq[ExchangeInfo] {
 	return describeEach(d.exchanges, func(e *exchange) (ExchangeInfo, bool) { return e.declaration(), true })
 }
 
-// Bindings yields the bindings in the order of Machine.ListBindings, without those to exclusive
+// Bindings yields the bindings in the order of Machine.ListBindings, without those to omitted
 // queues.
 func (d *VhostDefinitions) Bindings() iter.Seq[BindingInfo] {
 	return describeEach(d.bindings, func(b *binding) (BindingInfo, bool) {
-		return b.info(), b.queue == nil || !b.queue.exclusive
+		return b.info(), b.queue == nil || d.includes(b.queue)
 	})
 }
 

@@ -197,3 +197,13 @@ func TestServerLimitsTheKeepAlive(t *testing.T) {
 		old.expect("")
 	}, func(c *server.Config) { c.MQTT.MaxKeepAlive = 2 * time.Second })
 }
+
+// Imported without their sessions, they would collect messages forever.
+func TestDefinitionsOmitTheQueuesOfSessions(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.connect("s").subscribe("t", 0).subscribe("$share/g/t", 0)
+		c.api().Must("PUT", "/api/queues/%2F/mqtt-subscription-declaredqos1", `{"durable":true}`)
+		export := c.api().Expect("GET", "/api/definitions", "", 200, "declared").Body
+		c.equal(strings.Count(export, "mqtt-subscription-"), 1)
+	})
+}

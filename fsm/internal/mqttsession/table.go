@@ -2,6 +2,7 @@ package mqttsession
 
 import (
 	"maps"
+	"sync"
 
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/keyed"
@@ -32,6 +33,22 @@ func (t *Table) OwnedBy(owner command.Session) (_ Session, found bool) {
 
 // Members returns how many sessions have a shared subscription.
 func (t *Table) Members(vhost uint64, filter string) int { return t.members[share{vhost, filter}] }
+
+// QueueNames returns a function that yields the queues that a vhost's sessions have now. That function
+// needs no lock.
+func (t *Table) QueueNames(vhost uint64) func() map[string]bool {
+	rows := t.WithPrefix(vhost, "")
+	return sync.OnceValue(func() map[string]bool {
+		names := map[string]bool{}
+		for r := range rows.Range(0, rows.Len()) {
+			names[topic.SessionQueue(r.Name)] = r.Value.Queue != 0
+			for _, x := range r.Value.Subscriptions {
+				names[topic.Queue(r.Name, x.Filter)] = true
+			}
+		}
+		return names
+	})
+}
 
 // Put adds or replaces a session.
 func (t *Table) Put(r *keyed.Row[Session]) {
