@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/adminapi"
@@ -177,6 +178,9 @@ type listRetained struct {
 
 // Run lists the retained messages.
 func (l *listRetained) Run(ctx context.Context, std Streams) error {
+	if strings.ContainsAny(l.Filter, "+#") {
+		return usageErrorf("no topic contains + or #; give a part of a topic, such as sensors/")
+	}
 	var rows []retainedRow
 	if err := l.fetch(ctx, std, mqttRetained, url.Values{"search": {l.Filter}}, &rows); err != nil || l.JSON {
 		return err

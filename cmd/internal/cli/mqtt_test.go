@@ -34,6 +34,7 @@ func TestMQTTCommands(t *testing.T) {
 	expectOutput(t, "mqtt sessions show --json "+id, 0, `"client_id": "a\u001b\b\u009b"`)
 	expectOutput(t, "list connections", 0, "MQTT 5-0")
 	expectOutput(t, "mqtt retained list %2f", 0, "-a//%2F  1    4")
+	expectOutput(t, "mqtt retained list a/#", 2, "no topic contains")
 	expectOutput(t, "mqtt retained list --vhost v", 1, "no virtual host v")
 	expectOutput(t, "mqtt retained show ..", 0, "\xff\n")
 	expectOutput(t, "mqtt retained show -- -a//%2F", 0, "text\n")
