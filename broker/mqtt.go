@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -47,6 +48,7 @@ func (s *Session) runMQTT(ctx context.Context, r *link.MQTTCommand) (_ *fsm.MQTT
 
 func (s *Session) connectMQTT(ctx context.Context, c fsm.ConnectMQTT) (*fsm.MQTTSessionInfo, error) {
 	c.Owner, c.Vhost, c.Client = s.ID, s.Vhost.Number, s.mqttID
+	c.User, c.AnyUser = s.Client.User, s.access().Allows(auth.Configure, topic.SessionQueue(c.Client))
 	if w := &c.Will; w.Topic != "" {
 		if err := s.permitRouting(topic.Exchange, topic.Key(w.Topic), w.Properties); err != nil {
 			return nil, err
@@ -104,6 +106,19 @@ func (s *Session) permitMQTTSession(info *fsm.MQTTSessionInfo, resumes bool) (er
 func (s *Session) permitMQTTFilter(filter string) error {
 	b := Binding{Kind: fsm.ToQueue, Destination: topic.Queue(s.mqttID, filter), Source: topic.Exchange, Key: topic.BindingKey(filter)}
 	return firstError(s.permitQueue(auth.Configure, b.Destination), s.permitQueue(auth.Read, b.Destination), s.permitBinding(&b))
+}
+
+// mayReadTopics reports whether the user may still read the filters of an MQTT consumer. The tag of a
+// shared subscription's consumer is its filter.
+func (s *Session) mayReadTopics(tag string) bool {
+	refused := func(x fsm.MQTTSubscription) bool {
+		return s.permitTopic(auth.Read, topic.Exchange, topic.BindingKey(x.Filter)) != nil
+	}
+	info := fsm.MQTTSessionInfo{Subscriptions: []fsm.MQTTSubscription{{Filter: tag}}}
+	if !topic.IsShared(tag) {
+		info, _ = s.machine.MQTTSession(s.Vhost.Number, s.mqttID)
+	}
+	return s.access().Allows(auth.Read, topic.Exchange) && !slices.ContainsFunc(info.Subscriptions, refused)
 }
 
 // permitConsuming also keeps other clients from the queue of an MQTT session.

@@ -18,10 +18,11 @@ func (s *Session) revokeUnreadable(notify bool, deadline time.Time) bool {
 	}
 	for _, ch := range s.listChannels() {
 		for _, c := range ch.joinedConsumers() {
-			if !deadline.IsZero() && time.Now().After(deadline) || s.leadership.context.Err() != nil {
+			// One MQTT consumer may have a thousand filters.
+			if !deadline.IsZero() && (s.mqttID != "" || time.Now().After(deadline)) || s.leadership.context.Err() != nil {
 				return false
 			}
-			if !s.access().Allows(auth.Read, c.Dispatcher.Queue().Name) {
+			if !c.mayRead() {
 				ch.revoke(c, notify)
 			}
 		}
@@ -69,11 +70,16 @@ func (l *leadership) checkAdopted(consumers []*consumer) {
 		if l.context.Err() != nil {
 			return
 		}
-		if ch := c.channel; !ch.session.access().Allows(auth.Read, c.Dispatcher.Queue().Name) {
-			ch.revoke(c, true)
+		if !c.mayRead() {
+			c.channel.revoke(c, true)
 		}
 		c.Dispatcher.Resume()
 	}
+}
+
+func (c *consumer) mayRead() bool {
+	s := c.channel.session
+	return s.access().Allows(auth.Read, c.Dispatcher.Queue().Name) && (s.mqttID == "" || s.mayReadTopics(c.tag))
 }
 
 func (ch *Channel) joinedConsumers() (list []*consumer) {

@@ -35,6 +35,7 @@ func (s *state) applyPublishMQTT(c *PublishMQTT) Result {
 			if r = s.applyTransaction(&Transaction{Operations: []Command{p}}); r.Code == OK {
 				r = r.Parts[0]
 			}
+			r.Message = strings.Replace(r.Message, "the transaction's messages", "the message", 1)
 		}
 		if c.Retain && !r.Duplicate && (r.Code == OK || r.Routed > 0) {
 			s.putRetained(p)

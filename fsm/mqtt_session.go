@@ -73,6 +73,9 @@ func (s *state) connected(c *ConnectMQTT) mqttsession.Session {
 		m = *old
 		m.Resumed = true
 	}
+	if m.User != c.User { // another user's packet IDs would suppress this one's messages
+		m.User, m.Inbound = strings.Clone(c.User), nil
+	}
 	m.Expiry = c.Expiry
 	m.SetOwner(c.Owner, s.clock)
 	m.SetWill(c.Will)
@@ -85,12 +88,15 @@ func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
 	if _, repeated := s.mqttSessions.OwnedBy(c.Owner); repeated {
 		return Result{}
 	}
-	m := s.connected(c)
+	m, old := s.connected(c), s.mqttSessions.Get(c.Vhost, c.Client)
 	switch {
 	case s.vhosts[c.Vhost] == nil:
 		return noVhost(c.Vhost)
 	case !s.isRecorded(c.Owner):
 		return refuse(NotAllowed, "the connection has ended")
+	case old != nil && old.User != c.User && !c.AnyUser && !s.hasPassed(old.Ends()):
+		return refuse(AccessRefused, "another user has a session with this client ID; taking it over needs the configure "+
+			"permission on queue '%s'", mqtt.SessionQueue(c.Client))
 	case !m.Valid():
 		return refuse(PreconditionFailed, "the client ID or the will is invalid")
 	}

@@ -14,7 +14,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
@@ -39,7 +38,7 @@ func run(t *testing.T, test func(c *cluster), configure ...func(*server.Config))
 		c := &cluster{T: t}
 		c.Cluster = webtest.Start(t, append(configure, nodetest.WithMQTT, func(config *server.Config) {
 			config.AMQPAddr = config.Cluster.NodeID + ":5672"
-			config.Broker.Watermarks = broker.Watermarks{MaxMemory: memoryLimit, MemoryUsed: c.memory.Load}
+			config.Broker.Watermarks.MaxMemory, config.Broker.Watermarks.MemoryUsed = memoryLimit, c.memory.Load
 		})...)
 		c.Net.Delay(nodetest.Latency)
 		c.AwaitFeatureLevel()

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
 
@@ -76,6 +78,60 @@ func TestPermissions(t *testing.T) {
 		c.api().Permit("%2F", "u", names, names, "")
 		k.expect("DISCONNECT 0x87, closed")
 	})
+}
+
+func TestSessionWithoutAQueueBelongsToItsUser(t *testing.T) {
+	run(t, func(c *cluster) {
+		for _, user := range []string{"meter", "other"} {
+			c.api().PutUser(user, "")
+			c.api().Permit("%2F", user, "", "amq.topic", "")
+		}
+		s, k := c.connect("s").subscribe("t", 0), c.connect("k", as("meter"), persistent)
+		c.dial("k", as("other"), persistent).expect("CONNACK 0x87, closed").because("another user")
+		c.dial("k", as("other"), clean).expect("CONNACK 0x87, closed")
+		k.publish("t", 2, "a").expect("PUBREC 1")
+		c.dial("k", as("meter"), persistent).expect("CONNACK present").publish("t", 2, "a").expect("PUBREC 1")
+		c.dial("k", persistent).expect("CONNACK present").publish("t", 2, "b").expect("PUBREC 1")
+		s.expect("t=a, t=b")
+	})
+}
+
+func TestRevokedTopicEndsItsSubscribers(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.api().PutUser("u", "")
+		c.api().Permit("%2F", "u", ".*", ".*", ".*")
+		own, shared := c.connect("own", as("u")).subscribe("a", 0).subscribe("b", 0), c.connect("shared", as("u")).subscribe("$share/g/b", 0)
+		kept := c.connect("kept", as("u")).subscribe("a", 0).subscribe("$share/g/a", 0)
+		c.api().Must("PUT", "/api/topic-permissions/%2F/u", `{"exchange":"amq.topic","write":"","read":"^a$"}`)
+		own.expect("DISCONNECT 0x87, closed")
+		shared.expect("DISCONNECT 0x87, closed")
+		kept.expect("")
+		c.api().Permit("%2F", "u", ".*", ".*", "^mqtt-")
+		kept.expect("DISCONNECT 0x87, closed")
+	})
+}
+
+func TestIncompletePacketsDelayOnlyTheirVhost(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.api().Must("PUT", "/api/vhosts/other", "{}")
+		c.api().Permit("other", webtest.Root, ".*", ".*", ".*")
+		node, body := on(c.Followers()[0]), strings.Repeat("m", 1_000_000)
+		packet := mqtt.Append(nil, mqtt.V5, &mqtt.Packet{Type: mqtt.Publish, Message: mqtt.Message{Topic: "t", Payload: []byte(body)}})
+		var stalled []*client
+		for range 9 { // the last one exceeds the limit
+			k := c.connect("", node)
+			_, _ = k.socket.Write(packet[:len(packet)-1])
+			stalled = append(stalled, k)
+		}
+		large := c.connect("large", node)
+		go large.publish("t", 1, body)
+		c.connect("small", node).publish("t", 1, "m").expect("PUBACK 1 0x10")
+		c.connect("k", node, as("other:"+webtest.Root)).publish("t", 1, body).expect("PUBACK 1 0x10")
+		large.expect("")
+		pass(12 * time.Second)
+		large.expect("PUBACK 1 0x10")
+		stalled[0].expect("DISCONNECT 0x97, closed").because("incomplete")
+	}, func(c *server.Config) { c.Broker.Watermarks.Budget = 32 << 20 })
 }
 
 func TestNothingIsAcknowledgedBeyondALimit(t *testing.T) {

@@ -2,8 +2,8 @@ package link
 
 import "github.com/warrenmq/warren/fsm"
 
-// MQTTCommand holds one command on the connection's MQTT session. The leader sets its owner, vhost
-// and client ID.
+// MQTTCommand holds one command on the connection's MQTT session. The leader sets its owner, vhost,
+// user and client ID.
 type MQTTCommand struct {
 	_msgpack struct{} `msgpack:",omitempty"` //lint:ignore U1000 read by the encoder
 

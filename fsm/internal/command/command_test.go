@@ -50,7 +50,7 @@ func samples() []Command {
 		&Steps{[]Step{{s, 1 << 33, 0, 300}, {Session{2, 1}, 1, 300, 1}}}, &Steps{},
 		&PutCursor{9, "c", 300, true}, &AdvanceCursor{9, "c", 10, 1 << 33}, &DeleteCursor{9, "c"},
 		&Annotate{9, 300, 2, []byte("\x03x-aV")},
-		&ConnectMQTT{s, 1, "c", true, 300, MQTTWill{Topic: "t", Properties: []byte{0, 0}, Body: []byte("b"), Retain: true, Delay: 5}},
+		&ConnectMQTT{s, 1, "c", true, 300, MQTTWill{Topic: "t", Properties: []byte{0, 0}, Body: []byte("b"), Retain: true, Delay: 5}, "u", true},
 		&DisconnectMQTT{s, 300, true}, &UnsubscribeMQTT{s, "a/#"}, &DeleteMQTTSession{1, "c", true}, &DeleteRetained{1, "t", true},
 		&SubscribeMQTT{s, MQTTSubscription{Filter: "a/#", QoS: 2, ID: 300, NoLocal: true}, true},
 		&PublishMQTT{s, 300, true, Publish{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}},

@@ -41,21 +41,25 @@ type ConnectMQTT struct {
 	Clean  bool
 	Expiry uint32 // seconds
 	Will   MQTTWill
+
+	User    string
+	AnyUser bool // otherwise another user's session is AccessRefused
 }
 
 func (ConnectMQTT) opcode() Opcode { return OpConnectMQTT }
 
 func (c ConnectMQTT) appendTo(b []byte) []byte {
-	b = wire.AppendString(wire.AppendUint(appendSession(wire.AppendArray(b, 11), c.Owner), c.Vhost), c.Client)
+	b = wire.AppendString(wire.AppendUint(appendSession(wire.AppendArray(b, 13), c.Owner), c.Vhost), c.Client)
 	b = wire.AppendString(wire.AppendUint(wire.AppendBool(b, c.Clean), uint64(c.Expiry)), c.Will.Topic)
 	b = wire.AppendBin(wire.AppendBin(b, c.Will.Properties), c.Will.Body)
-	return wire.AppendUint(wire.AppendBool(b, c.Will.Retain), uint64(c.Will.Delay))
+	b = wire.AppendUint(wire.AppendBool(b, c.Will.Retain), uint64(c.Will.Delay))
+	return wire.AppendBool(wire.AppendString(b, c.User), c.AnyUser)
 }
 
 func decodeConnectMQTT(d *Decoder) Command {
-	d.ExpectArray(11)
+	d.ExpectArray(13)
 	return &ConnectMQTT{d.session(), d.Uint(), d.Str(), d.Bool(), d.Uint32(),
-		MQTTWill{Topic: d.Str(), Properties: d.Bin(), Body: d.Bin(), Retain: d.Bool(), Delay: d.Uint32()}}
+		MQTTWill{Topic: d.Str(), Properties: d.Bin(), Body: d.Bin(), Retain: d.Bool(), Delay: d.Uint32()}, d.Str(), d.Bool()}
 }
 
 // DisconnectMQTT prepares a session for the end of its connection, which ClientGone records.

@@ -48,6 +48,7 @@ type Session struct {
 
 	Vhost                  uint64
 	Client                 string
+	User                   string // of its last connection
 	OwnerTerm, OwnerNumber uint64 // the connection; 0 if there is none
 	Resumed                bool   // the session existed before its last connection
 	Since                  int64  // when that connection began or ended, in Unix ms
@@ -103,7 +104,7 @@ func (s Session) PostponeWill(now int64) (_ Session, ok bool) {
 		if s.Queue == s.Vhost {
 			return s, false
 		}
-		s = Session{Vhost: s.Vhost, Client: s.Client, Since: now, Expiry: willPatience, Queue: s.Vhost, Will: s.Will}
+		s = Session{Vhost: s.Vhost, Client: s.Client, User: s.User, Since: now, Expiry: willPatience, Queue: s.Vhost, Will: s.Will}
 	}
 	s.Will.Delay, s.hash = uint32(min((now-s.Since)/1000+willRetry, math.MaxUint32)), 0
 	return s, true
@@ -145,7 +146,7 @@ func (s Session) Row() *keyed.Row[Session] {
 			s.memory += subscriptionOverhead + 2*uint64(len(x.Filter))
 		}
 	}
-	h := digest.Bools(digest.String(s.hash, s.Client), s.Resumed)
+	h := digest.Bools(digest.String(digest.String(s.hash, s.Client), s.User), s.Resumed)
 	for _, n := range [...]uint64{s.Vhost, s.OwnerTerm, s.OwnerNumber, uint64(s.Since), uint64(s.Expiry), s.Queue} {
 		h = digest.Mix(h, n)
 	}
@@ -156,7 +157,7 @@ func (s Session) Row() *keyed.Row[Session] {
 		}
 	}
 	return &keyed.Row[Session]{Name: s.Client, Due: s.Due(), Hash: h, Value: s,
-		Usage: keyed.Usage{keyed.Count: 1, keyed.Memory: s.memory + 2*ids, willBytes: will, packetIDBytes: ids}}
+		Usage: keyed.Usage{keyed.Count: 1, keyed.Memory: s.memory + 2*(ids+uint64(len(s.User))), willBytes: will, packetIDBytes: ids}}
 }
 
 // ValidSubscription reports whether a session can have a subscription.
