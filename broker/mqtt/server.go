@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"runtime"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
@@ -43,11 +44,16 @@ func NewServer(c Config) *Server {
 	return s
 }
 
-// Serve accepts clients, within the node's socket limit, until the caller closes l.
+// Serve accepts clients, within the node's socket limit, until the caller closes l. It takes one per
+// CPU and millisecond, so that a crowd waits in the kernel and not ahead of the node's other work.
 func (s *Server) Serve(l net.Listener) {
+	accepted, batch := 0, runtime.GOMAXPROCS(0)
 	s.acceptor.Accept(l, func(socket net.Conn) {
 		if s.acceptor.Track(socket, func() {}) {
 			go s.serve(socket)
+		}
+		if accepted++; accepted%batch == 0 {
+			time.Sleep(time.Millisecond)
 		}
 	})
 }
