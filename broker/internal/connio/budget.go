@@ -95,6 +95,12 @@ func (b *Budget) reservedBy(vhost string) *atomic.Int64 {
 	return &b.vhosts[h.Sum32()%uint32(len(b.vhosts))]
 }
 
+// isOverrunBy reports whether the buffers hold more than deliveries explain, and a connection's vhost
+// alone exceeds the limit. b and o may be nil.
+func (b *Budget) isOverrunBy(o *Owner) bool {
+	return b != nil && o != nil && b.bytes.Load() > 2*b.limit && b.reservedBy(o.Vhost).Load() > b.limit
+}
+
 // exceededByOther reports whether a vhost holds little, and the limit is exceeded only because of the
 // vhost that holds the most.
 func (b *Budget) exceededByOther(vhost string) bool {

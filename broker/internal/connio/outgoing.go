@@ -189,17 +189,19 @@ func (o *Outgoing) Buffered() int {
 	return o.waiting()
 }
 
-// WaitForRoom blocks while the buffer is at its hard limit, so that a client must read before it
-// can request more. It returns early when done is closed.
+// WaitForRoom blocks while the buffer is at its hard limit, or its vhost's buffers are, so that a
+// client must read before it can request more. It returns early when done is closed.
 func (o *Outgoing) WaitForRoom(done <-chan struct{}) {
 	for {
 		o.mu.Lock()
-		full, written := !o.closed && o.waiting() >= MaxBuffered, o.written
+		full := !o.closed && (o.waiting() >= MaxBuffered || len(o.buf) >= 2*minBuffered && o.budget.isOverrunBy(o.owner))
+		written := o.written
 		o.mu.Unlock()
 		if !full {
 			return
 		}
 		select {
+		case <-time.After(time.Second): // other connections may have freed the budget
 		case <-written:
 		case <-done:
 			return

@@ -183,3 +183,32 @@ func TestSlowClientsShareMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestUnreadAnswersStopOnlyTheirVhostsReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 4 << 20
+		budget := NewBudget(limit)
+		request := func(vhost string) *Outgoing {
+			o := NewOutgoing(nil, budget, nil)
+			SetOwner(o, &Owner{Vhost: vhost})
+			go func() {
+				for ; t.Context().Err() == nil; o.WaitForRoom(t.Context().Done()) {
+					o.Append(func(b []byte) []byte { return append(b, make([]byte, minBuffered)...) })
+					time.Sleep(time.Millisecond)
+				}
+			}()
+			return o
+		}
+		for range 20 {
+			request("flood")
+		}
+		time.Sleep(time.Second)
+		if used := budget.Used(); used > 3*limit {
+			t.Errorf("the connections hold %d bytes with a budget of %d", used, limit)
+		}
+		other := request("other")
+		if time.Sleep(time.Second); other.Buffered() != MaxBuffered {
+			t.Errorf("another vhost's connection was stopped at %d bytes", other.Buffered())
+		}
+	})
+}
