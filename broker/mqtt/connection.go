@@ -112,6 +112,8 @@ func (n *connection) serve(p *mqtt.Packet) error {
 // close lets the packets so far take effect, releases the session, and then tells the client the cause.
 func (n *connection) close(cause error) {
 	e := n.closingError(cause)
+	n.reader, n.BeforeRead = nil, nil // frees an incomplete packet
+	n.ReportBuffered(0)
 	if n.session != nil {
 		n.pause(true)
 		n.session.Flush()
@@ -147,7 +149,7 @@ func (n *connection) closingError(cause error) *mqtt.Error {
 			e.Reason = mqtt.SessionTakenOver
 		}
 	} else if broker.AsError(cause).Code == frontend.Forced {
-		if e.Reason = mqtt.ServerShuttingDown; strings.HasSuffix(e.Text, frontend.Stalled) {
+		if e.Reason = mqtt.ServerShuttingDown; strings.HasSuffix(e.Text, frontend.TooManyPartials) {
 			e.Reason = mqtt.QuotaExceeded
 		}
 	} else {

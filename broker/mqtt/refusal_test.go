@@ -128,10 +128,17 @@ func TestIncompletePacketsDelayOnlyTheirVhost(t *testing.T) {
 		c.connect("small", node).publish("t", 1, "m").expect("PUBACK 1 0x10")
 		c.connect("k", node, as("other:"+webtest.Root)).publish("t", 1, body).expect("PUBACK 1 0x10")
 		large.expect("")
+		var last *client
+		for range 32 { // too many wait
+			last = c.dial("", node)
+			go last.publish("t", 0, body[:100_000])
+			pass(50 * time.Millisecond)
+		}
+		last.expect("CONNACK, DISCONNECT 0x97, closed")
 		pass(12 * time.Second)
 		large.expect("PUBACK 1 0x10")
 		stalled[0].expect("DISCONNECT 0x97, closed").because("incomplete")
-	}, func(c *server.Config) { c.Broker.Watermarks.Budget = 32 << 20 })
+	}, func(c *server.Config) { c.Broker.Watermarks.Budget = 64 << 20 })
 }
 
 func TestNothingIsAcknowledgedBeyondALimit(t *testing.T) {

@@ -11,23 +11,27 @@ const (
 	partialUnit = 64 << 10
 	// partialTimeout is how long a client may take to send one unit while others wait.
 	partialTimeout = 10 * time.Second
+	// waiterBytes is what a connection may have allocated by the time it has to wait.
+	waiterBytes = 256 << 10
 )
 
 // Partials limits the memory of each vhost's incomplete messages on a node, so that they do not raise
 // the alarm for all vhosts. Safe for concurrent use.
 type Partials struct {
 	Limit uint64 // bytes per vhost; 0 for none
+	// IsShared reports whether there are several vhosts. Limit then also bounds the connections that wait.
+	IsShared func() bool
 
 	mu     sync.Mutex
 	vhosts map[string]*vhostPartials
 }
 
 type vhostPartials struct {
-	units    int
-	accounts map[*Partial]struct{} // those with units
-	exempt   *Partial              // may exceed the limit, so that some message is always completed
-	line     chan struct{}         // capacity 1; held by the first of the accounts that wait
-	released chan struct{}         // capacity 1
+	units, waiting int
+	accounts       map[*Partial]struct{} // those with units
+	exempt         *Partial              // may exceed the limit, so that some message is always completed
+	line           chan struct{}         // capacity 1; held by the first of the accounts that wait
+	released       chan struct{}         // capacity 1
 }
 
 // Partial is one connection's account, which only its reader may use. nil has no limit.
@@ -61,9 +65,15 @@ func (a *Partial) BeginRead(ctx context.Context, bytes int) {
 	defer a.all.mu.Unlock()
 	if change := bytes/partialUnit - a.units; change != 0 {
 		if v := a.add(change); change > 0 && a.mustWait(v) {
-			a.all.mu.Unlock()
-			a.wait(ctx, v)
+			v.waiting++
+			tooMany := uint64(v.waiting)*waiterBytes > a.all.Limit
+			if a.all.mu.Unlock(); tooMany && a.all.IsShared() {
+				a.evict()
+			} else {
+				a.wait(ctx, v)
+			}
 			a.all.mu.Lock()
+			v.waiting--
 		}
 	}
 	a.reading = time.Now()

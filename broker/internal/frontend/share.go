@@ -2,8 +2,8 @@ package frontend
 
 import "github.com/warrenmq/warren/broker/internal/connio"
 
-// Stalled is the reason for closing a client that does not complete a message.
-const Stalled = "an incomplete message has stalled while other clients of the vhost wait for its memory"
+// TooManyPartials is the reason for closing a client whose incomplete message has no room.
+const TooManyPartials = "the vhost's incomplete messages exceed their share of this node's memory"
 
 // ClaimSocket charges the socket to a vhost or, if that is "", to the user, and then calls open. It
 // replaces an earlier claim. After an error, the socket may be closed in favor of a new one, as during
@@ -24,7 +24,7 @@ func (c *Conn) ClaimSocket(vhost, user string, open func() error) (err error) {
 	}
 	b.Greeted(c.socket.Conn)
 	connio.SetOwner(c.Out, &connio.Owner{Vhost: vhost, Evict: c.evict})
-	c.partial = connio.NewPartial(c.Out, vhost, func() { c.interrupt(errorf(Forced, Stalled)) })
+	c.partial = connio.NewPartial(c.Out, vhost, func() { c.interrupt(errorf(Forced, TooManyPartials)) })
 	return nil
 }
 
