@@ -33,6 +33,7 @@ func (r *Reader) Buffered() int { return len(r.in.data) }
 // Next skips any unread payload and decodes a packet. Strings are copies, whereas byte slices are valid
 // only until Next is called again. Invalid input gives an *Error; other errors are the source's.
 func (r *Reader) Next(p *Packet) error {
+	*p = Packet{} // or an idle connection would keep the buffer of its last packet
 	for {
 		skip := min(r.pending, len(r.in.data))
 		r.in.data, r.pending = r.in.data[skip:], r.pending-skip

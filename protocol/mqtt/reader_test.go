@@ -64,16 +64,19 @@ func TestOnlyAPayloadMayExceedMaxBuffered(t *testing.T) {
 
 func TestBufferFollowsArrivals(t *testing.T) {
 	var source bytes.Buffer
-	r, large := readerOf(V5, &source), publishOf(1<<20)
+	r, large, p := readerOf(V5, &source), publishOf(1<<20), new(Packet)
 	for _, step := range []struct {
 		arrives         []byte
 		err             error
 		buffered, space int
 	}{{large[:9], io.ErrUnexpectedEOF, 9, idleBuffer}, {large[9:], nil, 0, 2 << 20}, {nil, io.EOF, 0, idleBuffer}} {
 		source.Write(step.arrives)
-		if err := r.Next(new(Packet)); err != step.err || r.Buffered() != step.buffered || len(*r.in.space) != step.space {
+		if err := r.Next(p); err != step.err || r.Buffered() != step.buffered || len(*r.in.space) != step.space {
 			t.Errorf("after %d more bytes: %v, with %d of %d bytes in use", len(step.arrives), err, r.Buffered(), len(*r.in.space))
 		}
+	}
+	if p.Payload != nil {
+		t.Error("the packet keeps the large buffer in memory")
 	}
 }
 
