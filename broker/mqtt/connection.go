@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"errors"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +17,9 @@ import (
 
 // lingerTimeout lets a client read the last packet, which a reset for unread input could destroy.
 const lingerTimeout = 2 * time.Second
+
+// yieldEvery keeps a flood of packets that need no waiting, such as pings, from delaying other clients.
+const yieldEvery = 512
 
 // connection is the server side of one connection.
 type connection struct {
@@ -70,7 +74,10 @@ func (n *connection) run() {
 	if err == nil {
 		err = n.connect(&p)
 	}
-	for err == nil {
+	for packets := 1; err == nil; packets++ {
+		if packets%yieldEvery == 0 {
+			runtime.Gosched()
+		}
 		if err = n.reader.Next(&p); err == nil {
 			err = n.serve(&p)
 		}
