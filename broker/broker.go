@@ -194,8 +194,8 @@ func New(c Config) *Broker {
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
 	if c.Watermarks.Budget > 0 {
 		b.outgoing.Large = largebody.NewDeliveryPool(b.flow)
-		b.outgoing.Partials.Limit = c.Watermarks.Budget / 8
-		b.outgoing.Partials.IsShared = func() bool { return len(b.machine.Vhosts()) > 1 }
+		b.waiting.Partials.Limit = c.Watermarks.Budget / 8
+		b.waiting.Partials.IsShared = func() bool { return len(b.machine.Vhosts()) > 1 }
 	}
 	return b
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/bodypool"
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -75,7 +76,9 @@ func (c *channel) readContent(f amqp091.Frame) error {
 			return c.failContent(err)
 		}
 	case f.Type == amqp091.FrameHeader:
-		n.reservation.reserve(m)
+		if m.Size > bodypool.MinBytes && n.MayPreallocate() {
+			n.reservation.reserve(m)
+		}
 	// Replies sent through direct reply-to bypass the Raft log, so they are buffered whole instead
 	// of being sent in parts.
 	case broker.IsReply(m.exchange, m.key) && n.partialBytes <= maxPartialBytes+int(m.MaxBytes):

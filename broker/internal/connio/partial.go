@@ -3,6 +3,7 @@ package connio
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,7 +17,8 @@ const (
 )
 
 // Partials limits the memory of each vhost's incomplete messages on a node, so that they do not raise
-// the alarm for all vhosts. Safe for concurrent use.
+// the alarm for all vhosts. It also stops them while as many complete ones wait, which could otherwise
+// sustain the alarm that they wait for. Safe for concurrent use.
 type Partials struct {
 	Limit uint64 // bytes per vhost; 0 for none
 	// IsShared reports whether there are several vhosts. Limit then also bounds the connections that wait.
@@ -36,9 +38,10 @@ type vhostPartials struct {
 
 // Partial is one connection's account, which only its reader may use. nil has no limit.
 type Partial struct {
-	all   *Partials
-	vhost string
-	evict func()
+	all    *Partials
+	vhost  string
+	queued *atomic.Int64 // bytes of the vhost's waiting requests
+	evict  func()
 
 	// The reader writes these fields with all.mu held.
 	units   int
@@ -47,12 +50,12 @@ type Partial struct {
 	spent   time.Duration // in earlier reads since the change
 }
 
-// NewPartial returns an empty account for o's connection. evict closes that, and must not block.
-func NewPartial(o *Outgoing, vhost string, evict func()) *Partial {
-	if o.budget == nil || o.budget.Partials.Limit == 0 {
+// NewPartial returns an empty account for w's connection. evict closes that, and must not block.
+func NewPartial(w *Waiting, vhost string, evict func()) *Partial {
+	if w.budget == nil || w.budget.Partials.Limit == 0 {
 		return nil
 	}
-	return &Partial{all: &o.budget.Partials, vhost: vhost, evict: evict}
+	return &Partial{all: &w.budget.Partials, vhost: vhost, queued: w.join(vhost), evict: evict}
 }
 
 // BeginRead records the bytes that the connection holds. If they have grown, it waits until the vhost
@@ -77,6 +80,17 @@ func (a *Partial) BeginRead(ctx context.Context, bytes int) {
 		}
 	}
 	a.reading = time.Now()
+}
+
+// HasRoom reports whether the connection may allocate memory for bytes that have not arrived.
+func (a *Partial) HasRoom() bool {
+	if a == nil {
+		return true
+	}
+	a.all.mu.Lock()
+	defer a.all.mu.Unlock()
+	v := a.all.vhosts[a.vhost]
+	return v == nil || uint64(v.units)*partialUnit < a.all.Limit/2
 }
 
 // EndRead stops the client's time, which does not run while the node is busy with its requests.
@@ -118,8 +132,10 @@ func (a *Partial) add(change int) *vhostPartials {
 }
 
 func (a *Partial) mustWait(v *vhostPartials) bool {
-	return uint64(v.units)*partialUnit > a.all.Limit && v.exempt != a
+	return a.all.isFull(v) && v.exempt != a || uint64(a.queued.Load()) > a.all.Limit
 }
+
+func (p *Partials) isFull(v *vhostPartials) bool { return uint64(v.units)*partialUnit > p.Limit }
 
 func (a *Partial) wait(ctx context.Context, v *vhostPartials) {
 	select {
@@ -128,7 +144,7 @@ func (a *Partial) wait(ctx context.Context, v *vhostPartials) {
 	case <-ctx.Done():
 		return
 	}
-	tick := time.NewTicker(time.Second)
+	tick := time.NewTicker(ReserveRetry)
 	defer tick.Stop()
 	for !a.admit(v) && ctx.Err() == nil {
 		select {
@@ -143,7 +159,7 @@ func (a *Partial) wait(ctx context.Context, v *vhostPartials) {
 func (a *Partial) admit(v *vhostPartials) bool {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
-	if a.mustWait(v) && (v.exempt == nil || time.Since(v.exempt.changed) > partialTimeout) {
+	if a.all.isFull(v) && (v.exempt == nil || time.Since(v.exempt.changed) > partialTimeout) {
 		v.exempt, a.changed = a, time.Now()
 	}
 	return !a.mustWait(v)
@@ -153,7 +169,7 @@ func (p *Partials) evictStalled(v *vhostPartials) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for a := range v.accounts {
-		if !a.reading.IsZero() && a.spent+time.Since(a.reading) >= partialTimeout {
+		if p.isFull(v) && !a.reading.IsZero() && a.spent+time.Since(a.reading) >= partialTimeout {
 			a.evict()
 		}
 	}

@@ -1,6 +1,9 @@
 package connio
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // Limits on requests that wait behind an earlier one. When they are reached, the connection's
 // socket is not read.
@@ -22,6 +25,7 @@ type Waiting struct {
 	mu    sync.Mutex
 	bytes int           // guarded by mu
 	freed chan struct{} // closed when bytes shrinks; nil without waiters; guarded by mu
+	vhost *atomic.Int64 // bytes of all connections of the vhost; may be nil; guarded by mu
 }
 
 // NewWaiting returns the memory account for a connection's queued requests. Their memory counts
@@ -58,6 +62,20 @@ func (w *Waiting) adjust(bytes int) {
 	if w.budget != nil {
 		w.budget.bytes.Add(int64(bytes))
 	}
+	if w.vhost != nil {
+		w.vhost.Add(int64(bytes))
+	}
+}
+
+// join adds an account that has a budget to the total of a vhost, which it returns.
+func (w *Waiting) join(vhost string) *atomic.Int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	bytes := w.bytes
+	w.adjust(-bytes)
+	w.vhost = w.budget.reservedBy(vhost)
+	w.adjust(bytes)
+	return w.vhost
 }
 
 func (w *Waiting) remove(bytes int) {

@@ -186,6 +186,9 @@ func (c *Conn) ReportBuffered(bytes int) {
 	}
 }
 
+// MayPreallocate reports whether the vhost has room for a whole body before it arrives.
+func (c *Conn) MayPreallocate() bool { return c.partial.HasRoom() }
+
 // Drained tells the session that the write buffer has capacity for deliveries again. A protocol calls
 // it, on any goroutine and without locks, after it has dropped withheld messages.
 func (c *Conn) Drained() {

@@ -1,0 +1,42 @@
+package connio
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestBlockedPublishesStopOnlyTheirVhostsLargeMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size, limit = 1 << 20, 4 << 20
+		budget := NewBudget(limit)
+		budget.Partials = Partials{Limit: limit, IsShared: func() bool { return false }}
+		publish := func(vhost string, blocked func()) {
+			w := NewWaiting(budget)
+			a := NewPartial(w, vhost, func() { t.Error("a client was closed for the node's delay") })
+			for bytes := 0; bytes <= size; bytes += partialUnit {
+				a.BeginRead(t.Context(), bytes)
+				time.Sleep(time.Millisecond)
+				a.EndRead()
+			}
+			w.add(size)
+			a.BeginRead(t.Context(), 0)
+			blocked()
+			w.remove(size)
+		}
+		var clients sync.WaitGroup
+		alarm := make(chan struct{})
+		for range 100 {
+			clients.Go(func() { publish("busy", func() { <-alarm }) })
+		}
+		if time.Sleep(time.Minute); budget.Used() > 2*limit {
+			t.Errorf("blocked publishes hold %d bytes with a limit of %d", budget.Used(), limit)
+		}
+		publish("other", func() {})
+		close(alarm)
+		if clients.Wait(); len(budget.Partials.vhosts) > 0 {
+			t.Error("a vhost is still charged")
+		}
+	})
+}
