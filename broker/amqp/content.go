@@ -60,8 +60,9 @@ func (c *channel) discardMessage() {
 func (c *channel) readContent(f amqp091.Frame) error {
 	m, n := &c.incoming, c.connection
 	before := len(m.Body)
+	n.partialBytes += int(f.Size) // which is allocated before it has arrived
 	complete, err := m.Take(n.reader, f)
-	n.partialBytes += len(m.Body) - before
+	n.partialBytes += len(m.Body) - before - int(f.Size)
 	if n.frameInArena {
 		n.frameInArena, m.inArena = false, true
 		n.incompleteInArenas++
