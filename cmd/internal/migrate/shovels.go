@@ -67,6 +67,7 @@ type shovels struct {
 	from   url.URL // the source's AMQP address, with credentials
 	window int
 	cursor string // see streams
+	leader string // the node in the last status; "" before the first
 }
 
 // start creates or replaces the shovel of a source queue.
@@ -136,6 +137,7 @@ func (s *shovels) statuses(ctx context.Context) (map[shovelID]shovelStatus, erro
 	}
 	own := map[shovelID]shovelStatus{}
 	for _, row := range rows {
+		s.leader = row.Node
 		if strings.HasPrefix(row.Name, shovelPrefix) {
 			own[row.shovelID] = row
 		}

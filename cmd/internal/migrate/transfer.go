@@ -370,6 +370,7 @@ func (t *transfer) begin(k *task, status shovelStatus) {
 		return
 	}
 	t.progress.Left -= k.left()
+	status.Node = cmp.Or(status.Node, t.shovels.leader) // which may fail before the shovel is first seen
 	k.turn = &turn{polls: k.from.AutoDelete, copies: k.from.isStream(), status: status, depth: k.depth,
 		quiet: quietTime << min(k.turns, maxTurns), progressed: time.Now()}
 	k.turn.quota = k.left()

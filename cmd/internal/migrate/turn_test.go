@@ -51,3 +51,14 @@ func TestTurn(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaderChangeBeforeAShovelIsFirstSeen(t *testing.T) {
+	for node, want := range map[string]bool{"old": false, "new": true} {
+		k := &task{from: &queue{}}
+		(&transfer{shovels: &shovels{leader: "old"}}).begin(k, shovelStatus{})
+		k.turn.count(shovelStatus{shovelID: shovelID{Name: "s"}, Node: node, State: "running", Forwarded: 5})
+		if k.turn.undercounted != want || k.turn.moved != 5 {
+			t.Errorf("on the %s leader: moved %d, undercounted %v", node, k.turn.moved, k.turn.undercounted)
+		}
+	}
+}
