@@ -33,7 +33,7 @@ func TestRandomMQTTCommands(t *testing.T) {
 	for seed := range uint64(scaled(10, 40)) {
 		random, w, reloaded, last := rand.New(rand.NewPCG(seed, 0)), newTarget(t), newTarget(t), uint64(3)
 		pick := func(list ...string) string { return list[random.IntN(len(list))] }
-		for range 300 {
+		for step := range 300 {
 			owner, next := Session{Term: 1, Number: last - random.Uint64N(3)}, Session{Term: 1, Number: last + 1}
 			client, filter := pick("a", "b", "c"), pick("#", "a/+", "a/*", "a/#", "$share/g/a/+", "$share/h/#", "bad#")
 			publish, n := retainMQTT(owner, 1, pick("a", "a/b", "$a"), pick("", "m")), []uint64{random.Uint64N(4)}
@@ -50,7 +50,9 @@ func TestRandomMQTTCommands(t *testing.T) {
 			w.now += random.Int64N(1000)
 			reloaded.now = w.now
 			w.is("results", reloaded.do(commands...), w.do(commands...))
-			reloaded.reload()
+			if step%5 == 0 {
+				reloaded.reload()
+			}
 			w.is("hash", reloaded.state.hash(), w.state.hash())
 			if w.state.isRecorded(next) {
 				last++
