@@ -27,6 +27,7 @@ type Budget struct {
 	// vhosts divides the buffers' part of reserved by a hash of the vhost, so that deliveries take no
 	// lock. Vhosts with the same hash count as one.
 	vhosts [1021]atomic.Int64
+	queued vhostBytes // of requests; see Waiting.join
 
 	// Large, which may be nil, bounds the bodies above LargeBody that Reserve admits. Set it before
 	// the first call.

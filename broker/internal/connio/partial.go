@@ -3,7 +3,6 @@ package connio
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -40,7 +39,7 @@ type vhostPartials struct {
 type Partial struct {
 	all    *Partials
 	vhost  string
-	queued *atomic.Int64 // bytes of the vhost's waiting requests
+	queued *vhostBytes // of waiting requests
 	evict  func()
 
 	// The reader writes these fields with all.mu held.
@@ -55,7 +54,8 @@ func NewPartial(w *Waiting, vhost string, evict func()) *Partial {
 	if w.budget == nil || w.budget.Partials.Limit == 0 {
 		return nil
 	}
-	return &Partial{all: &w.budget.Partials, vhost: vhost, queued: w.join(vhost), evict: evict}
+	w.join(vhost)
+	return &Partial{all: &w.budget.Partials, vhost: vhost, queued: &w.budget.queued, evict: evict}
 }
 
 // BeginRead records the bytes that the connection holds. If they have grown, it waits until the vhost
@@ -132,7 +132,7 @@ func (a *Partial) add(change int) *vhostPartials {
 }
 
 func (a *Partial) mustWait(v *vhostPartials) bool {
-	return a.all.isFull(v) && v.exempt != a || uint64(a.queued.Load()) > a.all.Limit
+	return a.all.isFull(v) && v.exempt != a || uint64(a.queued.of(a.vhost)) > a.all.Limit
 }
 
 func (p *Partials) isFull(v *vhostPartials) bool { return uint64(v.units)*partialUnit > p.Limit }

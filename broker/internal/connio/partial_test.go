@@ -1,6 +1,7 @@
 package connio
 
 import (
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -33,9 +34,17 @@ func TestBlockedPublishesStopOnlyTheirVhostsLargeMessages(t *testing.T) {
 		if time.Sleep(time.Minute); budget.Used() > 2*limit {
 			t.Errorf("blocked publishes hold %d bytes with a limit of %d", budget.Used(), limit)
 		}
-		publish("other", func() {})
+		other := "other"
+		for i := 0; budget.reservedBy(other) != budget.reservedBy("busy"); i++ { // a name with the same hash
+			other = strconv.Itoa(i)
+		}
+		if budget.queued.of(other) > 0 {
+			t.Error("another vhost is charged")
+		} else {
+			publish(other, func() {})
+		}
 		close(alarm)
-		if clients.Wait(); len(budget.Partials.vhosts) > 0 {
+		if clients.Wait(); len(budget.Partials.vhosts)+len(budget.queued.bytes) > 0 {
 			t.Error("a vhost is still charged")
 		}
 	})

@@ -1,9 +1,6 @@
 package connio
 
-import (
-	"sync"
-	"sync/atomic"
-)
+import "sync"
 
 // Limits on requests that wait behind an earlier one. When they are reached, the connection's
 // socket is not read.
@@ -25,7 +22,7 @@ type Waiting struct {
 	mu    sync.Mutex
 	bytes int           // guarded by mu
 	freed chan struct{} // closed when bytes shrinks; nil without waiters; guarded by mu
-	vhost *atomic.Int64 // bytes of all connections of the vhost; may be nil; guarded by mu
+	vhost string        // "" until join; guarded by mu
 }
 
 // NewWaiting returns the memory account for a connection's queued requests. Their memory counts
@@ -62,20 +59,43 @@ func (w *Waiting) adjust(bytes int) {
 	if w.budget != nil {
 		w.budget.bytes.Add(int64(bytes))
 	}
-	if w.vhost != nil {
-		w.vhost.Add(int64(bytes))
+	if w.vhost != "" && bytes != 0 {
+		w.budget.queued.add(w.vhost, bytes)
 	}
 }
 
-// join adds an account that has a budget to the total of a vhost, which it returns.
-func (w *Waiting) join(vhost string) *atomic.Int64 {
+// join adds an account that has a budget to the total of a vhost.
+func (w *Waiting) join(vhost string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	bytes := w.bytes
 	w.adjust(-bytes)
-	w.vhost = w.budget.reservedBy(vhost)
+	w.vhost = vhost
 	w.adjust(bytes)
-	return w.vhost
+}
+
+// vhostBytes counts bytes by vhost. The zero value is ready for concurrent use.
+type vhostBytes struct {
+	mu    sync.Mutex
+	bytes map[string]int
+}
+
+func (v *vhostBytes) add(vhost string, change int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.bytes == nil {
+		v.bytes = map[string]int{}
+	}
+	v.bytes[vhost] += change
+	if v.bytes[vhost] == 0 {
+		delete(v.bytes, vhost)
+	}
+}
+
+func (v *vhostBytes) of(vhost string) int {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.bytes[vhost]
 }
 
 func (w *Waiting) remove(bytes int) {
