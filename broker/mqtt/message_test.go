@@ -131,7 +131,7 @@ func TestUndeliverableMessageGoesToAnotherMemberOrIsDeadLettered(t *testing.T) {
 		dead.expect("dead=mmmmmmmm")
 
 		c.connect("own", limit).subscribe("#", 0) // which also gets its own dead letters
-		p.publish("u", 1, body)
+		p.post(mqtt.Message{Topic: "u", QoS: 1, Payload: []byte(body), Properties: mqtt.Properties{}.WithUser("k", "mqtt-subscription-")})
 		dead.expect("dead=mmmmmmmm")
 		c.equal(c.Leader().Machine().Totals().Messages, 0)
 	})

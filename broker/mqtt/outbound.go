@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/broker/internal/mqttconvert"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/mqtt"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -220,9 +221,22 @@ func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool)
 // reject has a message dead-lettered, unless its x-death header names an MQTT queue: it would circle.
 func (o *outbound) reject(d *delivery, cause *mqtt.Error) {
 	o.warn("rejected a message for an MQTT client", cause)
-	if !bytes.Contains(d.Properties, []byte(topic.QueuePrefix)) {
+	if !diedInMQTTQueue(d.Properties) {
 		d.outcome = fsm.Reject
 	}
+}
+
+func diedInMQTTQueue(properties []byte) bool {
+	header, _ := amqp091.PropertyBytes(properties).Headers().Lookup("x-death")
+	deaths, _ := header.Array()
+	for value := range deaths.All() {
+		death, _ := value.Table()
+		queue, _ := death.Lookup("queue")
+		if name, _ := queue.Text(); bytes.HasPrefix(name, []byte(topic.QueuePrefix)) {
+			return true
+		}
+	}
+	return false
 }
 
 // properties returns those of the message, its remaining lifetime and the subscription identifiers.
