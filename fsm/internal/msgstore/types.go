@@ -29,7 +29,7 @@ type Message struct {
 	// NotBefore is the time, in Unix ms, before which the message must not be redelivered. It is 0
 	// if there is no retry delay.
 	NotBefore int64
-	WithBCC   *[]byte // in MQTT's queues, the properties if they have that header
+	WithBCC   *[]byte // Properties before the BCC header was removed; nil without one, or outside MQTT's queues
 }
 
 // ExpiredAt reports whether the message has expired at time now, in Unix ms.
