@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -28,15 +29,21 @@ type usage struct {
 	heap                    uint64 // bytes
 }
 
+// storedFile matches log segments and message files, for each of which a node may keep one descriptor.
+// The name of a removed file has another suffix.
+var storedFile = regexp.MustCompile(`(/seg-[0-9a-f]+|\.messages|\.bodies)$`)
+
 func currentUsage() usage {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	fds, _ := os.ReadDir("/proc/self/fd")
-	// The store keeps a bounded number of linked segments open. A removed one has another suffix.
+	seen := map[string]bool{}
 	fds = slices.DeleteFunc(fds, func(fd os.DirEntry) bool {
 		name, _ := os.Readlink("/proc/self/fd/" + fd.Name())
-		return strings.HasSuffix(name, ".bodies")
+		first := !seen[name]
+		seen[name] = true
+		return first && storedFile.MatchString(name)
 	})
 	return usage{runtime.NumGoroutine(), len(fds), m.HeapAlloc}
 }
@@ -79,7 +86,7 @@ func (v *leakCheck) dial() *amqptest.Conn { return amqptest.Dial(v.t, v.address)
 func (v *leakCheck) verify() {
 	v.t.Helper()
 	v.roundTrip()
-	newFiles := 2 // the node may start a log segment, or open another Raft connection
+	newFiles := 2 // the node may open another Raft connection
 	if *via == "follower" {
 		newFiles *= 2 // the follower runs in this process too
 	}
