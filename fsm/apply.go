@@ -246,7 +246,9 @@ func (s *state) dispatch(c Command) Result {
 	case *PutParameter:
 		return s.applyPutParameter(c)
 	case *PutShovel:
-		return s.applyPutShovel(c)
+		return s.applyPutShovel(c, shovelComponent)
+	case *PutUpstream:
+		return s.applyPutShovel((*PutShovel)(c), upstreamComponent)
 	case *DeleteParameter:
 		return s.applyDeleteParameter(c)
 	case *Enqueue:

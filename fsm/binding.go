@@ -41,6 +41,7 @@ func (s *state) insertBinding(b *binding) {
 	e.vhost.catalog.addBinding(b)
 	s.charge(e.vhost, b.size(), 1)
 	e.from.Add(b, route.InSource)
+	s.noteFederated(e.policies, &e.bindingsVersion)
 	b.intoList().Add(b, route.InDestination)
 	e.index(b)
 	b.row = s.bindings.Add(b)
@@ -72,6 +73,7 @@ func (s *state) detachBinding(b *binding) {
 	delete(e.vhost.bindings, b.identity())
 	s.charge(e.vhost, b.size(), -1)
 	e.from.Remove(b, route.InSource)
+	s.noteFederated(e.policies, &e.bindingsVersion)
 	b.intoList().Remove(b, route.InDestination)
 	if moved := s.bindings.Remove(b.row); moved != nil {
 		moved.row = b.row

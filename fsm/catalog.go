@@ -15,6 +15,8 @@ type catalog struct {
 	exchanges ordered.List[exchange] // by name
 	bindings  ordered.List[binding]  // see compareBindings
 
+	federation uint64 // see Machine.FederationVersion
+
 	messages uint64
 	retained uint64 // the part of messages that is in streams
 	delayed  uint64 // without those that vhost.delayedByExchange counts

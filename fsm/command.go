@@ -63,6 +63,7 @@ type (
 	MarkNewCluster        = command.MarkNewCluster
 	PutVhostSettings      = command.PutVhostSettings
 	PutShovel             = command.PutShovel
+	PutUpstream           = command.PutUpstream
 	PutParameter          = command.PutParameter
 	DeleteParameter       = command.DeleteParameter
 	Enqueue               = command.Enqueue
@@ -156,6 +157,7 @@ const (
 	OpMarkNewCluster        = command.OpMarkNewCluster
 	OpPutVhostSettings      = command.OpPutVhostSettings
 	OpPutShovel             = command.OpPutShovel
+	OpPutUpstream           = command.OpPutUpstream
 	OpPutParameter          = command.OpPutParameter
 	OpDeleteParameter       = command.OpDeleteParameter
 	OpEnqueue               = command.OpEnqueue

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/hops"
 	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
@@ -12,10 +13,15 @@ func (s *state) insertExchange(e *exchange) {
 	fields, _ := table.Parse(e.arguments, nil)
 	e.routes = routingType(e.kind, fields)
 	e.hashing = newHashRouter(e.routes, fields)
+	if e.routes == federating {
+		limit, _ := hops.Parse(fields)
+		e.hops = &limit
+	}
 	e.policies = e.vhost.initialPolicy(e.number, e.policyTarget())
 	s.setExchangeRules(e)
 	e.vhost.exchanges[e.name] = e
 	e.vhost.catalog.addExchange(e)
+	s.noteFederated(e.policies, &e.vhost.catalog.federation)
 	s.chargeExchange(e, 1)
 	s.exchangesChanged = true
 	if !e.durable {
@@ -44,6 +50,8 @@ func (s *state) checkExchangeType(kind string) Result {
 		level = levelPluginExchanges
 	case localRandom:
 		level = LevelAMQP10
+	case federating:
+		level = LevelFederation
 	default:
 		return refuse(CommandInvalid, "unknown exchange type '%s'", kind)
 	}
@@ -64,6 +72,10 @@ func (s *state) checkExchangeArguments(kind string, arguments []table.Field) Res
 		return checkHashArguments(arguments)
 	case deduplicating:
 		return checkCacheArguments(arguments)
+	case federating:
+		if _, ok := hops.Parse(arguments); !ok {
+			return refuse(PreconditionFailed, "an exchange of type '%s' needs the integer argument 'x-max-hops'", federating)
+		}
 	}
 	return Result{}
 }
@@ -119,6 +131,9 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 	compared := exchangeArguments
 	if e.kind == delayedMessage {
 		compared = append([]string{"x-delayed-type"}, compared...)
+	}
+	if e.hops != nil {
+		compared = append([]string{"x-max-hops"}, compared...)
 	}
 	for _, name := range compared {
 		if f, was := table.Find(fields, name), table.Find(current, name); !sameArgument(f, was) {
@@ -206,6 +221,7 @@ func (s *state) removeExchange(e *exchange) {
 	s.exchangesChanged = true
 	delete(e.vhost.exchanges, e.name)
 	e.vhost.catalog.removeExchange(e)
+	s.noteFederated(e.policies, &e.vhost.catalog.federation)
 	s.chargeExchange(e, -1)
 	if !e.durable {
 		s.drop.exchanges.Remove(e.transient)

@@ -37,6 +37,7 @@ var featureLevels = []featureLevel{
 	11: {imageVersion: 13, hashVersion: 14},
 	12: {imageVersion: 14, hashVersion: 15},
 	13: {imageVersion: 15, hashVersion: 16},
+	14: {imageVersion: 16, hashVersion: 17},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From

@@ -56,6 +56,7 @@ type image struct {
 	v11 sectionV11 // and for version 11
 	v14 sectionV14 // and for version 14; versions 12 and 13 add none
 	v15 sectionV15 // and for version 15
+	v16 sectionV16
 }
 
 type bootImage struct {
@@ -198,7 +199,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
 	i.v10, i.v11.Matches = s.sectionV10(), s.matchesImages()
 	i.v11.Limits = s.limitImages()
-	i.v11.Shovels = s.shovels.images()
+	i.v11.Shovels, i.v16.Upstreams = s.shovels.images()
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}

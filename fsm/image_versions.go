@@ -36,6 +36,14 @@ type sectionV11 struct {
 	ProducerVhosts []uint64 // one for each of image.Producers
 }
 
+// sectionV16 is the state that image version 16 adds.
+type sectionV16 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Upstreams shovelImages
+}
+
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
@@ -69,7 +77,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v14); err != nil || version < 15 {
 		return err
 	}
-	return code(&i.v15)
+	if err := code(&i.v15); err != nil || version < 16 {
+		return err
+	}
+	return code(&i.v16)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

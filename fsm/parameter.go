@@ -10,8 +10,9 @@ import (
 )
 
 // A parameter is a named value that configures something outside the state machine, such as a
-// shovel or the cluster's name. The state machine interprets only the local URIs of shovels, and never
-// puts a value into a Result, because it may contain passwords. The commands need feature level 3.
+// shovel or the cluster's name. The state machine interprets only the local URIs of shovels and
+// upstreams, and never puts a value into a Result, because it may contain passwords.
+// The commands need feature level 3.
 
 // Limits of parameters.
 const (
@@ -64,6 +65,8 @@ func (s *state) applyPutParameter(c *PutParameter) Result {
 	s.setParameter(key, strings.Clone(c.Value))
 	if key.component == shovelComponent && s.featureLevel >= levelShovelTies {
 		s.tieShovel(key, c.Value)
+	} else if key.component == upstreamComponent && s.featureLevel >= LevelFederation {
+		s.tieUpstream(key, c.Value)
 	}
 	if !exists || before != c.Value {
 		s.recordParameter(EventParameterSet, key)
@@ -79,8 +82,8 @@ func (s *state) applyDeleteParameter(c *DeleteParameter) Result {
 	s.removeParameter(key)
 	if c.Component == shovelComponent {
 		s.removeParameter(parameterKey{vhost: c.Vhost, name: c.Name}) // its position
-		s.removeShovelRecord(key)
 	}
+	s.removeShovelRecord(key)
 	s.recordParameter(EventParameterCleared, key)
 	return Result{}
 }

@@ -16,6 +16,10 @@ type parameterCounts struct {
 
 type parameterCount struct{ all, shovels int }
 
+func (k parameterKey) countsAsShovel() bool {
+	return k.component == shovelComponent || k.component == upstreamComponent
+}
+
 func (p *parameterCounts) add(key parameterKey, change int) {
 	if key.isPosition() {
 		return
@@ -26,7 +30,7 @@ func (p *parameterCounts) add(key parameterKey, change int) {
 	n := p.byVhost[key.vhost]
 	p.shared += max(n.all+change, reservedParameters) - max(n.all, reservedParameters)
 	n.all += change
-	if key.component == shovelComponent {
+	if key.countsAsShovel() {
 		n.shovels += change
 	}
 	p.byVhost[key.vhost] = n
@@ -38,9 +42,9 @@ func (p *parameterCounts) add(key parameterKey, change int) {
 // checkParameterLimits refuses a new parameter that exceeds a limit of its vhost or of the cluster.
 func (s *state) checkParameterLimits(key parameterKey) Result {
 	n, v := s.parameterCounts.byVhost[key.vhost], s.vhosts[key.vhost]
-	if key.component == shovelComponent && !v.limits.allows(limitShovels, uint64(n.shovels)+1) {
-		return refuse(PreconditionFailed, "cannot create shovel '%s': vhost '%s' has reached its limit of %d "+
-			"(max-shovels); delete one first", key.name, v.name, v.limits.value(limitShovels))
+	if key.countsAsShovel() && !v.limits.allows(limitShovels, uint64(n.shovels)+1) {
+		return refuse(PreconditionFailed, "cannot create %s '%s': vhost '%s' has reached its limit of %d "+
+			"(max-shovels); delete one first", key.component, key.name, v.name, v.limits.value(limitShovels))
 	}
 	full := len(s.parameters) >= MaxParameters
 	if s.featureLevel >= levelParameterShares {

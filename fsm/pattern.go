@@ -37,6 +37,9 @@ func compileAtLevel(cache *pattern.Cache, text string, level uint16) (*pattern.P
 // name. The result does not depend on the clock.
 func (p *Pattern) MatchBounded(name string) bool { return p.matcher.MatchBounded(name) }
 
+// Steps bounds the work of matching a name of the given bytes, in steps of about 15 ns.
+func (p *Pattern) Steps(bytes int) int { return p.matcher.Steps(bytes) }
+
 // MatchString reports whether s contains a match of the pattern, in time proportional to the length
 // of s. It is safe for concurrent use.
 func (p *Pattern) MatchString(s string) bool { return p.matcher.MatchString(s) }

@@ -154,6 +154,7 @@ type effectivePolicy struct {
 	policyPair
 	policySettings                // the merged definitions
 	classic        policySettings // without the settings that are meant for quorum queues
+	federates      bool
 }
 
 // policySettings is a definition and its parsed form.
@@ -257,7 +258,7 @@ func (v *vhost) effectivePolicy(pair policyPair) *effectivePolicy {
 		g.definition = mergeDefinitions(pair.user.definition, pair.operator.definition)
 	}
 	g.fields, _ = table.Parse(g.definition, nil)
-	g.classic = g.forClassicQueue(false)
+	g.classic, g.federates = g.forClassicQueue(false), slices.ContainsFunc(g.fields, isFederationKey)
 	v.effective[pair] = g
 	return g
 }

@@ -113,7 +113,7 @@ func (s *state) policyChanged(c policyChange) {
 	v, resolved := c.vhost, rulesCache{known: make(map[rulesKey]*resolvedRules)}
 	for q := range s.queuesOf(v) {
 		if g := c.policyAfter(q.policies, q.number, q.policyTarget()); g != q.policies {
-			q.policies = g
+			s.replacePolicy(v, &q.policies, g)
 			s.installRules(q, resolved.lookup(s, q))
 		}
 	}
@@ -125,7 +125,7 @@ func (s *state) policyChanged(c policyChange) {
 	}
 	for _, e := range v.exchanges {
 		if g := c.policyAfter(e.policies, e.number, e.policyTarget()); g != e.policies {
-			e.policies = g
+			s.replacePolicy(v, &e.policies, g)
 			s.setExchangeRules(e)
 			s.exchangesChanged = true
 		}

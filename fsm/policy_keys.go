@@ -66,6 +66,10 @@ var policyKeys = []policyKey{
 	{"deduplication-size", inUserPolicy, isIntegerIn(1, maxDeduplicationSize), "deduplication size", ""},
 	{"x-message-deduplication", inUserLater, isBoolean, "boolean", ""},
 	{"max-age", inUserLater, isInterval, "max age; use a number and one of Y, M, D, h, m and s", ""},
+	// Stored policies may have any value for these; see FederationKey.
+	{"federation-upstream", inUserLater, anyValue, "", ""},
+	{"federation-upstream-set", inUserLater, anyValue, "", ""},
+	{"federation-upstream-pattern", inUserLater, anyValue, "", ""},
 
 	{"consumer-disconnected-timeout", inAnyPolicy, isIntegerIn(0, unlimited), "consumer disconnected timeout", noDisconnect},
 	{"max-in-memory-length", inAnyPolicy, isIntegerIn(0, unlimited), "maximum memory in messages", noStorage},
@@ -81,9 +85,6 @@ var policyKeys = []policyKey{
 	{"ha-sync-batch-size", inAnyPolicy, anyValue, "", noPlacement},
 	{"ha-promote-on-shutdown", inAnyPolicy, anyValue, "", noPlacement},
 	{"ha-promote-on-failure", inAnyPolicy, anyValue, "", noPlacement},
-	{"federation-upstream", inUserLater, anyValue, "", noFederation},
-	{"federation-upstream-set", inUserLater, anyValue, "", noFederation},
-	{"federation-upstream-pattern", inUserLater, anyValue, "", noFederation},
 	{"stream-max-segment-size-bytes", inUserLater, anyValue, "", noSegments},
 	{"stream-filter-size-bytes", inUserLater, anyValue, "", noBloomFilter},
 	{"initial-cluster-size", inUserLater, anyValue, "", noPlacement},

@@ -8,7 +8,6 @@ import (
 
 // Reasons why a policy key has no effect.
 const (
-	noFederation  = "Warren has no federation, so nothing is federated; use a shovel"
 	noSegments    = "Warren applies a stream's retention to each message, not to segments"
 	noBloomFilter = "Warren filters a stream's messages exactly"
 	noSharding    = "Warren does not shard queues; use an x-consistent-hash exchange"
@@ -27,6 +26,9 @@ func PolicyWarnings(definition []byte) (warnings []string) {
 		} else if fields[i].Name == "max-age" && !isInterval(&fields[i]) { // accepted below LevelStreams
 			warnings = append(warnings, "max-age has no effect: it is not a number followed by Y, M, D, h, m or s")
 		}
+	}
+	if _, _, problem := FederationKey(definition); problem != "" {
+		warnings = append(warnings, problem)
 	}
 	return warnings
 }

@@ -41,6 +41,7 @@ func (s *state) registerQueue(q *queue) {
 	if !q.isDelayQueue() {
 		q.vhost.queues[q.name] = q
 		q.vhost.catalog.addQueue(q)
+		s.noteFederated(q.policies, &q.vhost.catalog.federation)
 	}
 	s.queues[q.number] = q
 	s.drop.addQueue(q, q.exclusive && s.isRecorded(q.owner))
@@ -140,6 +141,7 @@ func (s *state) deleteQueue(q *queue) {
 	} else {
 		delete(q.vhost.queues, q.name)
 		q.vhost.catalog.removeQueue(q)
+		s.noteFederated(q.policies, &q.vhost.catalog.federation)
 		s.churn.Deleted++
 		s.counters.discarded += q.messages.Len()
 	}

@@ -127,6 +127,9 @@ func (i *image) renumber(base, userBase uint64) {
 		i.v14.Annotations[n].Queue += base
 	}
 	i.v15.renumber(base)
+	for n := range i.v16.Upstreams {
+		i.v16.Upstreams[n].Vhost += base
+	}
 	i.v4.LastUser += userBase
 	for n := range i.v4.Users {
 		i.v4.Users[n].Number += userBase

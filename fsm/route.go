@@ -19,6 +19,7 @@ const (
 	modulusHash    = "x-modulus-hash"          // routes to one destination; binding keys are ignored
 	localRandom    = "x-local-random"          // like modulusHash, but the time and the properties count too
 	deduplicating  = "x-message-deduplication" // routes like fanout, except duplicates
+	federating     = "x-federation-upstream"   // routes like fanout, within the limit of hops
 )
 
 // levelPluginExchanges is the level from which the exchange types of RabbitMQ's plugins, other than
@@ -179,6 +180,9 @@ func (r *router) follow(e *exchange, properties []byte, now int64) (found bool) 
 		}
 	case e.routes == fanout || e.routes == deduplicating:
 		found = r.take(e.from)
+	case e.hops != nil:
+		r.matcher.Steps += len(properties) / 4 // the size of the smallest field
+		found = e.hops.Allows(properties) && r.take(e.from)
 	case e.routes == topic && e.topic != nil:
 		for _, key := range r.keys {
 			for _, n := range r.matcher.MatchTopic(e.topic, key) {

@@ -24,15 +24,22 @@ func shovelKey(vhost uint64, name string) parameterKey {
 	return parameterKey{vhost, shovelComponent, name}
 }
 
-func (s *state) applyPutShovel(c *PutShovel) Result {
-	if slices.ContainsFunc(c.Checked, func(number uint64) bool { return s.vhosts[number] == nil }) {
-		return refuse(NotFound, "a vhost of shovel '%.255s' was deleted while the shovel was being set", c.Name)
+func recordKey(r shoveltie.Record) parameterKey {
+	if r.Upstream {
+		return parameterKey{r.Vhost, upstreamComponent, r.Name}
 	}
-	result := s.applyPutParameter(&PutParameter{Vhost: c.Vhost, Component: shovelComponent, Name: c.Name, Value: c.Value})
+	return shovelKey(r.Vhost, r.Name)
+}
+
+func (s *state) applyPutShovel(c *PutShovel, component string) Result {
+	if slices.ContainsFunc(c.Checked, func(number uint64) bool { return s.vhosts[number] == nil }) {
+		return refuse(NotFound, "a vhost of %s '%.255s' was deleted while the %[1]s was being set", component, c.Name)
+	}
+	result := s.applyPutParameter(&PutParameter{Vhost: c.Vhost, Component: component, Name: c.Name, Value: c.Value})
 	if result.Code != OK {
 		return result
 	}
-	r := s.shovels[shovelKey(c.Vhost, c.Name)]
+	r := s.shovels[parameterKey{c.Vhost, component, c.Name}]
 	r.SetterKind, r.Setter = strings.Clone(c.SetterKind), strings.Clone(c.Setter)
 	if c.SetterKind == SetByUser {
 		r.Ties = slices.Concat(r.Ties, []shoveltie.Tie{{Role: shoveltie.Setter, Name: r.Setter}})
@@ -50,6 +57,10 @@ func (s *state) tieShovel(key parameterKey, value string) {
 		s.removeParameter(parameterKey{vhost: key.vhost, name: key.name}) // a position in a deleted vhost
 	}
 	s.setShovelRecord(shoveltie.Record{Vhost: key.vhost, Name: key.name, Ties: shoveltie.Parse(value)})
+}
+
+func (s *state) tieUpstream(key parameterKey, value string) {
+	s.setShovelRecord(shoveltie.Record{Vhost: key.vhost, Name: key.name, Ties: shoveltie.ParseUpstream(value), Upstream: true})
 }
 
 // tieStoredShovels ties all shovels to the vhosts and users that exist. The order does not affect the
@@ -86,7 +97,7 @@ func (s *state) breakTies(roles shoveltie.Role, name string, from shoveltie.Stat
 }
 
 func (s *state) setShovelRecord(r shoveltie.Record) {
-	key := shovelKey(r.Vhost, r.Name)
+	key := recordKey(r)
 	if before, ok := s.shovels[key]; ok {
 		s.sum -= before.Digest()
 	}
@@ -108,16 +119,22 @@ type shovelRecords map[parameterKey]shoveltie.Record
 // shovelImages is the part of an image that holds the records, sorted by vhost and name.
 type shovelImages []shoveltie.Record
 
-func (all shovelRecords) images() shovelImages {
-	return slices.SortedFunc(maps.Values(all), func(a, b shoveltie.Record) int {
-		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Name, b.Name))
-	})
+func (all shovelRecords) images() (shovels, upstreams shovelImages) {
+	for _, key := range slices.SortedFunc(maps.Keys(all), compareParameterKeys) {
+		if r := all[key]; r.Upstream {
+			upstreams = append(upstreams, r)
+		} else {
+			shovels = append(shovels, r)
+		}
+	}
+	return shovels, upstreams
 }
 
 // restoreShovels adds the records to a state that has its parameters.
-func (s *state) restoreShovels(list shovelImages) error {
-	for n, r := range list {
-		if _, ok := s.parameters[shovelKey(r.Vhost, r.Name)]; !ok || r.Vhost == 0 {
+func (s *state) restoreShovels(shovels, upstreams shovelImages) error {
+	for n, r := range slices.Concat(shovels, upstreams) {
+		r.Upstream = n >= len(shovels)
+		if _, ok := s.parameters[recordKey(r)]; !ok || r.Vhost == 0 {
 			return missingReference("shovel", uint64(n), "parameter in vhost", r.Vhost)
 		}
 		s.setShovelRecord(r)
@@ -125,7 +142,7 @@ func (s *state) restoreShovels(list shovelImages) error {
 	return nil
 }
 
-// ShovelInfo describes a shovel. Below feature level 9, only ParameterInfo is set.
+// ShovelInfo describes a shovel or an upstream. Below feature level 9, only ParameterInfo is set.
 type ShovelInfo struct {
 	ParameterInfo
 	SetterKind, Setter string // see PutShovel
@@ -154,13 +171,15 @@ func (m *Machine) Shovel(vhost uint64, name string) (ShovelInfo, bool) {
 
 // Shovels lists the shovels that a user has set or that run as the user without a password, or all
 // shovels for "". They are in the order of Parameters.
-func (m *Machine) Shovels(user string) (list []ShovelInfo) {
+func (m *Machine) Shovels(user string) []ShovelInfo { return m.listTied(shovelComponent, user) }
+
+func (m *Machine) listTied(component, user string) (list []ShovelInfo) {
 	m.mu.RLock()
-	if user == "" {
+	if user == "" && component == shovelComponent {
 		list = slices.Grow(list, len(m.state.shovels))
 	}
 	for key := range m.state.parameters {
-		if key.component != shovelComponent || user != "" && !m.state.shovels[key].Has(shoveltie.Users, user) {
+		if key.component != component || user != "" && !m.state.shovels[key].Has(shoveltie.Users, user) {
 			continue
 		}
 		if info, ok := m.state.describeShovel(key); ok {

@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/footprint"
+	"github.com/warrenmq/warren/fsm/internal/hops"
 	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/pattern"
@@ -180,6 +181,7 @@ type exchange struct {
 	topic     *route.TopicNode[*binding]    // root of the trie; nil until a topic exchange has a binding
 	headers   *route.HeadersIndex[*binding] // nil until a headers exchange has a binding
 	hashing   *hashRouter                   // nil unless the exchange routes by hash
+	hops      *hops.Limit                   // nil unless it routes as x-federation-upstream
 	visited   uint64                        // router.round at the last visit; avoids two visits per message
 	transient *list.Element                 // element in state.drop; nil if durable
 	row       int                           // index in state.exchanges
@@ -187,6 +189,8 @@ type exchange struct {
 	window    *dedupWindow // nil unless deduplication is on
 	gone      bool
 	hash      uint64 // contribution to state.sum
+
+	bindingsVersion uint64 // see Machine.BindingsVersion
 }
 
 // queue is an AMQP queue and its messages.

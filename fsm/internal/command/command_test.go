@@ -60,6 +60,7 @@ func samples() []Command {
 			[]uint64{1 << 33}, "c", 300},
 		&PutShovel{1, "p", "{}", "user", "u", 2, []uint64{1, 300}},
 		&PutShovelPosition{1, "p", "{}", true},
+		&PutUpstream{1, "p", "{}", "user", "u", 2, []uint64{1, 300}},
 		&Once{[]byte("c"), 300, &Purge{9, runs}, 0},
 		&Once{[]byte("c"), 300, &Purge{9, runs}, 7},
 		&Matched{1, 1 << 60, 300, []uint64{5, 1 << 40}, &DeletePolicy{1, true, "p"}},

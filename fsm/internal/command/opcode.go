@@ -80,6 +80,7 @@ const (
 	OpAdvanceMQTT           Opcode = 107
 	OpDeleteMQTTSession     Opcode = 108
 	OpDeleteRetained        Opcode = 109
+	OpPutUpstream           Opcode = 110
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -169,6 +170,7 @@ func init() {
 		OpAdvanceMQTT:           {level: 13, decode: decodeAdvanceMQTT},
 		OpDeleteMQTTSession:     {level: 13, decode: decodeDeleteMQTTSession},
 		OpDeleteRetained:        {level: 13, decode: decodeDeleteRetained},
+		OpPutUpstream:           {level: 14, decode: decodePutUpstream},
 	}
 }
 

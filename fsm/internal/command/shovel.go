@@ -156,3 +156,12 @@ func decodePutShovel(d *Decoder) Command {
 	}
 	return c
 }
+
+// PutUpstream is PutShovel for a federation upstream. It needs feature level 14.
+type PutUpstream PutShovel
+
+func (PutUpstream) opcode() Opcode { return OpPutUpstream }
+
+func (c PutUpstream) appendTo(b []byte) []byte { return PutShovel(c).appendTo(b) }
+
+func decodePutUpstream(d *Decoder) Command { return (*PutUpstream)(decodePutShovel(d).(*PutShovel)) }

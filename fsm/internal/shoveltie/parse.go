@@ -10,7 +10,20 @@ import (
 // Parse returns the distinct ties of a shovel's local ends, and ignores what is malformed. Apply calls
 // it, so its results may change only with a feature level. It therefore avoids url.Parse, whose checks
 // differ between Go releases.
-func Parse(definition string) (ties []Tie) {
+func Parse(definition string) []Tie {
+	return parse(definition, "/", end{Source, "src-"}, end{Destination, "dest-"})
+}
+
+// ParseUpstream is Parse for a federation upstream. A URI without a vhost names the upstream's own,
+// which needs no tie.
+func ParseUpstream(definition string) []Tie { return parse(definition, "", end{Source, ""}) }
+
+type end struct {
+	role   Role
+	prefix string // of its keys
+}
+
+func parse(definition, defaultVhost string, ends ...end) (ties []Tie) {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal([]byte(definition), &fields) != nil {
 		return nil
@@ -22,21 +35,19 @@ func Parse(definition string) (ties []Tie) {
 			ties, seen[t] = append(ties, t), true
 		}
 	}
-	addEnd := func(role Role, side string) {
-		protocol := strings.ToLower(strings.Join(texts(fields[side+"-protocol"]), ""))
-		for _, uri := range texts(fields[side+"-uri"]) {
+	for _, e := range ends {
+		protocol := strings.ToLower(strings.Join(texts(fields[e.prefix+"protocol"]), ""))
+		for _, uri := range texts(fields[e.prefix+"uri"]) {
 			login, host, path := split(uri)
 			if host != "" && protocol != "local" {
 				continue
 			}
-			add(role, cmp.Or(path, "/"))
+			add(e.role, cmp.Or(path, defaultVhost))
 			if !strings.Contains(login, ":") {
 				add(Login, login)
 			}
 		}
 	}
-	addEnd(Source, "src")
-	addEnd(Destination, "dest")
 	return ties
 }
 

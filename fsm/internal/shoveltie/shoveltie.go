@@ -45,7 +45,7 @@ type Tie struct {
 	State State
 }
 
-// Record belongs to one shovel. Its encoded fields must never change.
+// Record belongs to one shovel or federation upstream. Its encoded fields must never change.
 type Record struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
@@ -54,12 +54,17 @@ type Record struct {
 	Name               string
 	SetterKind, Setter string
 	Ties               []Tie // shared with snapshots, so never modified
+
+	Upstream bool `msgpack:"-"` // implied by the section of the image
 }
 
 // Digest returns the record's part of the state hash.
 func (r Record) Digest() uint64 {
 	h := digest.String(digest.Mix(digest.SeedShovel, r.Vhost), r.Name)
 	h = digest.String(digest.String(h, r.SetterKind), r.Setter)
+	if r.Upstream {
+		h = digest.Bools(h, true)
+	}
 	for _, t := range r.Ties {
 		h = digest.String(digest.Mix(digest.Mix(h, uint64(t.Role)), uint64(t.State)), t.Name)
 	}

@@ -1,0 +1,78 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/hops"
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// LevelFederation is the level from which there are upstreams and x-federation-upstream exchanges.
+const LevelFederation = 14
+
+// upstreamComponent names the parameters of upstreams. It also begins federation's policy keys.
+const upstreamComponent = "federation-upstream"
+
+func isFederationKey(f table.Field) bool { return strings.HasPrefix(f.Name, upstreamComponent) }
+
+// noteFederated advances a version and reports changed parameters, if the policy federates its objects.
+func (s *state) noteFederated(g *effectivePolicy, version *uint64) {
+	if g != nil && g.federates {
+		*version++
+		s.entry.parametersChanged = true
+	}
+}
+
+// replacePolicy gives one of the vhost's objects other policies.
+func (s *state) replacePolicy(v *vhost, current **effectivePolicy, next *effectivePolicy) {
+	s.noteFederated(*current, &v.catalog.federation)
+	s.noteFederated(next, &v.catalog.federation)
+	*current = next
+}
+
+// FederationVersion returns a number that changes when a queue or an exchange of a vhost gains, changes
+// or loses a policy with a federation key, also by being created or deleted. Nodes count differently.
+func (m *Machine) FederationVersion(number uint64) uint64 {
+	return readVhost(m, number, func(v *vhost) uint64 { return v.catalog.federation })
+}
+
+// BindingsVersion is like FederationVersion for the bindings from an exchange that has such a policy.
+func (m *Machine) BindingsVersion(number uint64, exchange string) uint64 {
+	return readVhost(m, number, func(v *vhost) uint64 {
+		if e := v.exchanges[exchange]; e != nil {
+			return e.bindingsVersion
+		}
+		return 0
+	})
+}
+
+// Upstream looks up a federation upstream, which has a setter and ties like a shovel.
+func (m *Machine) Upstream(vhost uint64, name string) (ShovelInfo, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.describeShovel(parameterKey{vhost, upstreamComponent, name})
+}
+
+// Upstreams is like Shovels for federation upstreams.
+func (m *Machine) Upstreams(user string) []ShovelInfo { return m.listTied(upstreamComponent, user) }
+
+// MayFederate reports whether an x-federation-upstream exchange with these arguments routes a message.
+func MayFederate(properties []byte, maxHops int64, cluster, vhost string) bool {
+	return hops.Limit{MaxHops: maxHops, Cluster: cluster, Vhost: vhost}.Allows(properties)
+}
+
+// FederationKey returns the key with which a policy's definition selects upstreams, and its value. The
+// key is "" if there is none, or if the definition has the problem that is returned.
+func FederationKey(definition []byte) (key, value, problem string) {
+	fields, _ := table.Parse(definition, nil)
+	switch fields = slices.DeleteFunc(fields, func(f table.Field) bool { return !isFederationKey(f) }); {
+	case len(fields) == 0:
+		return "", "", ""
+	case len(fields) > 1:
+		return "", "", fields[0].Name + " has no effect: it cannot be combined with " + fields[1].Name
+	case fields[0].Tag != 'S':
+		return "", "", fields[0].Name + " has no effect: its value must be a string"
+	}
+	return fields[0].Name, string(fields[0].Value), ""
+}
