@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -38,9 +39,13 @@ func (w ParameterWatch) Shovels() []fsm.ShovelInfo {
 	return w.machine.Shovels("")
 }
 
-// Shovel looks up a listed shovel again. ok is false if it was deleted or has another value.
+// Shovel looks up a listed shovel or upstream again. ok is false if it was deleted or has another value.
 func (w ParameterWatch) Shovel(listed *fsm.ParameterInfo) (p fsm.ShovelInfo, ok bool) {
-	p, ok = w.machine.Shovel(listed.Vhost.Number, listed.Name)
+	lookup := w.machine.Shovel
+	if listed.Component == spec.UpstreamComponent {
+		lookup = w.machine.Upstream
+	}
+	p, ok = lookup(listed.Vhost.Number, listed.Name)
 	return p, ok && p.Value == listed.Value
 }
 
@@ -60,7 +65,8 @@ func (w ParameterWatch) List() []fsm.ParameterInfo {
 	return w.machine.Parameters()
 }
 
-// Changed returns a channel that receives a value after parameters, users or permissions have changed.
+// Changed returns a channel that receives a value after parameters, users, permissions, or federated
+// objects or their bindings have changed.
 func (w ParameterWatch) Changed() <-chan struct{} { return w.changed }
 
 // ShovelPosition returns the stored position of a listed shovel, or "" if it has none.

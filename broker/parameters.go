@@ -13,7 +13,7 @@ import (
 )
 
 // PutParameter creates or replaces a parameter of the session's vhost, or a global one if component
-// is "". value is JSON. A shovel's redacted passwords are replaced by the stored ones.
+// is "". value is JSON. Redacted passwords in URIs are replaced by the stored ones.
 func (s *Session) PutParameter(ctx context.Context, component, name, value string) (created bool, err error) {
 	defer s.auditParameter("put", component, name, &err)
 	vhost, err := s.permitParameter(component)
@@ -21,20 +21,17 @@ func (s *Session) PutParameter(ctx context.Context, component, name, value strin
 		return false, err
 	}
 	var passwordsFrom string
-	if stored, ok := s.machine.Parameter(vhost, component, name); ok && component == spec.Component {
+	if stored, ok := s.machine.Parameter(vhost, component, name); ok && spec.HasURIs(component) {
 		if restored := spec.KeepPasswords(value, stored); restored != value {
 			value, passwordsFrom = restored, stored
 		}
 	}
-	if err := parameter.Check(component, name, value); err != nil {
+	if err := cmp.Or(parameter.Check(component, name, value), parameter.CheckLevel(component, s.machine.FeatureLevel())); err != nil {
 		return false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - Validation failed: %v", err)
 	}
-	var checked []uint64
-	if component == spec.Component {
-		checked = s.checkedVhosts(value)
-		if err := s.permitShovel(value, passwordsFrom); err != nil {
-			return false, err
-		}
+	checked := s.checkedVhosts(value)
+	if err := s.permitValue(component, value, passwordsFrom); err != nil {
+		return false, err
 	}
 	c := fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value}
 	r, err := s.submissions.Call(ctx, s.leadership.withSetter(c, s.rights.identity.Load(), checked))

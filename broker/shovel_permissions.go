@@ -14,13 +14,20 @@ import (
 // A local end of a shovel whose URI names no user runs with full access. The user who sets the
 // shovel must therefore be permitted to do everything that such an end may do.
 
-// permitShovel checks a shovel's definition. passwordsFrom is the stored definition if value has
+// permitValue checks a parameter's value. passwordsFrom is the stored definition if value has
 // taken passwords from it, and otherwise "". An administrator, who can obtain any permission, may
-// set any shovel.
-func (s *Session) permitShovel(value, passwordsFrom string) error {
-	if s.access().Is(auth.Administrator) {
+// set any value.
+func (s *Session) permitValue(component, value, passwordsFrom string) error {
+	switch {
+	case s.access().Is(auth.Administrator):
 		return nil
+	case component == spec.Component:
+		return s.permitShovel(value, passwordsFrom)
 	}
+	return s.permitUpstream(component, value, passwordsFrom)
+}
+
+func (s *Session) permitShovel(value, passwordsFrom string) error {
 	d, err := spec.Parse(value)
 	if err != nil {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - %v", err)
@@ -32,24 +39,24 @@ func (s *Session) permitShovel(value, passwordsFrom string) error {
 		}
 	}
 	return firstError(
-		s.permitShovelEnd(&d.Source.End, func(in *Session) error { return in.permitSource(&d.Source) }),
-		s.permitShovelEnd(&d.Destination.End, func(in *Session) error { return in.permitDestination(&d.Destination) }))
+		s.permitEnd(spec.Component, &d.Source.End, func(in *Session) error { return in.permitSource(&d.Source) }),
+		s.permitEnd(spec.Component, &d.Destination.End, func(in *Session) error { return in.permitDestination(&d.Destination) }))
 }
 
-func (s *Session) permitShovelEnd(e *spec.End, permit func(in *Session) error) error {
+func (s *Session) permitEnd(component string, e *spec.End, permit func(in *Session) error) error {
 	for _, u := range e.URIs {
 		switch {
 		case u.NamesFiles():
-			return s.refuseShovel("only an administrator may name cacertfile, certfile or keyfile")
+			return s.refuseParameter(component, "only an administrator may name cacertfile, certfile or keyfile")
 		case !u.Local || u.HasPassword: // the shovel logs in
 			// Any host name may lead to the leader's loopback address.
 			if user, _ := u.Login(); !s.isUser(user) && slices.Contains(s.control.settings.LoopbackUsers, user) {
-				return s.refuseShovel(fmt.Sprintf("only an administrator may use the login '%s', which is "+
+				return s.refuseParameter(component, fmt.Sprintf("only an administrator may use the login '%s', which is "+
 					"restricted to loopback addresses; put another user into the URI", user))
 			}
 			continue
 		case u.User != "" && !s.isUser(u.User):
-			return s.refuseShovel("a URI that names another user needs that user's password")
+			return s.refuseParameter(component, "a URI that names another user needs that user's password")
 		}
 		in, err := s.permissionsIn(u.Vhost)
 		if err != nil {
@@ -127,19 +134,25 @@ func (s *Session) publishesAnywhere() bool {
 		len(s.machine.UserTopicPermissions(s.Vhost.Number, s.Client.User)) == 0
 }
 
-func (s *Session) refuseShovel(reason string) error {
-	return errorf(fsm.AccessRefused, "ACCESS_REFUSED - user '%s' may not set this shovel: %s", s.Client.User, reason)
+func (s *Session) refuseShovel(reason string) error { return s.refuseParameter(spec.Component, reason) }
+
+func (s *Session) refuseParameter(component, reason string) error {
+	return errorf(fsm.AccessRefused, "ACCESS_REFUSED - user '%s' may not set this %s: %s", s.Client.User, component, reason)
 }
 
 // RestartShovel calls restart if the user may change the shovels of the session's vhost. It fails
 // with NotFound if restart returns false.
 func (s *Session) RestartShovel(name string, restart func() bool) (err error) {
 	defer s.audit("shovel.restart", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", name))
+	return s.restart("shovel", name, restart)
+}
+
+func (s *Session) restart(kind, name string, restart func() bool) error {
 	if _, err := s.permitParameter(spec.Component); err != nil {
 		return err
 	}
 	if !restart() {
-		return errorf(fsm.NotFound, "NOT_FOUND - no shovel '%s' in vhost '%s'", name, s.Vhost.Name)
+		return errorf(fsm.NotFound, "NOT_FOUND - no %s '%s' in vhost '%s'", kind, name, s.Vhost.Name)
 	}
 	return nil
 }

@@ -15,11 +15,11 @@ import (
 // maxAuditedShovels limits the shovels that the audit log names for one change.
 const maxAuditedShovels = 100
 
-// withSetter returns a command that sets a parameter and, for a shovel, records who sets it.
+// withSetter returns a command that sets a parameter and, for a shovel or an upstream, records who sets it.
 func (l *leadership) withSetter(p fsm.PutParameter, id *auth.Identity, checked []uint64) fsm.Command {
 	c := fsm.PutShovel{Vhost: p.Vhost, Name: p.Name, Value: p.Value, Checked: checked}
 	switch {
-	case p.Component != spec.Component || id == nil || id.IsEmbedded() || l.machine.CheckFeatureLevel(c).Code != fsm.OK:
+	case !spec.HasURIs(p.Component) || id == nil || id.IsEmbedded() || l.machine.CheckFeatureLevel(c).Code != fsm.OK:
 		return p
 	case id.IsAnonymous():
 		c.SetterKind = fsm.SetByAnonymous
@@ -28,17 +28,25 @@ func (l *leadership) withSetter(p fsm.PutParameter, id *auth.Identity, checked [
 	default:
 		c.SetterKind, c.Setter, c.SetterNumber = fsm.SetByUser, id.Name, auth.StoredNumber(id)
 	}
+	if p.Component == spec.UpstreamComponent {
+		return fsm.PutUpstream(c)
+	}
 	return c
 }
 
-// checkedVhosts returns the numbers of the vhosts that permitShovel is about to check. That of a
+// checkedVhosts returns the numbers of the vhosts that permitValue is about to check. That of a
 // missing one is 0, which fsm.PutShovel refuses.
 func (s *Session) checkedVhosts(value string) (numbers []uint64) {
-	d, err := spec.Parse(value)
-	if err != nil || s.access().Is(auth.Administrator) {
+	if s.access().Is(auth.Administrator) {
 		return nil
 	}
-	for _, u := range slices.Concat(d.Source.URIs, d.Destination.URIs) {
+	var uris []spec.URI
+	if d, err := spec.Parse(value); err == nil {
+		uris = slices.Concat(d.Source.URIs, d.Destination.URIs)
+	} else if u, err := spec.ParseUpstream(value, s.Vhost.Name); err == nil {
+		uris = u.URIs
+	}
+	for _, u := range uris {
 		if u.Local && !u.HasPassword {
 			v, _ := s.machine.Vhost(u.Vhost)
 			numbers = append(numbers, v.Number)
@@ -64,7 +72,7 @@ func (w ParameterWatch) Revocation(p *fsm.ShovelInfo) string {
 	s.operator = true
 	s.rights.identity.Store(id)
 	s.rights.access.Store(user.Access(p.Vhost))
-	if !user.Is(auth.Policymaker) || !s.mayStay(s.access()) || s.permitShovel(p.Value, "") != nil {
+	if !user.Is(auth.Policymaker) || !s.mayStay(s.access()) || s.permitValue(p.Component, p.Value, "") != nil {
 		return fmt.Sprintf("user %q, who set it, has lost the access that it needs", p.Setter)
 	}
 	return ""
@@ -79,12 +87,13 @@ type ShovelRow struct {
 	Warning     string // a sentence with both names; "" unless a user or vhost is deleted, or access is lost
 }
 
-// ShovelsOf returns the rows of a user, or those of all shovels for "".
+// ShovelsOf returns the rows of a user, or those of all shovels for "". It includes the federation
+// upstreams that have a warning.
 func (w ParameterWatch) ShovelsOf(user string) (rows []ShovelRow) {
 	if w.leadership == nil {
 		return nil
 	}
-	for _, p := range w.machine.Shovels(user) {
+	for _, p := range append(w.machine.Shovels(user), w.machine.Upstreams(user)...) {
 		row, cause, effect := ShovelRow{Vhost: p.Vhost.Name, Name: p.Name}, w.Revocation(&p), "keeps running"
 		switch {
 		case len(p.DeletedUsers) > 0:
@@ -98,10 +107,12 @@ func (w ParameterWatch) ShovelsOf(user string) (rows []ShovelRow) {
 			cause = strings.TrimSuffix(fmt.Sprintf("vhost %q was deleted; %s", name, cause), "; ")
 		}
 		if cause != "" {
-			row.Warning = fmt.Sprintf("shovel %q in vhost %q %s: %s; delete the shovel or set it again",
-				p.Name, p.Vhost.Name, effect, cause)
+			row.Warning = fmt.Sprintf("%s %q in vhost %q %s: %s; delete the %[1]s or set it again",
+				p.Component, p.Name, p.Vhost.Name, effect, cause)
 		}
-		rows = append(rows, row)
+		if cause != "" || p.Component == spec.Component {
+			rows = append(rows, row)
+		}
 	}
 	return rows
 }

@@ -79,10 +79,10 @@ func (c *call) matchingParameters() ([]object, error) {
 	return items, nil
 }
 
-// listedValue returns a parameter's value. Only administrators, who can also export them, see a
-// shovel's passwords.
+// listedValue returns a parameter's value. Only administrators, who can also export them, see the
+// passwords in it.
 func (c *call) listedValue(p *fsm.ParameterInfo) json.RawMessage {
-	if p.Component == spec.Component && (!c.user.Is(auth.Administrator) || queryFlag(c.r.URL.Query(), "hide_passwords")) {
+	if spec.HasURIs(p.Component) && (!c.user.Is(auth.Administrator) || queryFlag(c.r.URL.Query(), "hide_passwords")) {
 		return json.RawMessage(spec.Redact(p.Value))
 	}
 	return json.RawMessage(p.Value)
@@ -171,7 +171,7 @@ func (c *call) storeParameter(vhost, component, name string, value any, respond 
 		if err != nil {
 			return err
 		}
-		if component == spec.Component {
+		if spec.HasURIs(component) {
 			c.warn(spec.Warnings(text.String())...)
 		}
 		return respond(!created)

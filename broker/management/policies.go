@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/federation"
 	"github.com/warrenmq/warren/broker/internal/jsontable"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -119,6 +120,7 @@ func (c *call) storePolicy(v fsm.VhostInfo, operator bool, name string, b body) 
 			return err
 		}
 		c.warn(append(c.declared(v, p.Definition).PolicyWarnings(p.ApplyTo), fsm.PolicyWarnings(p.Definition)...)...)
+		c.warn(federation.PolicyWarnings(c.inspection.Parameters, v, p.Definition)...)
 		return c.put(!created)
 	})
 }

@@ -5,13 +5,15 @@ import (
 	"net"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/federation"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/shovel"
 )
 
-// shovels runs the node's shovel runner, which stops before the other components.
+// shovels runs the node's shovels and federation links, which stop before the other components.
 type shovels struct {
 	runner *shovel.Runner
+	links  *federation.Planner
 	cancel context.CancelFunc // nil until start
 	done   chan struct{}
 }
@@ -23,10 +25,11 @@ func newShovels(b *broker.Broker, c *Config, unwritten func() uint64) *shovels {
 	if c.Cluster.Network != nil {
 		dial = c.Cluster.Network.Dial
 	}
-	return &shovels{done: make(chan struct{}), runner: shovel.New(shovel.Config{Broker: b, Dial: dial,
+	links := federation.NewPlanner(b.ClusterName, c.Logger)
+	return &shovels{done: make(chan struct{}), links: links, runner: shovel.New(shovel.Config{Broker: b, Dial: dial,
 		Logger: c.Logger, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Memory: int(c.Memory.InFlight),
 		Unwritten: unwritten, MaxUnwritten: c.Memory.Unwritten,
-		Spool: newSpool(c, "shovel-spool")})}
+		Managed: links.Plan, Spool: newSpool(c, "shovel-spool")})}
 }
 
 func (s *shovels) start() {
@@ -52,7 +55,9 @@ func (s *shovels) stop(ctx context.Context, graceful bool) {
 	}
 }
 
-func (s *shovels) problems() []nodeinfo.Problem { return shovel.Problems(s.runner) }
+func (s *shovels) problems() []nodeinfo.Problem {
+	return append(shovel.Problems(s.runner), s.links.Problems(s.runner)...)
+}
 
 func (s *shovels) wait() {
 	if s.cancel != nil {

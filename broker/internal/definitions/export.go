@@ -162,7 +162,8 @@ func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.Parameter
 		}
 	}
 	for _, p := range stored {
-		if p.Component != spec.Component || x.admitsShovel(x.nameOf(v), p.Name, lost[ShovelName{v.Number, p.Name}]) {
+		name := ShovelName{v.Number, p.Name, p.Component == spec.UpstreamComponent}
+		if !spec.HasURIs(p.Component) || x.admitsShovel(x.nameOf(v), p.Component, p.Name, lost[name]) {
 			add(p.Component, p.Name, json.RawMessage(p.Value))
 		}
 	}

@@ -2,6 +2,7 @@ package definitions
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -70,20 +71,22 @@ func (p *planner) storeParameter(e *entry, component string) {
 	name, value := e.name, string(bytes.TrimSpace(compact.Bytes()))
 	v, _ := p.draft.Vhost(e.vhost)
 	stored, exists := p.draft.Parameter(v.Number, component, name)
-	if exists && component == spec.Component {
+	if exists && spec.HasURIs(component) {
 		value = spec.KeepPasswords(value, stored)
 	}
 	if exists && reflect.DeepEqual(decodeJSON[any]([]byte(value)), decodeJSON[any]([]byte(stored))) &&
-		!p.renewsTies(e, v.Number) {
+		!p.renewsTies(e, v.Number, component) {
 		return // another spelling of the same value must not restart a shovel
 	}
-	switch err := parameter.Check(component, name, value); {
+	switch err := cmp.Or(parameter.CheckLevel(component, p.draft.FeatureLevel()), parameter.Check(component, name, value)); {
 	case errors.Is(err, parameter.ErrUnsupported):
 		e.skip("%v", err)
 	case err != nil:
 		e.failAt(e.get("value"), "%v", err)
 	case component == spec.Component:
 		p.checkShovelEnds(e, value)
+	case component == spec.UpstreamComponent:
+		p.checkUpstream(e, value)
 	}
 	p.change(e, e.vhost, func(vhost uint64) fsm.Command {
 		return fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value}
@@ -110,6 +113,19 @@ func (p *planner) checkShovelEnds(e *entry, value string) {
 			case foreign:
 				e.warn("the shovel publishes to vhost %q, because an import does not change its URIs", uri.Vhost)
 			}
+		}
+	}
+}
+
+// checkUpstream is like checkShovelEnds.
+func (p *planner) checkUpstream(e *entry, value string) {
+	u, _ := spec.ParseUpstream(value, e.vhost) // already checked
+	for _, warning := range spec.Warnings(value) {
+		e.warn("%s", warning)
+	}
+	for _, uri := range u.URIs {
+		if e.ok() && uri.Local && p.vhost != "" && uri.Vhost != p.vhost {
+			e.skip("its links would consume from vhost %q; correct its uri, or set it separately", uri.Vhost)
 		}
 	}
 }

@@ -45,6 +45,7 @@ func (d *Dispatcher) deliverAll() bool {
 			return false
 		}
 		if !d.deliverBatch() {
+			d.env.watchers.notify(d.queue.Number)
 			return true
 		}
 	}

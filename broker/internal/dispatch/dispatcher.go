@@ -38,6 +38,7 @@ type Env struct {
 	unacked     unackedTotals
 	keptBatches atomic.Int64 // bytes; see streamBatch.keep
 	replays     replayLimits
+	watchers    demandWatchers
 }
 
 // superseded reports whether the state has an entry of a later leader. Ended is closed only afterwards.

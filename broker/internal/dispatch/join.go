@@ -138,6 +138,7 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 	c.leavePool()
 	d.balance()
 	d.env.Consumers.Add(-1)
+	d.env.watchers.notify(d.queue.Number)
 	switch {
 	case !d.noteLeft(c):
 	case d.queue.AutoDelete:

@@ -45,8 +45,8 @@ func Check(component, name, value string) error {
 			fsm.MaxParameterBytes, len(value))
 	case !utf8.ValidString(value) || !json.Valid([]byte(value)):
 		return errors.New("a parameter's value must be JSON")
-	case component == spec.Component:
-		return checkShovel(value)
+	case component != "":
+		return checkValue(component, value)
 	case name == ClusterName && !isLabel(Text(value)):
 		return fmt.Errorf("the cluster's name must be a string of 1 to %d bytes without control characters",
 			fsm.MaxNameBytes)
@@ -57,22 +57,36 @@ func Check(component, name, value string) error {
 // CheckComponent refuses a component whose parameters Warren does not store.
 func CheckComponent(component string) error {
 	switch {
-	case component == "", component == spec.Component:
+	case component == "", spec.HasURIs(component), component == spec.SetComponent:
 		return nil
 	case component == VhostLimits:
 		return errors.New("set the limits of a vhost as limits, not as a parameter")
 	case component == OperatorPolicy, component == "policy":
 		return errors.New("set a policy as a policy, not as a parameter")
-	case strings.HasPrefix(component, "federation"):
-		return unsupported{fmt.Errorf("component %.60q is not available: Warren has no federation; "+
-			"use a shovel to move messages between brokers", component)}
 	}
-	return unsupported{fmt.Errorf("component %.60q not found: Warren has %s, %s and %s",
-		component, spec.Component, VhostLimits, OperatorPolicy)}
+	return unsupported{fmt.Errorf("component %.60q not found: Warren has %s, %s, %s, %s and %s",
+		component, spec.Component, spec.UpstreamComponent, spec.SetComponent, VhostLimits, OperatorPolicy)}
 }
 
-func checkShovel(value string) error {
-	_, err := spec.Parse(value)
+// CheckLevel refuses a component that a node at the cluster's feature level would store without acting
+// on it, or hiding its passwords.
+func CheckLevel(component string, level uint16) error {
+	if level >= fsm.LevelFederation || component != spec.UpstreamComponent && component != spec.SetComponent {
+		return nil
+	}
+	return unsupported{fmt.Errorf("federation needs feature level %d, but the cluster is at level %d: "+
+		"upgrade every node and unset --max-feature-level", fsm.LevelFederation, level)}
+}
+
+func checkValue(component, value string) (err error) {
+	switch component {
+	case spec.Component:
+		_, err = spec.Parse(value)
+	case spec.UpstreamComponent:
+		_, err = spec.ParseUpstream(value, "")
+	case spec.SetComponent:
+		_, err = spec.ParseSet(value)
+	}
 	if errors.Is(err, spec.ErrUnsupported) {
 		return unsupported{err}
 	}

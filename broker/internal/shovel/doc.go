@@ -16,6 +16,8 @@
 // It replicates its position before each acknowledgement. With dest-stream-cursor, the position is a
 // cursor of the destination instead, which moves in the same command as the messages.
 //
+// A federation link is a Managed shovel: its Driver names the source queue and rewrites the messages.
+//
 // # Concurrency
 //
 // Each shovel has one goroutine, which Runner.Run waits for. Its source and destination start their

@@ -71,7 +71,7 @@ func isFatal(err error) bool {
 // unacceptable returns the error for a message that can never be forwarded.
 func unacceptable(reason error) error {
 	return fatalError{fmt.Errorf("a message cannot be forwarded and stays in the source; "+
-		"remove it or the cause, then restart the shovel: %w", reason)}
+		"remove it or the cause, then restart the shovel or link: %w", reason)}
 }
 
 // ensureQueue declares an end's queue unless it exists, whatever its arguments. It returns the

@@ -26,7 +26,8 @@ const (
 // message is a delivery from the source.
 type message struct {
 	tag                  uint64
-	redelivered          bool
+	redelivered          bool   // by a remote source, which may have added its count to the headers
+	repeated             bool   // by a local source
 	deliveries           uint64 // earlier ones, if the source counts them
 	exchange, routingKey string
 	properties           amqp091.PropertyBytes

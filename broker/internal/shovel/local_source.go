@@ -33,8 +33,8 @@ func openLocalSource(ctx context.Context, e localEnd, from *spec.Source, in *inb
 // Deliver implements broker.Receiver.
 func (s *localSource) Deliver(d broker.Delivery) {
 	m := d.Message
-	next := &message{tag: d.Tag, deliveries: uint64(m.DeliveryCount), exchange: m.Exchange,
-		routingKey: m.RoutingKey, properties: m.Properties, body: m.Body}
+	next := &message{tag: d.Tag, repeated: m.Redelivered, deliveries: uint64(m.DeliveryCount),
+		exchange: m.Exchange, routingKey: m.RoutingKey, properties: m.Properties, body: m.Body}
 	if len(m.Body) > smallBody {
 		next.stored = s.session.BodyReader(d)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 )
 
 // namedPerKind limits the shovels that Problems names for each kind of problem.
@@ -32,12 +33,13 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 	if jobs == nil {
 		return nil
 	}
-	revoked := problemKind{advice: setAgain + ", or use --revoked-shovels stop"}
-	stopped := problemKind{advice: setAgain}
+	revoked := problemKind{advice: setAgain(spec.Component) + ", or use --revoked-shovels stop"}
+	stopped := problemKind{advice: setAgain(spec.Component)}
 	waiting := problemKind{advice: "delete shovels, and set max-shovels for the vhosts that have the most"}
 	starved := problemKind{advice: "check the destinations of other shovels, or raise --memory"}
 	for _, j := range *jobs {
 		switch s := j.status.recorded(); {
+		case j.managed != nil:
 		case j.stopCause != "":
 			stopped.add(&s, "is stopped: ", j.stopCause)
 		case s.Revocation != "":

@@ -40,6 +40,10 @@ type Config struct {
 	Memory     int          // bytes for the messages that all shovels hold
 	Spool      *spool.Spool // for deliveries beyond Memory; may be nil
 
+	// Managed, which may be nil, lists the managed shovels whenever the parameters may have changed. One
+	// keeps running while its pointer is listed, which must not outlast a leadership. Calls do not overlap.
+	Managed func(broker.ParameterWatch) []*Managed
+
 	// Unwritten and MaxUnwritten, which may be 0, are those of broker.Watermarks.
 	Unwritten    func() uint64
 	MaxUnwritten int64
@@ -70,16 +74,20 @@ type Runner struct {
 	jobs    map[key]*job // the latest job of each name
 	access  uint64       // ParameterWatch.AccessChanges at the last reconcile
 	history []Status     // oldest first
+
+	standings map[fsm.ParameterInfo]*standing
 }
 
 type key struct {
-	vhost uint64
-	name  string
+	vhost   uint64
+	name    string
+	managed bool
 }
 
 // job is the goroutine of one shovel.
 type job struct {
 	parameter fsm.ParameterInfo
+	managed   *Managed              // may be nil
 	watch     broker.ParameterWatch // identifies the leadership
 	status    *tracker
 	stopCause string // why the shovel must not run; "" if it may
@@ -131,7 +139,10 @@ func (r *Runner) reconcile() (watch broker.ParameterWatch) {
 	jobs, defined := make([]*job, len(shovels)), make(map[*job]bool, len(shovels))
 	for i := range shovels {
 		jobs[i] = r.update(&shovels[i], watch, access != r.access)
-		defined[jobs[i]] = true
+	}
+	jobs = append(jobs, r.updateManaged(watch, access != r.access)...)
+	for _, j := range jobs {
+		defined[j] = true
 	}
 	r.access = access
 	r.defined.Store(&jobs)
@@ -146,7 +157,7 @@ func (r *Runner) reconcile() (watch broker.ParameterWatch) {
 
 // update returns the job of a shovel, which it replaces if necessary. The caller holds mu.
 func (r *Runner) update(p *fsm.ShovelInfo, watch broker.ParameterWatch, accessChanged bool) *job {
-	j := r.jobs[key{p.Vhost.Number, p.Name}]
+	j := r.jobs[key{p.Vhost.Number, p.Name, false}]
 	current := j != nil && !j.stopped && j.watch == watch && j.parameter.Value == p.Value
 	var status Status
 	if !current {
@@ -154,26 +165,26 @@ func (r *Runner) update(p *fsm.ShovelInfo, watch broker.ParameterWatch, accessCh
 	} else if status = j.status.recorded(); !accessChanged && sameRecord(status.info, p) {
 		return j
 	}
-	revocation, cause := watch.Revocation(p), brokenEnd(p, status.Spec)
-	if watch.StopsRevoked() {
-		cause = cmp.Or(cause, revocation)
-	}
+	revocation, cause := assess(watch, p, status.Spec)
 	switch {
 	case !current:
-		j = r.start(p.ParameterInfo, watch, status.Spec, cause, new(progress))
+		j = r.start(p.ParameterInfo, nil, watch, status.Spec, cause, new(progress))
 	case j.stopCause != cause:
-		j = r.start(p.ParameterInfo, watch, status.Spec, cause, j.status.progress)
+		j = r.start(p.ParameterInfo, nil, watch, status.Spec, cause, j.status.progress)
 	}
-	j.status.describe(*p, revocation)
+	j.status.describe(new(*p), revocation)
 	return j
 }
 
 // start replaces the job of a parameter. The new one waits for its predecessor, so that messages
 // stay in order. definition is nil if the value is invalid. The caller holds mu.
-func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, definition *spec.Spec, stopCause string,
-	counts *progress) *job {
-	k := key{p.Vhost.Number, p.Name}
-	status := Status{Vhost: p.Vhost, Name: p.Name, Spec: definition, State: Starting, Since: time.Now(),
+func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWatch, definition *spec.Spec,
+	stopCause string, counts *progress) *job {
+	k, kind, label := key{p.Vhost.Number, p.Name, m != nil}, "shovel", slog.String("shovel", p.Name)
+	if m != nil {
+		k.name, kind, label = m.ID, "federation link", slog.String("link", m.Title)
+	}
+	status := Status{Vhost: p.Vhost, Name: k.name, Spec: definition, State: Starting, Since: time.Now(),
 		StopCause: stopCause}
 	var invalid error
 	if definition == nil {
@@ -183,11 +194,11 @@ func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, definit
 		status.DestinationURI = definition.Destination.URIs[0].String()
 	}
 	if stopCause != "" {
-		invalid = errors.New("stopped: " + stopCause + "; " + setAgain)
+		invalid = errors.New("stopped: " + stopCause + "; " + setAgain(p.Component))
 	}
 	running, stop := context.WithCancel(context.Background())
-	j := &job{parameter: p, watch: watch, stopCause: stopCause, stop: stop, done: make(chan struct{}),
-		status: &tracker{status: status, log: r.config.Logger.With("vhost", p.Vhost.Name, "shovel", p.Name),
+	j := &job{parameter: p, managed: m, watch: watch, stopCause: stopCause, stop: stop, done: make(chan struct{}),
+		status: &tracker{kind: kind, status: status, log: r.config.Logger.With("vhost", p.Vhost.Name, label),
 			failures: &r.failures, progress: counts}}
 	previous := r.jobs[k]
 	if previous != nil {
@@ -216,9 +227,13 @@ func (r *Runner) start(p fsm.ParameterInfo, watch broker.ParameterWatch, definit
 func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spec) (finished bool) {
 	s := &shovel{admission: r.admission, uploads: &r.uploads, watch: j.watch, config: &r.config, memory: &r.memory,
 		bodies:    storedBodies{r.config.Broker.DeliveryPool(), r.smallBodies, j.parameter.Vhost, r.config.Broker.ReserveIncoming},
-		parameter: j.parameter, spec: definition, status: j.status}
-	s.stream = newStreamReader(&definition.Source,
-		&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""})
+		parameter: j.parameter, spec: definition, status: j.status, managed: j.managed}
+	if j.managed != nil { // it has no position, and without a queue's name the reader needs none
+		s.stream = &streamReader{from: &definition.Source, store: new(positionStore)}
+	} else {
+		s.stream = newStreamReader(&definition.Source,
+			&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""})
+	}
 	if finished = s.run(running); finished {
 		s.deleteParameter(running)
 	}
@@ -233,7 +248,7 @@ func (r *Runner) retire(k key, j *job, finished bool) {
 		return
 	}
 	delete(r.jobs, k)
-	if r.closed || r.config.Broker.WatchParameters() != j.watch {
+	if k.managed || r.closed || r.config.Broker.WatchParameters() != j.watch {
 		return
 	}
 	state := Deleted
@@ -250,7 +265,7 @@ func (r *Runner) retire(k key, j *job, finished bool) {
 	r.history = append(slices.Delete(r.history, 0, max(len(r.history)+1-maxHistory, 0)), status)
 }
 
-func (s *Status) key() key { return key{s.Vhost.Number, s.Name} }
+func (s *Status) key() key { return key{s.Vhost.Number, s.Name, false} }
 
 // Statuses lists the defined shovels, sorted by vhost and name. With ended, it adds those that
 // have finished or were deleted on this node within the last hour. It fails unless this node is
@@ -263,7 +278,10 @@ func (r *Runner) Statuses(ended bool) ([]Status, error) {
 		return nil, r.config.Broker.Refusal()
 	}
 	var list []Status
-	for _, j := range r.jobs {
+	for k, j := range r.jobs {
+		if k.managed {
+			continue
+		}
 		s := j.status.snapshot()
 		if j.stopped {
 			s.State = Stopping
@@ -286,14 +304,18 @@ func (r *Runner) Statuses(ended bool) ([]Status, error) {
 
 // Restart reconnects a shovel, keeping its counts. It reports whether the shovel is defined.
 func (r *Runner) Restart(vhost fsm.VhostInfo, name string) bool {
+	return r.restart(key{vhost.Number, name, false})
+}
+
+func (r *Runner) restart(k key) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.reconcile()
-	j := r.jobs[key{vhost.Number, name}]
+	j := r.jobs[k]
 	if j == nil || j.stopped {
 		return false
 	}
-	r.start(j.parameter, j.watch, j.status.recorded().Spec, j.stopCause, j.status.progress)
+	r.start(j.parameter, j.managed, j.watch, j.status.recorded().Spec, j.stopCause, j.status.progress)
 	r.reconcile()
 	return true
 }

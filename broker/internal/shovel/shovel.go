@@ -57,6 +57,9 @@ type shovel struct {
 	status    *tracker
 	stream    *streamReader
 
+	managed    *Managed    // nil for a shovel that a parameter defines
+	attachment *Attachment // of the current attempt, if it is managed
+
 	returns     returns
 	oneConsumer bool // the source has refused a second consumer
 }
@@ -99,7 +102,11 @@ func (s *shovel) attemptInSlot(ctx context.Context, failure error) error {
 	l, end := newLifetime(running)
 	defer end()
 	s.lifetime, s.evict = l, func() { stop(errEvicted) }
-	err := s.attempt()
+	attempt := s.attempt
+	if s.managed != nil {
+		attempt = s.attemptManaged
+	}
+	err := attempt()
 	s.slot.Release()
 	if err != nil && !isFatal(err) && running.Err() != nil {
 		return context.Cause(running)
@@ -159,9 +166,13 @@ func (s *shovel) attempt() error {
 	}
 	hop := func() amqp091.Map { return describeHop(s.status.snapshot(), s.config.Broker.ClusterName()) }
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
-		stream: s.stream, rewriter: &rewriter{to: &s.spec.Destination, hop: hop}, openSource: s.openSource,
+		stream: s.stream, rewrite: (&rewriter{to: &s.spec.Destination, hop: hop}).apply, openSource: s.openSource,
 		oneConsumer: &s.oneConsumer}
 	t.remote, _ = from.(*remoteSource)
+	if a := s.attachment; a != nil {
+		t.rewrite, t.demand = a.rewrite, a.Demand
+	}
+	defer s.follow(in)()
 	if err = t.prepare(); err == nil {
 		err = t.run(func() {
 			s.commitSlot()
@@ -175,6 +186,9 @@ func (s *shovel) attempt() error {
 
 // connectionName names an end in lists of connections.
 func (s *shovel) connectionName(end string) string {
+	if s.managed != nil {
+		return s.managed.connectionName(end)
+	}
 	return fmt.Sprintf("Shovel %s (%s, vhost %s)", s.parameter.Name, end, s.parameter.Vhost.Name)
 }
 

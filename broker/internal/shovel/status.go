@@ -22,8 +22,8 @@ const (
 	Deleted    = "deleted"
 )
 
-var noSlot = fmt.Sprintf("waiting for a slot: at most %d shovels run at a time, and this vhost has its share; "+
-	"delete another one", maxRunning)
+var noSlot = fmt.Sprintf("waiting for a slot: at most %d shovels and federation links run at a time, "+
+	"and this vhost has its share; delete another one", maxRunning)
 
 // Status describes a shovel. Only Spec holds passwords.
 type Status struct {
@@ -51,6 +51,7 @@ type Status struct {
 
 // tracker records and logs the state of one shovel. Safe for concurrent use.
 type tracker struct {
+	kind     string // "shovel" or "federation link"
 	log      *slog.Logger
 	failures *ratelog.Limiter // shared by all shovels
 	progress *progress
@@ -96,10 +97,10 @@ func (t *tracker) recorded() Status {
 	return t.status
 }
 
-func (t *tracker) describe(p fsm.ShovelInfo, revocation string) {
+func (t *tracker) describe(p *fsm.ShovelInfo, revocation string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.status.info, t.status.SetterKind, t.status.Setter, t.status.Revocation = &p, p.SetterKind, p.Setter, revocation
+	t.status.info, t.status.SetterKind, t.status.Setter, t.status.Revocation = p, p.SetterKind, p.Setter, revocation
 }
 
 // enter changes the state. The caller holds mu.
@@ -123,7 +124,7 @@ func (t *tracker) failed(err error) {
 	t.enter(Terminated, err.Error())
 	if t.logged != t.status.Reason {
 		t.logged = t.status.Reason
-		t.failures.Warn(t.log, "shovel failed", "error", t.logged)
+		t.failures.Warn(t.log, t.kind+" failed", "error", t.logged)
 	}
 }
 

@@ -6,11 +6,21 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
 )
 
-const setAgain = "delete the shovel or set it again"
+func setAgain(component string) string { return "delete the " + component + " or set it again" }
+
+// assess returns Status.Revocation and Status.StopCause. definition may be nil.
+func assess(watch broker.ParameterWatch, p *fsm.ShovelInfo, definition *spec.Spec) (revocation, stopCause string) {
+	revocation, stopCause = watch.Revocation(p), brokenEnd(p, definition)
+	if watch.StopsRevoked() {
+		stopCause = cmp.Or(stopCause, revocation)
+	}
+	return revocation, stopCause
+}
 
 // brokenTie returns why a shovel must no longer use one of its URIs, or "".
 func brokenTie(p *fsm.ShovelInfo, u spec.URI) string {
@@ -30,7 +40,7 @@ func brokenEnd(p *fsm.ShovelInfo, definition *spec.Spec) string {
 		return ""
 	}
 	for _, uris := range [][]spec.URI{definition.Source.URIs, definition.Destination.URIs} {
-		if !slices.ContainsFunc(uris, func(u spec.URI) bool { return brokenTie(p, u) == "" }) {
+		if len(uris) > 0 && !slices.ContainsFunc(uris, func(u spec.URI) bool { return brokenTie(p, u) == "" }) {
 			return brokenTie(p, uris[0])
 		}
 	}
@@ -58,10 +68,10 @@ func sameRecord(before, p *fsm.ShovelInfo) bool {
 func (s *shovel) checkTie(u spec.URI) error {
 	p, ok := s.watch.Shovel(&s.parameter)
 	if !ok {
-		return errors.New("the shovel was changed or deleted")
+		return fmt.Errorf("the %s was changed or deleted", s.parameter.Component)
 	}
 	if cause := brokenTie(&p, u); cause != "" {
-		return errors.New(cause + "; " + setAgain)
+		return errors.New(cause + "; " + setAgain(p.Component))
 	}
 	return nil
 }

@@ -15,6 +15,8 @@ import (
 // idleAfter is how long a shovel with a limit waits for a message before it checks its progress.
 const idleAfter = 300 * time.Millisecond
 
+var errStillConsuming = errors.New("the broker did not confirm the end of the consumer")
+
 // transfer moves messages over one connection to the source.
 //
 // A shovel with a limit must not receive more messages than it will move, because requeuing them
@@ -27,7 +29,8 @@ type transfer struct {
 	source   source
 	inbox    *inbox
 	outlet   *outlet
-	rewriter *rewriter
+	rewrite  func(*message) // marks a message that is to be dropped as confirmed
+	demand   Demand         // may be nil
 	progress *progress
 	stream   *streamReader
 
@@ -83,6 +86,9 @@ func sourceError(err error) error {
 
 // run returns nil when the shovel has reached its limit. It calls started when it consumes.
 func (t *transfer) run(started func()) error {
+	if t.demand != nil {
+		return t.runOnDemand(started)
+	}
 	for t.progress.remaining() > 0 && !t.stream.reached {
 		err := t.round(started)
 		if err = cmp.Or(err, t.ack(len(t.withheld))); err != nil {
@@ -125,7 +131,7 @@ func (t *transfer) round(started func()) error {
 		case errors.Is(err, errPaused) && t.cancelled:
 			return nil
 		case errors.Is(err, errIdle) && t.cancelled:
-			return sourceError(errors.New("the broker did not confirm the end of the consumer"))
+			return sourceError(errStillConsuming)
 		case err != nil && !errors.Is(err, errIdle):
 			return sourceError(err)
 		}
@@ -173,13 +179,13 @@ func (t *transfer) forward(batch []*message) error {
 	batch = batch[:n]
 	early := t.spec.AckMode == spec.NoAck && (n == 0 || batch[0].stored == nil) // an ack removes a stored body
 	for _, m := range batch {
-		t.rewriter.apply(m)
+		t.rewrite(m)
 		if early {
 			t.withheld = append(t.withheld, m.tag)
 		}
 	}
 	for {
-		if len(t.withheld) > 0 {
+		if len(t.withheld) > 0 && t.demand == nil {
 			if err := t.resize(); err != nil {
 				return sourceError(err)
 			}
@@ -187,8 +193,10 @@ func (t *transfer) forward(batch []*message) error {
 		if err := t.ack(int(min(t.ackable, uint64(len(t.withheld))))); err != nil || len(batch) == 0 {
 			return err
 		}
-		if err := t.outlet.send(t.lifetime, batch); err != nil {
-			return err
+		if !slices.ContainsFunc(batch, func(m *message) bool { return m.confirmed }) {
+			if err := t.outlet.send(t.lifetime, batch); err != nil {
+				return err
+			}
 		}
 		bytes := 0
 		batch = slices.DeleteFunc(batch, func(m *message) bool {

@@ -80,7 +80,7 @@ func (r *returns) check(a arrivals, failure error) error {
 		return failure
 	}
 	return fatalError{fmt.Errorf("stopped, because the source has requeued a message %d times and may drop it at "+
-		"its delivery limit; remove the cause, then restart the shovel: %w", a.first+1, failure)}
+		"its delivery limit; remove the cause, then restart the shovel or link: %w", a.first+1, failure)}
 }
 
 // wantedPrefetch returns the prefetch count for a new consumer, or 0 if the source has ended.

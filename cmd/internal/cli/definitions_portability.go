@@ -90,6 +90,7 @@ func (p *portability) warnings() (lines []string) {
 			u.addPolicy(&e)
 		}
 		u.addIf(e.Component == "shovel", "RabbitMQ needs its shovel plugin for", &e)
+		u.addIf(strings.HasPrefix(e.Component, "federation"), "RabbitMQ needs its federation plugin for", &e)
 		u.addIf(hasKey(value, ownShovelKeys...), "RabbitMQ lacks dest-keep-route and src-poll of the shovels", &e)
 	}
 	for _, e := range p.Exchanges {

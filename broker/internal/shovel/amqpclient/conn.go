@@ -55,6 +55,7 @@ type Conn struct {
 	stream   net.Conn // the socket, or TLS on top of it
 	timeout  time.Duration
 	frameMax uint32
+	cluster  string
 
 	life    context.Context // ends with the cause of the connection's failure
 	end     context.CancelCauseFunc
@@ -68,6 +69,9 @@ type Conn struct {
 
 // Context returns a context that ends when the connection fails, with that failure as its cause.
 func (c *Conn) Context() context.Context { return c.life }
+
+// Cluster returns the cluster name that the server has announced, or "".
+func (c *Conn) Cluster() string { return c.cluster }
 
 // Blocked reports whether the server has asked the client not to publish.
 func (c *Conn) Blocked() bool { return c.blocked.Load() }
@@ -129,16 +133,20 @@ func (c *Conn) Send(ctx context.Context, methods ...amqp091.Method) error {
 	return c.write(b)
 }
 
-// Call sends a method and returns its reply, which must be an R. If the server closes the channel
-// instead, Call returns a *ServerError, and a call with channel.open may follow.
-func Call[R amqp091.Method](ctx context.Context, c *Conn, m amqp091.Method) (reply R, err error) {
+// Call sends methods, of which only the last has a reply, and returns that. It must be an R. If the
+// server closes the channel instead, Call returns a *ServerError, and a call with channel.open may follow.
+func Call[R amqp091.Method](ctx context.Context, c *Conn, methods ...amqp091.Method) (reply R, err error) {
 	defer c.bound(ctx, c.timeout)()
-	number := uint16(channel)
+	number, m := uint16(channel), methods[len(methods)-1]
 	if m.ID() == amqp091.ConnectionCloseID {
 		number = 0
 	}
+	var frames []byte
+	for _, m := range methods {
+		frames = m.AppendFrame(frames, number)
+	}
 	c.calling.Store(true)
-	if err := c.write(m.AppendFrame(nil, number)); err != nil {
+	if err := c.write(frames); err != nil {
 		return reply, err
 	}
 	select {
@@ -146,11 +154,11 @@ func Call[R amqp091.Method](ctx context.Context, c *Conn, m amqp091.Method) (rep
 		return reply, context.Cause(c.life)
 	case got := <-c.replies:
 		switch got := got.(type) {
-		case R:
-			return got, nil
 		case *amqp091.ChannelClose:
 			_ = c.Send(ctx, &amqp091.ChannelCloseOk{}) // a failure affects the next call
 			return reply, &ServerError{amqp091.Code(got.ReplyCode), got.ReplyText}
+		case R:
+			return got, nil
 		}
 		return reply, c.Abort(fmt.Errorf("the server answered %v with %v", m.ID(), got.ID()))
 	}

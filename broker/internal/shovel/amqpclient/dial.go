@@ -22,6 +22,8 @@ const (
 	// maxFrame limits received frames. It exceeds frame_max because servers do not split a content
 	// header that a publisher with a larger frame_max sent.
 	maxFrame = 1 << 20
+
+	maxClusterName = 1024 // bytes
 )
 
 // Dialer opens connections.
@@ -74,6 +76,10 @@ func (d Dialer) handshake(c *Conn, r *reader, u spec.URI) (heartbeat time.Durati
 		return 0, errors.New("the server does not speak AMQP 0-9-1; check the port and the URI's scheme")
 	} else if err != nil {
 		return 0, err
+	}
+	name, _ := start.ServerProperties.Lookup("cluster_name")
+	if text, _ := name.Text(); len(text) <= maxClusterName {
+		c.cluster = string(text)
 	}
 	login, err := d.login(start, u)
 	if err != nil {

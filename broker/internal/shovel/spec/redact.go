@@ -54,13 +54,14 @@ func KeepPasswords(value, stored string) string {
 	return f.encode()
 }
 
-// isLocal reports whether the side "src" or "dest" has the protocol that ignores the URIs' hosts.
+// isLocal reports whether a side has the protocol that ignores the URIs' hosts.
 func (f *fields) isLocal(side string) bool {
-	protocol, _ := f.values[side+"-protocol"].(string)
+	protocol, _ := f.values[side+"protocol"].(string)
 	return strings.EqualFold(protocol, "local")
 }
 
-// replaceURIs replaces each URI of the sides "src" and "dest", and reports whether one differs.
+// replaceURIs replaces each URI of a shovel or an upstream, and reports whether one differs. A side is
+// the prefix of the URI's key.
 func (f *fields) replaceURIs(replace func(side, uri string) string) (changed bool) {
 	var visit func(side string, v any) any
 	visit = func(side string, v any) any {
@@ -76,9 +77,9 @@ func (f *fields) replaceURIs(replace func(side, uri string) string) (changed boo
 		}
 		return v
 	}
-	for _, side := range []string{"src", "dest"} {
-		if v, ok := f.values[side+"-uri"]; ok {
-			f.values[side+"-uri"] = visit(side, v)
+	for _, side := range []string{"src-", "dest-", ""} {
+		if v, ok := f.values[side+"uri"]; ok {
+			f.values[side+"uri"] = visit(side, v)
 		}
 	}
 	return changed

@@ -35,8 +35,9 @@ type URI struct {
 	FrameMax       uint32        // 0 if the URI sets none
 	TLS            *TLS          // nil for amqp://
 
-	shown   string
-	ignored []string // the names of unknown parameters
+	shown        string
+	defaultVhost bool     // the URI has no path
+	ignored      []string // the names of unknown parameters
 }
 
 // TLS holds the parameters of an amqps:// URI.
@@ -79,7 +80,7 @@ func parseURI(text string, local bool) (URI, error) {
 	}
 	u := URI{Local: local || p.Host == "", Vhost: cmp.Or(strings.TrimPrefix(p.Path, "/"), "/"),
 		User: p.User.Username(), Heartbeat: defaultHeartbeat, Timeout: defaultTimeout,
-		shown: p.Scheme + "://" + p.Host + p.EscapedPath()}
+		shown: p.Scheme + "://" + p.Host + p.EscapedPath(), defaultVhost: len(p.Path) <= 1}
 	u.Password, u.HasPassword = p.User.Password()
 	port := "5672"
 	if p.Scheme == "amqps" {

@@ -6,18 +6,23 @@ import (
 	"strings"
 )
 
-// Warnings describes what is probably wrong with a valid definition, which may be redacted.
+// Warnings describes what is probably wrong with a valid shovel or upstream, which may be redacted.
 func Warnings(value string) (warnings []string) {
-	s, err := Parse(strings.NewReplacer(":"+hidden+"@", "@", "="+hidden, "=").Replace(value))
-	if err != nil {
-		return nil
+	value = strings.NewReplacer(":"+hidden+"@", "@", "="+hidden, "=").Replace(value)
+	var uris []URI
+	if s, err := Parse(value); err == nil {
+		uris, warnings = slices.Concat(s.Source.URIs, s.Destination.URIs), s.loopWarnings()
+	} else if u, err := ParseUpstream(value, ""); err == nil {
+		if uris = u.URIs; u.MessageTTL == 0 {
+			warnings = append(warnings, "with a message-ttl of 0, the upstream drops an exchange's messages whenever the link is busy")
+		}
 	}
-	for _, u := range slices.Concat(s.Source.URIs, s.Destination.URIs) {
+	for _, u := range uris {
 		for _, name := range u.ignored {
 			warnings = append(warnings, fmt.Sprintf("the URI parameter %.40q is unknown, and has no effect", name))
 		}
 	}
-	return append(s.loopWarnings(), slices.Compact(warnings)...)
+	return slices.Compact(warnings)
 }
 
 func (s *Spec) loopWarnings() []string {

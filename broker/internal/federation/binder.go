@@ -1,0 +1,234 @@
+package federation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/shovel"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+const (
+	suffixA, suffixB = " A", " B"
+
+	// bindingsPerCall is the number of changes that share a round trip.
+	bindingsPerCall = 128
+	// At each checkInterval, checkedBindings are made again in case they were deleted on the upstream.
+	checkInterval   = 30 * time.Second
+	checkedBindings = 32
+	// pauseFactor is the ratio of the pause after listing the bindings to the time that this took.
+	pauseFactor = 4
+)
+
+// binder copies the bindings of a local exchange to the upstream, for the duration of one connection.
+//
+// There, they lead from the source exchange to an internal one, which feeds the link's queue. AMQP
+// cannot list bindings, so outdated ones are removed by alternating between two internal exchanges. The
+// old one is deleted only when the new one is complete. A message that passes both is queued once.
+type binder struct {
+	link          *link
+	control       shovel.Control
+	upstreamVhost string
+	queue         string
+
+	suffix  string // of the internal exchange in use
+	bound   map[binding]bool
+	listing time.Duration // how long the last call of wanted took
+}
+
+type binding struct{ key, arguments string }
+
+// checkBindings wakes the link's binder if the local bindings have changed.
+func (l *link) checkBindings() {
+	if l.kind != exchangeKind {
+		return
+	}
+	if version := l.watch.State().BindingsVersion(l.Parameter.Vhost.Number, l.local); version != l.bindingsVersion {
+		l.bindingsVersion = version
+		select {
+		case l.bindingsChanged <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// follow implements shovel.Attachment.Follow.
+func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
+	check := time.NewTicker(checkInterval)
+	defer check.Stop()
+	for {
+		repeat := 0
+		select {
+		case <-stop:
+			return nil
+		case <-b.link.bindingsChanged:
+		case <-b.control.Done(): // the check returns the cause
+			repeat = checkedBindings
+		case <-check.C:
+			repeat = checkedBindings
+		}
+		err := b.update(ctx, repeat)
+		if shovel.Refusal(err) == amqp091.NotFound {
+			err = b.rebuild(ctx)
+		}
+		if err != nil && !errors.Is(err, errDeleted) {
+			return fmt.Errorf("bind to exchange %q: %w", b.link.remote, err)
+		}
+		select {
+		case <-stop:
+		case <-time.After(pauseFactor * b.listing):
+		}
+	}
+}
+
+// rebuild replaces whatever bindings the upstream has. If both exchanges exist, either may be
+// incomplete, so one is completed before the other is made anew.
+func (b *binder) rebuild(ctx context.Context) error {
+	source, ok := b.link.watch.State().Exchange(b.link.Parameter.Vhost.Number, b.link.local)
+	if !ok {
+		return errDeleted
+	}
+	hasSource, errSource := b.exists(ctx, b.link.remote)
+	hasA, errA := b.exists(ctx, b.queue+suffixA)
+	hasB, errB := b.exists(ctx, b.queue+suffixB)
+	err := cmp.Or(errSource, errA, errB)
+	if err == nil && !hasSource {
+		_, err = b.control.Do(ctx, &amqp091.ExchangeDeclare{Exchange: b.link.remote, Type: source.Type,
+			Durable: source.Durable, AutoDelete: source.AutoDelete, Arguments: source.Arguments})
+	}
+	if err == nil && hasA {
+		err = b.switchTo(ctx, suffixB, suffixA, hasB)
+	}
+	if err == nil && (!hasA || hasB) {
+		err = b.switchTo(ctx, suffixA, suffixB, false)
+	}
+	return err
+}
+
+func (b *binder) exists(ctx context.Context, exchange string) (bool, error) {
+	_, err := b.control.Do(ctx, &amqp091.ExchangeDeclare{Exchange: exchange, Passive: true})
+	if shovel.Refusal(err) == amqp091.NotFound {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (b *binder) switchTo(ctx context.Context, suffix, other string, exists bool) error {
+	if b.suffix, b.bound = suffix, nil; !exists {
+		if err := b.declareInternal(ctx); err != nil {
+			return err
+		}
+	}
+	if _, err := b.control.Do(ctx, &amqp091.QueueBind{Queue: b.queue, Exchange: b.queue + suffix}); err != nil {
+		return err
+	}
+	if err := b.update(ctx, 0); err != nil {
+		return err
+	}
+	// A former leader may be switching in the opposite direction.
+	_, err := b.control.Do(ctx, &amqp091.ExchangeDelete{Exchange: b.queue + other, NoWait: true}, b.probe())
+	return err
+}
+
+// probe returns a request that fails unless the internal exchange exists.
+func (b *binder) probe() amqp091.Method {
+	return &amqp091.ExchangeDeclare{Exchange: b.queue + b.suffix, Passive: true}
+}
+
+func (b *binder) declareInternal(ctx context.Context) error {
+	l := b.link
+	m := &amqp091.ExchangeDeclare{Exchange: b.queue + b.suffix, Type: "x-federation-upstream", Durable: true,
+		AutoDelete: true, Internal: true, Arguments: encode(amqp091.Map{purposeArgument: purpose,
+			"x-max-hops": l.settings.MaxHops, "x-downstream-name": l.cluster, "x-downstream-vhost": l.Parameter.Vhost.Name})}
+	if !l.useFanout.Load() {
+		_, err := b.control.Do(ctx, m)
+		if code := shovel.Refusal(err); code != amqp091.CommandInvalid && code != amqp091.PreconditionFailed {
+			return err
+		}
+		l.useFanout.Store(true) // also for the next attempt, because some brokers close the connection
+	}
+	m.Type = "fanout"
+	_, err := b.control.Do(ctx, m)
+	return err
+}
+
+// update adds the missing bindings and repeats some others. Only then does it remove the outdated ones.
+func (b *binder) update(ctx context.Context, repeat int) error {
+	wanted, err := b.wanted()
+	if err != nil {
+		return err
+	}
+	if repeat > 0 {
+		if _, err := b.control.Do(ctx, b.probe()); err != nil {
+			return err
+		}
+	}
+	method := func(k binding) *amqp091.ExchangeBind {
+		return &amqp091.ExchangeBind{Destination: b.queue + b.suffix, Source: b.link.remote, RoutingKey: k.key,
+			Arguments: amqp091.Table(k.arguments), NoWait: true}
+	}
+	var changes []amqp091.Method
+	for k := range wanted { // in random order
+		if !b.bound[k] || len(changes) < repeat {
+			changes = append(changes, method(k))
+		}
+	}
+	for k := range b.bound {
+		if !wanted[k] {
+			changes = append(changes, (*amqp091.ExchangeUnbind)(method(k)))
+		}
+	}
+	for part := range slices.Chunk(changes, bindingsPerCall) {
+		if _, err := b.control.Do(ctx, append(part, b.probe())...); err != nil {
+			return err
+		}
+	}
+	b.bound = wanted
+	return nil
+}
+
+// wanted returns the bindings that the upstream needs.
+func (b *binder) wanted() (map[binding]bool, error) {
+	began, l := time.Now(), b.link
+	list := l.watch.State().ListBindingsFrom(l.Parameter.Vhost.Number, l.local)
+	if e, _ := l.watch.State().Exchange(l.Parameter.Vhost.Number, l.local); e.Number != l.number {
+		return nil, errDeleted
+	}
+	wanted, plain := make(map[binding]bool, len(b.bound)), b.propagate(nil)
+	for local := range list.Range(0, list.Len()) {
+		if len(local.Arguments) == 0 {
+			wanted[binding{local.Key, plain}] = true
+		} else if arguments := b.propagate(local.Arguments); arguments != "" {
+			wanted[binding{local.Key, arguments}] = true
+		}
+	}
+	b.listing = time.Since(began)
+	return wanted, nil
+}
+
+// propagate returns the arguments that a binding has on the upstream. It returns "" for the binding of
+// a downstream that no message from there could reach.
+func (b *binder) propagate(arguments amqp091.Table) string {
+	l, vhost := b.link, b.link.Parameter.Vhost.Name
+	hops, earlier := l.settings.MaxHops, entries(arguments, boundFrom)
+	if len(earlier) > 0 {
+		hops = min(hops, integer(earlier[0], "hops")-1)
+	}
+	if hops < 1 || slices.ContainsFunc(earlier, func(e amqp091.Table) bool {
+		return text(e, "cluster-name") == b.control.Cluster() && text(e, "vhost") == b.upstreamVhost
+	}) {
+		return ""
+	}
+	var fields []byte
+	if text(arguments, "x-match") == "all-with-x" { // no message has the header x-bound-from
+		fields = encode(amqp091.Map{"x-match": "all"})
+	}
+	// The suffix keeps the bindings of the two internal exchanges distinct on further upstreams.
+	hop := encode(amqp091.Map{"cluster-name": l.cluster, "vhost": vhost, exchangeKind: vhost + ":" + l.local + b.suffix,
+		"hops": int16(hops)})
+	return string(withFields(arguments, appendEntries(fields, boundFrom, hop, earlier)))
+}

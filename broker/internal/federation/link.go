@@ -1,0 +1,127 @@
+package federation
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/shovel"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+const (
+	exchangeKind = "exchange"
+	queueKind    = "queue"
+)
+
+var errDeleted = errors.New("the federated exchange or queue was deleted")
+
+// identity distinguishes the links of a vhost.
+type identity struct {
+	cluster       string // this one's name
+	kind          string
+	local, remote string // the object's name here and on the upstream
+	upstream      string
+}
+
+func identify(cluster string, o object, u *upstream) identity {
+	remote := u.Exchange
+	if o.kind == queueKind {
+		remote = u.Queue
+	}
+	return identity{cluster, o.kind, o.name, cmp.Or(remote, o.name), u.parameter.Name}
+}
+
+// link is the shovel.Driver for one object and one upstream. It is replaced if either changes.
+type link struct {
+	shovel.Managed
+	identity
+	number   uint64 // of the object
+	settings spec.LinkSettings
+	watch    broker.ParameterWatch
+
+	// The following are for exchanges.
+	bindingsVersion uint64        // belongs to the Planner
+	bindingsChanged chan struct{} // capacity 1
+	attached        atomic.Bool
+	removed         atomic.Bool // for good, so that its queue is no longer needed
+	useFanout       atomic.Bool // the upstream has refused the type x-federation-upstream
+	warning         atomic.Pointer[string]
+	reportLeftover  func(l *link, reason string)
+}
+
+func newLink(id identity, o object, u *upstream, watch broker.ParameterWatch, reportLeftover func(*link, string)) *link {
+	vhost := u.parameter.Vhost.Name
+	s := &spec.Spec{AckMode: spec.OnConfirm, ReconnectDelay: u.ReconnectDelay,
+		Source: spec.Source{End: spec.End{URIs: u.URIs, Predeclared: true}, Prefetch: u.Prefetch,
+			ConsumerTag: shorten(cmp.Or(u.ConsumerTag, "federation-link-"+id.upstream), fsm.MaxNameBytes)},
+		Destination: spec.Destination{End: spec.End{URIs: []spec.URI{{Local: true, Vhost: vhost}}, Predeclared: true}}}
+	if o.kind == queueKind {
+		s.Destination.Queue, s.Destination.KeepRoute = o.name, true
+		s.Source.ConsumerArguments = encode(amqp091.Map{"x-priority": int64(-1)})
+	}
+	l := &link{identity: id, number: o.number, settings: u.LinkSettings, watch: watch,
+		bindingsChanged: make(chan struct{}, 1), reportLeftover: reportLeftover}
+	l.Managed = shovel.Managed{ID: digest(fmt.Sprintf("%q %q", vhost, id)), Parameter: u.parameter, Spec: s, Driver: l}
+	l.Title = fmt.Sprintf("Federation link %s of %s %s from %s", l.ID, o.kind, o.name, id.upstream)
+	return l
+}
+
+func digest(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
+
+// shorten keeps a name within a number of bytes, and distinct from others.
+func shorten(name string, bytes int) string {
+	if len(name) <= bytes {
+		return name
+	}
+	suffix := "~" + digest(name)
+	return strings.ToValidUTF8(name[:bytes-len(suffix)], "") + suffix
+}
+
+// place is what links that use the same queue have in common, as when an upstream is renamed.
+type place struct {
+	identity       // without the upstream
+	address, vhost string
+}
+
+func (l *link) places() (list []place) {
+	id := l.identity
+	id.upstream = ""
+	for _, u := range l.Spec.Source.URIs {
+		list = append(list, place{id, u.Address, u.Vhost})
+	}
+	return list
+}
+
+// Attach implements shovel.Driver.
+func (l *link) Attach(ctx context.Context, c shovel.Control, u spec.URI) (*shovel.Attachment, error) {
+	if l.kind == queueKind {
+		return l.attachQueue(ctx, c, u)
+	}
+	return l.attachExchange(ctx, c, u)
+}
+
+// ensureQueue declares a queue. One that exists is used even if the declaration is refused.
+func ensureQueue(ctx context.Context, c shovel.Control, q *amqp091.QueueDeclare) (refusal, err error) {
+	if _, refusal = c.Do(ctx, q); refusal != nil {
+		if _, err := c.Do(ctx, &amqp091.QueueDeclare{Queue: q.Queue, Passive: true}); err != nil {
+			return nil, fmt.Errorf("declare queue %q: %w", q.Queue, refusal)
+		}
+	}
+	return refusal, nil
+}
+
+// vouch removes a user_id, which consumers take as verified, unless the upstream is trusted.
+func (l *link) vouch(p amqp091.PropertyBytes) amqp091.PropertyBytes {
+	if !l.settings.TrustUserID && p.Has(amqp091.PropertyUserID) {
+		return p.AppendWith(nil, amqp091.PropertyUserID, nil)
+	}
+	return p
+}
