@@ -59,7 +59,7 @@ func StartManagedRabbitMQ(ctx context.Context, scripts string, settings ...strin
 	}
 	node := ManagedRabbitMQ{AMQP: addresses[0], HTTP: addresses[1]}
 	host, port, _ := net.SplitHostPort(node.HTTP)
-	installed.plugins = "rabbitmq_management,rabbitmq_shovel"
+	installed.plugins = "rabbitmq_management,rabbitmq_shovel,rabbitmq_federation_management"
 	installed.config = "management.tcp.ip = " + host + "\nmanagement.tcp.port = " + port + "\n" +
 		strings.Join(settings, "\n") + "\n"
 	if strings.Contains(installed.config, "\nauth_") {
