@@ -87,7 +87,7 @@ func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
 
 // accessDigests summarizes the settings that decide who may log in, of which only the leader's count.
 // Sixteen bits reveal a difference, but cannot identify a password.
-func accessDigests(c *broker.Config, o OAuth) map[string]uint16 {
+func accessDigests(c *broker.Config, o OAuth, l LDAP) map[string]uint16 {
 	digest := func(value string) uint16 {
 		sum := sha256.Sum256([]byte(value))
 		return binary.BigEndian.Uint16(sum[:])
@@ -98,7 +98,11 @@ func accessDigests(c *broker.Config, o OAuth) map[string]uint16 {
 	}
 	o.JWKSURL, o.CAFile, o.KeyFiles = "", "", nil // each node may reach the keys in its own way
 	tokens, _ := json.Marshal(o)                  // it has only texts and booleans
+
+	l.Servers, l.CAFile, l.Plaintext, l.BindDN, l.Timeout = nil, "", false, "", 0 // likewise the directory
+	directory, _ := json.Marshal(l)
 	return map[string]uint16{
+		"--ldap-*":           digest(string(directory)),
 		"--oauth-*":          digest(string(tokens)),
 		"--default-user":     digest(cmp.Or(c.DefaultUser, auth.Guest)),
 		"--default-password": digest(cmp.Or(c.DefaultPassword, auth.Guest)),

@@ -33,9 +33,16 @@ func TestDiagnosticsAreCollectedOncePerSecond(t *testing.T) {
 
 func TestDifferentOAuthSettingsAreNoticed(t *testing.T) {
 	differs := func(o OAuth) bool {
-		return differentSettings(accessDigests(new(broker.Config), OAuth{ScopePrefix: new("")}), accessDigests(new(broker.Config), o)) != nil
+		return differentSettings(accessDigests(new(broker.Config), OAuth{ScopePrefix: new("")}, LDAP{}), accessDigests(new(broker.Config), o, LDAP{})) != nil
 	}
 	if !differs(OAuth{ScopePrefix: new(""), StoredPermissions: true}) || differs(OAuth{ScopePrefix: new(""), CAFile: "ca.pem"}) {
 		t.Error("the source of permissions must count, and a path must not")
+	}
+}
+
+func TestDifferentLDAPSettingsAreNoticed(t *testing.T) {
+	digest := func(l LDAP) uint16 { return accessDigests(new(broker.Config), OAuth{}, l)["--ldap-*"] }
+	if digest(LDAP{}) == digest(LDAP{NestedGroups: true}) || digest(LDAP{}) != digest(LDAP{BindPassword: "secret", Servers: []string{"a"}}) {
+		t.Error("the groups must count, and the servers and the password must not")
 	}
 }

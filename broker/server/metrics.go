@@ -36,7 +36,7 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 		applied, _ := s.machine.Applied()
 		_, short := s.broker.Alarm()
 		return metrics.Node{ID: self.NodeID, Version: s.config.Cluster.Version, ClusterName: s.broker.ClusterName(),
-			ClusterID: clusterID, Ready: ready,
+			ClusterID: clusterID, Ready: ready, LDAPFailures: s.ldapFailures(),
 			Report: report(), Raft: s.node.Stats(), Presence: s.node.Presence(), AppliedIndex: applied,
 			MemoryAlarm: strings.Contains(short, "memory"), DiskAlarm: strings.Contains(short, "disk"),
 			LiveHeap: liveHeap(), MaxLiveHeap: s.config.Memory.Live, MinDiskFree: s.disk.minFree}

@@ -22,7 +22,7 @@ func (s *Server) managedNode() management.Node {
 		r := meter.Report(listeners, s.figures())
 		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self().Clients)
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
-		r.Access = accessDigests(&s.config.Broker, s.config.OAuth)
+		r.Access = accessDigests(&s.config.Broker, s.config.OAuth, s.config.LDAP)
 		r.Recent, r.Traffic = new(s.recentDelays()), s.broker.TrafficSummary()
 		r.Problems = s.localProblems()
 		return r

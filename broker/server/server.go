@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
+	"github.com/warrenmq/warren/broker/internal/auth/ldap"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/definitions"
 	"github.com/warrenmq/warren/broker/internal/holder"
@@ -46,6 +47,7 @@ type Config struct {
 	ClientTLS ClientTLS // TLS and the PROXY protocol for clients
 	NodeTLS   NodeTLS   // TLS and gossip encryption between nodes
 	OAuth     OAuth     // logins with OAuth 2 tokens
+	LDAP      LDAP      // logins against a directory
 
 	// WebSocketOrigins lists the origins, such as https://app.example.com, whose pages may connect
 	// over WebSocket. "*" allows all. A request without an Origin header is always allowed.
@@ -107,6 +109,7 @@ type Server struct {
 
 	loader *definitions.Loader // nil without Config.Definitions
 	tokens *oauth.Verifier     // nil without Config.OAuth
+	ldap   *ldap.Client        // nil without Config.LDAP
 
 	watch *vfs.Watch // detects hung file operations
 	disk  *disk
@@ -197,6 +200,9 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	if err = s.openTokens(&c.Broker); err != nil {
+		return err
+	}
+	if err = s.openLDAP(&c.Broker); err != nil {
 		return err
 	}
 	s.broker = broker.New(c.Broker)
@@ -312,6 +318,9 @@ func (s *Server) shutdown(err error, stopHolder, stop context.CancelFunc, work *
 	closed := s.node.Close(within)
 	work.Wait()
 	s.shovels.wait()
+	if s.ldap != nil {
+		s.ldap.Close()
+	}
 	return errors.Join(closed, s.machine.Close(), s.unlock())
 }
 

@@ -196,6 +196,11 @@ func (d *Directory) Resolve(id *Identity) (*Principal, error) {
 		}
 		return unrestricted()
 	case tokenUser:
+		if id.hasLDAPRights() {
+			if _, stored := d.state.User(id.Name); stored {
+				return nil, fmt.Errorf("a stored user has replaced the LDAP user '%s'", id.Name)
+			}
+		}
 		p := d.principal(id.Name, id.token.Tags)
 		p.token = id.token
 		return p, nil

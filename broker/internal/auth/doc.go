@@ -6,7 +6,7 @@
 // [Access] (its permissions there). Both are immutable snapshots that the broker replaces whenever
 // users or permissions change.
 //
-// Users come from three places: the replicated state, OAuth 2 tokens, and the node's settings,
+// Users come from four places: the replicated state, OAuth 2 tokens, LDAP, and the node's settings,
 // which define the default user.
 //
 // The package starts no goroutines, and none of its locks is held while another is taken.

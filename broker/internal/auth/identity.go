@@ -14,7 +14,7 @@ type Identity struct {
 
 	kind   identityKind
 	local  bool         // the client connected from a loopback address
-	number uint64       // of a stored user; a later user of the same name has another
+	number uint64       // of a stored user; a later user of the same name has another. See also grantedByLDAP.
 	hash   string       // the stored password hash that the login was checked against, if any
 	token  *oauth.Token // of a login with a token; its permissions apply only to a tokenUser
 }
@@ -29,6 +29,12 @@ const (
 	tokenUser
 	embeddingProgram
 )
+
+// grantedByLDAP is the number of a tokenUser whose token holds the rights of its LDAP groups. Older
+// releases ignore the number, whereas they would refuse another kind.
+const grantedByLDAP = 1
+
+func (id *Identity) hasLDAPRights() bool { return id.kind == tokenUser && id.number == grantedByLDAP }
 
 // Embedded returns the identity of a program that embeds the broker and opens sessions without a
 // login. It has full access.
@@ -58,16 +64,19 @@ func (id *Identity) IsEmbedded() bool { return id.kind == embeddingProgram }
 // IsAnonymous reports whether the client gave no credentials.
 func (id *Identity) IsAnonymous() bool { return id.kind == anonymousClient }
 
-// IsToken reports whether an OAuth 2 token alone defines the user.
+// IsToken reports whether an OAuth 2 token or LDAP alone defines the user, which is not stored.
 func (id *Identity) IsToken() bool { return id.kind == tokenUser }
 
 // HasToken reports whether the client logged in with a token, which may be for a stored user.
-func HasToken(id *Identity) bool { return id.token != nil }
+func HasToken(id *Identity) bool { return id.token != nil && !id.hasLDAPRights() }
 
 // WithScopes adds the permissions of a token user to the refusal of a vhost, for the log.
 func WithScopes(refusal error, id *Identity) error {
 	if !id.IsToken() {
 		return refusal
+	}
+	if id.hasLDAPRights() {
+		return fmt.Errorf("%w: none of the user's --ldap-grants names it: %v", refusal, oauth.Permissions(id.token))
 	}
 	return fmt.Errorf("%w: no scope of the token names it: %v", refusal, oauth.Permissions(id.token))
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth/ldap"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/auth/password"
 	"github.com/warrenmq/warren/broker/internal/auth/throttle"
@@ -102,6 +103,7 @@ var ErrOutdated = errors.New("this node has not applied its log since it started
 type Authenticator struct {
 	directory *Directory
 	tokens    TokenVerifier
+	ldap      *ldap.Client // nil if LDAP is not configured
 	catchUp   func(context.Context) error
 	audit     *Audit
 	hasher    *password.Hasher
@@ -112,7 +114,11 @@ type Authenticator struct {
 // waits until the local state includes every confirmed change, and fails if there is no leader.
 func NewAuthenticator(d *Directory, tokens TokenVerifier, catchUp func(context.Context) error,
 	audit *Audit) *Authenticator {
-	return &Authenticator{directory: d, tokens: tokens, catchUp: catchUp, audit: audit,
+	providers, ok := tokens.(Providers)
+	if !ok {
+		providers.TokenVerifier = tokens
+	}
+	return &Authenticator{directory: d, tokens: providers.TokenVerifier, ldap: providers.LDAP, catchUp: catchUp, audit: audit,
 		hasher: password.NewHasher(), throttle: throttle.New()}
 }
 
@@ -121,8 +127,8 @@ func (a *Authenticator) HashPassword(ctx context.Context, secret string) (passwo
 	return a.hasher.Hash(ctx, secret)
 }
 
-// Authenticate checks a login and logs a failure. It may block for a slow hash, the token issuer or
-// the leader.
+// Authenticate checks a login and logs a failure. It may block for a slow hash, the token issuer,
+// LDAP or the leader.
 func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *LoginError) {
 	if l.Method == ByPassword && a.tokens != nil && oauth.LooksLikeToken(l.Secret) {
 		l.Method = ByToken
@@ -159,6 +165,8 @@ func (a *Authenticator) checkCredentials(ctx context.Context, l Login) (id *Iden
 	attempt := throttle.Attempt{Source: l.Peer, User: l.User, Secret: l.Secret}
 	if l.Method == ByToken {
 		attempt.User = "" // the name that accompanies a token proves nothing
+	} else if a.usesLDAP(l) {
+		attempt.User = ldap.Fold(l.User)
 	}
 	if err := a.awaitTurn(ctx, attempt); err != nil {
 		return nil, err
@@ -182,7 +190,8 @@ func (a *Authenticator) checkCurrentUser(ctx context.Context, l Login, attempt t
 	if l.UsersOutdated && errors.Is(a.catchUp(ctx), ErrOutdated) {
 		return nil, explain(Unavailable, noLeader)
 	}
-	id, err := a.checkUser(ctx, l, attempt)
+	check := a.userCheck(ctx, l, attempt)
+	id, err := check()
 	if err == nil || err.Outcome != Refused {
 		return id, err
 	}
@@ -192,16 +201,16 @@ func (a *Authenticator) checkCurrentUser(ctx context.Context, l Login, attempt t
 	if l.User == "" {
 		return nil, err
 	}
-	return a.recheckUser(ctx, l, attempt, err)
+	return a.recheckUser(ctx, l, check, err)
 }
 
 // recheckUser repeats a refused login after this node has caught up with the leader, because the
 // user or its password may be new. If it cannot catch up, only the default user's refusal is final.
-func (a *Authenticator) recheckUser(ctx context.Context, l Login, attempt throttle.Attempt,
+func (a *Authenticator) recheckUser(ctx context.Context, l Login, check func() (*Identity, *LoginError),
 	refusal *LoginError) (*Identity, *LoginError) {
 	switch err := a.catchUp(ctx); {
 	case err == nil:
-		return a.checkUser(ctx, l, attempt) // the hasher remembers its result for an unchanged hash
+		return check() // the hasher remembers its result for an unchanged hash
 	case a.directory.IsDefaultUser(l.User) && !errors.Is(err, ErrOutdated):
 		return nil, refusal
 	}
@@ -238,6 +247,7 @@ func (a *Authenticator) checkToken(ctx context.Context, l Login) (*Identity, *Lo
 
 const (
 	wrongPassword = "wrong user name or password"
+	onlyLoopback  = "this user may only connect from localhost; see --loopback-users"
 	noLeader      = "this node cannot check the login because it cannot reach a leader or catch up with it"
 )
 
@@ -273,12 +283,15 @@ func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle
 			hash = password.DecoyFor(l.User) // take as long as for a user with a password
 		}
 		if err := a.checkPassword(ctx, hash, attempt); err != nil {
+			if a.ldap != nil && stored && user.Hash == "" && err.Outcome == Refused {
+				err.reason = "the stored user has no password; give it the tag " + ldapTag + " if LDAP should check its logins"
+			}
 			return nil, err
 		}
 		id.hash = user.Hash
 	}
 	if !id.local && slices.Contains(d.settings.LoopbackUsers, l.User) {
-		return nil, refuse("this user may only connect from localhost; see --loopback-users")
+		return nil, refuse(onlyLoopback)
 	}
 	return id, nil
 }

@@ -21,6 +21,7 @@ type Node struct {
 	MemoryAlarm, DiskAlarm bool   // this node's own
 	LiveHeap, MaxLiveHeap  uint64 // what the memory alarm compares, in bytes; MaxLiveHeap is 0 for no limit
 	MinDiskFree            uint64
+	LDAPFailures           uint64
 }
 
 // The families of the node's metrics.
@@ -79,6 +80,8 @@ var nodeFigures = []figure[Node]{
 		func(n *Node) float64 { return float64(n.Presence.Voters - n.Presence.AbsentVoters) }},
 	{"warren_memory_used_bytes", "", "Live heap at the last garbage collection.",
 		func(n *Node) float64 { return float64(n.LiveHeap) }},
+	{"warren_ldap_failures_total", "", "Times that an LDAP server could not check a login. Wrong passwords do not count.",
+		func(n *Node) float64 { return float64(n.LDAPFailures) }},
 }
 
 // node writes the metrics of the node and its process.

@@ -52,7 +52,7 @@ func newFetcher(c Config) (*fetcher, error) {
 	if err := CheckURL(first); err != nil {
 		return nil, fmt.Errorf("the OAuth %s %w", name, err)
 	}
-	roots, err := readRoots(c.CAFile)
+	roots, err := ReadRoots(c.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("the OAuth CA file: %w", err)
 	}
@@ -66,9 +66,9 @@ func newFetcher(c Config) (*fetcher, error) {
 	return &fetcher{issuer: c.Issuer, configured: c.JWKSURL, transport: transport, client: &http.Client{Transport: guard}}, nil
 }
 
-// readRoots returns the certificates in a PEM file, or nil, which selects the system's roots, if
+// ReadRoots returns the certificates in a PEM file, or nil, which selects the system's roots, if
 // path is "".
-func readRoots(path string) (*x509.CertPool, error) {
+func ReadRoots(path string) (*x509.CertPool, error) {
 	if path == "" {
 		return nil, nil
 	}

@@ -19,6 +19,13 @@ type Token struct {
 	loginOnly bool // not encoded
 }
 
+// FromScopes returns a token that never expires, for a user who has logged in by other means. The scopes
+// have no prefix, and may contain {username}.
+func FromScopes(user string, scopes []string) (*Token, error) {
+	t := &Token{User: user, Expires: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)}
+	return t, t.addScopes(scopes, "", claims{"username": user})
+}
+
 // IsLoginOnly reports whether a token from Verify has the permissions of the stored user of its name.
 func IsLoginOnly(t *Token) bool { return t.loginOnly }
 

@@ -1,0 +1,223 @@
+package ldap
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	goldap "github.com/go-ldap/ldap/v3"
+
+	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+	"github.com/warrenmq/warren/cluster/ratelog"
+)
+
+const (
+	// refusalTime is how long a refused password is not sent again. Clients retry, and each bind counts
+	// towards the directory's lockout.
+	refusalTime = 10 * time.Second
+	// backgroundTimeout limits a lookup that outlasts Attempt.Patience.
+	backgroundTimeout = 8 * time.Second
+)
+
+var (
+	// ErrRefused means that the name or the password is wrong.
+	ErrRefused = errors.New("refused by LDAP")
+	// ErrNotAdmitted means that Attempt.Admit has returned false.
+	ErrNotAdmitted = errors.New("the login was not admitted")
+)
+
+// isFinal reports whether err is the outcome of a login, and not the failure of a server.
+func isFinal(err error) bool {
+	return err == nil || errors.Is(err, ErrRefused) || errors.Is(err, ErrNotAdmitted)
+}
+
+// Attempt is one login.
+type Attempt struct {
+	Name, Password string
+	// Admit is asked after each wait whether the password may still be checked.
+	Admit func() bool
+	// Mismatch reports a guess for which Login may not return ErrRefused: the name is cached with another
+	// password, which would have passed at once, or the refusal comes after Patience.
+	Mismatch func()
+	// Patience, unless zero, is when Login gives up. The lookup goes on, so that a retry finds its result.
+	Patience time.Duration
+}
+
+// User is the result of a login. It is immutable.
+type User struct {
+	Name   string       // as the directory spells it
+	Rights *oauth.Token // nil if no grant applies
+}
+
+// Client checks logins against the servers of one directory. Safe for concurrent use.
+type Client struct {
+	settings  *settings
+	pools     []*pool
+	preferred atomic.Int64 // the index of the pool to try first
+	accepted  *cache
+	refused   *cache
+	turns     turns
+
+	background sync.WaitGroup
+	open       context.Context // ends at Close
+	cancel     context.CancelFunc
+
+	log      *slog.Logger
+	warnings ratelog.Limiter
+	failures atomic.Uint64
+}
+
+// New returns a Client without contacting a server. The caller must close it.
+func New(config Config, dial DialFunc, log *slog.Logger) (*Client, error) {
+	s, problems := config.parse()
+	if problems != nil {
+		return nil, errors.Join(problems...)
+	}
+	roots, err := oauth.ReadRoots(s.CAFile)
+	if err != nil {
+		return nil, fmt.Errorf("--ldap-ca: %w", err)
+	}
+	c := &Client{settings: s, log: log, turns: turns{names: map[string]*turn{}},
+		accepted: newCache(s.CacheTime), refused: newCache(min(s.CacheTime, refusalTime))}
+	c.open, c.cancel = context.WithCancel(context.Background())
+	for _, u := range s.urls {
+		p := &pool{url: u, dial: dial, timeout: s.Timeout,
+			busy: make(chan struct{}, maxConnections), idle: make(chan connection, maxConnections)}
+		if u.Scheme == "ldaps" || !s.Plaintext {
+			p.tls = &tls.Config{RootCAs: roots, ServerName: u.Hostname()}
+		} else {
+			log.Warn("passwords are sent to an LDAP server unencrypted; unset --ldap-starttls", "server", u.String())
+		}
+		c.pools = append(c.pools, p)
+	}
+	return c, nil
+}
+
+// Close closes the connections. Call it after the last login has returned.
+func (c *Client) Close() {
+	c.cancel()
+	c.background.Wait()
+	for _, p := range c.pools {
+		p.closeIdle()
+	}
+}
+
+// Failures counts the times that a server could not check a login.
+func (c *Client) Failures() uint64 { return c.failures.Load() }
+
+// Login checks a password. An error other than ErrRefused and ErrNotAdmitted means that the directory
+// could not decide. Errors are for the log, not for the client.
+func (c *Client) Login(ctx context.Context, a Attempt) (*User, error) {
+	if !validName(a.Name) || !validPassword(a.Password) {
+		return nil, fmt.Errorf("%w: the name or password is empty, too long or has a control character", ErrRefused)
+	}
+	if user, mismatch := c.accepted.get(a.Name, a.Password); user != nil {
+		return user, nil
+	} else if mismatch {
+		a.Mismatch()
+	}
+	if a.Patience > 0 {
+		return c.loginInBackground(a)
+	}
+	return c.loginInTurn(ctx, a)
+}
+
+func (c *Client) loginInBackground(a Attempt) (*User, error) {
+	type result struct {
+		user *User
+		err  error
+	}
+	results, abandoned := make(chan result), make(chan struct{})
+	defer close(abandoned)
+	c.background.Go(func() {
+		ctx, cancel := context.WithTimeout(c.open, backgroundTimeout)
+		defer cancel()
+		user, err := c.loginInTurn(ctx, a)
+		select {
+		case results <- result{user, err}:
+		case <-abandoned:
+			if errors.Is(err, ErrRefused) {
+				a.Mismatch()
+			}
+		}
+	})
+	select {
+	case r := <-results:
+		return r.user, r.err
+	case <-time.After(a.Patience):
+		return nil, errTimeout
+	}
+}
+
+func (c *Client) loginInTurn(ctx context.Context, a Attempt) (*User, error) {
+	done, err := c.turns.await(ctx, Fold(a.Name))
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if !a.Admit() {
+		return nil, ErrNotAdmitted
+	}
+	if user, _ := c.accepted.get(a.Name, a.Password); user != nil {
+		return user, nil
+	}
+	if user, _ := c.refused.get(a.Name, a.Password); user != nil {
+		return nil, fmt.Errorf("%w within the last %v", ErrRefused, c.refused.lifetime)
+	}
+	var e Entry
+	err = c.ask(ctx, func(conn *goldap.Conn) (err error) {
+		if !a.Admit() {
+			return ErrNotAdmitted
+		}
+		e, err = lookup{c.settings, conn, a.Name, a.Password}.run(c.settings.grantsToGroups())
+		return err
+	})
+	if errors.Is(err, ErrRefused) {
+		c.refused.put(a.Name, a.Password, new(User))
+	}
+	if err != nil {
+		return nil, err
+	}
+	user := &User{Name: e.Name}
+	if len(e.Scopes) > 0 {
+		if user.Rights, err = oauth.FromScopes(e.Name, e.Scopes); err != nil {
+			return nil, fmt.Errorf("--ldap-grants gives the user too many rights (%d); combine them with wildcards", len(e.Scopes))
+		}
+	}
+	c.accepted.put(a.Name, a.Password, user)
+	return user, nil
+}
+
+// ask runs requests on one server after another until one decides. That one is tried first from then on.
+func (c *Client) ask(ctx context.Context, requests func(*goldap.Conn) error) error {
+	var failures []string
+	first, count := c.preferred.Load(), int64(len(c.pools))
+	for n := range count {
+		i, start := (first+n)%count, time.Now()
+		p := c.pools[i]
+		err := p.use(ctx, requests)
+		if isFinal(err) {
+			c.preferred.Store(i)
+			return err
+		}
+		if errors.Is(ctx.Err(), context.Canceled) { // the client has left
+			return ctx.Err()
+		}
+		c.failures.Add(1)
+		c.warnings.Warn(c.log, "LDAP server failed", "server", p.url.String(), "error", err)
+		failures = append(failures, fmt.Sprintf("%s: %v", p.url, err))
+		if time.Since(start) >= p.timeout { // this login may run out of time before it finds a working server
+			c.preferred.CompareAndSwap(i, (i+1)%count)
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return errors.New(strings.Join(failures, "; "))
+}

@@ -1,0 +1,47 @@
+package ldap
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	goldap "github.com/go-ldap/ldap/v3"
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+)
+
+const (
+	maxNameBytes     = 255
+	maxPasswordBytes = 1024
+)
+
+// Fold returns one spelling for names that differ only in letter case, spacing or Unicode form. It
+// approximates a directory's comparison, so it may restrict a login but must not identify a user.
+func Fold(name string) string {
+	if len(name) > maxNameBytes {
+		return name
+	}
+	return strings.Join(strings.Fields(cases.Fold().String(norm.NFKC.String(name))), " ")
+}
+
+func validName(name string) bool {
+	return len(name) <= maxNameBytes && strings.TrimSpace(name) != "" && utf8.ValidString(name) &&
+		!strings.ContainsFunc(name, unicode.IsControl)
+}
+
+// validPassword rules out the empty password, with which a bind is anonymous and succeeds, and NUL, at
+// which a directory may cut the password.
+func validPassword(password string) bool {
+	return password != "" && len(password) <= maxPasswordBytes && !strings.Contains(password, "\x00")
+}
+
+func fillDN(pattern, name string) string {
+	if isDN(pattern) {
+		name = goldap.EscapeDN(name)
+	}
+	return strings.ReplaceAll(pattern, userVariable, name)
+}
+
+func fillFilter(pattern, name, dn string) string {
+	return strings.NewReplacer(userVariable, goldap.EscapeFilter(name), dnVariable, goldap.EscapeFilter(dn)).Replace(pattern)
+}

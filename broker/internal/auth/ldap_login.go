@@ -1,0 +1,114 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth/ldap"
+	"github.com/warrenmq/warren/broker/internal/auth/throttle"
+	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// ldapTag lets LDAP check the logins of a stored user who has no password. Without it, such a user is
+// for certificates or tokens, and an entry of the same name must not gain its permissions.
+const ldapTag = "ldap"
+
+// nativePatience gets the answer to a native client before it abandons its handshake after 2 s.
+const nativePatience = 1500 * time.Millisecond
+
+// Providers adds LDAP to a TokenVerifier, which may be nil. NewAuthenticator takes it apart, so that the
+// public broker.Config needs no further field of an internal type.
+type Providers struct {
+	TokenVerifier
+	LDAP *ldap.Client
+}
+
+func delegatesToLDAP(user fsm.UserInfo) bool {
+	return user.Hash == "" && slices.ContainsFunc(user.Tags, func(tag string) bool { return strings.EqualFold(tag, ldapTag) })
+}
+
+// namesake returns the stored or default user that has a name, or else its folded form.
+func (d *Directory) namesake(name string) (user fsm.UserInfo, exists bool) {
+	for _, spelling := range []string{name, strings.ToLower(name), ldap.Fold(name)} {
+		if d.IsDefaultUser(spelling) {
+			return fsm.UserInfo{Name: spelling}, true
+		}
+		if user, exists = d.state.User(spelling); exists {
+			break
+		}
+	}
+	return user, exists
+}
+
+// usesLDAP reports whether LDAP checks a login. It never sees the passwords of other stored users.
+func (a *Authenticator) usesLDAP(l Login) bool {
+	if a.ldap == nil || l.Method != ByPassword {
+		return false
+	}
+	user, exists := a.directory.namesake(l.User)
+	return !exists || delegatesToLDAP(user)
+}
+
+// userCheck returns a function that checks a login against the current state. However often it is
+// called, it asks LDAP at most once, because each wrong password counts towards a lockout there.
+func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle.Attempt) func() (*Identity, *LoginError) {
+	var user *ldap.User
+	var failure *LoginError
+	return func() (*Identity, *LoginError) {
+		if !a.usesLDAP(l) {
+			return a.checkUser(ctx, l, attempt)
+		}
+		if user == nil && failure == nil {
+			user, failure = a.askLDAP(ctx, l, attempt)
+		}
+		if failure != nil {
+			return nil, failure
+		}
+		return a.directory.ldapIdentity(user, isLoopback(l.Peer))
+	}
+}
+
+func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.Attempt) (*ldap.User, *LoginError) {
+	var patience time.Duration
+	if protocols.Named(l.Protocol) == protocols.Native {
+		patience = nativePatience
+	}
+	var throttled *LoginError
+	user, err := a.ldap.Login(ctx, ldap.Attempt{Name: l.User, Password: l.Secret, Patience: patience,
+		Mismatch: func() { a.throttle.Failed(attempt) },
+		Admit: func() bool {
+			throttled = a.admit(attempt)
+			return throttled == nil
+		}})
+	switch {
+	case err == nil:
+		return user, nil
+	case errors.Is(err, ldap.ErrNotAdmitted):
+		return nil, throttled
+	case errors.Is(err, ldap.ErrRefused):
+		return nil, refuse(err.Error())
+	}
+	return nil, &LoginError{Outcome: Unavailable, reason: err.Error(),
+		Detail: "the LDAP directory is unavailable; try again later, or see the node's log"}
+}
+
+// ldapIdentity returns the identity of a user whom LDAP has authenticated.
+func (d *Directory) ldapIdentity(user *ldap.User, local bool) (*Identity, *LoginError) {
+	isNamesake := func(name string) bool { return ldap.Fold(name) == ldap.Fold(user.Name) }
+	switch stored, exists := d.namesake(user.Name); {
+	case !local && slices.ContainsFunc(d.settings.LoopbackUsers, isNamesake):
+		return nil, refuse(onlyLoopback)
+	case delegatesToLDAP(stored) && strings.EqualFold(stored.Name, user.Name):
+		return &Identity{Name: stored.Name, kind: storedUser, number: stored.Number, local: local}, nil
+	case exists:
+		return nil, refuse("the name of the LDAP entry belongs to the stored user '" + stored.Name + "'")
+	case user.Rights == nil:
+		return nil, refuse("LDAP accepts the password, but none of --ldap-grants applies, and there is no user '" +
+			user.Name + "' with the tag " + ldapTag)
+	}
+	return &Identity{Name: user.Name, kind: tokenUser, number: grantedByLDAP, token: user.Rights, local: local}, nil
+}
