@@ -17,6 +17,10 @@ import (
 type doctorCommand struct {
 	JSON   bool `name:"json" help:"Print JSON instead of a table."`
 	Strict bool `help:"Fail on warnings too."`
+
+	LDAPExplain             string `name:"ldap-explain" placeholder:"USER" help:"Show this user's LDAP entry, groups and rights instead of checking the node."`
+	LDAPExplainPasswordFile string `name:"ldap-explain-password-file" placeholder:"FILE" help:"File with the password of the user in --ldap-explain, which is then checked too. Required if users search the directory as themselves."`
+
 	adminTarget
 	config.Serve
 }
@@ -32,6 +36,9 @@ func (*doctorCommand) Help() string {
 func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Streams) error {
 	if err := d.checkTimeout(); err != nil {
 		return err
+	}
+	if d.LDAPExplain != "" || d.LDAPExplainPasswordFile != "" {
+		return d.explainLDAPUser(ctx, std.Out)
 	}
 	login, err := d.credentials()
 	if err != nil {
@@ -55,14 +62,34 @@ func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Stre
 	return d.report(std.Out, results)
 }
 
+// explainLDAPUser reports what the directory says about one user.
+func (d *doctorCommand) explainLDAPUser(ctx context.Context, out io.Writer) (err error) {
+	if problems := d.Problems(); len(problems) > 0 {
+		return d.report(out, doctor.Settings(problems, nil))
+	}
+	settings, password := d.Config(nil, "").LDAP, ""
+	if d.LDAPExplain == "" || !settings.Enabled() {
+		return errors.New("--ldap-explain needs a user and the node's LDAP settings; give them with --config")
+	}
+	if d.LDAPExplainPasswordFile != "" {
+		if password, err = config.ReadSecret(d.LDAPExplainPasswordFile); err != nil {
+			return fmt.Errorf("--ldap-explain-password-file: %w", err)
+		}
+	}
+	return d.report(out, doctor.LDAPUser(ctx, settings, d.LDAPExplain, password))
+}
+
 // checkOwnNode checks the node that the settings describe. If it is running, the checks of its
 // cluster follow, unless the caller makes them.
 func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) []diagnosis.Result {
-	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
-	defer cancel()
 	d.AssumeService()
 	problems := d.Problems()
 	results, settings := doctor.Settings(problems, d.Warnings()), d.Config(nil, "")
+	if len(problems) == 0 {
+		results = append(results, doctor.LDAP(ctx, settings.LDAP)...) // has its own timeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
+	defer cancel()
 	running := len(problems) == 0 && isNode(ctx, dialAddress(d.HTTPAddr))
 	if running && dirGiven { // the default is relative, so it need not be the node's
 		busy, err := doctor.InUse(d.DataDir)

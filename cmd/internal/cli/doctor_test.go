@@ -98,3 +98,15 @@ func TestDoctorChecksJoinOfNodeWithoutCluster(t *testing.T) {
 	node := startNode(t, settings...)
 	expectChecks(t, append(settings, "--http-addr", node.http), "knows no leader", "ok peers: "+peer.Addr().String())
 }
+
+func TestDoctorReportsSilentDirectory(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	url := "ldap://" + silent.Addr().String()
+	settings := append(anyPorts(t.TempDir()), "--ldap-servers", url, "--ldap-user-dn=uid={username},o=x", "--ldap-timeout=100ms")
+	expectChecks(t, settings, "ok settings", "fail LDAP: "+url)
+	expectChecks(t, append(settings, "--ldap-explain=alice"), "needs the user's password")
+}

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"strings"
 
@@ -41,18 +40,24 @@ func (s *Serve) checkAccess(c *check) {
 	if s.DefaultPasswordFile == "" || s.filePassword != "" { // a pipe can be read only once
 		return
 	}
-	var err error
 	if s.DefaultPassword != guestPassword {
 		c.add("default-password-file", "cannot be combined with --default-password; remove one of them")
-	} else if s.filePassword, err = ReadSecret(s.DefaultPasswordFile); err != nil {
-		// The path is left out because it may be the password itself.
-		if failed, ok := errors.AsType[*fs.PathError](err); errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("cannot read the file: %w", fs.ErrPermission)
-		} else if ok {
-			err = fmt.Errorf("cannot read the file: %w; give the path of a file that holds the password", failed.Err)
-		}
-		c.add("default-password-file", "%v", err)
+	} else {
+		s.filePassword = c.passwordFile("default-password-file", s.DefaultPasswordFile)
 	}
+}
+
+// passwordFile reads a password. A problem leaves out the path, which may be the password itself.
+func (c *check) passwordFile(flag, path string) string {
+	password, err := ReadSecret(path)
+	if failed, ok := errors.AsType[*fs.PathError](err); errors.Is(err, fs.ErrPermission) {
+		c.add(flag, "cannot read the file: %v", fs.ErrPermission)
+	} else if ok {
+		c.add(flag, "cannot read the file: %v; give the path of a file that holds the password", failed.Err)
+	} else if err != nil {
+		c.add(flag, "%v", err)
+	}
+	return password
 }
 
 func (s *Serve) applyAccess(config *server.Config) {

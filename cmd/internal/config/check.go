@@ -42,7 +42,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	}
 	s.applied = true
 	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat,
-		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom, &s.OAuthPermissions} {
+		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom, &s.OAuthPermissions, &s.LDAPStartTLS, &s.LDAPGroups} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
 	if s.LogLevel == "warning" {
@@ -79,6 +79,7 @@ func (s *Serve) Problems() []string {
 	s.checkOrigins(c)
 	s.checkAccess(c)
 	s.checkOAuth(c)
+	s.checkLDAP(c)
 	s.checkNodeTLS(c)
 	s.checkClientTLS(c)
 	if problem := s.MaxFeatureLevel.problem; problem != "" {

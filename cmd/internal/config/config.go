@@ -59,6 +59,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	s.applyMetrics(&config)
 	s.applyMQTT(&config)
 	s.applyOAuth(&config)
+	config.LDAP = s.ldapSettings()
 	s.applyNodeTLS(&config)
 	s.applyClientTLS(&config)
 	return config

@@ -110,7 +110,7 @@ func asText(v fileValue, f *kong.Flag) (string, error) {
 	case v.kind == null:
 		return "", errors.New("has no value; if there is text after the colon, put it in quotes")
 	case v.kind == list && f.Tag.Has("commas"): // its items may contain commas
-		return kong.JoinEscaped(v.items, ','), nil
+		return kong.JoinEscaped(v.items, f.Tag.Sep), nil
 	case v.kind == list && f.IsSlice():
 		if slices.ContainsFunc(v.items, func(item string) bool { return strings.Contains(item, ",") }) {
 			return "", errors.New("must be a list whose items contain no comma")

@@ -39,6 +39,7 @@ type Serve struct {
 
 	Access    `embed:""`
 	OAuth     `embed:""`
+	LDAP      `embed:""`
 	NodeTLS   `embed:""`
 	ClientTLS `embed:""`
 

@@ -15,7 +15,7 @@ import (
 
 var (
 	plainName          = regexp.MustCompile(`^[\w.-]*`)
-	passwordAssignment = regexp.MustCompile(`(?i)default[-_]pas+word\s*[=:]`)
+	passwordAssignment = regexp.MustCompile(`(?i)(default|bind)[-_]pas+word\s*[=:]`)
 	passwordMention    = regexp.MustCompile(`(?i)pas+w`)
 	strayArgument      = regexp.MustCompile(`(?s)^(?:unexpected argument|unknown flag) (.*?)(, did you mean .*)?$`)
 )
@@ -24,7 +24,7 @@ var errStrayPassword = errors.New("has the password setting in its value; give i
 
 // swallowsPassword reports whether the value of another setting includes the password setting.
 func swallowsPassword(f *kong.Flag, value string) bool {
-	return f.Name != "default-password" && passwordAssignment.MatchString(value)
+	return !strings.HasSuffix(f.Name, "-password") && passwordAssignment.MatchString(value)
 }
 
 // isQuotable reports whether a message may quote a key of the settings file. A key without a value,

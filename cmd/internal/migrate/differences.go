@@ -13,7 +13,7 @@ var servedPlugins = []string{"management", "management_agent", "web_dispatch", "
 	"message_deduplication", "amqp1_0"}
 
 // configuredPlugins are the plugins whose function Warren has under settings of its own, by prefix.
-var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}
+var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_backend_ldap", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}
 
 const mqttDifference = "Warren serves MQTT with --mqtt-addr or --mqtts-addr, but sessions and retained messages are not migrated."
 
