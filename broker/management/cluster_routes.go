@@ -36,8 +36,6 @@ func clusterRoutes() []route {
 		{get, "extensions", anyTag, (*call).none},
 		{get, "auth", anyTag, (*call).loginSettings},
 		{get, "version", anyTag, (*call).version},
-		{get, "federation-links", monitoring, (*call).none},
-		{get, "federation-links/{}", monitoring, (*call).noneInVhost},
 		{post, "rebalance/queues", administrator, (*call).rebalance},
 		{post, "vhosts/{}/start/{}", administrator, (*call).startVhost},
 		{get, "queues/detailed", anyTag, (*call).detailedQueues},

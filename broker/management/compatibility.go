@@ -47,14 +47,6 @@ func (c *call) enableFeatureFlag() error {
 // none lists objects of a kind that Warren does not have.
 func (c *call) none() error { return c.list(nil) }
 
-// noneInVhost is like none, for a vhost that must exist.
-func (c *call) noneInVhost() error {
-	if _, err := c.lookupVhost(c.args[0]); err != nil {
-		return err
-	}
-	return c.none()
-}
-
 // loginSettings tells a web UI that there is no interactive OAuth 2 login.
 func (c *call) loginSettings() error { return c.ok(object{"oauth_enabled": false}) }
 

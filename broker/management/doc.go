@@ -1,4 +1,4 @@
-// Package management implements RabbitMQ's management HTTP API, except federation, plus
+// Package management implements RabbitMQ's management HTTP API, plus
 // Warren's endpoints for peeking at and moving messages.
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.

@@ -28,8 +28,6 @@ var clusterEntries = []entry{
 	read("extensions", "extensions", tagged, "[]"),
 	read("auth", "auth", tagged, "oauth_enabled"),
 	read("version", "version", tagged, "3.13"),
-	read("federation-links", "federation-links", monitors, "[]"),
-	read("federation-links/{}", "federation-links/vhome", monitors, "[]"),
 	{route: "POST rebalance/queues", path: "rebalance/queues", allowed: administers, status: 204},
 	{route: "POST vhosts/{}/start/{}", path: "vhosts/vhome/start/warren@n1", allowed: administers, status: 204},
 	read("queues/detailed", "queues/detailed", tagged, ""),

@@ -74,7 +74,7 @@ func refill(m *matrix) { m.publish("vhome", "vhome-q") }
 
 // entries lists the matrix's requests. Every route needs at least one.
 var entries = slices.Concat(objectEntries, clusterEntries, definitionsEntries, settingsEntries, shovelEntries,
-	backupEntries, traceEntries, cursorEntries, mqttEntries)
+	federationEntries, backupEntries, traceEntries, cursorEntries, mqttEntries)
 
 var objectEntries = []entry{
 	read("overview", "overview", tagged, "Warren"),

@@ -27,20 +27,16 @@ func shovelRoutes() []route {
 	}
 }
 
-// visibleShovels returns the shovels that touch the vhost that the path names, or any vhost. The user
-// needs the monitoring or the policymaker tag, and must see the contents of that vhost.
-func (c *call) visibleShovels() ([]shovel.Status, error) {
+// shovelVhosts returns the vhosts whose shovels and federation links the request covers: the one in
+// the path, or all. The user needs the monitoring or the policymaker tag, and must see their contents.
+func (c *call) shovelVhosts() (map[string]fsm.VhostInfo, error) {
 	if len(c.args) > 0 {
 		if _, err := c.lookupVhost(c.args[0]); err != nil {
 			return nil, err
 		}
 	}
-	if c.Shovels == nil {
-		return nil, nil
-	}
-	all, err := c.Shovels.Statuses(queryFlag(c.r.URL.Query(), "finished"))
 	if !c.user.Is(auth.Monitoring) && !c.user.Is(auth.Policymaker) {
-		return nil, err
+		return nil, nil
 	}
 	visible := map[string]fsm.VhostInfo{}
 	for _, v := range c.inspection.Vhosts() {
@@ -48,6 +44,16 @@ func (c *call) visibleShovels() ([]shovel.Status, error) {
 			visible[v.Name] = v
 		}
 	}
+	return visible, nil
+}
+
+// visibleShovels returns the shovels that touch one of the shovelVhosts.
+func (c *call) visibleShovels() ([]shovel.Status, error) {
+	visible, err := c.shovelVhosts()
+	if err != nil || c.Shovels == nil {
+		return nil, err
+	}
+	all, err := c.Shovels.Statuses(queryFlag(c.r.URL.Query(), "finished"))
 	return slices.DeleteFunc(all, func(s shovel.Status) bool { return !s.Touches(visible) }), err
 }
 
@@ -105,16 +111,6 @@ func (c *call) shovelObject(s *shovel.Status) object {
 		o["remaining"], o["remaining_unacked"] = s.Remaining-min(s.Remaining, s.Pending), s.Remaining
 	}
 	text := map[string]string{"src_uri": s.SourceURI, "dest_uri": s.DestinationURI}
-	switch {
-	case !c.user.SeesContents(s.Vhost): // the reason can name a login
-		o["read_only"] = true
-	case c.seesSetter(s):
-		text["reason"], text["warning"] = s.Reason, s.Revocation
-		text["set_by"], text["set_by_kind"] = s.Setter, s.SetterKind
-	default:
-		text["warning"] = nodeinfo.HideNames(s.Revocation, true)
-		text["reason"] = strings.Replace(s.Reason, s.Revocation, text["warning"], 1)
-	}
 	if s.Spec != nil {
 		from, to := &s.Spec.Source, &s.Spec.Destination
 		text["src_protocol"], text["dest_protocol"] = from.Protocol, to.Protocol
@@ -129,26 +125,52 @@ func (c *call) shovelObject(s *shovel.Status) object {
 			o["dest_exchange_key"] = *to.Key
 		}
 	}
+	addNonEmpty(o, text)
+	c.explainShovel(o, s)
+	return o
+}
+
+// explainShovel adds the reason, the warning and the setter, as far as the user may see them.
+func (c *call) explainShovel(o object, s *shovel.Status) {
+	text := map[string]string{}
+	switch {
+	case !c.user.SeesContents(s.Vhost): // the reason can name a login
+		o["read_only"] = true
+	case c.seesSetter(s):
+		text["reason"], text["warning"] = s.Reason, s.Revocation
+		text["set_by"], text["set_by_kind"] = s.Setter, s.SetterKind
+	default:
+		text["warning"] = nodeinfo.HideNames(s.Revocation, true)
+		text["reason"] = strings.Replace(s.Reason, s.Revocation, text["warning"], 1)
+	}
+	addNonEmpty(o, text)
+}
+
+func addNonEmpty(o object, text map[string]string) {
 	for key, value := range text {
 		if value != "" {
 			o[key] = value
 		}
 	}
-	return o
 }
 
 func (c *call) seesSetter(s *shovel.Status) bool {
 	return c.user.Is(auth.Administrator) || c.user.Name == s.Setter
 }
 
+// stopCause returns s.StopCause without the names that the user may not see.
+func (c *call) stopCause(s *shovel.Status) string {
+	if !c.seesSetter(s) && s.StopCause == s.Revocation {
+		return nodeinfo.HideNames(s.StopCause, true)
+	}
+	return s.StopCause
+}
+
 // checkRestart fails if the shovel that the path names would stay stopped.
 func (c *call) checkRestart() error {
 	list, err := c.visibleShovels()
 	for _, s := range list {
-		if cause := s.StopCause; cause != "" && s.Vhost.Name == c.args[0] && s.Name == c.args[1] {
-			if !c.seesSetter(&s) && cause == s.Revocation {
-				cause = nodeinfo.HideNames(cause, true)
-			}
+		if cause := c.stopCause(&s); cause != "" && s.Vhost.Name == c.args[0] && s.Name == c.args[1] {
 			return badRequest("shovel %q stays stopped: %s; delete the shovel or set it again", s.Name, cause)
 		}
 	}

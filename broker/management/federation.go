@@ -1,0 +1,96 @@
+package management
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/federation"
+	"github.com/warrenmq/warren/broker/internal/shovel"
+)
+
+// seeLinks also admits a monitoring user who may not see the vhost's contents. Its list is empty.
+var seeLinks = requirement{role: auth.Management, onPath: func(c *call) error {
+	if c.user.Is(auth.Monitoring) {
+		return nil
+	}
+	return c.permitContents()
+}}
+
+// federationRoutes returns the routes for the state of links. Their upstreams are parameters.
+func federationRoutes() []route {
+	all := listLinks(shovel.Starting, shovel.Running, shovel.Terminated)
+	down := listLinks(shovel.Terminated)
+	return []route{
+		{get, "federation-links", anyTag, all},
+		{get, "federation-links/state/down", anyTag, down},
+		{get, "federation-links/{}", seeLinks, all},
+		{get, "federation-links/{}/state/down", seeLinks, down},
+		{del, "federation-links/vhost/{}/{}/{}/restart", policymaker, singleOptions.guard((*call).restartLink)},
+	}
+}
+
+// visibleLinks is like visibleShovels for federation links.
+func (c *call) visibleLinks() ([]federation.Status, error) {
+	visible, err := c.shovelVhosts()
+	if err != nil || c.Shovels == nil {
+		return nil, err
+	}
+	all, err := federation.Statuses(c.Shovels)
+	return slices.DeleteFunc(all, func(s federation.Status) bool { return !s.Touches(visible) }), err
+}
+
+func listLinks(states ...string) handler {
+	return func(c *call) error {
+		links, err := c.visibleLinks()
+		if err != nil {
+			return err
+		}
+		links = slices.DeleteFunc(links, func(s federation.Status) bool { return !slices.Contains(states, s.State) })
+		return objectList(links, c.linkObject, "id", "upstream", "uri", "exchange", "queue",
+			"upstream_exchange", "upstream_queue").respond(c)
+	}
+}
+
+func (c *call) linkObject(s *federation.Status) object {
+	o := object{"node": c.nodeName(), "id": s.Name, "vhost": s.Vhost.Name, "upstream": s.Upstream,
+		"type": s.Kind, s.Kind: s.Local, "upstream_" + s.Kind: s.Remote, "uri": s.SourceURI,
+		"status": s.State, "timestamp": s.Since.UTC().Format(time.DateTime),
+		"blocked_status": s.Flow, "forwarded": s.Forwarded, "pending": s.Pending}
+	if s.Kind == "queue" && s.Spec != nil {
+		o["consumer_tag"] = s.Spec.Source.ConsumerTag
+	}
+	c.explainShovel(o, &s.Status)
+	if s.Warning != "" && o["warning"] == nil && c.user.SeesContents(s.Vhost) {
+		o["warning"] = s.Warning
+	}
+	if s.State == shovel.Terminated {
+		reason, _ := o["reason"].(string)
+		o["status"], o["error"] = "error", reason
+	}
+	return o
+}
+
+// restartLink ignores the node in the path, because a link keeps its ID under a new leader.
+func (c *call) restartLink() error {
+	links, err := c.visibleLinks()
+	if err != nil {
+		return err
+	}
+	vhost, id := c.args[0], c.args[1]
+	i := slices.IndexFunc(links, func(s federation.Status) bool { return s.Vhost.Name == vhost && s.Name == id })
+	if i < 0 {
+		return errNotFound
+	}
+	if cause := c.stopCause(&links[i].Status); cause != "" {
+		return badRequest("the link stays stopped: %s; delete the upstream %q or set it again", cause, links[i].Upstream)
+	}
+	if err := c.withSession(vhost, func(s *broker.Session) error {
+		return s.RestartFederationLink(id, func() bool { return federation.Restart(c.Shovels, s.Vhost, id) })
+	}); err != nil {
+		return err
+	}
+	return c.done(http.StatusNoContent)
+}
