@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/federation"
 	"github.com/warrenmq/warren/broker/internal/listener"
 	"github.com/warrenmq/warren/broker/internal/metrics"
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
@@ -41,7 +42,8 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 			MemoryAlarm: strings.Contains(short, "memory"), DiskAlarm: strings.Contains(short, "disk"),
 			LiveHeap: liveHeap(), MaxLiveHeap: s.config.Memory.Live, MinDiskFree: s.disk.minFree}
 	}
-	return metrics.Config{Node: node, Census: s.broker.Census, MaxObjects: max(s.config.Metrics.MaxQueues, 0)}
+	links := func() []federation.Status { return federation.Current(s.shovels.runner) }
+	return metrics.Config{Node: node, Census: s.broker.Census, Links: links, MaxObjects: max(s.config.Metrics.MaxQueues, 0)}
 }
 
 // serveMetrics serves the metrics port until it is closed.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/federation"
 )
 
 // The paths that a Handler serves.
@@ -38,8 +39,9 @@ func IsPath(path string) bool { return path == Path || path == PerObjectPath || 
 type Config struct {
 	Node   func(context.Context) Node
 	Census func() *census.Broker
+	Links  func() []federation.Status
 	// MaxObjects limits the queues that get series of their own, and separately the connections, the
-	// channels and the cursors.
+	// channels, the cursors and the federation links.
 	MaxObjects int
 }
 
@@ -111,6 +113,9 @@ func (h *Handler) collect(ctx context.Context, s *scrape) {
 		s.totals(c)
 		s.queues(ctx, c, &h.rankings, h.config.MaxObjects)
 		s.clients(c, h.config.MaxObjects)
+	}
+	if h.config.Links != nil {
+		s.links(h.config.Links(), h.config.MaxObjects)
 	}
 }
 

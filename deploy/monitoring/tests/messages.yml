@@ -149,3 +149,31 @@ tests:
               description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
       - {alertname: WarrenMessagesDropped, eval_time: 20m, exp_alerts: []}
+
+  - name: a link of cluster a keeps failing, and one of b has only just failed
+    interval: 1m
+    input_series:
+      - series: rabbitmq_federation_links{warren_cluster="a", job="warren", instance="a1", status="error"}
+        values: 1x3 0 1x5
+      - series: rabbitmq_federation_links{warren_cluster="a", job="warren", instance="a1", status="starting"}
+        values: 0x3 1 0x5
+      - series: rabbitmq_federation_links{warren_cluster="b", job="warren", instance="b1", status="error"}
+        values: 0x3 1x5
+      - series: rabbitmq_federation_links{warren_cluster="b", job="warren", instance="b1", status="running"}
+        values: 2x3 1x5
+      - series: warren_build_info{warren_cluster="a", job="warren", instance="a1"}
+        values: 1x10
+      - series: warren_build_info{warren_cluster="b", job="warren", instance="b1"}
+        values: 1x10
+      - series: rabbitmq_federation_links{job="rabbitmq", instance="r1", status="error"}
+        values: 1x10
+    alert_rule_test:
+      - alertname: WarrenFederationLinkDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a}
+            exp_annotations:
+              summary: A federation link of Warren cluster a is down
+              description: 'Links that are not running: 1. Their messages wait on the upstream.'
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-federation-link-is-down
+      - {alertname: WarrenFederationLinkDown, eval_time: 3m, exp_alerts: []}

@@ -243,6 +243,18 @@ groups:
           description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
 
+      - alert: WarrenFederationLinkDown
+        expr: |-
+          sum by (warren_cluster) (
+            rabbitmq_federation_links{status!="running"} and on (job, instance) warren_build_info
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A federation link of Warren cluster {{ $labels.warren_cluster }} is down
+          description: 'Links that are not running: {{ $value }}. Their messages wait on the upstream.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-federation-link-is-down
+
   # The rules above ignore streams, which warren_queue_messages and warren_per_queue_* leave out.
   - name: warren-streams
     rules:
