@@ -39,6 +39,7 @@ export const routes = [
   { pattern: 'policies', menu: ['Administration', 'Policies'], load: () => import('./views/policies/list.js') },
   { pattern: 'limits', menu: ['Administration', 'Limits'], load: () => import('./views/limits/list.js') },
   { pattern: 'shovels', role: ['policymaker', 'monitoring'], menu: ['Administration', 'Shovels'], load: () => import('./views/shovels/list.js') },
+  { pattern: 'federation', role: ['policymaker', 'monitoring'], menu: ['Administration', 'Federation'], load: () => import('./views/federation/list.js') },
   { pattern: 'definitions', role: 'administrator', menu: ['Administration', 'Definitions'], load: () => import('./views/definitions/definitions.js') },
 ];
 

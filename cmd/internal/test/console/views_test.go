@@ -33,7 +33,7 @@ func (c *cluster) exampleViews() [][2]string {
 		{"routing", "#/routing?vhost=%2F&exchange=orders&key=order.eu.paid"},
 		{"connections", "#/connections"}, {"connection", "#/connections/" + first("connections")},
 		{"channels", "#/channels"}, {"channel", "#/channels/" + first("channels")}, {"consumers", "#/consumers"},
-		{"mqtt", "#/mqtt"},
+		{"mqtt", "#/mqtt"}, {"federation", "#/federation"},
 		{"users", "#/users"}, {"user", "#/users/billing"}, {"vhosts", "#/vhosts"}, {"vhost", "#/vhosts/%2F"},
 		{"policies", "#/policies"}, {"limits", "#/limits"}, {"shovels", "#/shovels"}, {"definitions", "#/definitions"},
 	}
@@ -150,9 +150,9 @@ func TestMenuOffersOnlyWhatEachTagAllows(t *testing.T) {
 	const common = "#/ #/queues #/exchanges #/bindings #/routing #/connections #/channels #/consumers #/mqtt "
 	for tag, menu := range map[string]string{
 		"management":    common + "#/vhosts #/policies #/limits",
-		"monitoring":    common + "#/vhosts #/policies #/limits #/shovels",
-		"policymaker":   common + "#/vhosts #/policies #/limits #/shovels",
-		"administrator": common + "#/users #/vhosts #/policies #/limits #/shovels #/definitions",
+		"monitoring":    common + "#/vhosts #/policies #/limits #/shovels #/federation",
+		"policymaker":   common + "#/vhosts #/policies #/limits #/shovels #/federation",
+		"administrator": common + "#/users #/vhosts #/policies #/limits #/shovels #/federation #/definitions",
 	} {
 		c.api("PUT", "users/"+tag, fmt.Sprintf(`{"password_hash":%q,"tags":%q}`, exampleHash, tag))
 		c.api("PUT", "permissions/%2F/"+tag, `{"configure":"","write":"","read":""}`)

@@ -48,17 +48,34 @@ export interface Policy {
   warnings?: string[];
 }
 
-/** A shovel's status. Its URIs have no credentials. */
-export interface Shovel {
+/** What the statuses of shovels and federation links share. */
+export interface Transfer {
   vhost: string;
-  name: string;
-  state: string;
   blocked_status: string;
   reason?: string;
   warning?: string;
   read_only?: boolean;
   forwarded: number;
   pending: number;
+}
+
+export interface FederationLink extends Transfer {
+  id: string;
+  node: string;
+  status: 'starting' | 'running' | 'error';
+  upstream: string;
+  uri: string;
+  type: 'exchange' | 'queue';
+  exchange?: string;
+  upstream_exchange?: string;
+  queue?: string;
+  upstream_queue?: string;
+}
+
+/** A shovel's status. Its URIs have no credentials. */
+export interface Shovel extends Transfer {
+  name: string;
+  state: string;
   src_uri?: string;
   src_queue?: string;
   src_exchange?: string;

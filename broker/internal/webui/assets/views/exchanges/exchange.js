@@ -11,7 +11,7 @@ import { badge, button, facts, grid, heading, keyValues, section } from '../../u
 import { exchangeLink, policyLink } from '../../ui/links.js';
 import { bindingsSection } from '../bindings/section.js';
 import { publishDialog } from '../messages/publish.js';
-import { TYPES, alternateOf, features } from './kinds.js';
+import { alternateOf, describeType, features } from './kinds.js';
 
 /** @type {View} */
 export default async function exchangeView(page) {
@@ -69,7 +69,9 @@ function rates({ message_stats: stats }) {
 /** @param {Exchange} x */
 function details(x) {
   const description =
-    x.name === '' ? 'Routes to the queue that is named like the routing key.' : TYPES.get(x.type);
+    x.name === ''
+      ? 'Routes to the queue that is named like the routing key.'
+      : describeType(x.type);
   const alternate = alternateOf(x);
   const stats = x.message_stats;
   return facts([

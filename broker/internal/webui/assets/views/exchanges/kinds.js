@@ -3,7 +3,7 @@
 /** @import { Exchange } from './types.js' */
 import { badge } from '../../ui/layout.js';
 
-/** What each exchange type does. */
+/** What each exchange type that users declare does. */
 export const TYPES = new Map([
   ['direct', 'Routes to the bindings whose key equals the routing key.'],
   ['topic', 'Matches the routing key against patterns such as order.* or log.#.'],
@@ -21,6 +21,15 @@ export const TYPES = new Map([
     'Routes to all bindings, but drops a repeated x-deduplication-header.',
   ],
 ]);
+
+/** The type of the exchanges that federation links declare on their upstream. */
+export const FEDERATION = 'x-federation-upstream';
+
+/** @param {string} type */
+export const describeType = (type) =>
+  type === FEDERATION
+    ? 'Routes to a federation link, unless the message has reached its hop limit or has already been downstream.'
+    : TYPES.get(type);
 
 /**
  * Returns the name of an exchange's alternate exchange, or "".

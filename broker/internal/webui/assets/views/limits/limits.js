@@ -91,7 +91,7 @@ export const LIMITS = {
     {
       name: 'max-shovels',
       label: 'Shovels',
-      hint: 'Further shovels are refused.',
+      hint: 'Further shovels and federation upstreams are refused.',
       format: count,
     },
     {

@@ -31,4 +31,7 @@ export const POLICY_KEYS = [
   { key: 'deduplication-size', type: 'number', label: 'Deduplication size', example: 'values remembered' },
   { key: 'x-message-deduplication', type: 'boolean', label: 'Deduplicate while queued', example: 'true or false' },
   { key: 'alternate-exchange', type: 'string', label: 'Alternate exchange', example: 'exchange name' },
+  { key: 'federation-upstream', type: 'string', label: 'Federation upstream', example: 'upstream name' },
+  { key: 'federation-upstream-set', type: 'string', label: 'Upstream set', example: 'all, or a set’s name' },
+  { key: 'federation-upstream-pattern', type: 'string', label: 'Upstream pattern', example: 'regular expression' },
 ];

@@ -7,6 +7,7 @@ import { count, duration, plural } from '../../lib/format.js';
 import { asText } from '../../lib/json.js';
 import { path } from '../../lib/url.js';
 import { exchangeName } from '../../ui/links.js';
+import { FEDERATION } from '../exchanges/kinds.js';
 
 /** @typedef {Pick<Step, 'note' | 'state' | 'children'>} Fate */
 
@@ -117,6 +118,7 @@ function exchangeNote(x, delay) {
 /** @param {TracedExchange} x */
 function skipReason(x) {
   if (x.outcome === 'duplicate' || x.outcome === 'internal') return 'not reached';
+  if (x.routes_as === FEDERATION) return 'hop limit or loop';
   return x.routes_as.endsWith('-hash') ? 'not chosen' : 'no match';
 }
 

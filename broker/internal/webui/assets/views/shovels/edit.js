@@ -8,6 +8,7 @@ import { tableField } from '../../ui/table-field.js';
 import { refuseExisting } from '../admin/lookup.js';
 import { editDialog, formRow, identityFields } from '../admin/parts.js';
 import { endField, endKeys } from './end-field.js';
+import { uriHelp } from './uri-field.js';
 
 /** @typedef {{vhost: string, name: string, value: JsonObject}} Parameter */
 
@@ -46,15 +47,7 @@ export function editShovel(page, existing) {
     content: [
       formRow(name, vhost),
       ends.map((end) => end.element),
-      h(
-        'small',
-        { class: 'muted' },
-        h('code', {}, 'amqp:///VHOST'),
-        ' is this cluster, and ',
-        h('code', {}, 'amqp://USER:PASSWORD@HOST/VHOST'),
-        ' another broker. Several URIs, one per line, are tried in order. ',
-        existing && 'A password shown as ******** is kept while its URI is unchanged.',
-      ),
+      uriHelp(!!existing),
       options.element,
       h(
         'p',

@@ -3,14 +3,12 @@
 /** @import { Field, JsonObject } from '../../lib/types.js' */
 import { h } from '../../lib/dom.js';
 import { asText } from '../../lib/json.js';
-import { selectField, textArea, textField } from '../../ui/fields.js';
+import { selectField, textField } from '../../ui/fields.js';
 import { exchangeName } from '../../ui/links.js';
 import { formRow } from '../admin/parts.js';
+import { uriField } from './uri-field.js';
 
 /** @typedef {'src' | 'dest'} Side */
-
-/** The API shows a stored password like this, and keeps it if the URI comes back unchanged. */
-const MASKED_PASSWORD = ':********@';
 
 /** @type {(side: Side) => string[]} */
 export const endKeys = (side) =>
@@ -25,7 +23,6 @@ export function endField(side, stored) {
   const label = side === 'src' ? 'Source' : 'Destination';
   const [uriKey, queueKey, exchangeKey, routingKey] = endKeys(side);
   const isNew = stored[uriKey] === undefined;
-  const storedUris = [stored[uriKey] ?? []].flat().map(asText);
   const storedKind =
     isNew || stored[queueKey] ? 'queue' : stored[exchangeKey] == null ? 'original' : 'exchange';
   const storedName = {
@@ -34,11 +31,7 @@ export function endField(side, stored) {
     original: '',
   }[storedKind];
 
-  const uris = textArea(`${label} URI`, {
-    value: storedUris.join('\n'),
-    rows: Math.max(1, storedUris.length),
-    required: true,
-  });
+  const uris = uriField(`${label} URI`, stored[uriKey]);
   /** @type {[string, string][]} */
   const kinds = [
     ['queue', 'queue'],
@@ -66,16 +59,8 @@ export function endField(side, stored) {
         endKeys(side).flatMap((k) => (k in stored ? [[k, stored[k]]] : [])),
       );
     }
-    const list = uris
-      .value()
-      .split('\n')
-      .map((uri) => uri.trim())
-      .filter(Boolean);
-    if (list.some((uri) => uri.includes(MASKED_PASSWORD) && !storedUris.includes(uri))) {
-      throw new Error(`${label} URI: type the password again, because the URI has changed.`);
-    }
     /** @type {JsonObject} */
-    const end = { [uriKey]: list.length === 1 ? list[0] : list };
+    const end = { [uriKey]: uris.parsed() };
     if (kind.value() === 'queue') return { ...end, [queueKey]: name.value() };
     if (kind.value() === 'exchange')
       end[exchangeKey] = name.value() === exchangeName('') ? '' : name.value();

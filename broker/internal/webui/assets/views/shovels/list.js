@@ -1,6 +1,6 @@
 /** @import { Page, View } from '../../lib/page.js' */
 /** @import { Column } from '../../lib/types.js' */
-/** @import { Shovel } from '../admin/types.js' */
+/** @import { Shovel, Transfer } from '../admin/types.js' */
 /** @import { Side } from './end-field.js' */
 /** @import { Parameter } from './edit.js' */
 import { del, get } from '../../lib/api.js';
@@ -26,16 +26,7 @@ export default function shovelsView(page) {
     { label: 'State', sort: 'state', cell: stateCell },
     { label: 'Source', optional: true, cell: (s) => endCell(s, 'src') },
     { label: 'Destination', optional: true, cell: (s) => endCell(s, 'dest') },
-    {
-      label: 'Moved',
-      sort: 'forwarded',
-      numeric: true,
-      optional: true,
-      cell: (s) => [
-        count(s.forwarded),
-        s.pending > 0 && h('div', { class: 'muted' }, `${count(s.pending)} in flight`),
-      ],
-    },
+    { label: 'Moved', sort: 'forwarded', numeric: true, optional: true, cell: movedCell },
   ];
   if (mayChange) {
     const actions = actionsColumn(
@@ -68,11 +59,17 @@ export default function shovelsView(page) {
 const loadDefinition = ({ vhost, name }) =>
   get(path`api/parameters/shovel/${vhost}/${name}?hide_passwords=true`, { exact: true });
 
-/** @param {Shovel} shovel */
-function stateCell({ state, blocked_status: flow, warning, reason = warning }) {
+/** @param {Transfer} transfer */
+export const movedCell = ({ forwarded, pending }) => [
+  count(forwarded),
+  pending > 0 && h('div', { class: 'muted' }, `${count(pending)} in flight`),
+];
+
+/** @param {Transfer & {state: string}} transfer */
+export function stateCell({ state, blocked_status: flow, warning, reason = warning }) {
   const held = state === 'running' && ['flow', 'blocked'].includes(flow);
-  const tone =
-    state === 'terminated' ? 'danger' : state === 'running' && !held ? 'good' : 'warning';
+  const failed = state === 'terminated' || state === 'error';
+  const tone = failed ? 'danger' : state === 'running' && !held ? 'good' : 'warning';
   return [badge(held ? flow : state, tone), reason && h('div', {}, h('small', {}, reason))];
 }
 
