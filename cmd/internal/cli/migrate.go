@@ -39,6 +39,7 @@ type migrateCommand struct {
 	Yes             bool          `help:"Remove the messages from the source without asking."`
 	Overwrite       bool          `help:"Replace users, permissions, policies and parameters that differ in Warren."`
 	WithShovels     bool          `help:"Copy the source's shovels too. They start at once."`
+	WithFederation  bool          `help:"Copy the source's federation upstreams too. Their links start at once."`
 	Window          int           `default:"256" placeholder:"N" help:"Messages in flight per queue, which is the most that one failure can duplicate in it."`
 	Parallel        int           `default:"16" placeholder:"N" help:"Queues to move at a time."`
 	StallTimeout    time.Duration `default:"1m" help:"Give up on a queue that makes no progress, or a broker that is down, for this long."`
@@ -111,7 +112,7 @@ func incomplete(r *migrate.Result) error {
 
 func (c *migrateCommand) migrateOptions(command *kong.Context) (o migrate.Options, err error) {
 	o = migrate.Options{Vhosts: c.OnlyVhost, DefinitionsOnly: c.DefinitionsOnly, WithShovels: c.WithShovels,
-		Overwrite: c.Overwrite, Follow: c.Follow, Window: c.Window, Parallel: c.Parallel,
+		WithFederation: c.WithFederation, Overwrite: c.Overwrite, Follow: c.Follow, Window: c.Window, Parallel: c.Parallel,
 		Timeout: c.Timeout, Stall: c.StallTimeout}
 	if len(c.URL) == 1 && c.From == "" {
 		c.From, c.URL = c.URL[0], nil

@@ -24,10 +24,10 @@ func exclude(d definitions, queues []*queue, withShovels bool, r *remarks) {
 	}
 	d.remove("queues", func(e object) bool { return gone[describe("queues", e)] })
 	d.remove("exchanges", func(e object) bool {
-		internal := e.child("arguments").text("x-internal-purpose") == "federation"
+		internal := isLinkObject(e.child("arguments"))
 		if internal {
 			gone[describe("exchanges", e)] = true
-			r.skipped.add(federationInternals, describe("exchanges", e))
+			r.skipped.add(linkObjects, describe("exchanges", e))
 		}
 		return internal
 	})

@@ -10,7 +10,8 @@ import (
 // servedPlugins are the plugins whose function Warren has built in.
 var servedPlugins = []string{"management", "management_agent", "web_dispatch", "shovel",
 	"shovel_management", "consistent_hash_exchange", "event_exchange", "delayed_message_exchange",
-	"message_deduplication", "amqp1_0"}
+	"message_deduplication", "amqp1_0", "federation", "federation_common", "federation_management",
+	"federation_prometheus", "exchange_federation", "queue_federation"}
 
 // configuredPlugins are the plugins whose function Warren has under settings of its own, by prefix.
 var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_backend_ldap", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}

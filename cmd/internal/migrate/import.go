@@ -19,11 +19,14 @@ type copier struct {
 	from                   *source
 	to                     *broker
 	overwrite, withShovels bool
+	withFederation         bool
 
 	seen    map[entryID]object // the source's entries that need no further import
 	sent    map[entryID]bool   // entries of imports with an unknown outcome since the last successful one
 	refused map[queueID]string // why Warren did not import a queue
 	skipped map[string]bool    // labels of the entries that Warren did not import
+
+	upstreams []string // labels of the source's federation upstreams, as of the last plan
 }
 
 // change is a set of definitions to import.
@@ -38,6 +41,7 @@ type change struct {
 func (c *copier) plan(ctx context.Context, d definitions, queues []*queue, r *remarks) (change, error) {
 	ch := change{entries: d, considers: d.index()}
 	exclude(d, queues, c.withShovels, r)
+	c.withholdUpstreams(d, r)
 	for section := range d {
 		d.remove(section, func(e object) bool { return c.seen[identify(section, e)] != nil })
 	}

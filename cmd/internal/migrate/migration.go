@@ -32,6 +32,7 @@ type Options struct {
 	Vhosts          []string // empty selects all
 	DefinitionsOnly bool
 	WithShovels     bool // copy the source's shovels too
+	WithFederation  bool // copy the source's federation upstreams too
 	Overwrite       bool // replace users, permissions, policies and parameters that differ in Warren
 	Follow          bool // keep moving messages until the context of Run is cancelled
 
@@ -185,7 +186,7 @@ func (m *Migration) plan(ctx context.Context) error {
 		return err
 	}
 	m.copier = &copier{from: m.from, to: m.to, overwrite: o.Overwrite, withShovels: o.WithShovels,
-		refused: map[queueID]string{}, skipped: map[string]bool{}}
+		withFederation: o.WithFederation, refused: map[queueID]string{}, skipped: map[string]bool{}}
 	if m.change, err = m.copier.plan(ctx, d, queues, r); err != nil {
 		return err
 	}

@@ -148,13 +148,11 @@ func (q *queue) excluded() string {
 		return "Only a broker can choose a name that starts with amq.; clients declare such queues again."
 	case strings.HasPrefix(q.Name, "mqtt-subscription-") || strings.Contains(strings.ToLower(q.Type), "mqtt"):
 		return "MQTT sessions and their messages are not migrated; their clients must subscribe again."
-	case q.Arguments.text("x-internal-purpose") == "federation":
-		return federationInternals
+	case isLinkObject(q.Arguments):
+		return linkObjects
 	}
 	return ""
 }
-
-const federationInternals = "Warren has no federation, so it does not need the objects of federation links."
 
 // shortExpiry is the x-expires period below which a queue could be deleted before an operator has
 // moved its consumers.
@@ -164,6 +162,8 @@ const shortExpiry = 10 * time.Minute
 // consumers to its counterpart in Warren, which may be nil. It returns "" if they can be moved.
 func obstacle(from *queue, consumers int, to *queue) string {
 	switch {
+	case isLinkObject(from.Arguments):
+		return linkBacklog
 	case to == nil:
 		return "the queue does not exist in Warren; declare it, or run the command again"
 	case from.isStream() && !to.isStream():

@@ -76,6 +76,7 @@ func (t *transfer) result(counted bool) *Result {
 				"are not counted. Run the command again once all its clients have disconnected.")
 		}
 	}
+	t.warnOfFederation(&warnings)
 	for _, q := range t.excluded {
 		if n := q.messages(); n > 0 {
 			r.Excluded += n
@@ -150,6 +151,8 @@ func (k *task) result(settled bool) QueueResult {
 	switch {
 	case k.depth.refusal != "":
 		q.Reason = k.depth.refusal
+	case q.Left > 0 && isLinkObject(k.from.Arguments):
+		q.Reason = linkBacklog
 	case k.depth.ready > 0:
 		q.Reason = cmp.Or(k.problem, "not moved yet; run the command again")
 	case q.Left > 0:

@@ -38,7 +38,7 @@ func (t *transfer) scan(ctx context.Context, mayBeFinal bool) error {
 	}
 	var movable, excluded []*queue
 	for _, q := range queues {
-		if q.excluded() == "" {
+		if reason := q.excluded(); reason == "" || reason == linkObjects { // a link's backlog counts as left
 			movable = append(movable, q)
 		} else {
 			excluded = append(excluded, q)
