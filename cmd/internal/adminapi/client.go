@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,7 @@ type Client struct {
 	config Config
 	bases  []*url.URL
 	next   *atomic.Uint32 // selects the base to try first; advanced by each temporary failure
+	warn   func(string)   // may be nil
 }
 
 // New returns a client. It does not connect.
@@ -73,6 +75,13 @@ func New(c Config) (*Client, error) {
 func (c *Client) WithTimeout(limit time.Duration) *Client {
 	other := *c
 	other.config.Timeout = limit
+	return &other
+}
+
+// WithWarnings returns a client for the same cluster that passes the warnings in Warren's responses to warn.
+func (c *Client) WithWarnings(warn func(text string)) *Client {
+	other := *c
+	other.warn = warn
 	return &other
 }
 
@@ -208,6 +217,11 @@ func (c *Client) attempt(ctx context.Context, base *url.URL, method, path string
 		return nil, err
 	}
 	defer response.Body.Close()
+	for _, header := range response.Header.Values("Warning") {
+		if text, err := strconv.Unquote(strings.TrimPrefix(header, "299 warren ")); err == nil && c.warn != nil {
+			c.warn(text)
+		}
+	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, c.config.MaxResponse+1))
 	if err != nil {
 		return nil, &unreachable{base.Host, err}

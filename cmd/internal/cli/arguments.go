@@ -69,7 +69,8 @@ func typeOfArgument(name string) argumentType {
 	switch name {
 	case "alternate-exchange", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-dead-letter-strategy",
 		"x-deduplication-header", "x-group-key", "x-overflow", queueTypeArgument, "x-delayed-retry-type",
-		"hash-header", "hash-property", "x-cache-persistence", "x-max-age":
+		"hash-header", "hash-property", "x-cache-persistence", "x-max-age",
+		"x-federation-upstream", "x-federation-upstream-set", "x-federation-upstream-pattern":
 		return textArgument
 	case "x-single-active-consumer", "x-message-deduplication":
 		return booleanArgument

@@ -54,6 +54,8 @@ type commands struct {
 
 	Definitions definitionsCommand `cmd:"" destructive:"" help:"Export or import users, virtual hosts, policies, queues and other definitions as JSON."`
 
+	Federation federationCommand `cmd:"" destructive:"" help:"Show or restart federation links, and manage their upstreams."`
+
 	Recover recoverCommand `cmd:"" destructive:"" help:"Turn one stopped node's data directory into a working cluster after a majority is lost."`
 
 	Completion completionCommand `cmd:"" help:"Print the completion script for bash, zsh or fish."`
