@@ -74,7 +74,7 @@ func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle
 
 func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.Attempt) (*ldap.User, *LoginError) {
 	var patience time.Duration
-	if protocols.Named(l.Protocol) == protocols.Native {
+	if protocols.Named(l.Protocol).RetriesSlowLogins() {
 		patience = nativePatience
 	}
 	var throttled *LoginError

@@ -34,9 +34,10 @@ var table = [Count]struct {
 	logsInBeforeReplay      bool
 	logsInPerRequest        bool
 	showsConsumers          bool
+	retriesSlowLogins       bool
 }{
 	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
-	Native:  {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true},
+	Native:  {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true},
 	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true},
 	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true},
 	Unknown: {auditsDeletions: true},
@@ -99,6 +100,9 @@ func (p Protocol) LogsInBeforeReplay() bool { return table[p].logsInBeforeReplay
 
 // LogsInPerRequest reports whether every request is a login, because there are no connections.
 func (p Protocol) LogsInPerRequest() bool { return table[p].logsInPerRequest }
+
+// RetriesSlowLogins reports whether p's clients abandon a handshake after 2 s, and try again.
+func (p Protocol) RetriesSlowLogins() bool { return table[p].retriesSlowLogins }
 
 // ShowsConsumers reports whether every user who manages a vhost sees p's consumers in it.
 func (p Protocol) ShowsConsumers() bool { return table[p].showsConsumers }
