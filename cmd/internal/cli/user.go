@@ -89,7 +89,7 @@ func warnOfVhostFlag(command *kong.Context, std Streams) {
 // report says what a successful request has changed. before is nil for a new user.
 func (s *setUser) report(ctx context.Context, conn *client.Connection, before *native.UserRow, user *client.User, std Streams) error {
 	for _, tag := range user.Tags {
-		if !slices.Contains(roles, tag) && tag != "impersonator" {
+		if !slices.Contains(roles, tag) && tag != "impersonator" && !strings.EqualFold(tag, "ldap") {
 			warn(std.Err, fmt.Sprintf("the tag %s grants no rights; those that do are %s", tag, strings.Join(roles, ", ")))
 		}
 	}
