@@ -113,7 +113,7 @@ func checkShape(d *msgpack.Decoder, t reflect.Type) error {
 		return err
 	}
 	for at := 0; at < t.NumField() && err == nil; at++ {
-		if f := t.Field(at); f.IsExported() {
+		if f := t.Field(at); f.IsExported() && f.Tag.Get("msgpack") != "-" {
 			n, err = n-1, checkShape(d, f.Type)
 		}
 	}
