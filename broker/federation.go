@@ -61,3 +61,8 @@ func (w ParameterWatch) Demand(queue uint64, limit int) (credit int, present boo
 func (w ParameterWatch) WatchDemand(queue uint64, changed chan<- struct{}) (stop func()) {
 	return w.leadership.dispatchEnv.WatchDemand(queue, changed)
 }
+
+// PolicyWarnings returns one sentence for each key of a vhost's policy that has no effect.
+func (i *Inspection) PolicyWarnings(vhost string, definition []byte) []string {
+	return i.machine.PolicyWarnings(vhost, definition)
+}

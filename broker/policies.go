@@ -20,7 +20,7 @@ func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool,
 	}
 	p.Vhost = s.Vhost.Number
 	r, err := s.leadership.changePolicies(ctx, s.submissions, s.Vhost, p, s.reserve)
-	if warnings := fsm.PolicyWarnings(p.Definition); err == nil && len(warnings) > 0 {
+	if warnings := s.machine.PolicyWarnings(s.Vhost.Name, p.Definition); err == nil && len(warnings) > 0 {
 		// Each change of a policy is audited anyway, so a rate limit would not bound the log.
 		s.log.Warn("a policy has settings without effect", "vhost", s.Vhost.Name,
 			"policy", p.Name, "operator", p.Operator, "reason", strings.Join(warnings, ". "))

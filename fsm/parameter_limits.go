@@ -14,7 +14,7 @@ type parameterCounts struct {
 	shared  int // parameters beyond those reserved for their vhost
 }
 
-type parameterCount struct{ all, shovels int }
+type parameterCount struct{ all, shovels, upstreams int } // shovels includes upstreams
 
 func (k parameterKey) countsAsShovel() bool {
 	return k.component == shovelComponent || k.component == upstreamComponent
@@ -32,6 +32,9 @@ func (p *parameterCounts) add(key parameterKey, change int) {
 	n.all += change
 	if key.countsAsShovel() {
 		n.shovels += change
+	}
+	if key.component == upstreamComponent {
+		n.upstreams += change
 	}
 	p.byVhost[key.vhost] = n
 	if n.all == 0 {

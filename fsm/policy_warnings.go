@@ -32,3 +32,22 @@ func PolicyWarnings(definition []byte) (warnings []string) {
 	}
 	return warnings
 }
+
+// PolicyWarnings adds to the function of that name a federation key whose upstream or set does not exist
+// in a vhost. It does not evaluate sets and patterns.
+func (m *Machine) PolicyWarnings(vhost string, definition []byte) []string {
+	warnings := PolicyWarnings(definition)
+	key, value, _ := FederationKey(definition)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	v := m.state.vhostNames[vhost]
+	if key == "" || v == nil {
+		return warnings
+	}
+	_, exists := m.state.parameters[parameterKey{v.number, key, value}]
+	unnamed := key == upstreamComponent+"-pattern" || key != upstreamComponent && value == "all"
+	if !exists && !unnamed || m.state.parameterCounts.byVhost[v.number].upstreams == 0 {
+		warnings = append(warnings, fmt.Sprintf("%s has no effect: %.60q selects no upstream, so nothing is federated", key, value))
+	}
+	return warnings
+}

@@ -84,7 +84,7 @@ func TestParametersOfOtherComponents(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		const limits, policy = "/api/parameters/vhost-limits/%2f/limits", "/api/parameters/operator_policy/%2f/cap"
 		w.stepsThroughFollower([]step{
-			{"PUT", "/api/parameters/federation-upstream/%2f/u", `{"value":{}}`, 400, "no federation; use a shovel"},
+			{"PUT", "/api/parameters/federation-upstream/%2f/u", `{"value":{}}`, 400, "uri is missing"},
 			{"PUT", "/api/parameters/odd/%2f/u", `{"value":{}}`, 400, `component \"odd\" not found`},
 			{"PUT", "/api/parameters//%2f/u", `{"value":{}}`, 404, ""},
 			{"GET", "/api/parameters/odd", "", 200, "[]"},

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/federation"
 	"github.com/warrenmq/warren/broker/internal/jsontable"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -27,10 +26,10 @@ func policyValue(p *fsm.PolicyInfo) object {
 		"definition": fromTable(p.Definition)}
 }
 
-func policyObject(p *fsm.PolicyInfo) object {
+func (c *call) policyObject(p *fsm.PolicyInfo) object {
 	o := policyValue(p)
 	o["vhost"], o["name"] = p.Vhost, p.Name
-	if warnings := fsm.PolicyWarnings(p.Definition); len(warnings) > 0 {
+	if warnings := c.inspection.PolicyWarnings(p.Vhost, p.Definition); len(warnings) > 0 {
 		o["warnings"] = warnings
 	}
 	return o
@@ -41,7 +40,7 @@ func (c *call) policyList(operator bool, vhosts ...fsm.VhostInfo) error {
 	for _, v := range vhosts {
 		rows := c.inspection.Policies(v, operator)
 		for i := range rows {
-			items = append(items, policyObject(&rows[i]))
+			items = append(items, c.policyObject(&rows[i]))
 		}
 	}
 	return c.list(items, "pattern")
@@ -75,7 +74,7 @@ func (c *call) policy(operator bool) error {
 	if err != nil {
 		return err
 	}
-	return c.one(policyObject(&p))
+	return c.one(c.policyObject(&p))
 }
 
 func (c *call) putPolicy(operator bool) error {
@@ -119,8 +118,13 @@ func (c *call) storePolicy(v fsm.VhostInfo, operator bool, name string, b body) 
 		if err != nil {
 			return err
 		}
-		c.warn(append(c.declared(v, p.Definition).PolicyWarnings(p.ApplyTo), fsm.PolicyWarnings(p.Definition)...)...)
-		c.warn(federation.PolicyWarnings(c.inspection.Parameters, v, p.Definition)...)
+		c.warn(c.declared(v, p.Definition).PolicyWarnings(p.ApplyTo)...)
+		c.warn(c.inspection.PolicyWarnings(v.Name, p.Definition)...)
+		if key, value, _ := fsm.FederationKey(p.Definition); key == "federation-upstream-pattern" {
+			if _, err := fsm.CompilePattern(value); err != nil {
+				c.warn(key + " has no effect: " + err.Error())
+			}
+		}
 		return c.put(!created)
 	})
 }

@@ -125,7 +125,7 @@ func TestWhatCannotBeServedIsNamed(t *testing.T) {
   {"source": "dice", "vhost": "/", "destination": "new", "destination_type": "queue"},
   {"source": "amq.topic", "vhost": "/", "destination": "absent", "destination_type": "queue"},
   {"source": "amq.topic", "vhost": "/", "destination": "old", "destination_type": "queue"}],
-"parameters": [{"vhost": "/", "component": "federation-upstream", "name": "up", "value": {"uri": "amqp://u:s3cret@a"}},
+"parameters": [{"vhost": "/", "component": "schema_sync", "name": "up", "value": {"uri": "amqp://u:s3cret@a"}},
   {"vhost": "/", "component": "shovel", "name": "tail",
    "value": {"src-uri": "amqp://", "src-queue": "log", "dest-uri": "amqp://", "dest-queue": "new"}},
   {"vhost": "/", "component": "shovel", "name": "one", "value": {"src-protocol": "amqp10",
@@ -139,7 +139,7 @@ func TestWhatCannotBeServedIsNamed(t *testing.T) {
 		report := decode[definitions.Report](t, r.Body)
 		expectNotes(t, report.Skipped, "no queue type", "kept as it is: inequivalent arg 'durable'", "server-named",
 			`no exchange type "x-random"`, `queue "log" was skipped`, `exchange "dice" was skipped`, "no queue 'absent'",
-			"no federation", `uses queue "log"`, "amqp10", "a later entry")
+			`"schema_sync" not found`, `uses queue "log"`, "amqp10", "a later entry")
 		expectNotes(t, report.Warnings, `"auto-delete"`, "federation-upstream-set has no effect", "plugins")
 		w.root.Expect("GET", "/api/queues/%2F/old", "", 200, `"durable":false`)
 		w.withoutCommands(func() { w.load(file) })

@@ -145,10 +145,9 @@ func (p *planner) putPolicy(e *entry, o *object, operator bool) {
 		return
 	}
 	c.Definition = o.table("definition", definition)
-	if p.change(e, e.vhost, func(vhost uint64) fsm.Command { c.Vhost = vhost; return c }); e.ok() {
-		for _, warning := range fsm.PolicyWarnings(c.Definition) {
-			e.warn("%s", warning)
-		}
-	}
-	p.review(e, c.Definition, func(d diagnosis.Declaration) []string { return d.PolicyWarnings(c.ApplyTo) })
+	p.change(e, e.vhost, func(vhost uint64) fsm.Command { c.Vhost = vhost; return c })
+	vhost := e.vhost
+	p.review(e, c.Definition, func(d diagnosis.Declaration) []string {
+		return append(p.draft.PolicyWarnings(vhost, c.Definition), d.PolicyWarnings(c.ApplyTo)...)
+	})
 }

@@ -102,19 +102,3 @@ func byVhost(parameters []fsm.ParameterInfo) map[fsm.VhostInfo][]fsm.ParameterIn
 	}
 	return found
 }
-
-// PolicyWarnings tells if the federation key of a policy's definition selects no upstream.
-func PolicyWarnings(parameters func() []fsm.ParameterInfo, vhost fsm.VhostInfo, definition []byte) []string {
-	key, value, _ := fsm.FederationKey(definition)
-	if key == "" {
-		return nil
-	}
-	switch list, err := newResolver(byVhost(parameters())[vhost]).resolve(selector{key, value}); {
-	case err != nil:
-		return []string{fmt.Sprintf("%s has no effect: %.200v", key, err)}
-	case len(list) == 0:
-		return []string{fmt.Sprintf("%s has no effect: %.60q selects no upstream, so nothing is federated until one is set",
-			key, value)}
-	}
-	return nil
-}

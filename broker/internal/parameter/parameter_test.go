@@ -19,7 +19,7 @@ func TestCheck(t *testing.T) {
 		{"shovel", "s", `{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}`, "", false},
 		{"shovel", "s", `{"src-uri":"amqp://u:s3cret@a"}`, "dest-uri is missing", false},
 		{"shovel", "s", amqp10, "not supported", true},
-		{"federation-upstream-set", "f", `[]`, "no federation", true},
+		{"federation-upstream-set", "f", `{}`, "must be a list", false},
 		{"odd", "o", `{}`, `"odd" not found`, true},
 		{VhostLimits, "limits", `{}`, "not as a parameter", false},
 	} {

@@ -22,8 +22,8 @@ func TestSetVhostChangesOnlyWhatIsGiven(t *testing.T) {
 
 func TestSettingsWithoutEffectAreReported(t *testing.T) {
 	nodeWithQueue(t)
-	expectOutput(t, "set policy p ^z federation-upstream-set=all message-ttl=60000", 0,
-		"warning: federation-upstream-set has no effect: Warren has no federation")
+	expectOutput(t, "set policy p ^z federation-upstream-set=all federation-upstream=a message-ttl=60000", 0,
+		"warning: federation-upstream has no effect: it cannot be combined with federation-upstream-set")
 	expectOutput(t, "set topic-permission guest amq.topc --write a", 0, "warning: there is no exchange amq.topc")
 	expectOutput(t, "declare queue r --argument x-delayed-retry-min=5s", 1, "write x-delayed-retry-min=5000")
 	expectOutput(t, "declare queue q --argument x-consumer-timeout=1000", 1, "inequivalent arg 'x-consumer-timeout'")

@@ -1,0 +1,40 @@
+package fsm
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestUpstreamAndShovelOfOneNameHaveSeparateTies(t *testing.T) {
+	source := newHarness(t)
+	source.do(raiseTo(LevelFederation)...)
+	source.do(PutVhost{Name: "a"}, PutUser{Name: "ops"}, PutUser{Name: "ann"},
+		PutShovel{Vhost: 1, Name: "s", Value: `{"src-uri":"amqp://","dest-uri":"amqp://"}`},
+		PutUpstream{Vhost: 1, Name: "s", Value: `{"uri":["amqp:///a","amqp://ops@"]}`, SetterKind: SetByUser, Setter: "ann"},
+		DeleteVhost{Name: "a"})
+	w := newHarness(t)
+	w.do(raiseTo(LevelFederation)...)
+	w.restoreFrom(source, FinishRestore{})
+	w.do(DeleteUser{Name: "ops"}, DeleteUser{Name: "ann"})
+	w.reload()
+	w.expectDeleted("[] [] false")
+	u := w.Upstreams("ann")[0]
+	w.is("deleted", fmt.Sprint(u.DeletedVhosts, u.DeletedUsers, u.SetterDeleted), "[a] [ops] true")
+	w.do(DeleteParameter{Vhost: u.Vhost.Number, Component: u.Component, Name: "s"})
+	w.reload()
+	w.is("records", len(w.state.shovels), 1)
+}
+
+func TestDeclaringAFederationExchange(t *testing.T) {
+	w := newHarness(t)
+	declare := func(arguments ...any) Code {
+		return w.one(PutExchange{Vhost: 1, Name: "x", Type: federating, Arguments: encodeTable(arguments...)}).Code
+	}
+	w.do(raiseTo(LevelFederation - 1)...)
+	w.is("at an earlier level", declare("x-max-hops", int64(1)), CommandInvalid)
+	w.do(RaiseFeatureLevel{Level: LevelFederation})
+	w.is("without a limit", declare(), PreconditionFailed)
+	w.is("with a text", declare("x-max-hops", "1"), PreconditionFailed)
+	w.is("valid", declare("x-max-hops", int64(1)), OK)
+	w.is("with another limit", declare("x-max-hops", int64(2)), PreconditionFailed)
+}
