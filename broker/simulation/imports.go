@@ -19,9 +19,10 @@ import (
 const importedVhost = "imported"
 
 // definitionsTemplate takes the number of the import. A message published to the exchange "later"
-// is delayed and hashed to one of two queues, from which shovels move it to the queue "out".
+// is delayed and hashed to one of two queues, from which shovels move it to the queue "out". One of
+// them does so through a federation link, into whose queue it puts the message.
 const definitionsTemplate = `{
-"global_parameters": [{"name": "import-%[1]d", "value": %[1]d}],
+"global_parameters": [{"name": "import-%[1]d", "value": %[1]d}, {"name": "cluster_name", "value": "simulated"}],
 "vhosts": [{"name": "imported", "description": "import %[1]d", "default_queue_type": "quorum",
 	"delay_header": "delayed-exchanges"}],
 "exchanges": [{"vhost": "imported", "name": "later", "type": "x-delayed-message", "durable": true,
@@ -30,12 +31,16 @@ const definitionsTemplate = `{
 	{"vhost": "imported", "name": "a", "durable": true},
 	{"vhost": "imported", "name": "b", "durable": true, "arguments": {"x-message-deduplication": true}},
 	{"vhost": "imported", "name": "out", "durable": true}],
+"policies": [{"vhost": "imported", "name": "f", "pattern": "^amq.fanout", "definition": {"federation-upstream": "u"}}],
 "bindings": [
+	{"vhost": "imported", "source": "amq.fanout", "destination": "out", "destination_type": "queue", "routing_key": ""},
 	{"vhost": "imported", "source": "later", "destination": "a", "destination_type": "queue", "routing_key": "1"},
 	{"vhost": "imported", "source": "later", "destination": "b", "destination_type": "queue", "routing_key": "2"}],
 "parameters": [
 	{"vhost": "imported", "component": "shovel", "name": "a", "value": {"src-uri": "amqp:///imported",
-		"src-queue": "a", "dest-uri": "amqp:///imported", "dest-queue": "out"}},
+		"src-queue": "a", "dest-uri": "amqp:///imported", "dest-queue": "federation: amq.direct -> simulated:amq.fanout"}},
+	{"vhost": "imported", "component": "federation-upstream", "name": "u",
+		"value": {"uri": "amqp:///imported", "exchange": "amq.direct"}},
 	{"vhost": "imported", "component": "shovel", "name": "b", "value": {"src-uri": "amqp:///imported",
 		"src-queue": "b", "dest-uri": "amqp:///imported", "dest-queue": "out", "dest-keep-route": true}}]
 }`
@@ -104,7 +109,7 @@ func (im *importer) missing(m *fsm.Machine) string {
 	if s := m.VhostSettings(v.Number); len(im.imports) > 0 && (s.DefaultQueueType != "quorum" || !s.DelayByExchange) {
 		return "the settings of the imported vhost"
 	}
-	for _, s := range m.Shovels("") {
+	for _, s := range append(m.Shovels(""), m.Upstreams("")...) {
 		if s.Vhost == v && (s.SetterDeleted || len(s.DeletedVhosts) > 0) {
 			return "the ties of shovel " + s.Name
 		}

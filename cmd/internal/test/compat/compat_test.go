@@ -94,6 +94,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	if level >= levelShovelTies {
 		n.inEachVhost(t, func(s *session) { checkShovelTies(n.Machine(), s) })
 	}
+	if level >= fsm.LevelFederation {
+		n.inEachVhost(t, func(s *session) { checkFederation(n.Machine(), s) })
+	}
 	n.inEachWithStreams(t, level, func(s *session) { checkStreams(n.Machine(), s) })
 	if level >= levelStreamPolicies {
 		n.inEachVhost(t, checkStreamPolicy)

@@ -48,6 +48,7 @@ var scenario = []struct {
 	{"adoption of the default user", writeAdoption},
 	{"imported definitions", writeImported},
 	{"ties of shovels", writeShovelTies},
+	{"federation", writeFederation},
 	{"streams", writeStreams},
 	{"policy for queues that matches a stream", writeStreamPolicy},
 	{"many policies and a large pattern", writeLargePolicies},
