@@ -46,6 +46,8 @@ func TestWithRabbitMQ(t *testing.T) {
 			"shovels from a stream":            testStreamShovels,
 			"slow shovel":                      testSlowShovel,
 			"requests of tools":                testRequests,
+			"federation":                       testFederation,
+			"migration of a federated site":    testFederatedSite,
 			"slow migration":                   testSlowMigration,
 			"policies and client certificates": secure.testPolicies,
 		} {

@@ -1,0 +1,59 @@
+package federation_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/webtest"
+)
+
+// Each fault strikes while the downstream is full or slow, and more messages wait on the upstream.
+func TestConfirmedMessagesSurviveFaults(t *testing.T) {
+	for name, route := range map[string]struct{ exchange, queue string }{"exchange": {"fed", "out"}, "queue": {"", "fed"}} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				up, down := w.site("up"), w.site("down")
+				down.subscribe("#")
+				down.ch.Queue("fed")
+				down.api.Must("PUT", "/api/operator-policies/v/full", `{"pattern": "", "definition": {"max-length": 5, "overflow": "reject-publish"}}`)
+				down.federate(up, `"queue-type": "quorum"`)
+				killLeader := func(s *site) {
+					leader := s.Leader()
+					w.cut(true)
+					leader.Kill()
+					w.cut(false)
+					s.Leader()
+					leader.Restart()
+					s.api = s.Client("admin", s.Leader()).As(webtest.Root)
+				}
+				sent, seen := 0, map[string]bool{}
+				send := func() {
+					up.publish(route.exchange, "fed", numbers(sent, sent+100)...)
+					sent += 100
+				}
+				receiveAllBut := func(left int, then func()) {
+					consumer := down.channel()
+					defer consumer.Close()
+					consumer.Qos(20, false)
+					consumer.Consume(route.queue, "")
+					for len(seen) < sent-left {
+						d := consumer.Deliver()
+						seen[d.Text()] = true
+						consumer.Ack(d.Tag, false)
+					}
+					then()
+				}
+				for _, fault := range []func(){
+					func() { w.cut(false) },
+					func() { w.cut(true); send(); advance(5 * time.Second); w.cut(false) },
+					func() { killLeader(up) },
+					func() { killLeader(down) },
+				} {
+					send()
+					receiveAllBut(60, fault)
+				}
+				receiveAllBut(0, func() { down.awaitLinks(`"pending":0`) })
+			})
+		})
+	}
+}

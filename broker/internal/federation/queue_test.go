@@ -1,0 +1,99 @@
+package federation_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// expectReady checks the queue "fed" after its links have had time to take messages.
+func (s *site) expectReady(want uint32) {
+	s.t.Helper()
+	advance(2 * time.Second)
+	if got := s.ch.Look("fed").MessageCount; got != want {
+		s.t.Errorf("%s has %d ready messages, want %d", s.name, got, want)
+	}
+}
+
+func TestQueueLinkTakesOnlyWhatConsumersAccept(t *testing.T) {
+	inPairs(t, func(t *testing.T, up, down *site) {
+		down.ch.Queue("fed")
+		down.federate(up)
+		up.publish("", "fed", numbers(0, 100)...)
+		down.publish("", "fed", "local")
+		up.expectReady(100)
+
+		consumer := down.channel()
+		consumer.Qos(10, false)
+		consumer.Consume("fed", "c")
+		consumer.ExpectBodies(append([]string{"local"}, numbers(0, 9)...)...)
+		up.expectReady(91)
+		up.ch.ExpectConsumers("fed", 0)
+		consumer.Ack(10, true)
+		for _, body := range numbers(9, 100) {
+			consumer.Ack(consumer.ExpectBodies(body)[0].Tag, false)
+		}
+
+		own := up.channel()
+		own.Qos(5, false)
+		own.Consume("fed", "")
+		up.publish("", "fed", numbers(0, 6)...)
+		own.ExpectBodies(numbers(0, 5)...)
+		consumer.ExpectBodies("5")
+
+		consumer.Call(&amqp091.BasicCancel{ConsumerTag: "c"})
+		advance(10 * time.Millisecond)
+		up.publish("", "fed", "stays")
+		up.expectReady(1)
+	})
+}
+
+func TestMessageMovesBetweenFederatedQueues(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		a, b := w.site("a"), w.site("b")
+		a.ch.Bind(a.ch.Queue("fed"), "amq.direct", "k", nil)
+		a.federate(b)
+		b.federate(a)
+		a.ch.PutWith("amq.direct", "k", "m", amqp091.Properties{Headers: amqp091.Map{"CC": []any{"cc"}}})
+		var got string
+		for _, s := range []*site{b, a, b} {
+			consumer := s.channel()
+			consumer.Consume("fed", "")
+			d := consumer.Deliver()
+			headers, _ := d.Headers().Map()
+			got = fmt.Sprintf("%q %s %v", d.Exchange, d.Key, headers)
+			consumer.Close()
+			s.expectReady(1) // a link's consumer is no reason to take messages
+		}
+		const want = `"" fed map[x-original-cc:[cc] x-original-exchange:amq.direct x-original-routing-key:k x-received-from:[` +
+			"map[queue:fed redelivered:true uri:amqp://n1.a visit-count:2] map[queue:fed redelivered:true uri:amqp://n1.b visit-count:1]]]"
+		if got != want {
+			t.Errorf("got %s", got)
+		}
+	})
+}
+
+func TestKindsOfUpstreamQueues(t *testing.T) {
+	inPairs(t, func(t *testing.T, up, down *site) {
+		down.ch.Qos(2, false)
+		down.ch.Consume(down.ch.Queue("fed"), "")
+		for _, q := range []*amqp091.QueueDeclare{
+			{Queue: "auto-delete", Durable: true, AutoDelete: true},
+			{Queue: "no-requeue", Durable: true, Arguments: amqptest.Table(t, amqp091.Map{"x-queue-type": "quorum", "x-delivery-limit": 0})},
+		} {
+			up.ch.Declare(q)
+			up.publish("", q.Queue, numbers(0, 6)...)
+			down.federate(up, `"queue": "`+q.Queue+`"`)
+			for _, body := range numbers(0, 6) {
+				advance(time.Second)
+				down.ch.Ack(down.ch.ExpectBodies(body)[0].Tag, false)
+			}
+		}
+		up.api.Must("PUT", "/api/queues/"+up.vhost+"/log", `{"durable": true, "arguments": {"x-queue-type": "stream"}}`)
+		down.setUpstream(up.name, up, `"queue": "log"`)
+		down.awaitLinks("is a stream")
+	})
+}
