@@ -58,7 +58,11 @@ func (l *link) checkBindings() {
 
 // follow implements shovel.Attachment.Follow.
 func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
-	check := time.NewTicker(checkInterval)
+	interval := checkInterval
+	if expires := time.Duration(b.link.settings.Expires) * time.Millisecond; expires > 0 {
+		interval = min(interval, max(expires/3, time.Second))
+	}
+	check := time.NewTicker(interval)
 	defer check.Stop()
 	for {
 		repeat := 0
@@ -75,7 +79,9 @@ func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
 		if shovel.Refusal(err) == amqp091.NotFound {
 			err = b.rebuild(ctx)
 		}
-		if err != nil && !errors.Is(err, errDeleted) {
+		if errors.Is(err, errDeleted) { // the Planner is about to stop the link
+			return nil
+		} else if err != nil {
 			return fmt.Errorf("bind to exchange %q: %w", b.link.remote, err)
 		}
 		select {
@@ -85,9 +91,18 @@ func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
 	}
 }
 
-// rebuild replaces whatever bindings the upstream has. If both exchanges exist, either may be
-// incomplete, so one is completed before the other is made anew.
+// rebuild replaces whatever bindings the upstream has. It starts over once if its exchange is deleted
+// meanwhile, as by a former leader that is switching in the opposite direction.
 func (b *binder) rebuild(ctx context.Context) error {
+	if err := b.alternate(ctx); shovel.Refusal(err) != amqp091.NotFound {
+		return err
+	}
+	return b.alternate(ctx)
+}
+
+// alternate switches to a new internal exchange. If both exist, either may be incomplete, so one is
+// completed before the other is made anew.
+func (b *binder) alternate(ctx context.Context) error {
 	source, ok := b.link.watch.State().Exchange(b.link.Parameter.Vhost.Number, b.link.local)
 	if !ok {
 		return errDeleted
@@ -129,7 +144,6 @@ func (b *binder) switchTo(ctx context.Context, suffix, other string, exists bool
 	if err := b.update(ctx, 0); err != nil {
 		return err
 	}
-	// A former leader may be switching in the opposite direction.
 	_, err := b.control.Do(ctx, &amqp091.ExchangeDelete{Exchange: b.queue + other, NoWait: true}, b.probe())
 	return err
 }
@@ -162,8 +176,8 @@ func (b *binder) update(ctx context.Context, repeat int) error {
 	if err != nil {
 		return err
 	}
-	if repeat > 0 {
-		if _, err := b.control.Do(ctx, b.probe()); err != nil {
+	if repeat > 0 { // keeps the queue from expiring while the link has no consumer
+		if _, err := b.control.Do(ctx, &amqp091.QueueDeclare{Queue: b.queue, Passive: true}); err != nil {
 			return err
 		}
 	}

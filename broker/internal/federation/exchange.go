@@ -4,11 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/shovel"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+const (
+	removalTimeout = 10 * time.Second
+	// A quorum queue counts a consumer for a moment after its channel has closed.
+	consumerChecks, consumerRecheck = 30, 100 * time.Millisecond
 )
 
 // queueName returns the name of the queue that collects the exchange's messages. It is RabbitMQ's, so
@@ -39,6 +46,7 @@ func (l *link) queueArguments() amqp091.Table {
 }
 
 func (l *link) attachExchange(ctx context.Context, c shovel.Control, u spec.URI) (*shovel.Attachment, error) {
+	l.attached.Store(true)
 	b := &binder{link: l, control: c, upstreamVhost: u.Vhost, queue: l.queueName(u.Vhost)}
 	refusal, err := ensureQueue(ctx, c, &amqp091.QueueDeclare{Queue: b.queue, Durable: true, Arguments: l.queueArguments()})
 	if err != nil {
@@ -50,15 +58,7 @@ func (l *link) attachExchange(ctx context.Context, c shovel.Control, u spec.URI)
 	if err := b.rebuild(ctx); err != nil {
 		return nil, fmt.Errorf("bind to exchange %q: %w", l.remote, err)
 	}
-	l.attached.Store(true)
-	return &shovel.Attachment{Queue: b.queue, Rewrite: l.hopRecorder(c.Cluster(), u), Follow: b.follow,
-		Detach: func(ctx context.Context) {
-			if l.attached.Store(false); l.removed.Load() {
-				if err := removeQueue(ctx, c, b.queue); err != nil {
-					l.reportLeftover(l, err.Error())
-				}
-			}
-		}}, nil
+	return &shovel.Attachment{Queue: b.queue, Rewrite: l.hopRecorder(c.Cluster(), u), Follow: b.follow}, nil
 }
 
 // hopRecorder returns the function that addresses messages to the local exchange. It repeats the check
@@ -79,14 +79,30 @@ func (l *link) hopRecorder(upstreamCluster string, u spec.URI) func(*shovel.Deli
 	}
 }
 
+// Detach implements shovel.Driver.
+func (l *link) Detach(c shovel.Control, u spec.URI) {
+	if l.attached.Store(false); l.removed.Load() {
+		ctx, cancel := context.WithTimeout(context.Background(), removalTimeout)
+		defer cancel()
+		if err := removeQueue(ctx, c, l.queueName(u.Vhost)); err != nil {
+			l.reportLeftover(l, err.Error())
+		}
+	}
+}
+
 // removeQueue stops a queue from collecting, and deletes it unless it has messages. It does not use
 // if-unused and if-empty, which quorum queues refuse.
 func removeQueue(ctx context.Context, c shovel.Control, name string) error {
 	inspect := &amqp091.QueueDeclare{Queue: name, Passive: true}
-	if q, err := c.Do(ctx, inspect); err != nil {
-		return err
-	} else if q.Consumers > 0 {
-		return errors.New("it has another consumer")
+	for n := 1; ; n++ {
+		if q, err := c.Do(ctx, inspect); err != nil {
+			return err
+		} else if q.Consumers == 0 {
+			break
+		} else if n == consumerChecks {
+			return errors.New("it has another consumer")
+		}
+		<-time.After(consumerRecheck)
 	}
 	q, err := c.Do(ctx, &amqp091.ExchangeDelete{Exchange: name + suffixA, NoWait: true},
 		&amqp091.ExchangeDelete{Exchange: name + suffixB, NoWait: true}, inspect)

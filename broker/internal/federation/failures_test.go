@@ -57,3 +57,22 @@ func TestConfirmedMessagesSurviveFaults(t *testing.T) {
 		})
 	}
 }
+
+// A link that waits for its destination does not consume again, because that would count as a delivery.
+func TestFullDownstreamKeepsItsQueueAndBindingsCurrent(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down := w.site("up"), w.site("down")
+		down.subscribe("a")
+		down.api.Must("PUT", "/api/policies/v/full", `{"pattern": "out", "definition": {"max-length": 0, "overflow": "reject-publish"}}`)
+		down.federate(up, `"expires": 3000`)
+		up.publish("fed", "a", "0", "1")
+		down.awaitLinks(`"blocked_status":"flow"`)
+		w.cut(false)
+		down.subscribe("b")
+		advance(10 * time.Second)
+		up.publish("fed", "b", "2")
+		down.awaitLinks("waits for its destination")
+		down.api.Must("DELETE", "/api/policies/v/full", "")
+		down.expect("0", "0", "1", "2")
+	})
+}

@@ -37,14 +37,14 @@ func Refusal(err error) amqp091.Code {
 	return serverCode(err)
 }
 
-func (s *shovel) openControl(u spec.URI) (_ Control, err error) {
+func (s *shovel) openControl(ctx context.Context, u spec.URI) (_ Control, err error) {
 	name := s.connectionName("topology")
 	if u.Local {
 		c := &localControl{cluster: s.config.Broker.ClusterName()}
-		return c, c.open(s.running, localEnd{s.config.Broker, u, name, s.checkTie}, noDeliveries{}, func(error) {})
+		return c, c.open(ctx, localEnd{s.config.Broker, u, name, s.checkTie}, noDeliveries{}, func(error) {})
 	}
 	c := new(remoteControl)
-	c.conn, err = s.dialer(name).Open(s.running, u, c)
+	c.conn, err = s.dialer(name).Open(ctx, u, c)
 	return c, err
 }
 

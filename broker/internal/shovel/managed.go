@@ -26,6 +26,8 @@ type Managed struct {
 type Driver interface {
 	// Attach prepares the source at the start of an attempt.
 	Attach(ctx context.Context, c Control, u spec.URI) (*Attachment, error)
+	// Detach follows each call of Attach, before its Control is closed.
+	Detach(c Control, u spec.URI)
 }
 
 // Attachment holds what a Driver adds to one attempt.
@@ -36,10 +38,8 @@ type Attachment struct {
 	Rewrite func(*Delivery) bool
 	// Demand, if not nil, decides when messages are taken.
 	Demand Demand
-	// Follow, if not nil, may use the Control until stop is closed. Its error ends the attempt. Detach
-	// follows once the consumer is gone.
+	// Follow, if not nil, may use the Control until stop is closed. Otherwise that is closed at once.
 	Follow func(ctx context.Context, stop <-chan struct{}) error
-	Detach func(ctx context.Context)
 }
 
 // Delivery is what Attachment.Rewrite sees of a message.
@@ -57,42 +57,57 @@ func (a *Attachment) rewrite(m *message) {
 	m.exchange, m.routingKey, m.properties = d.Exchange, d.RoutingKey, d.Properties
 }
 
-// attemptManaged makes an attempt with the first source URI that accepts a connection.
+// attach connects to the first URI that accepts it, and sets attachment and detach.
+func (s *shovel) attach(ctx context.Context, uris []spec.URI) (spec.URI, error) {
+	control, u, err := openFirst(uris, func(u spec.URI) (Control, error) { return s.openControl(ctx, u) })
+	if err != nil {
+		return u, err
+	}
+	s.detach = sync.OnceFunc(func() {
+		s.managed.Driver.Detach(control, u)
+		_ = control.close(s.draining)
+	})
+	if s.attachment, err = s.managed.Driver.Attach(s.draining, control, u); err != nil || s.attachment.Follow == nil {
+		s.detach()
+	}
+	return u, err
+}
+
 func (s *shovel) attemptManaged() error {
 	definition := *s.managed.Spec
-	control, u, err := openFirst(definition.Source.URIs, s.openControl)
+	from := &definition.Source
+	u, err := s.attach(s.running, from.URIs)
 	if err != nil {
 		return sourceError(err)
 	}
-	disconnect := sync.OnceFunc(func() { _ = control.close(s.draining) })
-	defer disconnect()
-	if s.attachment, err = s.managed.Driver.Attach(s.running, control, u); err != nil {
-		return sourceError(err)
-	}
-	from := &definition.Source
-	from.URIs, from.Queue, from.Poll = []spec.URI{u}, s.attachment.Queue, s.attachment.Poll
-	if s.spec = &definition; s.attachment.Follow == nil {
-		disconnect()
-	} else {
-		defer s.attachment.Detach(s.draining)
-	}
+	defer func() { s.detach() }()
+	s.spec, from.URIs, from.Queue, from.Poll = &definition, []spec.URI{u}, s.attachment.Queue, s.attachment.Poll
 	return s.attempt()
 }
 
-// follow runs Attachment.Follow, if there is one, until stop is called.
+// follow runs Attachment.Follow, if there is one, until stop is called. A failure ends the attempt, but
+// only once the destination has taken the current batch. Until then, follow reconnects by itself.
 func (s *shovel) follow(in *inbox) (stop func()) {
-	var work sync.WaitGroup
-	stopped := make(chan struct{})
-	if a := s.attachment; a != nil && a.Follow != nil {
-		work.Go(func() {
-			if err := a.Follow(s.draining, stopped); err != nil {
-				s.status.failed(sourceError(err)) // the transfer may be waiting for its destination
-				in.end(err)
-			}
-		})
+	if s.attachment == nil || s.attachment.Follow == nil {
+		return func() {}
 	}
+	ctx, cancel := context.WithCancel(s.running)
+	var work sync.WaitGroup
+	work.Go(func() {
+		for err := s.attachment.Follow(s.draining, ctx.Done()); err != nil; {
+			in.end(err)
+			s.detach()
+			if sleep(ctx, s.reconnectDelay()) != nil || s.admission.pacerAfter(err).wait(ctx, s.parameter.Vhost.Number) != nil {
+				return
+			}
+			s.status.failed(fmt.Errorf("the link waits for its destination before it consumes again: %w", sourceError(err)))
+			if _, err = s.attach(ctx, s.managed.Spec.Source.URIs); err == nil {
+				err = s.attachment.Follow(s.draining, ctx.Done())
+			}
+		}
+	})
 	return func() {
-		close(stopped)
+		cancel()
 		work.Wait()
 	}
 }

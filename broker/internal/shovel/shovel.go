@@ -59,6 +59,7 @@ type shovel struct {
 
 	managed    *Managed    // nil for a shovel that a parameter defines
 	attachment *Attachment // of the current attempt, if it is managed
+	detach     func()      // ends that attachment; while follow runs, it owns both
 
 	returns     returns
 	oneConsumer bool // the source has refused a second consumer
