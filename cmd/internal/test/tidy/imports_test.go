@@ -68,6 +68,7 @@ var allowedImports = map[string][]string{
 		"fsm/internal/command", "fsm/internal/digest", "fsm/internal/keyed", "protocol/mqtt/topic",
 	},
 	"fsm/internal/retained":  {"fsm/internal/digest", "fsm/internal/keyed", "protocol/mqtt/topic"},
+	"fsm/internal/hops":      {"fsm/internal/table"},
 	"fsm/internal/footprint": {"fsm/internal/table"},
 	"fsm/store":              {segment, vfs},
 	segment:                  {vfs},
@@ -129,6 +130,14 @@ var allowedImports = map[string][]string{
 		"broker/internal/websocket", "cluster/ratelog", "fsm", "protocol/amqp091", "protocol/mqtt",
 		"protocol/mqtt/topic",
 	},
+	"broker/internal/auth/ldap": {
+		"github.com/go-ldap/ldap/v3", "broker/internal/auth/oauth", "cluster/ratelog", "golang.org/x/text/cases",
+		"golang.org/x/text/unicode/norm",
+	},
+	"broker/internal/federation": {
+		"broker", "broker/internal/nodeinfo", shovel, "broker/internal/shovel/spec", "cluster/ratelog", "fsm",
+		"protocol/amqp091",
+	},
 	"broker/internal/websocket":   {"github.com/coder/websocket", netio},
 	"broker/internal/reserved":    {"protocol/amqp091"},
 	"broker/internal/preface":     {netio, "protocol/amqp091", "protocol/amqp10"},
@@ -149,7 +158,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/repair":      {"cluster", "fsm"},
 	"broker/internal/sweep":       {"cluster/ratelog", "broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
 
-	auth:                        {"protocol/mqtt/topic", auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
+	auth:                        {protocols, "broker/internal/auth/ldap", "protocol/mqtt/topic", auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
 	auth + "/strlist":           {},
 	auth + "/httpauth":          {auth, fairshare, protocols},
 	auth + "/websession":        {"broker", auth, auth + "/httpauth", netio, protocols},
@@ -191,6 +200,8 @@ var allowedImports = map[string][]string{
 		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},
 	"broker/internal/metrics": {
+		shovel,
+		"broker/internal/federation",
 		protocols,
 		"broker/internal/census", fairshare, "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
@@ -231,6 +242,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/flow", "fsm", "protocol/native",
 	},
 	"broker/management": {
+		"broker/internal/federation",
 		"broker/internal/mqttconvert",
 		reserved,
 		protocols,
@@ -247,6 +259,8 @@ var allowedImports = map[string][]string{
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
+		"broker/internal/federation",
+		"broker/internal/auth/ldap",
 		"broker/mqtt",
 		frontend,
 		"broker/amqp10",

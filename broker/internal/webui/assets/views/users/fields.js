@@ -24,7 +24,7 @@ export function tagsField(current) {
   }));
   const others = textField('Other tags', {
     value: current.filter((tag) => !TAGS.has(tag)).join(', '),
-    hint: 'Separated by commas. They allow nothing.',
+    hint: 'Separated by commas. Only ldap has an effect: the directory then checks the password.',
   });
   const element = h(
     'fieldset',
