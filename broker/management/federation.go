@@ -11,12 +11,17 @@ import (
 	"github.com/warrenmq/warren/broker/internal/shovel"
 )
 
-// seeLinks also admits a monitoring user who may not see the vhost's contents. Its list is empty.
+// seeLinks admits monitoring users and policymakers. Each gets the links of the vhosts that it may see.
 var seeLinks = requirement{role: auth.Management, onPath: func(c *call) error {
-	if c.user.Is(auth.Monitoring) {
+	switch {
+	case c.user.Is(auth.Monitoring):
 		return nil
+	case !c.user.Is(auth.Policymaker):
+		return monitoring.check(c)
+	case len(c.args) > 0:
+		return c.permitContents()
 	}
-	return c.permitContents()
+	return nil
 }}
 
 // federationRoutes returns the routes for the state of links. Their upstreams are parameters.
@@ -24,8 +29,8 @@ func federationRoutes() []route {
 	all := listLinks(shovel.Starting, shovel.Running, shovel.Terminated)
 	down := listLinks(shovel.Terminated)
 	return []route{
-		{get, "federation-links", anyTag, all},
-		{get, "federation-links/state/down", anyTag, down},
+		{get, "federation-links", seeLinks, all},
+		{get, "federation-links/state/down", seeLinks, down},
 		{get, "federation-links/{}", seeLinks, all},
 		{get, "federation-links/{}/state/down", seeLinks, down},
 		{del, "federation-links/vhost/{}/{}/{}/restart", policymaker, singleOptions.guard((*call).restartLink)},

@@ -43,7 +43,7 @@ func TestFederationLinks(t *testing.T) {
 		restart := await("?search=east", `"status":"running"`, `"exchange":"amq.topic"`, `"upstream_exchange":"amq.fanout"`)
 		await("/%2f/state/down", `"status":"error"`, `"error":"`, `"type":"queue"`, `"consumer_tag":"federation-link-lost"`)
 		setter.Expect("GET", links, "", 200, `"set_by":"setter"`)
-		w.root.As("plain").Expect("GET", links, "", 200, "[]")
+		w.root.As("plain").Expect("GET", links, "", 401, "Not monitor user")
 		w.root.As("outsider").Expect("GET", links+"/%2f", "", 200, "[]")
 		w.root.Permit("east", "outsider", "", "", "")
 		w.root.As("outsider").Expect("GET", links, "", 200, `"read_only":true`)

@@ -200,8 +200,7 @@ var allowedImports = map[string][]string{
 		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},
 	"broker/internal/metrics": {
-		shovel,
-		"broker/internal/federation",
+		shovel, "broker/internal/federation",
 		protocols,
 		"broker/internal/census", fairshare, "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
@@ -259,8 +258,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
-		"broker/internal/federation",
-		"broker/internal/auth/ldap",
+		"broker/internal/federation", auth + "/ldap",
 		"broker/mqtt",
 		frontend,
 		"broker/amqp10",
