@@ -153,7 +153,7 @@ func TestSourceIsReadWhileTheInboxIsFull(t *testing.T) {
 	}, withMemory(2<<20))
 }
 
-func TestShovelThatWaitsForMemorySaysSo(t *testing.T) {
+func TestShovelDoesNotWaitForTheMemoryOfAStalledOne(t *testing.T) {
 	onRoutes(t, []string{pull}, func(t *testing.T, r *route) {
 		declare(t, r.to, "full", rejectAbove(0))
 		r.from.Fill(r.from.Queue("stalled"), strings.Repeat("x", 1<<20))
@@ -161,11 +161,10 @@ func TestShovelThatWaitsForMemorySaysSo(t *testing.T) {
 		advance(2 * time.Second)
 		r.from.Fill("in", "small", strings.Repeat("x", 100_000))
 		r.start()
-		r.home.awaitStatus(status{State: "running", Reason: "memory that other shovels hold", Forwarded: 1})
-		r.home.api.Must("DELETE", parameterPath+"2", "")
 		if got := r.home.awaitStatus(status{State: "running", Forwarded: 2}); got.Reason != "" {
 			t.Errorf("status %+v", got)
 		}
+		expectQueue(t, r.to, "out", []string{"small", strings.Repeat("x", 100_000)})
 	}, withMemory(1<<20))
 }
 

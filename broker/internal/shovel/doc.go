@@ -8,7 +8,7 @@
 //
 // A local source delivers only while the inbox has room. A remote one cannot be paused, so its
 // prefetch count follows the size of its messages, and deliveries that still exceed the inbox wait in
-// the spool. A local body that exceeds the inbox stays in its queue, and is read for each send.
+// the spool. A body that exceeds the inbox stays in its queue or file, and is read for each send.
 //
 // A shovel holds a slot while it connects or runs. Vhosts share the slots and the rate of attempts.
 //

@@ -38,7 +38,7 @@ type message struct {
 	unreserve            func() // releases the memory reserved for sending the body; may be nil
 
 	file *spool.File // holds the body and then the properties, while they are not in memory
-	// stored reads the body, if that was left in a local source. Such a message is sent alone.
+	// stored reads the body, if that was left in a local source or in its file. Such a message is sent alone.
 	stored   func() (body []byte, found bool, err error)
 	bodySize int // in file, or stored
 }
@@ -85,6 +85,9 @@ type inbox struct {
 	released sync.Cond     // on memory.mu
 	// incoming is called before a body is read into memory; may be nil. See Broker.ReserveIncoming.
 	incoming func(body int) (release func())
+
+	// lent is the file of the last message that take returned with a stored body, until release or close.
+	lent *spool.File
 
 	queue    []*message
 	spooled  int // messages at the end of queue that are in files
@@ -242,9 +245,17 @@ func sizeOf(properties, body int) int { return properties + body + messageOverhe
 
 // release frees the memory of messages that take returned.
 func (in *inbox) release(bytes int) {
+	in.removeLent()
 	in.memory.mu.Lock()
 	defer in.memory.mu.Unlock()
 	in.charge(-bytes)
+}
+
+func (in *inbox) removeLent() {
+	if in.lent != nil {
+		in.lent.Remove()
+		in.lent = nil
+	}
 }
 
 // pause makes take return errPaused once, after the messages that have arrived.
@@ -284,6 +295,7 @@ func (in *inbox) discard(keepRequeued bool) {
 func (in *inbox) close() (a arrivals) {
 	in.end(context.Canceled)
 	in.discard(false)
+	in.removeLent()
 	in.update(func() {
 		in.charge(-in.bytes)
 		in.progress.starved.Store(false)
@@ -300,15 +312,12 @@ func (in *inbox) take(ctx context.Context, limit int, idle time.Duration, interr
 		timeout = time.After(idle)
 	}
 	for ctx.Err() == nil {
-		batch, freed, err := in.poll(limit)
-		if len(batch) > 0 || err != nil {
-			return in.load(batch, err)
-		}
-		if freed != nil { // a message has arrived
-			timeout = nil
+		if batch, err := in.poll(limit); err != nil {
+			return nil, err
+		} else if len(batch) > 0 {
+			return in.load(batch)
 		}
 		select {
-		case <-freed:
 		case <-in.arrived:
 		case <-ctx.Done():
 		case <-interrupt:
@@ -321,8 +330,9 @@ func (in *inbox) take(ctx context.Context, limit int, idle time.Duration, interr
 }
 
 // poll removes the next batch from the queue, and charges those of its messages that are in files.
-// If the first one does not fit, it returns a channel that is closed when it may.
-func (in *inbox) poll(limit int) (batch []*message, freed <-chan struct{}, err error) {
+// If the first one does not fit, its body stays in the file, because other vhosts may never free
+// their memory.
+func (in *inbox) poll(limit int) (batch []*message, err error) {
 	in.memory.mu.Lock()
 	defer in.memory.mu.Unlock()
 	switch {
@@ -331,45 +341,57 @@ func (in *inbox) poll(limit int) (batch []*message, freed <-chan struct{}, err e
 		batch = make([]*message, 0, n)
 		for _, m := range in.queue[:n] {
 			if m.file != nil {
-				if !in.fits(m.size) {
+				if fits := in.fits(m.size); !fits && len(batch) > 0 {
 					break
+				} else if !fits {
+					m.leaveInFile()
 				}
 				in.charge(m.size)
 				in.spooled--
 			}
-			batch = append(batch, m)
+			if batch = append(batch, m); m.stored != nil {
+				break
+			}
 		}
-		if in.progress.starved.Store(len(batch) == 0); len(batch) == 0 {
-			return nil, in.memory.changed(), nil
-		}
+		in.progress.starved.Store(false)
 		clear(in.queue[:len(batch)])
 		in.queue = in.queue[len(batch):]
-		return batch, nil, nil
+		return batch, nil
 	case in.paused && in.err == nil:
 		in.paused = false
-		return nil, nil, errPaused
+		return nil, errPaused
 	}
-	return nil, nil, in.err
+	return nil, in.err
 }
 
-// load reads the messages of a batch that are in files, unless there is an error already.
-func (in *inbox) load(batch []*message, err error) ([]*message, error) {
+func (m *message) leaveInFile() {
+	file := m.file
+	m.size -= m.bodySize
+	m.stored = func() ([]byte, bool, error) {
+		body, err := file.ReadRange(0, m.bodySize)
+		return body, true, err
+	}
+}
+
+// load reads the messages of a batch that are in files.
+func (in *inbox) load(batch []*message) (_ []*message, err error) {
 	for _, m := range batch {
-		if m.file != nil && err == nil {
+		if m.file != nil && m.stored != nil { // it is alone
+			in.lent, m.file = m.file, nil
+			m.properties, err = in.lent.ReadRange(m.bodySize, m.size-messageOverhead)
+		} else if m.file != nil && err == nil {
 			if in.incoming != nil {
 				m.unreserve = in.incoming(m.bodySize)
 			}
 			var contents []byte
-			if contents, err = m.file.Read(); err != nil {
-				err = fmt.Errorf("read a delivery from disk: %w", err)
-			} else {
+			if contents, err = m.file.Read(); err == nil {
 				m.body, m.properties = contents[:m.bodySize:m.bodySize], contents[m.bodySize:]
 			}
 		}
 		m.removeFile()
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read a delivery from disk: %w", err)
 	}
 	return batch, nil
 }

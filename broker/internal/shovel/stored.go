@@ -18,8 +18,8 @@ const stallTimeout = 10 * time.Second
 
 var errStalled = errors.New("the destination does not take a message whose memory others wait for")
 
-// storedBodies lends memory to the bodies that a shovel has left in its local source. It lasts for one
-// attempt to send, so that a destination that is full or down holds none.
+// storedBodies lends memory to the bodies that a shovel has left in its local source or the spool.
+// It lasts for one attempt to send, so that a destination that is full or down holds none.
 type storedBodies struct {
 	large    broker.BodyPool // shared with the deliveries to clients
 	small    broker.BodyPool // for bodies up to connio.LargeBody

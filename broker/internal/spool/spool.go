@@ -90,14 +90,17 @@ func (f *File) Close() error {
 }
 
 // Read returns the contents of a closed file.
-func (f *File) Read() ([]byte, error) {
+func (f *File) Read() ([]byte, error) { return f.ReadRange(0, f.size) }
+
+// ReadRange is Read for n bytes at an offset.
+func (f *File) ReadRange(offset, n int) ([]byte, error) {
 	in, err := vfs.Open(f.spool.files, f.name)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	contents := make([]byte, f.size)
-	_, err = io.ReadFull(in, contents)
+	contents := make([]byte, n)
+	_, err = io.ReadFull(io.NewSectionReader(in, int64(offset), int64(n)), contents)
 	return contents, err
 }
 
