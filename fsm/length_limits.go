@@ -250,6 +250,21 @@ func (m *Machine) Occupancy(queue uint64) Occupancy {
 	return Occupancy{}
 }
 
+// DropsBeyond returns how many ready messages with bodies of a size a queue holds before it drops the
+// oldest. ok is false if it never does.
+func (m *Machine) DropsBeyond(queue uint64, bodyBytes int) (count int64, ok bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q := m.state.queues[queue]
+	if q == nil || !q.rules.limited() || q.rules.refuses() {
+		return 0, false
+	}
+	if count = q.rules.bytes / int64(max(bodyBytes, 1)); q.rules.bytes < 0 || q.rules.length >= 0 && q.rules.length < count {
+		count = q.rules.length
+	}
+	return count, true
+}
+
 // ClaimedRuns returns the messages of a queue that are reserved for delivery, as ascending,
 // disjoint ranges of sequences.
 func (m *Machine) ClaimedRuns(queue uint64) []Run {

@@ -35,9 +35,10 @@ type binder struct {
 	upstreamVhost string
 	queue         string
 
-	suffix  string // of the internal exchange in use
-	bound   map[binding]bool
-	listing time.Duration // how long the last call of wanted took
+	suffix  string           // of the internal exchange in use
+	bound   map[binding]bool // nil until rebuild has succeeded
+	shared  bool             // the last check found another consumer
+	listing time.Duration    // how long the last call of wanted took
 }
 
 type binding struct{ key, arguments string }
@@ -64,19 +65,12 @@ func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
 	}
 	check := time.NewTicker(interval)
 	defer check.Stop()
-	for {
-		repeat := 0
-		select {
-		case <-stop:
-			return nil
-		case <-b.link.bindingsChanged:
-		case <-b.control.Done(): // the check returns the cause
-			repeat = checkedBindings
-		case <-check.C:
-			repeat = checkedBindings
+	for repeat := 0; ; {
+		var err error
+		if b.bound != nil {
+			err = b.update(ctx, repeat)
 		}
-		err := b.update(ctx, repeat)
-		if shovel.Refusal(err) == amqp091.NotFound {
+		if b.bound == nil || shovel.Refusal(err) == amqp091.NotFound {
 			err = b.rebuild(ctx)
 		}
 		if errors.Is(err, errDeleted) { // the Planner is about to stop the link
@@ -87,6 +81,15 @@ func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
 		select {
 		case <-stop:
 		case <-time.After(pauseFactor * b.listing):
+		}
+		repeat = checkedBindings
+		select {
+		case <-stop:
+			return nil
+		case <-b.link.bindingsChanged:
+			repeat = 0
+		case <-b.control.Done(): // the check returns the cause
+		case <-check.C:
 		}
 	}
 }
@@ -176,8 +179,8 @@ func (b *binder) update(ctx context.Context, repeat int) error {
 	if err != nil {
 		return err
 	}
-	if repeat > 0 { // keeps the queue from expiring while the link has no consumer
-		if _, err := b.control.Do(ctx, &amqp091.QueueDeclare{Queue: b.queue, Passive: true}); err != nil {
+	if repeat > 0 {
+		if err := b.checkQueue(ctx); err != nil {
 			return err
 		}
 	}
@@ -203,6 +206,21 @@ func (b *binder) update(ctx context.Context, repeat int) error {
 	}
 	b.bound = wanted
 	return nil
+}
+
+var sharedWarning = errShared.Error()
+
+// checkQueue keeps the queue from expiring while the link has no consumer, and warns of a second one.
+// The link itself has two only for a moment.
+func (b *binder) checkQueue(ctx context.Context) error {
+	q, err := inspect(ctx, b.control, b.queue, false)
+	if b.shared && q.Consumers > 1 {
+		b.link.warning.Store(&sharedWarning)
+	} else {
+		b.link.warning.CompareAndSwap(&sharedWarning, nil)
+	}
+	b.shared = q.Consumers > 1
+	return err
 }
 
 // wanted returns the bindings that the upstream needs.

@@ -6,17 +6,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/shovel"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-const (
-	removalTimeout = 10 * time.Second
-	// A quorum queue counts a consumer for a moment after its channel has closed.
-	consumerChecks, consumerRecheck = 30, 100 * time.Millisecond
-)
+var errShared = errors.New("the upstream's queue has another consumer; check that no other site has the same " +
+	"cluster name, and no other upstream the same broker")
 
 // queueName returns the name of the queue that collects the exchange's messages. It is RabbitMQ's, so
 // that either broker can take over the other's link.
@@ -52,11 +50,20 @@ func (l *link) attachExchange(ctx context.Context, c shovel.Control, u spec.URI)
 	if err != nil {
 		return nil, err
 	}
-	if l.warning.Store(nil); shovel.Refusal(refusal) == amqp091.PreconditionFailed {
+	if shovel.Refusal(refusal) == amqp091.PreconditionFailed {
 		l.warning.Store(new("the upstream's queue keeps its arguments until it is deleted there: " + refusal.Error()))
 	}
-	if err := b.rebuild(ctx); err != nil {
-		return nil, fmt.Errorf("bind to exchange %q: %w", l.remote, err)
+	// A new link must not replace the bindings of another. Later, the consumer may be its own earlier one.
+	q, err := inspect(ctx, c, b.queue, !l.established.Load())
+	if err != nil {
+		return nil, err
+	}
+	l.established.Store(true)
+	// A backlog does not wait for many bindings, which follow then makes.
+	if q.Ready == 0 || l.watch.State().ListBindingsFrom(l.Parameter.Vhost.Number, l.local).Len() <= bindingsPerCall {
+		if err := b.rebuild(ctx); err != nil {
+			return nil, fmt.Errorf("bind to exchange %q: %w", l.remote, err)
+		}
 	}
 	return &shovel.Attachment{Queue: b.queue, Rewrite: l.hopRecorder(c.Cluster(), u), Follow: b.follow}, nil
 }
@@ -79,38 +86,24 @@ func (l *link) hopRecorder(upstreamCluster string, u spec.URI) func(*shovel.Deli
 	}
 }
 
-// Detach implements shovel.Driver.
-func (l *link) Detach(c shovel.Control, u spec.URI) {
-	if l.attached.Store(false); l.removed.Load() {
-		ctx, cancel := context.WithTimeout(context.Background(), removalTimeout)
-		defer cancel()
-		if err := removeQueue(ctx, c, l.queueName(u.Vhost)); err != nil {
-			l.reportLeftover(l, err.Error())
-		}
+// inspect returns the counts of a queue. With alone, it fails unless its consumers are gone soon: a quorum
+// queue counts one for a moment after its channel has closed.
+func inspect(ctx context.Context, c shovel.Control, queue string, alone bool) (q broker.QueueState, err error) {
+	if !soon(func() bool {
+		q, err = c.Do(ctx, &amqp091.QueueDeclare{Queue: queue, Passive: true})
+		return err != nil || !alone || q.Consumers == 0
+	}) {
+		err = errShared
 	}
+	return q, err
 }
 
-// removeQueue stops a queue from collecting, and deletes it unless it has messages. It does not use
-// if-unused and if-empty, which quorum queues refuse.
-func removeQueue(ctx context.Context, c shovel.Control, name string) error {
-	inspect := &amqp091.QueueDeclare{Queue: name, Passive: true}
-	for n := 1; ; n++ {
-		if q, err := c.Do(ctx, inspect); err != nil {
-			return err
-		} else if q.Consumers == 0 {
-			break
-		} else if n == consumerChecks {
-			return errors.New("it has another consumer")
+// soon reports whether a condition becomes true within about three seconds.
+func soon(condition func() bool) bool {
+	for deadline := time.Now().Add(3 * time.Second); !condition(); <-time.After(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			return false
 		}
-		<-time.After(consumerRecheck)
 	}
-	q, err := c.Do(ctx, &amqp091.ExchangeDelete{Exchange: name + suffixA, NoWait: true},
-		&amqp091.ExchangeDelete{Exchange: name + suffixB, NoWait: true}, inspect)
-	if err != nil {
-		return err
-	} else if q.Ready > 0 {
-		return fmt.Errorf("it holds %d messages, and receives no more", q.Ready)
-	}
-	_, err = c.Do(ctx, &amqp091.QueueDelete{Queue: name})
-	return err
+	return true
 }

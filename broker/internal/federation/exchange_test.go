@@ -161,3 +161,61 @@ func TestChangesOfALinkKeepItsMessages(t *testing.T) {
 		down.expect(numbers(0, 5)...)
 	})
 }
+
+func TestRemovedLinkLeavesAQueueThatAnotherMayUse(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down := w.site("up"), w.site("down")
+		down.subscribe("#")
+		down.federate(up)
+		down.api.Must("PUT", down.upstreamPath("alias"), `{"value": {"uri": "amqp://root:wrong@n3.up"}}`)
+		down.api.Must("DELETE", down.upstreamPath("up"), "")
+		advance(5 * time.Second)
+		up.publish("fed", "", "kept")
+		down.setUpstream("alias", up)
+		down.expect("kept")
+
+		down.federate(down.withVhost("unrelated"))
+		down.api.Must("DELETE", down.upstreamPath("alias"), "")
+		up.awaitBindings()
+	})
+}
+
+func TestSitesWithOneNameAreReported(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down, twin := w.site("up"), w.site("down"), w.site("twin")
+		down.subscribe("a")
+		down.federate(up, `"expires": 3000`)
+		twin.api.Must("PUT", "/api/cluster-name", `{"name": "down"}`)
+		twin.subscribe("b")
+		twin.setPolicy("", "up")
+		twin.setUpstream("up", up)
+		twin.awaitLinks("same cluster name")
+		up.publish("fed", "a", numbers(0, 10)...)
+		down.expect(numbers(0, 10)...)
+
+		up.ch.Consume(linkQueue, "")
+		down.awaitLinks("same cluster name")
+		twin.setUpstream("up", down)
+		twin.awaitLinks("has this cluster's name")
+	})
+}
+
+func TestBacklogDoesNotWaitForManyBindings(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down := w.site("up"), w.site("down")
+		keys := numbers(100, 400)
+		for _, key := range keys {
+			down.subscribe(key)
+		}
+		down.federate(up)
+		down.ch.Consume("out", "")
+		w.cut(true)
+		up.publish("fed", "100", "backlog")
+		down.subscribe("new")
+		up.Net.Delay(time.Millisecond)
+		w.cut(false)
+		down.ch.ExpectBodies("backlog")
+		up.api.Expect("GET", "/api/exchanges/v", "", 200, `down A"`)
+		up.awaitBindings(append(keys, "new")...)
+	})
+}

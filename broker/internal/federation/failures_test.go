@@ -1,10 +1,13 @@
 package federation_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // Each fault strikes while the downstream is full or slow, and more messages wait on the upstream.
@@ -74,5 +77,30 @@ func TestFullDownstreamKeepsItsQueueAndBindingsCurrent(t *testing.T) {
 		down.awaitLinks("waits for its destination")
 		down.api.Must("DELETE", "/api/policies/v/full", "")
 		down.expect("0", "0", "1", "2")
+	})
+}
+
+func TestFullDownstreamDoesNotStallAnotherVhost(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down := w.site("up"), w.site("down", func(c *server.Config) { c.Memory.InFlight = 1 << 20 })
+		large := strings.Repeat("x", 1<<20+1)
+		down.subscribe("#")
+		down.api.Must("PUT", "/api/policies/v/full", `{"pattern": "out", "definition": {"max-length": 0, "overflow": "reject-publish"}}`)
+		down.federate(up)
+		up.publish("fed", "", large)
+		down.awaitLinks(`"blocked_status":"flow"`)
+
+		up, down = up.withVhost("other"), down.withVhost("other")
+		down.subscribe("#")
+		down.federate(up)
+		down.ch.Consume("out", "")
+		for _, body := range []string{"a" + large, "small", "b" + large} {
+			up.ch.PutWith("fed", "", body, amqp091.Properties{Type: "t"})
+		}
+		for _, d := range down.ch.ExpectBodies("a"+large, "small", "b"+large) {
+			if !d.Properties.Has(amqp091.PropertyType) {
+				t.Errorf("got the properties %q", d.Properties)
+			}
+		}
 	})
 }

@@ -39,6 +39,11 @@ func identify(cluster string, o object, u *upstream) identity {
 	return identity{cluster, o.kind, o.name, cmp.Or(remote, o.name), u.parameter.Name}
 }
 
+func (id identity) anyUpstream() identity {
+	id.upstream = ""
+	return id
+}
+
 // link is the shovel.Driver for one object and one upstream. It is replaced if either changes.
 type link struct {
 	shovel.Managed
@@ -51,11 +56,17 @@ type link struct {
 	bindingsVersion uint64        // belongs to the Planner
 	bindingsChanged chan struct{} // capacity 1
 	attached        atomic.Bool
-	removed         atomic.Bool // for good, so that its queue is no longer needed
-	useFanout       atomic.Bool // the upstream has refused the type x-federation-upstream
-	warning         atomic.Pointer[string]
-	reportLeftover  func(l *link, reason string)
+	established     atomic.Bool          // it, or its predecessor on this or another leader, may have used the queue
+	site            atomic.Pointer[site] // where it last connected
+	// removed is set once the link no longer needs its queue, to the remaining links that may share that.
+	removed        atomic.Pointer[[]*link]
+	useFanout      atomic.Bool // the upstream has refused the type x-federation-upstream
+	warning        atomic.Pointer[string]
+	reportLeftover func(l *link, reason string)
 }
+
+// site identifies a vhost of an upstream, which can have many addresses.
+type site struct{ cluster, vhost string }
 
 func newLink(id identity, o object, u *upstream, watch broker.ParameterWatch, reportLeftover func(*link, string)) *link {
 	vhost := u.parameter.Vhost.Name
@@ -85,23 +96,13 @@ func shorten(name string, bytes int) string {
 	return strings.ToValidUTF8(name[:bytes-len(suffix)], "") + suffix
 }
 
-// place is what links that use the same queue have in common, as when an upstream is renamed.
-type place struct {
-	identity       // without the upstream
-	address, vhost string
-}
-
-func (l *link) places() (list []place) {
-	id := l.identity
-	id.upstream = ""
-	for _, u := range l.Spec.Source.URIs {
-		list = append(list, place{id, u.Address, u.Vhost})
-	}
-	return list
-}
-
 // Attach implements shovel.Driver.
 func (l *link) Attach(ctx context.Context, c shovel.Control, u spec.URI) (*shovel.Attachment, error) {
+	at := site{c.Cluster(), u.Vhost}
+	l.site.Store(&at)
+	if l.warning.Store(nil); at == (site{l.cluster, l.Parameter.Vhost.Name}) && l.local == l.remote {
+		l.warning.Store(new("the upstream has this cluster's name and vhost; correct its uri, or rename a cluster"))
+	}
 	if l.kind == queueKind {
 		return l.attachQueue(ctx, c, u)
 	}

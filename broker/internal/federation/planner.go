@@ -27,6 +27,7 @@ type Planner struct {
 
 	// These fields belong to Plan.
 	watch  broker.ParameterWatch
+	first  bool // the links continue those of the previous leader
 	vhosts map[fsm.VhostInfo]plan
 }
 
@@ -47,7 +48,7 @@ func NewPlanner(clusterName func() string, log *slog.Logger) *Planner {
 
 // Plan implements shovel.Config.Managed. It also wakes the links whose bindings have changed.
 func (p *Planner) Plan(watch broker.ParameterWatch) (shovels []*shovel.Managed) {
-	if p.watch != watch {
+	if p.first = p.watch != watch; p.first {
 		p.watch, p.vhosts = watch, map[fsm.VhostInfo]plan{}
 	}
 	var problems []string
@@ -106,6 +107,7 @@ func (p *Planner) addLinks(v fsm.VhostInfo, before, next plan) (problem string) 
 				next.links[id] = l
 			default:
 				next.links[id] = newLink(id, o, &u, p.watch, p.reportLeftover)
+				next.links[id].established.Store(p.first || l != nil && l.established.Load())
 			}
 		}
 	}
@@ -115,16 +117,13 @@ func (p *Planner) addLinks(v fsm.VhostInfo, before, next plan) (problem string) 
 // markRemoved tells the exchange links that have no successor to remove what they have declared. In
 // doubt it tells none, because the upstream would stop collecting messages.
 func (p *Planner) markRemoved(v fsm.VhostInfo, before, next plan) {
-	used := map[place]bool{}
-	for _, l := range next.links {
-		for _, at := range l.places() {
-			used[at] = true
-		}
+	remaining := map[identity][]*link{}
+	for id, l := range next.links {
+		remaining[id.anyUpstream()] = append(remaining[id.anyUpstream()], l)
 	}
 	var removed []*link
 	for id, l := range before.links {
-		if next.links[id] == nil && id.kind == exchangeKind && !l.settings.KeepQueue &&
-			!slices.ContainsFunc(l.places(), func(at place) bool { return used[at] }) {
+		if next.links[id] == nil && id.kind == exchangeKind && !l.settings.KeepQueue {
 			removed = append(removed, l)
 		}
 	}
@@ -132,16 +131,16 @@ func (p *Planner) markRemoved(v fsm.VhostInfo, before, next plan) {
 	certain := len(removed) > 0 && next.problem == "" &&
 		(next.parameters == nil || slices.Equal(byVhost(p.watch.List())[v], next.parameters))
 	for _, l := range removed {
-		if l.removed.Store(certain); !certain {
+		if !certain {
 			p.reportLeftover(l, "the link may be needed again")
-		} else if !l.attached.Load() {
+		} else if l.removed.Store(new(remaining[l.anyUpstream()])); !l.attached.Load() {
 			p.reportLeftover(l, "the link is not connected")
 		}
 	}
 }
 
 func (p *Planner) reportLeftover(l *link, reason string) {
-	p.leftovers.Warn(p.log, "the queue of a removed federation link may remain on its upstream; delete it there",
+	p.leftovers.Warn(p.log, "the queue of a removed federation link may remain on its upstream; delete it there if it is unused",
 		"vhost", l.Parameter.Vhost.Name, "upstream", l.upstream, "queue", l.queueName(l.Spec.Source.URIs[0].Vhost),
 		"reason", reason)
 }

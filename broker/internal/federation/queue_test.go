@@ -97,3 +97,20 @@ func TestKindsOfUpstreamQueues(t *testing.T) {
 		down.awaitLinks("is a stream")
 	})
 }
+
+// Messages that are reserved for a consumer count towards the limit again if it leaves without them.
+func TestQueueLinkRequestsNoMoreThanADroppingQueueHolds(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		down := w.site("down")
+		up := down.withVhost("other")
+		down.ch.Declare(&amqp091.QueueDeclare{Queue: "fed", Durable: true, Arguments: amqptest.Table(t, amqp091.Map{"x-max-length": 10})})
+		up.ch.Queue("fed")
+		down.ch.Qos(200, false)
+		down.ch.Consume("fed", "")
+		down.federate(up)
+		up.publish("", "fed", numbers(0, 100)...)
+		down.ch.ExpectBodies(numbers(0, 100)...)
+		advance(2 * time.Second)
+		up.api.Expect("GET", "/api/consumers/other", "", 200, `"prefetch_count":10,`)
+	})
+}

@@ -16,7 +16,7 @@ type Status struct {
 	Upstream      string
 	Kind          string // "exchange" or "queue"
 	Local, Remote string // the object's name here and on the upstream
-	Warning       string // a setting that has no effect
+	Warning       string // what is probably wrong with its settings
 }
 
 // Statuses lists all links, sorted. It fails unless this node is serving.
@@ -57,17 +57,20 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 		}
 		list = append(list, nodeinfo.Problem{Summary: summary, Advice: advice})
 	}
-	var down, revoked []string
+	var down, shared, revoked []string
 	for _, s := range Current(r) {
 		subject := fmt.Sprintf("a federation link of %s %.60q in vhost %.60q", s.Kind, s.Local, s.Vhost.Name)
 		if s.State != shovel.Running && s.Reason != "" {
 			down = append(down, subject+" is down")
+		} else if s.Warning == sharedWarning {
+			shared = append(shared, subject+" loses messages to another consumer of its queue")
 		} else if s.Revocation != "" {
 			revoked = append(revoked, subject+" keeps running: "+s.Revocation)
 		}
 	}
 	add(*cmp.Or(p.problems.Load(), new([]string)), "correct or narrow its federation policies")
 	add(down, "see the reason in /api/federation-links")
+	add(shared, "give each site its own cluster name")
 	add(revoked, "delete the upstream or set it again, or use --revoked-shovels stop")
 	return list
 }

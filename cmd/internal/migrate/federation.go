@@ -14,7 +14,7 @@ const (
 		"published here. Add Warren there as a second upstream."
 
 	upstreamsWithheld = "Federation links would start at once, and take messages from their upstreams. At cut-over, " +
-		"copy these with --definitions-only --with-federation."
+		"copy these with --definitions-only --with-federation, unless an earlier run has."
 	upstreamsShareName = "Warren has the source's cluster name, so their federation links would share queues, which " +
 		"the source deletes with its links. Give Warren another name with PUT /api/cluster-name."
 	upstreamsRemain = "The source keeps receiving messages from these upstreams. Once Warren's links are running and " +
