@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -82,14 +83,19 @@ func (a *Access) loadTopics(entries []fsm.TopicPermissionInfo, clientID string) 
 	}
 	client := regexp.QuoteMeta(topic.Key(cmp.Or(clientID, "{client_id}")))
 	if strings.ContainsAny(clientID, "#*") { // a binding key with this ID would match the topics of all clients
-		client = `[^\s\S]`
+		client = matchNothing
 	}
 	variables := strings.NewReplacer("{username}", regexp.QuoteMeta(a.Name), "{vhost}", regexp.QuoteMeta(a.vhost),
 		"{client_id}", client)
-	compile := func(text string) matcher { return a.directory.patterns.get(variables.Replace(text)) }
+	compile := func(p Permission, text string) matcher {
+		if p == Read && oauth.HasTopicWildcard(a.Name) {
+			text = strings.ReplaceAll(text, "{username}", matchNothing)
+		}
+		return a.directory.patterns.get(variables.Replace(text))
+	}
 	a.topics = make(map[string][3]matcher, len(entries))
 	for _, e := range entries {
-		a.topics[e.Exchange] = [3]matcher{Write: compile(e.Write), Read: compile(e.Read)}
+		a.topics[e.Exchange] = [3]matcher{Write: compile(Write, e.Write), Read: compile(Read, e.Read)}
 	}
 }
 

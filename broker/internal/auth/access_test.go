@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -43,6 +44,19 @@ func TestTopicVariablesMatchLiterally(t *testing.T) {
 	}
 	if a.LimitsTopics("other") || !a.AllowsTopic(Read, "other", "alice") {
 		t.Error("an exchange without an entry is restricted")
+	}
+}
+
+func TestUserNameIsNoTopicWildcard(t *testing.T) {
+	for name, binds := range map[string]bool{"*": false, "#": false, "a.#": false, "*.b": false, "a.b": true, "a#EXT#@b.c": true, "a*": true} {
+		const own = `^({username}\.|public$)`
+		stored := accessOf(t, name, &oneUser{topics: []fsm.TopicPermissionInfo{{Exchange: "t", Write: own, Read: own}}})
+		token, _ := oauth.FromScopes(name, []string{"read:*/t/{username}.*", "write:*/t/{username}.*", "read:*/t/public"})
+		for kind, a := range map[string]*Access{"stored": stored, "token": {Principal: &Principal{token: token}}} {
+			if a.AllowsTopic(Read, "t", name+".#") != binds || !a.AllowsTopic(Write, "t", name+".x") || !a.AllowsTopic(Read, "t", "public") {
+				t.Errorf("%s user %q: want it to publish, to bind public, and to bind its own keys: %v", kind, name, binds)
+			}
+		}
 	}
 }
 

@@ -13,6 +13,9 @@ const MatchAll = ".*"
 // matchEmpty is the pattern that the empty one stands for.
 const matchEmpty = "^$"
 
+// matchNothing replaces a variable whose value must not be used.
+const matchNothing = `[^\s\S]`
+
 // The limits of a patternCache.
 const (
 	maxPatternsCached = 4096

@@ -49,6 +49,26 @@ func parsePattern(text string, variables claims) (_ pattern, ok bool) {
 	return p, true
 }
 
+// HasTopicWildcard reports whether a name, as part of a binding key, would match other names.
+func HasTopicWildcard(name string) bool {
+	name = "." + name + "."
+	return strings.Contains(name, ".*.") || strings.Contains(name, ".#.")
+}
+
+// insertsTopicWildcard reports whether a claim that text names has a topic wildcard.
+func insertsTopicWildcard(text string, variables claims) bool {
+	for rest := range strings.SplitSeq(text, "*") {
+		for rest != "" {
+			var name string
+			_, name, rest, _ = cutVariable(rest)
+			if value, _ := variables[name].(string); name != "vhost" && HasTopicWildcard(value) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // cutVariable splits text around its first {name}.
 func cutVariable(text string) (before, name, after string, found bool) {
 	before, rest, _ := strings.Cut(text, "{")

@@ -112,5 +112,8 @@ func parseGrant(permission, text string, variables claims) (_ grant, ok bool) {
 			return grant{}, false
 		}
 	}
+	if permission == "read" && len(parts) == 3 && insertsTopicWildcard(parts[2], variables) {
+		patterns[2] = nil
+	}
 	return grant{permission: permission, vhost: patterns[0], resource: patterns[1], key: patterns[2]}, true
 }
