@@ -66,10 +66,11 @@ func (l *leadership) accessChanged(users []string) {
 	}
 	mode := l.control.users.Anonymous()
 	changed[""], l.anonymous = mode != l.anonymous, mode
+	shadowed := auth.ShadowedBy(users)
 	var affected []*Session
 	l.mu.Lock()
 	for _, s := range l.sessions {
-		if changed[s.Client.User] {
+		if changed[s.Client.User] || shadowed(s.rights.identity.Load()) {
 			affected = append(affected, s)
 		}
 	}

@@ -220,6 +220,7 @@ var errReplaced = errors.New("the replicated state was replaced while this node 
 func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 	b.clock.NoteApplied()
 	b.stats.totals.CountEntry(&a)
+	auth.NoteApplied(b.control.users, &a)
 	if a.Suspect != nil {
 		b.repairer.Suspect(*a.Suspect)
 	}

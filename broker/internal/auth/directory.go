@@ -15,6 +15,7 @@ import (
 // State is the part of the replicated state that holds users. *fsm.Machine implements it.
 type State interface {
 	User(name string) (fsm.UserInfo, bool)
+	Users() []fsm.UserInfo
 	Adoption(name string) (fsm.Adoption, bool)
 	AccessDefaults() fsm.AccessDefaults
 	Permission(vhost uint64, user string) (fsm.PermissionInfo, bool)
@@ -40,9 +41,10 @@ type Settings struct {
 
 // Directory combines the stored users with the node's settings. Safe for concurrent use.
 type Directory struct {
-	settings Settings
-	state    State
-	patterns patternCache
+	settings  Settings
+	state     State
+	patterns  patternCache
+	spellings spellings
 	// hasher checks only adoption records, so that it never waits behind logins.
 	hasher   *password.Hasher
 	adoption atomic.Pointer[adoptionCheck]
@@ -196,10 +198,8 @@ func (d *Directory) Resolve(id *Identity) (*Principal, error) {
 		}
 		return unrestricted()
 	case tokenUser:
-		if id.hasLDAPRights() {
-			if _, stored := d.state.User(id.Name); stored {
-				return nil, fmt.Errorf("a stored user has replaced the LDAP user '%s'", id.Name)
-			}
+		if id.hasLDAPRights() && len(d.namesakes(id.Name)) > 0 {
+			return nil, fmt.Errorf("a stored user has replaced the LDAP user '%s'", id.Name)
 		}
 		p := d.principal(id.Name, id.token.Tags)
 		p.token = id.token

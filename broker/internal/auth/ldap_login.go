@@ -31,26 +31,12 @@ func delegatesToLDAP(user fsm.UserInfo) bool {
 	return user.Hash == "" && slices.ContainsFunc(user.Tags, func(tag string) bool { return strings.EqualFold(tag, ldapTag) })
 }
 
-// namesake returns the stored or default user that has a name, or else its folded form.
-func (d *Directory) namesake(name string) (user fsm.UserInfo, exists bool) {
-	for _, spelling := range []string{name, strings.ToLower(name), ldap.Fold(name)} {
-		if d.IsDefaultUser(spelling) {
-			return fsm.UserInfo{Name: spelling}, true
-		}
-		if user, exists = d.state.User(spelling); exists {
-			break
-		}
-	}
-	return user, exists
-}
-
 // usesLDAP reports whether LDAP checks a login. It never sees the passwords of other stored users.
 func (a *Authenticator) usesLDAP(l Login) bool {
 	if a.ldap == nil || l.Method != ByPassword {
 		return false
 	}
-	user, exists := a.directory.namesake(l.User)
-	return !exists || delegatesToLDAP(user)
+	return !slices.ContainsFunc(a.directory.namesakes(l.User), func(user fsm.UserInfo) bool { return !delegatesToLDAP(user) })
 }
 
 // userCheck returns a function that checks a login against the current state. However often it is
@@ -99,16 +85,36 @@ func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.A
 // ldapIdentity returns the identity of a user whom LDAP has authenticated.
 func (d *Directory) ldapIdentity(user *ldap.User, local bool) (*Identity, *LoginError) {
 	isNamesake := func(name string) bool { return ldap.Fold(name) == ldap.Fold(user.Name) }
-	switch stored, exists := d.namesake(user.Name); {
+	switch stored := d.namesakes(user.Name); {
 	case !local && slices.ContainsFunc(d.settings.LoopbackUsers, isNamesake):
 		return nil, refuse(onlyLoopback)
-	case delegatesToLDAP(stored) && strings.EqualFold(stored.Name, user.Name):
-		return &Identity{Name: stored.Name, kind: storedUser, number: stored.Number, local: local}, nil
-	case exists:
-		return nil, refuse("the name of the LDAP entry belongs to the stored user '" + stored.Name + "'")
+	case len(stored) > 1:
+		return nil, refuse(ambiguity(stored))
+	case len(stored) == 1 && delegatesToLDAP(stored[0]) && strings.EqualFold(stored[0].Name, user.Name):
+		return &Identity{Name: stored[0].Name, kind: storedUser, number: stored[0].Number, local: local}, nil
+	case len(stored) == 1:
+		return nil, refuse("the name of the LDAP entry belongs to the stored user '" + stored[0].Name + "'")
 	case user.Rights == nil:
 		return nil, refuse("LDAP accepts the password, but none of --ldap-grants applies, and there is no user '" +
 			user.Name + "' with the tag " + ldapTag)
 	}
 	return &Identity{Name: user.Name, kind: tokenUser, number: grantedByLDAP, token: user.Rights, local: local}, nil
+}
+
+func ambiguity(stored []fsm.UserInfo) string {
+	return "LDAP cannot tell the stored users '" + stored[0].Name + "' and '" + stored[1].Name + "' apart; delete one"
+}
+
+// whyNotLDAP explains for the log why LDAP has not checked a password that was refused.
+func (d *Directory) whyNotLDAP(name string) string {
+	switch stored := d.namesakes(name); {
+	case len(stored) > 1:
+		return wrongPassword + "; " + ambiguity(stored)
+	case len(stored) == 0 || d.IsDefaultUser(stored[0].Name):
+		return wrongPassword
+	case stored[0].Hash == "":
+		return "the stored user '" + stored[0].Name + "' has no password; give it the tag " + ldapTag + " if LDAP should check its logins"
+	default:
+		return wrongPassword + "; LDAP was not asked, because the stored user '" + stored[0].Name + "' has a password"
+	}
 }

@@ -283,8 +283,8 @@ func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle
 			hash = password.DecoyFor(l.User) // take as long as for a user with a password
 		}
 		if err := a.checkPassword(ctx, hash, attempt); err != nil {
-			if a.ldap != nil && stored && user.Hash == "" && err.Outcome == Refused {
-				err.reason = "the stored user has no password; give it the tag " + ldapTag + " if LDAP should check its logins"
+			if a.ldap != nil && err.Outcome == Refused {
+				err.reason = d.whyNotLDAP(l.User)
 			}
 			return nil, err
 		}

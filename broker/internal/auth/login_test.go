@@ -36,6 +36,7 @@ func (s *oneUser) User(name string) (fsm.UserInfo, bool) {
 	return s.user, true
 }
 
+func (s *oneUser) Users() []fsm.UserInfo              { return []fsm.UserInfo{s.user} }
 func (*oneUser) Adoption(string) (fsm.Adoption, bool) { return fsm.Adoption{}, false }
 func (*oneUser) AccessDefaults() fsm.AccessDefaults   { return fsm.AccessDefaults{} }
 

@@ -21,7 +21,11 @@ func Fold(name string) string {
 	if len(name) > maxNameBytes {
 		return name
 	}
-	return strings.Join(strings.Fields(cases.Fold().String(norm.NFKC.String(name))), " ")
+	if !strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > unicode.MaxASCII }) {
+		return strings.ToLower(name)
+	}
+	name = strings.ReplaceAll(cases.Fold().String(norm.NFKC.String(name)), "i\u0307", "i") // from İ
+	return strings.Join(strings.Fields(name), " ")
 }
 
 func validName(name string) bool {

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/nodetest"
@@ -160,7 +162,7 @@ func TestRightsOfOpenConnectionsAndSessions(t *testing.T) {
 		must(t, ch.Publish("amq.topic", "any.key", false, false, amqp.Publishing{UserId: "alice"}))
 		_, err = ch.QueueDeclare("q", true, false, false, false, nil)
 		must(t, err)
-		s.root.PutUser("alice", "")
+		s.root.PutUser("aLICE", "")
 		s.Await("the stored user to end the connection", conn.IsClosed)
 
 		conn, err = s.dialAMQP("b*", password)
@@ -200,6 +202,41 @@ func TestStoredUsersAreNotTakenOver(t *testing.T) {
 		if s.whoami("dave", password, 401, ""); s.log.Count("none of --ldap-grants applies") != 1 || s.log.Count("give it the tag ldap") != 1 {
 			t.Errorf("the log lacks a reason:\n%s", &s.log)
 		}
+	})
+}
+
+func TestStoredUsersCountInAnyCase(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		const locked, delegating = `{"password_hash":"","tags":""}`, `{"password_hash":"","tags":"management,ldap"}`
+		after := func(method, user, body string, status int, part string) {
+			t.Helper()
+			s.root.Must(method, "/api/users/"+user, body)
+			s.AwaitConvergence()
+			for _, name := range []string{"bob", "Bob", "BOB", "bób"} {
+				s.whoami(name, password, status, part)
+			}
+		}
+		after("PUT", "Bob", locked, 401, "")
+		after("PUT", "Bob", delegating, 200, `"Bob"`)
+		after("PUT", "bob", delegating, 401, "")
+		after("DELETE", "Bob", "", 200, "ldap")
+		after("DELETE", "bob", "", 200, "administrator")
+	})
+}
+
+func TestRestoredUsersCountInAnyCase(t *testing.T) {
+	var backup bytes.Buffer
+	withSite(t, func(t *testing.T, s *site) {
+		s.root.PutUser("Bob", "")
+		_, err := s.Leader().Machine().Export(&backup)
+		must(t, err)
+	})
+	withSite(t, func(t *testing.T, s *site) {
+		s.whoami("bob", password, 200, "")
+		_, err := s.Leader().Broker().Restore(t.Context(), auth.Embedded(""), broker.Client{}, &backup)
+		must(t, err)
+		s.AwaitConvergence()
+		s.whoami("bob", password, 401, "")
 	})
 }
 
