@@ -55,6 +55,8 @@ func (s *Session) permitEnd(component string, e *spec.End, permit func(in *Sessi
 					"restricted to loopback addresses; put another user into the URI", user))
 			}
 			continue
+		case u.User != "" && u.User == s.Client.User && !s.isUser(u.User):
+			return s.refuseParameter(component, "a URI that names a user who is not stored needs that user's password; or omit the name")
 		case u.User != "" && !s.isUser(u.User):
 			return s.refuseParameter(component, "a URI that names another user needs that user's password")
 		}

@@ -218,6 +218,8 @@ func (t *target) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, context.DeadlineExceeded) && strings.Contains(lastDialError(err), "LDAP directory is unavailable"):
+		return fmt.Errorf("could not log in within %v%s", t.Timeout, lastDialError(err))
 	case errors.Is(err, client.ErrNoLeader) && errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastDialError(err))
 	case errors.Is(err, client.ErrNotAllowed) && strings.Contains(err.Error(), "vhost "+t.Vhost+" not found"):

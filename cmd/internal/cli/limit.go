@@ -62,7 +62,7 @@ func (s *setLimit) Run(ctx context.Context, std Streams) error {
 			return err
 		}
 		if s.ForUser != "" && findRow(ctx, conn.Users, s.ForUser, isUser(s.ForUser)) == absent {
-			warn(std.Err, "there is no user "+s.ForUser+"; the limit applies only to a token or a later user of that name")
+			warn(std.Err, "there is no user "+s.ForUser+"; the limit applies only to a token, an LDAP user or a later user of that name")
 		}
 		noteIfPresent(std.Err, before, "the limit already has this value")
 		return printLine(std.Out, "set %s of %s to %d", s.Name, s.describe(s.Vhost), value)
