@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/ldap"
+	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 )
 
 // LDAP configures logins against a directory; see docs/ldap.md. The zero value disables them.
@@ -40,6 +41,12 @@ type LDAPUser struct {
 	Groups, Rights []string
 }
 
+// LDAPFindings lists the DNs in the settings that an anonymous client cannot read.
+type LDAPFindings struct {
+	Missing   []string // the server shows an entry above them, so they are probably wrong
+	Unchecked []string // the server reveals nothing
+}
+
 // Enabled reports whether a directory checks logins.
 func (l LDAP) Enabled() bool { return len(l.Servers) > 0 }
 
@@ -47,14 +54,15 @@ func (l LDAP) Enabled() bool { return len(l.Servers) > 0 }
 func (l LDAP) Problems() []error { return ldap.Config(l).Problems() }
 
 // Check returns an error unless a server accepts the service account and has the entries that the
-// settings name. If users search as themselves, it only connects.
-func (l LDAP) Check(ctx context.Context) error {
+// settings name. If users search as themselves, it reads anonymously, and returns findings instead.
+func (l LDAP) Check(ctx context.Context) (LDAPFindings, error) {
 	client, err := l.open(slog.New(slog.DiscardHandler))
 	if err != nil {
-		return err
+		return LDAPFindings{}, err
 	}
 	defer client.Close()
-	return client.Check(ctx)
+	f, err := client.Check(ctx)
+	return LDAPFindings(f), err
 }
 
 // Explain looks up a user. It checks no password if password is "", so it must not serve as a login.
@@ -86,4 +94,13 @@ func (s *Server) ldapFailures() uint64 {
 		return 0
 	}
 	return s.ldap.Failures()
+}
+
+func (s *Server) ldapProblems() []nodeinfo.Problem {
+	if s.ldap == nil || !s.ldap.Unavailable() {
+		return nil
+	}
+	return []nodeinfo.Problem{{Runbook: "the-ldap-directory-is-unavailable",
+		Summary: "no LDAP server could check the last login",
+		Advice:  "see the node's log for the cause, or run warren doctor with its settings"}}
 }

@@ -109,4 +109,5 @@ func TestDoctorReportsSilentDirectory(t *testing.T) {
 	settings := append(anyPorts(t.TempDir()), "--ldap-servers", url, "--ldap-user-dn=uid={username},o=x", "--ldap-timeout=100ms")
 	expectChecks(t, settings, "ok settings", "fail LDAP: "+url)
 	expectChecks(t, append(settings, "--ldap-explain=alice"), "needs the user's password")
+	expectChecks(t, append(settings, "--ldap-explain=Guest"), "warn LDAP user: guest is the default user")
 }

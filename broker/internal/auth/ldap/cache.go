@@ -51,12 +51,14 @@ func (c *cache) get(name, password string) (user *User, mismatch bool) {
 	return login.user, false
 }
 
-// put adds a login. If the cache is full, an arbitrary one is evicted.
-func (c *cache) put(name, password string, user *User) {
-	if c.lifetime <= 0 {
+// put adds a login. It stays for atLeast if that exceeds the lifetime. If the cache is full,
+// an arbitrary one is evicted.
+func (c *cache) put(name, password string, user *User, atLeast time.Duration) {
+	lifetime := max(c.lifetime, atLeast)
+	if lifetime <= 0 {
 		return
 	}
-	login := cachedLogin{c.digest(name, password), user, time.Now().Add(c.lifetime)}
+	login := cachedLogin{c.digest(name, password), user, time.Now().Add(lifetime)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.logins, name)

@@ -21,8 +21,10 @@ const (
 	// refusalTime is how long a refused password is not sent again. Clients retry, and each bind counts
 	// towards the directory's lockout.
 	refusalTime = 10 * time.Second
-	// backgroundTimeout limits a lookup that outlasts Attempt.Patience.
-	backgroundTimeout = 8 * time.Second
+	// loginTime is how long the broker waits for a login.
+	loginTime = 8 * time.Second
+	// outageTime is how long an outage is reported if no further login confirms or ends it.
+	outageTime = 5 * time.Minute
 )
 
 var (
@@ -43,7 +45,7 @@ type Attempt struct {
 	// Admit is asked after each wait whether the password may still be checked.
 	Admit func() bool
 	// Mismatch reports a guess for which Login may not return ErrRefused: the name is cached with another
-	// password, which would have passed at once, or the refusal comes after Patience.
+	// password, which would have passed at once, or the refusal comes after Login has returned.
 	Mismatch func()
 	// Patience, unless zero, is when Login gives up. The lookup goes on, so that a retry finds its result.
 	Patience time.Duration
@@ -64,6 +66,9 @@ type Client struct {
 	refused   *cache
 	turns     turns
 
+	mu      sync.Mutex
+	pending map[string]*sharedLookup // by the digest of name and password; guarded by mu
+
 	background sync.WaitGroup
 	open       context.Context // ends at Close
 	cancel     context.CancelFunc
@@ -71,6 +76,7 @@ type Client struct {
 	log      *slog.Logger
 	warnings ratelog.Limiter
 	failures atomic.Uint64
+	outage   atomic.Pointer[time.Time] // when all servers last failed; nil if one has decided since
 }
 
 // New returns a Client without contacting a server. The caller must close it.
@@ -83,7 +89,7 @@ func New(config Config, dial DialFunc, log *slog.Logger) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--ldap-ca: %w", err)
 	}
-	c := &Client{settings: s, log: log, turns: turns{names: map[string]*turn{}},
+	c := &Client{settings: s, log: log, turns: turns{names: map[string]*turn{}}, pending: map[string]*sharedLookup{},
 		accepted: newCache(s.CacheTime), refused: newCache(min(s.CacheTime, refusalTime))}
 	c.open, c.cancel = context.WithCancel(context.Background())
 	for _, u := range s.urls {
@@ -111,6 +117,12 @@ func (c *Client) Close() {
 // Failures counts the times that a server could not check a login.
 func (c *Client) Failures() uint64 { return c.failures.Load() }
 
+// Unavailable reports whether all servers have failed in the last lookup, and that was recent.
+func (c *Client) Unavailable() bool {
+	at := c.outage.Load()
+	return at != nil && time.Since(*at) < outageTime
+}
+
 // Login checks a password. An error other than ErrRefused and ErrNotAdmitted means that the directory
 // could not decide. Errors are for the log, not for the client.
 func (c *Client) Login(ctx context.Context, a Attempt) (*User, error) {
@@ -123,40 +135,18 @@ func (c *Client) Login(ctx context.Context, a Attempt) (*User, error) {
 		a.Mismatch()
 	}
 	if a.Patience > 0 {
-		return c.loginInBackground(a)
-	}
-	return c.loginInTurn(ctx, a)
-}
-
-func (c *Client) loginInBackground(a Attempt) (*User, error) {
-	type result struct {
-		user *User
-		err  error
-	}
-	results, abandoned := make(chan result), make(chan struct{})
-	defer close(abandoned)
-	c.background.Go(func() {
-		ctx, cancel := context.WithTimeout(c.open, backgroundTimeout)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, a.Patience)
 		defer cancel()
-		user, err := c.loginInTurn(ctx, a)
-		select {
-		case results <- result{user, err}:
-		case <-abandoned:
-			if errors.Is(err, ErrRefused) {
-				a.Mismatch()
-			}
-		}
-	})
-	select {
-	case r := <-results:
-		return r.user, r.err
-	case <-time.After(a.Patience):
-		return nil, errTimeout
 	}
+	return c.await(ctx, a)
 }
 
-func (c *Client) loginInTurn(ctx context.Context, a Attempt) (*User, error) {
-	done, err := c.turns.await(ctx, Fold(a.Name))
+func (c *Client) loginInTurn(a Attempt, minCacheTime func() time.Duration) (*User, error) {
+	// Under overload, every lookup starts at the end of its wait, and must still have time to finish.
+	waiting, cancel := context.WithTimeout(c.open, max(loginTime-c.settings.Timeout, time.Second))
+	defer cancel()
+	done, err := c.turns.await(waiting, Fold(a.Name))
 	if err != nil {
 		return nil, err
 	}
@@ -168,10 +158,10 @@ func (c *Client) loginInTurn(ctx context.Context, a Attempt) (*User, error) {
 		return user, nil
 	}
 	if user, _ := c.refused.get(a.Name, a.Password); user != nil {
-		return nil, fmt.Errorf("%w within the last %v", ErrRefused, c.refused.lifetime)
+		return nil, fmt.Errorf("%w within the last %v", ErrRefused, refusalTime)
 	}
 	var e Entry
-	err = c.ask(ctx, func(conn *goldap.Conn) (err error) {
+	err = c.ask(c.open, waiting, func(conn *goldap.Conn) (err error) {
 		if !a.Admit() {
 			return ErrNotAdmitted
 		}
@@ -179,7 +169,7 @@ func (c *Client) loginInTurn(ctx context.Context, a Attempt) (*User, error) {
 		return err
 	})
 	if errors.Is(err, ErrRefused) {
-		c.refused.put(a.Name, a.Password, new(User))
+		c.refused.put(a.Name, a.Password, new(User), minCacheTime())
 	}
 	if err != nil {
 		return nil, err
@@ -190,34 +180,55 @@ func (c *Client) loginInTurn(ctx context.Context, a Attempt) (*User, error) {
 			return nil, fmt.Errorf("--ldap-grants gives the user too many rights (%d); combine them with wildcards", len(e.Scopes))
 		}
 	}
-	c.accepted.put(a.Name, a.Password, user)
+	c.accepted.put(a.Name, a.Password, user, minCacheTime())
 	return user, nil
 }
 
-// ask runs requests on one server after another until one decides. That one is tried first from then on.
-func (c *Client) ask(ctx context.Context, requests func(*goldap.Conn) error) error {
+// ask runs requests on one server after another until one decides. It waits for a connection until
+// waiting ends, which is not the failure of a server.
+func (c *Client) ask(ctx, waiting context.Context, requests func(*goldap.Conn) error) error {
 	var failures []string
-	first, count := c.preferred.Load(), int64(len(c.pools))
-	for n := range count {
-		i, start := (first+n)%count, time.Now()
+	tried := make([]bool, len(c.pools))
+	next := func() int64 {
+		i := c.preferred.Load()
+		for tried[i] {
+			i = (i + 1) % int64(len(tried))
+		}
+		return i
+	}
+	for len(failures) < len(c.pools) {
+		i := next()
 		p := c.pools[i]
-		err := p.use(ctx, requests)
-		if isFinal(err) {
-			c.preferred.Store(i)
+		if !acquire(waiting, p.busy) {
+			return errBusy
+		}
+		if i != next() { // the server has failed meanwhile
+			<-p.busy
+			continue
+		}
+		err := c.askServer(ctx, i, requests)
+		if <-p.busy; isFinal(err) || ctx.Err() != nil {
 			return err
 		}
-		if errors.Is(ctx.Err(), context.Canceled) { // the client has left
-			return ctx.Err()
-		}
+		tried[i], failures = true, append(failures, fmt.Sprintf("%s: %v", p.url, err))
+	}
+	c.outage.Store(new(time.Now()))
+	return errors.New(strings.Join(failures, "; "))
+}
+
+// askServer runs requests on one server, and records which to try first from then on.
+func (c *Client) askServer(ctx context.Context, i int64, requests func(*goldap.Conn) error) error {
+	p, start := c.pools[i], time.Now()
+	err := p.use(ctx, requests)
+	if isFinal(err) {
+		c.preferred.Store(i)
+		c.outage.Store(nil)
+	} else if ctx.Err() == nil {
 		c.failures.Add(1)
 		c.warnings.Warn(c.log, "LDAP server failed", "server", p.url.String(), "error", err)
-		failures = append(failures, fmt.Sprintf("%s: %v", p.url, err))
-		if time.Since(start) >= p.timeout { // this login may run out of time before it finds a working server
-			c.preferred.CompareAndSwap(i, (i+1)%count)
-		}
-		if ctx.Err() != nil {
-			break
+		if time.Since(start) >= p.timeout { // other logins must not wait for it too
+			c.preferred.CompareAndSwap(i, (i+1)%int64(len(c.pools)))
 		}
 	}
-	return errors.New(strings.Join(failures, "; "))
+	return err
 }

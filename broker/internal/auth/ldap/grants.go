@@ -2,6 +2,7 @@ package ldap
 
 import (
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -23,6 +24,9 @@ func parseGrant(text string) (g grant, err error) {
 	group, rights, _ := strings.Cut(text, "=>")
 	if group = strings.TrimSpace(group); group == "" || strings.TrimSpace(rights) == "" {
 		return grant{}, fmt.Errorf("%q must be GROUP => RIGHTS, where GROUP is a DN or *", text)
+	}
+	if strings.Contains(rights, "=>") {
+		return grant{}, fmt.Errorf("%q has several grants; separate them with a semicolon", text)
 	}
 	if group != "*" {
 		if g.group, err = parseDN(group); err != nil {
@@ -57,6 +61,14 @@ func parseRight(right string) (scope string, err error) {
 			"with spaces between rights, * as the wildcard, {username} for the user and %%2F for the vhost /", right)
 	}
 	return scope, nil
+}
+
+// formatRight is the reverse of parseRight, for one user.
+func formatRight(scope, user string) string {
+	if strings.Count(scope, "/") == 2 {
+		scope = strings.TrimSuffix(scope, "/*")
+	}
+	return strings.ReplaceAll(scope, userVariable, url.PathEscape(user))
 }
 
 // isMistake recognizes patterns that are valid but would not match what their author means: an empty one,

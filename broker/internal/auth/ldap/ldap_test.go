@@ -12,7 +12,7 @@ import (
 func TestCacheIsBoundedAndHoldsNoPassword(t *testing.T) {
 	c := newCache(time.Hour)
 	for i := range maxCached + 10 {
-		c.put(fmt.Sprint(i), "secret", new(User))
+		c.put(fmt.Sprint(i), "secret", new(User), 0)
 	}
 	if len(c.logins) != maxCached || strings.Contains(string(c.logins[fmt.Sprint(maxCached+9)].digest), "secret") {
 		t.Errorf("%d logins are cached, or a password", len(c.logins))
@@ -58,4 +58,10 @@ func FuzzSettings(f *testing.F) {
 			t.Error("the grant applies to every user")
 		}
 	})
+}
+
+func TestGrantsOnSeveralLinesNeedASemicolon(t *testing.T) {
+	if _, err := parseGrant("* => tag:management\ncn=a => read:*/*"); !strings.Contains(fmt.Sprint(err), "semicolon") {
+		t.Errorf("got %v", err)
+	}
 }

@@ -15,7 +15,10 @@ import (
 // maxConnections limits the connections to one server.
 const maxConnections = 32
 
-var errTimeout = errors.New("no answer from LDAP in time")
+var (
+	errTimeout = errors.New("no answer from LDAP in time")
+	errBusy    = errors.New("too many logins are waiting for LDAP")
+)
 
 // DialFunc opens a TCP connection, like net.Dialer.DialContext.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -51,16 +54,25 @@ func (c connection) within(ctx context.Context, requests func(*goldap.Conn) erro
 	return err
 }
 
-// use runs requests on a connection that nothing else uses meanwhile. The timeout covers the whole call.
+// acquire adds an item to a semaphore. It waits until ctx ends, but takes a free place even after that.
+func acquire(ctx context.Context, semaphore chan<- struct{}) bool {
+	select {
+	case semaphore <- struct{}{}:
+		return true
+	default:
+	}
+	select {
+	case semaphore <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// use runs requests on a connection that nothing else uses meanwhile. The caller has acquired p.busy.
 func (p *pool) use(ctx context.Context, requests func(*goldap.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	select {
-	case p.busy <- struct{}{}:
-		defer func() { <-p.busy }()
-	case <-ctx.Done():
-		return errTimeout
-	}
 	c, err := p.take(ctx)
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 )
 
 // maxPerName limits the concurrent lookups of one name, so that an account whose binds hang cannot
-// occupy a pool, and many clients of one user fill the cache with few binds.
+// occupy a pool.
 const maxPerName = 4
 
 // turns enforces maxPerName. It holds only the names of logins in progress.
@@ -22,14 +22,11 @@ type turn struct {
 
 // await waits for a turn, which the caller ends with done.
 func (t *turns) await(ctx context.Context, name string) (done func(), err error) {
-	running := t.count(name, 1)
-	select {
-	case running <- struct{}{}:
-		return func() { <-t.count(name, -1) }, nil
-	case <-ctx.Done():
+	if !acquire(ctx, t.count(name, 1)) {
 		t.count(name, -1)
-		return nil, errTimeout
+		return nil, errBusy
 	}
+	return func() { <-t.count(name, -1) }, nil
 }
 
 func (t *turns) count(name string, change int) (running chan struct{}) {

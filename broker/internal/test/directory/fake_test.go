@@ -23,7 +23,7 @@ const (
 )
 
 // fake is a directory in which every name exists and has password. Like Active Directory, it ignores
-// accents. A server's host name may select a fault.
+// accents. A server's host name may select a fault, or be the delay of each answer.
 type fake struct {
 	mu           sync.Mutex
 	groups       []string // of every user
@@ -88,6 +88,7 @@ func (f *fake) serve(conn net.Conn, host string, number int) {
 				answers = f.answer(host, request.Children[1])
 			}
 		})
+		delayAnswer(host)
 		id := request.Children[0]
 		if host == "stray-answer" {
 			id = ber.NewInteger(0, 0, ber.TagInteger, 0, "")

@@ -68,8 +68,8 @@ func TestDeadServersSlowOnlyTheFirstLogins(t *testing.T) {
 		_, _ = login(ctx, c, "alice", password)
 		within(t, 3*time.Second, func() { expectLogin(t, c, "alice") })
 		within(t, 0, func() { expectLogin(t, c, "bob") })
-		if expectRefused(t, c, "bob", "wrong"); c.Failures() != 4 {
-			t.Errorf("counted %d failures, want 4", c.Failures())
+		if expectRefused(t, c, "bob", "wrong"); c.Failures() != 3 {
+			t.Errorf("counted %d failures, want 3", c.Failures())
 		}
 	})
 }
@@ -102,8 +102,8 @@ func TestHangingBindsAreBounded(t *testing.T) {
 		c := f.client(t, fakeConfig("ldap://good"))
 		var logins sync.WaitGroup
 		defer logins.Wait()
-		for range 100 {
-			logins.Go(func() { expectUnavailable(t, c, "slow", "") })
+		for i := range 100 {
+			logins.Go(func() { expectUnavailable(t, c, "slow"+strings.Repeat(" ", i), "") })
 		}
 		synctest.Wait()
 		f.expectBinds(t, 4)
@@ -155,5 +155,10 @@ func TestPartialGroupsAreAnError(t *testing.T) {
 		expectUnavailable(t, c, "alice", "not a DN")
 		f.locked(func() { f.memberOf = "memberOf;range=0-1499" })
 		expectUnavailable(t, c, "alice", "truncates")
+		during := c.Unavailable()
+		f.locked(func() { f.groups, f.memberOf = nil, "memberOf" })
+		if expectLogin(t, c, "alice"); !during || c.Unavailable() {
+			t.Error("want an outage that ends with the next login")
+		}
 	})
 }

@@ -121,7 +121,8 @@ func (s *slapd) start() {
 	nodetest.Await(s.t, "slapd", func() bool {
 		config := s.config()
 		config.Servers, config.Plaintext = s.urls()[1:], true
-		return config.Check(s.t.Context()) == nil
+		_, err := config.Check(s.t.Context())
+		return err == nil
 	})
 }
 
@@ -202,7 +203,7 @@ func TestSlapdSearchFindsOneUser(t *testing.T) {
 	expectRefused(t, s.client(byPattern, withoutService, findsAnother), "alice", password)
 
 	user, err := s.config().Explain(t.Context(), "ALICE", "")
-	if err != nil || user.DN != "uid=alice,o=x" || len(user.Groups) != 2 || !slices.Contains(user.Rights, "tag:administrator") {
+	if err != nil || user.DN != "uid=alice,o=x" || len(user.Groups) != 2 || !slices.Contains(user.Rights, "read:*/*") {
 		t.Errorf("explained as %+v: %v", user, err)
 	}
 }
@@ -218,13 +219,27 @@ func TestSlapdFailuresAreNotRefusals(t *testing.T) {
 		"Referral":          s.client(func(c *server.LDAP) { c.UserBase = "ou=elsewhere,o=x" }),
 		"read the groups":   s.client(withoutService, byGroupSearch),
 	} {
-		if expectUnavailable(t, c, "alice", cause); c.Check(t.Context()) == nil {
+		expectUnavailable(t, c, "alice", cause)
+		if _, err := c.Check(t.Context()); err == nil {
 			t.Errorf("the check misses %q", cause)
 		}
 	}
 	expectUnavailable(t, s.client(byGroupSearch), "joiner", "Size Limit")
 	expectUnavailable(t, s.client(), "joiner", "Referral")
 	expectLogin(t, s.client(func(c *server.LDAP) { c.GroupBase = "ou=groups,o=x" }), "joiner")
+}
+
+func TestSlapdChecksTheUserPattern(t *testing.T) {
+	s := startSlapd(t)
+	for parent, want := range map[string]string{"o=x": "{[] []}", "ou=typo,o=x": "{[ou=typo,o=x] []}", "o=y": "{[] [o=y]}"} {
+		pattern := func(c *server.LDAP) { c.UserDN, c.UserBase, c.Grants = "uid={username},"+parent, "", nil }
+		if got, err := s.client(pattern, withoutService).Check(t.Context()); err != nil || fmt.Sprint(got) != want {
+			t.Errorf("%s: got %v, %v, want %s", parent, got, err, want)
+		}
+		if _, err := s.client(pattern).Check(t.Context()); (err == nil) != (parent == "o=x") {
+			t.Errorf("%s with a service account: %v", parent, err)
+		}
+	}
 }
 
 func TestSlapdStopsAndRestarts(t *testing.T) {
@@ -256,6 +271,7 @@ func TestSlapdStopsAndRestarts(t *testing.T) {
 	expect("guest", "guest", "/api/nodes", 200, "")
 	expect("guest", "guest", "/v1/diagnostics", 200, "")
 	expect("guest", "guest", "/metrics", 200, "warren_ldap_failures_total 2\n")
+	expect("guest", "guest", "/v1/problems", 200, "no LDAP server")
 	s.start()
 	expect("alice", password, "/api/whoami", 200, "")
 	if log.Count("-secret") > 0 || log.Count("LDAP server failed") == 0 {
