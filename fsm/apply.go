@@ -32,6 +32,7 @@ type applyContext struct {
 	suspect          *Audit
 
 	parametersChanged bool
+	restored          bool
 	events            Events
 	deadlines         []Deadlines
 	deaths            Deaths

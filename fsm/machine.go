@@ -34,7 +34,9 @@ type Applied struct {
 	// vhost was deleted.
 	Access bool
 	Users  []string // the users that such a change concerns, in no order and possibly repeated
-	// Parameters is set if a parameter was created, replaced or deleted.
+	// Restored is set if a backup was restored. The other fields omit its objects and users.
+	Restored bool
+	// Parameters is set if a parameter, or a federated object or one of its bindings, has changed.
 	Parameters bool
 	// Deadlines lists the modified queues that have any deadline, and the vhosts with a new one for MQTT.
 	Deadlines []Deadlines
@@ -226,7 +228,7 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
 		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,
 		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events(),
-		Churn: s.churn.since(churn), Deaths: e.deaths, Displaced: e.displaced}
+		Churn: s.churn.since(churn), Deaths: e.deaths, Displaced: e.displaced, Restored: e.restored}
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)

@@ -54,7 +54,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	s.flushDirty()
 	// The observer learns nothing about the new objects: the leader restarts its leadership.
 	s.entry, s.churn, s.enqueuedBytes, s.dedupLimit = entry, churn, enqueued, dedupLimit
-	s.exchangesChanged, s.ttlChanged = true, true
+	s.exchangesChanged, s.ttlChanged, s.entry.restored = true, true, true
 	return nil
 }
 

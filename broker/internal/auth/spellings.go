@@ -46,7 +46,7 @@ func (s *spellings) set(name string, exists bool) {
 
 // NoteApplied tells a Directory about a change of its state. It may be called before Attach.
 func NoteApplied(d *Directory, a *fsm.Applied) {
-	replaced := a.Replaced || restoresBackup(a.Results)
+	replaced := a.Replaced || a.Restored
 	if !replaced && len(a.Users) == 0 {
 		return
 	}
@@ -61,16 +61,6 @@ func NoteApplied(d *Directory, a *fsm.Applied) {
 		_, exists := d.state.User(name)
 		s.set(name, exists)
 	}
-}
-
-// restoresBackup recognizes the commands of a restore, which do not report the users that they add.
-func restoresBackup(results []fsm.Result) bool {
-	for i := range results {
-		if b := &results[i].Longest; b.Bytes > 0 && b.Stored == 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // ShadowedBy returns a test for the LDAP users that stored users of these names would replace.
