@@ -91,6 +91,9 @@ func (a *Access) loadTopics(entries []fsm.TopicPermissionInfo, clientID string) 
 		if p == Read && oauth.HasTopicWildcard(a.Name) {
 			text = strings.ReplaceAll(text, "{username}", matchNothing)
 		}
+		if p == Read && oauth.HasTopicWildcard(a.vhost) {
+			text = strings.ReplaceAll(text, "{vhost}", matchNothing)
+		}
 		return a.directory.patterns.get(variables.Replace(text))
 	}
 	a.topics = make(map[string][3]matcher, len(entries))

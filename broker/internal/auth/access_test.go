@@ -60,6 +60,20 @@ func TestUserNameIsNoTopicWildcard(t *testing.T) {
 	}
 }
 
+func TestVhostNameIsNoTopicWildcard(t *testing.T) {
+	for vhost, binds := range map[string]bool{"*": false, "a.#": false, "a.b": true} {
+		stored := accessOf(t, "u", new(oneUser))
+		stored.vhost = vhost
+		stored.loadTopics([]fsm.TopicPermissionInfo{{Exchange: "t", Read: `^({vhost}\.|public$)`}}, "")
+		token, _ := oauth.FromScopes("u", []string{"read:*/t/{vhost}.*", "read:*/t/public"})
+		for kind, a := range map[string]*Access{"stored": stored, "token": {Principal: &Principal{token: token}, vhost: vhost}} {
+			if a.AllowsTopic(Read, "t", vhost+".#") != binds || !a.AllowsTopic(Read, "t", "public") {
+				t.Errorf("%s user in %q: want it to bind public, and to bind its own keys: %v", kind, vhost, binds)
+			}
+		}
+	}
+}
+
 func TestRevokedAccessGrantsNothing(t *testing.T) {
 	a := Revoked("alice")
 	if a.Connects || a.Is(Management) || a.AllowsPublish("x") || a.Sees("x") || a.SeesConnectionsOf("alice") ||

@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -91,6 +92,10 @@ func (p pattern) match(subject, vhost string) bool {
 		}
 	}
 	return strings.HasSuffix(subject, p[len(p)-1].text(vhost))
+}
+
+func (p pattern) hasVhost() bool {
+	return slices.ContainsFunc(p, func(s segment) bool { return len(s) > 1 })
 }
 
 func (s segment) text(vhost string) string { return strings.Join(s, vhost) }

@@ -65,7 +65,8 @@ func (t *Token) Allows(permission, vhost, resource string) bool {
 // in RabbitMQ, a scope without a routing key allows none.
 func (t *Token) AllowsTopic(permission, vhost, exchange, key string) bool {
 	return slices.ContainsFunc(t.grants, func(g grant) bool {
-		return g.key != nil && g.covers(permission, vhost, exchange) && g.key.match(key, vhost)
+		return g.key != nil && g.covers(permission, vhost, exchange) && g.key.match(key, vhost) &&
+			!(permission == "read" && g.key.hasVhost() && HasTopicWildcard(vhost))
 	})
 }
 
