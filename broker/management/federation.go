@@ -1,6 +1,7 @@
 package management
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/federation"
 	"github.com/warrenmq/warren/broker/internal/shovel"
+	"github.com/warrenmq/warren/broker/internal/shovel/spec"
 )
 
 // seeLinks admits monitoring users and policymakers. Each gets the links of the vhosts that it may see.
@@ -98,4 +100,23 @@ func (c *call) restartLink() error {
 		return err
 	}
 	return c.done(http.StatusNoContent)
+}
+
+// warnOfSet names what has no effect in a valid upstream set.
+func (c *call) warnOfSet(vhost, name, value string) {
+	if name == "all" {
+		c.warn(`the set has no effect, because "all" always means every upstream; give it another name`)
+	}
+	exists := map[string]bool{}
+	for _, p := range c.inspection.Parameters() {
+		if p.Component == spec.UpstreamComponent && p.Vhost.Name == vhost {
+			exists[p.Name] = true
+		}
+	}
+	members, _ := spec.ParseSet(value)
+	for _, m := range members {
+		if !exists[m.Upstream] {
+			c.warn(fmt.Sprintf("there is no upstream %.60q; its entry has no effect until one is set", m.Upstream))
+		}
+	}
 }

@@ -173,6 +173,8 @@ func (c *call) storeParameter(vhost, component, name string, value any, respond 
 		}
 		if spec.HasURIs(component) {
 			c.warn(spec.Warnings(text.String())...)
+		} else if component == spec.SetComponent {
+			c.warnOfSet(vhost, name, text.String())
 		}
 		return respond(!created)
 	})

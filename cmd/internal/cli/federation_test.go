@@ -26,6 +26,7 @@ func TestFederationCommands(t *testing.T) {
 	expectOutput(t, set+"x --uri-file -", 2, "empty")
 	expectOutput(t, set+"x expires=1 expires=2", 2, "twice")
 
+	expectOutput(t, "federation sets set 2 1 typo", 0, `warning: there is no upstream "typo"`)
 	expectOutput(t, "federation sets set 2 1", 0, "set federation-upstream-set")
 	expectOutput(t, "federation sets list", 0, `[{"upstream":"1"}]`)
 	expectOutput(t, "set policy p ^amq.fanout$ federation-upstream-set=2", 0, "set policy")
