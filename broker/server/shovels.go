@@ -25,7 +25,7 @@ func newShovels(b *broker.Broker, c *Config, unwritten func() uint64) *shovels {
 	if c.Cluster.Network != nil {
 		dial = c.Cluster.Network.Dial
 	}
-	links := federation.NewPlanner(b.ClusterName, c.Logger)
+	links := federation.NewPlanner(b.ClusterName, int64(c.Memory.InFlight), c.Logger)
 	return &shovels{done: make(chan struct{}), links: links, runner: shovel.New(shovel.Config{Broker: b, Dial: dial,
 		Logger: c.Logger, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Memory: int(c.Memory.InFlight),
 		Unwritten: unwritten, MaxUnwritten: c.Memory.Unwritten,

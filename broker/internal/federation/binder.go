@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,9 +18,10 @@ const (
 
 	// bindingsPerCall is the number of changes that share a round trip.
 	bindingsPerCall = 128
-	// At each checkInterval, checkedBindings are made again in case they were deleted on the upstream.
-	checkInterval   = 30 * time.Second
-	checkedBindings = 32
+	// Each check makes some bindings again, in case they were deleted on the upstream. All have had their
+	// turn after checksPerRound.
+	checkInterval  = 30 * time.Second
+	checksPerRound = 10
 	// pauseFactor is the ratio of the pause after listing the bindings to the time that this took.
 	pauseFactor = 4
 )
@@ -36,7 +38,8 @@ type binder struct {
 	queue         string
 
 	suffix  string           // of the internal exchange in use
-	bound   map[binding]bool // nil until rebuild has succeeded
+	bound   map[binding]bool // false for one to make again; nil until rebuild has succeeded
+	due     []binding        // those that this round of checks has yet to make again
 	shared  bool             // the last check found another consumer
 	listing time.Duration    // how long the last call of wanted took
 }
@@ -65,10 +68,10 @@ func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
 	}
 	check := time.NewTicker(interval)
 	defer check.Stop()
-	for repeat := 0; ; {
+	for checking := false; ; {
 		var err error
 		if b.bound != nil {
-			err = b.update(ctx, repeat)
+			err = b.update(ctx, checking)
 		}
 		if b.bound == nil || shovel.Refusal(err) == amqp091.NotFound {
 			err = b.rebuild(ctx)
@@ -82,12 +85,12 @@ func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
 		case <-stop:
 		case <-time.After(pauseFactor * b.listing):
 		}
-		repeat = checkedBindings
+		checking = true
 		select {
 		case <-stop:
 			return nil
 		case <-b.link.bindingsChanged:
-			repeat = 0
+			checking = false
 		case <-b.control.Done(): // the check returns the cause
 		case <-check.C:
 		}
@@ -136,7 +139,7 @@ func (b *binder) exists(ctx context.Context, exchange string) (bool, error) {
 }
 
 func (b *binder) switchTo(ctx context.Context, suffix, other string, exists bool) error {
-	if b.suffix, b.bound = suffix, nil; !exists {
+	if b.suffix, b.bound, b.due = suffix, nil, nil; !exists {
 		if err := b.declareInternal(ctx); err != nil {
 			return err
 		}
@@ -144,7 +147,7 @@ func (b *binder) switchTo(ctx context.Context, suffix, other string, exists bool
 	if _, err := b.control.Do(ctx, &amqp091.QueueBind{Queue: b.queue, Exchange: b.queue + suffix}); err != nil {
 		return err
 	}
-	if err := b.update(ctx, 0); err != nil {
+	if err := b.update(ctx, false); err != nil {
 		return err
 	}
 	_, err := b.control.Do(ctx, &amqp091.ExchangeDelete{Exchange: b.queue + other, NoWait: true}, b.probe())
@@ -173,24 +176,25 @@ func (b *binder) declareInternal(ctx context.Context) error {
 	return err
 }
 
-// update adds the missing bindings and repeats some others. Only then does it remove the outdated ones.
-func (b *binder) update(ctx context.Context, repeat int) error {
+// update adds the missing bindings and those that are due. Only then does it remove the outdated ones.
+func (b *binder) update(ctx context.Context, checking bool) error {
 	wanted, err := b.wanted()
 	if err != nil {
 		return err
 	}
-	if repeat > 0 {
+	if checking {
 		if err := b.checkQueue(ctx); err != nil {
 			return err
 		}
+		b.markDue()
 	}
 	method := func(k binding) *amqp091.ExchangeBind {
 		return &amqp091.ExchangeBind{Destination: b.queue + b.suffix, Source: b.link.remote, RoutingKey: k.key,
 			Arguments: amqp091.Table(k.arguments), NoWait: true}
 	}
 	var changes []amqp091.Method
-	for k := range wanted { // in random order
-		if !b.bound[k] || len(changes) < repeat {
+	for k := range wanted {
+		if !b.bound[k] {
 			changes = append(changes, method(k))
 		}
 	}
@@ -206,6 +210,20 @@ func (b *binder) update(ctx context.Context, repeat int) error {
 	}
 	b.bound = wanted
 	return nil
+}
+
+// markDue marks the bindings that the current check makes again.
+func (b *binder) markDue() {
+	if len(b.due) == 0 {
+		b.due = slices.Collect(maps.Keys(b.bound))
+	}
+	n := min(len(b.due), max(bindingsPerCall, len(b.bound)/checksPerRound+1))
+	for _, k := range b.due[:n] {
+		if b.bound[k] {
+			b.bound[k] = false
+		}
+	}
+	b.due = b.due[n:]
 }
 
 var sharedWarning = errShared.Error()
@@ -231,13 +249,22 @@ func (b *binder) wanted() (map[binding]bool, error) {
 		return nil, errDeleted
 	}
 	wanted, plain := make(map[binding]bool, len(b.bound)), b.propagate(nil)
+	var bytes int64
 	for local := range list.Range(0, list.Len()) {
-		if len(local.Arguments) == 0 {
-			wanted[binding{local.Key, plain}] = true
-		} else if arguments := b.propagate(local.Arguments); arguments != "" {
-			wanted[binding{local.Key, arguments}] = true
+		k, size := binding{local.Key, plain}, bindingBytes
+		if len(local.Arguments) > 0 {
+			k.arguments = b.propagate(local.Arguments)
+			size += len(k.arguments)
+		}
+		if k.arguments == "" || wanted[k] {
+			continue
+		}
+		wanted[k], bytes = true, bytes+int64(size)
+		if bytes > l.memory.own && !l.memory.resize(bytes) {
+			return nil, errBindingMemory
 		}
 	}
+	l.memory.resize(bytes)
 	b.listing = time.Since(began)
 	return wanted, nil
 }

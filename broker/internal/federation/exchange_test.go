@@ -219,3 +219,20 @@ func TestBacklogDoesNotWaitForManyBindings(t *testing.T) {
 		up.awaitBindings(append(keys, "new")...)
 	})
 }
+
+func TestAllBindingsOfARedeclaredExchangeReturn(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		down := w.site("down")
+		up, keys := down.withVhost("other"), numbers(100, 400)
+		for _, key := range keys {
+			down.subscribe(key)
+		}
+		down.federate(up, `"expires": 3000`) // a check each second
+		up.ch.Call(&amqp091.ExchangeDelete{Exchange: "fed"})
+		up.ch.Exchange("fed", "topic")
+		advance(5 * time.Second)
+		if n := strings.Count(up.api.Must("GET", "/api/exchanges/other/fed/bindings/source", "").Body, "routing_key"); n != len(keys) {
+			t.Errorf("%d of %d bindings are back", n, len(keys))
+		}
+	})
+}

@@ -55,6 +55,7 @@ type link struct {
 	// The following are for exchanges.
 	bindingsVersion uint64        // belongs to the Planner
 	bindingsChanged chan struct{} // capacity 1
+	memory          bindingMemory
 	attached        atomic.Bool
 	established     atomic.Bool          // it, or its predecessor on this or another leader, may have used the queue
 	site            atomic.Pointer[site] // where it last connected

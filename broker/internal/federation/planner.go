@@ -21,6 +21,7 @@ const maxLinks = 1024
 // Planner keeps one link for each federated object and each of its upstreams.
 type Planner struct {
 	clusterName func() string
+	memory      int64
 	log         *slog.Logger
 	leftovers   ratelog.Limiter
 	problems    atomic.Pointer[[]string]
@@ -38,12 +39,14 @@ type plan struct {
 	parameters []fsm.ParameterInfo
 
 	links   map[identity]*link
-	problem string // why links are missing
+	free    *atomic.Int64 // see bindingMemory
+	problem string        // why links are missing
 }
 
-// NewPlanner returns a Planner.
-func NewPlanner(clusterName func() string, log *slog.Logger) *Planner {
-	return &Planner{clusterName: clusterName, log: log, leftovers: ratelog.Limiter{Burst: 20}}
+// NewPlanner returns a Planner. memory limits each vhost's copies of bindings, in bytes; 0 is the default.
+func NewPlanner(clusterName func() string, memory int64, log *slog.Logger) *Planner {
+	return &Planner{clusterName: clusterName, memory: cmp.Or(memory, defaultMemory), log: log,
+		leftovers: ratelog.Limiter{Burst: 20}}
 }
 
 // Plan implements shovel.Config.Managed. It also wakes the links whose bindings have changed.
@@ -67,6 +70,10 @@ func (p *Planner) Plan(watch broker.ParameterWatch) (shovels []*shovel.Managed) 
 		before, version := p.vhosts[v], watch.State().FederationVersion(v.Number)
 		if before.cluster != cluster || before.version != version || !slices.Equal(before.parameters, list) {
 			next := plan{cluster: cluster, version: version, parameters: list, links: map[identity]*link{}}
+			if next.free = before.free; next.free == nil {
+				next.free = new(atomic.Int64)
+				next.free.Store(p.memory)
+			}
 			next.problem = p.addLinks(v, before, next)
 			p.markRemoved(v, before, next)
 			p.vhosts[v] = next
@@ -107,6 +114,7 @@ func (p *Planner) addLinks(v fsm.VhostInfo, before, next plan) (problem string) 
 				next.links[id] = l
 			default:
 				next.links[id] = newLink(id, o, &u, p.watch, p.reportLeftover)
+				next.links[id].memory.free = next.free
 				next.links[id].established.Store(p.first || l != nil && l.established.Load())
 			}
 		}

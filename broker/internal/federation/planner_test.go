@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -67,5 +68,21 @@ func TestLimitsOfOneVhostDoNotAffectAnother(t *testing.T) {
 		s.federate(s.withVhost("other"))
 		s.api.Must("PUT", "/api/vhost-limits/v/max-shovels", `{"value": 1}`)
 		s.api.Expect("PUT", s.upstreamPath("second"), `{"value": {"uri": "amqp://"}}`, 400, "max-shovels")
+	})
+}
+
+func TestCopiesOfBindingsAreLimitedForEachVhost(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		s := w.site("down", func(c *server.Config) { c.Memory.InFlight = 150_000 })
+		up := s.withVhost("up")
+		for _, s := range []*site{s, s.withVhost("other")} {
+			s.subscribe("#")
+			s.ch.Bind("out", "fed", "", amqp091.Map{"large": strings.Repeat("x", 100_000)})
+			s.federate(up)
+		}
+		s.setUpstream("second", up, `"exchange": "second"`)
+		s.Await("the refusal", func() bool { return s.log.Count("from second", "raise --memory") > 0 })
+		s.api.Must("DELETE", s.upstreamPath("down"), "")
+		s.awaitLinks(`"status":"running"`)
 	})
 }

@@ -17,6 +17,7 @@ const removalTimeout = 10 * time.Second
 // same site, as when an upstream is renamed.
 func (l *link) Detach(c shovel.Control, u spec.URI) {
 	l.attached.Store(false)
+	l.memory.resize(0)
 	others := l.removed.Load()
 	anyOther := func(test func(*site) bool) bool {
 		return slices.ContainsFunc(*others, func(other *link) bool { return test(other.site.Load()) })
