@@ -47,7 +47,6 @@ func TestWithRabbitMQ(t *testing.T) {
 			"slow shovel":                      testSlowShovel,
 			"requests of tools":                testRequests,
 			"federation":                       testFederation,
-			"migration of a federated site":    testFederatedSite,
 			"slow migration":                   testSlowMigration,
 			"policies and client certificates": secure.testPolicies,
 		} {

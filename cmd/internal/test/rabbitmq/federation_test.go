@@ -86,6 +86,8 @@ func (s *site) receive(deliveries <-chan amqp.Delivery, first, end int) (keys []
 	return keys
 }
 
+// testFederation runs its tests in sequence. When an upstream is set, RabbitMQ visits the links of all
+// vhosts, and answers 500 if one is being removed.
 func testFederation(t *testing.T, rabbit *broker) {
 	w := startWarren(t, 1).broker
 	await(t, "the feature level of federation", func() bool {
@@ -97,6 +99,7 @@ func testFederation(t *testing.T, rabbit *broker) {
 			testFederatedQueues(t, kind, newSite(t, rabbit, "federated-"+kind), newSite(t, w, "federated-"+kind))
 		})
 	}
+	t.Run("migration of a site", func(t *testing.T) { testFederatedSite(t, rabbit) })
 }
 
 // testRing lets each broker pass on the bindings and messages of the other.
