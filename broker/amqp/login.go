@@ -55,11 +55,12 @@ func (n *connection) login(id amqp091.MethodID, args []byte) *closure {
 	return nil
 }
 
-// rejectLogin reports a failed login to a client that supports authentication_failure_close. The
-// socket is closed after a delay, to slow down password guessing.
+// rejectLogin reports a failed login. A client without authentication_failure_close takes a closed
+// socket for a wrong password, so it is told only if the login could not be checked. The socket is
+// closed after a delay, to slow down password guessing.
 func (n *connection) rejectLogin(mechanism string, err *auth.LoginError) *closure {
 	n.CountRefusal()
-	if !n.peer.loginFailureNotify {
+	if !n.peer.loginFailureNotify && err.Outcome != auth.Unavailable {
 		return &closure{delay: rejectDelay}
 	}
 	code, text := amqp091.AccessRefused, "ACCESS_REFUSED - Login was refused using authentication mechanism "+mechanism
