@@ -157,7 +157,8 @@ func (c *Client) loginInTurn(a Attempt, minCacheTime func() time.Duration) (*Use
 	if user, _ := c.accepted.get(a.Name, a.Password); user != nil {
 		return user, nil
 	}
-	if user, _ := c.refused.get(a.Name, a.Password); user != nil {
+	guess := string(c.refused.digest(a.Name, a.Password)) // a name can have several wrong passwords
+	if user, _ := c.refused.get(guess, a.Password); user != nil {
 		return nil, fmt.Errorf("%w within the last %v", ErrRefused, refusalTime)
 	}
 	var e Entry
@@ -169,7 +170,7 @@ func (c *Client) loginInTurn(a Attempt, minCacheTime func() time.Duration) (*Use
 		return err
 	})
 	if errors.Is(err, ErrRefused) {
-		c.refused.put(a.Name, a.Password, new(User), minCacheTime())
+		c.refused.put(guess, a.Password, new(User), minCacheTime())
 	}
 	if err != nil {
 		return nil, err

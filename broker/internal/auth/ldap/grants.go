@@ -3,6 +3,7 @@ package ldap
 import (
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -55,8 +56,11 @@ func parseRight(right string) (scope string, err error) {
 	if scope = kind + ":" + rest; strings.Count(rest, "/") == 1 {
 		scope += "/*"
 	}
+	if kind == "configure" && strings.Count(rest, "/") > 1 {
+		return "", fmt.Errorf("%q has a routing key, which only read and write take; write a / in a name as %%2F", right)
+	}
 	t, err := oauth.FromScopes("user", []string{scope})
-	if err != nil || len(oauth.Permissions(t)) == 0 || slices.ContainsFunc(strings.Split(rest, "/"), isMistake) {
+	if err != nil || len(oauth.Permissions(t)) == 0 || slices.ContainsFunc(strings.Split(rest, "/"), mistake.MatchString) {
 		return "", fmt.Errorf("%q is not a right; write tag:TAG, or configure, write or read and :VHOST/NAME, "+
 			"with spaces between rights, * as the wildcard, {username} for the user and %%2F for the vhost /", right)
 	}
@@ -71,11 +75,9 @@ func formatRight(scope, user string) string {
 	return strings.ReplaceAll(scope, userVariable, url.PathEscape(user))
 }
 
-// isMistake recognizes patterns that are valid but would not match what their author means: an empty one,
+// mistake recognizes patterns that are valid but would not match what their author means: an empty one,
 // a regular expression, a list, or a variable in RabbitMQ's notation.
-func isMistake(pattern string) bool {
-	return pattern == "" || pattern == ".*" || pattern[0] == '^' || strings.Contains(pattern, ",") || strings.Contains(pattern, "${")
-}
+var mistake = regexp.MustCompile(`^$|^\.\*$|^\^|\$$|\\\.|[|,]|\$\{`)
 
 // scopesOf returns the scopes of a member of groups.
 func (s *settings) scopesOf(groups []*goldap.DN) (scopes []string) {

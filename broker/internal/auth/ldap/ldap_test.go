@@ -29,6 +29,16 @@ func TestGroupsAreComparedAsDNs(t *testing.T) {
 	}
 }
 
+func TestMistakenRightsAreRefused(t *testing.T) {
+	for right, valid := range map[string]bool{"read:v/a.*": true, "read:v/$a%7Cb": true, "write:v/x/key": true,
+		"read:v/.*": false, "read:v/^a": false, `read:v/a\..*`: false, "read:v/(a|b)": false, "read:v/a$": false,
+		"read:v/${username}": false, "configure:v/x/key": false} {
+		if _, err := parseRight(right); (err == nil) != valid {
+			t.Errorf("%s: got %v", right, err)
+		}
+	}
+}
+
 func FuzzNamesStayValues(f *testing.F) {
 	for _, name := range []string{`*`, `a)(uid=*`, `a,ou=x+cn=y`, `a\`, `#00`, ` é `, `{dn}`, `a\ `} {
 		f.Add(name)

@@ -78,7 +78,7 @@ func ReadRoots(path string) (*x509.CertPool, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s contains no PEM certificate; give the certificate of the CA that signed the issuer's", path)
+		return nil, fmt.Errorf("%s contains no PEM certificate; give the certificate of the CA that signed the server's", path)
 	}
 	return roots, nil
 }

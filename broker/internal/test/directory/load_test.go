@@ -84,6 +84,17 @@ func TestConcurrentLoginsSendAPasswordOnce(t *testing.T) {
 	})
 }
 
+func TestAlternatingWrongPasswordsAreSentOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		c := f.client(t, fakeConfig("ldap://good"))
+		for i := range 10 {
+			expectRefused(t, c, "alice", fmt.Sprint("wrong", i%2))
+		}
+		f.expectBinds(t, 2)
+	})
+}
+
 func TestSharedLookupAdmitsEachLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFake().uncachedClient(t, "ldap://10ms")
