@@ -37,6 +37,8 @@ func (a *Authenticator) awaitTurn(ctx context.Context, attempt throttle.Attempt)
 		return nil
 	}
 	if wait <= maxThrottleDebt {
+		ctx, end := a.throttleWaits.begin(ctx)
+		defer end()
 		select {
 		case <-time.After(throttleDelay):
 		case <-ctx.Done():

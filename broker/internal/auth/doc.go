@@ -9,7 +9,7 @@
 // Users come from four places: the replicated state, OAuth 2 tokens, LDAP, and the node's settings,
 // which define the default user.
 //
-// The package starts no goroutines, and none of its locks is held while another is taken.
+// The package starts no goroutines, and none of its own locks is held while another of them is taken.
 //
 // # The default user
 //

@@ -63,6 +63,8 @@ func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.A
 	if protocols.Named(l.Protocol).RetriesSlowLogins() {
 		patience = nativePatience
 	}
+	ctx, end := a.ldapWaits.begin(ctx)
+	defer end()
 	var throttled *LoginError
 	user, err := a.ldap.Login(ctx, ldap.Attempt{Name: l.User, Password: l.Secret, Patience: patience,
 		Mismatch: func() { a.throttle.Failed(attempt) },

@@ -108,6 +108,8 @@ type Authenticator struct {
 	audit     *Audit
 	hasher    *password.Hasher
 	throttle  *throttle.Throttle
+
+	ldapWaits, issuerWaits, throttleWaits forwardedWaits
 }
 
 // NewAuthenticator returns an Authenticator. tokens is nil if OAuth 2 is not configured. catchUp
@@ -221,7 +223,9 @@ func (a *Authenticator) checkToken(ctx context.Context, l Login) (*Identity, *Lo
 	if a.tokens == nil {
 		return nil, explain(Refused, "this node does not accept tokens; set --oauth-issuer")
 	}
-	token, err := a.tokens.Verify(ctx, l.Secret)
+	waiting, end := a.issuerWaits.begin(ctx)
+	token, err := a.tokens.Verify(waiting, l.Secret)
+	end()
 	switch {
 	case errors.Is(err, oauth.ErrUnavailable), err != nil && ctx.Err() != nil:
 		return nil, &LoginError{Outcome: Unavailable, reason: err.Error(),

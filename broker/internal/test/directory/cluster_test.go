@@ -86,6 +86,15 @@ func (s *site) try091(user, password string) string {
 	return amqptest.Describe(c.Next(0).Method)
 }
 
+// tryAMQPGo uses a client that does not announce authentication_failure_close.
+func (s *site) tryAMQPGo(user, password string) string {
+	conn, err := s.dialAMQP(user, password)
+	if err == nil {
+		err = conn.Close()
+	}
+	return fmt.Sprint(err)
+}
+
 func (s *site) try10(user, password string) string {
 	conn, err := amqp10.NewConn(s.t.Context(), s.Dial(s.follower.AMQPAddr()), &amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain(user, password)})
 	if err == nil {
@@ -119,6 +128,7 @@ func TestEveryProtocolReportsEachOutcome(t *testing.T) {
 		}{
 			"native":  {s.tryNative, "<nil>", "ACCESS_REFUSED", "LDAP directory is unavailable"},
 			"0-9-1":   {s.try091, "connection.tune", "ACCESS_REFUSED", "CONNECTION_FORCED - the LDAP directory is unavailable"},
+			"go":      {s.tryAMQPGo, "<nil>", "(403)", "the LDAP directory is unavailable"},
 			"1.0":     {s.try10, "<nil>", "code 0x1", "code 0x4"},
 			"mqtt":    {s.tryMQTT, "0x0", "0x86", "0x88"},
 			"api":     {s.tryHTTP("GET", "/api/queues"), "200", "401", "503"},
@@ -289,6 +299,26 @@ func TestOutageCountsOnlyGuessesAtTheCache(t *testing.T) {
 		if err := s.authenticate("cached", password); err == nil || err.Outcome != auth.Throttled {
 			t.Errorf("after 200 guesses: got %v, want throttled", err)
 		}
+	})
+}
+
+// A follower has few connections to the leader, and a request keeps one while its login waits.
+func TestWaitingLoginsDoNotDelayOthersOnAFollower(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.whoami("cached", password, 200, "")
+		s.root.Must("GET", "/api/whoami", "")
+		s.locked(func() { s.hangs = "uid=" })
+		var logins sync.WaitGroup
+		defer logins.Wait()
+		for i := range 150 {
+			logins.Go(func() { s.whoami(fmt.Sprint("user", i), password, 503, "LDAP directory is unavailable") })
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(500 * time.Millisecond)
+		within(t, 100*time.Millisecond, func() {
+			s.root.Must("GET", "/api/whoami", "")
+			s.whoami("cached", password, 200, "")
+		})
 	})
 }
 

@@ -158,7 +158,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/repair":      {"cluster", "fsm"},
 	"broker/internal/sweep":       {"cluster/ratelog", "broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
 
-	auth:                        {protocols, "broker/internal/auth/ldap", "protocol/mqtt/topic", auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
+	auth:                        {protocols, "broker/internal/auth/ldap", "broker/internal/netio", "protocol/mqtt/topic", auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
 	auth + "/strlist":           {},
 	auth + "/httpauth":          {auth, fairshare, protocols},
 	auth + "/websession":        {"broker", auth, auth + "/httpauth", netio, protocols},
