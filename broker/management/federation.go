@@ -26,6 +26,8 @@ var seeLinks = requirement{role: auth.Management, onPath: func(c *call) error {
 	return nil
 }}
 
+var restartLinkOptions = options{single: true, flags: []string{"take-over"}, redundant: singleOptions.redundant}
+
 // federationRoutes returns the routes for the state of links. Their upstreams are parameters.
 func federationRoutes() []route {
 	all := listLinks(shovel.Starting, shovel.Running, shovel.Terminated)
@@ -35,7 +37,7 @@ func federationRoutes() []route {
 		{get, "federation-links/state/down", seeLinks, down},
 		{get, "federation-links/{}", seeLinks, all},
 		{get, "federation-links/{}/state/down", seeLinks, down},
-		{del, "federation-links/vhost/{}/{}/{}/restart", policymaker, singleOptions.guard((*call).restartLink)},
+		{del, "federation-links/vhost/{}/{}/{}/restart", policymaker, restartLinkOptions.guard((*call).restartLink)},
 	}
 }
 
@@ -86,7 +88,7 @@ func (c *call) restartLink() error {
 	if err != nil {
 		return err
 	}
-	vhost, id := c.args[0], c.args[1]
+	vhost, id, takeOver := c.args[0], c.args[1], queryFlag(c.r.URL.Query(), "take-over")
 	i := slices.IndexFunc(links, func(s federation.Status) bool { return s.Vhost.Name == vhost && s.Name == id })
 	if i < 0 {
 		return errNotFound
@@ -95,7 +97,7 @@ func (c *call) restartLink() error {
 		return badRequest("the link stays stopped: %s; delete the upstream %q or set it again", cause, links[i].Upstream)
 	}
 	if err := c.withSession(vhost, func(s *broker.Session) error {
-		return s.RestartFederationLink(id, func() bool { return federation.Restart(c.Shovels, s.Vhost, id) })
+		return s.RestartFederationLink(id, func() bool { return federation.Restart(c.Shovels, s.Vhost, id, takeOver) })
 	}); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/shovel"
@@ -35,10 +36,12 @@ type binder struct {
 	link          *link
 	control       shovel.Control
 	upstreamVhost string
+	local         bool // that vhost is in this cluster
 	queue         string
 
 	suffix  string           // of the internal exchange in use
 	bound   map[binding]bool // false for one to make again; nil until rebuild has succeeded
+	refused map[binding]bool // those of bound that the upstream's topic permissions forbid
 	due     []binding        // those that this round of checks has yet to make again
 	shared  bool             // the last check found another consumer
 	listing time.Duration    // how long the last call of wanted took
@@ -113,6 +116,9 @@ func (b *binder) alternate(ctx context.Context) error {
 	if !ok {
 		return errDeleted
 	}
+	if err := b.mark(ctx); err != nil { // another cluster may have taken over
+		return err
+	}
 	hasSource, errSource := b.exists(ctx, b.link.remote)
 	hasA, errA := b.exists(ctx, b.queue+suffixA)
 	hasB, errB := b.exists(ctx, b.queue+suffixB)
@@ -139,7 +145,8 @@ func (b *binder) exists(ctx context.Context, exchange string) (bool, error) {
 }
 
 func (b *binder) switchTo(ctx context.Context, suffix, other string, exists bool) error {
-	if b.suffix, b.bound, b.due = suffix, nil, nil; !exists {
+	b.suffix, b.bound, b.due, b.refused = suffix, nil, nil, map[binding]bool{}
+	if !exists {
 		if err := b.declareInternal(ctx); err != nil {
 			return err
 		}
@@ -188,28 +195,55 @@ func (b *binder) update(ctx context.Context, checking bool) error {
 		}
 		b.markDue()
 	}
-	method := func(k binding) *amqp091.ExchangeBind {
-		return &amqp091.ExchangeBind{Destination: b.queue + b.suffix, Source: b.link.remote, RoutingKey: k.key,
-			Arguments: amqp091.Table(k.arguments), NoWait: true}
-	}
-	var changes []amqp091.Method
+	var added, removed []binding
 	for k := range wanted {
 		if !b.bound[k] {
-			changes = append(changes, method(k))
+			added = append(added, k)
 		}
 	}
 	for k := range b.bound {
 		if !wanted[k] {
-			changes = append(changes, (*amqp091.ExchangeUnbind)(method(k)))
+			removed = append(removed, k)
 		}
 	}
-	for part := range slices.Chunk(changes, bindingsPerCall) {
-		if _, err := b.control.Do(ctx, append(part, b.probe())...); err != nil {
+	for part := range slices.Chunk(append(added, removed...), bindingsPerCall) {
+		if err := b.change(ctx, part, wanted); err != nil {
 			return err
 		}
 	}
 	b.bound = wanted
+	b.link.refused.Store(int64(len(b.refused)))
 	return nil
+}
+
+// change makes the bindings of a list that are wanted, and removes the others. It passes over those that
+// a topic permission forbids, because any application here could otherwise stop the link.
+func (b *binder) change(ctx context.Context, list []binding, wanted map[binding]bool) error {
+	var methods []amqp091.Method
+	for _, k := range list {
+		delete(b.refused, k)
+		m := &amqp091.ExchangeBind{Destination: b.queue + b.suffix, Source: b.link.remote, RoutingKey: k.key,
+			Arguments: amqp091.Table(k.arguments), NoWait: true}
+		if wanted[k] {
+			methods = append(methods, m)
+		} else {
+			methods = append(methods, (*amqp091.ExchangeUnbind)(m))
+		}
+	}
+	_, err := b.control.Do(ctx, append(methods, b.probe())...)
+	if shovel.Refusal(err) != amqp091.AccessRefused || !strings.Contains(err.Error(), "access to topic '") {
+		return err
+	}
+	if len(list) == 1 {
+		if wanted[list[0]] {
+			b.refused[list[0]] = true
+		}
+		return nil
+	}
+	if err := b.change(ctx, list[:len(list)/2], wanted); err != nil {
+		return err
+	}
+	return b.change(ctx, list[len(list)/2:], wanted)
 }
 
 // markDue marks the bindings that the current check makes again.

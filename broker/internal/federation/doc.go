@@ -4,5 +4,5 @@
 // shovel: package shovel connects it, moves its messages and runs its goroutines. This package declares
 // what a link needs on its upstream, keeps the bindings there current, and rewrites headers.
 //
-// Links store nothing. A new leader plans them again, and finds their messages on the upstreams.
+// Links store nothing here. A new leader plans them again, and finds their messages on the upstreams.
 package federation

@@ -45,7 +45,10 @@ func (l *link) queueArguments() amqp091.Table {
 
 func (l *link) attachExchange(ctx context.Context, c shovel.Control, u spec.URI) (*shovel.Attachment, error) {
 	l.attached.Store(true)
-	b := &binder{link: l, control: c, upstreamVhost: u.Vhost, queue: l.queueName(u.Vhost)}
+	b := &binder{link: l, control: c, upstreamVhost: u.Vhost, local: u.Local, queue: l.queueName(u.Vhost)}
+	if err := b.claim(ctx, l.takeOver.Swap(false)); err != nil {
+		return nil, err
+	}
 	refusal, err := ensureQueue(ctx, c, &amqp091.QueueDeclare{Queue: b.queue, Durable: true, Arguments: l.queueArguments()})
 	if err != nil {
 		return nil, err
@@ -53,7 +56,12 @@ func (l *link) attachExchange(ctx context.Context, c shovel.Control, u spec.URI)
 	if shovel.Refusal(refusal) == amqp091.PreconditionFailed {
 		l.warning.Store(new("the upstream's queue keeps its arguments until it is deleted there: " + refusal.Error()))
 	}
-	// A new link must not replace the bindings of another. Later, the consumer may be its own earlier one.
+	if !b.local {
+		if _, err := c.Do(ctx, &amqp091.QueueBind{Queue: b.queue, Exchange: b.marker()}); err != nil {
+			return nil, fmt.Errorf("bind queue %q: %w", b.queue, err)
+		}
+	}
+	// A new link must not join another of this cluster. Later, the consumer may be its own earlier one.
 	q, err := inspect(ctx, c, b.queue, !l.established.Load())
 	if err != nil {
 		return nil, err

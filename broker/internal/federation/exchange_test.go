@@ -2,6 +2,7 @@ package federation_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -197,6 +198,33 @@ func TestSitesWithOneNameAreReported(t *testing.T) {
 		down.awaitLinks("same cluster name")
 		twin.setUpstream("up", down)
 		twin.awaitLinks("has this cluster's name")
+	})
+}
+
+func TestRefusedTopicDoesNotStopOtherBindings(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down := w.site("up"), w.site("down")
+		permit := func(read string) {
+			up.api.Must("PUT", "/api/topic-permissions/v/"+webtest.Root, `{"exchange": "fed", "write": ".*", "read": "`+read+`"}`)
+		}
+		keys := numbers(100, 300)
+		for _, key := range append(numbers(0, 3), keys...) {
+			down.subscribe(key)
+		}
+		permit("...")
+		down.federate(up, `"expires": 3000`) // a check each second
+		down.awaitLinks("refuses 3 of")
+		down.Client("admin", down.Leader()).As(webtest.Root).Expect("GET", "/v1/problems", "", 200, "lacks bindings")
+		down.subscribe("4")
+		down.subscribe("new")
+		up.awaitBindings(append(keys, "new")...)
+		up.publish("fed", "new", "m")
+		down.expect("m")
+		down.awaitLinks("refuses 4 of")
+
+		permit(".*")
+		up.awaitBindings(slices.Sorted(slices.Values(append(keys, "0", "1", "2", "4", "new")))...)
+		down.Await("the end of the warning", func() bool { return !strings.Contains(string(down.list("federation-links")[0]), "refuses") })
 	})
 }
 

@@ -103,6 +103,11 @@ func (s site) withVhost(vhost string) *site {
 	return &s
 }
 
+// connect replaces the site's clients, after a node has ended.
+func (s *site) connect() {
+	s.api, s.ch = s.Client("admin", s.Leader()).As(webtest.Root), s.channel()
+}
+
 func (s *site) channel() *amqptest.Channel {
 	c := amqptest.On(s.t, s.Dial(s.Followers()[0].AMQPAddr()))
 	c.Open(amqptest.Options{Vhost: s.vhost, Response: "\x00" + webtest.Root + "\x00" + webtest.Password})

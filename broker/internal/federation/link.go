@@ -59,10 +59,13 @@ type link struct {
 	attached        atomic.Bool
 	established     atomic.Bool          // it, or its predecessor on this or another leader, may have used the queue
 	site            atomic.Pointer[site] // where it last connected
+	owner           atomic.Bool          // the current connection has found the queue to be this cluster's
+	takeOver        atomic.Bool          // the next connection may take the queue from another cluster
 	// removed is set once the link no longer needs its queue, to the remaining links that may share that.
 	removed        atomic.Pointer[[]*link]
 	useFanout      atomic.Bool // the upstream has refused the type x-federation-upstream
 	warning        atomic.Pointer[string]
+	refused        atomic.Int64 // the number of bindings that the upstream's topic permissions forbid
 	reportLeftover func(l *link, reason string)
 }
 

@@ -18,12 +18,14 @@ const removalTimeout = 10 * time.Second
 func (l *link) Detach(c shovel.Control, u spec.URI) {
 	l.attached.Store(false)
 	l.memory.resize(0)
-	others := l.removed.Load()
+	others, owner := l.removed.Load(), l.owner.Swap(false)
 	anyOther := func(test func(*site) bool) bool {
 		return slices.ContainsFunc(*others, func(other *link) bool { return test(other.site.Load()) })
 	}
 	switch {
 	case others == nil || !l.established.Load():
+	case !owner:
+		l.reportLeftover(l, "the queue may belong to another site")
 	case !soon(func() bool { return !anyOther(func(at *site) bool { return at == nil }) }):
 		l.reportLeftover(l, "another upstream, which has not connected yet, may be the same broker")
 	case anyOther(func(at *site) bool { return *at == *l.site.Load() }):

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/shovel"
@@ -31,7 +32,7 @@ func Statuses(r *shovel.Runner) ([]Status, error) {
 func Current(r *shovel.Runner) (list []Status) {
 	shovel.VisitManaged(r, func(d shovel.Driver, s shovel.Status) {
 		l := d.(*link)
-		list = append(list, Status{s, l.upstream, l.kind, l.local, l.remote, *cmp.Or(l.warning.Load(), new(""))})
+		list = append(list, Status{s, l.upstream, l.kind, l.local, l.remote, l.describeWarning()})
 	})
 	slices.SortFunc(list, func(a, b Status) int {
 		return cmp.Or(cmp.Compare(a.Vhost.Name, b.Vhost.Name), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Local, b.Local),
@@ -40,8 +41,26 @@ func Current(r *shovel.Runner) (list []Status) {
 	return list
 }
 
-// Restart reconnects a link, which keeps its queue on the upstream. It reports whether the link exists.
-func Restart(r *shovel.Runner, vhost fsm.VhostInfo, id string) bool {
+const refusedWarning = "the upstream refuses "
+
+// describeWarning returns the most serious warning, or "".
+func (l *link) describeWarning() string {
+	warning := *cmp.Or(l.warning.Load(), new(""))
+	if n := l.refused.Load(); n > 0 && warning != sharedWarning {
+		return fmt.Sprintf(refusedWarning+"%d of the bindings, which get no messages from it; "+
+			"see its log, and the topic permissions of the link's login", n)
+	}
+	return warning
+}
+
+// Restart reconnects a link, which keeps its queue on the upstream. With takeOver, its next connection
+// may take that queue from another cluster of the same name. It reports whether the link exists.
+func Restart(r *shovel.Runner, vhost fsm.VhostInfo, id string, takeOver bool) bool {
+	shovel.VisitManaged(r, func(d shovel.Driver, s shovel.Status) {
+		if s.Vhost == vhost && s.Name == id {
+			d.(*link).takeOver.Store(takeOver)
+		}
+	})
 	return shovel.RestartManaged(r, vhost, id)
 }
 
@@ -57,13 +76,15 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 		}
 		list = append(list, nodeinfo.Problem{Summary: summary, Advice: advice})
 	}
-	var down, shared, revoked []string
+	var down, shared, refused, revoked []string
 	for _, s := range Current(r) {
 		subject := fmt.Sprintf("a federation link of %s %.60q in vhost %.60q", s.Kind, s.Local, s.Vhost.Name)
 		if s.State != shovel.Running && s.Reason != "" {
 			down = append(down, subject+" is down")
 		} else if s.Warning == sharedWarning {
 			shared = append(shared, subject+" loses messages to another consumer of its queue")
+		} else if strings.HasPrefix(s.Warning, refusedWarning) {
+			refused = append(refused, subject+" lacks bindings that its upstream refuses")
 		} else if s.Revocation != "" {
 			revoked = append(revoked, subject+" keeps running: "+s.Revocation)
 		}
@@ -71,6 +92,7 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 	add(*cmp.Or(p.problems.Load(), new([]string)), "correct or narrow its federation policies")
 	add(down, "see the reason in /api/federation-links")
 	add(shared, "give each site its own cluster name")
+	add(refused, "delete those bindings, or widen the login's topic permissions on the upstream")
 	add(revoked, "delete the upstream or set it again, or use --revoked-shovels stop")
 	return list
 }

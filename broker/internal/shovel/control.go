@@ -33,6 +33,8 @@ func Refusal(err error) amqp091.Code {
 		return amqp091.NotFound
 	case local && hasCode(err, fsm.PreconditionFailed):
 		return amqp091.PreconditionFailed
+	case local && hasCode(err, fsm.AccessRefused):
+		return amqp091.AccessRefused
 	}
 	return serverCode(err)
 }

@@ -130,13 +130,21 @@ func (l *listLinks) Run(ctx context.Context, std Streams) error {
 type restartLink struct {
 	federationTarget
 	ID string `arg:"" help:"The link's ID, as warren federation links prints it."`
+
+	TakeOver bool `help:"Take the link's queue on the upstream from another cluster of the same name, which this one replaces."`
 }
 
 // Run restarts the link.
 func (r *restartLink) Run(ctx context.Context, std Streams) error {
 	path, link := adminapi.Path("federation-links", "vhost", r.Vhost, r.ID, "-", "restart"), fmt.Sprintf("link %q", r.ID)
+	if r.TakeOver {
+		path += "?take-over=true"
+	}
 	if err := r.call(ctx, std, http.MethodDelete, path, link, nil, nil); err != nil {
 		return err
+	}
+	if r.TakeOver {
+		return printLine(std.Out, "restarted %s; warren federation links shows whether it has taken over", link)
 	}
 	return printLine(std.Out, "restarted %s", link)
 }

@@ -35,6 +35,7 @@ func TestFederationCommands(t *testing.T) {
 	expectOutput(t, "federation links --down --json", 0, "[]\n")
 	expectOutput(t, "federation links --vhost v", 1, "no virtual host v")
 	expectOutput(t, "federation restart "+id, 0, "restarted link")
+	expectOutput(t, "federation restart --take-over "+id, 0, "whether it has taken over")
 	expectOutput(t, "federation restart none", 1, `no link "none" in virtual host /`)
 	expectOutput(t, "federation sets delete 2", 0, "deleted")
 	expectOutput(t, "federation upstreams delete 1", 0, "deleted")

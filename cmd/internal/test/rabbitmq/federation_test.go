@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,13 +32,24 @@ func newSite(t *testing.T, b *broker, vhost string) *site {
 }
 
 func (s *site) federate(up *site, members string) {
-	s.put(s.t, fmt.Sprintf(`{"value": {"uri": "amqp://guest:guest@%s/%s", "reconnect-delay": 1, %s}}`, up.amqp, up.vhost, members),
+	s.setUpstream("guest:guest", up, members)
+	s.awaitLink("running", "")
+}
+
+func (s *site) setUpstream(login string, up *site, members string) {
+	s.put(s.t, fmt.Sprintf(`{"value": {"uri": "amqp://%s@%s/%s", "reconnect-delay": 1, %s}}`, login, up.amqp, up.vhost, members),
 		"parameters", "federation-upstream", s.vhost, "up")
+}
+
+// awaitLink returns the ID of the only link, once it has a status, and a text in its reason or warning.
+func (s *site) awaitLink(status, text string) string {
+	var links []struct{ ID, Status, Reason, Warning string }
 	await(s.t, "the link of "+s.vhost, func() bool {
-		var links []struct{ Status string }
+		links = nil
 		must(s.t, s.api.Get(s.t.Context(), adminapi.Path("federation-links", s.vhost), &links))
-		return len(links) == 1 && links[0].Status == "running"
+		return len(links) == 1 && links[0].Status == status && strings.Contains(links[0].Reason+links[0].Warning, text)
 	})
+	return links[0].ID
 }
 
 func (s *site) awaitCount(n int, path ...string) {
@@ -86,19 +98,24 @@ func (s *site) receive(deliveries <-chan amqp.Delivery, first, end int) (keys []
 	return keys
 }
 
+func (b *broker) awaitFederation(t *testing.T) {
+	await(t, "the feature level of federation", func() bool {
+		return b.api.Do(t.Context(), http.MethodPut, adminapi.Path("parameters", "federation-upstream-set", "/", "s"), []byte(`{"value": []}`), nil) == nil
+	})
+}
+
 // testFederation runs its tests in sequence. When an upstream is set, RabbitMQ visits the links of all
 // vhosts, and answers 500 if one is being removed.
 func testFederation(t *testing.T, rabbit *broker) {
 	w := startWarren(t, 1).broker
-	await(t, "the feature level of federation", func() bool {
-		return w.api.Do(t.Context(), http.MethodPut, adminapi.Path("parameters", "federation-upstream-set", "/", "s"), []byte(`{"value": []}`), nil) == nil
-	})
+	w.awaitFederation(t)
 	for _, kind := range []string{"classic", "quorum"} {
 		t.Run("exchanges, "+kind, func(t *testing.T) { testRing(t, kind, rabbit, w, rabbit, w) })
 		t.Run("queues, "+kind, func(t *testing.T) {
 			testFederatedQueues(t, kind, newSite(t, rabbit, "federated-"+kind), newSite(t, w, "federated-"+kind))
 		})
 	}
+	t.Run("refusals", func(t *testing.T) { testLinkRefusals(t, rabbit, w) })
 	t.Run("migration of a site", func(t *testing.T) { testFederatedSite(t, rabbit) })
 }
 
@@ -139,6 +156,44 @@ func testRing(t *testing.T, kind string, brokers ...*broker) {
 		up := sites[(n+1)%len(sites)]
 		up.awaitCount(0, "queues", up.vhost)
 	}
+}
+
+// testLinkRefusals depends on the texts of RabbitMQ's refusals. Its login has only the documented permissions.
+func testLinkRefusals(t *testing.T, rabbit, w *broker) {
+	const vhost, login = "refusals", "link:secret"
+	second := startWarren(t, 1)
+	second.awaitFederation(t)
+	rabbit.put(t, `{}`, "vhosts", vhost)
+	rabbit.put(t, `{"password": "secret", "tags": ""}`, "users", "link")
+	rabbit.put(t, `{"configure": "^federation: ", "write": "^federation: ", "read": "^federation: |^fed$"}`, "permissions", vhost, "link")
+	rabbit.put(t, `{"exchange": "fed", "write": "", "read": "^open"}`, "topic-permissions", vhost, "link")
+	up := &site{rabbit, t, vhost, rabbit.channel(t, "guest", "guest", vhost)}
+	down, twin := newSite(t, w, vhost), newSite(t, second.broker, vhost)
+	for _, s := range []*site{up, down, twin} {
+		must(t, s.ch.ExchangeDeclare("fed", "topic", true, false, false, false, nil))
+	}
+	for _, s := range []*site{down, twin} {
+		s.put(t, `{"durable": true}`, "queues", vhost, "out")
+		must(t, s.ch.QueueBind("out", "open", "fed", false, nil))
+	}
+	must(t, down.ch.QueueBind("out", "closed", "fed", false, nil))
+	down.setUpstream(login, up, `"max-hops": 1`)
+	down.awaitLink("running", "refuses 1 of")
+	up.publish("fed", "open", 0, 10)
+	down.receive(down.consume("out"), 0, 10)
+
+	down.setUpstream("link:wrong", up, `"max-hops": 1`)
+	down.awaitLink("error", "")
+	up.publish("fed", "open", 10, 20)
+	twin.setUpstream(login, up, `"max-hops": 1`)
+	second.run(t, 0, "federation", "restart", "--take-over", "--vhost", vhost, twin.awaitLink("error", "take-over"))
+	twin.receive(twin.consume("out"), 10, 20)
+	down.setUpstream(login, up, `"max-hops": 1`)
+	down.awaitLink("error", "take-over")
+	for _, s := range []*site{down, twin} {
+		must(t, s.api.Do(t.Context(), http.MethodDelete, adminapi.Path("policies", vhost, "f"), nil, nil))
+	}
+	up.awaitCount(0, "queues", vhost)
 }
 
 func testFederatedQueues(t *testing.T, kind string, rabbit, warren *site) {
