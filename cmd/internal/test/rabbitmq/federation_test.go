@@ -158,7 +158,8 @@ func testRing(t *testing.T, kind string, brokers ...*broker) {
 	}
 }
 
-// testLinkRefusals depends on the texts of RabbitMQ's refusals. Its login has only the documented permissions.
+// testLinkRefusals depends on the texts of RabbitMQ's refusals. Its login has only the
+// documented permissions.
 func testLinkRefusals(t *testing.T, rabbit, w *broker) {
 	const vhost, login = "refusals", "link:secret"
 	second := startWarren(t, 1)
