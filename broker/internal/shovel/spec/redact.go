@@ -13,6 +13,9 @@ const hidden = "********"
 // secretName matches the URI parameters, known or not, whose values are hidden.
 var secretName = regexp.MustCompile(`(?i)pass|pwd|secret|token`)
 
+// missingAt matches a URI in which the password runs into the host.
+var missingAt = regexp.MustCompile(`^([^/]*://[^/?:@\[]+:)[^/?@]+(:\d+)`)
+
 // Redact returns a definition with every password replaced. A value that is not a JSON object
 // becomes null.
 func Redact(value string) string {
@@ -111,6 +114,8 @@ func splitPassword(uri string) (before, password, after string, found bool) {
 func redactURI(uri string) string {
 	if before, _, after, found := splitPassword(uri); found {
 		uri = before + hidden + after
+	} else {
+		uri = missingAt.ReplaceAllString(uri, "${1}"+hidden+"$2")
 	}
 	base, query, found := strings.Cut(uri, "?")
 	if !found {

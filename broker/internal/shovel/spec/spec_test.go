@@ -108,6 +108,7 @@ var refusals = []struct {
 	{`"src-uri":"amqp://u:secret%@127.0.0.1:42600"`, "percent-encode", false},
 	{`"src-uri":"amqp://u:1?secret@127.0.0.1:42600"`, "percent-encode", false},
 	{`"src-uri":"amqp:///u:secret@127.0.0.1:42600"`, "percent-encode", false},
+	{`"src-uri":"amqp://u:secret127.0.0.1:42600"`, "an @", false},
 	{`"src-uri":"amqp://u%00p:secret@127.0.0.1:42600"`, "NUL", false},
 	{`"src-uri":"amqp://u:secret@127.0.0.1:4260000"`, "port", false},
 	{`"src-uri":"amqp://u:********@127.0.0.1:42600"`, "placeholder", false},

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"net"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -88,9 +89,12 @@ func parseURI(text string, local bool) (URI, error) {
 	}
 	port = cmp.Or(p.Port(), port)
 	u.Address = net.JoinHostPort(cmp.Or(p.Hostname(), "localhost"), port)
+	_, notIP := netip.ParseAddr(p.Hostname())
 	switch n, err := strconv.ParseUint(port, 10, 16); {
 	case err != nil || n == 0:
 		return URI{}, errors.New("the port must be from 1 to 65535")
+	case !local && notIP != nil && strings.Contains(p.Hostname(), ":"): // listings would show the password
+		return URI{}, errors.New("the host contains a colon; put an @ between the password and the host")
 	case len(u.Vhost) > maxName:
 		return URI{}, fmt.Errorf("the vhost must have at most %d bytes", maxName)
 	case p.Fragment != "":
