@@ -29,6 +29,7 @@ func TestFederationCommands(t *testing.T) {
 	expectOutput(t, "federation sets set 2 1 typo", 0, `warning: there is no upstream "typo"`)
 	expectOutput(t, "federation sets set 2 1", 0, "set federation-upstream-set")
 	expectOutput(t, "federation sets list", 0, `[{"upstream":"1"}]`)
+	expectOutput(t, "set policy p ^amq.fanout$ federation-upstream-pattern=(", 0, "warning: federation-upstream-pattern has no effect")
 	expectOutput(t, "set policy p ^amq.fanout$ federation-upstream-set=2", 0, "set policy")
 	_, row, _ := strings.Cut(expectOutput(t, "federation links", 0, "exchange  amq.fanout  1"), "\n")
 	id, _, _ := strings.Cut(row, " ")

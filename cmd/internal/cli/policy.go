@@ -50,9 +50,7 @@ func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 			return err
 		}
 		warnAll(std.Err, append(fsm.PolicyWarnings(encoded), declared(ctx, ch, settings.table).PolicyWarnings(s.ApplyTo)...))
-		if key, _, _ := fsm.FederationKey(encoded); key != "" {
-			_ = printLine(std.Err, "warren: %s takes effect only if it selects an upstream; check with warren federation links", key)
-		}
+		noteFederationKey(std.Err, encoded)
 		noteIfPresent(std.Err, before, "the policy already has these settings")
 		return printLine(std.Out, "set policy %s", s.Name)
 	})
