@@ -1,4 +1,4 @@
-// Package amqp10 serves AMQP 1.0. Only package server can use it, and it may change in any release.
+// Package amqp10 serves AMQP 1.0. Only package server can use it.
 //
 // A connection is a frontend.Session, a session is a frontend.Channel, and a link on which the client
 // receives is a consumer whose delivery limit follows the link credit. Windows, handles and delivery

@@ -1,5 +1,5 @@
 // Package mqtt encodes and decodes the packets of MQTT 3.1, 3.1.1 and 5, in both directions. It is
-// exported for Warren's own use, and may change in any release.
+// exported for Warren's own use. Applications use client and broker/server.
 //
 // A [Reader] refuses what the standards forbid within one packet. Its caller checks the syntax of
 // filters, the values of topic aliases, and whether the peer may send the packet.

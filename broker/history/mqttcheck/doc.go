@@ -1,6 +1,6 @@
 // Package mqttcheck runs MQTT clients against a cluster under faults, and checks what they observe.
-// The simulation and chaos runs share it. It is exported for Warren's own use, and may change in any
-// release.
+// The simulation and chaos runs share it. It is exported for Warren's own use. Applications use
+// client and broker/server.
 //
 // Members have persistent sessions of version 3.1.1 or 5, and reconnect to the next node. They
 // publish to each other, to a shared subscription and to retained topics. Half of them also end their

@@ -1,7 +1,7 @@
 // Package mqtttest is a synchronous MQTT 5 client with which tests set up sessions and retained
 // messages. It answers no packet by itself.
 //
-// The package is exported for Warren's own use, and may change in any release.
+// The package is exported for Warren's own use. Applications use client and broker/server.
 package mqtttest
 
 import (

@@ -1,7 +1,7 @@
 // Package topic matches MQTT topics, and maps them to routing keys and queues. The state machine uses
 // it, so its results may change only with a feature level.
 //
-// The package is exported for Warren's own use, and may change in any release.
+// The package is exported for Warren's own use. Applications use client and broker/server.
 package topic
 
 import (

@@ -17,11 +17,6 @@ import (
 
 var update = flag.Bool("update", false, "rewrite added.txt")
 
-// unsupported lists the importable packages that are no part of the API, as their comments say. No
-// release has promised them.
-var unsupported = []string{"broker/amqp10", "protocol/amqp10", "broker/mqtt", "broker/history/mqttcheck",
-	"protocol/mqtt", "protocol/mqtt/mqtttest", "protocol/mqtt/topic"}
-
 func TestReleasedAPI(t *testing.T) {
 	current, released := describe(publicPackages(t)), readLines(t, "released.txt")
 	for _, line := range without(released, current) {
@@ -124,7 +119,7 @@ func publicPackages(t *testing.T) []*types.Package {
 	for line := range strings.Lines(string(output)) {
 		var name string
 		name, exportFile, _ = strings.Cut(strings.TrimSpace(line), " ")
-		if exportFile == "" || internal(name) || slices.Contains(unsupported, strings.TrimPrefix(name, module)) {
+		if exportFile == "" || internal(name) {
 			continue
 		}
 		p, err := loader.Import(name)

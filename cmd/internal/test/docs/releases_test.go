@@ -1,9 +1,13 @@
 package docs
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const upgradingPage = "docs/upgrading.md"
@@ -27,6 +31,21 @@ func TestOnlyUpgradingNamesLevelsAndReleases(t *testing.T) {
 		}
 		for _, m := range mention.FindAllStringSubmatch(link.ReplaceAllString(page, ""), -1) {
 			t.Errorf("%s names %q, which belongs in %s", name, m[1], upgradingPage)
+		}
+	}
+}
+
+// The rollback procedure takes its feature level from the table of versions.
+func TestUpgradingListsThisVersionAndItsLevels(t *testing.T) {
+	page := readFiles(t, ".md")[upgradingPage]
+	lastRow := fmt.Sprintf(`\n\| %s \| \w+ \| %d \|\n\n`, regexp.QuoteMeta(server.Version()), fsm.MaxFeatureLevel())
+	if !regexp.MustCompile(lastRow).MatchString(page) {
+		t.Errorf("the table of versions in %s does not end with version %s and level %d",
+			upgradingPage, server.Version(), fsm.MaxFeatureLevel())
+	}
+	for level := range fsm.MaxFeatureLevel() {
+		if !strings.Contains(page, fmt.Sprintf("\n| %d | ", level+1)) {
+			t.Errorf("the table of feature levels in %s lacks level %d", upgradingPage, level+1)
 		}
 	}
 }
