@@ -13,6 +13,7 @@ import (
 type applyContext struct {
 	decoder command.Decoder // the unread part of the entry; a local variable would be allocated
 	bodies  *msgstore.Entries
+	clock   int64 // Header.Clock
 
 	command         int    // index of the current command
 	position        uint64 // messages published so far in this entry; the second half of a Message.ID
@@ -58,7 +59,7 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 	if start.Failed() {
 		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
-	s.index, s.term, s.entry = index, term, applyContext{bodies: bodies}
+	s.index, s.term, s.entry = index, term, applyContext{bodies: bodies, clock: h.Clock}
 	results := slices.Grow(buf[:0], int(h.Count))[:h.Count]
 	if h.Term != term { // the batch was built in a different term than it was logged in (rule 1)
 		for i := range results {
@@ -67,7 +68,7 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 		ring.put(index, s.hash())
 		return h, results, nil
 	}
-	s.clock = max(s.clock, h.Clock)
+	s.advanceClock(h.Clock)
 	s.producers.DropIdle(s.clock)
 	s.expireDedupEntries()
 	d := &s.entry.decoder
@@ -115,7 +116,7 @@ func (s *state) applyNext(d *command.Decoder, ring *hashRing) (Result, error) {
 		}
 		return s.applySettle(&s.settle), nil
 	default:
-		if op != OpSteps && op != OpMark && op != OpClaim { // these consist of numbers
+		if op != OpSteps && op != OpMark && op != OpMarkRuns && op != OpClaim { // these consist of numbers
 			s.entry.bodies.Retain()
 		}
 		c, err := d.Command(op)
@@ -220,6 +221,12 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyDropUpload(c)
 	case *Mark:
 		return s.applyMark(c)
+	case *MarkRuns:
+		s.applyMarkRuns(c)
+	case *ClockOffset:
+		if s.entry.clock == s.clock { // otherwise it describes the clock from before a restore
+			s.realTime.Set(s.clock, c.Offset, c.Min, c.Max, c.First)
+		}
 	case *PutLimit:
 		return s.applyPutLimit(c)
 	case *PutPolicy:

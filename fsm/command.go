@@ -46,6 +46,8 @@ type (
 	BodyPart              = command.BodyPart
 	DropUpload            = command.DropUpload
 	Mark                  = command.Mark
+	MarkRuns              = command.MarkRuns
+	ClockOffset           = command.ClockOffset
 	Audit                 = command.Audit
 	MemberBoots           = command.MemberBoots
 	FoundCluster          = command.FoundCluster
@@ -140,6 +142,8 @@ const (
 	OpBodyPart              = command.OpBodyPart
 	OpDropUpload            = command.OpDropUpload
 	OpMark                  = command.OpMark
+	OpMarkRuns              = command.OpMarkRuns
+	OpClockOffset           = command.OpClockOffset
 	OpAudit                 = command.OpAudit
 	OpMemberBoots           = command.OpMemberBoots
 	OpFoundCluster          = command.OpFoundCluster

@@ -59,7 +59,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		return incompleteUpload(p)
 	}
 	body := s.bodyOf(p)
-	d := newDeath(q, Reason(reason), c, s.clock)
+	d := newDeath(q, Reason(reason), c, s.realNow())
 	e, queues, stays := s.routeDeadLetter(q, d, uint64(len(body)))
 	if stays.Code != OK {
 		return stays
@@ -187,7 +187,7 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 		RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
 	var stays Result
 	if r := s.router.withinLimit(q.vhost, func() {
-		_, _, stays = s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.clock), uint64(len(msg.Body)))
+		_, _, stays = s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.realNow()), uint64(len(msg.Body)))
 	}); r.Code != OK {
 		return r
 	}

@@ -27,7 +27,7 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	return numbers
 }
 
-// ReadDelayed returns the messages of a delay queue that are due at batch clock now, earliest
+// ReadDelayed returns the messages of a delay queue that are due at cluster clock now, earliest
 // first. It stops at count messages or the given bytes of bodies, but returns at least one message
 // if there is one. Properties are as published, including BCC, and Expires holds the due time.
 // Errors are the same as for Read.

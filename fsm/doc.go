@@ -46,7 +46,7 @@
 // snapshots, hashing and repair. A queue per delay would be unbounded, and timers would not survive
 // a failover. Apply reads no files, so it could not find one exchange's messages in a shared queue.
 // For the same reason the command that releases a message carries its body, which is therefore
-// logged twice. Apply checks the due time against the batch clock.
+// logged twice. Apply checks the due time against the cluster clock.
 //
 // Each such queue has a heap of due times (16 bytes per message), and each vhost a heap of those
 // queues. A message that waits for a retry instead keeps its position, and its due time is stored

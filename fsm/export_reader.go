@@ -124,7 +124,7 @@ func OpenExport(r io.Reader) (*ExportReader, error) {
 }
 
 func summarize(i *image, queues []store.Queue) ExportSummary {
-	s := ExportSummary{Index: i.Index, Term: i.Term, Clock: i.Clock, Cluster: i.Cluster,
+	s := ExportSummary{Index: i.Index, Term: i.Term, Clock: i.Clock + i.v17.RealTime.Offset(i.Clock), Cluster: i.Cluster,
 		FeatureLevel: i.v3.FeatureLevel, Hash: i.Hash, Vhosts: len(i.Vhosts), Exchanges: len(i.Exchanges),
 		Bindings: len(i.Bindings), Policies: len(i.Policies), Users: len(i.v4.Users), Parameters: len(i.v5.Parameters),
 		MQTTSessions: len(i.v15.Sessions), RetainedMessages: len(i.v15.Retained)}

@@ -38,6 +38,7 @@ var featureLevels = []featureLevel{
 	12: {imageVersion: 14, hashVersion: 15},
 	13: {imageVersion: 15, hashVersion: 16},
 	14: {imageVersion: 16, hashVersion: 17},
+	15: {imageVersion: 17, hashVersion: 18},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
@@ -49,6 +50,12 @@ const LevelAMQP10 = 12
 
 // LevelMQTT is the level from which nodes serve MQTT.
 const LevelMQTT = 13
+
+// LevelClockOffset is the level from which the cluster clock may differ from real time: see ClockOffset.
+const LevelClockOffset = 15
+
+// LevelMarkRuns is the level from which a leader can withdraw delivery marks: see MarkRuns.
+const LevelMarkRuns = 15
 
 // Changes to the meaning of existing commands, and the level at which each takes effect.
 const (

@@ -39,13 +39,20 @@ func (q *queue) fixedDigest() uint64 {
 // digest hashes a queue and its messages in constant time.
 func (q *queue) digest() uint64 { return q.messages.Digest(q.digestWithoutMessages()) }
 
+// rehash updates the queue's hash, and returns the change.
+func (q *queue) rehash() uint64 {
+	before := q.hash
+	q.hash = q.digest()
+	return q.hash - before
+}
+
 func (q *queue) digestWithoutMessages() uint64 {
 	h := digest.Bools(q.fixed, q.hadConsumer, q.inUse, q.draining)
 	h = digest.Mix(digest.Mix(digest.Mix(h, q.mark), q.redeliveryMark), uint64(q.unusedSince))
 	if q.pendingClaims != 0 {
 		h = digest.Mix(h, q.pendingClaims)
 	}
-	return h
+	return q.marks.Mix(h)
 }
 
 // hash returns the state hash: a hash of the global fields plus the sum of all objects' hashes.
@@ -77,7 +84,7 @@ func (s *state) hash() uint64 {
 	if s.featureLevel >= LevelStreams {
 		h = digest.Mix(h, s.trimmed)
 	}
-	return h + s.objectSum()
+	return h + s.realTime.Sum() + s.objectSum()
 }
 
 // objectSum returns the sum of all objects' hashes.

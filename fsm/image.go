@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/keyed"
+	"github.com/warrenmq/warren/fsm/internal/marks"
 	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/producer"
 	"github.com/warrenmq/warren/fsm/internal/retained"
@@ -57,6 +58,7 @@ type image struct {
 	v14 sectionV14 // and for version 14; versions 12 and 13 add none
 	v15 sectionV15 // and for version 15
 	v16 sectionV16
+	v17 sectionV17
 }
 
 type bootImage struct {
@@ -200,6 +202,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	i.v10, i.v11.Matches = s.sectionV10(), s.matchesImages()
 	i.v11.Limits = s.limitImages()
 	i.v11.Shovels, i.v16.Upstreams = s.shovels.images()
+	i.v17.RealTime = s.realTime
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}
@@ -254,6 +257,9 @@ func (v *stateView) complete() *image {
 	i.Queues = make([]queueImage, len(v.queues))
 	for n := range v.queues {
 		i.Queues[n] = v.queues[n].image()
+		if set := v.queues[n].marks; set != nil {
+			i.v17.Marks = append(i.v17.Marks, set.Image(i.Queues[n].Number))
+		}
 	}
 	i.Bindings = make([]bindingImage, 0, v.bindings.Len())
 	for b := range v.bindings.All {
@@ -284,6 +290,7 @@ func (i *image) sort() {
 		}
 		return cmp.Or(strings.Compare(a.Key, b.Key), bytes.Compare(a.Arguments, b.Arguments))
 	})
+	slices.SortFunc(i.v17.Marks, func(a, b marks.Image) int { return cmp.Compare(a.Queue, b.Queue) })
 	slices.SortFunc(i.Windows, func(a, b windowImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Uploads, func(a, b uploadImage) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/warrenmq/warren/fsm/internal/marks"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/pieces"
 )
@@ -19,12 +20,13 @@ type queueView struct {
 	unusedSince                         int64
 	hadConsumer, inUse, draining        bool
 	arrivals                            msgstore.Arrivals
+	marks                               *marks.Set
 }
 
 func (q *queue) view() queueView {
 	return queueView{fixed: q, mark: q.mark, redeliveryMark: q.redeliveryMark, pendingClaims: q.pendingClaims,
 		unusedSince: q.unusedSince, hadConsumer: q.hadConsumer, inUse: q.inUse, draining: q.draining,
-		arrivals: q.messages.Arrivals()}
+		arrivals: q.messages.Arrivals(), marks: q.marks}
 }
 
 func (v *queueView) image() queueImage {

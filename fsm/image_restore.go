@@ -23,6 +23,9 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	s.featureLevel, s.strategyExempt = i.v3.FeatureLevel, i.v3.StrategyExempt
 	s.lastNumber, s.producers.LastStamp = i.LastNumber, i.LastStamp
 	s.cursor = dropCursor{i.Cursor[0], i.Cursor[1]}
+	if s.realTime = i.v17.RealTime; !s.realTime.Load(s.clock) {
+		return fmt.Errorf("%w: the clock offsets are invalid", store.ErrManifest)
+	}
 	for at, n := range s.counters.all() {
 		if at < len(i.Counters) {
 			*n = i.Counters[at]
@@ -78,6 +81,10 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 			autoDelete: e.AutoDelete, internal: e.Internal, arguments: e.Arguments}
 		s.insertExchange(exchanges[e.Number])
 	}
+	marks, err := i.loadMarks()
+	if err != nil {
+		return err
+	}
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]
 		if v == nil {
@@ -93,7 +100,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 			exclusive: q.Exclusive, autoDelete: q.AutoDelete,
 			arguments: q.Arguments, owner: Session{Term: q.OwnerTerm, Number: q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
 			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince,
-			pendingClaims: q.Awaited, draining: q.Lingers, messages: *m})
+			pendingClaims: q.Awaited, draining: q.Lingers, marks: marks[q.Number], messages: *m})
 	}
 	for _, b := range i.Bindings {
 		object := &binding{source: exchanges[b.Source], queue: s.queues[b.Destination],

@@ -6,6 +6,8 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/warrenmq/warren/fsm/internal/marks"
+	"github.com/warrenmq/warren/fsm/internal/realtime"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -44,6 +46,15 @@ type sectionV16 struct {
 	Upstreams shovelImages
 }
 
+// sectionV17 is the state that image version 17 adds.
+type sectionV17 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	RealTime realtime.Table
+	Marks    []marks.Image
+}
+
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
@@ -80,7 +91,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v15); err != nil || version < 16 {
 		return err
 	}
-	return code(&i.v16)
+	if err := code(&i.v16); err != nil || version < 17 {
+		return err
+	}
+	return code(&i.v17)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

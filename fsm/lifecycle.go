@@ -55,12 +55,12 @@ func (s *state) beginLeadership(leader string, cold bool, boots []MemberBoot) {
 func (s *state) resetQueues(cold bool) {
 	for _, q := range s.queues {
 		// Touching a queue also prunes its deduplication window, which is replicated state.
-		if !cold && !q.inUse && q.pendingClaims == 0 && q.window == nil &&
+		if !cold && !q.inUse && q.pendingClaims == 0 && q.window == nil && q.marks == nil &&
 			q.mark == q.redeliveryMark && q.mark <= q.messages.Last() {
 			continue
 		}
 		q.redeliveryMark = min(q.mark, q.messages.Last())
-		q.mark = q.redeliveryMark
+		q.mark, q.marks = q.redeliveryMark, q.marks.EndTerm(&q.messages)
 		if q.inUse || cold { // time during which the cluster was down does not count towards x-expires
 			q.inUse, q.unusedSince = false, s.clock
 		}

@@ -21,6 +21,7 @@ type Applied struct {
 	Index     uint64
 	Term      uint64 // term of the entry
 	Number    uint64 // Header.Number, or 0 if the batch was built in another term (rule 1)
+	Clock     int64  // Header.Clock, or 0 if the state's clock has another value
 	Results   []Result
 	Steps     []Step   // the sessions' operations among Results; see Steps
 	Grown     []uint64 // queues that received messages, without duplicates
@@ -229,6 +230,9 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,
 		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events(),
 		Churn: s.churn.since(churn), Deaths: e.deaths, Displaced: e.displaced, Restored: e.restored}
+	if h.Term == term && h.Clock == s.clock {
+		applied.Clock = h.Clock
+	}
 	m.mu.Unlock()
 	if err == nil && m.options.Observer != nil && !m.options.Observer.Applied(applied) {
 		m.Recycle(results)

@@ -33,9 +33,7 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
 		listed, next, loads = list(q, into)
 		forMQTT = strings.HasPrefix(q.name, mqtt.QueuePrefix)
-		for i := len(into); i < len(listed); i++ {
-			listed[i].Redelivered = listed[i].Redelivered || listed[i].Sequence <= q.redeliveryMark
-		}
+		q.flagRedelivered(listed[len(into):])
 		return loads
 	})
 	if err != nil {
@@ -149,11 +147,11 @@ type Kept struct {
 func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kept, next uint64, err error) {
 	var messages []Message
 	var statuses []msgstore.Status
-	var redeliveryMark uint64
 	var levels priorities
 	err = m.listAndLoad(number, &messages, func(q *queue) (loads []msgstore.PendingRead) {
-		redeliveryMark, levels = q.redeliveryMark, q.rules.priorities
+		levels = q.rules.priorities
 		messages, statuses, next, loads = q.messages.ListStored(from, to, count, max(bytes, 1))
+		q.flagRedelivered(messages)
 		return loads
 	})
 	if err != nil {
@@ -162,7 +160,6 @@ func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kep
 	out = make([]Kept, len(messages))
 	for i, msg := range messages {
 		status := statuses[i]
-		msg.Redelivered = msg.Redelivered || msg.Sequence <= redeliveryMark
 		out[i] = Kept{Message: Message(msg), Dying: status.Dying, Reason: Reason(status.Reason), Claimed: status.Claimed,
 			Deferred: status.Deferred, Priority: levels.level(status.LevelCode)}
 	}

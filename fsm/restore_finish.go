@@ -130,6 +130,9 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v16.Upstreams {
 		i.v16.Upstreams[n].Vhost += base
 	}
+	for n := range i.v17.Marks {
+		i.v17.Marks[n].Queue += base
+	}
 	i.v4.LastUser += userBase
 	for n := range i.v4.Users {
 		i.v4.Users[n].Number += userBase
@@ -144,7 +147,8 @@ func (i *image) keepCluster(target *image) {
 	// Later messages get higher IDs than any message of either cluster.
 	lastID := max(i.Index+i.v6.IDOffset, target.Index+target.v6.IDOffset)
 	i.v6.IDOffset = lastID + 1 - target.Index
-	i.Index, i.Term, i.Clock = target.Index, target.Term, max(i.Clock, target.Clock)
+	i.Index, i.Term = target.Index, target.Term
+	i.resumeClock(target)
 	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
 	i.Cursor, i.Uploads, i.v7 = [2]uint64{}, nil, sectionV7{}
 	i.v5.Parameters = append(i.v5.Parameters, target.v5.Parameters...) // at most the load record

@@ -7,10 +7,12 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/footprint"
 	"github.com/warrenmq/warren/fsm/internal/hops"
+	"github.com/warrenmq/warren/fsm/internal/marks"
 	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/pattern"
 	"github.com/warrenmq/warren/fsm/internal/producer"
+	"github.com/warrenmq/warren/fsm/internal/realtime"
 	"github.com/warrenmq/warren/fsm/internal/retained"
 	"github.com/warrenmq/warren/fsm/internal/route"
 )
@@ -19,8 +21,9 @@ import (
 // covered by the state hash and by snapshots, except those marked as derived or scratch. Machine.mu
 // guards the state.
 type state struct {
-	index, term uint64       // the last applied entry
-	clock       int64        // replicated time in Unix ms; never decreases (rule 14)
+	index, term uint64 // the last applied entry
+	clock       int64  // the cluster clock in ms; only a restore turns it back (rule 14)
+	realTime    realtime.Table
 	cluster     string       // cluster ID; empty before FoundCluster
 	leader      string       // the leader named by the last LeaderStarted or LeaderResumed
 	boots       []MemberBoot // members' boot IDs in recording order, one per server, at most maxBoots
@@ -202,9 +205,10 @@ type queue struct {
 	exclusive      bool
 	autoDelete     bool
 	arguments      []byte
-	owner          Session // set only for an exclusive queue
-	mark           uint64  // highest sequence that the leader may deliver in this term (rule 11)
-	redeliveryMark uint64  // messages up to this sequence may have been delivered in an earlier term
+	owner          Session    // set only for an exclusive queue
+	mark           uint64     // highest sequence that the leader may deliver in this term (rule 11)
+	redeliveryMark uint64     // messages up to this sequence may have been delivered in an earlier term
+	marks          *marks.Set // takes the place of both from LevelMarkRuns on
 	hadConsumer    bool
 	inUse          bool
 	unusedSince    int64  // time of the last use in Unix ms; 0 while in use
@@ -365,9 +369,7 @@ func (s *state) count(q *queue, messages, bytes uint64) {
 
 // updateTotals refreshes q's contribution to the state hash, the totals and the expiry index.
 func (s *state) updateTotals(q *queue) {
-	hash := q.digest()
-	s.sum += hash - q.hash
-	q.hash = hash
+	s.sum += q.rehash()
 	s.count(q, q.messages.Len(), q.messages.Bytes())
 	if q.timed != (q.messages.MayExpire() && !q.draining) {
 		if q.timed = !q.timed; q.timed {

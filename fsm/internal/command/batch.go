@@ -10,7 +10,7 @@ type Header struct {
 	Version uint8  // entry format version
 	Term    uint64 // term in which the batch was built; must match the entry's term (rule 1)
 	Number  uint64 // position among the term's batches, from 1; identifies the proposal
-	Clock   int64  // the leader's time when it built the batch, in Unix ms (rule 14)
+	Clock   int64  // the cluster clock in ms when the batch was built, or 0 if not known yet (rule 14)
 	Count   uint32 // number of commands that follow
 }
 

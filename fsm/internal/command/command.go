@@ -71,6 +71,8 @@ func Size(c Command) int {
 		return fixed + 20*len(c.Runs)
 	case Claim:
 		return fixed + 20*len(c.Runs)
+	case *MarkRuns:
+		return fixed + 20*(len(c.Add)+len(c.Remove))
 	case *Steps:
 		return fixed + maxStepBytes*len(c.List)
 	case Steps:

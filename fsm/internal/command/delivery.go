@@ -96,6 +96,24 @@ func decodeMark(d *Decoder) Command {
 	return &Mark{Queue: d.Uint(), Upto: d.Uint()}
 }
 
+// MarkRuns is a Mark for chosen messages. It withdraws this term's marks from Remove, which must not
+// contain an unacknowledged delivery, and then marks Add, which may contain future messages.
+type MarkRuns struct {
+	Queue       uint64
+	Add, Remove []Run
+}
+
+func (MarkRuns) opcode() Opcode { return OpMarkRuns }
+
+func (c MarkRuns) appendTo(b []byte) []byte {
+	return appendRuns(appendRuns(wire.AppendUint(wire.AppendArray(b, 3), c.Queue), c.Add), c.Remove)
+}
+
+func decodeMarkRuns(d *Decoder) Command {
+	d.ExpectArray(3)
+	return &MarkRuns{Queue: d.Uint(), Add: d.runs(nil), Remove: d.runs(nil)}
+}
+
 // Annotate adds Fields, a field table without its length prefix, to the headers of one queue's copy
 // of a message. It ignores names that lack the prefix "x-" or that the broker interprets. It has no
 // effect on a stream, or unless the message is live and still has the given DeliveryCount. Beyond a

@@ -81,6 +81,8 @@ const (
 	OpDeleteMQTTSession     Opcode = 108
 	OpDeleteRetained        Opcode = 109
 	OpPutUpstream           Opcode = 110
+	OpMarkRuns              Opcode = 111
+	OpClockOffset           Opcode = 112
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -171,6 +173,8 @@ func init() {
 		OpDeleteMQTTSession:     {level: 13, decode: decodeDeleteMQTTSession},
 		OpDeleteRetained:        {level: 13, decode: decodeDeleteRetained},
 		OpPutUpstream:           {level: 14, decode: decodePutUpstream},
+		OpMarkRuns:              {level: 15, decode: decodeMarkRuns},
+		OpClockOffset:           {level: 15, decode: decodeClockOffset},
 	}
 }
 

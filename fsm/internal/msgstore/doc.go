@@ -3,7 +3,7 @@
 // A [Queue] holds one queue's messages by sequence number, together with their priorities, claims,
 // expiry times and retry delays. It knows nothing about routing, policies or commands; package fsm
 // decides what happens to a message and calls the methods here. A message is live while consumers
-// can receive it, and dying from its death until it has been dead-lettered. Times are batch clock
+// can receive it, and dying from its death until it has been dead-lettered. Times are cluster clock
 // values in Unix ms that the caller passes in, so the same calls give the same [Queue.Digest] on
 // every node. Where contents and index are kept differs between nodes and never affects the digest.
 //

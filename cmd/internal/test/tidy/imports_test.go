@@ -52,6 +52,8 @@ var allowedImports = map[string][]string{
 	"fsm/internal/command":    {"fsm/internal/msgstore", "fsm/internal/wire"},
 	"fsm/internal/death":      {"fsm/internal/table"},
 	"fsm/internal/pieces":     {},
+	"fsm/internal/marks":      {"fsm/internal/digest", "fsm/internal/msgstore"},
+	"fsm/internal/realtime":   {"fsm/internal/digest"},
 	"fsm/internal/producer":   {"fsm/internal/cowlist", "fsm/internal/digest"},
 	"fsm/internal/route":      {"fsm/internal/table"},
 	"fsm/internal/cowlist":    {},
@@ -178,7 +180,7 @@ var allowedImports = map[string][]string{
 	"broker/internal/members":   {traffic, "cluster", "protocol/native"},
 	"broker/internal/quota":     {failure, "broker/internal/flow", "fsm"},
 	"broker/internal/redrive":   {"fsm", "protocol/amqp091"},
-	"broker/internal/term":      {auth, "broker/internal/members", proposer, "cluster", "fsm"},
+	"broker/internal/term":      {auth, "broker/internal/members", "broker/internal/nodeinfo", proposer, "cluster", "fsm"},
 	"broker/internal/unacked":   {dispatch},
 	"broker/internal/metering": {
 		"broker/internal/redrive",
@@ -258,7 +260,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
-		"broker/internal/federation", auth + "/ldap",
+		"broker/internal/term", "broker/internal/federation", auth + "/ldap",
 		"broker/mqtt",
 		frontend,
 		"broker/amqp10",

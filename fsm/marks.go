@@ -1,0 +1,65 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/fsm/internal/marks"
+	"github.com/warrenmq/warren/fsm/store"
+)
+
+func (s *state) applyMarkRuns(c *MarkRuns) {
+	q := s.queues[c.Queue]
+	if q == nil || q.stream != nil {
+		return
+	}
+	if q.mark > q.redeliveryMark { // the feature level has risen during this term
+		q.marks = q.marks.Update([]Run{{From: q.redeliveryMark + 1, To: q.mark}}, nil, &q.messages)
+		q.mark = q.redeliveryMark
+	}
+	q.marks = q.marks.Update(c.Add, c.Remove, &q.messages)
+	s.sum += q.rehash() // marks change no total or deadline
+}
+
+// flagRedelivered flags the messages that an earlier leader may have delivered.
+func (q *queue) flagRedelivered(list []Message) {
+	for i := range list {
+		m := &list[i]
+		m.Redelivered = m.Redelivered || m.Sequence <= q.redeliveryMark || q.marks.Redelivered(m.Sequence)
+	}
+}
+
+// Upcoming returns up to limit live messages of a queue in delivery order, their number, and the
+// queue's last sequence. from gives the sequence at which each priority level starts, and must not
+// call the Machine.
+func (m *Machine) Upcoming(number uint64, from func(code uint8) uint64, limit int) (runs []Run, n int, last uint64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q := m.state.queues[number]
+	if q == nil {
+		return nil, 0, 0
+	}
+	var codes [256]uint8
+	for _, code := range q.messages.LevelCodes(q.rules.defaultLevel, codes[:0]) {
+		for at, ok := q.messages.NextInLevel(code, from(code)); ok && n < limit; at, ok = q.messages.NextInLevel(code, at+1) {
+			if n++; n > 1 && runs[len(runs)-1].To+1 == at {
+				runs[len(runs)-1].To = at
+			} else {
+				runs = append(runs, Run{From: at, To: at})
+			}
+		}
+	}
+	return runs, n, q.messages.Last()
+}
+
+// loadMarks returns the marks of the image's queues by number.
+func (i *image) loadMarks() (map[uint64]*marks.Set, error) {
+	sets := make(map[uint64]*marks.Set, len(i.v17.Marks))
+	for _, m := range i.v17.Marks {
+		set, ok := m.Load()
+		if !ok {
+			return nil, fmt.Errorf("%w: queue %d has invalid delivery marks", store.ErrManifest, m.Queue)
+		}
+		sets[m.Queue] = set
+	}
+	return sets, nil
+}
