@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/broker/internal/repair"
+	"github.com/warrenmq/warren/broker/internal/term"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/connlimit"
 	"github.com/warrenmq/warren/cluster/ratelog"
@@ -108,12 +109,13 @@ type Config struct {
 // the Broker first, then the machine and the node, then call Attach and Run. Safe for concurrent
 // use.
 type Broker struct {
-	config   Config
-	log      *slog.Logger
-	clock    proposer.Clock
-	stats    counters
-	flow     *flow.Controller
-	repairer *repair.Repairer
+	config     Config
+	log        *slog.Logger
+	clock      proposer.Clock
+	wallClocks term.WallClocks
+	stats      counters
+	flow       *flow.Controller
+	repairer   *repair.Repairer
 
 	sockets       atomic.Int64       // open client sockets
 	socketShares  *fairshare.Counter // of the sockets whose clients have logged in
@@ -207,6 +209,8 @@ func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	if pool := b.outgoing.Large; pool != nil {
 		pool.VhostOf = largebody.VhostOfQueue(machine)
 	}
+	b.clock.Attach(machine.FeatureLevel)
+	b.wallClocks.Attach(node, &b.clock)
 	b.control.attach(node, machine)
 	b.repairer.Attach(node, machine)
 	b.flow.SetHoldings(b.holdings)
@@ -218,7 +222,7 @@ var errReplaced = errors.New("the replicated state was replaced while this node 
 // Applied implements fsm.Observer. It reports whether the broker kept the entry's results for
 // waiting callers. It may be called before Attach.
 func (b *Broker) Applied(a fsm.Applied) (kept bool) {
-	b.clock.NoteApplied()
+	b.clock.NoteApplied(a.Term, a.Clock)
 	b.stats.totals.CountEntry(&a)
 	auth.NoteApplied(b.control.users, &a)
 	if a.Suspect != nil {
@@ -351,20 +355,6 @@ func (b *Broker) Where() Where {
 		w.Leader = cluster.Addresses{}
 	}
 	return w
-}
-
-// HandOver transfers leadership to another node if this node is the leader. Entries in flight are
-// applied first. Later commands are refused as not written, so clients resend them to the new
-// leader.
-func (b *Broker) HandOver(ctx context.Context) error {
-	if !b.node.Leadership().Local || len(b.node.Voters()) < 2 {
-		return nil
-	}
-	if l := b.current.Load(); l != nil {
-		l.proposer.Pause(ctx)
-		defer l.proposer.Resume()
-	}
-	return b.node.TransferLeadership(ctx)
 }
 
 // Remove permanently removes the member with the given node ID from the cluster. It fails with

@@ -31,7 +31,7 @@ func (i *Inspection) Stream(q *QueueRow) (s StreamState, ok bool) {
 		StoredBytes: info.StoredBytes, MaxAge: time.Duration(info.MaxAge) * time.Millisecond,
 		MaxBytes: info.MaxBytes, Cursors: info.Cursors}
 	if info.Messages > 0 {
-		s.First, s.Last = time.UnixMilli(info.FirstTime), time.UnixMilli(info.LastTime)
+		s.First, s.Last = time.UnixMilli(i.machine.RealTime(info.FirstTime)), time.UnixMilli(i.machine.RealTime(info.LastTime))
 	}
 	if info.Cursors > 0 {
 		for _, c := range i.machine.Cursors(q.Number) {

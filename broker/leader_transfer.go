@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // handOverNode is a Node that can choose its successor.
@@ -41,12 +44,51 @@ func (b *Broker) TransferLeaderAs(ctx context.Context, id *auth.Identity, client
 		return result, errors.New("this node cannot choose its successor")
 	}
 	ctx = cluster.WithTransferReason(ctx, "requested by an operator at "+client.Peer)
-	now, err := node.HandOverTo(ctx, nodeID, func() func() {
-		l.proposer.Pause(ctx)
-		return l.proposer.Resume
-	})
+	now, err := node.HandOverTo(ctx, nodeID, func() func() { return l.pause(ctx) })
 	if err != nil {
 		return result, err
 	}
 	return LeaderTransfer{Leader: now.Leader.NodeID, Previous: b.node.Self().NodeID, Term: now.Term}, nil
+}
+
+// HandOver transfers leadership to another node if this node is the leader. Entries in flight are
+// applied first. Later commands are refused as not written, so clients resend them to the new
+// leader. The only voter remains the leader, and writes what its next start needs.
+func (b *Broker) HandOver(ctx context.Context) error {
+	if !b.node.Leadership().Local {
+		return nil
+	}
+	if l := b.current.Load(); l != nil {
+		defer l.pause(ctx)()
+	}
+	if len(b.node.Voters()) < 2 {
+		return nil
+	}
+	return b.node.TransferLeadership(ctx)
+}
+
+// deliveryFlushTimeout is how long a transfer waits for deliveries to reach a node that is slow or down.
+const deliveryFlushTimeout = 500 * time.Millisecond
+
+// pause stops first deliveries and proposals until resume is called. The next leader then flags only
+// messages that clients have received as redelivered, and no command's outcome is unknown.
+func (l *leadership) pause(ctx context.Context) (resume func()) {
+	resumeDeliveries := l.dispatchEnv.WithdrawMarks(ctx, l.allDispatchers)
+	if l.ready.Load() {
+		_ = l.duties.RecordClock(ctx) // the transfer goes ahead without it
+	}
+	flushing, cancel := context.WithTimeout(ctx, deliveryFlushTimeout)
+	defer cancel()
+	var flushes sync.WaitGroup
+	for _, k := range l.links.currentLinks() {
+		if k.stream != nil && len(k.list()) > 0 && l.machine.FeatureLevel() >= fsm.LevelMarkRuns {
+			flushes.Go(func() { k.stream.Flush(flushing) })
+		}
+	}
+	flushes.Wait()
+	l.proposer.Pause(ctx)
+	return func() {
+		l.proposer.Resume()
+		resumeDeliveries()
+	}
 }

@@ -168,6 +168,7 @@ func (l *leadership) run(prepare prepareFunc, announce func()) {
 	l.sweeper.Start(l.context, l.start)
 	l.start(func() { l.events.Run(l.context) })
 	l.start(func() { l.duties.WatchFeatureLevel(l.context) })
+	l.start(func() { l.duties.WatchClocks(l.context) })
 	l.maintain(l.context)
 }
 

@@ -52,8 +52,9 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.events = events.New(events.Env{Logger: b.log, Flow: b.flow, Queue: l.proposer.NewSystemQueue(),
 		NodeID: b.node.Self().NodeID, Dropped: &b.stats.eventsDropped})
 	l.reader = &browse.Reader{Machine: b.machine, Repairer: b.repairer, Outgoing: b.outgoing, Leadership: l.context}
-	l.duties = &term.Duties{Node: b.node, Machine: b.machine, Clock: &b.clock, Logger: b.log, Users: b.control.users,
-		System: l.system, Term: number, Began: l.began, AbandonedAfter: b.config.AbandonedAfter, StartLinks: l.startLinks}
+	l.duties = &term.Duties{Node: b.node, Machine: b.machine, Clock: &b.clock, WallClocks: &b.wallClocks, Logger: b.log,
+		Users: b.control.users, System: l.system, Term: number, Began: l.began,
+		AbandonedAfter: b.config.AbandonedAfter, StartLinks: l.startLinks}
 	l.auditor = &term.Auditor{Machine: b.machine, System: l.system, Every: b.config.AuditEvery, Suspect: b.repairer.Suspect}
 
 	l.online = &members.Online{Node: b.node, Leadership: l.context, Go: l.start}

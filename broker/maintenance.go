@@ -27,7 +27,9 @@ func (l *leadership) maintain(ctx context.Context) {
 			return
 		}
 		l.duties.RecordBoots()
-		l.duties.DropAbandoned()
+		if !l.restoring.Load() { // the restored queues have another clock
+			l.duties.DropAbandoned()
+		}
 		l.expireDeliveries()
 		if time.Since(releasedAt) >= idleInterval {
 			releasedAt = time.Now()

@@ -5,24 +5,37 @@ import (
 	"log/slog"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/listing"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 // ListMQTTSessions lists the MQTT sessions of a vhost by client ID.
 func (i *Inspection) ListMQTTSessions(v fsm.VhostInfo) fsm.Listing[fsm.MQTTSessionInfo] {
-	return i.machine.MQTTSessions(i.contents(v), nil)
+	return listing.Map(i.machine.MQTTSessions(i.contents(v), nil), i.sessionInRealTime)
 }
 
 // MQTTSession returns the session of a client ID.
 func (i *Inspection) MQTTSession(v fsm.VhostInfo, client string) (fsm.MQTTSessionInfo, bool) {
-	return i.machine.MQTTSession(i.contents(v), client)
+	s, found := i.machine.MQTTSession(i.contents(v), client)
+	return i.sessionInRealTime(s), found
+}
+
+func (i *Inspection) sessionInRealTime(s fsm.MQTTSessionInfo) fsm.MQTTSessionInfo {
+	s.Since, s.Ends = i.machine.RealTime(s.Since), i.machine.RealTime(s.Ends)
+	return s
+}
+
+func retainedInRealTime(machine *fsm.Machine, m fsm.RetainedMessage) fsm.RetainedMessage {
+	m.Stored, m.Expires = machine.RealTime(m.Stored), machine.RealTime(m.Expires)
+	return m
 }
 
 // ListRetained lists the retained messages of a vhost by topic. The viewer may be shown their
 // contents only through Session.Retained.
 func (i *Inspection) ListRetained(v fsm.VhostInfo) fsm.Listing[fsm.RetainedMessage] {
-	return i.machine.RetainedMessages(i.contents(v), nil)
+	return listing.Map(i.machine.RetainedMessages(i.contents(v), nil),
+		func(m fsm.RetainedMessage) fsm.RetainedMessage { return retainedInRealTime(i.machine, m) })
 }
 
 // DeleteMQTTSession closes a client's connection, publishes its will, and deletes its session and
@@ -68,5 +81,5 @@ func (s *Session) findRetained(p auth.Permission, name string) (fsm.RetainedMess
 	if !found {
 		return m, errorf(fsm.NotFound, "NOT_FOUND - no retained message for topic '%s' in vhost '%s'", name, s.Vhost.Name)
 	}
-	return m, nil
+	return retainedInRealTime(s.machine, m), nil
 }

@@ -138,7 +138,9 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 		}
 	}
 	s.leadership.findHolders(info.Number, r.out.Messages)
-	for _, m := range r.out.Messages {
+	for i := range r.out.Messages {
+		m := &r.out.Messages[i]
+		m.Expires, m.NotBefore = s.machine.RealTime(m.Expires), s.machine.RealTime(m.NotBefore)
 		if m.Holder != nil && !s.access().SeesConnectionsOf(m.Holder.Client.User) {
 			*m.Holder = Holder{Since: m.Holder.Since}
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/flow"
 	"github.com/warrenmq/warren/broker/internal/proposer"
-	"github.com/warrenmq/warren/broker/internal/term"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -118,9 +117,6 @@ func (b *Broker) logRestore(s fsm.ExportSummary, err error) {
 		return
 	}
 	b.log.Info("restore finished", "queues", s.Queues, "messages", s.Messages, "users", s.Users)
-	if ahead := time.Duration(s.Clock-b.clock.Now()) * time.Millisecond; ahead > time.Minute {
-		b.log.Error(term.ClockAheadText, "ahead", ahead)
-	}
 }
 
 // checkRestoreSpace refuses messages that would raise this node's disk alarm.

@@ -41,6 +41,8 @@ type Stats struct {
 
 	Resumable ResumableStats
 
+	ClockOffset time.Duration // see Broker.ClockErrors
+
 	Commit Histogram // from proposing an entry to applying it
 	Apply  Histogram // time to apply one entry, also on followers
 	Wait   Histogram // from submitting a command to proposing it
@@ -114,7 +116,7 @@ func (b *Broker) Stats() Stats {
 		StreamMissed:   c.streamMissed.Load(),
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
-	s.Blocked = b.flow.Blocked()
+	s.Blocked, s.ClockOffset = b.flow.Blocked(), b.wallClocks.Offset()
 	if local := b.resumption.holder.Load(); local != nil {
 		h := (*local).Stats()
 		s.Resumable = ResumableStats{Held: h.Held, Resumed: h.Resumed, LastPause: h.LastPause, Linked: h.Linked,
@@ -127,6 +129,15 @@ func (b *Broker) Stats() Stats {
 		l.mu.Unlock()
 	}
 	return s
+}
+
+// ClockErrors returns how far the cluster's timestamps are ahead of this node's wall clock. On the
+// leader, turnedBack is how far a majority's wall clocks are before a time in the stored data.
+func (b *Broker) ClockErrors() (offset, turnedBack time.Duration) {
+	if b.serving() != nil {
+		turnedBack = b.clock.TurnedBack()
+	}
+	return b.wallClocks.Offset(), turnedBack
 }
 
 // ObserveApply records how long the state machine took to apply a log entry.

@@ -88,16 +88,16 @@ func (l *leadership) cursors(stream uint64) []CursorState {
 	}
 	var list []CursorState
 	for _, c := range l.machine.Cursors(stream) {
-		list = append(list, cursorState(c, consumers[c.Name]))
+		list = append(list, cursorState(l.machine, c, consumers[c.Name]))
 	}
 	return list
 }
 
-func cursorState(c fsm.CursorInfo, consumers int) CursorState {
+func cursorState(m *fsm.Machine, c fsm.CursorInfo, consumers int) CursorState {
 	state := CursorState{Name: c.Name, Offset: streamarg.Offset(c.Next), Lag: c.Lag, Missed: c.Missed,
-		Updated: time.UnixMilli(c.Updated), Consumers: consumers}
+		Updated: time.UnixMilli(m.RealTime(c.Updated)), Consumers: consumers}
 	if c.Oldest != 0 {
-		state.Oldest = time.UnixMilli(c.Oldest)
+		state.Oldest = time.UnixMilli(m.RealTime(c.Oldest))
 	}
 	return state
 }
@@ -159,7 +159,7 @@ func (s *Session) ResetCursor(ctx context.Context, stream, name, position string
 	if !ok { // another client has deleted it already
 		return CursorState{}, false, errorf(fsm.NotFound, "NOT_FOUND - cursor '%s' was deleted meanwhile", name)
 	}
-	return cursorState(info, 0), r.Created, nil
+	return cursorState(s.machine, info, 0), r.Created, nil
 }
 
 // DeleteCursor deletes a cursor of a stream. A cursor that has consumers is refused with

@@ -170,6 +170,8 @@ var (
 		counter("cluster_requeued_total", "Messages requeued after a delivery (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Returned) }),
 	}
 	brokerMetrics = []metric[broker.Stats]{
+		gauge("cluster_clock_offset_seconds", "How far the cluster's timestamps are ahead of this node's wall clock.",
+			func(s *broker.Stats) float64 { return s.ClockOffset.Seconds() }),
 		gauge("connections", "Open client connections that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Connections) }),
 		gauge("channels", "Open channels that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Channels) }),
 		gauge("consumers", "Consumers that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Consumers) }),

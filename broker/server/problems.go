@@ -47,6 +47,7 @@ func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.majorityWait()...)
 	list = append(list, s.shortages()...)
 	list = append(list, s.fullVhosts()...)
+	list = append(list, s.clockProblems()...)
 	list = append(list, s.tokenProblems()...)
 	list = append(list, s.ldapProblems()...)
 	list = append(list, s.shovels.problems()...)

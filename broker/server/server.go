@@ -295,11 +295,17 @@ func (s *Server) shutdown(err error, stopHolder, stop context.CancelFunc, work *
 	within, cancel := context.WithTimeout(context.Background(), s.config.CloseWithin)
 	defer cancel()
 	s.shovels.stop(within, err == nil) // before the handover, which would interrupt their last confirms
+	handOver := func(ctx context.Context) {
+		if err := s.broker.HandOver(cluster.WithTransferReason(ctx, "shutdown")); err != nil && ctx.Err() == nil {
+			s.log.Info("leadership was not transferred before shutdown", "reason", err)
+		}
+	}
+	alone := len(s.node.Voters()) < 2
 	if err != nil {
 		s.log.Error("node failed; shutting down", "error", err)
 		cancel()
-	} else if transferErr := s.broker.HandOver(cluster.WithTransferReason(within, "shutdown")); transferErr != nil && within.Err() == nil {
-		s.log.Info("leadership was not transferred before shutdown", "reason", transferErr)
+	} else if !alone {
+		handOver(within)
 	}
 	s.ports.close()
 	s.holder.BeginShutdown()
@@ -309,12 +315,15 @@ func (s *Server) shutdown(err error, stopHolder, stop context.CancelFunc, work *
 			port.close(s, within)
 		}
 	}
-	stop()
 	if until, _ := within.Deadline(); err == nil && time.Until(until) < nodeCloseTimeout {
 		var ended context.CancelFunc
 		within, ended = context.WithTimeout(context.WithoutCancel(within), nodeCloseTimeout)
 		defer ended()
 	}
+	if err == nil && alone { // only now, because deliveries continue after it
+		handOver(within)
+	}
+	stop()
 	closed := s.node.Close(within)
 	work.Wait()
 	s.shovels.wait()

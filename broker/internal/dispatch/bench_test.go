@@ -16,11 +16,11 @@ func BenchmarkDispatch(b *testing.B) {
 	f := newFixture(b)
 	f.publish(messages, make([]byte, 256))
 	queue, _ := f.env.Machine.QueueByNumber(f.d.queue.Number)
-	queue.Mark = messages + markStep // allow all messages to be delivered without writing to the log
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := 0; i < b.N; {
 		d := New(f.env, queue)
+		d.marks.applied = runList{{From: 1, To: messages}} // so that no delivery writes to the log
 		d.mu.Lock()
 		for ; i < b.N; i++ {
 			m, ok := d.take()

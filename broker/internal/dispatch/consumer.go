@@ -110,6 +110,27 @@ func (c *Consumer) hasCredit() bool {
 		c.Link.allows()
 }
 
+// credit returns how many more messages the consumer could take now, up to maxMarked.
+func (c *Consumer) credit() int {
+	w := c.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if c.cancelled || c.parked.Load() || !c.hasCredit() {
+		return 0
+	}
+	n := int64(maxMarked)
+	if c.Link != nil {
+		n = min(n, c.Link.left())
+	}
+	if c.Prefetch > 0 && !c.AutoAck {
+		n = min(n, int64(c.Prefetch-c.unacked))
+	}
+	if w.limit > 0 && !c.AutoAck {
+		n = min(n, int64(w.limit)-int64(w.used))
+	}
+	return int(n)
+}
+
 // unpark makes the dispatcher consider the consumer again. The caller holds the window's lock.
 func (c *Consumer) unpark() {
 	if c.parked.Load() {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -58,7 +57,7 @@ const recheckBytes = 4 << 10
 // caller holds mu, and deliverBatch releases it.
 func (d *Dispatcher) deliverBatch() (more bool) {
 	age := time.Since(d.env.Began) // read once for the whole batch
-	d.overBudget, d.atEnd = false, false
+	d.overBudget, d.atEnd, d.marks.waiting = false, false, false
 	d.stalls.set(false, age)
 	var autoAcked []uint64
 	var ackFirst, asked bool // see Consumer.deliver; looked up for the first auto-ack delivery
@@ -124,6 +123,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 		}
 	}
 	d.governor.Delivered(int(d.delivered-before), drained)
+	d.renewMarks(int(d.delivered-before), drained && d.atEnd)
 	if d.draining != nil {
 		d.finishDrains(drained)
 	}
@@ -160,7 +160,7 @@ func (d *Dispatcher) Flush(ctx context.Context) error {
 		}
 		claims := d.claims
 		waiting := claims != nil && claims.removing > 0 ||
-			(d.hasReadAhead() && d.pendingMark > d.mark || claims != nil && claims.blocked) && d.pick() != nil
+			(d.marks.waiting || claims != nil && claims.blocked) && d.pick() != nil
 		d.mu.Unlock()
 		if !waiting {
 			return nil
@@ -264,24 +264,4 @@ func (d *Dispatcher) retryDelay() time.Duration {
 		return asideInterval
 	}
 	return d.untilDeferred()
-}
-
-// extendMark submits a command that raises the delivery mark, the highest sequence that may be
-// delivered, if sequence is close to it. The caller holds mu.
-func (d *Dispatcher) extendMark(sequence uint64) {
-	if sequence+markStep/2 <= d.mark || d.pendingMark > d.mark {
-		return
-	}
-	d.pendingMark = sequence + markStep
-	upto := d.pendingMark
-	c := fsm.Mark{Queue: d.queue.Number, Upto: upto}
-	done := proposer.CompleterFunc(func(r fsm.Result) {
-		d.mu.Do(func() {
-			if r.Code == fsm.OK {
-				d.mark = upto
-			}
-			d.Wake()
-		})
-	})
-	_ = d.env.System.Submit(context.Background(), false, proposer.NewSubmission(c, done))
 }

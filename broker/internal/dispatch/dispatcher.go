@@ -19,8 +19,8 @@ type Env struct {
 	Logger   *slog.Logger
 	Outgoing *connio.Budget // output budget for large messages
 
-	System *proposer.Queue // submission queue for delivery marks, consumer presence and auto-acks
-	Claims *proposer.Queue // submission queue for claims; must come from NewPriorityQueue
+	System *proposer.Queue // submission queue for consumer presence and auto-acks
+	Claims *proposer.Queue // submission queue for claims and marks; must come from NewPriorityQueue
 
 	Consumers *atomic.Int64  // gauge of the joined consumers
 	Missed    *atomic.Uint64 // counter of Dispatcher.Missed over all streams
@@ -39,6 +39,7 @@ type Env struct {
 	keptBatches atomic.Int64 // bytes; see streamBatch.keep
 	replays     replayLimits
 	watchers    demandWatchers
+	withdrawn   atomic.Int32 // calls of WithdrawMarks that are not undone
 }
 
 // superseded reports whether the state has an entry of a later leader. Ended is closed only afterwards.
@@ -90,9 +91,8 @@ type Dispatcher struct {
 	atEnd    bool                   // the last read of this batch found no message, not even one that must wait
 
 	claims *claimState // nil unless the queue has a length limit
+	marks  markState
 
-	mark          uint64 // delivery mark: highest deliverable sequence (rule 11)
-	pendingMark   uint64 // the highest delivery mark submitted, possibly not applied yet
 	delivered     uint64 // number of messages delivered
 	lastDelivered uint64 // value of delivered at the last call of ReleaseIfIdle
 	lastSize      int    // body size of the last message delivered
@@ -115,8 +115,6 @@ func New(env *Env, q fsm.QueueInfo) *Dispatcher {
 		quorum:      q.Quorum(),
 		signal:      make(chan struct{}, 1),
 		reader:      reader{cursor: q.FirstLive},
-		mark:        q.Mark,
-		pendingMark: q.Mark,
 		zeroTTLMark: q.Next - 1,
 	}
 	if q.Limited {
@@ -187,6 +185,10 @@ func (d *Dispatcher) Close(deleted bool) {
 			return
 		}
 		d.closed = true
+		d.dropAllReadAhead() // a get would wait for its marks
+		if d.marks.timer != nil {
+			d.marks.timer.Stop()
+		}
 		d.env.unacked.leave(&d.unacked)
 		consumers := d.consumers.all()
 		d.consumers, d.active = roundRobin{}, nil

@@ -39,7 +39,6 @@ func newFixtureOf(t testing.TB, declaration fsm.PutQueue, files vfs.FS) *fixture
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	machine, clock := fsm.New(fsm.Options{Observer: f, Files: files, Dir: "messages", BodyMemory: 1}), &proposer.Clock{}
-	clock.StartCold(0)
 	f.proposer = proposer.New(proposer.Options{
 		Node: f, Machine: machine, Clock: clock, Pacer: flow.NewPacer(), Stats: &proposer.Stats{},
 		Term: 1, EntryBytes: 1 << 20, MaxInFlight: 1 << 30,

@@ -9,12 +9,12 @@
 // A consumer may have LinkCredit instead of a prefetch count.
 //
 // Deliveries are not written to the log. Two kinds of commands make that safe. A delivery mark
-// (rule 11) covers a range of sequences before they are delivered, so that a new leader flags them
+// (rule 11) covers messages before they are delivered, so that a new leader flags them
 // as redelivered. On a queue with a length limit, a claim (rule 3) exempts each delivered message
 // from the limit.
 //
-// Logging deliveries would make consuming as expensive as publishing. The cost of the mark, which
-// is reserved 8,192 sequences at a time, is that a failover can flag that many first deliveries.
+// Logging deliveries would make consuming as expensive as publishing. Marks are written ahead
+// instead, so a crash can flag the first deliveries that were about to happen; see markDemand.
 // There is one claim per unit of credit, for a ready or a future message. Claims go first in their
 // entry, so no later publish overtakes them.
 //

@@ -41,10 +41,13 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 		if err != nil {
 			return GetResult{}, err
 		}
+		d.marks.waiting = false
 		m, ok, retry, err := d.takeForGet(ctx, w)
 		if ok {
 			d.unacked.add(m.Sequence)
 			d.delivered++
+			d.marks.countRecent(1)
+			d.renewMarks(1, false)
 			d.lastSize = len(m.Body)
 			q, unacked := d.lengths()
 			deliver(&m, q, unacked)
@@ -53,7 +56,7 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 			return GetResult{Found: true, Sequence: m.Sequence}, nil
 		}
 		d.env.Outgoing.Release(reserved)
-		retry = retry || d.pendingMark > d.mark || d.frozen > 0
+		retry = retry || d.marks.waiting || d.frozen > 0
 		readErr := d.readErr
 		d.mu.Unlock()
 		if d.env.superseded() { // the queue may not be empty
@@ -64,7 +67,10 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 		}
 		// Wait until the command that holds up the get is applied, such as a new delivery mark or a
 		// purge.
-		if err := d.env.System.Barrier(ctx); err != nil {
+		d.mu.Do(func() { d.marks.gets++ })
+		err = d.env.System.Barrier(ctx)
+		d.mu.Do(func() { d.marks.gets-- })
+		if err != nil {
 			return GetResult{}, err
 		}
 	}
@@ -132,11 +138,20 @@ func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, 
 		if status != readOK {
 			return m, false, claims.expiring > 0, nil
 		}
+		if !d.marks.allows(&m) {
+			d.markNow(m.Sequence)
+		}
 		if ok = m.Claimed; ok { // the message was claimed for a consumer, and the get takes over that claim
 			claims.reserved--
 		} else if ok, err = d.claimForGet(ctx, m.Sequence); err != nil {
 			return m, false, false, err
 		}
+	}
+	if !d.marks.allows(&m) {
+		claims.reserved++
+		d.putBack(m.Sequence)
+		d.balance()
+		return m, false, true, nil
 	}
 	claims.trackSize(m.Sequence, len(m.Body))
 	d.Wake() // make the delivery loop replace any claim that the get took over

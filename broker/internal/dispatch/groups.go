@@ -19,9 +19,10 @@ type groups struct {
 	bySequence map[uint64]*group    // the group of each unacknowledged message, by sequence
 	free       groupHeap            // groups with waiting messages that any consumer may take
 	waiting    map[holder]*groupHeap
-	adopted    []Holding // adopted deliveries whose groups are not known yet, by ascending sequence
-	aside      int       // number of messages that were read but must wait for their group
-	lastPruned time.Time // when pruneAside last ran
+	adopted    []Holding         // adopted deliveries whose groups are not known yet, by ascending sequence
+	aside      int               // number of messages that were read but must wait for their group
+	lastPruned time.Time         // when pruneAside last ran
+	canTake    func(holder) bool // the argument of the last call of next
 }
 
 // holder is the recipient of a group's unacknowledged messages: a *Consumer, or the *Window of a
@@ -78,12 +79,12 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 	if d.frozen > 0 || d.readErr != nil && time.Now().Before(d.retryAt) {
 		return nil, m
 	}
-	d.readErr = nil
+	d.readErr, gs.canTake = nil, canTake
 	if gs.adopted != nil && !gs.assignAdopted() {
 		return nil, m
 	}
 	gs.setAsideRequeued()
-	for d.readErr == nil {
+	for d.readErr == nil && !d.marks.waiting {
 		if g = gs.oldest(canTake); g != nil {
 			if gs.takeAside(g, &m) {
 				return g, m
@@ -98,12 +99,33 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 			break
 		}
 		g = gs.groupOf(&m)
-		if len(g.aside) == 0 && g.requeuing == 0 && (g.holder == nil || canTake(g.holder)) {
+		if gs.isReady(g) && d.marks.allows(&m) {
 			return g, m
 		}
 		gs.setAside(g, m.Sequence)
 	}
 	return nil, m
+}
+
+// isReady reports whether a new message of a group could be delivered now.
+func (gs *groups) isReady(g *group) bool {
+	return len(g.aside) == 0 && g.requeuing == 0 && (g.holder == nil || gs.canTake(g.holder))
+}
+
+// mustSetAside reports whether an unread message would have to wait for its group.
+func (gs *groups) mustSetAside(m *fsm.Message) bool {
+	name, named := gs.grouping.Of(m)
+	g := gs.named[name]
+	return named && g != nil && !gs.isReady(g)
+}
+
+// nextAside predicts the next n deliveries of waiting messages. Each recipient gets an equal part.
+func (gs *groups) nextAside(n int) []uint64 {
+	next := gs.free.oldestAside(n)
+	for _, waiting := range gs.waiting {
+		next = append(next, waiting.oldestAside((n+len(gs.waiting)-1)/len(gs.waiting))...)
+	}
+	return next
 }
 
 // oldest returns the group whose waiting message is the oldest that can be delivered now, or nil.
@@ -145,12 +167,16 @@ func (gs *groups) setAside(g *group, sequence uint64) {
 }
 
 // takeAside reads a group's first waiting message into m. ok is false if the message is gone,
-// expired or unreadable.
+// expired, unreadable or not marked yet.
 func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	d := gs.dispatcher
 	read, live, err := d.env.Machine.Get(d.queue.Number, g.aside[0])
 	if err != nil {
 		d.readFailed(err)
+		return false
+	}
+	if live && !d.marks.allows(&read) && !d.isExpired(&read, true) {
+		d.markNow(read.Sequence)
 		return false
 	}
 	if g.aside = g.aside[1:]; len(g.aside) == 0 {
@@ -276,6 +302,20 @@ func (gs *groups) reindex(g *group) {
 type groupHeap struct {
 	groups []*group
 	holder holder // the recipient that these groups wait for; nil if any consumer may take them
+}
+
+// oldestAside returns the n oldest waiting messages of the heap's groups.
+func (h *groupHeap) oldestAside(n int) (sequences []uint64) {
+	oldest := make([]*group, min(n, len(h.groups)))
+	for i := range oldest {
+		g := heap.Pop(h).(*group)
+		oldest[i], sequences = g, append(sequences, g.aside[:min(n-i, len(g.aside))]...)
+	}
+	for _, g := range oldest {
+		heap.Push(h, g)
+	}
+	slices.Sort(sequences)
+	return sequences[:min(n, len(sequences))]
 }
 
 func (h *groupHeap) Len() int           { return len(h.groups) }

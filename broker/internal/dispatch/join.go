@@ -15,7 +15,7 @@ var (
 )
 
 // Join starts deliveries to a consumer that was added to a Window. It first waits until the
-// consumer's presence (rule 12) and a delivery mark (rule 11) are in the replicated state. started
+// consumer's presence (rule 12) and its delivery marks (rule 11) are in the replicated state. started
 // is called before the first delivery. Join fails with ErrClosed or ErrExclusive, or with the error
 // of ctx or the submission queue.
 func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) error {
@@ -70,17 +70,15 @@ func (d *Dispatcher) admit(c *Consumer) error {
 		d.exclusive = c
 	}
 	d.announce()
+	d.markForConsumer(c)
 	return nil
 }
 
-// announce submits the consumers' presence and a delivery mark, if needed. The caller holds mu.
+// announce submits the consumers' presence, if needed. The caller holds mu.
 func (d *Dispatcher) announce() {
 	if !d.present {
 		d.present = true
 		d.submitPresence(true)
-	}
-	if d.stream == nil {
-		d.extendMark(max(d.cursor, d.lastAdopted))
 	}
 }
 
@@ -137,6 +135,7 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 	}
 	c.leavePool()
 	d.balance()
+	d.watchMarks()
 	d.env.Consumers.Add(-1)
 	d.env.watchers.notify(d.queue.Number)
 	switch {
@@ -144,6 +143,7 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 	case d.queue.AutoDelete:
 		deleted = d.autoDelete(client)
 	default:
+		d.reduceMarks(0, false)
 		d.submitPresence(false)
 	}
 	return deleted, autoAcked

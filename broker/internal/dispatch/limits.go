@@ -16,7 +16,7 @@ const (
 	ExpireStep = 4096
 
 	maxFlushBatches = 16   // delivery batches per Flush
-	markStep        = 8192 // sequences that one delivery mark covers (rule 11)
+	maxMarked       = 8192 // messages that are marked ahead of their delivery (rule 11)
 	releaseStep     = 4096 // claims that one command releases
 
 	// The lists of expired and of delayed messages are pruned when they grow to twice their length
@@ -41,6 +41,9 @@ const (
 	maxExempt        = 16384                // exempt messages that a reader can save up
 	busyTime         = time.Second          // how long the rate applies after a publish
 	replaySlack      = 2 * time.Millisecond // lateness of a timer that the next reads make up for
+
+	markHorizon  = 20 * time.Millisecond  // added to the commit latency when predicting deliveries
+	markIdleTime = 250 * time.Millisecond // time without a delivery after which marks are withdrawn
 
 	keptBatchTime = time.Second // how long a stream's consumer may wait before its batch is dropped
 	saveInterval  = time.Second // least interval between saves of a position after skipped messages

@@ -145,7 +145,7 @@ func (d *Dispatcher) finishDrains(starved bool) {
 		return
 	}
 	gs := d.groups
-	empty := starved && d.readErr == nil && (d.atEnd || gs != nil && gs.aside >= MaxAside) &&
+	empty := starved && d.readErr == nil && !d.marks.waiting && (d.atEnd || gs != nil && gs.aside >= MaxAside) &&
 		!d.env.superseded()
 	for c := range d.draining {
 		standby := d.single && d.nextActive() != c

@@ -111,22 +111,6 @@ func (r *reader) releaseBuffer() {
 	r.ahead, r.buffer = nil, nil
 }
 
-// hasReadAhead reports whether any level has read messages that are not delivered yet. The caller
-// holds mu.
-func (d *Dispatcher) hasReadAhead() bool {
-	if len(d.ahead) > 0 {
-		return true
-	}
-	if d.levels != nil {
-		for _, r := range d.levels.others {
-			if len(r.ahead) > 0 {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // readStatus is the outcome of reading the front of a queue.
 type readStatus uint8
 
@@ -190,6 +174,10 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 			d.readFailed(err)
 			return m, readWait
 		}
+		if live && d.mustWaitForMark(&m, claimedOnly) {
+			heap.Push(&r.requeued, sequence)
+			return m, readWait
+		}
 		if live && claimedOnly && d.needsClaim(&m) {
 			heap.Push(&r.requeued, sequence)
 			return m, readUnclaimed
@@ -207,7 +195,7 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 		} else {
 			r.ahead, next, err = d.readLevel(code, r.cursor, ReadAheadCount, *r.buffer)
 		}
-		if len(r.ahead) > 0 && d.env.superseded() { // the mark does not cover a later leader's messages
+		if len(r.ahead) > 0 && d.env.superseded() { // marks do not cover a later leader's messages
 			clear(r.ahead)
 			r.ahead, next = r.ahead[:0], r.cursor
 		}
@@ -226,8 +214,7 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 		}
 	}
 	m = r.ahead[0]
-	d.extendMark(m.Sequence)
-	if m.Sequence > d.mark {
+	if d.mustWaitForMark(&m, claimedOnly) {
 		r.unloadLarge()
 		return m, readWait
 	}

@@ -150,6 +150,19 @@ func (t *roundRobin) first() *Consumer {
 	return t.levels[0].blocks[0].consumers[0]
 }
 
+// unparked yields the consumers that are not parked.
+func (t *roundRobin) unparked(yield func(*Consumer) bool) {
+	for _, l := range t.levels {
+		for _, b := range l.blocks {
+			for i := 0; i < len(b.consumers) && b.unparked.Load() > 0; i++ {
+				if c := b.consumers[i]; !c.parked.Load() && !yield(c) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // all returns every consumer.
 func (t *roundRobin) all() []*Consumer {
 	list := make([]*Consumer, 0, t.n)

@@ -201,6 +201,7 @@ func (d *Dispatcher) Settled(kind fsm.SettleKind, sequences []uint64, consumers 
 			d.untrack(q, kind)
 		}
 		releaseCredit(consumers)
+		d.noteSettled(len(sequences))
 		if kind == fsm.Return {
 			d.balance()
 		}

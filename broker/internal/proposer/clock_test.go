@@ -4,94 +4,115 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/warrenmq/warren/fsm"
 )
+
+// newClock returns a clock at a feature level, whose wall clock has the offset *wall.
+func newClock(level uint16) (c *Clock, wall *time.Duration) {
+	wall = new(time.Duration)
+	c = &Clock{Offset: func() time.Duration { return *wall }}
+	c.Attach(func() uint16 { return level })
+	return c, wall
+}
+
+// readings returns the wall clocks of other voters, which have the given offsets.
+func readings(voters int, offsets ...time.Duration) Readings {
+	r := Readings{Voters: voters}
+	for _, offset := range offsets {
+		r.Others = append(r.Others, Reading{Wall: time.Now().Add(offset), Asked: time.Now(), Answered: time.Now()})
+	}
+	return r
+}
+
+func expectAdvance(t *testing.T, c *Clock, from, want int64) {
+	t.Helper()
+	if got := c.Now() - from; got > want || got < want-10 {
+		t.Errorf("the clock advanced by %d ms, want %d", got, want)
+	}
+}
 
 func TestRule14ClockSlewIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		wall := time.Now().UnixMilli()
-		var c Clock
-		c.NoteApplied()
-		c.Start(wall - 60_000) // a minute behind the wall clock
-		time.Sleep(10 * time.Second)
-		if got := c.Now() - (wall - 60_000); got < 10_990 || got > 11_010 {
-			t.Fatalf("a clock that is behind advanced by %d ms in 10 s, want 11,000", got)
-		}
-		c.Start(wall + 60_000) // a minute ahead
-		time.Sleep(10 * time.Second)
-		before := c.Now()
-		time.Sleep(10 * time.Second)
-		if got := c.Now() - before; got < 8_990 || got > 9_010 {
-			t.Fatalf("a clock that is ahead advanced by %d ms in 10 s, want 9,000", got)
+		c, _ := newClock(fsm.LevelClockOffset - 1)
+		c.Start(0, fsm.ClockOffset{}, false, readings(3, 0, 0))
+		for offset, want := range map[time.Duration]int64{time.Hour: 11_000, -time.Hour: 9_000} {
+			c.Update(readings(3, offset, offset))
+			before := c.Now()
+			time.Sleep(10 * time.Second)
+			expectAdvance(t, c, before, want)
 		}
 	})
 }
 
 func TestRule14ClockCountsLeaderlessTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c Clock
-		c.NoteApplied()
-		value := time.Now().UnixMilli()
-		time.Sleep(3 * time.Second) // without a leader
-		c.Start(value)
-		if got := c.Now() - value; got < 2_999 || got > 3_001 {
-			t.Fatalf("the clock advanced by %d ms without a leader, want 3,000", got)
-		}
+		c, _ := newClock(fsm.LevelClockOffset)
+		c.NoteApplied(1, 5_000)
+		time.Sleep(3 * time.Second)
+		c.Start(5_000, fsm.ClockOffset{}, true, readings(3, 0))
+		expectAdvance(t, c, 5_000, 3_000)
 	})
 }
 
 func TestRule14ClockCountsFirstEntryLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c Clock
-		c.NoteApplied()
-		value := time.Now().UnixMilli()
-		c.Start(value)
-		first := c.Now()
-		time.Sleep(time.Second) // commit latency
-		c.NoteApplied()
-		c.CatchUp(first)
-		if got := c.Now() - value; got < 999 || got > 1_001 {
-			t.Errorf("the clock advanced by %d ms during the first entry, want 1,000", got)
-		}
-		c.CatchUp(value + 5_000) // an earlier leader's clock was ahead
-		if got := c.Now() - value; got != 5_000 {
-			t.Errorf("the clock advanced by %d ms, want 5,000", got)
+		c, _ := newClock(fsm.LevelClockOffset)
+		c.NoteApplied(1, 5_000)
+		time.Sleep(time.Second)
+		c.NoteApplied(1, 5_100) // it commits only with the new leader's first entry
+		c.NoteApplied(2, 0)
+		c.Start(5_100, fsm.ClockOffset{}, c.Follows(5_100), readings(3))
+		expectAdvance(t, c, 5_000, 1_000)
+
+		c.NoteApplied(3, 5_200) // another leader could not count that second
+		c.Start(5_200, fsm.ClockOffset{}, true, readings(3))
+		expectAdvance(t, c, 5_200, 0)
+	})
+}
+
+func TestRule14ColdStartUsesMajorityOfWallClocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const down, wrong = time.Hour, 6 * time.Hour
+		for name, test := range map[string]struct {
+			own    time.Duration
+			others Readings
+			want   time.Duration
+		}{
+			"a single node":          {0, readings(1), down},
+			"a single node behind":   {-wrong, readings(1), 0},
+			"ahead of one":           {wrong, readings(3, 0), down},
+			"behind one":             {-wrong, readings(3, 0), 0},
+			"behind two":             {-wrong, readings(3, 0, 0), down},
+			"no answer":              {wrong, readings(3), 0},
+			"two of five are ahead":  {wrong, readings(5, wrong, 0), down},
+			"half of four are ahead": {wrong, readings(4, wrong, 0, 0), down},
+		} {
+			c, wall := newClock(fsm.LevelClockOffset)
+			*wall = test.own
+			stored := time.Now().Add(-down).UnixMilli() - 777
+			if got := c.Start(stored, fsm.ClockOffset{Offset: 777, Min: 777, Max: 777}, false, test.others); got != test.want {
+				t.Errorf("%s: got a downtime of %v, want %v", name, got, test.want)
+			}
+			expectAdvance(t, c, stored, test.want.Milliseconds())
 		}
 	})
 }
 
-func TestRule14ColdStartUsesWallClock(t *testing.T) {
+func TestRule14WallClockJumpChangesOnlyOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c Clock
-		wall := time.Now().UnixMilli()
-		c.StartCold(wall - 3_600_000)
-		if got := c.Now(); got != wall {
-			t.Fatalf("got %d after a cold start, want the wall clock %d", got, wall)
-		}
-		if ahead := c.StartCold(wall + 120_000); ahead != 2*time.Minute {
-			t.Fatalf("the stored value is reported as %v ahead, want 2m", ahead)
-		}
-		if got := c.Now(); got < wall+120_000 {
-			t.Fatalf("the clock ran backwards to %d", got)
-		}
-	})
-}
-
-func TestRule14WallClockJumpChangesOnlyRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var offset time.Duration
-		c := Clock{Offset: func() time.Duration { return offset }}
-		c.NoteApplied()
-		c.Start(time.Now().UnixMilli())
-		for _, jump := range []struct {
-			by   time.Duration
-			want int64
-		}{{time.Hour, 11_000}, {-time.Hour, 9_000}} {
-			offset = jump.by
-			before := c.Now()
+		c, wall := newClock(fsm.LevelClockOffset)
+		c.Start(0, fsm.ClockOffset{}, false, readings(1))
+		for _, *wall = range []time.Duration{time.Hour, -time.Hour} {
+			before, offset := c.stamp()
+			if offset == nil || offset.Offset != wall.Milliseconds() || offset.Max != offset.Offset {
+				t.Errorf("after a jump to %v, the next entry records %+v", *wall, offset)
+			}
 			time.Sleep(10 * time.Second)
-			if got := c.Now() - before; got < jump.want-10 || got > jump.want+10 {
-				t.Errorf("after a wall clock jump of %v, the clock advanced by %d ms in 10 s, want %d",
-					jump.by, got, jump.want)
+			expectAdvance(t, c, before, 10_000)
+			c.Update(readings(1))
+			if _, entry := c.Due(); entry {
+				t.Error("an unchanged offset is recorded again")
 			}
 		}
 	})

@@ -173,8 +173,9 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 	if p.steps.List = appendSteps(p.steps.List[:0], pr, cut); len(p.steps.List) > 0 {
 		size += fsm.Size(&p.steps)
 	}
+	now, offset := p.options.Clock.stamp()
 	var b fsm.Batch
-	b.Begin(p.options.Term, pr.number, p.options.Clock.Now(), size)
+	b.Begin(p.options.Term, pr.number, now, size)
 	for i := range cut {
 		if s := &cut[i]; s.Command != nil {
 			b.Append(s.Command)
@@ -186,6 +187,9 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 	}
 	if len(p.steps.List) > 0 {
 		b.Append(&p.steps)
+	}
+	if offset != nil {
+		b.Append(offset)
 	}
 	entry := b.Finish()
 	pr.proposed, pr.submitted = time.Now(), samplePublish(cut, pr.number)

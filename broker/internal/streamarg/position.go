@@ -75,13 +75,13 @@ func positionOf(v amqp091.Value) (Position, bool) {
 }
 
 // Resolve returns the sequence of the position in a stream, clamped to the retained messages. now is
-// the time in Unix ms. It returns 0 if the stream does not exist.
+// the cluster clock. It returns 0 if the stream does not exist.
 func (p Position) Resolve(m *fsm.Machine, stream uint64, now int64) uint64 {
 	switch p.kind {
 	case atTime:
-		return m.SeekStream(stream, p.value)
+		return m.SeekStream(stream, m.ClusterTime(p.value))
 	case atAge:
-		return m.SeekStream(stream, now-p.value)
+		return m.SeekStream(stream, m.ClusterTime(m.RealTime(now)-p.value))
 	}
 	info, ok := m.Stream(stream)
 	switch {

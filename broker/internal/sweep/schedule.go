@@ -13,7 +13,7 @@ import (
 // never is the time of a queue that take has returned and that has no new deadline yet.
 const never = math.MaxInt64
 
-// schedule holds the time at which a task must next check each queue, in Unix ms on the batch
+// schedule holds the time at which a task must next check each queue, in ms on the cluster
 // clock. A time may be too early, because only the task moves it later. Operations take logarithmic
 // time per queue. The schedule of delayed messages lists vhosts in place of queues. Safe for
 // concurrent use.
@@ -140,7 +140,7 @@ func (s *schedule) run(ctx context.Context, clock *proposer.Clock,
 			r.backlog = r.backlog || len(due) == roundQueues
 			timer.Reset(r.pause())
 		} else {
-			// The batch clock may run 10% fast, so the timer covers only 90% of the remaining time.
+			// Below fsm.LevelClockOffset the clock may run 10% fast, so the timer covers 90% of the time.
 			left := time.Duration(min(s.earliest()-now, maxSleep.Milliseconds()))
 			timer.Reset(max(left*9/10, 1) * time.Millisecond)
 			sooner = s.sooner

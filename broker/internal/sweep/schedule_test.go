@@ -96,12 +96,11 @@ func TestPolicySetsDeadlines(t *testing.T) {
 	})
 }
 
-// A wake-up concerns only the queues that are due, also when the batch clock runs fast.
+// A wake-up concerns only the queues that are due, also when the cluster clock runs fast.
 func TestScheduleWakesOnlyForDueQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var offset time.Duration
 		clock := &proposer.Clock{Offset: func() time.Duration { return offset }}
-		clock.StartCold(0)
 		offset = time.Hour
 		s, deadline := newSchedule(), clock.Now()+60_000
 		for queue := range uint64(1000) {

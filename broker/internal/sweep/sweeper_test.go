@@ -37,7 +37,6 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t}
 	f.machine = fsm.New(fsm.Options{Observer: f})
 	log, clock := slog.New(slog.DiscardHandler), &proposer.Clock{}
-	clock.StartCold(0)
 	var s *Sweeper
 	f.proposer = proposer.New(proposer.Options{
 		Node: f, Machine: f.machine, Clock: clock, Pacer: flow.NewPacer(), Stats: &proposer.Stats{},

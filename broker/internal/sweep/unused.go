@@ -10,7 +10,7 @@ import (
 // reconnect first.
 type reconnectGrace struct {
 	lastQueue uint64 // the highest number of such a queue
-	until     int64  // Unix ms on the batch clock
+	until     int64  // Unix ms on the cluster clock
 }
 
 // deleteUnused deletes the queues whose x-expires period has passed. A queue survives if a use of

@@ -4,19 +4,21 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// ClockAheadText is logged when the replicated clock is well ahead of the wall clock.
-const ClockAheadText = "stored clock is ahead of the wall clock; TTLs and delays use the stored clock until the wall clock catches up"
-
 // Begin sets the clock and writes the term's first commands. It returns the sessions that may resume,
 // and whether the whole cluster was down.
 func (d *Duties) Begin(ctx context.Context) (records []fsm.SessionRecord, cold bool, err error) {
-	d.Clock.Start(d.Machine.Clock())
+	d.Clock.Unset()
+	var readings proposer.Readings
+	var reading sync.WaitGroup
+	reading.Go(func() { readings = d.WallClocks.read(ctx, proposer.Readings.HasMajority) })
+	defer reading.Wait()
 	// Once the term's first entry is applied, everything that earlier leaders committed is applied
 	// too.
 	if err := d.System.Barrier(ctx); err != nil {
@@ -27,12 +29,9 @@ func (d *Duties) Begin(ctx context.Context) (records []fsm.SessionRecord, cold b
 	if err != nil {
 		return nil, false, err
 	}
-	if cold {
-		if ahead := d.Clock.StartCold(d.Machine.Clock()); ahead > time.Minute {
-			d.Logger.Error(ClockAheadText, "ahead", ahead)
-		}
-	} else {
-		d.Clock.CatchUp(d.Machine.Clock())
+	reading.Wait()
+	if added := d.startClock(ctx, readings); !cold { // a cold start renews all queues
+		d.downtime = added
 	}
 	// A new cluster or a single node raises its feature level before serving the first client.
 	// Other clusters raise it in the background, so that a failover does not wait for an
@@ -84,7 +83,7 @@ func (d *Duties) CleanUp(ctx context.Context, cold bool) error {
 // RenewUnused restarts the x-expires period of each queue whose remaining time is shorter than the
 // time that the cluster had no leader, because clients could not use the queue during that outage.
 func (d *Duties) RenewUnused(leaderless time.Duration) {
-	for _, q := range d.Machine.UnusedQueues(d.Clock.Now()+leaderless.Milliseconds(), math.MaxInt) {
+	for _, q := range d.Machine.UnusedQueues(d.Clock.Now()+max(leaderless, d.downtime).Milliseconds(), math.MaxInt) {
 		d.System.Post(fsm.UseQueue{Queue: q.Number})
 	}
 }

@@ -1,6 +1,6 @@
 // Package term submits the commands that a leader owes the cluster, whatever its clients do: those
 // that begin a term (rules 11 to 14), raise the feature level, record boot IDs and audit the state
-// hash (rule 15). It starts no goroutine.
+// hash (rule 15). No goroutine outlives the call that started it.
 package term
 
 import (
@@ -26,22 +26,24 @@ type Node interface {
 	Boots() map[string][16]byte
 }
 
-// Duties submits the commands of one leadership. It has no state of its own, and is safe for
-// concurrent use.
+// Duties submits the commands of one leadership. It is safe for concurrent use once Begin has returned.
 type Duties struct {
-	Node    Node
-	Machine *fsm.Machine
-	Clock   *proposer.Clock
-	Logger  *slog.Logger
-	Users   *auth.Directory
-	System  *proposer.Queue
-	Term    uint64
-	Began   time.Time
+	Node       Node
+	Machine    *fsm.Machine
+	Clock      *proposer.Clock
+	WallClocks *WallClocks
+	Logger     *slog.Logger
+	Users      *auth.Directory
+	System     *proposer.Queue
+	Term       uint64
+	Began      time.Time
 
 	AbandonedAfter time.Duration // see DropAbandoned
 	// StartLinks is called once the term's first entry is applied, and whenever the feature level may
 	// have risen.
 	StartLinks func()
+
+	downtime time.Duration // that Begin added to the clock, although some node had kept running
 }
 
 // DropAbandoned deletes auto-delete queues that had a consumer under an earlier leader and none

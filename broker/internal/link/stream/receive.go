@@ -99,7 +99,7 @@ func (s *Stream) handleFrame(kind frameKind, lane uint64, size uint32, payload [
 		}
 		return s.handler.Receive(lane, message)
 	case frameAck:
-		drained, err := s.acknowledge(lane)
+		drained, err := s.acknowledge(lane, size == 1)
 		if drained {
 			s.handler.Drained()
 		}

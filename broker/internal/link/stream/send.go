@@ -1,10 +1,12 @@
 package stream
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 )
 
 // ackThreshold is how many received bytes cause an acknowledgement to be written on its own. Below
@@ -67,6 +69,29 @@ func (s *Stream) sendLarge(lane uint64, head, body []byte) {
 	if s.err == nil {
 		s.large.add(lane, head, body)
 		s.queued()
+	}
+}
+
+// flushPoll is the interval at which Flush checks its progress.
+const flushPoll = time.Millisecond
+
+// Flush waits until the peer has received the messages sent so far, or the stream or ctx has ended.
+func (s *Stream) Flush(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wait := func(done func() bool) bool {
+		for !done() && s.err == nil && ctx.Err() == nil {
+			s.mu.Unlock()
+			<-time.After(flushPoll)
+			s.mu.Lock()
+		}
+		return s.err == nil
+	}
+	if wait(func() bool { return len(s.large.lanes) == 0 }) {
+		s.out.appendHeader(frameAck, s.reported, 1)
+		s.wakeWriter.Signal()
+		end := s.out.end
+		wait(func() bool { return s.out.acked >= end })
 	}
 }
 
@@ -134,14 +159,14 @@ func (s *Stream) nextWrite() []byte {
 
 // acknowledge records that the peer has the given number of bytes. Lower numbers than before are
 // normal, because acknowledgements are resent like all other bytes.
-func (s *Stream) acknowledge(position uint64) (drained bool, err error) {
+func (s *Stream) acknowledge(position uint64, reply bool) (drained bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if position > s.out.sent {
 		return false, fmt.Errorf("%w: %d bytes acknowledged, but %d sent", errProtocol, position, s.out.sent)
 	}
 	s.out.acked = max(s.out.acked, position)
-	if len(s.large.lanes) > 0 {
+	if s.pingDue = s.pingDue || reply; reply || len(s.large.lanes) > 0 {
 		s.wakeWriter.Signal()
 	}
 	return s.load() <= resumeLoad && s.full.CompareAndSwap(true, false), nil

@@ -17,7 +17,7 @@ const (
 	frameMessage frameKind = 1 // a small message of size bytes, which follow
 	frameLarge   frameKind = 2 // announces a large message of size bytes
 	framePiece   frameKind = 3 // the next size bytes of the lane's large message, which follow
-	frameAck     frameKind = 4 // the lane field holds the number of bytes received
+	frameAck     frameKind = 4 // the lane field holds the number of bytes received; a size of 1 asks for one in reply
 	frameClose   frameKind = 5 // the sender has ended the stream
 )
 
