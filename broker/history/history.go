@@ -21,6 +21,7 @@ type History struct {
 	messages     map[string]*message
 	clockSet     time.Time           // time of the last ClockSet call, or zero
 	order        map[orderKey]int    // publish number of the message most recently delivered for the first time
+	marked       map[markedKey]int   // see Rules.MaxMarked
 	transactions map[string][]string // message IDs by transaction name
 	record       io.Writer           // event log; may be nil
 	onViolation  func(string)        // called for the first few violations of each kind; may be nil
@@ -35,6 +36,12 @@ type orderKey struct {
 	level                      uint8
 }
 
+// markedKey identifies the deliveries from one queue on one connection.
+type markedKey struct {
+	consumer, queue string
+	opened          time.Time
+}
+
 // Rules describe how a queue's expected behaviour differs from that of a plain queue, which
 // delivers in order and keeps each message until it is acknowledged.
 type Rules struct {
@@ -47,6 +54,10 @@ type Rules struct {
 	// Life, if not zero, is the message TTL of a queue that dead-letters only on expiry. No message
 	// may be dead-lettered earlier.
 	Life time.Duration
+
+	// MaxMarked, if not zero, is how many messages that no client has received before may arrive as
+	// redelivered on one connection.
+	MaxMarked int
 }
 
 // Counts holds the number of events of each kind in a history.
@@ -92,7 +103,7 @@ type queued struct {
 // New returns an empty history. Event times are relative to this call.
 func New() *History {
 	return &History{start: time.Now(), rules: map[string]Rules{}, messages: map[string]*message{}, order: map[orderKey]int{},
-		transactions: map[string][]string{}, perKind: map[string]int{}}
+		transactions: map[string][]string{}, perKind: map[string]int{}, marked: map[markedKey]int{}}
 }
 
 // Record writes every event to w, one per line, to help find the cause of a violation. It must be
@@ -337,6 +348,9 @@ func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened
 	}
 	if redelivered {
 		h.counts.Redelivered++
+		if c.deliveries == 1 {
+			h.checkMarked(markedKey{consumer, queue, opened})
+		}
 		return
 	}
 	// A delivery without the redelivered flag must be the message's first. As an exception, a
@@ -346,6 +360,15 @@ func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened
 		h.violation("message %s of queue %s was delivered to %s without the redelivered flag, but that was delivery %d", id, queue, consumer, c.deliveries)
 	}
 	h.checkOrder(consumer, queue, m)
+}
+
+// checkMarked counts a first delivery that is marked as redelivered.
+func (h *History) checkMarked(key markedKey) {
+	if limit := h.rules[key.queue].MaxMarked; limit > 0 {
+		if h.marked[key]++; h.marked[key] == limit+1 {
+			h.violation("queue %s marked more than %d first deliveries to %s as redelivered", key.queue, limit, key.consumer)
+		}
+	}
 }
 
 // checkOrder checks that a first delivery is in publish order.

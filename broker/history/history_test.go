@@ -70,6 +70,20 @@ func TestHistoryDetectsViolations(t *testing.T) {
 			h.Publishing("p", 1, "q")
 			h.Delivered("c", "r", "p.1", false, opened)
 		}},
+		{"first deliveries marked within the bound", "", 2, func(h *History) {
+			publish(h, 1, 2)
+			h.Queue("q", Rules{MaxMarked: 1})
+			h.Delivered("c", "q", "p.1", true, opened)
+			h.Delivered("c", "q", "p.1", true, opened)
+			h.Delivered("c", "q", "p.2", true, time.Now())
+			acknowledge(h, "q", "p.1", "p.2")
+		}},
+		{"too many first deliveries marked", "marked more than 1 first deliveries", 2, func(h *History) {
+			publish(h, 1, 2)
+			h.Queue("q", Rules{MaxMarked: 1})
+			h.Delivered("c", "q", "p.1", true, opened)
+			h.Delivered("c", "q", "p.2", true, opened)
+		}},
 		{"a second first delivery", "without the redelivered flag", 1, func(h *History) {
 			publish(h, 1)
 			h.Delivered("c", "q", "p.1", false, opened)

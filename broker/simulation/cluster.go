@@ -65,7 +65,8 @@ type Cluster struct {
 	mqtt       bool      // makes Run start MQTT clients beside the AMQP clients
 	events     io.Writer // if not nil, receives the event log of the history of Run
 
-	corrupted bool // Rot has been called
+	corrupted bool        // Rot has been called
+	levelHeld atomic.Bool // a node has been started with a limit on the feature level
 
 	machines [Nodes]*machine
 	gossip   *gossip
@@ -139,6 +140,9 @@ func (c *Cluster) Start(i int) error {
 	}
 	if c.Configure != nil {
 		c.Configure(&config)
+	}
+	if config.Cluster.MaxFeatureLevel != nil {
+		c.levelHeld.Store(true)
 	}
 	var err error
 	if p.server, err = server.New(config); err != nil {

@@ -14,7 +14,7 @@
 //
 // The tests change users during faults, and check linearizability with porcupine. TestDirected
 // forces rare timings, such as a crash during a snapshot install, and TestRestoreUnderFaults
-// interrupts restores.
+// interrupts restores. TestClocks restarts any subset of a mostly idle cluster with a wrong clock.
 //
 // Every node has five clients of package amqpcheck, which work in bursts as faults begin. The
 // broker may close them only for the reasons in docs/failover.md, and every replica must end with

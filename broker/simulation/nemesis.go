@@ -20,6 +20,8 @@ type Nemesis struct {
 	lossyNode int            // only this node ever loses data, since earlier corruption can stay undetected
 	Did       map[string]int // number of injected faults, by name
 	annotator annotator
+
+	wrongClock wrongClock
 }
 
 // fault is something that a nemesis can do to node i.
@@ -179,17 +181,17 @@ func (n *Nemesis) vanish(ctx context.Context, i int) {
 	n.start(i)
 }
 
-// power simulates a power failure: it crashes all nodes at once and restarts them. It also corrects
-// their clocks, because after the whole cluster was down, the first leader sets the cluster's clock
-// from its own wall clock (rule 14). The cluster's clock then jumps by the lag that it accumulated
-// in leader changes.
+// power simulates a power failure: it crashes all nodes at once and restarts them. One clock may
+// jump meanwhile. At an older feature level, the cluster clock then jumps by its lag (rule 14).
 func (n *Nemesis) power(ctx context.Context, i int) {
 	n.cluster.Crash(i, n.trip())
 	for _, j := range n.rand.Perm(Nodes) {
 		n.cluster.Crash(j, 0)
-		n.cluster.machines[j].clock.Store(0)
 	}
-	n.history.ClockSet()
+	n.skewClock(ctx, i)
+	if n.cluster.levelHeld.Load() {
+		n.history.ClockSet()
+	}
 	pause(ctx, n.between(0, 2*time.Second))
 	for _, j := range n.rand.Perm(Nodes) {
 		if n.rand.IntN(4) == 0 {
@@ -237,15 +239,6 @@ func (n *Nemesis) restartAndWait(i int) bool {
 	return true
 }
 
-// skewClock offsets a node's wall clock by between one second and nine hours, in either direction.
-func (n *Nemesis) skewClock(_ context.Context, i int) {
-	wrong := time.Second << n.rand.IntN(16)
-	if n.rand.IntN(2) == 0 {
-		wrong = -wrong
-	}
-	n.cluster.machines[i].clock.Store(int64(wrong))
-}
-
 // await polls a condition and reports whether it became true within the timeout.
 func await(within time.Duration, condition func() bool) bool {
 	for deadline := time.Now().Add(within); !condition(); time.Sleep(poll) {
@@ -260,7 +253,11 @@ func (n *Nemesis) transfer(context.Context, int) {
 	if leader := n.cluster.Leader(); leader >= 0 {
 		within, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_ = n.cluster.Server(leader).Node().TransferLeadership(within)
+		if s := n.cluster.Server(leader); n.rand.IntN(2) == 0 {
+			_ = s.Broker().HandOver(within)
+		} else { // with entries in flight, as before a repair
+			_ = s.Node().TransferLeadership(within)
+		}
 	}
 }
 

@@ -80,7 +80,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 			n.clients = append(n.clients, name)
 			w.Publish(name, next())
 		}
-		for i, q := range append(w.queueNames(func(p plan) bool { return p.consumed && p.name != steady }), plainQueues[0]) {
+		for i, q := range append(w.queueNames(func(p plan) bool { return p.consumed && p.name != steady && p.name != jobQueue }), plainQueues[0]) {
 			w.Consume(fmt.Sprintf("s%d", i+1), q, next())
 		}
 		n.clients = append(n.clients, "g1")
@@ -98,6 +98,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		n.clients = append(n.clients, "r1", "r2")
 		w.replay("r1", "r2", next())
 		w.publishBursts("b1", next())
+		w.runJobs("j1", next())
 	}
 	if duration > 0 {
 		if !c.nativeOnly {

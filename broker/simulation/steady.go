@@ -15,36 +15,7 @@ const steady = "steady"
 
 // Stay starts a consumer that must survive all faults, and a publisher that feeds its queue.
 func (w *Workload) Stay(name string, r *rand.Rand) {
-	w.consumers.Go(func() {
-		a := w.connect(w.consuming, name, r)
-		if a == nil {
-			return
-		}
-		defer a.conn.Close(w.waiting)
-		consumer, err := a.ch.Consume(w.consuming, steady, client.ConsumeOptions{})
-		for err != nil && w.consuming.Err() == nil {
-			pause(w.consuming, poll)
-			consumer, err = a.ch.Consume(w.consuming, steady, client.ConsumeOptions{})
-		}
-		if err != nil {
-			return
-		}
-		for {
-			select {
-			case d, ok := <-consumer.Deliveries():
-				if !ok {
-					if w.consuming.Err() == nil {
-						w.history.Violation("the long-lived consumer ended: %v", consumer.Err())
-					}
-					return
-				}
-				w.recordDelivery(a, d)
-				w.ack(w.consuming, d)
-			case <-w.consuming.Done():
-				return
-			}
-		}
-	})
+	w.consumeThroughout(name, steady, 0, 0, r)
 	publisher := name + "p"
 	w.publishers.Go(func() {
 		a := w.connect(w.producing, publisher, r)
@@ -60,6 +31,45 @@ func (w *Workload) Stay(name string, r *rand.Rand) {
 				return
 			}
 			pause(w.producing, 200*time.Millisecond)
+		}
+	})
+}
+
+// consumeThroughout starts a consumer that must survive all faults. While they last, each message takes it
+// the time work.
+func (w *Workload) consumeThroughout(name, queue string, prefetch uint32, work time.Duration, r *rand.Rand) {
+	w.consumers.Go(func() {
+		a := w.connect(w.consuming, name, r)
+		if a == nil {
+			return
+		}
+		defer a.conn.Close(w.waiting)
+		for prefetch > 0 && a.ch.Qos(w.consuming, prefetch, false) != nil && w.consuming.Err() == nil {
+			pause(w.consuming, poll)
+		}
+		consumer, err := a.ch.Consume(w.consuming, queue, client.ConsumeOptions{})
+		for err != nil && w.consuming.Err() == nil {
+			pause(w.consuming, poll)
+			consumer, err = a.ch.Consume(w.consuming, queue, client.ConsumeOptions{})
+		}
+		if err != nil {
+			return
+		}
+		for {
+			select {
+			case d, ok := <-consumer.Deliveries():
+				if !ok {
+					if w.consuming.Err() == nil {
+						w.history.Violation("the long-lived consumer ended: %v", consumer.Err())
+					}
+					return
+				}
+				w.recordDelivery(a, d)
+				pause(w.faultPhase, work)
+				w.ack(w.consuming, d)
+			case <-w.consuming.Done():
+				return
+			}
 		}
 	})
 }

@@ -66,7 +66,8 @@ func choosePlans(r *rand.Rand) (plans []plan) {
 		plans = append(plans, plan{name: q, consumed: true, polled: true})
 	}
 	plans = append(plans, plan{name: deadQueue, consumed: true, Rules: history.Rules{Unordered: true}}, plan{name: visitedQueue}, plan{name: steady, consumed: true})
-	plans = append(plans, plan{name: backlogQueue, polled: true})
+	plans = append(plans, plan{name: backlogQueue, polled: true},
+		plan{name: jobQueue, consumed: true, Rules: history.Rules{MaxMarked: maxMarkedJobs}})
 	for _, i := range r.Perm(len(featureQueues))[:3] {
 		plans = append(plans, featureQueues[i])
 	}
@@ -131,7 +132,7 @@ func (w *Workload) compose(r *rand.Rand, publisher string, number int) publish {
 	case delayedQueue:
 		delay := time.Duration(1+r.IntN(3000)) * time.Millisecond
 		m.Headers = map[string]any{"x-delay": strconv.FormatInt(delay.Milliseconds(), 10)}
-		w.history.Delayed(id, time.Now().Add(delay*9/10)) // the cluster's clock may run up to 10% fast
+		w.history.Delayed(id, time.Now().Add(w.cluster.earliest(delay)))
 	case priorityQueue:
 		m.Priority = uint8(r.IntN(maxPriority + 2))
 		w.history.Ranked(id, min(m.Priority, maxPriority))

@@ -8,9 +8,15 @@ import (
 )
 
 // jumpClock offsets a node's wall clock by between one second and about nine hours, in either
-// direction. The offset persists during later faults.
+// direction. The offset persists during later faults. If a clock is wrong already, that one jumps, so
+// that a majority stays right (rule 25).
 func (inj *injector) jumpClock(_ context.Context, node int) error {
 	m := inj.cluster.nodes[node]
+	for _, other := range inj.cluster.nodes {
+		if other.clockOffset != 0 {
+			m = other
+		}
+	}
 	m.clockOffset = time.Second << inj.rand.IntN(16)
 	if inj.rand.IntN(2) == 0 {
 		m.clockOffset = -m.clockOffset
@@ -19,9 +25,8 @@ func (inj *injector) jumpClock(_ context.Context, node int) error {
 	return m.setConditions(conditions.Conditions{})
 }
 
-// resetClocks removes all clock offsets. It is called while all nodes are down, because the first
-// leader after a restart of the whole cluster takes the time from its wall clock (rule 14). If the
-// cluster's clock was behind, it then jumps forward and timers fire early, so the reset is recorded
+// resetClocks removes all clock offsets. It is called while all nodes are down. The binary under test
+// may be an older release or a single node, whose timers can then fire early, so the reset is recorded
 // in the history.
 func (inj *injector) resetClocks() error {
 	for _, m := range inj.cluster.nodes {
