@@ -53,7 +53,7 @@
 //
 // Open discards an invalid group, and everything after it, only if neither the mark nor a later
 // group shows that it was synced. Other inconsistencies produce a *DamageError, unless the snapshot
-// covers the affected segments (see Store.Dropped). Open then rewrites and syncs the mark and all
+// covers the affected entries (see Store.Dropped). Open then rewrites and syncs the mark and all
 // data after it, because a failed fsync can leave readable bytes that never reached the disk.
 //
 // Two losses go undetected, both limited to entries acknowledged within MarkDelay before a crash:

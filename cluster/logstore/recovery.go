@@ -198,6 +198,9 @@ func (s *Store) load() error {
 		if err != nil {
 			return err
 		}
+		if seg.corrupt != 0 {
+			head = i
+		}
 	}
 	for _, seg := range s.segments[:head] {
 		seg.file.Retire()
@@ -235,7 +238,7 @@ func (s *Store) loadSegment(loaded []*segment, seg *segment, data []byte, limit 
 		}
 	}
 	seg.filled = int64(len(data))
-	stop, more := seg.scan(data, limit)
+	stop, more := seg.scan(data, limit, 0)
 	need := limit
 	if limit == math.MaxInt64 {
 		need = int64(s.mark.tailEnd)
@@ -245,7 +248,14 @@ func (s *Store) loadSegment(loaded []*segment, seg *segment, data []byte, limit 
 		if len(seg.entries) > 0 {
 			bad = seg.lastIndex() + 1
 		}
-		return &DamageError{File: seg.file.Name(), Offset: stop, Index: bad, Reason: "a synced record is corrupt or missing"}
+		err := &DamageError{File: seg.file.Name(), Offset: stop, Index: bad, Reason: "a synced record is corrupt or missing"}
+		// The segment in which the snapshot ends cannot be dropped, but its earlier entries can.
+		seg.entries = nil
+		stop, more = seg.scan(data, limit, s.opt.SnapshotIndex)
+		if stop < need || more || !seg.holds(s.opt.SnapshotIndex) {
+			return err
+		}
+		s.first, s.dropped = seg.corrupt+1, errors.Join(s.dropped, err)
 	}
 	if len(seg.entries) > 0 {
 		if s.first == 0 {
@@ -302,7 +312,7 @@ func (s *Store) checkStaleMark(generations []uint64) error {
 		if err != nil {
 			return err
 		}
-		seg.scan(data, math.MaxInt64)
+		seg.scan(data, math.MaxInt64, 0)
 		if len(seg.entries) > 0 {
 			return &DamageError{File: s.path(markName), Index: seg.base, Reason: "the mark is older than " + segmentName(g)}
 		}

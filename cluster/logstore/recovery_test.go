@@ -314,3 +314,36 @@ func TestOneCopyOfTheMarkIsEnough(t *testing.T) {
 		}
 	}
 }
+
+// TestCorruptEntryBeforeTheSnapshotIsDropped flips a bit in the segment in which the snapshot ends.
+func TestCorruptEntryBeforeTheSnapshotIsDropped(t *testing.T) {
+	const snapshot = 4
+	for _, last := range []uint64{6, 60} { // the segment is the last one, or not
+		for victim := uint64(1); victim <= 6; victim++ {
+			mem := vfs.NewMem()
+			opt := smallOptions(mem)
+			opt.SnapshotIndex = snapshot
+			s := open(t, opt)
+			for i := uint64(1); i < last; i += 2 {
+				store(t, s, entries(i, i+1, 200))
+			}
+			name, at := s.segments[0].file.Name(), s.segments[0].entries[victim-1].off
+			s.Close()
+			if err := vfs.FlipBit(mem, name, 8*int64(at+100)); err != nil {
+				t.Fatal(err)
+			}
+			if victim >= snapshot {
+				wantCorruption(t, opt)
+				continue
+			}
+			for end := last; end <= last+1; end++ {
+				s = open(t, opt)
+				if got, want := contents(t, s), fmt.Sprint(victim+1, "-", end); got != want || s.Dropped() == nil {
+					t.Errorf("entry %d: got log %s, want %s; dropped: %v", victim, got, want, s.Dropped())
+				}
+				store(t, s, entries(end+1, end+1, 200))
+				s.Close()
+			}
+		}
+	}
+}

@@ -78,6 +78,8 @@ type segment struct {
 	filled  int64      // bytes of the file ever written, including before it was reused; guarded by Store.writeMu
 	dropped int64      // offset up to which dropPages has freed the page cache; guarded by Store.writeMu
 
+	corrupt uint64 // see scan; 0 for none
+
 	recycled    bool
 	unallocated bool // the disk was too full to preallocate the file
 }
@@ -184,11 +186,13 @@ func (e *DamageError) Error() string {
 // scan indexes the segment's valid groups up to the offset limit and returns the offset at which it
 // stopped. For the last segment, limit is math.MaxInt64, and lostSynced reports whether a later
 // group header proves that entries past that offset had been synced.
-func (s *segment) scan(data []byte, limit int64) (stop int64, lostSynced bool) {
+//
+// An entry below the index covered may have a corrupt payload. The last such entry is s.corrupt.
+func (s *segment) scan(data []byte, limit int64, covered uint64) (stop int64, lostSynced bool) {
 	pos, sum := int64(segmentHeaderSize), s.prevSum
 	next := s.first
 	for pos < limit {
-		n, entries, first, ok := scanGroup(data, pos, limit, s.seeded, sum, next)
+		n, entries, first, ok := s.scanGroup(data, pos, limit, sum, next, covered)
 		if !ok {
 			break
 		}
@@ -212,11 +216,11 @@ func (s *segment) scan(data []byte, limit int64) (stop int64, lostSynced bool) {
 
 // scanGroup verifies the group at pos and returns its end offset, its entries and its first index.
 // If limit falls inside the group, a suffix was truncated and the group ends there.
-func scanGroup(data []byte, pos, limit int64, seed, sum uint32, next uint64) (int64, []position, uint64, bool) {
+func (s *segment) scanGroup(data []byte, pos, limit int64, sum uint32, next, covered uint64) (int64, []position, uint64, bool) {
 	if pos > int64(len(data)) {
 		return 0, nil, 0, false
 	}
-	g, ok := decodeGroupHeader(data[pos:], pos, seed)
+	g, ok := decodeGroupHeader(data[pos:], pos, s.seeded)
 	if !ok || g.count == 0 || (next != 0 && g.first != next) {
 		return 0, nil, 0, false
 	}
@@ -232,7 +236,11 @@ func scanGroup(data []byte, pos, limit int64, seed, sum uint32, next uint64) (in
 			return pos, entries, g.first, true
 		}
 		var l raft.Log
-		n, recSum, err := decodeRecord(data[pos:end], &l, seed, sum)
+		n, recSum, err := decodeRecord(data[pos:end], &l, s.seeded, sum)
+		if index := g.first + uint64(i); err != nil && index < covered {
+			n, recSum, err = skipRecord(data[pos:end])
+			l.Index, s.corrupt = index, index
+		}
 		if err != nil || l.Index != g.first+uint64(i) {
 			return 0, nil, 0, false
 		}
@@ -240,6 +248,18 @@ func scanGroup(data []byte, pos, limit int64, seed, sum uint32, next uint64) (in
 		pos, sum = pos+int64(n), recSum
 	}
 	return pos, entries, g.first, pos == end
+}
+
+// skipRecord returns the size and the checksum that a corrupt record declares. The next record's
+// checksum verifies both.
+func skipRecord(b []byte) (size int, sum uint32, err error) {
+	if len(b) < recordHeaderSize {
+		return 0, 0, errBadRecord
+	}
+	if size = recordHeaderSize + padded(int(le.Uint32(b))); size > len(b) {
+		return 0, 0, errBadRecord
+	}
+	return size, le.Uint32(b[4:]), nil
 }
 
 func (s *Store) path(name string) string { return path.Join(s.opt.Dir, name) }
