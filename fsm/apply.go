@@ -187,6 +187,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyTrim(c)
 	case *Move:
 		return s.applyMove(c)
+	case *DeleteCorrupt:
+		return s.applyDeleteCorrupt(c)
 	case *DeleteMessages:
 		return s.applyDeleteMessages(c)
 	case *Release:

@@ -34,6 +34,7 @@ type (
 	DeadLetter            = command.DeadLetter
 	Trim                  = command.Trim
 	Move                  = command.Move
+	DeleteCorrupt         = command.DeleteCorrupt
 	DeleteMessages        = command.DeleteMessages
 	Release               = command.Release
 	ClientGone            = command.ClientGone
@@ -130,6 +131,7 @@ const (
 	OpDeadLetter            = command.OpDeadLetter
 	OpTrim                  = command.OpTrim
 	OpMove                  = command.OpMove
+	OpDeleteCorrupt         = command.OpDeleteCorrupt
 	OpDeleteMessages        = command.OpDeleteMessages
 	OpRelease               = command.OpRelease
 	OpClientGone            = command.OpClientGone

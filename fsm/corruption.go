@@ -10,6 +10,7 @@ import (
 // nil if it has none. Records are immutable, so the local copy equals the original. Without it, an
 // install could replace the last good copy with another node's corrupt one.
 func (m *Machine) localRecord(queue uint64, corrupt []byte) []byte {
+	m.corruptReceived.Add(1)
 	sequence, hash, ok := store.Claims(corrupt)
 	if !ok {
 		return nil
@@ -89,10 +90,10 @@ func (m *Machine) FoundDamage(file string, offset int64, what string) {
 // become leader. Calling Replace with another node's Export repairs the state.
 func (m *Machine) Damaged() (corrupt []store.Damage, missing bool) {
 	m.mu.RLock()
-	f := m.files
-	m.mu.RUnlock()
-	if f == nil {
+	defer m.mu.RUnlock()
+	if m.files == nil {
 		return nil, false
 	}
-	return f.Corruptions()
+	m.files.ForgetRemoved(m.state.storedMessages)
+	return m.files.Corruptions()
 }

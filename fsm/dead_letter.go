@@ -82,13 +82,18 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	}
 	s.entry.position++
 	q.messages.RemoveDying(c.Sequence)
+	s.finishDying(q)
+	return Result{Routed: uint32(routed)}
+}
+
+// finishDying unlists a queue that has no dead letters left, and removes it if it was deleted.
+func (s *state) finishDying(q *queue) {
 	if q.messages.DyingLen() == 0 {
 		delete(s.dying, q.number)
 		if q.draining {
 			s.removeQueue(q)
 		}
 	}
-	return Result{Routed: uint32(routed)}
 }
 
 // newDeath returns the dead letter that the message of c becomes when it leaves q.

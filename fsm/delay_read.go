@@ -32,9 +32,12 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 // if there is one. Properties are as published, including BCC, and Expires holds the due time.
 // Errors are the same as for Read.
 func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out []Message, err error) {
-	var listed []Message
+	return m.readDelayed(number, now, count, bytes, nil)
+}
+
+func (m *Machine) readDelayed(number uint64, now int64, count, bytes int, without map[uint64]bool) (listed []Message, err error) {
 	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
-		listed, loads = q.messages.ListDue(now, count, bytes)
+		listed, loads = q.messages.ListDue(now, count, bytes, without)
 		return loads
 	})
 	return listed, err
@@ -48,10 +51,16 @@ type DueMessage struct {
 
 // ReadDue is like ReadDelayed, but merges all delay queues of a vhost, so that messages are
 // released in order of due time whichever exchange delayed them. Its cost depends on the number
-// of messages returned, not on the number of delay queues.
+// of messages returned, not on the number of delay queues. After any error it returns no messages.
 func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueMessage, err error) {
-	for number, n := range m.countDue(vhost, now, count, bytes) {
-		messages, err := m.ReadDelayed(number, now, n, bytes)
+	return m.ReadDueWithout(vhost, now, count, bytes, nil)
+}
+
+// ReadDueWithout is like ReadDue, but leaves out the given messages, by queue number and sequence.
+func (m *Machine) ReadDueWithout(vhost uint64, now int64, count, bytes int,
+	without map[uint64]map[uint64]bool) (out []DueMessage, err error) {
+	for number, n := range m.countDue(vhost, now, count, bytes, without) {
+		messages, err := m.readDelayed(number, now, n, bytes, without[number])
 		if err != nil {
 			return nil, err
 		}
@@ -67,7 +76,7 @@ func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueM
 }
 
 // countDue returns the most messages that ReadDue takes from each delay queue.
-func (m *Machine) countDue(vhost uint64, now int64, count, bytes int) map[uint64]int {
+func (m *Machine) countDue(vhost uint64, now int64, count, bytes int, without map[uint64]map[uint64]bool) map[uint64]int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	v := m.state.vhosts[vhost]
@@ -80,6 +89,9 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int) map[uint64
 	counts := make(map[uint64]int)
 	var cache msgstore.SlotCache
 	for q, sequence := range v.delayOrder.due(now) {
+		if without[q.number][sequence] {
+			continue
+		}
 		if bytes -= q.messages.ListedBytes(&cache, sequence); bytes < 0 && len(counts) > 0 {
 			break
 		}

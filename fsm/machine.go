@@ -165,6 +165,7 @@ type Machine struct {
 	featureLevel atomic.Uint32 // copy of state.featureLevel, written with mu held
 
 	exchangesVersion atomic.Uint64 // incremented when an exchange changes
+	corruptReceived  atomic.Uint64 // see Corruption.Received
 	ttlVersion       atomic.Uint64 // incremented when a queue's message TTL changes
 	results          sync.Pool     // holds *[]Result; see Recycle
 }

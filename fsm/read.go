@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
@@ -15,9 +16,9 @@ const readAttempts = 5
 
 // Read appends live messages of a queue to into, in order, starting at sequence from, and returns
 // the sequence at which to continue. It stops at count messages or the given bytes of bodies, but
-// returns at least one message if there is one. A missing queue yields no messages. A corrupt
-// record yields an error that names the file and offset. The BCC header is removed from the
-// properties.
+// returns at least one message if there is one. A missing queue yields no messages. Corrupt
+// messages yield a *CorruptError that names the file and offset; the other results are then valid,
+// and leave those messages out. The BCC header is removed from the properties.
 func (m *Machine) Read(number, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
 	return m.read(number, from, into, func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
 		return q.messages.List(from, count, max(bytes, 1), into)
@@ -36,7 +37,7 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 		q.flagRedelivered(listed[len(into):])
 		return loads
 	})
-	if err != nil {
+	if err != nil && !isPartial(err) {
 		return into, from, err
 	}
 	for i := len(into); i < len(listed); i++ {
@@ -47,7 +48,7 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 		}
 		m.Properties = stripped
 	}
-	return listed, next, nil
+	return listed, next, err
 }
 
 // listAndLoad calls list with the read lock held to fill out, then releases the lock and loads the
@@ -74,6 +75,10 @@ func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) [
 			mergeAnnotations((*out)[original:], annotations)
 			return nil
 		}
+		if corrupt, ok := errors.AsType[*CorruptError](err); ok {
+			*out = (*out)[:original+keepIntact((*out)[original:], annotations, corrupt)]
+			return err
+		}
 		if !errors.Is(err, store.ErrGone) {
 			break
 		}
@@ -90,7 +95,10 @@ func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) [
 // Get reads one message. ok is false if the queue does not exist, or if the message is gone or
 // awaits dead-lettering.
 func (m *Machine) Get(queue, sequence uint64) (msg Message, ok bool, err error) {
-	out, _, err := m.Read(queue, sequence, 1, 1, nil)
+	out, next, err := m.Read(queue, sequence, 1, 1, nil)
+	if next > sequence+1 { // the read found a later message
+		return Message{}, false, nil
+	}
 	if err != nil || len(out) == 0 || out[0].Sequence != sequence {
 		return Message{}, false, err
 	}
@@ -147,23 +155,29 @@ type Kept struct {
 func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kept, next uint64, err error) {
 	var messages []Message
 	var statuses []msgstore.Status
+	var sequences []uint64 // of statuses
 	var levels priorities
 	err = m.listAndLoad(number, &messages, func(q *queue) (loads []msgstore.PendingRead) {
 		levels = q.rules.priorities
 		messages, statuses, next, loads = q.messages.ListStored(from, to, count, max(bytes, 1))
 		q.flagRedelivered(messages)
+		sequences = sequences[:0]
+		for i := range messages {
+			sequences = append(sequences, messages[i].Sequence)
+		}
 		return loads
 	})
-	if err != nil {
+	if err != nil && !isPartial(err) {
 		return nil, from, err
 	}
 	out = make([]Kept, len(messages))
 	for i, msg := range messages {
-		status := statuses[i]
+		at, _ := slices.BinarySearch(sequences, msg.Sequence)
+		status := statuses[at]
 		out[i] = Kept{Message: Message(msg), Dying: status.Dying, Reason: Reason(status.Reason), Claimed: status.Claimed,
 			Deferred: status.Deferred, Priority: levels.level(status.LevelCode)}
 	}
-	return out, next, nil
+	return out, next, err
 }
 
 // SkipKept skips up to n messages of a queue, including those awaiting dead-lettering, starting at

@@ -105,7 +105,7 @@ func (m *Machine) Stream(number uint64) (info StreamInfo, ok bool) {
 	}
 	first := q.firstRetained()
 	return StreamInfo{First: first, Next: q.messages.NextSequence(), Messages: q.messages.Len(),
-		FirstTime: q.messages.ArrivalOf(first), LastTime: q.messages.ArrivalOf(q.messages.Last()),
+		FirstTime: q.messages.ArrivalOf(first), LastTime: q.messages.LastArrival(),
 		StoredBytes: q.messages.StoredBytes(), MaxAge: q.rules.ttl, MaxBytes: q.rules.retainBytes,
 		Cursors: len(q.stream.cursors)}, true
 }

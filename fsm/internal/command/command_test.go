@@ -58,6 +58,7 @@ func samples() []Command {
 		&Transaction{[]Command{&AdvanceCursor{9, "c", 10, 300}}},
 		&CopyToStream{Enqueue{"q", []Publish{{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}},
 			[]uint64{1 << 33}, "c", 300},
+		&DeleteCorrupt{9, runs},
 		&PutShovel{1, "p", "{}", "user", "u", 2, []uint64{1, 300}},
 		&PutShovelPosition{1, "p", "{}", true},
 		&PutUpstream{1, "p", "{}", "user", "u", 2, []uint64{1, 300}},

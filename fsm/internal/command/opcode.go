@@ -83,6 +83,7 @@ const (
 	OpPutUpstream           Opcode = 110
 	OpMarkRuns              Opcode = 111
 	OpClockOffset           Opcode = 112
+	OpDeleteCorrupt         Opcode = 115
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -175,6 +176,7 @@ func init() {
 		OpPutUpstream:           {level: 14, decode: decodePutUpstream},
 		OpMarkRuns:              {level: 15, decode: decodeMarkRuns},
 		OpClockOffset:           {level: 15, decode: decodeClockOffset},
+		OpDeleteCorrupt:         {level: 15, decode: decodeDeleteCorrupt},
 	}
 }
 

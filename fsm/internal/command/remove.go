@@ -75,3 +75,20 @@ func decodeDeleteMessages(d *Decoder) Command {
 	d.ExpectArray(2)
 	return &DeleteMessages{Queue: d.Uint(), Runs: d.runs(nil)}
 }
+
+// DeleteCorrupt removes the messages in Runs, which no node can read. Unlike DeleteMessages, it also
+// removes claimed, dying and delayed messages, and those of a stream. None may be unacknowledged,
+// except in a stream. Result.Messages is the number removed, of which Result.Routed were claimed.
+type DeleteCorrupt struct {
+	Queue uint64
+	Runs  []Run
+}
+
+func (DeleteCorrupt) opcode() Opcode { return OpDeleteCorrupt }
+
+func (c DeleteCorrupt) appendTo(b []byte) []byte { return DeleteMessages(c).appendTo(b) }
+
+func decodeDeleteCorrupt(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &DeleteCorrupt{Queue: d.Uint(), Runs: d.runs(nil)}
+}

@@ -1,9 +1,10 @@
 package msgstore
 
 import (
-	"errors"
+	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -13,9 +14,28 @@ const maxCorruptions = 1000
 
 // corruptions lists the known corruption in a directory of message files.
 type corruptions struct {
-	mu      sync.Mutex
-	list    []*store.Damage
-	missing bool // a restore lost messages because of corruption
+	mu       sync.Mutex
+	list     []report
+	messages map[uint64]*SequenceSet // the corrupt messages by queue
+	missing  bool                    // a restore lost messages because of corruption
+	found    *atomic.Uint64          // see Root.Corruptions
+}
+
+// report is one corrupt place in a file.
+type report struct {
+	*store.Damage
+	message messageKey // a message that is stored there; zero if none is known
+}
+
+// add lists a place, unless it is known or the list is full. The caller holds mu.
+func (c *corruptions) add(r report) {
+	at := slices.IndexFunc(c.list, func(k report) bool { return k.File == r.File && k.Offset == r.Offset })
+	if at >= 0 {
+		c.list[at].message = cmp.Or(c.list[at].message, r.message)
+	} else if len(c.list) < maxCorruptions {
+		c.list = append(c.list, r)
+		c.found.Add(1)
+	}
 }
 
 // ReportCorruption records corruption that makes a record unreadable, although its message is still
@@ -26,22 +46,26 @@ func (f *Files) ReportCorruption(d *store.Damage) {
 	}
 	f.corruptions.mu.Lock()
 	defer f.corruptions.mu.Unlock()
-	known := slices.ContainsFunc(f.corruptions.list, func(k *store.Damage) bool { return k.File == d.File && k.Offset == d.Offset })
-	if !known && len(f.corruptions.list) < maxCorruptions {
-		f.corruptions.list = append(f.corruptions.list, d)
-	}
+	f.corruptions.add(report{Damage: d})
 }
+
+// Corruptions returns the number of corrupt places that were found in all directories so far.
+func (r *Root) Corruptions() uint64 { return r.corruptions.Load() }
 
 // ReportMissing records that a file in use has been deleted.
 func (f *Files) ReportMissing(name string) {
 	f.ReportCorruption(&store.Damage{File: name, What: "the file is missing"})
 }
 
-// noteCorruption records err if it is corruption.
-func (f *Files) noteCorruption(err error) {
-	if corruption, ok := errors.AsType[*store.Damage](err); ok {
-		f.ReportCorruption(corruption)
-	}
+// ForgetReports drops those of the reports that concern no known message. It keeps all of them while
+// messages are missing.
+func (f *Files) ForgetReports(reports []store.Damage) {
+	c := &f.corruptions
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = slices.DeleteFunc(c.list, func(r report) bool {
+		return !c.missing && r.message == (messageKey{}) && slices.Contains(reports, *r.Damage)
+	})
 }
 
 // reportLost records corruption found by a restore, whose messages are missing from the index.
@@ -62,7 +86,7 @@ func (f *Files) Lost() error {
 	f.corruptions.mu.Lock()
 	defer f.corruptions.mu.Unlock()
 	if f.corruptions.missing {
-		return f.corruptions.list[0]
+		return f.corruptions.list[0].Damage
 	}
 	return nil
 }
@@ -72,7 +96,7 @@ func (f *Files) Corruptions() (all []store.Damage, missing bool) {
 	f.corruptions.mu.Lock()
 	defer f.corruptions.mu.Unlock()
 	for _, d := range f.corruptions.list {
-		all = append(all, *d)
+		all = append(all, *d.Damage)
 	}
 	return all, f.corruptions.missing
 }

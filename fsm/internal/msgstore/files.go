@@ -78,7 +78,7 @@ type queueFiles struct {
 func newFiles(dir *store.Dir, o Options) *Files {
 	f := &Files{dir: dir, queues: make(map[uint64]*queueFiles), shared: make(map[uint32]int64), nextShared: store.FirstShared,
 		compactRecords: uint64(o.CompactRecords), compactBytes: o.CompactBytes, rollBytes: rollBytes, space: o.Space,
-		segments: newLinkedSegments(dir)}
+		segments: newLinkedSegments(dir), corruptions: corruptions{found: new(atomic.Uint64)}}
 	if o.CompactRecords <= 0 {
 		f.compactRecords = defaultCompactRecords
 	}
@@ -186,12 +186,13 @@ func (f *Files) plan(s *Snapshot, lowSpace bool) (queues []*queueFiles, own, sma
 		v := &s.Views[i]
 		q := f.forQueue(v.number)
 		queues[i] = q
-		vacates := f.segments.vacates(q.segments)
+		rewrite := f.recoverable(v)
+		vacates := f.segments.vacates(q.segments) || rewrite.Len() > 0
 		if q.known && q.version == v.version && (q.lowSpace || !lowSpace) && !vacates {
 			continue
 		}
 		q.known = false
-		if j := (&writeJob{view: v, queue: q, vacates: vacates}); s.ShareFiles && f.needsSection(j) {
+		if j := (&writeJob{view: v, queue: q, vacates: vacates, rewrite: rewrite}); s.ShareFiles && f.needsSection(j) {
 			small = append(small, j)
 		} else {
 			own = append(own, j)

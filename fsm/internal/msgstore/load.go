@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
@@ -26,11 +27,28 @@ type PendingRead struct {
 
 // Load reads the pending contents of a queue's listed messages into out. The queue need not be
 // locked. The error wraps store.ErrGone if compaction has removed a file since the messages were
-// listed, in which case the caller should list them again. Corruption is also recorded in f.
+// listed, in which case the caller should list them again. After a *CorruptError, which f records,
+// the other messages are loaded, and the caller must discard those that it lists.
 func (f *Files) Load(queue uint64, out []Message, loads []PendingRead) error {
 	err := load(f.dir, queue, out, loads)
-	f.noteCorruption(err)
-	return err
+	if _, corrupt := errors.AsType[*store.Damage](err); !corrupt {
+		return err
+	}
+	found := &CorruptError{Queue: queue}
+	for i, l := range loads {
+		err := load(f.dir, queue, out, loads[i:i+1])
+		if cause, corrupt := errors.AsType[*store.Damage](err); corrupt {
+			f.noteCorrupt(messageKey{queue, out[l.at].Sequence}, cause, l.slot.content != nil)
+			found.Sequences, found.cause = append(found.Sequences, out[l.at].Sequence), cmp.Or(found.cause, cause)
+		} else if err != nil {
+			return err
+		}
+	}
+	if found.cause == nil { // the fault was transient, or between the records
+		return nil
+	}
+	slices.Sort(found.Sequences)
+	return found
 }
 
 // load reads the pending contents into out: first the records, then the bodies that are in

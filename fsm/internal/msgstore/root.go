@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/warrenmq/warren/fsm/store"
@@ -28,6 +29,8 @@ type Root struct {
 	dir     string
 	options Options
 	pager   *pager
+
+	corruptions atomic.Uint64
 
 	mu      sync.Mutex
 	cleaned bool   // whether the directories of earlier processes have been removed or renamed
@@ -66,7 +69,7 @@ func (r *Root) NewFiles() (*Files, error) {
 		return nil, err
 	}
 	files := newFiles(dir, r.options)
-	files.pager = r.pager
+	files.pager, files.corruptions.found = r.pager, &r.corruptions
 	return files, nil
 }
 

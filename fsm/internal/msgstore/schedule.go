@@ -195,8 +195,8 @@ func (q *Queue) ListedBytes(cache *SlotCache, sequence uint64) int {
 }
 
 // ListDue is like List, but lists the delayed messages that are due at time now, earliest first. It
-// lists nothing unless EnableSchedule has been called.
-func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []PendingRead) {
+// lists nothing unless EnableSchedule has been called. It leaves out the sequences in without.
+func (q *Queue) ListDue(now int64, count, bytes int, without map[uint64]bool) (out []Message, loads []PendingRead) {
 	if q.schedule == nil {
 		return nil, nil
 	}
@@ -205,6 +205,9 @@ func (q *Queue) ListDue(now int64, count, bytes int) (out []Message, loads []Pen
 		sequence, _, ok := due.Next(now)
 		if !ok {
 			break
+		}
+		if without[sequence] {
+			continue
 		}
 		where, position, _ := q.at(sequence)
 		c := q.chunks[where]

@@ -1,5 +1,10 @@
 package msgstore
 
+import (
+	"maps"
+	"slices"
+)
+
 // SequenceSet is a set of sequence numbers of one queue. A million consecutive numbers take about
 // half a megabyte. The zero value is an empty set.
 type SequenceSet struct {
@@ -37,4 +42,38 @@ func (s *SequenceSet) Remove(sequence uint64) {
 		delete(s.chunks, index)
 	}
 	s.count--
+}
+
+// has reports whether the set, which may be nil, contains a sequence.
+func (s *SequenceSet) has(sequence uint64) bool {
+	if s == nil {
+		return false
+	}
+	c := s.chunks[(sequence-1)/chunkSlots]
+	return c.has(int((sequence - 1) % chunkSlots))
+}
+
+// first returns the lowest sequences, up to limit.
+func (s *SequenceSet) first(limit int) (sequences []uint64) {
+	for _, index := range slices.Sorted(maps.Keys(s.chunks)) {
+		c := s.chunks[index]
+		for i := c.from(0); i >= 0 && len(sequences) < limit; i = c.from(i + 1) {
+			sequences = append(sequences, index*chunkSlots+1+uint64(i))
+		}
+	}
+	return sequences
+}
+
+// keepStored removes the sequences of the messages that q does not store.
+func (s *SequenceSet) keepStored(q *Queue) {
+	for index, set := range s.chunks {
+		var kept slotSet
+		if where, ok := q.find(index); ok {
+			kept = set.and(q.chunks[where].occupied())
+		}
+		s.count -= set.count() - kept.count()
+		if s.chunks[index] = kept; kept == (slotSet{}) {
+			delete(s.chunks, index)
+		}
+	}
 }

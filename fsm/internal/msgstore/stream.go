@@ -1,6 +1,9 @@
 package msgstore
 
-import "sort"
+import (
+	"slices"
+	"sort"
+)
 
 // MarkStream makes the queue a stream, whose messages are read repeatedly and removed only from the
 // head. Each new message stores its exact arrival time. The head is not kept in memory, because
@@ -18,6 +21,16 @@ func (q *Queue) ArrivalOf(sequence uint64) int64 {
 		return 0
 	}
 	return q.chunks[where].arrivedAt(position)
+}
+
+// LastArrival returns the arrival time of a stream's newest message, or 0 if it has none.
+func (q *Queue) LastArrival() int64 {
+	for _, c := range slices.Backward(q.chunks) {
+		if last := c.live.last(); last >= 0 {
+			return c.arrivedAt(last)
+		}
+	}
+	return 0
 }
 
 // SeekTime returns the first message of a stream that arrived at or after a time, or NextSequence if

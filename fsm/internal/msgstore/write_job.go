@@ -11,7 +11,8 @@ import (
 type writeJob struct {
 	view      *QueueView
 	queue     *queueFiles
-	vacates   bool          // the queue has bodies in a segment that is being vacated
+	vacates   bool          // the queue has bodies in a segment that is being vacated, or records to rewrite
+	rewrite   SequenceSet   // messages that are corrupt in their file, but intact in memory
 	writer    *store.Writer // the unfinished file, or nil
 	created   []uint32      // numbers of the files created by this job
 	locations []location    // where the messages were written, in order
@@ -37,13 +38,14 @@ func (f *Files) writeRecords(j *writeJob, writer func() (*store.Writer, error)) 
 	}
 	for n, c := range j.view.chunks {
 		known, cached := j.queue.spans[c.serial]
-		if c.unwritten == 0 && (!j.vacates || cached && !f.segments.vacates(known.segments)) {
+		rewrite := j.rewrite.chunks[c.index]
+		if c.unwritten == 0 && rewrite == (slotSet{}) && (!j.vacates || cached && !f.segments.vacates(known.segments)) {
 			continue
 		}
 		if n > 0 {
 			runtime.Gosched()
 		}
-		if err := f.writeChunk(j.view.number, c, write); err != nil {
+		if err := f.writeChunk(j.view.number, c, rewrite, write); err != nil {
 			return err
 		}
 	}
@@ -51,7 +53,7 @@ func (f *Files) writeRecords(j *writeJob, writer func() (*store.Writer, error)) 
 }
 
 // writeChunk calls write, in order, with the records that the snapshot must write for one chunk.
-func (f *Files) writeChunk(queue uint64, c *chunk, write func(*slot, store.Record) error) error {
+func (f *Files) writeChunk(queue uint64, c *chunk, rewrite slotSet, write func(*slot, store.Record) error) error {
 	slots, kept := c.allSlots(), c.occupied()
 	refer := func(s *slot, r store.Record) error {
 		b := &s.content.logged
@@ -78,7 +80,7 @@ func (f *Files) writeChunk(queue uint64, c *chunk, write func(*slot, store.Recor
 	var whole slotSet
 	for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
 		switch s := &slots[i]; {
-		case s.file != 0 && !f.segments.vacating[s.segment]:
+		case s.file != 0 && !f.segments.vacating[s.segment] && !rewrite.has(i):
 		case s.file != 0 || s.inMemory() || f.segments.fromLog[s.content.logged.entry.File] == 0:
 			whole.add(i)
 		default:
