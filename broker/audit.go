@@ -40,7 +40,7 @@ func (s *Session) auditMove(m *Move, moved *Moved, err error) {
 	switch m.Target {
 	case TargetFirstQueue, TargetFirstExchange:
 		action = "messages.redrive"
-	case TargetNowhere:
+	case TargetNowhere, TargetCorruptNowhere:
 		action = "messages.delete"
 	}
 	if moved != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/repair"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
@@ -54,6 +55,7 @@ func (b *Broker) Backup(ctx context.Context, id *auth.Identity, client Client, w
 		err = file.Close()
 	}
 	if err != nil {
+		err = repair.Explain(ctx, b.machine, err)
 		file.Abort(err)
 	}
 	return err

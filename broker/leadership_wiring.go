@@ -77,6 +77,8 @@ func (b *Broker) newSweeper(l *leadership) *sweep.Sweeper {
 		Ended:      l.context.Done(),
 		Dispatcher: l.existingDispatcher,
 		Reserve:    l.uploads.ReserveStored,
+
+		Unrepairable: b.repairer.Unrepairable,
 	})
 }
 
@@ -126,5 +128,6 @@ func (b *Broker) newDispatchEnv(l *leadership) *dispatch.Env {
 		LeaseValid:       b.node.LeaseValid,
 		Go:               l.start,
 		ReportCorruption: b.repairer.ReportCorruption,
+		Unrepairable:     b.repairer.Unrepairable,
 	}
 }

@@ -33,6 +33,9 @@ const (
 	TargetFirstQueue    Target = 2 // the queue in which the message was first dead-lettered
 	TargetFirstExchange Target = 3 // the exchange and routing key that led to that queue
 	TargetNowhere       Target = 4 // delete the messages
+	// TargetCorruptNowhere deletes only the messages that no node can read, also from a stream. An
+	// empty Move.Queue selects the whole vhost. Move.From and Move.Upto must be 0 in the first step.
+	TargetCorruptNowhere Target = 5
 )
 
 // Move is a request to move or delete messages of a queue.
@@ -54,7 +57,7 @@ type Moved struct {
 	Matched uint64 // messages that matched the filter
 	Moved   uint64 // messages moved, or that a dry run would move
 	Held    uint64 // messages skipped because they are unacknowledged
-	Kept    uint64 // messages skipped because they would reach no queue
+	Kept    uint64 // messages skipped because they would reach no queue, or are corrupt
 	Reason  string // why the first message counted in Kept was skipped
 	Next    uint64 // Move.From for the next step; 0 when the move is complete
 	Upto    uint64 // Move.Upto for the next step
@@ -76,6 +79,9 @@ func (s *Session) Move(ctx context.Context, m Move) (*Moved, error) {
 }
 
 func (s *Session) move(ctx context.Context, m Move) (*Moved, error) {
+	if m.Target == TargetCorruptNowhere {
+		return s.deleteCorrupt(ctx, m)
+	}
 	if err := s.permitMove(&m); err != nil {
 		return nil, err
 	}
@@ -171,11 +177,12 @@ func (m *moveStep) run(ctx context.Context) error {
 				return err
 			}
 		}
-		kept, next, reserved, err := m.session.leadership.reader.Read(ctx, *m.dispatcher.Queue(),
+		batch, err := m.session.leadership.reader.Read(ctx, *m.dispatcher.Queue(),
 			m.out.Next, m.out.Upto, maxMoveMessages)
 		if err != nil {
 			return err
 		}
+		kept, next := m.withCorrupt(batch), batch.Next
 		var matched []fsm.Kept
 		for i := range kept {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
@@ -186,8 +193,10 @@ func (m *moveStep) run(ctx context.Context) error {
 				}
 			}
 		}
-		err = m.moveMatched(ctx, matched)
-		m.session.leadership.reader.Release(reserved)
+		if matched, err = m.handleCorrupt(ctx, matched, batch.Corrupt, next); err == nil {
+			err = m.moveMatched(ctx, matched)
+		}
+		m.session.leadership.reader.Release(batch.Reserved)
 		if err != nil {
 			return err
 		}
@@ -210,7 +219,7 @@ func (m *moveStep) moveMatched(ctx context.Context, matched []fsm.Kept) error {
 		m.count(matched)
 		return nil
 	case m.Target == TargetNowhere:
-		return m.remove(ctx, matched)
+		return m.remove(ctx, sequencesOf(matched), false)
 	}
 	outcomes := make(chan outcome, len(matched))
 	inFlight := 0
@@ -406,16 +415,21 @@ func (m *moveStep) submit(ctx context.Context, c *fsm.Move, done func(outcome)) 
 	}, func(r fsm.Result) { done(outcome{unacked, r}) })
 }
 
-// remove deletes the messages that are not unacknowledged.
-func (m *moveStep) remove(ctx context.Context, matched []fsm.Kept) error {
-	sequences := sequencesOf(matched)
+// remove deletes the messages that are not unacknowledged. corrupt selects fsm.DeleteCorrupt.
+func (m *moveStep) remove(ctx context.Context, sequences []uint64, corrupt bool) error {
 	unacked := 0
 	done := make(chan outcome, 1)
 	if err := m.dispatcher.SubmitFrozen(ctx, m.session.submissions, deleteEntryBytes, func(runs []fsm.Run) fsm.Command {
 		free := slices.DeleteFunc(sequences, func(q uint64) bool { return inRuns(runs, q) })
-		unacked = len(matched) - len(free)
+		unacked = len(sequences) - len(free)
+		if corrupt {
+			return &fsm.DeleteCorrupt{Queue: m.number, Runs: dispatch.ToRuns(free)}
+		}
 		return &fsm.DeleteMessages{Queue: m.number, Runs: dispatch.ToRuns(free)}
-	}, func(r fsm.Result) { done <- outcome{unacked, r} }); err != nil {
+	}, func(r fsm.Result) {
+		m.dispatcher.DropClaims(int(r.Routed))
+		done <- outcome{unacked, r}
+	}); err != nil {
 		return err
 	}
 	select {

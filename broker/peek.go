@@ -121,15 +121,16 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 		count = min(count, r.limit)
 	}
 	for scanned, bytes, full := 0, 0, false; scanned < maxScanned && bytes < maxScannedBytes; {
-		kept, next, budget, err := s.leadership.reader.Read(ctx, info, r.out.Next, math.MaxUint64, count)
+		batch, err := s.leadership.reader.Read(ctx, info, r.out.Next, math.MaxUint64, count)
 		if err != nil {
 			return nil, err
 		}
+		kept, next := batch.Kept, batch.Next
 		for i := 0; i < len(kept) && !full; i++ {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
 			full = !r.add(&kept[i])
 		}
-		s.leadership.reader.Release(budget)
+		s.leadership.reader.Release(batch.Reserved)
 		if full {
 			break
 		}

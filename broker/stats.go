@@ -39,6 +39,10 @@ type Stats struct {
 	// once for each consumer.
 	StreamMissed uint64
 
+	CorruptMessages         int    // stored messages that are known to be corrupt on this node
+	Corruptions             uint64 // corrupt places found in this node's message files
+	Repairs, RepairFailures uint64 // attempts to replace this node's state with a peer's
+
 	Resumable ResumableStats
 
 	ClockOffset time.Duration // see Broker.ClockErrors
@@ -117,6 +121,11 @@ func (b *Broker) Stats() Stats {
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
 	s.Blocked, s.ClockOffset = b.flow.Blocked(), b.wallClocks.Offset()
+	if b.machine != nil {
+		corruption := b.machine.Corruption(0)
+		s.CorruptMessages, s.Corruptions = corruption.Messages, corruption.Found
+	}
+	s.Repairs, s.RepairFailures = b.repairer.Counts()
 	if local := b.resumption.holder.Load(); local != nil {
 		h := (*local).Stats()
 		s.Resumable = ResumableStats{Held: h.Held, Resumed: h.Resumed, LastPause: h.LastPause, Linked: h.Linked,

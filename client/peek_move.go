@@ -132,7 +132,7 @@ type Move struct {
 	Filter Filter // selects the messages
 	// Target is the kind of destination: [native.MoveToQueue], [native.MoveToExchange],
 	// [native.MoveToFirstQueue], [native.MoveToFirstExchange], or [native.MoveToNowhere] to delete
-	// the messages.
+	// the messages. [native.MoveCorruptToNowhere] deletes only corrupt ones.
 	Target uint8
 	To     string // name of the destination queue or exchange
 	Key    string // routing key, if the destination is an exchange
@@ -151,7 +151,7 @@ type Tally struct {
 	Matched uint64 // selected by the filter
 	Moved   uint64 // messages moved or deleted; in a dry run, messages that would have been
 	Held    uint64 // not moved, because they are delivered and unacknowledged
-	Kept    uint64 // not moved, because they would have reached no queue
+	Kept    uint64 // not moved, because they would have reached no queue, or are corrupt
 	Reason  string // why the first of the Kept messages was not moved
 	// Incomplete is true if a response was lost, so that the counts may omit a batch.
 	Incomplete bool
@@ -170,9 +170,13 @@ func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Ta
 	var sum Tally
 	f := native.Move{Head: controlHead(0), Queue: m.Queue, Target: m.Target, To: m.To, RoutingKey: m.Key,
 		Restore: m.Restore, Filter: m.Filter, DryRun: m.DryRun}
-	seen, err := c.observe(ctx, &f)
-	if err != nil {
-		return sum, err
+	var seen *native.Observation
+	guarded := m.Target != native.MoveCorruptToNowhere // repeating that affects no intact message
+	if guarded {
+		var err error
+		if seen, err = c.observe(ctx, &f); err != nil {
+			return sum, err
+		}
 	}
 	for {
 		if m.Limit > 0 {
@@ -180,8 +184,8 @@ func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Ta
 		}
 		var ok native.MoveOK
 		k := &call{response: &ok}
-		if !m.DryRun {
-			k.noRetry = m.Limit > 0
+		k.noRetry = !m.DryRun && m.Limit > 0
+		if !m.DryRun && guarded {
 			c.protect(k, seen)
 		}
 		if k.guard != nil {

@@ -45,6 +45,7 @@ func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) f
 // report and each scrape of the metrics, so a source must be cheap and must not wait.
 func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.majorityWait()...)
+	list = append(list, s.corruptionProblems()...)
 	list = append(list, s.shortages()...)
 	list = append(list, s.fullVhosts()...)
 	list = append(list, s.clockProblems()...)

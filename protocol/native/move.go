@@ -7,6 +7,10 @@ const (
 	MoveToFirstQueue    uint8 = 2 // move to the queue named in the x-first-death-queue header
 	MoveToFirstExchange uint8 = 3 // publish to the exchange and key used before the first dead-lettering
 	MoveToNowhere       uint8 = 4 // delete the messages
+	// MoveCorruptToNowhere deletes only the messages that no node can read, also from a stream. An
+	// empty Move.Queue selects the whole vhost. It takes no filter and no guard, and Move.From and
+	// Move.Upto must be 0 in the first request.
+	MoveCorruptToNowhere uint8 = 5
 )
 
 // Move moves one bounded batch of messages out of a queue. To move the rest, the client repeats the

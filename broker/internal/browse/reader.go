@@ -47,40 +47,47 @@ func CorruptionError(queue, vhost string, cause error) error {
 	return failure.Errorf(fsm.InternalError, "INTERNAL_ERROR - queue '%s' in vhost '%s' is corrupt: %v", queue, vhost, cause)
 }
 
+// Batch is the result of a Read.
+type Batch struct {
+	Kept     []fsm.Kept
+	Corrupt  []uint64 // ascending sequences of the messages that Kept omits because no node can read them
+	Next     uint64   // see Machine.ReadKept
+	Reserved int      // bytes that the caller releases when it no longer needs the messages
+}
+
 // readKept calls Machine.ReadKept, and retries once after a repair if the messages are corrupt.
-func (r *Reader) readKept(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count,
-	bytes int) (kept []fsm.Kept, next uint64, err error) {
+func (r *Reader) readKept(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (Batch, error) {
 	for tried := false; ; tried = true {
-		kept, next, cause := r.Machine.ReadKept(q.Number, from, upto, count, bytes)
-		switch {
+		kept, next, cause := r.Machine.ReadKept(q.Number, from, upto, count, dispatch.ReadAheadBytes)
+		switch corrupt := dispatch.Unrepairable(r.Repairer.Unrepairable).Skippable(cause); {
 		case cause == nil:
-			return kept, next, nil
+			return Batch{Kept: kept, Next: next}, nil
+		case corrupt != nil:
+			return Batch{Kept: kept, Corrupt: corrupt.Sequences, Next: next}, nil
 		case tried:
-			return nil, 0, CorruptionError(q.Name, q.Vhost, cause)
+			return Batch{}, CorruptionError(q.Name, q.Vhost, cause)
 		}
 		if err := r.AwaitRepair(ctx, q.Name, q.Vhost, cause); err != nil {
-			return nil, 0, err
+			return Batch{}, err
 		}
 	}
 }
 
-// Read calls Machine.ReadKept once the next message fits in the output budget. It returns the
-// reserved bytes, which the caller releases when it no longer needs the messages.
-func (r *Reader) Read(ctx context.Context, q fsm.QueueInfo, from, upto uint64,
-	count int) (kept []fsm.Kept, next uint64, reserved int, err error) {
-	for {
-		reserved = r.Machine.NextKeptSize(q.Number, from)
-		if r.Outgoing.ReserveFor(q.Number, reserved) {
-			break
-		}
+// Read calls Machine.ReadKept once the next message fits in the output budget.
+func (r *Reader) Read(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (Batch, error) {
+	reserved := r.Machine.NextKeptSize(q.Number, from)
+	for ; !r.Outgoing.ReserveFor(q.Number, reserved); reserved = r.Machine.NextKeptSize(q.Number, from) {
 		if err := r.awaitBudgetRetry(ctx); err != nil {
-			return nil, 0, 0, err
+			return Batch{}, err
 		}
 	}
-	if kept, next, err = r.readKept(ctx, q, from, upto, count, dispatch.ReadAheadBytes); err != nil {
+	b, err := r.readKept(ctx, q, from, upto, count)
+	if err != nil {
 		r.Outgoing.Release(reserved)
+		return b, err
 	}
-	return kept, next, reserved, err
+	b.Reserved = reserved
+	return b, nil
 }
 
 // awaitBudgetRetry waits until a refused reservation of the output budget should be retried.

@@ -30,7 +30,8 @@ func (gs *groups) assignAdopted() bool {
 			n++
 		}
 		var err error
-		if list, _, err = d.env.Machine.Read(d.queue.Number, first, n, ReadAheadBytes, list[:0]); err != nil {
+		list, _, err = d.env.Machine.Read(d.queue.Number, first, n, ReadAheadBytes, list[:0])
+		if err != nil && d.env.Unrepairable.Skippable(err) == nil {
 			d.readFailed(err)
 			return false
 		}

@@ -33,6 +33,7 @@ func (d *Dispatcher) readAroundAdopted(r *reader, code uint8) (list []fsm.Messag
 		if at > 0 {
 			return list[:at], next, nil
 		}
+		r.cursor = next // corrupt messages may precede it
 	}
 }
 

@@ -113,7 +113,7 @@ func (d *Dispatcher) balance() {
 		return
 	}
 	bounded, unbounded := d.capacity()
-	switch missing := bounded + unbounded - claims.reserved; {
+	switch missing := bounded + unbounded + d.corruptClaims() - claims.reserved; {
 	case missing > unbounded/8: // claims for consumers without a prefetch count are added in batches
 		d.addClaims(missing)
 	case missing >= 0:
@@ -189,6 +189,9 @@ func (d *Dispatcher) releaseClaims(n int) {
 	var sequences []uint64
 	for _, r := range slices.Backward(d.env.Machine.ClaimedRuns(d.queue.Number)) {
 		for s := r.To; s >= r.From && len(sequences) < n; s-- {
+			if d.keepsCorruptClaims() && d.corrupt.has(s) {
+				continue
+			}
 			if !d.unacked.has(s) && !claims.releasing.has(s) && !claims.forGets.has(s) {
 				sequences = append(sequences, s)
 			}

@@ -262,6 +262,8 @@ func (d *Dispatcher) retryDelay() time.Duration {
 		return connio.ReserveRetry
 	case d.groups != nil && d.groups.aside >= MaxAside:
 		return asideInterval
+	case d.corrupt.n > 0 && len(d.deferred) == 0:
+		return corruptionRetry
 	}
 	return d.untilDeferred()
 }

@@ -34,6 +34,7 @@ type Env struct {
 	Go func(func())
 	// ReportCorruption is called when a queue cannot be read. It must not block.
 	ReportCorruption func()
+	Unrepairable     Unrepairable
 
 	unacked     unackedTotals
 	keptBatches atomic.Int64 // bytes; see streamBatch.keep
@@ -104,6 +105,7 @@ type Dispatcher struct {
 
 	readErr error     // the last read error; nil if the queue is readable
 	retryAt time.Time // when to read again after readErr
+	corrupt skippedCorrupt
 }
 
 // New returns a Dispatcher for a queue. It starts no goroutine until a consumer joins.

@@ -170,7 +170,7 @@ func (gs *groups) setAside(g *group, sequence uint64) {
 // expired, unreadable or not marked yet.
 func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	d := gs.dispatcher
-	read, live, err := d.env.Machine.Get(d.queue.Number, g.aside[0])
+	read, live, err := d.reread(g.aside[0])
 	if err != nil {
 		d.readFailed(err)
 		return false
@@ -217,7 +217,7 @@ func (gs *groups) pruneAside() (hasCapacity bool) {
 func (gs *groups) setAsideRequeued() {
 	d := gs.dispatcher
 	for len(d.requeued) > 0 {
-		m, live, err := d.env.Machine.Get(d.queue.Number, d.requeued[0])
+		m, live, err := d.reread(d.requeued[0])
 		if err != nil {
 			d.readFailed(err)
 			return

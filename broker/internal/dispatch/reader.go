@@ -126,6 +126,7 @@ const (
 // that message (see urgentIn). The caller holds mu.
 func (d *Dispatcher) front(claimedOnly bool) (m fsm.Message, status readStatus) {
 	d.refreshTTLs()
+	d.retryCorrupt()
 	if d.levels == nil {
 		return d.frontOf(&d.reader, 0, claimedOnly)
 	}
@@ -165,10 +166,9 @@ func (r *reader) reset() {
 
 // frontOf takes the first live message of one priority level. The caller holds mu.
 func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
-	machine, number := d.env.Machine, d.queue.Number
 	for len(r.requeued) > 0 && (len(r.ahead) == 0 || r.requeued[0] < r.ahead[0].Sequence) {
 		sequence := heap.Pop(&r.requeued).(uint64)
-		m, live, err := machine.Get(number, sequence)
+		m, live, err := d.reread(sequence)
 		if err != nil {
 			heap.Push(&r.requeued, sequence)
 			d.readFailed(err)
@@ -186,7 +186,8 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 			return m, readOK
 		}
 	}
-	if len(r.ahead) == 0 {
+	for len(r.ahead) == 0 {
+		from := r.cursor
 		r.buffer = messageLists.Get().(*messageList)
 		var next uint64
 		var err error
@@ -209,7 +210,7 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 			d.readFailed(err)
 			return m, readWait
 		}
-		if len(r.ahead) == 0 {
+		if len(r.ahead) == 0 && r.cursor == from { // otherwise all that was read has been skipped
 			return m, readEmpty
 		}
 	}
@@ -245,9 +246,9 @@ func (r *reader) unloadLarge() {
 // readLevel reads up to count messages of one priority level, like Machine.ReadLevel.
 func (d *Dispatcher) readLevel(code uint8, from uint64, count int, into []fsm.Message) ([]fsm.Message, uint64, error) {
 	if d.levels == nil {
-		return d.env.Machine.Read(d.queue.Number, from, count, ReadAheadBytes, into)
+		return d.skipCorrupt(d.env.Machine.Read(d.queue.Number, from, count, ReadAheadBytes, into))
 	}
-	return d.env.Machine.ReadLevel(d.queue.Number, code, from, count, ReadAheadBytes, into)
+	return d.skipCorrupt(d.env.Machine.ReadLevel(d.queue.Number, code, from, count, ReadAheadBytes, into))
 }
 
 // sequenceHeap is a min-heap of sequence numbers.

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/streamarg"
@@ -25,12 +26,17 @@ func (b *streamBatch) read(env *Env, stream, from uint64, plan readPlan, filter 
 	buffer, passes := messageLists.Get().(*messageList), 1+filter.Compiled.Passes
 	plan.bytes = max(plan.bytes/(1+passes/16), 1) // a costly filter must not prolong the reader's turn
 	read, err := env.Machine.ReadStream(stream, from, min(b.count, plan.count), plan.bytes, *buffer)
-	if b.end, b.behind, b.cost = 0, 0, 0; err != nil || len(read.Messages) == 0 {
+	b.end, b.behind, b.cost = 0, 0, 0
+	if corrupt := env.Unrepairable.Skippable(err); corrupt != nil {
+		b.end, b.behind, err = slices.Max(corrupt.Sequences)+1, read.Behind, nil
+	}
+	if err != nil || len(read.Messages) == 0 {
+		clear(read.Messages)
 		messageLists.Put(buffer)
 		return read, err
 	}
 	all := read.Messages
-	*buffer, b.buffer, b.end = all, buffer, all[len(all)-1].Sequence+1
+	*buffer, b.buffer, b.end = all, buffer, max(b.end, all[len(all)-1].Sequence+1)
 	b.messages, b.behind, b.bytes = all[:0], read.Behind, 0
 	size := 0
 	for i := range all {

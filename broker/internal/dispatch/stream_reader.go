@@ -277,7 +277,8 @@ func (r *StreamReader) withMessage(from uint64, size int,
 	}
 	defer d.env.Outgoing.Release(size)
 	read, err := d.env.Machine.ReadStream(d.queue.Number, from, 1, size, nil)
-	if err != nil {
+	corrupt := d.env.Unrepairable.Skippable(err)
+	if err != nil && corrupt == nil {
 		return false, wait, err
 	}
 	var m *fsm.Message
@@ -288,6 +289,9 @@ func (r *StreamReader) withMessage(from uint64, size int,
 	matches := m != nil && r.filter.Matches(m.Properties) // settlements must not wait for this
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if corrupt != nil {
+		r.next = max(r.next, corrupt.Sequences[0]+1)
+	}
 	use(m, matches)
 	return true, wait, nil
 }
@@ -314,7 +318,7 @@ func (r *StreamReader) redeliver() (more bool, wait readerWait, err error) {
 	return r.withMessage(sequence, d.env.Machine.NextSize(d.queue.Number, 0, sequence), func(m *fsm.Message, _ bool) {
 		switch {
 		case r.requeued[0] != sequence: // an earlier message was requeued during the read
-		case m == nil:
+		case m == nil || m.Sequence != sequence:
 			heap.Pop(&r.requeued)
 			r.pending.remove(sequence)
 			r.countMissed(1)

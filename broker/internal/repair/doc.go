@@ -5,5 +5,10 @@
 // voters reports a different hash for the same log index. Without a majority, nothing is
 // overwritten. A leader transfers its leadership before it repairs itself.
 //
-// All repairs run one at a time on the goroutine that calls Repairer.Run. The package has no locks.
+// All repairs run one at a time on the goroutine that calls Repairer.Run. A second goroutine reads
+// all messages after a corruption that was not repaired, or when a peer has received a corrupt record.
+// The package has no locks.
+//
+// A corrupt message is unrepairable if there is no other member, or if each of them has answered
+// that it has no intact copy. Only then may readers skip it, or an operator delete it.
 package repair

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -18,6 +20,8 @@ import (
 const (
 	streamHash   cluster.StreamKind = 16 // a node's state hash at an index
 	streamExport cluster.StreamKind = 17 // a node's whole state
+	streamCopies cluster.StreamKind = 27 // which of some messages a node lacks
+	streamVerify cluster.StreamKind = 28 // asks a node to verify its messages
 )
 
 const (
@@ -54,10 +58,15 @@ type Repairer struct {
 	// after the repair attempt.
 	requests chan chan struct{}
 
+	lost              atomic.Pointer[map[messageKey]bool] // the corrupt messages that all peers lack; never modified
+	verifyDue         atomic.Bool                         // all messages should be verified
+	repairs, failures atomic.Uint64
+
 	// Only Run uses these fields.
-	failingSince time.Time     // when repairs began to fail; reset after each transferInterval
-	backoff      time.Duration // the last backoff; 0 after a successful repair
-	retryAt      time.Time     // the end of the backoff
+	found, received uint64        // the counts of fsm.Corruption that have been acted on
+	failingSince    time.Time     // when repairs began to fail; reset after each transferInterval
+	backoff         time.Duration // the last backoff; 0 after a successful repair
+	retryAt         time.Time     // the end of the backoff
 }
 
 // New returns a Repairer. Only Suspect may be called before Attach.
@@ -70,6 +79,8 @@ func (r *Repairer) Attach(node Node, machine *fsm.Machine) {
 	r.node, r.machine = node, machine
 	node.HandleStream(streamExport, r.serveExport)
 	node.HandleStream(streamHash, r.serveHash)
+	node.HandleStream(streamCopies, r.serveCopies)
+	node.HandleStream(streamVerify, r.serveVerify)
 }
 
 // Suspect schedules a comparison of the nodes' hashes at the audit's index. It does not block, and
@@ -114,6 +125,9 @@ func (r *Repairer) Await(ctx context.Context) bool {
 // Run replaces this node's state when an audit finds it in the minority (rule 15) or its message
 // files are corrupt. It returns when ctx ends.
 func (r *Repairer) Run(ctx context.Context) {
+	var verifier sync.WaitGroup
+	defer verifier.Wait()
+	verifier.Go(func() { r.runVerifier(ctx) })
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
@@ -122,6 +136,7 @@ func (r *Repairer) Run(ctx context.Context) {
 			r.checkAudit(ctx, a)
 		case <-tick.C:
 			r.repairCorruption(ctx)
+			r.warnSenders(ctx)
 		case done := <-r.requests:
 			r.repairCorruption(ctx)
 			if done != nil {
@@ -137,11 +152,15 @@ func (r *Repairer) Run(ctx context.Context) {
 // failed repair it transfers leadership only every transferInterval, because two nodes with corrupt
 // files would otherwise pass it back and forth.
 func (r *Repairer) repairCorruption(ctx context.Context) {
-	if corrupt, missing := r.machine.Damaged(); missing || len(corrupt) > 0 {
-		if !r.HasPeers() {
-			r.log.Error("message files are corrupt, and there is no other node to repair them from", "files",
-				corrupt, "missing", missing)
-		} else if !r.backingOff() {
+	corrupt, missing := r.machine.Damaged()
+	known := r.machine.Corruption(maxAsked)
+	if !missing && len(corrupt) == 0 && known.Messages == 0 {
+		r.lost.Store(nil)
+		return
+	}
+	// A peer that lacks a message cannot supply its state, so ask again before another transfer.
+	if r.HasPeers() && (missing || r.lost.Load() == nil || !r.findLost(ctx, known.First)) {
+		if !r.backingOff() {
 			r.log.Error("message files are corrupt; fetching the state from another node", "files",
 				corrupt, "missing", missing)
 		}
@@ -150,11 +169,24 @@ func (r *Repairer) repairCorruption(ctx context.Context) {
 		}
 		if r.repair(ctx, r.peers()) {
 			r.failingSince = time.Time{}
-		} else if r.failingSince.IsZero() || time.Since(r.failingSince) > transferInterval {
+			return
+		}
+		if r.failingSince.IsZero() || time.Since(r.failingSince) > transferInterval {
 			r.failingSince = time.Now()
 		}
+		r.findLost(ctx, known.First)
+	} else if known.Found != r.found {
+		r.log.Error("message files are corrupt, and there is no other node to repair them from", "files",
+			corrupt, "missing", missing)
 	}
+	if known.Found != r.found && !missing { // other queues may share the corrupt bytes
+		r.verifyDue.Store(true)
+	}
+	r.found = known.Found
 }
+
+// Counts returns how often the state was replaced with a peer's, and how often that failed.
+func (r *Repairer) Counts() (repairs, failures uint64) { return r.repairs.Load(), r.failures.Load() }
 
 // checkAudit compares the members' state hashes at the audit's index, and repairs this node if a
 // majority disagrees with it. The leader does this after each audit, and a follower when an audit
@@ -243,8 +275,11 @@ func (r *Repairer) repair(ctx context.Context, servers []string) bool {
 		if err == nil {
 			r.log.Warn("replaced the state with a copy from another node", "from", server)
 			r.backoff = 0
+			r.lost.Store(nil)
+			r.repairs.Add(1)
 			return true
 		}
+		r.failures.Add(1)
 		if errors.Is(err, fsm.ErrOutrun) || errors.Is(err, syscall.ENOSPC) {
 			r.backoff = min(max(2*r.backoff, minBackoff), maxBackoff)
 			r.retryAt = time.Now().Add(r.backoff)

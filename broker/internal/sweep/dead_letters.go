@@ -29,12 +29,13 @@ type deadLetterRouter struct {
 // large backlog does not delay other queues. Each step starts with the new dead letters, so that
 // unroutable ones do not delay them.
 type queueProgress struct {
-	stuck     fsm.DyingSet  // dead letters that reached no queue
-	refusal   fsm.Result    // the most recent reason for that
-	retryAt   time.Time     // when to retry the dead letters that reached no queue
-	backoff   time.Duration // the last retry delay; 0 if none yet
-	from, to  uint64        // range of sequences left in the current retry; 0 if none is running
-	skipUntil time.Time     // a corrupt queue is skipped until this time
+	stuck     fsm.DyingSet    // dead letters that reached no queue
+	corrupt   map[uint64]bool // the part of stuck that cannot be read
+	refusal   fsm.Result      // the most recent reason for that
+	retryAt   time.Time       // when to retry the dead letters that reached no queue
+	backoff   time.Duration   // the last retry delay; 0 if none yet
+	from, to  uint64          // range of sequences left in the current retry; 0 if none is running
+	skipUntil time.Time       // a corrupt queue is skipped until this time
 }
 
 // backOff schedules the next retry of the unroutable dead letters, doubling the delay.
@@ -72,6 +73,7 @@ func (dr *deadLetterRouter) step(ctx context.Context, dying []uint64) time.Durat
 			r = new(queueProgress)
 			dr.progress[number] = r
 		}
+		r.retryCorrupt(dr.env.Machine, number)
 		if wait := dr.idleFor(number, r); wait > 0 {
 			sooner(wait)
 			continue
@@ -134,7 +136,7 @@ func (dr *deadLetterRouter) publishRetained() {
 	defer dr.retainedMu.Unlock()
 	maps.DeleteFunc(dr.retained, func(_ uint64, r Retained) bool { return r.vhost == dr.vhost })
 	for number, r := range dr.progress {
-		if n := r.stuck.Len(); n > 0 {
+		if n := r.stuck.Len() - len(r.corrupt); n > 0 {
 			dr.retained[number] = Retained{Messages: uint64(n), Refusal: r.refusal, RetryAt: r.retryAt, vhost: dr.vhost}
 		}
 	}
@@ -188,7 +190,10 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 		defer release()
 	}
 	dying, err := dr.env.Machine.ReadDying(number, from, without, dispatch.ReadAheadCount, dispatch.ReadAheadBytes)
-	if err != nil {
+	if corrupt := dr.env.Unrepairable.Skippable(err); corrupt != nil {
+		r.skipCorrupt(corrupt.Sequences)
+		last = slices.Max(corrupt.Sequences)
+	} else if err != nil {
 		return 0, err
 	}
 	type outcome struct {
@@ -198,7 +203,7 @@ func (dr *deadLetterRouter) routeBatch(ctx context.Context, number uint64, r *qu
 	outcomes := make(chan outcome, len(dying))
 	for i := range dying {
 		sequence := dying[i].Sequence
-		last = sequence
+		last = max(last, sequence)
 		done := func(r fsm.Result) { outcomes <- outcome{sequence, r} }
 		if refusal := dr.env.Machine.WhyStays(number, &dying[i]); refusal.Code != fsm.OK {
 			done(refusal)

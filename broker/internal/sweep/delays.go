@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -36,6 +35,7 @@ type release struct {
 // bounded batch per round, so that a busy one does not delay the others, and small batches share a
 // log entry.
 func (s *Sweeper) releaseDelayed(ctx context.Context, now int64, vhosts []uint64) (r round) {
+	s.retryCorruptDue()
 	for len(vhosts) > 0 && ctx.Err() == nil {
 		var batches []*release
 		for n := 0; n < releaseStep && len(vhosts) > 0; vhosts = vhosts[1:] {
@@ -68,7 +68,7 @@ func (s *Sweeper) releaseBatch(ctx context.Context, b *release, now int64) (chan
 	}
 	b.free = free
 	delete(s.largeDue, vhost)
-	due, err := s.env.Machine.ReadDue(vhost, now, releaseStep, dispatch.ReadAheadBytes)
+	due, err := s.readDue(vhost, now)
 	if err != nil {
 		return nil, err
 	}

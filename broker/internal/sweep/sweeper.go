@@ -56,6 +56,8 @@ type Env struct {
 	// Reserve reserves the memory to read a large message and submit it, without waiting. waiter
 	// keeps the caller's place in line. A nil function means no limit.
 	Reserve func(waiter uint64, bytes int) (release func(), ok bool)
+
+	Unrepairable dispatch.Unrepairable
 }
 
 // Sweeper runs the background tasks of one leadership that move or remove messages. Safe for
@@ -82,6 +84,8 @@ type Sweeper struct {
 	largeDue map[uint64]int
 	// slow holds, by vhost, the batches that outlasted their round. Only releaseDelayed uses it.
 	slow map[uint64]*release
+	// corruptDue holds the skipped delayed messages, by queue and sequence. Only releaseDelayed uses it.
+	corruptDue map[uint64]map[uint64]bool
 
 	mqtt         *schedule // lists vhosts
 	mqttBusy     sync.Map  // the vhosts with a step in flight
@@ -94,20 +98,21 @@ type Sweeper struct {
 // New returns a Sweeper that does nothing until Start is called.
 func New(env Env) *Sweeper {
 	return &Sweeper{
-		env:       env,
-		died:      make(chan struct{}, 1),
-		overfull:  make(chan struct{}, 1),
-		waiters:   make(chan stepWaiter, 64),
-		workers:   make(chan struct{}, maxConcurrentQueues-1),
-		throttled: make(chan struct{}, 1),
-		slow:      map[uint64]*release{},
-		expiry:    newSchedule(),
-		unused:    newSchedule(),
-		release:   newSchedule(),
-		mqtt:      newSchedule(),
-		longLists: make(chan []fsm.Deadlines, 1),
-		overdue:   map[uint64]int64{},
-		retained:  map[uint64]Retained{},
+		corruptDue: map[uint64]map[uint64]bool{},
+		env:        env,
+		died:       make(chan struct{}, 1),
+		overfull:   make(chan struct{}, 1),
+		waiters:    make(chan stepWaiter, 64),
+		workers:    make(chan struct{}, maxConcurrentQueues-1),
+		throttled:  make(chan struct{}, 1),
+		slow:       map[uint64]*release{},
+		expiry:     newSchedule(),
+		unused:     newSchedule(),
+		release:    newSchedule(),
+		mqtt:       newSchedule(),
+		longLists:  make(chan []fsm.Deadlines, 1),
+		overdue:    map[uint64]int64{},
+		retained:   map[uint64]Retained{},
 	}
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/client"
@@ -54,6 +55,9 @@ func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb
 		if err := printTally(std, sum, action, route); err != nil || !m.DryRun || sum.Matched == 0 {
 			return err
 		}
+		if want.Target == native.MoveCorruptToNowhere { // there is no content to show
+			return nil
+		}
 		t := newPeekTable(std)
 		limit := uint64(sampleSize)
 		if want.Limit > 0 {
@@ -77,7 +81,9 @@ func printTally(std Streams, t client.Tally, action, route string) error {
 	if t.Held > 0 {
 		line += fmt.Sprintf("; skipped %d unacknowledged", t.Held)
 	}
-	if t.Kept > 0 {
+	if reason, corrupt := strings.CutPrefix(t.Reason, "INTERNAL_ERROR - "); corrupt {
+		line += fmt.Sprintf("; skipped %d: %s", t.Kept, reason)
+	} else if t.Kept > 0 {
 		line += fmt.Sprintf("; skipped %d unroutable: %s", t.Kept, t.Reason)
 	}
 	return printLine(std.Out, "%s", line)
@@ -133,8 +139,9 @@ func (r *redrive) Run(ctx context.Context, std Streams) error {
 type deleteMessages struct {
 	moveFlags
 	filter
-	Queue string `arg:"" help:"Queue name."`
-	All   bool   `help:"Allow deleting every message. Required unless --header, --key or --limit is given."`
+	Queue   string `arg:"" optional:"" help:"Queue name. Required unless --corrupt is given."`
+	Corrupt bool   `help:"Delete only the messages that are corrupt on disk and that no node can repair. Without a queue, search the whole virtual host."`
+	All     bool   `help:"Allow deleting every message. Required unless --header, --key, --limit or --corrupt is given."`
 }
 
 // Run deletes messages.
@@ -145,9 +152,27 @@ func (d *deleteMessages) Run(ctx context.Context, std Streams) error {
 	if d.Key != nil && *d.Key == "" && !d.All {
 		return usageErrorf("--key is empty and would match every message: give a pattern, or omit the flag")
 	}
+	if d.Corrupt {
+		return d.deleteCorrupt(ctx, std)
+	}
+	if d.Queue == "" {
+		return usageErrorf("delete messages requires a queue name or --corrupt")
+	}
 	if len(d.Header) == 0 && d.Key == nil && d.Limit == nil && !d.All {
 		return usageErrorf("delete messages requires --header, --key, --limit or --all")
 	}
 	return d.run(ctx, std, client.Move{Queue: d.Queue, Target: native.MoveToNowhere, Filter: d.filter.filter()},
 		"delete", "from queue "+d.Queue)
+}
+
+func (d *deleteMessages) deleteCorrupt(ctx context.Context, std Streams) error {
+	if len(d.Header) > 0 || d.Key != nil {
+		return usageErrorf("--corrupt cannot be combined with --header or --key")
+	}
+	from := "queue " + d.Queue
+	if d.Queue == "" {
+		from = "the virtual host"
+	}
+	return d.run(ctx, std, client.Move{Queue: d.Queue, Target: native.MoveCorruptToNowhere},
+		"delete", "with corrupt content from "+from)
 }

@@ -152,7 +152,8 @@ func survivorWarnings(s *server.Survivor, voter bool) (warnings []string) {
 	add(s.SnapshotError != nil, "a corrupt snapshot is not used: %v", s.SnapshotError)
 	add(s.LogError != nil, "the log is unusable and will be moved aside, so ALL changes after index %d are lost: %v",
 		s.LastIndex, s.LogError)
-	add(s.Warning != "", "%s. Unless it was consumed later, purge or delete its queue before other nodes join", s.Warning)
+	add(s.Warning != "", "%s. Unless it was consumed later, other nodes cannot finish joining until you run "+
+		"'warren delete messages --corrupt' in its vhost", s.Warning)
 	return warnings
 }
 

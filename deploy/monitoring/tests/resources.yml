@@ -206,3 +206,33 @@ tests:
               summary: Warren node a3 is low on file descriptors
               description: a3 uses 100% of its limit on open files or client sockets.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#file-descriptors-run-out
+
+  - name: a1 keeps a corrupt message, b1 repairs one, and c1 found one long ago
+    interval: 1m
+    input_series:
+      - series: warren_corrupt_messages{warren_cluster="a", job="warren", instance="a1"}
+        values: 0 1x5
+      - series: warren_corrupt_messages{warren_cluster="b", job="warren", instance="b1"}
+        values: 0 0 0 1 0
+      - series: warren_corruptions_total{warren_cluster="b", job="warren", instance="b1"}
+        values: 0 0 0 1x70
+      - series: warren_corruptions_total{warren_cluster="c", job="warren", instance="c1"}
+        values: 1x70
+    alert_rule_test:
+      - alertname: WarrenMessagesCorrupt
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, warren_cluster: a, job: warren, instance: a1}
+            exp_annotations:
+              summary: Warren node a1 stores corrupt messages
+              description: Node a1 cannot deliver or back up some messages, and has not repaired them.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-corrupt
+      - alertname: WarrenCorruptionFound
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: b, job: warren, instance: b1}
+            exp_annotations:
+              summary: Warren node b1 found corruption
+              description: The disk of b1 returned corrupt data in the last hour.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-corrupt
+      - {alertname: WarrenCorruptionFound, eval_time: 70m, exp_alerts: []}

@@ -157,6 +157,7 @@ var brokerOpcodes = map[string]string{
 	"PutVhostSettings":  "only over HTTP; see the matrix in broker/management",
 	"PutParameter":      "only over HTTP; see the matrix in broker/management",
 	"PutShovel":         "only over HTTP; see the matrix in broker/management",
+	"DeleteCorrupt":     "needs a corrupt file; see TestFlippedBitIsDeletedOnlyWithReadPermission",
 	"PutUpstream":       "only over HTTP; see the tests in broker/internal/federation",
 	"DeleteParameter":   "only over HTTP, or when a shovel has finished",
 	"AdoptDefaultUser":  "precedes an administrator's change of the default user",

@@ -260,7 +260,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
-		"broker/internal/term", "broker/internal/federation", auth + "/ldap",
+		"broker/internal/repair", "broker/internal/term", "broker/internal/federation", auth + "/ldap",
 		"broker/mqtt",
 		frontend,
 		"broker/amqp10",

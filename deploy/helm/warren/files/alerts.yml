@@ -160,6 +160,23 @@ groups:
           description: A disk operation on {{ $labels.instance }} took a second or more in the last 10 minutes.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-disk-is-stalled
 
+      - alert: WarrenMessagesCorrupt
+        expr: warren_corrupt_messages > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Warren node {{ $labels.instance }} stores corrupt messages
+          description: Node {{ $labels.instance }} cannot deliver or back up some messages, and has not repaired them.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-corrupt
+
+      - alert: WarrenCorruptionFound
+        expr: increase(warren_corruptions_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Warren node {{ $labels.instance }} found corruption
+          description: The disk of {{ $labels.instance }} returned corrupt data in the last hour.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-corrupt
+
       - alert: WarrenSnapshotsFailing
         expr: increase(warren_snapshot_failures_total[5m]) > 0
         labels: {severity: warning}

@@ -1,0 +1,143 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/browse"
+	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// deleteCorrupt performs one step of a Move with TargetCorruptNowhere. It reads every message, so it
+// deletes none that is readable now. Upto carries the number of the queue in which to continue.
+func (s *Session) deleteCorrupt(ctx context.Context, m Move) (*Moved, error) {
+	queues, err := s.queuesToSearch(ctx, &m)
+	if err != nil {
+		return nil, err
+	}
+	step, deadline := &moveStep{Move: m, session: s}, time.Now().Add(maxStepTime)
+	for _, q := range queues {
+		from := uint64(1)
+		if q.Number < m.Upto {
+			continue
+		} else if q.Number == m.Upto {
+			from = max(m.From, 1)
+		}
+		for from != 0 && (m.Limit == 0 || step.out.Moved < m.Limit) {
+			if time.Now().After(deadline) {
+				step.out.Next, step.out.Upto = from, q.Number
+				return &step.out, nil
+			}
+			if from, err = step.searchCorrupt(ctx, q, from); err != nil {
+				return &step.out, err
+			}
+		}
+	}
+	return &step.out, nil
+}
+
+// queuesToSearch returns the queue that m names, or everything in the vhost that the user may read.
+func (s *Session) queuesToSearch(ctx context.Context, m *Move) ([]fsm.StoredQueue, error) {
+	if !browse.MatchesAll(&m.Filter) {
+		return nil, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a filter cannot select corrupt messages")
+	}
+	if err := s.readBarrier(ctx); err != nil {
+		return nil, err
+	}
+	if m.Queue == "" {
+		return slices.DeleteFunc(s.machine.StoredQueues(s.Vhost.Number), func(q fsm.StoredQueue) bool {
+			return !s.access().Allows(auth.Read, auth.ExchangeName(q.Name))
+		}), nil
+	}
+	if err := s.permitMove(m); err != nil {
+		return nil, err
+	}
+	q, _, err := s.findQueue(ctx, m.Queue)
+	return []fsm.StoredQueue{{Number: q.Number, Vhost: q.Vhost, Name: q.Name}}, err
+}
+
+// searchCorrupt reads one batch of q and deletes its corrupt messages. next is 0 at the end of q.
+func (m *moveStep) searchCorrupt(ctx context.Context, q fsm.StoredQueue, from uint64) (next uint64, err error) {
+	l := m.session.leadership
+	batch, err := l.reader.Read(ctx, fsm.QueueInfo{Number: q.Number, Vhost: q.Vhost, Name: q.Name},
+		from, math.MaxUint64, maxMoveMessages)
+	if err != nil {
+		return 0, err
+	}
+	l.reader.Release(batch.Reserved)
+	if len(batch.Corrupt) == 0 {
+		return batch.Next, nil
+	}
+	if left := m.Limit - m.out.Moved; m.Limit > 0 && uint64(len(batch.Corrupt)) > left {
+		batch.Corrupt, batch.Next = batch.Corrupt[:left], batch.Corrupt[left]
+	}
+	if m.number, m.dispatcher = q.Number, nil; !q.Delayed {
+		m.dispatcher = l.dispatcher(q.Number)
+	}
+	return batch.Next, m.removeCorrupt(ctx, batch.Corrupt)
+}
+
+// removeCorrupt deletes corrupt messages. A queue without a dispatcher has no deliveries.
+func (m *moveStep) removeCorrupt(ctx context.Context, sequences []uint64) error {
+	m.out.Matched += uint64(len(sequences))
+	c := &fsm.DeleteCorrupt{Queue: m.number, Runs: dispatch.ToRuns(sequences)}
+	allowed := m.session.machine.CheckFeatureLevel(c)
+	switch {
+	case m.DryRun:
+		m.out.Moved += uint64(len(sequences))
+		return nil
+	case m.dispatcher == nil:
+		r, err := m.session.submissions.Call(ctx, c)
+		return firstError(err, m.tally(outcome{result: r}))
+	case allowed.Code == fsm.OK:
+		return m.remove(ctx, sequences, true)
+	}
+	// Below the command's level, only the ready messages of a queue can be deleted.
+	want := m.out.Moved + m.out.Held + uint64(len(sequences))
+	if !m.dispatcher.IsStream() {
+		if err := m.remove(ctx, sequences, false); err != nil || m.out.Moved+m.out.Held == want {
+			return err
+		}
+	}
+	return resultError(allowed)
+}
+
+// selectsCorrupt reports whether the move needs no message's content.
+func (m *moveStep) selectsCorrupt() bool {
+	return m.Target == TargetNowhere && browse.MatchesAll(&m.Filter)
+}
+
+// withCorrupt returns the messages of a batch in order. If the move selects the corrupt ones, it
+// includes them, with only their sequence.
+func (m *moveStep) withCorrupt(b browse.Batch) []fsm.Kept {
+	if len(b.Corrupt) > 0 && m.selectsCorrupt() {
+		for _, sequence := range b.Corrupt {
+			b.Kept = append(b.Kept, fsm.Kept{Message: fsm.Message{Sequence: sequence}})
+		}
+		slices.SortFunc(b.Kept, func(x, y fsm.Kept) int { return cmp.Compare(x.Sequence, y.Sequence) })
+	}
+	return b.Kept
+}
+
+// handleCorrupt deletes the corrupt messages before next, or counts them as kept. It returns matched
+// without them.
+func (m *moveStep) handleCorrupt(ctx context.Context, matched []fsm.Kept, corrupt []uint64, next uint64) ([]fsm.Kept, error) {
+	corrupt = slices.DeleteFunc(corrupt, func(sequence uint64) bool { return next != 0 && sequence >= next })
+	if len(corrupt) == 0 {
+		return matched, nil
+	}
+	if m.selectsCorrupt() {
+		matched = slices.DeleteFunc(matched, func(k fsm.Kept) bool { return slices.Contains(corrupt, k.Sequence) })
+		return matched, m.removeCorrupt(ctx, corrupt)
+	}
+	m.out.Matched += uint64(len(corrupt))
+	m.keep(uint64(len(corrupt)), fmt.Sprintf("INTERNAL_ERROR - message %d is corrupt; remove it with "+
+		"'warren delete messages --corrupt'", corrupt[0]))
+	return matched, nil
+}
