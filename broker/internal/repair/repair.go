@@ -156,6 +156,7 @@ func (r *Repairer) repairCorruption(ctx context.Context) {
 	known := r.machine.Corruption(maxAsked)
 	if !missing && len(corrupt) == 0 && known.Messages == 0 {
 		r.lost.Store(nil)
+		r.verifyIfNew(known.Found) // the message may have been deleted from only one of its queues
 		return
 	}
 	// A peer that lacks a message cannot supply its state, so ask again before another transfer.
@@ -168,7 +169,7 @@ func (r *Repairer) repairCorruption(ctx context.Context) {
 			r.stepDown(ctx)
 		}
 		if r.repair(ctx, r.peers()) {
-			r.failingSince = time.Time{}
+			r.failingSince, r.found = time.Time{}, known.Found
 			return
 		}
 		if r.failingSince.IsZero() || time.Since(r.failingSince) > transferInterval {
@@ -179,10 +180,9 @@ func (r *Repairer) repairCorruption(ctx context.Context) {
 		r.log.Error("message files are corrupt, and there is no other node to repair them from", "files",
 			corrupt, "missing", missing)
 	}
-	if known.Found != r.found && !missing { // other queues may share the corrupt bytes
-		r.verifyDue.Store(true)
+	if !missing {
+		r.verifyIfNew(known.Found)
 	}
-	r.found = known.Found
 }
 
 // Counts returns how often the state was replaced with a peer's, and how often that failed.

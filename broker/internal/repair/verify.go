@@ -30,6 +30,14 @@ func (r *Repairer) runVerifier(ctx context.Context) {
 	}
 }
 
+// verifyIfNew schedules a verification if more corruption was found, which other queues may share.
+func (r *Repairer) verifyIfNew(found uint64) {
+	if found != r.found {
+		r.found = found
+		r.verifyDue.Store(true)
+	}
+}
+
 func (r *Repairer) verifyAll(ctx context.Context) {
 	// With peers, even corruption outside any message needs a repair: it can fail a snapshot transfer.
 	if err := r.machine.VerifyMessages(ctx, !r.HasPeers()); err != nil && ctx.Err() == nil {

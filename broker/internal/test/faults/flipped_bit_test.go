@@ -119,6 +119,22 @@ func TestFlippedBitIsReported(t *testing.T) {
 	})
 }
 
+// Below its feature level, DeleteCorrupt is not needed for a ready message.
+func TestFlippedBitDeletedFromOneQueueIsReportedForTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlipFixture(t, 1, 16<<10, withoutCache, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(13)) })
+		f.declare("a", nil)
+		f.declare("b", map[string]any{"x-queue-type": "stream"})
+		f.publish("all", "", 1, 3, client.Message{})
+		f.flip(2)
+		f.move(corruptOf("a"), 1)
+		f.await("/v1/problems", `message 2 of queue \"b\"`)
+		if _, err := f.conn.Move(f.Context(), corruptOf("b"), nil); err == nil || !strings.Contains(err.Error(), "feature level") {
+			t.Errorf("got error %v", err)
+		}
+	})
+}
+
 func TestFlippedBitDoesNotStopDeadLetters(t *testing.T) {
 	inEachStorage(t, func(f *flipFixture, _ string) {
 		f.declare("dead", nil)
