@@ -65,8 +65,8 @@ func TestPolicyRevivesSkippedMessage(t *testing.T) {
 				check(t, w.session.Settled(testContext(t)))
 				time.Sleep(50 * time.Millisecond)
 				disp.Thaw()
-				time.Sleep(50 * time.Millisecond) // let the dispatcher skip the expired message
-				if name == "limited" {            // a length-limited queue removes the expired message immediately
+				synctest.Wait()        // the dispatcher skips the expired message; its next mark would change the queue
+				if name == "limited" { // a length-limited queue removes the expired message immediately
 					if q, _ := a.machine.Queue(1, "q"); q.Messages != 0 {
 						t.Errorf("%d expired messages are left", q.Messages)
 					}

@@ -173,12 +173,16 @@ func TestIdleTimeCountsOnceAcrossRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startWithClocks(t, Nodes, 0)
 		timers := startTimers(t, c.channel(), 70*time.Second)
-		time.Sleep(time.Minute)
 		leader, followers := c.Roles()
-		heal := c.Partition(followers[1]) // so that a restarted node is elected
-		restart(leader, followers[0])
-		c.LeaderOf(leader, followers[0])
+		ch := c.channel()
+		heal := c.Partition(followers[1])
+		ch.Queue("unknown to the third node, so that a restarted one is elected")
+		time.Sleep(time.Minute)
+		kill(leader, followers[0])
 		heal()
+		restart(leader) // alone, so that it needs the vote of the node that kept running
+		c.Leader()
+		restart(followers[0])
 		timers = append(timers, startTimers(t, c.channel(), 30*time.Second)...)
 		restart(c.Nodes...)
 		c.awaitTimers(timers, timerSlack)
