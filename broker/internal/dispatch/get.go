@@ -138,7 +138,7 @@ func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, 
 		if status != readOK {
 			return m, false, claims.expiring > 0, nil
 		}
-		if !d.marks.allows(&m) {
+		if !d.isMarked(&m) {
 			d.markNow(m.Sequence)
 		}
 		if ok = m.Claimed; ok { // the message was claimed for a consumer, and the get takes over that claim
@@ -147,7 +147,7 @@ func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, 
 			return m, false, false, err
 		}
 	}
-	if !d.marks.allows(&m) {
+	if !d.isMarked(&m) {
 		claims.reserved++
 		d.putBack(m.Sequence)
 		d.balance()

@@ -99,7 +99,7 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 			break
 		}
 		g = gs.groupOf(&m)
-		if gs.isReady(g) && d.marks.allows(&m) {
+		if gs.isReady(g) && d.isMarked(&m) {
 			return g, m
 		}
 		gs.setAside(g, m.Sequence)
@@ -175,7 +175,7 @@ func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 		d.readFailed(err)
 		return false
 	}
-	if live && !d.marks.allows(&read) && !d.isExpired(&read, true) {
+	if live && !d.isMarked(&read) && !d.isExpired(&read, true) {
 		d.markNow(read.Sequence)
 		return false
 	}

@@ -31,8 +31,12 @@ func (s *markState) latest() runList {
 	return s.applied
 }
 
-// allows reports whether the next leader would flag a message as redelivered.
-func (s *markState) allows(m *fsm.Message) bool {
+// isMarked reports whether the next leader would flag a message as redelivered. The caller holds mu.
+func (d *Dispatcher) isMarked(m *fsm.Message) bool {
+	if m.Expires < 0 && d.env.withdrawn.Load() > 0 {
+		return true // its TTL is zero, so the next leader would expire it instead of delivering it
+	}
+	s := &d.marks
 	return m.Redelivered || s.applied.has(m.Sequence) &&
 		!slices.ContainsFunc(s.inFlight, func(l runList) bool { return !l.has(m.Sequence) })
 }
@@ -41,7 +45,7 @@ func (s *markState) allows(m *fsm.Message) bool {
 // marked. It then has the message marked. The caller holds mu.
 func (d *Dispatcher) mustWaitForMark(m *fsm.Message, claimedOnly bool) bool {
 	switch {
-	case d.marks.allows(m), d.isExpired(m, false):
+	case d.isMarked(m), d.isExpired(m, false):
 		return false
 	case d.claims != nil && !claimedOnly: // a get marks its message together with claiming it
 		return false

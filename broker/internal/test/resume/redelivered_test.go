@@ -168,6 +168,24 @@ func TestTransferWaitsForDeliveriesInFlight(t *testing.T) {
 	})
 }
 
+func TestTransferDeliversMessagesThatCannotWait(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch, publisher := c.connectTo(oldLeader), c.connectTo(oldLeader)
+		ch.Consume(ch.Queue("q"), "")
+		c.connectTo(third)
+		c.cut(oldLeader, third) // the transfer waits for this node
+		published := make(chan struct{})
+		time.AfterFunc(100*time.Millisecond, func() {
+			defer close(published)
+			publisher.PutWith("", "q", "now or never", amqp091.Properties{Expiration: "0"})
+		})
+		time.AfterFunc(200*time.Millisecond, c.Net.Heal)
+		c.transferTo(newLeader)
+		<-published
+		ch.ExpectBodies("now or never")
+	})
+}
+
 func TestCleanStopMarksNoFirstDelivery(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
