@@ -65,7 +65,8 @@ func TestRestoreRefusesOtherChanges(t *testing.T) {
 	for _, c := range samples(t) {
 		switch c.(type) {
 		case *LeaderStarted, *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *Audit, *RaiseFeatureLevel,
-			*LeaderResumed, *OpenSession, *MarkLate, *Steps, *RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:
+			*LeaderResumed, *OpenSession, *MarkLate, *Steps, *ClockOffset,
+			*RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:
 		default:
 			w.wantRefusal(w.one(c), "a restore is in progress")
 		}
