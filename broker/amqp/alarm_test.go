@@ -78,7 +78,7 @@ func expectBlocked(c *amqptest.Conn) {
 // capability.
 func (a *alarmNode) dial(t *testing.T, capabilities amqp091.Map) (*amqptest.Conn, *amqptest.Channel) {
 	t.Helper()
-	c := amqptest.DialWith(t, a.AMQPAddr(), amqptest.Options{Capabilities: capabilities})
+	c := a.open(t, amqptest.Options{Capabilities: capabilities})
 	return c, c.Channel(1)
 }
 
@@ -93,180 +93,189 @@ func expectNoNotification(c *amqptest.Conn, ch *amqptest.Channel) {
 }
 
 func TestAlarmDoesNotAffectNonPublishers(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, nil)
-	node.setAlarm(t, true)
-	q := ch.Queue("q")
-	ch.Get(q, false)
-	late, lateIn := node.dial(t, nil) // a client that connects during the alarm is served too
-	lateIn.Look(q)
-	expectNoNotification(late, lateIn)
-	node.setAlarm(t, false)
-	expectNoNotification(c, ch)
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, nil)
+		node.setAlarm(t, true)
+		q := ch.Queue("q")
+		ch.Get(q, false)
+		late, lateIn := node.dial(t, nil) // a client that connects during the alarm is served too
+		lateIn.Look(q)
+		expectNoNotification(late, lateIn)
+		node.setAlarm(t, false)
+		expectNoNotification(c, ch)
+	})
 }
 
 func TestBlockedIsSentOnFirstPublishOfAlarm(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, nil)
-	q := ch.Queue("q")
-	ch.Confirm()
-	for i := range uint64(2) { // the second round checks that a later alarm is reported too
-		node.setAlarm(t, true)
-		ch.Put("", q, "1")
-		expectBlocked(c)
-		ch.Put("", q, "2")
-		_, watcher := node.dial(t, nil)
-		if n := watcher.Look(q).MessageCount; uint64(n) != 2*i {
-			t.Fatalf("the queue grew to %d messages during the alarm", n)
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, nil)
+		q := ch.Queue("q")
+		ch.Confirm()
+		for i := range uint64(2) { // the second round checks that a later alarm is reported too
+			node.setAlarm(t, true)
+			ch.Put("", q, "1")
+			expectBlocked(c)
+			ch.Put("", q, "2")
+			_, watcher := node.dial(t, nil)
+			if n := watcher.Look(q).MessageCount; uint64(n) != 2*i {
+				t.Fatalf("the queue grew to %d messages during the alarm", n)
+			}
+			node.setAlarm(t, false)
+			c.Expect(0, amqp091.ConnectionUnblockedID) // also checks that connection.blocked was not sent a second time
+			ch.Settled(2*i+1, 2*i+2)
 		}
-		node.setAlarm(t, false)
-		c.Expect(0, amqp091.ConnectionUnblockedID) // also checks that connection.blocked was not sent a second time
-		ch.Settled(2*i+1, 2*i+2)
-	}
+	})
 }
 
 func TestBlockedPublishesResumeInOrder(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, nil)
-	q := ch.Queue("q")
-	ch.Confirm()
-	node.setAlarm(t, true)
-	ch.Put("", q, "1")
-	ch.Put("", q, strings.Repeat("2", 3<<20))
-	ch.Put("", q, "3")
-	expectBlocked(c)
-	ch.Nothing(50 * time.Millisecond)
-	node.setAlarm(t, false)
-	c.Expect(0, amqp091.ConnectionUnblockedID)
-	ch.Settled(1, 3)
-	if got := ch.Drain(q); len(got) != 3 || got[0] != "1" || got[2] != "3" {
-		t.Fatalf("got %d messages, want 3 in order", len(got))
-	}
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, nil)
+		q := ch.Queue("q")
+		ch.Confirm()
+		node.setAlarm(t, true)
+		ch.Put("", q, "1")
+		ch.Put("", q, strings.Repeat("2", 3<<20))
+		ch.Put("", q, "3")
+		expectBlocked(c)
+		ch.Nothing(50 * time.Millisecond)
+		node.setAlarm(t, false)
+		c.Expect(0, amqp091.ConnectionUnblockedID)
+		ch.Settled(1, 3)
+		if got := ch.Drain(q); len(got) != 3 || got[0] != "1" || got[2] != "3" {
+			t.Fatalf("got %d messages, want 3 in order", len(got))
+		}
+	})
 }
 
 func TestBlockedIsNotSentWithoutCapability(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, amqptest.Nothing)
-	q := ch.Queue("q")
-	ch.Confirm()
-	node.setAlarm(t, true)
-	ch.Put("", q, "1")
-	ch.Nothing(50 * time.Millisecond)
-	node.setAlarm(t, false)
-	ch.Settled(1, 1)
-	expectNoNotification(c, ch)
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, amqptest.Nothing)
+		q := ch.Queue("q")
+		ch.Confirm()
+		node.setAlarm(t, true)
+		ch.Put("", q, "1")
+		ch.Nothing(50 * time.Millisecond)
+		node.setAlarm(t, false)
+		ch.Settled(1, 1)
+		expectNoNotification(c, ch)
+	})
 }
 
 func TestConsumersContinueDuringAlarm(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, nil)
-	q := ch.Queue("q")
-	publisher, _ := node.dial(t, nil)
-	publisher.Fill(q, "a", "b", "c")
-	ch.Qos(1, false)
-	node.setAlarm(t, true)
-	ch.Consume(q, "t")
-	for _, text := range []string{"a", "b", "c"} {
-		ch.Ack(ch.ExpectBodies(text)[0].Tag, false)
-	}
-	node.setAlarm(t, false)
-	expectNoNotification(c, ch)
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, nil)
+		q := ch.Queue("q")
+		publisher, _ := node.dial(t, nil)
+		publisher.Fill(q, "a", "b", "c")
+		ch.Qos(1, false)
+		node.setAlarm(t, true)
+		ch.Consume(q, "t")
+		for _, text := range []string{"a", "b", "c"} {
+			ch.Ack(ch.ExpectBodies(text)[0].Tag, false)
+		}
+		node.setAlarm(t, false)
+		expectNoNotification(c, ch)
+	})
 }
 
 func TestBlockedClientCanSettleAndClose(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, nil)
-	q, stored := ch.Queue("q"), ch.Queue("stored")
-	c.Fill(stored, "a", "b", "c")
-	ch.Qos(1, false)
-	ch.Consume(stored, "t")
-	node.setAlarm(t, true)
-	held := ch.ExpectBodies("a")[0]
-	ch.Put("", q, "lost")
-	expectBlocked(c)
-	ch.Ack(held.Tag, false)
-	held = ch.ExpectBodies("b")[0]
-	ch.Nack(held.Tag, false, true)
-	held = ch.ExpectBodies("b")[0]
-	ch.Send(&amqp091.BasicReject{DeliveryTag: held.Tag})
-	ch.ExpectBodies("c")
-	c.Close()
-	_, watcher := node.dial(t, nil)
-	watcher.ExpectDepth(stored, 1)
-	node.setAlarm(t, false)
-	watcher.ExpectDepth(q, 0)
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, nil)
+		q, stored := ch.Queue("q"), ch.Queue("stored")
+		c.Fill(stored, "a", "b", "c")
+		ch.Qos(1, false)
+		ch.Consume(stored, "t")
+		node.setAlarm(t, true)
+		held := ch.ExpectBodies("a")[0]
+		ch.Put("", q, "lost")
+		expectBlocked(c)
+		ch.Ack(held.Tag, false)
+		held = ch.ExpectBodies("b")[0]
+		ch.Nack(held.Tag, false, true)
+		held = ch.ExpectBodies("b")[0]
+		ch.Send(&amqp091.BasicReject{DeliveryTag: held.Tag})
+		ch.ExpectBodies("c")
+		c.Close()
+		_, watcher := node.dial(t, nil)
+		watcher.ExpectDepth(stored, 1)
+		node.setAlarm(t, false)
+		watcher.ExpectDepth(q, 0)
+	})
 }
 
 // Requests queued behind a blocked publish still run when their channel or connection closes.
 func TestCloseRunsRequestsBehindBlockedPublish(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, nil)
-	other := c.Channel(2)
-	_, watcher := node.dial(t, nil)
-	q := ch.Queue("q")
-	node.setAlarm(t, true)
-	for i, end := range []func(){
-		ch.Leave,
-		func() {
-			ch.Send(&amqp091.TxCommit{})
-			ch.ReceiveClose(amqp091.PreconditionFailed, amqp091.TxCommitID, "channel is not transactional")
-			ch.Send(&amqp091.ChannelCloseOk{})
-		},
-		c.Close,
-	} {
-		if i > 0 {
-			ch.Reopen()
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, nil)
+		other := c.Channel(2)
+		_, watcher := node.dial(t, nil)
+		q := ch.Queue("q")
+		node.setAlarm(t, true)
+		for i, end := range []func(){
+			ch.Leave,
+			func() {
+				ch.Send(&amqp091.TxCommit{})
+				ch.ReceiveClose(amqp091.PreconditionFailed, amqp091.TxCommitID, "channel is not transactional")
+				ch.Send(&amqp091.ChannelCloseOk{})
+			},
+			c.Close,
+		} {
+			if i > 0 {
+				ch.Reopen()
+			}
+			deleted := other.Queue("deleted")
+			ch.Consume(q, "t")
+			ch.Put("", q, "lost")
+			if i == 0 {
+				expectBlocked(c)
+			}
+			ch.Send(&amqp091.BasicCancel{ConsumerTag: "t", NoWait: true}, &amqp091.QueueDelete{Queue: deleted, NoWait: true})
+			end()
+			if watcher.Exists(deleted) {
+				t.Errorf("close variant %d: the queue was not deleted", i)
+			}
 		}
-		deleted := other.Queue("deleted")
-		ch.Consume(q, "t")
-		ch.Put("", q, "lost")
-		if i == 0 {
-			expectBlocked(c)
-		}
-		ch.Send(&amqp091.BasicCancel{ConsumerTag: "t", NoWait: true}, &amqp091.QueueDelete{Queue: deleted, NoWait: true})
-		end()
-		if watcher.Exists(deleted) {
-			t.Errorf("close variant %d: the queue was not deleted", i)
-		}
-	}
-	node.setAlarm(t, false)
-	watcher.ExpectDepth(q, 0)
+		node.setAlarm(t, false)
+		watcher.ExpectDepth(q, 0)
+	})
 }
 
 func TestChannelCloseDropsBlockedCommit(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, nil)
-	q := ch.Queue("q")
-	ch.Call(&amqp091.TxSelect{})
-	node.setAlarm(t, true)
-	ch.Put("", q, "lost")
-	expectBlocked(c)
-	ch.Send(&amqp091.TxCommit{})
-	ch.Leave()
-	ch.Reopen()
-	node.setAlarm(t, false)
-	ch.ExpectDepth(q, 0)
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, nil)
+		q := ch.Queue("q")
+		ch.Call(&amqp091.TxSelect{})
+		node.setAlarm(t, true)
+		ch.Put("", q, "lost")
+		expectBlocked(c)
+		ch.Send(&amqp091.TxCommit{})
+		ch.Leave()
+		ch.Reopen()
+		node.setAlarm(t, false)
+		ch.ExpectDepth(q, 0)
+	})
 }
 
 func TestChannelExceptionDoesNotWaitForAlarm(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, amqptest.Nothing) // without cancel notifications, the ack timeout closes the channel
-	q := ch.Queue("q")
-	c.Fill(q, "a")
-	ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, Arguments: table(t, amqp091.Map{"x-consumer-timeout": int32(1000)})})
-	ch.ExpectBodies("a")
-	node.setAlarm(t, true)
-	ch.Put("", q, "lost")
-	ch.ReceiveClose(amqp091.PreconditionFailed, 0, "")
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, amqptest.Nothing) // without cancel notifications, the ack timeout closes the channel
+		q := ch.Queue("q")
+		c.Fill(q, "a")
+		ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, Arguments: table(t, amqp091.Map{"x-consumer-timeout": int32(1000)})})
+		ch.ExpectBodies("a")
+		node.setAlarm(t, true)
+		ch.Put("", q, "lost")
+		ch.ReceiveClose(amqp091.PreconditionFailed, 0, "")
+	})
 }
 
 // isThrottled reports whether a queue fails to reach n messages within two seconds.
@@ -284,28 +293,29 @@ func isThrottled(t *testing.T, node *alarmNode, queue string, n uint64) bool {
 // A throttled client may send nothing more until its publishes are confirmed. It must still receive
 // connection.blocked when an alarm starts.
 func TestBlockedIsSentToThrottledClient(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c, ch := node.dial(t, nil)
-	q := ch.Queue("q")
-	ch.Confirm()
-	node.used.Store(999) // memory use just below the limit makes the broker throttle publishers heavily
-	for n := uint64(1); ; n++ {
-		if n > 4096 {
-			t.Skip("publishes were never throttled on this machine")
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c, ch := node.dial(t, nil)
+		q := ch.Queue("q")
+		ch.Confirm()
+		node.used.Store(999) // memory use just below the limit makes the broker throttle publishers heavily
+		for n := uint64(1); ; n++ {
+			if n > 4096 {
+				t.Skip("publishes were never throttled on this machine")
+			}
+			ch.Put("", q, strings.Repeat("x", 64<<10))
+			if n%16 != 0 || !isThrottled(t, node, q, n) {
+				continue
+			}
+			node.setAlarm(t, true)
+			if isThrottled(t, node, q, n) {
+				break
+			}
+			node.setAlarm(t, false) // the last publish got through just before the alarm
+			node.used.Store(999)
 		}
-		ch.Put("", q, strings.Repeat("x", 64<<10))
-		if n%16 != 0 || !isThrottled(t, node, q, n) {
-			continue
-		}
-		node.setAlarm(t, true)
-		if isThrottled(t, node, q, n) {
-			break
-		}
-		node.setAlarm(t, false) // the last publish got through just before the alarm
-		node.used.Store(999)
-	}
-	expectBlocked(c)
-	node.setAlarm(t, false)
-	c.Expect(0, amqp091.ConnectionUnblockedID)
+		expectBlocked(c)
+		node.setAlarm(t, false)
+		c.Expect(0, amqp091.ConnectionUnblockedID)
+	})
 }

@@ -19,31 +19,33 @@ func pipelinedPublishes(ch *amqptest.Channel, q string, messages int) []byte {
 }
 
 func TestChannelCloseAppliesEarlierRequests(t *testing.T) {
-	c, ch := begin(t)
-	look := c.Channel(2)
-	for i := range 10 {
-		q := fmt.Sprintf("%s.%d", name(t, "q"), i)
-		c.Raw((&amqp091.ChannelClose{ReplyCode: 200}).AppendFrame(pipelinedPublishes(ch, q, 20), ch.Number))
-		ch.Expect(amqp091.ChannelCloseOkID)
-		if n := look.Look(q).MessageCount; n != 20 {
-			t.Errorf("got %d messages, want 20", n)
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		look := c.Channel(2)
+		for i := range 10 {
+			q := fmt.Sprintf("%s.%d", name(t, "q"), i)
+			c.Raw((&amqp091.ChannelClose{ReplyCode: 200}).AppendFrame(pipelinedPublishes(ch, q, 20), ch.Number))
+			ch.Expect(amqp091.ChannelCloseOkID)
+			if n := look.Look(q).MessageCount; n != 20 {
+				t.Errorf("got %d messages, want 20", n)
+			}
+			ch.Reopen()
 		}
-		ch.Reopen()
-	}
+	})
 }
 
 func TestConnectionCloseAppliesEarlierRequests(t *testing.T) {
-	_, look := begin(t)
-	for i := range 10 {
-		q := fmt.Sprintf("%s.%d", name(t, "q"), i)
-		leaver := dial(t)
-		ch := leaver.Channel(1)
-		leaver.Raw((&amqp091.ConnectionClose{ReplyCode: 200}).AppendFrame(pipelinedPublishes(ch, q, 20), 0))
-		leaver.Expect(0, amqp091.ConnectionCloseOkID)
-		if n := look.Look(q).MessageCount; n != 20 {
-			t.Errorf("got %d messages, want 20", n)
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, look *amqptest.Channel) {
+		for i := range 10 {
+			q := fmt.Sprintf("%s.%d", name(t, "q"), i)
+			leaver := dial(t)
+			ch := leaver.Channel(1)
+			leaver.Raw((&amqp091.ConnectionClose{ReplyCode: 200}).AppendFrame(pipelinedPublishes(ch, q, 20), 0))
+			leaver.Expect(0, amqp091.ConnectionCloseOkID)
+			if n := look.Look(q).MessageCount; n != 20 {
+				t.Errorf("got %d messages, want 20", n)
+			}
 		}
-	}
+	})
 }
 
 func TestDisconnectDuringDeclareDeletesExclusiveQueue(t *testing.T) {
@@ -79,56 +81,59 @@ func TestDisconnectDuringDeclareDeletesExclusiveQueue(t *testing.T) {
 // If a request before channel.close fails, the broker sends its own channel.close and then
 // close-ok. The channel number is free once the client has also sent close-ok.
 func TestChannelCloseReportsEarlierFailure(t *testing.T) {
-	c, ch := begin(t)
-	for range 20 {
-		b := (&amqp091.QueueBind{Queue: name(t, "none"), Exchange: "amq.direct", NoWait: true}).AppendFrame(nil, ch.Number)
-		c.Raw((&amqp091.ChannelClose{ReplyCode: 200}).AppendFrame(b, ch.Number))
-		ch.ExpectClose(amqp091.NotFound, amqp091.QueueBindID, "")
-		ch.Expect(amqp091.ChannelCloseOkID)
-		ch.Reopen()
-	}
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		for range 20 {
+			b := (&amqp091.QueueBind{Queue: name(t, "none"), Exchange: "amq.direct", NoWait: true}).AppendFrame(nil, ch.Number)
+			c.Raw((&amqp091.ChannelClose{ReplyCode: 200}).AppendFrame(b, ch.Number))
+			ch.ExpectClose(amqp091.NotFound, amqp091.QueueBindID, "")
+			ch.Expect(amqp091.ChannelCloseOkID)
+			ch.Reopen()
+		}
+	})
 }
 
 // Confirms for the publishes that precede an exception must be sent before channel.close or not at
 // all.
 func TestNothingFollowsChannelClose(t *testing.T) {
-	_, other := begin(t)
-	for i := range 10 {
-		x := other.Exchange(fmt.Sprintf("%s.%d", name(t, "x"), i), "fanout")
-		c := dial(t)
-		ch := c.Channel(1)
-		ch.Confirm()
-		var b []byte
-		for range 1000 {
-			b = ch.Message(b, &amqp091.BasicPublish{Exchange: []byte("amq.fanout")}, nil, nil)
-			b = ch.Message(b, &amqp091.BasicPublish{Exchange: []byte(x)}, nil, nil)
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, other *amqptest.Channel) {
+		for i := range 10 {
+			x := other.Exchange(fmt.Sprintf("%s.%d", name(t, "x"), i), "fanout")
+			c := dial(t)
+			ch := c.Channel(1)
+			ch.Confirm()
+			var b []byte
+			for range 1000 {
+				b = ch.Message(b, &amqp091.BasicPublish{Exchange: []byte("amq.fanout")}, nil, nil)
+				b = ch.Message(b, &amqp091.BasicPublish{Exchange: []byte(x)}, nil, nil)
+			}
+			c.Raw(b)
+			other.Call(&amqp091.ExchangeDelete{Exchange: x})
+			c.Raw(b)
+			ch.ReceiveClose(amqp091.NotFound, amqp091.BasicPublishID, "")
+			c.Channel(2).Leave() // a round trip, so that any late frame has arrived
+			if e := c.Waiting(1); e != nil {
+				t.Fatalf("got %s after channel.close", amqptest.Describe(e.Method))
+			}
+			c.Close()
 		}
-		c.Raw(b)
-		other.Call(&amqp091.ExchangeDelete{Exchange: x})
-		c.Raw(b)
-		ch.ReceiveClose(amqp091.NotFound, amqp091.BasicPublishID, "")
-		c.Channel(2).Leave() // a round trip, so that any late frame has arrived
-		if e := c.Waiting(1); e != nil {
-			t.Fatalf("got %s after channel.close", amqptest.Describe(e.Method))
-		}
-		c.Close()
-	}
+	})
 }
 
 func TestChannelExceptionAppliesEarlierRequests(t *testing.T) {
-	c, ch := begin(t)
-	look := c.Channel(2)
-	for i := range 10 {
-		q := fmt.Sprintf("%s.%d", name(t, "q"), i)
-		b := (&amqp091.BasicQos{PrefetchCount: 1}).AppendFrame(pipelinedPublishes(ch, q, 20), ch.Number)
-		c.Raw((&amqp091.BasicAck{DeliveryTag: 7}).AppendFrame(b, ch.Number))
-		ch.Expect(amqp091.BasicQosOkID)
-		ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicAckID, "unknown delivery tag 7")
-		if n := look.Look(q).MessageCount; n != 20 {
-			t.Errorf("got %d messages, want 20", n)
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		look := c.Channel(2)
+		for i := range 10 {
+			q := fmt.Sprintf("%s.%d", name(t, "q"), i)
+			b := (&amqp091.BasicQos{PrefetchCount: 1}).AppendFrame(pipelinedPublishes(ch, q, 20), ch.Number)
+			c.Raw((&amqp091.BasicAck{DeliveryTag: 7}).AppendFrame(b, ch.Number))
+			ch.Expect(amqp091.BasicQosOkID)
+			ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicAckID, "unknown delivery tag 7")
+			if n := look.Look(q).MessageCount; n != 20 {
+				t.Errorf("got %d messages, want 20", n)
+			}
+			ch.Reopen()
 		}
-		ch.Reopen()
-	}
+	})
 }
 
 // Requests that precede the end of a connection are applied, whether it ends with an exception, a
@@ -157,14 +162,15 @@ func TestAbnormalCloseAppliesEarlierRequests(t *testing.T) {
 // A client that can predict the next delivery tag may send the ack right after basic.get, without
 // waiting for the message.
 func TestAckCanBePipelinedAfterGet(t *testing.T) {
-	c, ch := begin(t)
-	q := ch.Queue(name(t, "q"))
-	for tag := uint64(1); tag <= 10; tag++ {
-		c.Fill(q, "1")
-		b := (&amqp091.QueueBind{Queue: q, Exchange: "amq.direct", RoutingKey: q, NoWait: true}).AppendFrame(nil, ch.Number)
-		b = (&amqp091.BasicGet{Queue: q}).AppendFrame(b, ch.Number)
-		c.Raw((&amqp091.BasicAck{DeliveryTag: tag}).AppendFrame(b, ch.Number))
-		ch.Expect(amqp091.BasicGetOkID)
-		ch.Quiet()
-	}
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		q := ch.Queue(name(t, "q"))
+		for tag := uint64(1); tag <= 10; tag++ {
+			c.Fill(q, "1")
+			b := (&amqp091.QueueBind{Queue: q, Exchange: "amq.direct", RoutingKey: q, NoWait: true}).AppendFrame(nil, ch.Number)
+			b = (&amqp091.BasicGet{Queue: q}).AppendFrame(b, ch.Number)
+			c.Raw((&amqp091.BasicAck{DeliveryTag: tag}).AppendFrame(b, ch.Number))
+			ch.Expect(amqp091.BasicGetOkID)
+			ch.Quiet()
+		}
+	})
 }

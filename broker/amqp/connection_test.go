@@ -65,47 +65,52 @@ func TestAnyFrameCountsAsHeartbeat(t *testing.T) {
 }
 
 func TestStartOkAfterHandshakeIsFatal(t *testing.T) {
-	c, _ := begin(t)
-	c.SendStartOk(amqptest.Options{})
-	c.ExpectClose(amqp091.ChannelError, amqp091.ConnectionStartOkID, "unexpected method in connection state running")
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, _ *amqptest.Channel) {
+		c.SendStartOk(amqptest.Options{})
+		c.ExpectClose(amqp091.ChannelError, amqp091.ConnectionStartOkID, "unexpected method in connection state running")
+	})
 }
 
 func TestDeclareOnChannelZeroIsFatal(t *testing.T) {
-	c, _ := begin(t)
-	c.Send(0, &amqp091.QueueDeclare{Queue: name(t, "q")})
-	c.ExpectClose(amqp091.ChannelError, amqp091.QueueDeclareID, "unexpected method in connection state running")
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, _ *amqptest.Channel) {
+		c.Send(0, &amqp091.QueueDeclare{Queue: name(t, "q")})
+		c.ExpectClose(amqp091.ChannelError, amqp091.QueueDeclareID, "unexpected method in connection state running")
+	})
 }
 
 func TestConnectionCloseOnOtherChannelIsFatal(t *testing.T) {
-	_, ch := begin(t)
-	ch.Fatal(&amqp091.ConnectionClose{ReplyCode: 200}, amqp091.CommandInvalid, "unimplemented method")
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		ch.Fatal(&amqp091.ConnectionClose{ReplyCode: 200}, amqp091.CommandInvalid, "unimplemented method")
+	})
 }
 
 func TestExclusiveQueueIsDeletedBeforeCloseOk(t *testing.T) {
-	_, watcher := begin(t)
-	for range 10 {
-		c := dial(t)
-		q := name(t, "q")
-		c.Channel(1).Declare(&amqp091.QueueDeclare{Queue: q, Exclusive: true})
-		c.Close()
-		watcher.Refused(&amqp091.QueueDeclare{Queue: q, Passive: true}, amqp091.NotFound, "no queue '"+q+"' in vhost '/'")
-	}
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, watcher *amqptest.Channel) {
+		for range 10 {
+			c := dial(t)
+			q := name(t, "q")
+			c.Channel(1).Declare(&amqp091.QueueDeclare{Queue: q, Exclusive: true})
+			c.Close()
+			watcher.Refused(&amqp091.QueueDeclare{Queue: q, Passive: true}, amqp091.NotFound, "no queue '"+q+"' in vhost '/'")
+		}
+	})
 }
 
 func TestMethodsAfterServerCloseAreIgnored(t *testing.T) {
-	c, ch := begin(t)
-	c.SendStartOk(amqptest.Options{})
-	c.ReceiveClose(amqp091.ChannelError, amqp091.ConnectionStartOkID, "")
-	q := name(t, "q")
-	ch.Send(&amqp091.QueueDeclare{Queue: q})
-	c.Send(2, &amqp091.ChannelOpen{})
-	c.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
-	c.Expect(0, amqp091.ConnectionCloseOkID)
-	c.Send(0, &amqp091.ConnectionCloseOk{})
-	c.ExpectClosed(amqptest.Patience)
-	if dial(t).Channel(1).Exists(q) {
-		t.Fatal("a method took effect after connection.close")
-	}
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		c.SendStartOk(amqptest.Options{})
+		c.ReceiveClose(amqp091.ChannelError, amqp091.ConnectionStartOkID, "")
+		q := name(t, "q")
+		ch.Send(&amqp091.QueueDeclare{Queue: q})
+		c.Send(2, &amqp091.ChannelOpen{})
+		c.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
+		c.Expect(0, amqp091.ConnectionCloseOkID)
+		c.Send(0, &amqp091.ConnectionCloseOk{})
+		c.ExpectClosed(amqptest.Patience)
+		if dial(t).Channel(1).Exists(q) {
+			t.Fatal("a method took effect after connection.close")
+		}
+	})
 }
 
 func TestMissingCloseOkTimesOut(t *testing.T) {
@@ -123,10 +128,11 @@ func TestMissingCloseOkTimesOut(t *testing.T) {
 }
 
 func TestUpdateSecretIsAcknowledged(t *testing.T) {
-	c, ch := begin(t)
-	c.Send(0, &amqp091.ConnectionUpdateSecret{NewSecret: "guest", Reason: "it was time"})
-	c.Expect(0, amqp091.ConnectionUpdateSecretOkID)
-	ch.Quiet()
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		c.Send(0, &amqp091.ConnectionUpdateSecret{NewSecret: "guest", Reason: "it was time"})
+		c.Expect(0, amqp091.ConnectionUpdateSecretOkID)
+		ch.Quiet()
+	})
 }
 
 func TestHeartbeatsKeepSlowConsumerConnected(t *testing.T) {
@@ -152,33 +158,35 @@ func TestHeartbeatsKeepSlowConsumerConnected(t *testing.T) {
 }
 
 func TestOperatorCanCloseConnection(t *testing.T) {
-	t.Parallel()
-	node := start(t, server.Config{})
-	c := amqptest.Dial(t, node.AMQPAddr())
-	ch := c.Channel(1)
-	ch.Declare(&amqp091.QueueDeclare{Queue: "e", Exclusive: true})
-	rows, err := node.Broker().Connections()
-	if err != nil || len(rows) != 1 {
-		t.Fatalf("got %d connections, %v; want 1", len(rows), err)
-	}
-	if err := node.Broker().CloseSession(rows[0].Name, "closed for a test"); err != nil {
-		t.Fatal(err)
-	}
-	c.ReceiveClose(amqp091.ConnectionForced, 0, "closed for a test")
-	if amqptest.Dial(t, node.AMQPAddr()).Channel(1).Exists("e") {
-		t.Fatal("the exclusive queue outlived connection.close")
-	}
-	c.Send(0, &amqp091.ConnectionCloseOk{})
-	c.ExpectClosed(amqptest.Patience)
+	withNode(t, func(t *testing.T) {
+		node := start(t, server.Config{})
+		c := node.open(t, amqptest.Options{})
+		ch := c.Channel(1)
+		ch.Declare(&amqp091.QueueDeclare{Queue: "e", Exclusive: true})
+		rows, err := node.Broker().Connections()
+		if err != nil || len(rows) != 1 {
+			t.Fatalf("got %d connections, %v; want 1", len(rows), err)
+		}
+		if err := node.Broker().CloseSession(rows[0].Name, "closed for a test"); err != nil {
+			t.Fatal(err)
+		}
+		c.ReceiveClose(amqp091.ConnectionForced, 0, "closed for a test")
+		if node.open(t, amqptest.Options{}).Channel(1).Exists("e") {
+			t.Fatal("the exclusive queue outlived connection.close")
+		}
+		c.Send(0, &amqp091.ConnectionCloseOk{})
+		c.ExpectClosed(amqptest.Patience)
+	})
 }
 
 func TestShutdownSendsConnectionClose(t *testing.T) {
-	t.Parallel()
-	node := start(t, server.Config{})
-	c := amqptest.Dial(t, node.AMQPAddr())
-	c.Channel(1)
-	node.entry().BeginStop()
-	c.ReceiveClose(amqp091.ConnectionForced, 0, "")
-	c.Send(0, &amqp091.ConnectionCloseOk{})
-	c.ExpectClosed(amqptest.Patience)
+	withNode(t, func(t *testing.T) {
+		node := start(t, server.Config{})
+		c := node.open(t, amqptest.Options{})
+		c.Channel(1)
+		node.entry().BeginStop()
+		c.ReceiveClose(amqp091.ConnectionForced, 0, "")
+		c.Send(0, &amqp091.ConnectionCloseOk{})
+		c.ExpectClosed(amqptest.Patience)
+	})
 }

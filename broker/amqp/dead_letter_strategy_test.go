@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -47,20 +48,21 @@ func TestDeadLettersSurviveFailover(t *testing.T) {
 // With drop-head overflow, the at-least-once strategy falls back to at-most-once, so an unroutable
 // dead letter is dropped.
 func TestDropHeadDisablesAtLeastOnceDeadLettering(t *testing.T) {
-	_, ch := begin(t)
-	x, marks := name(t, "nowhere"), declareQueue(ch, "marks", nil)
-	q := declareQueue(ch, "q", amqp091.Map{"x-queue-type": "quorum", "x-dead-letter-exchange": x, "x-dead-letter-strategy": "at-least-once", "x-overflow": "drop-head"})
-	ch.Put("", q, "gone")
-	reject(ch, q)
-	marker := declareQueue(ch, "marker", amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": marks})
-	ch.Put("", marker, "marker")
-	reject(ch, marker)
-	await(ch, marks) // once the marker arrives, the earlier dead letter has been processed
-	ch.Exchange(x, "fanout")
-	defer func() { ch.Call(&amqp091.ExchangeDelete{Exchange: x}) }()
-	dead := declareQueue(ch, "dead", nil)
-	ch.Bind(dead, x, "", nil)
-	for range 20 {
-		ch.ExpectDepth(dead, 0)
-	}
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		x, marks := name(t, "nowhere"), declareQueue(ch, "marks", nil)
+		q := declareQueue(ch, "q", amqp091.Map{"x-queue-type": "quorum", "x-dead-letter-exchange": x, "x-dead-letter-strategy": "at-least-once", "x-overflow": "drop-head"})
+		ch.Put("", q, "gone")
+		reject(ch, q)
+		marker := declareQueue(ch, "marker", amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": marks})
+		ch.Put("", marker, "marker")
+		reject(ch, marker)
+		await(ch, marks) // once the marker arrives, the earlier dead letter has been processed
+		ch.Exchange(x, "fanout")
+		defer func() { ch.Call(&amqp091.ExchangeDelete{Exchange: x}) }()
+		dead := declareQueue(ch, "dead", nil)
+		ch.Bind(dead, x, "", nil)
+		for range 20 {
+			ch.ExpectDepth(dead, 0)
+		}
+	})
 }

@@ -69,19 +69,20 @@ func expectDelayed(t *testing.T, ch *amqptest.Channel, inner string) {
 
 // The error texts are those of RabbitMQ's delayed message plugin.
 func TestDelayedExchangeRejectsInvalidType(t *testing.T) {
-	c, ch := begin(t)
-	x := name(t, "x")
-	missing := "Invalid argument, 'x-delayed-type' must be an existing exchange type"
-	ch.Refused(delayedExchange(ch, x, nil), amqp091.PreconditionFailed, missing)
-	ch.Refused(delayedExchange(ch, x, int32(1)), amqp091.PreconditionFailed, missing)
-	ch.Refused(delayedExchange(ch, x, "x-delayed-message"), amqp091.PreconditionFailed,
-		"Invalid argument, 'x-delayed-message' can't be used for 'x-delayed-type'")
-	ch.Call(delayedExchange(ch, x, "topic"))
-	ch.Call(delayedExchange(ch, x, "topic"))
-	ch.Refused(delayedExchange(ch, x, "fanout"), amqp091.PreconditionFailed, "inequivalent arg 'x-delayed-type' for exchange '"+x+
-		"' in vhost '/': received 'fanout' but current is 'topic'")
-	ch.Fatal(delayedExchange(ch, name(t, "odd"), "odd"), amqp091.CommandInvalid, "unknown exchange type 'odd'")
-	c.Cut()
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		x := name(t, "x")
+		missing := "Invalid argument, 'x-delayed-type' must be an existing exchange type"
+		ch.Refused(delayedExchange(ch, x, nil), amqp091.PreconditionFailed, missing)
+		ch.Refused(delayedExchange(ch, x, int32(1)), amqp091.PreconditionFailed, missing)
+		ch.Refused(delayedExchange(ch, x, "x-delayed-message"), amqp091.PreconditionFailed,
+			"Invalid argument, 'x-delayed-message' can't be used for 'x-delayed-type'")
+		ch.Call(delayedExchange(ch, x, "topic"))
+		ch.Call(delayedExchange(ch, x, "topic"))
+		ch.Refused(delayedExchange(ch, x, "fanout"), amqp091.PreconditionFailed, "inequivalent arg 'x-delayed-type' for exchange '"+x+
+			"' in vhost '/': received 'fanout' but current is 'topic'")
+		ch.Fatal(delayedExchange(ch, name(t, "odd"), "odd"), amqp091.CommandInvalid, "unknown exchange type 'odd'")
+		c.Cut()
+	})
 }
 
 // Ordinary exchanges also honour x-delay. A message is routed with the bindings that exist when it
@@ -119,17 +120,18 @@ func TestDelayWorksOnAnyExchange(t *testing.T) {
 }
 
 func TestDeadLetterIsNotDelayedAgain(t *testing.T) {
-	_, ch := begin(t)
-	x, q, dead := name(t, "x"), name(t, "q"), ch.Queue(name(t, "dead"))
-	ch.Call(delayedExchange(ch, x, "fanout"))
-	ch.Bind(dead, x, "", nil)
-	ch.Declare(&amqp091.QueueDeclare{Queue: q, Durable: true, Arguments: table(t, amqp091.Map{"x-dead-letter-exchange": x})})
-	ch.PutWith("", q, "m", withDelay("100"))
-	ch.ExpectDepth(q, 1)
-	reject(ch, q)
-	if d := await(ch, dead); d.Text() != "m" || headers(ch, d)["x-delay"] != int32(-100) {
-		t.Fatalf("got %q with headers %v, want m with x-delay -100", d.Text(), headers(ch, d))
-	}
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		x, q, dead := name(t, "x"), name(t, "q"), ch.Queue(name(t, "dead"))
+		ch.Call(delayedExchange(ch, x, "fanout"))
+		ch.Bind(dead, x, "", nil)
+		ch.Declare(&amqp091.QueueDeclare{Queue: q, Durable: true, Arguments: table(t, amqp091.Map{"x-dead-letter-exchange": x})})
+		ch.PutWith("", q, "m", withDelay("100"))
+		ch.ExpectDepth(q, 1)
+		reject(ch, q)
+		if d := await(ch, dead); d.Text() != "m" || headers(ch, d)["x-delay"] != int32(-100) {
+			t.Fatalf("got %q with headers %v, want m with x-delay -100", d.Text(), headers(ch, d))
+		}
+	})
 }
 
 // A requeued message is redelivered after a delay that doubles each time, without delaying other

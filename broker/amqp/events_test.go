@@ -171,11 +171,12 @@ func TestEventsWaitDuringAnAlarm(t *testing.T) {
 }
 
 func TestEventExchangeIsProtected(t *testing.T) {
-	_, ch := begin(t)
-	ch.Call(&amqp091.ExchangeDeclare{Exchange: fsm.EventExchange, Type: "topic", Durable: true, Internal: true})
-	ch.Refused(&amqp091.ExchangeDelete{Exchange: fsm.EventExchange}, amqp091.AccessRefused,
-		"deletion of system exchange 'amq.rabbitmq.event' in vhost '/' not allowed")
-	ch.Put(fsm.EventExchange, "queue.created", "")
-	ch.ExpectClose(amqp091.AccessRefused, amqp091.BasicPublishID,
-		"cannot publish to internal exchange 'amq.rabbitmq.event' in vhost '/'")
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		ch.Call(&amqp091.ExchangeDeclare{Exchange: fsm.EventExchange, Type: "topic", Durable: true, Internal: true})
+		ch.Refused(&amqp091.ExchangeDelete{Exchange: fsm.EventExchange}, amqp091.AccessRefused,
+			"deletion of system exchange 'amq.rabbitmq.event' in vhost '/' not allowed")
+		ch.Put(fsm.EventExchange, "queue.created", "")
+		ch.ExpectClose(amqp091.AccessRefused, amqp091.BasicPublishID,
+			"cannot publish to internal exchange 'amq.rabbitmq.event' in vhost '/'")
+	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -49,13 +50,13 @@ type badInput struct {
 func expectConnectionErrors(t *testing.T, inputs map[string]badInput) {
 	t.Helper()
 	t.Parallel()
-	healthy := dial(t).Channel(1)
-	t.Cleanup(func() { healthy.Quiet() })
-	each(t, inputs, func(t *testing.T, b badInput) {
+	eachWithNode(t, inputs, func(t *testing.T, b badInput) {
+		healthy := dial(t).Channel(1)
 		c := dial(t)
 		c.Channel(1)
 		c.Raw(b.input)
 		c.ExpectClose(b.code, b.cause, b.text)
+		healthy.Quiet()
 	})
 }
 
@@ -70,33 +71,35 @@ func TestUnknownFrameTypeIsFatal(t *testing.T) {
 }
 
 func TestWrongFrameEndIsFatal(t *testing.T) {
-	c, ch := begin(t)
-	frame := (&amqp091.ChannelFlow{Active: true}).AppendFrame(nil, 1)
-	frame[len(frame)-1] = 0
-	c.Raw(frame)
-	c.ReceiveClose(amqp091.FrameError, 0, "")
-	q := name(t, "q")
-	ch.Send(&amqp091.QueueDeclare{Queue: q})
-	c.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
-	c.ExpectClosed(amqptest.Patience)
-	if dial(t).Channel(1).Exists(q) {
-		t.Fatal("the broker handled frames after one with an invalid end byte")
-	}
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		frame := (&amqp091.ChannelFlow{Active: true}).AppendFrame(nil, 1)
+		frame[len(frame)-1] = 0
+		c.Raw(frame)
+		c.ReceiveClose(amqp091.FrameError, 0, "")
+		q := name(t, "q")
+		ch.Send(&amqp091.QueueDeclare{Queue: q})
+		c.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
+		c.ExpectClosed(amqptest.Patience)
+		if dial(t).Channel(1).Exists(q) {
+			t.Fatal("the broker handled frames after one with an invalid end byte")
+		}
+	})
 }
 
 func TestFrameAboveFrameMaxIsFatal(t *testing.T) {
-	t.Parallel()
-	c := amqptest.DialWith(t, address(t), amqptest.Options{FrameMax: 4096})
-	ch := c.Channel(1)
-	q := ch.Queue(name(t, "q"))
-	payload := strings.Repeat("x", 4096)
-	c.Raw(bytes.Join([][]byte{publishFrame(q), header(60, 0, 4096, noProperties), body(payload)}, nil))
-	ch.ExpectDepth(q, 1)
-	if d := ch.MustGet(q); d.Text() != payload {
-		t.Fatalf("got a body of %d bytes, want the 4096 sent", len(d.Body))
-	}
-	c.Raw(bytes.Join([][]byte{publishFrame(q), header(60, 0, 4097, noProperties), body(payload + "x")}, nil))
-	c.ExpectClose(amqp091.FrameError, 0, "")
+	withNode(t, func(t *testing.T) {
+		c := dialWith(t, amqptest.Options{FrameMax: 4096})
+		ch := c.Channel(1)
+		q := ch.Queue(name(t, "q"))
+		payload := strings.Repeat("x", 4096)
+		c.Raw(bytes.Join([][]byte{publishFrame(q), header(60, 0, 4096, noProperties), body(payload)}, nil))
+		ch.ExpectDepth(q, 1)
+		if d := ch.MustGet(q); d.Text() != payload {
+			t.Fatalf("got a body of %d bytes, want the 4096 sent", len(d.Body))
+		}
+		c.Raw(bytes.Join([][]byte{publishFrame(q), header(60, 0, 4097, noProperties), body(payload + "x")}, nil))
+		c.ExpectClose(amqp091.FrameError, 0, "")
+	})
 }
 
 func TestMalformedHeartbeatIsFatal(t *testing.T) {
@@ -138,7 +141,7 @@ func TestWrongHeaderClassOrWeightIsFatal(t *testing.T) {
 
 func TestBodyLongerThanAnnouncedIsFatal(t *testing.T) {
 	t.Parallel()
-	each(t, map[string][]string{"one frame": {"ab"}, "second frame": {"", "ab"}}, func(t *testing.T, bodies []string) {
+	eachWithNode(t, map[string][]string{"one frame": {"ab"}, "second frame": {"", "ab"}}, func(t *testing.T, bodies []string) {
 		c := dial(t)
 		ch := c.Channel(1)
 		q := ch.Queue(name(t, "q"))
@@ -157,25 +160,27 @@ func TestBodyLongerThanAnnouncedIsFatal(t *testing.T) {
 }
 
 func TestEmptyMessageHasNoBodyFrame(t *testing.T) {
-	c, ch := begin(t)
-	q := ch.Queue(name(t, "q"))
-	c.Raw(append(publishFrame(q), header(60, 0, 0, noProperties)...))
-	ch.ExpectDepth(q, 1)
-	if d := ch.MustGet(q); len(d.Body) != 0 {
-		t.Fatalf("got body %q, want it empty", d.Body)
-	}
-	c.Raw(bytes.Join([][]byte{publishFrame(q), header(60, 0, 0, noProperties), body("")}, nil))
-	c.ExpectClose(amqp091.UnexpectedFrame, 0, "expected method frame, got non method frame instead")
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		q := ch.Queue(name(t, "q"))
+		c.Raw(append(publishFrame(q), header(60, 0, 0, noProperties)...))
+		ch.ExpectDepth(q, 1)
+		if d := ch.MustGet(q); len(d.Body) != 0 {
+			t.Fatalf("got body %q, want it empty", d.Body)
+		}
+		c.Raw(bytes.Join([][]byte{publishFrame(q), header(60, 0, 0, noProperties), body("")}, nil))
+		c.ExpectClose(amqp091.UnexpectedFrame, 0, "expected method frame, got non method frame instead")
+	})
 }
 
 func TestEmptyFramesWithinBodyAreAccepted(t *testing.T) {
-	c, ch := begin(t)
-	q := ch.Queue(name(t, "q"))
-	c.Raw(bytes.Join([][]byte{publishFrame(q), header(60, 0, 2, noProperties), body(""), body("a"), body(""), body("b")}, nil))
-	ch.ExpectDepth(q, 1)
-	if d := ch.MustGet(q); d.Text() != "ab" {
-		t.Fatalf("got body %q, want ab", d.Body)
-	}
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		q := ch.Queue(name(t, "q"))
+		c.Raw(bytes.Join([][]byte{publishFrame(q), header(60, 0, 2, noProperties), body(""), body("a"), body(""), body("b")}, nil))
+		ch.ExpectDepth(q, 1)
+		if d := ch.MustGet(q); d.Text() != "ab" {
+			t.Fatalf("got body %q, want ab", d.Body)
+		}
+	})
 }
 
 func TestBodyAbove512MiBIsFatal(t *testing.T) {
@@ -187,17 +192,18 @@ func TestBodyAbove512MiBIsFatal(t *testing.T) {
 }
 
 func TestOversizedMessageClosesChannel(t *testing.T) {
-	t.Parallel()
-	c := amqptest.Dial(t, serveWithConfig(t, amqp.Config{MaxMessage: 1000}))
-	ch, other := c.Channel(1), c.Channel(2)
-	q := ch.Queue(name(t, "q"))
-	ch.Put("", q, strings.Repeat("x", 1000))
-	ch.ExpectDepth(q, 1)
-	ch.Put("", q, strings.Repeat("x", 1001)) // closing the channel discards the body frames
-	ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, "message size 1001 is larger than configured max size 1000")
-	ch.Reopen()
-	ch.ExpectDepth(q, 1)
-	other.Quiet()
+	withNode(t, func(t *testing.T) {
+		c := start(t, server.Config{AMQP: amqp.Config{MaxMessage: 1000}}).open(t, amqptest.Options{})
+		ch, other := c.Channel(1), c.Channel(2)
+		q := ch.Queue(name(t, "q"))
+		ch.Put("", q, strings.Repeat("x", 1000))
+		ch.ExpectDepth(q, 1)
+		ch.Put("", q, strings.Repeat("x", 1001)) // closing the channel discards the body frames
+		ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, "message size 1001 is larger than configured max size 1000")
+		ch.Reopen()
+		ch.ExpectDepth(q, 1)
+		other.Quiet()
+	})
 }
 
 func TestMalformedMethodArgumentsAreFatal(t *testing.T) {
@@ -243,24 +249,25 @@ var everyTag = amqp091.Table("\x01tt\x01" + "\x01bb\x80" + "\x01BB\xff" + "\x01s
 	"\x01TT\x00\x00\x00\x00\x60\x00\x00\x00" + "\x01AA\x00\x00\x00\x04t\x01VV" + "\x01FF\x00\x00\x00\x03\x01vV" + "\x01VV")
 
 func TestAllFieldTypesRoundTrip(t *testing.T) {
-	c, ch := begin(t)
-	nested := append(amqp091.Table{}, everyTag...)
-	nested = append(append(nested, "\x06nestedF"...), 0, 0, 0, byte(len(everyTag)))
-	nested = append(nested, everyTag...)
-	nested = append(nested, "\x05arrayA\x00\x00\x00\x00"...)
-	properties := append([]byte{0x20, 0, 0, 0, byte(len(nested) >> 8), byte(len(nested))}, nested...)
-	for _, q := range []*amqp091.QueueDeclare{{Queue: name(t, "K")}, amqptest.Quorum(name(t, "Q"))} {
-		ch.Declare(q)
-		c.Raw(ch.Message(nil, toQueue(q.Queue), properties, []byte("x")))
-		ch.ExpectDepth(q.Queue, 1)
-		d := ch.MustGet(q.Queue)
-		if got := d.Headers(); !bytes.Equal(got, nested) {
-			t.Errorf("queue %s: sent headers\n %q, got\n %q", q.Queue, nested, got)
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		nested := append(amqp091.Table{}, everyTag...)
+		nested = append(append(nested, "\x06nestedF"...), 0, 0, 0, byte(len(everyTag)))
+		nested = append(nested, everyTag...)
+		nested = append(nested, "\x05arrayA\x00\x00\x00\x00"...)
+		properties := append([]byte{0x20, 0, 0, 0, byte(len(nested) >> 8), byte(len(nested))}, nested...)
+		for _, q := range []*amqp091.QueueDeclare{{Queue: name(t, "K")}, amqptest.Quorum(name(t, "Q"))} {
+			ch.Declare(q)
+			c.Raw(ch.Message(nil, toQueue(q.Queue), properties, []byte("x")))
+			ch.ExpectDepth(q.Queue, 1)
+			d := ch.MustGet(q.Queue)
+			if got := d.Headers(); !bytes.Equal(got, nested) {
+				t.Errorf("queue %s: sent headers\n %q, got\n %q", q.Queue, nested, got)
+			}
 		}
-	}
-	// Queue arguments accept every field type too.
-	ch.Call(&amqp091.QueueDeclare{Queue: name(t, "arguments"), Arguments: nested})
-	ch.Call(&amqp091.QueueDeclare{Queue: name(t, "arguments"), Arguments: nested})
+		// Queue arguments accept every field type too.
+		ch.Call(&amqp091.QueueDeclare{Queue: name(t, "arguments"), Arguments: nested})
+		ch.Call(&amqp091.QueueDeclare{Queue: name(t, "arguments"), Arguments: nested})
+	})
 }
 
 func TestMalformedPropertiesAreFatal(t *testing.T) {
@@ -275,33 +282,35 @@ func TestMalformedPropertiesAreFatal(t *testing.T) {
 }
 
 func TestAllPropertiesRoundTrip(t *testing.T) {
-	c, ch := begin(t)
-	properties := amqptest.Properties(t, amqp091.Properties{ContentType: "text/plain", ContentEncoding: "gzip", Headers: amqp091.Map{"a": int32(1)}, DeliveryMode: 2,
-		Priority: 7, CorrelationID: "c", ReplyTo: "r", Expiration: "60000", MessageID: "m", Timestamp: time.Unix(1600000000, 0), Type: "t", UserID: "guest",
-		AppID: "app", ClusterID: "cluster"})
-	for _, q := range []*amqp091.QueueDeclare{{Queue: name(t, "K")}, amqptest.Quorum(name(t, "Q"))} {
-		ch.Declare(q)
-		c.Raw(ch.Message(nil, toQueue(q.Queue), properties, []byte("x")))
-		ch.ExpectDepth(q.Queue, 1)
-		if d := ch.MustGet(q.Queue); !bytes.Equal(d.Properties, properties) {
-			t.Errorf("queue %s: sent properties\n %q, got\n %q", q.Queue, properties, d.Properties)
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		properties := amqptest.Properties(t, amqp091.Properties{ContentType: "text/plain", ContentEncoding: "gzip", Headers: amqp091.Map{"a": int32(1)}, DeliveryMode: 2,
+			Priority: 7, CorrelationID: "c", ReplyTo: "r", Expiration: "60000", MessageID: "m", Timestamp: time.Unix(1600000000, 0), Type: "t", UserID: "guest",
+			AppID: "app", ClusterID: "cluster"})
+		for _, q := range []*amqp091.QueueDeclare{{Queue: name(t, "K")}, amqptest.Quorum(name(t, "Q"))} {
+			ch.Declare(q)
+			c.Raw(ch.Message(nil, toQueue(q.Queue), properties, []byte("x")))
+			ch.ExpectDepth(q.Queue, 1)
+			if d := ch.MustGet(q.Queue); !bytes.Equal(d.Properties, properties) {
+				t.Errorf("queue %s: sent properties\n %q, got\n %q", q.Queue, properties, d.Properties)
+			}
 		}
-	}
-	// The broker ignores the property flag bit that AMQP assigns to no property.
-	k := name(t, "K")
-	c.Raw(bytes.Join([][]byte{publishFrame(k), header(60, 0, 1, []byte{0, 2}), body("x")}, nil))
-	ch.ExpectDepth(k, 1)
+		// The broker ignores the property flag bit that AMQP assigns to no property.
+		k := name(t, "K")
+		c.Raw(bytes.Join([][]byte{publishFrame(k), header(60, 0, 1, []byte{0, 2}), body("x")}, nil))
+		ch.ExpectDepth(k, 1)
+	})
 }
 
 func TestBodyFramesFillFrameMax(t *testing.T) {
-	_, ch := begin(t)
-	q := ch.Queue(name(t, "q"))
-	ch.Put("", q, strings.Repeat("x", 300_000))
-	ch.ExpectDepth(q, 1)
-	ch.Consume(q, "")
-	if d := ch.Deliver(); len(d.Frames) != 3 || d.Frames[0] != 131064 || d.Frames[1] != 131064 || d.Frames[2] != 300_000-2*131064 {
-		t.Fatalf("got body frames of %v bytes", d.Frames)
-	}
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		q := ch.Queue(name(t, "q"))
+		ch.Put("", q, strings.Repeat("x", 300_000))
+		ch.ExpectDepth(q, 1)
+		ch.Consume(q, "")
+		if d := ch.Deliver(); len(d.Frames) != 3 || d.Frames[0] != 131064 || d.Frames[1] != 131064 || d.Frames[2] != 300_000-2*131064 {
+			t.Fatalf("got body frames of %v bytes", d.Frames)
+		}
+	})
 }
 
 func TestUnknownMethodIsFatal(t *testing.T) {
@@ -317,70 +326,74 @@ func TestUnknownMethodIsFatal(t *testing.T) {
 }
 
 func TestChannelsCanInterleaveContent(t *testing.T) {
-	c, one := begin(t)
-	two := c.Channel(2)
-	q := one.Queue(name(t, "q"))
-	frames := func(ch *amqptest.Channel, text string) [][]byte {
-		list := [][]byte{toQueue(q).AppendFrame(nil, ch.Number), amqp091.AppendHeader(nil, ch.Number, uint64(len(text)), nil)}
-		for i := range len(text) {
-			list = append(list, amqptest.RawFrame(amqp091.FrameBody, ch.Number, []byte(text[i:i+1])))
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, one *amqptest.Channel) {
+		two := c.Channel(2)
+		q := one.Queue(name(t, "q"))
+		frames := func(ch *amqptest.Channel, text string) [][]byte {
+			list := [][]byte{toQueue(q).AppendFrame(nil, ch.Number), amqp091.AppendHeader(nil, ch.Number, uint64(len(text)), nil)}
+			for i := range len(text) {
+				list = append(list, amqptest.RawFrame(amqp091.FrameBody, ch.Number, []byte(text[i:i+1])))
+			}
+			return list
 		}
-		return list
-	}
-	a, b := frames(one, "first"), frames(two, "other")
-	for i := range a {
-		c.Raw(append(append([]byte{}, a[i]...), b[i]...))
-		c.Raw(heartbeat)
-	}
-	one.ExpectDepth(q, 2)
-	got := one.Drain(q)
-	if len(got) != 2 || got[0] != "first" && got[0] != "other" || got[0] == got[1] {
-		t.Fatalf("got %v, want first and other", got)
-	}
+		a, b := frames(one, "first"), frames(two, "other")
+		for i := range a {
+			c.Raw(append(append([]byte{}, a[i]...), b[i]...))
+			c.Raw(heartbeat)
+		}
+		one.ExpectDepth(q, 2)
+		got := one.Drain(q)
+		if len(got) != 2 || got[0] != "first" && got[0] != "other" || got[0] == got[1] {
+			t.Fatalf("got %v, want first and other", got)
+		}
+	})
 }
 
 func TestEmptyBodyIsDeliveredWithoutBodyFrame(t *testing.T) {
-	c, ch := begin(t)
-	q := ch.Queue(name(t, "q"))
-	ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, NoAck: true})
-	c.Raw(append(publishFrame(q), header(60, 0, 0, noProperties)...))
-	ch.ExpectBodies("")
-	ch.Put("", q, "x")
-	ch.PutWith("", q, "", amqp091.Properties{Headers: amqp091.Map{"a": "b"}})
-	for i, frames := range []int{1, 0} {
-		if d := ch.Deliver(); len(d.Frames) != frames {
-			t.Errorf("delivery %d has %d body frames", i, len(d.Frames))
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		q := ch.Queue(name(t, "q"))
+		ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, NoAck: true})
+		c.Raw(append(publishFrame(q), header(60, 0, 0, noProperties)...))
+		ch.ExpectBodies("")
+		ch.Put("", q, "x")
+		ch.PutWith("", q, "", amqp091.Properties{Headers: amqp091.Map{"a": "b"}})
+		for i, frames := range []int{1, 0} {
+			if d := ch.Deliver(); len(d.Frames) != frames {
+				t.Errorf("delivery %d has %d body frames", i, len(d.Frames))
+			}
 		}
-	}
+	})
 }
 
 func TestBodiesAreSplitToConsumerFrameMax(t *testing.T) {
-	c, ch := begin(t)
-	q := ch.Queue(name(t, "q"))
-	sizes := []int{4087, 4088, 4089, 8176, 8177, 1 << 20, 1<<20 + 1}
-	for _, n := range sizes {
-		c.Raw(ch.Message(nil, toQueue(q), nil, bytes.Repeat([]byte("x"), n)))
-	}
-	small := amqptest.DialWith(t, address(t), amqptest.Options{FrameMax: 4096}).Channel(1)
-	small.Consume(q, "")
-	for _, n := range sizes {
-		d := small.Deliver()
-		if len(d.Body) != n || len(d.Frames) != (n+4087)/4088 || d.Frames[0] != min(n, 4088) {
-			t.Errorf("sent %d bytes, got %d in %d frames, the first with %d bytes", n, len(d.Body), len(d.Frames), d.Frames[0])
+	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
+		q := ch.Queue(name(t, "q"))
+		sizes := []int{4087, 4088, 4089, 8176, 8177, 1 << 20, 1<<20 + 1}
+		for _, n := range sizes {
+			c.Raw(ch.Message(nil, toQueue(q), nil, bytes.Repeat([]byte("x"), n)))
 		}
-	}
+		small := dialWith(t, amqptest.Options{FrameMax: 4096}).Channel(1)
+		small.Consume(q, "")
+		for _, n := range sizes {
+			d := small.Deliver()
+			if len(d.Body) != n || len(d.Frames) != (n+4087)/4088 || d.Frames[0] != min(n, 4088) {
+				t.Errorf("sent %d bytes, got %d in %d frames, the first with %d bytes", n, len(d.Body), len(d.Frames), d.Frames[0])
+			}
+		}
+	})
 }
 
 // The headers include the value types that client libraries commonly send.
 func TestCommonHeaderValuesRoundTrip(t *testing.T) {
-	_, ch := begin(t)
-	q := ch.Queue(name(t, "q"))
-	headers := amqp091.Map{"text": "é", "empty": "", "small": int32(-5), "large": int64(1) << 40, "true": true, "void": nil, "bytes": []byte{0, 1, 2}, "decimal": amqp091.Decimal{Scale: 2, Value: 125},
-		"time": time.Unix(1700000000, 0), "array": []any{"a", int32(1), amqp091.Map{"in": "array"}}, "deep": amqp091.Map{"b": amqp091.Map{"c": amqp091.Map{"d": "e"}}},
-		strings.Repeat("k", 120): "long", "float": 1.5}
-	ch.PutWith("", q, "m", amqp091.Properties{Headers: headers})
-	ch.ExpectDepth(q, 1)
-	if got, want := ch.MustGet(q).Headers(), table(t, headers); !bytes.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		q := ch.Queue(name(t, "q"))
+		headers := amqp091.Map{"text": "é", "empty": "", "small": int32(-5), "large": int64(1) << 40, "true": true, "void": nil, "bytes": []byte{0, 1, 2}, "decimal": amqp091.Decimal{Scale: 2, Value: 125},
+			"time": time.Unix(1700000000, 0), "array": []any{"a", int32(1), amqp091.Map{"in": "array"}}, "deep": amqp091.Map{"b": amqp091.Map{"c": amqp091.Map{"d": "e"}}},
+			strings.Repeat("k", 120): "long", "float": 1.5}
+		ch.PutWith("", q, "m", amqp091.Properties{Headers: headers})
+		ch.ExpectDepth(q, 1)
+		if got, want := ch.MustGet(q).Headers(), table(t, headers); !bytes.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
 }

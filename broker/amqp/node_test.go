@@ -25,7 +25,7 @@ import (
 // RabbitMQ. Tests that need Warren's internals still use their own node or are skipped.
 var against = flag.String("against", "", "run the tests against the broker at this address, which must accept the user guest")
 
-// common is the node that tests share. Each test uses unique names, so they can run in parallel.
+// common is the node that tests in real time share. They use unique names, to run in parallel.
 var common struct {
 	once sync.Once
 	node *node
@@ -70,10 +70,14 @@ func fuzzing() bool {
 // start starts a dedicated node that stops when the test ends.
 func start(t testing.TB, config server.Config) *node {
 	t.Helper()
+	if _, virtual := ownNodes.Load(t); virtual {
+		config.CloseWithin = 2 * time.Second
+		return startVirtual(t, config)
+	}
 	return startVia(t, *via, config)
 }
 
-// startVia is like start, but takes the value of the -via flag as an argument.
+// startVia starts a dedicated node on real sockets. way is a value of -via.
 func startVia(t testing.TB, way string, config server.Config) *node {
 	t.Helper()
 	if config.Cluster.DataDir == "" {
@@ -114,7 +118,7 @@ func shared(t testing.TB) *node {
 	return common.node
 }
 
-// address returns the address of the broker under test.
+// address returns the TCP address of the shared node, or that of -against.
 func address(t testing.TB) string {
 	t.Helper()
 	if *against != "" {
@@ -132,10 +136,27 @@ func serveWithConfig(t testing.TB, config amqp.Config) (address string) {
 // dial opens a connection to the broker under test.
 func dial(t testing.TB) *amqptest.Conn {
 	t.Helper()
-	return amqptest.Dial(t, address(t))
+	return dialWith(t, amqptest.Options{})
 }
 
-// begin marks the test as parallel and returns a connection with channel 1 open.
+func dialWith(t testing.TB, options amqptest.Options) *amqptest.Conn {
+	t.Helper()
+	c := connect(t)
+	c.Open(options)
+	return c
+}
+
+// connect connects to the broker under test, without starting the handshake.
+func connect(t testing.TB) *amqptest.Conn {
+	t.Helper()
+	if *against != "" {
+		return amqptest.Connect(t, *against)
+	}
+	return nodeOf(t).connect(t)
+}
+
+// begin marks the test as parallel and returns a TCP connection with channel 1 open. A test that
+// needs no real socket uses withChannel.
 func begin(t *testing.T) (*amqptest.Conn, *amqptest.Channel) {
 	t.Helper()
 	t.Parallel()

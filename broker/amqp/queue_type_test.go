@@ -121,8 +121,8 @@ func TestRecentArgumentsAreAcceptedAnywhere(t *testing.T) {
 		"x-delayed-retry-max":             {int32(5), "5"},
 		"x-stream-filter-size-bytes":      {int32(16), int32(32)},
 	}
-	each(t, map[string]string{"none": "", "classic": "classic", "quorum": "quorum"}, func(t *testing.T, kind string) {
-		ch := amqptest.Dial(t, address(t)).Channel(1)
+	eachWithNode(t, map[string]string{"none": "", "classic": "classic", "quorum": "quorum"}, func(t *testing.T, kind string) {
+		ch := dial(t).Channel(1)
 		plain := ch.Declare(durableQueue(t, name(t, "plain"), kind, nil)).Queue
 		for argument, values := range arguments {
 			for _, value := range values {

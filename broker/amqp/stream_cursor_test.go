@@ -364,57 +364,59 @@ func TestInvalidCursorsAreRefused(t *testing.T) {
 }
 
 func TestCursorsWorkDuringAnAlarm(t *testing.T) {
-	t.Parallel()
-	node := startAlarmNode(t)
-	c := amqptest.Dial(t, node.AMQPAddr())
-	ch := c.Channel(1)
-	c.Fill(ch.Declare(durableQueue(t, "s", "stream", nil)).Queue, "0", "1")
-	node.setAlarm(t, true)
-	for offset := range 2 {
-		ch := amqptest.Dial(t, node.AMQPAddr()).Channel(1)
-		readStream(ch, 1, withCursor("c"))
-		tag := expectOffsets(ch, offset)[0]
-		ch.Call(&amqp091.BasicCancel{ConsumerTag: "t"})
-		ch.Ack(tag, false)
-		ch.Leave()
-	}
+	withNode(t, func(t *testing.T) {
+		node := startAlarmNode(t)
+		c := node.open(t, amqptest.Options{})
+		ch := c.Channel(1)
+		c.Fill(ch.Declare(durableQueue(t, "s", "stream", nil)).Queue, "0", "1")
+		node.setAlarm(t, true)
+		for offset := range 2 {
+			ch := node.open(t, amqptest.Options{}).Channel(1)
+			readStream(ch, 1, withCursor("c"))
+			tag := expectOffsets(ch, offset)[0]
+			ch.Call(&amqp091.BasicCancel{ConsumerTag: "t"})
+			ch.Ack(tag, false)
+			ch.Leave()
+		}
+	})
 }
 
 func TestCursorLimit(t *testing.T) {
-	t.Parallel()
-	ch, admin := dial(t).Channel(1), operator(t).session
-	stream := ch.Declare(durableQueue(t, name(t, "s"), "stream", nil)).Queue
-	defer ch.Pass(&amqp091.QueueDelete{Queue: stream})
-	consumer := func(cursor string) *amqp091.BasicConsume {
-		return &amqp091.BasicConsume{Queue: stream, Arguments: table(t, withCursor(cursor))}
-	}
-	const workers = 128 // concurrent commands share their fsyncs
-	failures := make(chan error)
-	for worker := range workers {
-		go func() {
-			var err error
-			for i := worker; i < fsm.MaxCursors && err == nil; i += workers {
-				_, _, err = admin.ResetCursor(t.Context(), stream, fmt.Sprint(i), "first")
-			}
-			failures <- err
-		}()
-	}
-	for range workers {
-		if err := <-failures; err != nil {
-			t.Error(err)
+	withNode(t, func(t *testing.T) {
+		ch, admin := dial(t).Channel(1), operator(t).session
+		stream := ch.Declare(durableQueue(t, name(t, "s"), "stream", nil)).Queue
+		defer ch.Pass(&amqp091.QueueDelete{Queue: stream})
+		consumer := func(cursor string) *amqp091.BasicConsume {
+			return &amqp091.BasicConsume{Queue: stream, Arguments: table(t, withCursor(cursor))}
 		}
-	}
+		const workers = 128 // concurrent commands share their fsyncs
+		failures := make(chan error)
+		for worker := range workers {
+			go func() {
+				var err error
+				for i := worker; i < fsm.MaxCursors && err == nil; i += workers {
+					_, _, err = admin.ResetCursor(t.Context(), stream, fmt.Sprint(i), "first")
+				}
+				failures <- err
+			}()
+		}
+		for range workers {
+			if err := <-failures; err != nil {
+				t.Error(err)
+			}
+		}
 
-	ch.Qos(1, false)
-	ch.Refused(consumer("extra"), amqp091.PreconditionFailed,
-		"cannot create cursor 'extra': stream '"+stream+"' in vhost '/' has reached the limit of 1024 cursors")
-	_, _, err := admin.ResetCursor(t.Context(), stream, "extra", "first")
-	expectRefusal(t, err, fsm.PreconditionFailed, "limit of 1024 cursors")
-	ch.ExpectConsumers(stream, 0)
-	ch.Qos(1, false)
-	ch.ConsumeWith(consumer("0"))
-	noError(t, admin.DeleteCursor(t.Context(), stream, "1"))
-	ch.ConsumeWith(consumer("extra"))
+		ch.Qos(1, false)
+		ch.Refused(consumer("extra"), amqp091.PreconditionFailed,
+			"cannot create cursor 'extra': stream '"+stream+"' in vhost '/' has reached the limit of 1024 cursors")
+		_, _, err := admin.ResetCursor(t.Context(), stream, "extra", "first")
+		expectRefusal(t, err, fsm.PreconditionFailed, "limit of 1024 cursors")
+		ch.ExpectConsumers(stream, 0)
+		ch.Qos(1, false)
+		ch.ConsumeWith(consumer("0"))
+		noError(t, admin.DeleteCursor(t.Context(), stream, "1"))
+		ch.ConsumeWith(consumer("extra"))
+	})
 }
 
 // The clients' node survives the leader, so their consumers continue. The client of the leader

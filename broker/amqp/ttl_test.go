@@ -51,17 +51,18 @@ func TestExpiredMessagesAreNotDelivered(t *testing.T) {
 }
 
 func TestShorterOfQueueAndMessageTTLApplies(t *testing.T) {
-	_, ch := begin(t)
-	short, long := declareQueue(ch, "short", amqp091.Map{"x-message-ttl": int32(50)}), declareQueue(ch, "long", amqp091.Map{"x-message-ttl": int32(3_600_000)})
-	ch.PutWith("", short, "1", withTTL(time.Hour))
-	ch.PutWith("", long, "2", withTTL(time.Hour))
-	ch.PutWith("", long, "3", withTTL(50*time.Millisecond))
-	ch.Put("", long, "4")
-	ch.ExpectDepth(short, 0)
-	ch.ExpectDepth(long, 2)
-	if rest := ch.Drain(long); len(rest) != 2 || rest[0] != "2" || rest[1] != "4" {
-		t.Fatalf("got %q, want [2 4]", rest)
-	}
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		short, long := declareQueue(ch, "short", amqp091.Map{"x-message-ttl": int32(50)}), declareQueue(ch, "long", amqp091.Map{"x-message-ttl": int32(3_600_000)})
+		ch.PutWith("", short, "1", withTTL(time.Hour))
+		ch.PutWith("", long, "2", withTTL(time.Hour))
+		ch.PutWith("", long, "3", withTTL(50*time.Millisecond))
+		ch.Put("", long, "4")
+		ch.ExpectDepth(short, 0)
+		ch.ExpectDepth(long, 2)
+		if rest := ch.Drain(long); len(rest) != 2 || rest[0] != "2" || rest[1] != "4" {
+			t.Fatalf("got %q, want [2 4]", rest)
+		}
+	})
 }
 
 func TestZeroTTLDeliversOnlyToWaitingConsumer(t *testing.T) {
@@ -112,20 +113,21 @@ func TestRequeueKeepsOriginalExpiry(t *testing.T) {
 }
 
 func TestMessageExpiresBehindOneWithoutTTL(t *testing.T) {
-	_, ch := begin(t)
-	dead := declareQueue(ch, "dead", nil)
-	q := declareQueue(ch, "q", deadLetterTo(dead, nil))
-	ch.Put("", q, "stay")
-	ch.PutWith("", q, "go", withTTL(100*time.Millisecond))
-	if d := ch.MustGet(q); d.Text() != "stay" {
-		t.Fatalf("got %q, want stay", d.Text())
-	} else {
-		ch.Ack(d.Tag, false)
-	}
-	if d := await(ch, dead); d.Text() != "go" {
-		t.Fatalf("got dead letter %q, want go", d.Text())
-	}
-	ch.ExpectDepth(q, 0)
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		dead := declareQueue(ch, "dead", nil)
+		q := declareQueue(ch, "q", deadLetterTo(dead, nil))
+		ch.Put("", q, "stay")
+		ch.PutWith("", q, "go", withTTL(100*time.Millisecond))
+		if d := ch.MustGet(q); d.Text() != "stay" {
+			t.Fatalf("got %q, want stay", d.Text())
+		} else {
+			ch.Ack(d.Tag, false)
+		}
+		if d := await(ch, dead); d.Text() != "go" {
+			t.Fatalf("got dead letter %q, want go", d.Text())
+		}
+		ch.ExpectDepth(q, 0)
+	})
 }
 
 func TestMessagesExpireByTheirOwnTTL(t *testing.T) {
@@ -154,17 +156,18 @@ func TestMessagesExpireByTheirOwnTTL(t *testing.T) {
 }
 
 func TestMessagesExpireInOrderWithoutConsumer(t *testing.T) {
-	_, ch := begin(t)
-	dead := declareQueue(ch, "dead", nil)
-	q := declareQueue(ch, "q", deadLetterTo(dead, amqp091.Map{"x-message-ttl": int32(200)}))
-	var bodies []string
-	for i := range 200 {
-		bodies = append(bodies, fmt.Sprint(i))
-		ch.Put("", q, bodies[i])
-	}
-	ch.ExpectDepth(dead, 200)
-	ch.ExpectDepth(q, 0)
-	if got := ch.Drain(dead); !slices.Equal(got, bodies) {
-		t.Errorf("got dead letters %q, want all messages in order", got)
-	}
+	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+		dead := declareQueue(ch, "dead", nil)
+		q := declareQueue(ch, "q", deadLetterTo(dead, amqp091.Map{"x-message-ttl": int32(200)}))
+		var bodies []string
+		for i := range 200 {
+			bodies = append(bodies, fmt.Sprint(i))
+			ch.Put("", q, bodies[i])
+		}
+		ch.ExpectDepth(dead, 200)
+		ch.ExpectDepth(q, 0)
+		if got := ch.Drain(dead); !slices.Equal(got, bodies) {
+			t.Errorf("got dead letters %q, want all messages in order", got)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package amqp_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -40,7 +41,7 @@ func TestOtherPaths(t *testing.T) {
 				}
 			}
 			child := exec.CommandContext(t.Context(), os.Args[0], "-via", way, "-test.short", "-test.timeout", "10m",
-				"-test.run", "^("+strings.Join(names, "|")+")$")
+				fmt.Sprint("-real=", *realTime), "-test.run", "^("+strings.Join(names, "|")+")$")
 			if output, err := child.CombinedOutput(); err != nil || len(names) == 0 {
 				t.Errorf("%d tests with -via %s: %v\n%s", len(names), way, err, output)
 			}

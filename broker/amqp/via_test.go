@@ -4,9 +4,11 @@ import (
 	"errors"
 	"flag"
 	"path/filepath"
+	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
@@ -26,6 +28,7 @@ type node struct {
 	*nodetest.Process
 	follower *nodetest.Process // nil for a single node
 	dir      string
+	virtual  *nodetest.Cluster // nil on real sockets
 }
 
 // launch starts the node n1 on loopback ports and waits until it serves. way is a value of -via.
@@ -78,6 +81,27 @@ func (n *node) entry() *nodetest.Process {
 
 // AMQPAddr returns the address that clients connect to.
 func (n *node) AMQPAddr() string { return n.entry().AMQPAddr() }
+
+// connect connects from a loopback address, without starting the handshake.
+func (n *node) connect(t testing.TB) *amqptest.Conn {
+	t.Helper()
+	if n.virtual == nil {
+		return amqptest.Connect(t, n.AMQPAddr())
+	}
+	conn, err := n.virtual.Dialer("127.0.0.1")(t.Context(), n.AMQPAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return amqptest.On(t, conn)
+}
+
+// open connects and completes the handshake.
+func (n *node) open(t testing.TB, options amqptest.Options) *amqptest.Conn {
+	t.Helper()
+	c := n.connect(t)
+	c.Open(options)
+	return c
+}
 
 // stop stops the nodes and returns their errors. It may be called repeatedly.
 func (n *node) stop() error {
