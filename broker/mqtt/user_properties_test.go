@@ -1,4 +1,4 @@
-package mqttconvert_test
+package mqtt_test
 
 import (
 	"testing"

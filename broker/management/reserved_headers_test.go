@@ -1,4 +1,4 @@
-package reserved_test
+package management_test
 
 import (
 	"bytes"
@@ -16,9 +16,9 @@ import (
 )
 
 var (
-	sections = []byte{0, 0x53, 0xff}
-	marked   = amqp091.Properties{DeliveryMode: amqp091.Persistent,
-		Headers: amqp091.Map{"visible": "yes", reserved.AMQP10: sections, reserved.AMQP10Modified: sections, reserved.MQTT: sections}}
+	reservedValue = []byte{0, 0x53, 0xff}
+	withReserved  = amqp091.Properties{DeliveryMode: amqp091.Persistent,
+		Headers: amqp091.Map{"visible": "yes", reserved.AMQP10: reservedValue, reserved.AMQP10Modified: reservedValue, reserved.MQTT: reservedValue}}
 )
 
 func must[T any](v T, err error) T {
@@ -28,13 +28,13 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func start(t *testing.T) (*webtest.Cluster, webtest.Client) {
+func startWithAMQP(t *testing.T) (*webtest.Cluster, webtest.Client) {
 	c := webtest.Start(t, func(c *server.Config) { c.AMQPAddr = c.Cluster.NodeID + ":5672" })
 	c.AwaitFeatureLevel()
 	return c, c.Client("admin", c.Leader()).As(webtest.Root)
 }
 
-func channel(t *testing.T, c *webtest.Cluster, forwards bool) *amqptest.Channel {
+func followerChannel(t *testing.T, c *webtest.Cluster, forwards bool) *amqptest.Channel {
 	conn := amqptest.On(t, c.Dial(c.Followers()[0].AMQPAddr()))
 	conn.Open(amqptest.Options{Response: "\x00" + webtest.Root + "\x00" + webtest.Password,
 		Capabilities: amqp091.Map{reserved.Capability: forwards}})
@@ -43,8 +43,8 @@ func channel(t *testing.T, c *webtest.Cluster, forwards bool) *amqptest.Channel 
 
 func TestClientsDoNotSeeReservedHeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, api := start(t)
-		ch, ctx := channel(t, c, false), t.Context()
+		c, api := startWithAMQP(t)
+		ch, ctx := followerChannel(t, c, false), t.Context()
 		hidden := func(path string, headers any) {
 			t.Helper()
 			if text := fmt.Sprintf("%s", headers); !strings.Contains(text, "visible") || strings.Contains(text, "x-warren-") {
@@ -59,7 +59,7 @@ func TestClientsDoNotSeeReservedHeaders(t *testing.T) {
 			fill := func(queue string) string {
 				queue += body[:5]
 				ch.Declare(amqptest.Quorum(queue))
-				ch.PutWith("", queue, body, marked)
+				ch.PutWith("", queue, body, withReserved)
 				ch.ExpectDepth(queue, 1)
 				return queue
 			}
@@ -88,27 +88,27 @@ func TestClientsDoNotSeeReservedHeaders(t *testing.T) {
 		ch.ConsumeWith(&amqp091.BasicConsume{Queue: "amq.rabbitmq.reply-to", NoAck: true})
 		ch.PutWith("", ch.Queue("rpc"), "", amqp091.Properties{ReplyTo: "amq.rabbitmq.reply-to"})
 		address, _ := ch.MustGet("rpc").Properties.Value(amqp091.PropertyReplyTo)
-		ch.PutWith("", string(address), "", marked)
+		ch.PutWith("", string(address), "", withReserved)
 		hidden("a direct reply", ch.Deliver().Headers())
 
 		api.Must("PUT", "/api/queues/%2F/log", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
 		ch.Qos(1, false)
 		ch.Consume("log", "")
-		ch.PutWith("", "log", "", marked)
+		ch.PutWith("", "log", "", withReserved)
 		hidden("a stream", ch.Deliver().Headers())
 	})
 }
 
 func TestCopiesKeepReservedHeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, api := start(t)
-		ch := channel(t, c, true)
+		c, api := startWithAMQP(t)
+		ch := followerChannel(t, c, true)
 		kept := func(path, queue string) {
 			t.Helper()
 			ch.ExpectDepth(queue, 1)
 			d := ch.MustGet(queue)
 			for _, name := range []string{reserved.AMQP10, reserved.AMQP10Modified, reserved.MQTT} {
-				if v, _ := d.Headers().Lookup(name); v.Tag != 'x' || !bytes.Equal(v.Raw, sections) {
+				if v, _ := d.Headers().Lookup(name); v.Tag != 'x' || !bytes.Equal(v.Raw, reservedValue) {
 					t.Fatalf("%s changed %s: %q", path, name, d.Headers())
 				}
 			}
@@ -118,7 +118,7 @@ func TestCopiesKeepReservedHeaders(t *testing.T) {
 		api.Must("PUT", "/api/queues/%2F/work",
 			`{"durable":true,"arguments":{"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead"}}`)
 		ch.Declare(amqptest.Quorum("dead"))
-		ch.PutWith("", "work", "body", marked)
+		ch.PutWith("", "work", "body", withReserved)
 		ch.Nack(ch.MustGet("work").Tag, false, false)
 		kept("dead-lettering", "dead")
 		api.Must("POST", "/api/queues/%2F/dead/move", `{"target":"first_queue","restore":true}`)
@@ -126,9 +126,9 @@ func TestCopiesKeepReservedHeaders(t *testing.T) {
 		api.Must("POST", "/api/queues/%2F/work/move", `{"target":"queue","to":"dead"}`)
 		kept("a move", "dead")
 
-		other, otherAPI := start(t)
+		other, otherAPI := startWithAMQP(t)
 		otherAPI.Must("POST", "/api/restore", api.Must("GET", "/api/backup", "").Body)
-		ch = channel(t, other, true)
+		ch = followerChannel(t, other, true)
 		kept("a backup", "dead")
 	})
 }

@@ -1,4 +1,4 @@
-package websession_test
+package httpapi_test
 
 import (
 	"encoding/json"
@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	remote    = "192.0.2.1"
-	loggedOut = `"user":null`
+	browserHost = "192.0.2.1"
+	loggedOut   = `"user":null`
 )
 
-// world is a three-node cluster in virtual time whose status needs a login.
-type world struct {
+// loginCluster is a three-node cluster in virtual time whose status needs a login.
+type loginCluster struct {
 	*webtest.Cluster
 	t         *testing.T
 	log       nodetest.Log
@@ -30,15 +30,15 @@ type world struct {
 	root      webtest.Client
 }
 
-func inWorld(t *testing.T, test func(*world), configure ...func(*server.Config)) {
+func withLoginCluster(t *testing.T, test func(*loginCluster), configure ...func(*server.Config)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t}
+		w := &loginCluster{t: t}
 		w.Cluster = webtest.Start(t, append(configure, w.log.Capture, func(c *server.Config) {
 			c.Broker.StatusLogin, c.Broker.LoopbackUsers = true, []string{"local"}
 		})...)
 		w.leader, w.followers = w.Roles()
-		w.root = w.Client(remote, w.leader).As(webtest.Root)
+		w.root = w.Client(browserHost, w.leader).As(webtest.Root)
 		time.Sleep(5 * time.Second) // until the feature level has risen
 		test(w)
 	})
@@ -50,7 +50,7 @@ type session struct {
 	key   *http.Cookie
 }
 
-func (w *world) logIn(c webtest.Client) session {
+func (w *loginCluster) logIn(c webtest.Client) session {
 	w.t.Helper()
 	response := c.Must("POST", websession.Path, "")
 	var body struct{ Token string }
@@ -71,26 +71,26 @@ func (s session) on(c webtest.Client) webtest.Client {
 }
 
 func TestSessionWorksOnEveryNodeAndWithoutALeader(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withLoginCluster(t, func(w *loginCluster) {
 		s := w.logIn(w.root)
 		for _, node := range w.Nodes {
-			s.on(w.Client(remote, node)).Expect("GET", "/api/whoami", "", 200, `"name":"root"`)
+			s.on(w.Client(browserHost, node)).Expect("GET", "/api/whoami", "", 200, `"name":"root"`)
 		}
-		survivor := s.on(w.Client(remote, w.followers[0]))
+		survivor := s.on(w.Client(browserHost, w.followers[0]))
 		w.leader.Stop()
 		w.Await("a new leader", func() bool { return survivor.Do("PUT", "/api/vhosts/v", "").Status == 201 })
 
 		w.followers[1].Stop()
 		w.Await("no leader", func() bool { return survivor.Do("GET", "/api/whoami", "").Status == 503 })
 		survivor.Expect("GET", "/v1/cluster", "", 200, `"members"`)
-		fresh := w.Client(remote, w.followers[0])
+		fresh := w.Client(browserHost, w.followers[0])
 		w.logIn(fresh.As(webtest.Root)).on(fresh).Expect("GET", websession.Path, "", 200, `"status_access":true`)
 	})
 }
 
 func TestSessionNeedsBothTokenAndCookie(t *testing.T) {
-	inWorld(t, func(w *world) {
-		s, other, browser := w.logIn(w.root), w.logIn(w.root), w.Client(remote, w.followers[0])
+	withLoginCluster(t, func(w *loginCluster) {
+		s, other, browser := w.logIn(w.root), w.logIn(w.root), w.Client(browserHost, w.followers[0])
 		if !s.key.HttpOnly || s.key.SameSite != http.SameSiteStrictMode || s.key.Secure {
 			t.Errorf("the cookie is %s", s.key)
 		}
@@ -117,8 +117,8 @@ func TestSessionNeedsBothTokenAndCookie(t *testing.T) {
 }
 
 func TestSessionFollowsItsUser(t *testing.T) {
-	inWorld(t, func(w *world) {
-		browser := w.Client(remote, w.leader)
+	withLoginCluster(t, func(w *loginCluster) {
+		browser := w.Client(browserHost, w.leader)
 		w.root.PutUser("ann", "management")
 		ann := w.logIn(browser.As("ann")).on(browser)
 		ann.Expect("GET", websession.Path, "", 200, `"tags":["management"]},"status_access":false,"node_id":"n`)
@@ -147,8 +147,8 @@ func TestSessionFollowsItsUser(t *testing.T) {
 
 func TestSessionEndsWithItsOAuthToken(t *testing.T) {
 	issuer := oauthtest.NewTLS(t) // has a real socket, so it runs outside the bubble
-	inWorld(t, func(w *world) {
-		browser := w.Client(remote, w.followers[0])
+	withLoginCluster(t, func(w *loginCluster) {
+		browser := w.Client(browserHost, w.followers[0])
 		token := issuer.TokenUntil(time.Now().Add(20*time.Second), "bob", "tag:management", "read:*/*")
 		bob := w.logIn(browser.Login("", token)).on(browser)
 		bob.Expect("GET", websession.Path, "", 200, `"name":"bob"`)
