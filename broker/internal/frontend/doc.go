@@ -1,6 +1,6 @@
 // Package frontend is what the client protocols share: sockets, logins, alarms, the order of a
 // channel's requests, publishing and closing. A protocol adds its frames, its state machine and its
-// error codes. line_protocol_test.go holds a complete small one.
+// error codes. broker/internal/test/frontend/line_protocol_test.go holds a complete small one.
 //
 // A [Server] passes each client to the protocol as a [Conn]. The protocol logs it in, and opens a
 // [Session] with one or more of [Channel]. A session in a holder works on any node and sees a leader

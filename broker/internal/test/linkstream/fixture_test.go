@@ -1,4 +1,4 @@
-package stream_test
+package linkstream_test
 
 import (
 	"bytes"

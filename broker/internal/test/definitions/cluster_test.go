@@ -75,7 +75,7 @@ func (w *world) withoutCommands(f func()) {
 }
 
 func shop(t testing.TB) string {
-	data, err := os.ReadFile("testdata/shop.json")
+	data, err := os.ReadFile("../../definitions/testdata/shop.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,2 @@
+// Package frontend tests the front end of all protocols on whole nodes, in virtual time.
+package frontend
