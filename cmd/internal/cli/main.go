@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"reflect"
 	"strings"
 	"syscall"
 
@@ -92,7 +94,7 @@ func MainWith(d *driver.Driver, args []string, std Streams) (status int) {
 		std.Err = &logWriter{to: std.Err}
 		signal.Ignore(syscall.SIGPIPE) // keep running if the log reader exits
 	}
-	parser, err := newParser(std)
+	parser, err := parserFor(args, std)
 	if err != nil {
 		fmt.Fprintln(std.Err, "warren:", err)
 		return 2
@@ -134,9 +136,30 @@ func MainWith(d *driver.Driver, args []string, std Streams) (status int) {
 	return 1
 }
 
-// newParser returns the parser for all commands.
-func newParser(std Streams) (*kong.Kong, error) {
-	return kong.New(new(commands), append(valueMappers(),
+// parserFor returns a parser for only the command that args name, because building all commands takes
+// longer than running most of them. The parser has all commands if args name none, for hidden commands
+// such as the one that completes words, and if a WARREN_ variable may belong to another command.
+func parserFor(args []string, std Streams) (*kong.Kong, error) {
+	var others []string
+	all := reflect.TypeFor[commands]()
+	for field := range all.Fields() {
+		_, hidden := field.Tag.Lookup("hidden")
+		if len(args) == 0 || hidden || args[0] != cmp.Or(field.Tag.Get("name"), strings.ToLower(field.Name)) {
+			others = append(others, field.Name)
+		}
+	}
+	if len(others) < all.NumField() {
+		parser, err := newParser(std, kong.IgnoreFields(`^commands\.(`+strings.Join(others, "|")+`)$`))
+		if err != nil || len(config.UnknownVariables(&kong.Context{Kong: parser}, os.Environ())) == 0 {
+			return parser, err
+		}
+	}
+	return newParser(std)
+}
+
+// newParser returns the parser for all commands that the options do not exclude.
+func newParser(std Streams, options ...kong.Option) (*kong.Kong, error) {
+	return kong.New(new(commands), append(append(valueMappers(), options...),
 		kong.Name("warren"), kong.Description("A replicated message broker and its command-line tools."),
 		kong.Writers(std.Out, std.Err), kong.Exit(func(code int) { panic(exit(code)) }),
 		// Accept values that start with a hyphen, as in --count -1 or --body -x.
