@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"maps"
 	"slices"
 
@@ -20,7 +22,7 @@ type declareExchange struct {
 	arguments
 	Name       string `arg:"" help:"Exchange name."`
 	Type       string `default:"direct" enum:"direct,fanout,topic,headers,x-delayed-message,x-consistent-hash,x-modulus-hash,x-local-random,x-message-deduplication" help:"Exchange type: direct, fanout, topic, headers, x-consistent-hash, x-modulus-hash, x-local-random, x-delayed-message (requires the argument x-delayed-type) or x-message-deduplication (requires x-cache-size)."`
-	Durable    bool   `help:"Keep the exchange across a full cluster restart."`
+	Durable    bool   `help:"Keep the exchange and its bindings when a single-node broker or the whole cluster restarts. By default, that deletes them."`
 	AutoDelete bool   `help:"Delete the exchange when its last binding is removed."`
 	Internal   bool   `help:"Accept messages only from other exchanges."`
 }
@@ -36,16 +38,25 @@ func (d *declareExchange) Run(ctx context.Context, std Streams) error {
 			return err
 		}
 		warnAll(std.Err, declared(ctx, ch, args.table).ExchangeWarnings())
+		if !d.Durable {
+			warnNotDurable(std.Err, "exchange", "bindings")
+		}
 		noteIfPresent(std.Err, before, "the exchange already exists")
 		return printLine(std.Out, "declared exchange %s", d.Name)
 	})
+}
+
+// warnNotDurable advises a deletion, because a second declaration cannot change durability.
+func warnNotDurable(w io.Writer, kind, contents string) {
+	warn(w, fmt.Sprintf("the %s and its %s will not survive a restart of a single-node broker or of the whole cluster; "+
+		"for a durable %[1]s, delete this one and declare it with --durable", kind, contents))
 }
 
 type declareQueue struct {
 	target
 	arguments
 	Name       string `arg:"" help:"Queue name."`
-	Durable    bool   `help:"Keep the queue and its persistent messages across a full cluster restart."`
+	Durable    bool   `help:"Keep the queue and its persistent messages when a single-node broker or the whole cluster restarts. By default, that deletes them."`
 	AutoDelete bool   `help:"Delete the queue when its last consumer unsubscribes."`
 }
 
@@ -69,6 +80,9 @@ func (d *declareQueue) Run(ctx context.Context, std Streams) error {
 			}
 		}
 		warnAll(std.Err, declared(ctx, ch, args.table).QueueWarnings(kind))
+		if !d.Durable {
+			warnNotDurable(std.Err, "queue", "messages")
+		}
 		noteIfPresent(std.Err, before, "the queue already exists")
 		return printLine(std.Out, "declared queue %s: %d messages ready, %d consumers", q.Name, q.Messages, q.Consumers)
 	})

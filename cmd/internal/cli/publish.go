@@ -29,7 +29,7 @@ type publish struct {
 	Property    map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message property (repeatable): content-type, content-encoding, priority, correlation-id, reply-to, expiration, message-id, timestamp, type, user-id or app-id."`
 	Header      map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message header (repeatable). Unquoted true, false and integers without a leading 0 or + are typed. x-delay takes milliseconds or a duration such as 5s."`
 	FilterValue *string           `placeholder:"VALUE" help:"Value by which the consumers of a stream can filter the messages."`
-	Transient   bool              `help:"Publish transient messages, which a full cluster restart may discard."`
+	Transient   bool              `help:"Publish transient messages, which a classic queue deletes when a single-node broker or the whole cluster restarts. By default, messages are persistent."`
 	Mandatory   bool              `help:"Fail if a message is not routed to any queue."`
 }
 

@@ -59,7 +59,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 		for _, line := range []string{"set user u --no-password", "set user u --tags management"} {
 			runSteps(t, step{line: line, out: "ated user u"}, step{line: line, out: "nothing was changed"})
 		}
-		for _, line := range []string{"declare vhost v", "declare queue q", "declare stream s", "declare exchange x",
+		for _, line := range []string{"declare vhost v", "declare queue q --durable", "declare stream s", "declare exchange x --durable",
 			"bind x q --key k", "bind x q --key k --argument a=1", "set policy p ^z max-length=1",
 			"set policy p ^z max-length=2", "set policy p ^z max-length=2 --operator", "set limit max-queues 99",
 			"set limit max-channels 9 --for-user u", "set permission u --read .*", "set topic-permission u x --read .*"} {
@@ -89,7 +89,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			step{"declare queue a --argument x-mesage-ttl=5000", 0, "declared", "write x-message-ttl"},
 			step{"declare stream t --argument x-max-aeg=1h", 0, "declared", "write x-max-age"},
 			step{"declare queue b --argument x-dead-letter-exchange=nosuch", 0, "declared", `"nosuch" does not exist`},
-			step{"declare queue c --argument x-dead-letter-exchange=amq.topic", 0, "declared", ""},
+			step{"declare queue c --durable --argument x-dead-letter-exchange=amq.topic", 0, "declared", ""},
 			step{"declare queue d --durable --argument x-queue-type=quorum --argument x-overflow=reject-publish-dlx",
 				0, "declared", "drop-head"},
 			step{line: "set vhost quorum --default-queue-type quorum"},
