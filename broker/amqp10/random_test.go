@@ -107,7 +107,7 @@ func (m *creditModel) step(l *modelLink) {
 }
 
 func FuzzCreditModel(f *testing.F) {
-	for seed := range uint64(6) {
+	for seed := range scaled[uint64](3, 6) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
@@ -192,7 +192,7 @@ func (s *randomClient) step() {
 }
 
 func FuzzFrameSequences(f *testing.F) {
-	for seed := range uint64(4) {
+	for seed := range scaled[uint64](1, 4) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {

@@ -61,7 +61,7 @@ func (tr *traffic) check(t *testing.T) {
 
 func TestMessagesArriveOnceAndInOrderAcrossBrokenConnections(t *testing.T) {
 	seeds := uint64(20)
-	if testing.Short() {
+	if sampled() {
 		seeds = 2
 	}
 	for seed := range seeds {

@@ -41,7 +41,7 @@ type failover struct {
 	holder role
 }
 
-// failovers lists the cases in which the client's node survives. With -short, only the first two run.
+// failovers lists the cases in which the client's node survives. The first two are the sample.
 var failovers = []failover{
 	{"crash, holder on the third node", true, third},
 	{"transfer, holder on the old leader", false, oldLeader},
@@ -62,7 +62,7 @@ type testCluster struct {
 // connect and changes the leader with failOver.
 func onEachFailover(t *testing.T, test func(t *testing.T, c *testCluster), configure ...func(*server.Config)) {
 	list := failovers
-	if testing.Short() {
+	if sampled() {
 		list = list[:2]
 	}
 	for _, f := range list {

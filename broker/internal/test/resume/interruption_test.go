@@ -22,7 +22,7 @@ type interruption struct {
 	change  func(c *testCluster)
 }
 
-// interruptions lists the stages. With -short, only the first two run.
+// interruptions lists the stages. The first two are the sample.
 var interruptions = []interruption{
 	{"answer lost", third, [][2]role{{oldLeader, third}}, true, (*testCluster).crashLeader},
 	{"request delayed past a transfer", third, [][2]role{{third, oldLeader}}, false, (*testCluster).transferAndHeal},
@@ -44,7 +44,7 @@ func onEachInterruption(t *testing.T, test func(t *testing.T, c *testCluster, i 
 	configure ...func(*server.Config)) {
 	t.Parallel()
 	list := interruptions
-	if testing.Short() {
+	if sampled() {
 		list = list[:2]
 	}
 	for _, i := range list {

@@ -109,7 +109,7 @@ func TestRefusalIsNotReconsidered(t *testing.T) {
 func TestLeaderChangesAgainDuringResending(t *testing.T) {
 	t.Parallel()
 	delays := []time.Duration{2, 6, 0, 1, 3, 4, 9}
-	if testing.Short() {
+	if sampled() {
 		delays = delays[:2]
 	}
 	for _, delay := range delays {

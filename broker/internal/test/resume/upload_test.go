@@ -55,7 +55,7 @@ func TestLargeMessageSurvivesTwoFailovers(t *testing.T) {
 		name                  string
 		transaction, routable bool
 	}{{"transaction, returned", true, false}, {"confirmed", false, true}, {"transaction", true, true}, {"returned", false, false}}
-	if testing.Short() {
+	if sampled() {
 		cases = cases[:1]
 	}
 	for _, test := range cases {

@@ -8,8 +8,10 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -106,8 +108,16 @@ func describeSource(t *testing.T, source string) []string {
 // publicPackages loads the packages that other modules can import, as compiled for linux/amd64.
 func publicPackages(t *testing.T) []*types.Package {
 	t.Helper()
-	list := exec.Command("go", "list", "-export", "-f", `{{if ne .Name "main"}}{{.ImportPath}} {{.Export}}{{end}}`,
-		module+"broker/...", module+"client/...", module+"cluster/...", module+"fsm/...", module+"protocol/...")
+	args := []string{"list", "-export", "-f", `{{if ne .Name "main"}}{{.ImportPath}} {{.Export}}{{end}}`}
+	for _, dir := range []string{"broker", "client", "cluster", "fsm", "protocol"} {
+		args = append(args, module+dir+"/...")
+		// go test does not see what go list reads. Listing the directories here makes a change to any
+		// of their files invalidate a cached result.
+		if err := filepath.WalkDir("../../../../"+dir, func(_ string, _ fs.DirEntry, err error) error { return err }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	list := exec.Command("go", args...)
 	list.Env, list.Stderr = append(os.Environ(), "GOOS=linux", "GOARCH=amd64"), os.Stderr
 	output, err := list.Output()
 	if err != nil {

@@ -35,7 +35,11 @@ func TestFixturesOpenWithAllState(t *testing.T) {
 		if !fixture.IsDir() {
 			continue
 		}
-		for _, v := range variants {
+		selected := scaled(variants[:1], variants)
+		if fixture.Name() == *nameFlag || fixture.Name() == fixtures[0].Name() {
+			selected = variants
+		}
+		for _, v := range selected {
 			t.Run(fixture.Name()+"/"+v.name, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) { testFixture(t, fixture.Name(), v) })

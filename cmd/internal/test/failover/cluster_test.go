@@ -6,27 +6,33 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/cli"
 	"github.com/warrenmq/warren/cmd/internal/localcluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
 var (
 	long       = flag.Bool("long", false, "run the tests at full size and assert on speed")
-	warrenFlag = flag.String("warren", "", "path of a warren binary to test instead of building one")
+	warrenFlag = flag.String("warren", "", "path of a warren binary to test instead of the code in the test binary")
 	logsFlag   = flag.Bool("logs", false, "print the node logs even if a test passes")
 
 	warren string // path of the binary under test
 )
 
+// TestMain runs the warren command if the test binary has that name. The binary thus contains all the
+// code under test, and go test cannot reuse a result after a change to it.
 func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == commandName() {
+		os.Exit(cli.Main(os.Args[1:], cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
+	}
 	flag.Parse()
 	os.Exit(run(m))
 }
@@ -42,15 +48,32 @@ func run(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	if warren = *warrenFlag; warren == "" {
-		warren = filepath.Join(dir, "warren")
-		build := exec.Command("go", "build", "-o", warren, "github.com/warrenmq/warren/cmd/warren")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "build warren: %v\n%s", err, out)
+		warren = filepath.Join(dir, commandName())
+		if err := copyExecutable(warren); err != nil {
+			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
 	}
 	return m.Run()
+}
+
+func commandName() string {
+	if runtime.GOOS == "windows" {
+		return "warren.exe"
+	}
+	return "warren"
+}
+
+func copyExecutable(to string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	program, err := os.ReadFile(self)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(to, program, 0o755)
 }
 
 // overlap runs a mostly idle test in parallel with others. With -long, tests measure speed and run

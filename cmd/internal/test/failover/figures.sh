@@ -15,7 +15,7 @@ failed=0
 
 # Build everything first, so that the compiler does not disturb a measurement.
 CGO_ENABLED=0 go build -o "$dir/warren" ./cmd/warren
-go test -c -o "$dir/failover.test" ./cmd/internal/test/failover
+go test -tags processes -c -o "$dir/failover.test" ./cmd/internal/test/failover
 go test -c -o "$dir/fsm.test" ./fsm
 go test -c -o "$dir/msgstore.test" ./fsm/internal/msgstore
 

@@ -1,4 +1,4 @@
-//go:build clients
+//go:build processes && clients
 
 package failover
 

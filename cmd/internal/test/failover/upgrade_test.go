@@ -1,3 +1,5 @@
+//go:build processes
+
 package failover
 
 import (
@@ -23,6 +25,9 @@ var (
 	released      = flag.String("released", "", "binary of an earlier release, for the upgrade tests")
 	releasedLevel = flag.Uint("released-level", 0, "highest feature level of that release")
 )
+
+// raisesLevel reports whether a feature level has been added since the release.
+func raisesLevel() bool { return fsm.MaxFeatureLevel() > uint16(*releasedLevel) }
 
 // upgrade is a cluster that was started on the released binary and is under load from confirming
 // publishers.
@@ -206,7 +211,9 @@ func TestUpgradeIsRolledBackWhileTheLevelIsHeld(t *testing.T) {
 	u.restart(u.nodes[0], warren, "--max-feature-level", fmt.Sprint(*releasedLevel))
 	u.restart(u.nodes[1], warren)
 	u.restart(u.nodes[2], warren)
-	u.awaitStatus(warren, "n1 has --max-feature-level set")
+	if raisesLevel() {
+		u.awaitStatus(warren, "n1 has --max-feature-level set")
+	}
 	u.publishChecked(u.mixed, mixedSizes)
 	u.leaveBehind(u.nodes[2]) // the released binary has to open snapshots written by the new one
 	for _, n := range slices.Backward(u.nodes) {
@@ -225,6 +232,11 @@ func TestUpgradedClusterRefusesTheOldRelease(t *testing.T) {
 	u.awaitLevel(fsm.MaxFeatureLevel())
 
 	n := u.nodes[2]
+	if !raisesLevel() { // then the cluster must accept the release
+		u.restart(n, *released)
+		u.verify()
+		return
+	}
 	u.stop(n)
 	before := n.checksums()
 	n.binary = *released

@@ -1,3 +1,5 @@
+//go:build processes
+
 package failover
 
 func (n *node) diskBytes() int64 {
