@@ -43,7 +43,7 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity) (*leaders
 	if err != nil {
 		return nil, err
 	}
-	if b.machine.CheckFeatureLevel(fsm.BeginRestore{}).Code != fsm.OK { // a new cluster may not have raised it yet
+	if b.machine.FeatureLevel() < fsm.MaxFeatureLevel() { // a new cluster may not have raised it yet
 		if err := l.duties.RaiseFeatureLevel(ctx); err != nil {
 			return nil, err
 		}

@@ -38,3 +38,26 @@ func TestDeclaringAFederationExchange(t *testing.T) {
 	w.is("valid", declare("x-max-hops", int64(1)), OK)
 	w.is("with another limit", declare("x-max-hops", int64(2)), PreconditionFailed)
 }
+
+func TestRestoreKeepsTheNameOfAFederatedCluster(t *testing.T) {
+	upstream := PutUpstream{Vhost: 1, Name: "u", Value: `{"uri":"amqp://host"}`}
+	for name, c := range map[string]struct {
+		commands []Command
+		level    uint16
+		want     string
+	}{
+		"default name":  {[]Command{upstream}, levelRestoredClusterName, `"old"`},
+		"chosen name":   {[]Command{upstream, PutParameter{Name: "cluster_name", Value: `"paris"`}}, levelRestoredClusterName, `"paris"`},
+		"no upstream":   {nil, levelRestoredClusterName, ""},
+		"earlier level": {[]Command{upstream}, LevelFederation, ""},
+	} {
+		source, w := newHarness(t), newHarness(t)
+		source.do(raiseTo(LevelFederation)...)
+		source.do(append(c.commands, FoundCluster{ID: "old"})...)
+		w.do(raiseTo(c.level)...)
+		w.restoreFrom(source, FinishRestore{})
+		w.reload()
+		got, _ := w.Parameter(0, "", "cluster_name")
+		w.is(name, got, c.want)
+	}
+}

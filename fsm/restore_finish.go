@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
@@ -29,6 +30,9 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	}
 	target := s.view()
 	target.v4 = target.access.section()
+	if s.featureLevel >= levelRestoredClusterName {
+		i.keepClusterName()
+	}
 	i.keepCluster(&target.image)
 	i.keepUsers(&target.image, c.DefaultUser)
 
@@ -139,6 +143,19 @@ func (i *image) renumber(base, userBase uint64) {
 	}
 	for n := range i.v4.Adoptions {
 		i.v4.Adoptions[n].Number += userBase
+	}
+}
+
+// levelRestoredClusterName is the level from which a restore calls keepClusterName.
+const levelRestoredClusterName = 15
+
+// keepClusterName stores the default name of the exporting cluster, which is its ID, if it has
+// federation upstreams. The queues of its links are named after it.
+func (i *image) keepClusterName() {
+	const name = "cluster_name"
+	named := slices.ContainsFunc(i.v5.Parameters, func(p parameterImage) bool { return p.Vhost == 0 && p.Name == name })
+	if !named && i.Cluster != "" && len(i.v16.Upstreams) > 0 {
+		i.v5.Parameters = append(i.v5.Parameters, parameterImage{Name: name, Value: strconv.QuoteToASCII(i.Cluster)})
 	}
 }
 
