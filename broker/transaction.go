@@ -96,6 +96,21 @@ type transaction struct {
 // an error, the deliveries to be settled are outstanding again and nothing was applied, except that
 // the outcome is unknown if ctx ended or leadership was lost.
 func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Result, error) {
+	return ch.commit(ctx, operations, nil)
+}
+
+// Forward publishes the messages of a shovel, with the checks and limits of Commit. See fsm.Forward
+// for skip, only and the result.
+func (ch *Channel) Forward(ctx context.Context, messages []Publication, skip []uint64, only uint64) (fsm.Result, error) {
+	operations := make([]Operation, len(messages))
+	for i := range messages {
+		operations[i].Publication = messages[i]
+	}
+	return ch.commit(ctx, operations, &fsm.Forward{Skip: skip, Only: only})
+}
+
+// commit proposes the operations in forward or, if that is nil, as a transaction.
+func (ch *Channel) commit(ctx context.Context, operations []Operation, forward *fsm.Forward) (fsm.Result, error) {
 	s := ch.session
 	publishes := countPublishes(operations)
 	if publishes > 0 {
@@ -111,7 +126,14 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 		ch.restore(t)
 		return fsm.Result{}, err
 	}
-	size := fsm.Size(&t.command)
+	command := fsm.Command(&t.command)
+	if forward != nil {
+		forward.Transaction, command = t.command, forward
+		if forward.Only != 0 { // the messages were counted when they were routed
+			publishes = 0
+		}
+	}
+	size := fsm.Size(command)
 	var err error
 	switch {
 	case len(t.command.Operations) > fsm.MaxTransactionOperations:
@@ -125,7 +147,7 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	}
 	var r fsm.Result
 	if err == nil {
-		r, err = s.submissions.CallSubmission(ctx, proposer.Submission{Command: &t.command, Size: size})
+		r, err = s.submissions.CallSubmission(ctx, proposer.Submission{Command: command, Size: size})
 		if r.Code == fsm.PreconditionFailed { // it may have been refused before it was logged
 			for _, upload := range t.uploads {
 				s.submissions.Post(&fsm.DropUpload{Session: s.ID, Upload: upload})

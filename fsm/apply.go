@@ -261,6 +261,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyPutShovel((*PutShovel)(c), upstreamComponent)
 	case *DeleteParameter:
 		return s.applyDeleteParameter(c)
+	case *Forward:
+		return s.applyForward(c)
 	case *Enqueue:
 		return s.applyEnqueue(c)
 	case *PublishEvent:

@@ -67,6 +67,7 @@ type (
 	PutVhostSettings      = command.PutVhostSettings
 	PutShovel             = command.PutShovel
 	PutUpstream           = command.PutUpstream
+	Forward               = command.Forward
 	PutParameter          = command.PutParameter
 	DeleteParameter       = command.DeleteParameter
 	Enqueue               = command.Enqueue
@@ -164,6 +165,7 @@ const (
 	OpPutVhostSettings      = command.OpPutVhostSettings
 	OpPutShovel             = command.OpPutShovel
 	OpPutUpstream           = command.OpPutUpstream
+	OpForward               = command.OpForward
 	OpPutParameter          = command.OpPutParameter
 	OpDeleteParameter       = command.OpDeleteParameter
 	OpEnqueue               = command.OpEnqueue

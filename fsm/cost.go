@@ -86,6 +86,12 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 		e.addPublish(&cost, c)
 	case *Transaction:
 		e.addTransaction(&cost, c)
+	case *Forward:
+		if c.Only != 0 {
+			cost.Work = int64(len(c.Operations))
+		} else {
+			e.addTransaction(&cost, &c.Transaction)
+		}
 	case *DeadLetter:
 		if q := e.state().dying[c.Queue]; q != nil {
 			reason, _ := q.messages.DeathReason(c.Sequence)

@@ -57,6 +57,7 @@ func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
 					q.messages.SkipTo(sequences[i])
 				}
 				s.enqueueRouted(q, p)
+				s.counters.published++
 				r.Messages++
 				r.Routed, r.Longest = 1, Backlog{Queue: q.number, Bytes: q.messages.Bytes(), Stored: q.messages.StoredBytes()}
 			}
@@ -76,6 +77,5 @@ func (s *state) enqueueRouted(q *queue, p *Publish) {
 	s.entry.bodies.Complete(m)
 	s.entry.position++
 	s.enqueue([]*queue{q}, m)
-	s.counters.published++
 	s.counters.routed++
 }

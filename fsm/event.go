@@ -38,7 +38,7 @@ func (s *state) applyPublishEvent(c *PublishEvent) Result {
 		return refuse(NotFound, "no exchange '%s' in vhost '%s'", EventExchange, EventVhost)
 	}
 	p := &Publish{Vhost: e.vhost.number, Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}
-	routed, _, _ := s.routeAndEnqueue(e, p)
+	routed, _, _ := s.routeAndEnqueue(e, p, nil)
 	return Result{Routed: routed}
 }
 

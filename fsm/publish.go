@@ -65,7 +65,10 @@ func (s *state) checkPublish(p *Publish, highest uint64) (*exchange, Result) {
 
 // applyPublish routes one message. Its upload, if any, is dropped regardless of the result (rule
 // 7).
-func (s *state) applyPublish(p *Publish) Result {
+func (s *state) applyPublish(p *Publish) Result { return s.publishExcept(p, nil) }
+
+// publishExcept is applyPublish without the queues that w withholds. w may be nil.
+func (s *state) publishExcept(p *Publish, w *withholding) Result {
 	if p.Upload != 0 {
 		defer s.dropUpload(p.Session, p.Upload)
 	}
@@ -100,7 +103,7 @@ func (s *state) applyPublish(p *Publish) Result {
 		return r
 	}
 	died := s.counters.died
-	routed, refused, longest := s.routeAndEnqueue(e, p)
+	routed, refused, longest := s.routeAndEnqueue(e, p, w)
 	s.enforceDedupLimit(e.vhost)
 	if r = (Result{Routed: routed}); refused == 0 {
 		s.counters.published++
@@ -124,10 +127,13 @@ func (s *state) applyPublish(p *Publish) Result {
 // it as a duplicate, and to the delay queues of the exchanges that delay it. routed counts the
 // delay queues and the queues that dropped it as a duplicate too. longest is the accepting queue
 // with the most bytes.
-func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused int, longest *queue) {
+func (s *state) routeAndEnqueue(e *exchange, p *Publish, w *withholding) (routed uint32, refused int, longest *queue) {
 	body := s.bodyOf(p)
 	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
 	s.countRoute(len(queues))
+	if w != nil {
+		queues = w.filter(queues, uint64(len(body)))
+	}
 	routed = uint32(len(queues) + len(s.router.delays))
 	if len(s.router.delays) > 0 {
 		longest = s.delayRouted(p, body)
@@ -139,7 +145,7 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish) (routed uint32, refused
 	if len(s.windows) > 0 {
 		var full bool
 		queues, full = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
-		accepted := routed > 0 && !full
+		accepted := routed > 0 && !full && (w == nil || len(w.withheld) == 0)
 		if s.recordRouted(p.Properties, accepted); accepted {
 			s.recordSeen(e.publishWindow(), p.Properties)
 		}

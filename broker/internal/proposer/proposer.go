@@ -20,7 +20,7 @@ type waiter struct {
 	token   uint64
 	size    int
 	publish bool
-	commit  bool // the command is a transaction
+	commit  bool // the command is a transaction or an fsm.Forward
 	yields  bool // see Queue.mayYield
 }
 

@@ -209,9 +209,10 @@ func (p *Proposer) takeTurn(e *entry, q *Queue) turnEnd {
 func (p *Proposer) take(e *entry, q *Queue) {
 	s := &q.items[q.head]
 	_, commit := s.Command.(*fsm.Transaction)
+	_, forward := s.Command.(*fsm.Forward)
 	e.commands = append(e.commands, *s)
 	e.waiters = append(e.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size,
-		publish: s.isPublish(), commit: commit, yields: q.mayYield()})
+		publish: s.isPublish(), commit: commit || forward, yields: q.mayYield()})
 	e.bytes += s.Size
 	e.full = s.Last || len(e.commands) == maxEntryCommands
 	p.uncut -= s.Size

@@ -83,6 +83,7 @@ const (
 	OpPutUpstream           Opcode = 110
 	OpMarkRuns              Opcode = 111
 	OpClockOffset           Opcode = 112
+	OpForward               Opcode = 113
 	OpDeleteCorrupt         Opcode = 115
 )
 
@@ -176,6 +177,7 @@ func init() {
 		OpPutUpstream:           {level: 14, decode: decodePutUpstream},
 		OpMarkRuns:              {level: 15, decode: decodeMarkRuns},
 		OpClockOffset:           {level: 15, decode: decodeClockOffset},
+		OpForward:               {level: 15, decode: decodeForward},
 		OpDeleteCorrupt:         {level: 15, decode: decodeDeleteCorrupt},
 	}
 }

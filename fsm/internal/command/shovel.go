@@ -165,3 +165,41 @@ func (PutUpstream) opcode() Opcode { return OpPutUpstream }
 func (c PutUpstream) appendTo(b []byte) []byte { return PutShovel(c).appendTo(b) }
 
 func decodePutUpstream(d *Decoder) Command { return (*PutUpstream)(decodePutShovel(d).(*PutShovel)) }
+
+// Forward publishes the messages of a shovel one after another, and withholds the copies for full
+// queues. A queue that is in Skip, or has been passed over, gets no later message either, so that the
+// shovel can keep its order. It needs feature level 15.
+//
+// Result.Parts holds a Result for each message, whose own Parts name those queues by ascending Queue.
+// A refused message ends the command, and the later ones get its Result. If it is the first, that is
+// the Result of the command.
+type Forward struct {
+	Transaction          // only publishes
+	Skip        []uint64 // queue numbers
+	// Only, unless it is 0, is the queue that gets the messages in place of routing. If it no longer
+	// exists, they are dropped.
+	Only uint64
+}
+
+func (Forward) opcode() Opcode { return OpForward }
+
+func (c Forward) appendTo(b []byte) []byte {
+	b = wire.AppendUint(c.Transaction.appendTo(wire.AppendArray(b, 3)), uint64(len(c.Skip)))
+	for _, queue := range c.Skip {
+		b = wire.AppendUint(b, queue)
+	}
+	return wire.AppendUint(b, c.Only)
+}
+
+func decodeForward(d *Decoder) Command {
+	d.ExpectArray(3)
+	c := new(Forward)
+	if t, ok := decodeTransaction(d).(*Transaction); ok {
+		c.Transaction = *t
+	}
+	for n := d.Uint(); n > 0 && !d.Failed(); n-- {
+		c.Skip = append(c.Skip, d.Uint())
+	}
+	c.Only = d.Uint()
+	return c
+}

@@ -144,6 +144,7 @@ var brokerOpcodes = map[string]string{
 	"RaiseFeatureLevel": "all nodes support a higher level",
 	"PublishEvent":      "a change matches a binding of the event exchange, which needed a permission",
 	"Enqueue":           "a shovel moves a message; its ends were checked when it was set",
+	"Forward":           "a shovel publishes; each message is checked as in a transaction",
 	"CopyToStream":      "a shovel copies a stream; its ends were checked when it was set",
 	"PutShovelPosition": "a shovel has forwarded messages from a stream",
 	"AdvanceCursor":     "follows the acknowledgement of a permitted delivery",
