@@ -71,6 +71,12 @@ func (u unportable) addPolicy(e *portableEntry) {
 	u.addIf(own, "RabbitMQ refuses policies with keys that only Warren has", e)
 	u.addIf(!own && hasKey(e.Definition, newerPolicyKeys...), "RabbitMQ before 4.3 refuses the keys of these policies", e)
 	u.addIf(hasKey(e.Definition, "ha-"), "RabbitMQ 4 refuses policies with ha- keys", e)
+	u.addDeliveryLimit(e.Definition["delivery-limit"], e)
+}
+
+func (u unportable) addDeliveryLimit(limit json.RawMessage, e *portableEntry) {
+	u.addIf(strings.HasPrefix(string(limit), "-"),
+		"RabbitMQ 3 refuses a negative delivery limit, or drops messages at their first requeue, in", e)
 }
 
 // warnings returns one line for each kind of entry that RabbitMQ cannot use as it is.
@@ -99,6 +105,7 @@ func (p *portability) warnings() (lines []string) {
 	for _, e := range slices.Concat(p.Queues, p.Exchanges) {
 		u.addIf(e.Untyped && e.Type == "quorum", "RabbitMQ makes quorum queues of these, because of their arguments", &e)
 		u.addIf(hasKey(e.Arguments, ownArguments...), "RabbitMQ ignores arguments that only Warren has in", &e)
+		u.addDeliveryLimit(e.Arguments["x-delivery-limit"], &e)
 	}
 	for _, effect := range slices.Sorted(maps.Keys(u)) {
 		names := u[effect]

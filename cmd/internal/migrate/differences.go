@@ -67,6 +67,9 @@ func (r *remarks) noteBehaviour(d definitions, queues []*queue) {
 		}
 		note("Quorum queues have strict priorities, and a message without one counts as 4. Messages with "+
 			"different priorities can change their order.", q.String())
+		if q.negativeIsZero && q.hasNegativeLimit() {
+			note("RabbitMQ 3 treats the negative delivery limit of these queues like 0. In Warren it means no limit.", q.String())
+		}
 		if q.defaultLimit && !q.has("delivery-limit") {
 			note("RabbitMQ 4 limits these queues to 20 deliveries of a message. Warren has no default "+
 				"limit; set a delivery-limit policy.", q.String())

@@ -46,7 +46,8 @@ type queue struct {
 		Next int64 `json:"next_offset"`
 	} `json:"stream"` // only from Warren
 
-	defaultLimit bool // without a setting, the queue has RabbitMQ's default delivery limit
+	defaultLimit   bool // without a setting, the queue has RabbitMQ's default delivery limit
+	negativeIsZero bool // a negative delivery limit acts like 0, as in RabbitMQ 3
 }
 
 func (q *queue) isStream() bool {
@@ -71,14 +72,19 @@ const defaultDeliveryLimit = 20
 func (q *queue) deliveryLimit() (limit int64, limited bool) {
 	for _, raw := range []json.RawMessage{q.Arguments["x-delivery-limit"], q.Effective["delivery-limit"]} {
 		var n int64
-		if json.Unmarshal(raw, &n) == nil && n >= 0 && (!limited || n < limit) {
-			limit, limited = n, true
+		if json.Unmarshal(raw, &n) == nil && (n >= 0 || q.negativeIsZero) && (!limited || n < limit) {
+			limit, limited = max(n, 0), true
 		}
 	}
 	if q.defaultLimit && !q.has("delivery-limit") {
 		return defaultDeliveryLimit, true
 	}
 	return limit, limited
+}
+
+func (q *queue) hasNegativeLimit() bool {
+	return strings.HasPrefix(string(q.Arguments["x-delivery-limit"]), "-") ||
+		strings.HasPrefix(string(q.Effective["delivery-limit"]), "-")
 }
 
 // fragile reports whether the few requeues that removing stalled shovels causes can drop messages.

@@ -121,6 +121,7 @@ func (s *source) resolvePolicies(queues []*queue) {
 			q.Effective = combine(s.governing(q))
 		}
 		q.defaultLimit = q.Type == "quorum" && s.hasDefaultLimit()
+		q.negativeIsZero = q.Type == "quorum" && !s.isWarren() && strings.HasPrefix(s.RabbitMQVersion, "3.")
 	}
 }
 
