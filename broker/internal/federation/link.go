@@ -52,6 +52,8 @@ type link struct {
 	settings spec.LinkSettings
 	watch    broker.ParameterWatch
 
+	lossWarning atomic.Pointer[string] // why the upstream's queue can drop messages, or ""
+
 	// The following are for exchanges.
 	bindingsVersion uint64        // belongs to the Planner
 	bindingsChanged chan struct{} // capacity 1
@@ -111,16 +113,6 @@ func (l *link) Attach(ctx context.Context, c shovel.Control, u spec.URI) (*shove
 		return l.attachQueue(ctx, c, u)
 	}
 	return l.attachExchange(ctx, c, u)
-}
-
-// ensureQueue declares a queue. One that exists is used even if the declaration is refused.
-func ensureQueue(ctx context.Context, c shovel.Control, q *amqp091.QueueDeclare) (refusal, err error) {
-	if _, refusal = c.Do(ctx, q); refusal != nil {
-		if _, err := c.Do(ctx, &amqp091.QueueDeclare{Queue: q.Queue, Passive: true}); err != nil {
-			return nil, fmt.Errorf("declare queue %q: %w", q.Queue, refusal)
-		}
-	}
-	return refusal, nil
 }
 
 // vouch removes a user_id, which consumers take as verified, unless the upstream is trusted.

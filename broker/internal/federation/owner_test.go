@@ -1,7 +1,6 @@
 package federation_test
 
 import (
-	"encoding/json"
 	"testing"
 	"time"
 
@@ -9,11 +8,7 @@ import (
 )
 
 // takeOver restarts the site's only link with take-over.
-func (s *site) takeOver() {
-	var link struct{ ID string }
-	_ = json.Unmarshal(s.list("federation-links")[0], &link)
-	s.api.Must("DELETE", "/api/federation-links/vhost/"+s.vhost+"/"+link.ID+"/-/restart?take-over=true", "")
-}
+func (s *site) takeOver() { s.restartLink("?take-over=true") }
 
 func (s *site) restartLeader() {
 	leader := s.Leader()
@@ -103,5 +98,32 @@ func TestQueueOfAnUnmarkedLinkIsRefused(t *testing.T) {
 		advance(5 * time.Second)
 		up.publish("fed", "ours", "new queue")
 		down.expect("new queue")
+	})
+}
+
+func TestRestoredClusterWithTheDefaultNameTakesOver(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down, restored := w.site("up"), w.site("down"), w.site("restored")
+		down.api.Must("DELETE", "/api/global-parameters/cluster_name", "")
+		down.subscribe("a")
+		down.federate(up)
+		restored.api.Must("DELETE", "/api/global-parameters/cluster_name", "")
+		restored.api.Must("DELETE", "/api/vhosts/v", "")
+		restored.api.Must("POST", "/api/restore", down.api.Do("GET", "/api/backup", "").Body)
+		restored.connect()
+		restored.awaitLinks("take-over")
+		restored.awaitProblem("--take-over", true)
+		up.publish("fed", "a", "for the original")
+		down.expect("for the original")
+
+		down.api.Must("PUT", down.upstreamPath("up"), `{"value": {"uri": "amqp://root:wrong@n3.up"}}`)
+		down.awaitLinks(`"status":"error"`)
+		up.publish("fed", "a", numbers(0, 100)...)
+		restored.expect()
+		restored.takeOver()
+		restored.expect(numbers(0, 100)...)
+		if queues := up.list("queues"); len(queues) != 1 {
+			t.Errorf("the upstream has %d queues", len(queues))
+		}
 	})
 }

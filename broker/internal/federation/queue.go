@@ -24,17 +24,17 @@ func (l *link) attachQueue(ctx context.Context, c shovel.Control, u spec.URI) (*
 	if !ok {
 		return nil, errDeleted
 	}
-	refusal, err := ensureQueue(ctx, c,
-		&amqp091.QueueDeclare{Queue: l.remote, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments})
+	d, err := l.ensureQueue(ctx, c,
+		amqp091.QueueDeclare{Queue: l.remote, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments})
 	if err != nil {
 		return nil, err
 	}
-	if isStream.MatchString(fmt.Sprint(refusal)) {
+	if isStream.MatchString(fmt.Sprint(d.refusal)) {
 		return nil, fmt.Errorf("queue %q is a stream, which cannot be federated; use a shovel", l.remote)
 	}
 	// Cancelling a consumer could delete an auto-delete queue with its messages.
-	poll := q.AutoDelete || mayAutoDelete.MatchString(fmt.Sprint(refusal))
-	return &shovel.Attachment{Queue: l.remote, Demand: l, Poll: poll, Rewrite: func(d *shovel.Delivery) bool {
+	poll := q.AutoDelete || mayAutoDelete.MatchString(fmt.Sprint(d.refusal))
+	return &shovel.Attachment{Queue: l.remote, Demand: l, Poll: poll, Lossy: d.lossy, Rewrite: func(d *shovel.Delivery) bool {
 		d.Properties = l.vouch(withVisit(d, u.String(), l.remote))
 		d.Exchange, d.RoutingKey = "", l.local
 		return true

@@ -32,6 +32,15 @@ func TestFederationLinks(t *testing.T) {
 			`{"routing_key":"","properties":{},"payload":"x","payload_encoding":"string"}`)
 		await("warren_per_federation_link_forwarded_total", `name="amq.fanout",type="exchange",upstream="east",vhost="/"`, 1)
 
+		await("warren_federation_links_waiting", "", 0)
+		root.Must("PUT", "/api/policies/%2f/full", `{"pattern":"^q","definition":{"max-length":1,"overflow":"reject-publish"}}`)
+		root.Must("POST", "/api/exchanges/east/amq.fanout/publish",
+			`{"routing_key":"","properties":{},"payload":"x","payload_encoding":"string"}`)
+		await("warren_federation_links_waiting", "", 1)
+		await("warren_per_federation_link_waiting", "east", 1)
+		root.Must("DELETE", "/api/policies/%2f/full", "")
+		await("warren_federation_links_waiting", "", 0)
+
 		root.Must("PUT", "/api/parameters/federation-upstream/%2f/lost", `{"value":{"uri":"amqp://127.0.0.1:42600"}}`)
 		await("federation_links", "error", 1)
 		await("warren_per_federation_link_up", "lost", 0)

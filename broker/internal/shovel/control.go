@@ -19,6 +19,8 @@ type Control interface {
 	link
 	// Cluster returns the name of the source's cluster, or "".
 	Cluster() string
+	// IsRabbitMQ3 reports whether the source needs ForRabbitMQ3.
+	IsRabbitMQ3() bool
 	// Done is closed when the connection has failed.
 	Done() <-chan struct{}
 	// Do performs declarations, deletions and changes of bindings, of which all but the last must have
@@ -58,6 +60,7 @@ func (*remoteControl) Message(amqp091.Method, amqp091.PropertyBytes, []byte) {}
 func (*remoteControl) Method(amqp091.Method)                                 {}
 
 func (c *remoteControl) Cluster() string       { return c.conn.Cluster() }
+func (c *remoteControl) IsRabbitMQ3() bool     { return c.conn.IsRabbitMQ3() }
 func (c *remoteControl) Done() <-chan struct{} { return c.life().Done() }
 
 func (c *remoteControl) Do(ctx context.Context, methods ...amqp091.Method) (state broker.QueueState, err error) {
@@ -78,6 +81,7 @@ type localControl struct {
 }
 
 func (c *localControl) Cluster() string       { return c.cluster }
+func (c *localControl) IsRabbitMQ3() bool     { return false }
 func (c *localControl) Done() <-chan struct{} { return c.life().Done() }
 
 func (c *localControl) Do(ctx context.Context, methods ...amqp091.Method) (state broker.QueueState, err error) {

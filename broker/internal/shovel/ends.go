@@ -37,6 +37,13 @@ type source interface {
 	ack(ctx context.Context, tags []uint64) error
 }
 
+// replacer is a source that can replace its consumer.
+type replacer interface {
+	// replace starts a consumer with another tag, and only then cancels the current one, so that an
+	// auto-delete queue survives. It does not pause the inbox.
+	replace(ctx context.Context, queue, tag string, prefetch int) error
+}
+
 // destination is a link that accepts messages.
 type destination interface {
 	link
@@ -57,6 +64,12 @@ var (
 	errVhostRefused = errors.New("open the vhost")
 	errRefused      = errors.New("the destination refuses messages, probably because a queue is full")
 )
+
+// refusal is errRefused with a known cause.
+type refusal string
+
+func (r refusal) Error() string { return "the destination refuses messages, because " + string(r) }
+func (r refusal) Unwrap() error { return errRefused }
 
 // fatalError is a failure that a retry cannot cure, so it stops the shovel.
 type fatalError struct{ error }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
@@ -15,17 +18,19 @@ import (
 // needs an upload is alone.
 const commandBytes = 512 << 10
 
-// localDestination publishes in this cluster. Each send is one command, which never accepts a
-// message after it has refused one.
+// localDestination publishes in this cluster. Each send is one command, in which no queue accepts
+// a message after it has refused one.
 type localDestination struct {
 	localLink
 	broker  *broker.Broker
 	uploads *uploadGate
 	to      *spec.Destination
+	backlog *backlog
 }
 
-func openLocalDestination(ctx context.Context, e localEnd, to *spec.Destination, uploads *uploadGate) (destination, error) {
-	d := &localDestination{broker: e.broker, uploads: uploads, to: to}
+func openLocalDestination(ctx context.Context, e localEnd, to *spec.Destination, uploads *uploadGate,
+	b *backlog) (destination, error) {
+	d := &localDestination{broker: e.broker, uploads: uploads, to: to, backlog: b}
 	return d, d.open(ctx, e, noDeliveries{}, func(error) {})
 }
 
@@ -43,6 +48,9 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 	}
 	if unreserve := batch[0].unreserve; unreserve != nil {
 		defer unreserve() // even after a refusal, so that the destination's consumers can make room
+	}
+	if batch = d.backlog.recognize(batch); len(batch) == 0 {
+		return nil
 	}
 	list := make([]broker.Publication, len(batch))
 	for i, m := range batch {
@@ -65,17 +73,36 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 		err = d.copy(ctx, batch, list)
 	case enqueues(batch[0]):
 		err = d.enqueue(ctx, queue, batch, list)
+	case d.backlog.inUse():
+		err = d.forward(ctx, batch, list)
 	default:
 		err = d.publish(ctx, batch, list)
 	}
 	switch {
 	case hasCode(err, fsm.QueueFull):
-		return errRefused
+		return explainRefusal(err, queue)
 	case hasCode(err, fsm.ContentTooLarge):
 		return unacceptable(err)
 	default:
 		return err
 	}
+}
+
+var fullQueue = regexp.MustCompile(`(?s)^QUEUE_FULL - queue '(.*)' in vhost '`)
+
+// explainRefusal converts an error with the code QueueFull. queue is the only destination, or "". Names
+// are quoted so that nodeinfo.HideNames finds them.
+func explainRefusal(err error, queue string) error {
+	text := broker.AsError(err).Message
+	switch match := fullQueue.FindStringSubmatch(text); {
+	case match != nil:
+		return refusal(queueIsFull(match[1]))
+	case strings.Contains(text, "limit of vhost"):
+		return refusal("its vhost is full")
+	case queue != "":
+		return refusal(queueIsFull(queue) + ", or its vhost is")
+	}
+	return errRefused
 }
 
 // onlyQueue returns the queue that the shovel's definition names for all messages, if there is one.
@@ -150,6 +177,34 @@ func (d *localDestination) copy(ctx context.Context, batch []*message, list []br
 		return errStartOver
 	}
 	return err
+}
+
+// forward publishes to the queues that have capacity and no backlog, and notes the others in each message.
+func (d *localDestination) forward(ctx context.Context, batch []*message, list []broker.Publication) error {
+	var skip []uint64
+	if batch[0].only == 0 {
+		skip = slices.Sorted(maps.Keys(d.backlog.lines))
+	}
+	r, err := d.channel.Forward(ctx, list, skip, batch[0].only)
+	if half := len(batch) / 2; half > 0 && hasCode(err, fsm.PreconditionFailed) { // too many copies
+		return d.forward(ctx, batch[:half], list[:half])
+	} else if err != nil {
+		return err
+	}
+	for i, part := range r.Parts {
+		if part.Code != fsm.OK {
+			return &broker.Error{Code: part.Code, Message: part.Message}
+		}
+		m := batch[i]
+		m.confirmed = true
+		if len(part.Parts) > 0 {
+			m.partial = &partial{fingerprint: fingerprintOf(m), lacking: map[uint64]bool{}}
+			for _, withheld := range part.Parts {
+				m.partial.lacking[withheld.Queue] = true
+			}
+		}
+	}
+	return nil
 }
 
 // publish uses a transaction, so that a full queue leaves no copies in other queues for the retry

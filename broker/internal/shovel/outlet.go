@@ -84,7 +84,7 @@ func (o *outlet) send(l lifetime, batch []*message) error {
 			err = errors.New("the broker confirmed none of the messages")
 		}
 		refused := errors.Is(err, errRefused)
-		o.status.refusing(refused)
+		o.status.sent(err)
 		switch {
 		case err == nil:
 			o.limit, o.suspects = min(2*o.limit, maxBatch), max(o.suspects-1, 0)

@@ -10,6 +10,9 @@ import (
 // namedPerKind limits the shovels that Problems names for each kind of problem.
 const namedPerKind = 3
 
+// RefusedAdvice is the remedy for a shovel or a link whose destination refuses messages.
+const RefusedAdvice = "consume from the full queue, raise its limit, or delete it; its messages wait at the source"
+
 // problemKind collects the shovels that have one kind of problem.
 type problemKind struct {
 	advice string
@@ -27,7 +30,7 @@ func (k *problemKind) add(s *Status, effect, cause string) {
 }
 
 // Problems names the shovels that have outlived a vhost, a user or a permission, and those that wait
-// for a shared resource. It does not wait for the Runner.
+// for a shared resource or a full queue. It does not wait for the Runner.
 func Problems(r *Runner) (list []nodeinfo.Problem) {
 	jobs := r.defined.Load()
 	if jobs == nil {
@@ -37,8 +40,9 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 	stopped := problemKind{advice: setAgain(spec.Component)}
 	waiting := problemKind{advice: "delete shovels, and set max-shovels for the vhosts that have the most"}
 	starved := problemKind{advice: "check the destinations of other shovels, or raise --memory"}
+	refused := problemKind{advice: RefusedAdvice}
 	for _, j := range *jobs {
-		switch s := j.status.recorded(); {
+		switch s := j.status.snapshot(); {
 		case j.managed != nil:
 		case j.stopCause != "":
 			stopped.add(&s, "is stopped: ", j.stopCause)
@@ -48,9 +52,11 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 			waiting.add(&s, "waits for a slot", "")
 		case j.status.progress.starved.Load():
 			starved.add(&s, "waits for memory", "")
+		case s.refused != "":
+			refused.add(&s, "waits: ", s.refused)
 		}
 	}
-	for _, k := range []problemKind{revoked, stopped, waiting, starved} {
+	for _, k := range []problemKind{revoked, stopped, waiting, starved, refused} {
 		if k.more > 0 {
 			k.named[len(k.named)-1].Summary += fmt.Sprintf(" (and %d more; see /api/shovels)", k.more)
 		}

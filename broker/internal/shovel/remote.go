@@ -52,6 +52,9 @@ func saysNoQueue(text string) bool {
 }
 
 func (l *remoteLink) declare(ctx context.Context, queue string, arguments amqp091.Table) (string, error) {
+	if l.conn.IsRabbitMQ3() {
+		arguments = ForRabbitMQ3(arguments)
+	}
 	ok, err := amqpclient.Call[*amqp091.QueueDeclareOk](ctx, l.conn,
 		&amqp091.QueueDeclare{Queue: queue, Durable: queue != "", Exclusive: queue == "", Arguments: arguments})
 	if err != nil {

@@ -167,18 +167,31 @@ func (s *remoteSource) subscribe(ctx context.Context, queue, tag string, prefetc
 	return err
 }
 
-// replace starts a consumer with another prefetch count, and only then cancels the current one, so
-// that an auto-delete queue survives. It does not pause the inbox.
-func (s *remoteSource) replace(ctx context.Context, queue string, prefetch int) error {
-	previous, tag := s.tag, s.from.ConsumerTag
-	if tag == previous {
-		const maxTag = 255 - len(".2")
-		tag = tag[:min(len(tag), maxTag)] + ".2"
-	}
+func (s *remoteSource) replace(ctx context.Context, queue, tag string, prefetch int) error {
+	previous, delivered := s.tag, s.inbox.lastTag()
 	if err := s.subscribe(ctx, queue, tag, prefetch, s.from.ConsumerArguments); err != nil {
 		return err
 	}
-	if err := s.conn.Send(ctx, &amqp091.BasicCancel{ConsumerTag: previous, NoWait: true}); err != nil {
+	if err := s.drop(ctx, previous, prefetch); err != nil || !s.conn.IsRabbitMQ3() {
+		return err
+	}
+	// A classic queue of RabbitMQ 3 does not deliver to its next single active consumer until a message
+	// or another consumer arrives. The second request lets deliveries in flight arrive.
+	for range 2 {
+		if ready, err := s.count(ctx, queue); err != nil || ready == 0 || s.inbox.lastTag() > delivered {
+			return err
+		}
+	}
+	defer func(current string) { s.tag = current }(s.tag)
+	if err := s.subscribe(ctx, queue, "", 1, s.from.ConsumerArguments); err != nil {
+		return err
+	}
+	return s.drop(ctx, s.tag, prefetch)
+}
+
+// drop cancels a consumer without pausing the inbox.
+func (s *remoteSource) drop(ctx context.Context, tag string, prefetch int) error {
+	if err := s.conn.Send(ctx, &amqp091.BasicCancel{ConsumerTag: tag, NoWait: true}); err != nil {
 		return err
 	}
 	return s.qos(ctx, prefetch) // its reply follows the cancellation, which acknowledgements could overtake

@@ -1,6 +1,8 @@
 package shovel
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -45,9 +47,13 @@ type Status struct {
 	Revocation         string // see broker.ParameterWatch.Revocation
 	StopCause          string // the deletion or revocation that keeps the shovel from running, or ""
 
+	refused                       string          // also while the source is disconnected
 	info                          *fsm.ShovelInfo // nil once the shovel is no longer defined
 	sourceVhost, destinationVhost uint64          // where the ends last connected; 0 if remote
 }
+
+// Refused returns why the destination or one of its queues refuses messages, or "".
+func Refused(s *Status) string { return s.refused }
 
 // tracker records and logs the state of one shovel. Safe for concurrent use.
 type tracker struct {
@@ -60,7 +66,8 @@ type tracker struct {
 	mu        sync.Mutex
 	status    Status      // guarded by mu, as are the following fields
 	blocked   func() bool // of the destination; nil before the first connection
-	refused   bool
+	refused   string      // why the last send was refused, or ""
+	full      string      // why there is a backlog, or ""
 	consuming bool
 	logged    string // the last failure that was logged
 }
@@ -69,17 +76,19 @@ func (t *tracker) snapshot() Status {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s, p := t.status, t.progress
-	s.Flow = "running"
+	s.Flow, s.refused = "running", cmp.Or(t.refused, t.full)
 	switch {
 	case t.waiting.Load() && s.State == Terminated:
 		s.Reason += "; " + noSlot
 	case t.waiting.Load():
 		s.Reason = noSlot
+	case s.State == Terminated && s.refused != "":
+		s.Reason += "; " + s.refused
 	case s.State != Running:
 	case t.blocked():
 		s.Flow, s.Reason = "blocked", "the destination has a memory or disk alarm"
-	case t.refused:
-		s.Flow, s.Reason = "flow", errRefused.Error()
+	case s.refused != "":
+		s.Flow, s.Reason = "flow", s.refused
 	case p.starved.Load():
 		s.Reason = "the next message waits for memory that other shovels hold; check their destinations, and slow consumers"
 	}
@@ -128,16 +137,34 @@ func (t *tracker) failed(err error) {
 	}
 }
 
-func (t *tracker) refusing(refused bool) {
+// sent records the result of a send.
+func (t *tracker) sent(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.refused = refused
+	t.refused = ""
+	if errors.Is(err, errRefused) {
+		t.refused = err.Error()
+	}
+}
+
+// withholding records backlog.describe, and whether the shovel takes no more messages because of it.
+func (t *tracker) withholding(full string, waits bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case full == "":
+		t.full = ""
+	case waits:
+		t.full = refusal(full).Error() + ", and all other queues wait too"
+	default:
+		t.full = refusal(full).Error()
+	}
 }
 
 func (t *tracker) destinationOpened(u spec.URI, d destination) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.status.DestinationURI, t.blocked, t.refused = u.String(), d.blocked, false
+	t.status.DestinationURI, t.blocked, t.refused = u.String(), d.blocked, ""
 	t.status.destinationVhost = d.vhost()
 	if t.consuming {
 		t.enter(Running, "")

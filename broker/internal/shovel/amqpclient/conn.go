@@ -56,6 +56,7 @@ type Conn struct {
 	timeout  time.Duration
 	frameMax uint32
 	cluster  string
+	rabbit3  bool
 
 	life    context.Context // ends with the cause of the connection's failure
 	end     context.CancelCauseFunc
@@ -69,6 +70,9 @@ type Conn struct {
 
 // Context returns a context that ends when the connection fails, with that failure as its cause.
 func (c *Conn) Context() context.Context { return c.life }
+
+// IsRabbitMQ3 reports whether the server is RabbitMQ 3, and not Warren, which announces that too.
+func (c *Conn) IsRabbitMQ3() bool { return c.rabbit3 }
 
 // Cluster returns the cluster name that the server has announced, or "".
 func (c *Conn) Cluster() string { return c.cluster }

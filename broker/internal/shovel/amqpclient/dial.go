@@ -77,10 +77,16 @@ func (d Dialer) handshake(c *Conn, r *reader, u spec.URI) (heartbeat time.Durati
 	} else if err != nil {
 		return 0, err
 	}
-	name, _ := start.ServerProperties.Lookup("cluster_name")
-	if text, _ := name.Text(); len(text) <= maxClusterName {
-		c.cluster = string(text)
+	property := func(name string) string {
+		v, _ := start.ServerProperties.Lookup(name)
+		text, _ := v.Text()
+		return string(text)
 	}
+	if name := property("cluster_name"); len(name) <= maxClusterName {
+		c.cluster = name
+	}
+	// Distributions of RabbitMQ change the product's name.
+	c.rabbit3 = strings.HasPrefix(property("version"), "3.") && strings.HasPrefix(property("platform"), "Erlang")
 	login, err := d.login(start, u)
 	if err != nil {
 		return 0, err
