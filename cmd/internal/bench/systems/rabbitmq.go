@@ -120,7 +120,7 @@ func (r rabbitMQ) launch(ctx context.Context, startNodes func(*rabbitMQ, context
 	if r.Cluster, err = newCluster("rabbitmq"); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 3*startTimeout) // Erlang starts slowly on a busy machine
 	defer cancel()
 	if err = r.startEPMD(ctx); err == nil {
 		err = startNodes(&r, ctx)

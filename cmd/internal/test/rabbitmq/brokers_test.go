@@ -22,7 +22,8 @@ import (
 
 const patience = 5 * time.Minute
 
-// TestWithRabbitMQ shares one RabbitMQ server, because it takes long to start.
+// TestWithRabbitMQ shares one RabbitMQ server, because it takes long to start. Its tests run in
+// sequence, each in its own vhosts.
 func TestWithRabbitMQ(t *testing.T) {
 	t.Parallel()
 	secure := newTLSListener(t)
@@ -31,33 +32,44 @@ func TestWithRabbitMQ(t *testing.T) {
 	must(t, err)
 	defer node.Stop()
 	rabbit := newBroker(t, node.AMQP, node.HTTP)
-	var overview struct {
-		Version string `json:"rabbitmq_version"`
-	}
+	var overview overview
 	await(t, "RabbitMQ's management API", func() bool {
 		return rabbit.api.Get(t.Context(), adminapi.Path("overview"), &overview) == nil
 	})
 	t.Log("RabbitMQ", overview.Version)
-	t.Run("in separate vhosts", func(t *testing.T) {
-		for name, test := range map[string]func(*testing.T, *broker){
-			"migration with failures":          testMigration,
-			"queues that need care":            testSpecialQueues,
-			"copy of streams":                  testStreamCopy,
-			"shovels from a stream":            testStreamShovels,
-			"slow shovel":                      testSlowShovel,
-			"requests of tools":                testRequests,
-			"federation":                       testFederation,
-			"slow migration":                   testSlowMigration,
-			"policies and client certificates": secure.testPolicies,
-		} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				test(t, rabbit)
-			})
-		}
-	})
-	// The import changes the cluster's name, which a migration checks.
-	t.Run("import of Warren's export", func(t *testing.T) { testExport(t, rabbit) })
+	for _, test := range []struct {
+		name string
+		run  func(*testing.T, *broker)
+	}{
+		{"requests of tools", testRequests},
+		{"queues that need care", testSpecialQueues},
+		{"policies and client certificates", secure.testPolicies},
+		{"copy of streams", testStreamCopy},
+		{"shovels from a stream", testStreamShovels},
+		{"slow shovel", testSlowShovel},
+		{"slow migration", testSlowMigration},
+		{"cut shovels", testCutShovels},
+		{"cut migration", testCutMigration},
+		{"cut link", testCutLink},
+		{"cut queue link", testCutQueueLink},
+		{"link with a full queue", testLinkWithFullQueue},
+		{"link with a released queue", testReleasedLinkQueue},
+		{"federation", testFederation},
+		{"migration with failures", testMigration},
+		{"import of Warren's export", testExport}, // last, because it changes the cluster's name
+	} {
+		t.Run(test.name, func(t *testing.T) { test.run(t, rabbit) })
+	}
+}
+
+func (b *broker) isRabbitMQ3(t *testing.T) bool {
+	var o overview
+	must(t, b.api.Get(t.Context(), adminapi.Path("overview"), &o))
+	return strings.HasPrefix(o.Version, "3.")
+}
+
+type overview struct {
+	Version string `json:"rabbitmq_version"`
 }
 
 // broker is RabbitMQ or a Warren cluster, used as guest.

@@ -65,7 +65,10 @@ func (l tlsListener) testPolicies(t *testing.T, rabbit *broker) {
 	output := w.run(t, 1, "migrate", "--from", "http://guest:guest@"+rabbit.http, "--from-amqp", l.url(),
 		"--only-vhost", vhost, "--yes")
 	wantText(t, output, `queue "lazy" in vhost "policies" (at the source: no policy; in Warren: policy "lazy")`,
-		`100 in queue "lazy"`, "delivery limit of 20")
+		`100 in queue "lazy"`)
+	if strings.Contains(output, "delivery limit of 20") == rabbit.isRabbitMQ3(t) {
+		t.Errorf("only RabbitMQ 4 has a default delivery limit:\n%s", output)
+	}
 	if n := w.length(t, vhost, "capped"); n != 100 || strings.Contains(output, `"capped" in vhost "policies" (at`) {
 		t.Errorf("%d messages of the queue with an operator policy were moved:\n%s", n, output)
 	}

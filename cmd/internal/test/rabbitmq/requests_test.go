@@ -52,6 +52,15 @@ func (r request) outcome(t *testing.T, b *broker) (outcome string, answer []byte
 	return string(sorted), nil
 }
 
+// inRabbitMQ3 holds the outcomes in which RabbitMQ 3.13 differs from 4.2, by request line and body.
+var inRabbitMQ3 = map[string]string{
+	"GET vhosts/§?columns=description,tags,tracing,default_queue_type": `{"default_queue_type":"undefined",` +
+		`"description":"d","tags":["a","b"],"tracing":false}`,
+	"GET queues/§/defaults?columns=arguments":       `{"arguments":{}}`,
+	shovelRequests[0].line + shovelRequests[0].body: "refused",
+	"GET parameters/shovel/§/s":                     "refused",
+}
+
 func testRequests(t *testing.T, rabbit *broker) {
 	w := startWarren(t, 1)
 	await(t, "feature level 10", func() bool { return w.status(t).FeatureLevel >= 10 })
@@ -59,6 +68,9 @@ func testRequests(t *testing.T, rabbit *broker) {
 		for _, r := range list {
 			theirs, theirAnswer := r.outcome(t, rabbit)
 			ours, ourAnswer := r.outcome(t, w.broker)
+			if want, differs := inRabbitMQ3[r.line+r.body]; differs && rabbit.isRabbitMQ3(t) {
+				r.rabbit, r.warren = want, ours // the run with RabbitMQ 4 checks Warren's
+			}
 			if r.rabbit == "" && (ours != theirs || ours == "refused") || r.rabbit != "" && (theirs != r.rabbit || ours != r.warren) {
 				t.Errorf("%s %.200s\nRabbitMQ: %.300s %.200s\nWarren: %.300s %.200s", r.line, r.body, theirs, theirAnswer, ours, ourAnswer)
 			}
