@@ -122,7 +122,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			autoAcked = append(autoAcked, m.Sequence)
 		}
 	}
-	d.governor.Delivered(int(d.delivered-before), drained)
+	d.governor.Delivered(int(d.delivered-before), drained && !d.marks.waiting)
 	d.renewMarks(int(d.delivered-before), drained && d.atEnd)
 	if d.draining != nil {
 		d.finishDrains(drained)

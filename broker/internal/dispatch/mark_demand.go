@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// markDemand decides how many messages are marked ahead: as many as the consumers have credit for or,
-// if that is more, as they would finish while the next three commands commit. Guarded by the
+// markDemand decides how many messages are marked ahead: as many as the consumers' prefetch counts
+// allow, and more if they would use those up while the next three commands commit. Guarded by the
 // dispatcher's mu.
 type markDemand struct {
 	size           int // messages that were last asked to be marked
@@ -15,7 +15,7 @@ type markDemand struct {
 
 	recent   float64       // settlements and gets, each fading within about one commit
 	recentAt time.Time     // when recent was current
-	latency  time.Duration // of the last command
+	latency  time.Duration // of the slowest recent command
 
 	timer  *time.Timer // runs checkMarks; nil unless it is armed
 	active int         // deliveries since the timer was armed
@@ -33,8 +33,11 @@ func (s *markDemand) countRecent(n int) float64 {
 // wantedMarks returns how many messages a busy queue marks ahead. That is at least one, so that
 // a client that takes one message at a time does not wait for each. The caller holds mu.
 func (d *Dispatcher) wantedMarks() int {
-	ahead := int(3 * (d.marks.countRecent(0) - 1))
-	return min(max(d.credit()+d.marks.gets, ahead, 1), maxMarked)
+	n := max(d.credit()+d.marks.gets, int(3*(d.marks.countRecent(0)-1)))
+	if d.consumers.n > 0 { // they may acknowledge all of their deliveries at once
+		n += d.unacked.n
+	}
+	return min(max(n, 1), maxMarked)
 }
 
 // credit returns how many messages the consumers could take now, up to maxMarked. The caller holds mu.

@@ -163,7 +163,7 @@ func (d *Dispatcher) submitMarks(next, unused runList) {
 			return
 		}
 		d.mu.Do(func() {
-			s.applied, s.latency = s.inFlight[0], time.Since(submitted)
+			s.applied, s.latency = s.inFlight[0], max(time.Since(submitted), s.latency*7/8)
 			s.inFlight = slices.Delete(s.inFlight, 0, 1)
 			d.Wake()
 		})

@@ -146,7 +146,7 @@ func TestBusyQueueMarksFewFirstDeliveries(t *testing.T) {
 		c.failOver()
 		for j, ch := range channels {
 			if c.crash {
-				j.finish(ch, prefetch)
+				j.finish(ch, 2*prefetch)
 			} else {
 				j.finish(ch, 0)
 			}
