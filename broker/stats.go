@@ -140,6 +140,9 @@ func (b *Broker) Stats() Stats {
 	return s
 }
 
+// Now returns the real time as a majority of the nodes' clocks shows it, as far as this node knows.
+func (b *Broker) Now() time.Time { return b.clock.Wall().Add(b.wallClocks.Offset()) }
+
 // ClockErrors returns how far the cluster's timestamps are ahead of this node's wall clock. On the
 // leader, turnedBack is how far a majority's wall clocks are before a time in the stored data.
 func (b *Broker) ClockErrors() (offset, turnedBack time.Duration) {

@@ -112,6 +112,9 @@ func TestColdStartWithOneWrongClock(t *testing.T) {
 				if !strings.Contains(c.page(c.Nodes[wrong], "/metrics"), metric) {
 					t.Errorf("no metric starts with %q", metric)
 				}
+				if now := c.Nodes[wrong].Broker().Now(); time.Since(now).Abs() > poll {
+					t.Errorf("at %v, the node takes the cluster's time to be %v", time.Now(), now)
+				}
 				c.setClocks(0, c.Nodes[wrong])
 				c.awaitProblem(false)
 			})

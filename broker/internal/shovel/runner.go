@@ -229,10 +229,11 @@ func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spe
 		bodies:    storedBodies{r.config.Broker.DeliveryPool(), r.smallBodies, j.parameter.Vhost, r.config.Broker.ReserveIncoming},
 		parameter: j.parameter, spec: definition, status: j.status, managed: j.managed}
 	if j.managed != nil { // it has no position, and without a queue's name the reader needs none
-		s.stream = &streamReader{from: &definition.Source, store: new(positionStore)}
+		s.stream = &streamReader{from: &definition.Source, store: new(positionStore), now: r.config.Broker.Now}
 	} else {
 		s.stream = newStreamReader(&definition.Source,
-			&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""})
+			&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""},
+			r.config.Broker.Now)
 	}
 	if finished = s.run(running); finished {
 		s.deleteParameter(running)

@@ -35,6 +35,7 @@ const (
 type streamReader struct {
 	from  *spec.Source
 	store *positionStore
+	now   func() time.Time // the cluster's time, since this node's clock may be wrong
 	position
 	refused  bool    // the broker has refused x-stream-offset
 	accepted bool    // the broker has accepted it on the current connection
@@ -55,8 +56,8 @@ type offsetRecord struct {
 }
 
 // newStreamReader returns a reader at the stored position.
-func newStreamReader(from *spec.Source, store *positionStore) *streamReader {
-	r := &streamReader{from: from, store: store}
+func newStreamReader(from *spec.Source, store *positionStore, now func() time.Time) *streamReader {
+	r := &streamReader{from: from, store: store, now: now}
 	r.load()
 	return r
 }
@@ -161,10 +162,10 @@ func (r *streamReader) fixStart(local bool, end uint64) {
 	case name == "next" && local:
 		r.Next = &end
 	case name == "next" || name == "last":
-		r.Since, r.fresh = time.Now().Unix(), true
+		r.Since, r.fresh = r.now().Unix(), true
 	default:
 		if ms, ok := fsm.ParseInterval(string(text)); ok {
-			r.Since, r.fresh = max(time.Now().Unix()-ms/1000, 1), true
+			r.Since, r.fresh = max(r.now().Unix()-ms/1000, 1), true
 		}
 	}
 }

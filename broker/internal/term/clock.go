@@ -31,6 +31,7 @@ func (d *Duties) startClock(ctx context.Context, readings proposer.Readings) tim
 		}
 	}
 	added := d.Clock.Start(stored, d.Machine.ClockOffset(), running, readings)
+	d.WallClocks.note(d.Clock.Timestamp())
 	if back := d.Clock.TurnedBack(); back > time.Minute {
 		d.Logger.Error("stored clock is ahead of the wall clock; downtime does not count towards TTLs and delays", "ahead", back)
 	} else if stored != 0 && added >= time.Second {
