@@ -18,9 +18,11 @@ import (
 const faultDuration = 25 * time.Second
 
 func simulate(t *testing.T, seed uint64, prepare func(*Cluster)) (r Report) {
+	kept := keptEvents(t)
 	synctest.Test(t, func(t *testing.T) {
 		var differ divergenceLog
 		c := NewCluster(seed, slog.New(divergenceHandler{logger().Handler(), &differ}))
+		c.events = kept
 		if *events {
 			c.events = os.Stderr
 		}
