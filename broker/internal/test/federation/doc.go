@@ -1,0 +1,2 @@
+// Package federation tests federation between whole clusters, in virtual time.
+package federation

@@ -1,0 +1,2 @@
+// Package metrics tests the metrics of whole nodes.
+package metrics

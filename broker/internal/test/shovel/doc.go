@@ -1,0 +1,2 @@
+// Package shovel tests shovels between whole clusters, in virtual time.
+package shovel
