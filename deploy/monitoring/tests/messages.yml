@@ -177,3 +177,21 @@ tests:
               description: 'Links that are not running: 1. Their messages wait on the upstream.'
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-federation-link-is-down
       - {alertname: WarrenFederationLinkDown, eval_time: 3m, exp_alerts: []}
+
+  - name: a link of cluster a keeps waiting, and one of b waits briefly
+    interval: 1m
+    input_series:
+      - series: warren_federation_links_waiting{warren_cluster="a", job="warren", instance="a1"}
+        values: 1x10
+      - series: warren_federation_links_waiting{warren_cluster="b", job="warren", instance="b1"}
+        values: 1x3 0 1x5
+    alert_rule_test:
+      - alertname: WarrenFederationLinkWaiting
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a}
+            exp_annotations:
+              summary: A federation link of Warren cluster a waits
+              description: 'Links that wait for a full queue, an alarm or memory: 1.'
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-federation-link-waits
+      - {alertname: WarrenFederationLinkWaiting, eval_time: 3m, exp_alerts: []}

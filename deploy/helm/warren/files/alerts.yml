@@ -272,6 +272,15 @@ groups:
           description: 'Links that are not running: {{ $value }}. Their messages wait on the upstream.'
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-federation-link-is-down
 
+      - alert: WarrenFederationLinkWaiting
+        expr: sum by (warren_cluster) (warren_federation_links_waiting) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A federation link of Warren cluster {{ $labels.warren_cluster }} waits
+          description: 'Links that wait for a full queue, an alarm or memory: {{ $value }}.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-federation-link-waits
+
   # The rules above ignore streams, which warren_queue_messages and warren_per_queue_* leave out.
   - name: warren-streams
     rules:
