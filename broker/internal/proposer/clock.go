@@ -117,9 +117,12 @@ func (c *Clock) Unset() {
 	c.unset = true
 }
 
+// maxEntryDelay is the longest time in µs that an entry is taken to need from its leader to being applied.
+const maxEntryDelay = 500_000
+
 // Start continues from the stored clock and offset. If this node has been running since that time was
-// written, and Follows it, no wall clock is needed. Otherwise Start adds the downtime that the
-// readings confirm, and returns it.
+// written, and Follows it, wall clocks can add only the delay of that entry. Otherwise Start adds the
+// downtime that the readings confirm, and returns it.
 func (c *Clock) Start(stored int64, recorded fsm.ClockOffset, running bool, r Readings) (added time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,6 +131,9 @@ func (c *Clock) Start(stored int64, recorded fsm.ClockOffset, running bool, r Re
 	switch {
 	case running:
 		c.cluster = c.last.cluster
+		if confirmed := v.reached - recorded.Max*1000; v.majority && confirmed-c.cluster <= maxEntryDelay {
+			c.cluster = max(c.cluster, confirmed)
+		}
 	case stored == 0 && !v.majority: // a new cluster has nothing that could expire
 		c.cluster = wall
 	case v.majority:
