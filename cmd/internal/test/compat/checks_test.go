@@ -36,6 +36,9 @@ func checkStateAtCrash(t *testing.T, m *fsm.Machine) {
 			t.Errorf("%d %s after replay, want %d", c.got, c.what, c.want)
 		}
 	}
+	if q := queue("claimed"); m.FeatureLevel() >= fsm.LevelMarkRuns && q.Mark != 0 {
+		t.Errorf("the unacknowledged message has the mark %d of an older level instead of its own", q.Mark)
+	}
 	if !queue("auto-delete").InUse {
 		t.Error("the auto-delete queue has no consumer after replay")
 	}
