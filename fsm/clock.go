@@ -32,7 +32,7 @@ func (m *Machine) RealTime(at int64) int64 {
 func (m *Machine) ClusterTime(real int64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.realTime.Seek(real)
+	return m.state.realTime.ClusterTime(real)
 }
 
 // realNow returns the current entry's time in Unix ms.

@@ -80,7 +80,7 @@ func (t *Table) Set(now, offset, lowest, highest int64, first bool) {
 				at = i
 			}
 		}
-		periods[at-1].Offset = max(periods[at-1].Offset, periods[at].Offset) // so that Seek skips nothing
+		periods[at-1].Offset = max(periods[at-1].Offset, periods[at].Offset) // so that a seek skips nothing
 		periods = slices.Delete(periods, at, at+1)
 	}
 	t.Periods = periods
@@ -97,9 +97,9 @@ func (t *Table) Offset(at int64) int64 {
 	return 0
 }
 
-// Seek returns the first cluster time that is not before a real time. If wrong clocks have made
+// ClusterTime returns the first cluster time that is not before a real time. If wrong clocks have made
 // periods overlap, it chooses the current period if possible, and otherwise the oldest.
-func (t *Table) Seek(real int64) int64 {
+func (t *Table) ClusterTime(real int64) int64 {
 	real = min(max(real, -2*Unknown), 2*Unknown)
 	if n := len(t.Periods); n > 0 && real-t.Periods[n-1].Offset >= t.Periods[n-1].From {
 		return real - t.Periods[n-1].Offset

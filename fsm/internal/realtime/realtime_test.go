@@ -10,11 +10,11 @@ func TestConversions(t *testing.T) {
 	table.Set(11*hour, hour, 0, 0, false)   // its correction
 	table.Set(12*hour, hour+500, 0, 0, false)
 	for at, want := range map[int64]int64{9 * hour: 0, 10 * hour: hour, 12*hour - 1: hour, 13 * hour: hour + 500} {
-		if got := table.Offset(at); got != want || table.Seek(at+want) != at {
-			t.Errorf("at %d: got the offset %d, want %d; seeking finds %d", at, got, want, table.Seek(at+want))
+		if got := table.Offset(at); got != want || table.ClusterTime(at+want) != at {
+			t.Errorf("at %d: got the offset %d, want %d; seeking finds %d", at, got, want, table.ClusterTime(at+want))
 		}
 	}
-	if got := table.Seek(10*hour + 5); got != 10*hour {
+	if got := table.ClusterTime(10*hour + 5); got != 10*hour {
 		t.Errorf("seeking into uncounted downtime finds %d, want its end", got)
 	}
 }
@@ -23,7 +23,7 @@ func TestSeekSkipsNothingBeforeAWrongPeriod(t *testing.T) {
 	var table Table
 	table.Set(10*hour, -6*hour, 0, 0, true)
 	table.Set(11*hour, 0, 0, 0, true)
-	if got := table.Seek(9 * hour); got != 9*hour {
+	if got := table.ClusterTime(9 * hour); got != 9*hour {
 		t.Errorf("got %d, want %d", got, 9*hour)
 	}
 }
