@@ -123,6 +123,8 @@ var brokerOpcodes = map[string]string{
 	"Release":           "a delay ends; the exchange was checked at the publish",
 	"Claim":             "precedes a delivery to a permitted consumer",
 	"Mark":              "precedes a delivery to a permitted consumer",
+	"MarkRuns":          "precedes a delivery to a permitted consumer",
+	"ClockOffset":       "a leadership begins, or a wall clock jumps",
 	"ConsumerPresence":  "follows a permitted consume or its end",
 	"UseQueue":          "a get or a passive declaration renews x-expires",
 	"DeleteUnused":      "an auto-delete or x-expires queue is unused",
