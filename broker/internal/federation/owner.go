@@ -19,7 +19,7 @@ import (
 // or definitions carry both of its ends to the next cluster.
 
 var errForeign = errors.New("the upstream's queue belongs to another site with the same cluster name; rename this " +
-	"cluster or, if it replaces that site, run warren federation restart --take-over")
+	"cluster or, if it replaces that site, run warren federation restart --take-over ID")
 
 func (b *binder) marker() string { return shorten(b.queue+" owner", fsm.MaxNameBytes) }
 

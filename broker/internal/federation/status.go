@@ -108,7 +108,7 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 	}
 	add(*cmp.Or(p.problems.Load(), new([]string)), "correct or narrow its federation policies")
 	add(down, "see the reason in /api/federation-links")
-	add(foreign, "if this cluster replaces that one, as after a restore, run warren federation restart --take-over; "+
+	add(foreign, "if this cluster replaces that one, as after a restore, run warren federation restart --take-over ID; "+
 		"otherwise rename this cluster")
 	add(lossy, lossyRemedy)
 	add(waiting, shovel.RefusedAdvice)
