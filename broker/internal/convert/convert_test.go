@@ -187,3 +187,12 @@ func BenchmarkMessage(b *testing.B) {
 		})
 	}
 }
+
+// JMS clients take the redelivered flag from the count, which a leader's crash does not raise.
+func TestRedeliveryAlwaysHasACount(t *testing.T) {
+	head, _ := Load(nil, &fsm.Message{Properties: []byte{0, 0}, Redelivered: true}, true)
+	var got amqp.Message
+	if err := got.UnmarshalBinary(head); err != nil || got.Header.DeliveryCount != 1 || got.Annotations["x-delivery-count"] != int64(1) {
+		t.Errorf("got the header %+v, the annotations %v and the error %v", got.Header, got.Annotations, err)
+	}
+}

@@ -57,6 +57,9 @@ func (j *jobs) receive(d *amqptest.Delivery) *amqptest.Delivery {
 	case !j.seen[body] && d.Redelivered:
 		j.wrong++
 	}
+	if _, counted := d.Headers().Lookup("x-delivery-count"); j.queue == "quorum" && counted != d.Redelivered {
+		j.t.Errorf("%s: redelivered is %t, but x-delivery-count is present: %t", d.Body, d.Redelivered, counted)
+	}
 	j.seen[string(d.Body)] = true
 	return d
 }
