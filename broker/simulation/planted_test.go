@@ -126,14 +126,29 @@ func deposeLeaders(ctx context.Context, n *Nemesis) {
 		for visit := range maxVisits {
 			visitors = append(visitors, fmt.Sprintf("v%d-%d", leader+1, visit))
 		}
-		for _, hosts := range [][]string{visitors, append(peers, visitors...), peers} {
+		for phase, hosts := range [][]string{visitors, append(peers, visitors...), peers} {
 			for _, host := range hosts {
 				n.cutBoth(names[leader], host)
 			}
 			pause(ctx, staleFor/2)
+			if phase == 0 {
+				requeueVisited(n.cluster.Server(leader))
+				pause(ctx, poll)
+			}
 			n.cluster.Net.Heal()
 		}
 	}
+}
+
+// requeueVisited turns the backlog of visitedQueue into redeliveries. A deposed leader can make no
+// others, because it cannot commit their delivery marks.
+func requeueVisited(leader *server.Server) {
+	vhost, _ := leader.Machine().Vhost("/")
+	q, _ := leader.Machine().Queue(vhost.Number, visitedQueue)
+	var b fsm.Batch
+	b.Begin(leader.Node().Leadership().Term, 0, 0, 0)
+	b.Append(&fsm.Settle{Queue: q.Number, Kind: fsm.Return, Runs: []fsm.Run{{From: 1, To: q.Next}}})
+	leader.Node().Propose(b.Finish(), func(error) {})
 }
 
 func expectDetected(t *testing.T, what string, plant func(*Cluster)) {
