@@ -220,6 +220,9 @@ tests:
         values: 1x70
     alert_rule_test:
       - alertname: WarrenMessagesCorrupt
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: WarrenMessagesCorrupt
         eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: critical, warren_cluster: a, job: warren, instance: a1}
