@@ -81,7 +81,7 @@ func (p Position) Resolve(m *fsm.Machine, stream uint64, now int64) uint64 {
 	case atTime:
 		return m.SeekStream(stream, m.ClusterTime(p.value))
 	case atAge:
-		return m.SeekStream(stream, m.ClusterTime(m.RealTime(now)-p.value))
+		return m.SeekStream(stream, now-p.value)
 	}
 	info, ok := m.Stream(stream)
 	switch {
