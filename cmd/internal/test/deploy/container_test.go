@@ -73,7 +73,7 @@ func startContainer(t *testing.T, spec containerSpec) *container {
 	go func() {
 		defer close(c.exited)
 		runtime.LockOSThread() // never unlocked, so the thread and its namespaces end with the goroutine
-		err := c.enterNamespaces(fmt.Sprint("veth", n))
+		err := c.enterNamespaces(fmt.Sprint("pod", n)) // Podman may name its own links vethN
 		if err == nil {
 			err = cmd.Start()
 		}
@@ -89,7 +89,7 @@ func startContainer(t *testing.T, spec containerSpec) *container {
 			t.Logf("log of %s at %s:\n%s", c.name, c.ip, tail(c.log))
 		}
 	})
-	check(t, ip(fmt.Sprintf("link set veth%d master br0 up", n)))
+	check(t, ip(fmt.Sprintf("link set pod%d master br0 up", n)))
 	return c
 }
 
