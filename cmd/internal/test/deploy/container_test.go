@@ -73,7 +73,8 @@ func startContainer(t *testing.T, spec containerSpec) *container {
 	go func() {
 		defer close(c.exited)
 		runtime.LockOSThread() // never unlocked, so the thread and its namespaces end with the goroutine
-		err := c.enterNamespaces(fmt.Sprint("pod", n)) // Podman may name its own links vethN
+		// Podman may name its own links vethN.
+		err := c.enterNamespaces(fmt.Sprint("pod", n))
 		if err == nil {
 			err = cmd.Start()
 		}
