@@ -42,8 +42,9 @@ const (
 	busyTime         = time.Second          // how long the rate applies after a publish
 	replaySlack      = 2 * time.Millisecond // lateness of a timer that the next reads make up for
 
-	markHorizon  = 20 * time.Millisecond  // added to the commit latency when predicting deliveries
-	markIdleTime = 250 * time.Millisecond // time without a delivery after which marks are withdrawn
+	markHorizon    = 20 * time.Millisecond  // added to the commit latency when predicting deliveries
+	maxMarkLatency = 100 * time.Millisecond // a slower commit is a stall, and predicts nothing
+	markIdleTime   = 250 * time.Millisecond // time without a delivery after which marks are withdrawn
 
 	keptBatchTime = time.Second // how long a stream's consumer may wait before its batch is dropped
 	saveInterval  = time.Second // least interval between saves of a position after skipped messages

@@ -25,7 +25,7 @@ func (s *markDemand) restart(size int) { s.size, s.taken, s.settled = size, 0, 0
 
 // countRecent adds n to recent, and returns it.
 func (s *markDemand) countRecent(n int) float64 {
-	now, horizon := time.Now(), markHorizon+min(s.latency, time.Second)
+	now, horizon := time.Now(), markHorizon+min(s.latency, maxMarkLatency)
 	s.recent, s.recentAt = s.recent*math.Exp(-now.Sub(s.recentAt).Seconds()/horizon.Seconds())+float64(n), now
 	return s.recent
 }
