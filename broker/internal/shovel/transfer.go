@@ -248,6 +248,11 @@ func (t *transfer) ack(n int) error {
 	if n == 0 {
 		return nil
 	}
+	// The source may apply an acknowledgement that fails. A record that outlived its message would
+	// suppress another one with the same contents.
+	for _, tag := range t.withheld[:n] {
+		delete(t.backlog.unacked, tag)
+	}
 	err := t.stream.ack(t.draining, t.withheld[:n])
 	if err == nil {
 		err = t.source.ack(t.draining, t.withheld[:n])
@@ -257,7 +262,6 @@ func (t *transfer) ack(n int) error {
 		return sourceError(err)
 	}
 	for _, tag := range t.withheld[:n] {
-		delete(t.backlog.unacked, tag)
 		if tag <= t.lastInherited && t.inherited > 0 {
 			t.inherited--
 		}
