@@ -185,7 +185,9 @@ func (r *connection) observe(at cluster.Leadership) {
 	if r.upstream == nil {
 		return
 	}
-	same := at.Server == r.leader && at.Term == r.term
+	// The term is not compared, because it may have changed during the dial. A leader that is elected
+	// again closes the connections of its earlier term itself (rule 1).
+	same := at.Server == r.leader
 	switch {
 	case same && r.grace != nil && r.grace.Stop():
 		r.grace = nil
