@@ -46,6 +46,8 @@ type Survivor struct {
 	SnapshotError error  // why a newer snapshot is unreadable, or nil
 	LogError      error  // why the entries after the snapshot are lost, or nil
 	Warning       string // from CheckSnapshot
+	// FlippedBits names the bits that Recover corrects in the log, which it then keeps whole.
+	FlippedBits []string
 
 	config SurvivorConfig
 	record peer.Record
@@ -85,6 +87,9 @@ func InspectSurvivor(c SurvivorConfig) (*Survivor, error) {
 	}
 	s.survey, s.SnapshotError, s.LogError = found, found.SnapshotError, found.LogError
 	s.LastIndex, s.LastTerm, s.LastTime, s.SnapshotIndex = found.Index, found.Term, found.Time, found.SnapshotIndex
+	for _, bit := range found.FlippedBits {
+		s.FlippedBits = append(s.FlippedBits, bit.String())
+	}
 	for _, m := range found.Configuration.Servers {
 		s.Members = append(s.Members, Member{NodeID: peer.NodeID(string(m.ID)), Server: string(m.ID), Voter: m.Suffrage == raft.Voter})
 	}
@@ -110,7 +115,7 @@ func noDataError(v peer.Record, found *storage.Survey) error {
 // voter and can lead by itself, as it can after a recovery.
 func (s *Survivor) NeedsRecovery() bool {
 	voters := slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return !m.Voter })
-	return len(voters) != 1 || voters[0].Server != s.Server ||
+	return len(voters) != 1 || voters[0].Server != s.Server || len(s.FlippedBits) > 0 ||
 		s.Interrupted || s.Quarantined != "" || s.SupersededBy != "" || s.LogError != nil || s.SnapshotError != nil
 }
 

@@ -267,7 +267,13 @@ func (s *simulation) corrupt(m *machine, dir, pattern string, offset int64) {
 	}
 }
 
-func (s *simulation) corruptLog(m *machine) { s.corrupt(m, "/data/log", "seg-*", 20) }
+func (s *simulation) flipBitInLog(m *machine) { s.corrupt(m, "/data/log", "seg-*", 20) }
+
+// corruptLog flips two bits of a header, which no recovery can correct.
+func (s *simulation) corruptLog(m *machine) {
+	s.corrupt(m, "/data/log", "seg-*", 20)
+	s.corrupt(m, "/data/log", "seg-*", 21)
+}
 
 func (s *simulation) corruptSnapshots(m *machine) {
 	names, err := m.disk.ReadDir("/data/snapshots")
@@ -286,6 +292,7 @@ var survivorCases = []struct {
 }{
 	{"intact", func(*simulation, *machine) {}, 6},
 	{"corrupt snapshot", (*simulation).corruptSnapshots, 6},
+	{"flipped bit", (*simulation).flipBitInLog, 6},
 	{"corrupt log", (*simulation).corruptLog, 3},
 	{"quarantined", func(s *simulation, m *machine) {
 		s.corruptLog(m)
@@ -370,7 +377,8 @@ func TestInspectionChangesNothing(t *testing.T) {
 				return call(size)
 			}))
 			s.must(err)
-			if reported := errors.Join(found.LogError, found.SnapshotError) != nil || found.Quarantined != ""; reported == (c.name == "intact") {
+			reported := errors.Join(found.LogError, found.SnapshotError) != nil || found.Quarantined != "" || len(found.FlippedBits) > 0
+			if reported == (c.name == "intact") {
 				t.Errorf("found %+v", found)
 			}
 		})

@@ -246,6 +246,9 @@ func FuzzRecovery(f *testing.F) {
 		var corruption *DamageError
 		switch {
 		case errors.As(err, &corruption):
+			if bit, found := corruption.FlippedBit(mem); found && (bit/8 < int64(off) || bit/8 >= int64(off)+int64(len(junk))) {
+				t.Errorf("%d bytes of junk at offset %d: byte %d is taken to be corrupt", len(junk), off, bit/8)
+			}
 		case err != nil:
 			t.Fatal(err)
 		default:

@@ -12,11 +12,12 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/logstore"
 	"github.com/warrenmq/warren/cluster/stablestore"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // Reconfigure appends a Raft configuration to the surveyed log, unless the log already has it. It
-// first moves corrupt stores aside, which sets the identity's quarantine. After a crash, a new
-// survey finds the same data and can call it again.
+// first corrects flipped bits and moves corrupt stores aside, which sets the identity's quarantine.
+// After a crash, a new survey finds the same data and can call it again.
 //
 // The entry has the term of its predecessor, so a leader of that term may have written another
 // entry at its index. The identity must therefore already have a new cluster ID.
@@ -26,6 +27,11 @@ func (v *Survey) Reconfigure(identity *peer.Identity, c raft.Configuration) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
+	for _, b := range v.FlippedBits {
+		if err := vfs.FlipBit(v.opt.Files, b.File, b.Bit); err != nil {
+			return fmt.Errorf("correct %v: %w", b, err)
+		}
+	}
 	if v.LogError != nil {
 		if err := s.moveAside(v.logName(), v.LogError); err != nil {
 			return err

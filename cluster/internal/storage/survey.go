@@ -38,6 +38,8 @@ type Survey struct {
 	SnapshotIndex uint64
 	SnapshotError error // why a newer snapshot is unreadable, or nil
 	LogError      error // why the log is unusable, or nil
+	// FlippedBits are what Reconfigure corrects in the log. The other fields assume that it has.
+	FlippedBits []FlippedBit
 
 	opt   SurveyOptions
 	found restoreResult
@@ -99,11 +101,12 @@ func (v *Survey) readLog() error {
 		}
 		return nil
 	}
-	log, err := logstore.Open(logstore.Options{FS: discardFS{v.opt.Files}, Dir: name, Made: mustExist,
+	log, bits, err := openCorrected(logstore.Options{FS: v.opt.Files, Dir: name, Made: mustExist,
 		SnapshotIndex: v.found.index, MarkDelay: -1})
 	if err != nil {
 		return err
 	}
+	v.FlippedBits = bits
 	return errors.Join(v.scan(log), log.Close())
 }
 

@@ -25,7 +25,8 @@ type recoverCommand struct {
 func (*recoverCommand) Help() string {
 	return "Use it only if a majority of the nodes has lost its data for good, and on one node only. " +
 		"That node then starts with its usual settings as the only voter, and nodes with empty data " +
-		"directories join it. Confirmed messages that it had not received are lost."
+		"directories join it. Confirmed messages that it had not received are lost. It also corrects a flipped " +
+		"bit in the log that keeps a single node from starting."
 }
 
 // Run describes the data directory, asks, and recovers it.
@@ -45,8 +46,15 @@ func (c *recoverCommand) Run(ctx context.Context, std Streams) (err error) {
 	if !s.NeedsRecovery() {
 		return printLine(std.Out, "nothing to recover: %s is already the only voter; start it with its usual settings", s.NodeID)
 	}
-	if _, err := io.WriteString(std.Out, escape(describeRisks(s), "\n")); err != nil {
-		return err
+	// Without its log, a node cannot tell whether others have joined it.
+	alone := len(s.Members) == 1 && s.Members[0].Server == s.Server && s.LogError == nil && s.Quarantined == "" &&
+		s.SupersededBy == "" && !s.Interrupted
+	next := ""
+	if !alone {
+		next = ", and the other nodes with empty data directories"
+		if _, err := io.WriteString(std.Out, escape(describeRisks(s), "\n")); err != nil {
+			return err
+		}
 	}
 	switch {
 	case c.DryRun:
@@ -66,8 +74,7 @@ func (c *recoverCommand) Run(ctx context.Context, std Streams) (err error) {
 	if err != nil {
 		return err
 	}
-	return printLine(std.Out, "recovered as cluster %s: start %s with its usual settings, and the other nodes with "+
-		"empty data directories", id, s.NodeID)
+	return printLine(std.Out, "recovered as cluster %s: start %s with its usual settings%s", id, s.NodeID, next)
 }
 
 // directory returns the data directory that warren serve would use with the same input.
@@ -152,6 +159,9 @@ func survivorWarnings(s *server.Survivor, voter bool) (warnings []string) {
 	add(s.SnapshotError != nil, "a corrupt snapshot is not used: %v", s.SnapshotError)
 	add(s.LogError != nil, "the log is unusable and will be moved aside, so ALL changes after index %d are lost: %v",
 		s.LastIndex, s.LogError)
+	add(len(s.FlippedBits) > 0, "the log is corrupt, and its checksums locate the cause: %s. A recovery corrects that and "+
+		"keeps the whole log. Other corruption can rarely look like a flipped bit, so prefer a node with an intact log",
+		strings.Join(s.FlippedBits, ", "))
 	add(s.Warning != "", "%s. Unless it was consumed later, other nodes cannot finish joining until you run "+
 		"'warren delete messages --corrupt' in its vhost", s.Warning)
 	return warnings

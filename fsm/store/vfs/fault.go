@@ -278,7 +278,7 @@ func (f *faultFile) Close() error {
 	return fault
 }
 
-// FlipBit simulates disk corruption by inverting one bit of a file and syncing it. Bit 0 is the
+// FlipBit inverts one bit of a file and syncs it, to simulate or to correct corruption. Bit 0 is the
 // least significant bit of the first byte.
 func FlipBit(fs FS, name string, bit int64) error {
 	f, err := fs.OpenFile(name, os.O_RDWR, 0)

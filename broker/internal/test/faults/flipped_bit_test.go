@@ -233,6 +233,29 @@ func TestFlippedBitFoundInTheLogAllowsARestart(t *testing.T) {
 	})
 }
 
+func TestFlippedBitsInTheLogOfAStoppedNodeAreCorrectedByARecovery(t *testing.T) {
+	root := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlipFixture(t, 1, 16<<10, nodetest.OnDisk(root))
+		f.declare("q", nil)
+		for n := 1; n <= 4; n++ {
+			f.publish("all", "", n, n, client.Message{})
+		}
+		drop(f.conn)
+		f.check(f.cluster.Stop())
+		f.flipIn(f.node, "log", 2)
+		f.flipIn(f.node, "log", 4)
+		survivor, err := server.OpenSurvivor(f.node.Config.Cluster.DataDir)
+		f.check(err)
+		_, err = survivor.Recover()
+		f.check(err)
+		f.check(survivor.Close())
+		f.restart()
+		f.receive(f.consume("q", 10, nil), 1, 2, 3, 4)
+		f.awaitHealthy()
+	})
+}
+
 func TestFlippedBitIsDeletedOnlyWithReadPermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFlipFixture(t, 1, 100, withoutCache)
