@@ -16,6 +16,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/amqp091"
+	"github.com/warrenmq/warren/protocol/mqtt"
+	"github.com/warrenmq/warren/protocol/mqtt/mqtttest"
 )
 
 // clockCluster is a cluster whose nodes each have their own wall clock.
@@ -28,7 +30,7 @@ type clockCluster struct {
 // startWithClocks starts a cluster whose wall clocks all have the given offset.
 func startWithClocks(t *testing.T, size int, offset time.Duration) *clockCluster {
 	c := &clockCluster{t: t, clocks: map[string]*atomic.Int64{}}
-	c.Cluster = nodetest.Start(t, size, nodetest.WithHTTP, func(s *server.Config) {
+	c.Cluster = nodetest.Start(t, size, nodetest.WithHTTP, nodetest.WithMQTT, func(s *server.Config) {
 		clock := new(atomic.Int64)
 		clock.Store(int64(offset))
 		c.clocks[s.Cluster.NodeID] = clock
@@ -119,6 +121,37 @@ func TestColdStartWithOneWrongClock(t *testing.T) {
 				c.awaitProblem(false)
 			})
 		}
+	}
+}
+
+func TestOneWrongClockEndsNoDeduplicationWindowOrRetainedMessage(t *testing.T) {
+	for wrong := range Nodes {
+		inBubble(t, fmt.Sprint("node ", wrong), func(t *testing.T) {
+			c := startWithClocks(t, Nodes, 0)
+			c.channel().Declare(&amqp091.QueueDeclare{Queue: "q", Durable: true, Arguments: amqptest.Table(t,
+				amqp091.Map{"x-deduplication-header": "id", "x-deduplication-window": time.Hour.Milliseconds()})})
+			expect := func(copies uint64, retained bool) {
+				t.Helper()
+				ch := c.channel()
+				ch.PutWith("", "q", "m", amqp091.Properties{DeliveryMode: amqp091.Persistent, Headers: amqp091.Map{"id": "1"}})
+				ch.Look("q")
+				q, _ := c.Leader().Machine().Queue(1, "q")
+				if _, found := c.Leader().Machine().RetainedMessage(1, "t"); q.Messages != copies || found != retained {
+					t.Errorf("got %d copies, want %d; retained: %t, want %t", q.Messages, copies, found, retained)
+				}
+			}
+			device := mqtttest.Connect(t, c.Dial(c.Leader().ID+":1883"), mqtt.Login{ClientID: "d"})
+			device.Publish(mqtt.Message{Topic: "t", Retain: true, Payload: []byte("m"),
+				Properties: mqtt.Properties(nil).WithUint(mqtt.MessageExpiry, 3600)})
+			expect(1, true)
+			kill(c.Nodes...)
+			time.Sleep(time.Hour - 10*time.Second)
+			c.setClocks(6*time.Hour, c.Nodes[wrong])
+			restart(c.Nodes...)
+			expect(1, true)
+			time.Sleep(10*time.Second + timerSlack)
+			expect(2, false)
+		})
 	}
 }
 
