@@ -99,18 +99,18 @@ func (ch *Channel) Commit(ctx context.Context, operations []Operation) (fsm.Resu
 	return ch.commit(ctx, operations, nil)
 }
 
-// Forward publishes the messages of a shovel, with the checks and limits of Commit. See fsm.Forward
-// for skip, only and the result.
-func (ch *Channel) Forward(ctx context.Context, messages []Publication, skip []uint64, only uint64) (fsm.Result, error) {
+// PublishOrDefer publishes the messages of a shovel, with the checks and limits of Commit. See
+// fsm.PublishOrDefer for the limits on deferred messages, and for the result.
+func (ch *Channel) PublishOrDefer(ctx context.Context, messages []Publication, maxMessages, maxBytes uint64) (fsm.Result, error) {
 	operations := make([]Operation, len(messages))
 	for i := range messages {
 		operations[i].Publication = messages[i]
 	}
-	return ch.commit(ctx, operations, &fsm.Forward{Skip: skip, Only: only})
+	return ch.commit(ctx, operations, &fsm.PublishOrDefer{Messages: maxMessages, Bytes: maxBytes})
 }
 
-// commit proposes the operations in forward or, if that is nil, as a transaction.
-func (ch *Channel) commit(ctx context.Context, operations []Operation, forward *fsm.Forward) (fsm.Result, error) {
+// commit proposes the operations in deferring or, if that is nil, as a transaction.
+func (ch *Channel) commit(ctx context.Context, operations []Operation, deferring *fsm.PublishOrDefer) (fsm.Result, error) {
 	s := ch.session
 	publishes := countPublishes(operations)
 	if publishes > 0 {
@@ -127,11 +127,8 @@ func (ch *Channel) commit(ctx context.Context, operations []Operation, forward *
 		return fsm.Result{}, err
 	}
 	command := fsm.Command(&t.command)
-	if forward != nil {
-		forward.Transaction, command = t.command, forward
-		if forward.Only != 0 { // the messages were counted when they were routed
-			publishes = 0
-		}
+	if deferring != nil {
+		deferring.Transaction, command = t.command, deferring
 	}
 	size := fsm.Size(command)
 	var err error

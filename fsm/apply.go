@@ -19,6 +19,7 @@ type applyContext struct {
 	position        uint64 // messages published so far in this entry; the second half of a Message.ID
 	dropped         int    // messages dropped by length limits so far; see maxDropped
 	capacityChecked bool   // the current command already checked that its messages fit the limits
+	deferring       bool   // the current command is a PublishOrDefer
 
 	// The entry's effects, which are passed to the Observer. See Applied.
 	grown            []uint64
@@ -261,6 +262,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyPutShovel((*PutShovel)(c), upstreamComponent)
 	case *DeleteParameter:
 		return s.applyDeleteParameter(c)
+	case *PublishOrDefer:
+		return s.applyPublishOrDefer(c)
 	case *Forward:
 		return s.applyForward(c)
 	case *Enqueue:

@@ -68,6 +68,7 @@ type (
 	PutShovel             = command.PutShovel
 	PutUpstream           = command.PutUpstream
 	Forward               = command.Forward
+	PublishOrDefer        = command.PublishOrDefer
 	PutParameter          = command.PutParameter
 	DeleteParameter       = command.DeleteParameter
 	Enqueue               = command.Enqueue
@@ -166,6 +167,7 @@ const (
 	OpPutShovel             = command.OpPutShovel
 	OpPutUpstream           = command.OpPutUpstream
 	OpForward               = command.OpForward
+	OpPublishOrDefer        = command.OpPublishOrDefer
 	OpPutParameter          = command.OpPutParameter
 	OpDeleteParameter       = command.OpDeleteParameter
 	OpEnqueue               = command.OpEnqueue

@@ -86,12 +86,8 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 		e.addPublish(&cost, c)
 	case *Transaction:
 		e.addTransaction(&cost, c)
-	case *Forward:
-		if c.Only != 0 {
-			cost.Work = int64(len(c.Operations))
-		} else {
-			e.addTransaction(&cost, &c.Transaction)
-		}
+	case *PublishOrDefer:
+		e.addTransaction(&cost, &c.Transaction)
 	case *DeadLetter:
 		if q := e.state().dying[c.Queue]; q != nil {
 			reason, _ := q.messages.DeathReason(c.Sequence)
@@ -101,7 +97,9 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 			cost.CopyBytes += int64(copyOverhead + max(len(d.Properties)-len(c.Message.Properties), 0))
 		}
 	case *Release:
-		if q := e.state().queues[c.Queue]; q != nil && q.isDelayQueue() {
+		if q := e.state().queues[c.Queue]; q != nil && q.target != nil {
+			cost.Work = 1
+		} else if q != nil && q.isDelayQueue() {
 			p := c.Message
 			if x := q.delayingExchange(p.Exchange); x != nil {
 				p.Exchange = x.name

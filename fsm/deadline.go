@@ -18,7 +18,9 @@ type Deadlines struct {
 func (q *queue) deadlines() (d Deadlines, ok bool) {
 	d.Queue, d.Vhost = q.number, q.vhost.number
 	if q.isDelayQueue() {
-		d.Release = q.messages.NextDue()
+		if !q.waitsForTarget() {
+			d.Release = q.messages.NextDue()
+		}
 		return d, d.Release != 0
 	}
 	if q.timed {
@@ -41,6 +43,9 @@ func (s *state) reportDeadlines(q *queue) {
 		q.vhost.delayOrder.set(q, d.Release)
 	} else if q.autoDelete {
 		s.indexAbandoned(q)
+	}
+	if q.deferral != nil {
+		s.reportDeadlines(q.deferral)
 	}
 }
 

@@ -147,6 +147,9 @@ func (s *state) applyRelease(c *Release) Result {
 	if !s.hasBody(p) {
 		return incompleteUpload(p)
 	}
+	if q.target != nil {
+		return s.releaseDeferred(q, c)
+	}
 	body := s.bodyOf(p)
 	if s.outlivedExchange(q, p.Exchange) {
 		s.removeDelayed(q, c.Sequence)

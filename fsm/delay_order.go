@@ -67,8 +67,8 @@ func (o *delayOrder) onlyDue(now int64) *queue {
 }
 
 // due yields the queue and sequence of each message that is due at now, earliest first. It opens a
-// queue only once its parent in the heap has come first.
-func (o *delayOrder) due(now int64) iter.Seq2[*queue, uint64] {
+// queue only once its parent in the heap has come first. The caller can end a queue by adding it to ended.
+func (o *delayOrder) due(now int64, ended map[*queue]bool) iter.Seq2[*queue, uint64] {
 	return func(yield func(*queue, uint64) bool) {
 		var open dueCursors
 		start := func(i int) {
@@ -84,7 +84,7 @@ func (o *delayOrder) due(now int64) iter.Seq2[*queue, uint64] {
 				return
 			}
 			var more bool
-			if c.sequence, c.at, more = c.reader.Next(now); more {
+			if c.sequence, c.at, more = c.reader.Next(now); more && !ended[c.queue] {
 				heap.Fix(&open, 0)
 			} else {
 				heap.Pop(&open)

@@ -31,11 +31,18 @@ func (v *vhost) allDelayQueues(yield func(*queue) bool) {
 			return
 		}
 	}
+	for _, queues := range v.deferrals.byExchange {
+		for q := range queues {
+			if !yield(q) {
+				return
+			}
+		}
+	}
 }
 
 func (s *state) countDelayQueues() (n int) {
 	for _, v := range s.vhosts {
-		if n += len(v.delayQueues); v.delayed != nil {
+		if n += len(v.delayQueues) + v.deferrals.count; v.delayed != nil {
 			n++
 		}
 	}
@@ -69,10 +76,12 @@ func (q *queue) delayingExchange(published string) *exchange {
 	return q.vhost.exchanges[published]
 }
 
-// initDelayQueue makes q the delay queue of its exchange or vhost.
+// initDelayQueue makes q the delay queue of its exchange or vhost, or the deferral queue of its target.
 func (s *state) initDelayQueue(q *queue) {
 	if len(q.arguments) == 0 {
 		q.vhost.delayed = q
+	} else if _, target := q.deferralNames(); target != "" {
+		q.vhost.deferrals.add(q, q.vhost.queues[target])
 	} else if e := q.delayingExchange(""); e != nil {
 		q.vhost.delayQueues[e] = q
 	}
@@ -86,6 +95,9 @@ func (s *state) forgetDelayQueue(q *queue) {
 	v := q.vhost
 	if v.delayed == q {
 		v.delayed = nil
+	}
+	if q.target != nil {
+		v.deferrals.remove(q)
 	}
 	v.delayOrder.set(q, 0)
 	// Have the leader check the vhost now, so that it keeps no deadline of a deleted vhost.

@@ -18,7 +18,7 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	}
 	for _, v := range m.state.vhosts {
 		for q := range v.allDelayQueues {
-			if q.messages.HasDue(now) {
+			if q.target == nil && q.messages.HasDue(now) {
 				numbers = append(numbers, q.number)
 			}
 		}
@@ -52,6 +52,7 @@ type DueMessage struct {
 // ReadDue is like ReadDelayed, but merges all delay queues of a vhost, so that messages are
 // released in order of due time whichever exchange delayed them. Its cost depends on the number
 // of messages returned, not on the number of delay queues. After any error it returns no messages.
+// It includes the deferred messages for which their queues have capacity.
 func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueMessage, err error) {
 	return m.ReadDueWithout(vhost, now, count, bytes, nil)
 }
@@ -83,14 +84,21 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int, without ma
 	if v == nil || count <= 0 {
 		return nil
 	}
-	if q := v.delayOrder.onlyDue(now); q != nil { // there is nothing to merge
+	if q := v.delayOrder.onlyDue(now); q != nil && q.target == nil { // there is nothing to merge
 		return map[uint64]int{q.number: count}
 	}
-	counts := make(map[uint64]int)
+	counts, deferredBytes, full := make(map[uint64]int), map[*queue]uint64{}, map[*queue]bool{}
 	var cache msgstore.SlotCache
-	for q, sequence := range v.delayOrder.due(now) {
+	for q, sequence := range v.delayOrder.due(now, full) {
 		if without[q.number][sequence] {
 			continue
+		}
+		if q.target != nil {
+			deferredBytes[q] += uint64(q.messages.BodySize(sequence))
+			if !q.target.hasCapacity(uint64(counts[q.number])+1, deferredBytes[q]) {
+				full[q] = true
+				continue
+			}
 		}
 		if bytes -= q.messages.ListedBytes(&cache, sequence); bytes < 0 && len(counts) > 0 {
 			break

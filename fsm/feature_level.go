@@ -39,6 +39,7 @@ var featureLevels = []featureLevel{
 	13: {imageVersion: 15, hashVersion: 16},
 	14: {imageVersion: 16, hashVersion: 17},
 	15: {imageVersion: 17, hashVersion: 18},
+	16: {imageVersion: 18, hashVersion: 19},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From

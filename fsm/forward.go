@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// LevelForward is the level from which a Forward can be proposed.
-const LevelForward = 15
+// A Forward occurs only in logs of feature level 15.
 
 // withholding selects the queues that a Forward passes over.
 type withholding struct {
@@ -72,12 +71,4 @@ func (s *state) forwardTo(q *queue, p *Publish, w *withholding) Result {
 	}
 	s.enqueueRouted(q, p)
 	return Result{Routed: 1, Longest: Backlog{Queue: q.number, Bytes: q.messages.Bytes(), Stored: q.messages.StoredBytes()}}
-}
-
-// IsFull reports whether a queue exists and would refuse a body of the given size.
-func (m *Machine) IsFull(queue uint64, bodyBytes int) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	q := m.state.queues[queue]
-	return q != nil && !q.hasCapacity(1, uint64(bodyBytes))
 }

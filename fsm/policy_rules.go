@@ -84,6 +84,9 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 		s.ttlChanged = true
 		s.touch(q)
 	}
+	if q.deferral != nil { // its messages may fit now
+		s.touch(q.deferral)
+	}
 	if q.rules.limits != before && (q.rules.limited() || before.limited()) {
 		s.limitsChanged(q)
 	}

@@ -125,8 +125,8 @@ func (s *state) publishExcept(p *Publish, w *withholding) Result {
 
 // routeAndEnqueue appends the message to its destination queues, except those that are full or drop
 // it as a duplicate, and to the delay queues of the exchanges that delay it. routed counts the
-// delay queues and the queues that dropped it as a duplicate too. longest is the accepting queue
-// with the most bytes.
+// delay queues, deferred copies and the queues that dropped it as a duplicate too. longest is the
+// accepting queue with the most bytes.
 func (s *state) routeAndEnqueue(e *exchange, p *Publish, w *withholding) (routed uint32, refused int, longest *queue) {
 	body := s.bodyOf(p)
 	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
@@ -135,6 +135,9 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish, w *withholding) (routed
 		queues = w.filter(queues, uint64(len(body)))
 	}
 	routed = uint32(len(queues) + len(s.router.delays))
+	if s.entry.deferring {
+		queues = s.deferCopies(queues, p, body)
+	}
 	if len(s.router.delays) > 0 {
 		longest = s.delayRouted(p, body)
 	}

@@ -135,6 +135,9 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 // bindings. If messages still await dead-lettering, the queue remains as a draining queue,
 // invisible to other commands, until the last of them is routed.
 func (s *state) deleteQueue(q *queue) {
+	if q.deferral != nil {
+		s.deleteQueue(q.deferral)
+	}
 	if q.isDelayQueue() {
 		s.forgetDelayQueue(q)
 		s.counters.delayedDiscarded += q.messages.Len()
@@ -205,8 +208,8 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 		return locked(v, c.Name)
 	}
 	ready := q.messages.CountReadyOutside(c.Held)
-	// Messages that are reserved for delivery but not yet delivered also make the queue non-empty.
-	if c.IfEmpty && q.messages.Len() > q.messages.CountLive(c.Held) {
+	// Messages that are deferred, or reserved for delivery but not yet delivered, also make the queue non-empty.
+	if c.IfEmpty && (q.messages.Len() > q.messages.CountLive(c.Held) || q.deferral != nil && q.deferral.messages.Len() > 0) {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
 	s.deleteQueue(q)

@@ -157,6 +157,7 @@ type vhost struct {
 
 	delayQueues map[*exchange]*queue // derived: the delay queue of each exchange that has one
 	delayOrder  delayOrder           // derived
+	deferrals   deferralIndex        // derived
 
 	effective map[policyPair]*effectivePolicy // derived: the pairs of current policies merged so far
 	matched   *Matched                        // scratch: the matches of the current command or snapshot
@@ -223,6 +224,8 @@ type queue struct {
 	policies         *effectivePolicy
 	rules            queueRules
 	window           *dedupWindow // nil unless deduplication is on
+	deferral         *queue       // nil unless copies wait for this queue
+	target           *queue       // nil unless this is a deferral queue
 	alwaysPersistent bool         // the delivery mode is ignored, as on a quorum queue or a stream (rule 9)
 	into             bindingList
 	created          int64  // creation time in Unix ms; 0 if the queue was loaded from a snapshot

@@ -20,7 +20,8 @@ const importedVhost = "imported"
 
 // definitionsTemplate takes the number of the import. A message published to the exchange "later"
 // is delayed and hashed to one of two queues, from which shovels move it to the queue "out". One of
-// them does so through a federation link, into whose queue it puts the message.
+// them does so through a federation link, into whose queue it puts the message. The link also feeds
+// the queue "small", which is often full, and whose messages expire into "late".
 const definitionsTemplate = `{
 "global_parameters": [{"name": "import-%[1]d", "value": %[1]d}, {"name": "cluster_name", "value": "simulated"}],
 "vhosts": [{"name": "imported", "description": "import %[1]d", "default_queue_type": "quorum",
@@ -30,9 +31,13 @@ const definitionsTemplate = `{
 "queues": [
 	{"vhost": "imported", "name": "a", "durable": true},
 	{"vhost": "imported", "name": "b", "durable": true, "arguments": {"x-message-deduplication": true}},
+	{"vhost": "imported", "name": "late", "durable": true},
+	{"vhost": "imported", "name": "small", "durable": true, "arguments": {"x-max-length": 1, "x-overflow": "reject-publish",
+		"x-message-ttl": 500, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "late"}},
 	{"vhost": "imported", "name": "out", "durable": true}],
 "policies": [{"vhost": "imported", "name": "f", "pattern": "^amq.fanout", "definition": {"federation-upstream": "u"}}],
 "bindings": [
+	{"vhost": "imported", "source": "amq.fanout", "destination": "small", "destination_type": "queue", "routing_key": ""},
 	{"vhost": "imported", "source": "amq.fanout", "destination": "out", "destination_type": "queue", "routing_key": ""},
 	{"vhost": "imported", "source": "later", "destination": "a", "destination_type": "queue", "routing_key": "1"},
 	{"vhost": "imported", "source": "later", "destination": "b", "destination_type": "queue", "routing_key": "2"}],
@@ -114,11 +119,18 @@ func (im *importer) missing(m *fsm.Machine) string {
 			return "the ties of shovel " + s.Name
 		}
 	}
-	out, _ := m.Queue(v.Number, "out")
-	moved, _, _ := m.Read(out.Number, 0, int(out.Messages), 1<<20, nil) // the next poll repeats a failed read
+	read := func(queue string) []fsm.Message {
+		q, _ := m.Queue(v.Number, queue)
+		messages, _, _ := m.Read(q.Number, 0, int(q.Messages), 1<<20, nil) // the next poll repeats a failed read
+		return messages
+	}
+	moved, late := read("out"), read("late")
 	for _, n := range im.messages {
-		if !slices.ContainsFunc(moved, func(m fsm.Message) bool { return string(m.Body) == fmt.Sprint(n) }) {
+		is := func(m fsm.Message) bool { return string(m.Body) == fmt.Sprint(n) }
+		if i := slices.IndexFunc(moved, is); i < 0 {
 			return fmt.Sprintf("message %d at the shovels' destination", n)
+		} else if moved[i].Exchange == "amq.fanout" && !slices.ContainsFunc(late, is) {
+			return fmt.Sprintf("the copy of message %d for the link's full queue", n)
 		}
 	}
 	return ""

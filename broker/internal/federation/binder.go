@@ -39,13 +39,12 @@ type binder struct {
 	local         bool // that vhost is in this cluster
 	queue         string
 
-	suffix   string           // of the internal exchange in use
-	bound    map[binding]bool // false for one to make again; nil until rebuild has succeeded
-	refused  map[binding]bool // those of bound that the upstream's topic permissions forbid
-	due      []binding        // those that this round of checks has yet to make again
-	shared   bool             // the last check found another consumer
-	replaced func() bool      // see shovel.Attachment.Follow
-	listing  time.Duration    // how long the last call of wanted took
+	suffix  string           // of the internal exchange in use
+	bound   map[binding]bool // false for one to make again; nil until rebuild has succeeded
+	refused map[binding]bool // those of bound that the upstream's topic permissions forbid
+	due     []binding        // those that this round of checks has yet to make again
+	shared  bool             // the last check found another consumer
+	listing time.Duration    // how long the last call of wanted took
 }
 
 type binding struct{ key, arguments string }
@@ -65,8 +64,7 @@ func (l *link) checkBindings() {
 }
 
 // follow implements shovel.Attachment.Follow.
-func (b *binder) follow(ctx context.Context, stop <-chan struct{}, replaced func() bool) error {
-	b.replaced = replaced
+func (b *binder) follow(ctx context.Context, stop <-chan struct{}) error {
 	interval := checkInterval
 	if expires := time.Duration(b.link.settings.Expires) * time.Millisecond; expires > 0 {
 		interval = min(interval, max(expires/3, time.Second))
@@ -265,16 +263,15 @@ func (b *binder) markDue() {
 var sharedWarning = errShared.Error()
 
 // checkQueue keeps the queue from expiring while the link has no consumer, and warns of a second one.
-// The link itself has more only while it has deliveries of a consumer that it has replaced.
+// The link itself has two only for a moment.
 func (b *binder) checkQueue(ctx context.Context) error {
 	q, err := inspect(ctx, b.control, b.queue, false)
-	shared := q.Consumers > 1 && !b.replaced()
-	if b.shared && shared {
+	if b.shared && q.Consumers > 1 {
 		b.link.warning.Store(&sharedWarning)
 	} else {
 		b.link.warning.CompareAndSwap(&sharedWarning, nil)
 	}
-	b.shared = shared
+	b.shared = q.Consumers > 1
 	return err
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -74,42 +73,7 @@ func (l *link) attachExchange(ctx context.Context, c shovel.Control, u spec.URI)
 			return nil, fmt.Errorf("bind to exchange %q: %w", l.remote, err)
 		}
 	}
-	return &shovel.Attachment{Queue: b.queue, Rewrite: l.hopRecorder(c.Cluster(), u), Follow: b.follow,
-		Lossy: d.lossy, SpareDeliveries: l.spareDeliveries(d), OneQueue: l.oneQueue()}, nil
-}
-
-// oneQueue returns shovel.Attachment.OneQueue, which lists the bindings only after they have changed.
-func (l *link) oneQueue() func() bool {
-	m, vhost := l.watch.State(), l.Parameter.Vhost.Number
-	listed, one := uint64(math.MaxUint64), false
-	return func() bool {
-		if version := m.BindingsVersion(vhost, l.local); version != listed {
-			listed, one = version, leadToOneQueue(m.ListBindingsFrom(vhost, l.local))
-		}
-		return one
-	}
-}
-
-func leadToOneQueue(bindings fsm.Listing[fsm.BindingInfo]) bool {
-	var queue string
-	for b := range bindings.Range(0, bindings.Len()) {
-		if b.Kind != fsm.ToQueue || queue != "" && b.Destination != queue {
-			return false
-		}
-		queue = b.Destination
-	}
-	return true
-}
-
-// spareDeliveries returns shovel.Attachment.SpareDeliveries for the link's queue.
-func (l *link) spareDeliveries(d declared) uint64 {
-	switch {
-	case *l.lossWarning.Load() != "":
-		return 0
-	case d.refusal == nil && l.settings.QueueType != "quorum":
-		return math.MaxUint64
-	}
-	return 3 // a policy on the upstream can set a limit, which AMQP does not reveal
+	return &shovel.Attachment{Queue: b.queue, Rewrite: l.hopRecorder(c.Cluster(), u), Follow: b.follow, Lossy: d.lossy}, nil
 }
 
 // hopRecorder returns the function that addresses messages to the local exchange. It repeats the check

@@ -83,6 +83,8 @@ func newLink(id identity, o object, u *upstream, watch broker.ParameterWatch, re
 	if o.kind == queueKind {
 		s.Destination.Queue, s.Destination.KeepRoute = o.name, true
 		s.Source.ConsumerArguments = encode(amqp091.Map{"x-priority": int64(-1)})
+	} else {
+		s.Destination.Exchange = &o.name
 	}
 	l := &link{identity: id, number: o.number, settings: u.LinkSettings, watch: watch,
 		bindingsChanged: make(chan struct{}, 1), reportLeftover: reportLeftover}

@@ -40,7 +40,7 @@ func fanOutOf(s *Submission, c *fsm.Cost) fanOut {
 		return narrowFanOut
 	}
 	switch s.Command.(type) {
-	case *fsm.Transaction, *fsm.Forward, *fsm.DeadLetter, *fsm.Release:
+	case *fsm.Transaction, *fsm.PublishOrDefer, *fsm.DeadLetter, *fsm.Release:
 		if c.Work > 0 {
 			return oneCopy
 		}

@@ -20,7 +20,7 @@ type waiter struct {
 	token   uint64
 	size    int
 	publish bool
-	commit  bool // the command is a transaction or an fsm.Forward
+	commit  bool // the command is a transaction or an fsm.PublishOrDefer
 	yields  bool // see Queue.mayYield
 }
 

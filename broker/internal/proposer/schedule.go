@@ -209,10 +209,10 @@ func (p *Proposer) takeTurn(e *entry, q *Queue) turnEnd {
 func (p *Proposer) take(e *entry, q *Queue) {
 	s := &q.items[q.head]
 	_, commit := s.Command.(*fsm.Transaction)
-	_, forward := s.Command.(*fsm.Forward)
+	_, deferring := s.Command.(*fsm.PublishOrDefer)
 	e.commands = append(e.commands, *s)
 	e.waiters = append(e.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size,
-		publish: s.isPublish(), commit: commit || forward, yields: q.mayYield()})
+		publish: s.isPublish(), commit: commit || deferring, yields: q.mayYield()})
 	e.bytes += s.Size
 	e.full = s.Last || len(e.commands) == maxEntryCommands
 	p.uncut -= s.Size

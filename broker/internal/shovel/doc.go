@@ -6,8 +6,8 @@
 // a time. If the destination refuses messages or fails, the outlet retries while the source stays
 // connected, because each requeue counts against the delivery limit of a quorum queue.
 //
-// A local exchange takes a message even if some of its queues are full. A backlog then keeps the
-// message unacknowledged, and retries those queues between batches.
+// A local exchange takes a message even if some of its queues are full. The replicated state keeps
+// their copies: see fsm.PublishOrDefer.
 //
 // A local source delivers only while the inbox has room. A remote one cannot be paused, so its
 // prefetch count follows the size of its messages, and deliveries that still exceed the inbox wait in

@@ -37,13 +37,6 @@ type source interface {
 	ack(ctx context.Context, tags []uint64) error
 }
 
-// replacer is a source that can replace its consumer.
-type replacer interface {
-	// replace starts a consumer with another tag, and only then cancels the current one, so that an
-	// auto-delete queue survives. It does not pause the inbox.
-	replace(ctx context.Context, queue, tag string, prefetch int) error
-}
-
 // destination is a link that accepts messages.
 type destination interface {
 	link
@@ -54,6 +47,8 @@ type destination interface {
 	blocked() bool
 	// stalled reports whether a send that has lasted stallTimeout is making no progress.
 	stalled() bool
+	// deferred names a full queue for which confirmed messages wait, or returns "".
+	deferred() string
 	// life ends when the link fails, with the failure as its cause.
 	life() context.Context
 }

@@ -37,10 +37,6 @@ type message struct {
 	confirmed            bool
 	unreserve            func() // releases the memory reserved for sending the body; may be nil
 
-	original Delivery // as the source has delivered it
-	partial  *partial // set with confirmed, if queues lack the message or have lacked it
-	only     uint64   // for a retry of the backlog: the queue that lacks the message
-
 	file *spool.File // holds the body and then the properties, while they are not in memory
 	// stored reads the body, if that was left in a local source or in its file. Such a message is sent alone.
 	stored   func() (body []byte, found bool, err error)
@@ -98,7 +94,6 @@ type inbox struct {
 	arrivals arrivals
 	bytes    int   // reserved and not released
 	overflow bool  // a body was left in the source, and the inbox has not been empty since
-	cautious bool  // the backlog holds a requeued message, and no other may join it
 	paused   bool  // take has yet to return errPaused
 	err      error // why no more messages arrive
 }
@@ -174,20 +169,7 @@ func (in *inbox) charge(bytes int) {
 
 // wantsMore reports whether another message may be requested. The caller holds the lock.
 func (in *inbox) wantsMore() bool {
-	return in.spooled == 0 && !in.overflow && !in.cautious && in.fits(0) && (in.bytes == 0 || !in.arrivals.requeued)
-}
-
-func (in *inbox) setCautious(cautious bool) {
-	in.memory.mu.Lock()
-	defer in.memory.mu.Unlock()
-	in.cautious = cautious
-	in.released.Broadcast()
-}
-
-func (in *inbox) ended() bool {
-	in.memory.mu.Lock()
-	defer in.memory.mu.Unlock()
-	return in.err != nil
+	return in.spooled == 0 && !in.overflow && in.fits(0) && (in.bytes == 0 || !in.arrivals.requeued)
 }
 
 func (in *inbox) hasRoom() bool {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/shovel/spec"
@@ -22,15 +22,17 @@ const commandBytes = 512 << 10
 // a message after it has refused one.
 type localDestination struct {
 	localLink
-	broker  *broker.Broker
-	uploads *uploadGate
-	to      *spec.Destination
-	backlog *backlog
+	broker   *broker.Broker
+	uploads  *uploadGate
+	to       *spec.Destination
+	deferral deferral
+	exchange atomic.Pointer[string] // to which it publishes; nil if that is not known yet
 }
 
 func openLocalDestination(ctx context.Context, e localEnd, to *spec.Destination, uploads *uploadGate,
-	b *backlog) (destination, error) {
-	d := &localDestination{broker: e.broker, uploads: uploads, to: to, backlog: b}
+	limits deferral) (destination, error) {
+	d := &localDestination{broker: e.broker, uploads: uploads, to: to, deferral: limits}
+	d.exchange.Store(to.Exchange)
 	return d, d.open(ctx, e, noDeliveries{}, func(error) {})
 }
 
@@ -48,9 +50,6 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 	}
 	if unreserve := batch[0].unreserve; unreserve != nil {
 		defer unreserve() // even after a refusal, so that the destination's consumers can make room
-	}
-	if batch = d.backlog.recognize(batch); len(batch) == 0 {
-		return nil
 	}
 	list := make([]broker.Publication, len(batch))
 	for i, m := range batch {
@@ -73,8 +72,8 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 		err = d.copy(ctx, batch, list)
 	case enqueues(batch[0]):
 		err = d.enqueue(ctx, queue, batch, list)
-	case d.backlog.inUse():
-		err = d.forward(ctx, batch, list)
+	case !direct && d.deferral.machine.FeatureLevel() >= fsm.LevelDeferral:
+		err = d.publishOrDefer(ctx, batch, list)
 	default:
 		err = d.publish(ctx, batch, list)
 	}
@@ -177,34 +176,6 @@ func (d *localDestination) copy(ctx context.Context, batch []*message, list []br
 		return errStartOver
 	}
 	return err
-}
-
-// forward publishes to the queues that have capacity and no backlog, and notes the others in each message.
-func (d *localDestination) forward(ctx context.Context, batch []*message, list []broker.Publication) error {
-	var skip []uint64
-	if batch[0].only == 0 {
-		skip = slices.Sorted(maps.Keys(d.backlog.lines))
-	}
-	r, err := d.channel.Forward(ctx, list, skip, batch[0].only)
-	if half := len(batch) / 2; half > 0 && hasCode(err, fsm.PreconditionFailed) { // too many copies
-		return d.forward(ctx, batch[:half], list[:half])
-	} else if err != nil {
-		return err
-	}
-	for i, part := range r.Parts {
-		if part.Code != fsm.OK {
-			return &broker.Error{Code: part.Code, Message: part.Message}
-		}
-		m := batch[i]
-		m.confirmed = true
-		if len(part.Parts) > 0 {
-			m.partial = &partial{fingerprint: fingerprintOf(m), lacking: map[uint64]bool{}}
-			for _, withheld := range part.Parts {
-				m.partial.lacking[withheld.Queue] = true
-			}
-		}
-	}
-	return nil
 }
 
 // publish uses a transaction, so that a full queue leaves no copies in other queues for the retry

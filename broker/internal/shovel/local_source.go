@@ -91,19 +91,7 @@ func (s *localSource) inspect(queue string) (kind sourceKind, end, number uint64
 }
 
 func (s *localSource) consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {
-	return s.subscribe(ctx, queue, s.from.ConsumerTag, prefetch, arguments)
-}
-
-func (s *localSource) replace(ctx context.Context, queue, tag string, prefetch int) error {
-	previous := s.tag
-	if err := s.subscribe(ctx, queue, tag, prefetch, s.from.ConsumerArguments); err != nil {
-		return err
-	}
-	return s.channel.Cancel(ctx, previous)
-}
-
-func (s *localSource) subscribe(ctx context.Context, queue, tag string, prefetch int, arguments amqp091.Table) error {
-	c := broker.Consumer{Queue: queue, Tag: tag, Arguments: arguments}
+	c := broker.Consumer{Queue: queue, Tag: s.from.ConsumerTag, Arguments: arguments}
 	if err := c.ReadArguments(s.session.Vhost.Name); err != nil {
 		return err
 	}

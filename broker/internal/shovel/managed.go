@@ -36,18 +36,12 @@ type Attachment struct {
 	Poll  bool   // see spec.Source
 	// Lossy is set if the queue drops what it requeues. The shovel then takes one message at a time.
 	Lossy bool
-	// SpareDeliveries is the number of requeues that a message is assumed to survive. If it is not 0, a
-	// backlog can exceed the prefetch count, and does not delay a reconnection.
-	SpareDeliveries uint64
-	// OneQueue, if not nil, reports whether all messages now go to one queue, so that a backlog is of no use.
-	OneQueue func() bool
 	// Rewrite changes a delivery, but not its bytes. If it returns false, the message is only acknowledged.
 	Rewrite func(*Delivery) bool
 	// Demand, if not nil, decides when messages are taken.
 	Demand Demand
 	// Follow, if not nil, may use the Control until stop is closed. Otherwise that is closed at once.
-	// replaced reports whether the shovel has deliveries of cancelled consumers, which quorum queues count.
-	Follow func(ctx context.Context, stop <-chan struct{}, replaced func() bool) error
+	Follow func(ctx context.Context, stop <-chan struct{}) error
 }
 
 // Delivery is what Attachment.Rewrite sees of a message.
@@ -105,7 +99,7 @@ func (s *shovel) follow(in *inbox) (stop func()) {
 	ctx, cancel := context.WithCancel(s.running)
 	var work sync.WaitGroup
 	work.Go(func() {
-		for err := s.attachment.Follow(s.draining, ctx.Done(), in.progress.replaced.Load); err != nil; {
+		for err := s.attachment.Follow(s.draining, ctx.Done()); err != nil; {
 			in.end(err)
 			s.detach()
 			if sleep(ctx, s.reconnectDelay()) != nil || s.admission.pacerAfter(err).wait(ctx, s.parameter.Vhost.Number) != nil {
@@ -113,7 +107,7 @@ func (s *shovel) follow(in *inbox) (stop func()) {
 			}
 			s.status.failed(fmt.Errorf("the link waits for its destination before it consumes again: %w", sourceError(err)))
 			if _, err = s.attach(ctx, s.managed.Spec.Source.URIs); err == nil {
-				err = s.attachment.Follow(s.draining, ctx.Done(), in.progress.replaced.Load)
+				err = s.attachment.Follow(s.draining, ctx.Done())
 			}
 		}
 	})

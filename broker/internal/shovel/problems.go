@@ -11,7 +11,7 @@ import (
 const namedPerKind = 3
 
 // RefusedAdvice is the remedy for a shovel or a link whose destination refuses messages.
-const RefusedAdvice = "consume from the full queue, raise its limit, or delete it; its messages wait at the source"
+const RefusedAdvice = "consume from the full queue, raise its limit, or delete it"
 
 // problemKind collects the shovels that have one kind of problem.
 type problemKind struct {

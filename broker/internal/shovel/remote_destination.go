@@ -80,6 +80,8 @@ func openRemoteDestination(ctx context.Context, dialer amqpclient.Dialer, u spec
 
 func (d *remoteDestination) blocked() bool { return d.conn.Blocked() }
 
+func (d *remoteDestination) deferred() string { return "" }
+
 func (d *remoteDestination) stalled() bool { return d.conn.WriteWait() >= stallTimeout/2 }
 
 // Admit implements amqpclient.Handler.

@@ -167,8 +167,14 @@ func (s *remoteSource) subscribe(ctx context.Context, queue, tag string, prefetc
 	return err
 }
 
-func (s *remoteSource) replace(ctx context.Context, queue, tag string, prefetch int) error {
-	previous, delivered := s.tag, s.inbox.lastTag()
+// replace starts a consumer with another prefetch count, and only then cancels the current one, so
+// that an auto-delete queue survives. It does not pause the inbox.
+func (s *remoteSource) replace(ctx context.Context, queue string, prefetch int) error {
+	previous, tag, delivered := s.tag, s.from.ConsumerTag, s.inbox.delivered()
+	if tag == previous {
+		const maxTag = 255 - len(".2")
+		tag = tag[:min(len(tag), maxTag)] + ".2"
+	}
 	if err := s.subscribe(ctx, queue, tag, prefetch, s.from.ConsumerArguments); err != nil {
 		return err
 	}
@@ -178,7 +184,7 @@ func (s *remoteSource) replace(ctx context.Context, queue, tag string, prefetch 
 	// A classic queue of RabbitMQ 3 does not deliver to its next single active consumer until a message
 	// or another consumer arrives. The second request lets deliveries in flight arrive.
 	for range 2 {
-		if ready, err := s.count(ctx, queue); err != nil || ready == 0 || s.inbox.lastTag() > delivered {
+		if ready, err := s.count(ctx, queue); err != nil || ready == 0 || s.inbox.delivered() > delivered {
 			return err
 		}
 	}

@@ -56,7 +56,6 @@ type shovel struct {
 	spec      *spec.Spec
 	status    *tracker
 	stream    *streamReader
-	backlog   *backlog
 
 	managed    *Managed    // nil for a shovel that a parameter defines
 	attachment *Attachment // of the current attempt, if it is managed
@@ -71,15 +70,6 @@ func (s *shovel) run(ctx context.Context) (finished bool) {
 	if from := &s.spec.Source; from.DeleteAfter == spec.AfterCount {
 		s.status.progress.setLimit(from.Count)
 	}
-	progress := s.status.progress
-	if progress.requeued == nil {
-		progress.requeued = requeuedPartials{}
-	}
-	s.backlog = &backlog{machine: s.watch.State(), account: newInbox(s.memory, s.parameter.Vhost.Number, progress, 0),
-		spool: s.config.Spool, prefetch: s.spec.Source.Prefetch, lines: map[uint64]*line{},
-		unacked: map[uint64]*partial{}, requeued: progress.requeued}
-	defer s.backlog.close()
-	defer s.status.withholding("", false)
 	defer s.status.sent(nil)
 	var failure error
 	for {
@@ -179,11 +169,10 @@ func (s *shovel) attempt() error {
 	hop := func() amqp091.Map { return describeHop(s.status.snapshot(), s.config.Broker.ClusterName()) }
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
 		stream: s.stream, rewrite: (&rewriter{to: &s.spec.Destination, hop: hop}).apply, openSource: s.openSource,
-		oneConsumer: &s.oneConsumer, backlog: s.backlog}
+		oneConsumer: &s.oneConsumer}
 	t.remote, _ = from.(*remoteSource)
 	if a := s.attachment; a != nil {
-		t.rewrite, t.demand, t.spareDeliveries = a.rewrite, a.Demand, a.SpareDeliveries
-		s.backlog.oneQueue = a.OneQueue
+		t.rewrite, t.demand = a.rewrite, a.Demand
 	}
 	defer s.follow(in)()
 	if err = t.prepare(); err == nil {
@@ -192,11 +181,6 @@ func (s *shovel) attempt() error {
 			s.status.setConsuming(true)
 		})
 	}
-	if s.backlog.count > 0 && err != nil && !isFatal(err) {
-		s.returns = returns{} // the backlog observes the delivery counts itself
-		err = cmp.Or(t.beforeReconnecting(err), err)
-	}
-	s.backlog.disconnected()
 	s.status.setConsuming(false)
 	arrivals := in.close()
 	return s.returns.check(arrivals, cmp.Or(err, sourceError(from.close(s.draining))))
@@ -238,9 +222,13 @@ func (s *shovel) openSource(in *inbox) (source, error) {
 
 func (s *shovel) openDestination(ctx context.Context) (destination, error) {
 	to, name := &s.spec.Destination, s.connectionName("destination")
+	limits := deferral{machine: s.watch.State(), messages: uint64(s.spec.Source.Prefetch)}
+	if s.managed != nil {
+		limits.bytes = linkDeferredBytes
+	}
 	opened, u, err := openFirst(to.URIs, func(u spec.URI) (destination, error) {
 		if u.Local {
-			return openLocalDestination(ctx, localEnd{s.config.Broker, u, name, s.checkTie}, to, s.uploads, s.backlog)
+			return openLocalDestination(ctx, localEnd{s.config.Broker, u, name, s.checkTie}, to, s.uploads, limits)
 		}
 		return openRemoteDestination(ctx, s.dialer(name), u, to)
 	})

@@ -1,7 +1,6 @@
 package shovel
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -64,10 +63,10 @@ type tracker struct {
 	waiting  atomic.Bool // for a slot
 
 	mu        sync.Mutex
-	status    Status      // guarded by mu, as are the following fields
-	blocked   func() bool // of the destination; nil before the first connection
-	refused   string      // why the last send was refused, or ""
-	full      string      // why there is a backlog, or ""
+	status    Status        // guarded by mu, as are the following fields
+	blocked   func() bool   // of the destination; nil before the first connection
+	deferred  func() string // likewise
+	refused   string        // why the last send was refused, or ""
 	consuming bool
 	logged    string // the last failure that was logged
 }
@@ -76,7 +75,10 @@ func (t *tracker) snapshot() Status {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s, p := t.status, t.progress
-	s.Flow, s.refused = "running", cmp.Or(t.refused, t.full)
+	s.Flow, s.refused = "running", t.refused
+	if s.refused == "" && t.deferred != nil {
+		s.refused = t.deferred()
+	}
 	switch {
 	case t.waiting.Load() && s.State == Terminated:
 		s.Reason += "; " + noSlot
@@ -147,24 +149,10 @@ func (t *tracker) sent(err error) {
 	}
 }
 
-// withholding records backlog.describe, and whether the shovel takes no more messages because of it.
-func (t *tracker) withholding(full string, waits bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	switch {
-	case full == "":
-		t.full = ""
-	case waits:
-		t.full = refusal(full).Error() + ", and all other queues wait too"
-	default:
-		t.full = refusal(full).Error()
-	}
-}
-
 func (t *tracker) destinationOpened(u spec.URI, d destination) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.status.DestinationURI, t.blocked, t.refused = u.String(), d.blocked, ""
+	t.status.DestinationURI, t.blocked, t.deferred, t.refused = u.String(), d.blocked, d.deferred, ""
 	t.status.destinationVhost = d.vhost()
 	if t.consuming {
 		t.enter(Running, "")

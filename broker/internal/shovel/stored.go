@@ -18,8 +18,6 @@ const stallTimeout = 10 * time.Second
 
 var errStalled = errors.New("the destination does not take a message whose memory others wait for")
 
-var errBodyGone = fmt.Errorf("the source no longer has the message: %w", errStartOver)
-
 // storedBodies lends memory to the bodies that a shovel has left in its local source or the spool.
 // It lasts for one attempt to send, so that a destination that is full or down holds none.
 type storedBodies struct {
@@ -50,7 +48,7 @@ func (b storedBodies) reserve(ctx context.Context, size int64, p *progress, evic
 	}
 }
 
-// sendStored is destination.send for a message whose body is stored. It fails with errBodyGone if the
+// sendStored is destination.send for a message whose body is stored. It fails with errStartOver if the
 // source no longer has the message.
 func (o *outlet) sendStored(l lifetime, m *message) error {
 	size, uploads := int64(m.bodySize), o.current.vhost() != 0
@@ -83,7 +81,7 @@ func (o *outlet) sendStored(l lifetime, m *message) error {
 	if m.body, found, err = m.stored(); err != nil {
 		return fmt.Errorf("read the message from the source: %w", err)
 	} else if !found {
-		return errBodyGone
+		return errStartOver
 	}
 	to := o.current
 	watching.Go(func() {

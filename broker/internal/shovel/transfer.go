@@ -33,20 +33,15 @@ type transfer struct {
 	demand   Demand         // may be nil
 	progress *progress
 	stream   *streamReader
-	backlog  *backlog
-
-	spareDeliveries uint64 // see Attachment
-	widened         int    // consumers that widen has started
 
 	remote      *remoteSource // source, if it is a consumer of another broker
 	openSource  func(*inbox) (source, error)
 	oneConsumer *bool // see shovel.oneConsumer
 
-	prefetch      int    // of the current consumer
-	inherited     int    // unacknowledged deliveries of the consumers that it has replaced
-	lastInherited uint64 // the highest tag of those
-	cancelled     bool   // it has been told to end
-	resized       bool   // it was cancelled only to change the prefetch count
+	prefetch  int  // of the current consumer
+	inherited int  // unacknowledged deliveries of the consumer that it has replaced
+	cancelled bool // it has been told to end
+	resized   bool // it was cancelled only to change the prefetch count
 
 	queue    string
 	ackable  uint64   // acknowledgements that this round may still send
@@ -120,17 +115,12 @@ func (t *transfer) run(started func()) error {
 // round starts a consumer and forwards messages until it has been cancelled.
 func (t *transfer) round(started func()) error {
 	t.prefetch = int(min(uint64(max(t.wantedPrefetch(), 1)), t.progress.remaining()))
-	t.ackable, t.cancelled, t.resized = t.progress.remaining()-uint64(t.prefetch), false, false
-	t.inherited, t.lastInherited = len(t.backlog.unacked), t.inbox.lastTag()
-	t.progress.replaced.Store(t.inherited > 0)
+	t.ackable, t.inherited, t.cancelled, t.resized = t.progress.remaining()-uint64(t.prefetch), 0, false, false
 	if err := t.stream.consume(t.running, t.source, t.queue, t.prefetch); err != nil {
 		return sourceError(err)
 	}
 	started()
 	for {
-		if err := t.serveBacklog(); err != nil {
-			return err
-		}
 		if err := t.outlet.connect(t.lifetime); err != nil {
 			return err
 		}
@@ -142,8 +132,6 @@ func (t *transfer) round(started func()) error {
 			return nil
 		case errors.Is(err, errIdle) && t.cancelled:
 			return sourceError(errStillConsuming)
-		case errors.Is(err, errIdle) && t.backlog.count > 0:
-			continue
 		case err != nil && !errors.Is(err, errIdle):
 			return sourceError(err)
 		}
@@ -168,8 +156,6 @@ func (t *transfer) idleTimeout() time.Duration {
 	switch {
 	case t.cancelled:
 		return confirmTimeout
-	case t.backlog.count > 0:
-		return max(time.Until(t.backlog.due), time.Nanosecond)
 	case t.stream.bounded():
 		return streamIdleAfter
 	case len(t.withheld) > 0 || t.spec.Source.DeleteAfter == spec.AfterQueueLength:
@@ -191,14 +177,8 @@ func (t *transfer) forward(batch []*message) error {
 		t.discard(m)
 	}
 	batch = batch[:n]
-	if t.backlog.enabled = t.mayWithhold(); !t.backlog.enabled {
-		if err := t.retryWhile(func() bool { return true }); err != nil {
-			return err
-		}
-	}
 	early := t.spec.AckMode == spec.NoAck && (n == 0 || batch[0].stored == nil) // an ack removes a stored body
 	for _, m := range batch {
-		m.original = Delivery{m.exchange, m.routingKey, m.redelivered || m.repeated, m.properties}
 		t.rewrite(m)
 		if early {
 			t.withheld = append(t.withheld, m.tag)
@@ -221,15 +201,12 @@ func (t *transfer) forward(batch []*message) error {
 		bytes := 0
 		batch = slices.DeleteFunc(batch, func(m *message) bool {
 			if m.confirmed {
-				if bytes += m.size; !t.backlog.keep(m, t.inbox) && !early {
+				if bytes += m.size; !early {
 					t.withheld = append(t.withheld, m.tag)
 				}
 			}
 			return m.confirmed
 		})
-		if t.backlog.deliveries > t.spareDeliveries {
-			t.inbox.setCautious(true)
-		}
 		t.inbox.release(bytes)
 	}
 }
@@ -248,11 +225,6 @@ func (t *transfer) ack(n int) error {
 	if n == 0 {
 		return nil
 	}
-	// The source may apply an acknowledgement that fails. A record that outlived its message would
-	// suppress another one with the same contents.
-	for _, tag := range t.withheld[:n] {
-		delete(t.backlog.unacked, tag)
-	}
 	err := t.stream.ack(t.draining, t.withheld[:n])
 	if err == nil {
 		err = t.source.ack(t.draining, t.withheld[:n])
@@ -261,14 +233,9 @@ func (t *transfer) ack(n int) error {
 		t.withheld = nil
 		return sourceError(err)
 	}
-	for _, tag := range t.withheld[:n] {
-		if tag <= t.lastInherited && t.inherited > 0 {
-			t.inherited--
-		}
-	}
 	t.withheld = slices.Delete(t.withheld, 0, n)
 	t.ackable -= min(t.ackable, uint64(n))
-	t.progress.replaced.Store(t.inherited > 0)
+	t.inherited -= min(t.inherited, n)
 	t.progress.forwarded.Add(uint64(n))
 	t.progress.pending.Add(-int64(n))
 	return nil
@@ -280,8 +247,6 @@ type progress struct {
 	pending   atomic.Int64           // received over the current connection and not acknowledged
 	limit     atomic.Pointer[uint64] // messages to move in total; nil if unlimited or not known yet
 	starved   atomic.Bool            // the next message waits for memory that other shovels hold
-	replaced  atomic.Bool            // transfer.inherited is not 0
-	requeued  requeuedPartials       // belongs to the running shovel's backlog
 }
 
 // setLimit has no effect if there is a limit already.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -18,7 +17,6 @@ const (
 // arrivals summarizes the deliveries of one connection.
 type arrivals struct {
 	count    int
-	lastTag  uint64
 	meanSize int    // bytes
 	first    uint64 // message.deliveries of the first one
 	// requeued is set while the source delivers what an earlier connection may have held. These
@@ -30,15 +28,15 @@ func (a *arrivals) record(m *message, prefetch int) {
 	if a.count++; a.count == 1 {
 		a.first = m.deliveries
 	}
-	a.lastTag = m.tag
 	a.meanSize += (m.size - a.meanSize) / min(a.count, sizeSamples)
 	a.requeued = m.deliveries > 0 && a.count <= prefetch
 }
 
-func (in *inbox) lastTag() uint64 {
+// delivered returns the number of deliveries on this connection.
+func (in *inbox) delivered() int {
 	in.memory.mu.Lock()
 	defer in.memory.mu.Unlock()
-	return in.arrivals.lastTag
+	return in.arrivals.count
 }
 
 // window returns how many messages may be requested from a remote source: as many as fill half of
@@ -104,9 +102,6 @@ func (t *transfer) wantedPrefetch() int {
 // cannot change that count. It must be called before acknowledgements are sent, and acts only while
 // the consumer has no credit: a quorum queue requeues what is in flight to a cancelled consumer.
 func (t *transfer) resize() error {
-	if t.backlog.count > 0 {
-		return t.widen()
-	}
 	held, wanted := int(t.progress.pending.Load()), t.wantedPrefetch()
 	grow, shrink := wanted >= 2*t.prefetch, 2*wanted <= t.prefetch
 	if t.remote == nil || t.cancelled || t.inherited > 0 || held < t.prefetch || !grow && !shrink {
@@ -125,30 +120,11 @@ func (t *transfer) resize() error {
 		t.resized = true
 		return t.cancel()
 	}
-	tag := t.spec.Source.ConsumerTag
-	if tag == t.remote.tag {
-		tag = suffixed(tag, ".2")
-	}
-	return t.replace(t.remote, tag, next)
-}
-
-// suffixed returns a variant of a consumer tag. An empty tag stays empty, for the broker to choose.
-func suffixed(tag, suffix string) string {
-	if tag == "" {
-		return ""
-	}
-	return tag[:min(len(tag), fsm.MaxNameBytes-len(suffix))] + suffix
-}
-
-// replace replaces a consumer that has no credit.
-func (t *transfer) replace(from replacer, tag string, prefetch int) error {
-	t.prefetch, t.ackable = prefetch, t.progress.remaining()-uint64(prefetch)
-	t.inherited, t.lastInherited = int(t.progress.pending.Load()), t.inbox.lastTag()
-	t.progress.replaced.Store(true)
-	err := from.replace(t.draining, t.queue, tag, prefetch)
-	if code := Refusal(err); code != 0 && code != amqp091.NotFound && code != amqp091.ConnectionForced {
+	err = t.remote.replace(t.draining, t.queue, next)
+	if code := serverCode(err); code != 0 && code != amqp091.NotFound && code != amqp091.ConnectionForced {
 		*t.oneConsumer = true
 	}
+	t.prefetch, t.inherited, t.ackable = next, held, remaining-uint64(next)
 	return err
 }
 

@@ -81,6 +81,8 @@ func Size(c Command) int {
 		return fixed + c.size()
 	case Move:
 		return fixed + c.size()
+	case *PublishOrDefer:
+		return Size(&c.Transaction) + 2*9
 	case *Forward:
 		return Size(&c.Transaction) + 9*len(c.Skip)
 	case *Transaction:

@@ -65,6 +65,8 @@ func samples() []Command {
 		&MarkRuns{9, []Run{{From: 5, To: 300}}, []Run{{From: 1, To: 1}, {From: 3, To: 4}}}, &ClockOffset{-5, -1 << 47, 300, true},
 		&Forward{Transaction{[]Command{&Publish{Vhost: 1, Exchange: "x", Properties: []byte{0, 0}, Body: []byte("b"),
 			Producer: []byte("p")}}}, []uint64{2, 300}, 4},
+		&PublishOrDefer{Transaction{[]Command{&Publish{Vhost: 1, Exchange: "x", Properties: []byte{0, 0}, Body: []byte("b"),
+			Producer: []byte("p")}}}, 300, 1 << 26},
 		&Once{[]byte("c"), 300, &Purge{9, runs}, 0},
 		&Once{[]byte("c"), 300, &Purge{9, runs}, 7},
 		&Matched{1, 1 << 60, 300, []uint64{5, 1 << 40}, &DeletePolicy{1, true, "p"}},

@@ -85,6 +85,7 @@ const (
 	OpClockOffset           Opcode = 112
 	OpForward               Opcode = 113
 	OpDeleteCorrupt         Opcode = 115
+	OpPublishOrDefer        Opcode = 116
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -179,6 +180,7 @@ func init() {
 		OpClockOffset:           {level: 15, decode: decodeClockOffset},
 		OpForward:               {level: 15, decode: decodeForward},
 		OpDeleteCorrupt:         {level: 15, decode: decodeDeleteCorrupt},
+		OpPublishOrDefer:        {level: 16, decode: decodePublishOrDefer},
 	}
 }
 

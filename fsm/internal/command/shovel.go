@@ -168,7 +168,8 @@ func decodePutUpstream(d *Decoder) Command { return (*PutUpstream)(decodePutShov
 
 // Forward publishes the messages of a shovel one after another, and withholds the copies for full
 // queues. A queue that is in Skip, or has been passed over, gets no later message either, so that the
-// shovel can keep its order. It needs feature level 15.
+// shovel can keep its order. It needs feature level 15. Leaders propose PublishOrDefer instead, so it
+// occurs only in stored logs.
 //
 // Result.Parts holds a Result for each message, whose own Parts name those queues by ascending Queue.
 // A refused message ends the command, and the later ones get its Result. If it is the first, that is
@@ -201,5 +202,34 @@ func decodeForward(d *Decoder) Command {
 		c.Skip = append(c.Skip, d.Uint())
 	}
 	c.Only = d.Uint()
+	return c
+}
+
+// PublishOrDefer publishes the messages of a shovel one after another. The copies for a full queue wait
+// until it has capacity, and later ones wait behind them. It needs feature level 16.
+//
+// A message is refused for all its queues if at least Messages and at least Bytes already wait for one
+// of them. It is also refused if a full queue is its exchange's only destination.
+//
+// Result.Parts holds a Result for each message. A refused message ends the command, and the later ones
+// get its Result. If it is the first, that is the Result of the command.
+type PublishOrDefer struct {
+	Transaction     // only publishes
+	Messages, Bytes uint64
+}
+
+func (PublishOrDefer) opcode() Opcode { return OpPublishOrDefer }
+
+func (c PublishOrDefer) appendTo(b []byte) []byte {
+	return wire.AppendUint(wire.AppendUint(c.Transaction.appendTo(wire.AppendArray(b, 3)), c.Messages), c.Bytes)
+}
+
+func decodePublishOrDefer(d *Decoder) Command {
+	d.ExpectArray(3)
+	c := new(PublishOrDefer)
+	if t, ok := decodeTransaction(d).(*Transaction); ok {
+		c.Transaction = *t
+	}
+	c.Messages, c.Bytes = d.Uint(), d.Uint()
 	return c
 }

@@ -91,24 +91,23 @@ func TestFullQueuesShareMessagesBeyondThePrefetchCount(t *testing.T) {
 }
 
 func TestInterruptionsDuplicateNothingBesideAFullQueue(t *testing.T) {
-	for kind, interruptions := range map[string]int{"classic": 7, "quorum": 3} {
+	for _, kind := range []string{"classic", "quorum"} {
 		t.Run(kind, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				up, down := w.site("up"), w.site("down")
 				down.subscribe("#")
 				down.subscribeSmall("audit", "#")
 				down.federate(up, `"queue-type": "`+kind+`"`)
+				cut := func() { w.cut(false) }
+				change := func() { down.federate(up, `"queue-type": "`+kind+`", "prefetch-count": 7`) }
 				var all []string
-				for n := range interruptions + 1 {
-					if n == 2 {
-						down.restartLink("")
-					} else if n > 0 {
-						w.cut(false)
-					}
+				for n, interrupt := range []func(){cut, func() { down.restartLink("") }, cut, down.restartLeader, cut, change, cut} {
 					bodies := append(numbers(10*n, 10*n+10), "same", "same")
 					all = append(all, bodies...)
 					up.publish("fed", "", bodies...)
 					down.expect(bodies...)
+					interrupt()
+					down.awaitLinks(`queue \"audit\" is full`)
 				}
 				down.expectInOrder("audit", all...)
 				down.awaitLinks(`"pending":0`)
@@ -116,6 +115,32 @@ func TestInterruptionsDuplicateNothingBesideAFullQueue(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A redelivery need not repeat an earlier message with the same contents, which the upstream may
+// have dropped.
+func TestIdenticalRedeliveryPassesAFullQueue(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const queue = "federation: fed -> down"
+		up, down := w.site("up"), w.site("down")
+		down.subscribe("#")
+		down.subscribeSmall("audit", "#")
+		down.federate(up)
+		first := append(numbers(0, 5), "tick")
+		up.publish("fed", "", first...)
+		down.expect(first...)
+		w.cut(true)
+		advance(time.Second)
+		up.ch.Call(&amqp091.QueuePurge{Queue: queue})
+		up.publish("fed", "", "tick")
+		inFlight := up.channel()
+		inFlight.Consume(queue, "")
+		inFlight.ExpectBodies("tick")
+		inFlight.Close()
+		w.cut(false)
+		down.expect("tick")
+		down.expectInOrder("audit", append(first, "tick")...)
+	})
 }
 
 func TestFullQueueLosesNothingAtTheUpstreamsDeliveryLimit(t *testing.T) {
@@ -137,29 +162,26 @@ func TestFullQueueLosesNothingAtTheUpstreamsDeliveryLimit(t *testing.T) {
 
 func TestMessagesForAFullQueueAreBounded(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		up, down := w.site("up"), w.site("down", func(c *server.Config) { c.Memory.InFlight = 1 << 20 })
+		down := w.site("down")
+		up := down.withVhost("other")
 		down.subscribe("#")
 		down.subscribeSmall("audit", "#")
-		down.federate(up, `"prefetch-count": 20`)
-		bodies := numbers(0, 80)
-		for i := range bodies {
-			bodies[i] += strings.Repeat("x", 64<<10)
+		down.federate(up, `"prefetch-count": 2`)
+		bodies := append(numbers(0, 10), "last")
+		for i := 5; i < 10; i++ {
+			bodies[i] += strings.Repeat("x", 4<<20)
 		}
 		up.publish("fed", "", bodies...)
-		advance(5 * time.Second)
-		passed := len(down.ch.Drain("out"))
-		if pending := down.link().Pending; passed < 25 || pending > 60 {
-			t.Errorf("%d messages have passed, and %d are unacknowledged", passed, pending)
-		}
-		down.awaitLinks("all other queues wait too")
+		down.awaitLinks(`refuses messages, because queue \"audit\" is full`)
+		down.expect(bodies[:5+4]...)
 		down.expectInOrder("audit", bodies...)
-		down.expect(bodies[passed:]...)
+		down.expect(bodies[5+4:]...)
 	})
 }
 
-func TestFullQueueIsNamedBelowFeatureLevel15(t *testing.T) {
+func TestFullQueueIsNamedBelowFeatureLevel16(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		down := w.site("down", func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(14)) })
+		down := w.site("down", func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(15)) })
 		up := down.withVhost("other")
 		down.subscribe("#")
 		down.subscribeSmall("audit", "#")

@@ -17,11 +17,10 @@ func TestFullQueueOfAnExchangeStopsOthersOnlyAtThePrefetchCount(t *testing.T) {
 		r.define(`"src-queue":"in","dest-exchange":"amq.fanout","src-prefetch-count":20,"reconnect-delay":0.1`)
 		advance(time.Second)
 		expectQueue(t, r.to, "out", numbers(0, 25))
-		r.home.awaitStatus(status{State: "running", Flow: "flow", Reason: `queue "audit" is full, and all other`, Forwarded: 5})
+		r.home.awaitStatus(status{State: "running", Flow: "flow", Reason: `because queue "audit" is full`, Forwarded: 25})
 		r.home.Await("the problem", func() bool { return strings.Contains(r.home.api.Do("GET", "/v1/problems", "").Body, "audit") })
 		r.home.api.Expect("DELETE", "/api/shovels/vhost/%2F/s/restart", "", 204, "")
 		r.home.awaitStatus(status{State: "running", Flow: "flow"})
-		r.home.cutLinks()
 		r.to.Qos(1, false)
 		r.to.Consume("audit", "")
 		for _, body := range numbers(0, 60) {

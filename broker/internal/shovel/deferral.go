@@ -1,0 +1,55 @@
+package shovel
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// linkDeferredBytes is how much may wait for a full queue of a federated exchange, if that is more than
+// the link's prefetch count of messages.
+const linkDeferredBytes = 16 << 20
+
+// deferral lets the other queues of a local exchange go on beside a full one: see fsm.PublishOrDefer.
+type deferral struct {
+	machine         *fsm.Machine
+	messages, bytes uint64 // the limits of that command
+}
+
+// publishOrDefer confirms the messages up to the first one that is refused.
+func (d *localDestination) publishOrDefer(ctx context.Context, batch []*message, list []broker.Publication) error {
+	d.exchange.Store(&list[0].Exchange)
+	r, err := d.channel.PublishOrDefer(ctx, list, d.deferral.messages, d.deferral.bytes)
+	if half := len(batch) / 2; half > 0 && hasCode(err, fsm.PreconditionFailed) { // too many copies
+		return d.publishOrDefer(ctx, batch[:half], list[:half])
+	} else if err != nil {
+		return err
+	}
+	for i, part := range r.Parts {
+		if part.Code != fsm.OK {
+			return &broker.Error{Code: part.Code, Message: part.Message}
+		}
+		batch[i].confirmed = true
+	}
+	return nil
+}
+
+// deferred names the full queue for which the most messages wait, or returns "". Safe for concurrent use.
+func (d *localDestination) deferred() string {
+	exchange := d.exchange.Load()
+	if exchange == nil {
+		return ""
+	}
+	switch w := d.deferral.machine.Deferred(d.vhost(), *exchange); w.Queues {
+	case 0:
+		return ""
+	case 1:
+		return queueIsFull(w.Longest) + ", so its messages are deferred"
+	default:
+		return fmt.Sprintf("%s (and %d more), so their messages are deferred", queueIsFull(w.Longest), w.Queues-1)
+	}
+}
+
+func queueIsFull(name string) string { return fmt.Sprintf("queue %q is full", name) }

@@ -1,0 +1,184 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/table"
+)
+
+// A PublishOrDefer stores the copies for a full queue, the target, in a deferral queue. That is a delay
+// queue whose messages are due once the target has capacity for them, and are not routed again. It
+// exists while it has messages, and is deleted with its target. Its arguments name the exchange of
+// its first message and the target.
+
+// LevelDeferral is the level from which a PublishOrDefer can be proposed.
+const LevelDeferral = 16
+
+// deferralTargetArgument is the second argument of a deferral queue, which names its target.
+const deferralTargetArgument = "queue"
+
+// deferralIndex lists a vhost's deferral queues by the name of their exchange. The zero value is empty.
+type deferralIndex struct {
+	byExchange map[string]map[*queue]bool
+	count      int
+}
+
+// deferralNames returns the arguments of a delay queue. target is "" unless it is a deferral queue.
+func (q *queue) deferralNames() (exchange, target string) {
+	var two [2]table.Field
+	if fields, _ := table.Parse(q.arguments, two[:0]); len(fields) == 2 && fields[1].Name == deferralTargetArgument {
+		return string(fields[0].Value), string(fields[1].Value)
+	}
+	return "", ""
+}
+
+func (x *deferralIndex) add(q, target *queue) {
+	if target == nil || target.deferral != nil { // only in a forged backup, which checkDerived then refuses
+		return
+	}
+	exchange, _ := q.deferralNames()
+	if x.byExchange == nil {
+		x.byExchange = map[string]map[*queue]bool{}
+	}
+	if x.byExchange[exchange] == nil {
+		x.byExchange[exchange] = map[*queue]bool{}
+	}
+	x.byExchange[exchange][q] = true
+	x.count++
+	q.target, target.deferral = target, q
+}
+
+func (x *deferralIndex) remove(q *queue) {
+	exchange, _ := q.deferralNames()
+	if delete(x.byExchange[exchange], q); len(x.byExchange[exchange]) == 0 {
+		delete(x.byExchange, exchange)
+	}
+	x.count--
+	q.target.deferral = nil
+}
+
+func (s *state) applyPublishOrDefer(c *PublishOrDefer) Result {
+	defer s.dropTransactionUploads(&c.Transaction)
+	s.entry.deferring = true
+	defer func() { s.entry.deferring = false }()
+	parts, shared := make([]Result, len(c.Operations)), map[*exchange]bool{}
+	for i, o := range c.Operations {
+		if i > 0 && parts[i-1].Code != OK {
+			parts[i] = parts[i-1]
+		} else if p, ok := o.(*Publish); !ok {
+			parts[i] = refuse(CommandInvalid, "only publishes can be deferred")
+		} else if full := s.findRefusingQueue(c, p, shared); full != nil {
+			parts[i] = refuse(QueueFull, "queue '%s' in vhost '%s' is full", full.name, full.vhost.name)
+		} else {
+			parts[i] = s.applyPublish(p)
+		}
+		if parts[0].Code != OK {
+			return parts[0]
+		}
+	}
+	return Result{Parts: parts}
+}
+
+// findRefusingQueue returns a destination of p for which no copy may be deferred, or nil. shared caches
+// leadsBeyond for the command.
+func (s *state) findRefusingQueue(c *PublishOrDefer, p *Publish, shared map[*exchange]bool) (full *queue) {
+	v := s.vhosts[p.Vhost]
+	if v == nil || len(s.refusing)+v.deferrals.count == 0 || !s.hasBody(p) {
+		return nil
+	}
+	e := v.exchanges[p.Exchange]
+	for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
+		if d := q.deferral; d != nil && d.messages.Len() >= c.Messages && d.messages.StoredBytes() >= c.Bytes {
+			full = older(full, q)
+		} else if !q.hasCapacity(1, s.bodyBytes(p)) {
+			if _, known := shared[e]; !known {
+				shared[e] = e.leadsBeyond(q)
+			}
+			if !shared[e] {
+				return q
+			}
+		}
+	}
+	return full
+}
+
+// leadsBeyond reports whether e can route a message elsewhere than to q.
+func (e *exchange) leadsBeyond(q *queue) bool {
+	return e.name == "" || e.alternate != "" || slices.ContainsFunc(e.from, func(b *binding) bool { return b.queue != q })
+}
+
+// deferCopies defers p for those of the queues that are full or already have deferred copies, which
+// keeps their order. It filters queues in place, and returns the others.
+func (s *state) deferCopies(queues []*queue, p *Publish, body []byte) []*queue {
+	var targets []*queue
+	queues = slices.DeleteFunc(queues, func(q *queue) bool {
+		waits := q.deferral != nil || !q.hasCapacity(1, uint64(len(body)))
+		if waits {
+			targets = append(targets, q)
+		}
+		return waits
+	})
+	slices.SortFunc(targets, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
+	for _, q := range targets {
+		if q.deferral == nil {
+			arguments := table.AppendText(table.AppendText(nil, delayOwnerArgument, p.Exchange), deferralTargetArgument, q.name)
+			s.insertQueue(&queue{number: s.nextNumber(), vhost: q.vhost, durable: true, unusedSince: s.clock,
+				arguments: arguments})
+		}
+		s.appendDelayed(q.deferral, p, body, 0)
+		s.counters.delayed++
+		s.touch(q.deferral)
+	}
+	return queues
+}
+
+// releaseDeferred moves a message of the deferral queue q to its target. The leader has found
+// capacity for it. If a publisher has taken that since, the target exceeds its limit, because a
+// refusal would let the next message overtake this one.
+func (s *state) releaseDeferred(q *queue, c *Release) Result {
+	p := &c.Message
+	s.entry.capacityChecked = true
+	fresh, _ := s.filterDuplicates([]*queue{q.target}, p.Properties, s.bodyBytes(p))
+	if len(fresh) > 0 {
+		s.enqueueRouted(q.target, p)
+	}
+	s.entry.capacityChecked = false
+	s.counters.released++
+	if s.removeDelayed(q, c.Sequence); q.messages.Len() == 0 {
+		s.deleteQueue(q)
+	}
+	return Result{Messages: 1, Routed: 1}
+}
+
+// waitsForTarget reports whether q is a deferral queue whose first message does not fit its target.
+func (q *queue) waitsForTarget() bool {
+	if q.target == nil {
+		return false
+	}
+	first, ok := q.messages.Next(0)
+	return ok && (!q.target.hasCapacity(1, 0) || !q.target.hasCapacity(1, uint64(q.messages.BodySize(first))))
+}
+
+// Deferred describes the full queues for which messages of an exchange wait: see PublishOrDefer.
+type Deferred struct {
+	Queues   int
+	Longest  string // the one for which the most wait
+	Messages uint64 // that wait for Longest
+}
+
+// Deferred examines an exchange of the given vhost, in time proportional to the number of such queues.
+func (m *Machine) Deferred(number uint64, exchange string) Deferred {
+	return readVhost(m, number, func(v *vhost) (d Deferred) {
+		for q := range v.deferrals.byExchange[exchange] {
+			if !q.waitsForTarget() {
+				continue
+			}
+			d.Queues++
+			if n := q.messages.Len(); n > d.Messages || n == d.Messages && q.target.name < d.Longest {
+				d.Longest, d.Messages = q.target.name, n
+			}
+		}
+		return d
+	})
+}
