@@ -101,6 +101,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	if level >= fsm.LevelFederation {
 		n.inEachVhost(t, func(s *session) { checkFederation(n.Machine(), s) })
 	}
+	if level >= fsm.LevelDeferral {
+		n.inEachVhost(t, checkDeferred)
+	}
 	n.inEachWithStreams(t, level, func(s *session) { checkStreams(n.Machine(), s) })
 	if level >= levelStreamPolicies {
 		n.inEachVhost(t, checkStreamPolicy)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -94,6 +95,8 @@ func generate(t *testing.T, binary string, v variant) []byte {
 		await(t, "an audit entry", func() bool { return takeCheckpoint(late, "").Index > idle.Index })
 		r.Checkpoints = append(r.Checkpoints, takeCheckpoint(late, "audit"))
 	}
+	// A node remembers the hashes of only its last 1,024 entries.
+	r.Checkpoints = slices.DeleteFunc(r.Checkpoints, func(c checkpoint) bool { return c.Index+1000 < idle.Index })
 	status, err := late.conn.ClusterStatus(late.ctx)
 	check(t, err)
 	w.kill()

@@ -49,6 +49,7 @@ var scenario = []struct {
 	{"imported definitions", writeImported},
 	{"ties of shovels", writeShovelTies},
 	{"federation", writeFederation},
+	{"deferred messages", writeDeferred},
 	{"streams", writeStreams},
 	{"policy for queues that matches a stream", writeStreamPolicy},
 	{"many policies and a large pattern", writeLargePolicies},
