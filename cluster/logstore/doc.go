@@ -49,16 +49,17 @@
 // The mark gives the same proof from outside the segments, which also exposes a truncated or
 // missing segment. It is synced before a new segment receives its first entry, when a range is
 // deleted, on Close, and in the background at most once per MarkDelay, including after the log
-// goes idle. Appends do not wait for the background update.
+// goes idle. In between, it is written without a sync within 10 ms of each append. Appends do not
+// wait for the background updates.
 //
 // Open discards an invalid group, and everything after it, only if neither the mark nor a later
 // group shows that it was synced. Other inconsistencies produce a *DamageError, unless the snapshot
 // covers the affected entries (see Store.Dropped). Open then rewrites and syncs the mark and all
 // data after it, because a failed fsync can leave readable bytes that never reached the disk.
 //
-// Two losses go undetected, both limited to entries acknowledged within MarkDelay before a crash:
-// truncation of the last segment, and corruption of the groups that shared the final fsync. Both
-// look like a torn write.
+// Two losses go undetected, both limited to entries acknowledged within MarkDelay before a power
+// failure, or within 10 ms before the process was killed: truncation of the last segment, and
+// corruption of the groups that shared the final fsync. Both look like a torn write.
 //
 // # Concurrency
 //

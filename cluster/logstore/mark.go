@@ -19,6 +19,8 @@ const (
 	// markStride is the distance between the mark's two copies. It puts them in different disk
 	// blocks, so that a torn write corrupts at most one.
 	markStride = 4096
+	// unsyncedMarkPause is the least time between two writes of the mark that are not synced.
+	unsyncedMarkPause = 10 * time.Millisecond
 )
 
 // mark records, outside the segments, what the log must contain. Recovery uses it to detect missing
@@ -31,6 +33,9 @@ type mark struct {
 	tail     uint64 // generation of the last segment
 	tailEnd  uint64 // number of synced bytes in the last segment
 }
+
+// offset returns the position of the copy to which m is written first.
+func (m mark) offset() int64 { return int64(m.seq%2) * markStride }
 
 func (m mark) encode() []byte {
 	b := append(make([]byte, 0, markSize), markMagic...)
@@ -90,7 +95,7 @@ func openMark(fs vfs.FS, dir string, haveSegments bool) (vfs.File, mark, error) 
 // added or removed. The caller holds markMu.
 func (s *Store) writeMark(m mark) error {
 	m.seq = s.mark.seq + 1
-	off, b := int64(m.seq%2)*markStride, m.encode()
+	off, b := m.offset(), m.encode()
 	if _, err := s.markFile.WriteAt(b, off); err != nil {
 		return err
 	}
@@ -104,7 +109,7 @@ func (s *Store) writeMark(m mark) error {
 	return nil
 }
 
-// markLoop updates the mark at most once per MarkDelay. It exits when stop is closed or an update
+// markLoop syncs the mark at most once per MarkDelay. It exits when stop is closed or an update
 // fails.
 func (s *Store) markLoop() {
 	defer close(s.stopped)
@@ -117,10 +122,8 @@ func (s *Store) markLoop() {
 		case <-s.dirty:
 		}
 		timer.Reset(s.opt.MarkDelay)
-		select {
-		case <-s.stop:
+		if !s.writeUnsyncedMarks(timer.C) {
 			return
-		case <-timer.C:
 		}
 		if !s.markMu.TryLock() { // another write of the mark file may be hung; retry later
 			select {
@@ -137,6 +140,61 @@ func (s *Store) markLoop() {
 	}
 }
 
+// writeUnsyncedMarks keeps the mark current in the page cache, which outlives a killed process. It
+// returns true at the given time, and false if the store is closed or has failed.
+func (s *Store) writeUnsyncedMarks(until <-chan time.Time) bool {
+	var pause <-chan time.Time
+	for outdated := true; ; {
+		if outdated && pause == nil {
+			if s.writeUnsyncedMark() != nil {
+				return false
+			}
+			outdated, pause = false, time.After(unsyncedMarkPause)
+		}
+		dirty := s.dirty
+		if outdated {
+			dirty = nil // so that appends do not wake this goroutine
+		}
+		select {
+		case <-s.stop:
+			return false
+		case <-until:
+			return true
+		case <-dirty:
+			outdated = true
+		case <-pause:
+			pause = nil
+		}
+	}
+}
+
+// writeUnsyncedMark writes the copy that the next writeMark replaces. The other copy is synced, so a
+// power failure leaves what an interrupted writeMark would.
+func (s *Store) writeUnsyncedMark() error {
+	if !s.markMu.TryLock() { // another write of the mark file is in progress
+		return nil
+	}
+	defer s.markMu.Unlock()
+	m, err := s.currentMark()
+	if err != nil || m == s.mark {
+		return err
+	}
+	m.seq++
+	if _, err := s.markFile.WriteAt(m.encode(), m.offset()); err != nil {
+		return s.fail(err)
+	}
+	return nil
+}
+
+// currentMark returns a mark that covers all synced entries. The caller holds markMu.
+func (s *Store) currentMark() (mark, error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	m := s.mark
+	m.complete, m.tailEnd = s.complete, uint64(s.synced)
+	return m, s.err
+}
+
 // syncMark durably updates the mark file to cover all synced entries.
 func (s *Store) syncMark() error {
 	s.markMu.Lock()
@@ -146,12 +204,7 @@ func (s *Store) syncMark() error {
 
 // syncMarkLocked is syncMark for a caller that holds markMu.
 func (s *Store) syncMarkLocked() error {
-	s.mu.RLock()
-	err := s.err
-	m := s.mark
-	m.complete = s.complete
-	m.tailEnd = uint64(s.synced)
-	s.mu.RUnlock()
+	m, err := s.currentMark()
 	if err != nil || m == s.mark {
 		return err
 	}

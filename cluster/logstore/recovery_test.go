@@ -185,6 +185,26 @@ func TestRule17StaleGroupHeadersAreIgnored(t *testing.T) {
 	}
 }
 
+// A process can end before the mark is synced. Corruption of its last write is no torn tail.
+func TestCorruptLastWriteOfAKilledProcessIsReported(t *testing.T) {
+	for last := uint64(2); last <= 4; last++ {
+		synctest.Test(t, func(t *testing.T) {
+			opt := smallOptions(vfs.NewMem())
+			opt.MarkDelay, opt.SnapshotIndex = time.Second, 0
+			s := open(t, opt)
+			for index := range last {
+				store(t, s, entries(index+1, index+1, 50))
+				<-time.After(time.Millisecond)
+			}
+			<-time.After(10 * time.Millisecond)
+			overwrite(t, opt.FS, 1, s.segments[0].end-10, []byte("junk"))
+			if d := wantCorruption(t, opt); d.Index != last {
+				t.Errorf("want corruption of entry %d, got %v", last, d)
+			}
+		})
+	}
+}
+
 // TestRule17IdleMarker checks that the mark file covers all entries once MarkDelay has passed, so
 // that corruption of the last append is detected.
 func TestRule17IdleMarker(t *testing.T) {
