@@ -179,8 +179,7 @@ func classifyReadError(name string, err error) error {
 func (e *DamageError) Unwrap() error { return e.Err }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("raft log is corrupt: %s at byte %d, entry %d: %s; quarantine this node and let it fetch the state from its peers",
-		e.File, e.Offset, e.Index, e.Reason)
+	return fmt.Sprintf("raft log is corrupt: %s at byte %d, entry %d: %s", e.File, e.Offset, e.Index, e.Reason)
 }
 
 // scan indexes the segment's valid groups up to the offset limit and returns the offset at which it

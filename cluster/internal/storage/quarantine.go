@@ -64,8 +64,9 @@ func (s *Stores) clearUnusedClusterID() error {
 // in the identity count too.
 func (s *Stores) checkRecoverable(corruption error) error {
 	if s.opt.Standalone && len(s.opt.Identity.Get().Peers) == 0 {
-		return fmt.Errorf("%w; this node runs alone, so no peer has the lost entries: restore the data directory from a backup, "+
-			"unless 'warren recover --dry-run' finds only a flipped bit, which it can correct", corruption)
+		return fmt.Errorf("%w; this node runs alone, so no peer has the lost entries: check with 'warren recover --dry-run "+
+			"--data-dir %s' whether the cause is a flipped bit that can be corrected, or restore the data directory from a backup",
+			corruption, s.opt.DataDir)
 	}
 	return nil
 }

@@ -49,9 +49,9 @@ func (c *recoverCommand) Run(ctx context.Context, std Streams) (err error) {
 	// Without its log, a node cannot tell whether others have joined it.
 	alone := len(s.Members) == 1 && s.Members[0].Server == s.Server && s.LogError == nil && s.Quarantined == "" &&
 		s.SupersededBy == "" && !s.Interrupted
-	next := ""
+	risk, next := "", ""
 	if !alone {
-		next = ", and the other nodes with empty data directories"
+		risk, next = "a recovery can lose confirmed messages, so ", ", and the other nodes with empty data directories"
 		if _, err := io.WriteString(std.Out, escape(describeRisks(s), "\n")); err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (c *recoverCommand) Run(ctx context.Context, std Streams) (err error) {
 	default:
 		err := confirm(ctx, std.In, std.Err, "Recover the cluster from "+s.NodeID+"?")
 		if errors.Is(err, errNoAnswer) {
-			return usageErrorf("nothing was changed: a recovery can lose confirmed messages, so confirm it with --yes, or use --dry-run")
+			return usageErrorf("nothing was changed: %sconfirm it with --yes, or use --dry-run", risk)
 		} else if err != nil {
 			return err
 		}
@@ -73,6 +73,11 @@ func (c *recoverCommand) Run(ctx context.Context, std Streams) (err error) {
 	id, err := s.Recover()
 	if err != nil {
 		return err
+	}
+	for _, bit := range s.FlippedBits {
+		if err := printLine(std.Out, "corrected %s", bit); err != nil {
+			return err
+		}
 	}
 	return printLine(std.Out, "recovered as cluster %s: start %s with its usual settings%s", id, s.NodeID, next)
 }
@@ -160,7 +165,7 @@ func survivorWarnings(s *server.Survivor, voter bool) (warnings []string) {
 	add(s.LogError != nil, "the log is unusable and will be moved aside, so ALL changes after index %d are lost: %v",
 		s.LastIndex, s.LogError)
 	add(len(s.FlippedBits) > 0, "the log is corrupt, and its checksums locate the cause: %s. A recovery corrects that and "+
-		"keeps the whole log. Other corruption can rarely look like a flipped bit, so prefer a node with an intact log",
+		"keeps the whole log. Other corruption can rarely look like a flipped bit, so in a cluster, prefer a node with an intact log",
 		strings.Join(s.FlippedBits, ", "))
 	add(s.Warning != "", "%s. Unless it was consumed later, other nodes cannot finish joining until you run "+
 		"'warren delete messages --corrupt' in its vhost", s.Warning)
