@@ -157,7 +157,16 @@ func (q *queue) waitsForTarget() bool {
 		return false
 	}
 	first, ok := q.messages.Next(0)
-	return ok && (!q.target.hasCapacity(1, 0) || !q.target.hasCapacity(1, uint64(q.messages.BodySize(first))))
+	return ok && !q.target.takesDeferred(1, uint64(q.messages.BodySize(first)))
+}
+
+// takesDeferred is hasCapacity, except that an empty queue takes one message of any size, which would
+// otherwise wait for ever.
+func (q *queue) takesDeferred(messages, bytes uint64) bool {
+	if ready, _ := q.ready(); ready == 0 && messages == 1 {
+		bytes = 0
+	}
+	return q.hasCapacity(messages, bytes)
 }
 
 // Deferred describes the full queues for which messages of an exchange wait: see PublishOrDefer.
@@ -171,7 +180,7 @@ type Deferred struct {
 func (m *Machine) Deferred(number uint64, exchange string) Deferred {
 	return readVhost(m, number, func(v *vhost) (d Deferred) {
 		for q := range v.deferrals.byExchange[exchange] {
-			if !q.waitsForTarget() {
+			if q.messages.Len() <= 1 && !q.waitsForTarget() {
 				continue
 			}
 			d.Queues++

@@ -109,6 +109,15 @@ func TestMissingUploadIsNotDeferred(t *testing.T) {
 	w.is("result", w.one(&PublishOrDefer{Transaction: Transaction{Operations: []Command{p}}, Messages: 10}), w.one(p))
 }
 
+func TestDeferredCopyAboveTheByteLimitEntersAnEmptyQueueAlone(t *testing.T) {
+	w := newDeferralFixture(t)
+	w.send(10, "a", "too long", "b")
+	w.is("due beside another message", len(w.due()), 0)
+	for _, want := range []string{"too long", "b"} {
+		w.is("small queue", w.refill(), want)
+	}
+}
+
 func TestDeferredCopiesCountTowardsTheVhostLimit(t *testing.T) {
 	w := newDeferralFixture(t)
 	w.limit("max-messages", 7)
@@ -133,7 +142,7 @@ func TestDeferredCopiesBelongToTheirQueue(t *testing.T) {
 	w.reload()
 	w.wantRefusal(w.one(DeleteQueue{Vhost: 1, Name: "small", IfEmpty: true}), "not empty")
 	due := w.due()
-	w.do(DeleteQueue{Vhost: 1, Name: "small"})
+	w.is("deleted messages", w.one(DeleteQueue{Vhost: 1, Name: "small"}).Messages, uint64(1))
 	w.queue("small")
 	w.do(due...)
 	w.is("new queue", w.bodies(w.number("small")), "")

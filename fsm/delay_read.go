@@ -95,7 +95,7 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int, without ma
 		}
 		if q.target != nil {
 			deferredBytes[q] += uint64(q.messages.BodySize(sequence))
-			if !q.target.hasCapacity(uint64(counts[q.number])+1, deferredBytes[q]) {
+			if !q.target.takesDeferred(uint64(counts[q.number])+1, deferredBytes[q]) {
 				full[q] = true
 				continue
 			}

@@ -208,12 +208,16 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 		return locked(v, c.Name)
 	}
 	ready := q.messages.CountReadyOutside(c.Held)
-	// Messages that are deferred, or reserved for delivery but not yet delivered, also make the queue non-empty.
-	if c.IfEmpty && (q.messages.Len() > q.messages.CountLive(c.Held) || q.deferral != nil && q.deferral.messages.Len() > 0) {
+	deferred := uint64(0)
+	if q.deferral != nil {
+		deferred = q.deferral.messages.Len()
+	}
+	// Messages that are reserved for delivery but not yet delivered also make the queue non-empty.
+	if c.IfEmpty && q.messages.Len()+deferred > q.messages.CountLive(c.Held) {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
 	s.deleteQueue(q)
-	return Result{Messages: ready}
+	return Result{Messages: ready + deferred}
 }
 
 func (s *state) applyPurge(c *Purge) Result {

@@ -92,7 +92,7 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 			lossy = append(lossy, subject+" can lose messages: "+s.lossWarning)
 		}
 		if full := shovel.Refused(&s.Status); full != "" {
-			waiting = append(waiting, subject+" waits: "+full)
+			waiting = append(waiting, subject+" is delayed: "+full)
 		}
 		if s.State != shovel.Running && strings.Contains(s.Reason, errForeign.Error()) {
 			foreign = append(foreign, subject+" is down, because its queue on the upstream belongs to another cluster")

@@ -42,14 +42,15 @@ func (d *localDestination) deferred() string {
 	if exchange == nil {
 		return ""
 	}
-	switch w := d.deferral.machine.Deferred(d.vhost(), *exchange); w.Queues {
-	case 0:
+	w := d.deferral.machine.Deferred(d.vhost(), *exchange)
+	if w.Queues == 0 {
 		return ""
-	case 1:
-		return queueIsFull(w.Longest) + ", so its messages are deferred"
-	default:
-		return fmt.Sprintf("%s (and %d more), so their messages are deferred", queueIsFull(w.Longest), w.Queues-1)
 	}
+	text := fmt.Sprintf("%s, and has %d deferred messages", queueIsFull(w.Longest), w.Messages)
+	if w.Queues > 1 {
+		text += fmt.Sprintf(" (and %d more queues)", w.Queues-1)
+	}
+	return text
 }
 
 func queueIsFull(name string) string { return fmt.Sprintf("queue %q is full", name) }

@@ -53,7 +53,7 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 		case j.status.progress.starved.Load():
 			starved.add(&s, "waits for memory", "")
 		case s.refused != "":
-			refused.add(&s, "waits: ", s.refused)
+			refused.add(&s, "is delayed: ", s.refused)
 		}
 	}
 	for _, k := range []problemKind{revoked, stopped, waiting, starved, refused} {
