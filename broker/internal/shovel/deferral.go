@@ -3,6 +3,7 @@ package shovel
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
@@ -20,7 +21,7 @@ type deferral struct {
 
 // publishOrDefer confirms the messages up to the first one that is refused.
 func (d *localDestination) publishOrDefer(ctx context.Context, batch []*message, list []broker.Publication) error {
-	d.exchange.Store(&list[0].Exchange)
+	d.exchange.Store(new(strings.Clone(list[0].Exchange))) // must not keep the bodies in memory
 	r, err := d.channel.PublishOrDefer(ctx, list, d.deferral.messages, d.deferral.bytes)
 	if half := len(batch) / 2; half > 0 && hasCode(err, fsm.PreconditionFailed) { // too many copies
 		return d.publishOrDefer(ctx, batch[:half], list[:half])
