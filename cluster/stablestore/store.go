@@ -51,8 +51,7 @@ func (e *DamageError) Error() string {
 	if e.Key != "" {
 		what = fmt.Sprintf("%q", e.Key)
 	}
-	return fmt.Sprintf("%s and its copy file: %s is corrupt or missing in both; quarantine this node and let "+
-		"it fetch the state from its peers", e.File, what)
+	return fmt.Sprintf("%s and its copy file: %s is corrupt or missing in both", e.File, what)
 }
 
 // backend is the database that stores the checksummed values. Set is durable when it returns.

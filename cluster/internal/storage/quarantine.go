@@ -65,7 +65,7 @@ func (s *Stores) clearUnusedClusterID() error {
 func (s *Stores) checkRecoverable(corruption error) error {
 	if s.opt.Standalone && len(s.opt.Identity.Get().Peers) == 0 {
 		return fmt.Errorf("%w; this node runs alone, so no peer has the lost entries: check with 'warren recover --dry-run "+
-			"--data-dir %s' whether the cause is a flipped bit that can be corrected, or restore the data directory from a backup",
+			"--data-dir %s' whether a recovery can repair it without loss, or restore the data directory from a backup",
 			corruption, s.opt.DataDir)
 	}
 	return nil
