@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -269,6 +270,16 @@ func (s *simulation) corrupt(m *machine, dir, pattern string, offset int64) {
 
 func (s *simulation) flipBitInLog(m *machine) { s.corrupt(m, "/data/log", "seg-*", 20) }
 
+func (s *simulation) flipBitInLastWrite(m *machine) {
+	const segment = "seg-0000000000000001"
+	f, err := vfs.Open(m.disk, "/data/log/"+segment)
+	s.must(err)
+	defer f.Close()
+	data, err := io.ReadAll(f)
+	s.must(err)
+	s.corrupt(m, "/data/log", segment, int64(len(bytes.TrimRight(data, "\x00"))-1))
+}
+
 // corruptLog flips two bits of a header, which no recovery can correct.
 func (s *simulation) corruptLog(m *machine) {
 	s.corrupt(m, "/data/log", "seg-*", 20)
@@ -293,6 +304,7 @@ var survivorCases = []struct {
 	{"intact", func(*simulation, *machine) {}, 6},
 	{"corrupt snapshot", (*simulation).corruptSnapshots, 6},
 	{"flipped bit", (*simulation).flipBitInLog, 6},
+	{"flipped bit in the last write", (*simulation).flipBitInLastWrite, 6},
 	{"corrupt log", (*simulation).corruptLog, 3},
 	{"quarantined", func(s *simulation, m *machine) {
 		s.corruptLog(m)

@@ -27,8 +27,8 @@
 //	group header    "WGRP" (4), checksum (4), own offset (8), synced index (8), first index (8),
 //	                length of the records (4), record count (4)
 //	record          length of data plus extensions (4), checksum (4), index (8), term (8),
-//	                append time in Unix ns or 0 (8), type (1), zeros (3), length of extensions (4),
-//	                data, extensions, zero padding to a multiple of 8
+//	                append time in Unix ns or 0 (8), type (1), payload checksum or 0 (3),
+//	                length of extensions (4), data, extensions, zero padding to a multiple of 8
 //	mark            "WARRMRK1" (8), sequence (8), synced index (8), first index (8), generations of
 //	                the first (8) and last (8) segment, synced bytes of the last segment (8),
 //	                zeros (20), checksum (4); stored twice, at offsets 0 and 4096
@@ -37,6 +37,10 @@
 // A group header's checksum starts from the seed and covers the fields after it. A record's
 // checksum starts from the seed XOR the previous record's checksum and covers all other bytes of
 // the record. Neither stale data nor bytes chosen by a client can therefore pass as an entry.
+//
+// The payload checksum is the upper 24 bits of the CRC-32 (IEEE) of the bytes after the record's
+// header, with the lowest of them set. It only verifies the correction of a flipped bit. Releases up
+// to 0.3.0 write 0 and ignore it, so it needs no feature level.
 //
 // To truncate a suffix, the store starts a new segment whose header gives an earlier end offset
 // for its predecessor.
@@ -57,9 +61,10 @@
 // covers the affected entries (see Store.Dropped). Open then rewrites and syncs the mark and all
 // data after it, because a failed fsync can leave readable bytes that never reached the disk.
 //
-// Two losses go undetected, both limited to entries acknowledged within MarkDelay before a power
-// failure, or within 10 ms before the process was killed: truncation of the last segment, and
-// corruption of the groups that shared the final fsync. Both look like a torn write.
+// Neither proof covers the groups that shared the final fsync, if that ended within MarkDelay before
+// a power failure or within 10 ms before the process was killed. Open corrects one flipped bit in
+// them. Other corruption there can leave the same bytes as a torn write, and so can a truncation of
+// the segment after the mark. Store.LastWrite reports a discarded group if its header is intact.
 //
 // # Concurrency
 //

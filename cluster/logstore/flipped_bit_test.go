@@ -1,6 +1,7 @@
 package logstore
 
 import (
+	"hash/crc32"
 	"math/rand/v2"
 	"testing"
 
@@ -17,15 +18,30 @@ func closedLog(t *testing.T) (mem *vfs.Mem, name string, bits int64) {
 	return mem, s.segments[0].file.Name(), 8 * s.segments[0].end
 }
 
+func flip(t *testing.T, fs vfs.FS, name string, bits ...int64) {
+	t.Helper()
+	for _, bit := range bits {
+		if err := vfs.FlipBit(fs, name, bit); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// bitsThatPassFor returns bits whose inversion changes a CRC-32C as that of the given bit does.
+func bitsThatPassFor(bit int64) (bits []int64) {
+	for i := range int64(32) {
+		if uint32(crc32.Castagnoli)>>i&1 == 1 {
+			bits = append(bits, bit+1+i)
+		}
+	}
+	return bits
+}
+
 // locate flips bits in a copy of a log, and returns what FlippedBit finds.
 func locate(t *testing.T, log *vfs.Mem, name string, bits ...int64) (int64, bool) {
 	opt := smallOptions(log.Clone())
 	opt.SnapshotIndex = 0
-	for _, bit := range bits {
-		if err := vfs.FlipBit(opt.FS, name, bit); err != nil {
-			t.Fatal(err)
-		}
-	}
+	flip(t, opt.FS, name, bits...)
 	return wantCorruption(t, opt).FlippedBit(opt.FS)
 }
 
@@ -47,5 +63,12 @@ func TestTwoFlippedBitsAreNeverTakenForAnother(t *testing.T) {
 		if got, found := locate(t, log, name, a, b); found && got != a {
 			t.Fatalf("bits %d and %d: got %d", a, b, got)
 		}
+	}
+}
+
+func TestOtherCorruptionIsNotTakenForAFlippedBit(t *testing.T) {
+	log, name, bits := closedLog(t)
+	if got, found := locate(t, log, name, bitsThatPassFor(bits-200)...); found {
+		t.Errorf("bit %d is taken to be flipped", got)
 	}
 }

@@ -42,13 +42,14 @@ func appendRecord(b []byte, l *raft.Log, seed, prev uint32) ([]byte, uint32) {
 		at = l.AppendedAt.UnixNano()
 	}
 	b = le.AppendUint64(b, uint64(at))
-	b = append(b, byte(l.Type), 0, 0, 0)
+	b = le.AppendUint32(b, 0)
 	b = le.AppendUint32(b, uint32(len(l.Extensions)))
 	b = append(b, l.Data...)
 	b = append(b, l.Extensions...)
 	for len(b)%8 != start%8 {
 		b = append(b, 0)
 	}
+	le.PutUint32(b[start+32:], uint32(l.Type)|payloadSum(b[start:])<<8)
 	sum := recordSum(b[start:], seed, prev)
 	le.PutUint32(b[start+4:], sum)
 	return b, sum
@@ -58,6 +59,12 @@ func recordSum(rec []byte, seed, prev uint32) uint32 {
 	sum := crc32.Update(prev^seed, castagnoli, rec[:4])
 	return crc32.Update(sum, castagnoli, rec[8:])
 }
+
+// payloadSum returns a checksum of 24 bits that is independent of recordSum, and never 0.
+func payloadSum(rec []byte) uint32 { return crc32.ChecksumIEEE(rec[recordHeaderSize:])>>8 | 1 }
+
+// storedPayloadSum returns 0 for a record that release 0.3.0 or an earlier one wrote.
+func storedPayloadSum(rec []byte) uint32 { return le.Uint32(rec[32:]) >> 8 }
 
 // decodeRecord decodes the record at the start of b into l, whose slices alias b. It returns the
 // record's size and checksum.

@@ -80,7 +80,8 @@ func (s *Store) recover() error {
 		}
 		return s.retireUnused(generations)
 	}
-	if err := s.load(); err != nil {
+	tailData, err := s.load()
+	if err != nil {
 		return err
 	}
 	if err := s.checkStaleMark(generations); err != nil {
@@ -90,7 +91,7 @@ func (s *Store) recover() error {
 		return err
 	}
 	s.complete = max(s.mark.complete, s.last)
-	if err := s.resync(); err != nil {
+	if err := s.resync(tailData); err != nil {
 		return err
 	}
 	s.reallocateTail()
@@ -107,15 +108,11 @@ func (s *Store) reallocateTail() {
 // resync makes the recovered entries durable by rewriting and syncing everything after the mark,
 // and the mark itself. The previous process may have died before its fsync, or the fsync may have
 // failed. In the latter case the page cache can hold bytes that never reached the disk and that
-// another fsync alone would not write.
-func (s *Store) resync() error {
+// another fsync alone would not write. data is the verified contents of the last segment.
+func (s *Store) resync(data []byte) error {
 	tail := s.segments[len(s.segments)-1]
 	if from := int64(s.mark.tailEnd); from < tail.end {
-		b := make([]byte, tail.end-from)
-		if _, err := tail.file.ReadAt(b, from); err != nil {
-			return err
-		}
-		if _, err := tail.file.WriteAt(b, from); err != nil {
+		if _, err := tail.file.WriteAt(data[from:tail.end], from); err != nil {
 			return err
 		}
 	}
@@ -160,8 +157,8 @@ func (s *Store) list() ([]uint64, error) {
 }
 
 // load follows the segment headers from the last segment back to the first, then reads the segments
-// in order, holding one in memory at a time.
-func (s *Store) load() error {
+// in order, holding one in memory at a time. It returns the contents of the last one.
+func (s *Store) load() ([]byte, error) {
 	limits := []int64{math.MaxInt64}
 	for g := s.mark.tail; ; {
 		seg, err := s.openSegment(g)
@@ -170,14 +167,14 @@ func (s *Store) load() error {
 			break
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		s.segments = append(s.segments, seg)
 		if g == s.mark.head {
 			break
 		}
 		if seg.prev == 0 || seg.prev >= g {
-			return &DamageError{File: seg.file.Name(), Reason: "the segment header has no valid predecessor"}
+			return nil, &DamageError{File: seg.file.Name(), Reason: "the segment header has no valid predecessor"}
 		}
 		limits = append(limits, int64(seg.prevEnd))
 		g = seg.prev
@@ -196,7 +193,7 @@ func (s *Store) load() error {
 			continue
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if seg.corrupt != 0 {
 			head = i
@@ -210,7 +207,7 @@ func (s *Store) load() error {
 	if s.last < s.first || s.last == 0 {
 		s.first, s.last = 0, 0
 	}
-	return nil
+	return data, nil
 }
 
 // dropIfCovered reports whether err is corruption before seg in entries that the snapshot covers,
@@ -256,6 +253,9 @@ func (s *Store) loadSegment(loaded []*segment, seg *segment, data []byte, limit 
 			return err
 		}
 		s.first, s.dropped = seg.corrupt+1, errors.Join(s.dropped, err)
+	}
+	if limit == math.MaxInt64 {
+		s.lastWrite = seg.loadLastWrite(data)
 	}
 	if len(seg.entries) > 0 {
 		if s.first == 0 {

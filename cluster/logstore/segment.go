@@ -182,14 +182,17 @@ func (e *DamageError) Error() string {
 	return fmt.Sprintf("raft log is corrupt: %s at byte %d, entry %d: %s", e.File, e.Offset, e.Index, e.Reason)
 }
 
-// scan indexes the segment's valid groups up to the offset limit and returns the offset at which it
-// stopped. For the last segment, limit is math.MaxInt64, and lostSynced reports whether a later
-// group header proves that entries past that offset had been synced.
+// scan indexes the valid groups that follow s.entries, up to the offset limit, and returns the offset
+// at which it stopped. For the last segment, limit is math.MaxInt64, and lostSynced reports whether a
+// later group header proves that entries past that offset had been synced.
 //
 // An entry below the index covered may have a corrupt payload. The last such entry is s.corrupt.
 func (s *segment) scan(data []byte, limit int64, covered uint64) (stop int64, lostSynced bool) {
 	pos, sum := int64(segmentHeaderSize), s.prevSum
 	next := s.first
+	if len(s.entries) > 0 {
+		pos, sum, next = s.end, s.lastSum(), s.next()
+	}
 	for pos < limit {
 		n, entries, first, ok := s.scanGroup(data, pos, limit, sum, next, covered)
 		if !ok {

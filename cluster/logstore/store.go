@@ -86,8 +86,9 @@ func (l chanMutex) TryLock() bool {
 // use, and reads never wait for an fsync. After a failed write or fsync, every later call returns
 // that error, because the state on disk is unknown until the log is reopened.
 type Store struct {
-	opt     Options
-	dropped error // corruption that Open found in entries covered by the snapshot
+	opt       Options
+	dropped   error // corruption that Open found in entries covered by the snapshot
+	lastWrite LastWrite
 
 	writeMu chanMutex // serializes all modifications; guards buf, nextGen and free
 	buf     []byte

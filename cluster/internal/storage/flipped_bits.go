@@ -35,10 +35,16 @@ func openCorrected(opt logstore.Options) (*logstore.Store, []FlippedBit, error) 
 			return nil, nil, err
 		}
 		bit, found := corruption.FlippedBit(files)
-		if !found || len(files.bits) == maxFlippedBits {
+		if !found {
 			return nil, nil, first
 		}
+		if len(files.bits) == maxFlippedBits {
+			return nil, nil, fmt.Errorf("%w; a recovery corrects at most %d flipped bits, and the log has more", first, maxFlippedBits)
+		}
 		files.bits = append(files.bits, FlippedBit{corruption.File, bit})
+	}
+	if last := log.LastWrite(); last.FlippedBit != 0 { // discardFS has dropped that correction
+		files.bits = append(files.bits, FlippedBit{last.File, last.FlippedBit})
 	}
 	return log, files.bits, nil
 }
@@ -54,17 +60,17 @@ func (c *correctedFS) OpenFile(name string, flag int, perm os.FileMode) (vfs.Fil
 	if err != nil {
 		return nil, err
 	}
-	return correctedFile{f, c.bits}, nil
+	return correctedFile{f, c}, nil
 }
 
 type correctedFile struct {
 	vfs.File
-	bits []FlippedBit
+	fs *correctedFS
 }
 
 func (f correctedFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off)
-	for _, b := range f.bits {
+	for _, b := range f.fs.bits {
 		if i := b.Bit/8 - off; i >= 0 && i < int64(n) && path.Clean(b.File) == path.Clean(f.Name()) {
 			p[i] ^= 1 << (b.Bit % 8)
 		}

@@ -198,6 +198,14 @@ func (s *Stores) openSegments(restored uint64) (raft.LogStore, error) {
 		s.opt.Logger.Error("dropped a corrupt prefix of the log; the snapshot covers all its entries",
 			"damage", corruption)
 	}
+	last := store.LastWrite()
+	if last.FlippedBit != 0 {
+		s.opt.Logger.Warn("corrected a flipped bit in the last write of the log", "file", last.File, "byte", last.FlippedBit/8)
+	}
+	if last.Discarded != 0 {
+		s.opt.Logger.Warn("discarded the last write of the log, which a crash interrupted or the disk corrupted",
+			"file", last.File, "index", last.Discarded)
+	}
 	s.segments = store
 	s.closers = append(s.closers, store)
 	return store, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -253,6 +254,25 @@ func TestFlippedBitsInTheLogOfAStoppedNodeAreCorrectedByARecovery(t *testing.T) 
 		f.restart()
 		f.receive(f.consume("q", 10, nil), 1, 2, 3, 4)
 		f.awaitHealthy()
+	})
+}
+
+func TestFlippedBitInTheLastWriteBeforeACrashLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log nodetest.Log
+		f := newFlipFixture(t, 1, 16<<10, log.Capture)
+		f.declare("q", nil)
+		f.publish("all", "", 1, 3, client.Message{})
+		disk := f.node.Config.Cluster.Files.(*vfs.Mem).Clone()
+		disk.Crash(nil)
+		f.node.Kill()
+		f.node.Config.Cluster.Files = disk
+		f.flipIn(f.node, "log", 3)
+		f.restart()
+		f.receive(f.consume("q", 10, nil), 1, 2, 3)
+		if log.Count("corrected a flipped bit") != 1 {
+			t.Errorf("the correction was not logged once:\n%s", &log)
+		}
 	})
 }
 
