@@ -42,7 +42,8 @@ func (s *Session) deleteCorrupt(ctx context.Context, m Move) (*Moved, error) {
 	return &step.out, nil
 }
 
-// queuesToSearch returns the queue that m names, or everything in the vhost that the user may read.
+// queuesToSearch returns the queue that m names with its deferred messages, or everything in the
+// vhost that the user may read.
 func (s *Session) queuesToSearch(ctx context.Context, m *Move) ([]fsm.StoredQueue, error) {
 	if !browse.MatchesAll(&m.Filter) {
 		return nil, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a filter cannot select corrupt messages")
@@ -59,7 +60,9 @@ func (s *Session) queuesToSearch(ctx context.Context, m *Move) ([]fsm.StoredQueu
 		return nil, err
 	}
 	q, _, err := s.findQueue(ctx, m.Queue)
-	return []fsm.StoredQueue{{Number: q.Number, Vhost: q.Vhost, Name: q.Name}}, err
+	return slices.DeleteFunc(s.machine.StoredQueues(s.Vhost.Number), func(other fsm.StoredQueue) bool {
+		return other.Number != q.Number && !(other.Deferred && other.Name == q.Name)
+	}), err
 }
 
 // searchCorrupt reads one batch of q and deletes its corrupt messages. next is 0 at the end of q.
@@ -77,7 +80,7 @@ func (m *moveStep) searchCorrupt(ctx context.Context, q fsm.StoredQueue, from ui
 	if left := m.Limit - m.out.Moved; m.Limit > 0 && uint64(len(batch.Corrupt)) > left {
 		batch.Corrupt, batch.Next = batch.Corrupt[:left], batch.Corrupt[left]
 	}
-	if m.number, m.dispatcher = q.Number, nil; !q.Delayed {
+	if m.number, m.dispatcher = q.Number, nil; !q.Delayed && !q.Deferred {
 		m.dispatcher = l.dispatcher(q.Number)
 	}
 	return batch.Next, m.removeCorrupt(ctx, batch.Corrupt)

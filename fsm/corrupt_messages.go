@@ -40,11 +40,12 @@ func keepIntact(messages []Message, annotations [][]byte, corrupt *CorruptError)
 }
 
 // StoredQueue identifies anything that stores messages: a queue or a stream, a deleted queue that
-// still has dead letters, or the delayed messages of an exchange.
+// still has dead letters, the delayed messages of an exchange, or the deferred ones of a queue.
 type StoredQueue struct {
 	Number      uint64
 	Vhost, Name string
 	Delayed     bool // Name is that of an exchange
+	Deferred    bool // Name is that of the queue for which the messages wait
 }
 
 func (q *queue) asStored() StoredQueue {
@@ -52,7 +53,10 @@ func (q *queue) asStored() StoredQueue {
 	if q.vhost == nil { // a queue that is being restored
 		return stored
 	}
-	if stored.Vhost, stored.Delayed = q.vhost.name, q.isDelayQueue(); stored.Delayed {
+	stored.Vhost = q.vhost.name
+	if q.target != nil {
+		stored.Name, stored.Deferred = q.target.name, true
+	} else if stored.Delayed = q.isDelayQueue(); stored.Delayed {
 		if e := q.delayingExchange(""); e != nil {
 			stored.Name = e.name
 		}

@@ -63,6 +63,9 @@ func (r *Reader) readKept(ctx context.Context, q fsm.QueueInfo, from, upto uint6
 		case cause == nil:
 			return Batch{Kept: kept, Next: next}, nil
 		case corrupt != nil:
+			if !r.Repairer.HasPeers() {
+				r.Repairer.Await(ctx) // logs the files, which are forgotten if the caller deletes the messages
+			}
 			return Batch{Kept: kept, Corrupt: corrupt.Sequences, Next: next}, nil
 		case tried:
 			return Batch{}, CorruptionError(q.Name, q.Vhost, cause)
