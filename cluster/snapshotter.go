@@ -24,6 +24,8 @@ const (
 	gcThreshold = 32 << 20
 	// maxBurstWait is how long a snapshot waits for a burst of messages to be consumed.
 	maxBurstWait = 30 * time.Second
+	// verifyLogTimeout limits how long a stopping node reads its log.
+	verifyLogTimeout = 2 * time.Second
 )
 
 // snapshotter decides when to take snapshots and keeps statistics about the last one. It goes by
@@ -174,6 +176,24 @@ func (s *snapshotter) fillStats(stats *Stats) {
 
 // Snapshot takes a snapshot now.
 func (n *Node) Snapshot() error { return n.snapshots.take(n.ctx) }
+
+// snapshotBeforeStop lets the only voter save what may be intact only in its memory. It takes a
+// snapshot if one is due, as after corruption of a message file, or if the log is corrupt.
+func (n *Node) snapshotBeforeStop(ctx context.Context) {
+	if len(n.Voters()) != 1 || n.raft.State() != raft.Leader || ctx.Err() != nil {
+		return
+	}
+	verifying, cancel := context.WithTimeout(ctx, verifyLogTimeout)
+	defer cancel()
+	if err := n.stores.VerifyLog(verifying, n.snapshots.lastIndex()); err != nil {
+		n.log.Error("the log is unreadable; taking a snapshot before stopping", "error", err)
+	} else if !n.snapshots.report().SnapshotDue {
+		return
+	}
+	if err := n.snapshots.take(ctx); err != nil {
+		n.log.Error("failed to take a snapshot before stopping", "error", err)
+	}
+}
 
 // maintainSnapshots runs before each check for a due snapshot. It releases the log retained for
 // followers that no longer need it, and stores a raised feature level.

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"io"
 	"os"
@@ -127,6 +128,22 @@ func (s *Stores) LogBytes() int64 {
 		return 0
 	}
 	return s.segments.Size()
+}
+
+// VerifyLog reads the entries after index from disk until ctx ends, and returns the first error. It
+// does nothing with bolt, which has no checksums.
+func (s *Stores) VerifyLog(ctx context.Context, index uint64) error {
+	if s.segments == nil {
+		return nil
+	}
+	last, err := s.segments.LastIndex()
+	s.segments.Uncache(last)
+	for ; err == nil && index < last && ctx.Err() == nil; index++ {
+		if err = s.segments.GetLog(index+1, new(raft.Log)); errors.Is(err, raft.ErrLogNotFound) {
+			err = nil // a snapshot has replaced the entry
+		}
+	}
+	return err
 }
 
 // Locate returns the position of an entry's data, which is zero with a bolt log.

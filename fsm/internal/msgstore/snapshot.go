@@ -53,11 +53,12 @@ func (s *Snapshot) Persist(w io.Writer) error {
 		return s.Stream(w)
 	}
 	updates := &queueUpdates{withQueues: s.WithQueues}
+	needed := s.Files.needsSnapshot.Swap(false) // corruption that is found from now on needs another one
 	manifest, err := s.Files.write(s, updates)
 	if err != nil {
+		s.Files.needsSnapshot.CompareAndSwap(false, needed)
 		return fmt.Errorf("write message files: %w", err)
 	}
-	s.Files.needsSnapshot.Store(false)
 	if s.Memory != nil {
 		s.releaseMemory(updates)
 		s.Files.pager.pageOut(s.Views, updates.now)

@@ -221,6 +221,57 @@ func TestFlippedBitIsRepairedFromMemory(t *testing.T) {
 	})
 }
 
+func TestFlippedBitIsRepairedFromMemoryBeforeAStop(t *testing.T) {
+	for name, corrupt := range map[string]func(*flipFixture){
+		"found in a message file": func(f *flipFixture) { f.flip(2); f.get("/api/backup") },
+		"unnoticed in the log":    func(f *flipFixture) { f.flipIn(f.node, "log", 2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFlipFixture(t, 1, 100)
+				f.declare("q", nil)
+				f.publish("all", "", 1, 3, client.Message{})
+				corrupt(f)
+				f.restart()
+				f.receive(f.consume("q", 10, nil), 1, 2, 3)
+			})
+		})
+	}
+}
+
+func TestFlippedBitIsLoggedBeforeItsMessageIsDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log nodetest.Log
+		f := newFlipFixture(t, 1, 100, withoutCache, log.Capture)
+		f.declare("q", nil)
+		f.publish("all", "", 1, 3, client.Message{})
+		file := f.flip(2)
+		f.move(corruptOf("q"), 1)
+		if log.Count("message files are corrupt", file) != 1 {
+			t.Errorf("the log does not name %s once:\n%s", file, &log)
+		}
+	})
+}
+
+func TestFlippedBitInADeferredMessageBelongsToItsQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlipFixture(t, 1, 100, withoutCache)
+		f.declare("full", map[string]any{"x-max-length": 1, "x-overflow": "reject-publish"})
+		f.declare("other", nil)
+		_, err := f.ch.DeclareQueue(f.Context(), client.Queue{Name: "source", Durable: true})
+		f.check(err)
+		f.publish("", "source", 1, 4, client.Message{})
+		f.request("PUT", "/api/parameters/shovel/%2F/s",
+			`{"value": {"src-uri": "amqp://", "src-queue": "source", "dest-uri": "amqp://", "dest-exchange": "all"}}`)
+		f.receive(f.consume("other", 10, nil), 1, 2, 3, 4)
+		f.flip(3)
+		f.receive(f.consume("full", 10, nil), 1, 2, 4)
+		f.await("/v1/problems", `deferred message 2 of queue \"full\"`)
+		f.move(corruptOf("full"), 1)
+		f.awaitHealthy()
+	})
+}
+
 func TestFlippedBitFoundInTheLogAllowsARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFlipFixture(t, 1, 16<<10, withoutCache)
