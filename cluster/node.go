@@ -223,7 +223,7 @@ func (n *Node) close(ctx context.Context) error {
 		}
 		waitForZero(ctx, &n.inFlight)
 		n.flushFeatureLevel(ctx)
-		n.snapshotBeforeStop(ctx)
+		errs = append(errs, n.snapshotBeforeStop(ctx))
 		if err := n.discovery.Leave(200 * time.Millisecond); err != nil {
 			n.log.Debug("failed to leave gossip", "error", err)
 		}

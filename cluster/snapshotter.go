@@ -178,21 +178,28 @@ func (s *snapshotter) fillStats(stats *Stats) {
 func (n *Node) Snapshot() error { return n.snapshots.take(n.ctx) }
 
 // snapshotBeforeStop lets the only voter save what may be intact only in its memory. It takes a
-// snapshot if one is due, as after corruption of a message file, or if the log is corrupt.
-func (n *Node) snapshotBeforeStop(ctx context.Context) {
+// snapshot if one is due, as after corruption of a message file, or if the log is corrupt. It returns
+// an error if the next start would need a corrupt log entry.
+func (n *Node) snapshotBeforeStop(ctx context.Context) error {
 	if len(n.Voters()) != 1 || n.raft.State() != raft.Leader || ctx.Err() != nil {
-		return
+		return nil
 	}
 	verifying, cancel := context.WithTimeout(ctx, verifyLogTimeout)
 	defer cancel()
-	if err := n.stores.VerifyLog(verifying, n.snapshots.lastIndex()); err != nil {
-		n.log.Error("the log is unreadable; taking a snapshot before stopping", "error", err)
+	corrupt, unreadable := n.stores.VerifyLog(verifying, n.snapshots.lastIndex())
+	if unreadable != nil {
+		n.log.Error("the log is unreadable; taking a snapshot before stopping", "error", unreadable)
 	} else if !n.snapshots.report().SnapshotDue {
-		return
+		return nil
 	}
 	if err := n.snapshots.take(ctx); err != nil {
 		n.log.Error("failed to take a snapshot before stopping", "error", err)
+		if corrupt {
+			return fmt.Errorf("%w, and the snapshot to replace it failed: %w; check the data directory with "+
+				"'warren recover --dry-run'", unreadable, err)
+		}
 	}
+	return nil
 }
 
 // maintainSnapshots runs before each check for a due snapshot. It releases the log retained for

@@ -130,11 +130,11 @@ func (s *Stores) LogBytes() int64 {
 	return s.segments.Size()
 }
 
-// VerifyLog reads the entries after index from disk until ctx ends, and returns the first error. It
-// does nothing with bolt, which has no checksums.
-func (s *Stores) VerifyLog(ctx context.Context, index uint64) error {
+// VerifyLog reads the entries after index from disk until ctx ends, and returns the first error and
+// whether it is corruption. It does nothing with bolt, which has no checksums.
+func (s *Stores) VerifyLog(ctx context.Context, index uint64) (corrupt bool, err error) {
 	if s.segments == nil {
-		return nil
+		return false, nil
 	}
 	last, err := s.segments.LastIndex()
 	s.segments.Uncache(last)
@@ -143,7 +143,7 @@ func (s *Stores) VerifyLog(ctx context.Context, index uint64) error {
 			err = nil // a snapshot has replaced the entry
 		}
 	}
-	return err
+	return isLogCorruption(err), err
 }
 
 // Locate returns the position of an entry's data, which is zero with a bolt log.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -237,6 +239,28 @@ func TestFlippedBitIsRepairedFromMemoryBeforeAStop(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStopFailsIfNoSnapshotReplacesACorruptLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		f := newFlipFixture(t, 1, 100, func(c *server.Config) {
+			c.Cluster.Files = vfs.Hook(c.Cluster.Files, func(op vfs.Op, name string, size int, call func(int) error) error {
+				if full.Load() && op == vfs.OpWrite && strings.Contains(name, "snapshots") {
+					return syscall.ENOSPC
+				}
+				return call(size)
+			})
+		})
+		f.declare("q", nil)
+		f.publish("all", "", 1, 3, client.Message{})
+		f.flipIn(f.node, "log", 2)
+		drop(f.conn)
+		full.Store(true)
+		if err := f.cluster.Stop(); err == nil || !strings.Contains(err.Error(), "warren recover") {
+			t.Errorf("stopping returned %v, want an error with the remedy", err)
+		}
+	})
 }
 
 func TestFlippedBitIsLoggedBeforeItsMessageIsDeleted(t *testing.T) {
