@@ -40,6 +40,7 @@ var featureLevels = []featureLevel{
 	14: {imageVersion: 16, hashVersion: 17},
 	15: {imageVersion: 17, hashVersion: 18},
 	16: {imageVersion: 18, hashVersion: 19},
+	17: {imageVersion: 19, hashVersion: 20},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
