@@ -34,6 +34,11 @@ func TestClients(t *testing.T) {
 	run("paho5_will", cluster.paho5Will)
 	run("mosquitto_versions", cluster.mosquittoVersions)
 	run("mosquitto_logins", cluster.mosquittoLogins)
+	run("mosquitto_health_check", cluster.mosquittoHealthCheck) // before a bridge retains its state in $SYS
+	run("mosquitto_bridge", cluster.mosquittoBridge)
+	run("mosquitto_line_feed_bridge", cluster.lineFeedForBridge)
+	run("mosquitto_line_feed_subscriber", cluster.lineFeedForSubscriber)
+	run("mosquitto_sequences", cluster.mosquittoSequences)
 	run("browser", cluster.browser)
 	run("paho5_leader_kill", cluster.paho5LeaderKill) // leaves two nodes
 }
@@ -76,11 +81,7 @@ func startCluster(t *testing.T) cluster {
 	}
 	c.check(c.nodes.Form(c.ctx))
 	for _, address := range c.plain { // a new cluster first has to raise its feature level
-		for tick := time.Tick(50 * time.Millisecond); ; take(c, tick) {
-			if _, err := c.mosquitto("pub", address, "-t", "ready", "-n"); err == nil {
-				break
-			}
-		}
+		c.awaitBroker(address)
 	}
 
 	c.authority, err = pki.Open(filepath.Join(dir, "tls"))

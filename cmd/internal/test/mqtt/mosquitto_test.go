@@ -63,3 +63,10 @@ func (c cluster) mosquittoLogins() {
 	refused("bad user name or password", c.plain[2], "-u", certificateUser, "-P", "wrong")
 	refused("not authorised", c.secure[2]) // without TLS
 }
+
+func (c cluster) mosquittoHealthCheck() {
+	for i, version := range []string{"mqttv31", "mqttv311", "mqttv5"} {
+		_, err := c.mosquitto("sub", c.plain[i], "-V", version, "-t", "$SYS/#", "-C", "1")
+		c.check(err)
+	}
+}
