@@ -46,8 +46,9 @@ type settings struct {
 	placements       []placement
 	backlog          int
 	connections      int
+	subscriptions    int
 	exclusive        bool
-	messages         int   // length of a stream; 0 for the measurement's default
+	messages         int   // 0 for the measurement's default
 	sizes            []int // body sizes in a stream; nil for the measurement's default
 	readers          int
 	serveFlags       []string // added to Warren's serve command
@@ -69,6 +70,9 @@ var measurements = map[string]measurement{
 	"mqtt":         {measureMQTT, 3, 3 * time.Second},
 	"mqtt-load":    {measureMQTTLoad, 3, 3 * time.Second},
 	"mqtt-clients": {measureMQTTClients, 3, 0},
+
+	"mqtt-subscribe": {measureMQTTSubscribe, 3, 0},
+	"mqtt-stalled":   {measureMQTTStalled, 1, 0},
 
 	"stream":           {measureStream, 3, 0},
 	"stream-isolation": {measureIsolation, 5, 2 * time.Second},
@@ -119,8 +123,9 @@ func run(ctx context.Context, args []string) error {
 	})
 	flags.IntVar(&s.backlog, "backlog", 200_000, "load: messages in a workload that has a backlog")
 	flags.IntVar(&s.connections, "connections", 10_000, "resume, mqtt: number of connections")
+	flags.IntVar(&s.subscriptions, "subscriptions", 15_000, "mqtt-subscribe: number of subscriptions")
 	flags.BoolVar(&s.exclusive, "exclusive", false, "resume: give each connection an exclusive queue")
-	flags.IntVar(&s.messages, "messages", 0, "streams: number of messages, instead of the measurement's own")
+	flags.IntVar(&s.messages, "messages", 0, "streams, mqtt-stalled: number of messages, instead of the measurement's own")
 	flags.Func("size", "streams: body size in bytes, instead of the measurement's own; repeatable", func(text string) error {
 		size, err := strconv.ParseUint(text, 10, 24)
 		s.sizes = append(s.sizes, int(size))
@@ -135,6 +140,8 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("-warren is required")
 	case s.rounds < 1 || s.backlog < 1 || s.connections < 1 || s.readers < 1:
 		return errors.New("-rounds, -backlog, -connections and -readers must be at least 1")
+	case s.subscriptions < 10:
+		return errors.New("-subscriptions must be at least 10")
 	case s.messages != 0 && s.messages < shortLength:
 		return fmt.Errorf("-messages must be at least %d", shortLength)
 	}

@@ -68,10 +68,17 @@ func (c *mqttClient) expect(want mqtt.Type) error {
 }
 
 func (c *mqttClient) subscribe(filter string) error {
-	c.send(&mqtt.Packet{Type: mqtt.Subscribe, ID: 1, Filters: []mqtt.Filter{{Text: filter, QoS: 1}}})
+	return c.subscribeAll(mqtt.Filter{Text: filter, QoS: 1})
+}
+
+// subscribeAll sends one SUBSCRIBE, and fails unless each filter is granted its QoS.
+func (c *mqttClient) subscribeAll(filters ...mqtt.Filter) error {
+	c.send(&mqtt.Packet{Type: mqtt.Subscribe, ID: 1, Filters: filters})
 	err := c.expect(mqtt.Suback)
-	if err == nil && c.packet.Reasons[0] != 1 {
-		err = fmt.Errorf("the subscription to %s got the code %#x, want QoS 1", filter, byte(c.packet.Reasons[0]))
+	for i, f := range filters {
+		if err == nil && byte(c.packet.Reasons[i]) != f.QoS {
+			err = fmt.Errorf("the subscription to %s got the code %#x, want QoS %d", f.Text, byte(c.packet.Reasons[i]), f.QoS)
+		}
 	}
 	return err
 }
