@@ -45,6 +45,7 @@ type node struct {
 	binary string      // "" means the binary under test
 	listen *addresses  // if set, the node listens here and advertises addr
 	tlsDir string      // value of --tls-dir, if any
+	mqtt   string      // value of --mqtt-addr, if any
 	https  *tls.Config // if set, the test's HTTP requests use TLS
 
 	cmd  *exec.Cmd
@@ -86,6 +87,9 @@ func (n *node) Start() {
 	}
 	if n.tlsDir != "" {
 		args = append(args, "--tls-dir", n.tlsDir, "--amqps-addr", a.amqps)
+	}
+	if n.mqtt != "" {
+		args = append(args, "--mqtt-addr", n.mqtt)
 	}
 	if len(n.join) > 0 {
 		args = append(args, "--join", strings.Join(n.join, ","))

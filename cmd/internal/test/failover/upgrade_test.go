@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -48,8 +49,13 @@ func startReleased(t *testing.T, flags ...string) *upgrade {
 	}
 	overlap(t)
 	c := newCluster(t, 3, append(flags, "--snapshot-log-bytes", "1MiB", "--segment-size", "1MiB")...)
-	for _, n := range c.nodes {
+	ports, err := loopback.Addresses(len(c.nodes))
+	c.check(err)
+	for i, n := range c.nodes {
 		n.binary = *released
+		if releaseHasMQTT() {
+			n.mqtt = ports[i]
+		}
 	}
 	c.Start(c.nodes...)
 	c.Ready()
@@ -180,13 +186,16 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 	u := startReleased(t)
 	leader := u.Leader()
 	followers := slices.DeleteFunc(u.running(), func(n *node) bool { return n == leader })
+	sessions := u.startMQTT(followers[0])
 	u.restartFromSnapshot(followers[0], warren) // the snapshot comes from the released binary
 	u.restart(followers[1], warren)
+	sessions.resumeOn(followers[1])
 	u.awaitLevel(uint16(*releasedLevel))
 	u.awaitStatus(warren, fmt.Sprint("feature level ", *releasedLevel))
 	u.restart(leader, warren)
 	u.awaitLevel(fsm.MaxFeatureLevel())
 	u.awaitStatus(*released, "leads in term")
+	sessions.verifyOn(leader)
 	u.expectAMQPToSurviveATransfer()
 	u.growBacklogAndCrash()
 	u.verify()
@@ -194,13 +203,16 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 
 func TestUpgradeUnderANewLeader(t *testing.T) {
 	u := startReleased(t)
+	sessions := u.startMQTT(u.nodes[0])
 	u.restart(u.nodes[0], warren)
 	u.electUpgraded()
 	u.restart(u.nodes[1], warren)
+	sessions.resumeOn(u.nodes[1])
 	u.restartFromSnapshot(u.nodes[2], *released) // the snapshot comes from the new binary
 	u.awaitLevel(uint16(*releasedLevel))
 	u.restart(u.nodes[2], warren)
 	u.awaitLevel(fsm.MaxFeatureLevel())
+	sessions.verifyOn(u.nodes[2])
 	u.expectAMQPToSurviveATransfer()
 	u.growBacklogAndCrash()
 	u.verify()
