@@ -68,6 +68,7 @@ func startMQTT(ctx context.Context, s systems.System) (cluster, error) {
 
 // measureMQTTLoad measures QoS 1 throughput from publishers to persistent subscribers.
 func measureMQTTLoad(ctx context.Context, s settings, t *table) error {
+	s.serveFlags = smallMemory
 	all, err := s.mqttSystems()
 	if err != nil {
 		return err

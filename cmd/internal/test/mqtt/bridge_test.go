@@ -64,7 +64,7 @@ func (c cluster) mosquittoBridge() {
 	from, to := c.startBridge("t", "")
 	for qos := range uint8(2) {
 		for i := range 6 {
-			m := mqtt.Message{Topic: fmt.Sprintf("t/%d/%d", qos, i), QoS: qos, Retain: i/2 == 1, Payload: []byte("1")}
+			m := mqtt.Message{Topic: fmt.Sprintf("t/qos%d/%d", qos, i), QoS: qos, Retain: i/2 == 1, Payload: []byte("1")}
 			from.publish(m)
 			to.expect(m)
 			from, to = to, from

@@ -64,7 +64,7 @@ func deliveryOf(p mqtt.Packet) delivery {
 
 func (d delivery) String() string {
 	return fmt.Sprintf("%s %q QoS %d, RETAIN %t, DUP %t, IDs %v", d.Topic, d.Payload, d.QoS, d.Retain, d.Dup,
-		slices.Sorted(slices.Values(d.subscriptions)))
+		slices.Compact(slices.Sorted(slices.Values(d.subscriptions))))
 }
 
 // side is the clients of one sequence on one broker.
@@ -74,6 +74,7 @@ type side struct {
 	reference *reference // nil for Warren
 	wills     *peer
 	clients   [sequenceClients]*connection // nil while offline
+	backlogs  [sequenceClients]backlog
 	steps     int
 }
 
@@ -91,6 +92,7 @@ func (c cluster) newSide(seed uint64, addresses ...string) *side {
 // take applies a step, and returns the broker's answer and the deliveries.
 func (b *side) take(s step) string {
 	var out strings.Builder
+	b.backlogs[s.client].noteChange(&s)
 	if b.steps++; b.reference != nil {
 		b.reference.publishWillAtTakeover(s)
 		defer b.reference.replaceOptions(s)
@@ -120,7 +122,7 @@ func (b *side) take(s step) string {
 				x.acknowledge(d.QoS, d.ID)
 			}
 		}
-		for _, d := range inComparableOrder(got) {
+		for _, d := range inComparableOrder(b.backlogs[client].withoutChangedOptions(s, client, got)) {
 			fmt.Fprintf(&out, "  to client %d: %v\n", client, d)
 		}
 	}

@@ -85,6 +85,34 @@ func (r *reference) mergeOverlapping(x *connection, s step, copies []delivery) (
 	return merged
 }
 
+// backlog tracks whether a client has changed its subscriptions while messages were waiting. Warren sends
+// those with the new options, and Mosquitto with the old ones.
+type backlog struct{ waiting, changed bool }
+
+// noteChange also keeps a new No Local from applying to waiting messages.
+func (b *backlog) noteChange(s *step) {
+	for i := 0; b.waiting && i < len(s.packet.Filters); i++ {
+		b.changed, s.packet.Filters[i].NoLocal = true, false
+	}
+}
+
+// withoutChangedOptions keeps only the topics and payloads of such a backlog.
+func (b *backlog) withoutChangedOptions(s step, client int, got []delivery) []delivery {
+	waiting := s.unacknowledged && slices.ContainsFunc(got, func(d delivery) bool { return d.QoS > 0 })
+	if s.packet.Type != mqtt.Connect || s.client != client {
+		b.waiting = b.waiting || waiting
+		return got
+	}
+	if b.changed {
+		for i, d := range got {
+			got[i] = delivery{Packet: mqtt.Packet{Message: mqtt.Message{Topic: d.Topic, Payload: d.Payload}}}
+		}
+		slices.SortFunc(got, func(a, b delivery) int { return cmp.Compare(a.String(), b.String()) })
+	}
+	*b = backlog{waiting, waiting && b.changed}
+	return got
+}
+
 // inComparableOrder removes the order between QoS levels, and that of adjacent retained messages on
 // different topics. The standard defines neither.
 func inComparableOrder(all []delivery) []delivery {
