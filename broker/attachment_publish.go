@@ -59,6 +59,9 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 				if err := s.extendForMQTT(sub); err != nil {
 					k.holder.Result(lane, op, link.Outcome{Code: fsm.QueueFull, Message: err.Error()})
 					*sub, subs = proposer.Submission{}, subs[:len(subs)-1]
+					if m.Upload != 0 {
+						subs = append(subs, proposer.NewSubmission(&fsm.DropUpload{Session: s.ID, Upload: m.Upload}, nil))
+					}
 				}
 			}
 		}

@@ -46,7 +46,9 @@ func (k *memberLink) login(lane uint64, r *link.Request) {
 	l, answer := k.leadership, new(link.Answer)
 	var id *auth.Identity
 	var err error
-	if id, answer.LoginError = l.control.authenticate(l.links.context, *r.Login); id != nil {
+	login := *r.Login
+	answer.Name = splitMQTTUser(l.machine, r.Name, &login)
+	if id, answer.LoginError = l.control.authenticate(l.links.context, login); id != nil {
 		answer.Identity, err = id.MarshalBinary()
 	}
 	k.answer(lane, r.Op, answer, err)
@@ -192,6 +194,8 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		err = s.Bind(ctx, Binding(*r.Binding))
 	case kind == link.Unbind && r.Binding != nil:
 		err = s.Unbind(ctx, Binding(*r.Binding))
+	case r.MQTT != nil && s.mqttID != "" && r.MQTT.Change != nil:
+		answer.Parts, answer.Count, err = s.changeSubscriptions(ctx, *r.MQTT.Change)
 	case r.MQTT != nil && s.mqttID != "":
 		answer.MQTT, err = s.runMQTT(ctx, r.MQTT)
 	case ch == nil:

@@ -141,7 +141,11 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if err != nil {
 		return err
 	}
-	_, d, err := ch.session.findQueue(ctx, want.Queue)
+	name := want.Queue
+	if ch.readsQoS0(&want) {
+		_, name = ch.session.machine.MQTTQueues(ch.session.Vhost.Number, name)
+	}
+	_, d, err := ch.session.findQueue(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -161,7 +165,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	}
 	c := ch.newConsumer(d, want, id)
 	_, others := d.Counts()
-	c.object = quota.Consumer(want.Arguments, others == 0)
+	c.object = quota.Consumer(want.Arguments, others == 0, !c.Unlimited)
 	if err := ch.session.admitObject(c.object); err != nil {
 		return err
 	}
@@ -206,12 +210,15 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	return nil
 }
 
+// readsQoS0 reports whether a consumer is for the second queue of an MQTT queue; see link.QoS0Tag.
+func (ch *Channel) readsQoS0(c *Consumer) bool { return c.AutoAck && ch.session.mqttID != "" }
+
 // newConsumer returns a consumer without a prefetch count or timeout.
 func (ch *Channel) newConsumer(d *dispatch.Dispatcher, want Consumer, id uint64) *consumer {
 	c := &consumer{
 		Consumer: dispatch.Consumer{Dispatcher: d, AutoAck: want.AutoAck,
 			Exclusive: want.Exclusive && !d.IsStream(), // RabbitMQ's streams ignore the flag
-			Priority:  want.Priority, RemoteAck: want.AutoAck && ch.session.attachment != nil},
+			Priority:  want.Priority, RemoteAck: want.AutoAck && ch.session.attachment != nil, Unlimited: ch.readsQoS0(&want)},
 		id:        id,
 		tag:       want.Tag,
 		channel:   ch,

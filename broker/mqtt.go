@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -25,6 +27,27 @@ func (c *Client) mqttID() string {
 	}
 	v, _ := amqp091.Table(c.Properties).Lookup(link.ClientIDProperty)
 	return string(v.Raw)
+}
+
+// splitMQTTUser returns the vhost of a name like VHOST:USER, and sets the user of its login. Both may
+// contain colons. It returns "" if the front end's split stands, because there is no colon or no user.
+func splitMQTTUser(machine *fsm.Machine, name string, login *auth.Login) string {
+	if !strings.Contains(name, ":") || strings.HasSuffix(name, ":") {
+		return ""
+	}
+	vhost, user := "/", strings.TrimPrefix(name, ":")
+	for at := range min(len(name), fsm.MaxNameBytes+1) {
+		if name[at] != ':' {
+			continue
+		}
+		if _, found := machine.Vhost(name[:at]); found {
+			vhost, user = name[:at], name[at+1:]
+		}
+	}
+	if login.Method != auth.ByCertificate {
+		login.User = user
+	}
+	return vhost
 }
 
 // runMQTT answers link.ChangeMQTT and link.SubscribeMQTT.
@@ -74,24 +97,56 @@ func (s *Session) connectMQTT(ctx context.Context, c fsm.ConnectMQTT) (*fsm.MQTT
 
 func (s *Session) subscribeMQTT(ctx context.Context, c fsm.SubscribeMQTT) error {
 	c.Owner = s.ID
-	if err := s.permitMQTTFilter(c.Subscription.Filter); err != nil {
-		return err
+	err := s.subscriptionCheck(ctx)(c)
+	if err == nil {
+		_, err = s.declare(ctx, c)
 	}
-	if s.flow.Blocked() && s.machine.SendsRetained(s.Vhost.Number, c) {
-		ctx, cancel := context.WithTimeout(ctx, retainedAlarmWait)
-		defer cancel()
-		if s.flow.Wait(ctx, s.ended) != nil {
-			return errorf(fsm.QueueFull, "QUEUE_FULL - an alarm blocks the copies of retained messages; subscribe again later")
+	return err
+}
+
+// changeSubscriptions returns Parts and Messages of the command's result, with the leader's refusals.
+func (s *Session) changeSubscriptions(ctx context.Context, c fsm.ChangeSubscriptions) ([]link.Outcome, uint64, error) {
+	c.Owner, c.Filters = s.ID, slices.Clone(c.Filters)
+	outcomes, check := make([]link.Outcome, len(c.Filters)), s.subscriptionCheck(ctx)
+	for i := 0; i < len(c.Filters) && !c.Unsubscribe; i++ {
+		f := &c.Filters[i]
+		if err := check(fsm.SubscribeMQTT{Subscription: f.Subscription, SendRetained: f.SendRetained}); err != nil {
+			e := AsError(err)
+			outcomes[i], *f = link.Outcome{Code: e.Code, Message: e.Message}, fsm.MQTTFilter{}
 		}
 	}
-	_, err := s.declare(ctx, c)
-	return err
+	r, err := s.declare(ctx, c)
+	for i := range r.Parts {
+		if outcomes[i].Code == fsm.OK {
+			outcomes[i] = link.OutcomeOf(&r.Parts[i])
+		}
+	}
+	return outcomes[:len(r.Parts)], r.Messages, err
+}
+
+// subscriptionCheck returns a function that refuses subscriptions. It waits at most once for an alarm.
+func (s *Session) subscriptionCheck(ctx context.Context) func(fsm.SubscribeMQTT) error {
+	alarmStays := sync.OnceValue(func() bool {
+		ctx, cancel := context.WithTimeout(ctx, retainedAlarmWait)
+		defer cancel()
+		return s.flow.Wait(ctx, s.ended) != nil
+	})
+	return func(c fsm.SubscribeMQTT) error {
+		err := s.permitMQTTFilter(c.Subscription.Filter)
+		if err == nil && s.flow.Blocked() && s.machine.SendsRetained(s.Vhost.Number, c) && alarmStays() {
+			return errorf(fsm.QueueFull, "QUEUE_FULL - an alarm blocks the copies of retained messages; subscribe again later")
+		}
+		return err
+	}
 }
 
 // permitMQTTSession checks that the user may resume a session, or else delete its queues.
 func (s *Session) permitMQTTSession(info *fsm.MQTTSessionInfo, resumes bool) (err error) {
 	if info.Queue != "" {
 		err = s.permitQueue(auth.Configure, info.Queue)
+	}
+	for i := 0; i < len(info.Former) && resumes && err == nil; i++ {
+		err = s.permitMQTTFilter(info.Former[i].Filter)
 	}
 	for i := 0; i < len(info.Subscriptions) && err == nil; i++ {
 		if filter := info.Subscriptions[i].Filter; resumes {
@@ -108,9 +163,10 @@ func (s *Session) permitMQTTFilter(filter string) error {
 	return firstError(s.permitQueue(auth.Configure, b.Destination), s.permitQueue(auth.Read, b.Destination), s.permitBinding(&b))
 }
 
-// mayReadTopics reports whether the user may still read the filters of an MQTT consumer. The tag of a
-// shared subscription's consumer is its filter.
+// mayReadTopics reports whether the user may still read the queue and the filters of an MQTT consumer.
+// The tag of a shared subscription's consumer is its filter.
 func (s *Session) mayReadTopics(tag string) bool {
+	tag = link.ParentTag(tag)
 	refused := func(x fsm.MQTTSubscription) bool {
 		return s.permitTopic(auth.Read, topic.Exchange, topic.BindingKey(x.Filter)) != nil
 	}
@@ -118,13 +174,15 @@ func (s *Session) mayReadTopics(tag string) bool {
 	if !topic.IsShared(tag) {
 		info, _ = s.machine.MQTTSession(s.Vhost.Number, s.mqttID)
 	}
-	return s.access().Allows(auth.Read, topic.Exchange) && !slices.ContainsFunc(info.Subscriptions, refused)
+	return s.access().Allows(auth.Read, topic.Queue(s.mqttID, tag)) && s.access().Allows(auth.Read, topic.Exchange) &&
+		!slices.ContainsFunc(info.Subscriptions, refused)
 }
 
-// permitConsuming also keeps other clients from the queue of an MQTT session.
+// permitConsuming also keeps other clients from the queues of an MQTT session.
 func (s *Session) permitConsuming(queue string) error {
 	err := s.permitQueue(auth.Read, queue)
-	if client, ok := topic.ClientOf(queue); ok && err == nil {
+	parent, _ := s.machine.MQTTQueues(s.Vhost.Number, queue)
+	if client, ok := topic.ClientOf(parent); ok && err == nil {
 		if info, _ := s.machine.MQTTSession(s.Vhost.Number, client); info.Queue != "" && info.Owner != s.ID {
 			return errorf(fsm.ResourceLocked, "RESOURCE_LOCKED - queue '%s' in vhost '%s' belongs to an MQTT session; "+
 				"peek at its messages instead", queue, s.Vhost.Name)

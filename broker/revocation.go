@@ -18,7 +18,7 @@ func (s *Session) revokeUnreadable(notify bool, deadline time.Time) bool {
 	}
 	for _, ch := range s.listChannels() {
 		for _, c := range ch.joinedConsumers() {
-			// One MQTT consumer may have a thousand filters.
+			// One MQTT consumer may have thousands of filters.
 			if !deadline.IsZero() && (s.mqttID != "" || time.Now().After(deadline)) || s.leadership.context.Err() != nil {
 				return false
 			}
@@ -79,7 +79,10 @@ func (l *leadership) checkAdopted(consumers []*consumer) {
 
 func (c *consumer) mayRead() bool {
 	s := c.channel.session
-	return s.access().Allows(auth.Read, c.Dispatcher.Queue().Name) && (s.mqttID == "" || s.mayReadTopics(c.tag))
+	if s.mqttID != "" {
+		return s.mayReadTopics(c.tag)
+	}
+	return s.access().Allows(auth.Read, c.Dispatcher.Queue().Name)
 }
 
 func (ch *Channel) joinedConsumers() (list []*consumer) {

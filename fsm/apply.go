@@ -285,9 +285,11 @@ func (s *state) dispatch(c Command) Result {
 	case *DisconnectMQTT:
 		return s.applyDisconnectMQTT(c)
 	case *SubscribeMQTT:
-		return s.applySubscribeMQTT(c)
+		return s.applyOneChange(changeOf(*c))
 	case *UnsubscribeMQTT:
-		return s.applyUnsubscribeMQTT(c)
+		return s.applyOneChange(changeOf(*c))
+	case *ChangeSubscriptions:
+		return s.applyChangeSubscriptions(c)
 	case *PublishMQTT:
 		return s.applyPublishMQTT(c)
 	case *AdvanceMQTT:

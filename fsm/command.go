@@ -93,6 +93,8 @@ type (
 	AdvanceMQTT           = command.AdvanceMQTT
 	DeleteMQTTSession     = command.DeleteMQTTSession
 	DeleteRetained        = command.DeleteRetained
+	ChangeSubscriptions   = command.ChangeSubscriptions
+	MQTTFilter            = command.MQTTFilter
 	MQTTWill              = command.MQTTWill
 	MQTTSubscription      = command.MQTTSubscription
 	DeleteCursor          = command.DeleteCursor
@@ -184,6 +186,7 @@ const (
 	OpPutCursor             = command.OpPutCursor
 	OpAdvanceCursor         = command.OpAdvanceCursor
 	OpAnnotate              = command.OpAnnotate
+	OpChangeSubscriptions   = command.OpChangeSubscriptions
 	OpConnectMQTT           = command.OpConnectMQTT
 	OpDisconnectMQTT        = command.OpDisconnectMQTT
 	OpSubscribeMQTT         = command.OpSubscribeMQTT

@@ -116,7 +116,7 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 		e.addRoute(&cost, e.state().vhostNames[EventVhost],
 			&Publish{Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}, fromPublisher)
 		cost.Refusal = Result{} // an event cannot wait, and has a single short key
-	case ConnectMQTT, SubscribeMQTT, UnsubscribeMQTT, AdvanceMQTT, DeleteMQTTSession:
+	case ConnectMQTT, SubscribeMQTT, UnsubscribeMQTT, ChangeSubscriptions, AdvanceMQTT, DeleteMQTTSession:
 		e.addMQTT(&cost, c)
 	case *Matched:
 		cost = e.Of(c.Command)

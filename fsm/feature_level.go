@@ -40,7 +40,7 @@ var featureLevels = []featureLevel{
 	14: {imageVersion: 16, hashVersion: 17},
 	15: {imageVersion: 17, hashVersion: 18},
 	16: {imageVersion: 18, hashVersion: 19},
-	17: {imageVersion: 19, hashVersion: 20},
+	17: {imageVersion: 19, hashVersion: 20, migrate: (*state).addQoS0Queues},
 }
 
 // LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
@@ -52,6 +52,10 @@ const LevelAMQP10 = 12
 
 // LevelMQTT is the level from which nodes serve MQTT.
 const LevelMQTT = 13
+
+// LevelMQTTQueues is the level from which MQTT has separate queues for QoS 0, ChangeSubscriptions and
+// large retained messages.
+const LevelMQTTQueues = 17
 
 // LevelClockOffset is the level from which the cluster clock may differ from real time: see ClockOffset.
 const LevelClockOffset = 15

@@ -62,7 +62,7 @@ func (s *state) forwardTo(q *queue, p *Publish, w *withholding) Result {
 		return s.refuseIncomplete(q.vhost, p)
 	}
 	size := s.sizeOf(p, 1)
-	if limit, _, exceeded := q.vhost.exceededBy(size); exceeded {
+	if limit, _, exceeded := q.vhost.exceededBy(q.vhost.usage.messages, size); exceeded {
 		return refuse(QueueFull, "the message would exceed the limit of vhost '%s' (%s)", q.vhost.name, limitTable[limit].name)
 	}
 	queues, _ := s.filterDuplicates(w.filter([]*queue{q}, size.Bodies), p.Properties, size.Bodies)

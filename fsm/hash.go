@@ -52,7 +52,7 @@ func (q *queue) digestWithoutMessages() uint64 {
 	if q.pendingClaims != 0 {
 		h = digest.Mix(h, q.pendingClaims)
 	}
-	return q.marks.Mix(h)
+	return q.mqtt.Mix(q.marks.Mix(h))
 }
 
 // hash returns the state hash: a hash of the global fields plus the sum of all objects' hashes.

@@ -59,6 +59,7 @@ type image struct {
 	v15 sectionV15 // and for version 15
 	v16 sectionV16
 	v17 sectionV17
+	v19 sectionV19
 }
 
 type bootImage struct {
@@ -257,6 +258,9 @@ func (v *stateView) complete() *image {
 	i.Queues = make([]queueImage, len(v.queues))
 	for n := range v.queues {
 		i.Queues[n] = v.queues[n].image()
+		if record := v.queues[n].mqtt; record != nil {
+			i.v19.Queues = append(i.v19.Queues, *record)
+		}
 		if set := v.queues[n].marks; set != nil {
 			i.v17.Marks = append(i.v17.Marks, set.Image(i.Queues[n].Number))
 		}
@@ -269,6 +273,9 @@ func (v *stateView) complete() *image {
 	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
 	i.v14.Annotations = v.annotations.Images()
 	i.v15 = sectionV15{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
+	for n := range i.v15.Sessions {
+		i.v19.Former = append(i.v19.Former, i.v15.Sessions[n].Former())
+	}
 	for n := range v.windows {
 		i.Windows = append(i.Windows, v.windows[n].image())
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/fsm/internal/marks"
+	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/pieces"
 )
@@ -21,12 +22,13 @@ type queueView struct {
 	hadConsumer, inUse, draining        bool
 	arrivals                            msgstore.Arrivals
 	marks                               *marks.Set
+	mqtt                                *mqttsession.Queue
 }
 
 func (q *queue) view() queueView {
 	return queueView{fixed: q, mark: q.mark, redeliveryMark: q.redeliveryMark, pendingClaims: q.pendingClaims,
 		unusedSince: q.unusedSince, hadConsumer: q.hadConsumer, inUse: q.inUse, draining: q.draining,
-		arrivals: q.messages.Arrivals(), marks: q.marks}
+		arrivals: q.messages.Arrivals(), marks: q.marks, mqtt: q.mqtt.Clone()}
 }
 
 func (v *queueView) image() queueImage {

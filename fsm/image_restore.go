@@ -85,6 +85,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err != nil {
 		return err
 	}
+	ofMQTT := i.v19.queues()
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]
 		if v == nil {
@@ -100,7 +101,10 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 			exclusive: q.Exclusive, autoDelete: q.AutoDelete,
 			arguments: q.Arguments, owner: Session{Term: q.OwnerTerm, Number: q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
 			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince,
-			pendingClaims: q.Awaited, draining: q.Lingers, marks: marks[q.Number], messages: *m})
+			pendingClaims: q.Awaited, draining: q.Lingers, marks: marks[q.Number], mqtt: ofMQTT[q.Number], messages: *m})
+	}
+	if err := s.pairQueues(&i.v19); err != nil {
+		return err
 	}
 	for _, b := range i.Bindings {
 		object := &binding{source: exchanges[b.Source], queue: s.queues[b.Destination],
@@ -129,7 +133,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err := s.restoreSectionV14(&i.v14); err != nil {
 		return err
 	}
-	if err := s.restoreSectionV15(&i.v15); err != nil {
+	if err := s.restoreSectionV15(&i.v15, i.v19.Former); err != nil {
 		return err
 	}
 	return s.restoreSectionV6(&i.v6, queues)

@@ -94,7 +94,10 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 	if err := code(&i.v16); err != nil || version < 17 {
 		return err
 	}
-	return code(&i.v17)
+	if err := code(&i.v17); err != nil || version < 19 {
+		return err
+	}
+	return code(&i.v19)
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -95,7 +95,9 @@ func (d *VhostDefinitions) Queues() iter.Seq[QueueInfo] {
 	return describeEach(d.queues, func(q *queue) (QueueInfo, bool) { return q.declaration(), d.includes(q) })
 }
 
-func (d *VhostDefinitions) includes(q *queue) bool { return !q.exclusive && !d.ofMQTT()[q.name] }
+func (d *VhostDefinitions) includes(q *queue) bool {
+	return !q.exclusive && !q.forQoS0 && !d.ofMQTT()[q.name]
+}
 
 // Exchanges yields the exchanges by name, without built-in ones. Only their declarations are set.
 func (d *VhostDefinitions) Exchanges() iter.Seq[ExchangeInfo] {

@@ -54,8 +54,8 @@ func (s *settings) limits(quorum bool) limits {
 }
 
 // ready returns the number and size of the messages that count towards the length limits. Messages
-// reserved for delivery do not count. Messages awaiting dead-lettering count only with
-// at-least-once dead-lettering.
+// reserved for delivery and copies of retained ones do not count. Messages awaiting dead-lettering
+// count only with at-least-once dead-lettering.
 func (q *queue) ready() (count, bytes uint64) {
 	m := &q.messages
 	claimed, claimedBytes := m.Claimed()
@@ -63,7 +63,8 @@ func (q *queue) ready() (count, bytes uint64) {
 	if q.rules.retainDeadLetters {
 		count, bytes = count+m.DyingLen(), bytes+m.DyingBytes()
 	}
-	return count, bytes
+	copies, copyBytes := q.retainedCopies()
+	return count - min(copies, count), bytes - min(copyBytes, bytes)
 }
 
 // hasCapacity reports whether the queue would accept that many more messages with that many body
@@ -108,7 +109,7 @@ func (s *state) trim(q *queue, limit int) (dropped uint64) {
 			s.entry.overfull = true
 			return dropped
 		}
-		sequence, ok := q.messages.NextToDrop(q.rules.defaultLevel)
+		sequence, ok := q.nextToDrop()
 		if !ok {
 			break
 		}

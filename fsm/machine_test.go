@@ -103,7 +103,7 @@ func checkHash(t interface {
 				bodies += q.messages.DyingBytes()
 			}
 		}
-		if bodies != v.usage.messages.Bodies {
+		if bodies != v.usage.messages.Bodies+v.usage.qos0.Bodies {
 			t.Fatalf("vhost %s has %d body bytes, but tracks %d", v.name, bodies, v.usage.messages.Bodies)
 		}
 	}

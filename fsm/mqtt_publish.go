@@ -24,13 +24,17 @@ func (s *state) applyPublishMQTT(c *PublishMQTT) Result {
 			m.Inbound = m.Inbound.With([]uint64{id}, nil)
 			r = s.checkMQTTSession(m, false)
 		}
+		whole := *p // publishing drops the upload
 		if c.Retain && r.Code == OK {
-			r = s.checkRetain(p)
+			r = s.checkRetain(&whole)
 		}
 		switch {
 		case r.Code != OK:
 		case id == 0:
 			r = s.applyPublish(p)
+			if r.Code == QueueFull && s.featureLevel >= LevelMQTTQueues && table.IsTransient(p.Properties) {
+				r.Code, r.Message = OK, "" // at QoS 0, a full queue misses the message, but it is retained
+			}
 		default: // a client repeats a refused message, so no queue may keep a copy
 			if r = s.applyTransaction(&Transaction{Operations: []Command{p}}); r.Code == OK {
 				r = r.Parts[0]
@@ -38,7 +42,7 @@ func (s *state) applyPublishMQTT(c *PublishMQTT) Result {
 			r.Message = strings.Replace(r.Message, "the transaction's messages", "the message", 1)
 		}
 		if c.Retain && !r.Duplicate && (r.Code == OK || r.Routed > 0) {
-			s.putRetained(p)
+			s.putRetained(&whole)
 		}
 		return r
 	})
@@ -74,33 +78,49 @@ func (s *state) publishWill(m *mqttsession.Session, mayWait bool) Result {
 	return r
 }
 
+// retainedGrowth assumes the least size for an upload that has not begun.
 func (s *state) retainedGrowth(p *Publish) keyed.Usage {
-	if len(p.Body) == 0 {
+	name, body := mqtt.FromKey(p.RoutingKey), uint64(len(p.Body))
+	if u := s.upload(p.Session, p.Upload); u != nil {
+		body = u.total
+	} else if p.Upload != 0 {
+		body = MaxInlineBody
+	}
+	if body == 0 {
 		return keyed.Usage{}
 	}
-	m := retained.Message{Topic: mqtt.FromKey(p.RoutingKey), Properties: p.Properties, Body: p.Body}
-	return s.retained.Growth(p.Vhost, &keyed.Row[retained.Message]{Name: m.Topic, Usage: retained.UsageOf(&m)})
+	usage := retained.UsageOf(uint64(len(name)+len(p.Properties)) + body)
+	return s.retained.Growth(p.Vhost, &keyed.Row[retained.Message]{Name: name, Usage: usage})
 }
 
+// checkRetain also sets the Body of a publish with an upload.
 func (s *state) checkRetain(p *Publish) Result {
-	switch v := s.vhosts[p.Vhost]; {
+	v := s.vhosts[p.Vhost]
+	switch {
 	case v == nil:
 		return noVhost(p.Vhost)
-	case p.Upload != 0 || !isRetainable(mqtt.FromKey(p.RoutingKey), p.Properties, p.Body):
-		return refuse(QueueFull, "a retained message needs a valid topic and at most %d bytes", MaxInlineBody)
-	default:
-		return checkMQTTGrowth(s, &s.retained.Table, v, s.retainedGrowth(p), retained.Limits)
+	case !isRetainable(mqtt.FromKey(p.RoutingKey), p.Properties):
+		return refuse(QueueFull, "a retained message needs a valid topic")
+	case s.featureLevel < LevelMQTTQueues && (p.Upload != 0 || len(p.Body) > MaxInlineBody):
+		return refuse(QueueFull, "a retained message has at most %d bytes until every node is upgraded", MaxInlineBody)
+	case !s.hasBody(p):
+		return s.refuseIncomplete(v, p)
 	}
+	p.Body = s.bodyOf(p)
+	return checkMQTTGrowth(s, &s.retained.Table, v, s.retainedGrowth(p), retained.Limits)
 }
 
-func isRetainable(topic string, properties, body []byte) bool {
-	return mqtt.Valid(topic) && len(properties) <= maxPropertyBytes && len(body) <= MaxInlineBody
+func isRetainable(topic string, properties []byte) bool {
+	return mqtt.Valid(topic) && len(properties) <= maxPropertyBytes
 }
 
 // putRetained replaces a topic's retained message, or deletes it if the body is empty.
 func (s *state) putRetained(p *Publish) {
 	m := retained.Message{Vhost: p.Vhost, Topic: strings.Clone(mqtt.FromKey(p.RoutingKey)),
-		Properties: bytes.Clone(p.Properties), Body: bytes.Clone(p.Body), Stored: max(s.clock, 1)}
+		Properties: bytes.Clone(p.Properties), Body: p.Body, Stored: max(s.clock, 1)}
+	if p.Upload == 0 { // the body is a part of the log entry
+		m.Body = bytes.Clone(p.Body)
+	}
 	if len(m.Body) == 0 {
 		s.retained.Delete(m.Vhost, m.Topic)
 		return
@@ -123,40 +143,92 @@ func (s *state) applyDeleteRetained(c *DeleteRetained) Result {
 	return Result{}
 }
 
-// retainedFor returns the messages that c sends, their sizes in a queue, and how many were compared.
-func (s *state) retainedFor(vhost uint64, c *SubscribeMQTT) (list []*retained.Message, size msgstore.Sizes, compared int) {
-	if filter := c.Subscription.Filter; c.SendRetained && !mqtt.IsShared(filter) {
-		list, compared = s.retained.Match(vhost, filter, s.clock)
-	}
-	for _, m := range list {
-		size.Count, size.Bodies, size.Stored = size.Count+1, size.Bodies+uint64(len(m.Body)), size.Stored+retained.Size(m)+copyOverhead
-	}
-	return list, size, compared
+// maxRetainedBacklog is the size of a queue's copies of retained messages from which it takes no more.
+const maxRetainedBacklog = 128 << 20
+
+// retainedMatches holds the retained messages that a subscription sends.
+type retainedMatches struct {
+	list     []*retained.Message
+	size     msgstore.Sizes // of their copies
+	compared int
 }
 
-// enqueueRetained appends all the messages that c sends to the session's queue, or none.
-func (s *state) enqueueRetained(session *mqttsession.Session, c *SubscribeMQTT) Result {
-	list, size, _ := s.retainedFor(session.Vhost, c)
-	if len(list) == 0 {
+func (m *retainedMatches) work() int {
+	return len(m.list) + int(m.size.Stored/bytesPerCopy) + m.compared/topicsPerCopy
+}
+
+func addCopy(size *msgstore.Sizes, m *retained.Message) {
+	size.Count, size.Bodies, size.Stored = size.Count+1, size.Bodies+uint64(len(m.Body)), size.Stored+retained.Size(m)+copyOverhead
+}
+
+func (s *state) retainedFor(vhost uint64, f *MQTTFilter) (matches retainedMatches) {
+	if filter := f.Subscription.Filter; f.SendRetained && !mqtt.IsShared(filter) {
+		matches.list, matches.compared = s.retained.Match(vhost, filter, s.clock)
+	}
+	for _, m := range matches.list {
+		addCopy(&matches.size, m)
+	}
+	return matches
+}
+
+// enqueueRetained appends all the matches of a subscription to its session's queues, or none.
+func (s *state) enqueueRetained(parent *queue, x MQTTSubscription, matches *retainedMatches) Result {
+	if len(matches.list) == 0 {
 		return Result{}
 	}
-	q := s.queues[session.Queue]
-	if !q.vhost.hasCapacity(size) || !q.hasCapacity(size.Count, size.Bodies) {
-		return refuse(QueueFull, "%d retained messages would exceed a limit of queue '%s' or its vhost", len(list), q.name)
+	var sizes [2]msgstore.Sizes
+	queues := []*queue{parent.qos0, parent}
+	indexOf := func(m *retained.Message) int {
+		if parent.qos0 != nil && (x.QoS == 0 || table.IsTransient(m.Properties)) {
+			return 0
+		}
+		return 1
 	}
-	exchange := mqtt.RetainedExchange(c.Subscription.QoS, c.Subscription.ID)
+	for _, m := range matches.list {
+		addCopy(&sizes[indexOf(m)], m)
+	}
+	for i, q := range queues {
+		if r := q.checkRetainedCopies(sizes[i]); r.Code != OK {
+			return r
+		}
+	}
+	for i, q := range queues {
+		if sizes[i].Count > 0 && q.mqtt != nil {
+			q.expectRetained(sizes[i])
+		}
+	}
+	exchange := mqtt.RetainedExchange(x.QoS, x.ID)
 	s.entry.capacityChecked = true
-	for _, m := range list {
+	for _, m := range matches.list {
 		content := s.newContent(len(m.Body))
 		*content = msgstore.Content{Exchange: exchange, RoutingKey: mqtt.Key(m.Topic), Properties: m.Properties, Body: m.Body,
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(m.Properties)}
 		s.entry.bodies.Complete(content)
 		s.entry.position++
-		s.enqueueUntil([]*queue{q}, content, m.Expires)
+		s.enqueueUntil(queues[indexOf(m):][:1], content, m.Expires)
 	}
 	s.entry.capacityChecked = false
-	s.counters.routed += size.Count
-	return Result{Messages: size.Count}
+	s.counters.routed += matches.size.Count
+	return Result{Messages: matches.size.Count}
+}
+
+// checkRetainedCopies refuses copies that do not fit into q, which may be nil if there are none.
+func (q *queue) checkRetainedCopies(size msgstore.Sizes) Result {
+	if size.Count == 0 {
+		return Result{}
+	}
+	held := q.vhost.usage.messages
+	if q.forQoS0 { // stalled clients may have reached the limits, so twice as much is allowed
+		held = q.vhost.usage.qos0
+		held = msgstore.Sizes{Count: held.Count / 2, Bodies: held.Bodies / 2, Stored: held.Stored / 2}
+	}
+	if limit, _, exceeded := q.vhost.exceededBy(held, size); exceeded {
+		return refuse(QueueFull, "%d retained messages would exceed the %s of vhost '%s'", size.Count, limitTable[limit].name, q.vhost.name)
+	}
+	if _, waiting := q.retainedCopies(); waiting > maxRetainedBacklog || q.mqtt == nil && !q.hasCapacity(size.Count, size.Bodies) {
+		return refuse(QueueFull, "queue '%s' has no capacity for %d retained messages; receive its messages first", q.name, size.Count)
+	}
+	return Result{}
 }
 
 // mqttDue returns the earliest time at which a will, a session or a retained message is due, or 0.

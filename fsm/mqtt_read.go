@@ -1,9 +1,12 @@
 package fsm
 
 import (
+	"strings"
+
 	"github.com/warrenmq/warren/fsm/internal/keyed"
 	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/retained"
+	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 // MQTTSessionInfo describes an MQTT session. Callers must not modify its slices.
@@ -17,7 +20,13 @@ type MQTTSessionInfo struct {
 	Subscriptions []MQTTSubscription
 
 	Queue          string // "" if the session has none
-	Messages, Last uint64 // in that queue, and its highest sequence
+	Messages, Last uint64 // in both its queues, and the highest sequence in that one
+
+	// From LevelMQTTQueues:
+	QoS0Queue                        string
+	QoS0Last, QoS0Bytes, QoS0Dropped uint64             // its highest sequence, its bound, and the messages that it has dropped
+	Restored                         uint64             // the first sequence of Queue after a restore, or 0
+	Former                           []MQTTSubscription // have ended, but may have messages waiting
 
 	// Unfinished QoS 2 exchanges, ascending; only Machine.MQTTSession sets them.
 	Inbound  []uint64 // packet IDs of publishes
@@ -33,6 +42,12 @@ func (s *state) mqttSessionInfo(m *mqttsession.Session) MQTTSessionInfo {
 		Expiry: m.Expiry, WillTopic: m.Will.Topic, Subscriptions: m.Subscriptions}
 	if q := s.queues[m.Queue]; q != nil {
 		info.Queue, info.Messages, info.Last = q.name, q.messages.Len(), q.messages.Last()
+		info.Former = q.formerInUse(m).Subscriptions
+		if second := q.qos0; second != nil {
+			info.Messages, info.Restored = info.Messages+second.messages.Len(), q.mqtt.Restored
+			info.QoS0Queue, info.QoS0Last = second.name, second.messages.Last()
+			info.QoS0Bytes, info.QoS0Dropped = second.mqtt.MaxBytes, second.mqtt.Dropped
+		}
 	}
 	return info
 }
@@ -110,6 +125,46 @@ func (m *Machine) DueMQTT(vhost uint64, now int64, limit int) (commands []Comman
 func (m *Machine) SendsRetained(vhost uint64, c SubscribeMQTT) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	list, _, _ := m.state.retainedFor(vhost, &c)
-	return len(list) > 0
+	return len(m.state.retainedFor(vhost, &changeOf(c).Filters[0]).list) > 0
+}
+
+// MQTTQueues returns the names of an MQTT queue and of its second one for QoS 0, given either of them.
+// For any other queue, it returns that name and "".
+func (m *Machine) MQTTQueues(vhost uint64, name string) (parent, qos0 string) {
+	if !strings.HasPrefix(name, mqtt.QueuePrefix) {
+		return name, ""
+	}
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if v := m.state.vhosts[vhost]; v != nil && v.queues[name] != nil {
+		if q := v.queues[name]; q.forQoS0 {
+			return m.state.queues[q.mqtt.Parent].name, name
+		} else if q.qos0 != nil {
+			return name, q.qos0.name
+		}
+	}
+	return name, ""
+}
+
+// lastInOtherQueue returns Message.OtherLast for the messages of q.
+func (s *state) lastInOtherQueue(q *queue) uint64 {
+	parent, other := q, q.qos0
+	if q.forQoS0 {
+		parent = s.queues[q.mqtt.Parent]
+		other = parent
+	}
+	if other == nil || other.messages.Len() == 0 || parent.mqtt.Filter != "" {
+		return 0
+	}
+	return other.messages.Last()
+}
+
+// MQTTClients returns the number of connected MQTT clients in a vhost.
+func (m *Machine) MQTTClients(vhost string) uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if v := m.state.vhostNames[vhost]; v != nil {
+		return m.state.mqttSessions.Connected(v.number)
+	}
+	return 0
 }

@@ -10,9 +10,6 @@ import (
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
-// MaxMQTTSubscriptions limits the subscriptions of a session.
-const MaxMQTTSubscriptions = mqttsession.MaxSubscriptions
-
 // LostMQTTSession ends the refusal of a command whose connection was displaced.
 const LostMQTTSession = "the connection has lost its MQTT session"
 
@@ -64,12 +61,12 @@ func checkMQTTGrowth[T any](s *state, t *keyed.Table[T], v *vhost, growth keyed.
 	return Result{}
 }
 
-// connected returns the session that c results in. One whose queue was deleted has lost its messages,
-// and is not resumed.
+// connected returns the session that c results in. One that has lost a queue has lost messages, and is
+// not resumed.
 func (s *state) connected(c *ConnectMQTT) mqttsession.Session {
 	m := mqttsession.Session{Vhost: c.Vhost, Client: strings.Clone(c.Client)}
 	if old := s.mqttSessions.Get(c.Vhost, c.Client); old != nil && !c.Clean && old.Expiry > 0 &&
-		!s.hasPassed(old.Ends()) && (old.Queue == 0 || s.queues[old.Queue] != nil) {
+		!s.hasPassed(old.Ends()) && s.hasQueues(old) {
 		m = *old
 		m.Resumed = true
 	}
@@ -80,6 +77,33 @@ func (s *state) connected(c *ConnectMQTT) mqttsession.Session {
 	m.SetOwner(c.Owner, s.clock)
 	m.SetWill(c.Will)
 	return m
+}
+
+// hasQueues reports whether the queues that a session had when its client left still exist.
+func (s *state) hasQueues(m *mqttsession.Session) bool {
+	lost := func(x MQTTSubscription) bool {
+		q := s.sharedQueue(m.Vhost, x.Filter)
+		return q == nil || q.mqtt == nil || m.Ends() != 0 && q.mqtt.Created > m.Since
+	}
+	return (m.Queue == 0 || s.queues[m.Queue] != nil) &&
+		(s.featureLevel < LevelMQTTQueues || !slices.ContainsFunc(m.Subscriptions.Shared(), lost))
+}
+
+// restartRestoredMQTT disconnects the sessions of a backup. Their clients have used further packet IDs
+// since, so neither side's may suppress a message.
+func (s *state) restartRestoredMQTT() {
+	s.mqttSessions.Restart(s.clock)
+	if s.featureLevel < LevelMQTTQueues {
+		return
+	}
+	for _, m := range s.mqttSessions.View().Values() {
+		m.Inbound = nil
+		s.mqttSessions.Put(m.Row())
+		if q := s.queues[m.Queue]; q != nil && q.mqtt != nil {
+			q.mqtt.Restored = q.messages.NextSequence()
+			s.touch(q)
+		}
+	}
 }
 
 func (s *state) hasPassed(due int64) bool { return due != 0 && due <= max(s.clock, 1) }
@@ -103,7 +127,8 @@ func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
 	if r := s.checkMQTTSession(&m, true); r.Code != OK {
 		return r
 	}
-	for _, x := range m.Subscriptions { // an operator may have deleted a binding or a shared queue
+	s.addQoS0Queue(s.queues[m.Queue], "", 0)
+	for _, x := range m.Subscriptions { // an operator may have deleted a binding or a queue
 		if r := s.bindSubscription(&m, x.Filter); r.Code != OK {
 			return r
 		}
@@ -163,7 +188,7 @@ func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) (refusal
 		if q := s.queues[m.Queue]; q != nil {
 			s.deleteQueue(q)
 		}
-		for _, x := range m.Subscriptions {
+		for _, x := range m.Subscriptions.Shared() {
 			s.deleteUnshared(vhost, x.Filter)
 		}
 	case s.hasPassed(m.Due()):
@@ -174,97 +199,6 @@ func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) (refusal
 		return ""
 	}
 	return s.publishWill(m, ifDue).Message
-}
-
-// subscriptionTopology returns the queue and the binding of a subscription.
-func subscriptionTopology(m *mqttsession.Session, filter string) (PutQueue, PutBinding) {
-	q := PutQueue{Vhost: m.Vhost, Name: mqtt.Queue(m.Client, filter), Durable: true, Arguments: sessionQueueArguments}
-	if mqtt.IsShared(filter) {
-		q.Arguments = sharedQueueArguments
-	}
-	return q, PutBinding{Vhost: m.Vhost, Source: mqtt.Exchange, Kind: ToQueue, Destination: q.Name, Key: mqtt.BindingKey(filter)}
-}
-
-// bindSubscription creates what a subscription lacks of its queue and binding. After a refusal, it has
-// created neither.
-func (s *state) bindSubscription(m *mqttsession.Session, filter string) Result {
-	v, shared := s.vhosts[m.Vhost], mqtt.IsShared(filter)
-	declaration, binding := subscriptionTopology(m, filter)
-	switch q := v.queues[declaration.Name]; {
-	case shared:
-	case m.Queue != 0 && s.queues[m.Queue] == nil:
-		return noQueue(v, declaration.Name)
-	case m.Queue != 0:
-		return s.applyPutBinding(&binding)
-	case q != nil && !q.exclusive && q.messages.Len() == 0: // imported definitions have the queues, but no sessions
-		s.deleteQueue(q)
-	}
-	declared := s.applyPutQueue(&declaration)
-	if declared.Code != OK {
-		return declared
-	}
-	r := s.applyPutBinding(&binding)
-	if r.Code != OK && declared.Created {
-		s.deleteQueue(s.queues[declared.Queue])
-	} else if !shared {
-		m.Queue = declared.Queue
-	}
-	return r
-}
-
-// unbindSubscription deletes the binding of a filter, unless a subscription needs it: a/* and a/+
-// have the same key.
-func (s *state) unbindSubscription(m *mqttsession.Session, filter string) {
-	_, b := subscriptionTopology(m, filter)
-	if !mqtt.IsShared(filter) && !slices.ContainsFunc(m.Subscriptions, func(x MQTTSubscription) bool {
-		return len(x.Filter) == len(filter) && mqtt.BindingKey(x.Filter) == b.Key
-	}) {
-		s.applyDeleteBinding((*DeleteBinding)(&b))
-	}
-}
-
-// deleteUnshared deletes the queue of a shared subscription that has no members.
-func (s *state) deleteUnshared(vhost uint64, filter string) {
-	if mqtt.IsShared(filter) && s.mqttSessions.Members(vhost, filter) == 0 {
-		s.applyDeleteQueue(&DeleteQueue{Vhost: vhost, Name: mqtt.Queue("", filter)})
-	}
-}
-
-func (s *state) applySubscribeMQTT(c *SubscribeMQTT) Result {
-	return s.withMQTTSession(c.Owner, func(m *mqttsession.Session) Result {
-		before, filter := *m, c.Subscription.Filter
-		m.Subscribe(c.Subscription)
-		switch {
-		case !mqttsession.ValidSubscription(c.Subscription):
-			return refuse(PreconditionFailed, "the subscription is invalid")
-		case len(m.Subscriptions) > mqttsession.MaxSubscriptions:
-			return refuse(QueueFull, "a session has at most %d subscriptions", mqttsession.MaxSubscriptions)
-		}
-		r := s.checkMQTTSession(m, true)
-		if r.Code == OK {
-			r = s.bindSubscription(m, filter)
-		}
-		if r.Code != OK {
-			return r
-		}
-		if r = s.enqueueRetained(m, c); r.Code != OK { // only an existing queue shows its policy's limits
-			before.Queue = m.Queue
-			s.mqttSessions.Put(before.Row())
-			s.unbindSubscription(&before, filter)
-		}
-		return r
-	})
-}
-
-func (s *state) applyUnsubscribeMQTT(c *UnsubscribeMQTT) Result {
-	return s.withMQTTSession(c.Owner, func(m *mqttsession.Session) Result {
-		if m.Unsubscribe(c.Filter) {
-			s.mqttSessions.Put(m.Row())
-			s.unbindSubscription(m, c.Filter)
-			s.deleteUnshared(m.Vhost, c.Filter)
-		}
-		return Result{}
-	})
 }
 
 func (s *state) applyAdvanceMQTT(c *AdvanceMQTT) Result {

@@ -39,7 +39,11 @@ func TestRandomMQTTCommands(t *testing.T) {
 			publish, n := retainMQTT(owner, 1, pick("a", "a/b", "$a"), pick("", "m")), []uint64{random.Uint64N(4)}
 			publish.PacketID = uint16(n[0])
 			due, _ := w.DueMQTT(1, w.now, 2)
-			choices := [][]Command{connectMQTT(next, 1, client), connectMQTT(next, 1, client), due, {publish},
+			publish.Message.Properties = properties(nil, byte(1+random.IntN(2)))
+			change := ChangeSubscriptions{Owner: owner, Unsubscribe: n[0] == 0, QoS0Bytes: 100 * n[0], Filters: []MQTTFilter{
+				{Subscription: MQTTSubscription{Filter: filter}, SendRetained: true}, {},
+				{Subscription: MQTTSubscription{Filter: pick("a/+", "a/*", "a"), QoS: 2}, SendRetained: true}}}
+			choices := [][]Command{connectMQTT(next, 1, client), connectMQTT(next, 1, client), due, {publish}, {publish}, {change}, {change},
 				{OpenSession{Session: next}, ConnectMQTT{Owner: next, Vhost: 1, Client: client, Clean: true}},
 				{subscribeMQTT(owner, filter)}, {subscribeMQTT(owner, filter)}, {UnsubscribeMQTT{Owner: owner, Filter: filter}},
 				{AdvanceMQTT{Owner: owner, Sending: n, Released: n}}, {AdvanceMQTT{Owner: owner, Received: n, Completed: n}},
@@ -67,6 +71,10 @@ func TestRandomMQTTCommands(t *testing.T) {
 				}
 			}
 			for name, q := range w.state.vhosts[1].queues {
+				if q.forQoS0 {
+					w.is("parent", w.state.queues[q.mqtt.Parent].qos0 == q, true)
+					continue
+				}
 				got[name] = true
 				for _, b := range q.into {
 					got[name+b.key] = true
@@ -158,4 +166,16 @@ func BenchmarkSubscribeMQTT(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestChangeSubscriptionsStopsAfterMuchWork(t *testing.T) {
+	w, commands := newTarget(t), connectMQTT(firstOwner, 1, "c")
+	for n := range 1000 {
+		commands = append(commands, retainMQTT(firstOwner, 1, fmt.Sprint(n), "m"))
+	}
+	w.do(commands...)
+	c := changeOf(subscribeMQTT(firstOwner, "+/none"))
+	c.Filters = slices.Repeat(c.Filters, 4096)
+	w.is("estimate", w.cost(*c).Work < 2*maxChangeWork, true)
+	w.is("filters", len(w.one(*c).Parts), maxChangeWork/(1000/topicsPerCopy+bindingWork)+1)
 }

@@ -76,6 +76,9 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 		before = limits{length: -1, bytes: -1}
 	}
 	q.rules, q.policyDefinition = r.rules, r.policyDefinition
+	if q.mqtt != nil {
+		q.restrictMQTTRules()
+	}
 	if existed && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
 		s.renewLease(q)
 	}

@@ -180,6 +180,10 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 	now := max(s.clock, 1)
 	priority, hasPriority := table.Priority(c.Properties)
 	var persistent *msgstore.Content // persistent copy of a transient message, for quorum queues (rule 9)
+	var qos0 msgstore.Sizes
+	if len(queues) > 0 {
+		qos0 = queues[0].vhost.usage.qos0
+	}
 	for _, q := range queues {
 		limited := q.rules.limited()
 		if limited && !s.entry.capacityChecked && !q.hasCapacity(1, uint64(c.BodySize())) {
@@ -217,6 +221,7 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 		}
 		switch {
 		case q.stream != nil && q.exceedsRetention(): // it has stopped growing, and must not hide a queue that grows
+		case q.forQoS0 && q.messages.StoredBytes() > q.mqtt.MaxBytes: // likewise
 		case longest == nil || q.messages.Bytes() > longest.messages.Bytes():
 			longest = q
 		case q.messages.Bytes() == longest.messages.Bytes():
@@ -232,6 +237,7 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 		s.trimOverfull(queues)
 	}
 	if len(queues) > 0 {
+		s.trimGrownQoS0(queues, qos0)
 		s.enforceDedupLimit(queues[0].vhost)
 	}
 	return refused, longest

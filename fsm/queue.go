@@ -18,6 +18,7 @@ func (s *state) insertQueue(q *queue) {
 	if q.alwaysPersistent = types == quorum || types == stream; types == stream {
 		s.initStream(q)
 	}
+	q.forQoS0 = q.mqtt != nil && q.mqtt.Parent != 0
 	q.policies = q.vhost.initialPolicy(q.number, q.policyTarget())
 	s.setRules(q)
 	if q.isDelayQueue() {
@@ -26,7 +27,11 @@ func (s *state) insertQueue(q *queue) {
 	if q.messages.DyingLen() > 0 {
 		s.dying[q.number] = q
 	}
-	q.messages.TrackBytes(&q.vhost.usage.messages)
+	if q.forQoS0 {
+		q.messages.TrackBytes(&q.vhost.usage.qos0)
+	} else {
+		q.messages.TrackBytes(&q.vhost.usage.messages)
+	}
 	s.chargeQueue(q, 1)
 	q.inAll = s.byNumber.PushBack(q)
 	if !q.draining {
@@ -42,6 +47,9 @@ func (s *state) registerQueue(q *queue) {
 		q.vhost.queues[q.name] = q
 		q.vhost.catalog.addQueue(q)
 		s.noteFederated(q.policies, &q.vhost.catalog.federation)
+	}
+	if q.forQoS0 {
+		q.vhost.usage.qos0Queues++
 	}
 	s.queues[q.number] = q
 	s.drop.addQueue(q, q.exclusive && s.isRecorded(q.owner))
@@ -135,6 +143,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 // bindings. If messages still await dead-lettering, the queue remains as a draining queue,
 // invisible to other commands, until the last of them is routed.
 func (s *state) deleteQueue(q *queue) {
+	s.unpair(q)
 	if q.deferral != nil {
 		s.deleteQueue(q.deferral)
 	}

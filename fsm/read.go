@@ -30,10 +30,10 @@ type listFunc func(q *queue, into []Message) ([]Message, uint64, []msgstore.Pend
 
 // read implements Read and ReadLevel.
 func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out []Message, next uint64, err error) {
-	listed, next, forMQTT := into, from, false
+	listed, next, forMQTT, otherLast := into, from, false, uint64(0)
 	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
 		listed, next, loads = list(q, into)
-		forMQTT = strings.HasPrefix(q.name, mqtt.QueuePrefix)
+		forMQTT, otherLast = strings.HasPrefix(q.name, mqtt.QueuePrefix), m.state.lastInOtherQueue(q)
 		q.flagRedelivered(listed[len(into):])
 		return loads
 	})
@@ -46,7 +46,7 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 		if forMQTT && len(stripped) != len(m.Properties) {
 			m.WithBCC = new(m.Properties)
 		}
-		m.Properties = stripped
+		m.Properties, m.OtherLast = stripped, otherLast
 	}
 	return listed, next, err
 }

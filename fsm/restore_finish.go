@@ -45,7 +45,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 		s.raiseFeatureLevel(s.featureLevel + 1)
 	}
 	s.resetQueues(true)
-	s.mqttSessions.Restart(s.clock)
+	s.restartRestoredMQTT()
 	s.unclaimAll()
 	for _, q := range sortedQueues(s.queues) {
 		if q.exclusive {
@@ -131,6 +131,7 @@ func (i *image) renumber(base, userBase uint64) {
 		i.v14.Annotations[n].Queue += base
 	}
 	i.v15.renumber(base)
+	i.v19.renumber(base)
 	for n := range i.v16.Upstreams {
 		i.v16.Upstreams[n].Vhost += base
 	}

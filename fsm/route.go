@@ -43,6 +43,9 @@ type router struct {
 	passed    []*exchange // x-message-deduplication exchanges that have not seen it
 	duplicate []*exchange // x-message-deduplication exchanges that have
 
+	hasMQTT    bool // queues includes one of MQTT
+	unselected int  // queues that selectMQTTQueues has removed
+
 	estimating bool    // no message is a duplicate, because earlier ones may evict its value
 	trace      *tracer // if set, receives the matches in place of queues and exchanges
 }
@@ -79,6 +82,9 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 			r.visit(e.vhost.exchanges[e.alternate])
 		}
 	}
+	if r.hasMQTT {
+		s.selectMQTTQueues(properties)
+	}
 	if len(r.delays) > 1 {
 		slices.SortFunc(r.delays, func(a, b *exchange) int { return cmp.Compare(a.number, b.number) })
 	}
@@ -113,7 +119,7 @@ func (r *router) reset(key string, properties []byte) {
 	if table.MayHaveCC(properties) {
 		r.keys = table.AppendCC([]string{key}, properties)
 	}
-	r.queues, r.exchanges = r.queues[:0], r.exchanges[:0]
+	r.queues, r.exchanges, r.hasMQTT, r.unselected = r.queues[:0], r.exchanges[:0], false, 0
 	r.delay, r.delays, r.passed, r.duplicate = 0, r.delays[:0], r.passed[:0], r.duplicate[:0]
 }
 
@@ -136,7 +142,7 @@ func (r *router) visit(e *exchange) {
 func (r *router) reach(q *queue) {
 	if q.visited != r.round {
 		q.visited = r.round
-		r.queues = append(r.queues, q)
+		r.queues, r.hasMQTT = append(r.queues, q), r.hasMQTT || q.mqtt != nil
 	}
 }
 

@@ -216,7 +216,8 @@ type queue struct {
 	pendingClaims  uint64 // number of future messages reserved for waiting consumers; see Claim
 	draining       bool   // deleted, but still has messages awaiting dead-lettering
 	messages       msgstore.Queue
-	stream         *streamState // nil unless the queue is a stream
+	stream         *streamState       // nil unless the queue is a stream
+	mqtt           *mqttsession.Queue // nil unless the queue belongs to MQTT, and below LevelMQTTQueues
 
 	// Derived fields.
 	policyDefinition []byte // the policy settings that act on this queue
@@ -224,8 +225,10 @@ type queue struct {
 	policies         *effectivePolicy
 	rules            queueRules
 	window           *dedupWindow // nil unless deduplication is on
+	qos0             *queue       // nil unless this MQTT queue has a second one
 	deferral         *queue       // nil unless copies wait for this queue
 	target           *queue       // nil unless this is a deferral queue
+	forQoS0          bool         // this is the second queue of an MQTT queue; constant
 	alwaysPersistent bool         // the delivery mode is ignored, as on a quorum queue or a stream (rule 9)
 	into             bindingList
 	created          int64  // creation time in Unix ms; 0 if the queue was loaded from a snapshot

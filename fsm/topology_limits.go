@@ -4,7 +4,7 @@ import "github.com/warrenmq/warren/fsm/internal/footprint"
 
 // checkQueueLimits refuses a new queue that would exceed a limit of the vhost.
 func (v *vhost) checkQueueLimits(name string, arguments []byte) Result {
-	if !v.limits.allows(limitQueues, uint64(len(v.queues))+1) {
+	if !v.limits.allows(limitQueues, uint64(len(v.queues)-v.usage.qos0Queues)+1) {
 		return refuse(PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name,
 			v.name, v.limits.value(limitQueues))
 	}

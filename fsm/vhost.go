@@ -54,7 +54,9 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	}
 	v.catalog = catalog{} // rather than object by object
 	for _, q := range sortedQueues(v.queues) {
-		s.deleteQueue(q)
+		if !q.forQoS0 { // its parent deletes it
+			s.deleteQueue(q)
+		}
 	}
 	for _, q := range s.dying {
 		if q.vhost == v { // without the vhost, the queue's dead letters can no longer be routed

@@ -20,7 +20,7 @@ func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 	if !v.limitsMessages() || s.entry.capacityChecked || v.hasCapacity(s.sizeOf(p, len(v.queues)+len(v.exchanges))) {
 		return Result{}
 	}
-	limit, held, exceeded := v.exceededBy(s.growth(e, p, false))
+	limit, held, exceeded := v.exceededBy(v.usage.messages, s.growth(e, p, false))
 	if !exceeded {
 		return Result{}
 	}
@@ -35,8 +35,7 @@ func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 
 // exceededBy returns the limit that more messages would exceed, and what already counts
 // towards it. Zero bytes always fit.
-func (v *vhost) exceededBy(more msgstore.Sizes) (limit limitKind, held uint64, exceeded bool) {
-	now := v.usage.messages
+func (v *vhost) exceededBy(now, more msgstore.Sizes) (limit limitKind, held uint64, exceeded bool) {
 	if more.Bodies > 0 && !v.limits.allows(limitBytes, now.Bodies+more.Bodies) {
 		return limitBytes, now.Bodies, true
 	}
@@ -47,7 +46,7 @@ func (v *vhost) exceededBy(more msgstore.Sizes) (limit limitKind, held uint64, e
 }
 
 func (v *vhost) hasCapacity(more msgstore.Sizes) bool {
-	_, _, exceeded := v.exceededBy(more)
+	_, _, exceeded := v.exceededBy(v.usage.messages, more)
 	return !exceeded
 }
 
@@ -92,7 +91,7 @@ func (s *state) bodyBytes(p *Publish) uint64 {
 func (s *state) growth(e *exchange, p *Publish, settles bool) msgstore.Sizes {
 	copies := 0
 	for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
-		if !q.wouldDeduplicate(p.Properties, s.clock, settles) {
+		if !q.forQoS0 && !q.wouldDeduplicate(p.Properties, s.clock, settles) {
 			copies++
 		}
 	}
@@ -121,7 +120,7 @@ func (s *state) findFullVhostForTx(c *Transaction) (*vhost, limitKind) {
 		more := s.growth(e, p, settles)
 		grown[v] = msgstore.Sizes{Count: grown[v].Count + more.Count, Bodies: grown[v].Bodies + more.Bodies,
 			Stored: grown[v].Stored + more.Stored}
-		if limit, _, exceeded := v.exceededBy(grown[v]); exceeded {
+		if limit, _, exceeded := v.exceededBy(v.usage.messages, grown[v]); exceeded {
 			return v, limit
 		}
 	}

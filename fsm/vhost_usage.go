@@ -13,6 +13,8 @@ import (
 // vhostUsage is derived state. Only memory differs between nodes.
 type vhostUsage struct {
 	messages     msgstore.Sizes // including delayed and dying ones
+	qos0         msgstore.Sizes // the messages in MQTT's queues for QoS 0, which the above leaves out
+	qos0Queues   int
 	memory       msgstore.MemoryUsage
 	topology     footprint.Total
 	exchanges    int // without built-in ones
@@ -68,7 +70,7 @@ func (s *state) topologyMemory() uint64 {
 // VhostUsage is what a vhost holds, in bytes.
 type VhostUsage struct {
 	VhostInfo
-	StoredBytes, StreamBytes uint64 // what max-stored-bytes limits, and the part that is in streams
+	StoredBytes, StreamBytes uint64 // the size of all messages, and the part that is in streams
 
 	// Estimates of this node's memory. Unwritten is the part of Messages that is not in a file yet.
 	Messages, Unwritten                                           uint64
@@ -89,7 +91,7 @@ func (m *Machine) VhostUsages() []VhostUsage {
 	for _, v := range m.state.vhosts {
 		u, of := &v.usage, &v.usage.topology.MemoryOf
 		list = append(list, VhostUsage{VhostInfo: VhostInfo{v.number, v.name},
-			StoredBytes: u.messages.Stored, StreamBytes: streams[v],
+			StoredBytes: u.messages.Stored + u.qos0.Stored, StreamBytes: streams[v],
 			Messages: u.memory.Contents + u.memory.Index, Unwritten: u.memory.Unwritten,
 			Queues: of[footprint.Queues], Exchanges: of[footprint.Exchanges], Bindings: of[footprint.Bindings],
 			Policies: of[footprint.Policies], Cursors: of[footprint.Cursors],

@@ -119,7 +119,8 @@ func (c *call) mqttSessionObject(vhost string, s *fsm.MQTTSessionInfo) object {
 	return object{"vhost": vhost, "client_id": s.Client, "connected": s.Owner != fsm.Session{},
 		"connection": orNull(c.inspection.Owner(fsm.QueueInfo{Owner: s.Owner})), "since_timestamp": s.Since,
 		"expiry": s.Expiry, "expires_timestamp": nonzeroOrNull(s.Ends), "will_topic": orNull(s.WillTopic),
-		"subscription_count": len(s.Subscriptions), "queue": orNull(s.Queue), "messages": s.Messages}
+		"subscription_count": len(s.Subscriptions), "queue": orNull(s.Queue), "messages": s.Messages,
+		"qos0_queue": orNull(s.QoS0Queue), "qos0_dropped": s.QoS0Dropped}
 }
 
 func (c *call) mqttSession(v fsm.VhostInfo, client string) error {

@@ -31,11 +31,13 @@ type cluster struct {
 	*testing.T
 	memory  atomic.Uint64
 	clients int
+
+	defaultVersion mqtt.Version
 }
 
 func run(t *testing.T, test func(c *cluster), configure ...func(*server.Config)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{T: t}
+		c := &cluster{T: t, defaultVersion: mqtt.V5}
 		c.Cluster = webtest.Start(t, append(configure, nodetest.WithMQTT, func(config *server.Config) {
 			config.AMQPAddr = config.Cluster.NodeID + ":5672"
 			config.Broker.Watermarks.MaxMemory, config.Broker.Watermarks.MemoryUsed = memoryLimit, c.memory.Load
@@ -82,6 +84,8 @@ type client struct {
 	socket  net.Conn
 	version mqtt.Version
 	hello   mqtt.Packet
+	edit    func(connect []byte) // may be nil
+	stalled atomic.Bool
 	lastID  uint16
 	got     []mqtt.Packet // at the last call of receive
 
@@ -117,14 +121,19 @@ func property(id mqtt.Property, value uint32) mqtt.Properties {
 func (c *cluster) dial(id string, options ...option) *client {
 	followers := c.Followers()
 	c.clients++
-	k := &client{cluster: c, node: followers[c.clients%len(followers)], version: mqtt.V5, hello: mqtt.Packet{Type: mqtt.Connect,
+	k := &client{cluster: c, node: followers[c.clients%len(followers)], version: c.defaultVersion, hello: mqtt.Packet{Type: mqtt.Connect,
 		Login: &mqtt.Login{ClientID: id, User: webtest.Root, Password: webtest.Password, HasUser: true, HasPassword: true}}}
 	for _, o := range options {
 		o(k)
 	}
 	k.socket = c.Dial(k.node.MQTTAddr())
 	go k.read()
-	return k.send(k.hello)
+	connect := mqtt.Append(nil, k.version, &k.hello)
+	if k.edit != nil {
+		k.edit(connect)
+	}
+	_, _ = k.socket.Write(connect) // expect shows a closed connection
+	return k
 }
 
 func (c *cluster) connect(id string, options ...option) *client {
@@ -135,7 +144,7 @@ func (c *cluster) connect(id string, options ...option) *client {
 func (k *client) read() {
 	r := mqtt.NewReader(k.socket, 1<<28)
 	r.Version = k.version
-	for err := error(nil); err == nil; {
+	for err := error(nil); err == nil && !k.stalled.Load(); {
 		var p mqtt.Packet
 		if err = r.Next(&p); err != nil {
 			p = mqtt.Packet{}

@@ -23,10 +23,13 @@ import (
 const (
 	maxConnect     = 128 << 10
 	maxWill        = 64 << 10
-	maxPacket      = 16 << 20
+	minPacket      = 16 << 20 // a message up to this size can be refused without closing the connection
 	maxAliases     = 16
-	receiveMaximum = 1024 // in each direction
-	window311      = 100  // unacknowledged deliveries below version 5
+	receiveMaximum = 1024 // of deliveries
+	// maxUnreleased is announced as the Receive Maximum. MQTT.js ignores that, so it is high, and binds
+	// only QoS 2. Backpressure bounds the other publishes.
+	maxUnreleased = 16_384
+	window311     = 100 // unacknowledged deliveries below version 5
 
 	// A cluster that has just started may take a moment to reach the feature level.
 	levelTimeout = 3 * time.Second
@@ -40,10 +43,11 @@ func (n *connection) connect(p *mqtt.Packet) error {
 		return err
 	}
 	login := n.credentials(p.Login)
-	id, refused := n.Login(login)
+	id, vhost, refused := n.LoginMQTT(login, p.Login.User)
 	if refused != nil {
 		return refused
 	}
+	n.vhost = cmp.Or(vhost, n.vhost)
 	keepAlive := p.Login.KeepAlive
 	if limit := uint16(min(n.server.config.MaxKeepAlive/time.Second, math.MaxUint16)); limit > 0 && n.version == mqtt.V5 {
 		keepAlive = min(cmp.Or(keepAlive, limit), limit)
@@ -69,7 +73,8 @@ func (n *connection) connect(p *mqtt.Packet) error {
 		_ = n.disconnect(&mqtt.Packet{}) // a refused client leaves no will
 		return err
 	}
-	properties := mqtt.Properties(nil).WithUint(mqtt.SessionExpiry, n.expiry).WithUint(mqtt.ReceiveMaximum, receiveMaximum).
+	maxPacket := uint32(min(max(n.server.config.MaxMessage, minPacket)+fsm.MaxInlineBody, largestPacket))
+	properties := mqtt.Properties(nil).WithUint(mqtt.SessionExpiry, n.expiry).WithUint(mqtt.ReceiveMaximum, maxUnreleased).
 		WithUint(mqtt.MaximumPacketSize, maxPacket).WithUint(mqtt.TopicAliasMaximum, maxAliases)
 	if keepAlive != p.Login.KeepAlive {
 		properties = properties.WithUint(mqtt.ServerKeepAlive, uint32(keepAlive))
@@ -79,24 +84,19 @@ func (n *connection) connect(p *mqtt.Packet) error {
 	}
 	n.send(&mqtt.Packet{Type: mqtt.Connack, SessionPresent: state.Resumed && n.version != mqtt.V31,
 		Message: mqtt.Message{Properties: properties}})
-	n.connected, n.reader.MaxPacket = true, maxPacket
+	n.connected, n.reader.MaxPacket = true, int(maxPacket)
 	n.FinishHandshake(time.Duration(keepAlive) * time.Second * 3 / 2)
 	n.update(func() {
 		n.in.resume(state.Inbound)
 		n.out.resume(state)
 	})
+	for _, x := range state.Subscriptions {
+		n.subscribeToStatus(x, false)
+	}
+	if !n.upgraded {
+		n.Go(n.awaitUpgrade)
+	}
 	return nil
-}
-
-// resume starts the consumers of a session.
-func (n *connection) resume(state *fsm.MQTTSessionInfo) (err error) {
-	if state.Queue != "" {
-		err = n.consume("")
-	}
-	for i := 0; i < len(state.Subscriptions) && err == nil; i++ {
-		err = n.addSubscription(state.Subscriptions[i])
-	}
-	return err
 }
 
 // negotiate applies the settings of a CONNECT, and returns its command.
@@ -108,6 +108,7 @@ func (n *connection) negotiate(p *mqtt.Packet) (c *fsm.ConnectMQTT, err error) {
 		return otherwise
 	}
 	l := p.Login
+	n.bridge = l.Bridge
 	n.client = cmp.Or(l.ClientID, "warren-"+rand.Text()[:16])
 	n.maxPacket, n.explains = int(min(get(mqtt.MaximumPacketSize, largestPacket), largestPacket)), get(mqtt.RequestProblemInfo, 1) == 1
 	n.out.client, n.out.window = n.client, window311
@@ -143,7 +144,7 @@ func (s *Server) limitExpiry(seconds uint32) uint32 {
 	return uint32(min(time.Duration(seconds), s.config.MaxSessionExpiry/time.Second))
 }
 
-// credentials returns the client's login, and sets its vhost.
+// credentials returns the client's login, and sets its vhost. The leader may split the name differently.
 func (n *connection) credentials(l *mqtt.Login) auth.Login {
 	vhost, login := "/", auth.Login{User: l.User, Secret: l.Password, Mechanism: "PLAIN"}
 	if at := strings.LastIndexByte(l.User, ':'); at >= 0 {

@@ -33,14 +33,20 @@ type connection struct {
 	vhost, client      string
 	expiry             uint32 // seconds
 	hasWill, connected bool
+	bridge             bool // its subscriptions have No Local and Retain As Published
 
 	// Only the reader uses these fields.
 	reader     *mqtt.Reader
 	aliases    []string
-	partBytes  int    // of the buffer for a part of a large payload
-	properties []byte // scratch space
+	partBytes  int          // of the buffer for a part of a large payload
+	properties []byte       // scratch space
+	batch      *filterBatch // the next packet of its type may join it; nil after a publish
 
-	consuming bool // the session's own queue has its consumer; the channel's worker owns it
+	// The channel's worker owns these fields.
+	consumers map[string]bool // by tag
+	upgraded  bool            // the session uses fsm.LevelMQTTQueues
+
+	statusUpdates sync.Once
 
 	mu    sync.Mutex // guards the fields below
 	in    inbound
@@ -56,9 +62,15 @@ var (
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
 	n := &connection{Conn: c, server: s, reader: mqtt.NewReader(c, maxConnect), writer: writer{buffer: c.Out, maxPacket: largestPacket}}
-	n.reader.MaxBuffered = fsm.MaxInlineBody
+	n.reader.MaxBuffered, n.consumers = fsm.MaxInlineBody, map[string]bool{}
 	n.in = inbound{writer: &n.writer, steps: &n.steps}
-	n.out = outbound{writer: &n.writer, steps: &n.steps, paused: true, warn: n.warn}
+	n.out = outbound{writer: &n.writer, steps: &n.steps, paused: true, warn: n.warn, strictText: s.config.StrictText}
+	n.out.wake = func() {
+		n.update(func() {
+			n.out.timer = nil
+			n.out.flush()
+		})
+	}
 	c.BeforeRead = func() {
 		bytes := n.reader.Buffered() + n.partBytes
 		n.update(func() { bytes += n.in.excess() })
@@ -92,6 +104,7 @@ func (n *connection) run() {
 func (n *connection) serve(p *mqtt.Packet) error {
 	switch p.Type {
 	case mqtt.Publish:
+		n.batch = nil
 		return n.publish(p)
 	case mqtt.Pubrel:
 		n.update(func() { n.in.release(p.ID) })
@@ -102,9 +115,6 @@ func (n *connection) serve(p *mqtt.Packet) error {
 			return n.channel.Settle(fsm.Acknowledge, tag, false, func(err error) error { return err })
 		}
 	case mqtt.Subscribe, mqtt.Unsubscribe:
-		if len(p.Filters) > maxFilters {
-			return mqtt.Errorf(mqtt.QuotaExceeded, "a packet has at most %d filters", maxFilters)
-		}
 		n.changeSubscriptions(p)
 	case mqtt.Pingreq:
 		n.send(&mqtt.Packet{Type: mqtt.Pingresp})
@@ -150,6 +160,9 @@ func (n *connection) closingError(cause error) *mqtt.Error {
 	}
 	cause = cmp.Or(n.Failure(), cause)
 	e := errorOf(cause)
+	if e != nil && e.Reason == mqtt.PacketTooLarge && n.connected {
+		e = mqtt.Errorf(e.Reason, "%s; --max-message-size limits payloads", e.Text)
+	}
 	if n.session != nil && n.session.Reason() != "" {
 		e = mqtt.Errorf(mqtt.AdministrativeAction, "%s", n.session.Reason())
 		if e.Text == frontend.TakenOver {
@@ -183,13 +196,7 @@ func (n *connection) warn(event string, e *mqtt.Error) {
 		"client", n.client[:min(len(n.client), fsm.MaxNameBytes)], "reason", e.Text)
 }
 
-// pause keeps deliveries from being matched and sent, or ends that.
-func (n *connection) pause(paused bool) {
-	n.update(func() {
-		n.out.paused = paused
-		n.out.flush()
-	})
-}
+func (n *connection) pause(paused bool) { n.update(func() { n.out.pause(paused) }) }
 
 // Select implements frontend.Selector.
 func (n *connection) Select(d broker.Delivery, lifetime int64) (done bool) {

@@ -6,7 +6,8 @@
 // # Goroutines and locks
 //
 // Besides the goroutines of package frontend, a connection has one while it has steps to apply; see
-// steps.go. Subscriptions change on the channel's worker. The holder calls the connection with its
+// steps.go. It has another while it waits for a feature level, and one for $SYS topics.
+// Subscriptions change on the channel's worker. The holder calls the connection with its
 // locks held, so connection.mu follows those, and is not held while calling the channel, except for
 // Abort and the counters.
 package mqtt

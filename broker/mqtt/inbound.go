@@ -40,7 +40,7 @@ func (in *inbound) resume(ids []uint64) {
 	}
 }
 
-// excess returns the bytes for the packet IDs beyond receiveMaximum, which binds only version 5.
+// excess returns the bytes for the packet IDs beyond receiveMaximum.
 func (in *inbound) excess() int { return 16 * max(len(in.ids)-receiveMaximum, 0) }
 
 // add registers a publish and returns its token, or 0 if it must not be published.
@@ -55,8 +55,8 @@ func (in *inbound) add(p *mqtt.Packet) (token uint64, err error) {
 		in.answers = append(in.answers, answer{kind: mqtt.Pubrec, id: p.ID, resolved: true, repeated: true})
 		in.flush()
 		return 0, nil
-	case in.version == mqtt.V5 && in.unacked+len(in.ids) >= receiveMaximum+in.resumed:
-		return 0, mqtt.Errorf(mqtt.ReceiveMaximumExceeded, "more than %d publishes are unacknowledged", receiveMaximum)
+	case in.version == mqtt.V5 && p.QoS == 2 && len(in.ids) >= maxUnreleased+in.resumed:
+		return 0, mqtt.Errorf(mqtt.ReceiveMaximumExceeded, "more than %d QoS 2 publishes are unfinished", maxUnreleased)
 	case p.QoS == 2:
 		a.kind, in.ids[p.ID] = mqtt.Pubrec, inboundID{}
 	default:

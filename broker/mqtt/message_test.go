@@ -57,7 +57,7 @@ func TestRetainedMessages(t *testing.T) {
 		s.requestWithID(5, mqtt.Filter{Text: "+"}).expect("SUBACK 9 0x0, a=1 retained, ab=4 retained, will=6 retained")
 		c.equal(s.got[1].Properties, property(mqtt.SubscriptionID, 5))
 		p.retain("a", "7").retain("ab", "8")
-		s.expect("a=7 q1 7, ab=8 retained")
+		s.expect("a=7 q1 4, ab=8 retained")
 	})
 }
 
@@ -89,7 +89,7 @@ func TestMessagesPassToAndFromAMQP(t *testing.T) {
 		for mode, key := range []string{"no.#", "x/y.z", "x"} {
 			c.equal(ch.Publish("amq.topic", key, false, false, amqp.Publishing{DeliveryMode: uint8(mode), Body: m.Body}), nil)
 		}
-		s.expect("x.y/z=m, x=m q1 4")
+		s.expect("x.y/z=m, x=m q1 2")
 	})
 }
 
@@ -98,7 +98,7 @@ func TestLargeMessages(t *testing.T) {
 		s, small := c.connect("s").subscribe("t", 2), c.connect("small", with(mqtt.MaximumPacketSize, 100)).subscribe("t", 1)
 		body, p := bytes.Repeat([]byte("0123456"), 200_000), c.connect("p")
 		p.publish("t", 2, string(body)).lastID--
-		p.publish("t", 2, string(body)).retain("t", string(body)).publish("t", 1, "m").expect("PUBREC 1, PUBREC 1, PUBACK 2 0x97, PUBACK 3")
+		p.publish("t", 2, string(body)).retain("$SYS/broker/uptime", string(body)).publish("t", 1, "m").expect("PUBREC 1, PUBREC 1, PUBACK 2 0x87, PUBACK 3")
 		s.expect("t=01234560 q2 2, t=m q1 3")
 		c.equal(bytes.Equal(s.got[0].Payload, body), true)
 		small.expect("t=m q1 3")

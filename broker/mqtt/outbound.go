@@ -2,17 +2,15 @@ package mqtt
 
 import (
 	"bytes"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/mqttconvert"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/mqtt"
-	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 const (
@@ -20,22 +18,9 @@ const (
 	// a message keeps its ID on any node. Shared subscriptions use the rest.
 	ownIDs           = 1<<15 - 1
 	deliveryOverhead = 512 // memory of a waiting delivery besides its bytes
-	maxOffers        = 16  // of a shared message to members that cannot receive it
 )
 
 func packetID(sequence uint64) uint16 { return uint16(sequence%ownIDs + 1) }
-
-// delivery is a message that the client has not been sent yet.
-type delivery struct {
-	fsm.Message
-	tag      uint64
-	consumer string
-	expires  time.Time // zero for never, and for a TTL of 0
-	expiring bool
-	packet   mqtt.Packet    // set by assign; it has no type if the message is not sent
-	outcome  fsm.SettleKind // of a delivery that needs no answer from the client
-	release  func()
-}
 
 // exchange is a packet ID in use.
 type exchange struct {
@@ -48,29 +33,43 @@ type exchange struct {
 // count as part of the write buffer, which pauses deliveries.
 type outbound struct {
 	*writer
-	steps  *steps
-	warn   func(event string, e *mqtt.Error)
-	client string
-	window int
+	steps      *steps
+	warn       func(event string, e *mqtt.Error)
+	wake       func() // clears timer, and calls flush
+	client     string
+	window     int
+	strictText bool
 
 	subscriptions subscriptions
 	paused        bool
-	waiting       []*delivery
-	assigned      int // the first of waiting that have their packets
+	unpaused      time.Time
+	formerDue     time.Time   // see expectDisconnect
+	timer         *time.Timer // nil unless a flush is arranged
+	arrivals      [2]arrivals // by delivery.queue
+	assigned      []*delivery // have their packets
 	exchanges     map[uint16]exchange
 	completing    int // exchanges that have ended for the client
 	lastShared    uint16
 
-	sent       []uint64 // ascending sequences that an earlier connection has sent at QoS 2
-	lastBefore uint64   // the last sequence that an earlier connection can have received
+	sent         []uint64 // ascending sequences that an earlier connection has sent at QoS 2
+	restored     uint64   // see fsm.MQTTSessionInfo
+	hadQoS0Queue bool     // when the session resumed
 }
 
 // resume continues the exchanges of earlier connections, and starts the deliveries.
 func (o *outbound) resume(state *fsm.MQTTSessionInfo) {
-	o.exchanges, o.sent, o.lastBefore, o.paused = map[uint16]exchange{}, state.Sent, state.Last, false
+	o.exchanges, o.sent, o.restored = map[uint16]exchange{}, state.Sent, state.Restored
+	o.arrivals[qos0Queue].lastBefore, o.arrivals[mainQueue].lastBefore = state.QoS0Last, state.Last
+	o.hadQoS0Queue = state.QoS0Queue != ""
 	for _, sequence := range state.Received {
 		o.sendPubrel(sequence)
 	}
+	o.pause(false)
+}
+
+// pause keeps deliveries from being matched and sent, or ends that.
+func (o *outbound) pause(paused bool) {
+	o.paused, o.unpaused = paused, time.Now()
 	o.flush()
 }
 
@@ -81,33 +80,43 @@ func (o *outbound) sendPubrel(sequence uint64) {
 
 // offer sends or keeps a message, and reports whether that completes its delivery.
 func (o *outbound) offer(from *broker.Delivery, lifetime int64) (done bool) {
-	d := delivery{Message: *from.Message, tag: from.Tag, consumer: from.ConsumerTag, expiring: lifetime != 0}
+	d := delivery{Message: *from.Message, tag: from.Tag, consumer: frontend.ParentTag(from.ConsumerTag), expiring: lifetime != 0}
+	if d.consumer == from.ConsumerTag {
+		d.queue = mainQueue
+	}
 	if lifetime > 0 {
 		d.expires = time.Now().Add(time.Duration(lifetime) * time.Millisecond)
 	}
-	if len(o.waiting) == 0 && !o.paused && o.assign(&d) {
+	if d.OtherLast != 0 {
+		d.arrived = time.Now()
+	}
+	a := &o.arrivals[d.queue]
+	if d.isOwn() {
+		a.last = max(a.last, d.Sequence)
+	}
+	list := &a.list
+	if len(o.arrivals[0].list)+len(o.arrivals[1].list)+len(o.assigned) == 0 && !o.paused && !o.awaitsOlder(&d) && o.assign(&d) {
 		if d.packet.QoS < 2 && d.outcome == fsm.Acknowledge {
 			return o.write(&d)
 		}
-		o.assigned++
+		list = &o.assigned
 	}
 	kept := d
 	kept.Properties, kept.Body = bytes.Clone(d.Properties), connio.RetainBody(d.Body)
 	kept.packet.Payload = mqttconvert.Payload(kept.Properties, kept.Body)
 	kept.release = connio.Withhold(o.buffer, deliveryOverhead+2*len(d.Properties)+len(d.Body))
-	o.waiting = append(o.waiting, &kept)
+	*list = append(*list, &kept)
 	o.flush()
 	return false
 }
 
 // flush sends the waiting messages as far as possible.
 func (o *outbound) flush() {
-	for !o.paused && o.assigned < len(o.waiting) && o.assign(o.waiting[o.assigned]) {
-		o.assigned++
+	for !o.paused && o.assignNext() {
 	}
-	for ; o.assigned > 0 && !o.exchanges[o.waiting[0].packet.ID].recording; o.assigned-- {
-		d := o.waiting[0]
-		o.waiting[0], o.waiting = nil, o.waiting[1:]
+	for len(o.assigned) > 0 && !o.exchanges[o.assigned[0].packet.ID].recording {
+		d := o.assigned[0]
+		o.assigned[0], o.assigned = nil, o.assigned[1:]
 		d.release()
 		if o.write(d) {
 			o.steps.settle(d.outcome, d.tag)
@@ -135,8 +144,8 @@ func (o *outbound) inUse(id uint16) bool {
 // assign decides what is sent for a delivery, and reserves its packet ID. It returns false if the
 // delivery must wait.
 func (o *outbound) assign(d *delivery) bool {
-	own := d.consumer == sessionTag
-	if !own && !o.subscriptions.has(d.consumer) {
+	own := d.isOwn() && d.queue == mainQueue
+	if !d.isOwn() && !o.subscriptions.has(d.consumer) {
 		d.outcome = fsm.Return
 		return true
 	}
@@ -152,7 +161,8 @@ func (o *outbound) assign(d *delivery) bool {
 		d.packet = p
 		return true
 	}
-	if len(o.exchanges)-o.completing >= o.window || own && o.inUse(packetID(d.Sequence)) {
+	if len(o.exchanges)-o.completing >= o.window || own && o.inUse(packetID(d.Sequence)) ||
+		d.former && o.waitUntil(o.formerDue) {
 		return false
 	}
 	if own {
@@ -166,92 +176,11 @@ func (o *outbound) assign(d *delivery) bool {
 		o.sent = o.sent[1:]
 	} else if p.QoS == 2 {
 		o.steps.Sending = append(o.steps.Sending, d.Sequence)
+		if o.restored != 0 && d.Sequence-o.restored < ownIDs { // the client may hold the ID from after the backup
+			o.send(&mqtt.Packet{Type: mqtt.Pubrel, ID: p.ID})
+		}
 	}
 	return true
-}
-
-func (o *outbound) mayHaveSent(d *delivery) bool {
-	return d.consumer == sessionTag && d.Redelivered && d.Sequence <= o.lastBefore
-}
-
-// packetOf matches a message again, because bindings match too much, and returns its PUBLISH without
-// an ID. A repeated QoS 2 message no longer needs a subscription.
-func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool) {
-	name, refusal := o.subscriptions.topicOf(d.consumer, &d.Message)
-	if refusal != nil {
-		o.reject(d, refusal)
-		return mqtt.Packet{}, false
-	}
-	p := mqtt.Packet{Type: mqtt.Publish, Message: mqtt.Message{Topic: name}}
-	origin := mqttconvert.OriginOf(d.Properties)
-	qos, id, retained := topic.ParseRetainedExchange(d.Exchange)
-	ids := append(make([]uint32, 0, 4), id)
-	o.subscriptions.match(d.consumer, p.Topic, func(x fsm.MQTTSubscription) {
-		if retained {
-			ok = true
-		} else if !x.NoLocal || string(origin.Publisher) != o.client {
-			ok, qos, ids = true, max(qos, x.QoS), append(ids, x.ID)
-			p.Retain = p.Retain || x.RetainAsPublished && origin.Retain
-		}
-	})
-	p.QoS, p.Retain, p.Payload = min(qos, origin.QoS), p.Retain || retained, mqttconvert.Payload(d.Properties, d.Body)
-	switch {
-	case repeated:
-		p.QoS = 2
-	case d.consumer != sessionTag && retained: // an operator has moved it here
-		p.QoS = min(p.QoS, 1)
-	case !ok, p.QoS == 0 && o.mayHaveSent(d), !d.expires.IsZero() && time.Now().After(d.expires):
-		return mqtt.Packet{}, false
-	}
-	if o.version == mqtt.V5 {
-		p.Properties = d.properties(ids)
-	}
-	switch {
-	case o.fits(&p):
-		return p, true
-	case d.consumer != sessionTag && d.DeliveryCount+1 < maxOffers:
-		d.outcome = fsm.Return
-	default:
-		o.reject(d, mqtt.Errorf(mqtt.PacketTooLarge,
-			"a message on %q exceeds the client's maximum packet size of %d bytes", p.Topic, o.maxPacket))
-	}
-	return mqtt.Packet{}, false
-}
-
-// reject has a message dead-lettered, unless its x-death header names an MQTT queue: it would circle.
-func (o *outbound) reject(d *delivery, cause *mqtt.Error) {
-	o.warn("rejected a message for an MQTT client", cause)
-	if !diedInMQTTQueue(d.Properties) {
-		d.outcome = fsm.Reject
-	}
-}
-
-func diedInMQTTQueue(properties []byte) bool {
-	header, _ := amqp091.PropertyBytes(properties).Headers().Lookup("x-death")
-	deaths, _ := header.Array()
-	for value := range deaths.All() {
-		death, _ := value.Table()
-		queue, _ := death.Lookup("queue")
-		if name, _ := queue.Text(); bytes.HasPrefix(name, []byte(topic.QueuePrefix)) {
-			return true
-		}
-	}
-	return false
-}
-
-// properties returns those of the message, its remaining lifetime and the subscription identifiers.
-func (d *delivery) properties(ids []uint32) mqtt.Properties {
-	properties := mqttconvert.Load(nil, d.Properties, d.Body)
-	if d.expiring {
-		properties = properties.WithUint(mqtt.MessageExpiry, uint32(max(math.Ceil(time.Until(d.expires).Seconds()), 0)))
-	}
-	slices.Sort(ids)
-	for _, id := range ids {
-		if id != 0 {
-			properties = properties.WithUint(mqtt.SubscriptionID, id)
-		}
-	}
-	return properties
 }
 
 // acknowledge handles PUBACK, PUBREC and PUBCOMP. It returns a delivery tag to acknowledge, or 0.
@@ -304,8 +233,11 @@ func (o *outbound) advance(applied *fsm.AdvanceMQTT) {
 
 // discard frees the waiting messages of a closed session, which has requeued them.
 func (o *outbound) discard() {
-	for _, d := range o.waiting {
+	for _, d := range slices.Concat(o.arrivals[0].list, o.arrivals[1].list, o.assigned) {
 		d.release()
 	}
-	o.waiting, o.assigned = nil, 0
+	o.arrivals, o.assigned = [2]arrivals{}, nil
+	if o.timer != nil {
+		o.timer.Stop()
+	}
 }

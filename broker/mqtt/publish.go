@@ -35,6 +35,10 @@ func (n *connection) publish(p *mqtt.Packet) error {
 	}
 	if err = n.prepare(&m, p); err != nil {
 		e := errorOf(err)
+		if e == errReadOnly && p.QoS == 0 { // a bridge may forward its own broker's topics
+			n.warn("refused MQTT publish", e)
+			return nil
+		}
 		if e == nil || p.QoS == 0 || n.version != mqtt.V5 || e.Reason == mqtt.UnspecifiedError {
 			return err
 		}
@@ -85,12 +89,18 @@ func (n *connection) checkMessage(m *mqtt.Message, size int) error {
 	switch limit := n.server.config.MaxMessage; {
 	case m.Topic == "" || len(m.Topic) > topic.MaxBytes:
 		return mqtt.Errorf(mqtt.InvalidTopic, "a topic has 1 to %d bytes", topic.MaxBytes)
+	case isStatusTopic(m.Topic):
+		return errReadOnly
+	case n.server.config.StrictText && !mqttconvert.IsPortable(m):
+		reason := mqtt.InvalidPayloadFormat
+		if !mqttconvert.IsPortable(&mqtt.Message{Topic: m.Topic}) {
+			reason = mqtt.InvalidTopic
+		}
+		return mqtt.Errorf(reason, "a message on %q has a control character, a noncharacter or invalid UTF-8 (--mqtt-text strict)", m.Topic)
 	case uint64(size) > limit:
 		return mqtt.Errorf(mqtt.QuotaExceeded, "the message exceeds the maximum of %d bytes (--max-message-size)", limit)
 	case size <= fsm.MaxInlineBody:
 		return nil
-	case m.Retain:
-		return mqtt.Errorf(mqtt.QuotaExceeded, "a retained message has at most %d bytes", fsm.MaxInlineBody)
 	}
 	return n.channel.CheckBodySize(uint64(size))
 }

@@ -14,17 +14,16 @@ func TestBadPacketsCloseOnlyTheirConnection(t *testing.T) {
 	run(t, func(c *cluster) {
 		other := c.connect("other").subscribe("#", 0)
 		for packet, code := range map[string]string{
-			"\x30\xff\xff\xff\xff\x01":                                     "0x81",
-			"\x36\x06\x00\x01t\x00\x01\x00":                                "0x81", // QoS 3
-			"\x30\x03\x00\x09t":                                            "0x81",
-			"\x30\xff\xff\xff\x7f":                                         "0x95",
-			"\x30\x07\x00\x01t\x03\x23\x00\x11":                            "0x94",
-			"\x30\x06\x00\x00\x03\x23\x00\x01":                             "0x82", // an alias without a topic
-			"\x30\x06\x00\x01t\x02\x0b\x01":                                "0x82", // a subscription identifier
-			"\xd0\x00":                                                     "0x82", // PINGRESP
-			"\xe0\x07\x00\x05\x11\x00\x00\x00\x01":                         "0x82", // a session expiry only at the end
-			"\xa2\x86\x60\x00\x01\x00" + strings.Repeat("\x00\x01t", 4097): "0x97",
-			string(mqtt.Append(nil, mqtt.V5, &other.hello)):                "0x82",
+			"\x30\xff\xff\xff\xff\x01":                      "0x81",
+			"\x36\x06\x00\x01t\x00\x01\x00":                 "0x81", // QoS 3
+			"\x30\x03\x00\x09t":                             "0x81",
+			"\x30\xff\xff\xff\x7f":                          "0x95",
+			"\x30\x07\x00\x01t\x03\x23\x00\x11":             "0x94",
+			"\x30\x06\x00\x00\x03\x23\x00\x01":              "0x82", // an alias without a topic
+			"\x30\x06\x00\x01t\x02\x0b\x01":                 "0x82", // a subscription identifier
+			"\xd0\x00":                                      "0x82", // PINGRESP
+			"\xe0\x07\x00\x05\x11\x00\x00\x00\x01":          "0x82", // a session expiry only at the end
+			string(mqtt.Append(nil, mqtt.V5, &other.hello)): "0x82",
 		} {
 			k := c.connect("")
 			_, _ = k.socket.Write([]byte(packet))
@@ -152,7 +151,8 @@ func TestNothingIsAcknowledgedBeyondALimit(t *testing.T) {
 		p.publish("u", 2, "m").expect("PUBREC 3 0x10").request(mqtt.Filter{Text: long}, mqtt.Filter{Text: "a#"}).expect("SUBACK 9 0x8f 0x8f")
 
 		p.retain("r/1", "m").retain("r/2", "m").expect("PUBACK 4 0x10, PUBACK 5 0x10")
-		c.connect("full2").request(mqtt.Filter{Text: "r/#"}).expect("SUBACK 9 0x97").because("2 retained messages")
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-messages", `{"value":1}`)
+		c.connect("full2").request(mqtt.Filter{Text: "r/#"}, mqtt.Filter{Text: "r/1", QoS: 1}).expect("SUBACK 9 0x97 0x97").because("max-messages")
 		c.api().Must("PUT", "/api/vhost-limits/%2F/max-consumers", `{"value":1}`)
 		p.request(mqtt.Filter{Text: "r/3"}).expect("SUBACK 9 0x97").publish("r/3", 1, "m").expect("PUBACK 6 0x10")
 		c.api().Must("PUT", "/api/vhost-limits/%2F/max-topology-bytes", `{"value":100}`)

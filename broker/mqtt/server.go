@@ -13,16 +13,22 @@ import (
 	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/broker/internal/websocket"
 	"github.com/warrenmq/warren/cluster/ratelog"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // Config holds the dependencies and settings of a Server.
 type Config struct {
 	Frontend     frontend.Options // needs a Holder; NewServer sets Protocol
 	FeatureLevel func() uint16
+	Clients      func(vhost string) uint64 // counts the connected ones; may be nil
+	Version      string
 
-	MaxMessage       uint64        // bytes of a payload; 0 leaves only the limit on packets
+	MaxMessage       uint64        // bytes of a payload; 0 selects 128 MiB
 	MaxSessionExpiry time.Duration // 0 selects one day
 	MaxKeepAlive     time.Duration // of version 5 clients; 0 for no limit
+	MaxSubscriptions int           // of a session; 0 selects 65,536
+	MaxQoS0Bytes     uint64        // 0 selects fsm.DefaultMQTTQoS0Bytes
+	StrictText       bool          // refuses text for which a client may disconnect
 	WebSocketOrigins []string
 }
 
@@ -33,13 +39,18 @@ type Server struct {
 	front    *frontend.Server
 	warning  ratelog.Limiter
 	turns    turns
+	started  time.Time
 }
 
 // NewServer returns a server, which the caller must close.
 func NewServer(c Config) *Server {
-	c.MaxMessage, c.MaxSessionExpiry = cmp.Or(c.MaxMessage, maxPacket), cmp.Or(c.MaxSessionExpiry, 24*time.Hour)
+	c.MaxMessage, c.MaxSessionExpiry = cmp.Or(c.MaxMessage, 128<<20), cmp.Or(c.MaxSessionExpiry, 24*time.Hour)
 	c.Frontend.Protocol, c.Frontend.HandshakeTimeout = protocols.MQTT311, cmp.Or(c.Frontend.HandshakeTimeout, 10*time.Second)
-	s := &Server{config: c, acceptor: frontend.NewAcceptor("MQTT", c.Frontend.Logger), warning: ratelog.Limiter{Burst: 10}}
+	c.MaxSubscriptions, c.MaxQoS0Bytes = cmp.Or(c.MaxSubscriptions, 65_536), cmp.Or(c.MaxQoS0Bytes, fsm.DefaultMQTTQoS0Bytes)
+	if c.Clients == nil {
+		c.Clients = func(string) uint64 { return 0 }
+	}
+	s := &Server{config: c, started: time.Now(), acceptor: frontend.NewAcceptor("MQTT", c.Frontend.Logger), warning: ratelog.Limiter{Burst: 10}}
 	s.front = frontend.NewServer(c.Frontend, func(c *frontend.Conn) { newConnection(s, c).run() })
 	return s
 }

@@ -34,7 +34,7 @@ func TestSessionExpires(t *testing.T) {
 		s.subscribe("t", 1).drop()
 		c.connect("now", persistent).subscribe("t", 1).
 			send(mqtt.Packet{Type: mqtt.Disconnect, Message: mqtt.Message{Properties: property(mqtt.SessionExpiry, 0)}}).expect("closed")
-		c.equal(c.queues(), 1)
+		c.equal(c.queues(), 2)
 		c.Leader().Kill()
 		pass(6 * time.Second)
 		c.equal(c.queues(), 0)
@@ -63,15 +63,18 @@ func TestWills(t *testing.T) {
 func TestWillWaitsForRoomInItsVhost(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.api().Must("PUT", "/api/vhost-limits/%2F/max-messages", `{"value":1}`)
-		w := c.connect("watcher").subscribe("will", 0).subscribe("t", 1)
+		w := c.connect("watcher").subscribe("will", 1).subscribe("t", 1)
+		reliable := func(k *client) { k.hello.Login.Will.QoS = 1 }
 		c.connect("p").publish("t", 1, "m").expect("PUBACK 1")
-		c.connect("a", will("ended", 0)).subscribe("u", 0).drop()
-		c.connect("b", will("kept", 1), persistent).drop()
+		c.connect("a", will("ended", 0), reliable).subscribe("u", 0).drop()
+		c.connect("b", will("kept", 1), reliable, persistent).drop()
 		pass(15 * time.Second)
-		c.equal(c.queues(), 1)
+		c.equal(c.queues(), 2)
 		w.expect("t=m q1 2").answer(mqtt.Puback, 2)
 		pass(20 * time.Second)
-		w.expect("will=ended, will=kept")
+		w.expectBodies("ended")
+		pass(10 * time.Second)
+		w.expectBodies("kept")
 		c.dial("b", persistent).expect("CONNACK present")
 	})
 }
@@ -156,19 +159,21 @@ func TestReceiveMaximumInBothDirections(t *testing.T) {
 	run(t, func(c *cluster) {
 		s, p := c.connect("s", with(mqtt.ReceiveMaximum, 1)).subscribe("t", 2), c.connect("p")
 		p.publish("t", 2, "a").publish("t", 1, "b").publish("t", 0, "c")
-		s.expect("t=a q2 2").answer(mqtt.Pubrec, 2).expect("PUBREL 2").answer(mqtt.Pubcomp, 2).expect("t=b q1 3")
-		s.answer(mqtt.Puback, 3).expect("t=c")
-		c.equal(len(p.publish("u", 2, strings.Repeat("m ", 1023)).receive()), 1025)
-		p.publish("u", 1, "m").expect("DISCONNECT 0x93, closed")
+		s.expect("t=a q2 2, t=c").answer(mqtt.Pubrec, 2).expect("PUBREL 2").answer(mqtt.Pubcomp, 2).expect("t=b q1 3")
+		c.equal(len(p.publish("u", 2, strings.Repeat("m ", 16_383)).receive()), 16_385)
+		p.publish("u", 2, "m").expect("DISCONNECT 0x93, closed")
 	})
 }
 
 func TestPacketIDWaitsWhileItIsInUse(t *testing.T) {
 	run(t, func(c *cluster) {
-		s := c.connect("s", on(c.Leader())).subscribe("+", 1)
-		c.connect("p", on(c.Leader())).publish("t", 1, "a").publish("$skipped", 0, strings.Repeat("m ", 32766)).publish("t", 1, "b")
+		s := c.connect("s", on(c.Leader())).request(mqtt.Filter{Text: "t", QoS: 1, NoLocal: true}).expect("SUBACK 9 0x1")
+		p := c.connect("p", on(c.Leader())).publish("t", 1, "a")
+		s.expect("t=a q1 2").publish("t", 1, strings.Repeat("m ", 32766))
 		pass(3 * time.Second)
-		s.expect("t=a q1 2").answer(mqtt.Puback, 2).expect("t=b q1 2")
+		s.expectBodies("")
+		p.publish("t", 1, "b")
+		s.expect("").answer(mqtt.Puback, 2).expect("t=b q1 2")
 	})
 }
 

@@ -11,172 +11,263 @@ import (
 )
 
 const (
-	sessionTag  = "mqtt"  // the consumer of the session's own queue; that of a shared one is its filter
-	maxFilters  = 4096    // of one packet
-	filterBytes = 24      // memory of a queued filter besides its text
-	maxMatches  = 1 << 14 // comparisons of one message's CC and BCC keys with filters
+	maxFilters  = 4096 // of one command
+	filterBytes = 64   // memory of a queued filter besides its text
 )
 
-// subscriptions indexes the subscriptions of a session. The zero value is empty.
-type subscriptions struct {
-	byFilter  map[string]fsm.MQTTSubscription
-	wildcards []string // the filters that have one, except those that are shared
+// filterRequest is one filter of a SUBSCRIBE or UNSUBSCRIBE, and its outcome.
+type filterRequest struct {
+	mqtt.Filter
+	id     uint32
+	reason mqtt.Reason
+	text   string // why it was refused
+
+	sendRetained bool
 }
 
-func (s *subscriptions) has(filter string) bool { return s.byFilter[filter].Filter != "" }
-
-func (s *subscriptions) put(x fsm.MQTTSubscription) {
-	if s.byFilter == nil {
-		s.byFilter = map[string]fsm.MQTTSubscription{}
-	}
-	if !s.has(x.Filter) && topic.HasWildcard(x.Filter) && !topic.IsShared(x.Filter) {
-		s.wildcards = append(s.wildcards, x.Filter)
-	}
-	s.byFilter[x.Filter] = x
+// filterPacket is a SUBSCRIBE or UNSUBSCRIBE.
+type filterPacket struct {
+	id      uint16
+	filters []filterRequest
 }
 
-func (s *subscriptions) remove(filter string) {
-	delete(s.byFilter, filter)
-	s.wildcards = slices.DeleteFunc(s.wildcards, func(other string) bool { return other == filter })
+// filterBatch holds consecutive packets of one type, which share their commands.
+type filterBatch struct {
+	kind    mqtt.Type
+	packets []filterPacket // that wait for the worker; guarded by connection.mu
+	ahead   int            // packets that were answered before their turn; the worker owns it
 }
 
-// match calls found for each of a consumer's subscriptions that matches a valid topic.
-func (s *subscriptions) match(consumer, name string, found func(fsm.MQTTSubscription)) {
-	if consumer != sessionTag {
-		if _, filter := topic.Split(consumer); topic.Match(filter, name) {
-			found(s.byFilter[consumer])
-		}
-		return
-	}
-	if x, ok := s.byFilter[name]; ok && !topic.IsShared(name) {
-		found(x)
-	}
-	for _, filter := range s.wildcards {
-		if topic.Match(filter, name) {
-			found(s.byFilter[filter])
-		}
-	}
-}
-
-// topicOf returns the topic of a message's routing key, unless only a key in CC or BCC matches.
-func (s *subscriptions) topicOf(consumer string, m *fsm.Message) (string, *mqtt.Error) {
-	keys, found := fsm.RoutingKeysInHeaders(m.Properties), false
-	if len(keys) > 0 {
-		keys = slices.Insert(keys, 0, m.RoutingKey)
-	}
-	for i, key := range keys {
-		if i*len(s.wildcards) > maxMatches {
-			return "", mqtt.Errorf(mqtt.QuotaExceeded, "%d routing keys are too many for %d filters", len(keys), len(s.wildcards))
-		}
-		if name := topic.FromKey(key); topic.Valid(name) {
-			if s.match(consumer, name, func(fsm.MQTTSubscription) { found = true }); found {
-				return name, nil
-			}
-		}
-	}
-	if name := topic.FromKey(m.RoutingKey); topic.Valid(name) {
-		return name, nil
-	}
-	return "", mqtt.Errorf(mqtt.InvalidTopic, "routing key %q is no valid topic", m.RoutingKey)
-}
-
-// changeSubscriptions handles SUBSCRIBE and UNSUBSCRIBE. Deliveries wait meanwhile, so that each is
-// matched with the subscription that has queued it.
+// changeSubscriptions handles SUBSCRIBE and UNSUBSCRIBE.
 func (n *connection) changeSubscriptions(p *mqtt.Packet) {
-	filters, ack, bytes := slices.Clone(p.Filters), mqtt.Packet{Type: mqtt.Unsuback, ID: p.ID}, 0
-	change := n.unsubscribe
-	if id, _ := p.Properties.Uint(mqtt.SubscriptionID); p.Type == mqtt.Subscribe {
-		ack.Type, change = mqtt.Suback, func(f mqtt.Filter) (mqtt.Reason, error) { return n.subscribe(f, id) }
+	id, _ := p.Properties.Uint(mqtt.SubscriptionID)
+	packet, bytes := filterPacket{p.ID, make([]filterRequest, len(p.Filters))}, 0
+	for i, f := range p.Filters {
+		if topic.IsShared(f.Text) {
+			f.QoS = min(f.QoS, 1)
+		} else if n.bridge {
+			f.NoLocal = true
+		}
+		f.RetainAsPublished = f.RetainAsPublished || n.bridge
+		packet.filters[i], bytes = filterRequest{Filter: f, id: id}, bytes+filterBytes+len(f.Text)
 	}
-	for _, f := range filters {
-		bytes += filterBytes + len(f.Text)
+	if n.batch == nil || n.batch.kind != p.Type {
+		n.batch = &filterBatch{kind: p.Type}
 	}
-	n.channel.Do(bytes, func() error {
-		n.pause(ack.Type == mqtt.Suback)
-		text := ""
-		for _, f := range filters {
-			done := n.takeTurn()
-			reason, err := change(f)
-			done()
-			if e := errorOf(err); e != nil && e.Reason != mqtt.UnspecifiedError && e.Reason != mqtt.SessionTakenOver {
-				n.warn("refused MQTT subscription", e)
-				reason, text = e.Reason, e.Text
-			} else if err != nil {
-				return err
+	b := n.batch
+	n.update(func() { b.packets = append(b.packets, packet) })
+	n.channel.Do(bytes, func() error { return n.runBatch(b) })
+}
+
+// runBatch answers the packets that have arrived. Deliveries wait meanwhile, so that each is matched
+// with the subscription that has queued it. Like the functions below, it runs on the only goroutine
+// that changes subscriptions, and so reads them without the lock.
+func (n *connection) runBatch(b *filterBatch) error {
+	if b.ahead > 0 {
+		b.ahead--
+		return nil
+	}
+	var packets []filterPacket
+	n.update(func() { packets, b.packets = b.packets, nil })
+	b.ahead = len(packets) - 1
+	var requests []*filterRequest
+	for _, p := range packets {
+		for i := range p.filters {
+			requests = append(requests, &p.filters[i])
+		}
+	}
+	change, answer := n.subscribe, mqtt.Suback
+	if b.kind == mqtt.Unsubscribe {
+		change, answer = n.unsubscribe, mqtt.Unsuback
+	}
+	n.pause(true)
+	if err := n.upgrade(); err != nil {
+		return err
+	}
+	if err := change(requests); err != nil {
+		return err
+	}
+	for _, p := range packets {
+		ack, text := mqtt.Packet{Type: answer, ID: p.id}, ""
+		for _, r := range p.filters {
+			if ack.Reasons = append(ack.Reasons, r.reason); r.text != "" {
+				text = r.text
 			}
-			ack.Reasons = append(ack.Reasons, reason)
 		}
 		n.explain(ack, text)
-		n.pause(false)
-		return nil
+	}
+	for _, r := range requests {
+		if answer == mqtt.Suback && r.reason < mqtt.UnspecifiedError {
+			n.subscribeToStatus(r.subscription(), r.sendRetained)
+		}
+	}
+	n.pause(false)
+	return nil
+}
+
+func (r *filterRequest) subscription() fsm.MQTTSubscription {
+	return fsm.MQTTSubscription{Filter: r.Text, QoS: r.QoS, ID: r.id, NoLocal: r.NoLocal, RetainAsPublished: r.RetainAsPublished}
+}
+
+// refuse records why a subscription has failed. It returns an error that must close the connection.
+func (n *connection) refuse(r *filterRequest, err error) error {
+	e := errorOf(err)
+	if e == nil || e.Reason == mqtt.UnspecifiedError || e.Reason == mqtt.SessionTakenOver {
+		return err
+	}
+	n.warn("refused MQTT subscription", e)
+	r.reason, r.text = e.Reason, e.Text
+	return nil
+}
+
+// admit returns the requests that the leader must decide, and refuses the others.
+func (n *connection) admit(requests []*filterRequest) (admitted []*filterRequest) {
+	s, limit, added := &n.out.subscriptions, n.server.config.MaxSubscriptions, map[string]bool{}
+	for _, r := range requests {
+		var refusal error
+		switch existed := added[r.Text] || s.has(r.Text); {
+		case !topic.ValidFilter(r.Text):
+			refusal = mqtt.Errorf(mqtt.InvalidFilter, "filter %.64q is invalid or longer than %d bytes", r.Text, topic.MaxBytes)
+		case hasLineBreak(topic.Queue("", r.Text)):
+			refusal = mqtt.Errorf(mqtt.InvalidFilter, "the group of a shared subscription may not have a line break")
+		case existed:
+			r.sendRetained = r.RetainHandling == 0
+		case len(s.current)+len(added) >= limit:
+			refusal = mqtt.Errorf(mqtt.QuotaExceeded, "a session has at most %d subscriptions (--mqtt-max-subscriptions)", limit)
+		default:
+			r.sendRetained, added[r.Text] = r.RetainHandling < 2, true
+		}
+		if refusal == nil {
+			admitted = append(admitted, r)
+		} else {
+			_ = n.refuse(r, refusal) // none of these closes the connection
+		}
+	}
+	return admitted
+}
+
+func (n *connection) subscribe(requests []*filterRequest) error {
+	size := maxFilters
+	for requests = n.admit(requests); len(requests) > 0; {
+		size = min(size, len(requests))
+		outcomes, err := n.commit(requests[:size], false)
+		if e := errorOf(err); e != nil && e.Reason == mqtt.QuotaExceeded && size > 1 {
+			size /= 2 // the leader may have memory for fewer
+			continue
+		} else if err != nil {
+			outcomes = []error{err}
+		}
+		var unserved []*filterRequest
+		for i, err := range outcomes {
+			r := requests[i]
+			if r.reason = mqtt.Reason(r.QoS); err == nil {
+				if err = n.consume(r.Text); err != nil {
+					unserved = append(unserved, &filterRequest{Filter: r.Filter})
+				}
+			}
+			if err = n.refuse(r, err); err != nil {
+				return err
+			}
+		}
+		if err := n.unsubscribe(unserved); err != nil {
+			return err
+		}
+		requests, size = requests[len(outcomes):], min(2*len(outcomes), maxFilters)
+	}
+	return nil
+}
+
+func (n *connection) unsubscribe(requests []*filterRequest) (err error) {
+	seen := map[string]bool{}
+	requests = slices.DeleteFunc(slices.Clone(requests), func(r *filterRequest) bool {
+		if seen[r.Text] || !n.out.subscriptions.has(r.Text) {
+			r.reason = mqtt.NoSubscriptionExisted
+		}
+		seen[r.Text] = true
+		return r.reason != mqtt.Success
 	})
-}
-
-// subscribe returns the granted QoS. Like the functions below, it runs on the only goroutine that changes
-// subscriptions, and so reads them without the lock.
-func (n *connection) subscribe(f mqtt.Filter, id uint32) (mqtt.Reason, error) {
-	existed := n.out.subscriptions.has(f.Text)
-	switch {
-	case !topic.ValidFilter(f.Text):
-		return 0, mqtt.Errorf(mqtt.InvalidFilter, "filter %.64q is invalid or longer than %d bytes", f.Text, topic.MaxBytes)
-	case hasLineBreak(topic.Queue("", f.Text)):
-		return 0, mqtt.Errorf(mqtt.InvalidFilter, "the group of a shared subscription may not have a line break")
-	case !existed && len(n.out.subscriptions.byFilter) >= fsm.MaxMQTTSubscriptions:
-		return 0, mqtt.Errorf(mqtt.QuotaExceeded, "a session has at most %d subscriptions", fsm.MaxMQTTSubscriptions)
-	case topic.IsShared(f.Text):
-		f.QoS = min(f.QoS, 1)
+	for i := 0; i < len(requests) && err == nil; i++ {
+		err = n.cancelShared(requests[i].Text)
 	}
-	x := fsm.MQTTSubscription{Filter: f.Text, QoS: f.QoS, ID: id, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished}
-	c := fsm.SubscribeMQTT{Subscription: x, SendRetained: f.RetainHandling == 0 || f.RetainHandling == 1 && !existed}
-	if _, err := n.channel.ChangeMQTT(n.Context(), frontend.MQTTCommand{Subscribe: &c}); err != nil {
-		return 0, err
+	for len(requests) > 0 && err == nil {
+		var outcomes []error
+		outcomes, err = n.commit(requests[:min(len(requests), maxFilters)], true)
+		requests = requests[len(outcomes):]
 	}
-	err := n.addSubscription(x)
-	if err != nil {
-		_ = n.removeSubscription(f.Text) // fails only if the connection is ending
-	}
-	return mqtt.Reason(f.QoS), err
-}
-
-// addSubscription starts the deliveries for a stored subscription.
-func (n *connection) addSubscription(x fsm.MQTTSubscription) (err error) {
-	if !n.out.subscriptions.has(x.Filter) {
-		err = n.consume(x.Filter)
-	}
-	n.update(func() { n.out.subscriptions.put(x) })
-	return err
-}
-
-// consume starts the consumer for a new filter, unless it has one.
-func (n *connection) consume(filter string) error {
-	c, own := broker.Consumer{Queue: topic.Queue(n.client, filter), Tag: filter}, !topic.IsShared(filter)
-	if own && n.consuming {
-		return nil
-	} else if own {
-		c.Tag = sessionTag
-	}
-	err := n.channel.Consume(n.Context(), c, func(string) {})
-	n.consuming = n.consuming || own && err == nil
-	return err
-}
-
-func (n *connection) unsubscribe(f mqtt.Filter) (mqtt.Reason, error) {
-	if !n.out.subscriptions.has(f.Text) {
-		return mqtt.NoSubscriptionExisted, nil
-	}
-	return mqtt.Success, n.removeSubscription(f.Text)
-}
-
-func (n *connection) removeSubscription(filter string) (err error) {
-	if topic.IsShared(filter) {
-		err = n.channel.Cancel(n.Context(), filter)
-	}
-	if err == nil {
-		_, err = n.channel.ChangeMQTT(n.Context(), frontend.MQTTCommand{Unsubscribe: &fsm.UnsubscribeMQTT{Filter: filter}})
-	}
-	if err != nil { // the subscription may still exist, so its messages must not be dropped
+	if err != nil { // the subscriptions may still exist, so their messages must not be dropped
 		return mqtt.Errorf(mqtt.UnspecifiedError, "cannot unsubscribe: %v", err)
 	}
-	n.update(func() { n.out.subscriptions.remove(filter) })
 	return nil
+}
+
+// commit applies one or more of the first requests to the session and its mirror, and returns their
+// outcomes.
+func (n *connection) commit(requests []*filterRequest, unsubscribe bool) (outcomes []error, err error) {
+	c := fsm.ChangeSubscriptions{Unsubscribe: unsubscribe, QoS0Bytes: n.server.config.MaxQoS0Bytes}
+	for _, r := range requests {
+		c.Filters = append(c.Filters, fsm.MQTTFilter{Subscription: r.subscription(), SendRetained: r.sendRetained})
+	}
+	defer n.takeTurn()()
+	parts, formerKept, err := n.channel.ChangeSubscriptions(n.Context(), c, n.upgraded)
+	if err != nil {
+		return nil, err
+	}
+	var added []fsm.MQTTSubscription
+	var removed []string
+	outcomes = make([]error, len(parts))
+	for i, part := range parts {
+		if part.Code != fsm.OK {
+			outcomes[i] = &broker.Error{Code: part.Code, Message: part.Message}
+		} else if unsubscribe {
+			removed = append(removed, requests[i].Text)
+		} else {
+			added = append(added, requests[i].subscription())
+		}
+	}
+	next, replaced := n.out.subscriptions.current.With(added)
+	next, ended := next.Without(removed)
+	former := n.out.subscriptions.former
+	if !formerKept {
+		former = nil
+	}
+	if n.upgraded {
+		former = former.WithFormer(append(ended, replaced...), next)
+	}
+	n.update(func() {
+		n.out.subscriptions = subscriptions{next, former}
+		if unsubscribe && n.expiry > 0 {
+			n.out.expectDisconnect()
+		}
+	})
+	return outcomes, nil
+}
+
+// consume starts the consumers for a filter that it lacks.
+func (n *connection) consume(filter string) error {
+	tag := sessionTag
+	if topic.IsShared(filter) {
+		tag = filter
+	}
+	for i, tag := range [...]string{tag, frontend.QoS0Tag(tag)} {
+		if n.consumers[tag] || i > 0 && !n.upgraded {
+			continue
+		}
+		c := broker.Consumer{Queue: topic.Queue(n.client, filter), Tag: tag, AutoAck: i > 0}
+		if err := n.channel.Consume(n.Context(), c, func(string) {}); err != nil {
+			return err
+		}
+		n.consumers[tag] = true
+	}
+	return nil
+}
+
+// cancelShared ends the consumers of a filter if it is shared.
+func (n *connection) cancelShared(filter string) (err error) {
+	for _, tag := range [...]string{filter, frontend.QoS0Tag(filter)} {
+		if topic.IsShared(filter) && n.consumers[tag] && err == nil {
+			err = n.channel.Cancel(n.Context(), tag)
+			delete(n.consumers, tag)
+		}
+	}
+	return err
 }

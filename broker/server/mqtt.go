@@ -16,13 +16,20 @@ type MQTT struct {
 	MaxSessionExpiry time.Duration
 	// MaxKeepAlive, unless 0, replaces a longer or missing keep-alive period of an MQTT 5 client.
 	MaxKeepAlive time.Duration
+	// MaxSubscriptions limits the subscriptions of a session; 65,536 by default.
+	MaxSubscriptions int
+	// MaxQoS0Bytes bounds what waits for a session or shared subscription at QoS 0; 32 MiB by default.
+	MaxQoS0Bytes uint64
+	// StrictText refuses messages with text for which a subscriber may close its connection.
+	StrictText bool
 }
 
 func (s *Server) newMQTT() *mqtt.Server {
 	c := &s.config
 	return mqtt.NewServer(mqtt.Config{
 		Frontend:     frontend.Options{Broker: s.broker, Holder: s.holder, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
-		FeatureLevel: s.machine.FeatureLevel, MaxMessage: c.AMQP.MaxMessage,
+		FeatureLevel: s.machine.FeatureLevel, MaxMessage: c.AMQP.MaxMessage, Clients: s.machine.MQTTClients, Version: c.Cluster.Version,
+		MaxSubscriptions: c.MQTT.MaxSubscriptions, MaxQoS0Bytes: c.MQTT.MaxQoS0Bytes, StrictText: c.MQTT.StrictText,
 		MaxSessionExpiry: c.MQTT.MaxSessionExpiry, MaxKeepAlive: c.MQTT.MaxKeepAlive, WebSocketOrigins: c.WebSocketOrigins})
 }
 

@@ -20,7 +20,8 @@ func decodeFirst(p *Packet, v Version, first byte) error {
 		if p.QoS == 3 || p.QoS == 0 && p.Dup {
 			return Errorf(MalformedPacket, "PUBLISH has QoS 3, or QoS 0 and DUP")
 		}
-	case v == V31 && t.flags() != 0 && flags == t.flags()|flagDup: // 3.1 marks every repeated packet
+	case v == 0: // the caller asks again once it knows the version
+	case v == V31: // it leaves the flags of other packets unused
 	case flags != t.flags():
 		return Errorf(MalformedPacket, "%s has the flags 0x%x, expected 0x%x", t, flags, t.flags())
 	}
@@ -114,8 +115,9 @@ func (d *decoder) publish(p *Packet) {
 }
 
 // protocol decodes the start of a CONNECT, and sets the version if it is supported.
-func (d *decoder) protocol() {
-	name, v := string(d.binary()), Version(d.byte())
+func (d *decoder) protocol() (bridge bool) {
+	name, level := string(d.binary()), d.byte()
+	v := Version(level &^ flagBridge)
 	switch {
 	case name != V31.protocolName() && name != V5.protocolName():
 		d.fail(Errorf(MalformedPacket, "the protocol name is %.16q, expected MQTT", name))
@@ -126,12 +128,15 @@ func (d *decoder) protocol() {
 	default:
 		d.version = v
 	}
+	return level&flagBridge != 0
 }
 
 func (d *decoder) connect(p *Packet) {
-	d.protocol()
-	flags := d.byte()
-	l := &Login{CleanStart: flags&flagCleanStart != 0, HasUser: flags&flagUser != 0, HasPassword: flags&flagPassword != 0}
+	bridge, flags := d.protocol(), d.byte()
+	if d.version == V31 { // it ignores unused flags
+		flags &^= flagReserved | flag(flags&flagWill == 0, flagsWillQoS|flagWillRetain)
+	}
+	l := &Login{Bridge: bridge, CleanStart: flags&flagCleanStart != 0, HasUser: flags&flagUser != 0, HasPassword: flags&flagPassword != 0}
 	d.require(flags&flagReserved == 0, MalformedPacket, "CONNECT has its reserved flag set")
 	d.require(flags&flagsWillQoS != flagsWillQoS, MalformedPacket, "the will has QoS 3")
 	d.require(flags&flagWill != 0 || flags&(flagsWillQoS|flagWillRetain) == 0, MalformedPacket,
@@ -142,13 +147,18 @@ func (d *decoder) connect(p *Packet) {
 		l.Will = &Message{QoS: flags & flagsWillQoS >> 3, Retain: flags&flagWillRetain != 0,
 			Properties: d.properties(will), Topic: string(d.topic(false)), Payload: d.binary()}
 	}
+	l.HasUser = l.HasUser && d.hasCredential()
 	if l.HasUser {
 		l.User = string(d.text())
 	}
+	l.HasPassword = l.HasPassword && d.hasCredential()
 	if l.HasPassword {
 		l.Password = string(d.binary())
 	}
 }
+
+// hasCredential is false at the end of a 3.1 CONNECT, whose length overrides its flags.
+func (d *decoder) hasCredential() bool { return d.version != V31 || len(d.b) > 0 }
 
 func (d *decoder) filter(t Type) Filter {
 	f := Filter{Text: string(d.text())}

@@ -127,7 +127,7 @@ func (e *encoder) connect(l *Login, properties Properties) {
 		flags |= flagWill | l.Will.QoS<<3 | flag(l.Will.Retain, flagWillRetain)
 	}
 	e.text(e.version.protocolName())
-	e.byte(byte(e.version))
+	e.byte(byte(e.version) | flag(l.Bridge, flagBridge))
 	e.byte(flags)
 	e.uint16(l.KeepAlive)
 	e.properties(properties)

@@ -68,6 +68,7 @@ const (
 	flagRetain = 0x01
 	flagDup    = 0x08
 
+	flagBridge     = 0x80 // in the protocol level
 	flagReserved   = 0x01
 	flagCleanStart = 0x02
 	flagWill       = 0x04
@@ -104,6 +105,7 @@ type Filter struct {
 type Login struct {
 	ClientID, User, Password         string
 	HasUser, HasPassword, CleanStart bool
+	Bridge                           bool   // the top bit of the protocol level, which Mosquitto's bridges set
 	KeepAlive                        uint16 // seconds
 	Will                             *Message
 }

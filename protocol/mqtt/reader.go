@@ -64,6 +64,9 @@ func (r *Reader) decode(p *Packet) (complete bool, err error) {
 		start := decoder{fields: fields{b: d.b[:min(len(d.b), len("\x00\x06MQIsdp\x03"))]}}
 		start.protocol()
 		r.Version = start.version
+		if err := decodeFirst(p, r.Version, r.in.data[0]); err != nil {
+			return false, err
+		}
 	}
 	if header+length > r.MaxPacket {
 		return false, Errorf(PacketTooLarge, "%s has %d bytes; the limit is %d", p.Type, header+length, r.MaxPacket)

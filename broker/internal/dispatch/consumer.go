@@ -31,6 +31,8 @@ type Consumer struct {
 	// RemoteAck, with AutoAck, leaves the acknowledgement to the caller, which settles each delivery
 	// like any other. The deliveries still use no credit.
 	RemoteAck bool
+	// Unlimited, with AutoAck, continues the deliveries while the window's limit is reached.
+	Unlimited bool
 	// Skipped, unless nil, receives a stream reader's next sequence after it has skipped messages. It
 	// is called in order with Sink.Deliver, at most once a second, and must not block.
 	Skipped func(next uint64)
@@ -106,8 +108,8 @@ func (c *Consumer) ready() bool {
 // caller holds the window's lock.
 func (c *Consumer) hasCredit() bool {
 	w := c.window
-	return (c.AutoAck || c.Prefetch == 0 || c.unacked < c.Prefetch) && (w.limit == 0 || uint32(w.used) < w.limit) &&
-		c.Link.allows()
+	return (c.AutoAck || c.Prefetch == 0 || c.unacked < c.Prefetch) &&
+		(w.limit == 0 || uint32(w.used) < w.limit || c.Unlimited) && c.Link.allows()
 }
 
 // credit returns how many more messages the consumer could take now, up to maxMarked.

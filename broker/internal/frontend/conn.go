@@ -150,6 +150,10 @@ func (c *Conn) Hangup(timeout time.Duration) {
 // Login authenticates the client. The protocol sets the method, the mechanism and the credentials
 // of l. A login by certificate takes its user from the TLS handshake.
 func (c *Conn) Login(l auth.Login) (*auth.Identity, *auth.LoginError) {
+	return c.backend.Authenticate(c.context, c.describeLogin(l))
+}
+
+func (c *Conn) describeLogin(l auth.Login) auth.Login {
 	secure := netio.TLSOf(c.socket.Conn)
 	l.Peer, l.Local, l.Protocol, l.TLS = c.Peer(), c.socket.LocalAddr().String(), c.Protocol.Name(), secure != nil
 	if l.Method == auth.ByCertificate {
@@ -158,7 +162,7 @@ func (c *Conn) Login(l auth.Login) (*auth.Identity, *auth.LoginError) {
 			l.User, l.OtherUser = secure.User, secure.OtherUser
 		}
 	}
-	return c.backend.Authenticate(c.context, l)
+	return l
 }
 
 // Describe returns client with the connection's addresses, protocol and TLS details.

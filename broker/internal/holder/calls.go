@@ -116,14 +116,10 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 }
 
 // ChangeMQTT applies a command to the MQTT session of a channel's connection.
-func ChangeMQTT(ctx context.Context, ch *Channel, c link.MQTTCommand) (*fsm.MQTTSessionInfo, error) {
+func ChangeMQTT(ctx context.Context, ch *Channel, c link.MQTTCommand) (*link.Answer, error) {
 	r := link.Request{Kind: link.ChangeMQTT, Channel: ch.number, MQTT: &c}
-	if c.Subscribe != nil {
+	if c.Subscribe != nil || c.Change != nil {
 		r.Kind = link.SubscribeMQTT
 	}
-	a, err := ch.session.call(ctx, &call{request: r})
-	if err != nil {
-		return nil, err
-	}
-	return a.MQTT, nil
+	return ch.session.call(ctx, &call{request: r, applied: func(parts []link.Outcome) []link.Outcome { return parts }})
 }

@@ -53,11 +53,12 @@ func (ch *Channel) deliverTo(c *consumer, d *link.Delivery) {
 	if c.credit != nil && c.Consumer.AutoAck {
 		w, _ = ch.session.receiver.(Withholder)
 	}
-	delivery := ch.track(d, c, c.Consumer.AutoAck && w == nil)
+	selector, selects := ch.session.receiver.(Selector)
+	delivery := ch.track(d, c, c.Consumer.AutoAck && w == nil && !selects)
 	delivery.ConsumerTag, delivery.Queue = c.Consumer.Tag, c.Consumer.Queue
 	c.credit.use()
 	done := false
-	if selector, ok := ch.session.receiver.(Selector); ok {
+	if selects {
 		done = selector.Select(delivery, d.Lifetime)
 	} else if w != nil {
 		done = w.Offer(delivery)

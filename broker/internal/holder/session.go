@@ -95,17 +95,24 @@ func (h *Holder) newSession(ctx context.Context, r broker.Receiver) *Session {
 
 // Authenticate has the leader check a login, as broker.Broker.Authenticate does.
 func (h *Holder) Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError) {
+	id, _, err := AuthenticateMQTT(ctx, h, l, "")
+	return id, err
+}
+
+// AuthenticateMQTT is Authenticate for a name that may start with a vhost, which only the leader can
+// tell for certain. If that returns no vhost, it has used l unchanged.
+func AuthenticateMQTT(ctx context.Context, h *Holder, l auth.Login, name string) (_ *auth.Identity, vhost string, _ *auth.LoginError) {
 	s := h.newSession(ctx, nil)
 	defer s.end("")
-	a, err := s.call(ctx, &call{request: link.Request{Kind: link.Login, Login: &l}})
+	a, err := s.call(ctx, &call{request: link.Request{Kind: link.Login, Login: &l, Name: name}})
 	if err == nil && a.LoginError != nil {
-		return nil, a.LoginError
+		return nil, "", a.LoginError
 	}
 	id := new(auth.Identity)
 	if err != nil || id.UnmarshalBinary(a.Identity) != nil {
-		return nil, &auth.LoginError{Outcome: auth.Unavailable, Detail: reasonNoLeader}
+		return nil, "", &auth.LoginError{Outcome: auth.Unavailable, Detail: reasonNoLeader}
 	}
-	return id, nil
+	return id, a.Name, nil
 }
 
 // Open starts a session, as broker.Broker.OpenAs does. ctx is the context of the connection.

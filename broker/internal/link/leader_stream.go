@@ -31,9 +31,12 @@ func (h remoteHolder) Deliver(lane uint64, d Delivery) {
 	h.stream.Send(lane, func(b []byte) []byte {
 		b = appendUints(append(b, typeDeliver), uint64(d.Channel), bit(d.Quorum), d.Tag, d.Queue, d.Consumer,
 			d.Op, d.Ready, d.Origin.Term, d.Origin.Number, m.Sequence, uint64(m.DeliveryCount),
-			bit(m.Redelivered)|bit(d.Lifetime != 0)<<1)
+			bit(m.Redelivered)|bit(d.Lifetime != 0)<<1|bit(m.OtherLast != 0)<<2)
 		if d.Lifetime != 0 {
 			b = appendUints(b, uint64(d.Lifetime))
+		}
+		if m.OtherLast != 0 { // only from fsm.LevelMQTTQueues
+			b = appendUints(b, m.OtherLast, m.ID[0], m.ID[1])
 		}
 		b = appendBytes(appendBytes(appendBytes(b, m.Exchange), m.RoutingKey), m.Properties)
 		return appendUints(b, uint64(len(m.Body)))

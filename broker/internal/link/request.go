@@ -12,7 +12,7 @@ type RequestKind uint8
 
 // The kinds of requests, with the fields of Request that each uses.
 const (
-	Login           RequestKind = iota + 1 // Login; needs no open session
+	Login           RequestKind = iota + 1 // Login, Name (an MQTT user name, answered with its vhost); needs no open session
 	Open                                   // Identity, Client, Name (the vhost)
 	UpdateSecret                           // Name (the secret)
 	OpenChannel                            // Channel

@@ -60,6 +60,17 @@ func Load(b mqtt.Properties, stored, body []byte) mqtt.Properties {
 	return b
 }
 
+// IsPortable reports whether a message has no text for which a client may close its connection.
+func IsPortable(m *mqtt.Message) bool {
+	for id, v := range m.Properties.All() {
+		if id == mqtt.PayloadFormat && v.Uint == 1 && !utf8.Valid(m.Payload) ||
+			id != mqtt.CorrelationData && !(isText(string(v.Name)) && isText(string(v.Bytes))) {
+			return false
+		}
+	}
+	return isText(m.Topic)
+}
+
 // isText also excludes control characters and noncharacters, for which a client may close its
 // connection. It would then receive the same message again.
 func isText(s string) bool {

@@ -29,9 +29,10 @@ const largeArguments = 4 << 10
 
 // Object is something that a client makes a node keep in memory.
 type Object struct {
-	kind   kind
-	memory int64
-	large  int64 // bytes that count towards max-topology-bytes
+	kind      kind
+	uncounted bool // only its memory counts
+	memory    int64
+	large     int64 // bytes that count towards max-topology-bytes
 }
 
 func withArguments(k kind, overhead int64, arguments []byte) Object {
@@ -55,11 +56,14 @@ func Connection(properties []byte, onFollower bool) Object {
 func Channel() Object { return Object{kind: channel, memory: channelBytes} }
 
 // Consumer returns a consumer. The first one of a queue also starts the queue's deliveries.
-func Consumer(arguments []byte, first bool) Object {
+// Unless it is counted, max-consumers ignores it.
+func Consumer(arguments []byte, first, counted bool) Object {
+	o := withArguments(consumer, consumerBytes, arguments)
 	if first {
-		return withArguments(consumer, consumerBytes+deliveringBytes, arguments)
+		o.memory += deliveringBytes
 	}
-	return withArguments(consumer, consumerBytes, arguments)
+	o.uncounted = !counted
+	return o
 }
 
 // Declaration returns a declaration in flight with the given fsm.Machine.Growth.

@@ -56,7 +56,9 @@ type tally struct {
 }
 
 func (t tally) plus(o Object, n int64) tally {
-	t.count[o.kind] += n
+	if !o.uncounted {
+		t.count[o.kind] += n
+	}
 	t.memory[o.kind] += n * o.memory
 	t.large += n * o.large
 	return t
@@ -142,7 +144,9 @@ func (u *Usage) Admit(owner Owner, o Object) error {
 }
 
 func (r *request) checkLimits() error {
-	reached := func(k kind, t *tally, limit int64) bool { return r.kind == k && limit >= 0 && t.count[k] >= limit }
+	reached := func(k kind, t *tally, limit int64) bool {
+		return r.kind == k && !r.uncounted && limit >= 0 && t.count[k] >= limit
+	}
 	switch vhost, user := &r.vhostLimits, &r.userLimits; {
 	case reached(connection, &r.inVhost, vhost.Connections):
 		return r.refuse("access to vhost '%s' refused for user '%s': connection limit (%d) is reached",

@@ -100,6 +100,7 @@ type mqttSessionRow struct {
 	Expires           unixMillis `json:"expires_timestamp"`
 	WillTopic         string     `json:"will_topic"`
 	SubscriptionCount int        `json:"subscription_count"`
+	QoS0Dropped       int64      `json:"qos0_dropped"`
 	Connected         bool
 	Connection, Queue string
 	Expiry, Messages  int64
@@ -141,7 +142,7 @@ func (s *showMQTTSession) Run(ctx context.Context, std Streams) error {
 	t := newTable(std.Out, "client", r.Client)
 	for _, row := range [][]any{{"connected", r.Connected}, {"since", r.Since}, {"connection", r.Connection},
 		{"expiry", time.Duration(r.Expiry) * time.Second}, {"expires", r.Expires.String()},
-		{"will topic", r.WillTopic}, {"queue", r.Queue}, {"messages", r.Messages}} {
+		{"will topic", r.WillTopic}, {"queue", r.Queue}, {"messages", r.Messages}, {"dropped", r.QoS0Dropped}} {
 		if row[1] != "" {
 			t.row(row...)
 		}

@@ -41,7 +41,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 		return nil
 	}
 	s.applied = true
-	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat,
+	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat, &s.MQTTText,
 		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom, &s.OAuthPermissions, &s.LDAPStartTLS, &s.LDAPGroups} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}

@@ -16,6 +16,9 @@ type MQTT struct {
 	MQTTSAddr            string   `name:"mqtts-addr" env:"WARREN_MQTTS_ADDR" placeholder:"HOST:PORT" group:"MQTT" help:"Listen address for MQTT over TLS, also over WebSocket, such as :8883. Needs --tls-cert or --tls-dir. Off by default."`
 	MQTTMaxKeepAlive     Duration `name:"mqtt-max-keep-alive" env:"WARREN_MQTT_MAX_KEEP_ALIVE" default:"0s" group:"MQTT" help:"Keep-alive period for MQTT 5 clients that ask for a longer one or none, so that lost connections are noticed and their wills published. 0s keeps their own."`
 	MQTTMaxSessionExpiry Duration `name:"mqtt-max-session-expiry" env:"WARREN_MQTT_MAX_SESSION_EXPIRY" default:"24h" group:"MQTT" help:"Longest time that an MQTT session and its messages are kept without a connection. Persistent 3.1.1 sessions are kept this long. Use the same value on all nodes."`
+	MQTTMaxSubscriptions Count    `name:"mqtt-max-subscriptions" env:"WARREN_MQTT_MAX_SUBSCRIPTIONS" default:"65536" group:"MQTT" help:"Most subscriptions that one MQTT session may have."`
+	MQTTMaxQoS0Bytes     Size     `name:"mqtt-max-qos0-bytes" env:"WARREN_MQTT_MAX_QOS0_BYTES" default:"32MiB" group:"MQTT" help:"Size of the messages that may wait for delivery at QoS 0 to one MQTT session or shared subscription. Beyond it, the oldest are dropped. Use the same value on all nodes."`
+	MQTTText             string   `name:"mqtt-text" env:"WARREN_MQTT_TEXT" default:"lenient" group:"MQTT" help:"lenient accepts MQTT messages with control characters in their topic or properties. strict refuses them, because some subscribers disconnect on receiving one."`
 }
 
 func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {
@@ -24,6 +27,9 @@ func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {
 	if s.MQTTSAddr != "" && !s.clientTLS().Enabled() {
 		c.add("mqtts-addr", "needs TLS for clients, which is off; see --tls-cert and --client-tls, or use --mqtt-addr")
 	}
+	c.oneOf("mqtt-text", s.MQTTText, "lenient", "strict")
+	c.count("mqtt-max-subscriptions", s.MQTTMaxSubscriptions, 1, 1<<20)
+	c.size("mqtt-max-qos0-bytes", s.MQTTMaxQoS0Bytes, 1<<10, 1<<40)
 	c.duration("mqtt-max-keep-alive", s.MQTTMaxKeepAlive, 0)
 	if d := s.MQTTMaxKeepAlive.Duration; d%time.Second != 0 || d > math.MaxUint16*time.Second {
 		c.add("mqtt-max-keep-alive", "%v is not a whole number of seconds up to %d", d, math.MaxUint16)
@@ -36,5 +42,6 @@ func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {
 
 func (s *Serve) applyMQTT(config *server.Config) {
 	config.MQTT = server.MQTT{Addr: s.MQTTAddr, TLSAddr: s.MQTTSAddr, MaxSessionExpiry: s.MQTTMaxSessionExpiry.Duration,
-		MaxKeepAlive: s.MQTTMaxKeepAlive.Duration}
+		MaxKeepAlive: s.MQTTMaxKeepAlive.Duration, MaxSubscriptions: s.MQTTMaxSubscriptions.N,
+		MaxQoS0Bytes: uint64(s.MQTTMaxQoS0Bytes.Bytes), StrictText: s.MQTTText == "strict"}
 }

@@ -67,6 +67,7 @@ func samples() []Command {
 			Producer: []byte("p")}}}, []uint64{2, 300}, 4},
 		&PublishOrDefer{Transaction{[]Command{&Publish{Vhost: 1, Exchange: "x", Properties: []byte{0, 0}, Body: []byte("b"),
 			Producer: []byte("p")}}}, 300, 1 << 26},
+		&ChangeSubscriptions{s, true, 1 << 25, []MQTTFilter{{MQTTSubscription{Filter: "a/#", QoS: 2, ID: 300, NoLocal: true}, true}, {}}},
 		&Once{[]byte("c"), 300, &Purge{9, runs}, 0},
 		&Once{[]byte("c"), 300, &Purge{9, runs}, 7},
 		&Matched{1, 1 << 60, 300, []uint64{5, 1 << 40}, &DeletePolicy{1, true, "p"}},

@@ -91,16 +91,21 @@ type SubscribeMQTT struct {
 func (SubscribeMQTT) opcode() Opcode { return OpSubscribeMQTT }
 
 func (c SubscribeMQTT) appendTo(b []byte) []byte {
-	x := &c.Subscription
-	b = wire.AppendString(appendSession(wire.AppendArray(b, 8), c.Owner), x.Filter)
-	b = wire.AppendUint(wire.AppendUint(b, uint64(x.QoS)), uint64(x.ID))
-	return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.NoLocal), x.RetainAsPublished), c.SendRetained)
+	return wire.AppendBool(appendSubscription(appendSession(wire.AppendArray(b, 8), c.Owner), &c.Subscription), c.SendRetained)
 }
 
 func decodeSubscribeMQTT(d *Decoder) Command {
 	d.ExpectArray(8)
-	return &SubscribeMQTT{d.session(), MQTTSubscription{Filter: d.Str(), QoS: uint8(d.uintUpTo(2)), ID: d.Uint32(),
-		NoLocal: d.Bool(), RetainAsPublished: d.Bool()}, d.Bool()}
+	return &SubscribeMQTT{d.session(), d.subscription(), d.Bool()}
+}
+
+func appendSubscription(b []byte, x *MQTTSubscription) []byte {
+	b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, x.Filter), uint64(x.QoS)), uint64(x.ID))
+	return wire.AppendBool(wire.AppendBool(b, x.NoLocal), x.RetainAsPublished)
+}
+
+func (d *Decoder) subscription() MQTTSubscription {
+	return MQTTSubscription{Filter: d.Str(), QoS: uint8(d.uintUpTo(2)), ID: d.Uint32(), NoLocal: d.Bool(), RetainAsPublished: d.Bool()}
 }
 
 // UnsubscribeMQTT removes a subscription, if it exists. The last member of a shared one deletes its queue.
@@ -118,6 +123,44 @@ func (c UnsubscribeMQTT) appendTo(b []byte) []byte {
 func decodeUnsubscribeMQTT(d *Decoder) Command {
 	d.ExpectArray(3)
 	return &UnsubscribeMQTT{d.session(), d.Str()}
+}
+
+// MQTTFilter is one entry of ChangeSubscriptions. An empty filter stands for one that the leader has
+// refused, so that the results keep their positions.
+type MQTTFilter struct {
+	Subscription MQTTSubscription
+	SendRetained bool
+}
+
+// ChangeSubscriptions is SubscribeMQTT, or UnsubscribeMQTT, for several filters. Result.Parts has the
+// results of the first ones: of all, unless they are too much work for one command. Result.Messages is
+// the number of earlier former subscriptions that the session keeps.
+type ChangeSubscriptions struct {
+	Owner       Session
+	Unsubscribe bool
+	QoS0Bytes   uint64 // unless 0, the new bound of the session's queues for QoS 0
+	Filters     []MQTTFilter
+}
+
+func (ChangeSubscriptions) opcode() Opcode { return OpChangeSubscriptions }
+
+func (c ChangeSubscriptions) appendTo(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendBool(appendSession(wire.AppendArray(b, 5), c.Owner), c.Unsubscribe), c.QoS0Bytes)
+	b = wire.AppendArray(b, len(c.Filters))
+	for _, f := range c.Filters {
+		b = wire.AppendBool(appendSubscription(wire.AppendArray(b, 6), &f.Subscription), f.SendRetained)
+	}
+	return b
+}
+
+func decodeChangeSubscriptions(d *Decoder) Command {
+	d.ExpectArray(5)
+	c := &ChangeSubscriptions{Owner: d.session(), Unsubscribe: d.Bool(), QoS0Bytes: d.Uint()}
+	for n := d.Array(); n > 0 && !d.Failed(); n-- {
+		d.ExpectArray(6)
+		c.Filters = append(c.Filters, MQTTFilter{d.subscription(), d.Bool()})
+	}
+	return c
 }
 
 // PublishMQTT is a Publish that also updates its topic's retained message, or records a QoS 2 packet

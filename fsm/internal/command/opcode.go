@@ -86,6 +86,7 @@ const (
 	OpForward               Opcode = 113
 	OpDeleteCorrupt         Opcode = 115
 	OpPublishOrDefer        Opcode = 116
+	OpChangeSubscriptions   Opcode = 117
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -181,6 +182,7 @@ func init() {
 		OpForward:               {level: 15, decode: decodeForward},
 		OpDeleteCorrupt:         {level: 15, decode: decodeDeleteCorrupt},
 		OpPublishOrDefer:        {level: 16, decode: decodePublishOrDefer},
+		OpChangeSubscriptions:   {level: 17, decode: decodeChangeSubscriptions},
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // Usage is what rows take of each resource. The table's owner defines those after Memory.
-type Usage [4]uint64
+type Usage [5]uint64
 
 // The first indexes of a Usage.
 const (

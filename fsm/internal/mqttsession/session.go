@@ -13,8 +13,9 @@ import (
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
-// MaxSubscriptions limits the subscriptions of a session.
-const MaxSubscriptions = 1024
+// MaxChained is the number of subscriptions up to which their hashes form a chain. Those of more form
+// a sum, so that a change need not hash the others again.
+const MaxChained = 1024
 
 const (
 	willRetry    = 10   // seconds between attempts to publish a will in a full vhost
@@ -25,6 +26,7 @@ const (
 const (
 	willBytes = keyed.Memory + 1 + iota
 	packetIDBytes
+	connections
 )
 
 // Estimates of memory besides text, during a snapshot.
@@ -59,10 +61,42 @@ type Session struct {
 
 	// Only methods change these fields, so that each packet ID need not hash them again.
 	Will          command.MQTTWill
-	Subscriptions []command.MQTTSubscription // by filter
+	Subscriptions Subscriptions
+	former        Former // snapshots encode it separately
 
-	hash, memory uint64 // of Will and Subscriptions; 0 if unknown
+	hash, memory uint64 // of the three; 0 if unknown
+	totals       totals // of Subscriptions; zero if unknown
 }
+
+// Former holds the subscriptions that have ended while messages were waiting, so that those are still
+// delivered with their options. Snapshots encode its fields too.
+type Former struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Subscriptions Subscriptions
+	UpTo          [2]uint64 // the last sequences that they can apply to, in the queue for QoS 0 and its parent
+}
+
+// totals holds sums over subscriptions.
+type totals struct{ hash, memory, starred uint64 }
+
+func (t *totals) add(list []command.MQTTSubscription, sign int) {
+	for _, x := range list {
+		t.hash += uint64(sign) * mix(digest.SeedMQTTSession, x)
+		t.memory += uint64(sign) * SubscriptionMemory(x.Filter)
+		if hasStar(x) {
+			t.starred += uint64(sign)
+		}
+	}
+}
+
+func mix(h uint64, x command.MQTTSubscription) uint64 {
+	return digest.Bools(digest.Mix(digest.String(h, x.Filter), uint64(x.ID)<<8|uint64(x.QoS)), x.NoLocal, x.RetainAsPublished)
+}
+
+// SubscriptionMemory returns what a subscription adds to the memory of its session.
+func SubscriptionMemory(filter string) uint64 { return subscriptionOverhead + 2*uint64(len(filter)) }
 
 // Owner returns the session's connection, or the zero value.
 func (s *Session) Owner() command.Session {
@@ -110,28 +144,47 @@ func (s Session) PostponeWill(now int64) (_ Session, ok bool) {
 	return s, true
 }
 
-// Find returns the position of a filter in Subscriptions.
-func (s *Session) Find(filter string) (at int, found bool) {
-	return slices.BinarySearchFunc(s.Subscriptions, filter,
-		func(x command.MQTTSubscription, filter string) int { return strings.Compare(x.Filter, filter) })
+// Subscribe adds subscriptions to a session of a Table, and returns those that they replace.
+func (s *Session) Subscribe(added []command.MQTTSubscription) (replaced []command.MQTTSubscription) {
+	s.Subscriptions, replaced = s.Subscriptions.With(added)
+	s.totals.add(added, 1)
+	s.totals.add(replaced, -1)
+	s.hash = 0
+	return replaced
 }
 
-// Subscribe adds or replaces a subscription.
-func (s *Session) Subscribe(x command.MQTTSubscription) {
-	s.Unsubscribe(x.Filter)
-	at, _ := s.Find(x.Filter)
-	x.Filter = strings.Clone(x.Filter)
-	s.Subscriptions, s.hash = slices.Concat(s.Subscriptions[:at], []command.MQTTSubscription{x}, s.Subscriptions[at:]), 0
+// Unsubscribe removes subscriptions from a session of a Table, and returns them.
+func (s *Session) Unsubscribe(filters []string) (removed []command.MQTTSubscription) {
+	s.Subscriptions, removed = s.Subscriptions.Without(filters)
+	s.totals.add(removed, -1)
+	s.hash = 0
+	return removed
 }
 
-// Unsubscribe removes a subscription, and reports whether it existed.
-func (s *Session) Unsubscribe(filter string) bool {
-	at, found := s.Find(filter)
-	if found {
-		s.Subscriptions, s.hash = slices.Concat(s.Subscriptions[:at], s.Subscriptions[at+1:]), 0
+// Unbound returns those subscriptions whose bindings the session's own queue does not need. The filters
+// a/* and a/+ have the same binding.
+func (s *Session) Unbound(list []command.MQTTSubscription) []command.MQTTSubscription {
+	keys := map[string]bool{}
+	if len(list) > 0 && (s.totals.starred > 0 || slices.ContainsFunc(list, hasStar)) {
+		for _, x := range s.Subscriptions {
+			if strings.ContainsAny(x.Filter, "+*") && !topic.IsShared(x.Filter) {
+				keys[topic.BindingKey(x.Filter)] = true
+			}
+		}
 	}
-	return found
+	return slices.DeleteFunc(slices.Clone(list), func(x command.MQTTSubscription) bool {
+		_, found := s.Subscriptions.Find(x.Filter)
+		return found || topic.IsShared(x.Filter) || keys[topic.BindingKey(x.Filter)]
+	})
 }
+
+func hasStar(x command.MQTTSubscription) bool { return strings.Contains(x.Filter, "*") }
+
+// Former returns the former subscriptions.
+func (s *Session) Former() Former { return s.former }
+
+// SetFormer replaces the former subscriptions.
+func (s *Session) SetFormer(f Former) { s.former, s.hash = f, 0 }
 
 // Row returns a copy of the session with its hash and usage.
 func (s Session) Row() *keyed.Row[Session] {
@@ -140,11 +193,7 @@ func (s Session) Row() *keyed.Row[Session] {
 	if s.hash == 0 {
 		h := digest.Bytes(digest.Bytes(digest.String(digest.SeedMQTTSession, w.Topic), w.Properties), w.Body)
 		s.hash, s.memory = digest.Bools(digest.Mix(h, uint64(w.Delay)), w.Retain), overhead+2*(will+uint64(len(s.Client)))
-		for _, x := range s.Subscriptions {
-			h := digest.Mix(digest.String(s.hash, x.Filter), uint64(x.ID)<<8|uint64(x.QoS))
-			s.hash = digest.Bools(h, x.NoLocal, x.RetainAsPublished)
-			s.memory += subscriptionOverhead + 2*uint64(len(x.Filter))
-		}
+		s.addSubscriptions()
 	}
 	h := digest.Bools(digest.String(digest.String(s.hash, s.Client), s.User), s.Resumed)
 	for _, n := range [...]uint64{s.Vhost, s.OwnerTerm, s.OwnerNumber, uint64(s.Since), uint64(s.Expiry), s.Queue} {
@@ -157,7 +206,28 @@ func (s Session) Row() *keyed.Row[Session] {
 		}
 	}
 	return &keyed.Row[Session]{Name: s.Client, Due: s.Due(), Hash: h, Value: s,
-		Usage: keyed.Usage{keyed.Count: 1, keyed.Memory: s.memory + 2*(ids+uint64(len(s.User))), willBytes: will, packetIDBytes: ids}}
+		Usage: keyed.Usage{keyed.Count: 1, keyed.Memory: s.memory + 2*(ids+uint64(len(s.User))), willBytes: will,
+			packetIDBytes: ids, connections: min(s.OwnerTerm|s.OwnerNumber, 1)}}
+}
+
+// addSubscriptions adds the current and the former subscriptions to hash and memory.
+func (s *Session) addSubscriptions() {
+	if s.totals == (totals{}) {
+		s.totals.add(s.Subscriptions, 1)
+	}
+	if len(s.Subscriptions) > MaxChained {
+		s.hash = digest.Mix(s.hash, s.totals.hash)
+	} else {
+		for _, x := range s.Subscriptions {
+			s.hash = mix(s.hash, x)
+		}
+	}
+	var former totals
+	if len(s.former.Subscriptions) > 0 {
+		former.add(s.former.Subscriptions, 1)
+		s.hash = digest.Mix(digest.Mix(digest.Mix(s.hash, former.hash), s.former.UpTo[0]), s.former.UpTo[1])
+	}
+	s.memory += s.totals.memory + former.memory
 }
 
 // ValidSubscription reports whether a session can have a subscription.
@@ -167,12 +237,7 @@ func ValidSubscription(x command.MQTTSubscription) bool {
 
 // Valid reports whether commands can produce the session.
 func (s *Session) Valid() bool {
-	for i, x := range s.Subscriptions {
-		if !ValidSubscription(x) || i > 0 && s.Subscriptions[i-1].Filter >= x.Filter {
-			return false
-		}
-	}
 	return topic.ValidClient(s.Client) && (s.Will.Topic == "" || topic.Valid(s.Will.Topic)) && s.Since > 0 &&
-		len(s.Will.Body) <= command.MaxInlineBody && len(s.Subscriptions) <= MaxSubscriptions &&
+		len(s.Will.Body) <= command.MaxInlineBody && s.Subscriptions.valid() && s.former.Subscriptions.valid() &&
 		s.Inbound.valid(1<<16) && s.Outbound.valid(1<<63)
 }

@@ -14,7 +14,7 @@ import (
 type Table struct {
 	keyed.Table[Session]
 	byOwner map[command.Session]*Session
-	members map[share]int
+	members map[share][2]int // by QoS
 }
 
 // share identifies a shared subscription.
@@ -32,7 +32,18 @@ func (t *Table) OwnedBy(owner command.Session) (_ Session, found bool) {
 }
 
 // Members returns how many sessions have a shared subscription.
-func (t *Table) Members(vhost uint64, filter string) int { return t.members[share{vhost, filter}] }
+func (t *Table) Members(vhost uint64, filter string) int {
+	n := t.members[share{vhost, filter}]
+	return n[0] + n[1]
+}
+
+// SharedQoS returns the highest QoS among the members of a shared subscription.
+func (t *Table) SharedQoS(vhost uint64, filter string) int {
+	return min(t.members[share{vhost, filter}][1], 1)
+}
+
+// Connected returns how many sessions of a vhost have a connection.
+func (t *Table) Connected(vhost uint64) uint64 { return t.Usage(vhost)[connections] }
 
 // QueueNames returns a function that yields the queues that a vhost's sessions have now. That function
 // needs no lock.
@@ -42,7 +53,7 @@ func (t *Table) QueueNames(vhost uint64) func() map[string]bool {
 		names := map[string]bool{}
 		for r := range rows.Range(0, rows.Len()) {
 			names[topic.SessionQueue(r.Name)] = r.Value.Queue != 0
-			for _, x := range r.Value.Subscriptions {
+			for _, x := range r.Value.Subscriptions.Shared() {
 				names[topic.Queue(r.Name, x.Filter)] = true
 			}
 		}
@@ -53,7 +64,7 @@ func (t *Table) QueueNames(vhost uint64) func() map[string]bool {
 // Put adds or replaces a session.
 func (t *Table) Put(r *keyed.Row[Session]) {
 	if t.byOwner == nil {
-		t.byOwner, t.members = map[command.Session]*Session{}, map[share]int{}
+		t.byOwner, t.members = map[command.Session]*Session{}, map[share][2]int{}
 	}
 	s, old := &r.Value, t.Get(r.Value.Vhost, r.Name)
 	if n := len(s.Subscriptions); old != nil && n > 0 && n == len(old.Subscriptions) && &s.Subscriptions[0] == &old.Subscriptions[0] {
@@ -81,18 +92,19 @@ func (t *Table) Remove(vhost uint64, client string) {
 func (t *Table) RemoveVhost(vhost uint64) {
 	if t.Usage(vhost)[keyed.Count] > 0 {
 		maps.DeleteFunc(t.byOwner, func(_ command.Session, s *Session) bool { return s.Vhost == vhost })
-		maps.DeleteFunc(t.members, func(k share, _ int) bool { return k.vhost == vhost })
+		maps.DeleteFunc(t.members, func(k share, _ [2]int) bool { return k.vhost == vhost })
 	}
 	t.DeleteVhost(vhost)
 }
 
 func (t *Table) countShares(s *Session, change int) {
-	for _, x := range s.Subscriptions {
-		if k := (share{s.Vhost, x.Filter}); topic.IsShared(x.Filter) {
-			t.members[k] += change
-			if t.members[k] == 0 {
-				delete(t.members, k)
-			}
+	for _, x := range s.Subscriptions.Shared() {
+		k := share{s.Vhost, x.Filter}
+		n := t.members[k]
+		n[x.QoS] += change
+		t.members[k] = n
+		if n == [2]int{} {
+			delete(t.members, k)
 		}
 	}
 }

@@ -30,6 +30,8 @@ type Message struct {
 	// if there is no retry delay.
 	NotBefore int64
 	WithBCC   *[]byte // Properties before the BCC header was removed; nil without one, or outside MQTT's queues
+	// OtherLast is the last sequence in the other queue of the same MQTT session, or 0 if that is empty.
+	OtherLast uint64
 }
 
 // ExpiredAt reports whether the message has expired at time now, in Unix ms.

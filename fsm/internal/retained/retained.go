@@ -35,9 +35,9 @@ type Message struct {
 // Size returns the bytes that m counts towards the limit.
 func Size(m *Message) uint64 { return uint64(len(m.Topic) + len(m.Properties) + len(m.Body)) }
 
-// UsageOf returns what m takes of each resource.
-func UsageOf(m *Message) keyed.Usage {
-	return keyed.Usage{keyed.Count: 1, keyed.Memory: overhead + 2*Size(m), contentBytes: Size(m)}
+// UsageOf returns what a message of a Size takes of each resource.
+func UsageOf(size uint64) keyed.Usage {
+	return keyed.Usage{keyed.Count: 1, keyed.Memory: overhead + 2*size, contentBytes: size}
 }
 
 // Table holds the retained messages of all vhosts. The zero value is empty.
@@ -47,7 +47,7 @@ type Table struct{ keyed.Table[Message] }
 func (t *Table) Put(m Message) {
 	h := digest.String(digest.Mix(digest.SeedRetained, m.Vhost), m.Topic)
 	h = digest.Mix(digest.Mix(digest.Bytes(digest.Bytes(h, m.Properties), m.Body), uint64(m.Stored)), uint64(m.Expires))
-	t.Set(m.Vhost, &keyed.Row[Message]{Name: m.Topic, Due: m.Expires, Hash: h, Usage: UsageOf(&m), Value: m})
+	t.Set(m.Vhost, &keyed.Row[Message]{Name: m.Topic, Due: m.Expires, Hash: h, Usage: UsageOf(Size(&m)), Value: m})
 }
 
 // IsExpired reports whether m has expired at a time in Unix ms.

@@ -55,6 +55,7 @@ const SESSIONS = {
       ],
       ['Will topic', s.will_topic && nameText(s.will_topic)],
       ['Messages', count(s.messages)],
+      ['Dropped at QoS 0', count(s.qos0_dropped)],
     ]),
     s.subscriptions.length > 0 &&
       table({

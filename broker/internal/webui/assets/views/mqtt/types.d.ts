@@ -14,6 +14,7 @@ export interface Session {
   subscription_count: number;
   queue: string | null;
   messages: number;
+  qos0_dropped: number;
 }
 
 export interface SessionDetails extends Session {

@@ -1,0 +1,109 @@
+package mqtt_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/protocol/mqtt"
+)
+
+func TestQoS0EvictsNothing(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		c.policy(".*", `{"max-length":10}`)
+		c.connect("s", persistent).subscribe("cmd", 1).subscribe("tele", 0).drop()
+		c.connect("member", persistent).subscribe("$share/g/cmd", 1).drop()
+		c.connect("p").publish("cmd", 1, "open").publish("tele", 1, numbers(15)).publish("cmd", 0, numbers(15)).drain()
+		c.dial("s", persistent).expectBodies("open " + numbers(15) + " " + numbers(15))
+		c.equal(len(c.dial("member", persistent).drain()), 16)
+	})
+}
+
+func TestStalledQoS0SubscribersDoNotFillTheirVhost(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		const limit = 2_000_000
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-stored-bytes", fmt.Sprintf(`{"value":%d}`, limit))
+		c.connect("stalled", clean).subscribe("t", 0).stall()
+		c.connect("member", persistent).subscribe("$share/g/t", 0).drop()
+		healthy, p := c.connect("healthy", clean).subscribe("t", 0).subscribe("u", 1), c.connect("p")
+		for range 12 {
+			p.publishLarge("t", 0, numbers(50), 10_000)
+			healthy.expectBodies(numbers(50))
+		}
+		p.publishLarge("u", 1, "m", limit/2).expect("PUBACK 1")
+		healthy.expectBodies("m")
+		c.equal(c.Leader().Machine().Totals().Messages <= limit/10_000, true)
+	})
+}
+
+func TestBurstAtQoS0PassesAPolicy(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		c.policy(".*", `{"max-length":100}`)
+		s := c.connect("s", clean).subscribe("t", 0)
+		c.connect("p").publish("t", 0, numbers(3000))
+		s.expectBodies(numbers(3000))
+	})
+}
+
+func TestFullQueuesDoNotRefuseRetainedQoS0(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		c.policy(".*", `{"max-length":5,"overflow":"reject-publish"}`)
+		c.api().Must("PUT", "/api/queues/%2F/q", `{"durable":true}`)
+		c.api().Must("POST", "/api/bindings/%2F/e/amq.topic/q/q", `{"routing_key":"t"}`)
+		c.connect("offline", persistent).subscribe("t", 1).drop()
+		s, p := c.connect("s").subscribe("t", 0), c.connect("p")
+		for body := range strings.FieldsSeq(numbers(10)) {
+			p.post(mqtt.Message{Topic: "t", Retain: true, Payload: []byte(body)}).expect("")
+		}
+		s.expectBodies(numbers(10)).request(mqtt.Filter{Text: "t"}).expectBodies("9")
+	})
+}
+
+func TestQoS0PassesUnacknowledgedMessages(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		for qos := uint8(1); qos <= 2; qos++ {
+			s := c.connect("s", clean, with(mqtt.ReceiveMaximum, 100)).subscribe("jobs", qos).subscribe("t", 0).subscribe("$share/g/u", 0)
+			p := c.connect("p", clean).publish("jobs", qos, numbers(150))
+			c.equal(len(s.receive()), 100)
+			p.publish("t", 1, "a").publish("jobs", 0, "b")
+			s.expect("t=a, jobs=b")
+			p.publish("u", 1, "c")
+			s.expect("u=c")
+		}
+	})
+}
+
+// A device's will and its next state often differ in their QoS.
+func TestOrderHoldsAcrossQoSLevels(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		c.connect("offline", persistent).subscribe("t", 2).drop()
+		near, far, p := c.connect("near", on(c.Leader())).subscribe("t", 2), c.connect("far").subscribe("t", 1), c.connect("p")
+		for i := range 90 {
+			p.publish("t", uint8(i*i%7%3), fmt.Sprint(i))
+		}
+		near.expectBodies(numbers(90))
+		far.expectBodies(numbers(90))
+		c.dial("offline", persistent).expectBodies(numbers(90))
+	})
+}
+
+func TestQueueForQoS0NeedsNoPermissionOrQuota(t *testing.T) {
+	run(t, func(c *cluster) {
+		const names = `^(amq.topic|mqtt-subscription-sqos1)$`
+		c.api().PutUser("u", "")
+		c.api().Permit("%2F", "u", names, names, names)
+		c.api().Must("PUT", "/api/queues/%2F/mqtt-subscription-sqos0", `{"durable":true}`) // as from RabbitMQ
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-queues", `{"value":3}`)
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-consumers", `{"value":2}`)
+		s, other := c.connect("s", as("u")).subscribe("t", 0), c.connect("other", persistent).subscribe("t", 1)
+		c.api().Permit("%2F", "u", names, names, names+"|x")
+		s.publish("t", 0, "a").expect("t=a")
+		other.expect("t=a")
+		_, _, err := c.amqp().Get("mqtt-subscription-otherqos0", true)
+		c.equal(strings.Contains(err.Error(), "belongs to an MQTT session"), true)
+		c.api().Must("DELETE", "/api/queues/%2F/mqtt-subscription-otherqos0", "")
+		other.expect("DISCONNECT 0x98, closed")
+		s.publish("t", 0, "b").publish("t", 1, "c").expectBodies("b c")
+		c.dial("other", persistent).publish("t", 0, "d").expectBodies("c d")
+	})
+}

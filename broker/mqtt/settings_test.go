@@ -1,0 +1,79 @@
+package mqtt_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/mqtt"
+)
+
+func TestQoS0KeepsTheNewestWithinItsBound(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.connect("s", persistent).subscribe("t", 0).drop()
+		c.connect("member", persistent).subscribe("$share/g/t", 0).drop()
+		p := c.connect("p").publishLarge("t", 1, numbers(10), 4000)
+		p.drain()
+		c.api().Expect("GET", "/api/mqtt/sessions/%2F/s", "", 200, `"qos0_dropped":7`)
+		c.dial("member", persistent).expectBodies("7 8 9")
+		s := c.dial("s", persistent).expectBodies("7 8 9")
+		p.publishLarge("t", 0, "large", 50_000).publish("t", 0, "small")
+		s.expectBodies("large small")
+		for i := range 500 {
+			p.retain(fmt.Sprintf("r/%03d", i), fmt.Sprint(i))
+		}
+		p.drain()
+		s.request(mqtt.Filter{Text: "r/#"}).publish("t", 0, "live").expectBodies(numbers(500) + " live")
+	}, func(c *server.Config) { c.MQTT.MaxQoS0Bytes = 10_000 })
+}
+
+func TestLimitOnSubscriptionsNamesItsSetting(t *testing.T) {
+	var log nodetest.Log
+	run(t, func(c *cluster) {
+		c.connect("s").request(append(filters(3), filters(1)...)...).expect("SUBACK 9 0x1 0x1 0x97 0x1")
+		c.equal(log.Count("--mqtt-max-subscriptions"), 1)
+	}, log.Capture, func(c *server.Config) { c.MQTT.MaxSubscriptions = 2 })
+}
+
+func TestStrictTextProtectsSubscribers(t *testing.T) {
+	run(t, func(c *cluster) {
+		s := c.connect("s").subscribe("#", 0)
+		c.connect("p").retain("a\n", "m").post(mqtt.Message{Topic: "t", QoS: 1, Properties: mqtt.Properties{}.WithUser("k", "\n")}).
+			expect("PUBACK 1 0x90, PUBACK 2 0x99").because("--mqtt-text strict")
+		c.connect("old", v311).publish("a\n", 1, "m").expect("closed")
+		c.dial("w", will("m", 0), func(k *client) { k.hello.Login.Will.Topic = "a\n" }).expect("CONNACK 0x90, closed")
+		c.equal(c.amqp().Publish("amq.topic", "a\n", false, false, amqp.Publishing{}), nil)
+		s.publish("ü", 0, "m").expect("ü=m")
+	}, func(c *server.Config) { c.MQTT.StrictText = true })
+}
+
+func TestConnectionsContinueWhenTheLevelRises(t *testing.T) {
+	run(t, func(c *cluster) {
+		nodes := c.Nodes
+		upgrade := func(n *nodetest.Node) {
+			n.Kill()
+			n.Config.Cluster.MaxFeatureLevel = nil
+			n.Restart()
+			c.AwaitConvergence()
+		}
+		upgrade(nodes[0])
+		upgrade(nodes[1])
+		c.connect("offline", persistent).subscribe("t", 1).drop()
+		s, member := c.connect("s", on(nodes[0])).subscribe("t", 1), c.connect("member", on(nodes[1])).subscribe("$share/g/t", 0)
+		s.request(filters(2)...).unsubscribe("t/0").expect("SUBACK 9 0x1 0x1, UNSUBACK 9 0x0")
+		s.publish("t", 0, "a").publish("t", 1, "b").expectBodies("a b")
+		c.equal(c.queues(), 3)
+		upgrade(nodes[2])
+		c.AwaitFeatureLevel()
+		c.equal(c.queues(), 6)
+		pass(2 * time.Second)
+		s.publish("t", 0, "c").publish("t", 1, "d").expectBodies("c d")
+		member.expectBodies("a b c d")
+		c.dial("offline", persistent).expectBodies("a b c d")
+	}, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelMQTTQueues - 1)) })
+}

@@ -1,0 +1,146 @@
+package mqtt_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/protocol/mqtt"
+)
+
+func TestWaitingMessagesOutliveTheirSubscription(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		for qos := uint8(1); qos <= 2; qos++ {
+			id := fmt.Sprint("s", qos)
+			s := c.connect(id, persistent, with(mqtt.ReceiveMaximum, 100)).requestWithID(7, mqtt.Filter{Text: "t/+", QoS: qos})
+			p := c.connect("p", clean).publish("t/a", 2, numbers(300))
+			p.drain()
+			s.unsubscribe("t/+").send(mqtt.Packet{Type: mqtt.Disconnect}).drop()
+			p.publish("t/a", 1, "late").drain()
+			messages := c.dial(id, persistent).drain()
+			c.equal(len(messages), 300)
+			for i, m := range messages {
+				identifier, _ := m.Properties.Uint(mqtt.SubscriptionID)
+				c.equal([]any{string(m.Payload), m.QoS, identifier == 7}, []any{i, qos, c.defaultVersion == mqtt.V5})
+			}
+		}
+	})
+}
+
+// Node-RED acknowledges and discards what arrives between its UNSUBSCRIBE and its DISCONNECT.
+func TestUnsubscribingPausesTheBacklogBriefly(t *testing.T) {
+	run(t, func(c *cluster) {
+		s := c.connect("s", persistent, with(mqtt.ReceiveMaximum, 1)).subscribe("t", 1).subscribe("u", 1)
+		c.connect("p").publish("t", 1, "a b").publish("u", 1, "c")
+		s.expect("t=a q1 2").unsubscribe("t").answer(mqtt.Puback, 2).expect("UNSUBACK 9 0x0").subscribe("u", 0)
+		s.expect("t=b q1 3").answer(mqtt.Puback, 3).expect("u=c q1 4")
+	})
+}
+
+func TestMessagesOutliveManySubscriptions(t *testing.T) {
+	run(t, func(c *cluster) {
+		s := c.connect("s", persistent).request(filters(1500)...)
+		s.drain()
+		c.connect("p").publish("t/0", 1, "a").publish("t/999", 1, "b").drain()
+		s.send(mqtt.Packet{Type: mqtt.Unsubscribe, ID: 9, Filters: filters(1500)}).drop()
+		c.dial("s", persistent).expectBodies("a b").publish("t/0", 1, "c").expect("PUBACK 1 0x10")
+	})
+}
+
+func TestAnotherUserGetsNoMessageOfAForbiddenFormerSubscription(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.api().PutUser("u", "")
+		c.api().Permit("%2F", "u", ".*", ".*", ".*")
+		c.api().Must("PUT", "/api/topic-permissions/%2F/u", `{"exchange":"amq.topic","write":"","read":"^$"}`)
+		c.connect("s", persistent).subscribe("secret", 1).publish("secret", 1, "m").unsubscribe("secret").drop()
+		c.dial("s", as("u"), persistent).expect("CONNACK 0x87, closed")
+		c.dial("s", persistent).expectBodies("m").drop()
+		c.dial("s", as("u"), persistent).expect("CONNACK present")
+	})
+}
+
+func TestSharedQueueOutlastsItsAbsentMembers(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		c.policy(".*", `{"expires":1000}`)
+		c.connect("s", persistent).subscribe("$share/g/t", 1).drop()
+		p := c.connect("p").publish("t", 1, "a")
+		pass(4 * time.Second)
+		p.publish("t", 1, "b")
+		c.dial("s", persistent).expectBodies("a b")
+	})
+}
+
+func TestSessionsEndWithTheirSharedQueue(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.connect("a", persistent).subscribe("$share/g/t", 1).drop()
+		c.connect("b", v311).subscribe("$share/g/t", 1).drop()
+		c.api().Must("DELETE", "/api/queues/%2F/"+c.Leader().Machine().Queues(1)[0].Name, "")
+		c.connect("a", persistent).subscribe("$share/g/t", 1).drop()
+		c.connect("b", v311)
+		c.dial("a", persistent).expect("CONNACK present")
+	})
+}
+
+func TestLimitsOfQueuesSpareRetainedMessages(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		p := c.connect("p")
+		for i := range 300 {
+			p.retain(fmt.Sprintf("r/%03d", i), fmt.Sprint(i))
+		}
+		p.drain()
+		for _, policy := range []string{`{"max-length":2}`, `{"max-length-bytes":2}`, `{"max-length":2,"overflow":"reject-publish"}`} {
+			c.policy(".*", policy)
+			for qos := range uint8(3) {
+				s := c.connect("s", clean, with(mqtt.ReceiveMaximum, 100)).request(mqtt.Filter{Text: "r/#", QoS: qos})
+				pass(quietTime)
+				p.publish("r/live", 1, "a b").drain()
+				s.expectBodies(numbers(300) + " a b")
+			}
+		}
+		c.policy(".*", `{"max-length":2}`)
+		c.connect("absent", persistent).request(mqtt.Filter{Text: "r/#", QoS: 1}).drop()
+		p.publish("r/live", 1, "a b c d").drain()
+		c.dial("absent", persistent).expectBodies(numbers(300) + " c d")
+	})
+}
+
+func filters(n int) (list []mqtt.Filter) {
+	for i := range n {
+		list = append(list, mqtt.Filter{Text: fmt.Sprint("t/", i), QoS: 1})
+	}
+	return list
+}
+
+func TestManySubscriptionsShareFewCommits(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		for _, perPacket := range []int{1, 500, 5000} {
+			s, list := c.connect("s", clean), filters(max(1500, perPacket))
+			for _, kind := range []mqtt.Type{mqtt.Subscribe, mqtt.Unsubscribe} {
+				before, _ := c.Leader().Machine().Applied()
+				for part := range slices.Chunk(list, perPacket) {
+					s.send(mqtt.Packet{Type: kind, ID: 9, Filters: part})
+				}
+				s.drain()
+				if after, _ := c.Leader().Machine().Applied(); after-before > 100 {
+					c.Fatalf("%v in packets of %d took %d commits", kind, perPacket, after-before)
+				}
+				c.equal(len(s.publish("t/1499", 0, "m").drain()) == 1, kind == mqtt.Subscribe)
+			}
+		}
+	})
+}
+
+func TestSubscribeTakesEffectOnceAcrossALeaderChange(t *testing.T) {
+	for delay := range 6 {
+		run(t, func(c *cluster) {
+			s := c.connect("s").retain("a", "m").expect("PUBACK 1 0x10").subscribe("c", 0)
+			s.request(mqtt.Filter{Text: "a"}, mqtt.Filter{Text: "b#"}, mqtt.Filter{Text: "b", QoS: 2})
+			pass(time.Duration(delay) * nodetest.Latency)
+			c.Leader().Kill()
+			pass(5 * time.Second)
+			s.expect("SUBACK 9 0x0 0x8f 0x2, a=m retained")
+		})
+	}
+}

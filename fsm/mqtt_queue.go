@@ -1,0 +1,216 @@
+package fsm
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/table"
+	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
+)
+
+// This file gives each MQTT queue a second one for QoS 0: see mqttsession.Queue. Only the parent has
+// bindings. The second queue drops its oldest messages, and counts apart from all other queues.
+
+// DefaultMQTTQoS0Bytes bounds a queue for QoS 0 until ChangeSubscriptions sets its limit.
+const DefaultMQTTQoS0Bytes = 32 << 20
+
+// addQoS0Queue gives the queue of a subscription its second one, unless it has that. q may be nil.
+func (s *state) addQoS0Queue(q *queue, filter string, created int64) {
+	if s.featureLevel < LevelMQTTQueues || q == nil || q.qos0 != nil || q.stream != nil || !q.durable {
+		return
+	}
+	if q.mqtt == nil {
+		q.mqtt = &mqttsession.Queue{Number: q.number, Created: created}
+		if mqtt.IsShared(filter) {
+			q.mqtt.Filter = strings.Clone(filter)
+			s.setRules(q)
+		}
+		s.touch(q)
+	}
+	number, name, arguments := s.nextNumber(), strings.TrimSuffix(q.name, "qos1")+"qos0", sessionQueueArguments
+	if q.mqtt.Filter != "" {
+		arguments = sharedQueueArguments
+	}
+	for n := number; q.vhost.queues[name] != nil; n++ { // the client may have no permission on that queue
+		name = fmt.Sprint(mqtt.QueuePrefix, "qos0-", n)
+	}
+	q.qos0 = &queue{number: number, vhost: q.vhost, name: name, durable: true, arguments: arguments, unusedSince: s.clock,
+		created: s.clock, mqtt: &mqttsession.Queue{Number: number, Parent: q.number, MaxBytes: DefaultMQTTQoS0Bytes}}
+	s.churn.Created++
+	s.insertQueue(q.qos0)
+	s.recordQueue(EventQueueCreated, q.qos0)
+}
+
+// addQoS0Queues migrates the sessions to LevelMQTTQueues. Their waiting messages stay where they are.
+func (s *state) addQoS0Queues() {
+	for _, m := range s.mqttSessions.View().Values() {
+		s.addQoS0Queue(s.queues[m.Queue], "", 0)
+		for _, x := range m.Subscriptions.Shared() {
+			s.addQoS0Queue(s.sharedQueue(m.Vhost, x.Filter), x.Filter, 0)
+		}
+	}
+}
+
+func (s *state) sharedQueue(vhost uint64, filter string) *queue {
+	return s.vhosts[vhost].queues[mqtt.Queue("", filter)]
+}
+
+// unpair prepares the deletion of an MQTT queue. A parent gets a new second queue when a client connects.
+func (s *state) unpair(q *queue) {
+	if q.qos0 != nil {
+		s.deleteQueue(q.qos0)
+	} else if q.forQoS0 {
+		s.queues[q.mqtt.Parent].qos0 = nil
+		q.vhost.usage.qos0Queues--
+	}
+}
+
+// restrictMQTTRules removes the rules that do not apply to an MQTT queue. Only a session's own queue
+// can expire, because that ends the whole session.
+func (q *queue) restrictMQTTRules() {
+	if q.forQoS0 {
+		q.rules.limits = limits{length: -1, bytes: -1}
+	}
+	if q.forQoS0 || q.mqtt.Filter != "" {
+		q.rules.expires = -1
+	}
+}
+
+// selectMQTTQueues completes a route. It removes the sessions that only a binding matches, and
+// replaces each queue that would deliver the message at QoS 0 with its second one.
+func (s *state) selectMQTTQueues(properties []byte) {
+	r, transient := &s.router, table.IsTransient(properties)
+	topics, unmatched := make([]string, 0, 1), -1
+	for i, key := range r.keys {
+		if name := mqtt.FromKey(key); mqtt.Valid(name) {
+			topics = append(topics, name)
+		} else if i == 0 {
+			unmatched = 1 // the front end rejects the message, so that it can be dead-lettered
+		}
+	}
+	selected := r.queues[:0]
+	for _, q := range r.queues {
+		qos := 1
+		if q.mqtt != nil && !q.forQoS0 && !r.matcher.Exhausted() {
+			r.matcher.Steps += len(topics)
+			if qos = s.subscribedQoS(q, topics, unmatched); transient {
+				qos = min(qos, 0)
+			}
+		}
+		if qos > 0 {
+			selected = append(selected, q)
+		} else if qos == 0 && q.qos0 != nil && q.qos0.visited != r.round {
+			selected = append(selected, q.qos0)
+		}
+	}
+	r.queues, r.unselected = selected, len(r.queues)-len(selected)
+}
+
+// subscribedQoS returns the highest QoS of a parent's subscriptions for the first topic that has any.
+func (s *state) subscribedQoS(q *queue, topics []string, unmatched int) int {
+	if q.mqtt.Filter != "" {
+		return s.mqttSessions.SharedQoS(q.vhost.number, q.mqtt.Filter)
+	}
+	client, _ := mqtt.ClientOf(q.name)
+	m, qos := s.mqttSessions.Get(q.vhost.number, client), -1
+	for i := 0; m != nil && i < len(topics); i++ {
+		m.Subscriptions.Match(topics[i], func(x *MQTTSubscription) {
+			qos = max(qos, int(x.QoS))
+			s.router.matcher.Steps++
+		})
+		if qos >= 0 {
+			return qos
+		}
+	}
+	return unmatched
+}
+
+// retainedCopies returns at least the number and the stored bytes of the copies of retained messages
+// in q. No limit counts or drops them.
+func (q *queue) retainedCopies() (count, bytes uint64) {
+	if m := q.mqtt; m != nil && m.RetainedTo != 0 {
+		if first, ok := q.messages.Next(m.RetainedFrom); ok && first <= m.RetainedTo {
+			return min(m.RetainedCount, m.RetainedTo-first+1, q.messages.Len()), min(m.RetainedBytes, q.messages.StoredBytes())
+		}
+	}
+	return 0, 0
+}
+
+// expectRetained records that the next messages of q are copies of retained ones.
+func (q *queue) expectRetained(size msgstore.Sizes) {
+	count, bytes := q.retainedCopies()
+	if count == 0 {
+		q.mqtt.RetainedFrom = q.messages.NextSequence()
+	}
+	q.mqtt.RetainedTo, q.mqtt.RetainedCount, q.mqtt.RetainedBytes = q.messages.Last()+size.Count, count+size.Count, bytes+size.Stored
+}
+
+// nextToDrop returns the message that a limit of q drops first.
+func (q *queue) nextToDrop() (sequence uint64, ok bool) {
+	sequence, ok = q.messages.NextToDrop(q.rules.defaultLevel)
+	for ok && q.mqtt != nil && (q.mqtt.Protects(sequence) || q.messages.IsClaimed(sequence)) {
+		sequence, ok = q.messages.Next(max(sequence, q.mqtt.RetainedTo) + 1)
+	}
+	return sequence, ok
+}
+
+// qos0Share returns what one queue for QoS 0 may hold under the vhost's limits, once the total of all
+// has grown from before: as much as was free, or an equal part. Stalled clients thus leave capacity.
+func (v *vhost) qos0Share(before msgstore.Sizes) msgstore.Sizes {
+	share := func(k limitKind, before, now uint64) uint64 {
+		if v.limits.value(k) < 0 {
+			return math.MaxInt64
+		}
+		limit := uint64(v.limits.value(k))
+		if now-before > limit {
+			before = limit
+		}
+		return max(limit-min(before, limit), limit/uint64(v.usage.qos0Queues))
+	}
+	now := &v.usage.qos0
+	return msgstore.Sizes{Count: share(limitMessages, before.Count, now.Count), Bodies: share(limitBytes, before.Bodies, now.Bodies),
+		Stored: share(limitStoredBytes, before.Stored, now.Stored)}
+}
+
+// trimGrownQoS0 follows the enqueuing of a message. before is the vhost's earlier usage for QoS 0.
+func (s *state) trimGrownQoS0(queues []*queue, before msgstore.Sizes) {
+	v := queues[0].vhost
+	if v.usage.qos0 == before {
+		return
+	}
+	share := v.qos0Share(before)
+	for _, q := range queues {
+		if q.forQoS0 {
+			s.trimQoS0(q, share, max(maxDropped/len(queues), minDropped))
+		}
+	}
+}
+
+// trimQoS0 enforces the bounds of a queue for QoS 0 that has received a message. If dropping limit
+// messages is not enough, it drops the new one. The oldest body does not count towards the queue's own
+// bound, so that a message of any size can pass.
+func (s *state) trimQoS0(q *queue, share msgstore.Sizes, limit int) {
+	m := &q.messages
+	newest := m.Last()
+	for ; limit >= 0 && !q.mqtt.Protects(newest); limit-- {
+		count, bytes := q.retainedCopies()
+		shared := m.Len() <= share.Count+count && m.Bytes() <= share.Bodies+bytes && m.StoredBytes() <= share.Stored+bytes
+		if shared && m.StoredBytes()-bytes <= q.mqtt.MaxBytes {
+			return
+		}
+		sequence, ok := q.nextToDrop()
+		if !ok || shared && m.StoredBytes()-bytes-q.mqtt.MaxBytes <= uint64(m.BodySize(sequence)) {
+			return
+		}
+		if limit == 0 {
+			sequence = newest
+		}
+		m.Remove(sequence)
+		q.mqtt.Dropped++
+		s.counters.droppedMaxLength++
+		s.entry.deaths.Messages[MaxLength][Discard]++
+	}
+}
