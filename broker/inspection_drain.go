@@ -1,12 +1,14 @@
 package broker
 
 import (
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/drain"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 // maxOtherDeliveries is how many deliveries to a channel's other consumers are skipped in search of
@@ -17,12 +19,16 @@ const maxOtherDeliveries = 1024
 // cost depends on the consumers, their prefetch counts and a stream's cursors, but not on the ready
 // messages.
 func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
+	offline := q.Consumers == 0 && strings.HasPrefix(q.Name, topic.QueuePrefix)
 	if q.Messages == 0 && s.Usage.Dying.Messages == 0 && !q.Stream() {
+		if offline {
+			return drain.Report{State: drain.Offline}
+		}
 		return drain.Report{State: drain.Empty}
 	}
 	l := i.leadership
 	f := drain.Facts{Traffic: s.Traffic, DeadLetters: l.sweeper.Retained(q.Number), Now: time.Now(),
-		DeadLetterAt: i.localTime(s.Usage.DeadLetterAt), HadConsumer: q.HadConsumer}
+		DeadLetterAt: i.localTime(s.Usage.DeadLetterAt), HadConsumer: q.HadConsumer, Offline: offline}
 	f.DeadLetters.Messages = min(f.DeadLetters.Messages, s.Usage.Dying.Messages)
 	if d := l.existingDispatcher(q.Number); d != nil {
 		f.Obstacles = d.Obstacles()

@@ -61,6 +61,22 @@ func paced(f func()) {
 	}
 }
 
+func TestDrainOfMQTTSubscriptions(t *testing.T) {
+	observeForMinutes(t, func(t *testing.T, o observed) {
+		const queue = "mqtt-subscription-aqos1"
+		ch := o.amqp("/").Channel(1)
+		o.backlog(ch, queue, 0, nil)
+		o.drain(queue, "client_offline")
+		o.backlog(ch, queue, 2, nil)
+		advance(untilStuck)
+		o.drain(queue, "client_offline client_offline", "@.messages=2 @.stuck=false drain.severity=2")
+		ch.Consume(queue, "c")
+		ch.ExpectBodies("body", "body")
+		advance(untilStuck)
+		o.drain(queue, "stalled unacknowledged", "drain.severity=5")
+	})
+}
+
 func TestDrainWithoutConsumers(t *testing.T) {
 	observeForMinutes(t, func(t *testing.T, o observed) {
 		ch := o.amqp("/").Channel(1)

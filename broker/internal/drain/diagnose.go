@@ -23,6 +23,7 @@ type Facts struct {
 	Now          time.Time
 	DeadLetterAt time.Time // when its TTL dead-letters the oldest ready message; zero if never
 	HadConsumer  bool
+	Offline      bool // see the State of that name
 }
 
 // Consumer is the state of one consumer.
@@ -82,6 +83,8 @@ func (d *diagnosis) state() State {
 		return PartlyStalled
 	case stuck:
 		return Stalled
+	case d.Offline:
+		return Offline
 	case len(d.reasons) > 0 && !slices.ContainsFunc(d.reasons, waitsForConsumers):
 		return Waiting
 	case len(d.reasons) > 0:
@@ -121,6 +124,8 @@ func (d *diagnosis) checkQueue() {
 // work queue may have the same settings, but has had a consumer.
 func (d *diagnosis) withoutConsumer() Reason {
 	switch {
+	case d.Offline:
+		return Reason{Cause: ClientOffline, Messages: d.ready}
 	case d.DeadLetterAt.IsZero() || d.HadConsumer:
 		return Reason{Cause: NoConsumer, Stuck: true, Messages: d.ready}
 	case d.Now.Sub(d.DeadLetterAt) >= Window:

@@ -22,13 +22,17 @@ const (
 	Empty         State = "empty"
 	Draining      State = "draining"       // nothing holds messages back
 	Waiting       State = "waiting"        // only retry delays or TTLs do
+	Offline       State = "client_offline" // the queue belongs to MQTT clients, none of which is connected
 	Busy          State = "busy"           // messages wait for consumers, none of which is stuck
 	PartlyStalled State = "partly_stalled" // some messages are stuck while others are processed
 	Stalled       State = "stalled"        // some messages are stuck, and none is processed
 )
 
-// Severity returns the state's rank, from 0 for Empty to 5 for Stalled.
+// Severity returns the state's rank, from 0 for Empty to 5 for Stalled. Offline ranks as Waiting.
 func (s State) Severity() int {
+	if s == Offline {
+		s = Waiting
+	}
 	return slices.Index([]State{Empty, Draining, Waiting, Busy, PartlyStalled, Stalled}, s)
 }
 
@@ -39,6 +43,7 @@ type Cause string
 const (
 	Unreadable           Cause = "unreadable"
 	NoConsumer           Cause = "no_consumer"
+	ClientOffline        Cause = "client_offline"
 	PrefetchFull         Cause = "prefetch_full"
 	ChannelPrefetchFull  Cause = "channel_prefetch_full"
 	NoLinkCredit         Cause = "no_link_credit"

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"iter"
 	"math/bits"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/census"
 	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 // rankRetention is how long an object keeps its rank after it has shrunk.
@@ -45,9 +47,13 @@ func rounded(size uint64) uint64 {
 
 // backlog returns the number of messages by which a queue is ranked. For a stream these are the ones
 // that its cursors are behind, so that large streams do not displace queues that need attention.
+// For the same reason, the messages of offline MQTT clients do not count.
 func backlog(q *census.Queue) uint64 {
 	if s := q.Stream; s != nil {
 		return s.Cursors.MaxLag + s.Cursors.Missed
+	}
+	if q.Consumers == 0 && strings.HasPrefix(q.Name, topic.QueuePrefix) {
+		return 0
 	}
 	return q.Messages()
 }

@@ -46,3 +46,15 @@ func TestRankingKeepsTheLargestQueuesWithoutFlapping(t *testing.T) {
 		t.Errorf("got the peaks %v, want only those of existing queues", r.peaks)
 	}
 }
+
+func TestOfflineMQTTClientsDisplaceNoBacklog(t *testing.T) {
+	queues := []*census.Queue{
+		{Number: 1, Name: "mqtt-subscription-offlineqos1", Traffic: traffic.Values{traffic.Ready: 900}},
+		{Number: 2, Name: "mqtt-subscription-onlineqos1", Consumers: 1, Traffic: traffic.Values{traffic.Ready: 900}},
+		{Number: 3, Name: "orders", Traffic: traffic.Values{traffic.Ready: 1}},
+	}
+	chosen, _ := new(ranking).top(time.Now(), slices.Values(queues), func(string) bool { return true }, 2)
+	if chosen[0].Number != 2 || chosen[1].Number != 3 {
+		t.Errorf("chose %s and %s", chosen[0].Name, chosen[1].Name)
+	}
+}

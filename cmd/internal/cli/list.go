@@ -15,6 +15,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -91,6 +92,8 @@ type listQueues struct{ listFlags }
 type queueRow struct {
 	native.QueueRow
 	Type string `json:"type"`
+	// ClientOffline is set for a queue of MQTT clients, none of which is connected.
+	ClientOffline bool `json:"client_offline,omitempty"`
 }
 
 func fetchQueues(conn *client.Connection, ctx context.Context, filter string) (list []queueRow, err error) {
@@ -98,7 +101,7 @@ func fetchQueues(conn *client.Connection, ctx context.Context, filter string) (l
 	for _, r := range got {
 		arguments, _ := native.DecodeTable(r.Arguments) // the column ARGUMENTS reports an error
 		kind, _ := arguments[queueTypeArgument].(string)
-		list = append(list, queueRow{r, cmp.Or(kind, "classic")})
+		list = append(list, queueRow{r, cmp.Or(kind, "classic"), r.Consumers == 0 && strings.HasPrefix(r.Name, topic.QueuePrefix)})
 	}
 	return list, err
 }
@@ -108,7 +111,8 @@ func (l *listQueues) Run(ctx context.Context, std Streams) error {
 	return printRows(ctx, &l.listFlags, std.Out, fetchQueues,
 		[]string{"NAME", "READY", "UNACKED", "BYTES", "CONSUMERS", "FLAGS", "ARGUMENTS"}, func(r queueRow) []any {
 			return []any{r.Name, r.Ready, r.Unacknowledged, r.MessageBytes, r.Consumers,
-				joinFlags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete, "stream", r.Type == "stream"),
+				joinFlags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete, "stream", r.Type == "stream",
+					"client-offline", r.ClientOffline),
 				argumentText(r.Arguments)}
 		})
 }

@@ -115,6 +115,36 @@ tests:
               description: Consumers hold 20 messages in virtual host /, and have acknowledged none for 15 minutes.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-stalled
 
+  - name: offline MQTT clients raise no alert, but a connected one that acknowledges nothing does
+    interval: 1m
+    input_series:
+      - series: warren_per_queue_messages_ready{warren_cluster="a", vhost="/", queue="mqtt-subscription-aqos0"}
+        values: 7x40
+      - series: warren_per_queue_consumers{warren_cluster="a", vhost="/", queue="mqtt-subscription-aqos0"}
+        values: 0x40
+      - series: warren_per_queue_messages_ready{warren_cluster="a", vhost="/", queue="mqtt-subscription-aqos1"}
+        values: 7x40
+      - series: warren_per_queue_consumers{warren_cluster="a", vhost="/", queue="mqtt-subscription-aqos1"}
+        values: 0x40
+      - series: warren_per_queue_messages_ready{warren_cluster="a", vhost="/", queue="mqtt-subscription-share-g-01"}
+        values: 7x40
+      - series: warren_per_queue_consumers{warren_cluster="a", vhost="/", queue="mqtt-subscription-share-g-01"}
+        values: 0x40
+      - series: warren_per_queue_messages_unacked{warren_cluster="a", vhost="/", queue="mqtt-subscription-bqos1"}
+        values: 20x40
+      - series: warren_per_queue_acked_total{warren_cluster="a", vhost="/", queue="mqtt-subscription-bqos1"}
+        values: 0x40
+    alert_rule_test:
+      - {alertname: WarrenQueueWithoutConsumer, eval_time: 35m, exp_alerts: []}
+      - alertname: WarrenQueueStalled
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a, vhost: /, queue: mqtt-subscription-bqos1}
+            exp_annotations:
+              summary: Queue mqtt-subscription-bqos1 in Warren cluster a is stalled
+              description: Consumers hold 20 messages in virtual host /, and have acknowledged none for 15 minutes.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-stalled
+
   - name: cluster a drops a dead letter, b drops a delayed message, and a node of c restarts
     interval: 1m
     input_series:

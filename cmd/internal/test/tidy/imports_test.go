@@ -202,7 +202,7 @@ var allowedImports = map[string][]string{
 		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},
 	"broker/internal/metrics": {
-		shovel, "broker/internal/federation",
+		shovel, "broker/internal/federation", "protocol/mqtt/topic",
 		protocols,
 		"broker/internal/census", fairshare, "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
@@ -303,7 +303,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/driver":        {"protocol/amqp091"},
 	"cmd/internal/cli": {
 		"cluster/pemfile", "cluster/ratelog",
-		"broker/diagnosis", "protocol/backupfile",
+		"broker/diagnosis", "protocol/backupfile", "protocol/mqtt/topic",
 		"broker/server", "client", "cmd/internal/...", "fsm", "protocol/native", kong, text, "golang.org/x/term",
 	},
 	"cmd/internal/adminapi":   {},

@@ -225,10 +225,11 @@ groups:
           description: The queues have grown for 30 minutes, now by {{ $value | humanize }} messages per second.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-backlog-grows
 
-      # To exempt queues, add a matcher such as {queue!~".*[.]dlq"} to the first metric.
+      # The queues of offline MQTT clients are exempt. To exempt others, add a matcher such as
+      # queue!~".*[.]dlq" to the first metric.
       - alert: WarrenQueueWithoutConsumer
         expr: |-
-          max by (warren_cluster, vhost, queue) (warren_per_queue_messages_ready) > 0
+          max by (warren_cluster, vhost, queue) (warren_per_queue_messages_ready{queue!~"mqtt-subscription-(?s:.*)"}) > 0
           and max by (warren_cluster, vhost, queue) (warren_per_queue_consumers) == 0
         for: 30m
         labels: {severity: warning}

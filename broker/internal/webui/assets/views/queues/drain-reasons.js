@@ -36,6 +36,14 @@ const WORDINGS = [
     }),
   ],
   [
+    'client_offline',
+    (r) => ({
+      label: 'Client offline',
+      cause: `${subject(r.messages, 'message', 'waits', 'wait')} for an MQTT client to reconnect.`,
+      advice: 'If the client will not return, delete its session on the MQTT page.',
+    }),
+  ],
+  [
     'prefetch_full',
     (r) => ({
       label: 'Prefetch full',

@@ -14,6 +14,7 @@ const STATES = {
   empty: ['Empty', 'neutral'],
   draining: ['Draining', 'good'],
   waiting: ['Waiting', 'info'],
+  client_offline: ['Client offline', 'neutral'],
   busy: ['Busy', 'info'],
   partly_stalled: ['Partly stalled', 'warning'],
   stalled: ['Stalled', 'danger'],

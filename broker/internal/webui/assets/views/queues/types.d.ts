@@ -25,7 +25,8 @@ export interface StuckConsumer {
 }
 
 export interface Drain {
-  state: 'empty' | 'draining' | 'waiting' | 'busy' | 'partly_stalled' | 'stalled';
+  state:
+    'empty' | 'draining' | 'waiting' | 'client_offline' | 'busy' | 'partly_stalled' | 'stalled';
   severity: number;
   reasons: DrainReason[];
   oldest_unacknowledged_ms?: number;
