@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/browse"
+	"github.com/warrenmq/warren/broker/internal/convert"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/redrive"
 	"github.com/warrenmq/warren/broker/internal/reserved"
@@ -75,6 +76,10 @@ type PeekedMessage struct {
 	BodyBytes int // size of the untruncated body
 	State     MessageState
 	Holder    *Holder // nil unless the message is unacknowledged and not being settled
+
+	// AMQP10Properties is the properties section of a message from AMQP 1.0, as a JSON object. It is
+	// empty if there is none.
+	AMQP10Properties []byte
 }
 
 // Died returns how often the message was dead-lettered, according to its x-death header.
@@ -170,6 +175,8 @@ func (r *peekScan) add(m *fsm.Kept) bool {
 	// Copy the slices, which would otherwise pin the whole buffer read from disk.
 	out.Body = bytes.Clone(rest[:min(len(rest), int(r.p.Truncate))])
 	out.Properties = bytes.Clone(reserved.Strip(fsm.StripBCC(m.Properties)))
+	out.AMQP10Properties = convert.PropertiesJSON(m.Properties)
+	r.budget -= len(out.AMQP10Properties)
 	r.budget -= peekOverhead + len(out.Exchange) + len(out.RoutingKey) + len(out.Properties) + len(out.Body)
 	if r.out.Next = m.Sequence; r.budget < 0 && len(r.out.Messages) > 0 {
 		return false

@@ -66,6 +66,10 @@ type Peeked struct {
 	RoutingKey  string    // routing key that it was published with
 	BodyBytes   uint64    // size of the complete body
 	Cut         bool      // properties are omitted because they do not fit in a frame
+
+	// AMQP10Properties is the properties section of a message from AMQP 1.0, as a JSON object. It is
+	// empty if there is none, or if it does not fit in a frame.
+	AMQP10Properties []byte
 }
 
 func newPeeked(r *native.PeekRow) (*Peeked, error) {
@@ -75,7 +79,8 @@ func newPeeked(r *native.PeekRow) (*Peeked, error) {
 	}
 	m.Transient = m.Transient && !r.Cut
 	p := &Peeked{Message: m, Sequence: r.Sequence, ID: r.ID, State: states[r.State], Reason: r.Reason, Deliveries: r.Deliveries,
-		Redelivered: r.Redeliver, Deaths: r.Deaths, Level: r.Priority, Exchange: r.Exchange, RoutingKey: r.RoutingKey, BodyBytes: r.BodyBytes, Cut: r.Cut}
+		Redelivered: r.Redeliver, Deaths: r.Deaths, Level: r.Priority, Exchange: r.Exchange, RoutingKey: r.RoutingKey, BodyBytes: r.BodyBytes, Cut: r.Cut,
+		AMQP10Properties: r.AMQP10Properties}
 	if r.Expires != 0 {
 		p.Expires = time.UnixMilli(int64(r.Expires))
 	}

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/convert"
 	"github.com/warrenmq/warren/broker/internal/reserved"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -124,6 +125,7 @@ func (c *call) getMessages() error {
 		// A get that removes messages must not truncate them unless the client asked for that.
 		needFullBody := b["truncate"] == nil && kind != fsm.Return
 		items, budget, last, oversizedBytes := []object{}, maxMessageBytes, uint64(0), 0
+		var viewer amqp10Viewer
 		for found := true; found && len(items) < count && budget > 0 && oversizedBytes == 0; {
 			if found, err = ch.Get(c.ctx, q.Name, false, func(d *broker.Delivery, ready uint64) {
 				if needFullBody && len(d.Message.Body) > truncate {
@@ -132,8 +134,11 @@ func (c *call) getMessages() error {
 				}
 				o := messageObject(d.Message, truncate, encoding)
 				o["message_count"] = ready
+				start, original := d.Message.Body[:min(len(d.Message.Body), truncate)], convert.PropertiesJSON(d.Message.Properties)
+				viewer.addBody(o, d.Message.Properties, start, len(d.Message.Body))
+				addAMQP10Properties(o, original)
 				items, last = append(items, o), d.Tag
-				budget -= min(len(d.Message.Body), truncate) + len(d.Message.Properties)
+				budget -= len(start) + len(d.Message.Properties) + len(original)
 			}); err != nil {
 				return err // closing the session requeues the messages taken so far
 			}
@@ -245,9 +250,13 @@ func (c *call) peekMessages() error {
 			return err
 		}
 		items := make([]object, len(got.Messages))
+		var viewer amqp10Viewer
 		for i := range got.Messages {
 			if items[i] = peekedObject(&got.Messages[i]); isStream(&q) {
 				items[i]["stream_offset"] = got.Messages[i].StreamOffset()
+			}
+			if m := &got.Messages[i]; p.BodyOffset == 0 {
+				viewer.addBody(items[i], m.Properties, m.Body, m.BodyBytes)
 			}
 		}
 		o := object{"messages": items, "skipped": got.Skipped, "next": got.Next, "last": got.Last}
@@ -264,6 +273,7 @@ func peekedObject(m *broker.PeekedMessage) object {
 	o["sequence"], o["delivery_count"], o["deaths"], o["priority_level"] = m.Sequence, m.DeliveryCount, m.Died(), m.Priority
 	o["id"] = strconv.FormatUint(m.ID[0], 10) + "-" + strconv.FormatUint(m.ID[1], 10)
 	o["state"] = m.State.String()
+	addAMQP10Properties(o, m.AMQP10Properties)
 	if m.Dying {
 		o["reason"] = m.Reason.String()
 	}

@@ -31,8 +31,12 @@ func (n *connection) peek(ctx context.Context, f *native.Peek, reply native.Repl
 	for i := range got.Messages {
 		m := &got.Messages[i]
 		row := peekRow(m)
-		// The message's properties are too large for a frame, so omit them.
-		if len(row.Properties)+len(row.Body)+4*256+peekOverhead > capacity {
+		// Properties that are too large for a frame are omitted.
+		size := len(row.Properties) + len(row.Body) + 4*256 + peekOverhead
+		if size+len(row.AMQP10Properties) > capacity {
+			row.AMQP10Properties = nil
+		}
+		if size > capacity {
 			row.Properties, row.Cut = nil, true
 		}
 		raw := native.AppendRow(nil, row)
@@ -48,7 +52,7 @@ func (n *connection) peek(ctx context.Context, f *native.Peek, reply native.Repl
 func peekRow(m *broker.PeekedMessage) *native.PeekRow {
 	row := &native.PeekRow{Sequence: m.Sequence, ID: m.ID, State: uint8(m.State), Deliveries: m.DeliveryCount, Redeliver: m.Redelivered, Deaths: m.Died(),
 		Expires: uint64(max(m.Expires, -m.Expires)), Priority: m.Priority, Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties,
-		Body: m.Body, BodyBytes: uint64(m.BodyBytes)}
+		Body: m.Body, BodyBytes: uint64(m.BodyBytes), AMQP10Properties: m.AMQP10Properties}
 	if m.Dying {
 		row.Reason = m.Reason.String()
 	}

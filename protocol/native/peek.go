@@ -78,10 +78,14 @@ type PeekRow struct {
 	Body       []byte // at most Peek.Truncate bytes
 	BodyBytes  uint64 // size of the whole body
 	Cut        bool   // Properties was omitted because it does not fit in a frame
+
+	// AMQP10Properties is the properties section of a message from AMQP 1.0, as a JSON object. It is
+	// empty if there is none, or if it does not fit in a frame.
+	AMQP10Properties []byte
 }
 
 func (r *PeekRow) fields(c *codec) {
-	c.begin(22)
+	c.begin(23)
 	c.uint64(&r.Sequence)
 	c.uint64(&r.ID[0])
 	c.uint64(&r.ID[1])
@@ -104,5 +108,6 @@ func (r *PeekRow) fields(c *codec) {
 	c.bytes(&r.Body)
 	c.uint64(&r.BodyBytes)
 	c.bool(&r.Cut)
+	c.bytes(&r.AMQP10Properties)
 	c.end()
 }

@@ -15,7 +15,7 @@ import (
 const MaxProperties = 131_052
 
 const (
-	encodedType = "amqp-1.0" // the type of a message whose body consists of encoded sections
+	encodedType = amqp10.EncodedType
 	queuePrefix = "/queues/"
 	uuidPrefix  = "urn:uuid:"
 )

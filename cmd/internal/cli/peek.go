@@ -106,7 +106,21 @@ func (t peekTable) message(m *client.Peeked) {
 	if h := m.Holder; h != nil {
 		holder = fmt.Sprintf("%s/%d %s", h.Connection, h.Channel, h.ConsumerTag)
 	}
-	t.row(m.Sequence, m.State, m.Deliveries, m.Deaths, exchangeLabel(m.Exchange), m.RoutingKey, m.BodyBytes, strings.TrimSpace(holder), preview(m.Body))
+	t.row(m.Sequence, m.State, m.Deliveries, m.Deaths, exchangeLabel(m.Exchange), m.RoutingKey, m.BodyBytes, strings.TrimSpace(holder), previewMessage(m))
+}
+
+func isPartial(m *client.Peeked) bool { return uint64(len(m.Body)) < m.BodyBytes }
+
+// previewMessage is preview for a body that may consist of AMQP 1.0 sections.
+func previewMessage(m *client.Peeked) string {
+	switch v := viewBody(&m.Message, isPartial(m)); {
+	case v == nil || v.Format == "base64":
+		return preview(m.Body)
+	case v.Truncated:
+		return preview([]byte(v.Content + "…"))
+	default:
+		return preview([]byte(v.Content))
+	}
 }
 
 // preview returns the start of a body, shortened to fit a table cell.
@@ -148,6 +162,7 @@ type peekedJSON struct {
 	Bytes      uint64      `json:"body_bytes"`
 	Cut        bool        `json:"properties_cut,omitempty"`
 	messageJSON
+	AMQP10Properties json.RawMessage `json:"amqp10_properties,omitempty"`
 }
 
 type holderJSON struct {
@@ -161,8 +176,9 @@ type holderJSON struct {
 
 func describePeeked(queue string, m *client.Peeked) peekedJSON {
 	p := peekedJSON{Sequence: m.Sequence, ID: fmt.Sprintf("%d-%d", m.ID[0], m.ID[1]), State: m.State, Reason: m.Reason, Deliveries: m.Deliveries,
-		Deaths: m.Deaths, Level: m.Level, Bytes: m.BodyBytes, Cut: m.Cut,
-		messageJSON: describe(&client.Delivery{Message: m.Message, Queue: queue, Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey})}
+		Deaths: m.Deaths, Level: m.Level, Bytes: m.BodyBytes, Cut: m.Cut, AMQP10Properties: m.AMQP10Properties,
+		messageJSON: describe(&client.Delivery{Message: m.Message, Queue: queue, Redelivered: m.Redelivered, Exchange: m.Exchange,
+			RoutingKey: m.RoutingKey}, isPartial(m))}
 	if !m.Expires.IsZero() {
 		p.Expires = m.Expires.UTC().Format(time.RFC3339Nano)
 	}

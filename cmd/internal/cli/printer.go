@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/protocol/amqp10"
 )
 
 // outputFlags selects the output format of consume and get.
@@ -34,13 +35,17 @@ func (p *messagePrinter) print(d *client.Delivery) error {
 		fmt.Fprintf(p.w, "%d\t", offset)
 	}
 	if p.JSON {
-		b, err := json.Marshal(describe(d))
+		b, err := json.Marshal(describe(d, false))
 		if err != nil {
 			return fmt.Errorf("message %s: %w", d.MessageID, err)
 		}
 		p.w.Write(escapeJSON(b))
 	} else if p.terminal {
-		p.w.WriteString(escape(string(d.Body), "\n\t"))
+		text := string(d.Body)
+		if v := viewBody(&d.Message, false); v != nil && v.Format != "base64" && !v.Truncated {
+			text = v.Content
+		}
+		p.w.WriteString(escape(text, "\n\t"))
 	} else {
 		p.w.Write(d.Body)
 	}
@@ -80,11 +85,25 @@ type messageJSON struct {
 	Headers     map[string]any `json:"headers,omitempty"`
 	Body        *string        `json:"body,omitempty"`
 	BodyBase64  []byte         `json:"body_base64,omitempty"`
+
+	AMQP10Body *amqp10.BodyView `json:"amqp10_body,omitempty"`
 }
 
-func describe(d *client.Delivery) messageJSON {
+// maxDecodedBytes limits the decoded form of an AMQP 1.0 body.
+const maxDecodedBytes = 16 << 20
+
+// viewBody decodes a body that consists of AMQP 1.0 sections, and returns nil for any other. partial
+// says that m has only the beginning of its body.
+func viewBody(m *client.Message, partial bool) *amqp10.BodyView {
+	if m.Type != amqp10.EncodedType {
+		return nil
+	}
+	return amqp10.ViewBody(m.Body, partial, maxDecodedBytes)
+}
+
+func describe(d *client.Delivery, partial bool) messageJSON {
 	s := messageJSON{Queue: d.Queue, Exchange: d.Exchange, RoutingKey: d.RoutingKey, Redelivered: d.Redelivered, Persistent: !d.Transient,
-		Properties: map[string]any{}, Headers: d.Headers}
+		Properties: map[string]any{}, Headers: d.Headers, AMQP10Body: viewBody(&d.Message, partial)}
 	for name, text := range map[string]string{"content_type": d.ContentType, "content_encoding": d.ContentEncoding,
 		"correlation_id": d.CorrelationID, "reply_to": d.ReplyTo, "expiration": d.Expiration, "message_id": d.MessageID,
 		"type": d.Type, "user_id": d.UserID, "app_id": d.AppID} {

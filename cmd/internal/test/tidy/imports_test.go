@@ -243,6 +243,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/flow", "fsm", "protocol/native",
 	},
 	"broker/management": {
+		"broker/internal/convert",
 		"broker/internal/federation",
 		"broker/internal/mqttconvert",
 		reserved,
@@ -303,7 +304,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/driver":        {"protocol/amqp091"},
 	"cmd/internal/cli": {
 		"cluster/pemfile", "cluster/ratelog",
-		"broker/diagnosis", "protocol/backupfile", "protocol/mqtt/topic",
+		"broker/diagnosis", "protocol/backupfile", "protocol/amqp10", "protocol/mqtt/topic",
 		"broker/server", "client", "cmd/internal/...", "fsm", "protocol/native", kong, text, "golang.org/x/term",
 	},
 	"cmd/internal/adminapi":   {},

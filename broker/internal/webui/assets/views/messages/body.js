@@ -2,13 +2,13 @@
 
 /** @import { Child } from '../../lib/types.js' */
 /** @import { Source } from './peek.js' */
-/** @import { Message } from './types.js' */
+/** @import { DecodedBody, Message } from './types.js' */
 import { h, replace, update } from '../../lib/dom.js';
 import { bytes, errorText } from '../../lib/format.js';
 import { saveFile } from '../../ui/download.js';
 import { button, notice } from '../../ui/layout.js';
 import { decodeText, hexDump, indentJSON, isBinary } from './formats.js';
-import { payloadOf, readBody } from './peek.js';
+import { contentOf, payloadOf, readAgain, readBody } from './peek.js';
 import { visible } from './visible.js';
 
 /** The bytes shown at first, and after each "Load more". Only a download has the rest. */
@@ -29,6 +29,10 @@ export function bodyViewer(source, message, signal) {
     payloadOf(message),
     `message-${message.sequence}.bin`,
     (known, size) => readBody(source, message, known, size, signal),
+    message.amqp10_body && {
+      body: message.amqp10_body,
+      read: (truncate) => readAgain(source, message, { truncate }, signal),
+    },
   );
 }
 
@@ -37,8 +41,10 @@ export function bodyViewer(source, message, signal) {
  * @param {Uint8Array} data its beginning
  * @param {string} fileName of a download
  * @param {(known: Uint8Array, size: number) => ReturnType<typeof readBody>} extend
+ * @param {{body: DecodedBody, read: (size: number) => Promise<Message>}} [amqp10] what JSON and
+ *   Text show instead of data, and how to read a longer beginning of both
  */
-export function payloadViewer(size, data, fileName, extend) {
+export function payloadViewer(size, data, fileName, extend, amqp10) {
   if (size === 0) return h('p', { class: 'muted' }, 'The body is empty.');
   const toolbar = h('div', { class: 'toolbar' });
   const content = h('pre', {
@@ -52,6 +58,7 @@ export function payloadViewer(size, data, fileName, extend) {
   const element = h('div', { class: 'stack tight' }, toolbar, content, remarks, status);
   /** @type {Format | undefined} */
   let chosen;
+  let sections = amqp10?.body;
 
   /** @param {() => Promise<void>} work */
   const whileBusy = async (work) => {
@@ -69,7 +76,10 @@ export function payloadViewer(size, data, fileName, extend) {
   const nextSize = () => SHOWN_BYTES.find((limit) => limit > data.length);
   const loadMore = () =>
     whileBusy(async () => {
-      data = await extend(data, nextSize() ?? data.length);
+      const wanted = nextSize() ?? data.length;
+      const longer = await amqp10?.read(wanted);
+      data = longer ? payloadOf(longer) : await extend(data, wanted);
+      sections = longer?.amqp10_body;
       render();
     });
   const download = () =>
@@ -93,8 +103,9 @@ export function payloadViewer(size, data, fileName, extend) {
 
   const render = () => {
     const truncated = data.length < size;
-    const decoded = decodeText(data, truncated);
-    const json = decoded.valid ? indentJSON(decoded.text, truncated) : undefined;
+    const partial = sections?.truncated ?? truncated;
+    const decoded = decodeText(sections ? contentOf(sections) : data, partial);
+    const json = decoded.valid ? indentJSON(decoded.text, partial) : undefined;
     /** @type {Format[]} */
     const formats = json ? ['JSON', 'Text', 'Hex'] : ['Text', 'Hex'];
     const format =
@@ -113,6 +124,13 @@ export function payloadViewer(size, data, fileName, extend) {
     );
     update(
       remarks,
+      sections &&
+        h(
+          'span',
+          { class: 'muted' },
+          `AMQP 1.0 body (${sections.section}). Hex and the download include its encoding.`,
+        ),
+      partial && !truncated && h('strong', {}, 'Truncated: the decoded body is too long.'),
       format === 'Text' &&
         !decoded.valid &&
         h('span', {}, 'Not valid UTF-8: \uFFFD replaces the invalid bytes.'),

@@ -11,7 +11,7 @@ import { button, facts, grid } from '../../ui/layout.js';
 import { channelLink, connectionLink, exchangeLink } from '../../ui/links.js';
 import { bodyViewer } from './body.js';
 import { deathReason, deathTable, isDeathHistory } from './deaths.js';
-import { PROPERTY_LABELS } from './properties.js';
+import { AMQP10_PROPERTY_LABELS, PROPERTY_LABELS } from './properties.js';
 import { nameOf } from './peek.js';
 import { deliveries, stateBadge } from './rows.js';
 import { visible } from './visible.js';
@@ -49,8 +49,13 @@ export function detailDialog(source, message, actions) {
       history && part('Death history', history),
       grid(
         part('Delivery', deliveryFacts(source, message)),
-        part('Properties', propertyFacts(properties)),
+        part('Properties', propertyFacts(properties, PROPERTY_LABELS)),
       ),
+      message.amqp10_properties &&
+        part(
+          'AMQP 1.0 properties',
+          propertyFacts(message.amqp10_properties, AMQP10_PROPERTY_LABELS),
+        ),
       part('Body', bodyViewer(source, message, closed.signal)),
       part('Headers', headerFacts(otherHeaders)),
       h(
@@ -122,9 +127,12 @@ function timeAndDistance(when) {
   return `${dateTime(when)} (${ahead > 0 ? `in ${duration(ahead)}` : `${duration(-ahead)} ago`})`;
 }
 
-/** @param {Record<string, Json>} properties */
-function propertyFacts(properties) {
-  const present = [...PROPERTY_LABELS].filter(([name]) => name in properties);
+/**
+ * @param {Record<string, Json>} properties
+ * @param {Map<string, string>} labels
+ */
+function propertyFacts(properties, labels) {
+  const present = [...labels].filter(([name]) => name in properties);
   return (
     present.length > 0 &&
     facts(present.map(([name, label]) => [label, propertyValue(name, properties[name])]))

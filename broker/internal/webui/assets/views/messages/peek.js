@@ -1,7 +1,7 @@
 // Reads messages without changing them.
 
 /** @import { Query } from '../../lib/types.js' */
-/** @import { Filter, Message, Peeked } from './types.js' */
+/** @import { DecodedBody, Filter, Message, Peeked } from './types.js' */
 import { ApiError, get } from '../../lib/api.js';
 import { path } from '../../lib/url.js';
 
@@ -82,6 +82,23 @@ export function payloadOf({ payload, payload_encoding }) {
   return new Uint8Array(binary.length).map((_, i) => binary.charCodeAt(i));
 }
 
+/** @param {DecodedBody} body */
+export const contentOf = ({ format, content }) =>
+  payloadOf({ payload: content, payload_encoding: format === 'base64' ? format : 'string' });
+
+/**
+ * Reads another part of a message's body.
+ * @param {Source} source
+ * @param {Message} message
+ * @param {Query} part
+ * @param {AbortSignal} signal
+ */
+export async function readAgain(source, message, part, signal) {
+  const again = await findMessage(source, message.sequence, signal, part);
+  if (again?.id !== message.id) throw new Error('The message has left the queue.');
+  return again;
+}
+
 /**
  * Extends the beginning of a body to the given size, or to the whole body if that is smaller.
  * @param {Source} source
@@ -95,9 +112,7 @@ export async function readBody(source, message, known, size, signal) {
   body.set(known);
   for (let offset = known.length; offset < body.length;) {
     const query = { body_offset: offset, truncate: body.length - offset };
-    const again = await findMessage(source, message.sequence, signal, query);
-    if (again?.id !== message.id) throw new Error('The message has left the queue.');
-    const part = payloadOf(again);
+    const part = payloadOf(await readAgain(source, message, query, signal));
     body.set(part, offset);
     offset += part.length;
   }

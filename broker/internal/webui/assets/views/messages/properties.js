@@ -14,3 +14,15 @@ export const PROPERTY_LABELS = new Map([
   ['app_id', 'App ID'],
   ['cluster_id', 'Cluster ID'],
 ]);
+
+/** The properties of AMQP 1.0, by their names in the API. */
+export const AMQP10_PROPERTY_LABELS = new Map([
+  ['subject', 'Subject'],
+  ['to', 'To'],
+  ...PROPERTY_LABELS,
+  ['creation_time', 'Creation time'],
+  ['absolute_expiry_time', 'Absolute expiry time'],
+  ['group_id', 'Group ID'],
+  ['group_sequence', 'Group sequence'],
+  ['reply_to_group_id', 'Reply-to group ID'],
+]);

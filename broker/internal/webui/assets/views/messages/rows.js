@@ -9,7 +9,7 @@ import { badge, button } from '../../ui/layout.js';
 import { table } from '../../ui/table.js';
 import { deathColumns } from './deaths.js';
 import { decodeText, hexBytes, isBinary } from './formats.js';
-import { nameOf, payloadOf, placeOf } from './peek.js';
+import { contentOf, nameOf, payloadOf, placeOf } from './peek.js';
 import { visible } from './visible.js';
 
 const PREVIEW_BYTES = 200;
@@ -89,9 +89,11 @@ const oneLine = (text) => h('div', { class: 'mono one-line' }, visible(text));
 
 /** @param {Message} message */
 function preview(message) {
-  const data = payloadOf(message).subarray(0, PREVIEW_BYTES);
-  if (data.length === 0) return h('span', { class: 'muted' }, 'Empty');
-  const truncated = data.length < message.payload_bytes;
+  const body = message.amqp10_body;
+  const known = body ? contentOf(body) : payloadOf(message);
+  const data = known.subarray(0, PREVIEW_BYTES);
+  const truncated = body?.truncated ?? data.length < (body ? known.length : message.payload_bytes);
+  if (data.length === 0 && !truncated) return h('span', { class: 'muted' }, 'Empty');
   const decoded = decodeText(data, truncated);
   if (isBinary(decoded))
     return h('div', { class: 'mono one-line' }, badge('Binary'), ' ', hexBytes(data));

@@ -40,6 +40,16 @@ export interface Message {
   payload_encoding: 'string' | 'base64';
   /** The size of the whole body, of which payload may be a part. */
   payload_bytes: number;
+  amqp10_body?: DecodedBody;
+  amqp10_properties?: JsonObject;
+}
+
+/** The content of the AMQP 1.0 sections in a payload. */
+export interface DecodedBody {
+  section: 'amqp-value' | 'amqp-sequence' | 'data';
+  format: 'text' | 'json' | 'base64';
+  content: string;
+  truncated?: boolean;
 }
 
 export interface Peeked {
