@@ -72,6 +72,7 @@ func (n *connection) run() {
 	if err != nil {
 		return
 	}
+	defer n.register(id.Name)()
 	for err = n.open(id, mechanism); err == nil; {
 		var f amqp10.Frame
 		if f, err = n.reader.Next(); err == nil {

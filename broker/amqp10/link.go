@@ -22,6 +22,7 @@ type link struct {
 
 	// The connection's mu guards these fields.
 	state linkState
+	terms linkTerms
 	cause error // why the server detaches the link
 }
 
@@ -110,7 +111,7 @@ func (l *link) answerAttach(a *amqp10.Attach, err error) error {
 	}
 	send(s, &reply)
 	if err == nil && l.state == attaching {
-		l.state = attached
+		l.state, l.terms = attached, termsOf(&reply)
 		l.role.start()
 	}
 	n.mu.Unlock()

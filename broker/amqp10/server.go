@@ -5,6 +5,7 @@ import (
 	"context"
 	"hash/maphash"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,7 @@ type Server struct {
 	config        Config
 	front         *frontend.Server
 	partialMemory atomic.Int64 // of all connections
+	connections   sync.Map     // *connection by connectionKey
 	seed          maphash.Seed // numbers the vhosts in the spool
 	warning       ratelog.Limiter
 	context       context.Context // cancelled by Close

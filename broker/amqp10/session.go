@@ -35,6 +35,7 @@ type session struct {
 	temporary    map[*link]string     // the queues of dynamic nodes
 	nextIncoming uint32               // transfer ID
 	window       window
+	announced    announcedWindow
 	unconfirmed  []retired // see confirmLater
 	paused       bool      // the incoming window is closed
 	stopped      bool      // nothing more is sent
@@ -73,6 +74,7 @@ func (n *connection) begin(f *amqp10.Frame) error {
 	s.window = window{out: n.Out, channel: f.Channel, maxPayload: n.frameSize - transferOverhead, unsettled: &s.unsettled,
 		nextTransfer: firstSerial, nextDelivery: firstSerial, frames: b.IncomingWindow}
 	s.outcomes.out, s.outcomes.channel = n.Out, f.Channel
+	s.announced = announcedWindow{b.NextOutgoingID, b.OutgoingWindow}
 	s.EnableCredit()
 	s.EnableConfirms()
 	n.mu.Lock()
@@ -122,6 +124,7 @@ func (s *session) flow(body amqp10.Value) error {
 	}
 	s.conn.mu.Lock()
 	sent := s.window.update(f.NextIncomingID.Or(firstSerial), f.IncomingWindow)
+	s.announced = announcedWindow{f.NextOutgoingID, f.OutgoingWindow}
 	if f.Echo && !f.Handle.Set {
 		s.sendFlow(amqp10.Flow{})
 	}

@@ -97,6 +97,8 @@ var objectEntries = []entry{
 	{route: "DELETE connections/{}", path: "connections/" + strangerConnection, allowed: administers,
 		status: 204, prepare: (*matrix).reconnect},
 	read("connections/{}/channels", "connections/"+strangerConnection+"/channels", tagged, ""),
+	{route: "GET connections/{}/sessions", path: "connections/" + strangerConnection + "/sessions", allowed: monitors,
+		status: 400, refusal: 404, shows: "only AMQP 1.0"},
 	read("vhosts/{}/connections", "vhosts/vhome/connections", seesVhost, ""),
 	read("channels", "channels", tagged, ""),
 	find("channels/{}", "channels/"+strangerConnection+"%20(1)", monitors, "tag-strangerhost"),

@@ -36,6 +36,9 @@ type Node struct {
 	MaxMessage   uint64 // limit on the bytes of a published body, besides the request's; 0 for none
 	// Summaries returns the samples that this node has from any leader, oldest first. It may be nil.
 	Summaries func(from, to time.Time) []broker.TrafficSummary
+	// Sessions asks a node for the sessions of a user's AMQP 1.0 connection. The answer is a JSON array,
+	// or null if the node has no such connection. The function may be nil.
+	Sessions func(ctx context.Context, nodeID, connection, user string) ([]byte, error)
 }
 
 // bareNode returns the replacement for the zero Node.

@@ -37,6 +37,7 @@ func objectRoutes() []route {
 		{get, "connections/{}", anyTag, (*call).connection},
 		{del, "connections/{}", ownerOrAdministrator, closeOptions.guard((*call).closeConnection)},
 		{get, "connections/{}/channels", anyTag, (*call).connectionChannels},
+		{get, "connections/{}/sessions", anyTag, (*call).connectionSessions},
 		{get, "vhosts/{}/connections", seeVhost, (*call).vhostConnections},
 		{get, "channels", anyTag, (*call).channels},
 		{get, "channels/{}", anyTag, (*call).channel},

@@ -29,6 +29,7 @@ const (
 	largeBodySlot
 	valuesSlot
 	messagesSlot
+	sessionsSlot
 	slotKinds
 )
 
@@ -40,6 +41,7 @@ var slotTable = [slotKinds]struct {
 	largeBodySlot:  {"HTTP publishes over 1 MiB", 2},
 	valuesSlot:     {"HTTP requests with over 256 JSON values", 2},
 	messagesSlot:   {"HTTP requests that read messages", 4},
+	sessionsSlot:   {"HTTP requests that list AMQP 1.0 sessions", 4},
 }
 
 // Shortages describes the requests that wait for a slot.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/sessioninfo"
 	"github.com/warrenmq/warren/broker/internal/tlsconfig"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -30,6 +31,7 @@ func (s *Server) managedNode() management.Node {
 	s.node.SetDescription(func() []byte { return report().Encode() })
 	return management.Node{Listeners: listeners, Report: report, Ready: s.ready, Certificates: s.certificates,
 		Others:     func(ctx context.Context) map[string]nodeinfo.Report { return nodeinfo.Collect(ctx, s.node) },
+		Sessions:   sessioninfo.New(s.node, s.amqp.amqp10.Sessions).Fetch,
 		MaxMessage: s.config.AMQP.MaxMessage, Summaries: s.summaries.Between}
 }
 

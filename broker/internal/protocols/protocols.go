@@ -35,13 +35,14 @@ var table = [Count]struct {
 	logsInPerRequest        bool
 	showsConsumers          bool
 	retriesSlowLogins       bool
+	hasLinks                bool
 }{
 	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
 	Native:  {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true},
 	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true},
 	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true},
 	Unknown: {auditsDeletions: true},
-	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}"},
+	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}", hasLinks: true},
 	MQTT311: {name: "MQTT 3-1-1", label: "mqtt311", eventName: "{'MQTT',{3,1,1}}"},
 	MQTT5:   {name: "MQTT 5-0", label: "mqtt50", eventName: "{'MQTT',{5,0}}"},
 }
@@ -106,3 +107,6 @@ func (p Protocol) RetriesSlowLogins() bool { return table[p].retriesSlowLogins }
 
 // ShowsConsumers reports whether every user who manages a vhost sees p's consumers in it.
 func (p Protocol) ShowsConsumers() bool { return table[p].showsConsumers }
+
+// HasLinks reports whether p's channels are sessions with links, which the client's node can list.
+func (p Protocol) HasLinks() bool { return table[p].hasLinks }

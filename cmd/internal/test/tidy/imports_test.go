@@ -208,6 +208,7 @@ var allowedImports = map[string][]string{
 		"github.com/prometheus/client_golang/...",
 	},
 	"broker/internal/link/stream": {bodypool, "cluster"},
+	"broker/internal/sessioninfo": {"cluster"},
 
 	"broker/internal/nodeinfo":  {"cluster", traffic},
 	"broker/internal/parameter": {shovel + "/spec", "fsm"},
@@ -264,7 +265,7 @@ var allowedImports = map[string][]string{
 		"broker/internal/repair", "broker/internal/term", "broker/internal/federation", auth + "/ldap",
 		"broker/mqtt",
 		frontend,
-		"broker/amqp10",
+		"broker/amqp10", "broker/internal/sessioninfo",
 		"broker/internal/holder", "broker/internal/metrics",
 		auth + "/websession",
 		"broker/diagnosis", "broker/internal/timeline", traffic,

@@ -10,6 +10,10 @@ import { NODE_PREFIX } from '../overview/members.js';
 import { byteRate, clientLabel, stateBadge, stateNotice } from './cells.js';
 import { channelsOf } from './channel-list.js';
 import { closeDialog } from './close-dialog.js';
+import { sessionsOf } from './sessions.js';
+
+/** @param {Pick<Connection, 'protocol'>} connection */
+const hasSessions = ({ protocol }) => protocol === 'AMQP 1-0';
 
 /** @type {View} */
 export default async function connectionView(page) {
@@ -17,9 +21,9 @@ export default async function connectionView(page) {
   const target = path`api/connections/${name}`;
   const query = historyQuery('data_rates');
 
-  /** @type {Pick<Connection, 'name' | 'user' | 'user_provided_name'>} */
+  /** @type {Pick<Connection, 'name' | 'user' | 'user_provided_name' | 'protocol' | 'vhost'>} */
   const identity = await get(target, {
-    query: { columns: 'name,user,user_provided_name' },
+    query: { columns: 'name,user,user_provided_name,protocol,vhost' },
     signal: page.signal,
   });
   const mayClose = page.is('administrator') || identity.user === page.session.user.name;
@@ -31,7 +35,9 @@ export default async function connectionView(page) {
       actions: mayClose && button('Close connection', close, { kind: 'danger' }),
     }),
     page.live((signal) => get(target, { query, signal, exact: true }), describe),
-    section('Channels', channelsOf(page, name)),
+    hasSessions(identity)
+      ? section('Sessions and links', sessionsOf(page, name, identity.vhost))
+      : section('Channels', channelsOf(page, name)),
   ];
 }
 
@@ -40,7 +46,7 @@ function describe(c) {
   return [
     stateNotice(c.state),
     tiles([
-      { label: 'Channels', value: count(c.channels) },
+      { label: hasSessions(c) ? 'Sessions' : 'Channels', value: count(c.channels) },
       {
         label: 'From client',
         value: byteRate(c.recv_oct_details.rate),
@@ -80,7 +86,7 @@ function details(c) {
       c.protocol.startsWith('MQTT') ? 'Keep-alive' : 'Heartbeat',
       c.timeout > 0 ? duration(c.timeout * 1000) : 'Off',
     ],
-    ['Channel limit', c.channel_max > 0 && count(c.channel_max)],
+    [hasSessions(c) ? 'Session limit' : 'Channel limit', c.channel_max > 0 && count(c.channel_max)],
     ['Frame size limit', c.frame_max > 0 && bytes(c.frame_max)],
     ['TLS', c.ssl ? (c.ssl_protocol?.replace('tlsv', 'Version ') ?? 'On') : 'Off'],
     ['Cipher suite', c.ssl_cipher],

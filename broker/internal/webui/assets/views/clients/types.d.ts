@@ -1,4 +1,4 @@
-import type { Details, JsonObject, MessageStats } from '../../lib/types.js';
+import type { Details, Json, JsonObject, MessageStats } from '../../lib/types.js';
 
 export interface Connection {
   name: string;
@@ -28,6 +28,39 @@ export interface Connection {
   send_oct: number;
   send_oct_details: Details;
   send_pend: number;
+}
+
+/** A session of an AMQP 1.0 connection. Its directions are those of the server. */
+export interface Session {
+  channel_number: number;
+  incoming_window: number;
+  remote_incoming_window: number;
+  outgoing_unsettled_deliveries: number;
+  incoming_links: IncomingLink[];
+  outgoing_links: OutgoingLink[];
+}
+
+export type Link = IncomingLink | OutgoingLink;
+
+interface LinkState {
+  handle: number;
+  link_name: string;
+  delivery_count: number;
+  credit: number;
+}
+
+interface IncomingLink extends LinkState {
+  target_address: string | null;
+  snd_settle_mode: 'settled' | 'unsettled' | 'mixed';
+  unconfirmed_messages: number;
+  coordinator?: boolean;
+}
+
+interface OutgoingLink extends LinkState {
+  source_address: string;
+  queue_name: string;
+  send_settled: boolean;
+  filter: { name: Json; value: Json }[];
 }
 
 export interface Channel {
