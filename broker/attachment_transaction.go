@@ -59,7 +59,10 @@ func commitOperations(ctx context.Context, ch *Channel, list []link.Operation) (
 			operations[i].Publication = publicationOf(o.Publication)
 			continue
 		}
-		operations[i] = Operation{Settle: true, Kind: min(o.Kind, fsm.Return), Held: ch.takeReserved(o.Tags)}
+		if o.Kind != fsm.Requeue {
+			o.Kind = min(o.Kind, fsm.Return)
+		}
+		operations[i] = Operation{Settle: true, Kind: o.Kind, Held: ch.takeReserved(o.Tags)}
 		complete = complete && operations[i].Held.deliveries.Len() == countTags(o.Tags)
 	}
 	if !complete { // some timed out before the holder took them

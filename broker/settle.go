@@ -75,7 +75,7 @@ func (ch *Channel) takeRanges(ranges []Range, into *unacked.Set) (unknown []Rang
 // releasesCreditEarly reports whether this kind of settlement frees the consumer's prefetch credit
 // before it is applied. A requeue does not, so that the requeued message is delivered before later
 // ones.
-func releasesCreditEarly(kind fsm.SettleKind) bool { return kind != fsm.Return }
+func releasesCreditEarly(kind fsm.SettleKind) bool { return !kind.Requeues() }
 
 // creditedLater returns the consumers whose credit is released only when the settlement is applied.
 func creditedLater(kind fsm.SettleKind, g *unacked.Group) []*dispatch.Consumer {

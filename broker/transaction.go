@@ -223,7 +223,7 @@ func (t *transaction) advanceCursors() {
 	var finished unacked.Set
 	for i := range t.settled {
 		for _, p := range t.settled[i].Groups {
-			if t.kinds[i] != fsm.Return && p.Dispatcher.IsStream() {
+			if !t.kinds[i].Requeues() && p.Dispatcher.IsStream() {
 				for _, e := range p.Deliveries {
 					finished.Add(e)
 				}

@@ -41,8 +41,16 @@ func (s *state) putAnnotations(q *queue, sequence uint64, fields []byte, metadat
 	if err := s.annotations.Put(q.vhost.number, q.annotationKey(sequence), fields, metadata); err != nil {
 		return err
 	}
-	q.messages.Watch(sequence, func(removed uint64) { s.annotations.Remove(q.annotationKey(removed)) })
+	s.watchRemoval(q, sequence)
 	return nil
+}
+
+// watchRemoval drops a message's annotations and its count of failures when it leaves q.
+func (s *state) watchRemoval(q *queue, sequence uint64) {
+	q.messages.Watch(sequence, func(removed uint64) {
+		s.annotations.Remove(q.annotationKey(removed))
+		s.failures.Remove(q.annotationKey(removed))
+	})
 }
 
 // annotationsOf returns the annotations of each of some messages of q, or nil if q has none.
@@ -71,7 +79,7 @@ type sectionV14 struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
-	Annotations []annotation.Image
+	Annotations []annotation.Image // from version 19, followed by the entries of state.failures
 }
 
 // restoreSectionV14 adds the section to a state that has its queues, possibly without messages.
@@ -86,11 +94,19 @@ func (s *state) restoreSectionV14(i *sectionV14) error {
 	}
 	for _, a := range i.Annotations {
 		q := queues[a.Queue]
-		if !q.takesAnnotations() || !annotation.Valid(a.Fields) || s.putAnnotations(q, a.Sequence, a.Fields, 0) != nil {
+		if !q.takesAnnotations() || !s.restoreAnnotation(q, a) {
 			return fmt.Errorf("%w: message %d of queue %d has invalid annotations", store.ErrManifest, a.Sequence, a.Queue)
 		}
 	}
 	return nil
+}
+
+// restoreAnnotation adds an entry to its table, and reports whether it is valid.
+func (s *state) restoreAnnotation(q *queue, a annotation.Image) bool {
+	if n, ok := annotation.ParseCount(a.Fields); ok {
+		return n <= msgstore.MaxDeliveryCount && s.putFailures(q, a.Sequence, n) == nil
+	}
+	return annotation.Valid(a.Fields) && s.putAnnotations(q, a.Sequence, a.Fields, 0) == nil
 }
 
 // checkMessages returns an error unless the annotated messages of a verified image exist.

@@ -232,6 +232,7 @@ const (
 	Reject      = command.Reject
 	Return      = command.Return
 	Unclaim     = command.Unclaim
+	Requeue     = command.Requeue
 )
 
 // Limits of commands.

@@ -174,6 +174,7 @@ type stateView struct {
 	access    accessView
 
 	annotations  annotation.View
+	failures     annotation.View
 	mqttSessions keyed.View[mqttsession.Session]
 	retained     keyed.View[retained.Message]
 }
@@ -195,7 +196,7 @@ func (s *state) viewWithoutQueues() *stateView {
 		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
 		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.producers.LastStamp,
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
-	v.access, v.annotations = s.access.view(), s.annotations.View()
+	v.access, v.annotations, v.failures = s.access.view(), s.annotations.View(), s.failures.View()
 	v.mqttSessions, v.retained = s.mqttSessions.View(), s.retained.View()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
@@ -271,7 +272,7 @@ func (v *stateView) complete() *image {
 			Destination: b.destination(), Key: b.key, Arguments: b.arguments})
 	}
 	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
-	i.v14.Annotations = v.annotations.Images()
+	i.v14.Annotations = append(v.annotations.Images(), v.failures.Images()...)
 	i.v15 = sectionV15{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
 	for n := range i.v15.Sessions {
 		i.v19.Former = append(i.v19.Former, i.v15.Sessions[n].Former())

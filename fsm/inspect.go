@@ -213,7 +213,7 @@ func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 	return 0
 }
 
-// DeliveryCounts returns the Message.DeliveryCount of each of the given messages of a queue, or -1
+// DeliveryCounts returns DeliveryCount plus Uncounted for each of the given messages of a queue, or -1
 // if the message or the queue is gone or the message awaits dead-lettering. It reads no message
 // contents.
 func (m *Machine) DeliveryCounts(queue uint64, sequences []uint64) []int64 {

@@ -68,7 +68,8 @@ func (m *Machine) bodyMemory() uint64 {
 	if m.options.Memory <= 0 {
 		return maxBytes
 	}
-	index := m.state.memory.Index + m.state.topologyMemory() + m.state.annotations.Bytes() // none can be evicted
+	index := m.state.memory.Index + m.state.topologyMemory() + m.state.annotations.Bytes() +
+		m.state.failures.Bytes() // none can be evicted
 	minBytes := maxBytes / minBodyDivisor
 	if total := uint64(m.options.Memory); index+minBytes < total {
 		return min(maxBytes, total-index)

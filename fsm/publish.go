@@ -275,19 +275,10 @@ func (s *state) applySettle(c *Settle) Result {
 			s.countDeaths(q, Rejected, n)
 		}
 		s.counters.rejected += n
-	case Return:
+	case Return, Requeue:
 		for _, r := range c.Runs {
 			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
-				q.messages.Unclaim(at)
-				q.messages.CountDelivery(at, s.featureLevel >= LevelSessions)
-				if q.rules.deliveryLimit >= 0 && int64(q.messages.Deliveries(at)) > q.rules.deliveryLimit {
-					s.kill(q, at, DeliveryLimit)
-					s.counters.overDeliveryLimit++
-				} else if wait := q.rules.retry.wait(int64(q.messages.Deliveries(at))); wait > 0 {
-					q.messages.Postpone(at, max(s.clock, 1)+wait)
-				} else if s.featureLevel >= levelClaimsExempt {
-					q.claimNext(at)
-				}
+				s.requeue(q, at, c.Kind == Return || s.featureLevel < LevelRequeue)
 				n++
 			}
 		}

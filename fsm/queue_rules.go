@@ -99,16 +99,17 @@ const maxRetryMultiplier = 1000
 type retry struct {
 	minimum, maximum int64 // ms; a maximum of 0 means maxPeriod
 	factor           int64 // exponential backoff factor; 0 means linear backoff
+	onlyFailed       bool  // a Requeue has no backoff
 }
 
-// retry reads RabbitMQ's delayed-retry arguments and Warren's x-delayed-retry-multiplier. Warren
-// counts every requeue as a failed delivery, so the retry types "all", "failed" and "returned" are
-// equivalent.
+// retry reads RabbitMQ's delayed-retry arguments and Warren's x-delayed-retry-multiplier. The retry
+// types "all" and "returned" are equivalent.
 func (s *settings) retry() (r retry) {
 	kind, given := s.text("x-delayed-retry-type")
 	if given && kind == "disabled" {
 		return r
 	}
+	r.onlyFailed = kind == "failed"
 	r.minimum = min(max(s.integer("x-delayed-retry-min"), 0), maxPeriod)
 	r.maximum = max(s.integer("x-delayed-retry-max"), 0)
 	r.factor = max(s.integer("x-delayed-retry-multiplier"), 0)

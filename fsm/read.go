@@ -66,6 +66,7 @@ func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) [
 			return nil
 		}
 		loads := list(q)
+		m.state.splitCounts(q, (*out)[original:])
 		annotations := m.state.annotationsOf(q, (*out)[original:])
 		m.mu.RUnlock()
 		if err = nil; len(loads) > 0 {

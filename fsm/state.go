@@ -46,6 +46,7 @@ type state struct {
 	parameterCounts parameterCounts
 	producers       producer.Table
 	annotations     annotation.Table
+	failures        annotation.Table // see requeue.go
 	mqttSessions    mqttsession.Table
 	retained        retained.Table
 	windows         map[uint64]*dedupWindow // deduplication windows, by exchange or queue number

@@ -68,8 +68,8 @@ func (n *connection) deliveryProperties(d *broker.Delivery) amqp091.PropertyByte
 	if !d.Quorum || m.DeliveryCount == 0 && !d.Redelivered {
 		return properties
 	}
-	field, err := amqp091.AppendField(nil, deliveryCount, int64(max(m.DeliveryCount, 1))) // a leader's crash is not counted
-	if err != nil {                                                                       // unreachable: a short name and an integer always encode
+	field, err := amqp091.AppendField(nil, deliveryCount, int64(max(m.DeliveryCount+m.Uncounted, 1))) // a leader's crash is not counted
+	if err != nil {                                                                                   // unreachable: a short name and an integer always encode
 		return properties
 	}
 	if counted := amqp091.PropertyBytes(properties).AppendWithField(nil, field); len(counted) <= maxPropertyBytes {

@@ -57,7 +57,7 @@ func appendAnnotations(b []byte, stored *fsm.Message, s *amqp10.Message, origina
 	m.b = appendText(amqp10.AppendBytes(m.b, amqp10.Symbol, keyAnnotation), amqp10.String, stored.RoutingKey)
 	m.pairs = 2
 	if quorum && stored.Redelivered {
-		m.add("x-delivery-count", amqp10.Long.Number(uint64(max(stored.DeliveryCount, 1))))
+		m.add("x-delivery-count", amqp10.Long.Number(uint64(max(stored.DeliveryCount+stored.Uncounted, 1))))
 	}
 	p := amqp091.PropertyBytes(stored.Properties)
 	if kind, found := p.Value(amqp091.PropertyType); found && !original {

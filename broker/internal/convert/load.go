@@ -20,7 +20,9 @@ import (
 func Load(b []byte, m *fsm.Message, quorum bool) (head, footer []byte) {
 	p := amqp091.PropertyBytes(m.Properties)
 	h := HeaderOf(p)
-	if h.FirstAcquirer = !m.Redelivered; m.Redelivered {
+	if h.FirstAcquirer = !m.Redelivered; m.Uncounted != 0 {
+		h.DeliveryCount = amqp10.Some(m.DeliveryCount)
+	} else if m.Redelivered {
 		h.DeliveryCount = amqp10.Some(max(m.DeliveryCount, 1)) // a leader's crash is not counted
 	}
 	s, original := Sections(p)

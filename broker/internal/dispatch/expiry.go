@@ -47,7 +47,7 @@ func (d *Dispatcher) isExpired(m *fsm.Message, aside bool) bool {
 	case m.Expires == 0:
 		return false
 	case m.Expires < 0:
-		return aside || m.DeliveryCount > 0 || m.Sequence <= d.zeroTTLMark
+		return aside || m.DeliveryCount+m.Uncounted > 0 || m.Sequence <= d.zeroTTLMark
 	}
 	return m.ExpiredAt(d.env.Clock.Now())
 }

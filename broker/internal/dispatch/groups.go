@@ -259,7 +259,7 @@ func (gs *groups) settled(sequence uint64, kind fsm.SettleKind) {
 	if g.unacked--; g.unacked == 0 {
 		g.holder = nil
 	}
-	if kind == fsm.Return && g.requeuing > 0 {
+	if kind.Requeues() && g.requeuing > 0 {
 		g.requeuing--
 	}
 	gs.reindex(g)

@@ -65,7 +65,7 @@ type settlement struct {
 // backpressure, because the number of deliveries already bounds it.
 func (d *Dispatcher) Settle(q *proposer.Queue, kind fsm.SettleKind, consumers []*Consumer, sequences ...uint64) {
 	d.TrackRequeue(kind, sequences, 1)
-	if kind == fsm.Return {
+	if kind.Requeues() {
 		countRequeues(consumers, 1)
 	}
 	for sequences, consumers := range split(sequences, consumers) {
@@ -128,15 +128,15 @@ func (s *settlement) command() fsm.Command {
 // Complete implements proposer.Completer.
 func (s *settlement) Complete(_ uint64, r fsm.Result) {
 	s.dispatcher.finishSettle(r, s.kind, s.sequences, s.consumers)
-	if s.kind == fsm.Return {
+	if s.kind.Requeues() {
 		s.dispatcher.finishRequeues(s.consumers)
 	}
 }
 
 // TrackRequeue records that a requeue of the messages is about to be submitted (by = 1) or has
-// failed (by = -1). It does nothing unless kind is fsm.Return.
+// failed (by = -1). It does nothing unless kind requeues.
 func (d *Dispatcher) TrackRequeue(kind fsm.SettleKind, sequences []uint64, by int) {
-	if kind != fsm.Return {
+	if !kind.Requeues() {
 		return
 	}
 	note := func() {
@@ -202,10 +202,10 @@ func (d *Dispatcher) Settled(kind fsm.SettleKind, sequences []uint64, consumers 
 		}
 		releaseCredit(consumers)
 		d.noteSettled(len(sequences))
-		if kind == fsm.Return {
+		if kind.Requeues() {
 			d.balance()
 		}
-		if kind == fsm.Return || d.groups != nil {
+		if kind.Requeues() || d.groups != nil {
 			d.Wake()
 		}
 	})
@@ -215,7 +215,7 @@ func (d *Dispatcher) Settled(kind fsm.SettleKind, sequences []uint64, consumers 
 // caller holds mu.
 func (d *Dispatcher) untrack(sequence uint64, kind fsm.SettleKind) {
 	switch {
-	case kind != fsm.Return || d.isUnread(sequence):
+	case !kind.Requeues() || d.isUnread(sequence):
 	case d.groups != nil: // groups.next returns the message to its group, which ignores priorities
 		heap.Push(&d.requeued, sequence)
 	default:
@@ -225,7 +225,7 @@ func (d *Dispatcher) untrack(sequence uint64, kind fsm.SettleKind) {
 	if d.claims != nil {
 		d.claims.untrackSize(sequence)
 	}
-	if kind == fsm.Return {
+	if kind.Requeues() {
 		d.requeuing.remove(sequence)
 	}
 	if d.groups != nil {

@@ -76,7 +76,7 @@ func (r *StreamReader) AdvanceAfter(sequences []uint64) fsm.Command {
 // settle updates the pending messages. The caller holds mu.
 func (r *StreamReader) settle(kind fsm.SettleKind, sequences []uint64) {
 	for _, sequence := range sequences {
-		if kind != fsm.Return {
+		if !kind.Requeues() {
 			r.pending.remove(sequence)
 		} else if r.pending.has(sequence) {
 			heap.Push(&r.requeued, sequence)

@@ -40,7 +40,7 @@ func (c *consumer) readsStream() bool { return c != nil && c.Stream != nil }
 func (c *consumer) settled(kind fsm.SettleKind, sequence uint64) {
 	switch {
 	case !c.readsStream() || c.Stream.Cursor == "":
-	case kind != fsm.Return:
+	case !kind.Requeues():
 		delete(c.requeued, sequence)
 	case c.requeued == nil:
 		c.requeued = map[uint64]struct{}{sequence: {}}

@@ -83,7 +83,7 @@ func (ch *Channel) track(d *link.Delivery, c *consumer, autoAck bool) broker.Del
 	ch.lastTag++
 	c.received(m.Sequence)
 	entry := delivery{tag: ch.lastTag, leaderTag: d.Tag, queue: d.Queue, sequence: m.Sequence,
-		count: m.DeliveryCount, consumer: c}
+		count: m.DeliveryCount + m.Uncounted, consumer: c}
 	if autoAck {
 		ch.acknowledge(entry)
 	} else {

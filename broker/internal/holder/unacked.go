@@ -13,7 +13,7 @@ import (
 type delivery struct {
 	tag, leaderTag  uint64
 	queue, sequence uint64
-	count           uint32        // the message's delivery count
+	count           uint32        // see fsm.Machine.DeliveryCounts
 	removed         bool          // used only inside unacked
 	at              time.Duration // see Session.now
 	consumer        *consumer     // nil for a get

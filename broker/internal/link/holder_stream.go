@@ -127,12 +127,16 @@ func (d *holderDecoder) delivery(r *reader) Delivery {
 	if flags&2 != 0 {
 		delivery.Lifetime = int64(r.uint())
 	}
+	var uncounted uint32
+	if flags&4 != 0 {
+		uncounted = uint32(r.uint())
+	}
 	var otherLast uint64
 	var id [2]uint64
-	if flags&4 != 0 {
+	if flags&8 != 0 {
 		otherLast, id = r.uint(), [2]uint64{r.uint(), r.uint()}
 	}
-	d.message = fsm.Message{Sequence: sequence, DeliveryCount: uint32(count), Redelivered: flags&1 != 0,
+	d.message = fsm.Message{Sequence: sequence, DeliveryCount: uint32(count), Uncounted: uncounted, Redelivered: flags&1 != 0,
 		Exchange: d.names.String(r.bytes()), RoutingKey: d.names.String(r.bytes()),
 		Properties: r.bytes(), Body: r.bytes(), OtherLast: otherLast, ID: id}
 	return delivery

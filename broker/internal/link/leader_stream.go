@@ -31,9 +31,12 @@ func (h remoteHolder) Deliver(lane uint64, d Delivery) {
 	h.stream.Send(lane, func(b []byte) []byte {
 		b = appendUints(append(b, typeDeliver), uint64(d.Channel), bit(d.Quorum), d.Tag, d.Queue, d.Consumer,
 			d.Op, d.Ready, d.Origin.Term, d.Origin.Number, m.Sequence, uint64(m.DeliveryCount),
-			bit(m.Redelivered)|bit(d.Lifetime != 0)<<1|bit(m.OtherLast != 0)<<2)
+			bit(m.Redelivered)|bit(d.Lifetime != 0)<<1|bit(m.Uncounted != 0)<<2|bit(m.OtherLast != 0)<<3)
 		if d.Lifetime != 0 {
 			b = appendUints(b, uint64(d.Lifetime))
+		}
+		if m.Uncounted != 0 { // only from fsm.LevelRequeue
+			b = appendUints(b, uint64(m.Uncounted))
 		}
 		if m.OtherLast != 0 { // only from fsm.LevelMQTTQueues
 			b = appendUints(b, m.OtherLast, m.ID[0], m.ID[1])
@@ -122,7 +125,7 @@ func (d *leaderDecoder) settle(lane uint64, r reader) error {
 		from := r.uint()
 		s.Tags = append(s.Tags, fsm.Run{From: from, To: from + r.uint()})
 	}
-	if r.finish() != nil || s.Kind > fsm.Return {
+	if r.finish() != nil || s.Kind > fsm.Reject && !s.Kind.Requeues() {
 		return errMalformed
 	}
 	d.leader.Settle(lane, s)

@@ -11,7 +11,31 @@ const (
 	Reject      SettleKind = 1 // remove the message, dead-lettering it if the queue is so configured
 	Return      SettleKind = 2 // requeue the message and count the delivery against the delivery limit
 	Unclaim     SettleKind = 3 // make a message that was reserved but not delivered available again
+	Requeue     SettleKind = 4 // like Return, but the delivery has not failed and is not counted
 )
+
+// LevelRequeue is the feature level that Requeue needs.
+const LevelRequeue = 17
+
+// Requeues reports whether k is Return or Requeue.
+func (k SettleKind) Requeues() bool { return k == Return || k == Requeue }
+
+func (k SettleKind) level() uint16 {
+	if k == Requeue {
+		return LevelRequeue
+	}
+	return 0
+}
+
+// settlementLevel returns the feature level that the settlements of a transaction need.
+func settlementLevel(operations []Command) (level uint16) {
+	for _, o := range operations {
+		if o.opcode() == OpSettle {
+			level = max(level, RequiredLevel(o))
+		}
+	}
+	return level
+}
 
 // Settle ends the delivery of messages of one queue. Messages that are already gone or await
 // dead-lettering are skipped (rule 2). Result.Messages is the number of messages affected.
@@ -38,7 +62,7 @@ func (d *Decoder) Settle(s *Settle) {
 	d.ExpectArray(3)
 	s.Queue = d.Uint()
 	kind := d.Uint()
-	if kind > uint64(Unclaim) {
+	if kind > uint64(Requeue) {
 		d.Fail()
 	}
 	s.Kind, s.Runs = SettleKind(kind), d.runs(s.Runs[:0])
@@ -116,8 +140,8 @@ func decodeMarkRuns(d *Decoder) Command {
 
 // Annotate adds Fields, a field table without its length prefix, to the headers of one queue's copy
 // of a message. It ignores names that lack the prefix "x-" or that the broker interprets. It has no
-// effect on a stream, or unless the message is live and still has the given DeliveryCount. Beyond a
-// limit it fails with ContentTooLarge.
+// effect on a stream, or unless the message is live and has been requeued DeliveryCount times in
+// all. Beyond a limit it fails with ContentTooLarge.
 type Annotate struct {
 	Queue, Sequence uint64
 	DeliveryCount   uint64

@@ -199,6 +199,14 @@ func RequiredLevel(c Command) uint16 {
 		}
 	case *Once:
 		return RequiredLevel(*c)
+	case Settle:
+		return c.Kind.level()
+	case *Settle:
+		return c.Kind.level()
+	case Transaction:
+		return settlementLevel(c.Operations)
+	case *Transaction:
+		return settlementLevel(c.Operations)
 	}
 	return table[c.opcode()].level
 }

@@ -18,7 +18,7 @@ type Message struct {
 	Properties    []byte // without the BCC header
 	Body          []byte
 	DeliveryCount uint32
-	Redelivered   bool      // DeliveryCount > 0, or possibly delivered in an earlier term
+	Redelivered   bool      // requeued, or possibly delivered in an earlier term
 	ID            [2]uint64 // log index (offset after a restore) and position in the entry; unique in the cluster
 	// Expires is the time at which the message expires, in Unix ms, or 0 for never. A negative
 	// value stands for a TTL of 0: the message expires at -Expires unless it is delivered
@@ -26,6 +26,9 @@ type Message struct {
 	Expires int64
 	Deaths  uint8 // number of leading x-death entries that the broker wrote; see fsm.DeadLetter
 	Claimed bool  // reserved for delivery; see fsm.Claim
+	// Uncounted is the number of requeues that DeliveryCount omits; see fsm.Requeue. Every requeue
+	// changes their sum, which may wrap around.
+	Uncounted uint32
 	// NotBefore is the time, in Unix ms, before which the message must not be redelivered. It is 0
 	// if there is no retry delay.
 	NotBefore int64

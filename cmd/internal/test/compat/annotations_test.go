@@ -11,8 +11,7 @@ import (
 
 // This file writes and checks what feature level 12 adds.
 
-// writeAnnotations annotates the first message of a queue in the virtual host "/". It stops the
-// binary, and appends the commands to its log with the code of this tree.
+// writeAnnotations annotates the first message of a queue in the virtual host "/".
 func writeAnnotations(t *testing.T, w *writer, v variant) {
 	s := w.endpoint.connect(t, "/")
 	s.queue("annotated", nil)
@@ -20,6 +19,18 @@ func writeAnnotations(t *testing.T, w *writer, v variant) {
 		s.publish("", "annotated", message(id, table{"x-opt-a": "published"}))
 	}
 	s.close()
+	appendCommands(t, w, v, "annotated", func(b *fsm.Batch, queue uint64) {
+		for _, added := range []map[string]any{{"x-opt-a": "1", "x-opt-b": "1"}, {"x-opt-b": "2", "x-delay": "ignored"}} {
+			fields, err := amqp091.AppendMap(nil, added)
+			check(t, err)
+			b.Append(fsm.Annotate{Queue: queue, Sequence: 1, Fields: fields})
+		}
+	})
+}
+
+// appendCommands stops the binary, and appends commands for a queue in the virtual host "/" to its log
+// with the code of this tree.
+func appendCommands(t *testing.T, w *writer, v variant, queue string, add func(b *fsm.Batch, queue uint64)) {
 	// A node that records its level only after a restart also takes a snapshot.
 	await(t, "the level to be recorded", func() bool { return cluster.CheckDataDir(vfs.OS{}, w.dir, fsm.MaxFeatureLevel()-1) != nil })
 	w.kill()
@@ -27,14 +38,10 @@ func writeAnnotations(t *testing.T, w *writer, v variant) {
 	n := open(t, w.dir, v)
 	await(t, "the log to be replayed", func() bool { return n.Node().Leadership().Local && n.Node().Barrier(t.Context()) == nil })
 	vhost, _ := n.Machine().Vhost("/")
-	q, _ := n.Machine().Queue(vhost.Number, "annotated")
+	q, _ := n.Machine().Queue(vhost.Number, queue)
 	var b fsm.Batch
 	b.Begin(n.Node().Leadership().Term, 0, 0, 0)
-	for _, added := range []map[string]any{{"x-opt-a": "1", "x-opt-b": "1"}, {"x-opt-b": "2", "x-delay": "ignored"}} {
-		fields, err := amqp091.AppendMap(nil, added)
-		check(t, err)
-		b.Append(fsm.Annotate{Queue: q.Number, Sequence: 1, Fields: fields})
-	}
+	add(&b, q.Number)
 	applied := make(chan error, 1)
 	n.Node().Propose(b.Finish(), func(err error) { applied <- err })
 	check(t, <-applied)

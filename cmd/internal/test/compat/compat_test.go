@@ -116,6 +116,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	}
 	n.inEachVhost(t, checkVhostLimits)
 	checkAnnotations(t, n, level)
+	checkRequeues(t, n, level)
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, checkMQTT)
 	}

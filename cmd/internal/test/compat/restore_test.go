@@ -84,6 +84,7 @@ func testRestore(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
 	checkAnnotations(t, n, level)
+	checkRequeues(t, n, level)
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, checkMQTT)
 	}

@@ -1,0 +1,73 @@
+package fsm
+
+import (
+	"github.com/warrenmq/warren/fsm/internal/annotation"
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+)
+
+// The index counts every requeue of a message, because that count identifies a delivery across leaders
+// (rule 28). From a message's first Requeue on, state.failures counts its failed deliveries separately.
+
+// LevelRequeue is the level from which a message can be requeued without counting a failed delivery.
+const LevelRequeue = command.LevelRequeue
+
+// requeue makes a live message ready again, unless a failure exceeds its delivery limit.
+func (s *state) requeue(q *queue, sequence uint64, failed bool) {
+	failures, separate := annotation.ParseCount(s.failures.Get(q.annotationKey(sequence)))
+	switch {
+	case separate && failed:
+		failures = min(failures+1, msgstore.MaxDeliveryCount)
+		_ = s.putFailures(q, sequence, failures) // the entry does not grow
+	case !separate && !failed:
+		failures = q.messages.Deliveries(sequence)
+		separate = q.takesAnnotations() && s.putFailures(q, sequence, failures) == nil
+	}
+	q.messages.Unclaim(sequence)
+	q.messages.CountDelivery(sequence, s.featureLevel >= LevelSessions)
+	requeues := q.messages.Deliveries(sequence)
+	if !separate { // also if the table is full
+		failures = requeues
+	}
+	if failed && q.rules.deliveryLimit >= 0 && int64(failures) > q.rules.deliveryLimit {
+		s.kill(q, sequence, DeliveryLimit)
+		s.counters.overDeliveryLimit++
+	} else if wait := q.rules.retry.waitAfter(failed, failures, requeues); wait > 0 {
+		q.messages.Postpone(sequence, max(s.clock, 1)+wait)
+	} else if s.featureLevel >= levelClaimsExempt {
+		q.claimNext(sequence)
+	}
+}
+
+// waitAfter returns the delay in ms after a requeue, which the counts include.
+func (r *retry) waitAfter(failed bool, failures, requeues uint32) int64 {
+	switch {
+	case !r.onlyFailed:
+		return r.wait(int64(requeues))
+	case failed:
+		return r.wait(int64(failures))
+	}
+	return 0
+}
+
+// putFailures stores the number of a message's failed deliveries until it leaves q.
+func (s *state) putFailures(q *queue, sequence uint64, n uint32) error {
+	if err := s.failures.Put(q.vhost.number, q.annotationKey(sequence), annotation.Count(n), 0); err != nil {
+		return err
+	}
+	s.watchRemoval(q, sequence)
+	return nil
+}
+
+// splitCounts divides the index's count of each message into DeliveryCount and Uncounted.
+func (s *state) splitCounts(q *queue, messages []Message) {
+	if !q.messages.HasWatched() {
+		return
+	}
+	for i := range messages {
+		m := &messages[i]
+		if failures, ok := annotation.ParseCount(s.failures.Get(q.annotationKey(m.Sequence))); ok {
+			m.DeliveryCount, m.Uncounted = failures, m.DeliveryCount-failures
+		}
+	}
+}

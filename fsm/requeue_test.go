@@ -1,0 +1,59 @@
+package fsm
+
+import "testing"
+
+func (w *harness) firstCounts(queue uint64) [2]uint32 {
+	w.Helper()
+	kept, _, err := w.ReadKept(queue, 1, 1, 1, 1)
+	if err != nil || len(kept) != 1 {
+		w.Fatalf("got %d messages and error %v", len(kept), err)
+	}
+	return [2]uint32{kept[0].DeliveryCount, kept[0].Uncounted}
+}
+
+func TestUncountedRequeuesSurviveRestores(t *testing.T) {
+	w := newTarget(t)
+	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-delivery-limit", int32(2))},
+		Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2)})
+	q, first := w.queueNumber("q"), []Run{{From: 1, To: 1}}
+	w.annotate(q, 1, "x-a", "1")
+	for _, kind := range []SettleKind{Return, Requeue, Requeue, Return, Requeue} {
+		w.do(Settle{Queue: q, Kind: kind, Runs: first})
+	}
+	w.reload()
+	w.is("counts", w.firstCounts(q), [2]uint32{2, 3})
+	w.is("all requeues", w.DeliveryCounts(q, []uint64{1})[0], int64(5))
+
+	target := newTarget(t)
+	target.restoreFrom(w, FinishRestore{})
+	v, _ := target.Vhost("/")
+	restored, _ := target.Queue(v.Number, "q")
+	w.is("restored counts", target.firstCounts(restored.Number), [2]uint32{2, 3})
+	w.is("restored headers", target.firstHeaders(restored.Number), "x-a=1")
+	target.do(Settle{Queue: restored.Number, Kind: Return, Runs: first})
+	w.is("bytes after the third failure", target.state.failures.Bytes(), uint64(0))
+}
+
+func TestRequeueKeepsAMessageWhenTheTableIsFull(t *testing.T) {
+	w := newTarget(t)
+	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-delivery-limit", int32(0))},
+		Publish{Vhost: 1, RoutingKey: "q"})
+	q := w.state.queues[w.queueNumber("q")]
+	filler := make([]byte, MaxAnnotationBytes)
+	for sequence := uint64(2); len(filler) > 0; sequence++ {
+		if w.state.failures.Put(1, q.annotationKey(sequence), filler, 0) != nil {
+			filler = filler[:len(filler)/2]
+		}
+	}
+	w.state.requeue(q, 1, false)
+	w.is("counts", w.firstCounts(q.number), [2]uint32{1, 0})
+}
+
+func TestRequeueNeedsItsLevel(t *testing.T) {
+	settle := Settle{Kind: Requeue}
+	for _, c := range []Command{settle, &settle, &Transaction{Operations: []Command{&settle}}} {
+		if checkLevel(c, LevelRequeue-1).Code == OK || checkLevel(c, LevelRequeue).Code != OK {
+			t.Errorf("%T does not start at level %d", c, LevelRequeue)
+		}
+	}
+}
