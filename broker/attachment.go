@@ -44,7 +44,8 @@ type attachment struct {
 // attachedChannel is a channel of an attachment.
 type attachedChannel struct {
 	*Channel
-	refused uint64 // see link.ChannelState
+	refused uint64              // see link.ChannelState
+	others  map[uint32]*Channel // only in the result of withOthers
 }
 
 // discards reports whether an operation follows a refused publish. The refusal closes the channel,

@@ -99,7 +99,7 @@ func (a *attachment) request(r *link.Request) {
 		a.answer(r, &link.Answer{Code: link.Discarded}, nil)
 	default:
 		a.endCheck()
-		ch := a.channels[r.Channel]
+		ch := a.withOthers(a.channels[r.Channel], r.Operations)
 		ctx, cancel := context.WithCancel(a.context)
 		a.mu.Lock()
 		a.requests[r.Op] = cancel
@@ -215,7 +215,7 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 	case kind == link.Annotate && r.Annotation != nil:
 		err = s.annotate(ctx, fsm.Annotate(*r.Annotation))
 	case kind == link.Commit:
-		answer.Parts, err = commitOperations(ctx, ch.Channel, r.Operations)
+		answer.Parts, err = commitOperations(ctx, ch, r.Operations)
 	default:
 		err = errorf(fsm.NotImplemented, "NOT_IMPLEMENTED - the leader does not know request %d", kind)
 	}

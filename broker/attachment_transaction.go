@@ -30,7 +30,7 @@ func (ch *Channel) addReserved(e unacked.Delivery) {
 func (ch *Channel) takeReserved(runs []fsm.Run) *Held {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	h := new(Held)
+	h := &Held{from: ch}
 	for _, r := range runs {
 		for tag := r.From; tag <= min(r.To, ch.lastTag) && len(ch.reserved) > 0; tag++ {
 			if e, ok := ch.reserved[tag]; ok {
@@ -50,8 +50,23 @@ func countTags(runs []fsm.Run) (n int) {
 	return n
 }
 
+// withOthers returns ch, which may be nil, together with the other open channels that a commit names.
+// They are looked up before a later operation can reuse their numbers. The caller holds handling.
+func (a *attachment) withOthers(ch *attachedChannel, list []link.Operation) *attachedChannel {
+	for _, o := range list {
+		if ch == nil || o.Channel == 0 || a.channels[o.Channel] == nil {
+			continue
+		}
+		if ch.others == nil {
+			ch = &attachedChannel{Channel: ch.Channel, others: map[uint32]*Channel{}}
+		}
+		ch.others[o.Channel] = a.channels[o.Channel].Channel
+	}
+	return ch
+}
+
 // commitOperations answers link.Commit.
-func commitOperations(ctx context.Context, ch *Channel, list []link.Operation) ([]link.Outcome, error) {
+func commitOperations(ctx context.Context, ch *attachedChannel, list []link.Operation) ([]link.Outcome, error) {
 	operations := make([]Operation, len(list))
 	complete := true
 	for i, o := range list {
@@ -59,19 +74,27 @@ func commitOperations(ctx context.Context, ch *Channel, list []link.Operation) (
 			operations[i].Publication = publicationOf(o.Publication)
 			continue
 		}
+		from := ch.Channel
+		if o.Channel != 0 {
+			from = ch.others[o.Channel]
+		}
+		if from == nil {
+			complete = false
+			continue
+		}
 		if o.Kind != fsm.Requeue {
 			o.Kind = min(o.Kind, fsm.Return)
 		}
-		operations[i] = Operation{Settle: true, Kind: o.Kind, Held: ch.takeReserved(o.Tags)}
+		operations[i] = Operation{Settle: true, Kind: o.Kind, Held: from.takeReserved(o.Tags)}
 		complete = complete && operations[i].Held.deliveries.Len() == countTags(o.Tags)
 	}
-	if !complete { // some timed out before the holder took them
-		putBackHeld(ch, operations)
+	if !complete { // some timed out before the holder took them, or their channel has closed
+		putBackHeld(operations)
 		return nil, errRequeued()
 	}
 	r, err := ch.Commit(ctx, operations)
 	if err != nil {
-		putBackHeld(ch, operations)
+		putBackHeld(operations)
 	}
 	parts := make([]link.Outcome, len(r.Parts))
 	for i := range r.Parts {
@@ -81,10 +104,14 @@ func commitOperations(ctx context.Context, ch *Channel, list []link.Operation) (
 }
 
 // putBackHeld makes the deliveries that a refused commit has not reached outstanding again.
-func putBackHeld(ch *Channel, operations []Operation) {
-	held := make([]*Held, len(operations))
+func putBackHeld(operations []Operation) {
+	held := map[*Channel][]*Held{}
 	for i := range operations {
-		held[i] = operations[i].Held
+		if h := operations[i].Held; h != nil {
+			held[h.from] = append(held[h.from], h)
+		}
 	}
-	ch.PutBack(held...)
+	for ch, list := range held {
+		ch.PutBack(list...)
+	}
 }

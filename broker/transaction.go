@@ -17,6 +17,7 @@ import (
 type Held struct {
 	deliveries unacked.Set
 	owner      *Channel // nil once committed, put back or requeued; guarded by the channel's mu
+	from       *Channel // the first owner, if any channel of its session may commit the set; otherwise nil
 }
 
 // Take removes deliveries from the outstanding ones for a transaction, selecting them as SettleTag
@@ -89,6 +90,7 @@ type transaction struct {
 	first   []int // index of each operation's first command; -1 for a direct reply
 	settled []unacked.Set
 	kinds   []fsm.SettleKind // kinds[i] is how the deliveries in settled[i] are settled
+	owners  []*Channel       // owners[i] is their channel
 	uploads []uint64
 }
 
@@ -123,7 +125,7 @@ func (ch *Channel) commit(ctx context.Context, operations []Operation, deferring
 	}
 	t := &transaction{first: make([]int, len(operations))}
 	if err := ch.collect(t, operations); err != nil {
-		ch.restore(t)
+		t.restore()
 		return fsm.Result{}, err
 	}
 	command := fsm.Command(&t.command)
@@ -155,10 +157,10 @@ func (ch *Channel) commit(ctx context.Context, operations []Operation, deferring
 		}
 	}
 	if err != nil {
-		ch.restore(t)
+		t.restore()
 		return r, err
 	}
-	ch.finishCommit(t)
+	t.finish()
 	ch.CountPublishes(publishes, false)
 	s.meters.Publishes.Add(traffic.Publish, publishes)
 	parts := make([]fsm.Result, len(operations))
@@ -240,6 +242,9 @@ func (t *transaction) advanceCursors() {
 }
 
 func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
+	if o.Held != nil && o.Held.from != nil {
+		ch = o.Held.from
+	}
 	var selected unacked.Set
 	ch.mu.Lock()
 	if o.Held == nil {
@@ -250,7 +255,7 @@ func (ch *Channel) collectSettle(t *transaction, o *Operation) (err error) {
 		err = errRequeued()
 	}
 	ch.mu.Unlock()
-	t.settled, t.kinds = append(t.settled, selected), append(t.kinds, o.Kind)
+	t.settled, t.kinds, t.owners = append(t.settled, selected), append(t.kinds, o.Kind), append(t.owners, ch)
 	for i := range selected.Groups {
 		p := &selected.Groups[i]
 		p.Settler.TrackRequeue(o.Kind, p.Sequences(), 1)
@@ -265,10 +270,10 @@ func errRequeued() error {
 		"PRECONDITION_FAILED - the deliveries that the transaction settles have been requeued")
 }
 
-// finishCommit tells the dispatchers that a transaction's settlements were applied, which releases
+// finish tells the dispatchers that a transaction's settlements were applied, which releases
 // their credit.
-func (ch *Channel) finishCommit(t *transaction) {
-	for i := range t.settled {
+func (t *transaction) finish() {
+	for i, ch := range t.owners {
 		for _, p := range t.settled[i].Groups {
 			ch.countSettled(t.kinds[i], p.Dispatcher, len(p.Deliveries))
 			p.Settler.Settled(t.kinds[i], p.Sequences(), p.Consumers())
@@ -283,26 +288,27 @@ func (ch *Channel) finishCommit(t *transaction) {
 	}
 }
 
-// restore makes the deliveries of a failed transaction outstanding again. If the channel has closed
+// restore makes the deliveries of a failed transaction outstanding again. If a channel has closed
 // meanwhile, it requeues them instead. The requeue follows the transaction in the log, because the
 // transaction may still be applied.
-func (ch *Channel) restore(t *transaction) {
-	var all []unacked.Delivery
-	for i := range t.settled {
+func (t *transaction) restore() {
+	all, closed := map[*Channel][]unacked.Delivery{}, map[*Channel]bool{}
+	for i, ch := range t.owners {
 		for _, p := range t.settled[i].Groups {
 			p.Settler.TrackRequeue(t.kinds[i], p.Sequences(), -1)
-			all = append(all, p.Deliveries...)
+			all[ch] = append(all[ch], p.Deliveries...)
 		}
 	}
-	ch.mu.Lock()
-	closed := ch.closed
-	if !closed && len(all) > 0 {
-		ch.unacked.PutBack(all)
+	for ch, deliveries := range all {
+		ch.mu.Lock()
+		if closed[ch] = ch.closed; !ch.closed {
+			ch.unacked.PutBack(deliveries)
+		}
+		ch.mu.Unlock()
 	}
-	ch.mu.Unlock()
-	for i := range t.settled {
+	for i, ch := range t.owners {
 		for _, p := range t.settled[i].Groups {
-			if closed {
+			if closed[ch] {
 				p.Settler.Settle(ch.session.submissions, fsm.Return, nil, p.Sequences()...)
 			}
 		}

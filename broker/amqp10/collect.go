@@ -45,17 +45,19 @@ func (s *session) transfer(f *amqp10.Frame) error {
 	}
 	link := s.link(t.Handle)
 	if link == nil {
+		s.conn.discard(f)
 		return nil
 	}
 	l, ok := link.role.(*inbound)
 	if !ok {
 		s.fail(amqp10.Errorf(amqp10.IllegalState, "the client is the receiver on handle %d, and may not transfer", t.Handle))
+		s.conn.discard(f)
 		return nil
 	}
 	p := &l.partial
 	admitted := l.admit(!p.started)
 	if t.State.Descriptor() == amqp10.TypeTransactionalState && p.tx == nil && p.refusal == nil {
-		if p.tx, p.refusal = s.findTransaction(t.State.Field(0)); p.tx != nil {
+		if p.tx, p.refusal = s.conn.findTransaction(t.State.Field(0)); p.tx != nil {
 			p.tx.incomplete++
 		}
 	}

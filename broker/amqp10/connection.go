@@ -95,6 +95,7 @@ func (n *connection) serve(f *amqp10.Frame) error {
 		return amqp10.Errorf(amqp10.FramingError, "channel %d exceeds the channel-max of %d", f.Channel, maxSessions-1)
 	case n.refused[f.Channel]:
 		n.refused[f.Channel] = d != amqp10.TypeEnd
+		n.discard(f)
 		return nil
 	case d == amqp10.TypeBegin:
 		return n.begin(f)

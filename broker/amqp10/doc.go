@@ -11,6 +11,9 @@
 // channel, in order. A link has a goroutine while it drains or owes an echo, a session while it owes
 // settlements, and a large message while it waits for the window.
 //
+// A transaction's work runs as requests of the session that declared it, whichever session carried it.
+// A request waits only for requests that the reader queued earlier, so sessions cannot deadlock.
+//
 // connection.mu guards the flow state of all sessions and links. The holder's callbacks take it, so it
 // is never held while calling the holder, and only for bounded work. It precedes the lock of the write
 // buffer, which precedes outcomes.mu.

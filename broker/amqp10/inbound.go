@@ -41,7 +41,7 @@ func (l *inbound) open(request, reply *amqp10.Attach) (err error) {
 	reply.Source, reply.MaxMessageSize = request.Source, amqp10.Ulong.Number(l.session.conn.server.config.MaxMessage)
 	if request.Target.Descriptor() == amqp10.TypeCoordinator {
 		l.kind = coordinatorTarget
-		reply.Target = amqp10.TypeCoordinator.Of(symbols("amqp:local-transactions", "amqp:multi-txns-per-ssn"))
+		reply.Target = amqp10.TypeCoordinator.Of(symbols("amqp:local-transactions", "amqp:multi-txns-per-ssn", "amqp:multi-ssns-per-txn"))
 		return nil
 	}
 	var t amqp10.Target

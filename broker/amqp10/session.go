@@ -25,7 +25,7 @@ type session struct {
 	// Only the reader uses these fields.
 	links        map[uint32]*link // by handle, until the client detaches them
 	lastLink     uint32
-	transactions map[string]*transaction // undischarged, by ID
+	transactions map[string]*transaction // declared here and undischarged, by ID
 	found        []delivery              // scratch space
 	endReceived  bool
 
@@ -94,6 +94,7 @@ func (s *session) serve(d amqp10.Descriptor, f *amqp10.Frame) error {
 			s.stop(amqp10.TypeEnd.Of())
 		})
 	case !s.IsOpen():
+		s.conn.discard(f)
 	case d == amqp10.TypeTransfer:
 		return s.transfer(f)
 	case d == amqp10.TypeDisposition:
@@ -168,6 +169,7 @@ func (s *session) releaseLinks() {
 	if s.conn.broker.HasAlarm() { // blocked publishes may have filled the request queue
 		s.AbandonBlocked()
 	}
+	s.leaveTransactions()
 	s.Do(0, func() error { return s.deleteTemporary(nil) })
 	s.links, s.transactions = nil, nil
 }

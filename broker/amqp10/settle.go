@@ -48,7 +48,9 @@ func (s *session) disposition(body amqp10.Value) error {
 	}
 	s.found = s.unsettled.find(s.found[:0], d.First, d.Last.Or(d.First))
 	if transactional {
-		return s.settleInTransaction(d.State.Field(0), s.found, o)
+		partial := uint64(len(s.found)) <= uint64(d.Last.Or(d.First)-d.First)
+		lost := len(s.found) == 0 || partial && s.unsettled.tookSince(d.First)
+		return s.settleInTransaction(d.State.Field(0), s.found, lost, o)
 	}
 	for _, d := range s.found {
 		if d.tx != nil && !d.tx.discharged { // the transaction decides
@@ -63,18 +65,11 @@ func (s *session) disposition(body amqp10.Value) error {
 // settle applies an outcome outside of a transaction. A returned error closes the connection.
 func (s *session) settle(d delivery, o settlement) (err error) {
 	s.unsettled.remove(d.id)
-	if o.annotations == nil {
+	if o.annotations == nil && d.tx.isConcluded() {
 		// The tag is unknown only if the broker has requeued the delivery, which detaches its link.
 		err = s.Settle(o.kind, d.tag, false, func(error) error { return nil })
 	} else {
-		s.Do(len(o.annotations), func() error {
-			kind := o.kind
-			if s.annotate(d, o.annotations) != nil {
-				kind = fsm.Return
-			}
-			s.SettleNow(kind, d.tag)
-			return nil
-		})
+		s.settleLater(d, o)
 	}
 	switch {
 	case o.settled:
@@ -87,6 +82,21 @@ func (s *session) settle(d delivery, o settlement) (err error) {
 		})
 	}
 	return err
+}
+
+// settleLater applies an outcome in a request, after the delivery's commit if one is in flight.
+func (s *session) settleLater(d delivery, o settlement) {
+	s.unsettled.remove(d.id)
+	s.Do(len(o.annotations), func() error {
+		if d.tx != nil {
+			<-d.tx.concluded // the commit was queued earlier, and ends with the connection at the latest
+		}
+		if o.annotations != nil && s.annotate(d, o.annotations) != nil {
+			o.kind = fsm.Return
+		}
+		s.SettleNow(o.kind, d.tag)
+		return nil
+	})
 }
 
 // confirmLater confirms a settlement once it is applied. One goroutine waits for all of them.

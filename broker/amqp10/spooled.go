@@ -41,23 +41,30 @@ func (l *inbound) receiveSpooled(r receipt, data *spool.Buffer) error {
 	if err != nil {
 		return l.refuse(r, err)
 	}
+	s := l.session
+	if r.tx != nil {
+		s = r.tx.coordinator.session
+	}
 	if broker.IsReply(p.Exchange, p.RoutingKey) { // it bypasses the log
 		p.Body, err = readSpooled(body, body.Size())
 	} else {
-		err = l.upload(&p, body)
+		err = s.upload(&p, body)
 	}
 	if err != nil {
-		l.session.fail(err) // which drops the parts so far
+		s.fail(err) // which drops the parts so far
+		if s != l.session {
+			return l.refuse(r, err)
+		}
 		return nil
 	}
 	return l.publish(r, &p)
 }
 
 // upload replaces the body of p with an upload.
-func (l *inbound) upload(p *frontend.Message, body *io.SectionReader) error {
-	parts := l.session.BeginBody(p.Exchange, p.RoutingKey, uint64(body.Size()), false)
+func (s *session) upload(p *frontend.Message, body *io.SectionReader) error {
+	parts := s.BeginBody(p.Exchange, p.RoutingKey, uint64(body.Size()), false)
 	p.Body, p.Upload = nil, parts.Upload
-	for left := body.Size(); left > 0 && l.session.IsOpen(); left -= partBytes {
+	for left := body.Size(); left > 0 && s.IsOpen(); left -= partBytes {
 		part, err := readSpooled(body, min(left, partBytes))
 		if err != nil {
 			return err

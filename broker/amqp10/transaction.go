@@ -1,29 +1,30 @@
 package amqp10
 
 import (
-	"slices"
 	"strconv"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
-	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 
-// maxTransactions limits the undischarged transactions of a session.
+// maxTransactions limits the undischarged transactions that a session has declared.
 const maxTransactions = 16
 
-// transaction is a local transaction. The reader owns it until it queues the discharge.
+// transaction is a local transaction, which any session of the connection may use. The reader owns it
+// until it queues the commit.
 type transaction struct {
 	*frontend.Transaction
 	id          amqp10.Value
-	coordinator *inbound
+	coordinator *inbound                     // its session buffers the work, and runs the commit
 	failure     atomic.Pointer[amqp10.Error] // why it can only be rolled back; any goroutine may set it
+	concluded   chan struct{}                // closed once it no longer decides about its deliveries
 
-	discharged bool               // only the reader uses it
-	incomplete int                // transfers that have not arrived whole
-	queues     map[string]bool    // that its messages are addressed to
-	retired    map[uint32]retired // by delivery ID
+	discharged bool                            // only the reader uses it
+	incomplete int                             // transfers that have not arrived whole
+	senders    [maxSessions]bool               // the sessions that have sent messages
+	queues     map[string]bool                 // that its messages are addressed to
+	retired    map[*session]map[uint32]retired // by delivery ID
 }
 
 // retired is a delivery that has an outcome that is not applied yet.
@@ -41,22 +42,60 @@ func (t *transaction) checkOpen() error {
 	case t == nil:
 	case t.discharged:
 		return amqp10.Errorf(amqp10.UnknownTransaction, "the transaction was discharged during the transfer")
+	case !t.coordinator.session.IsOpen():
+		return rolledBack(errSessionEnded)
 	case t.failure.Load() != nil:
 		return amqp10.Errorf(amqp10.TransactionRollback, "the transaction cannot commit: %s", t.failure.Load().Description)
 	}
 	return nil
 }
 
-// noteSettled records whether the client has since settled a delivery that is part of t.
-func (t *transaction) noteSettled(d delivery, settled bool) {
-	t.retired[d.id] = retired{d, t.retired[d.id].outcome, settled || t.retired[d.id].settled}
+// isConcluded reports whether t, which may be nil, has settled or put back its deliveries.
+func (t *transaction) isConcluded() bool {
+	if t == nil {
+		return true
+	}
+	select {
+	case <-t.concluded:
+		return true
+	default:
+		return false
+	}
 }
 
-func (s *session) findTransaction(id amqp10.Value) (*transaction, error) {
-	if t := s.transactions[string(id.Bytes())]; t != nil {
-		return t, nil
+// noteSettled records whether the client has since settled a delivery that is part of t.
+func (t *transaction) noteSettled(d delivery, settled bool) {
+	list := t.retired[d.link.session]
+	list[d.id] = retired{d, list[d.id].outcome, settled || list[d.id].settled}
+}
+
+func (n *connection) findTransaction(id amqp10.Value) (*transaction, error) {
+	for _, s := range &n.sessions {
+		if s == nil {
+			continue
+		}
+		if t := s.transactions[string(id.Bytes())]; t != nil {
+			return t, nil
+		}
 	}
-	return nil, amqp10.Errorf(amqp10.UnknownTransaction, "this session has no transaction %.32q", id.Bytes())
+	return nil, amqp10.Errorf(amqp10.UnknownTransaction, "this connection has no transaction %.32q", id.Bytes())
+}
+
+// discard drops a frame of a session that has ended. A transaction that it names cannot commit.
+func (n *connection) discard(f *amqp10.Frame) {
+	var state amqp10.Value
+	switch f.Body.Descriptor() {
+	case amqp10.TypeTransfer:
+		state = f.Body.Field(7)
+	case amqp10.TypeDisposition:
+		state = f.Body.Field(4)
+	}
+	if state.Descriptor() != amqp10.TypeTransactionalState {
+		return
+	}
+	if t, err := n.findTransaction(state.Field(0)); err == nil {
+		t.fail(errSessionEnded)
+	}
 }
 
 // coordinate handles a declare or a discharge.
@@ -64,20 +103,15 @@ func (l *inbound) coordinate(r receipt, m *amqp10.Message) error {
 	s, command := l.session, bodyValue(m)
 	switch {
 	case command.Descriptor() == amqp10.TypeDischarge:
-		t, err := s.findTransaction(command.Field(0))
+		t, err := s.conn.findTransaction(command.Field(0))
 		if err != nil {
 			return l.refuse(r, err)
 		}
-		s.discharge(t, command.Field(1).Number() == 0, func(err error) {
-			switch {
-			case err == nil:
-				l.answer(r, accepted)
-			case r.settled:
-				l.fail(err)
-			default:
-				l.answer(r, rejected(err))
-			}
-		})
+		if fail := command.Field(1).Number() != 0; fail {
+			t.rollBack(func() { l.answer(r, accepted) })
+		} else {
+			l.commit(r, t)
+		}
 		return nil
 	case command.Descriptor() != amqp10.TypeDeclare || r.settled:
 		return l.refuse(r, amqp10.Errorf(amqp10.DecodeError, "a coordinator accepts only an unsettled declare, or a discharge"))
@@ -88,7 +122,8 @@ func (l *inbound) coordinate(r receipt, m *amqp10.Message) error {
 	}
 	s.conn.lastTransaction++
 	id := strconv.FormatUint(s.conn.lastTransaction, 10)
-	t := &transaction{id: amqp10.Binary.Text(id), coordinator: l, queues: map[string]bool{}, retired: map[uint32]retired{}}
+	t := &transaction{id: amqp10.Binary.Text(id), coordinator: l, concluded: make(chan struct{}),
+		queues: map[string]bool{}, retired: map[*session]map[uint32]retired{}}
 	t.Transaction, s.transactions[id] = s.NewTransaction(t.fail), t
 	l.answer(r, amqp10.TypeDeclared.Of(t.id))
 	return nil
@@ -107,7 +142,8 @@ func (l *inbound) publishInTransaction(r receipt, m frontend.Message) error {
 	if (address{exchange: m.Exchange, key: m.RoutingKey}).isQueue() {
 		r.tx.queues[m.RoutingKey] = true
 	}
-	if err := r.tx.Within(func() error { return l.session.Publish(&m) }); err != nil {
+	r.tx.senders[l.session.number] = true
+	if err := r.tx.AddPublish(&m); err != nil {
 		return err
 	}
 	return l.session.DoQuick(0, func() error {
@@ -118,9 +154,10 @@ func (l *inbound) publishInTransaction(r receipt, m frontend.Message) error {
 
 var errNotOutstanding = amqp10.Errorf(amqp10.IllegalState, "a delivery had already been settled or requeued")
 
-func (s *session) settleInTransaction(id amqp10.Value, list []delivery, o settlement) error {
-	t, err := s.findTransaction(id)
-	if t != nil && len(list) == 0 {
+// settleInTransaction handles a disposition. lost says that list lacks deliveries that it names.
+func (s *session) settleInTransaction(id amqp10.Value, list []delivery, lost bool, o settlement) error {
+	t, err := s.conn.findTransaction(id)
+	if t != nil && lost {
 		t.fail(errNotOutstanding)
 	}
 	for _, d := range list {
@@ -128,6 +165,10 @@ func (s *session) settleInTransaction(id amqp10.Value, list []delivery, o settle
 		case t != nil && d.tx != nil && !d.tx.discharged:
 			if d.tx.noteSettled(d, o.settled); d.tx != t {
 				t.fail(errNotOutstanding)
+			}
+		case t != nil && !d.tx.isConcluded(): // its commit is in flight
+			if t.fail(errNotOutstanding); o.settled {
+				s.settleLater(d, settlementOf(nil, true))
 			}
 		case t != nil:
 			if err := s.retire(t, d, o); err != nil {
@@ -148,83 +189,24 @@ func (s *session) settleInTransaction(id amqp10.Value, list []delivery, o settle
 func (s *session) retire(t *transaction, d delivery, o settlement) error {
 	d.tx = t
 	s.unsettled.replace(d)
-	t.retired[d.id] = retired{d, o.outcome, o.settled}
-	fail := func(err error) error {
-		if err != nil {
-			t.fail(err)
-		}
+	if t.retired[s] == nil {
+		t.retired[s] = map[uint32]retired{}
+	}
+	t.retired[s][d.id] = retired{d, o.outcome, o.settled}
+	if err := s.Take(d.tag); err != nil {
+		t.fail(err)
+	}
+	if err := t.checkOpen(); err != nil {
+		t.fail(err)
 		return nil
 	}
 	if o.annotations != nil {
-		s.Do(len(o.annotations), func() error { return fail(s.annotate(d, o.annotations)) })
+		t.coordinator.session.Do(len(o.annotations), func() error {
+			if err := s.annotate(d, o.annotations); err != nil {
+				t.fail(err)
+			}
+			return nil
+		})
 	}
-	return t.Within(func() error { return s.Settle(o.kind, d.tag, false, fail) })
-}
-
-// abandonTransactions rolls back what a detached coordinator link has declared.
-func (s *session) abandonTransactions(l *inbound) {
-	for _, t := range s.transactions {
-		if t.coordinator == l {
-			s.discharge(t, false, func(error) {})
-		}
-	}
-}
-
-// discharge queues a commit or a rollback. done is not called if the result is unknown.
-func (s *session) discharge(t *transaction, commit bool, done func(error)) {
-	delete(s.transactions, string(t.id.Bytes()))
-	t.discharged = true
-	if t.incomplete > 0 {
-		t.fail(amqp10.Errorf(amqp10.IllegalState, "a message was incomplete, or its link had been detached"))
-	}
-	s.Do(0, func() (err error) {
-		if commit {
-			err = s.commit(t)
-		}
-		if interrupted(err) {
-			return err
-		}
-		t.Rollback() // does nothing after a commit
-		s.conclude(t, commit && err == nil)
-		if err != nil {
-			err = amqp10.Errorf(amqp10.TransactionRollback, "the transaction was rolled back: %s", errorOf(err).Description)
-		}
-		done(err)
-		return nil
-	})
-}
-
-func (s *session) commit(t *transaction) error {
-	if err := t.failure.Load(); err != nil {
-		return err
-	}
-	for queue := range t.queues { // a commit would drop their messages, which cannot be released any more
-		if err := s.checkQueue(queue); err != nil {
-			return err
-		}
-	}
-	return t.Commit()
-}
-
-// conclude settles the deliveries of a committed transaction. After a rollback they stay on their
-// links, except that those which the client can no longer settle are requeued.
-func (s *session) conclude(t *transaction, committed bool) {
-	var requeue []uint64
-	for _, r := range t.retired {
-		s.conn.mu.Lock()
-		forgotten := r.settled || r.link.state == detached
-		s.conn.mu.Unlock()
-		switch {
-		case committed && !forgotten:
-			s.confirmSettlement(r.delivery, r.outcome)
-		case !committed && forgotten:
-			requeue = append(requeue, r.tag)
-		case !committed:
-			continue
-		}
-		s.unsettled.remove(r.id)
-	}
-	slices.Sort(requeue)
-	s.SettleNow(fsm.Return, requeue...)
-	t.retired, t.queues = nil, nil
+	return t.AddSettlement(s.Channel, o.kind, d.tag)
 }

@@ -17,9 +17,10 @@ type delivery struct {
 // unsettledSet holds a session's deliveries. A search may be long, so add does not wait for it. Safe
 // for concurrent use.
 type unsettledSet struct {
-	mu    sync.Mutex
-	byID  map[uint32]delivery
-	spare []delivery // the next backing array of added
+	mu          sync.Mutex
+	byID        map[uint32]delivery
+	spare       []delivery // the next backing array of added
+	newestTaken delivery   // the ID and tag of the newest one that take has removed
 
 	adding sync.Mutex
 	added  []delivery // not yet in byID
@@ -93,7 +94,17 @@ func (u *unsettledSet) take(match func(delivery) bool) (tags []uint64) {
 		if match(d) {
 			tags = append(tags, d.tag)
 			delete(u.byID, id)
+			if d.tag > u.newestTaken.tag {
+				u.newestTaken = delivery{id: id, tag: d.tag}
+			}
 		}
 	}
 	return tags
+}
+
+// tookSince reports whether take has removed a delivery with this ID or a later one.
+func (u *unsettledSet) tookSince(id uint32) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.newestTaken.tag != 0 && int32(u.newestTaken.id-id) >= 0
 }

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/holder"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -11,10 +12,11 @@ type Transaction struct {
 	channel    *Channel
 	refused    func(error) // may be nil
 	operations []broker.Operation
-	returns    map[int]ReturnFunc // by index in operations
-	publishes  int                // number of publishes in operations
-	inline     uint64             // their size, without the bodies that were uploaded
-	bytes      int64              // its part of Channel.txBytes
+	returns    map[int]ReturnFunc      // by index in operations
+	owners     map[int]*holder.Channel // of the settlements from AddSettlement, by index in operations
+	publishes  int                     // number of publishes in operations
+	inline     uint64                  // their size, without the bodies that were uploaded
+	bytes      int64                   // its part of Channel.txBytes
 }
 
 // EnableTransactions makes the channel's later publishes and settlements wait for a commit.
@@ -23,19 +25,6 @@ func (c *Channel) EnableTransactions() {
 		c.tx = &Transaction{channel: c}
 		c.backend.SetMode(broker.Mode{Transactional: true})
 	}
-}
-
-// NewTransaction returns a transaction for a protocol that can have several on a channel. A publish
-// that it refuses is reported to refused, and does not fail the channel. The protocol must then roll back.
-func (c *Channel) NewTransaction(refused func(error)) *Transaction {
-	return &Transaction{channel: c, refused: refused}
-}
-
-// Within adds to t what f publishes and settles. Only the reader may call it.
-func (t *Transaction) Within(f func() error) error {
-	t.channel.tx = t
-	defer func() { t.channel.tx = nil }()
-	return f()
 }
 
 // Transaction returns the channel's transaction, or nil before EnableTransactions.
@@ -93,7 +82,7 @@ func (t *Transaction) Commit() error {
 		return nil
 	}
 	c := t.channel
-	r, err := c.backend.Commit(c.publishing, t.operations)
+	r, err := t.propose()
 	if err != nil {
 		for i := range t.operations {
 			c.abandonUpload(t.operations[i].Upload)
@@ -118,11 +107,19 @@ func (t *Transaction) Commit() error {
 	return nil
 }
 
+func (t *Transaction) propose() (fsm.Result, error) {
+	c := t.channel
+	if t.owners != nil {
+		return holder.CommitAcross(c.publishing, c.held(), t.operations, t.owners)
+	}
+	return c.backend.Commit(c.publishing, t.operations)
+}
+
 // Rollback discards the buffered publishes. Deliveries that were acked, nacked or rejected in the
-// transaction become unacknowledged again.
+// transaction become unacknowledged again, except for those from AddSettlement.
 func (t *Transaction) Rollback() {
-	for _, o := range t.operations {
-		if o.Settle {
+	for i, o := range t.operations {
+		if o.Settle && t.owners[i] == nil {
 			t.channel.backend.putBack(o)
 		}
 		t.channel.abandonUpload(o.Upload)
@@ -133,7 +130,7 @@ func (t *Transaction) Rollback() {
 func (t *Transaction) reset() {
 	t.channel.backend.SetUncommitted(0)
 	t.channel.releaseTransactionBytes(t.bytes)
-	t.operations, t.returns, t.publishes, t.inline, t.bytes = nil, nil, 0, 0, 0
+	t.operations, t.returns, t.owners, t.publishes, t.inline, t.bytes = nil, nil, nil, 0, 0, 0
 }
 
 // releaseTransactionBytes subtracts bytes of the channel's transactions from the memory charged to

@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"cmp"
 	"context"
 	"iter"
 
@@ -75,20 +76,35 @@ func (ch *Channel) takenIn(ranges []broker.Range) iter.Seq[delivery] {
 // Commit is broker.Channel.Commit for operations whose settlements are in Ranges. A transaction
 // takes effect at most once, even if the leader changes.
 func (ch *Channel) Commit(ctx context.Context, operations []broker.Operation) (fsm.Result, error) {
-	var logged []*broker.Operation // all but the direct replies
+	return CommitAcross(ctx, ch, operations, nil)
+}
+
+// ownedOperation is an operation of a transaction, with the channel that its Ranges belong to.
+type ownedOperation struct {
+	*broker.Operation
+	owner *Channel
+}
+
+// CommitAcross is Commit for settlements that other channels of the session have taken. owners holds
+// those channels by the index of the operation. If one has closed, the commit is refused. Settlements
+// of more than one channel need link.LevelSeveralChannels.
+func CommitAcross(ctx context.Context, ch *Channel, operations []broker.Operation, owners map[int]*Channel) (fsm.Result, error) {
+	var logged []ownedOperation // all but the direct replies
+	via := ch                   // any channel can publish, so the request names one that settles
 	for i := range operations {
 		if o := &operations[i]; !isReply(o) {
-			logged = append(logged, o)
+			logged = append(logged, ownedOperation{o, cmp.Or(owners[i], ch)})
+			via = cmp.Or(owners[i], via)
 		}
 	}
 	a, err := ch.session.call(ctx, &call{
-		request: link.Request{Kind: link.Commit, Channel: ch.number},
-		rebuild: func() []link.Operation { return ch.linkOperations(logged) },
-		applied: func(commands []link.Outcome) []link.Outcome { return ch.finishApplied(logged, commands) },
+		request: link.Request{Kind: link.Commit, Channel: via.number},
+		rebuild: func() []link.Operation { return via.linkOperations(logged) },
+		applied: func(commands []link.Outcome) []link.Outcome { return finishApplied(logged, commands) },
 		accept: func(*link.Answer) {
 			for _, o := range logged {
-				for d := range ch.takenIn(o.Ranges) {
-					delete(ch.taken, d.tag)
+				for d := range o.owner.takenIn(o.Ranges) {
+					delete(o.owner.taken, d.tag)
 					d.consumer.settled(o.Kind, d.sequence)
 				}
 			}
@@ -97,7 +113,7 @@ func (ch *Channel) Commit(ctx context.Context, operations []broker.Operation) (f
 	if err != nil {
 		if a != nil { // otherwise the outcome is unknown, and the channel is about to close
 			for _, o := range logged {
-				ch.PutBack(o.Ranges)
+				o.owner.PutBack(o.Ranges)
 			}
 		}
 		return fsm.Result{}, err
@@ -118,14 +134,21 @@ func (ch *Channel) Commit(ctx context.Context, operations []broker.Operation) (f
 func isReply(o *broker.Operation) bool { return !o.Settle && broker.IsReply(o.Exchange, o.RoutingKey) }
 
 // linkOperations converts a transaction for the current leader. The caller holds the session's mu.
-func (ch *Channel) linkOperations(operations []*broker.Operation) []link.Operation {
+func (ch *Channel) linkOperations(operations []ownedOperation) []link.Operation {
 	list := make([]link.Operation, len(operations))
 	for i, o := range operations {
 		if !o.Settle {
 			p := linkPublication(&o.Publication)
 			list[i].Publication = &p
+			continue
 		}
-		list[i].Kind, list[i].Tags = o.Kind, ch.leaderTags(o.Ranges)
+		list[i].Kind, list[i].Tags = o.Kind, o.owner.leaderTags(o.Ranges)
+		if o.owner != ch {
+			list[i].Channel = o.owner.number
+		}
+		if o.owner.closed { // a new channel may have its number and tags, but none has the tag 0
+			list[i].Tags = []fsm.Run{{}}
+		}
 	}
 	return list
 }
@@ -134,19 +157,22 @@ func (ch *Channel) linkOperations(operations []*broker.Operation) []link.Operati
 // each operation, given those of the commands, of which a settlement has one for each of its queues
 // and for each of its consumers of streams. The deliveries were reported to the new leader, so they
 // are settled again to free their credit. The caller holds the session's mu.
-func (ch *Channel) finishApplied(operations []*broker.Operation, commands []link.Outcome) []link.Outcome {
+func finishApplied(operations []ownedOperation, commands []link.Outcome) []link.Outcome {
 	list := make([]link.Outcome, len(operations))
 	type source struct {
 		queue  uint64
 		reader *consumer // nil unless the queue is a stream
 	}
 	next, sources := 0, map[source]bool{}
-	var settled []broker.Range
+	settled := map[*Channel][]broker.Range{}
 	for _, o := range operations {
-		settled = append(settled, o.Ranges...)
+		settled[o.owner] = append(settled[o.owner], o.Ranges...)
 	}
-	ch.pushTags(link.PutBack, settled)
+	for ch, ranges := range settled {
+		ch.pushTags(link.PutBack, ranges)
+	}
 	for i, o := range operations {
+		ch := o.owner
 		if !o.Settle && next < len(commands) {
 			list[i] = commands[next]
 			next++

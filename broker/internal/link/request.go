@@ -137,7 +137,11 @@ type Operation struct {
 	Publication *Publication // nil for a settlement
 	Kind        fsm.SettleKind
 	Tags        []fsm.Run
+	Channel     uint32 `msgpack:",omitempty"` // of Tags, unless that is the request's; from LevelSeveralChannels
 }
+
+// LevelSeveralChannels is the feature level from which a commit may settle deliveries of several channels.
+const LevelSeveralChannels = 17
 
 // Client mirrors broker.Client.
 type Client struct {
