@@ -72,7 +72,7 @@ func TestOutcomesOfDeliveries(t *testing.T) {
 				if test.then != nil {
 					m := test.then.get()
 					if c.equal(m.Annotations["x-note"], test.note, i); test.then == work {
-						c.equal([]any{m.Header.FirstAcquirer, m.Header.DeliveryCount}, "[false 1]", i)
+						c.equal([]any{m.Header.FirstAcquirer, m.Header.DeliveryCount}, []any{false, test.state.Field(0).Number()}, i)
 					}
 					s.settle(m, accepted)
 				}
@@ -103,7 +103,7 @@ func TestAnnotationAndDeliveryLimits(t *testing.T) {
 		c.changeLeader()
 		s.settle(l.get(), modified(true, "x-b", large(3000)))
 		c.equal([]any{l.await(&l.detached), c.ready("work")}, []any{wire.ResourceLimitExceeded, 1})
-		s.settle(s.receiver("work").get(), released)
+		s.settle(s.receiver("work").get(), failed)
 		a := s.receiver("q").get().Annotations
 		c.equal([]any{a["x-first-death-reason"], a["x-b"], a["x-a"]}, []any{"delivery_limit", nil, large(3000)})
 	})

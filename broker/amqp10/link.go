@@ -20,6 +20,8 @@ type link struct {
 	handle  uint32
 	serial  uint32 // unlike the handle, not reused soon
 
+	clientFailed bool // the client's detach has an error; only requests use it
+
 	// The connection's mu guards these fields.
 	state linkState
 	terms linkTerms
@@ -136,7 +138,11 @@ func (s *session) detach(body amqp10.Value) error {
 		in.abandonBlocked()
 		s.abandonTransactions(in)
 	}
-	s.Do(0, func() error { return l.finish(d.Closed) })
+	closed, failed := d.Closed, d.Error != nil
+	s.Do(0, func() error {
+		l.clientFailed = failed
+		return l.finish(closed)
+	})
 	return nil
 }
 

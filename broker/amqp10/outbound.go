@@ -21,6 +21,8 @@ type outbound struct {
 	settled    bool   // deliveries are settled when they are sent
 	management bool
 
+	defaultOutcome amqp10.Value // of a delivery that the client gives none
+
 	// The connection's mu guards these fields.
 	credit    credit
 	wanted    amqp10.Flow // the client's latest flow, if it has not been applied; see applyFlows
@@ -58,7 +60,11 @@ func (l *outbound) open(request, reply *amqp10.Attach) (err error) {
 	if source.Dynamic {
 		source.Address = convert.QueueAddress(l.queue)
 	}
-	source.DefaultOutcome = released
+	l.defaultOutcome = released
+	if o := source.DefaultOutcome; o.Descriptor() == amqp10.TypeModified && o.Field(0).Number() != 0 {
+		l.defaultOutcome = amqp10.TypeModified.Of(amqp10.Boolean(true)) // delivery-failed
+	}
+	source.DefaultOutcome = l.defaultOutcome
 	reply.Source, reply.Target = amqp10.Append(nil, &source), request.Target
 	reply.ReceiverSettleMode = request.ReceiverSettleMode
 	return err
@@ -173,14 +179,18 @@ func (l *outbound) close() error {
 	return s.AwaitApplied()
 }
 
+// requeue gives the link's deliveries the default outcome, or fails them if an error ends the link.
 func (l *outbound) requeue() {
-	s := l.session
+	s, kind := l.session, l.kindOf(settlement{})
 	s.conn.mu.Lock()
+	if l.cause != nil || l.clientFailed {
+		kind = fsm.Return
+	}
 	l.dropUnsent()
 	tags := l.withheld
 	l.withheld = nil
 	s.conn.mu.Unlock()
 	tags = append(tags, s.unsettled.take(func(d delivery) bool { return d.link == l })...)
 	slices.Sort(tags)
-	s.SettleNow(fsm.Return, tags...)
+	s.SettleNow(kind, tags...)
 }

@@ -22,15 +22,32 @@ func settlementOf(state amqp10.Value, settled bool) settlement {
 	case amqp10.TypeRejected:
 		o.kind = fsm.Reject
 	case amqp10.TypeReleased:
+		o.kind = fsm.Requeue
 	case amqp10.TypeModified:
 		if undeliverable := state.Field(1).Number() != 0; undeliverable {
 			o.kind = fsm.Reject
+		} else if failed := state.Field(0).Number() != 0; !failed {
+			o.kind = fsm.Requeue
 		}
 		o.annotations = convert.Modified(state.Field(2))
 	default:
 		o.outcome = 0
 	}
 	return o
+}
+
+// afterRollback requeues, as failed, a delivery that the client has settled in a failed transaction.
+var afterRollback = settlement{outcome: amqp10.TypeModified, kind: fsm.Return, settled: true}
+
+// kindOf returns how o settles a delivery of the link.
+func (l *outbound) kindOf(o settlement) fsm.SettleKind {
+	if o.outcome == 0 {
+		o = settlementOf(l.defaultOutcome, true)
+	}
+	if o.kind == fsm.Requeue && l.session.conn.server.config.FeatureLevel() < fsm.LevelRequeue {
+		return fsm.Return
+	}
+	return o.kind
 }
 
 func (s *session) disposition(body amqp10.Value) error {
@@ -65,6 +82,7 @@ func (s *session) disposition(body amqp10.Value) error {
 // settle applies an outcome outside of a transaction. A returned error closes the connection.
 func (s *session) settle(d delivery, o settlement) (err error) {
 	s.unsettled.remove(d.id)
+	o.kind = d.link.kindOf(o)
 	if o.annotations == nil && d.tx.isConcluded() {
 		// The tag is unknown only if the broker has requeued the delivery, which detaches its link.
 		err = s.Settle(o.kind, d.tag, false, func(error) error { return nil })

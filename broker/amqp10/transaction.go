@@ -168,14 +168,14 @@ func (s *session) settleInTransaction(id amqp10.Value, list []delivery, lost boo
 			}
 		case t != nil && !d.tx.isConcluded(): // its commit is in flight
 			if t.fail(errNotOutstanding); o.settled {
-				s.settleLater(d, settlementOf(nil, true))
+				s.settleLater(d, afterRollback)
 			}
 		case t != nil:
 			if err := s.retire(t, d, o); err != nil {
 				return err
 			}
 		case d.tx != nil && d.tx.discharged && o.settled: // it repeats its state; a rollback left it no outcome
-			if err := s.settle(d, settlementOf(nil, true)); err != nil {
+			if err := s.settle(d, afterRollback); err != nil {
 				return err
 			}
 		default:
@@ -208,5 +208,5 @@ func (s *session) retire(t *transaction, d delivery, o settlement) error {
 			return nil
 		})
 	}
-	return t.AddSettlement(s.Channel, o.kind, d.tag)
+	return t.AddSettlement(s.Channel, d.link.kindOf(o), d.tag)
 }
