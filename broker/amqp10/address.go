@@ -14,13 +14,70 @@ const managementAddress = "/management"
 // address is where a message is published. With the default exchange, key is the name of a queue.
 type address struct {
 	exchange, key string
-	keyInSubject  bool // the form /exchange/X takes the key from each message
+	keyInSubject  bool // the forms /exchange/X and /queue take the key from each message
 }
 
 // isQueue reports whether the address names a queue, rather than an exchange or a reply consumer.
-func (a address) isQueue() bool { return a.exchange == "" && !broker.IsReply(a.exchange, a.key) }
+func (a address) isQueue() bool {
+	return a.exchange == "" && !a.keyInSubject && !broker.IsReply(a.exchange, a.key)
+}
 
-func parseAddress(text string) (a address, err error) {
+// parseAddress returns the first valid reading of an address.
+func parseAddress(text string) (address, error) {
+	a, err := parseEncoded(text)
+	if err != nil {
+		if older, ok := parseOlder(text); ok {
+			return older, nil
+		}
+	}
+	return a, err
+}
+
+// resolve is parseAddress, but prefers the older reading if only its queue or exchange can be found.
+func (s *session) resolve(text string) (address, error) {
+	a, err := parseAddress(text)
+	older, ok := parseOlder(text)
+	if !ok || older == a || a.exchange != "" && older.exchange == a.exchange {
+		return a, err
+	}
+	for _, reading := range []address{a, older} {
+		if reading.exchange == "" {
+			err = s.checkQueue(reading.key)
+		} else {
+			err = s.ExchangeExists(s.Context(), reading.exchange)
+		}
+		if err == nil || interrupted(err) {
+			return reading, err
+		}
+	}
+	return a, nil
+}
+
+// parseOlder reads an address as RabbitMQ reads its version 1, whose only escape is %2F.
+func parseOlder(text string) (a address, ok bool) {
+	parts := strings.SplitN(text, "/", 5)
+	for i := range parts {
+		parts[i] = strings.ReplaceAll(parts[i], "%2F", "/")
+	}
+	switch n, last := len(parts), parts[len(parts)-1]; {
+	case n == 1:
+		a.key = last
+	case parts[0] != "":
+	case n == 2 && last == "queue":
+		a.keyInSubject = true
+	case n == 3 && parts[1] == "queue", n == 4 && parts[1] == "amq" && parts[2] == "queue":
+		a.key = last
+	case n == 3 && parts[1] == "topic" && last != "":
+		a.exchange, a.key = "amq.topic", last
+	case (n == 3 || n == 4) && parts[1] == "exchange" && parts[2] != "" && parts[2] != "amq.default":
+		a.exchange, a.key = parts[2], strings.Join(parts[3:], "")
+		a.keyInSubject = a.key == ""
+	}
+	return a, a != address{} && checkNames(a.exchange, a.key) == nil
+}
+
+// parseEncoded reads a path whose segments are percent-encoded, or the literal name of a queue.
+func parseEncoded(text string) (a address, err error) {
 	if text != "" && text[0] != '/' {
 		return address{key: text}, checkNames(text)
 	}

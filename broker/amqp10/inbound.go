@@ -51,28 +51,33 @@ func (l *inbound) open(request, reply *amqp10.Attach) (err error) {
 	switch text := string(t.Address.Bytes()); {
 	case err != nil:
 	case t.Dynamic:
-		l.address.key, err = l.declareTemporary(t.Capabilities)
+		l.address.key, err = l.declareDynamic(t.Capabilities)
 		t.Address = convert.QueueAddress(l.address.key)
 	case text == "":
 		l.kind = anonymousTarget
 	case text == managementAddress:
 		l.kind = managementTarget
 	default:
-		if l.address, err = parseAddress(text); err == nil {
+		if l.address, err = l.session.resolve(text); err == nil {
 			err = l.checkTarget()
 		}
 	}
+	t.Capabilities = honoured(t.Capabilities, map[string]bool{"queue": l.kind <= anonymousTarget && l.address.exchange == "",
+		"topic": l.address.exchange != "", "temporary-queue": t.Dynamic})
 	reply.Target = amqp10.Append(nil, &t)
 	return err
 }
 
 func (l *inbound) checkTarget() error {
 	s, a := l.session, l.address
-	if a.keyInSubject {
+	if a.keyInSubject && a.exchange != "" {
 		return s.ExchangeExists(s.Context(), a.exchange)
 	}
-	if err := s.Check(&broker.Publication{Exchange: a.exchange, RoutingKey: a.key}); err != nil || a.exchange != "" {
+	if err := s.Check(&broker.Publication{Exchange: a.exchange, RoutingKey: a.key}); err != nil {
 		return err
+	}
+	if a.exchange != "" || a.keyInSubject {
+		return nil
 	}
 	return s.checkQueue(a.key)
 }

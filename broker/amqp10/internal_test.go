@@ -11,7 +11,7 @@ import (
 func init() { firstSerial = math.MaxUint32 - 2 } // every test wraps the server's counters
 
 func FuzzParseAddress(f *testing.F) {
-	for _, seed := range []string{"", "/", "q", "/queues/a%2Fb", "/amq/queue/q", "/exchanges/x/k", "/exchange/x", "/topic/%"} {
+	for _, seed := range []string{"", "/", "q", "/queues/a%2Fb", "/amq/queue/q", "/exchanges/x/k", "/exchange/x", "/topic/%", "/queue"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -20,6 +20,9 @@ func FuzzParseAddress(f *testing.F) {
 			if !is(err, amqp10.InvalidField) {
 				t.Fatal(err)
 			}
+			return
+		}
+		if text == "/queue" { // it has no newer form
 			return
 		}
 		canonical := "/queues/"

@@ -190,12 +190,9 @@ func (l *link) finish(closed bool) error {
 	return nil
 }
 
-// declareTemporary creates the queue of a dynamic node.
-func (l *link) declareTemporary(capabilities amqp10.Value) (name string, err error) {
-	if hasSymbol(capabilities, "temporary-topic") {
-		return "", amqp10.Errorf(amqp10.NotImplemented, "temporary topics are not supported; use a temporary queue")
-	}
-	q, err := l.session.DeclareQueue(l.session.Context(), broker.Queue{Exclusive: true})
+// declareTemporary creates a queue that ends with the link.
+func (l *link) declareTemporary(queue broker.Queue) (name string, err error) {
+	q, err := l.session.DeclareQueue(l.session.Context(), queue)
 	if err == nil {
 		l.session.conn.mu.Lock()
 		defer l.session.conn.mu.Unlock()

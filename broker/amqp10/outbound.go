@@ -20,6 +20,7 @@ type outbound struct {
 	queue      string // "" for a management link
 	settled    bool   // deliveries are settled when they are sent
 	management bool
+	subscribes bool // the source is an exchange
 
 	defaultOutcome amqp10.Value // of a delivery that the client gives none
 
@@ -48,7 +49,7 @@ func (l *outbound) open(request, reply *amqp10.Attach) (err error) {
 		return err
 	}
 	switch text := string(source.Address.Bytes()); {
-	case source.Dynamic && hasSymbol(source.Capabilities, "rabbitmq:volatile-queue"):
+	case source.Dynamic && hasSymbol(source.Capabilities, volatileQueue):
 		source.Filter, err = nil, l.consumeReplies()
 	case text == managementAddress:
 		source.Filter, l.management = nil, true
@@ -60,6 +61,8 @@ func (l *outbound) open(request, reply *amqp10.Attach) (err error) {
 	if source.Dynamic {
 		source.Address = convert.QueueAddress(l.queue)
 	}
+	source.Capabilities = honoured(source.Capabilities, map[string]bool{"queue": !l.subscribes && !l.management,
+		"topic": l.subscribes, "temporary-queue": source.Dynamic, volatileQueue: source.Dynamic})
 	l.defaultOutcome = released
 	if o := source.DefaultOutcome; o.Descriptor() == amqp10.TypeModified && o.Field(0).Number() != 0 {
 		l.defaultOutcome = amqp10.TypeModified.Of(amqp10.Boolean(true)) // delivery-failed
@@ -94,7 +97,7 @@ func (l *outbound) consume(source *amqp10.Source, properties amqp10.Value) (err 
 		return err
 	}
 	l.queue = c.Queue
-	if string(source.DistributionMode.Bytes()) == "copy" || source.Filter != nil {
+	if string(source.DistributionMode.Bytes()) == "copy" && !l.subscribes || source.Filter != nil {
 		if q, err := s.DescribeQueue(s.Context(), c.Queue); err != nil {
 			return err
 		} else if q.Type != "stream" {
@@ -106,17 +109,6 @@ func (l *outbound) consume(source *amqp10.Source, properties amqp10.Value) (err 
 		return err
 	}
 	return s.Consume(s.Context(), c, l.register)
-}
-
-func (l *outbound) findQueue(source *amqp10.Source) (string, error) {
-	if source.Dynamic {
-		return l.declareTemporary(source.Capabilities)
-	}
-	a, err := parseAddress(string(source.Address.Bytes()))
-	if err == nil && a.exchange != "" {
-		err = amqp10.Errorf(amqp10.InvalidField, "exchange '%s' cannot be a source; bind a queue, and use /queues/NAME", a.exchange)
-	}
-	return a.key, err
 }
 
 func (l *outbound) start() { l.session.conn.Go(l.applyFlows) }

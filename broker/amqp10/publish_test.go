@@ -33,10 +33,12 @@ func TestAddresses(t *testing.T) {
 			target, source, outcome wire.Condition
 		}{
 			{[]string{"q", "/queues/q", "/queue/q", "/amq/queue/q", "/queues/a%2Fb%20c", "a/b c"}, "", "", "accepted"},
-			{[]string{"/exchanges/amq.topic/k", "/exchange/amq.topic/k", "/exchange/amq.topic", "/topic/k"}, "", wire.InvalidField, "accepted"},
-			{[]string{"/exchanges/amq.topic", "/topic/other"}, "", wire.InvalidField, "released"},
+			{[]string{"/exchanges/amq.topic", "/exchanges/amq.topic/other"}, "", wire.InvalidField, "released"},
+			{[]string{"/exchanges/amq.topic/k"}, "", wire.InvalidField, "accepted"},
+			{[]string{"/exchange/amq.topic/k", "/exchange/amq.topic", "/topic/k"}, "", "", "accepted"},
 			{[]string{"none", "/queues/none", "/queue/none"}, wire.NotFound, wire.NotFound, "released"},
-			{[]string{"/exchanges/none", "/exchange/none"}, wire.NotFound, wire.InvalidField, wire.NotFound},
+			{[]string{"/exchanges/none"}, wire.NotFound, wire.InvalidField, wire.NotFound},
+			{[]string{"/exchange/none"}, wire.NotFound, wire.NotFound, wire.NotFound},
 			{[]string{"/", "/queues/", "/queues/%zz", "/queues/a/b", "/exchanges//q", "/exchanges/amq.default/q", large(256)},
 				wire.InvalidField, wire.InvalidField, wire.PreconditionFailed},
 		} {

@@ -32,7 +32,7 @@ type session struct {
 	// The connection's mu guards these fields.
 	consumers    map[string]*outbound // by consumer tag
 	publishers   map[uint32]*inbound  // by serial
-	temporary    map[*link]string     // the queues of dynamic nodes
+	temporary    map[*link]string     // the queues of dynamic nodes and subscriptions
 	nextIncoming uint32               // transfer ID
 	window       window
 	announced    announcedWindow
