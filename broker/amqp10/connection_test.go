@@ -25,7 +25,7 @@ func TestHandshake(t *testing.T) {
 	run(t, func(c *cluster, s *session) {
 		o := s.opened
 		c.equal([]uint32{o.MaxFrameSize.N, o.ChannelMax.N, o.IdleTimeout.N}, "[131072 63 30000]")
-		c.equal(o.OfferedCapabilities, wire.Symbol.Array(symbol("ANONYMOUS-RELAY"), symbol("LINK_PAIR_V1_0")))
+		c.equal(o.OfferedCapabilities, wire.Symbol.Array(symbol("ANONYMOUS-RELAY"), symbol("LINK_PAIR_V1_0"), symbol("DELAYED_DELIVERY")))
 		for key, want := range map[string]string{"product": "RabbitMQ", "version": "4.2.0", "platform": "Warren", "node": c.node.ID} {
 			c.equal(strings.Contains(string(o.Properties.Lookup(key).Bytes()), want), true, key)
 		}

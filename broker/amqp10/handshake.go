@@ -155,7 +155,7 @@ func (n *connection) sendOpen() {
 	text := func(s string) amqp10.Value { return convert.Text(s[:min(len(s), 64)]) } // the frame has 512 bytes
 	n.sendValue(0, amqp10.Append(nil, &amqp10.Open{ContainerID: c.Node, MaxFrameSize: amqp10.Some(maxFrameSize),
 		ChannelMax: amqp10.Some(maxSessions - 1), IdleTimeout: amqp10.Some(uint32(idleTimeout.Milliseconds())),
-		OfferedCapabilities: symbols("ANONYMOUS-RELAY", "LINK_PAIR_V1_0"),
+		OfferedCapabilities: symbols("ANONYMOUS-RELAY", "LINK_PAIR_V1_0", "DELAYED_DELIVERY"),
 		Properties: amqp10.Map.Of(key("product"), text(compatibleProduct), key("version"), text(compatibleVersion),
 			key("platform"), text("Warren "+c.Version), key("node"), text(c.Node), key("cluster_name"), text(c.ClusterName()))}))
 }

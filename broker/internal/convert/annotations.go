@@ -109,7 +109,7 @@ func headerSources(headers amqp091.Table, s *amqp10.Message, original bool) map[
 		}
 	}
 	if original {
-		add(appendHeaders(nil, s, new(amqp10.PropertiesOf(s.Properties))), nil)
+		add(appendHeaders(nil, s, new(amqp10.PropertiesOf(s.Properties)), 0), nil)
 	}
 	v, _ := headers.Lookup(reserved.AMQP10Modified)
 	modified, _, _ := amqp10.Split(v.Raw) // nil if it is absent or invalid

@@ -56,7 +56,7 @@ func Store(b []byte, m *amqp10.Message) (properties, body []byte, err error) {
 	// Load needs no help to restore a message that is only data, in its shortest encoding.
 	if sections > 0 || !m.IsData || !bytes.HasPrefix(m.Body, amqp10.AppendDataPrefix(make([]byte, 0, 8), nil, len(body))) {
 		table := len(b) + 4
-		b = endLong(appendOriginal(appendHeaders(append(b, 0, 0, 0, 0), m, &p), m), table)
+		b = endLong(appendOriginal(appendHeaders(append(b, 0, 0, 0, 0), m, &p, scheduledDelay(m)), m), table)
 		flags |= amqp091.PropertyHeaders
 	}
 	b = append(b, amqp091.Transient)
@@ -123,19 +123,25 @@ func checkTypes(m *amqp10.Message, p *amqp10.Properties) error {
 	return nil
 }
 
-// appendHeaders appends the headers that a consumer of AMQP 0-9-1 sees.
-func appendHeaders(b []byte, m *amqp10.Message, p *amqp10.Properties) []byte {
+// appendHeaders appends the headers that a consumer of AMQP 0-9-1 sees. delay, unless 0, replaces x-delay.
+func appendHeaders(b []byte, m *amqp10.Message, p *amqp10.Properties, delay uint64) []byte {
+	if delay > 0 {
+		b = AppendField(b, delayHeader, amqp10.Long.Number(delay))
+	}
 	for key, v := range m.Annotations.Content().Pairs() {
 		switch name := key.Bytes(); {
 		case string(name) == ccAnnotation:
 			b = AppendField(b, "CC", v)
 		case string(name) == "x-stream-filter-value" && len(v.Bytes()) == 0: // clients use it for none
+		case string(name) == delayHeader && delay > 0:
 		case becomesHeader(name):
 			b = AppendField(b, name, v)
 		}
 	}
 	for key, v := range m.Application.Content().Pairs() {
-		if name := key.Bytes(); string(name) != "CC" && string(name) != "BCC" && !reserved.Is(name) {
+		switch name := key.Bytes(); {
+		case string(name) == delayHeader && delay > 0:
+		case string(name) != "CC" && string(name) != "BCC" && !reserved.Is(name):
 			b = AppendField(b, name, v)
 		}
 	}

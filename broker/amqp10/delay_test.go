@@ -1,0 +1,27 @@
+package amqp10_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+)
+
+func TestAnnotationsDelayAMessage(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		const delay, at = "x-opt-delivery-delay", "x-opt-delivery-time"
+		sender, l, start := s.sender("q"), s.receiver("q").grant(99), time.Now()
+		bySecond := []amqp.Annotations{
+			{at: start.Add(-time.Hour)}, {delay: 1000}, {delay: uint32(2000)}, {delay: 3000.0}, {delay: "4000"},
+			{at: start.Add(5 * time.Second)}, {at: start.UnixMilli() + 6000, delay: 1},
+			{delay: 7000, "x-delay": -1000}, {delay: 1, "x-delay": 8000},
+		}
+		sender.post(amqp.Message{Annotations: amqp.Annotations{delay: uint64(1<<64 - 1)}})
+		for second, annotations := range bySecond {
+			sender.post(amqp.Message{Annotations: annotations, Value: second})
+		}
+		for second := range bySecond {
+			c.equal([]any{l.next().Value, int(time.Since(start).Round(time.Second).Seconds())}, []any{second, second})
+		}
+	})
+}

@@ -1,0 +1,46 @@
+package convert
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/warrenmq/warren/protocol/amqp10"
+)
+
+const (
+	delayHeader = "x-delay"
+	maxDelay    = 315_360_000_000 // ten years in ms; a longer x-delay would have no effect
+)
+
+// scheduledDelay returns the x-delay that replaces a message's own because of its annotations, or 0.
+// A positive x-delay comes first. A negative one only shows that an earlier delay is over.
+func scheduledDelay(m *amqp10.Message) uint64 {
+	annotations := m.Annotations.Content()
+	ms := numberOf(annotations.Lookup("x-opt-delivery-delay"))
+	if due := numberOf(annotations.Lookup("x-opt-delivery-time")); due > 0 {
+		ms = due - float64(time.Now().UnixMilli())
+	}
+	if ms >= 1 && numberOf(annotations.Lookup(delayHeader)) <= 0 && numberOf(m.Application.Content().Lookup(delayHeader)) <= 0 {
+		return uint64(min(ms, maxDelay))
+	}
+	return 0
+}
+
+// numberOf returns the value of a number, a timestamp or a decimal integer in text, and otherwise 0.
+func numberOf(v amqp10.Value) float64 {
+	switch k := v.Kind(); {
+	case k == amqp10.Ulong:
+		return float64(v.Number())
+	case v.IsInteger() || k == amqp10.Timestamp:
+		return float64(int64(v.Number()))
+	case k == amqp10.Float:
+		return float64(math.Float32frombits(uint32(v.Number())))
+	case k == amqp10.Double:
+		return math.Float64frombits(v.Number())
+	case v.IsText():
+		n, _ := strconv.ParseInt(string(v.Bytes()), 10, 64)
+		return float64(n)
+	}
+	return 0
+}
