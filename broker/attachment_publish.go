@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/largebody"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/protocols"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -126,8 +127,18 @@ func (s *Session) checkPublish(m *link.Publication) error {
 // end of the leadership interrupted stays unanswered, so that the holder resolves it.
 func (a *attachment) Complete(op uint64, r fsm.Result) {
 	if r.Code != NotLeader && r.Code != LeadershipLost {
-		a.link.holder.Result(a.lane, op, link.OutcomeOf(&r))
+		a.link.holder.Result(a.lane, op, nameFullQueue(a.session.machine, a.session.Client.Protocol, link.OutcomeOf(&r), r.Queue))
 	}
+}
+
+// nameFullQueue adds the queue that has refused a publish to its outcome, if the protocol reports it.
+func nameFullQueue(m *fsm.Machine, protocol string, o link.Outcome, queue uint64) link.Outcome {
+	if o.Code == fsm.QueueFull && protocols.Named(protocol).NamesFullQueues() {
+		if q, found := m.QueueByNumber(queue); found {
+			o.Message = link.FullQueuePrefix + q.Name
+		}
+	}
+	return o
 }
 
 // lastInBuffer completes the last publish in a buffer of the link. Results arrive in order, so log

@@ -151,6 +151,9 @@ func (k *memberLink) readmit(records []fsm.SessionRecord, late bool) (sessions [
 		}
 		a := k.newAttachment(state.Lane)
 		if complete { // also before an End, so that the client is told what took effect
+			for i, r := range receipts {
+				receipts[i].Outcome = nameFullQueue(k.leadership.machine, state.Client.Protocol, r.Outcome, r.Queue)
+			}
 			a.event(&link.Event{Kind: link.Receipts, Receipts: receipts})
 		}
 		if reason == "" {

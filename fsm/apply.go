@@ -20,6 +20,7 @@ type applyContext struct {
 	dropped         int    // messages dropped by length limits so far; see maxDropped
 	capacityChecked bool   // the current command already checked that its messages fit the limits
 	deferring       bool   // the current command is a PublishOrDefer
+	refusedBy       *queue // the oldest full queue that has refused the current publish
 
 	// The entry's effects, which are passed to the Observer. See Applied.
 	grown            []uint64

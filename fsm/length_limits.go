@@ -141,6 +141,7 @@ func (s *state) limitsChanged(q *queue) {
 // the message until it is dead-lettered.
 func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 	s.counters.refusedMaxLength++
+	s.entry.refusedBy = older(s.entry.refusedBy, q)
 	if q.rules.overflow != rejectDead || !q.rules.deadLetter {
 		return
 	}

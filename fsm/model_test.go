@@ -273,8 +273,11 @@ func (m *model) publish(p *Publish) Result {
 	r := Result{Routed: uint32(len(reached) + len(routing.delays))}
 	m.delay(routing, p, body)
 	m.deduplicate(reached, p, len(body))
-	fresh, died := uint32(len(reached)), false
+	fresh, died, oldestFull := uint32(len(reached)), false, uint64(0)
 	for q := range reached {
+		if !q.hasCapacity(1, len(body)) && (oldestFull == 0 || q.number < oldestFull) {
+			oldestFull = q.number
+		}
 		died = died || !m.checked && q.dead && q.overflow == "reject-publish-dlx" && !q.hasCapacity(1, len(body))
 	}
 	if int(r.Routed) > len(routing.delays) || r.Routed == 0 {
@@ -287,7 +290,7 @@ func (m *model) publish(p *Publish) Result {
 			m.record(known, p, r.Routed-refused)
 			m.producers[m.producerKey(p)].partly[p.Sequence] = true
 		}
-		return Result{Code: QueueFull, Routed: r.Routed - refused}
+		return Result{Code: QueueFull, Routed: r.Routed - refused, Queue: oldestFull}
 	}
 	if r.Routed > 0 {
 		m.recordSeen(&e.window, p)

@@ -102,6 +102,7 @@ func (s *state) publishExcept(p *Publish, w *withholding) Result {
 	if r = s.checkVhostBytes(e, p); r.Code != OK {
 		return r
 	}
+	s.entry.refusedBy = nil
 	died := s.counters.died
 	routed, refused, longest := s.routeAndEnqueue(e, p, w)
 	s.enforceDedupLimit(e.vhost)
@@ -112,6 +113,9 @@ func (s *state) publishExcept(p *Publish, w *withholding) Result {
 		}
 	} else {
 		r = queueFull(routed)
+		if q := s.entry.refusedBy; q != nil {
+			r.Queue = q.number
+		}
 		// Record a partly accepted publish, so that a retry does not duplicate the accepted copies.
 		if (routed > 0 || s.counters.died > died) && len(p.Producer) > 0 {
 			s.recordPublish(known, e.vhost, p, routed|partiallyRefused)

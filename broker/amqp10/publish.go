@@ -2,6 +2,7 @@ package amqp10
 
 import (
 	"bytes"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/convert"
@@ -17,7 +18,8 @@ var (
 	nullBody  = amqp10.TypeAMQPValue.Describe(nil)
 	accepted  = amqp10.TypeAccepted.Of()
 	released  = amqp10.TypeReleased.Of()
-	queueFull = rejected(amqp10.Errorf(amqp10.ResourceLimitExceeded, "a queue or the vhost has reached its limit of messages or bytes"))
+	queueFull = rejected(errFull)
+	errFull   = amqp10.Errorf(amqp10.ResourceLimitExceeded, "a queue or the vhost has reached its limit of messages or bytes")
 )
 
 func rejected(err error) amqp10.Value { return amqp10.TypeRejected.Of(encodeError(err)) }
@@ -139,8 +141,25 @@ func (l *inbound) answerLocked(r receipt, outcome amqp10.Value) {
 }
 
 // Confirm implements frontend.ChannelHandler.
-func (s *session) Confirm(token uint64, code fsm.Code, routed bool) {
-	r, refused := receipt{id: uint32(token), settled: token&frontend.Unconfirmed != 0}, min(int(code), 1)
+func (s *session) Confirm(token uint64, _ fsm.Code, routed bool) { s.answerPublish(token, nil, routed) }
+
+var _ frontend.Explainer = (*session)(nil)
+
+// Refused implements frontend.Explainer. With the longest name, the outcome still fits in any frame.
+func (s *session) Refused(token uint64, reason string) {
+	rejection := queueFull
+	if queue, ok := frontend.FullQueue(reason); ok {
+		symbol, name := amqp10.Symbol.Text, strings.ToValidUTF8(queue, "?")
+		info := amqp10.Map.Of(symbol("queue"), amqp10.String.Text(name), symbol("reason"), symbol("maxlen"))
+		rejection = amqp10.TypeRejected.Of(amqp10.TypeError.Of(symbol(string(errFull.Condition)),
+			amqp10.String.Text(errFull.Description), info))
+	}
+	s.answerPublish(token, rejection, false)
+}
+
+// answerPublish passes on the result of a publish. rejection is nil unless it was refused.
+func (s *session) answerPublish(token uint64, rejection amqp10.Value, routed bool) {
+	r, refused := receipt{id: uint32(token), settled: token&frontend.Unconfirmed != 0}, min(len(rejection), 1)
 	if !r.settled {
 		s.CountConfirms(1-refused, refused)
 	}
@@ -148,8 +167,8 @@ func (s *session) Confirm(token uint64, code fsm.Code, routed bool) {
 	defer s.conn.mu.Unlock()
 	switch l := s.publishers[uint32(token>>32)&serialMask]; {
 	case l == nil:
-	case code != fsm.OK:
-		l.answerLocked(r, queueFull)
+	case rejection != nil:
+		l.answerLocked(r, rejection)
 	case routed:
 		l.answerLocked(r, accepted)
 	case l.kind == fixedTarget && l.address.isQueue():

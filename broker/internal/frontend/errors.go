@@ -3,8 +3,10 @@ package frontend
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/netio"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -40,6 +42,11 @@ func markOverBudget(err error) error {
 		return fmt.Errorf("%w: %w", ErrOverBudget, err)
 	}
 	return err
+}
+
+// FullQueue returns the queue that the reason given to an [Explainer] names, if it names one.
+func FullQueue(reason string) (name string, ok bool) {
+	return strings.CutPrefix(reason, link.FullQueuePrefix)
 }
 
 // errorf returns a *broker.Error, whose message starts with the name of its code.

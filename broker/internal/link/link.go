@@ -59,6 +59,10 @@ type Outcome struct {
 // Discarded is the code of an operation that had no effect because its channel had failed or closed.
 const Discarded fsm.Code = 620
 
+// FullQueuePrefix and a queue's name are the Message of an AMQP 1.0 publish that this queue has refused.
+// Earlier releases neither send nor read it.
+const FullQueuePrefix = "QUEUE_FULL - refused by queue: "
+
 // PartSkipped is the Routed of a body part that the leader has not stored, because it will refuse the
 // publish.
 const PartSkipped = 1

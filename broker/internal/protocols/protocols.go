@@ -36,13 +36,14 @@ var table = [Count]struct {
 	showsConsumers          bool
 	retriesSlowLogins       bool
 	hasLinks                bool
+	namesFullQueues         bool
 }{
 	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
 	Native:  {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true},
 	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true},
 	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true},
 	Unknown: {auditsDeletions: true},
-	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}", hasLinks: true},
+	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}", hasLinks: true, namesFullQueues: true},
 	MQTT311: {name: "MQTT 3-1-1", label: "mqtt311", eventName: "{'MQTT',{3,1,1}}"},
 	MQTT5:   {name: "MQTT 5-0", label: "mqtt50", eventName: "{'MQTT',{5,0}}"},
 }
@@ -93,6 +94,9 @@ func (p Protocol) AuditsDeletions() bool { return table[p].auditsDeletions }
 // RefusesIgnoredArguments reports whether a queue argument without effect is an error. Clients that
 // were written for RabbitMQ expect it to be accepted.
 func (p Protocol) RefusesIgnoredArguments() bool { return table[p].refusesIgnoredArguments }
+
+// NamesFullQueues reports whether a publisher is told which queue has refused its message.
+func (p Protocol) NamesFullQueues() bool { return table[p].namesFullQueues }
 
 // LogsInBeforeReplay reports whether a node accepts logins while its users may be outdated, so that
 // a client can ask why there is no leader. That is safe only if the client gets no session before

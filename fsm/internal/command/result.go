@@ -38,7 +38,7 @@ type Result struct {
 	Routed    uint32  // for a publish, the number of queues reached
 	Duplicate bool    // the publish was applied before; Routed repeats the original outcome
 	Created   bool    // a Put command created the object
-	Queue     uint64  // for PutQueue, the queue's number
+	Queue     uint64  // the number of PutQueue's queue, or of a full one that refused a publish
 	Longest   Backlog // for a publish, the destination queue with the most bytes
 	Messages  uint64  // a count whose meaning each command documents
 	Parts     []Result
