@@ -230,6 +230,9 @@ func (ch *Channel) newConsumer(d *dispatch.Dispatcher, want Consumer, id uint64)
 			c.Skipped = func(next uint64) { a.event(&link.Event{Kind: link.Skipped, Channel: ch.ID, Number: id, Next: next}) }
 		}
 	}
+	if a := ch.session.attachment; a != nil && d.SingleActive() && ch.linkCredit.Load() {
+		c.Activity = func(on bool) { a.event(&link.Event{Kind: link.Activity, Channel: ch.ID, Number: id, On: on}) }
+	}
 	return c
 }
 

@@ -60,6 +60,7 @@ type link struct {
 	detached     string
 	count, limit uint32 // the delivery count, and where the credit ends
 	flows        int
+	activity     []bool // the values of rabbitmq:active
 	partial      *message
 	inbox        []*message
 }
@@ -202,6 +203,9 @@ func (s *session) handleFrame(f wire.Frame) {
 		s.equal(p.NextOutgoingID, s.nextIn, "as next-outgoing-id")
 		if s.serverWindow = p.IncomingWindow; p.Handle.Set {
 			l := s.attached(p.Handle.N)
+			if active := f.Body.Field(10).Lookup("rabbitmq:active"); active != nil {
+				l.activity = append(l.activity, active.Number() != 0)
+			}
 			if l.flows, l.limit = l.flows+1, p.DeliveryCount.N+p.LinkCredit.N; !l.reply.Receiver {
 				l.count = p.DeliveryCount.N
 			}

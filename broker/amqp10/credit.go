@@ -64,7 +64,8 @@ func (l *outbound) applyFlow() (f amqp10.Flow) {
 	if f.LinkCredit.Set {
 		l.credit.grant(f.DeliveryCount.Or(firstSerial), f.LinkCredit.N)
 	}
-	l.draining = f.Drain
+	l.draining, l.activity.mayInterrupt = f.Drain, !f.Drain && !f.Echo
+	l.sendDueFlow()
 	l.sendResponses()
 	limit := l.credit.limit
 	n.mu.Unlock()
@@ -88,7 +89,7 @@ func (l *outbound) applyFlows() {
 		if f.Drain {
 			l.credit.exhaust()
 		}
-		l.flowDue = true
+		l.flowDue, l.activity.mayInterrupt = true, true
 		l.sendDueFlow()
 		s.conn.mu.Unlock()
 	}
@@ -97,9 +98,16 @@ func (l *outbound) applyFlows() {
 // sendDueFlow sends the link's state once the client has the messages that it counts. The caller holds
 // the connection's mu.
 func (l *outbound) sendDueFlow() {
-	if l.flowDue && l.unsent == 0 && l.state == attached {
-		l.flowDue = false
-		l.session.sendFlow(amqp10.Flow{Handle: amqp10.Some(l.handle), DeliveryCount: amqp10.Some(l.credit.count()),
-			LinkCredit: amqp10.Some(l.credit.left()), Drain: l.draining})
+	due := l.flowDue || l.activity.due && l.activity.mayInterrupt
+	if !due || l.unsent > 0 || l.state != attached {
+		return
+	}
+	l.flowDue = false
+	f := amqp10.Flow{Handle: amqp10.Some(l.handle), DeliveryCount: amqp10.Some(l.credit.count()),
+		LinkCredit: amqp10.Some(l.credit.left()), Drain: l.draining}
+	if l.activity.due {
+		l.sendActivity(f)
+	} else {
+		l.session.sendFlow(f)
 	}
 }

@@ -26,6 +26,7 @@ type outbound struct {
 
 	// The connection's mu guards these fields.
 	credit    credit
+	activity  activity
 	wanted    amqp10.Flow // the client's latest flow, if it has not been applied; see applyFlows
 	applying  bool        // applyFlows is running, or will be once the link is attached
 	draining  bool        // as in the last flow that was applied

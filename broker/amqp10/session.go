@@ -150,11 +150,15 @@ func send[P amqp10.Composite](s *session, p P) {
 
 // sendFlow adds the session's state to f, and sends it. The caller holds the connection's mu.
 func (s *session) sendFlow(f amqp10.Flow) {
+	s.completeFlow(&f)
+	send(s, &f)
+}
+
+func (s *session) completeFlow(f *amqp10.Flow) {
 	f.NextIncomingID, f.NextOutgoingID = amqp10.Some(s.nextIncoming), s.window.nextTransfer
 	if f.OutgoingWindow = openWindow; !s.paused {
 		f.IncomingWindow = openWindow
 	}
-	send(s, &f)
 }
 
 // fail ends the session after its earlier requests. Only the reader may call it.

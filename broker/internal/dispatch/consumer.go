@@ -36,6 +36,9 @@ type Consumer struct {
 	// Skipped, unless nil, receives a stream reader's next sequence after it has skipped messages. It
 	// is called in order with Sink.Deliver, at most once a second, and must not block.
 	Skipped func(next uint64)
+	// Activity, unless nil, learns whether the consumer is its queue's single active one: when it
+	// joins, and at each change. It is called in order with Sink.Deliver, and must not block.
+	Activity func(active bool)
 	// StreamUnacked, unless nil, counts the unacknowledged deliveries from streams of all consumers
 	// that share it. Their readers pause at MaxStreamUnacked.
 	StreamUnacked *atomic.Int64

@@ -193,7 +193,10 @@ func (d *Dispatcher) pickActive() *Consumer {
 		// first.
 		return nil
 	}
-	if d.active = next; !next.ready() {
+	if d.active = next; next != d.reported {
+		d.reportActive()
+	}
+	if !next.ready() {
 		return nil
 	}
 	return next

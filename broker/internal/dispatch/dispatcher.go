@@ -67,6 +67,7 @@ type Dispatcher struct {
 	running   bool // the delivery loop is running
 	consumers roundRobin
 	active    *Consumer     // the single active consumer; nil until the next delivery
+	reported  *Consumer     // the consumer that was last told that it is active
 	joining   int           // consumers that are waiting in Join
 	present   bool          // a command recording that the queue has consumers was submitted
 	exclusive *Consumer     // nil unless an exclusive consumer has joined
@@ -193,7 +194,7 @@ func (d *Dispatcher) Close(deleted bool) {
 		}
 		d.env.unacked.leave(&d.unacked)
 		consumers := d.consumers.all()
-		d.consumers, d.active = roundRobin{}, nil
+		d.consumers, d.active, d.reported = roundRobin{}, nil, nil
 		d.env.Consumers.Add(-int64(len(consumers)))
 		d.Wake()
 		for _, c := range consumers {

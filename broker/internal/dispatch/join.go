@@ -93,6 +93,7 @@ func (d *Dispatcher) enlist(c *Consumer) {
 // startDeliveries starts or wakes the delivery loop for consumers that were just added. The caller
 // holds mu.
 func (d *Dispatcher) startDeliveries(added ...*Consumer) {
+	d.reportActive(added...)
 	loop := d.run
 	if d.stream != nil {
 		loop = d.runStream
@@ -128,6 +129,7 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 		d.active = nil
 	}
 	if d.single {
+		d.reportActive()
 		d.Wake() // the active consumer may change or resume
 	}
 	if c.Reader != nil {

@@ -9,6 +9,9 @@ import (
 // Withholder is an optional part of a Handler.
 type Withholder = holder.Withholder
 
+// ActivityWatcher is an optional part of a Handler.
+type ActivityWatcher = holder.ActivityWatcher
+
 // EnableCredit gives each consumer of the channel a delivery limit, initially 0, instead of a
 // prefetch count. Call it once, after OpenChannel. Like the other methods for link credit, it needs
 // a server that was given a holder.

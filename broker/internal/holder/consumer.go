@@ -61,3 +61,17 @@ func (c *consumer) state() link.Subscription {
 	}
 	return s
 }
+
+// ActivityWatcher is a receiver that learns whether a consumer with link credit is the single active
+// one of its queue. A new leader repeats the current state.
+type ActivityWatcher interface {
+	Activity(channel uint32, consumerTag string, active bool)
+}
+
+// reportActivity handles the event link.Activity. The caller holds the session's mu.
+func (ch *Channel) reportActivity(e *link.Event) {
+	w, ok := ch.session.receiver.(ActivityWatcher)
+	if c := ch.consumers[e.Number]; ok && c != nil && !ch.closed {
+		w.Activity(ch.number, c.Consumer.Tag, e.On)
+	}
+}

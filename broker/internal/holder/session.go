@@ -240,6 +240,8 @@ func (s *Session) handleEvent(e *link.Event) {
 	case ch == nil:
 	case e.Kind == link.Cancelled:
 		ch.cancelled(e)
+	case e.Kind == link.Activity:
+		ch.reportActivity(e)
 	case e.Kind == link.Expired:
 		ch.unacked.removeLeaderTags(e.Tags)
 	case e.Kind == link.Skipped:

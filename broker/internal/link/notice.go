@@ -97,6 +97,7 @@ const (
 	LimitApplied                         // Number (a Limit.Token); follows the deliveries under earlier limits
 	LimitsConfirmed                      // a Limit with Confirm has arrived
 	Progress                             // Number (the leader's applied index), on lane 0; earlier releases ignore it
+	Activity                             // Channel, Number (the consumer's ID), On: it is the single active one; earlier releases ignore it
 )
 
 // Event is a message that the leader sends on its own initiative.
