@@ -83,49 +83,54 @@ func (q *queue) restrictMQTTRules() {
 // replaces each queue that would deliver the message at QoS 0 with its second one.
 func (s *state) selectMQTTQueues(properties []byte) {
 	r, transient := &s.router, table.IsTransient(properties)
-	topics, unmatched := make([]string, 0, 1), -1
-	for i, key := range r.keys {
-		if name := mqtt.FromKey(key); mqtt.Valid(name) {
-			topics = append(topics, name)
-		} else if i == 0 {
-			unmatched = 1 // the front end rejects the message, so that it can be dead-lettered
-		}
-	}
 	selected := r.queues[:0]
 	for _, q := range r.queues {
-		qos := 1
-		if q.mqtt != nil && !q.forQoS0 && !r.matcher.Exhausted() {
-			r.matcher.Steps += len(topics)
-			if qos = s.subscribedQoS(q, topics, unmatched); transient {
-				qos = min(qos, 0)
-			}
-		}
-		if qos > 0 {
+		if q.mqtt == nil || q.forQoS0 || r.matcher.Exhausted() {
 			selected = append(selected, q)
-		} else if qos == 0 && q.qos0 != nil && q.qos0.visited != r.round {
+		} else if matches, reliable := s.matchSubscriptions(q); matches && reliable && !transient {
+			selected = append(selected, q)
+		} else if matches && q.qos0 != nil && q.qos0.visited != r.round {
 			selected = append(selected, q.qos0)
 		}
 	}
 	r.queues, r.unselected = selected, len(r.queues)-len(selected)
+	clear(r.topics)
+	r.topics = r.topics[:0]
 }
 
-// subscribedQoS returns the highest QoS of a parent's subscriptions for the first topic that has any.
-func (s *state) subscribedQoS(q *queue, topics []string, unmatched int) int {
+// matchSubscriptions reports whether the routed message is for a parent's subscriptions, and whether one
+// of those is above QoS 0. The first key that has any decides.
+func (s *state) matchSubscriptions(q *queue) (matches, reliable bool) {
 	if q.mqtt.Filter != "" {
-		return s.mqttSessions.SharedQoS(q.vhost.number, q.mqtt.Filter)
+		return true, s.mqttSessions.IsReliable(q.vhost.number, q.mqtt.Filter)
 	}
 	client, _ := mqtt.ClientOf(q.name)
-	m, qos := s.mqttSessions.Get(q.vhost.number, client), -1
-	for i := 0; m != nil && i < len(topics); i++ {
-		m.Subscriptions.Match(topics[i], func(x *MQTTSubscription) {
-			qos = max(qos, int(x.QoS))
-			s.router.matcher.Steps++
-		})
-		if qos >= 0 {
-			return qos
+	r, m := &s.router, s.mqttSessions.Get(q.vhost.number, client)
+	if m == nil {
+		return false, false
+	}
+	if uniform, reliable := m.Uniform(); uniform && len(r.keys) == 1 && !strings.HasPrefix(r.keys[0], "$") {
+		return true, reliable
+	}
+	for _, key := range r.keys[len(r.topics):] {
+		name := mqtt.FromKey(key)
+		if !mqtt.Valid(name) {
+			name = ""
+		}
+		r.topics = append(r.topics, name)
+	}
+	for i := 0; i < len(r.topics) && !matches; i++ {
+		if r.matcher.Steps++; r.topics[i] != "" {
+			m.Subscriptions.Match(r.topics[i], func(x *MQTTSubscription) {
+				matches, reliable = true, reliable || x.QoS > 0
+				r.matcher.Steps++
+			})
 		}
 	}
-	return unmatched
+	if !matches && r.topics[0] == "" { // the front end rejects the message, so that it can be dead-lettered
+		return true, true
+	}
+	return matches, reliable
 }
 
 // retainedCopies returns at least the number and the stored bytes of the copies of retained messages

@@ -43,8 +43,9 @@ type router struct {
 	passed    []*exchange // x-message-deduplication exchanges that have not seen it
 	duplicate []*exchange // x-message-deduplication exchanges that have
 
-	hasMQTT    bool // queues includes one of MQTT
-	unselected int  // queues that selectMQTTQueues has removed
+	hasMQTT    bool     // queues includes one of MQTT
+	unselected int      // queues that selectMQTTQueues has removed
+	topics     []string // of keys, once matchSubscriptions needs them; "" for an invalid one
 
 	estimating bool    // no message is a duplicate, because earlier ones may evict its value
 	trace      *tracer // if set, receives the matches in place of queues and exchanges

@@ -79,12 +79,17 @@ type Former struct {
 }
 
 // totals holds sums over subscriptions.
-type totals struct{ hash, memory, starred uint64 }
+type totals struct {
+	hash, memory uint64
+	starred      uint64 // those with a *, which a binding takes for a wildcard
+	reliable     uint64 // those above QoS 0
+}
 
 func (t *totals) add(list []command.MQTTSubscription, sign int) {
 	for _, x := range list {
 		t.hash += uint64(sign) * mix(digest.SeedMQTTSession, x)
 		t.memory += uint64(sign) * SubscriptionMemory(x.Filter)
+		t.reliable += uint64(sign) * uint64(min(x.QoS, 1))
 		if hasStar(x) {
 			t.starred += uint64(sign)
 		}
@@ -179,6 +184,13 @@ func (s *Session) Unbound(list []command.MQTTSubscription) []command.MQTTSubscri
 }
 
 func hasStar(x command.MQTTSubscription) bool { return strings.Contains(x.Filter, "*") }
+
+// Uniform reports whether the session's bindings match exactly its topics without a leading $, and
+// either all or none of its subscriptions are reliable: above QoS 0.
+func (s *Session) Uniform() (uniform, reliable bool) {
+	n := s.totals.reliable
+	return s.totals.starred == 0 && (n == 0 || n == uint64(len(s.Subscriptions))), n > 0
+}
 
 // Former returns the former subscriptions.
 func (s *Session) Former() Former { return s.former }

@@ -91,7 +91,7 @@ func (l Subscriptions) continuing(offset int, text string) Subscriptions {
 // only the filters whose first levels match.
 func (l Subscriptions) Match(name string, found func(*command.MQTTSubscription)) {
 	l.descend(0, name, func(x *command.MQTTSubscription) {
-		if !topic.IsShared(x.Filter) && topic.Match(x.Filter, name) {
+		if !topic.IsShared(x.Filter) && (x.Filter == name || topic.Match(x.Filter, name)) {
 			found(x)
 		}
 	})

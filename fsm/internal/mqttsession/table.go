@@ -37,9 +37,9 @@ func (t *Table) Members(vhost uint64, filter string) int {
 	return n[0] + n[1]
 }
 
-// SharedQoS returns the highest QoS among the members of a shared subscription.
-func (t *Table) SharedQoS(vhost uint64, filter string) int {
-	return min(t.members[share{vhost, filter}][1], 1)
+// IsReliable reports whether a shared subscription has a member above QoS 0.
+func (t *Table) IsReliable(vhost uint64, filter string) bool {
+	return t.members[share{vhost, filter}][1] > 0
 }
 
 // Connected returns how many sessions of a vhost have a connection.
