@@ -28,7 +28,7 @@ const (
 	receiveMaximum = 1024 // of deliveries
 	// maxUnreleased is announced as the Receive Maximum. MQTT.js ignores that, so it is high, and binds
 	// only QoS 2. Backpressure bounds the other publishes.
-	maxUnreleased = 16_384
+	maxUnreleased = 4096
 	window311     = 100 // unacknowledged deliveries below version 5
 
 	// A cluster that has just started may take a moment to reach the feature level.

@@ -150,7 +150,11 @@ func (n *connection) close(cause error) {
 	case n.version == mqtt.V5 || e.Reason != mqtt.MalformedPacket && e.Reason != mqtt.ProtocolError && e.Reason != mqtt.PacketTooLarge:
 		n.explain(mqtt.Packet{Type: mqtt.Connack, Reason: e.Reason}, e.Text)
 	}
-	n.Hangup(lingerTimeout)
+	linger := lingerTimeout
+	if e.Reason == mqtt.ReceiveMaximumExceeded { // the client answers thousands of packets first
+		linger *= 5
+	}
+	n.Hangup(linger)
 }
 
 // closingError logs and returns why the server closes the connection, or nil if the client does.

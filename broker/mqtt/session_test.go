@@ -160,7 +160,7 @@ func TestReceiveMaximumInBothDirections(t *testing.T) {
 		s, p := c.connect("s", with(mqtt.ReceiveMaximum, 1)).subscribe("t", 2), c.connect("p")
 		p.publish("t", 2, "a").publish("t", 1, "b").publish("t", 0, "c")
 		s.expect("t=a q2 2, t=c").answer(mqtt.Pubrec, 2).expect("PUBREL 2").answer(mqtt.Pubcomp, 2).expect("t=b q1 3")
-		c.equal(len(p.publish("u", 2, strings.Repeat("m ", 16_383)).receive()), 16_385)
+		c.equal(len(p.publish("u", 2, strings.Repeat("m ", 4095)).receive()), 4097)
 		p.publish("u", 2, "m").expect("DISCONNECT 0x93, closed")
 	})
 }
