@@ -52,7 +52,7 @@ func TestVerifyExportSummarizes(t *testing.T) {
 	m := richState(t)
 	got, err := VerifyExport(bytes.NewReader(exportOf(t, m)))
 	want := ExportSummary{Index: 1, Term: 1, Clock: 1000, FeatureLevel: MaxFeatureLevel(), Hash: m.state.hash(), Vhosts: 2, Exchanges: 17,
-		Queues: 4, Bindings: 4, Policies: 1, Users: 1, Parameters: 1, Messages: 8, MessageBytes: 21,
+		Queues: 5, Bindings: 4, Policies: 1, Users: 1, Parameters: 1, Messages: 8, MessageBytes: 21,
 		MQTTSessions: 1, RetainedMessages: 1}
 	if err != nil || got != want {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)

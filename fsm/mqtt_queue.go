@@ -119,15 +119,15 @@ func (s *state) matchSubscriptions(q *queue) (matches, reliable bool) {
 		}
 		r.topics = append(r.topics, name)
 	}
-	for i := 0; i < len(r.topics) && !matches; i++ {
-		if r.matcher.Steps++; r.topics[i] != "" {
-			m.Subscriptions.Match(r.topics[i], func(x *MQTTSubscription) {
-				matches, reliable = true, reliable || x.QoS > 0
-				r.matcher.Steps++
-			})
+	budget := MaxMQTTMatchSteps
+	for i := 0; i < len(r.topics) && !matches && budget >= 0; i++ {
+		budget--
+		if r.topics[i] != "" {
+			m.Subscriptions.Match(r.topics[i], &budget, func(x *MQTTSubscription) { matches, reliable = true, reliable || x.QoS > 0 })
 		}
 	}
-	if !matches && r.topics[0] == "" { // the front end rejects the message, so that it can be dead-lettered
+	r.matcher.Steps += MaxMQTTMatchSteps - budget
+	if !matches && r.topics[0] == "" || budget < 0 { // the front end rejects it, so that it can be dead-lettered
 		return true, true
 	}
 	return matches, reliable

@@ -11,6 +11,8 @@ const (
 	MaxMQTTSubscriptions = mqttsession.MaxChained
 	// MaxFormerMQTTSubscriptions limits MQTTSessionInfo.Former. A list of this length may be incomplete.
 	MaxFormerMQTTSubscriptions = mqttsession.MaxFormer
+	// MaxMQTTMatchSteps is the budget of MQTTSubscriptions.Match for one message and session.
+	MaxMQTTMatchSteps = 1 << 14
 	// maxChangeWork is the Cost.Work after which a ChangeSubscriptions takes no further filter.
 	maxChangeWork = 65_536
 )

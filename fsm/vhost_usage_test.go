@@ -27,8 +27,12 @@ func verifyUsage(s *state) error {
 			if q.vhost != v {
 				continue
 			}
-			want.messages.Stored += q.messages.StoredBytes()
-			want.messages.Count += q.messages.Len() + q.messages.DyingLen()
+			sizes := &want.messages
+			if q.forQoS0 {
+				sizes = &want.qos0
+			}
+			sizes.Stored += q.messages.StoredBytes()
+			sizes.Count += q.messages.Len() + q.messages.DyingLen()
 			want.memory.Add(q.memoryUsage)
 			if addWindow(q.window); q.name != "" {
 				add(footprint.Queue(q.name, q.arguments))
@@ -53,6 +57,7 @@ func verifyUsage(s *state) error {
 		}
 		if u := &v.usage; u.topology != want.topology || u.exchanges != want.exchanges || u.memory != want.memory ||
 			u.messages.Stored != want.messages.Stored || u.messages.Count != want.messages.Count ||
+			u.qos0.Stored != want.qos0.Stored || u.qos0.Count != want.qos0.Count ||
 			u.dedupEntries != want.dedupEntries || len(u.windows) != windows {
 			return fmt.Errorf("vhost %s tracks %+v, want %+v and %d windows", v.name, *u, want, windows)
 		}

@@ -91,7 +91,7 @@ func TestMQTTSessionsAndRetainedMessages(t *testing.T) {
 			t.Errorf("the deleted session's client got %+v", p)
 		}
 		b.Expect(mqtt.Publish)
-		w.root.Expect("GET", "/api/queues?columns=name", "", 200, `[{"name":"mqtt-subscription-bqos1"}]`)
+		w.root.Expect("GET", "/api/queues?columns=name", "", 200, `[{"name":"mqtt-subscription-bqos0"},{"name":"mqtt-subscription-bqos1"}]`)
 		if w.log.Count("audit=mqtt-session.delete", "user="+webtest.Root, "name=a") != 1 ||
 			w.log.Count("audit=mqtt-retained.delete", "user=u", "name=secret") != 1 {
 			t.Errorf("the audit log lacks a deletion:\n%s", &w.log)

@@ -26,6 +26,7 @@ type delivery struct {
 	consumer string    // the tag for the main queue
 	queue    uint8     // qos0Queue or mainQueue
 	former   bool      // it is for a subscription that has ended
+	budget   int       // steps that are left for matching it, which delays the node's other clients
 	arrived  time.Time // zero without OtherLast
 	expires  time.Time // zero for never, and for a TTL of 0
 	expiring bool
@@ -49,6 +50,7 @@ func (o *outbound) wouldRepeat(d *delivery) bool {
 // packetOf matches a message again, because bindings match too much, and returns its PUBLISH without
 // an ID. A repeated QoS 2 message no longer needs a subscription.
 func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool) {
+	d.budget = fsm.MaxMQTTMatchSteps
 	name, refusal := o.subscriptions.topicOf(d)
 	if refusal != nil {
 		o.reject(d, refusal)
@@ -73,6 +75,9 @@ func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool)
 	switch {
 	case repeated:
 		p.QoS = 2
+	case d.budget < 0:
+		o.reject(d, mqtt.Errorf(mqtt.QuotaExceeded, "a message on %q has too many routing keys or overlapping filters", name))
+		return mqtt.Packet{}, false
 	case !d.isOwn() && retained: // an operator has moved it here
 		p.QoS = min(p.QoS, 1)
 	case !ok, p.QoS == 0 && o.wouldRepeat(d), !d.expires.IsZero() && time.Now().After(d.expires):

@@ -52,7 +52,7 @@ func (n *connection) updateStatus(sent [len(statusTopics)]string) {
 			for i, name := range statusTopics {
 				if values[i] != sent[i] && !n.out.paused && n.Writable() {
 					sent[i] = values[i]
-					n.out.subscriptions.current.Match(name, func(x *fsm.MQTTSubscription) {
+					n.out.subscriptions.current.Match(name, new(fsm.MaxMQTTMatchSteps), func(x *fsm.MQTTSubscription) {
 						n.sendStatus(name, values[i], x, x.RetainAsPublished)
 					})
 				}

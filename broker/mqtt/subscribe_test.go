@@ -3,6 +3,7 @@ package mqtt_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -143,4 +144,18 @@ func TestSubscribeTakesEffectOnceAcrossALeaderChange(t *testing.T) {
 			s.expect("SUBACK 9 0x0 0x8f 0x2, a=m retained")
 		})
 	}
+}
+
+func TestMatchingOneMessageIsBounded(t *testing.T) {
+	var log nodetest.Log
+	run(t, func(c *cluster) {
+		s, levels := c.connect("s").subscribe("t", 0), strings.NewReplacer("0", "a/", "1", "+/")
+		var list []mqtt.Filter
+		for i := range 128 * 5 { // each of 128 long paths leads to five filters
+			list = append(list, mqtt.Filter{Text: levels.Replace(fmt.Sprintf("%07b%0100b", i/5, i%5))})
+		}
+		s.request(list...).drain()
+		s.publish(strings.Repeat("a/", 107), 0, "slow").publish("t", 0, "m").expect("t=m")
+		c.equal(log.Count("overlapping filters"), 1)
+	}, log.Capture)
 }

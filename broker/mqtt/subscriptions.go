@@ -27,14 +27,14 @@ func (s *subscriptions) match(d *delivery, name string, found func(*fsm.MQTTSubs
 		return false
 	}
 	explained := false
-	s.current.Match(name, func(x *fsm.MQTTSubscription) {
+	s.current.Match(name, &d.budget, func(x *fsm.MQTTSubscription) {
 		explained = explained || x.QoS >= d.queue
 		found(x)
 	})
 	if explained {
 		return false
 	}
-	s.former.Match(name, func(x *fsm.MQTTSubscription) {
+	s.former.Match(name, &d.budget, func(x *fsm.MQTTSubscription) {
 		former = true
 		found(x)
 	})
@@ -45,8 +45,7 @@ func (s *subscriptions) match(d *delivery, name string, found func(*fsm.MQTTSubs
 	return former
 }
 
-// topicOf returns the topic of a message's routing key, unless only a key in CC or BCC matches. That is
-// no more work than routing the message was.
+// topicOf returns the topic of a message's routing key, unless only a key in CC or BCC matches.
 func (s *subscriptions) topicOf(d *delivery) (string, *mqtt.Error) {
 	keys, found := fsm.RoutingKeysInHeaders(d.Properties), false
 	if len(keys) > 0 {

@@ -11,8 +11,9 @@ import (
 
 func TestMQTTSettings(t *testing.T) {
 	for flags, want := range map[string]server.MQTT{
-		"--bind 127.0.0.2": {MaxSessionExpiry: 24 * time.Hour},
-		"--mqtt-addr :1883 --mqtt-max-session-expiry 7d": {Addr: ":1883", MaxSessionExpiry: 7 * 24 * time.Hour},
+		"--bind 127.0.0.2": {MaxSessionExpiry: 24 * time.Hour, MaxSubscriptions: 65_536, MaxQoS0Bytes: 32 << 20},
+		"--mqtt-addr :1883 --mqtt-max-session-expiry 7d --mqtt-max-subscriptions 5 --mqtt-max-qos0-bytes 1MiB --mqtt-text Strict": {
+			Addr: ":1883", MaxSessionExpiry: 7 * 24 * time.Hour, MaxSubscriptions: 5, MaxQoS0Bytes: 1 << 20, StrictText: true},
 	} {
 		if got := parseValid(t, strings.Fields(flags)...).Config(slog.Default(), "").MQTT; got != want {
 			t.Errorf("%q: got %+v, want %+v", flags, got, want)
@@ -23,6 +24,7 @@ func TestMQTTSettings(t *testing.T) {
 		"--mqtt-addr=127.0.0.1:5672":         "already used by --amqp-addr",
 		"--mqtt-addr=:1 --metrics-addr=:1":   "already used by --metrics-addr",
 		"--mqtts-addr=:8883":                 "--mqtts-addr: needs TLS",
+		"--mqtt-text=on":                     "lenient, strict",
 		"--mqtt-max-keep-alive=5ms":          "whole number",
 		"--mqtt-max-session-expiry=0s":       "below the minimum",
 		"--mqtt-max-session-expiry=2000000h": "above the maximum",

@@ -88,9 +88,10 @@ func (l Subscriptions) continuing(offset int, text string) Subscriptions {
 }
 
 // Match calls found for each subscription that matches a valid topic and is not shared. It visits
-// only the filters whose first levels match.
-func (l Subscriptions) Match(name string, found func(*command.MQTTSubscription)) {
-	l.descend(0, name, func(x *command.MQTTSubscription) {
+// only the filters whose first levels match. It subtracts its steps from budget, and stops early if that
+// becomes negative.
+func (l Subscriptions) Match(name string, budget *int, found func(*command.MQTTSubscription)) {
+	l.descend(0, name, budget, func(x *command.MQTTSubscription) {
 		if !topic.IsShared(x.Filter) && (x.Filter == name || topic.Match(x.Filter, name)) {
 			found(x)
 		}
@@ -98,7 +99,11 @@ func (l Subscriptions) Match(name string, found func(*command.MQTTSubscription))
 }
 
 // descend visits at least the filters that match rest from an offset on, each once.
-func (l Subscriptions) descend(offset int, rest string, visit func(*command.MQTTSubscription)) {
+func (l Subscriptions) descend(offset int, rest string, budget *int, visit func(*command.MQTTSubscription)) {
+	*budget--
+	if *budget < 0 {
+		return
+	}
 	if len(l) <= maxScanned {
 		for i := range l {
 			visit(&l[i])
@@ -109,7 +114,7 @@ func (l Subscriptions) descend(offset int, rest string, visit func(*command.MQTT
 	level, rest, more := strings.Cut(rest, "/")
 	for _, word := range [...]string{"+", level} {
 		if next, end := l.continuing(offset, word), offset+len(word); more {
-			next.continuing(end, "/").descend(end+1, rest, visit)
+			next.continuing(end, "/").descend(end+1, rest, budget, visit)
 		} else {
 			next.visitEnding(end, "", visit)
 			next.visitEnding(end, "/#", visit)

@@ -51,7 +51,7 @@ func TestSubscriptionsAgreeWithAMap(t *testing.T) {
 				want = append(want, filter)
 			}
 		}
-		s.Subscriptions.Match(name, func(x *command.MQTTSubscription) { got = append(got, x.Filter) })
+		s.Subscriptions.Match(name, new(1000), func(x *command.MQTTSubscription) { got = append(got, x.Filter) })
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
 			t.Fatalf("%q matches %q, want %q", name, got, want)
