@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // maxInlineRevocation is how long checking consumers may delay the results of all clients.
@@ -82,7 +85,16 @@ func (c *consumer) mayRead() bool {
 	if s.mqttID != "" {
 		return s.mayReadTopics(c.tag)
 	}
-	return s.access().Allows(auth.Read, c.Dispatcher.Queue().Name)
+	queue := c.Dispatcher.Queue().Name
+	if _, subscribes := amqp091.Table(c.arguments).Lookup(link.SubscriptionArgument); subscribes && s.Client.protocol().HasLinks() {
+		bindings := s.machine.ListBindingsTo(s.Vhost.Number, fsm.ToQueue, queue)
+		for b := range bindings.Range(0, min(bindings.Len(), 1)) {
+			if firstError(s.permitExchange(auth.Read, b.Source), s.permitTopic(auth.Read, b.Source, b.Key), s.permitEvents(b.Source)) != nil {
+				return false
+			}
+		}
+	}
+	return s.access().Allows(auth.Read, queue)
 }
 
 func (ch *Channel) joinedConsumers() (list []*consumer) {

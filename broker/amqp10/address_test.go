@@ -42,9 +42,11 @@ func TestPermissionsOfSubscriptions(t *testing.T) {
 		for _, source := range []string{"/topic/other", "/exchange/amq.fanout"} {
 			c.equal(s.receiver(source).detached, wire.UnauthorizedAccess, source)
 		}
-		l := s.receiver("/topic/mine.*")
+		revoked, l := s.receiver("/topic/mine2"), s.receiver("/topic/mine.*")
+		c.api.Must("PUT", "/api/topic-permissions/%2F/bob", `{"exchange":"amq.topic","write":"","read":"^mine[.]"}`)
+		c.equal(s.await(&revoked.detached), wire.UnauthorizedAccess)
 		c.equal(l.detached, "")
-		c.api.Permit("%2F", "bob", "", "", "")
+		c.api.Permit("%2F", "bob", "", "", "^amq.gen")
 		c.equal([]any{s.await(&l.detached), c.Leader().Machine().Totals().Queues}, []any{wire.UnauthorizedAccess, 1})
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/convert"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
@@ -108,6 +109,9 @@ func (l *outbound) consume(source *amqp10.Source, properties amqp10.Value) (err 
 	}
 	if err := c.ReadArguments(s.conn.broker.Vhost()); err != nil {
 		return err
+	}
+	if l.subscribes {
+		frontend.MarkSubscription(&c)
 	}
 	return s.Consume(s.Context(), c, l.register)
 }

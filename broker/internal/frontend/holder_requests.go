@@ -5,7 +5,9 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/holder"
+	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // The methods in this file need the holder and fsm.LevelAMQP10. They are called from requests; see
@@ -58,4 +60,9 @@ func (c *Channel) Annotate(ctx context.Context, tag uint64, fields []byte) error
 		return needsHolder()
 	}
 	return holder.Annotate(ctx, b.Channel, tag, fields)
+}
+
+// MarkSubscription adds link.SubscriptionArgument to a consumer.
+func MarkSubscription(c *broker.Consumer) {
+	c.Arguments, _ = amqp091.AppendField(c.Arguments, link.SubscriptionArgument, true) // a bool cannot fail
 }

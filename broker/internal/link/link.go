@@ -135,3 +135,7 @@ func (Nobody) Applied(uint64, uint64)         {}
 func (Nobody) Deliver(uint64, Delivery)       {}
 func (Nobody) Answer(uint64, *Answer)         {}
 func (Nobody) Event(uint64, *Event)           {}
+
+// SubscriptionArgument marks a consumer whose queue stands for an exchange. It ends if its user may no
+// longer read that exchange with the key of the queue's binding.
+const SubscriptionArgument = "x-warren-subscription"
