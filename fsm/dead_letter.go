@@ -12,7 +12,7 @@ import (
 // exchange, the message stays until a DeadLetter command routes it; otherwise it is removed.
 func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 	s.countDeaths(q, reason, 1)
-	if !q.rules.deadLetter {
+	if !q.deadLetters(reason) {
 		q.messages.Remove(sequence)
 		return
 	}

@@ -18,10 +18,16 @@ type Deaths struct {
 	Confirmed uint64
 }
 
+// deadLetters reports whether q passes on the messages that die for a reason. The backlog of a queue for
+// QoS 0 must not fill other queues.
+func (q *queue) deadLetters(reason Reason) bool {
+	return q.rules.deadLetter && (!q.forQoS0 || reason == Rejected)
+}
+
 // countDeaths counts n messages of q for the current entry.
 func (s *state) countDeaths(q *queue, reason Reason, n uint64) {
 	handling := AtMostOnce
-	if !q.rules.deadLetter {
+	if !q.deadLetters(reason) {
 		handling = Discard
 	} else if q.rules.retainDeadLetters {
 		handling = AtLeastOnce

@@ -22,7 +22,7 @@ func (s *state) applyExpire(c *Expire) Result {
 	}
 	s.touch(q)
 	var kill func(sequence uint64)
-	if q.rules.deadLetter {
+	if q.deadLetters(Expired) {
 		kill = func(sequence uint64) { s.kill(q, sequence, Expired) }
 	}
 	n := q.messages.Expire(c.Runs, s.clock, kill)

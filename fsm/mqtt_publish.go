@@ -143,8 +143,12 @@ func (s *state) applyDeleteRetained(c *DeleteRetained) Result {
 	return Result{}
 }
 
-// maxRetainedBacklog is the size of a queue's copies of retained messages from which it takes no more.
-const maxRetainedBacklog = 128 << 20
+// A queue takes no more copies of retained messages once maxRetainedBacklog bytes of them wait. Nor does
+// one with a length limit that holds twice the vhost's retained messages, plus spareRetained.
+const (
+	maxRetainedBacklog = 128 << 20
+	spareRetained      = 1024
+)
 
 // retainedMatches holds the retained messages that a subscription sends.
 type retainedMatches struct {
@@ -188,7 +192,7 @@ func (s *state) enqueueRetained(parent *queue, x MQTTSubscription, matches *reta
 		addCopy(&sizes[indexOf(m)], m)
 	}
 	for i, q := range queues {
-		if r := q.checkRetainedCopies(sizes[i]); r.Code != OK {
+		if r := s.checkRetainedCopies(q, sizes[i]); r.Code != OK {
 			return r
 		}
 	}
@@ -213,7 +217,7 @@ func (s *state) enqueueRetained(parent *queue, x MQTTSubscription, matches *reta
 }
 
 // checkRetainedCopies refuses copies that do not fit into q, which may be nil if there are none.
-func (q *queue) checkRetainedCopies(size msgstore.Sizes) Result {
+func (s *state) checkRetainedCopies(q *queue, size msgstore.Sizes) Result {
 	if size.Count == 0 {
 		return Result{}
 	}
@@ -225,7 +229,9 @@ func (q *queue) checkRetainedCopies(size msgstore.Sizes) Result {
 	if limit, _, exceeded := q.vhost.exceededBy(held, size); exceeded {
 		return refuse(QueueFull, "%d retained messages would exceed the %s of vhost '%s'", size.Count, limitTable[limit].name, q.vhost.name)
 	}
-	if _, waiting := q.retainedCopies(); waiting > maxRetainedBacklog || q.mqtt == nil && !q.hasCapacity(size.Count, size.Bodies) {
+	count, waiting := q.retainedCopies()
+	if waiting > maxRetainedBacklog || q.rules.limited() && count > 2*s.retained.Usage(q.vhost.number)[keyed.Count]+spareRetained ||
+		q.mqtt == nil && !q.hasCapacity(size.Count, size.Bodies) {
 		return refuse(QueueFull, "queue '%s' has no capacity for %d retained messages; receive its messages first", q.name, size.Count)
 	}
 	return Result{}

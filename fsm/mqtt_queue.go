@@ -71,6 +71,7 @@ func (s *state) unpair(q *queue) {
 // restrictMQTTRules removes the rules that do not apply to an MQTT queue. Only a session's own queue
 // can expire, because that ends the whole session.
 func (q *queue) restrictMQTTRules() {
+	q.messages.ExemptFromTTL(Run{From: q.mqtt.OnlyRetainedFrom, To: q.mqtt.RetainedTo})
 	if q.forQoS0 {
 		q.rules.limits = limits{length: -1, bytes: -1}
 	}
@@ -150,7 +151,11 @@ func (q *queue) expectRetained(size msgstore.Sizes) {
 	if count == 0 {
 		q.mqtt.RetainedFrom = q.messages.NextSequence()
 	}
+	if count == 0 || q.mqtt.RetainedTo < q.messages.Last() {
+		q.mqtt.OnlyRetainedFrom = q.messages.NextSequence()
+	}
 	q.mqtt.RetainedTo, q.mqtt.RetainedCount, q.mqtt.RetainedBytes = q.messages.Last()+size.Count, count+size.Count, bytes+size.Stored
+	q.restrictMQTTRules()
 }
 
 // nextToDrop returns the message that a limit of q drops first.
@@ -213,9 +218,8 @@ func (s *state) trimQoS0(q *queue, share msgstore.Sizes, limit int) {
 		if limit == 0 {
 			sequence = newest
 		}
-		m.Remove(sequence)
+		s.kill(q, sequence, MaxLength)
 		q.mqtt.Dropped++
 		s.counters.droppedMaxLength++
-		s.entry.deaths.Messages[MaxLength][Discard]++
 	}
 }

@@ -107,3 +107,12 @@ func TestQueueForQoS0NeedsNoPermissionOrQuota(t *testing.T) {
 		c.dial("other", persistent).publish("t", 0, "d").expectBodies("c d")
 	})
 }
+
+func TestExpiredQoS0IsNotDeadLettered(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.policy("-sqos", `{"message-ttl":50,"dead-letter-exchange":"amq.topic","dead-letter-routing-key":"dead"}`)
+		c.connect("s", persistent).subscribe("t", 1).drop()
+		c.connect("p").subscribe("dead", 0).publish("t", 0, "a").publish("t", 1, "b").expectBodies("b")
+		c.equal(c.Leader().Machine().Totals().Messages, 0)
+	})
+}

@@ -107,6 +107,31 @@ func TestLimitsOfQueuesSpareRetainedMessages(t *testing.T) {
 	})
 }
 
+func TestTTLOfAQueueSparesRetainedMessages(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.policy(".*", `{"message-ttl":1000}`)
+		p := c.connect("p").retain("r/a", "a").retain("r/b", "b").retain("c", "c")
+		s := c.connect("s", with(mqtt.ReceiveMaximum, 1)).request(mqtt.Filter{Text: "r/#", QoS: 1}, mqtt.Filter{Text: "c", QoS: 1})
+		pass(quietTime)
+		p.publish("c", 1, "expires")
+		pass(2 * time.Second)
+		c.equal(c.Leader().Machine().Totals().Messages, 3)
+		s.expectBodies("a b c")
+	})
+}
+
+func TestRepeatedSubscribingDoesNotEscapeALengthLimit(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.policy(".*", `{"max-length":10}`)
+		p, all := c.connect("p"), mqtt.Filter{Text: "#", QoS: 1}
+		for i := range 600 {
+			p.retain(fmt.Sprint(i), "m")
+		}
+		s := c.connect("s").request(slices.Repeat([]mqtt.Filter{all}, 5)...)
+		c.equal(describe(s.receive()[0]), "SUBACK 9 0x1 0x1 0x1 0x1 0x97")
+	})
+}
+
 func filters(n int) (list []mqtt.Filter) {
 	for i := range n {
 		list = append(list, mqtt.Filter{Text: fmt.Sprint("t/", i), QoS: 1})

@@ -23,6 +23,7 @@ type Queue struct {
 
 	// The copies of retained messages lie between two sequences, and have at most this size.
 	RetainedFrom, RetainedTo, RetainedCount, RetainedBytes uint64
+	OnlyRetainedFrom                                       uint64 // no other message lies between this sequence and RetainedTo
 }
 
 // Mix folds the record into its queue's hash. q may be nil.
@@ -31,7 +32,7 @@ func (q *Queue) Mix(h uint64) uint64 {
 		return h
 	}
 	for _, n := range [...]uint64{uint64(q.Created), q.Restored, q.Parent, q.MaxBytes, q.Dropped,
-		q.RetainedFrom, q.RetainedTo, q.RetainedCount, q.RetainedBytes} {
+		q.RetainedFrom, q.RetainedTo, q.RetainedCount, q.RetainedBytes, q.OnlyRetainedFrom} {
 		h = digest.Mix(h, n)
 	}
 	return digest.String(h, q.Filter)

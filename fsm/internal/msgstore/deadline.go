@@ -30,11 +30,9 @@ func (q *Queue) NextExpiryAfter(now int64) (next int64) {
 	if !q.ttl.limited {
 		return next
 	}
-	for _, c := range q.chunks {
-		for i := c.live.from(0); i >= 0; i = c.after(i) {
-			if consider(q.expiryByQueueTTL(c, i)) {
-				return next
-			}
+	for c, i := range q.underTTL {
+		if consider(q.expiryByQueueTTL(c, i)) {
+			break
 		}
 	}
 	return next

@@ -17,6 +17,28 @@ func (q *Queue) SetTTL(ttl int64) (changed bool) {
 	return q.ttl != previous
 }
 
+// ExemptFromTTL keeps the queue's TTL from applying to one run of messages, in place of any earlier run.
+func (q *Queue) ExemptFromTTL(r Run) { q.exempt = r }
+
+func (q *Queue) isExempt(sequence uint64) bool {
+	return sequence <= q.exempt.To && sequence >= q.exempt.From
+}
+
+// underTTL yields the chunk and position of each live message that the queue's TTL applies to.
+func (q *Queue) underTTL(yield func(*chunk, int) bool) {
+	for _, c := range q.chunks {
+		for i := c.live.from(0); i >= 0; i = c.after(i) {
+			if !q.isExempt(c.first() + uint64(i)) {
+				if !yield(c, i) {
+					return
+				}
+			} else if q.isExempt(c.first() + chunkSlots - 1) {
+				break
+			}
+		}
+	}
+}
+
 // noteArrival records that the next message arrives at time now, and returns the arrival time to
 // store with the message, negated if the queue's TTL is 0. In a queue without a TTL, other than a
 // stream, it returns 0 and records only an approximate time in q.arrivals, which costs no memory per
@@ -62,7 +84,7 @@ func (q *Queue) expiry(c *chunk, i int) int64 {
 	switch own := c.expiresAt(i); {
 	case c.dying.has(i):
 		return 0
-	case q.ttl.limited:
+	case q.ttl.limited && !q.isExempt(c.first()+uint64(i)):
 		return sooner(own, q.expiryByQueueTTL(c, i))
 	default:
 		return own
@@ -103,7 +125,11 @@ func (q *Queue) NextExpiry() (at int64) {
 		at = q.expiring[0].at
 	}
 	if q.ttl.limited {
-		if first, ok := q.First(); ok {
+		first, ok := q.First()
+		if ok && q.isExempt(first) {
+			first, ok = q.Next(q.exempt.To + 1)
+		}
+		if ok {
 			where, position, _ := q.at(first)
 			at = sooner(at, q.expiryByQueueTTL(q.chunks[where], position))
 		}
@@ -114,13 +140,11 @@ func (q *Queue) NextExpiry() (at int64) {
 // expiredByQueueTTL returns up to limit of the first live messages that have expired at now under
 // the queue's TTL.
 func (q *Queue) expiredByQueueTTL(now int64, limit int) (sequences []uint64) {
-	for _, c := range q.chunks {
-		for i := c.live.from(0); i >= 0; i = c.after(i) {
-			if at := q.expiryByQueueTTL(c, i); max(at, -at) > now || len(sequences) >= limit {
-				return sequences
-			}
-			sequences = append(sequences, c.first()+uint64(i))
+	for c, i := range q.underTTL {
+		if at := q.expiryByQueueTTL(c, i); max(at, -at) > now || len(sequences) >= limit {
+			break
 		}
+		sequences = append(sequences, c.first()+uint64(i))
 	}
 	return sequences
 }
