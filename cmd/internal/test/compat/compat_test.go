@@ -118,7 +118,10 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
 	if level >= fsm.LevelMQTT {
-		n.inEachVhost(t, checkMQTT)
+		n.inEachVhost(t, func(s *session) { checkMQTT(s, false) })
+	}
+	if level >= fsm.LevelMQTTQueues {
+		n.inEachVhost(t, checkQoS0)
 	}
 	n.stop()
 

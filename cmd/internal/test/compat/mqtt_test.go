@@ -136,7 +136,7 @@ func (s *session) expectRetained(second string) {
 	disconnect(c, 0)
 }
 
-func checkMQTT(s *session) {
+func checkMQTT(s *session, restored bool) {
 	s.expectRetained("state/expiring=on")
 	if len(s.peek("wills")) > 0 || !s.hasQueue("mqtt-subscription-expiringqos1") {
 		s.t.Error("a will or the end of a session came early")
@@ -147,11 +147,17 @@ func checkMQTT(s *session) {
 	if p := worker.Expect(mqtt.Publish); p.Topic != "jobs" {
 		s.t.Errorf("the shared subscription delivered %+v", p)
 	}
-	publishQoS2(sender, 3, "to/sent") // a repetition
-	publishQoS2(sender, 1, "to/new")
+	want := []string{"6 to/new= qos=2 dup=false retain=false sub=7", "7 to/retained=x qos=1 dup=false retain=true sub=7"}
+	if restored { // no packet ID of a backup suppresses a message
+		want = slices.Insert(want, 0, "PUBREL 6")
+		publishQoS2(sender, 3, "to/new")
+	} else {
+		publishQoS2(sender, 3, "to/sent") // a repetition
+		publishQoS2(sender, 1, "to/new")
+	}
 	sender.Retain("to/retained", "x")
 	sender.Publish(mqtt.Message{Topic: "unsubscribed"})
-	s.expectPackets(device, "6 to/new= qos=2 dup=false retain=false sub=7", "7 to/retained=x qos=1 dup=false retain=true sub=7")
+	s.expectPackets(device, want...)
 	device.Publish(mqtt.Message{Topic: "to/itself"})
 	s.expectPackets(device)
 	for _, c := range []*mqtttest.Client{device, sender, worker, s.connectMQTT("deleted", false)} {

@@ -48,12 +48,13 @@ func (o objects) add(name string, values table) {
 	}
 }
 
-// eventExchange is the only object that raising the feature level creates.
+// eventExchange is created by raising the feature level, as are the queues for QoS 0.
 const eventExchange = "exchange //amq.rabbitmq.event"
 
 // expect reports each difference from the recorded objects.
 func (o objects) expect(t *testing.T, when string, recorded objects) {
 	t.Helper()
+	o.omitNewQoS0Queues(t, recorded)
 	for _, name := range slices.Sorted(maps.Keys(recorded)) {
 		if o[name] == nil {
 			t.Errorf("%s: %s is missing", when, name)

@@ -86,7 +86,10 @@ func testRestore(t *testing.T, name string, v variant) {
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
 	if level >= fsm.LevelMQTT {
-		n.inEachVhost(t, checkMQTT)
+		n.inEachVhost(t, func(s *session) { checkMQTT(s, true) })
+	}
+	if level >= fsm.LevelMQTTQueues {
+		n.inEachVhost(t, checkQoS0)
 	}
 	if level >= usersLevel {
 		n.inEachVhost(t, checkLogins)

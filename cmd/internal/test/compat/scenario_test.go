@@ -29,6 +29,7 @@ var scenario = []struct {
 	name  string
 	write func(*session)
 }{
+	{"queues for QoS 0", writeQoS0},
 	{"MQTT", writeMQTT},
 	{"routing", writeRouting},
 	{"messages", writeMessages},
