@@ -95,7 +95,8 @@ func TestReportShortensTextsBeyondItsBudget(t *testing.T) {
 				s.attach(wire.Attach{Name: large(1024), Target: wire.TypeTarget.Of()})
 			}
 		}
-		body := c.api.Must("GET", c.sessionsPath("AMQP 1-0"), "").Body
+		// A proxy holds a mutex while it writes a large answer, which would stop virtual time.
+		body := c.Client("client", c.Leader()).As(webtest.Root).Must("GET", c.sessionsPath("AMQP 1-0"), "").Body
 		c.equal(strings.Count(body, "link_name"), sessions*links)
 		c.equal(strings.Count(body, large(1024)), 1024, "whole names")
 	})

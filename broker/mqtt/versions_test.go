@@ -12,7 +12,11 @@ import (
 
 // eachVersion runs a test once for each version, which is that of all its clients.
 func eachVersion(t *testing.T, test func(c *cluster), configure ...func(*server.Config)) {
-	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
+	versions := []mqtt.Version{mqtt.V5}
+	if !testing.Short() {
+		versions = append(versions, mqtt.V311, mqtt.V31)
+	}
+	for _, v := range versions {
 		t.Run(fmt.Sprint("level", int(v)), func(t *testing.T) {
 			run(t, func(c *cluster) {
 				c.defaultVersion = v
