@@ -80,6 +80,7 @@ type offsets struct {
 	pending    bool   // record is not in the log yet
 	wall       origin // this node's wall clock when it was last compared
 	jumped     bool   // it has jumped since the last vote
+	jumpedAt   int64  // Clock.now when that was noticed
 	alone      bool   // this node is the only voter
 	notBefore  int64  // a real time that had passed before this leadership, in Unix µs
 	turnedBack bool   // the wall clocks are before notBefore, so they are or were wrong
@@ -89,6 +90,10 @@ type offsets struct {
 func (c *Clock) Update(r Readings) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.checkWall()
+	if c.jumped && slices.ContainsFunc(r.Others, func(o Reading) bool { return o.Asked.Sub(c.epoch).Microseconds() <= c.jumpedAt }) {
+		return // those clocks may have jumped since, like this node's
+	}
 	c.adopt(c.vote(c.tick(), r))
 }
 
@@ -127,7 +132,7 @@ func (c *Clock) checkWall() {
 		c.adopt(c.vote(wall, Readings{Voters: 1}))
 	default:
 		c.record.Min, c.record.Max = min(c.record.Min, c.offsetOf(wall)), max(c.record.Max, c.offsetOf(wall))
-		c.wall, c.jumped, c.pending = wall, true, true
+		c.wall, c.jumped, c.jumpedAt, c.pending = wall, true, c.now, true
 	}
 }
 

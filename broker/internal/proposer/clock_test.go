@@ -117,3 +117,18 @@ func TestRule14WallClockJumpChangesOnlyOffset(t *testing.T) {
 		}
 	})
 }
+
+func TestReadingsFromBeforeAJumpDoNotHideIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, wall := newClock(fsm.LevelClockOffset)
+		now := time.Now()
+		early := Readings{Voters: 3, Others: []Reading{{now, now, now}, {now, now, now}}}
+		c.Start(0, fsm.ClockOffset{}, false, early)
+		time.Sleep(time.Second)
+		*wall = time.Hour
+		c.Update(early)
+		if _, offset := c.stamp(); offset == nil || offset.Max < time.Hour.Milliseconds() {
+			t.Errorf("the next entry records %+v, which rules out that all clocks have jumped", offset)
+		}
+	})
+}
