@@ -173,6 +173,7 @@ func TestCorruptSnapshotsOnStandaloneNode(t *testing.T) {
 	_ = n.Snapshot()
 	n.stop(t)
 
+	earlier, _ := countMovedAside(t, n) // 0 if the node's own snapshot and this one have replaced it
 	refused := n.config
 	refused.FSM = &linesFSM{}
 	corruptSnapshots(t, n, "stream", storage.RetainedSnapshots)
@@ -186,8 +187,8 @@ func TestCorruptSnapshotsOnStandaloneNode(t *testing.T) {
 			t.Errorf("without a readable snapshot: got %v, want advice to restore a backup", err)
 		}
 	}
-	if s, l := countMovedAside(t, n); s != 1 || l != 0 {
-		t.Errorf("unexpected files moved aside: %d snapshots and %d logs", s, l)
+	if s, l := countMovedAside(t, n); s != earlier || l != 0 {
+		t.Errorf("a refused start moved files aside: %d snapshots and %d logs", s-earlier, l)
 	}
 }
 
