@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/ordered"
 )
 
@@ -96,7 +97,7 @@ func (d *VhostDefinitions) Queues() iter.Seq[QueueInfo] {
 }
 
 func (d *VhostDefinitions) includes(q *queue) bool {
-	return !q.exclusive && !q.forQoS0 && !d.ofMQTT()[q.name]
+	return !q.exclusive && !q.forQoS0 && !d.ofMQTT()[q.name] && !mqttsession.IsSharedQueue(q.name)
 }
 
 // Exchanges yields the exchanges by name, without built-in ones. Only their declarations are set.

@@ -38,7 +38,7 @@ func (s *state) addQoS0Queue(q *queue, filter string, created int64) {
 		name = fmt.Sprint(mqtt.QueuePrefix, "qos0-", n)
 	}
 	q.qos0 = &queue{number: number, vhost: q.vhost, name: name, durable: true, arguments: arguments, unusedSince: s.clock,
-		created: s.clock, mqtt: &mqttsession.Queue{Number: number, Parent: q.number, MaxBytes: DefaultMQTTQoS0Bytes}}
+		created: s.clock, mqtt: &mqttsession.Queue{Number: number, Parent: q.number, Limit: DefaultMQTTQoS0Bytes}}
 	s.churn.Created++
 	s.insertQueue(q.qos0)
 	s.recordQueue(EventQueueCreated, q.qos0)
@@ -68,16 +68,18 @@ func (s *state) unpair(q *queue) {
 	}
 }
 
-// restrictMQTTRules removes the rules that do not apply to an MQTT queue. Only a session's own queue
-// can expire, because that ends the whole session.
+// restrictMQTTRules replaces the rules that do not apply to an MQTT queue.
 func (q *queue) restrictMQTTRules() {
 	q.messages.ExemptFromTTL(Run{From: q.mqtt.OnlyRetainedFrom, To: q.mqtt.RetainedTo})
 	if q.forQoS0 {
 		q.rules.limits = limits{length: -1, bytes: -1}
 	}
-	if q.forQoS0 || q.mqtt.Filter != "" {
-		q.rules.expires = -1
-	}
+	q.rules.expires = q.mqtt.Expires(q.rules.expires)
+}
+
+// hasMQTTMessages reports whether q, which may be nil, or its queue for QoS 0 holds a message.
+func (q *queue) hasMQTTMessages() bool {
+	return q != nil && (q.messages.Len() > 0 || q.qos0.hasMQTTMessages())
 }
 
 // selectMQTTQueues completes a route. It removes the sessions that only a binding matches, and
@@ -208,11 +210,11 @@ func (s *state) trimQoS0(q *queue, share msgstore.Sizes, limit int) {
 	for ; limit >= 0 && !q.mqtt.Protects(newest); limit-- {
 		count, bytes := q.retainedCopies()
 		shared := m.Len() <= share.Count+count && m.Bytes() <= share.Bodies+bytes && m.StoredBytes() <= share.Stored+bytes
-		if shared && m.StoredBytes()-bytes <= q.mqtt.MaxBytes {
+		if shared && m.StoredBytes()-bytes <= q.mqtt.Limit {
 			return
 		}
 		sequence, ok := q.nextToDrop()
-		if !ok || shared && m.StoredBytes()-bytes-q.mqtt.MaxBytes <= uint64(m.BodySize(sequence)) {
+		if !ok || shared && m.StoredBytes()-bytes-q.mqtt.Limit <= uint64(m.BodySize(sequence)) {
 			return
 		}
 		if limit == 0 {

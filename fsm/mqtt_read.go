@@ -46,7 +46,7 @@ func (s *state) mqttSessionInfo(m *mqttsession.Session) MQTTSessionInfo {
 		if second := q.qos0; second != nil {
 			info.Messages, info.Restored = info.Messages+second.messages.Len(), q.mqtt.Restored
 			info.QoS0Queue, info.QoS0Last = second.name, second.messages.Last()
-			info.QoS0Bytes, info.QoS0Dropped = second.mqtt.MaxBytes, second.mqtt.Dropped
+			info.QoS0Bytes, info.QoS0Dropped = second.mqtt.Limit, second.mqtt.Dropped
 		}
 	}
 	return info

@@ -61,12 +61,11 @@ func checkMQTTGrowth[T any](s *state, t *keyed.Table[T], v *vhost, growth keyed.
 	return Result{}
 }
 
-// connected returns the session that c results in. One that has lost a queue has lost messages, and is
-// not resumed.
+// connected returns the session that c results in.
 func (s *state) connected(c *ConnectMQTT) mqttsession.Session {
 	m := mqttsession.Session{Vhost: c.Vhost, Client: strings.Clone(c.Client)}
 	if old := s.mqttSessions.Get(c.Vhost, c.Client); old != nil && !c.Clean && old.Expiry > 0 &&
-		!s.hasPassed(old.Ends()) && s.hasQueues(old) {
+		!s.hasPassed(old.Ends()) && s.canResume(old) {
 		m = *old
 		m.Resumed = true
 	}
@@ -79,14 +78,23 @@ func (s *state) connected(c *ConnectMQTT) mqttsession.Session {
 	return m
 }
 
-// hasQueues reports whether the queues that a session had when its client left still exist.
-func (s *state) hasQueues(m *mqttsession.Session) bool {
-	lost := func(x MQTTSubscription) bool {
-		q := s.sharedQueue(m.Vhost, x.Filter)
-		return q == nil || q.mqtt == nil || m.Ends() != 0 && q.mqtt.Created > m.Since
+// canResume reports whether the queues that a session had when its client left still exist. A new
+// session tells the client of the loss. After that of a shared queue, the old one continues if ending it
+// could delete further messages.
+func (s *state) canResume(m *mqttsession.Session) bool {
+	own := s.queues[m.Queue]
+	if m.Queue != 0 && own == nil {
+		return false
 	}
-	return (m.Queue == 0 || s.queues[m.Queue] != nil) &&
-		(s.featureLevel < LevelMQTTQueues || !slices.ContainsFunc(m.Subscriptions.Shared(), lost))
+	lost, waiting := false, own.hasMQTTMessages()
+	for _, x := range m.Subscriptions.Shared() {
+		if q := s.sharedQueue(m.Vhost, x.Filter); q == nil || q.mqtt == nil || m.Ends() != 0 && q.mqtt.Created > m.Since {
+			lost = true
+		} else {
+			waiting = waiting || q.hasMQTTMessages()
+		}
+	}
+	return !lost || waiting || s.featureLevel < LevelMQTTQueues
 }
 
 // restartRestoredMQTT disconnects the sessions of a backup. Their clients have used further packet IDs
@@ -189,7 +197,7 @@ func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) (refusal
 			s.deleteQueue(q)
 		}
 		for _, x := range m.Subscriptions.Shared() {
-			s.deleteUnshared(vhost, x.Filter)
+			s.leaveShared(m, x.Filter, 0)
 		}
 	case s.hasPassed(m.Due()):
 		rest := *m

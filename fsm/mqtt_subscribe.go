@@ -60,7 +60,7 @@ func (s *state) applyChangeSubscriptions(c *ChangeSubscriptions) Result {
 
 func (s *state) limitQoS0(parent *queue, bytes uint64) {
 	if bytes != 0 && parent != nil && parent.qos0 != nil {
-		parent.qos0.mqtt.MaxBytes = bytes
+		parent.qos0.mqtt.Limit = bytes
 		s.touch(parent.qos0)
 	}
 }
@@ -120,7 +120,7 @@ func (s *state) unsubscribe(m *mqttsession.Session, filters []MQTTFilter) (parts
 	s.mqttSessions.Put(m.Row())
 	s.unbindSubscriptions(m, ended)
 	for _, x := range ended {
-		s.deleteUnshared(m.Vhost, x.Filter)
+		s.leaveShared(m, x.Filter, m.Expiry)
 	}
 	return make([]Result, len(filters)), ended
 }
@@ -193,7 +193,9 @@ func (s *state) bindSubscription(m *mqttsession.Session, filter string) Result {
 		s.deleteQueue(s.queues[declared.Queue])
 	} else if r.Code == OK {
 		s.addQoS0Queue(s.queues[declared.Queue], filter, s.clock)
-		if !shared {
+		if shared {
+			s.awaitMember(s.queues[declared.Queue], 0)
+		} else {
 			m.Queue = declared.Queue
 		}
 	}
@@ -208,9 +210,26 @@ func (s *state) unbindSubscriptions(m *mqttsession.Session, list []MQTTSubscript
 	}
 }
 
-// deleteUnshared deletes the queue of a shared subscription that has no members.
-func (s *state) deleteUnshared(vhost uint64, filter string) {
-	if mqtt.IsShared(filter) && s.mqttSessions.Members(vhost, filter) == 0 {
-		s.applyDeleteQueue(&DeleteQueue{Vhost: vhost, Name: mqtt.Queue("", filter)})
+// leaveShared ends a shared subscription that m has left, unless it has other members. Its messages, if
+// there are any, wait that many seconds for a new member.
+func (s *state) leaveShared(m *mqttsession.Session, filter string, seconds uint32) {
+	if !mqtt.IsShared(filter) || s.mqttSessions.Members(m.Vhost, filter) > 0 {
+		return
+	}
+	_, b := subscriptionTopology(m, filter)
+	if q := s.sharedQueue(m.Vhost, filter); seconds > 0 && q.hasMQTTMessages() && q.mqtt != nil {
+		s.applyDeleteBinding((*DeleteBinding)(&b))
+		s.awaitMember(q, min(uint64(seconds)*1000, maxPeriod))
+		return
+	}
+	s.applyDeleteQueue(&DeleteQueue{Vhost: m.Vhost, Name: b.Destination})
+}
+
+// awaitMember lets the queue of a shared subscription expire after that many ms, or with 0 never.
+func (s *state) awaitMember(q *queue, period uint64) {
+	if q.mqtt != nil && q.mqtt.Limit != period {
+		q.mqtt.Limit = period
+		s.setRules(q)
+		s.touch(q)
 	}
 }

@@ -225,7 +225,7 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 		}
 		switch {
 		case q.stream != nil && q.exceedsRetention(): // it has stopped growing, and must not hide a queue that grows
-		case q.forQoS0 && q.messages.StoredBytes() > q.mqtt.MaxBytes: // likewise
+		case q.forQoS0 && q.messages.StoredBytes() > q.mqtt.Limit: // likewise
 		case longest == nil || q.messages.Bytes() > longest.messages.Bytes():
 			longest = q
 		case q.messages.Bytes() == longest.messages.Bytes():

@@ -72,7 +72,8 @@ func TestSharedSubscriptions(t *testing.T) {
 		b.expect("t=2 q1 32768, t=1 q1 32769").unsubscribe(filter).expect("UNSUBACK 9 0x0").answer(mqtt.Puback, 32768, 32769)
 		p.publish("t", 1, "3")
 		b.expect("").drop()
-		c.dial("a", v311).expect("CONNACK present, t=3 q1 32768").unsubscribe(filter).expect("UNSUBACK 9")
+		c.dial("a", v311).expect("CONNACK present, t=3 q1 32768").answer(mqtt.Puback, 32768).expect("").
+			unsubscribe(filter).expect("UNSUBACK 9")
 		c.equal(c.queues(), 0)
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/protocol/mqtt"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 func TestWaitingMessagesOutliveTheirSubscription(t *testing.T) {
@@ -81,6 +82,66 @@ func TestSessionsEndWithTheirSharedQueue(t *testing.T) {
 		c.connect("a", persistent).subscribe("$share/g/t", 1).drop()
 		c.connect("b", v311)
 		c.dial("a", persistent).expect("CONNACK present")
+	})
+}
+
+func TestDeletingASharedQueueSparesTheOtherMessagesOfItsMembers(t *testing.T) {
+	for _, other := range []string{"u", "$share/h/u"} {
+		eachVersion(t, func(c *cluster) {
+			c.connect("s", persistent).subscribe("$share/g/t", 1).subscribe(other, 1).drop()
+			p := c.connect("p").publish("t", 1, "deleted").publish("u", 1, "a b")
+			p.drain()
+			c.api().Must("DELETE", "/api/queues/%2F/"+topic.Queue("", "$share/g/t"), "")
+			s := c.dial("s", persistent).expectBodies("a b")
+			p.publish("t", 1, "c")
+			s.expectBodies("c")
+		})
+	}
+}
+
+// leaveSharedBacklog lets the only member of $share/g/t stop as Node-RED does, with 150 messages waiting.
+func (c *cluster) leaveSharedBacklog(options ...option) (publisher *client) {
+	s := c.connect("s", append(options, with(mqtt.ReceiveMaximum, 100))...).subscribe("$share/g/t", 1)
+	publisher = c.connect("p").publish("t", 1, numbers(150))
+	publisher.drain()
+	s.unsubscribe("$share/g/t").send(mqtt.Packet{Type: mqtt.Disconnect}).drop()
+	return publisher
+}
+
+func TestSharedBacklogWaitsForTheNextMember(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		p := c.leaveSharedBacklog(persistent)
+		p.publish("t", 1, "unwanted").drain()
+		c.equal(strings.Contains(string(c.api().Must("GET", "/api/definitions", "").Body), topic.QueuePrefix), false)
+		s := c.dial("s", persistent).request(mqtt.Filter{Text: "$share/g/t", QoS: 1}).expectBodies(numbers(150))
+		p.publish("t", 1, "next")
+		s.expectBodies("next").unsubscribe("$share/g/t").drain()
+		c.equal(c.queues(), 0)
+	})
+}
+
+func TestSharedBacklogEndsWithTheExpiryOfItsLastMember(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.leaveSharedBacklog().drop()
+		c.equal(c.queues(), 0)
+
+		c.leaveSharedBacklog(with(mqtt.SessionExpiry, 20)).drop()
+		c.Leader().Kill()
+		pass(15 * time.Second)
+		c.equal(c.queues(), 2)
+		pass(30 * time.Second)
+		c.equal(c.queues(), 0)
+	})
+}
+
+func TestSharedBacklogNoLongerExpiresWithANewMember(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.leaveSharedBacklog(with(mqtt.SessionExpiry, 5))
+		next := c.connect("next", persistent).request(mqtt.Filter{Text: "$share/g/t", QoS: 1})
+		next.receive()
+		next.drop()
+		pass(10 * time.Second)
+		c.dial("next", persistent).expectBodies(numbers(150))
 	})
 }
 

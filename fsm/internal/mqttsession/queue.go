@@ -1,6 +1,19 @@
 package mqttsession
 
-import "github.com/warrenmq/warren/fsm/internal/digest"
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
+)
+
+// IsSharedQueue reports whether a name has the form that topic.Queue gives a shared subscription.
+func IsSharedQueue(name string) bool {
+	const hashDigits = 32
+	rest, shared := strings.CutPrefix(name, topic.QueuePrefix+"share-")
+	hash := rest[strings.LastIndexByte(rest, '-')+1:]
+	return shared && len(hash) == hashDigits && strings.Trim(hash, "0123456789abcdef") == ""
+}
 
 // Queue is what MQTT adds to a queue. The queue of a session or of a shared subscription is the parent
 // of a second one, which holds what is delivered at QoS 0. Snapshots encode the fields, which therefore
@@ -16,10 +29,11 @@ type Queue struct {
 	Created  int64  // Unix ms; 0 if that preceded this record
 	Restored uint64 // the first sequence after a restore; 0 if there was none
 
-	// Of a queue for QoS 0:
-	Parent   uint64
-	MaxBytes uint64
-	Dropped  uint64 // messages
+	Parent uint64 // 0 unless the queue is for QoS 0
+	// Limit is the size of a queue for QoS 0, in bytes. For a shared subscription, it is 0 while that has
+	// members, and otherwise how long its messages wait for one, in ms.
+	Limit   uint64
+	Dropped uint64 // messages, from a queue for QoS 0
 
 	// The copies of retained messages lie between two sequences, and have at most this size.
 	RetainedFrom, RetainedTo, RetainedCount, RetainedBytes uint64
@@ -31,11 +45,23 @@ func (q *Queue) Mix(h uint64) uint64 {
 	if q == nil {
 		return h
 	}
-	for _, n := range [...]uint64{uint64(q.Created), q.Restored, q.Parent, q.MaxBytes, q.Dropped,
+	for _, n := range [...]uint64{uint64(q.Created), q.Restored, q.Parent, q.Limit, q.Dropped,
 		q.RetainedFrom, q.RetainedTo, q.RetainedCount, q.RetainedBytes, q.OnlyRetainedFrom} {
 		h = digest.Mix(h, n)
 	}
 	return digest.String(h, q.Filter)
+}
+
+// Expires returns how long the queue may be unused, given the period that a policy sets; both are in ms,
+// and -1 for ever. Policies expire only a session's own queue, because that ends the whole session.
+func (q *Queue) Expires(policy int64) int64 {
+	switch {
+	case q.Parent == 0 && q.Filter == "":
+		return policy
+	case q.Parent == 0 && q.Limit > 0:
+		return int64(q.Limit)
+	}
+	return -1
 }
 
 // Protects reports whether a message lies among the copies of retained ones. q may be nil.

@@ -45,17 +45,14 @@ func (t *Table) IsReliable(vhost uint64, filter string) bool {
 // Connected returns how many sessions of a vhost have a connection.
 func (t *Table) Connected(vhost uint64) uint64 { return t.Usage(vhost)[connections] }
 
-// QueueNames returns a function that yields the queues that a vhost's sessions have now. That function
-// needs no lock.
+// QueueNames returns a function that yields the main queues that a vhost's sessions have now. That
+// function needs no lock.
 func (t *Table) QueueNames(vhost uint64) func() map[string]bool {
 	rows := t.WithPrefix(vhost, "")
 	return sync.OnceValue(func() map[string]bool {
 		names := map[string]bool{}
 		for r := range rows.Range(0, rows.Len()) {
 			names[topic.SessionQueue(r.Name)] = r.Value.Queue != 0
-			for _, x := range r.Value.Subscriptions.Shared() {
-				names[topic.Queue(r.Name, x.Filter)] = true
-			}
 		}
 		return names
 	})
