@@ -224,6 +224,9 @@ func (ch *Channel) newConsumer(d *dispatch.Dispatcher, want Consumer, id uint64)
 		channel:   ch,
 		arguments: listedArguments(want.Arguments),
 	}
+	if a := ch.session.attachment; a != nil && ch.readsQoS0(&want) {
+		c.Owner = a.spent.Owner
+	}
 	if c.Sink = c; d.IsStream() {
 		c.StreamUnacked = &ch.session.streamUnacked
 		if a := ch.session.attachment; a != nil {

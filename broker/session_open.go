@@ -146,7 +146,7 @@ func (l *leadership) register(s *Session) {
 	l.sessions[s.ID] = s
 	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.Totals.Routed}
 	if a := s.attachment; a != nil {
-		a.spent.Owner = &connio.Owner{Vhost: s.Vhost.Name, Evict: s.evict}
+		a.spent.Owner = &connio.Owner{Vhost: s.Vhost.Name, Evict: s.evict, MQTT: s.mqttID != ""}
 		a.context, a.cancel = context.WithCancel(l.links.context)
 		owner.Session, owner.Progress = s.ID, a.progress
 	}

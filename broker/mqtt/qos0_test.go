@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
 
@@ -34,6 +36,26 @@ func TestStalledQoS0SubscribersDoNotFillTheirVhost(t *testing.T) {
 		healthy.expectBodies("m")
 		c.equal(c.Leader().Machine().Totals().Messages <= limit/10_000, true)
 	})
+}
+
+func TestStalledQoS0SubscribersLeaveMemoryForOtherLargeDeliveries(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		const size = 1_500_000 // five fill the memory for deliveries of this size
+		reliable, p := c.connect("reliable").subscribe("u", 1), c.connect("p")
+		for i := range 8 {
+			c.connect(fmt.Sprint("stalled", i), clean, on(c.Nodes[i%len(c.Nodes)])).subscribe("t", 0).stall()
+		}
+		p.publish("t", 0, "last").publishLarge("t", 0, "unread", size)
+		pass(time.Second)
+		p.publishLarge("u", 1, "a b", size)
+		pass(time.Second)
+		reliable.expectBodies("a b")
+
+		healthy := c.connect("healthy", clean).subscribe("v", 0)
+		p.publishLarge("v", 0, "c", size)
+		pass(70 * time.Second) // the stalled clients are disconnected in turn
+		healthy.expectBodies("c")
+	}, func(config *server.Config) { config.Broker.Watermarks.Budget = 128 << 20 })
 }
 
 func TestBurstAtQoS0PassesAPolicy(t *testing.T) {

@@ -68,15 +68,18 @@ func (b *Budget) Reserve(bytes int) bool { return b.ReserveFor(0, bytes) }
 
 // ReserveFor is Reserve for a caller that keeps its place in line for a large message; see
 // Pool.TryAcquire.
-func (b *Budget) ReserveFor(waiter uint64, bytes int) bool {
+func (b *Budget) ReserveFor(waiter uint64, bytes int) bool { return b.ReserveAs(nil, waiter, bytes) }
+
+// ReserveAs is ReserveFor that charges a large message to o, which may be nil, until ReleaseAs.
+func (b *Budget) ReserveAs(o *Owner, waiter uint64, bytes int) bool {
 	if bytes <= LargeBody {
 		return b.reserve(waiter, bytes)
 	}
-	if !b.Large.TryAcquire(waiter, int64(bytes)) {
+	if !b.Large.TryAcquireFor(o, waiter, int64(bytes)) {
 		return false
 	}
 	if !b.reserve(waiter, bytes) {
-		b.Large.Release(int64(bytes))
+		b.Large.ReleaseFor(o, int64(bytes))
 		return false
 	}
 	return true
@@ -129,9 +132,12 @@ func (b *Budget) reserve(waiter uint64, bytes int) bool {
 }
 
 // Release undoes Reserve.
-func (b *Budget) Release(bytes int) {
+func (b *Budget) Release(bytes int) { b.ReleaseAs(nil, bytes) }
+
+// ReleaseAs undoes ReserveAs.
+func (b *Budget) ReleaseAs(o *Owner, bytes int) {
 	b.reserved.Add(-b.excess(int64(bytes)))
 	if bytes > LargeBody {
-		b.Large.Release(int64(bytes))
+		b.Large.ReleaseFor(o, int64(bytes))
 	}
 }

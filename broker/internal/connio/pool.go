@@ -40,6 +40,7 @@ type sizeClass struct {
 	used    int64
 	owners  map[*Owner]*holding // the part of used that lasts as long as a client takes
 	tickets []ticket            // in the order of service
+	parked  []ticket            // for QoS 0, and not in line yet; oldest first
 }
 
 // ticket is a waiter's place in line.
@@ -49,6 +50,7 @@ type ticket struct {
 	vhost          string
 	since, renewed time.Time
 	overtaken      bool // a later body has used the reserve
+	qos0           bool // see Owner.MQTT
 }
 
 // NewPool returns an empty Pool. capacity returns its size in bytes. backlog, which may be nil,
@@ -74,9 +76,12 @@ func (p *Pool) TryAcquire(waiter uint64, bytes int64) bool {
 	return p == nil || p.tryAcquire(nil, ticket{waiter: waiter, bytes: bytes, vhost: p.vhostOf(waiter)})
 }
 
-// TryAcquireFor is TryAcquire for a body that is released with ReleaseFor.
+// TryAcquireFor is TryAcquire for a body that is released with ReleaseFor. o may be nil.
 func (p *Pool) TryAcquireFor(o *Owner, waiter uint64, bytes int64) bool {
-	return p == nil || p.tryAcquire(o, ticket{waiter: waiter, bytes: bytes, vhost: o.Vhost})
+	if o == nil {
+		return p.TryAcquire(waiter, bytes)
+	}
+	return p == nil || p.tryAcquire(o, ticket{waiter: waiter, bytes: bytes, vhost: o.Vhost, qos0: o.MQTT})
 }
 
 // TryLend is TryAcquireFor with an Owner for this body alone. If ok is true, call release once.
@@ -106,6 +111,8 @@ func (p *Pool) tryAcquire(o *Owner, t ticket) bool {
 	if found {
 		t.since, t.overtaken = c.tickets[at].since, c.tickets[at].overtaken
 		c.tickets = slices.Delete(c.tickets, at, at+1)
+	} else if t.qos0 && c.park(t, capacity) {
+		return false
 	}
 	ahead := c.used + backlog
 	for _, earlier := range c.tickets[:at] {
@@ -134,7 +141,8 @@ func fits(ahead, bytes, capacity int64) bool { return ahead == 0 || ahead+bytes 
 
 func (c *sizeClass) expire() {
 	now := time.Now()
-	c.tickets = slices.DeleteFunc(c.tickets, func(t ticket) bool { return now.Sub(t.renewed) > ticketLifetime })
+	expired := func(t ticket) bool { return now.Sub(t.renewed) > ticketLifetime }
+	c.tickets, c.parked = slices.DeleteFunc(c.tickets, expired), slices.DeleteFunc(c.parked, expired)
 }
 
 // Acquire charges a body whether or not it fits.

@@ -26,6 +26,9 @@ const (
 type Owner struct {
 	Vhost string
 	Evict func(reason string) // ends the connection without blocking; nil if it must not be ended
+	// MQTT marks a client that asks for memory only for its deliveries at QoS 0. Those wait outside the
+	// line while they would leave less than 1/reserveShare of a size class to the vhost's other clients.
+	MQTT bool
 }
 
 // holding is what an Owner holds of a size class.
@@ -59,6 +62,37 @@ func (c *sizeClass) place(waiter uint64, vhost string) (at, rank int, found bool
 		seen[c.tickets[at].vhost] = true
 	}
 	return at, rank, false
+}
+
+// park reports whether a waiter for QoS 0 must stay out of the line, because the MQTT clients of its vhost
+// hold or await their share. It then keeps its place among the parked waiters.
+func (c *sizeClass) park(t ticket, capacity int64) bool {
+	at := slices.IndexFunc(c.parked, func(other ticket) bool { return other.waiter == t.waiter })
+	if at < 0 {
+		at = len(c.parked)
+	} else {
+		c.parked = slices.Delete(c.parked, at, at+1)
+	}
+	ahead, rank := int64(0), 0
+	for o, h := range c.owners {
+		if o.MQTT && o.Vhost == t.vhost {
+			ahead += h.bytes
+		}
+	}
+	for _, list := range [...][]ticket{c.tickets, c.parked[:at]} {
+		for i := range list {
+			if list[i].qos0 && list[i].vhost == t.vhost {
+				ahead, rank = ahead+list[i].bytes, rank+1
+			}
+		}
+	}
+	if fits(ahead, t.bytes, capacity-capacity/reserveShare) {
+		return false
+	}
+	if rank < maxTickets {
+		c.parked = slices.Insert(c.parked, at, t)
+	}
+	return true
 }
 
 func reserveOf(capacity int64) int64 { return min(capacity/reserveShare, maxReserve) }

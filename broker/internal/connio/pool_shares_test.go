@@ -31,6 +31,31 @@ func TestSmallBodyOfAnotherVhostDoesNotWait(t *testing.T) {
 	}
 }
 
+func TestQoS0LeavesMemoryForOtherBodies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, qos0 := NewPool(fixed(64*mib), nil), &Owner{Vhost: "a", MQTT: true}
+		for waiter := range uint64(2 * maxTickets) {
+			if got := p.TryAcquireFor(qos0, waiter, 16*mib); got != (waiter < 3) {
+				t.Fatalf("waiter %d: admitted is %t", waiter, got)
+			}
+		}
+		other := &Owner{Vhost: "a"}
+		if !p.TryAcquireFor(other, 1000, 16*mib) {
+			t.Fatal("another delivery waits for those at QoS 0")
+		}
+		p.ReleaseFor(other, 16*mib)
+		p.ReleaseFor(qos0, 16*mib)
+		if p.TryAcquireFor(qos0, 4, 16*mib) || !p.TryAcquireFor(qos0, 3, 16*mib) {
+			t.Error("the waiters for QoS 0 are not served in order")
+		}
+		p.ReleaseFor(qos0, 48*mib)
+		<-time.After(2 * ticketLifetime)
+		if !p.TryAcquireFor(qos0, 2000, 60*mib) {
+			t.Error("a body above the share is not admitted alone")
+		}
+	})
+}
+
 func TestWaitForAnotherVhostIsBounded(t *testing.T) {
 	for size, turn := range map[int64]time.Duration{20 * mib: unfairTurn, 64 * mib: maxTurn} {
 		synctest.Test(t, func(t *testing.T) {

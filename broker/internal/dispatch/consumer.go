@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -33,6 +34,8 @@ type Consumer struct {
 	RemoteAck bool
 	// Unlimited, with AutoAck, continues the deliveries while the window's limit is reached.
 	Unlimited bool
+	// Owner, unless nil, is charged with a large message from the time it is read.
+	Owner *connio.Owner
 	// Skipped, unless nil, receives a stream reader's next sequence after it has skipped messages. It
 	// is called in order with Sink.Deliver, at most once a second, and must not block.
 	Skipped func(next uint64)

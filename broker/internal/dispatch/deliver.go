@@ -77,15 +77,15 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			more = false
 			break
 		}
-		size := d.nextSize()
-		if !outgoing.ReserveFor(d.queue.Number, size) {
+		size, owner := d.nextSize(), c.Owner
+		if !outgoing.ReserveAs(owner, d.queue.Number, size) {
 			d.overBudget, more = true, false
 			break
 		}
 		// Any number of queues may have filled the connection since the pick. From here on, the
 		// reservations bound that.
 		if size > recheckBytes && !c.ready() {
-			outgoing.Release(size)
+			outgoing.ReleaseAs(owner, size)
 			more = true
 			continue
 		}
@@ -96,7 +96,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			m, c, more = d.takeGrouped(turn)
 		}
 		if drained = !more; drained {
-			outgoing.Release(size)
+			outgoing.ReleaseAs(owner, size)
 			break
 		}
 		d.lastSize = len(m.Body)
@@ -109,7 +109,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			ackFirst, asked = d.env.Machine.DeduplicatesQueued(d.queue.Number), true
 		}
 		delivered := c.deliver(&m, age, ackFirst)
-		outgoing.Release(size)
+		outgoing.ReleaseAs(owner, size)
 		if !delivered { // the consumer was cancelled or lost its credit after pick
 			if d.claims != nil {
 				d.claims.reserved++

@@ -23,7 +23,7 @@ func (c *Conn) ClaimSocket(vhost, user string, open func() error) (err error) {
 		return err
 	}
 	b.Greeted(c.socket.Conn)
-	connio.SetOwner(c.Out, &connio.Owner{Vhost: vhost, Evict: c.evict})
+	connio.SetOwner(c.Out, &connio.Owner{Vhost: vhost, Evict: c.evict, MQTT: c.Protocol.IsMQTT()})
 	c.partial = connio.NewPartial(c.waiting, vhost, func() { c.interrupt(errorf(Forced, TooManyPartials)) })
 	return nil
 }
