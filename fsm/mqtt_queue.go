@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/mqttsession"
@@ -170,17 +169,10 @@ func (q *queue) nextToDrop() (sequence uint64, ok bool) {
 }
 
 // qos0Share returns what one queue for QoS 0 may hold under the vhost's limits, once the total of all
-// has grown from before: as much as was free, or an equal part. Stalled clients thus leave capacity.
-func (v *vhost) qos0Share(before msgstore.Sizes) msgstore.Sizes {
+// has grown from before. See mqttsession.QoS0Share.
+func (v *vhost) qos0Share(before msgstore.Sizes, connected bool) msgstore.Sizes {
 	share := func(k limitKind, before, now uint64) uint64 {
-		if v.limits.value(k) < 0 {
-			return math.MaxInt64
-		}
-		limit := uint64(v.limits.value(k))
-		if now-before > limit {
-			before = limit
-		}
-		return max(limit-min(before, limit), limit/uint64(v.usage.qos0Queues))
+		return mqttsession.QoS0Share(v.limits.value(k), before, now, v.usage.qos0Queues, connected)
 	}
 	now := &v.usage.qos0
 	return msgstore.Sizes{Count: share(limitMessages, before.Count, now.Count), Bodies: share(limitBytes, before.Bodies, now.Bodies),
@@ -193,10 +185,12 @@ func (s *state) trimGrownQoS0(queues []*queue, before msgstore.Sizes) {
 	if v.usage.qos0 == before {
 		return
 	}
-	share := v.qos0Share(before)
+	offline, connected, limit := v.qos0Share(before, false), v.qos0Share(before, true), max(maxDropped/len(queues), minDropped)
 	for _, q := range queues {
-		if q.forQoS0 {
-			s.trimQoS0(q, share, max(maxDropped/len(queues), minDropped))
+		if q.forQoS0 && q.inUse {
+			s.trimQoS0(q, connected, limit)
+		} else if q.forQoS0 {
+			s.trimQoS0(q, offline, limit)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
@@ -38,6 +39,21 @@ func TestStalledQoS0SubscribersDoNotFillTheirVhost(t *testing.T) {
 	})
 }
 
+func TestOfflineSessionsLeaveCapacityForConnectedOnes(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-messages", `{"value":32}`)
+		p := c.connect("p")
+		for i := range 17 { // each takes half of what is free, and at least an equal part
+			name := fmt.Sprint("offline", i)
+			c.connect(name, persistent).subscribe(name, 0).drop()
+			p.publish(name, 0, numbers(32/(i+1)))
+		}
+		healthy := c.connect("healthy", clean).subscribe("t", 0)
+		p.publish("t", 0, numbers(3))
+		healthy.expectBodies(numbers(3))
+	})
+}
+
 func TestStalledQoS0SubscribersLeaveMemoryForOtherLargeDeliveries(t *testing.T) {
 	eachVersion(t, func(c *cluster) {
 		const size = 1_500_000 // five fill the memory for deliveries of this size
@@ -56,6 +72,16 @@ func TestStalledQoS0SubscribersLeaveMemoryForOtherLargeDeliveries(t *testing.T) 
 		pass(70 * time.Second) // the stalled clients are disconnected in turn
 		healthy.expectBodies("c")
 	}, func(config *server.Config) { config.Broker.Watermarks.Budget = 128 << 20 })
+}
+
+func TestDisconnectingAStalledSubscriberIsLogged(t *testing.T) {
+	var log nodetest.Log
+	run(t, func(c *cluster) {
+		c.connect("stalled").subscribe("t", 0).stall()
+		c.connect("p").publishLarge("t", 0, numbers(20), 100_000)
+		pass(35 * time.Second)
+		c.equal(log.Count("closing connection", "does not read"), 1)
+	}, log.Capture)
 }
 
 func TestBurstAtQoS0PassesAPolicy(t *testing.T) {

@@ -2,8 +2,10 @@ package frontend
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -72,7 +74,11 @@ func (c *Conn) run(serve func(*Conn)) {
 	c.written = make(chan struct{})
 	c.work.Go(func() {
 		defer close(c.written)
-		if c.Out.Run() != nil || c.options.EndsWithOutput {
+		err := c.Out.Run()
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			c.options.Logger.Warn("closing connection", "peer", c.Peer(), "reason", "the client does not read what it is sent")
+		}
+		if err != nil || c.options.EndsWithOutput {
 			c.cancel() // wakes the reader, which may be waiting for a blocked publish
 			_ = c.socket.Close()
 		}

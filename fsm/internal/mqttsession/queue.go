@@ -1,6 +1,7 @@
 package mqttsession
 
 import (
+	"math"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/digest"
@@ -62,6 +63,31 @@ func (q *Queue) Expires(policy int64) int64 {
 		return int64(q.Limit)
 	}
 	return -1
+}
+
+// QoS0Share returns what each of a vhost's queues for QoS 0 may hold under one of its limits, which is
+// negative if it is not set. Their total has just grown from before to now.
+//
+// A queue gets as much as was free, so stalled clients leave capacity, or else an equal part. It keeps
+// that until it grows again, so equal parts add up: they end at twice the limit for offline sessions, and
+// at four times for connected clients. Those also get an eighth of what remains of three times the limit.
+func QoS0Share(limit int64, before, now uint64, queues int, connected bool) uint64 {
+	if limit < 0 {
+		return math.MaxInt64
+	}
+	total := uint64(min(limit, math.MaxInt64/4))
+	left := func(times uint64) uint64 { return times*total - min(before, times*total) }
+	share := min(total/uint64(queues), left(2))
+	if connected {
+		share = min(total/uint64(queues), left(4))
+	}
+	switch {
+	case now-before > total: // copies for many queues
+		return share
+	case connected:
+		return max(share, left(1), left(3)/8)
+	}
+	return max(share, left(1))
 }
 
 // Protects reports whether a message lies among the copies of retained ones. q may be nil.
