@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// MaxMQTTSubscriptions limits the subscriptions of a session below LevelMQTTQueues.
+	// MaxMQTTSubscriptions limits the shared subscriptions of a session, because one command resumes or
+	// ends them all. Below LevelMQTTQueues, it limits all its subscriptions.
 	MaxMQTTSubscriptions = mqttsession.MaxChained
 	// MaxFormerMQTTSubscriptions limits MQTTSessionInfo.Former. A list of this length may be incomplete.
 	MaxFormerMQTTSubscriptions = mqttsession.MaxFormer
@@ -70,13 +71,13 @@ func (s *state) subscribe(m *mqttsession.Session, filters []MQTTFilter) (parts [
 	var added []MQTTSubscription
 	var unused []MQTTSubscription // bound, but refused
 	var memory uint64             // of the new filters
-	work := 0
+	work, shared := 0, len(m.Subscriptions.Shared())
 	for i := 0; i < len(filters) && work < maxChangeWork; i++ {
 		x, needed := filters[i].Subscription, uint64(0)
 		if _, exists := m.Subscriptions.Find(x.Filter); !exists {
 			needed = memory + mqttsession.SubscriptionMemory(x.Filter)
 		}
-		r := s.checkSubscription(m, x, needed)
+		r := s.checkSubscription(m, x, needed, shared)
 		if r.Code == OK {
 			r = s.bindSubscription(m, x.Filter)
 		}
@@ -89,6 +90,9 @@ func (s *state) subscribe(m *mqttsession.Session, filters []MQTTFilter) (parts [
 		}
 		if r.Code == OK {
 			added, memory = append(added, x), max(memory, needed)
+			if needed > 0 && mqtt.IsShared(x.Filter) {
+				shared++
+			}
 		}
 		parts = append(parts, r)
 	}
@@ -97,8 +101,9 @@ func (s *state) subscribe(m *mqttsession.Session, filters []MQTTFilter) (parts [
 	return parts, ended
 }
 
-// checkSubscription refuses a subscription with which a session needs that much more memory.
-func (s *state) checkSubscription(m *mqttsession.Session, x MQTTSubscription, memory uint64) Result {
+// checkSubscription refuses a subscription with which a session needs that much more memory, and which
+// follows that many shared ones.
+func (s *state) checkSubscription(m *mqttsession.Session, x MQTTSubscription, memory uint64, shared int) Result {
 	switch {
 	case x.Filter == "":
 		return refuse(AccessRefused, "the subscription is not permitted")
@@ -106,6 +111,8 @@ func (s *state) checkSubscription(m *mqttsession.Session, x MQTTSubscription, me
 		return refuse(PreconditionFailed, "the subscription is invalid")
 	case memory > 0 && len(m.Subscriptions) >= MaxMQTTSubscriptions && s.featureLevel < LevelMQTTQueues:
 		return refuse(QueueFull, "a session has at most %d subscriptions until every node is upgraded", MaxMQTTSubscriptions)
+	case memory > 0 && shared >= MaxMQTTSubscriptions && mqtt.IsShared(x.Filter) && s.featureLevel >= LevelMQTTQueues:
+		return refuse(QueueFull, "a session has at most %d shared subscriptions", MaxMQTTSubscriptions)
 	}
 	return checkMQTTGrowth(s, &s.mqttSessions.Table, s.vhosts[m.Vhost], keyed.Usage{keyed.Memory: memory}, mqttsession.Limits)
 }

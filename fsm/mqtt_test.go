@@ -109,6 +109,24 @@ func TestReplacedMQTTConnectionHasNoEffect(t *testing.T) {
 	w.is("messages", w.bodies(w.queueNumber(mqtt.SessionQueue("c"))), "a")
 }
 
+// Resuming or ending a session handles all its shared queues in one command.
+func TestSharedSubscriptionsOfASessionAreLimited(t *testing.T) {
+	w := newTarget(t)
+	w.do(connectMQTT(firstOwner, 1, "c")...)
+	filters := make([]MQTTFilter, MaxMQTTSubscriptions+1)
+	for i := range filters {
+		filters[i].Subscription.Filter = fmt.Sprint("$share/g/", i)
+	}
+	filters = append(filters, filters[0], MQTTFilter{Subscription: MQTTSubscription{Filter: "t"}})
+	codes := []Code{w.one(SubscribeMQTT{Owner: firstOwner, Subscription: filters[0].Subscription}).Code} // no command ends at the limit
+	for len(codes) < len(filters) {
+		for _, r := range w.one(ChangeSubscriptions{Owner: firstOwner, Filters: filters[len(codes):]}).Parts {
+			codes = append(codes, r.Code)
+		}
+	}
+	w.is("the last results", codes[MaxMQTTSubscriptions-1:], []Code{OK, QueueFull, OK, OK})
+}
+
 func TestWillWaitsAnHourInAFullVhost(t *testing.T) {
 	w := newTarget(t)
 	w.do(slices.Concat(connectMQTT(firstOwner, 1, "a"), connectMQTT(secondOwner, 1, "b"))...)
