@@ -6,7 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/dispatch"
 	"github.com/warrenmq/warren/broker/internal/link"
 	"github.com/warrenmq/warren/broker/internal/quota"
@@ -204,7 +203,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	ch.mu.Unlock()
 	if gone { // Close ran during Join and could not remove the consumer from the dispatcher.
 		ch.session.leave(c)
-	} else if !ch.session.access().Allows(auth.Read, want.Queue) { // revoked during Join
+	} else if !c.mayRead() { // revoked during Join
 		ch.revoke(c, true)
 	}
 	return nil

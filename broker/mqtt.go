@@ -145,6 +145,9 @@ func (s *Session) permitMQTTSession(info *fsm.MQTTSessionInfo, resumes bool) (er
 	if info.Queue != "" {
 		err = s.permitQueue(auth.Configure, info.Queue)
 	}
+	if resumes && err == nil && len(info.Former) >= fsm.MaxFormerMQTTSubscriptions && info.User != s.Client.User {
+		err = s.permitMQTTFilter("#") // the list may be incomplete, so any topic may be waiting
+	}
 	for i := 0; i < len(info.Former) && resumes && err == nil; i++ {
 		err = s.permitMQTTFilter(info.Former[i].Filter)
 	}
@@ -175,7 +178,7 @@ func (s *Session) mayReadTopics(tag string) bool {
 		info, _ = s.machine.MQTTSession(s.Vhost.Number, s.mqttID)
 	}
 	return s.access().Allows(auth.Read, topic.Queue(s.mqttID, tag)) && s.access().Allows(auth.Read, topic.Exchange) &&
-		!slices.ContainsFunc(info.Subscriptions, refused)
+		!slices.ContainsFunc(info.Subscriptions, refused) && !slices.ContainsFunc(info.Former, refused)
 }
 
 // permitConsuming also keeps other clients from the queues of an MQTT session.

@@ -88,7 +88,7 @@ func (c *consumer) mayRead() bool {
 	queue := c.Dispatcher.Queue().Name
 	if _, subscribes := amqp091.Table(c.arguments).Lookup(link.SubscriptionArgument); subscribes && s.Client.protocol().HasLinks() {
 		bindings := s.machine.ListBindingsTo(s.Vhost.Number, fsm.ToQueue, queue)
-		for b := range bindings.Range(0, min(bindings.Len(), 1)) {
+		for b := range bindings.Range(0, min(bindings.Len(), 2)) { // one for each reading of the address
 			if firstError(s.permitExchange(auth.Read, b.Source), s.permitTopic(auth.Read, b.Source, b.Key), s.permitEvents(b.Source)) != nil {
 				return false
 			}

@@ -12,6 +12,7 @@ import (
 // MQTTSessionInfo describes an MQTT session. Callers must not modify its slices.
 type MQTTSessionInfo struct {
 	Client        string
+	User          string  // of its last connection
 	Owner         Session // zero unless a client is connected
 	Resumed       bool    // the session existed before its last connection
 	Since, Ends   int64   // when that connection began or ended, and when the session expires, or 0; Unix ms
@@ -38,7 +39,7 @@ type MQTTSessionInfo struct {
 type RetainedMessage = retained.Message
 
 func (s *state) mqttSessionInfo(m *mqttsession.Session) MQTTSessionInfo {
-	info := MQTTSessionInfo{Client: m.Client, Owner: m.Owner(), Resumed: m.Resumed, Since: m.Since, Ends: m.Ends(),
+	info := MQTTSessionInfo{Client: m.Client, User: m.User, Owner: m.Owner(), Resumed: m.Resumed, Since: m.Since, Ends: m.Ends(),
 		Expiry: m.Expiry, WillTopic: m.Will.Topic, Subscriptions: m.Subscriptions}
 	if q := s.queues[m.Queue]; q != nil {
 		info.Queue, info.Messages, info.Last = q.name, q.messages.Len(), q.messages.Last()

@@ -51,6 +51,21 @@ func TestPermissionsOfSubscriptions(t *testing.T) {
 	})
 }
 
+func TestRevokingEitherReadingOfAKeyEndsItsSubscription(t *testing.T) {
+	run(t, func(c *cluster, _ *session) {
+		c.api.PutUser("bob", "")
+		c.api.Permit("%2F", "bob", "^amq.gen", "^amq.gen", "^amq.(gen|topic)")
+		s := c.login(bob, wire.Open{}).begin()
+		for _, kept := range []string{"a b", "a%20b"} {
+			c.api.Must("PUT", "/api/topic-permissions/%2F/bob", `{"exchange":"amq.topic","write":"","read":".*"}`)
+			l := s.receiver("/topic/a%20b")
+			c.equal(l.detached, "")
+			c.api.Must("PUT", "/api/topic-permissions/%2F/bob", `{"exchange":"amq.topic","write":"","read":"^`+kept+`$"}`)
+			c.equal(s.await(&l.detached), wire.UnauthorizedAccess, kept)
+		}
+	})
+}
+
 func TestQueueNamedInTheSubject(t *testing.T) {
 	run(t, func(c *cluster, s *session) {
 		l := s.sender("/queue")

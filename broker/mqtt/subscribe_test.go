@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/mqtt"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -60,6 +62,39 @@ func TestAnotherUserGetsNoMessageOfAForbiddenFormerSubscription(t *testing.T) {
 		c.dial("s", as("u"), persistent).expect("CONNACK 0x87, closed")
 		c.dial("s", persistent).expectBodies("m").drop()
 		c.dial("s", as("u"), persistent).expect("CONNACK present")
+	})
+}
+
+func TestAnotherUserGetsNoMessageOfAForgottenSubscription(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.api().PutUser("u", "")
+		c.api().Permit("%2F", "u", ".*", ".*", ".*")
+		c.api().Must("PUT", "/api/topic-permissions/%2F/u", `{"exchange":"amq.topic","write":".*","read":"^t[.]"}`)
+		for id, user := range map[string]string{"own": "u", "foreign": webtest.Root} {
+			list := filters(fsm.MaxFormerMQTTSubscriptions + 1)
+			if user != "u" {
+				list[0].Text = "unlisted" // sorts last
+			}
+			list[0].QoS = 1
+			s := c.connect(id, as(user), persistent).request(list...)
+			s.drain()
+			s.publish(list[0].Text, 1, "m").receive()
+			s.send(mqtt.Packet{Type: mqtt.Unsubscribe, ID: 9, Filters: list}).drop()
+		}
+		c.dial("foreign", as("u"), persistent).expect("CONNACK 0x87, closed")
+		c.dial("own", as("u"), persistent).expectBodies("m")
+	})
+}
+
+func TestRevocationCoversFormerSubscriptions(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.api().PutUser("u", "")
+		c.api().Permit("%2F", "u", ".*", ".*", ".*")
+		s := c.connect("s", as("u"), with(mqtt.ReceiveMaximum, 1)).subscribe("secret", 1)
+		c.connect("p").publish("secret", 1, "a b")
+		s.expect("secret=a q1 2").unsubscribe("secret").expect("UNSUBACK 9 0x0")
+		c.api().Must("PUT", "/api/topic-permissions/%2F/u", `{"exchange":"amq.topic","write":"","read":"^open"}`)
+		s.expect("DISCONNECT 0x87, closed")
 	})
 }
 
