@@ -19,9 +19,14 @@ func TestSnapshotWaitsForDiskSpace(t *testing.T) {
 		behind := s.machines[(slices.Index(s.machines, leader)+1)%3]
 		s.crash(behind)
 		const puts = 16
-		for range puts {
+		for i := range puts {
 			if err := s.put(leader, strings.Repeat("x", 128<<10)); err != nil {
 				t.Fatal(err)
+			}
+			if i == 0 {
+				// The leader now dials the follower to send this entry. If it opened an early snapshot
+				// instead, the follower would install that one and catch up from the retained log.
+				<-time.After(time.Second)
 			}
 			if err := leader.node.Snapshot(); err != nil {
 				t.Fatal(err)
@@ -32,8 +37,7 @@ func TestSnapshotWaitsForDiskSpace(t *testing.T) {
 		s.start(behind)
 		<-time.After(3 * time.Minute)
 
-		// The leader may still have been sending the first entries, which fit twice.
-		if n := len(behind.fsm.all()); 2*n*(128<<10) > 3<<20 {
+		if n := len(behind.fsm.all()); n > 1 {
 			t.Fatalf("the follower installed %d entries without the space for them", n)
 		}
 		const advice = "needs 5 MiB of free disk space"
