@@ -131,6 +131,10 @@ func (s *state) applyDeleteUnused(c *DeleteUnused) Result {
 	if q == nil || q.inUse || q.unusedSince > c.Since {
 		return Result{}
 	}
+	if q.mqtt != nil && q.mqtt.Filter != "" && s.mqttSessions.Members(q.vhost.number, q.mqtt.Filter) > 0 {
+		s.awaitMember(q, 0)
+		return Result{}
+	}
 	n := q.messages.Len()
 	s.deleteQueue(q)
 	return Result{Messages: n}

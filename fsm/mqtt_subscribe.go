@@ -199,11 +199,12 @@ func (s *state) bindSubscription(m *mqttsession.Session, filter string) Result {
 	if r.Code != OK && declared.Created {
 		s.deleteQueue(s.queues[declared.Queue])
 	} else if r.Code == OK {
-		s.addQoS0Queue(s.queues[declared.Queue], filter, s.clock)
-		if shared {
-			s.awaitMember(s.queues[declared.Queue], 0)
-		} else {
-			m.Queue = declared.Queue
+		q := s.queues[declared.Queue]
+		s.addQoS0Queue(q, filter, s.clock)
+		if !shared {
+			m.Queue = q.number
+		} else if !q.hasMQTTMessages() {
+			s.awaitMember(q, 0)
 		}
 	}
 	return r
@@ -218,21 +219,32 @@ func (s *state) unbindSubscriptions(m *mqttsession.Session, list []MQTTSubscript
 }
 
 // leaveShared ends a shared subscription that m has left, unless it has other members. Its messages, if
-// there are any, wait that many seconds for a new member.
+// there are any, wait at least that many seconds for a new member, whichever member leaves last.
 func (s *state) leaveShared(m *mqttsession.Session, filter string, seconds uint32) {
-	if !mqtt.IsShared(filter) || s.mqttSessions.Members(m.Vhost, filter) > 0 {
+	if !mqtt.IsShared(filter) {
 		return
 	}
-	_, b := subscriptionTopology(m, filter)
-	if q := s.sharedQueue(m.Vhost, filter); seconds > 0 && q.hasMQTTMessages() && q.mqtt != nil {
+	var period uint64
+	if q := s.sharedQueue(m.Vhost, filter); q != nil && q.mqtt != nil {
+		if q.hasMQTTMessages() {
+			period = max(q.mqtt.Limit, min(uint64(seconds)*1000, maxPeriod))
+		}
+		s.awaitMember(q, period)
+		if period > 0 && seconds > 0 {
+			s.renewLease(q)
+		}
+	}
+	switch _, b := subscriptionTopology(m, filter); {
+	case s.mqttSessions.Members(m.Vhost, filter) > 0:
+	case period > 0:
 		s.applyDeleteBinding((*DeleteBinding)(&b))
-		s.awaitMember(q, min(uint64(seconds)*1000, maxPeriod))
-		return
+	default:
+		s.applyDeleteQueue(&DeleteQueue{Vhost: m.Vhost, Name: b.Destination})
 	}
-	s.applyDeleteQueue(&DeleteQueue{Vhost: m.Vhost, Name: b.Destination})
 }
 
-// awaitMember lets the queue of a shared subscription expire after that many ms, or with 0 never.
+// awaitMember sets how many ms the queue of a shared subscription waits for a consumer; 0 ends the wait.
+// After that period, applyDeleteUnused deletes the queue unless it has an offline member.
 func (s *state) awaitMember(q *queue, period uint64) {
 	if q.mqtt != nil && q.mqtt.Limit != period {
 		q.mqtt.Limit = period

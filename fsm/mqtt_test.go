@@ -75,8 +75,8 @@ func TestRandomMQTTCommands(t *testing.T) {
 					w.is("parent", w.state.queues[q.mqtt.Parent].qos0 == q, true)
 					continue
 				}
-				if q.mqtt != nil && q.mqtt.Limit > 0 { // it waits for a member
-					w.is("members and bindings", w.state.mqttSessions.Members(1, q.mqtt.Filter)+len(q.into), 0)
+				if q.mqtt != nil && q.mqtt.Limit > 0 && w.state.mqttSessions.Members(1, q.mqtt.Filter) == 0 {
+					w.is("bindings", len(q.into), 0)
 					w.is("expiry", q.rules.expires, int64(q.mqtt.Limit))
 					continue
 				}

@@ -155,6 +155,47 @@ func TestSharedBacklogWaitsForTheNextMember(t *testing.T) {
 	})
 }
 
+func TestSharedBacklogOutlivesOtherMembers(t *testing.T) {
+	filter := mqtt.Filter{Text: "$share/g/t", QoS: 1}
+	for name, leave := range map[string]func(*client){
+		"disconnects":  func(k *client) { k.drop() },
+		"unsubscribes": func(k *client) { k.unsubscribe(filter.Text).send(mqtt.Packet{Type: mqtt.Disconnect}).drop() },
+	} {
+		t.Run("a later member "+name, func(t *testing.T) {
+			eachVersion(t, func(c *cluster) {
+				c.leaveSharedBacklog(persistent)
+				other := c.connect("other", clean).request(filter)
+				other.receive()
+				leave(other)
+				pass(5 * time.Second)
+				c.dial("s", persistent).request(filter).expectBodies(numbers(150))
+			})
+		})
+		t.Run("the remaining member "+name, func(t *testing.T) {
+			eachVersion(t, func(c *cluster) {
+				other := c.connect("other", clean).subscribe(filter.Text, 1)
+				c.leaveSharedBacklog(persistent)
+				leave(other)
+				pass(5 * time.Second)
+				c.dial("s", persistent).request(filter).expectBodies(numbers(150))
+			})
+		})
+	}
+}
+
+func TestSharedBacklogWaitsForTheLongestExpiry(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.leaveSharedBacklog(with(mqtt.SessionExpiry, 20)).drop()
+		other := c.connect("other", with(mqtt.SessionExpiry, 1)).request(mqtt.Filter{Text: "$share/g/t", QoS: 1})
+		other.receive()
+		other.unsubscribe("$share/g/t").send(mqtt.Packet{Type: mqtt.Disconnect}).drop()
+		pass(15 * time.Second)
+		c.equal(c.queues(), 2)
+		pass(10 * time.Second)
+		c.equal(c.queues(), 0)
+	})
+}
+
 func TestSharedBacklogEndsWithTheExpiryOfItsLastMember(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.leaveSharedBacklog().drop()

@@ -31,8 +31,8 @@ type Queue struct {
 	Restored uint64 // the first sequence after a restore; 0 if there was none
 
 	Parent uint64 // 0 unless the queue is for QoS 0
-	// Limit is the size of a queue for QoS 0, in bytes. For a shared subscription, it is 0 while that has
-	// members, and otherwise how long its messages wait for one, in ms.
+	// Limit is the size of a queue for QoS 0, in bytes. For a shared subscription, it is how long its
+	// messages wait for a member, in ms: the longest expiry of the sessions that unsubscribed from a backlog.
 	Limit   uint64
 	Dropped uint64 // messages, from a queue for QoS 0
 
