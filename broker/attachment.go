@@ -22,6 +22,7 @@ type attachment struct {
 
 	spent   connio.RemoteBuffer // cost of the deliveries, less the credit beyond link.InitialCredit
 	stalled atomic.Bool         // Writable has returned false since the last call of drained
+	qos0    connio.QoS0Watch
 
 	handling       sync.Mutex // held while an operation is handled, and guards the next fields
 	released       bool

@@ -14,6 +14,7 @@ func (a *attachment) count(ch *attachedChannel, c *link.Counts) {
 	s.uploads.Buffered.Store(c.Unfinished)
 	if c.Socket != nil {
 		s.countSocket(c.Socket)
+		a.evictIfStalled(c.Socket)
 	}
 	meter := &s.meters.Publishes
 	if ch != nil {

@@ -60,6 +60,16 @@ func (a *attachment) canDeliver() bool {
 // Full implements Receiver. Gets may exceed the credit by as much as a local client's may buffer.
 func (a *attachment) Full() bool { return a.spent.Bytes() >= connio.MaxBuffered || !a.link.writable() }
 
+// evictIfStalled ends the session if its unread delivery at QoS 0 delays other traffic. The caller holds
+// handling.
+func (a *attachment) evictIfStalled(socket *link.Socket) {
+	s, size := a.session, a.qos0.Report(int64(socket.Sent), socket.Pending)
+	if size > 0 && !a.hasEnded() && s.leadership.links.outgoing.Large.DelaysOtherTraffic(s.Vhost.Name, size) {
+		s.evict("the client has stopped reading a large QoS 0 message, and other deliveries need its memory; " +
+			"read faster or raise --memory")
+	}
+}
+
 // Cancelled implements Receiver.
 func (a *attachment) Cancelled(c Cancellation) {
 	if a.hasEnded() { // the end deletes exclusive queues, and a client does not recover a cancelled consumer

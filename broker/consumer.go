@@ -85,6 +85,9 @@ func (c *consumer) Writable() bool { return c.channel.session.receiver.Writable(
 func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
 	ch, d := c.channel, c.Dispatcher
 	ch.lastTag++
+	if a := ch.session.attachment; a != nil {
+		a.qos0.Delivered(len(m.Body), c.Owner != nil)
+	}
 	if !c.AutoAck || c.RemoteAck {
 		if c.timeout > 0 {
 			age = ch.session.leadership.age()

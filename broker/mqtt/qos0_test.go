@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
@@ -72,6 +73,31 @@ func TestStalledQoS0SubscribersLeaveMemoryForOtherLargeDeliveries(t *testing.T) 
 		pass(70 * time.Second) // the stalled clients are disconnected in turn
 		healthy.expectBodies("c")
 	}, func(config *server.Config) { config.Broker.Watermarks.Budget = 128 << 20 })
+}
+
+// The delivery needs more memory than the stalled subscribers leave, and more than the reserve.
+func TestStalledQoS0SubscribersGiveWayToALargerDelivery(t *testing.T) {
+	for name, to := range map[string]struct {
+		vhost string
+		qos   uint8
+	}{"same vhost": {"/", 1}, "other vhost": {"other", 1}, "other vhost at QoS 0": {"other", 0}} {
+		t.Run(name, func(t *testing.T) {
+			eachVersion(t, func(c *cluster) {
+				c.api().Must("PUT", "/api/vhosts/other", "{}")
+				c.api().Permit("other", webtest.Root, ".*", ".*", ".*")
+				user := as(to.vhost + ":" + webtest.Root)
+				s, p := c.connect("s", user).subscribe("u", to.qos), c.connect("p", user)
+				for i := range 6 {
+					c.connect(fmt.Sprint("stalled", i), clean, on(c.Nodes[i%len(c.Nodes)])).subscribe("t", 0).stall()
+				}
+				c.connect("sensor").publish("t", 0, "last").publishLarge("t", 0, "unread", 2_000_000)
+				pass(3 * time.Second)
+				p.publishLarge("u", to.qos, "a", 4_000_000)
+				pass(1500 * time.Millisecond)
+				s.expectBodies("a")
+			}, func(config *server.Config) { config.Broker.Watermarks.Budget = 128 << 20 })
+		})
+	}
 }
 
 func TestDisconnectingAStalledSubscriberIsLogged(t *testing.T) {

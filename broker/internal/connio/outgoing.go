@@ -41,6 +41,7 @@ type Outgoing struct {
 	pending    []Pending // producers whose frames are appended to buf before the next write
 	spare      []byte
 	writing    int       // bytes in the write in progress
+	writeBegan time.Time // when the socket was given the current chunk; zero while the writer is idle
 	withheld   int       // see Withhold
 	charged    int       // bytes charged to budget
 	lastFilled time.Time // when a large buffer was last needed
@@ -291,7 +292,11 @@ func (o *Outgoing) await(timer *time.Timer, large bool, idle time.Duration, hear
 // progress.
 func (o *Outgoing) write(b []byte) error {
 	for len(b) > 0 {
-		_ = o.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+		now := time.Now()
+		o.mu.Lock()
+		o.writeBegan = now
+		o.mu.Unlock()
+		_ = o.conn.SetWriteDeadline(now.Add(writeTimeout))
 		n, err := o.conn.Write(b[:min(len(b), writeChunk)])
 		if err != nil {
 			return err
@@ -303,7 +308,7 @@ func (o *Outgoing) write(b []byte) error {
 
 func (o *Outgoing) finishWrite(b []byte, err error) {
 	o.mu.Lock()
-	o.writing = 0
+	o.writing, o.writeBegan = 0, time.Time{}
 	if o.shouldKeep(b) {
 		o.spare = b[:0]
 	}

@@ -95,9 +95,11 @@ func (c *Conn) run(serve func(*Conn)) {
 	}
 	c.cancel()
 	c.Out.Close()
-	select {
-	case <-c.written:
-	case <-time.After(cleanupTimeout): // the client is not reading
+	if !c.Protocol.IsMQTT() || !connio.IsStalled(c.Out) { // see connio.QoS0Watch
+		select {
+		case <-c.written:
+		case <-time.After(cleanupTimeout): // the client is not reading
+		}
 	}
 	_ = c.socket.Close()
 	c.Wait()
