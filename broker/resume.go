@@ -195,6 +195,9 @@ func (a *attachment) readmit(state *link.SessionState, recorded bool) (reason st
 	}
 	a.updateGate(false)
 	a.spent.Add(state.Spent)
+	// An unread delivery at QoS 1 or 2 would be unacknowledged.
+	unacked := slices.ContainsFunc(state.Channels, func(ch link.ChannelState) bool { return len(ch.Holdings) > 0 })
+	a.qos0.Delivered(int(state.Spent), s.mqttID != "" && !unacked)
 	a.link.attach(a)
 	return ""
 }

@@ -78,9 +78,15 @@ func TestStalledQoS0SubscribersLeaveMemoryForOtherLargeDeliveries(t *testing.T) 
 // The delivery needs more memory than the stalled subscribers leave, and more than the reserve.
 func TestStalledQoS0SubscribersGiveWayToALargerDelivery(t *testing.T) {
 	for name, to := range map[string]struct {
-		vhost string
-		qos   uint8
-	}{"same vhost": {"/", 1}, "other vhost": {"other", 1}, "other vhost at QoS 0": {"other", 0}} {
+		vhost     string
+		qos       uint8
+		newLeader bool
+	}{
+		"same vhost":           {vhost: "/", qos: 1},
+		"other vhost":          {vhost: "other", qos: 1},
+		"other vhost at QoS 0": {vhost: "other"},
+		"new leader":           {vhost: "other", qos: 1, newLeader: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			eachVersion(t, func(c *cluster) {
 				c.api().Must("PUT", "/api/vhosts/other", "{}")
@@ -91,7 +97,11 @@ func TestStalledQoS0SubscribersGiveWayToALargerDelivery(t *testing.T) {
 					c.connect(fmt.Sprint("stalled", i), clean, on(c.Nodes[i%len(c.Nodes)])).subscribe("t", 0).stall()
 				}
 				c.connect("sensor").publish("t", 0, "last").publishLarge("t", 0, "unread", 2_000_000)
-				pass(3 * time.Second)
+				if to.newLeader {
+					pass(time.Second)
+					c.equal(c.Leader().Node().TransferLeadership(c.Context()), nil)
+				}
+				pass(4 * time.Second)
 				p.publishLarge("u", to.qos, "a", 4_000_000)
 				pass(1500 * time.Millisecond)
 				s.expectBodies("a")
