@@ -65,7 +65,7 @@ func (a *attachment) Full() bool { return a.spent.Bytes() >= connio.MaxBuffered 
 func (a *attachment) evictIfStalled(socket *link.Socket) {
 	s, size := a.session, a.qos0.Report(int64(socket.Sent), socket.Pending)
 	if size > 0 && !a.hasEnded() && s.leadership.links.outgoing.Large.DelaysOtherTraffic(s.Vhost.Name, size) {
-		s.evict("the client has stopped reading a large QoS 0 message, and other deliveries need its memory; " +
+		s.evict("the client reads a large QoS 0 message too slowly, and other deliveries need its memory; " +
 			"read faster or raise --memory")
 	}
 }

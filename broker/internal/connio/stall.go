@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// stallTime is how long a socket accepts no write before it counts as stalled.
+// stallTime is how long a socket accepts no write before it counts as stalled. That includes
+// very slow readers, because the kernel accepts more only once much of its buffer is free.
 const stallTime = 1500 * time.Millisecond
 
 // IsStalled reports whether o holds a large body, and its write in progress has taken stallTime.
