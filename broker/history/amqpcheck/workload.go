@@ -156,11 +156,8 @@ func (w *Workload) burst() (now bool, next <-chan struct{}) {
 func (w *Workload) Finish() Result {
 	w.stopProducing()
 	w.producers.Wait()
-	for deadline := time.Now().Add(w.config.Patience); w.running.Err() == nil && w.undrained() != ""; time.Sleep(drainPoll) {
-		if time.Now().After(deadline) {
-			w.config.History.Violation("the AMQP consumers had not drained their queues after %v: %s", w.config.Patience, w.undrained())
-			break
-		}
+	if problem := w.awaitDrained(); problem != "" {
+		w.config.History.Violation("the AMQP consumers had not drained their queues after %v: %s", w.config.Patience, problem)
 	}
 	w.stopConsuming()
 	w.consumers.Wait()
@@ -191,6 +188,26 @@ const (
 	drainPoll   = 50 * time.Millisecond
 	redialPause = 100 * time.Millisecond
 )
+
+// awaitDrained returns why the shared queues are not drained after Config.Patience, or "". That
+// period repeats while inputQueue shrinks, because its backlog grows with the length of a run and
+// takes one transaction per message.
+func (w *Workload) awaitDrained() (problem string) {
+	backlog, _ := w.ledger.progress(inputQueue)
+	for deadline := time.Now().Add(w.config.Patience); w.running.Err() == nil; time.Sleep(drainPoll) {
+		if problem = w.undrained(); problem == "" {
+			break
+		}
+		if time.Now().After(deadline) {
+			left, _ := w.ledger.progress(inputQueue)
+			if left >= backlog {
+				return problem
+			}
+			backlog, deadline = left, time.Now().Add(w.config.Patience)
+		}
+	}
+	return ""
+}
 
 // undrained says why the shared queues are not yet drained, or returns "".
 func (w *Workload) undrained() string {
