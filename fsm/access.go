@@ -1,8 +1,8 @@
 package fsm
 
 import (
-	"github.com/warrenmq/warren/fsm/internal/cowlist"
-	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 )
 
 // accessState holds the users and their permissions. It is empty below feature level 2.

@@ -1,8 +1,8 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/command"
-	"github.com/warrenmq/warren/fsm/internal/pattern"
 )
 
 // checkAccessCommand returns the refusal that a command which adds a user or a permission would

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
 	"github.com/warrenmq/warren/fsm/store"
 )
 

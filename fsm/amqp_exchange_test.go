@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // The tests in this file check the parts of AMQP 0-9-1 and RabbitMQ compatibility that the state

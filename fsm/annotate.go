@@ -3,8 +3,8 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 func TestNarrowNumbersFindWideBindingFromLevel3(t *testing.T) {

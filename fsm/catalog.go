@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/ordered"
+	"github.com/warrenmq/warren/fsm/internal/base/ordered"
 )
 
 // catalog holds the objects of a vhost in the order in which they are listed, and its totals. It is

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 func TestCCAndBCCAddRoutingKeys(t *testing.T) {

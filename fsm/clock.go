@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/realtime"
+import "github.com/warrenmq/warren/fsm/internal/tables/realtime"
 
 // UnknownOffset is the magnitude of a bound in a ClockOffset that could not be measured.
 const UnknownOffset = realtime.Unknown

@@ -3,8 +3,8 @@ package fsm
 import (
 	"math"
 
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // Work is measured in queued copies of a message, each of which takes about a microsecond.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/footprint"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 )
 
 // MaxCursors is the maximum number of cursors of a stream.

@@ -3,9 +3,9 @@ package fsm
 import (
 	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/death"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/death"
 )
 
 // kill takes a rejected, expired or dropped message out of delivery. If the queue has a dead-letter

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // A delayed message waits in a delay queue and is routed when it is due, using the bindings that

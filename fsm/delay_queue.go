@@ -1,8 +1,8 @@
 package fsm
 
 import (
-	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // A delay queue has no name, so clients cannot refer to it. It is created for an exchange's first

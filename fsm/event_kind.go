@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/route"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // EventKind is the type of an event. Its values are not stored or sent.

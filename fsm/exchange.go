@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/hops"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 )
 
 // insertExchange adds e to the state and computes its derived fields.

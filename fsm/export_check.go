@@ -9,10 +9,10 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/warrenmq/warren/fsm/internal/base/pattern"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/pattern"
-	"github.com/warrenmq/warren/fsm/internal/table"
 	"github.com/warrenmq/warren/fsm/store"
 )
 

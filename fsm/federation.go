@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/hops"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 )
 
 // LevelFederation is the level from which there are upstreams and x-federation-upstream exchanges.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
-	"github.com/warrenmq/warren/fsm/internal/route"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // decodeEntry decodes an entry as Apply does, without applying it.

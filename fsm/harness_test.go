@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/base/table/tabletest"
 	"github.com/warrenmq/warren/fsm/internal/command"
-	"github.com/warrenmq/warren/fsm/internal/table/tabletest"
 )
 
 var encodeTable, properties, array = tabletest.Encode, tabletest.Properties, tabletest.Array

@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/digest"
+import "github.com/warrenmq/warren/fsm/internal/base/digest"
 
 // HashVersion is the version of the state hash at feature level 0. A change to what the hash covers
 // needs a new level with a new version; Machine.HashVersion returns the one in use.

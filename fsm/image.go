@@ -10,13 +10,13 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/warrenmq/warren/fsm/internal/annotation"
-	"github.com/warrenmq/warren/fsm/internal/cowlist"
-	"github.com/warrenmq/warren/fsm/internal/keyed"
-	"github.com/warrenmq/warren/fsm/internal/marks"
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
-	"github.com/warrenmq/warren/fsm/internal/producer"
-	"github.com/warrenmq/warren/fsm/internal/retained"
+	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
+	"github.com/warrenmq/warren/fsm/internal/tables/marks"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/tables/producer"
+	"github.com/warrenmq/warren/fsm/internal/tables/retained"
 )
 
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the

@@ -5,10 +5,10 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/warrenmq/warren/fsm/internal/marks"
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/base/pieces"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/pieces"
+	"github.com/warrenmq/warren/fsm/internal/tables/marks"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 )
 
 // This file keeps the cost of a snapshot low for the two kinds of object that can number in the

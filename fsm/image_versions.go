@@ -6,8 +6,8 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/warrenmq/warren/fsm/internal/marks"
-	"github.com/warrenmq/warren/fsm/internal/realtime"
+	"github.com/warrenmq/warren/fsm/internal/tables/marks"
+	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
 	"github.com/warrenmq/warren/fsm/store"
 )
 

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
-	"github.com/warrenmq/warren/fsm/internal/ordered"
+	"github.com/warrenmq/warren/fsm/internal/base/ordered"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 )
 
 // Definitions holds the users, vhosts, parameters, policies and topology at one index. It shares

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/ordered"
+	"github.com/warrenmq/warren/fsm/internal/base/ordered"
 )
 
 // Listing is a sorted list that builds only the rows that are read. Its objects are those that

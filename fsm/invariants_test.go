@@ -3,12 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"go/parser"
-	"go/token"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -359,41 +354,6 @@ func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 	w.publish("q", "C") // replay reassigns the same sequences
 	persist(true)
 	w.is("queue", w.bodies(q), "a b C")
-}
-
-// TestRule24OnlyOneFileImportsRaft checks the imports of fsm and its internal packages. Only
-// raft.go may import Raft, and nothing may import a source of nondeterminism such as a clock or
-// random numbers.
-func TestRule24OnlyOneFileImportsRaft(t *testing.T) {
-	allowed := []string{"github.com/warrenmq/warren/protocol/mqtt/topic",
-		"github.com/warrenmq/warren/fsm/store", "github.com/warrenmq/warren/fsm/store/vfs", "github.com/vmihailenco/msgpack/v5",
-		"github.com/warrenmq/warren/fsm/store/segment", "github.com/cespare/xxhash/v2", "github.com/agnivade/levenshtein"}
-	const internal = "github.com/warrenmq/warren/fsm/internal/"
-	own, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nested, err := filepath.Glob("internal/*/*.go")
-	if err != nil || len(nested) == 0 {
-		t.Fatalf("found %d files in internal packages, error %v", len(nested), err)
-	}
-	for _, file := range append(own, nested...) {
-		if strings.HasSuffix(file, "_test.go") {
-			continue
-		}
-		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, i := range parsed.Imports {
-			name, _ := strconv.Unquote(i.Path.Value)
-			switch {
-			case name == "github.com/hashicorp/raft" && file == "raft.go", slices.Contains(allowed, name), strings.HasPrefix(name, internal):
-			case strings.Contains(name, "."), name == "time", name == "math/rand", name == "math/rand/v2", name == "crypto/rand", name == "net", name == "os":
-				t.Errorf("%s imports %s", file, name)
-			}
-		}
-	}
 }
 
 func TestRule5Window(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/logstore"
 	"github.com/warrenmq/warren/cluster/snapshotstore"
-	"github.com/warrenmq/warren/fsm/internal/table/tabletest"
+	"github.com/warrenmq/warren/fsm/internal/base/table/tabletest"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 )

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/fsm/internal/base/spool"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/spool"
 	"github.com/warrenmq/warren/fsm/store/segment"
 )
 

@@ -3,7 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/warrenmq/warren/fsm/internal/marks"
+	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/store"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/route/routetest"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route/routetest"
 )
 
 // modelHeaders reports whether a message matches the arguments of a headers binding. It compares

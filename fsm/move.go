@@ -1,8 +1,8 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 func (s *state) applyMove(c *Move) Result {

@@ -1,9 +1,9 @@
 package fsm
 
 import (
-	"github.com/warrenmq/warren/fsm/internal/footprint"
-	"github.com/warrenmq/warren/fsm/internal/keyed"
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 

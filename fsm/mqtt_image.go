@@ -3,8 +3,8 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
-	"github.com/warrenmq/warren/fsm/internal/retained"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/tables/retained"
 	"github.com/warrenmq/warren/fsm/store"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )

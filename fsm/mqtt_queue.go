@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 

@@ -3,9 +3,9 @@ package fsm
 import (
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/keyed"
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
-	"github.com/warrenmq/warren/fsm/internal/retained"
+	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/tables/retained"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 

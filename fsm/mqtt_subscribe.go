@@ -1,8 +1,8 @@
 package fsm
 
 import (
-	"github.com/warrenmq/warren/fsm/internal/keyed"
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 

@@ -3,7 +3,7 @@ package fsm
 import (
 	"math"
 
-	"github.com/warrenmq/warren/fsm/internal/producer"
+	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 )
 
 // LevelOnce is the level from which Once may be proposed.

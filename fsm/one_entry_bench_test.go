@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // BenchmarkOneEntry measures how long the most expensive entries that a client can cause block

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/internal/command"
-	"github.com/warrenmq/warren/fsm/internal/digest"
 )
 
 // A parameter is a named value that configures something outside the state machine, such as a

@@ -3,8 +3,8 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/warrenmq/warren/fsm/internal/pattern"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/pattern"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // Pattern is a compiled pattern of a policy or a permission.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/pattern"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/pattern"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // policy applies settings to the queues and exchanges of a vhost whose names match a pattern. An

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // checkPutPolicy validates a PutPolicy. It returns the existing policy of that name, if any, and

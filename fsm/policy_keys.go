@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/pattern"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/pattern"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // Limits on policies. They bound the cost of matching, which runs for each declared queue or

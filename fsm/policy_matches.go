@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/pattern"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 )
 
 // Matching a vhost's names against its policies can take minutes. Where it is costly, the leader does

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // resolvedRules is what follows from a queue's arguments and policies.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // policySettingsFor returns the policy settings that apply to q. From feature level

@@ -3,7 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/warrenmq/warren/fsm/internal/producer"
+	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/store"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // insertQueue adds q, including any messages it has, to the state and computes its derived fields.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // levelLenientDeclare is the level from which a queue declaration succeeds if RabbitMQ 3.10 or 4.2

@@ -3,7 +3,7 @@ package fsm
 import (
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // queueRules is the behaviour of a queue, derived from its arguments and policies.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // defaultType returns the x-queue-type that a declaration without one gets from its vhost, or "" if

@@ -3,8 +3,8 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
-	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 func refuse(code Code, format string, arguments ...any) Result {

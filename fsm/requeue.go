@@ -1,9 +1,9 @@
 package fsm
 
 import (
-	"github.com/warrenmq/warren/fsm/internal/annotation"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 )
 
 // The index counts every requeue of a message, because that count identifies a delivery across leaders

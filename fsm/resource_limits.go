@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 )
 
 // levelVhostLimits is the level from which a vhost has the limits that sectionV11 stores.

@@ -3,8 +3,8 @@ package fsm
 import (
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
 )
 
 // TestRetryWaits checks the delay after each successive requeue.

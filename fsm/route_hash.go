@@ -6,9 +6,9 @@ import (
 	"math/bits"
 	"strconv"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
-	"github.com/warrenmq/warren/fsm/internal/route"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // hashRouter chooses one binding of an exchange by weighted rendezvous hashing. Each destination

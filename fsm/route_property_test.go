@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/fsm/internal/route"
-	"github.com/warrenmq/warren/fsm/internal/route/routetest"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/rules/route/routetest"
 )
 
 // routingDice draws bindings and messages from so few names and values that many of them match.

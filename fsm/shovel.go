@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/shoveltie"
+	"github.com/warrenmq/warren/fsm/internal/tables/shoveltie"
 )
 
 // levelShovelTies is the level from which each shovel's parameter has a shoveltie.Record.

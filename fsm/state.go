@@ -3,18 +3,18 @@ package fsm
 import (
 	"container/list"
 
-	"github.com/warrenmq/warren/fsm/internal/annotation"
-	"github.com/warrenmq/warren/fsm/internal/cowlist"
-	"github.com/warrenmq/warren/fsm/internal/footprint"
-	"github.com/warrenmq/warren/fsm/internal/hops"
-	"github.com/warrenmq/warren/fsm/internal/marks"
-	"github.com/warrenmq/warren/fsm/internal/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/pattern"
-	"github.com/warrenmq/warren/fsm/internal/producer"
-	"github.com/warrenmq/warren/fsm/internal/realtime"
-	"github.com/warrenmq/warren/fsm/internal/retained"
-	"github.com/warrenmq/warren/fsm/internal/route"
+	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
+	"github.com/warrenmq/warren/fsm/internal/rules/hops"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
+	"github.com/warrenmq/warren/fsm/internal/tables/marks"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/tables/producer"
+	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
+	"github.com/warrenmq/warren/fsm/internal/tables/retained"
 )
 
 // state is the result of applying the log up to one index, plus lookup indexes. All fields are

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // intervalUnits holds the length in ms of each unit of RabbitMQ's intervals.

@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/footprint"
+import "github.com/warrenmq/warren/fsm/internal/rules/footprint"
 
 // checkQueueLimits refuses a new queue that would exceed a limit of the vhost.
 func (v *vhost) checkQueueLimits(name string, arguments []byte) Result {

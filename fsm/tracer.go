@@ -3,8 +3,8 @@ package fsm
 import (
 	"cmp"
 
-	"github.com/warrenmq/warren/fsm/internal/route"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // Limits of one trace.

@@ -6,8 +6,8 @@ import (
 	"io"
 	"path"
 
+	"github.com/warrenmq/warren/fsm/internal/base/spool"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/spool"
 )
 
 // Limits on the log entries that are buffered while a state is transferred from another node.

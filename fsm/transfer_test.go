@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/warrenmq/warren/fsm/internal/spool"
+	"github.com/warrenmq/warren/fsm/internal/base/spool"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 

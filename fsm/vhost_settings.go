@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 )
 
 func (s *state) applyPutVhostSettings(c *PutVhostSettings) Result {

@@ -3,11 +3,11 @@ package fsm
 import (
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/annotation"
-	"github.com/warrenmq/warren/fsm/internal/footprint"
-	"github.com/warrenmq/warren/fsm/internal/keyed"
+	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-	"github.com/warrenmq/warren/fsm/internal/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
+	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 )
 
 // vhostUsage is derived state. Only memory differs between nodes.

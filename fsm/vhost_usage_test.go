@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/fsm/internal/footprint"
+	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 )
 
 // verifyUsage counts the usage of each vhost again.

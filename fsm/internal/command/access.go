@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // The commands in this file need feature level 2. They fail with PreconditionFailed if a field is
 // invalid or a limit is reached, and set Applied.Access if they change anything. The state machine

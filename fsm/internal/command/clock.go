@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // ClockOffset records how far real time is ahead of the cluster clock, in ms (rule 14). Offset is the
 // best estimate, which timestamps use. If a majority's clocks are right, the true value lies between

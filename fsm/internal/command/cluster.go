@@ -3,7 +3,7 @@ package command
 import (
 	"math"
 
-	"github.com/warrenmq/warren/fsm/internal/wire"
+	"github.com/warrenmq/warren/fsm/internal/base/wire"
 )
 
 // FoundCluster sets the cluster ID. It has no effect once the ID is set.

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // PutCursor creates a cursor of a stream at the sequence Next, or moves the existing one there. Next
 // is clamped to the retained messages. With IfMissing, an existing cursor stays unchanged.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/warrenmq/warren/fsm/internal/wire"
+	"github.com/warrenmq/warren/fsm/internal/base/wire"
 )
 
 // ErrEntry means that a log entry was not produced by a Batch of a supported version.

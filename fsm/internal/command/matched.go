@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // Matched applies a PutPolicy, DeletePolicy, PutQueue or PutExchange, or a Once, with the policy
 // patterns already matched against the names. It has the same effect as its Command and only saves

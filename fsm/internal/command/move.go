@@ -3,7 +3,7 @@ package command
 import (
 	"math"
 
-	"github.com/warrenmq/warren/fsm/internal/wire"
+	"github.com/warrenmq/warren/fsm/internal/base/wire"
 )
 
 // DeadLetter atomically removes a dying message from its queue and routes it to the queue's

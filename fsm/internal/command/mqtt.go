@@ -3,7 +3,7 @@ package command
 import (
 	"math"
 
-	"github.com/warrenmq/warren/fsm/internal/wire"
+	"github.com/warrenmq/warren/fsm/internal/base/wire"
 )
 
 // A command with an Owner fails with NotAllowed unless that connection has an MQTT session, so a

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // Once applies a client's request unless it has already succeeded, in which case it fails with
 // PreconditionFailed; see Machine.Outcome. Client and Number identify the request, and are

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // PutParameter creates or replaces a parameter. Result.Created is true if it is new. A global
 // parameter has Vhost 0 and an empty Component; any other parameter needs both.

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // PutPolicy creates or replaces a policy. The settings in Definition apply to all existing and
 // future queues and exchanges of the vhost whose names match Pattern. If several policies match,

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // Publish routes one message by RoutingKey and by the keys in its CC and BCC headers. Properties
 // holds the encoded AMQP 0-9-1 properties, starting with the flags word, and must pass

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // Purge removes all messages of a queue except those that are reserved for delivery, await
 // dead-lettering, or are listed in Held as unacknowledged. Result.Messages is the number removed.

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // These commands load another cluster's export through the log: BeginRestore, the commands that
 // ExportReader.Next returns, and FinishRestore. They need feature level 4. Until the restore

@@ -3,7 +3,7 @@ package command
 import (
 	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/wire"
+	"github.com/warrenmq/warren/fsm/internal/base/wire"
 )
 
 // Session identifies a client connection for the lifetime of the cluster, by the term of the

@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // MaxEnqueued is the maximum number of messages in an Enqueue.
 const MaxEnqueued = 1024

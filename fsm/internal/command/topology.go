@@ -1,6 +1,6 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/wire"
+import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // PutExchange declares an exchange (AMQP exchange.declare). It creates a missing exchange, succeeds
 // if an equivalent one exists, and otherwise fails with PreconditionFailed. Arguments is an AMQP

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/warrenmq/warren/fsm/internal/wire"
+	"github.com/warrenmq/warren/fsm/internal/base/wire"
 )
 
 // PutVhost creates a virtual host. It also succeeds if the virtual host already exists.

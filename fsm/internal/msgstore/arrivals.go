@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 )
 
 // A queue without a TTL records approximate arrival times, in case a policy adds a TTL later.

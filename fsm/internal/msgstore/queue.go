@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 )
 
 // Queue holds the messages of one queue in order of their sequence numbers, which start at 1 and

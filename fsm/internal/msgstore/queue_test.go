@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/warrenmq/warren/fsm/internal/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/store"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )

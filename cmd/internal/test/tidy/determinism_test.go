@@ -2,15 +2,11 @@ package tidy
 
 import (
 	"go/ast"
-	"go/token"
 	"slices"
 	"testing"
 )
 
-var (
-	clockFunctions = []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
-	randomPackages = []string{"math/rand", "math/rand/v2", "crypto/rand", "hash/maphash"}
-)
+var nondeterministicPackages = []string{"time", "math/rand", "math/rand/v2", "crypto/rand", "hash/maphash", "net", "os"}
 
 // goroutineFiles lists the state machine's files that may start goroutines, each with the reason.
 // None does so during apply.
@@ -38,15 +34,10 @@ func TestStateMachineIsDeterministic(t *testing.T) {
 			continue
 		}
 		for _, p := range s.imports() {
-			if slices.Contains(randomPackages, p) {
+			if slices.Contains(nondeterministicPackages, p) {
 				t.Errorf("%s imports %s", s.name, p)
 			}
 		}
-		s.selectors(func(pkg, name string, at token.Position) {
-			if pkg == "time" && slices.Contains(clockFunctions, name) {
-				t.Errorf("%s: time.%s in the state machine", at, name)
-			}
-		})
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if startsGoroutine(n) && goroutineFiles[s.name] == "" {
 				t.Errorf("%s: goroutine in the state machine", s.set.Position(n.Pos()))
