@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 )
 
 // HoldPublish tells the broker that the front end has queued a publish behind earlier requests of

@@ -6,8 +6,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/usercheck"
-	"github.com/warrenmq/warren/broker/internal/census"
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
+	"github.com/warrenmq/warren/broker/internal/stats/census"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -3,11 +3,11 @@ package broker
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/bodypool"
-	"github.com/warrenmq/warren/broker/internal/largebody"
-	"github.com/warrenmq/warren/broker/internal/link"
-	"github.com/warrenmq/warren/broker/internal/proposer"
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/largebody"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/limit/bodypool"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/largebody"
-	"github.com/warrenmq/warren/broker/internal/link"
-	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/largebody"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/limit/flow"
 )
 
 // Watermarks are the memory and disk limits at which a node blocks publishes. Consumers are never

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/census"
-	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/broker/internal/stats/census"
+	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 )
 

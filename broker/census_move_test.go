@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
 )
 
 // A move is not counted as a publish, so its copies must not be counted as routed.

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/browse"
-	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/traffic"
-	"github.com/warrenmq/warren/broker/internal/unacked"
+	"github.com/warrenmq/warren/broker/internal/leader/browse"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/unacked"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 )
 

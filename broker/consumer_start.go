@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/streamarg"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 )
 
 // ConsumerStart describes a consumer that has just started.

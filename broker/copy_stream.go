@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/streamarg"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/fsm"
 )
 

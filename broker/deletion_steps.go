@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/internal/proposer"
-	"github.com/warrenmq/warren/broker/internal/term"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/leader/term"
 	"github.com/warrenmq/warren/fsm"
 )
 

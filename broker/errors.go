@@ -3,8 +3,8 @@ package broker
 import (
 	"errors"
 
-	"github.com/warrenmq/warren/broker/internal/failure"
-	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/format/failure"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 

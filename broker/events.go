@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/events"
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
+	"github.com/warrenmq/warren/broker/internal/leader/events"
 	"github.com/warrenmq/warren/fsm"
 )
 

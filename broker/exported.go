@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 

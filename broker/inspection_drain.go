@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/drain"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/drain"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"

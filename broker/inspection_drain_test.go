@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/warrenmq/warren/broker/internal/drain"
+	"github.com/warrenmq/warren/broker/internal/leader/drain"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/latency"
+	"github.com/warrenmq/warren/broker/internal/stats/latency"
 )
 
 // ConfirmLatency reports how long the publishes that this node accepted took to commit, newest

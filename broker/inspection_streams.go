@@ -3,7 +3,7 @@ package broker
 import (
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/streamarg"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 )
 
 // StreamState describes what a stream retains, and how far its cursors trail.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 )
 
 // restartLeadership fails the leadership, as happens when Raft refuses an entry during an

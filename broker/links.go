@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/link"
-	"github.com/warrenmq/warren/broker/internal/link/stream"
-	"github.com/warrenmq/warren/broker/internal/receipt"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/internode/link/stream"
+	"github.com/warrenmq/warren/broker/internal/internode/receipt"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 

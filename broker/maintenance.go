@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/largebody"
+	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 )
 
 // maintain runs the leader's periodic tasks until ctx ends. It records new boot IDs (rule 13),

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/members"
+	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/cluster"
 )
 

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/metering"
-	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/leader/metering"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 )
 
 // TrafficSummary is one sample of the whole cluster's backlog, message rates and confirm latency.

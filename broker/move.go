@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/browse"
-	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/redrive"
-	"github.com/warrenmq/warren/broker/internal/sweep"
+	"github.com/warrenmq/warren/broker/internal/leader/browse"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/redrive"
+	"github.com/warrenmq/warren/broker/internal/leader/sweep"
 	"github.com/warrenmq/warren/fsm"
 )
 

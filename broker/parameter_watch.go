@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/proposer"
-	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/broker/internal/format/spec"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/browse"
-	"github.com/warrenmq/warren/broker/internal/convert"
-	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/redrive"
-	"github.com/warrenmq/warren/broker/internal/reserved"
-	"github.com/warrenmq/warren/broker/internal/unacked"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
+	"github.com/warrenmq/warren/broker/internal/format/reserved"
+	"github.com/warrenmq/warren/broker/internal/leader/browse"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/redrive"
+	"github.com/warrenmq/warren/broker/internal/leader/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 

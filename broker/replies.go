@@ -6,8 +6,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/parameter"
+	"github.com/warrenmq/warren/broker/internal/format/parameter"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/flow"
-	"github.com/warrenmq/warren/broker/internal/quota"
+	"github.com/warrenmq/warren/broker/internal/limit/flow"
+	"github.com/warrenmq/warren/broker/internal/limit/quota"
 	"github.com/warrenmq/warren/fsm"
 )
 

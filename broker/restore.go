@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/flow"
-	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/limit/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 

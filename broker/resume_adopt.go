@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/link"
-	"github.com/warrenmq/warren/broker/internal/quota"
-	"github.com/warrenmq/warren/broker/internal/unacked"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/unacked"
+	"github.com/warrenmq/warren/broker/internal/limit/quota"
 	"github.com/warrenmq/warren/fsm"
 )
 

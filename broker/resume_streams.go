@@ -1,9 +1,9 @@
 package broker
 
 import (
-	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/link"
-	"github.com/warrenmq/warren/broker/internal/streamarg"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 )
 
 // streamState describes a new consumer's reader for its holder. It returns nil if r is nil.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/fairshare"
-	"github.com/warrenmq/warren/broker/internal/largebody"
-	"github.com/warrenmq/warren/broker/internal/proposer"
+	"github.com/warrenmq/warren/broker/internal/leader/largebody"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/fsm"
 )
 

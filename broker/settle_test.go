@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/proposer"
-	"github.com/warrenmq/warren/broker/internal/unacked"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/leader/unacked"
 	"github.com/warrenmq/warren/fsm"
 )
 

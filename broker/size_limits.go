@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/largebody"
+	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 )
 
 // CheckBodySize returns an error with the code fsm.ContentTooLarge if a message body of the given

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 // Each client socket uses a file descriptor, and a node that runs out of them can neither write its

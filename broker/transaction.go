@@ -3,11 +3,11 @@ package broker
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/dispatch"
-	"github.com/warrenmq/warren/broker/internal/largebody"
-	"github.com/warrenmq/warren/broker/internal/proposer"
-	"github.com/warrenmq/warren/broker/internal/traffic"
-	"github.com/warrenmq/warren/broker/internal/unacked"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/largebody"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/leader/unacked"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/term"
+	"github.com/warrenmq/warren/broker/internal/leader/term"
 	"github.com/warrenmq/warren/fsm"
 )
 

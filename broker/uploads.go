@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/largebody"
+	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/flow"
+	"github.com/warrenmq/warren/broker/internal/limit/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 

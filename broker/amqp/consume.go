@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/bodypool"
 	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/internal/limit/bodypool"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )

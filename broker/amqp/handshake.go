@@ -6,7 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/reserved"
+	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

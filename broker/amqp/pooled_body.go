@@ -3,7 +3,7 @@ package amqp
 import (
 	"sync/atomic"
 
-	"github.com/warrenmq/warren/broker/internal/bodypool"
+	"github.com/warrenmq/warren/broker/internal/limit/bodypool"
 	"github.com/warrenmq/warren/fsm"
 )
 

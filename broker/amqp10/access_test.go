@@ -8,7 +8,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/warrenmq/warren/broker/internal/auth/oauth/oauthtest"
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	wire "github.com/warrenmq/warren/protocol/amqp10"
 )

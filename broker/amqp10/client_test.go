@@ -11,7 +11,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	wire "github.com/warrenmq/warren/protocol/amqp10"
 )
 

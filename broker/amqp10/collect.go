@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"hash/maphash"
 
-	"github.com/warrenmq/warren/broker/internal/convert"
-	"github.com/warrenmq/warren/broker/internal/spool"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
+	"github.com/warrenmq/warren/broker/internal/limit/spool"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )

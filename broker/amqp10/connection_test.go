@@ -14,8 +14,8 @@ import (
 	"github.com/Azure/go-amqp"
 	"github.com/coder/websocket"
 
-	"github.com/warrenmq/warren/broker/internal/tlsconfig/tlstest"
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig/tlstest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm"
 	wire "github.com/warrenmq/warren/protocol/amqp10"

@@ -1,9 +1,9 @@
 package amqp10
 
 import (
-	"github.com/warrenmq/warren/broker/internal/convert"
-	"github.com/warrenmq/warren/broker/internal/expression"
-	"github.com/warrenmq/warren/broker/internal/streamarg"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
+	"github.com/warrenmq/warren/broker/internal/format/expression"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/convert"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 

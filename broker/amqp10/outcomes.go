@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 

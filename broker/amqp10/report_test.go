@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	wire "github.com/warrenmq/warren/protocol/amqp10"
 )
 

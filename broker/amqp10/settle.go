@@ -1,7 +1,7 @@
 package amqp10
 
 import (
-	"github.com/warrenmq/warren/broker/internal/convert"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 

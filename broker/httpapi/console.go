@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/admin/webui"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
-	"github.com/warrenmq/warren/broker/internal/webui"
 )
 
 // console serves the console's page. For clients other than browsers, such as curl, the page also

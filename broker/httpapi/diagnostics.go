@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 )
 
 // Diagnostics holds the figures that only a node's own process can measure. A figure that its

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 // Limits on the resources that HTTP clients can occupy.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/fsm"
 )
 

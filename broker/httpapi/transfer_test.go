@@ -9,7 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/httpapi"
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 )
 
 func naming(node string) string { return fmt.Sprintf(`{"node": %q}`, node) }

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 )
 
 func TestImplicitBindingsCanBeHidden(t *testing.T) {

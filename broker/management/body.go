@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/fairshare"
-	"github.com/warrenmq/warren/broker/internal/jsontable"
+	"github.com/warrenmq/warren/broker/internal/format/jsontable"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 // body is the JSON object in a request.

@@ -1,6 +1,6 @@
 package management
 
-import "github.com/warrenmq/warren/broker/internal/latency"
+import "github.com/warrenmq/warren/broker/internal/stats/latency"
 
 // latencyHistory is the response to GET /api/confirm-latency.
 type latencyHistory struct {

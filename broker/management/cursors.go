@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/admin/definitions"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/definitions"
-	"github.com/warrenmq/warren/broker/internal/shovel"
+	"github.com/warrenmq/warren/broker/internal/bridge/shovel"
 )
 
 const definitionsTimeout = 5 * time.Minute

@@ -1,6 +1,6 @@
 package management
 
-import "github.com/warrenmq/warren/broker/internal/drain"
+import "github.com/warrenmq/warren/broker/internal/leader/drain"
 
 // drainObject returns the drain field of a queue. It is an object, so that sort and columns
 // can select its parts.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
-	"github.com/warrenmq/warren/broker/internal/drain"
-	"github.com/warrenmq/warren/broker/internal/traffic"
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/leader/drain"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
 )
 

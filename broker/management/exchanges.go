@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/listing"
-	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/stats/listing"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/nodetest"
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 )
 
 // dial connects to a node's HTTP port from the host of w.relayed.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/federation"
-	"github.com/warrenmq/warren/broker/internal/shovel"
-	"github.com/warrenmq/warren/broker/internal/shovel/spec"
+	"github.com/warrenmq/warren/broker/internal/bridge/federation"
+	"github.com/warrenmq/warren/broker/internal/bridge/shovel"
+	"github.com/warrenmq/warren/broker/internal/format/spec"
 )
 
 // seeLinks admits monitoring users and policymakers. Each gets the links of the vhosts that it may see.

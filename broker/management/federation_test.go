@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 )
 
 func TestFederationLinks(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/parameter"
+	"github.com/warrenmq/warren/broker/internal/format/parameter"
 )
 
 // clusterIDName is the read-only global parameter under which RabbitMQ shows its cluster's ID.

@@ -3,7 +3,7 @@ package management_test
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"
 )

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/convert"
-	"github.com/warrenmq/warren/broker/internal/reserved"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
+	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )

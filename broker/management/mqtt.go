@@ -7,8 +7,8 @@ import (
 	"net/url"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/listing"
-	"github.com/warrenmq/warren/broker/internal/mqttconvert"
+	"github.com/warrenmq/warren/broker/internal/format/mqttconvert"
+	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )

@@ -6,7 +6,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/broker/internal/stats/listing"
 )
 
 func TestFilterStopsWithItsRequest(t *testing.T) {

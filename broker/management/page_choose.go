@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/listing"
+	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 )
 

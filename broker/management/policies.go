@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/jsontable"
+	"github.com/warrenmq/warren/broker/internal/format/jsontable"
 	"github.com/warrenmq/warren/fsm"
 )
 

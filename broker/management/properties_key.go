@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/termhash"
+	"github.com/warrenmq/warren/broker/internal/format/termhash"
 )
 
 // propertiesKey identifies a binding among those with the same source and destination. It consists

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/jsontable"
+	"github.com/warrenmq/warren/broker/internal/format/jsontable"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )

@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/listing"
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
+	"github.com/warrenmq/warren/broker/internal/stats/listing"
 )
 
 // connectionSessions lists the sessions and links of an AMQP 1.0 connection.

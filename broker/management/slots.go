@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 )
 
 func TestOverviewKeepsTheSamplesOfEarlierLeaders(t *testing.T) {

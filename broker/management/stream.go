@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/jsontable"
+	"github.com/warrenmq/warren/broker/internal/format/jsontable"
 )
 
 const (

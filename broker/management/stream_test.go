@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/nodetest"
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 )
 
 // topology returns definitions of the queues from first to before end in the vhost "/". Each has

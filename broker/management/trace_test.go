@@ -3,7 +3,7 @@ package management_test
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 )
 
 func TestRouteTellsWhereAMessageWouldGo(t *testing.T) {

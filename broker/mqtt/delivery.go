@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/mqttconvert"
+	"github.com/warrenmq/warren/broker/internal/format/mqttconvert"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/mqtt"

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/format/mqttconvert"
 	"github.com/warrenmq/warren/broker/internal/frontend"
-	"github.com/warrenmq/warren/broker/internal/mqttconvert"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/format/mqttconvert"
 	"github.com/warrenmq/warren/broker/internal/frontend"
-	"github.com/warrenmq/warren/broker/internal/mqttconvert"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/mqtt"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"

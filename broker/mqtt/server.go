@@ -8,10 +8,10 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/frontend"
-	"github.com/warrenmq/warren/broker/internal/preface"
-	"github.com/warrenmq/warren/broker/internal/protocols"
-	"github.com/warrenmq/warren/broker/internal/websocket"
+	"github.com/warrenmq/warren/broker/internal/socket/preface"
+	"github.com/warrenmq/warren/broker/internal/socket/websocket"
 	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )

@@ -7,7 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/mqtt"

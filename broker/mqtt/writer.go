@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/warrenmq/warren/broker/internal/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
 

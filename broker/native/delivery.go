@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/reserved"
+	"github.com/warrenmq/warren/broker/internal/format/reserved"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/protocol/native"
 )
 

@@ -3,7 +3,7 @@ package native
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/guard"
+	"github.com/warrenmq/warren/broker/internal/frontend/guard"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/guard"
+	"github.com/warrenmq/warren/broker/internal/frontend/guard"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
 )

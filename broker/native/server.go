@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/frontend"
-	"github.com/warrenmq/warren/broker/internal/protocols"
 )
 
 // Limits and intervals of the server.

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/netio"
-	"github.com/warrenmq/warren/broker/internal/preface"
-	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
+	"github.com/warrenmq/warren/broker/internal/socket/preface"
+	"github.com/warrenmq/warren/broker/internal/socket/refusal"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )

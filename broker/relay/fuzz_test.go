@@ -6,7 +6,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/broker/internal/socket/refusal"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )

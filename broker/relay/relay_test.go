@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/broker/internal/socket/refusal"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

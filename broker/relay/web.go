@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/fairshare"
-	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/cluster"
 )
 

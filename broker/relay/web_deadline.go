@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 // extendHeader lets the leader give a proxied request more time, which it does only for a user who

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/fairshare"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 // leaderSlots divides the connections to the leader among clients. Each leader gets new slots, so

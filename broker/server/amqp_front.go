@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/amqp10"
 	"github.com/warrenmq/warren/broker/internal/frontend"
-	"github.com/warrenmq/warren/broker/internal/holder"
+	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/broker/relay"
 	"github.com/warrenmq/warren/fsm"
 )

@@ -3,7 +3,7 @@ package server_test
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 )
 
 // The first log entry of a new leader must already appear in the apply latency histogram.

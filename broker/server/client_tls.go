@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"net/netip"
 
-	"github.com/warrenmq/warren/broker/internal/certname"
-	"github.com/warrenmq/warren/broker/internal/tlsconfig"
+	"github.com/warrenmq/warren/broker/internal/socket/certname"
+	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig"
 )
 
 // ClientTLS configures TLS and the PROXY protocol for clients. The zero value disables both.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
-	"github.com/warrenmq/warren/broker/internal/term"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/leader/term"
 )
 
 // clockProblems reports a wall clock that disagrees with the cluster's time or with the stored time.

@@ -1,8 +1,8 @@
 package server
 
 import (
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
-	"github.com/warrenmq/warren/broker/internal/repair"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/internode/repair"
 )
 
 // corruptionProblems reports the corruption of message files that has not been repaired.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/definitions"
+	"github.com/warrenmq/warren/broker/internal/admin/definitions"
 )
 
 // ExitDefinitions is the exit status for definitions that cannot be read or are invalid. It is that

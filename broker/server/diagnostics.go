@@ -17,8 +17,8 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/httpapi"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
-	"github.com/warrenmq/warren/broker/internal/tlsconfig"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cluster"
 )

@@ -3,7 +3,7 @@ package server_test
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 )
 
 // replace adds a voter, and then removes and stops old.

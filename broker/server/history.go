@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
-	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 )
 
 // keepHistory samples the figures of which this node keeps a history, until ctx ends.

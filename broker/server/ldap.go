@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/ldap"
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 )
 
 // LDAP configures logins against a directory; see docs/ldap.md. The zero value disables them.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/httpapi"
-	"github.com/warrenmq/warren/broker/internal/federation"
-	"github.com/warrenmq/warren/broker/internal/listener"
-	"github.com/warrenmq/warren/broker/internal/metrics"
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/admin/metrics"
+	"github.com/warrenmq/warren/broker/internal/bridge/federation"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/socket/listener"
 )
 
 // Metrics configures the Prometheus metrics.

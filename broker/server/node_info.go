@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
-	"github.com/warrenmq/warren/broker/internal/sessioninfo"
-	"github.com/warrenmq/warren/broker/internal/tlsconfig"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/internode/sessioninfo"
+	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )

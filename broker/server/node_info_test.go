@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/tlsconfig/tlstest"
+	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig/tlstest"
 	"github.com/warrenmq/warren/broker/server"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/warrenmq/warren/broker/internal/tlsconfig"
+	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig"
 	"github.com/warrenmq/warren/cluster"
 )
 

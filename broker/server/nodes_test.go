@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
-	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"net"
 
-	"github.com/warrenmq/warren/broker/internal/listener"
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
-	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/socket/listener"
+	"github.com/warrenmq/warren/broker/internal/socket/refusal"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"

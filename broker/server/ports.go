@@ -7,8 +7,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/listener"
-	"github.com/warrenmq/warren/broker/internal/tlsconfig"
+	"github.com/warrenmq/warren/broker/internal/socket/listener"
+	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig"
 )
 
 // certificateCheckInterval is how often the TLS files are read while no client connects.

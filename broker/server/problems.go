@@ -8,7 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/httpapi"
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/protocol/native"
 )
 

@@ -5,9 +5,9 @@ import (
 	"net"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/federation"
-	"github.com/warrenmq/warren/broker/internal/nodeinfo"
-	"github.com/warrenmq/warren/broker/internal/shovel"
+	"github.com/warrenmq/warren/broker/internal/bridge/federation"
+	"github.com/warrenmq/warren/broker/internal/bridge/shovel"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 )
 
 // shovels runs the node's shovels and federation links, which stop before the other components.

@@ -3,7 +3,7 @@ package server
 import (
 	"path/filepath"
 
-	"github.com/warrenmq/warren/broker/internal/spool"
+	"github.com/warrenmq/warren/broker/internal/limit/spool"
 )
 
 // unknownSpare limits the spool on a file system that does not report its free space, in bytes.

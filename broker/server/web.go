@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/httpapi"
-	"github.com/warrenmq/warren/broker/internal/auth/websession"
-	"github.com/warrenmq/warren/broker/internal/listener"
+	"github.com/warrenmq/warren/broker/internal/admin/websession"
+	"github.com/warrenmq/warren/broker/internal/socket/listener"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/relay"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
-	"github.com/warrenmq/warren/broker/internal/netio"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 )
 
 // slowIssuer accepts each token after a delay.

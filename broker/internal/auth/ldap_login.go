@@ -9,7 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth/ldap"
 	"github.com/warrenmq/warren/broker/internal/auth/throttle"
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/holder"
+	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/connio"
-	"github.com/warrenmq/warren/broker/internal/netio"
-	"github.com/warrenmq/warren/broker/internal/protocols"
-	"github.com/warrenmq/warren/broker/internal/traffic"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 )
 
 // cleanupTimeout limits each step of closing a connection: finishing its requests, releasing its

@@ -3,7 +3,7 @@ package frontend
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/internal/holder"
+	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 )
 
 // Withholder is an optional part of a Handler.

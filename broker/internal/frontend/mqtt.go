@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/holder"
-	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/frontend/holder"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 )
 

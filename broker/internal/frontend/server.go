@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/holder"
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
+	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 )
 
 // Options holds the dependencies and settings of a Server.

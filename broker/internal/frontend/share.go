@@ -1,6 +1,6 @@
 package frontend
 
-import "github.com/warrenmq/warren/broker/internal/connio"
+import "github.com/warrenmq/warren/broker/internal/limit/connio"
 
 // TooManyPartials is the reason for closing a client whose incomplete message has no room.
 const TooManyPartials = "the vhost's incomplete messages exceed their share of this node's memory"

@@ -2,7 +2,7 @@ package frontend
 
 import (
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/holder"
+	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/fsm"
 )
 

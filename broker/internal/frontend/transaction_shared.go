@@ -2,8 +2,8 @@ package frontend
 
 import (
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/holder"
-	"github.com/warrenmq/warren/broker/internal/link"
+	"github.com/warrenmq/warren/broker/internal/frontend/holder"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 )
 

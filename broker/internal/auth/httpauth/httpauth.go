@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/fairshare"
-	"github.com/warrenmq/warren/broker/internal/protocols"
+	"github.com/warrenmq/warren/broker/internal/format/protocols"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 // loginFailed is RabbitMQ's reason for missing or wrong credentials.

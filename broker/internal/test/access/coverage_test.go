@@ -162,7 +162,7 @@ var brokerOpcodes = map[string]string{
 	"PutParameter":        "only over HTTP; see the matrix in broker/management",
 	"PutShovel":           "only over HTTP; see the matrix in broker/management",
 	"DeleteCorrupt":       "needs a corrupt file; see TestFlippedBitIsDeletedOnlyWithReadPermission",
-	"PutUpstream":         "only over HTTP; see the tests in broker/internal/federation",
+	"PutUpstream":         "only over HTTP; see the tests in broker/internal/bridge/federation",
 	"DeleteParameter":     "only over HTTP, or when a shovel has finished",
 	"AdoptDefaultUser":    "precedes an administrator's change of the default user",
 	"DeleteMQTTSession":   "when it is due, or over HTTP; see the matrix in broker/management",

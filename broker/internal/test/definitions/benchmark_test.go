@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/admin/definitions"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/definitions"
-	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 )
 
 // largeFile defines queues in the vhost "large", each with the given number of bindings.

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/definitions"
-	"github.com/warrenmq/warren/broker/internal/nodetest"
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/admin/definitions"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
 )
 
@@ -75,7 +75,7 @@ func (w *world) withoutCommands(f func()) {
 }
 
 func shop(t testing.TB) string {
-	data, err := os.ReadFile("../../definitions/testdata/shop.json")
+	data, err := os.ReadFile("../../admin/definitions/testdata/shop.json")
 	if err != nil {
 		t.Fatal(err)
 	}

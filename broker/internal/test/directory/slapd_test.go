@@ -21,8 +21,8 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 
 	"github.com/warrenmq/warren/broker/internal/auth/ldap"
-	"github.com/warrenmq/warren/broker/internal/nodetest"
-	"github.com/warrenmq/warren/broker/internal/tlsconfig/tlstest"
+	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig/tlstest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 )
 

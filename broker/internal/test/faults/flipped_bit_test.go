@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/warrenmq/warren/broker/internal/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/fsm/store/vfs"

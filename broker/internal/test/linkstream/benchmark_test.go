@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/link/stream"
+	"github.com/warrenmq/warren/broker/internal/internode/link/stream"
 )
 
 type handlerFunc func(lane uint64)

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/link/stream"
+	"github.com/warrenmq/warren/broker/internal/internode/link/stream"
 	"github.com/warrenmq/warren/broker/simulation"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/link/stream"
+	"github.com/warrenmq/warren/broker/internal/internode/link/stream"
 	"github.com/warrenmq/warren/cluster"
 )
 

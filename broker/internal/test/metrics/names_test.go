@@ -14,7 +14,7 @@ var labelName = regexp.MustCompile(`(\w+)="`)
 
 func TestNamesTypesAndLabelsAreRabbitMQs(t *testing.T) {
 	monitor(t, 10, func(t *testing.T, m monitored) {
-		want, err := os.ReadFile("../../metrics/testdata/rabbitmq.txt")
+		want, err := os.ReadFile("../../admin/metrics/testdata/rabbitmq.txt")
 		m.check(err)
 		for _, n := range m.Nodes {
 			served, metric := map[string]bool{}, ""

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/shovel/spec"
-	"github.com/warrenmq/warren/broker/internal/webtest"
+	"github.com/warrenmq/warren/broker/internal/format/spec"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm"
 )

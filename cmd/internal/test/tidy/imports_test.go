@@ -17,20 +17,20 @@ const (
 	text        = "golang.org/x/text/..."
 	vfs         = "fsm/store/vfs"
 	auth        = "broker/internal/auth"
-	fairshare   = "broker/internal/fairshare"
+	fairshare   = "broker/internal/limit/fairshare"
 	frontend    = "broker/internal/frontend"
-	netio       = "broker/internal/netio"
-	traffic     = "broker/internal/traffic"
-	shovel      = "broker/internal/shovel"
-	jsontable   = "broker/internal/jsontable"
-	protocols   = "broker/internal/protocols"
-	failure     = "broker/internal/failure"
-	connio      = "broker/internal/connio"
-	dispatch    = "broker/internal/dispatch"
-	consumerlag = "broker/internal/consumerlag"
-	bodypool    = "broker/internal/bodypool"
-	proposer    = "broker/internal/proposer"
-	reserved    = "broker/internal/reserved"
+	netio       = "broker/internal/socket/netio"
+	traffic     = "broker/internal/stats/traffic"
+	shovel      = "broker/internal/bridge/shovel"
+	jsontable   = "broker/internal/format/jsontable"
+	protocols   = "broker/internal/format/protocols"
+	failure     = "broker/internal/format/failure"
+	connio      = "broker/internal/limit/connio"
+	dispatch    = "broker/internal/leader/dispatch"
+	consumerlag = "broker/internal/limit/consumerlag"
+	bodypool    = "broker/internal/limit/bodypool"
+	proposer    = "broker/internal/leader/proposer"
+	reserved    = "broker/internal/format/reserved"
 	segment     = "fsm/store/segment"
 	jose        = "github.com/go-jose/go-jose/v4"
 )
@@ -114,174 +114,174 @@ var allowedImports = map[string][]string{
 	"broker":  {"broker/internal/...", "cluster", "cluster/connlimit", "cluster/ratelog", "fsm", "protocol/..."},
 	protocols: {},
 	"broker/amqp10": {
-		"broker/internal/spool",
-		"broker", auth, connio, "broker/internal/convert", "broker/internal/expression",
-		frontend, "broker/internal/holder", "broker/internal/preface", protocols, "broker/internal/refusal",
-		"broker/internal/streamarg", "broker/internal/websocket", "cluster/ratelog", "fsm", "protocol/amqp091",
+		"broker/internal/limit/spool",
+		"broker", auth, connio, "broker/internal/format/convert", "broker/internal/format/expression",
+		frontend, "broker/internal/frontend/holder", "broker/internal/socket/preface", protocols, "broker/internal/socket/refusal",
+		"broker/internal/format/streamarg", "broker/internal/socket/websocket", "cluster/ratelog", "fsm", "protocol/amqp091",
 		"protocol/amqp10",
 	},
 	"broker/history/mqttcheck": {
 		"broker/history", "broker/history/amqpcheck", "protocol/amqp091", "protocol/mqtt",
 	},
-	"broker/internal/mqttconvert": {
-		"broker/internal/convert", reserved, "protocol/amqp091", "protocol/amqp10", "protocol/mqtt",
+	"broker/internal/format/mqttconvert": {
+		"broker/internal/format/convert", reserved, "protocol/amqp091", "protocol/amqp10", "protocol/mqtt",
 		"protocol/mqtt/topic",
 	},
 	"broker/mqtt": {
-		"broker", auth, connio, frontend, "broker/internal/mqttconvert", "broker/internal/preface", protocols,
-		"broker/internal/websocket", "cluster/ratelog", "fsm", "protocol/amqp091", "protocol/mqtt",
+		"broker", auth, connio, frontend, "broker/internal/format/mqttconvert", "broker/internal/socket/preface", protocols,
+		"broker/internal/socket/websocket", "cluster/ratelog", "fsm", "protocol/amqp091", "protocol/mqtt",
 		"protocol/mqtt/topic",
 	},
 	"broker/internal/auth/ldap": {
 		"github.com/go-ldap/ldap/v3", "broker/internal/auth/oauth", "cluster/ratelog", "golang.org/x/text/cases",
 		"golang.org/x/text/unicode/norm",
 	},
-	"broker/internal/federation": {
-		"broker", "broker/internal/nodeinfo", shovel, "broker/internal/shovel/spec", "cluster/ratelog", "fsm",
+	"broker/internal/bridge/federation": {
+		"broker", "broker/internal/internode/nodeinfo", shovel, "broker/internal/format/spec", "cluster/ratelog", "fsm",
 		"protocol/amqp091",
 	},
-	"broker/internal/websocket":   {"github.com/coder/websocket", netio},
-	"broker/internal/reserved":    {"protocol/amqp091"},
-	"broker/internal/preface":     {netio, "protocol/amqp091", "protocol/amqp10"},
-	"broker/internal/expression":  {"broker/internal/convert", "protocol/amqp091", "protocol/amqp10"},
-	"broker/internal/convert":     {reserved, "fsm", "protocol/amqp091", "protocol/amqp10"},
-	"broker/internal/census":      {protocols, traffic, "fsm"},
-	"broker/internal/connio":      {fairshare},
-	"broker/internal/consumerlag": {},
-	"broker/internal/dispatch":    {connio, consumerlag, "broker/internal/proposer", "broker/internal/streamarg", traffic, "fsm"},
-	"broker/internal/streamarg":   {"broker/internal/expression", "fsm", "protocol/amqp091"},
-	"broker/internal/drain":       {"broker/internal/dispatch", "broker/internal/sweep", traffic, "fsm"},
-	"broker/internal/flow":        {"cluster", "fsm"},
-	fairshare:                     {},
-	"broker/internal/latency":     {},
-	"broker/internal/listing":     {"fsm"},
-	"broker/internal/netio":       {},
-	"broker/internal/proposer":    {failure, consumerlag, "broker/internal/flow", "broker/internal/latency", "fsm", "protocol/amqp091", "golang.org/x/sync/semaphore"},
-	"broker/internal/repair":      {"cluster", "fsm"},
-	"broker/internal/sweep":       {"cluster/ratelog", "broker/internal/dispatch", "broker/internal/flow", "broker/internal/proposer", "fsm"},
+	"broker/internal/socket/websocket":  {"github.com/coder/websocket", netio},
+	"broker/internal/format/reserved":   {"protocol/amqp091"},
+	"broker/internal/socket/preface":    {netio, "protocol/amqp091", "protocol/amqp10"},
+	"broker/internal/format/expression": {"broker/internal/format/convert", "protocol/amqp091", "protocol/amqp10"},
+	"broker/internal/format/convert":    {reserved, "fsm", "protocol/amqp091", "protocol/amqp10"},
+	"broker/internal/stats/census":      {protocols, traffic, "fsm"},
+	"broker/internal/limit/connio":      {fairshare},
+	"broker/internal/limit/consumerlag": {},
+	"broker/internal/leader/dispatch":   {connio, consumerlag, "broker/internal/leader/proposer", "broker/internal/format/streamarg", traffic, "fsm"},
+	"broker/internal/format/streamarg":  {"broker/internal/format/expression", "fsm", "protocol/amqp091"},
+	"broker/internal/leader/drain":      {"broker/internal/leader/dispatch", "broker/internal/leader/sweep", traffic, "fsm"},
+	"broker/internal/limit/flow":        {"cluster", "fsm"},
+	fairshare:                           {},
+	"broker/internal/stats/latency":     {},
+	"broker/internal/stats/listing":     {"fsm"},
+	"broker/internal/socket/netio":      {},
+	"broker/internal/leader/proposer":   {failure, consumerlag, "broker/internal/limit/flow", "broker/internal/stats/latency", "fsm", "protocol/amqp091", "golang.org/x/sync/semaphore"},
+	"broker/internal/internode/repair":  {"cluster", "fsm"},
+	"broker/internal/leader/sweep":      {"cluster/ratelog", "broker/internal/leader/dispatch", "broker/internal/limit/flow", "broker/internal/leader/proposer", "fsm"},
 
-	auth:                        {protocols, "broker/internal/auth/ldap", "broker/internal/netio", "protocol/mqtt/topic", auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
-	auth + "/strlist":           {},
-	auth + "/httpauth":          {auth, fairshare, protocols},
-	auth + "/websession":        {"broker", auth, auth + "/httpauth", netio, protocols},
-	"broker/internal/webui":     {},
-	auth + "/oauth":             {auth + "/strlist", "cluster/ratelog", "cluster/pemfile", "fsm/store/vfs", jose},
-	auth + "/password":          {"golang.org/x/crypto/argon2"},
-	auth + "/usercheck":         {auth, "cluster"},
-	auth + "/throttle":          {},
-	"broker/internal/listener":  {netio, "broker/internal/certname", "broker/internal/tlsconfig", "cluster/ratelog", "github.com/pires/go-proxyproto"},
-	"broker/internal/refusal":   {"broker/internal/preface", netio, "protocol/..."},
-	"broker/internal/tlsconfig": {"cluster/pemfile", "golang.org/x/text/..."},
-	"broker/internal/certname":  {},
+	auth:                               {protocols, "broker/internal/auth/ldap", "broker/internal/socket/netio", "protocol/mqtt/topic", auth + "/oauth", auth + "/password", auth + "/strlist", auth + "/throttle", "cluster/ratelog", "fsm"},
+	auth + "/strlist":                  {},
+	auth + "/httpauth":                 {auth, fairshare, protocols},
+	auth + "/websession":               {"broker", auth, auth + "/httpauth", netio, protocols},
+	"broker/internal/admin/webui":      {},
+	auth + "/oauth":                    {auth + "/strlist", "cluster/ratelog", "cluster/pemfile", "fsm/store/vfs", jose},
+	auth + "/password":                 {"golang.org/x/crypto/argon2"},
+	auth + "/usercheck":                {auth, "cluster"},
+	auth + "/throttle":                 {},
+	"broker/internal/socket/listener":  {netio, "broker/internal/socket/certname", "broker/internal/socket/tlsconfig", "cluster/ratelog", "github.com/pires/go-proxyproto"},
+	"broker/internal/socket/refusal":   {"broker/internal/socket/preface", netio, "protocol/..."},
+	"broker/internal/socket/tlsconfig": {"cluster/pemfile", "golang.org/x/text/..."},
+	"broker/internal/socket/certname":  {},
 
-	failure:                     {"fsm"},
-	"broker/internal/browse":    {reserved, connio, dispatch, failure, proposer, "broker/internal/repair", "fsm", "protocol/amqp091"},
-	"broker/internal/largebody": {connio, failure, fairshare, "broker/internal/flow", "broker/internal/link", proposer, "fsm"},
-	"broker/internal/members":   {traffic, "cluster", "protocol/native"},
-	"broker/internal/quota":     {failure, "broker/internal/flow", "fsm"},
-	"broker/internal/redrive":   {"fsm", "protocol/amqp091"},
-	"broker/internal/term":      {auth, "broker/internal/members", "broker/internal/nodeinfo", proposer, "cluster", "fsm"},
-	"broker/internal/unacked":   {dispatch},
-	"broker/internal/metering": {
-		"broker/internal/redrive",
-		"broker/internal/census", connio, dispatch, proposer, "broker/internal/streamarg", traffic, "fsm", "protocol/amqp091",
+	failure:                             {"fsm"},
+	"broker/internal/leader/browse":     {reserved, connio, dispatch, failure, proposer, "broker/internal/internode/repair", "fsm", "protocol/amqp091"},
+	"broker/internal/leader/largebody":  {connio, failure, fairshare, "broker/internal/limit/flow", "broker/internal/internode/link", proposer, "fsm"},
+	"broker/internal/internode/members": {traffic, "cluster", "protocol/native"},
+	"broker/internal/limit/quota":       {failure, "broker/internal/limit/flow", "fsm"},
+	"broker/internal/leader/redrive":    {"fsm", "protocol/amqp091"},
+	"broker/internal/leader/term":       {auth, "broker/internal/internode/members", "broker/internal/internode/nodeinfo", proposer, "cluster", "fsm"},
+	"broker/internal/leader/unacked":    {dispatch},
+	"broker/internal/leader/metering": {
+		"broker/internal/leader/redrive",
+		"broker/internal/stats/census", connio, dispatch, proposer, "broker/internal/format/streamarg", traffic, "fsm", "protocol/amqp091",
 	},
 
 	bodypool: {},
-	"broker/internal/link": {
-		auth, bodypool, connio, "broker/internal/link/stream", "fsm", "protocol/amqp091", "github.com/vmihailenco/msgpack/v5",
+	"broker/internal/internode/link": {
+		auth, bodypool, connio, "broker/internal/internode/link/stream", "fsm", "protocol/amqp091", "github.com/vmihailenco/msgpack/v5",
 	},
-	"broker/internal/guard":   {"broker", "broker/internal/proposer", "fsm", "protocol/native"},
-	"broker/internal/receipt": {"broker/internal/link", "fsm"},
-	"broker/internal/holder": {
-		"broker", auth, "broker/internal/connio", "broker/internal/link/...", traffic, "cluster", "fsm", "protocol/amqp091",
+	"broker/internal/frontend/guard":    {"broker", "broker/internal/leader/proposer", "fsm", "protocol/native"},
+	"broker/internal/internode/receipt": {"broker/internal/internode/link", "fsm"},
+	"broker/internal/frontend/holder": {
+		"broker", auth, "broker/internal/limit/connio", "broker/internal/internode/link/...", traffic, "cluster", "fsm", "protocol/amqp091",
 	},
 
-	"broker/internal/events": {
+	"broker/internal/leader/events": {
 		protocols,
-		auth, "broker/internal/flow", "broker/internal/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
+		auth, "broker/internal/limit/flow", "broker/internal/leader/proposer", "cluster/ratelog", "fsm", "protocol/amqp091",
 	},
-	"broker/internal/metrics": {
-		shovel, "broker/internal/federation", "protocol/mqtt/topic",
+	"broker/internal/admin/metrics": {
+		shovel, "broker/internal/bridge/federation", "protocol/mqtt/topic",
 		protocols,
-		"broker/internal/census", fairshare, "broker/internal/listing", "broker/internal/nodeinfo", traffic, "cluster", "fsm",
+		"broker/internal/stats/census", fairshare, "broker/internal/stats/listing", "broker/internal/internode/nodeinfo", traffic, "cluster", "fsm",
 		"github.com/prometheus/client_golang/...",
 	},
-	"broker/internal/link/stream": {bodypool, "cluster"},
-	"broker/internal/sessioninfo": {"cluster"},
+	"broker/internal/internode/link/stream": {bodypool, "cluster"},
+	"broker/internal/internode/sessioninfo": {"cluster"},
 
-	"broker/internal/nodeinfo":      {"cluster", traffic},
-	"broker/internal/parameter":     {shovel + "/spec", "fsm"},
-	"broker/internal/termhash":      {"protocol/amqp091"},
-	"broker/internal/timeline":      {"broker/httpapi", "protocol/native"},
-	jsontable:                       {"protocol/amqp091"},
-	traffic:                         {},
-	shovel + "/amqpclient":          {netio, reserved, shovel + "/spec", "cluster/pemfile", "protocol/amqp091"},
-	"fsm/internal/tables/shoveltie": {"fsm/internal/base/digest"},
-	"broker/internal/spool":         {fairshare, vfs},
-	shovel + "/spec":                {jsontable, "protocol/amqp091"},
+	"broker/internal/internode/nodeinfo": {"cluster", traffic},
+	"broker/internal/format/parameter":   {shovel + "/spec", "fsm"},
+	"broker/internal/format/termhash":    {"protocol/amqp091"},
+	"broker/internal/admin/timeline":     {"broker/httpapi", "protocol/native"},
+	jsontable:                            {"protocol/amqp091"},
+	traffic:                              {},
+	shovel + "/amqpclient":               {netio, reserved, shovel + "/spec", "cluster/pemfile", "protocol/amqp091"},
+	"fsm/internal/tables/shoveltie":      {"fsm/internal/base/digest"},
+	"broker/internal/limit/spool":        {fairshare, vfs},
+	shovel + "/spec":                     {jsontable, "protocol/amqp091"},
 
 	// These two use broker as the front ends do.
-	shovel: {"broker/internal/spool", "broker", auth, protocols, shovel + "/...", "broker/internal/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091",
-		"broker/internal/connio", "broker/internal/fairshare", "broker/internal/nodeinfo"},
-	"broker/internal/definitions": {
-		"broker", auth, auth + "/password", jsontable, "broker/internal/parameter", shovel + "/spec", "fsm", text,
+	shovel: {"broker/internal/limit/spool", "broker", auth, protocols, shovel + "/...", "broker/internal/format/streamarg", "cluster/ratelog", "fsm", "protocol/amqp091",
+		"broker/internal/limit/connio", "broker/internal/limit/fairshare", "broker/internal/internode/nodeinfo"},
+	"broker/internal/admin/definitions": {
+		"broker", auth, auth + "/password", jsontable, "broker/internal/format/parameter", shovel + "/spec", "fsm", text,
 		"broker/diagnosis",
 	},
 
 	frontend: {
-		"broker", auth, connio, "broker/internal/holder", "broker/internal/link", netio, protocols, traffic, "cluster/ratelog",
+		"broker", auth, connio, "broker/internal/frontend/holder", "broker/internal/internode/link", netio, protocols, traffic, "cluster/ratelog",
 		"fsm", "protocol/amqp091",
 	},
 	"broker/amqp": {
 		reserved,
-		bodypool, "broker", auth, "broker/internal/connio", frontend, "broker/internal/holder", protocols, "cluster/ratelog",
+		bodypool, "broker", auth, "broker/internal/limit/connio", frontend, "broker/internal/frontend/holder", protocols, "cluster/ratelog",
 		"fsm", "protocol/amqp091",
 	},
 	"broker/native": {
 		reserved,
-		"broker", auth, "broker/internal/connio", frontend, "broker/internal/guard", "broker/internal/listing", protocols,
-		"broker/internal/flow", "fsm", "protocol/native",
+		"broker", auth, "broker/internal/limit/connio", frontend, "broker/internal/frontend/guard", "broker/internal/stats/listing", protocols,
+		"broker/internal/limit/flow", "fsm", "protocol/native",
 	},
 	"broker/management": {
-		"broker/internal/convert",
-		"broker/internal/federation",
-		"broker/internal/mqttconvert",
+		"broker/internal/format/convert",
+		"broker/internal/bridge/federation",
+		"broker/internal/format/mqttconvert",
 		reserved,
 		protocols,
-		"broker/diagnosis", fairshare, "broker/internal/latency", "broker/internal/listing",
-		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/definitions", jsontable, netio,
-		"broker/internal/drain", "broker/internal/nodeinfo", "broker/internal/parameter", shovel, shovel + "/spec",
-		"broker/internal/flow", "broker/internal/termhash", traffic, "fsm", "protocol/...", text,
+		"broker/diagnosis", fairshare, "broker/internal/stats/latency", "broker/internal/stats/listing",
+		"broker", auth, auth + "/httpauth", auth + "/password", "broker/internal/admin/definitions", jsontable, netio,
+		"broker/internal/leader/drain", "broker/internal/internode/nodeinfo", "broker/internal/format/parameter", shovel, shovel + "/spec",
+		"broker/internal/limit/flow", "broker/internal/format/termhash", traffic, "fsm", "protocol/...", text,
 	},
-	"broker/relay": {"broker/internal/preface", "broker", fairshare, frontend, netio, "broker/internal/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
+	"broker/relay": {"broker/internal/socket/preface", "broker", fairshare, frontend, netio, "broker/internal/socket/refusal", "cluster", "cluster/ratelog", "protocol/amqp091"},
 	"broker/httpapi": {
 		protocols,
-		"broker/internal/nodeinfo", "broker/internal/webui",
+		"broker/internal/internode/nodeinfo", "broker/internal/admin/webui",
 		"broker", auth, auth + "/httpauth", fairshare, "cluster", "fsm", "protocol/native",
-		"broker/internal/metrics", "github.com/prometheus/client_golang/...",
+		"broker/internal/admin/metrics", "github.com/prometheus/client_golang/...",
 	},
 	"broker/server": {
-		"broker/internal/repair", "broker/internal/term", "broker/internal/federation", auth + "/ldap",
+		"broker/internal/internode/repair", "broker/internal/leader/term", "broker/internal/bridge/federation", auth + "/ldap",
 		"broker/mqtt",
 		frontend,
-		"broker/amqp10", "broker/internal/sessioninfo",
-		"broker/internal/holder", "broker/internal/metrics",
+		"broker/amqp10", "broker/internal/internode/sessioninfo",
+		"broker/internal/frontend/holder", "broker/internal/admin/metrics",
 		auth + "/websession",
-		"broker/diagnosis", "broker/internal/timeline", traffic,
+		"broker/diagnosis", "broker/internal/admin/timeline", traffic,
 		"broker", "broker/amqp", "broker/httpapi", "broker/management", "broker/native", "broker/relay",
-		auth, auth + "/oauth", "broker/internal/certname", "broker/internal/listener", "broker/internal/refusal", "broker/internal/tlsconfig",
-		"broker/internal/definitions", "broker/internal/nodeinfo", shovel, "broker/internal/spool", "cluster", "fsm",
+		auth, auth + "/oauth", "broker/internal/socket/certname", "broker/internal/socket/listener", "broker/internal/socket/refusal", "broker/internal/socket/tlsconfig",
+		"broker/internal/admin/definitions", "broker/internal/internode/nodeinfo", shovel, "broker/internal/limit/spool", "cluster", "fsm",
 		"protocol/...", vfs,
 	},
 
-	"fsm/internal/rules/route/routetest": {"fsm/internal/base/table/..."},
-	"fsm/internal/base/table/tabletest":  {},
-	auth + "/oauth/oauthtest":            {jose},
-	"broker/internal/tlsconfig/tlstest":  {"broker/internal/tlsconfig"},
-	"broker/internal/webtest":            {"broker", "broker/internal/nodetest", "broker/server"},
+	"fsm/internal/rules/route/routetest":       {"fsm/internal/base/table/..."},
+	"fsm/internal/base/table/tabletest":        {},
+	auth + "/oauth/oauthtest":                  {jose},
+	"broker/internal/socket/tlsconfig/tlstest": {"broker/internal/socket/tlsconfig"},
+	"broker/internal/test/webtest":             {"broker", "broker/internal/test/nodetest", "broker/server"},
 
-	"broker/internal/nodetest": {
+	"broker/internal/test/nodetest": {
 		"broker", "broker/server", "cluster", "cluster/clustertest", "cluster/stablestore", "fsm", vfs,
 	},
 

@@ -8,7 +8,7 @@ import (
 )
 
 // In these files, a field named Protocol describes a listener or a shovel's setting, not a client.
-var otherProtocolFields = []string{"broker/management/nodes.go", "broker/internal/shovel/spec/spec.go"}
+var otherProtocolFields = []string{"broker/management/nodes.go", "broker/internal/format/spec/spec.go"}
 
 // A comparison would treat a new protocol like an existing one without anyone deciding that.
 func TestProtocolNamesAreNotCompared(t *testing.T) {

@@ -1,0 +1,79 @@
+package shovel
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/format/spec"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// position is how far a shovel has read a stream. Its JSON form is replicated state.
+type position struct {
+	Source string  `json:"source"`          // see identify
+	Next   *uint64 `json:"next,omitempty"`  // offset of the first message that is not forwarded
+	Since  int64   `json:"since,omitempty"` // where to resume while Next is unknown, in Unix seconds
+	End    *uint64 `json:"end,omitempty"`   // offset at which src-delete-after queue-length is met
+	// Number identifies a local stream: its queue number less that of its vhost, which unlike the
+	// number itself is the same after a restore. It is 0 if unknown.
+	Number uint64 `json:"queue,omitempty"`
+}
+
+// identify returns a digest of the keys that give a position its meaning. A position that was stored
+// for other values is ignored.
+func identify(from *spec.Source) string {
+	var places []string
+	for _, u := range from.URIs {
+		places = append(places, u.Address+"/"+u.Vhost)
+	}
+	slices.Sort(places)
+	start, _ := from.ConsumerArguments.Lookup(streamarg.OffsetName)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %x", places, from.Queue, start.Raw))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// positionStore replicates the position of one shovel.
+type positionStore struct {
+	watch     broker.ParameterWatch
+	parameter *fsm.ParameterInfo
+	copies    bool   // the shovel has dest-stream-cursor, so that Next is only where the copy starts
+	stored    string // "" if there is no position
+}
+
+// load returns the stored position if it belongs to the source, and otherwise an empty one.
+func (s *positionStore) load(from *spec.Source) (p position) {
+	s.stored = s.watch.ShovelPosition(s.parameter)
+	source := identify(from)
+	if s.copies {
+		source += " copy"
+	}
+	if json.Unmarshal([]byte(s.stored), &p) != nil || p.Source != source {
+		return position{Source: source}
+	}
+	return p
+}
+
+// save waits until a changed position is committed. It fails with errStartOver if the stored one is
+// gone, as after the shovel was deleted and set again before its job was stopped.
+func (s *positionStore) save(ctx context.Context, p position) error {
+	value, _ := json.Marshal(p) // numbers and strings always encode
+	if string(value) == s.stored {
+		return nil
+	}
+	err := s.watch.PutShovelPosition(ctx, s.parameter, string(value), s.stored == "")
+	if hasCode(err, fsm.NotFound) && s.stored != "" {
+		return errStartOver
+	}
+	if err != nil && !hasCode(err, fsm.NotFound) { // a deleted shovel needs no position
+		return fmt.Errorf("store the position in the stream: %w", err)
+	}
+	if err == nil {
+		s.stored = string(value)
+	}
+	return nil
+}

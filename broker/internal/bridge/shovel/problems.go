@@ -1,0 +1,66 @@
+package shovel
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/internal/format/spec"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+)
+
+// namedPerKind limits the shovels that Problems names for each kind of problem.
+const namedPerKind = 3
+
+// RefusedAdvice is the remedy for a shovel or a link whose destination refuses messages.
+const RefusedAdvice = "consume from the full queue, raise its limit, or delete it"
+
+// problemKind collects the shovels that have one kind of problem.
+type problemKind struct {
+	advice string
+	named  []nodeinfo.Problem
+	more   int
+}
+
+func (k *problemKind) add(s *Status, effect, cause string) {
+	if len(k.named) == namedPerKind {
+		k.more++
+		return
+	}
+	k.named = append(k.named, nodeinfo.Problem{Advice: k.advice,
+		Summary: fmt.Sprintf("shovel %.60q in vhost %.60q %s%s", s.Name, s.Vhost.Name, effect, cause)})
+}
+
+// Problems names the shovels that have outlived a vhost, a user or a permission, and those that wait
+// for a shared resource or a full queue. It does not wait for the Runner.
+func Problems(r *Runner) (list []nodeinfo.Problem) {
+	jobs := r.defined.Load()
+	if jobs == nil {
+		return nil
+	}
+	revoked := problemKind{advice: setAgain(spec.Component) + ", or use --revoked-shovels stop"}
+	stopped := problemKind{advice: setAgain(spec.Component)}
+	waiting := problemKind{advice: "delete shovels, and set max-shovels for the vhosts that have the most"}
+	starved := problemKind{advice: "check the destinations of other shovels, or raise --memory"}
+	refused := problemKind{advice: RefusedAdvice}
+	for _, j := range *jobs {
+		switch s := j.status.snapshot(); {
+		case j.managed != nil:
+		case j.stopCause != "":
+			stopped.add(&s, "is stopped: ", j.stopCause)
+		case s.Revocation != "":
+			revoked.add(&s, "keeps running: ", s.Revocation)
+		case j.status.waiting.Load():
+			waiting.add(&s, "waits for a slot", "")
+		case j.status.progress.starved.Load():
+			starved.add(&s, "waits for memory", "")
+		case s.refused != "":
+			refused.add(&s, "is delayed: ", s.refused)
+		}
+	}
+	for _, k := range []problemKind{revoked, stopped, waiting, starved, refused} {
+		if k.more > 0 {
+			k.named[len(k.named)-1].Summary += fmt.Sprintf(" (and %d more; see /api/shovels)", k.more)
+		}
+		list = append(list, k.named...)
+	}
+	return list
+}

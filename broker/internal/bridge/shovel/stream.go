@@ -1,0 +1,305 @@
+package shovel
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/format/spec"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// errStartOver ends an attempt that has not failed, but must be repeated from its beginning.
+var errStartOver = errors.New("the shovel's position in the stream has changed")
+
+// sourceKind is what a shovel knows about the type of its source queue.
+type sourceKind uint8
+
+const (
+	// maybeStream is a remote queue, whose type AMQP does not reveal. It is treated as a stream once a
+	// delivery has an offset, and until the broker refuses x-stream-offset.
+	maybeStream sourceKind = iota
+	isStream
+	notStream
+)
+
+// streamReader follows a shovel's position in its source, and has no effect unless that is a stream.
+// A stream does not remember acknowledgements, so each consumer must say where to continue. The
+// reader lasts across connections.
+type streamReader struct {
+	from  *spec.Source
+	store *positionStore
+	now   func() time.Time // the cluster's time, since this node's clock may be wrong
+	position
+	refused  bool    // the broker has refused x-stream-offset
+	accepted bool    // the broker has accepted it on the current connection
+	number   uint64  // queue number of a local stream at the last connection; 0 if unknown
+	first    *uint64 // the offset that the definition's start stood for; nil if unknown
+
+	// These fields belong to the current connection.
+	kind     sourceKind
+	fresh    bool           // Since was set just now, so the definition's start still applies
+	after    uint64         // for a copy: the destination's cursor once all admitted messages are in
+	inFlight []offsetRecord // admitted messages from Next on, in order of their tags
+	reached  bool           // every message below End is admitted
+}
+
+type offsetRecord struct {
+	tag, offset uint64
+	acked       bool
+}
+
+// newStreamReader returns a reader at the stored position.
+func newStreamReader(from *spec.Source, store *positionStore, now func() time.Time) *streamReader {
+	r := &streamReader{from: from, store: store, now: now}
+	r.load()
+	return r
+}
+
+func (r *streamReader) load() {
+	if r.position = r.store.load(r.from); r.copies() {
+		r.first = r.Next
+	}
+}
+
+// copies reports whether the position is a cursor of the destination.
+func (r *streamReader) copies() bool { return r.store.copies }
+
+// resumeCopy sets the position of a copy to its destination's cursor, which is 0 if there is none.
+func (r *streamReader) resumeCopy(cursor uint64) {
+	if r.after, r.Next = cursor, r.first; cursor > 0 {
+		r.Next = &cursor
+	}
+}
+
+// restart discards the position in a stream that was deleted, whose successor counts from 0.
+func (r *streamReader) restart() {
+	if r.after == 0 && r.first != nil && r.copies() || !r.copies() && (r.Next != nil || r.Since != 0) {
+		r.Next, r.End = new(uint64(0)), nil
+		r.first = r.Next
+	}
+}
+
+func (r *streamReader) hasArgument(name string) bool {
+	_, found := r.from.ConsumerArguments.Lookup(name)
+	return found
+}
+
+// open prepares the reader for a new connection, and fixes where it starts.
+func (r *streamReader) open(s source) error {
+	r.inFlight, r.reached, r.fresh, r.accepted = nil, false, false, false
+	kind, end, number := s.inspect(r.from.Queue)
+	local := kind != maybeStream
+	declared, _ := r.from.QueueArguments.Lookup("x-queue-type")
+	switch {
+	case r.from.Queue == "" || r.from.Poll || !local && r.refused:
+		kind = notStream
+	case !local && (r.copies() || streamarg.Find(r.from.ConsumerArguments) != "" || string(declared.Raw) == "stream"):
+		kind = isStream
+	}
+	if r.kind = kind; kind == notStream && r.copies() {
+		return errNotStream
+	}
+	if kind != isStream {
+		return nil
+	}
+	var relative uint64
+	if l, ok := s.(*localSource); ok {
+		relative = number - l.session.Vhost.Number
+	}
+	replaced := r.number != 0 && number != r.number || r.Number != 0 && relative != r.Number
+	if r.number, r.Number = number, relative; replaced || local && r.Next != nil && *r.Next > end {
+		if r.copies() && r.after > 0 {
+			return wentBack(end, r.after)
+		}
+		r.restart()
+	}
+	if r.Next == nil && r.Since == 0 {
+		r.fixStart(local, end)
+		r.first = r.Next
+	}
+	if local && r.needsEnd() {
+		r.End = &end
+	}
+	return nil
+}
+
+var errNotStream = fatalError{errors.New("dest-stream-cursor needs a stream as src-queue")}
+
+func wentBack(offset, cursor uint64) error {
+	return fatalError{fmt.Errorf("the stream is at offset %d, but was copied up to %d; if it was declared again, "+
+		"delete the destination's cursor and restart the shovel", offset, cursor)}
+}
+
+func (r *streamReader) start() amqp091.Value {
+	v, _ := r.from.ConsumerArguments.Lookup(streamarg.OffsetName)
+	return v
+}
+
+// fixStart turns the definition's start into a position that a later consumer can use. end is known
+// only for a local stream.
+func (r *streamReader) fixStart(local bool, end uint64) {
+	text, _ := r.start().Text()
+	name := strings.ToLower(string(text))
+	if !r.hasArgument(streamarg.OffsetName) {
+		if name = "next"; r.copies() || r.from.DeleteAfter == spec.AfterQueueLength {
+			name = "first"
+		}
+	}
+	switch offset, isOffset := r.start().Int(); {
+	case isOffset && local:
+		r.Next = new(min(uint64(max(offset, 0)), end))
+	case isOffset:
+		r.Next = new(uint64(max(offset, 0)))
+	case name == "first":
+		r.Next = new(uint64(0))
+	case name == "next" && local:
+		r.Next = &end
+	case name == "next" || name == "last":
+		r.Since, r.fresh = r.now().Unix(), true
+	default:
+		if ms, ok := fsm.ParseInterval(string(text)); ok {
+			r.Since, r.fresh = max(r.now().Unix()-ms/1000, 1), true
+		}
+	}
+}
+
+// needsEnd reports whether the shovel stops at the stream's current end, and that is not known yet.
+func (r *streamReader) needsEnd() bool {
+	return r.kind == isStream && r.from.DeleteAfter == spec.AfterQueueLength && r.End == nil
+}
+
+// bounded reports whether the shovel stops at End.
+func (r *streamReader) bounded() bool {
+	return r.kind == isStream && r.from.DeleteAfter == spec.AfterQueueLength
+}
+
+// begin stores the position before the connection's first consumer starts.
+func (r *streamReader) begin(ctx context.Context) error {
+	if r.kind != isStream {
+		return nil
+	}
+	if !r.bounded() {
+		r.End = nil
+	} else if r.Next != nil && !r.hasArgument(streamarg.CursorName) {
+		r.reached = *r.Next >= *r.End
+	}
+	return r.save(ctx)
+}
+
+// expectsMore reports whether a message below End must still arrive. Otherwise, only a silent
+// consumer shows that there is none.
+func (r *streamReader) expectsMore() bool {
+	return !r.reached && r.Next != nil && !r.hasArgument(streamarg.CursorName) && !r.hasArgument(streamarg.FilterName)
+}
+
+func (r *streamReader) save(ctx context.Context) error {
+	p := r.position
+	if r.copies() {
+		p.Next = r.first
+		if r.store.stored == "" && p.Number == 0 && p.Since == 0 && (p.Next == nil || *p.Next == 0) {
+			return nil // the definition and the cursor say as much
+		}
+	}
+	err := r.store.save(ctx, p)
+	if errors.Is(err, errStartOver) {
+		r.load()
+	}
+	return err
+}
+
+// consume starts a consumer at the position.
+func (r *streamReader) consume(ctx context.Context, s source, queue string, prefetch int) error {
+	arguments := r.from.ConsumerArguments
+	switch {
+	case r.kind == notStream:
+	case r.Next != nil:
+		arguments = withOffset(arguments, int64(*r.Next))
+	case r.Since != 0 && !r.fresh:
+		arguments = withOffset(arguments, time.Unix(r.Since, 0))
+	}
+	r.fresh = false
+	err := s.consume(ctx, queue, prefetch, arguments)
+	if r.kind == maybeStream && refusesOffset(err) {
+		r.refused = true
+		return errStartOver
+	}
+	_, positioned := arguments.Lookup(streamarg.OffsetName)
+	r.accepted = err == nil && positioned
+	return err
+}
+
+func refusesOffset(err error) bool {
+	return serverCode(err) == amqp091.PreconditionFailed && strings.Contains(err.Error(), streamarg.OffsetName)
+}
+
+// withOffset returns consumer arguments with another x-stream-offset.
+func withOffset[T int64 | string | time.Time](arguments amqp091.Table, start T) amqp091.Table {
+	field, _ := amqp091.AppendField(nil, streamarg.OffsetName, start) // these types always encode
+	return amqp091.PropertyBytes{0, 0}.AppendWith(nil, amqp091.PropertyHeaders, arguments).
+		AppendWithField(nil, field).Headers()
+}
+
+// offsetOf returns the offset of a delivery from a stream.
+func offsetOf(m *message) (offset uint64, ok bool) {
+	v, _ := m.properties.Headers().Lookup(streamarg.OffsetName)
+	n, ok := v.Int()
+	return uint64(n), ok && n >= 0 && n < fsm.MaxCopiedSequence
+}
+
+// admit records the offsets of deliveries, and returns how many of the first ones are to be
+// forwarded.
+func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error) {
+	if r.kind == notStream {
+		return len(batch), nil
+	}
+	for i, m := range batch {
+		offset, ok := offsetOf(m)
+		switch {
+		case !ok && r.copies():
+			return 0, errNotStream
+		case !ok:
+			continue
+		case r.copies() && offset < r.after:
+			return 0, wentBack(offset, r.after)
+		case r.bounded() && offset >= *r.End:
+			r.reached = true
+			return i, nil
+		case r.Next == nil:
+			r.Next, r.Since, r.first = new(offset), 0, new(offset)
+			if err := r.save(ctx); err != nil {
+				return 0, err
+			}
+		}
+		m.offset, m.after, r.after = offset, r.after, offset+1
+		r.inFlight = append(r.inFlight, offsetRecord{tag: m.tag, offset: offset})
+		r.reached = r.reached || r.bounded() && offset+1 == *r.End
+	}
+	return len(batch), nil
+}
+
+// ack moves the position past the acknowledged messages that no other one precedes, and stores it.
+func (r *streamReader) ack(ctx context.Context, tags []uint64) error {
+	for _, tag := range tags {
+		if i, ok := slices.BinarySearchFunc(r.inFlight, tag, offsetRecord.compare); ok {
+			r.inFlight[i].acked = true
+		}
+	}
+	n := 0
+	for n < len(r.inFlight) && r.inFlight[n].acked {
+		n++
+	}
+	if n == 0 {
+		return nil
+	}
+	r.Next, r.inFlight = new(r.inFlight[n-1].offset+1), r.inFlight[n:]
+	return r.save(ctx)
+}
+
+func (o offsetRecord) compare(tag uint64) int { return cmp.Compare(o.tag, tag) }

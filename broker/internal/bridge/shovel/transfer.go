@@ -1,0 +1,260 @@
+package shovel
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/format/spec"
+)
+
+// idleAfter is how long a shovel with a limit waits for a message before it checks its progress.
+const idleAfter = 300 * time.Millisecond
+
+var errStillConsuming = errors.New("the broker did not confirm the end of the consumer")
+
+// transfer moves messages over one connection to the source.
+//
+// A shovel with a limit must not receive more messages than it will move, because requeuing them
+// marks them as redelivered. It therefore works in rounds. Each has a consumer whose prefetch count
+// is at most the remaining number, and withholds the acknowledgements that would let that consumer
+// exceed the number until it is cancelled.
+type transfer struct {
+	lifetime
+	spec     *spec.Spec
+	source   source
+	inbox    *inbox
+	outlet   *outlet
+	rewrite  func(*message) // marks a message that is to be dropped as confirmed
+	demand   Demand         // may be nil
+	progress *progress
+	stream   *streamReader
+
+	remote      *remoteSource // source, if it is a consumer of another broker
+	openSource  func(*inbox) (source, error)
+	oneConsumer *bool // see shovel.oneConsumer
+
+	prefetch  int  // of the current consumer
+	inherited int  // unacknowledged deliveries of the consumer that it has replaced
+	cancelled bool // it has been told to end
+	resized   bool // it was cancelled only to change the prefetch count
+
+	queue    string
+	ackable  uint64   // acknowledgements that this round may still send
+	withheld []uint64 // tags of messages that are forwarded but not acknowledged
+}
+
+// prepare declares the source's queue and fixes the number of messages to move.
+func (t *transfer) prepare() (err error) {
+	from, ready, missing := &t.spec.Source, uint64(0), false
+	if t.queue = from.Queue; t.queue != "" {
+		if ready, missing, err = ensureQueue(t.running, t.source, &from.End); missing {
+			t.stream.restart()
+		}
+	} else if t.queue, err = t.source.declare(t.running, "", nil); err == nil {
+		err = t.source.bind(t.running, t.queue, from.Exchange, from.Key)
+	}
+	if err == nil {
+		err = t.stream.open(t.source)
+	}
+	if err != nil {
+		return sourceError(err)
+	}
+	if t.stream.needsEnd() {
+		end, err := t.findEnd(ready)
+		if err != nil {
+			return sourceError(err)
+		}
+		t.stream.End = &end
+	}
+	if from.DeleteAfter == spec.AfterQueueLength && !t.stream.bounded() {
+		t.progress.setLimit(ready)
+	}
+	return t.stream.begin(t.running)
+}
+
+func sourceError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("source: %w", err)
+}
+
+// run returns nil when the shovel has reached its limit. It calls started when it consumes.
+func (t *transfer) run(started func()) error {
+	if t.demand != nil {
+		return t.runOnDemand(started)
+	}
+	for t.progress.remaining() > 0 && !t.stream.reached {
+		err := t.round(started)
+		if err = cmp.Or(err, t.ack(len(t.withheld))); err != nil {
+			return err
+		}
+		if t.resized || t.spec.Source.DeleteAfter != spec.AfterQueueLength || t.progress.remaining() == 0 {
+			continue
+		}
+		if t.stream.bounded() && !t.stream.expectsMore() {
+			break
+		}
+		// Counted messages may have expired or gone to other consumers.
+		ready, err := t.source.count(t.running, t.queue)
+		if err != nil && !errors.Is(err, errNoQueue) {
+			return sourceError(err)
+		}
+		if ready == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// round starts a consumer and forwards messages until it has been cancelled.
+func (t *transfer) round(started func()) error {
+	t.prefetch = int(min(uint64(max(t.wantedPrefetch(), 1)), t.progress.remaining()))
+	t.ackable, t.inherited, t.cancelled, t.resized = t.progress.remaining()-uint64(t.prefetch), 0, false, false
+	if err := t.stream.consume(t.running, t.source, t.queue, t.prefetch); err != nil {
+		return sourceError(err)
+	}
+	started()
+	for {
+		if err := t.outlet.connect(t.lifetime); err != nil {
+			return err
+		}
+		// With half of the window in a batch, the source refills while the destination works.
+		batch, err := t.inbox.take(t.running, min((max(t.prefetch, t.inherited)+1)/2, maxBatch), t.idleTimeout(),
+			t.outlet.current.life().Done())
+		switch {
+		case errors.Is(err, errPaused) && t.cancelled:
+			return nil
+		case errors.Is(err, errIdle) && t.cancelled:
+			return sourceError(errStillConsuming)
+		case err != nil && !errors.Is(err, errIdle):
+			return sourceError(err)
+		}
+		if err := t.forward(batch); err != nil {
+			return err
+		}
+		if !t.cancelled && (errors.Is(err, errIdle) || t.wanted() == 0 || t.stream.reached) {
+			if err := t.cancel(); err != nil {
+				return sourceError(err)
+			}
+		}
+	}
+}
+
+func (t *transfer) cancel() error {
+	t.cancelled = true
+	return t.source.cancel(t.draining)
+}
+
+// idleTimeout returns how long to wait for the next message, or 0 for no limit.
+func (t *transfer) idleTimeout() time.Duration {
+	switch {
+	case t.cancelled:
+		return confirmTimeout
+	case t.stream.bounded():
+		return streamIdleAfter
+	case len(t.withheld) > 0 || t.spec.Source.DeleteAfter == spec.AfterQueueLength:
+		return idleAfter
+	}
+	return 0
+}
+
+// wanted returns the number of messages that are still to be forwarded.
+func (t *transfer) wanted() uint64 { return t.progress.remaining() - uint64(len(t.withheld)) }
+
+// forward sends a batch, and acknowledges its messages as they are confirmed.
+func (t *transfer) forward(batch []*message) error {
+	n, err := t.stream.admit(t.draining, batch[:min(uint64(len(batch)), t.wanted())])
+	if err != nil {
+		return sourceError(err)
+	}
+	for _, m := range batch[n:] { // closing the source requeues it
+		t.discard(m)
+	}
+	batch = batch[:n]
+	early := t.spec.AckMode == spec.NoAck && (n == 0 || batch[0].stored == nil) // an ack removes a stored body
+	for _, m := range batch {
+		t.rewrite(m)
+		if early {
+			t.withheld = append(t.withheld, m.tag)
+		}
+	}
+	for {
+		if len(t.withheld) > 0 && t.demand == nil {
+			if err := t.resize(); err != nil {
+				return sourceError(err)
+			}
+		}
+		if err := t.ack(int(min(t.ackable, uint64(len(t.withheld))))); err != nil || len(batch) == 0 {
+			return err
+		}
+		if !slices.ContainsFunc(batch, func(m *message) bool { return m.confirmed }) {
+			if err := t.outlet.send(t.lifetime, batch); err != nil {
+				return err
+			}
+		}
+		bytes := 0
+		batch = slices.DeleteFunc(batch, func(m *message) bool {
+			if m.confirmed {
+				if bytes += m.size; !early {
+					t.withheld = append(t.withheld, m.tag)
+				}
+			}
+			return m.confirmed
+		})
+		t.inbox.release(bytes)
+	}
+}
+
+// discard drops a delivery that is not forwarded.
+func (t *transfer) discard(m *message) {
+	if m.unreserve != nil {
+		m.unreserve()
+	}
+	t.inbox.release(m.size)
+	t.progress.pending.Add(-1)
+}
+
+// ack acknowledges the first n withheld messages.
+func (t *transfer) ack(n int) error {
+	if n == 0 {
+		return nil
+	}
+	err := t.stream.ack(t.draining, t.withheld[:n])
+	if err == nil {
+		err = t.source.ack(t.draining, t.withheld[:n])
+	}
+	if err != nil {
+		t.withheld = nil
+		return sourceError(err)
+	}
+	t.withheld = slices.Delete(t.withheld, 0, n)
+	t.ackable -= min(t.ackable, uint64(n))
+	t.inherited -= min(t.inherited, n)
+	t.progress.forwarded.Add(uint64(n))
+	t.progress.pending.Add(-int64(n))
+	return nil
+}
+
+// progress counts a shovel's messages. It survives reconnections and restarts.
+type progress struct {
+	forwarded atomic.Uint64          // acknowledged at the source
+	pending   atomic.Int64           // received over the current connection and not acknowledged
+	limit     atomic.Pointer[uint64] // messages to move in total; nil if unlimited or not known yet
+	starved   atomic.Bool            // the next message waits for memory that other shovels hold
+}
+
+// setLimit has no effect if there is a limit already.
+func (p *progress) setLimit(n uint64) { p.limit.CompareAndSwap(nil, &n) }
+
+func (p *progress) remaining() uint64 {
+	if limit := p.limit.Load(); limit != nil {
+		return *limit - p.forwarded.Load()
+	}
+	return math.MaxUint64
+}

@@ -1,0 +1,60 @@
+// Package term submits the commands that a leader owes the cluster, whatever its clients do: those
+// that begin a term (rules 11 to 14), raise the feature level, record boot IDs and audit the state
+// hash (rule 15). No goroutine outlives the call that started it.
+package term
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/internode/members"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// DropStep is the number of objects that are deleted per command or maintenance round.
+const DropStep = 1000
+
+// Node is the part of the Raft node that Duties uses.
+type Node interface {
+	members.Node
+	Self() cluster.Member
+	ClusterID() string
+	Voters() []string
+	Boots() map[string][16]byte
+}
+
+// Duties submits the commands of one leadership. It is safe for concurrent use once Begin has returned.
+type Duties struct {
+	Node       Node
+	Machine    *fsm.Machine
+	Clock      *proposer.Clock
+	WallClocks *WallClocks
+	Logger     *slog.Logger
+	Users      *auth.Directory
+	System     *proposer.Queue
+	Term       uint64
+	Began      time.Time
+
+	AbandonedAfter time.Duration // see DropAbandoned
+	// StartLinks is called once the term's first entry is applied, and whenever the feature level may
+	// have risen.
+	StartLinks func()
+
+	downtime time.Duration // that Begin added to the clock, although some node had kept running
+}
+
+// DropAbandoned deletes auto-delete queues that had a consumer under an earlier leader and none
+// since. Consumers first get AbandonedAfter to return to this leader.
+func (d *Duties) DropAbandoned() {
+	if time.Since(d.Began) < d.AbandonedAfter {
+		return
+	}
+	m := d.Machine
+	before := d.Clock.Now() - d.AbandonedAfter.Milliseconds()
+	for _, n := range m.AbandonedQueues(before, DropStep) {
+		d.System.Post(fsm.DeleteUnused{Queue: n, Since: before})
+	}
+}
