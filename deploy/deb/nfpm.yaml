@@ -29,13 +29,13 @@ contents:
     dst: /etc/needrestart/conf.d/warren.conf
     type: config|noreplace
     file_info: {mode: 0o644}
-  - src: cmd/internal/completion/scripts/warren.bash
+  - src: cmd/internal/cli/completion/scripts/warren.bash
     dst: /usr/share/bash-completion/completions/warren
     file_info: {mode: 0o644}
-  - src: cmd/internal/completion/scripts/warren.zsh
+  - src: cmd/internal/cli/completion/scripts/warren.zsh
     dst: /usr/share/zsh/vendor-completions/_warren
     file_info: {mode: 0o644}
-  - src: cmd/internal/completion/scripts/warren.fish
+  - src: cmd/internal/cli/completion/scripts/warren.fish
     dst: /usr/share/fish/vendor_completions.d/warren.fish
     file_info: {mode: 0o644}
   - src: docs/

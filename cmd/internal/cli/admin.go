@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/protocol/native"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cmd/internal/units"
+	"github.com/warrenmq/warren/cmd/internal/host/units"
 )
 
 const queueTypeArgument = "x-queue-type"

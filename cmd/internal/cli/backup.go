@@ -13,8 +13,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
-	"github.com/warrenmq/warren/cmd/internal/atomicfile"
+	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/warrenmq/warren/cmd/internal/units"
+	"github.com/warrenmq/warren/cmd/internal/host/units"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/cmd/internal/bench/systems"
-	"github.com/warrenmq/warren/cmd/internal/bench/usage"
-	"github.com/warrenmq/warren/cmd/internal/driver"
+	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/systems"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
+	"github.com/warrenmq/warren/cmd/internal/tools/driver"
 )
 
 type bench struct {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/cmd/internal/bench/systems"
+	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/systems"
 )
 
 // compare runs each workload against each system in turn, so that background load on the machine

@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/cmd/internal/bench/usage"
+	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
 )
 
 // roundPause separates the rounds of --connect, so that the nodes have released the previous

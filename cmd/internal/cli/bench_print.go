@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
+	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
 )
 
 // printResult prints the human-readable report of one run.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/cmd/internal/bench/systems"
+	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/systems"
 )
 
 // maxLocal is the maximum number of nodes for --local.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	runner "github.com/warrenmq/warren/cmd/internal/chaos"
-	"github.com/warrenmq/warren/cmd/internal/driver"
+	runner "github.com/warrenmq/warren/cmd/internal/tools/chaos"
+	"github.com/warrenmq/warren/cmd/internal/tools/driver"
 )
 
 type chaos struct {

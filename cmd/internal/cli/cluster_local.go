@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 )
 
 type clusterLocal struct {

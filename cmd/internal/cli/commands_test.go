@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/server"
-	loadgen "github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/cmd/internal/demo"
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
+	"github.com/warrenmq/warren/cmd/internal/tools/demo"
 	"github.com/warrenmq/warren/protocol/native"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/warrenmq/warren/cmd/internal/completion"
+	"github.com/warrenmq/warren/cmd/internal/cli/completion"
 )
 
 type completionCommand struct {

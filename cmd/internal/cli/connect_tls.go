@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/pemfile"
-	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
 )
 
 // connectTLS holds the TLS flags of the commands that connect to a node. Their variables differ

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/fsm"
 )
 

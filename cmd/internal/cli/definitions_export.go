@@ -12,7 +12,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/warrenmq/warren/cmd/internal/atomicfile"
+	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
 )
 
 type exportDefinitions struct {

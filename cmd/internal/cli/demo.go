@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/demo"
+	"github.com/warrenmq/warren/cmd/internal/tools/demo"
 )
 
 type demoCommand struct {

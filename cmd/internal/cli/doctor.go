@@ -10,8 +10,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/broker/diagnosis"
-	"github.com/warrenmq/warren/cmd/internal/config"
-	"github.com/warrenmq/warren/cmd/internal/doctor"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
+	"github.com/warrenmq/warren/cmd/internal/host/doctor"
 )
 
 type doctorCommand struct {

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
-	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/fsm"
 )
 

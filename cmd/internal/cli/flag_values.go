@@ -11,7 +11,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/warrenmq/warren/cmd/internal/units"
+	"github.com/warrenmq/warren/cmd/internal/host/units"
 )
 
 // valueMappers replaces the Kong decoders that misread input: they parse 010 as octal and treat a

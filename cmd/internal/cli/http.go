@@ -9,7 +9,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
 // httpURL returns the URL of a path on a node. config is nil for plain text.

@@ -9,7 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cmd/internal/units"
+	"github.com/warrenmq/warren/cmd/internal/host/units"
 	"github.com/warrenmq/warren/protocol/native"
 )
 

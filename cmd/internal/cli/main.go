@@ -14,9 +14,9 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/warrenmq/warren/cmd/internal/config"
-	"github.com/warrenmq/warren/cmd/internal/driver"
-	"github.com/warrenmq/warren/cmd/internal/systemd"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
+	"github.com/warrenmq/warren/cmd/internal/host/systemd"
+	"github.com/warrenmq/warren/cmd/internal/tools/driver"
 )
 
 // Streams are the program's standard streams.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/warrenmq/warren/cmd/internal/migrate"
+	"github.com/warrenmq/warren/cmd/internal/remote/migrate"
 )
 
 // maxParallel bounds --parallel. Each shovel has a connection and a window of messages in memory.

@@ -10,8 +10,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
-	"github.com/warrenmq/warren/cmd/internal/migrate"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/migrate"
 )
 
 const (

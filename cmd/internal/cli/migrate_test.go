@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/cmd/internal/migrate"
+	"github.com/warrenmq/warren/cmd/internal/remote/migrate"
 )
 
 func TestMigrateCommand(t *testing.T) {

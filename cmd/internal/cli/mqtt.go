@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
 type mqttCommand struct {

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/units"
+	"github.com/warrenmq/warren/cmd/internal/host/units"
 )
 
 // terminalProgressInterval replaces logProgressInterval on a terminal.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
 
 	"golang.org/x/term"
 )

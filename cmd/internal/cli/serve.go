@@ -13,9 +13,9 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/broker/server"
-	"github.com/warrenmq/warren/cmd/internal/chaos/conditions"
-	"github.com/warrenmq/warren/cmd/internal/config"
-	"github.com/warrenmq/warren/cmd/internal/systemd"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
+	"github.com/warrenmq/warren/cmd/internal/host/systemd"
+	"github.com/warrenmq/warren/cmd/internal/tools/chaos/conditions"
 )
 
 type serve struct {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/server"
-	"github.com/warrenmq/warren/cmd/internal/systemd"
+	"github.com/warrenmq/warren/cmd/internal/host/systemd"
 )
 
 // stopMargin is how much longer than --close-within systemd should wait for the process to exit.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/pki"
+	"github.com/warrenmq/warren/cmd/internal/host/pki"
 )
 
 const day = 24 * time.Hour

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/warrenmq/warren/cmd/internal/pki"
+	"github.com/warrenmq/warren/cmd/internal/host/pki"
 )
 
 const copyToNodes = "Copy each node's files to its --tls-dir, one node at a time. No restart is needed."

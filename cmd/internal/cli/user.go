@@ -10,7 +10,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"

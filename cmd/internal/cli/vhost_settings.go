@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/fsm"
 )
 

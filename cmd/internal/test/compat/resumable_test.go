@@ -11,7 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/logstore"
 	"github.com/warrenmq/warren/cluster/loopback"
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/bench"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench"
 )
 
 // pollInterval is how long a view waits before it loads its data again.

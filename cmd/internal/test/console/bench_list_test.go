@@ -12,8 +12,8 @@ import (
 
 	"github.com/go-rod/rod/lib/input"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
-	"github.com/warrenmq/warren/cmd/internal/bench/systems"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/systems"
 )
 
 // watchForQueueRows runs before a page's own scripts. firstRows resolves to the time in ms from the

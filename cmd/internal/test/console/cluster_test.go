@@ -16,7 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/cli"
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 )
 
 // commandTimeout bounds each example and each wait for a node.

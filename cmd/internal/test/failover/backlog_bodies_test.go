@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cmd/internal/ledger"
+	"github.com/warrenmq/warren/cmd/internal/tools/ledger"
 )
 
 // checkedQueue is a queue of numbered messages whose whole content is verified.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/chaos"
+	"github.com/warrenmq/warren/cmd/internal/tools/chaos"
 )
 
 // TestChaos does a short chaos run on each kind of network, and one with TLS and permissions. With

@@ -15,7 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/cli"
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 

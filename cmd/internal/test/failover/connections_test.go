@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/chaos/clients"
+	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cmd/internal/bench"
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench"
 )
 
 // backupMemoryMiB is the --memory of the nodes that take and load a large backup.

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/loopback"
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/fsm"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/broker/server"
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
-	"github.com/warrenmq/warren/cmd/internal/config"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
 // node holds the addresses of Warren or RabbitMQ.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/cluster/loopback"
-	"github.com/warrenmq/warren/cmd/internal/bench/systems"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/systems"
 )
 
 func TestSameInputsWithRabbitMQ(t *testing.T) {

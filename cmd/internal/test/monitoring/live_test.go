@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
 func TestPromtoolAcceptsTheFiles(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/loopback"
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 )
 
 // patience limits every wait.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cluster/loopback"
-	"github.com/warrenmq/warren/cmd/internal/localcluster"
-	"github.com/warrenmq/warren/cmd/internal/pki"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/pki"
 )
 
 // patience limits each case.

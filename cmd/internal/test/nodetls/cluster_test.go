@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/loopback"
-	"github.com/warrenmq/warren/cmd/internal/pki"
+	"github.com/warrenmq/warren/cmd/internal/host/pki"
 )
 
 const testTimeout = time.Minute

@@ -18,7 +18,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
 // proxy forwards connections to a broker's AMQP port.

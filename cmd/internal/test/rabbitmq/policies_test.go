@@ -11,7 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/cluster/loopback"
-	"github.com/warrenmq/warren/cmd/internal/pki"
+	"github.com/warrenmq/warren/cmd/internal/host/pki"
 )
 
 // tlsListener is an AMQP port of RabbitMQ that requires a client certificate.

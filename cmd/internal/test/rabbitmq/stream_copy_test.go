@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/cmd/internal/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
 // appendNumbered publishes the messages from first up to end, and waits for their confirms.

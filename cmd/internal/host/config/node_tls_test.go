@@ -1,0 +1,53 @@
+package config
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cmd/internal/host/pki"
+)
+
+func TestNodeTLSSettings(t *testing.T) {
+	all := t.TempDir()
+	a, err := pki.Init(all, []pki.Node{{Name: "n1"}}, pki.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := a.NodeDir("n1")
+	s := parse(t, "--tls-dir", dir, "--cluster-tls", " Prefer")
+	if p, got := s.Problems(), s.Config(nil, "v").NodeTLS; len(p) > 0 || got != (server.NodeTLS{Dir: dir, Mode: cluster.TLSPrefer}) {
+		t.Errorf("got %+v with problems %q", got, p)
+	}
+	for want, args := range map[string][]string{
+		"must be one of":           {"--cluster-tls", "on"},
+		"--tls-dir: is required":   {"--cluster-tls", "accept"},
+		"not a readable directory": {"--tls-dir", a.NodeDir("n2")},
+		"this node's subdirectory": {"--tls-dir", all},
+		"cluster-cert.pem":         {"--tls-dir", a.SecretsDir(), "--client-tls", "off"},
+	} {
+		if p := parse(t, args...).Problems(); len(p) != 1 || !strings.Contains(p[0], want) {
+			t.Errorf("%q: got %q, want one problem with %q", args, p, want)
+		}
+	}
+}
+
+func TestKeyInPlaceOfAPathIsNotQuoted(t *testing.T) {
+	a, err := pki.Init(t.TempDir(), []pki.Node{{Name: "n1"}}, pki.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const key = "-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----\n"
+	for _, flag := range []string{"--tls-dir", "--tls-cert", "--tls-key", "--tls-client-ca"} {
+		args := []string{flag + "=" + key}
+		if flag != "--tls-dir" {
+			args = append(args, "--tls-dir", a.NodeDir("n1"))
+		}
+		p := parse(t, args...).Problems()
+		if len(p) != 1 || !strings.HasPrefix(p[0], flag+": ") || !strings.Contains(p[0], "give the name of a") ||
+			strings.Contains(p[0], "c2VjcmV0") {
+			t.Errorf("%s: got %q, want one problem without the key", flag, p)
+		}
+	}
+}

@@ -1,0 +1,24 @@
+package systems
+
+import (
+	"context"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/internal/tools/bench"
+	"github.com/warrenmq/warren/cmd/internal/tools/driver"
+)
+
+// With returns a system whose AMQP 0-9-1 publishers and consumers are replaced by those of d. It
+// returns s if d is nil.
+func (s System) With(d *driver.Driver) System {
+	if d == nil {
+		return s
+	}
+	return System{strings.TrimSuffix(s.Name, "-amqp") + "-" + d.Name, func(ctx context.Context) (*Cluster, error) {
+		c, err := s.Start(ctx)
+		if err == nil {
+			c.Protocol = bench.Driven{AMQP: c.Protocol.(*bench.AMQP), Driver: d}
+		}
+		return c, err
+	}}
+}
