@@ -8,7 +8,7 @@ import (
 
 // This file maps each operation to the permissions and tags that it needs, for all protocols. A
 // Session method runs its check before it looks anything up, so a refusal does not reveal whether
-// an object exists. docs/security.md lists the same rules.
+// an object exists. docs/secure/security.md lists the same rules.
 
 // require returns an AccessRefused error unless the user has a role.
 func require(user *auth.Principal, role auth.Role) error {

@@ -10,7 +10,7 @@ import (
 // across all virtual hosts.
 type Limit struct {
 	User  string // empty for a limit on the virtual host
-	Name  string // such as max-connections or max-stored-bytes; docs/limits.md lists them
+	Name  string // such as max-connections or max-stored-bytes; docs/reference/limits.md lists them
 	Value int64  // the maximum; in messages per second for max-publish-rate
 }
 

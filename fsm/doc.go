@@ -14,7 +14,7 @@
 // never reads a clock, draws a random number or starts a goroutine, and no effect depends on map
 // iteration order or routing order. The entry encoding, the state hash, the snapshot image and the
 // meaning of each command may change only with a new feature level. "Rule N" in comments refers to
-// docs/invariants.md.
+// docs/internals/invariants.md.
 //
 // # Terms
 //
@@ -62,7 +62,7 @@
 // # Restoring a backup
 //
 // An [ExportReader] turns another cluster's export into commands, which load it beside the state
-// until [FinishRestore] makes it the state. See docs/decisions/restore.md.
+// until [FinishRestore] makes it the state. See docs/internals/decisions/restore.md.
 //
 // # Concurrency
 //

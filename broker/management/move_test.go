@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// A move must respect its limit when the client continues it as docs/management-api.md describes:
+// A move must respect its limit when the client continues it as docs/reference/management-api.md describes:
 // by repeating the request with next, upto and limit until next is 0.
 func TestBatchedMoveRespectsLimit(t *testing.T) {
 	n := start(t)

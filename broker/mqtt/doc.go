@@ -1,5 +1,5 @@
 // Package mqtt serves MQTT 3.1, 3.1.1 and 5, also over WebSocket. A connection is a resumable session
-// with one channel. What outlives it is replicated state; see fsm.ConnectMQTT and docs/mqtt.md.
+// with one channel. What outlives it is replicated state; see fsm.ConnectMQTT and docs/use/mqtt.md.
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.
 //

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 )
 
-// LDAP configures logins against a directory; see docs/ldap.md. The zero value disables them.
+// LDAP configures logins against a directory; see docs/secure/ldap.md. The zero value disables them.
 type LDAP struct {
 	Servers   []string // ldaps:// or ldap:// URLs
 	Plaintext bool     // omit StartTLS for ldap://

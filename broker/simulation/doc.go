@@ -17,7 +17,7 @@
 // interrupts restores. TestClocks restarts any subset of a mostly idle cluster with a wrong clock.
 //
 // Every node has five clients of package amqpcheck, which work in bursts as faults begin. The
-// broker may close them only for the reasons in docs/failover.md, and every replica must end with
+// broker may close them only for the reasons in docs/use/reliability.md, and every replica must end with
 // one session record per open connection. TestFailovers runs only these clients, with faults that
 // mostly change the leader. A run of ten seeds or more fails if the connections survived too few
 // leader changes; -v prints the number.

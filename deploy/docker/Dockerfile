@@ -1,6 +1,6 @@
 # An image that contains only the static binary and the public CAs. Build it from the repository root:
 #   docker build -f deploy/docker/Dockerfile -t warren .
-# See docs/containers.md for how to run it.
+# See docs/operate/containers.md for how to run it.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

@@ -1,9 +1,9 @@
-# Three nodes on one host, to try a cluster. See docs/containers.md.
+# Three nodes on one host, to try a cluster. See docs/operate/containers.md.
 #   docker compose -f deploy/docker/compose.yaml up --build --wait
 #   docker compose -f deploy/docker/compose.yaml exec n1 /warren cluster status
 # Clients on the host use AMQP on ports 5672-5674 and HTTP on 15672-15674 of 127.0.0.1.
 # They log in as warren. Set WARREN_DEFAULT_PASSWORD to replace its password, change-me.
-# The nodes trust their network; see docs/security.md to add TLS.
+# The nodes trust their network; see docs/secure/security.md to add TLS.
 x-node: &node
   image: warren
   pull_policy: never # n1 builds the image for all three

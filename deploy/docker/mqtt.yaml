@@ -1,4 +1,4 @@
-# Adds MQTT to compose.yaml, on ports 1883-1885 of 127.0.0.1. See docs/containers.md.
+# Adds MQTT to compose.yaml, on ports 1883-1885 of 127.0.0.1. See docs/operate/containers.md.
 #   docker compose -f compose.yaml -f mqtt.yaml up --build --wait
 services:
   n1:

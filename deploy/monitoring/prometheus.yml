@@ -1,4 +1,4 @@
-# An example Prometheus configuration for Warren; see docs/dashboards.md.
+# An example Prometheus configuration for Warren; see docs/operate/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

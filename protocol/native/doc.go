@@ -1,5 +1,5 @@
 // Package native implements the wire format of Warren's native protocol, which is specified in
-// docs/native-protocol.md. It opens no sockets and starts no goroutines.
+// docs/reference/native-protocol.md. It opens no sockets and starts no goroutines.
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.
 //

@@ -87,7 +87,7 @@ var typeNames = [...]string{
 	TypeUpdateSecret: "update secret", TypeObserve: "observe", TypeGuard: "guard",
 }
 
-// String returns the name that docs/native-protocol.md uses for the type.
+// String returns the name that docs/reference/native-protocol.md uses for the type.
 func (t Type) String() string {
 	name := ""
 	if r := t.Request(); int64(r) < int64(len(typeNames)) {

@@ -13,7 +13,7 @@ import (
 
 var head = Head{RID: 7, Channel: 1}
 
-// golden lists every frame with its expected payload in hex, following docs/native-protocol.md.
+// golden lists every frame with its expected payload in hex, following docs/reference/native-protocol.md.
 var golden = []struct {
 	frame Frame
 	bytes string

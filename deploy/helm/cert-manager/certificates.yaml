@@ -1,4 +1,4 @@
-# Certificates for the chart; see docs/kubernetes.md. The nodes have a CA of their own, because every
+# Certificates for the chart; see docs/operate/kubernetes.md. The nodes have a CA of their own, because every
 # certificate from it admits a node. Both CAs keep their keys, so that a renewed CA is still trusted.
 apiVersion: cert-manager.io/v1
 kind: Issuer

@@ -1,4 +1,4 @@
-# The chart's values for certificates.yaml; see docs/kubernetes.md.
+# The chart's values for certificates.yaml; see docs/operate/kubernetes.md.
 tls:
   existingSecret: warren-server
   caConfigMap: warren-server-ca

@@ -1,4 +1,4 @@
-# See docs/kubernetes.md.
+# See docs/operate/kubernetes.md.
 
 # Number of nodes. Three survive one failure, five survive two. Changing it restarts no pod.
 replicaCount: 3
@@ -60,7 +60,7 @@ definitions:
   existingSecret: ""
   existingSecretKey: definitions.json
 
-# Settings of warren serve by flag name, such as "log-level: debug". See docs/configuration.md.
+# Settings of warren serve by flag name, such as "log-level: debug". See docs/reference/configuration.md.
 settings: {}
 
 resources:

@@ -2,7 +2,7 @@
 //
 // The console is a set of ES modules in the directory assets, which the browser runs as they are.
 // It uses only the public HTTP API. The other files here configure its type check and linters; see
-// docs/testing.md.
+// docs/internals/testing.md.
 //
 // To add a view, write a function in assets/views that takes a Page and returns elements, and list
 // it in routes.js and in exampleViews of cmd/internal/test/console. Build elements with h() and the

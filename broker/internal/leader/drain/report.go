@@ -39,7 +39,7 @@ func (s State) Severity() int {
 // Cause identifies a Reason.
 type Cause string
 
-// The causes; docs/statistics.md describes them.
+// The causes; docs/reference/statistics.md describes them.
 const (
 	Unreadable           Cause = "unreadable"
 	NoConsumer           Cause = "no_consumer"

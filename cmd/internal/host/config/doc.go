@@ -1,7 +1,7 @@
 // Package config defines and validates the settings of "warren serve".
 //
 // The Serve struct is the single source for the flags, environment variables, settings file keys,
-// help texts and docs/configuration.md. Flags override environment variables, which override the
+// help texts and docs/reference/configuration.md. Flags override environment variables, which override the
 // file, which overrides the defaults. All invalid settings are reported together.
 //
 // The package also applies the process-wide settings: memory limit, huge pages and timer slack.

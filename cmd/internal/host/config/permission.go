@@ -22,5 +22,5 @@ func PermissionAdvice(message string) string {
 		name = fmt.Sprintf("user %s (%s)", login, name)
 	}
 	return "this process runs as " + name + ", which needs that access; do not make a secret world-readable: " +
-		"under systemd, pass it with LoadCredential= (see docs/installation.md)"
+		"under systemd, pass it with LoadCredential= (see docs/start/installation.md)"
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Reference generates the content of docs/configuration.md.
+// Reference generates the content of docs/reference/configuration.md.
 func Reference() (string, error) {
 	var s Serve
 	parser, err := kong.New(&s)

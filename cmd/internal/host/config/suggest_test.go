@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-const tablePage = "docs/migrating.md#rabbitmqconf"
+const tablePage = "docs/start/migrating.md#rabbitmqconf"
 
 func TestMistakenSettingsAreExplained(t *testing.T) {
 	for _, c := range []struct{ file, text, want string }{

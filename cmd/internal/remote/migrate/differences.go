@@ -86,7 +86,7 @@ func (r *remarks) noteBehaviour(d definitions, queues []*queue) {
 	for _, b := range d["bindings"] {
 		switch b.text("source") {
 		case "amq.rabbitmq.event":
-			note("Warren publishes its own set of events to amq.rabbitmq.event; compare docs/events.md "+
+			note("Warren publishes its own set of events to amq.rabbitmq.event; compare docs/reference/events.md "+
 				"with what these expect.", describe("bindings", b))
 		case "amq.rabbitmq.trace", "amq.rabbitmq.log":
 			note("Warren publishes neither traces nor logs to an exchange.", describe("bindings", b))

@@ -8,7 +8,7 @@ import "strings"
 const (
 	linkObjects = "These belong to the federation links of downstream sites. Before publishers move, add Warren " +
 		"there as a second upstream. RabbitMQ deletes such a queue, with its messages, when the link's upstream, " +
-		"set or policy changes; see docs/migrating.md."
+		"set or policy changes; see docs/start/migrating.md."
 	linkBacklog = "a federation downstream has not taken them; keep the source running until it has"
 	linkMissing = "These federation links have no counterpart in Warren, so their downstreams miss what is " +
 		"published here. Add Warren there as a second upstream."

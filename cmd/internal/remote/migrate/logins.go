@@ -15,15 +15,15 @@ func (r *remarks) noteLogins(u usage, d definitions, queues []*queue) {
 	tokens := slices.Contains(u.plugins, "rabbitmq_auth_backend_oauth2")
 	if tokens {
 		note("Warren accepts tokens from one issuer, with an asymmetric signature, a matching iss, an exp and a " +
-			"user name. It closes a connection whose token expires. See docs/oauth.md.")
+			"user name. It closes a connection whose token expires. See docs/secure/oauth.md.")
 	}
 	if slices.Contains(u.plugins, "rabbitmq_auth_backend_ldap") {
-		note("LDAP settings and queries are not copied; translate them with docs/ldap.md. A stored user logs in " +
+		note("LDAP settings and queries are not copied; translate them with docs/secure/ldap.md. A stored user logs in " +
 			"through LDAP only if it has the tag ldap and no password.")
 	}
 	if slices.Contains(u.plugins, "rabbitmq_auth_mechanism_ssl") {
 		note("A certificate's user is its common name by default. For RabbitMQ's default, set --tls-user-from " +
-			"distinguished-name. Warren checks no revocation list. See docs/tls-clients.md.")
+			"distinguished-name. Warren checks no revocation list. See docs/secure/tls-clients.md.")
 	}
 	for _, user := range d["users"] {
 		if strings.Contains(user.text("name"), `=\<\<`) {

@@ -170,7 +170,7 @@ func expectQueue(t *testing.T, node *container, name string) {
 	}
 }
 
-// These are the steps of docs/kubernetes.md.
+// These are the steps of docs/operate/kubernetes.md.
 func TestBackupAndRecovery(t *testing.T) {
 	t.Parallel()
 	k := newKubelet(newRelease(t, "warren", "recovery"), "cluster.local")

@@ -75,8 +75,8 @@ func TestPagesAndRulesCitedInCodeExist(t *testing.T) {
 			}
 		}
 		for _, m := range rule.FindAllStringSubmatch(source, -1) {
-			if !strings.Contains(pages["docs/invariants.md"], "\n"+m[1]+". **") {
-				t.Errorf("%s cites %s, which is not in docs/invariants.md", name, m[0])
+			if !strings.Contains(pages["docs/internals/invariants.md"], "\n"+m[1]+". **") {
+				t.Errorf("%s cites %s, which is not in docs/internals/invariants.md", name, m[0])
 			}
 		}
 	}

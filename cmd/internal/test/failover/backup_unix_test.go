@@ -13,7 +13,7 @@ import (
 
 // backupCommands returns the shell commands of the manual's offline copy.
 func backupCommands(t *testing.T) string {
-	page, err := os.ReadFile("../../../../docs/backup.md")
+	page, err := os.ReadFile("../../../../docs/operate/backup.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func (c *cluster) declareRoute(name string) {
 	c.check(ch.Bind(c.t.Context(), name, name, "", nil))
 }
 
-// pass restarts one node at a time on the binary under test, as docs/tls-nodes.md describes. After
+// pass restarts one node at a time on the binary under test, as docs/secure/tls-nodes.md describes. After
 // each restart, every load must receive more confirms.
 func (u *upgrade) pass(a authority, loads []*load, flags ...string) {
 	u.t.Helper()

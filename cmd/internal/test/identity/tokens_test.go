@@ -75,7 +75,7 @@ func startIssuer(t *testing.T, p provider) *issuer {
 func (i *issuer) settings(t *testing.T) string {
 	text := i.warren
 	if text == "" {
-		manual, err := os.ReadFile("../../../../docs/oauth.md")
+		manual, err := os.ReadFile("../../../../docs/secure/oauth.md")
 		must(t, err)
 		m := regexp.MustCompile("### " + i.name + "[^#]*```toml\\s+(oauth-issuer = \")https://[^/]+([^`]+)").FindSubmatch(manual)
 		if m == nil {

@@ -9,7 +9,7 @@ import (
 
 func TestAMQP10Program(t *testing.T) {
 	t.Parallel()
-	page := readPage(t, "docs/amqp10.md")
+	page := readPage(t, "docs/use/amqp10.md")
 	module, err := filepath.Abs(repository)
 	check(t, err)
 	h := newWorkstation(t)

@@ -10,7 +10,7 @@ import (
 // The program is built in Warren's module. .ci/install checks the import from another module.
 func TestEmbedding(t *testing.T) {
 	t.Parallel()
-	embedding := readPage(t, "docs/embedding.md")
+	embedding := readPage(t, "docs/start/embedding.md")
 	module, err := filepath.Abs(repository)
 	check(t, err)
 	h := newWorkstation(t)

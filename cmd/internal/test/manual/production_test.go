@@ -19,7 +19,7 @@ func TestProduction(t *testing.T) {
 	deb := setting(t, "WARREN_PACKAGE")
 	admin.write(filepath.Base(deb), readFile(t, deb))
 
-	production := readPage(t, "docs/production.md")
+	production := readPage(t, "docs/start/production.md")
 	admin.run(production.code("bash"), production.code("text"))
 
 	admin.dir, admin.profile = "/etc/warren-admin", "source ./login\n"
@@ -86,7 +86,7 @@ func checkMonitoring(admin *host) {
 
 // checkApplications follows the tutorial as the application's user, each time on a further host.
 func checkApplications(admin *host) {
-	tutorial := readPage(admin.t, "docs/tutorial.md")
+	tutorial := readPage(admin.t, "docs/start/tutorial.md")
 	for i, p := range programs {
 		h := newWorkstation(admin.t)
 		h.joinNetwork(admin, 10+i)

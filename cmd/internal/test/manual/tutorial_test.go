@@ -28,7 +28,7 @@ func TestTutorial(t *testing.T) {
 	for _, p := range programs {
 		t.Run(p.language, func(t *testing.T) {
 			t.Parallel()
-			tutorial := readPage(t, "docs/tutorial.md")
+			tutorial := readPage(t, "docs/start/tutorial.md")
 			h := newWorkstation(t)
 			h.start("cluster", tutorial.section("Start a cluster").code("sh"))
 			h.await("grep 'The cluster is ready' cluster.out")

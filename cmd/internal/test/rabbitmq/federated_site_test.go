@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
-// testFederatedSite migrates the middle one of three federated sites, as docs/migrating.md describes.
+// testFederatedSite migrates the middle one of three federated sites, as docs/start/migrating.md describes.
 // The sites are vhosts.
 func testFederatedSite(t *testing.T, rabbit *broker) {
 	const top, middle, bottom = "site-top", "site-middle", "site-bottom"

@@ -14,7 +14,7 @@ import (
 // request is sent to both brokers. In its texts, § stands for the name of the test's vhost and user.
 type request struct {
 	line, body string
-	// For a difference that docs/management-api.md lists, the outcome at each broker.
+	// For a difference that docs/reference/management-api.md lists, the outcome at each broker.
 	rabbit, warren string
 }
 

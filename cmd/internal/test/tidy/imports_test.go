@@ -36,7 +36,7 @@ const (
 )
 
 // allowedImports lists what each package may import besides the standard library. Warren's paths
-// omit the module, and "x/..." includes everything below x. Keep docs/architecture.md in step.
+// omit the module, and "x/..." includes everything below x. Keep docs/internals/architecture.md in step.
 var allowedImports = map[string][]string{
 	"protocol/mqtt":             {"protocol/mqtt/topic"},
 	"protocol/mqtt/mqtttest":    {"protocol/mqtt"},

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs three RabbitMQ nodes on one machine, each in its own network namespace, as a target for
 # `warren chaos --target`. The script also implements the fault hooks. It requires root, iproute2
-# and Debian's rabbitmq-server package. See docs/testing.md.
+# and Debian's rabbitmq-server package. See docs/internals/testing.md.
 #
 #   rabbitmq.sh up               Start a new cluster and wait until it accepts clients.
 #   rabbitmq.sh chaos [FLAG]...  Run `warren chaos` against it. Set WARREN to choose the binary.

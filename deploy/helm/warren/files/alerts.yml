@@ -1,4 +1,4 @@
-# Prometheus alert rules for Warren; see docs/dashboards.md. The target label warren_cluster tells
+# Prometheus alert rules for Warren; see docs/operate/monitoring.md. The target label warren_cluster tells
 # clusters apart. Adjust the thresholds to your workload.
 groups:
   - name: warren-availability

@@ -100,7 +100,7 @@ mqtts: 8883
 {{- else if regexMatch "^(node-id|advertise|advertise-(raft|gossip)|.*-addr)$" $name }}
 {{- fail (printf "settings.%s cannot be changed: the chart sets each node's name, address and ports" $key) }}
 {{- else if not (or (kindIs "invalid" $value) (has $name ($.Files.Lines "files/settings.txt"))) }}
-{{- fail (printf "settings.%s is not a setting of Warren; see docs/configuration.md" $key) }}
+{{- fail (printf "settings.%s is not a setting of Warren; see docs/reference/configuration.md" $key) }}
 {{- else if and (eq $name "cluster-tls") (eq (toString $value) "false") }}
 {{- /* YAML reads an unquoted off as false. */}}
 {{- $_ := set $settings $name "off" }}

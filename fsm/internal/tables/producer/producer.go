@@ -1,5 +1,5 @@
 // Package producer remembers which publishes of each producer took effect, so that the state
-// machine applies a retried publish only once (rule 5 in docs/invariants.md).
+// machine applies a retried publish only once (rule 5 in docs/internals/invariants.md).
 package producer
 
 import (

@@ -1,7 +1,7 @@
 // Command ratios compares the connections, streams and MQTT of a Warren binary with those of an
 // earlier binary and of RabbitMQ, on local three-node clusters. The systems take turns in every
 // round, because only ratios from one run are meaningful on a shared machine. ../scripts/ratios builds and
-// runs it, and docs/benchmarks.md describes the measurements.
+// runs it, and docs/internals/benchmarks.md describes the measurements.
 package main
 
 import (

@@ -20,7 +20,7 @@ const (
 	tenantBudget = 256 << 20
 )
 
-// checklist holds the limits of docs/shared-clusters.md that some case needs.
+// checklist holds the limits of docs/operate/shared-clusters.md that some case needs.
 var checklist = map[string]int64{"max-stored-bytes": 256 << 20, "max-topology-bytes": 8 << 20,
 	"max-messages": 200_000, "max-channels": 1000, "max-transaction-copies": 50_000}
 

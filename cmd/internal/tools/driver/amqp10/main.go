@@ -1,5 +1,5 @@
 // Command amqp10 is warren with Azure's AMQP 1.0 client added to its commands "bench" and "chaos".
-// See docs/benchmarks.md.
+// See docs/internals/benchmarks.md.
 package main
 
 import (

@@ -1,7 +1,7 @@
 import type { Details, JsonObject, MessageStats } from '../../lib/types.js';
 import type { Consumer } from '../clients/types.js';
 
-/** One thing that holds a queue's messages back; see docs/statistics.md. */
+/** One thing that holds a queue's messages back; see docs/reference/statistics.md. */
 export interface DrainReason {
   reason: string;
   stuck: boolean;
