@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -20,7 +21,7 @@ func raiseTo(level uint16) (commands []Command) {
 // newAccessHarness returns a machine at feature level 2 with the user "u".
 func newAccessHarness(t *testing.T) *harness {
 	w := newHarness(t)
-	w.do(append(raiseTo(levelUsers), PutUser{Name: "u", Tags: []string{"t"}, Algorithm: "a", Hash: "h"})...)
+	w.do(append(raiseTo(feature.Users), PutUser{Name: "u", Tags: []string{"t"}, Algorithm: "a", Hash: "h"})...)
 	return w
 }
 
@@ -226,7 +227,7 @@ func TestStoredAccessStateSharesNoMemoryWithCallers(t *testing.T) {
 	m := New(Options{})
 	var b Batch
 	b.Begin(1, 1, 1, 0)
-	for _, c := range append(raiseTo(levelUsers), PutUser{Name: "u", Tags: []string{"t"}, Algorithm: "a", Hash: "h"},
+	for _, c := range append(raiseTo(feature.Users), PutUser{Name: "u", Tags: []string{"t"}, Algorithm: "a", Hash: "h"},
 		PutPermission{Vhost: 1, User: "u", Configure: "c", Write: "w", Read: "r"}, PutTopicPermission{Vhost: 1, User: "u", Exchange: "e", Write: "w", Read: "r"}, AdoptDefaultUser{Name: "d", Algorithm: "a", Hash: "h", Previous: ""}) {
 		b.Append(c)
 	}

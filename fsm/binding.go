@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
@@ -157,14 +158,10 @@ func (s *state) resolveBinding(c *PutBinding) (b *binding, refused Result) {
 	return b, Result{}
 }
 
-// levelWideBindings is the level from which a binding whose numbers have 64 bits, as after an import
-// from JSON, is also found by a client that sends them in fewer bits.
-const levelWideBindings = 3
-
 // findBinding returns the existing binding that b describes, or nil.
 func (s *state) findBinding(b *binding) *binding {
 	bindings, key := b.source.vhost.bindings, b.identity()
-	if found := bindings[key]; found != nil || s.featureLevel < levelWideBindings || len(b.arguments) == 0 {
+	if found := bindings[key]; found != nil || s.featureLevel < feature.WideBindings || len(b.arguments) == 0 {
 		return found
 	}
 	key.arguments = string(table.Widened(b.arguments))

@@ -3,12 +3,14 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 func TestDeletingAQueueWithMostBindingsKeepsTheOthers(t *testing.T) {
 	for _, kind := range []string{direct, fanout, topic, headers, consistentHash} {
 		t.Run(kind, func(t *testing.T) {
-			w := newHarnessAt(t, levelPluginExchanges)
+			w := newHarnessAt(t, feature.PluginExchanges)
 			kept := []Command{bindQueue("x", "a", "7", "n", int32(7)), bindQueue("x", "z", "7", "n", int32(7))}
 			// The exchange "q" shares its name with the queue. Deleting the queue deletes the exchange
 			// "temporary", and with it a binding of "x".

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 func (w *harness) cost(c Command) Cost {
@@ -13,7 +15,7 @@ func (w *harness) cost(c Command) Cost {
 }
 
 func TestCostlyRouteIsRefusedWithoutFollowingIt(t *testing.T) {
-	w := newHarnessAt(t, levelVhostLimits)
+	w := newHarnessAt(t, feature.VhostLimits)
 	w.queue("q")
 	for i := range 100 {
 		name := fmt.Sprint(i)
@@ -41,7 +43,7 @@ func TestCostlyRouteIsRefusedWithoutFollowingIt(t *testing.T) {
 }
 
 func TestEstimateDoesNotRelyOnDeduplication(t *testing.T) {
-	w := newHarnessAt(t, levelVhostLimits)
+	w := newHarnessAt(t, feature.VhostLimits)
 	w.one(PutExchange{Vhost: 1, Name: "x", Type: deduplicating, Arguments: encodeTable("x-cache-size", int32(1))})
 	for _, name := range []string{"a", "b"} {
 		w.do(PutQueue{Vhost: 1, Name: name}, PutBinding{Vhost: 1, Source: "x", Destination: name})

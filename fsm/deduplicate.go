@@ -142,7 +142,7 @@ func (s *state) expireDedupEntries() {
 		if len(s.expiringWindows) == 0 || s.expiringWindows[0].nextExpiry() > s.clock {
 			return
 		}
-		s.dropOldestDedupEntry(s.expiringWindows[0])
+		s.dropOldestDedupEntry(s.expiringWindows[0].dedupWindow)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
@@ -17,10 +18,6 @@ import (
 //   - An exchange of type x-message-deduplication has a *cache* of the values that it routed.
 
 const (
-	// levelQueueDeduplication is the level from which x-message-deduplication acts on a queue. Below
-	// it, the queue's window stays empty, and an empty window is not part of the replicated state.
-	levelQueueDeduplication = 3
-
 	pluginHeader   = "x-deduplication-header"  // the message header that holds the value
 	pluginArgument = "x-message-deduplication" // the queue argument and policy key
 )
@@ -58,7 +55,7 @@ func parseSwitch(f *table.Field) (on, ok bool) {
 // compare it, as in RabbitMQ.
 func (s *state) checkQueueDeduplication(name string, v *vhost, arguments []table.Field) Result {
 	f := table.Find(arguments, pluginArgument)
-	if f == nil || s.featureLevel < levelQueueDeduplication {
+	if f == nil || s.featureLevel < feature.QueueDeduplication {
 		return Result{}
 	}
 	var reason string
@@ -84,7 +81,7 @@ func (w *dedupWindow) tracksQueue() bool { return w != nil && w.rules.queue != n
 func (s *state) recordQueued(q *queue, properties []byte) {
 	w := q.window
 	k, ok := w.rules.keyOf(properties)
-	if !ok || s.featureLevel < levelQueueDeduplication || w.hasKey(k, s.clock) {
+	if !ok || s.featureLevel < feature.QueueDeduplication || w.hasKey(k, s.clock) {
 		return
 	}
 	s.addDedupEntry(w, dedupEntry{k, int64(q.messages.Last())})

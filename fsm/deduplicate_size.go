@@ -1,48 +1,24 @@
 package fsm
 
-import "container/heap"
+// bySize puts the window with the most values first. Ties go to the newest exchange or queue.
+type bySize struct{ *dedupWindow }
 
-// windowsBySize is a heap of the deduplication windows that have values, largest first. Ties go to
-// the newest exchange or queue. It is empty while the windows are far from their total limit, so
-// that publishes do not pay for it.
-type windowsBySize []*dedupWindow
-
-func (h windowsBySize) Len() int { return len(h) }
-
-func (h windowsBySize) Less(i, j int) bool {
-	a, b := h[i], h[j]
+func (a bySize) Before(b bySize) bool {
 	return a.count() > b.count() || a.count() == b.count() && a.number > b.number
 }
 
-func (h windowsBySize) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].inBySize, h[j].inBySize = i+1, j+1
-}
-
-func (h *windowsBySize) Push(x any) {
-	w := x.(*dedupWindow)
-	*h = append(*h, w)
-	w.inBySize = len(*h)
-}
-
-func (h *windowsBySize) Pop() any {
-	last := len(*h) - 1
-	(*h)[last].inBySize = 0
-	(*h)[last], *h = nil, (*h)[:last]
-	return nil
-}
+func (a bySize) SetPosition(position int) { a.inBySize = position }
 
 // largestWindow returns the deduplication window with the most values. There must be a value.
 func (s *state) largestWindow() *dedupWindow {
 	if len(s.windowsBySize) == 0 {
 		for _, w := range s.windows {
 			if w.count() > 0 {
-				s.windowsBySize.Push(w)
+				s.windowsBySize.Push(bySize{w})
 			}
 		}
-		heap.Init(&s.windowsBySize)
 	}
-	return s.windowsBySize[0]
+	return s.windowsBySize[0].dedupWindow
 }
 
 // windowResized updates s.windowsBySize after w has changed to the given number of values.
@@ -51,15 +27,15 @@ func (s *state) windowResized(w *dedupWindow, values uint64) {
 	case len(*h) == 0:
 	case s.dedupEntries < s.dedupLimit/2:
 		for len(*h) > 0 {
-			h.Pop()
+			h.Remove(len(*h))
 		}
 	case w.inBySize == 0:
 		if values > 0 {
-			heap.Push(h, w)
+			h.Push(bySize{w})
 		}
 	case values == 0:
-		heap.Remove(h, w.inBySize-1)
+		h.Remove(w.inBySize)
 	default:
-		heap.Fix(h, w.inBySize-1)
+		h.Fix(w.inBySize)
 	}
 }

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"container/heap"
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -22,12 +22,12 @@ type dedupWindow struct {
 	next       uint64 // position of the next value; never decreases
 
 	// Derived fields.
-	usage     *vhostUsage                   // of the owner's vhost
-	blocks    []*[dedupBlockSize]dedupEntry // the values, from the oldest one's block on; shared with snapshots
-	positions map[valueKey]uint64           // latest position of each value
-	sum       uint64                        // sum of the values' digests
-	heapIndex int                           // index in state.expiringWindows, if present
-	inBySize  int                           // index in state.windowsBySize plus one; 0 if not listed
+	usage      *vhostUsage                   // of the owner's vhost
+	blocks     []*[dedupBlockSize]dedupEntry // the values, from the oldest one's block on; shared with snapshots
+	positions  map[valueKey]uint64           // latest position of each value
+	sum        uint64                        // sum of the values' digests
+	inByExpiry int                           // position in state.expiringWindows, or 0
+	inBySize   int                           // position in state.windowsBySize, or 0
 }
 
 // dedupEntry is the hash of a header value and the time at which it was seen, in Unix ms. In a
@@ -111,10 +111,10 @@ func (s *state) changeWindow(v *vhost, number uint64, w *dedupWindow, rules dedu
 		return s.insertWindow(v, number, rules)
 	}
 	if w.hasExpiry() {
-		heap.Remove(&s.expiringWindows, w.heapIndex)
+		s.expiringWindows.Remove(w.inByExpiry)
 	}
 	if w.rules = rules; w.hasExpiry() {
-		heap.Push(&s.expiringWindows, w)
+		s.expiringWindows.Push(byExpiry{w})
 	}
 	return w
 }
@@ -128,7 +128,7 @@ func (s *state) removeWindow(w *dedupWindow) {
 	delete(w.usage.windows, w.number)
 	w.usage.headers.Count(w.rules.header, -1)
 	if w.hasExpiry() {
-		heap.Remove(&s.expiringWindows, w.heapIndex)
+		s.expiringWindows.Remove(w.inByExpiry)
 	}
 	s.dedupEntries -= w.count()
 	w.usage.dedupEntries -= w.count()
@@ -151,7 +151,7 @@ func (s *state) addDedupEntry(w *dedupWindow, r dedupEntry) {
 	w.usage.dedupEntries++
 	s.windowResized(w, w.count())
 	if w.count() == 1 && w.hasExpiry() {
-		heap.Push(&s.expiringWindows, w)
+		s.expiringWindows.Push(byExpiry{w})
 	}
 }
 
@@ -184,9 +184,9 @@ func (s *state) dropOldestDedupEntry(w *dedupWindow) {
 	switch {
 	case !hadExpiry:
 	case w.count() == 0:
-		heap.Remove(&s.expiringWindows, w.heapIndex)
+		s.expiringWindows.Remove(w.inByExpiry)
 	default:
-		heap.Fix(&s.expiringWindows, w.heapIndex)
+		s.expiringWindows.Fix(w.inByExpiry)
 	}
 	if w.count() == 0 {
 		w.positions = map[valueKey]uint64{} // Go maps do not release memory when emptied
@@ -203,31 +203,14 @@ func (s *state) clearWindow(w *dedupWindow) {
 	s.windowResized(w, 0)
 }
 
-// windowHeap is a min-heap of deduplication windows, ordered by when their oldest value expires.
-type windowHeap []*dedupWindow
+// byExpiry orders windows by the time at which their oldest value expires.
+type byExpiry struct{ *dedupWindow }
 
-func (h windowHeap) Len() int { return len(h) }
-func (h windowHeap) Less(i, j int) bool {
-	if a, b := h[i].nextExpiry(), h[j].nextExpiry(); a != b {
-		return a < b
-	}
-	return h[i].number < h[j].number
+func (a byExpiry) Before(b byExpiry) bool {
+	return cmp.Or(cmp.Compare(a.nextExpiry(), b.nextExpiry()), cmp.Compare(a.number, b.number)) < 0
 }
-func (h windowHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].heapIndex, h[j].heapIndex = i, j
-}
-func (h *windowHeap) Push(x any) {
-	w := x.(*dedupWindow)
-	w.heapIndex = len(*h)
-	*h = append(*h, w)
-}
-func (h *windowHeap) Pop() any {
-	last := (*h)[len(*h)-1]
-	(*h)[len(*h)-1] = nil
-	*h = (*h)[:len(*h)-1]
-	return last
-}
+
+func (a byExpiry) SetPosition(position int) { a.inByExpiry = position }
 
 // windowView is a point-in-time view of a window. It can be read without a lock because the values
 // it covers are never overwritten.

@@ -12,9 +12,6 @@ import (
 // exists while it has messages, and is deleted with its target. Its arguments name the exchange of
 // its first message and the target.
 
-// LevelDeferral is the level from which a PublishOrDefer can be proposed.
-const LevelDeferral = 16
-
 // deferralTargetArgument is the second argument of a deferral queue, which names its target.
 const deferralTargetArgument = "queue"
 

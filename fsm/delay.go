@@ -6,16 +6,13 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
 // A delayed message waits in a delay queue and is routed when it is due, using the bindings that
 // exist at that time. See delay_queue.go.
-
-// levelDelayType is the level from which a negated x-delay header is a 32-bit integer if it fits,
-// as with RabbitMQ's plugin. Below it, the header always has 64 bits.
-const levelDelayType = 3
 
 // delayHeader is the name x-delay as encoded in a field table, with its length prefix.
 var delayHeader = []byte("\x07x-delay")
@@ -59,7 +56,7 @@ func negateDelay(properties []byte, level uint16) []byte {
 		return properties
 	}
 	negated := table.Field{Name: "x-delay", Tag: 'l', Value: binary.BigEndian.AppendUint64(nil, uint64(-ms))}
-	if level >= levelDelayType && int64(int32(-ms)) == -ms {
+	if level >= feature.DelayType && int64(int32(-ms)) == -ms {
 		negated.Tag, negated.Value = 'I', negated.Value[4:]
 	}
 	var encoded []byte

@@ -1,9 +1,9 @@
 package fsm
 
 import (
-	"container/heap"
 	"iter"
 
+	"github.com/warrenmq/warren/fsm/internal/base/heap"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
@@ -13,47 +13,27 @@ type delayHead struct {
 	queue *queue
 }
 
-func (a delayHead) before(b delayHead) bool {
+func (a delayHead) Before(b delayHead) bool {
 	return a.at < b.at || a.at == b.at && a.queue.number < b.queue.number
 }
 
+func (a delayHead) SetPosition(position int) { a.queue.inDelayOrder = int32(position) }
+
 // delayOrder is a min-heap of a vhost's delay queues that have messages, as of the last entry. The
 // zero value is empty.
-type delayOrder struct{ heads []delayHead }
-
-func (o *delayOrder) Len() int           { return len(o.heads) }
-func (o *delayOrder) Less(i, j int) bool { return o.heads[i].before(o.heads[j]) }
-
-func (o *delayOrder) Swap(i, j int) {
-	h := o.heads
-	h[i], h[j] = h[j], h[i]
-	h[i].queue.inDelayOrder, h[j].queue.inDelayOrder = int32(i+1), int32(j+1)
-}
-
-func (o *delayOrder) Push(x any) {
-	head := x.(delayHead)
-	o.heads = append(o.heads, head)
-	head.queue.inDelayOrder = int32(len(o.heads))
-}
-
-func (o *delayOrder) Pop() any {
-	last := &o.heads[len(o.heads)-1]
-	last.queue.inDelayOrder = 0
-	*last, o.heads = delayHead{}, o.heads[:len(o.heads)-1]
-	return nil
-}
+type delayOrder struct{ heads heap.Heap[delayHead] }
 
 // set records that the first message of q is due at the given time, or with 0 that it has none.
 func (o *delayOrder) set(q *queue, at int64) {
 	switch i := int(q.inDelayOrder) - 1; {
 	case i < 0 && at != 0:
-		heap.Push(o, delayHead{at, q})
+		o.heads.Push(delayHead{at, q})
 	case i < 0:
 	case at == 0:
-		heap.Remove(o, i)
+		o.heads.Remove(i + 1)
 	default:
 		o.heads[i].at = at
-		heap.Fix(o, i)
+		o.heads.Fix(i + 1)
 	}
 }
 
@@ -70,11 +50,11 @@ func (o *delayOrder) onlyDue(now int64) *queue {
 // queue only once its parent in the heap has come first. The caller can end a queue by adding it to ended.
 func (o *delayOrder) due(now int64, ended map[*queue]bool) iter.Seq2[*queue, uint64] {
 	return func(yield func(*queue, uint64) bool) {
-		var open dueCursors
+		var open heap.Heap[*dueCursor]
 		start := func(i int) {
 			if i < len(o.heads) && o.heads[i].at <= now {
 				c := &dueCursor{delayHead: o.heads[i], reader: o.heads[i].queue.messages.ReadDue()}
-				heap.Push(&open, c)
+				open.Push(c)
 			}
 		}
 		for start(0); len(open) > 0; {
@@ -85,9 +65,9 @@ func (o *delayOrder) due(now int64, ended map[*queue]bool) iter.Seq2[*queue, uin
 			}
 			var more bool
 			if c.sequence, c.at, more = c.reader.Next(now); more && !ended[c.queue] {
-				heap.Fix(&open, 0)
+				open.Fix(1)
 			} else {
-				heap.Pop(&open)
+				open.Remove(1)
 			}
 			if i := int(c.queue.inDelayOrder) - 1; first {
 				start(2*i + 1)
@@ -104,11 +84,5 @@ type dueCursor struct {
 	reader   msgstore.DueReader
 }
 
-// dueCursors is a min-heap by due time.
-type dueCursors []*dueCursor
-
-func (h dueCursors) Len() int           { return len(h) }
-func (h dueCursors) Less(i, j int) bool { return h[i].before(h[j].delayHead) }
-func (h dueCursors) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *dueCursors) Push(x any)        { *h = append(*h, x.(*dueCursor)) }
-func (h *dueCursors) Pop() any          { *h = (*h)[:len(*h)-1]; return nil }
+func (c *dueCursor) Before(o *dueCursor) bool { return c.delayHead.Before(o.delayHead) }
+func (c *dueCursor) SetPosition(int)          {}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
@@ -9,11 +10,8 @@ import (
 // delayed message and deleted with that exchange, in constant time. Its only argument names the
 // exchange, which puts the relation into snapshots and the state hash.
 //
-// Below levelExchangeDelays, all exchanges of a vhost share one delay queue without arguments, and
+// Below feature.ExchangeDelays, all exchanges of a vhost share one delay queue without arguments, and
 // a message goes to whichever exchange has the right name when it is due.
-
-// levelExchangeDelays is the level from which delayed messages belong to their exchange.
-const levelExchangeDelays = 3
 
 // delayOwnerArgument is the argument of a delay queue that names its exchange.
 const delayOwnerArgument = "exchange"
@@ -51,7 +49,7 @@ func (s *state) countDelayQueues() (n int) {
 
 // delayQueueOf returns the queue for the messages that e delays, creating it if necessary.
 func (s *state) delayQueueOf(e *exchange) *queue {
-	own := s.featureLevel >= levelExchangeDelays
+	own := s.featureLevel >= feature.ExchangeDelays
 	q := e.vhost.delayed
 	if own {
 		q = e.vhost.delayQueues[e]
@@ -113,7 +111,7 @@ func (s *state) discardDelayed(e *exchange) {
 	}
 	// Apply cannot tell which messages of the shared queue belong to e without reading files. They
 	// stop being counted, and are discarded when they are due or when no others are left.
-	if n := v.delayedByExchange[e.name]; n > 0 && s.featureLevel >= levelExchangeDelays {
+	if n := v.delayedByExchange[e.name]; n > 0 && s.featureLevel >= feature.ExchangeDelays {
 		s.countDelayed(v, e.name, -int(n))
 		if len(v.delayedByExchange) == 0 && v.delayed != nil {
 			s.deleteQueue(v.delayed)
@@ -124,7 +122,7 @@ func (s *state) discardDelayed(e *exchange) {
 // outlivedExchange reports whether a message of the delay queue q that was published to the named
 // exchange was left behind by discardDelayed.
 func (s *state) outlivedExchange(q *queue, exchange string) bool {
-	return s.featureLevel >= levelExchangeDelays && q == q.vhost.delayed && q.vhost.delayedByExchange[exchange] == 0
+	return s.featureLevel >= feature.ExchangeDelays && q == q.vhost.delayed && q.vhost.delayedByExchange[exchange] == 0
 }
 
 // countDelayed adds n to the number of an exchange's messages in the shared delay queue. Each

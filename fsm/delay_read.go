@@ -116,7 +116,7 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int, without ma
 func (m *Machine) NextRelease(vhost uint64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil && v.delayOrder.Len() > 0 {
+	if v := m.state.vhosts[vhost]; v != nil && len(v.delayOrder.heads) > 0 {
 		return v.delayOrder.heads[0].at
 	}
 	return 0

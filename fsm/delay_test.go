@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 func TestDelayedPublishInTransactionNeedsNoCapacity(t *testing.T) {
@@ -64,17 +66,17 @@ func TestDelayHeader(t *testing.T) {
 
 func TestNegatedDelayHas32BitsWhileItFits(t *testing.T) {
 	for ms, want := range map[int64]any{1: int32(-1), 1 << 31: int32(-1 << 31), 1<<31 + 1: int64(-1<<31 - 1)} {
-		got := negateDelay(properties(encodeTable("x-delay", ms), 2), levelDelayType)
+		got := negateDelay(properties(encodeTable("x-delay", ms), 2), feature.DelayType)
 		if !bytes.Equal(got, properties(encodeTable("x-delay", want), 2)) {
 			t.Errorf("x-delay %d: released properties = %q, want %v of type %T", ms, got, want, want)
 		}
 	}
 }
 
-// Messages that were delayed below levelExchangeDelays also end with their exchange from that level
+// Messages that were delayed below feature.ExchangeDelays also end with their exchange from that level
 // on (field report 20).
 func TestSharedDelayQueueForgetsDeletedExchanges(t *testing.T) {
-	w := newHarnessAt(t, levelExchangeDelays-1)
+	w := newHarnessAt(t, feature.ExchangeDelays-1)
 	q := w.queue("q")
 	declare := func(name string) {
 		w.do(PutExchange{Vhost: 1, Name: name, Type: fanout, Durable: true}, PutBinding{Vhost: 1, Source: name, Destination: "q"})
@@ -86,7 +88,7 @@ func TestSharedDelayQueueForgetsDeletedExchanges(t *testing.T) {
 		declare(name)
 		delay(name, name, map[bool]int32{false: 10, true: 1000}[name == "last"])
 	}
-	w.do(RaiseFeatureLevel{Level: levelExchangeDelays}, DeleteExchange{Vhost: 1, Name: "deleted"})
+	w.do(RaiseFeatureLevel{Level: feature.ExchangeDelays}, DeleteExchange{Vhost: 1, Name: "deleted"})
 	declare("deleted")
 	delay("deleted", "new", 20)
 	w.reload()
@@ -108,7 +110,7 @@ func TestSharedDelayQueueForgetsDeletedExchanges(t *testing.T) {
 func TestSeveralExchangesDelayOneMessage(t *testing.T) {
 	var hashes []uint64
 	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
-		w := newHarnessAt(t, levelExchangeDelays)
+		w := newHarnessAt(t, feature.ExchangeDelays)
 		q := w.queue("q")
 		for _, name := range []string{"a", "b"} {
 			w.do(PutExchange{Vhost: 1, Name: name, Type: delayedMessage, Arguments: encodeTable("x-delayed-type", fanout)})

@@ -1,15 +1,16 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+)
 
 // The event exchange is an internal topic exchange to which the leader publishes.
 const (
 	EventVhost    = "/"
 	EventExchange = "amq.rabbitmq.event"
 )
-
-// levelEvents is the feature level from which EventVhost has the event exchange.
-const levelEvents = 3
 
 // eventExchange returns the event exchange, or nil if it does not exist.
 func (s *state) eventExchange() *exchange {
@@ -26,7 +27,7 @@ func (e *exchange) isEventExchange() bool {
 // addEventExchange creates the event exchange if EventVhost lacks it and the feature level allows
 // it. Its name is reserved, so no client's exchange can be in the way.
 func (s *state) addEventExchange() {
-	if v := s.vhostNames[EventVhost]; v != nil && s.featureLevel >= levelEvents && s.eventExchange() == nil {
+	if v := s.vhostNames[EventVhost]; v != nil && s.featureLevel >= feature.Events && s.eventExchange() == nil {
 		s.insertExchange(&exchange{number: s.nextNumber(), vhost: v, name: EventExchange, kind: topic,
 			durable: true, internal: true})
 	}

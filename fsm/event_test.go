@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // changes applies commands in one entry and describes the recorded changes.
@@ -23,10 +25,10 @@ func eventBinding(key string) PutBinding {
 func TestEventExchangeExistsFromLevel3(t *testing.T) {
 	w := newHarness(t)
 	exists := func() bool { return w.state.eventExchange() != nil }
-	w.do(raiseTo(levelEvents - 1)...)
+	w.do(raiseTo(feature.Events - 1)...)
 	w.do(DeleteVhost{Name: "/"}, PutVhost{Name: "/"})
 	w.is("below the level", exists(), false)
-	w.do(RaiseFeatureLevel{Level: levelEvents})
+	w.do(RaiseFeatureLevel{Level: feature.Events})
 	w.is("at the level", exists(), true)
 	w.do(DeleteVhost{Name: "/"}, PutVhost{Name: "v"})
 	w.is("publish without the vhost", w.one(PublishEvent{RoutingKey: "k"}).Code, NotFound)
@@ -37,7 +39,7 @@ func TestEventExchangeExistsFromLevel3(t *testing.T) {
 
 func TestOnlyBoundKindsAreRecorded(t *testing.T) {
 	w := newHarness(t)
-	w.do(raiseTo(levelEvents)...)
+	w.do(raiseTo(feature.Events)...)
 	w.is("without a binding", len(w.changes(PutQueue{Vhost: 1, Name: "events"})), 0)
 	w.do(eventBinding("*.created"), eventBinding("queue.#"), eventBinding("other"))
 	w.reload()
@@ -52,7 +54,7 @@ func TestOnlyBoundKindsAreRecorded(t *testing.T) {
 // Field report 16: a repeated command records nothing, and deleting a vhost records its contents.
 func TestChangesFollowEffects(t *testing.T) {
 	w := newHarness(t)
-	w.do(append(raiseTo(levelEvents), PutVhost{Name: "v"}, PutQueue{Vhost: 1, Name: "events"}, eventBinding("#"))...)
+	w.do(append(raiseTo(feature.Events), PutVhost{Name: "v"}, PutQueue{Vhost: 1, Name: "events"}, eventBinding("#"))...)
 	v := w.state.vhostNames["v"].number
 	definition := []byte("\x0amax-lengthb\x05")
 	for _, step := range []struct {
@@ -88,7 +90,7 @@ func TestChangesFollowEffects(t *testing.T) {
 
 func TestNoPolicyDivertsEvents(t *testing.T) {
 	w := newHarness(t)
-	w.do(append(raiseTo(levelEvents), PutQueue{Vhost: 1, Name: "spy"},
+	w.do(append(raiseTo(feature.Events), PutQueue{Vhost: 1, Name: "spy"},
 		PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "spy"})...)
 	w.is("policy", w.one(PutPolicy{Vhost: 1, Name: "p", Pattern: "event", ApplyTo: "exchanges",
 		Definition: []byte("\x12alternate-exchangeS\x00\x00\x00\x0aamq.fanout")}).Code, OK)

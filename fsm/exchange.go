@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 )
@@ -47,7 +48,7 @@ func (s *state) checkExchangeType(kind string) Result {
 	switch kind {
 	case direct, fanout, topic, headers, delayedMessage:
 	case consistentHash, modulusHash, deduplicating:
-		level = levelPluginExchanges
+		level = feature.PluginExchanges
 	case localRandom:
 		level = LevelAMQP10
 	case federating:

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -43,57 +44,20 @@ var featureLevels = []featureLevel{
 	17: {imageVersion: 19, hashVersion: 20, migrate: (*state).addQoS0Queues},
 }
 
-// LevelSessions is the level from which sessions can outlive a leadership: see SessionRecord. From
-// this level on, a Return always changes the delivery count of a message that it requeues.
-const LevelSessions = 5
-
-// LevelAMQP10 is the level from which nodes serve AMQP 1.0, and messages can be annotated.
-const LevelAMQP10 = 12
-
-// LevelMQTT is the level from which nodes serve MQTT.
-const LevelMQTT = 13
-
-// LevelMQTTQueues is the level from which MQTT has separate queues for QoS 0, ChangeSubscriptions and
-// large retained messages.
-const LevelMQTTQueues = 17
-
-// LevelClockOffset is the level from which the cluster clock may differ from real time: see ClockOffset.
-const LevelClockOffset = 15
-
-// LevelMarkRuns is the level from which a leader can withdraw delivery marks: see MarkRuns.
-const LevelMarkRuns = 15
-
-// Changes to the meaning of existing commands, and the level at which each takes effect.
+// The levels that other packages depend on. Package [feature] documents each.
 const (
-	// levelTypedPolicies is the level from which a classic queue ignores policy keys that are meant
-	// for quorum queues.
-	levelTypedPolicies = 1
-	// levelDeclareRenews is the level from which redeclaring a quorum queue restarts its x-expires
-	// period, as it does for other queues.
-	levelDeclareRenews = 1
-	// levelClaimsExempt is the level from which a requeued message is reserved for a waiting
-	// consumer, like a new one. From this level on, a transaction's messages that are reserved for
-	// waiting consumers also do not count towards x-max-length-bytes.
-	levelClaimsExempt = 1
-	// levelLookaround is the level from which a policy's pattern may contain look-around.
-	levelLookaround = 2
-	// levelUsers is the level from which the state, and therefore its hash, includes users.
-	levelUsers = 2
-	// levelRestore is the level from which the state hash covers restores.
-	levelRestore = 4
-	// levelSharedFiles is the level from which small queues share message files.
-	levelSharedFiles = 6
-	// levelRestoredNames is the level from which a restore refuses a message whose exchange or
-	// routing key is longer than MaxNameBytes.
-	levelRestoredNames = 8
-	// levelLargePolicies is the level from which a vhost may have more than MaxPolicies, and
-	// policies and permissions may have large patterns.
-	levelLargePolicies = 10
-	// levelArgumentValues is the level from which a redeclaration may spell a value differently,
-	// and an empty x-queue-type counts as none.
-	levelArgumentValues = 10
-	// levelLinkedSegments is the level from which message files may refer to bodies in log segments.
-	levelLinkedSegments = 11
+	LevelSessions        = feature.Sessions
+	LevelStreams         = feature.Streams
+	LevelOnce            = feature.Once
+	LevelScopedProducers = feature.ScopedProducers
+	LevelAMQP10          = feature.AMQP10
+	LevelMQTT            = feature.MQTT
+	LevelFederation      = feature.Federation
+	LevelClockOffset     = feature.ClockOffset
+	LevelMarkRuns        = feature.MarkRuns
+	LevelDeferral        = feature.Deferral
+	LevelMQTTQueues      = feature.MQTTQueues
+	LevelRequeue         = feature.Requeue
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -8,9 +8,6 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 )
 
-// LevelFederation is the level from which there are upstreams and x-federation-upstream exchanges.
-const LevelFederation = 14
-
 // upstreamComponent names the parameters of upstreams. It also begins federation's policy keys.
 const upstreamComponent = "federation-upstream"
 

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 func TestUpstreamAndShovelOfOneNameHaveSeparateTies(t *testing.T) {
@@ -46,9 +48,9 @@ func TestRestoreKeepsTheNameOfAFederatedCluster(t *testing.T) {
 		level    uint16
 		want     string
 	}{
-		"default name":  {[]Command{upstream}, levelRestoredClusterName, `"old"`},
-		"chosen name":   {[]Command{upstream, PutParameter{Name: "cluster_name", Value: `"paris"`}}, levelRestoredClusterName, `"paris"`},
-		"no upstream":   {nil, levelRestoredClusterName, ""},
+		"default name":  {[]Command{upstream}, feature.RestoredClusterName, `"old"`},
+		"chosen name":   {[]Command{upstream, PutParameter{Name: "cluster_name", Value: `"paris"`}}, feature.RestoredClusterName, `"paris"`},
+		"no upstream":   {nil, feature.RestoredClusterName, ""},
 		"earlier level": {[]Command{upstream}, LevelFederation, ""},
 	} {
 		source, w := newHarness(t), newHarness(t)

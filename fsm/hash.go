@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/base/digest"
+import (
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+)
 
 // HashVersion is the version of the state hash at feature level 0. A change to what the hash covers
 // needs a new level with a new version; Machine.HashVersion returns the one in use.
@@ -73,10 +76,10 @@ func (s *state) hash() uint64 {
 			h = digest.Mix(h, number)
 		}
 	}
-	if s.featureLevel >= levelUsers {
+	if s.featureLevel >= feature.Users {
 		h = s.access.mix(h)
 	}
-	if s.featureLevel >= levelRestore {
+	if s.featureLevel >= feature.Restore {
 		if h = digest.Mix(h, s.idOffset); s.pending != nil {
 			h = s.pending.mix(h)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
 	"github.com/warrenmq/warren/fsm/store"
@@ -110,10 +111,10 @@ func refuseNewerImage(b []byte) error {
 	return nil
 }
 
-// allowsSharedFiles reports whether the encoded state has reached levelSharedFiles.
+// allowsSharedFiles reports whether the encoded state has reached feature.SharedFiles.
 func allowsSharedFiles(b []byte) bool {
 	version, err := readImageVersion(b)
-	return err == nil && version >= uint64(featureLevels[levelSharedFiles].imageVersion)
+	return err == nil && version >= uint64(featureLevels[feature.SharedFiles].imageVersion)
 }
 
 // decodeImage is the inverse of pieces, for an image that refuseNewerImage has accepted.

@@ -191,7 +191,7 @@ type VhostTotals struct {
 func (m *Machine) VhostTotals(number uint64) VhostTotals {
 	return readVhost(m, number, func(v *vhost) VhostTotals {
 		t := VhostTotals{len(v.queues), len(v.exchanges), v.catalog.messages, v.catalog.delayed, v.catalog.retained}
-		for _, n := range v.delayedByExchange { // only filled below levelExchangeDelays
+		for _, n := range v.delayedByExchange { // only filled below feature.ExchangeDelays
 			t.Delayed += n
 		}
 		return t

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 func policyFor(name, pattern string) PutPolicy {
@@ -19,14 +21,14 @@ func listPattern(names int) string {
 }
 
 func TestOnePolicyForEachQueue(t *testing.T) {
-	w := newHarnessAt(t, levelLargePolicies-1)
+	w := newHarnessAt(t, feature.LargePolicies-1)
 	want := map[uint64]string{}
 	for n := range 600 { // more than positionBits hold
 		name := fmt.Sprint("orders.", n)
 		put := policyFor(name, "^"+name+"$")
 		if n == MaxPolicies {
 			w.wantRefusal(w.one(put), "feature level 10")
-			w.one(RaiseFeatureLevel{Level: levelLargePolicies})
+			w.one(RaiseFeatureLevel{Level: feature.LargePolicies})
 		}
 		want[w.queue(name)] = name
 		w.is(name, w.one(w.matched(put)).Created, true)
@@ -45,13 +47,13 @@ func TestOnePolicyForEachQueue(t *testing.T) {
 		}
 		w.reload()
 	}
-	restored := newHarnessAt(t, levelLargePolicies)
+	restored := newHarnessAt(t, feature.LargePolicies)
 	restored.restoreFrom(w, FinishRestore{})
 	w.is("policy after a restore", restored.state.vhostNames["/"].queues["orders.99"].policyInfo().Policy, "orders.99")
 }
 
 func TestLargePatternsNeedTheirLevel(t *testing.T) {
-	w := newHarnessAt(t, levelLargePolicies-1)
+	w := newHarnessAt(t, feature.LargePolicies-1)
 	w.one(PutUser{Name: "u"})
 	text, q := listPattern(1000), w.queue("999.orders.created")
 	commands := []Command{policyFor("p", text), policyFor("repeated", `^a{1,255}b{1,255}$`),
@@ -60,18 +62,18 @@ func TestLargePatternsNeedTheirLevel(t *testing.T) {
 	for _, c := range commands {
 		w.wantRefusal(w.one(c), "feature level 10")
 	}
-	w.one(RaiseFeatureLevel{Level: levelLargePolicies})
+	w.one(RaiseFeatureLevel{Level: feature.LargePolicies})
 	w.one(PutLimit{Vhost: 1, Name: "max-topology-bytes", Value: 8 << 20})
 	for _, c := range append(commands, policyFor("counted", text+`|^\d{4}$`)) {
 		w.is("refusal", w.one(c).Message, "")
 	}
 	w.reload()
 	w.is("policy", w.policiesByObject()[q][0], "counted")
-	newHarnessAt(t, levelLargePolicies).restoreFrom(w, FinishRestore{})
+	newHarnessAt(t, feature.LargePolicies).restoreFrom(w, FinishRestore{})
 }
 
 func TestPatternsOfAVhostHaveATotalSize(t *testing.T) {
-	w := newHarnessAt(t, levelLargePolicies)
+	w := newHarnessAt(t, feature.LargePolicies)
 	text := "^[" + strings.Repeat("a", maxTotalPatternSize/32-3) + "]"
 	for n := range 32 {
 		w.is("created", w.one(policyFor(fmt.Sprint(n), text)).Created, true)
@@ -82,7 +84,7 @@ func TestPatternsOfAVhostHaveATotalSize(t *testing.T) {
 }
 
 func TestRedeclarationComparesValues(t *testing.T) {
-	for _, level := range []uint16{levelArgumentValues - 1, levelArgumentValues} {
+	for _, level := range []uint16{feature.ArgumentValues - 1, feature.ArgumentValues} {
 		w := newHarnessAt(t, level)
 		for n, c := range []struct {
 			name, first, second string
@@ -98,9 +100,9 @@ func TestRedeclarationComparesValues(t *testing.T) {
 					Arguments: encodeTable("x-queue-type", "stream", c.name, value)})
 			}
 			w.is("created", declare(c.first).Created, true)
-			w.is(fmt.Sprint(level, c), declare(c.second).Code == OK, c.same && level == levelArgumentValues)
+			w.is(fmt.Sprint(level, c), declare(c.second).Code == OK, c.same && level == feature.ArgumentValues)
 		}
 		untyped := PutQueue{Vhost: 1, Name: "q", Arguments: encodeTable("x-queue-type", "")}
-		w.is("an empty type", w.one(untyped).Code == OK, level == levelArgumentValues)
+		w.is("an empty type", w.one(untyped).Code == OK, level == feature.ArgumentValues)
 	}
 }

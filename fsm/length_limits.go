@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
@@ -196,7 +197,7 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 			}
 			n := needs[q]
 			n.messages, n.bytes = n.messages+1, n.bytes+body
-			if n.messages <= q.pendingClaims && s.featureLevel >= levelClaimsExempt {
+			if n.messages <= q.pendingClaims && s.featureLevel >= feature.ClaimsExempt {
 				n.bytes = 0
 			}
 			if needs[q] = n; !q.hasCapacity(n.messages, n.bytes) {

@@ -12,13 +12,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/store"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // backlogOf returns a node that has applied count messages of 4 KiB for each of its queues.
 func backlogOf(t *testing.T, fs vfs.FS, queues, count int) (*script, *loggedNode) {
-	s, n := newScript(levelLinkedSegments, queues), mustOpenLogged(t, fs)
+	s, n := newScript(feature.LinkedSegments, queues), mustOpenLogged(t, fs)
 	for range count {
 		s.publish("", 4<<10)
 	}
@@ -49,7 +50,7 @@ func TestSharedBodyIsStoredAndCountedOnce(t *testing.T) {
 }
 
 func TestNoSegmentIsLinkedBelowItsLevel(t *testing.T) {
-	s, n := newScript(levelLinkedSegments-1, 1), mustOpenLogged(t, vfs.NewMem())
+	s, n := newScript(feature.LinkedSegments-1, 1), mustOpenLogged(t, vfs.NewMem())
 	s.publish("0", 20<<10, 1<<10)
 	must(t, n.follow(s.entries), n.snapshot(), s.check(n.Machine))
 	if linked, _ := n.stored("/", ".bodies"); len(linked) > 0 {
@@ -85,7 +86,7 @@ func TestDrainedSegmentsAreReleased(t *testing.T) {
 
 // The other queue's bodies fill most of each segment, and exceed the usual budget of compaction.
 func TestPurgeFreesSpaceOnFullDisk(t *testing.T) {
-	s, n := newScript(levelLinkedSegments, 2), mustOpenLogged(t, vfs.NewMem())
+	s, n := newScript(feature.LinkedSegments, 2), mustOpenLogged(t, vfs.NewMem())
 	for range 8 {
 		s.publish("0", 5<<10)
 		s.publish("1", 10<<10)
@@ -270,7 +271,7 @@ func TestLostSegmentIsFoundAtStartup(t *testing.T) {
 // segments, recycles others, vacates them, compacts references and installs a snapshot. It also
 // fails each call once.
 func TestRule16LinkedSegmentsSurviveAnyFault(t *testing.T) {
-	s, leader := newScript(levelLinkedSegments, 3), mustOpenLogged(t, vfs.NewMem())
+	s, leader := newScript(feature.LinkedSegments, 3), mustOpenLogged(t, vfs.NewMem())
 	const installed = 4
 	var ends []int // of each round, in entries
 	for round := range 6 {
@@ -339,7 +340,7 @@ func TestRule16LinkedSegmentsSurviveAnyFault(t *testing.T) {
 func TestLinkedSegmentsMatchTheModel(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		s, mem := newScript(levelLinkedSegments, 3), vfs.NewMem()
+		s, mem := newScript(feature.LinkedSegments, 3), vfs.NewMem()
 		n := mustOpenLogged(t, mem)
 		for step := range 40 {
 			for range r.IntN(30) {

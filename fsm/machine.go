@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/spool"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/segment"
@@ -202,7 +203,7 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		return nil, true, m.failed
 	}
 	churn := s.churn
-	if s.featureLevel < levelLinkedSegments || m.files == nil {
+	if s.featureLevel < feature.LinkedSegments || m.files == nil {
 		at = segment.Position{}
 	}
 	var cacheBytes uint64

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // modelAccess is the model of users and permissions. It refers to vhosts by name.
@@ -38,7 +40,7 @@ const (
 // TestAccessEqualsModel is TestMachineEqualsModel with histories that mostly change users.
 func TestAccessEqualsModel(t *testing.T) {
 	draw := func(d drawer) Command {
-		if d.m.featureLevel < levelUsers && drawOf(d, "raise", true, true, true, false) {
+		if d.m.featureLevel < feature.Users && drawOf(d, "raise", true, true, true, false) {
 			return d.raise()
 		}
 		return d.access()
@@ -296,7 +298,7 @@ func accessSum(s *state) (sum uint64, err error) {
 func TestAccessViewIsUnaffectedByLaterCommands(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		machine, m := New(Options{}), newModel()
-		applyTo(t, 1, raiseTo(levelUsers), machine)
+		applyTo(t, 1, raiseTo(feature.Users), machine)
 		views := map[*stateView][]byte{}
 		for index := range uint64(30) {
 			c := drawer{t, m}.access()

@@ -97,7 +97,7 @@ func checkWindows(t *rapid.T, s *state) {
 		}
 		if w.hasExpiry() {
 			aging++
-			if s.expiringWindows[w.heapIndex] != w {
+			if s.expiringWindows[w.inByExpiry-1].dedupWindow != w {
 				t.Fatalf("window %d has the wrong index in the expiry heap", w.number)
 			}
 		}

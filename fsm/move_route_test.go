@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // checkPrediction requires CheckMoveRoute to give the result of routing p for a Move, and returns it.
@@ -20,7 +22,7 @@ func (w *harness) checkPrediction(what string, p *Publish) Code {
 func TestCheckMoveRouteAgreesWithMove(t *testing.T) {
 	seen := map[Code]bool{}
 	for seed := range scaled[uint64](30, 200) {
-		d, w := topologyDice{rand.New(rand.NewPCG(seed, 0))}, newHarnessAt(t, levelPluginExchanges)
+		d, w := topologyDice{rand.New(rand.NewPCG(seed, 0))}, newHarnessAt(t, feature.PluginExchanges)
 		w.do(d.topology()...)
 		for n := range 20 {
 			p := d.message(n%5 == 0)
@@ -34,7 +36,7 @@ func TestCheckMoveRouteAgreesWithMove(t *testing.T) {
 }
 
 func TestCheckMoveRouteWithUnusualMessages(t *testing.T) {
-	w := newHarnessAt(t, levelPluginExchanges)
+	w := newHarnessAt(t, feature.PluginExchanges)
 	w.do(durableQueue("q0"), exchangeNamed("once", deduplicating, "x-cache-size", int32(2)), bindQueue("once", "q0", ""))
 	duplicate := &Publish{Vhost: 1, Exchange: "once", Properties: properties(encodeTable(pluginHeader, int32(1)), 2)}
 	w.do(duplicate)

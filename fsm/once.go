@@ -6,9 +6,6 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 )
 
-// LevelOnce is the level from which Once may be proposed.
-const LevelOnce = 8
-
 func (s *state) applyOnce(c *Once) Result {
 	known := s.findProducer(c.Vhost, c.Client)
 	if producer.TooOld(known.Highest(), c.Number) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
@@ -63,7 +64,7 @@ func (s *state) applyPutParameter(c *PutParameter) Result {
 		}
 	}
 	s.setParameter(key, strings.Clone(c.Value))
-	if key.component == shovelComponent && s.featureLevel >= levelShovelTies {
+	if key.component == shovelComponent && s.featureLevel >= feature.ShovelTies {
 		s.tieShovel(key, c.Value)
 	} else if key.component == upstreamComponent && s.featureLevel >= LevelFederation {
 		s.tieUpstream(key, c.Value)
@@ -188,7 +189,7 @@ func (s *state) applyPutShovelPosition(c *PutShovelPosition) Result {
 			maxPositionBytes, len(c.Value))
 	case exists:
 		s.sum -= key.digest(before)
-	case len(s.parameters) >= MaxParameters && s.featureLevel < levelParameterShares:
+	case len(s.parameters) >= MaxParameters && s.featureLevel < feature.ParameterShares:
 		return refuse(PreconditionFailed, "cannot store the position of shovel '%s': the cluster has reached "+
 			"the limit of %d parameters; delete one first", c.Name, MaxParameters)
 	}

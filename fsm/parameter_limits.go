@@ -1,12 +1,11 @@
 package fsm
 
-// From levelParameterShares on, each vhost can always have reservedParameters, and so can the global
+import "github.com/warrenmq/warren/fsm/internal/base/feature"
+
+// From feature.ParameterShares on, each vhost can always have reservedParameters, and so can the global
 // ones. All further parameters share the rest of MaxParameters, and positions do not count. Whatever
 // fitted before still fits, in any order of creation.
-const (
-	levelParameterShares = 9
-	reservedParameters   = 64
-)
+const reservedParameters = 64
 
 // parameterCounts is derived from state.parameters.
 type parameterCounts struct {
@@ -50,7 +49,7 @@ func (s *state) checkParameterLimits(key parameterKey) Result {
 			"(max-shovels); delete one first", key.component, key.name, v.name, v.limits.value(limitShovels))
 	}
 	full := len(s.parameters) >= MaxParameters
-	if s.featureLevel >= levelParameterShares {
+	if s.featureLevel >= feature.ParameterShares {
 		full = n.all >= reservedParameters && s.parameterCounts.shared >= MaxParameters-reservedParameters
 	}
 	if full {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
@@ -343,10 +344,10 @@ func (s *state) compilePolicyPattern(text string) (compiled *pattern.Pattern, re
 		return nil, "Validation failed: " + err.Error()
 	case err != nil:
 		return nil, err.Error()
-	case compiled.Extended() && s.featureLevel < levelLookaround:
+	case compiled.Extended() && s.featureLevel < feature.Lookaround:
 		return nil, fmt.Sprintf("pattern '%s' uses look-around or other syntax that needs feature "+
 			"level %d, but the cluster is at level %d: finish upgrading every node and unset "+
-			"--max-feature-level", text, levelLookaround, s.featureLevel)
+			"--max-feature-level", text, feature.Lookaround, s.featureLevel)
 	}
 	return compiled, ""
 }

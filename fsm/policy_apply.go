@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
@@ -60,11 +61,11 @@ func (s *state) checkPolicyTotals(before, after *policy) Result {
 	}
 	var limit string
 	switch {
-	case before == nil && count > MaxPolicies && s.featureLevel < levelLargePolicies:
-		limit = fmt.Sprintf("%d policies; more need feature level %d", MaxPolicies, levelLargePolicies)
+	case before == nil && count > MaxPolicies && s.featureLevel < feature.LargePolicies:
+		limit = fmt.Sprintf("%d policies; more need feature level %d", MaxPolicies, feature.LargePolicies)
 	case before == nil && count > maxLargePolicies:
 		limit = fmt.Sprintf("%d policies", maxLargePolicies)
-	case size > maxTotalPatternSize && s.featureLevel >= levelLargePolicies:
+	case size > maxTotalPatternSize && s.featureLevel >= feature.LargePolicies:
 		limit = fmt.Sprintf("%d bytes or instructions for all patterns; shorten or delete some", maxTotalPatternSize)
 	default:
 		return Result{}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
@@ -18,10 +19,6 @@ const (
 	maxDefinitionBytes  = 16 << 10
 	maxPolicyPriority   = 1 << 31
 )
-
-// levelPluginKeys is the level from which a policy may have every key of RabbitMQ and its bundled
-// plugins, and periods longer than maxPeriod, which act as maxPeriod.
-const levelPluginKeys = 3
 
 // policyKey describes a key that is allowed in a policy definition.
 type policyKey struct {
@@ -40,8 +37,8 @@ const neverAllowed = math.MaxUint16
 var (
 	inAnyPolicy     = keyScope{0, 0}
 	inUserPolicy    = keyScope{0, neverAllowed}
-	inOperatorLater = keyScope{0, levelPluginKeys}
-	inUserLater     = keyScope{levelPluginKeys, neverAllowed}
+	inOperatorLater = keyScope{0, feature.PluginKeys}
+	inUserLater     = keyScope{feature.PluginKeys, neverAllowed}
 )
 
 // policyKeys lists all accepted policy keys.
@@ -160,7 +157,7 @@ func checkPolicySetting(f *table.Field, operator bool, level uint16) Result {
 		return refuse(PreconditionFailed, "Validation failed: the setting '%s' needs feature level %d, but the "+
 			"cluster is at level %d: upgrade every node and unset --max-feature-level", f.Name, required, level)
 	case f.Name == "max-age" && level < LevelStreams: // earlier levels accept any value
-	case !k.valid(f) || longPeriod && level < levelPluginKeys:
+	case !k.valid(f) || longPeriod && level < feature.PluginKeys:
 		return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s%s", f.Text(), k.description,
 			k.suggestUnquoting(f))
 	}

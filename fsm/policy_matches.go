@@ -9,6 +9,7 @@ import (
 	"sort"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 )
 
@@ -17,7 +18,6 @@ import (
 // state, so the hash does not cover them.
 
 const (
-	levelMatched = 9
 	// maxInlineSteps is the number of pattern steps, about 1 ms, that are left to apply.
 	maxInlineSteps = 1 << 16
 	// positionBits holds a position in a list of policies plus one, or 0 for no policy.
@@ -46,7 +46,7 @@ func (l policyLists) clone() policyLists {
 
 func (l policyLists) len() int { return len(l.user) + len(l.operator) }
 
-// wide reports whether positions exceed positionBits, which they can from levelLargePolicies on.
+// wide reports whether positions exceed positionBits, which they can from feature.LargePolicies on.
 func (l policyLists) wide() bool { return max(len(l.user), len(l.operator)) >= 1<<positionBits }
 
 func (l policyLists) pack(matches []objectMatch) (list matchList) {
@@ -213,7 +213,7 @@ func (m *Machine) precompile(c Command) {
 
 // planMatches returns nil if c needs little matching, or would be refused.
 func (s *state) planMatches(c Command) *matchJob {
-	if s.featureLevel < levelMatched {
+	if s.featureLevel < feature.Matched {
 		return nil
 	}
 	switch c := c.(type) {
@@ -326,7 +326,7 @@ type matchesImage struct {
 // matchesImages captures the vhosts in which matching could delay the loading of a snapshot.
 func (s *state) matchesImages() (images []matchesImage) {
 	for _, v := range s.vhosts {
-		if lists := v.policyLists(); s.featureLevel >= levelMatched && lists.mayBeCostly(v) {
+		if lists := v.policyLists(); s.featureLevel >= feature.Matched && lists.mayBeCostly(v) {
 			var matches []objectMatch
 			for o := range s.governed(v) {
 				if o.pair != (policyPair{}) {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // costlyPattern matches the names that contain a digit, with many instructions and no literal text.
@@ -39,7 +41,7 @@ func (w *harness) policiesByObject() map[uint64][2]string {
 func TestMatchedHasTheEffectOfItsCommand(t *testing.T) {
 	for seed := range uint64(5) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		plain, fast := newHarnessAt(t, levelMatched), newHarnessAt(t, levelMatched)
+		plain, fast := newHarnessAt(t, feature.Matched), newHarnessAt(t, feature.Matched)
 		generate := func() Command {
 			name, policy, operator := longName(random.IntN(30)), fmt.Sprint(random.IntN(4)), random.IntN(3) == 0
 			switch random.IntN(6) {
@@ -77,7 +79,7 @@ func TestMatchedHasTheEffectOfItsCommand(t *testing.T) {
 
 // The test removes the results, so a policy applies only where a name is matched a second time.
 func TestApplyAndRestoreDoNotMatchAgain(t *testing.T) {
-	w := newHarnessAt(t, levelMatched)
+	w := newHarnessAt(t, feature.Matched)
 	w.queue(longName(1))
 	for _, c := range []Command{
 		PutPolicy{Vhost: 1, Name: "p", Pattern: costlyPattern(1), ApplyTo: "all", Definition: maxLengthOne},
@@ -98,7 +100,7 @@ func TestApplyAndRestoreDoNotMatchAgain(t *testing.T) {
 }
 
 func TestPatternIsCompiledOnce(t *testing.T) {
-	w := newHarnessAt(t, levelMatched-1)
+	w := newHarnessAt(t, feature.Matched-1)
 	c := PutPolicy{Vhost: 1, Name: "p", Pattern: costlyPattern(1), ApplyTo: "all", Definition: maxLengthOne}
 	w.is("the command below the level", w.matched(c), c)
 	compiled, _ := w.state.patterns.Compile(c.Pattern)
@@ -107,7 +109,7 @@ func TestPatternIsCompiledOnce(t *testing.T) {
 }
 
 func TestCompiledPatternCountsAsTopology(t *testing.T) {
-	w := newHarnessAt(t, levelMatched)
+	w := newHarnessAt(t, feature.Matched)
 	w.one(PutLimit{Vhost: 1, Name: "max-topology-bytes", Value: 1 << 20})
 	for text, want := range map[string]Code{`^\pL+$`: OK, `^\pL{900}$`: PreconditionFailed} {
 		w.is(text, w.one(PutPolicy{Vhost: 1, Name: text, Pattern: text, ApplyTo: "all", Definition: maxLengthOne}).Code, want)

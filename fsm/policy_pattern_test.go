@@ -3,6 +3,8 @@ package fsm
 import (
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 func allBut(pattern string) PutPolicy {
@@ -14,7 +16,7 @@ func TestPolicyWithLookaroundNeedsItsFeatureLevel(t *testing.T) {
 	for _, pattern := range []string{`^(?!amq\.).*`, `(?<=a)b`, `a\Z`, `a(?#note)`} {
 		w := newHarness(t)
 		c := allBut(pattern)
-		for level := range uint16(levelLookaround) {
+		for level := range uint16(feature.Lookaround) {
 			w.do(RaiseFeatureLevel{Level: level})
 			for _, r := range []Result{w.Check(c), w.one(c)} {
 				if r.Code != PreconditionFailed || !strings.Contains(r.Message, "finish upgrading") {
@@ -25,7 +27,7 @@ func TestPolicyWithLookaroundNeedsItsFeatureLevel(t *testing.T) {
 			malformed := w.one(allBut(pattern + "("))
 			w.is("syntax error", strings.Contains(malformed.Message, "missing closing )"), true)
 		}
-		w.do(RaiseFeatureLevel{Level: levelLookaround})
+		w.do(RaiseFeatureLevel{Level: feature.Lookaround})
 		w.is("check", w.Check(c).Code, OK)
 		w.is("created", w.one(c).Created, true)
 	}
@@ -33,7 +35,7 @@ func TestPolicyWithLookaroundNeedsItsFeatureLevel(t *testing.T) {
 
 func TestPolicyWithLookaroundSelectsQueuesAfterRestore(t *testing.T) {
 	w := newHarness(t)
-	w.do(RaiseFeatureLevel{Level: 1}, RaiseFeatureLevel{Level: levelLookaround})
+	w.do(RaiseFeatureLevel{Level: 1}, RaiseFeatureLevel{Level: feature.Lookaround})
 	want := map[uint64]string{w.queue("orders"): "p", w.queue("reply_1"): ""}
 	check := func() {
 		for number, policy := range want {

@@ -3,17 +3,18 @@ package fsm
 import (
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // policySettingsFor returns the policy settings that apply to q. From feature level
-// levelTypedPolicies on, it omits settings meant for quorum queues if q was declared as a classic
+// feature.TypedPolicies on, it omits settings meant for quorum queues if q was declared as a classic
 // queue. A stream gets only its own settings.
 func (s *state) policySettingsFor(q *queue, arguments []table.Field) policySettings {
 	if q.stream != nil {
 		return q.policies.settings().forStream()
 	}
-	if q.policies == nil || s.featureLevel < levelTypedPolicies || declaredTypes(arguments) != classic {
+	if q.policies == nil || s.featureLevel < feature.TypedPolicies || declaredTypes(arguments) != classic {
 		return q.policies.settings()
 	}
 	if s.isStrategyExempt(q) {

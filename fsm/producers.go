@@ -7,10 +7,6 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// LevelScopedProducers is the level from which each vhost has its own producer IDs, and Once.Vhost
-// may be set.
-const LevelScopedProducers = 9
-
 // producerScope returns the number under which a vhost's producers are recorded.
 func (s *state) producerScope(vhost uint64) uint64 {
 	if s.featureLevel < LevelScopedProducers {

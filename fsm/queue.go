@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
@@ -121,7 +122,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	}
 	s.churn.Declared++
 	if q != nil {
-		if q.rules.expires > 0 && (!q.alwaysPersistent || s.featureLevel >= levelDeclareRenews) {
+		if q.rules.expires > 0 && (!q.alwaysPersistent || s.featureLevel >= feature.DeclareRenews) {
 			s.renewLease(q)
 		}
 		return Result{Queue: q.number, Messages: q.messages.Len()}

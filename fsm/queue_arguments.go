@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
@@ -104,7 +105,7 @@ func inequivalentArgument(name string, c *PutQueue, v *vhost, received, current 
 
 // checkQueueArguments validates the arguments and flags of a new queue at a feature level.
 func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, level uint16) Result {
-	lenient := level >= levelLenientDeclare
+	lenient := level >= feature.LenientDeclare
 	invalid := func(kind, name, detail string) Result { return invalidForQueue(kind, name, c, v, detail) }
 	types, typeName := declaredTypes(fields), "classic"
 	if types == stream && level < LevelStreams {
@@ -157,7 +158,7 @@ func checkQueueArguments(c *PutQueue, v *vhost, fields []table.Field, level uint
 // the existing queue, or "". It ignores arguments that do not apply to the queue's type, and treats
 // a missing x-queue-type as classic.
 func firstInequivalent(received, current []table.Field, level uint16) string {
-	types, lenient := declaredTypes(current), level >= levelLenientDeclare
+	types, lenient := declaredTypes(current), level >= feature.LenientDeclare
 	for i := range queueArguments {
 		a := &queueArguments[i]
 		if a.types&types == 0 {
@@ -167,7 +168,7 @@ func firstInequivalent(received, current []table.Field, level uint16) string {
 		if a.name == "x-queue-type" && isClassic(x) && isClassic(y) || lenient && a.toleratesChange(types, y) {
 			continue
 		}
-		if !sameArgument(x, y) && !(level >= levelArgumentValues && sameMeaning(x, y)) {
+		if !sameArgument(x, y) && !(level >= feature.ArgumentValues && sameMeaning(x, y)) {
 			return a.name
 		}
 	}

@@ -4,12 +4,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
-
-// levelLenientDeclare is the level from which a queue declaration succeeds if RabbitMQ 3.10 or 4.2
-// would accept it, and gets its vhost's default type.
-const levelLenientDeclare = 3
 
 // recentArguments are not checked by RabbitMQ before 4.3, so applications send them with any queue
 // type, and add, change or drop them in a redeclaration.
@@ -67,7 +64,7 @@ func (m *Machine) CheckIgnoredArguments(c *PutQueue) Result {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	v := m.state.vhosts[c.Vhost]
-	if v == nil || m.state.featureLevel < levelLenientDeclare {
+	if v == nil || m.state.featureLevel < feature.LenientDeclare {
 		return Result{}
 	}
 	q := v.queues[c.Name]

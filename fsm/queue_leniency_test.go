@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // Old log entries must replay with the results that they had.
@@ -33,7 +35,7 @@ func TestLeniencyStartsAtLevel3(t *testing.T) {
 }
 
 func TestInvalidRetryArgumentsAreRefused(t *testing.T) {
-	w := newHarnessAt(t, levelLenientDeclare)
+	w := newHarnessAt(t, feature.LenientDeclare)
 	for argument, value := range map[string]any{"x-delayed-retry-type": "sometimes", "x-delayed-retry-min": int32(-1),
 		"x-delayed-retry-max": "5s", "x-delayed-retry-multiplier": int32(0)} {
 		w.is(argument, w.one(durableQueue("q", argument, value)).Code, PreconditionFailed)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
@@ -31,14 +32,14 @@ func refusedByClassic(f table.Field) bool {
 // for a queue that was declared without one, or the empty one that some clients send.
 func (s *state) isUndefinedType(f table.Field) bool {
 	return f.Name == "x-queue-type" && f.Tag == 'S' &&
-		(string(f.Value) == "undefined" || len(f.Value) == 0 && s.featureLevel >= levelArgumentValues)
+		(string(f.Value) == "undefined" || len(f.Value) == 0 && s.featureLevel >= feature.ArgumentValues)
 }
 
 // resolveArguments returns the arguments that a declaration stands for: with the vhost's default
 // type, and with integers in place of numbers that recent arguments give as text or floats. q is the
 // existing queue, or nil. defaulted is the type that was added, if any.
 func (s *state) resolveArguments(c *PutQueue, v *vhost, q *queue) (arguments []byte, defaulted string) {
-	if s.featureLevel < levelLenientDeclare {
+	if s.featureLevel < feature.LenientDeclare {
 		return c.Arguments, ""
 	}
 	fields, _ := table.Parse(c.Arguments, nil)

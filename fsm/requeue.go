@@ -1,16 +1,13 @@
 package fsm
 
 import (
-	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 )
 
 // The index counts every requeue of a message, because that count identifies a delivery across leaders
 // (rule 28). From a message's first Requeue on, state.failures counts its failed deliveries separately.
-
-// LevelRequeue is the level from which a message can be requeued without counting a failed delivery.
-const LevelRequeue = command.LevelRequeue
 
 // requeue makes a live message ready again, unless a failure exceeds its delivery limit.
 func (s *state) requeue(q *queue, sequence uint64, failed bool) {
@@ -34,7 +31,7 @@ func (s *state) requeue(q *queue, sequence uint64, failed bool) {
 		s.counters.overDeliveryLimit++
 	} else if wait := q.rules.retry.waitAfter(failed, failures, requeues); wait > 0 {
 		q.messages.Postpone(sequence, max(s.clock, 1)+wait)
-	} else if s.featureLevel >= levelClaimsExempt {
+	} else if s.featureLevel >= feature.ClaimsExempt {
 		q.claimNext(sequence)
 	}
 }

@@ -6,10 +6,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
-
-// levelVhostLimits is the level from which a vhost has the limits that sectionV11 stores.
-const levelVhostLimits = 9
 
 // limitKind identifies a limit. The state hash depends on the order, so new ones go last.
 type limitKind uint8
@@ -39,17 +37,17 @@ var limitTable = [limitKinds]struct {
 }{
 	limitConnections:       {"max-connections", 0, true},
 	limitQueues:            {"max-queues", 0, false},
-	limitChannels:          {"max-channels", levelVhostLimits, true},
+	limitChannels:          {"max-channels", feature.VhostLimits, true},
 	limitBytes:             {"max-bytes", 0, false},
 	limitRate:              {"max-publish-rate", 0, true},
-	limitStoredBytes:       {"max-stored-bytes", levelVhostLimits, false},
-	limitExchanges:         {"max-exchanges", levelVhostLimits, false},
-	limitBindings:          {"max-bindings", levelVhostLimits, false},
-	limitConsumers:         {"max-consumers", levelVhostLimits, false},
-	limitTopologyBytes:     {"max-topology-bytes", levelVhostLimits, false},
-	limitShovels:           {"max-shovels", levelVhostLimits, false},
-	limitTransactionCopies: {"max-transaction-copies", levelVhostLimits, false},
-	limitMessages:          {"max-messages", levelVhostLimits, false},
+	limitStoredBytes:       {"max-stored-bytes", feature.VhostLimits, false},
+	limitExchanges:         {"max-exchanges", feature.VhostLimits, false},
+	limitBindings:          {"max-bindings", feature.VhostLimits, false},
+	limitConsumers:         {"max-consumers", feature.VhostLimits, false},
+	limitTopologyBytes:     {"max-topology-bytes", feature.VhostLimits, false},
+	limitShovels:           {"max-shovels", feature.VhostLimits, false},
+	limitTransactionCopies: {"max-transaction-copies", feature.VhostLimits, false},
+	limitMessages:          {"max-messages", feature.VhostLimits, false},
 }
 
 // findLimit looks up a limit of a user or of a vhost by name.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/death"
@@ -218,7 +219,7 @@ func (s *state) applyRestoreMessages(number uint64, b []byte) error {
 	}
 	s.pending.sum -= pendingDigest(q)
 	limits := exportLimits
-	if s.featureLevel < levelRestoredNames {
+	if s.featureLevel < feature.RestoredNames {
 		limits.Name = 0
 	}
 	memory, err := q.messages.Import(b, limits)

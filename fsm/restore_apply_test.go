@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -37,7 +38,7 @@ func (w *harness) wantRefusal(r Result, text string) {
 
 func TestRestoreNeedsAnEmptyStateAtItsLevel(t *testing.T) {
 	old := newHarness(t)
-	old.do(raiseTo(levelRestore - 1)...)
+	old.do(raiseTo(feature.Restore - 1)...)
 	old.wantRefusal(old.CheckRestore(), "upgrade every node")
 	old.wantRefusal(old.one(BeginRestore{}), "needs feature level 4")
 	for text, c := range map[string]Command{
@@ -171,7 +172,7 @@ func TestRestoredMessagesSpillToFiles(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newHarness(t)
 	w.Machine = New(Options{Files: mem, Dir: "/messages", BodyMemory: 1})
-	w.do(raiseTo(levelRestore)...)
+	w.do(raiseTo(feature.Restore)...)
 	for _, c := range restoreCommands(t, exportOf(t, source.Machine)) {
 		w.is("a command fits in an entry", Size(c) < MaxInlineBody, true)
 		w.is("result", w.one(c).Message, "")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
@@ -30,7 +31,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	}
 	target := s.view()
 	target.v4 = target.access.section()
-	if s.featureLevel >= levelRestoredClusterName {
+	if s.featureLevel >= feature.RestoredClusterName {
 		i.keepClusterName()
 	}
 	i.keepCluster(&target.image)
@@ -146,9 +147,6 @@ func (i *image) renumber(base, userBase uint64) {
 		i.v4.Adoptions[n].Number += userBase
 	}
 }
-
-// levelRestoredClusterName is the level from which a restore calls keepClusterName.
-const levelRestoredClusterName = 15
 
 // keepClusterName stores the default name of the exporting cluster, which is its ID, if it has
 // federation upstreams. The queues of its links are named after it.

@@ -22,10 +22,6 @@ const (
 	federating     = "x-federation-upstream"   // routes like fanout, within the limit of hops
 )
 
-// levelPluginExchanges is the level from which the exchange types of RabbitMQ's plugins, other than
-// x-delayed-message, can be declared.
-const levelPluginExchanges = 3
-
 // router holds the scratch space for routing one message. It is reused for the next message.
 type router struct {
 	round     uint64 // incremented per message; stamped on the queues and exchanges visited

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // hashExchange returns the commands that bind one queue per weight, named by its index, to the
@@ -40,7 +42,7 @@ func newHarnessAt(t *testing.T, level uint16) *harness {
 func TestHashSharesFollowTheWeights(t *testing.T) {
 	const keys = 40_000
 	for _, weights := range [][]int64{{1, 1, 1}, {1, 2, 7, 30}, {math.MaxInt64, math.MaxInt64 / 3, 1}, slices.Repeat([]int64{10}, 200)} {
-		w := newHarnessAt(t, levelPluginExchanges)
+		w := newHarnessAt(t, feature.PluginExchanges)
 		w.do(hashExchange(weights...)...)
 		counts, total := map[string]float64{}, 0.0
 		for _, q := range w.shards(keys) {
@@ -58,7 +60,7 @@ func TestHashSharesFollowTheWeights(t *testing.T) {
 }
 
 func TestHashChoiceIsStable(t *testing.T) {
-	w, reversed := newHarnessAt(t, levelPluginExchanges), newHarnessAt(t, levelPluginExchanges)
+	w, reversed := newHarnessAt(t, feature.PluginExchanges), newHarnessAt(t, feature.PluginExchanges)
 	commands := hashExchange(3, 1, 4, 1, 5)
 	w.do(commands...)
 	before := w.shards(2000)
@@ -106,7 +108,7 @@ func TestDistanceIsALogarithm(t *testing.T) {
 }
 
 func TestPluginExchangesNeedTheFeatureLevel(t *testing.T) {
-	w := newHarnessAt(t, levelPluginExchanges-1)
+	w := newHarnessAt(t, feature.PluginExchanges-1)
 	for _, kind := range []string{consistentHash, modulusHash, deduplicating} {
 		refusal := "503 COMMAND_INVALID - exchange type '" + kind + "' needs feature level 3, but the cluster is at " +
 			"level 2: upgrade every node and unset --max-feature-level"

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // routeShape is a family of bindings of one exchange, in which message i matches only binding i.
@@ -90,7 +92,7 @@ const shapeQueues = 100
 
 // queues returns the commands that declare the exchange "x" and the queues that the bindings use.
 func (s routeShape) queues() []Command {
-	all := append(raiseTo(levelPluginExchanges), exchangeNamed("x", s.kind))
+	all := append(raiseTo(feature.PluginExchanges), exchangeNamed("x", s.kind))
 	for i := range shapeQueues {
 		all = append(all, durableQueue(fmt.Sprint("q", i)))
 	}

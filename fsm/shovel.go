@@ -9,9 +9,6 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/shoveltie"
 )
 
-// levelShovelTies is the level from which each shovel's parameter has a shoveltie.Record.
-const levelShovelTies = 9
-
 // The values of PutShovel.SetterKind. It is "" for a shovel that predates feature level 9, or that a
 // node or an embedding program has set.
 const (

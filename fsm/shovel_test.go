@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // expectDeleted checks the deleted vhosts, logins and setter of the only shovel.
@@ -13,13 +15,13 @@ func (w *harness) expectDeleted(want string) {
 
 func TestShovelTiesSurviveSnapshotsAndRestores(t *testing.T) {
 	source := newHarness(t)
-	source.do(raiseTo(levelShovelTies)...)
+	source.do(raiseTo(feature.ShovelTies)...)
 	set := PutShovel{Vhost: 1, Name: "s", Value: `{"src-uri":"amqp://ops@/a","dest-uri":"amqp:///b"}`,
 		SetterKind: SetByUser, Setter: "ann"}
 	source.do(PutVhost{Name: "a"}, PutUser{Name: "ops"}, PutUser{Name: "ann"}, set, PutVhost{Name: "b"},
 		PutShovelPosition{Vhost: 1, Name: "s", Value: "1", Create: true}, DeleteVhost{Name: "a"}, PutVhost{Name: "a"})
 	w := newHarness(t)
-	w.do(raiseTo(levelShovelTies)...)
+	w.do(raiseTo(feature.ShovelTies)...)
 	w.restoreFrom(source, FinishRestore{})
 	w.expectDeleted("[a] [] false")
 	b, _ := w.Vhost("b")
@@ -42,10 +44,10 @@ func TestShovelTiesSurviveSnapshotsAndRestores(t *testing.T) {
 
 func TestUpgradeTiesStoredShovels(t *testing.T) {
 	w := newHarness(t)
-	w.do(raiseTo(levelShovelTies - 1)...)
+	w.do(raiseTo(feature.ShovelTies - 1)...)
 	w.do(PutVhost{Name: "a"}, PutUser{Name: "ops"}, PutParameter{Vhost: 1, Component: "shovel", Name: "s",
 		Value: `{"src-uri":["amqp://ops@/a","amqp://gone@/missing"],"dest-uri":"amqp://guest@"}`})
-	w.do(RaiseFeatureLevel{Level: levelShovelTies})
+	w.do(RaiseFeatureLevel{Level: feature.ShovelTies})
 	w.reload()
 	w.do(AdoptDefaultUser{Name: "guest", Hash: "g"}, PutUser{Name: "guest"}, PutUser{Name: "gone"})
 	w.expectDeleted("[missing] [gone] false")
@@ -55,7 +57,7 @@ func TestUpgradeTiesStoredShovels(t *testing.T) {
 
 func TestEachVhostHasParametersOfItsOwn(t *testing.T) {
 	w := newHarness(t)
-	w.do(append(raiseTo(levelParameterShares), PutVhost{Name: "b"})...)
+	w.do(append(raiseTo(feature.ParameterShares), PutVhost{Name: "b"})...)
 	b, _ := w.Vhost("b")
 	for vhost, n := range map[uint64]int{1: MaxParameters, b.Number: reservedParameters} {
 		var commands []Command

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
@@ -136,7 +137,7 @@ func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *sn
 		add(q)
 	}
 	s.KeepContents = m.state.memory.Contents <= m.bodyMemory()
-	s.ShareFiles = m.state.featureLevel >= levelSharedFiles
+	s.ShareFiles = m.state.featureLevel >= feature.SharedFiles
 	s.WithQueues = func(numbers []uint64, f func(int, *msgstore.Queue)) {
 		runtime.Gosched() // let a waiting Apply take the lock first
 		m.mu.Lock()

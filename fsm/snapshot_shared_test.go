@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/cluster/snapshotstore"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // belowAndAtSharedFiles runs a test at the last feature level without shared files and the first
 // one with them.
 func belowAndAtSharedFiles(t *testing.T, test func(t *testing.T, level uint16)) {
-	for _, level := range []uint16{levelSharedFiles - 1, levelSharedFiles} {
+	for _, level := range []uint16{feature.SharedFiles - 1, feature.SharedFiles} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { test(t, level) })
 	}
 }
@@ -22,7 +23,7 @@ func belowAndAtSharedFiles(t *testing.T, test func(t *testing.T, level uint16)) 
 // receives a state, whose files its next snapshot refers to.
 func TestFilesAreSharedOnlyFromTheirFeatureLevel(t *testing.T) {
 	belowAndAtSharedFiles(t, func(t *testing.T, level uint16) {
-		want := map[bool]int{false: 20, true: 1}[level >= levelSharedFiles]
+		want := map[bool]int{false: 20, true: 1}[level >= feature.SharedFiles]
 		mem := vfs.NewMem()
 		sender, receiver := New(Options{Files: mem, Dir: "/sender"}), New(Options{Files: mem, Dir: "/receiver"})
 		snapshots, err := snapshotstore.New(mem, "/snapshots", 2, nil)

@@ -4,6 +4,7 @@ import (
 	"container/list"
 
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
+	"github.com/warrenmq/warren/fsm/internal/base/heap"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
@@ -69,10 +70,10 @@ type state struct {
 	uploads         int    // number of unfinished uploads
 	uploadBytes     uint64 // bytes received by unfinished uploads
 	interest        eventInterest
-	expiringWindows windowHeap
-	windowsBySize   windowsBySize
-	dedupEntries    uint64 // values in all deduplication windows
-	dedupLimit      uint64 // maxDedupEntries, unless a test lowers it
+	expiringWindows heap.Heap[byExpiry]
+	windowsBySize   heap.Heap[bySize] // empty while the windows are far from their limit
+	dedupEntries    uint64            // values in all deduplication windows
+	dedupLimit      uint64            // maxDedupEntries, unless a test lowers it
 	exchanges       cowlist.List[exchange]
 	bindings        cowlist.List[binding]
 	messages        uint64               // messages in all queues, excluding delayed ones and dead letters
@@ -142,7 +143,7 @@ type vhost struct {
 	exchanges         map[string]*exchange
 	queues            map[string]*queue
 	bindings          map[bindingKey]*binding
-	delayed           *queue            // the shared delay queue, filled below levelExchangeDelays; may be nil
+	delayed           *queue            // the shared delay queue, filled below feature.ExchangeDelays; may be nil
 	delayedByExchange map[string]uint64 // number of messages in the shared delay queue per exchange name
 	hash              uint64            // contribution to state.sum, excluding delayedByExchange and settings
 

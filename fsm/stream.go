@@ -5,9 +5,6 @@ import "github.com/warrenmq/warren/fsm/internal/msgstore"
 // A stream is a queue whose messages stay when they are acknowledged. Only retention removes them,
 // oldest first. Clients see a message's sequence minus one as its offset.
 
-// LevelStreams is the feature level from which a queue can be a stream.
-const LevelStreams = 7
-
 // streamState is what a stream has in addition to a queue.
 type streamState struct {
 	cursors map[string]cursor // by name

@@ -6,12 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
-
-// levelStreamPolicies is the level from which a stream passes over a policy that has a key for
-// queues, and takes the next match, as in RabbitMQ.
-const levelStreamPolicies = 8
 
 // queueOnlyKeys lists the policy keys that streams do not support, besides delayed-retry-*.
 var queueOnlyKeys = []string{"message-ttl", "expires", "max-length", "overflow", "delivery-limit",
@@ -22,7 +19,7 @@ var queueOnlyKeys = []string{"message-ttl", "expires", "max-length", "overflow",
 // selectedKinds returns the kinds of object that p applies to at the current feature level.
 func (s *state) selectedKinds(p *policy) targetKind {
 	fields, _ := table.Parse(p.definition, nil)
-	if s.featureLevel >= levelStreamPolicies && slices.ContainsFunc(fields, func(f table.Field) bool {
+	if s.featureLevel >= feature.StreamPolicies && slices.ContainsFunc(fields, func(f table.Field) bool {
 		return slices.Contains(queueOnlyKeys, f.Name) || strings.HasPrefix(f.Name, "delayed-retry-")
 	}) {
 		return applyToKinds[p.applyTo] &^ toStreams

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 func policyNamed(name string, priority int64, settings ...any) PutPolicy {
@@ -53,7 +55,7 @@ func TestChangingItsKeysChangesWhetherAPolicySelectsStreams(t *testing.T) {
 func TestRaisingTheLevelNeverShortensRetention(t *testing.T) {
 	prepare := func() *harness {
 		w := newHarness(t)
-		w.do(raiseTo(levelStreamPolicies - 1)...)
+		w.do(raiseTo(feature.StreamPolicies - 1)...)
 		tight := policyNamed("tight", 0, "max-length-bytes", int32(1))
 		tight.Pattern = "policy"
 		w.do(policyNamed("mixed", 1, "max-length-bytes", int32(1e6), "max-age", "1h", "message-ttl", int32(1e6)), tight,
@@ -66,7 +68,7 @@ func TestRaisingTheLevelNeverShortensRetention(t *testing.T) {
 		return w
 	}
 	raised, restored, restoredTwice := prepare(), newTarget(t), newTarget(t)
-	raised.do(RaiseFeatureLevel{Level: levelStreamPolicies})
+	raised.do(RaiseFeatureLevel{Level: feature.StreamPolicies})
 	restored.restoreFrom(prepare(), FinishRestore{})
 	restoredTwice.restoreFrom(restored, FinishRestore{})
 	for _, w := range []*harness{raised, restored, restoredTwice} {
@@ -92,8 +94,8 @@ func TestKeptStreamsGolden(t *testing.T) {
 	const name = "testdata/kept-streams.golden"
 	w := newHarness(t)
 	if *update {
-		w.do(append(raiseTo(levelStreamPolicies-1), streamNamed("s", "x-max-age", "1s"),
-			policyNamed("mixed", 0, "max-age", "1h", "expires", int32(1)), RaiseFeatureLevel{Level: levelStreamPolicies})...)
+		w.do(append(raiseTo(feature.StreamPolicies-1), streamNamed("s", "x-max-age", "1s"),
+			policyNamed("mixed", 0, "max-age", "1h", "expires", int32(1)), RaiseFeatureLevel{Level: feature.StreamPolicies})...)
 		w.is("writing", os.WriteFile(name, exportOf(t, w.Machine), 0o644), nil)
 	}
 	export, err := os.ReadFile(name)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // topologyDice draws a random topology, and messages for it, from a few names.
@@ -123,7 +125,7 @@ func (w *harness) fingerprint() string {
 func TestTraceNamesTheQueuesThatAPublishReaches(t *testing.T) {
 	seen := map[string]int{}
 	for seed := range scaled[uint64](30, 200) {
-		d, w := topologyDice{rand.New(rand.NewPCG(seed, 0))}, newHarnessAt(t, levelPluginExchanges)
+		d, w := topologyDice{rand.New(rand.NewPCG(seed, 0))}, newHarnessAt(t, feature.PluginExchanges)
 		w.do(d.topology()...)
 		for n := range 20 {
 			// Delayed messages come first, because a full queue would postpone their release.
@@ -181,7 +183,7 @@ func tallyTrace(trace *Trace, seen map[string]int) {
 
 // manyBindings returns a machine whose exchange "x" has n bindings, each to a queue of its own.
 func manyBindings(t testing.TB, kind, key string, n int) *Machine {
-	m, all := New(Options{}), append(raiseTo(levelPluginExchanges), exchangeNamed("x", kind))
+	m, all := New(Options{}), append(raiseTo(feature.PluginExchanges), exchangeNamed("x", kind))
 	for i := range n {
 		name := fmt.Sprint("q", i)
 		all = append(all, durableQueue(name), bindQueue("x", name, strings.ReplaceAll(key, "N", fmt.Sprint(i+1)), "h", name))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 func repeatCommand(n int, command func(name string) Command) (list []Command) {
@@ -57,7 +59,7 @@ func TestMayLimitCoversExistingAndNewPolicies(t *testing.T) {
 
 func TestReadDueMergesManyExchanges(t *testing.T) {
 	const exchanges, messages = 200, 1000
-	w, r := newHarnessAt(t, levelExchangeDelays), rand.New(rand.NewPCG(1, 2))
+	w, r := newHarnessAt(t, feature.ExchangeDelays), rand.New(rand.NewPCG(1, 2))
 	w.do(repeatCommand(exchanges, func(name string) Command { return PutExchange{Vhost: 1, Name: name, Type: fanout} })...)
 	w.do(repeatCommand(messages, func(string) Command {
 		return &Publish{Vhost: 1, Exchange: strconv.Itoa(r.IntN(exchanges)), Body: []byte("m"),
@@ -116,7 +118,7 @@ func checkBackgroundIndexes(s *state) error {
 		}
 	}
 	for _, v := range s.vhosts {
-		delaying -= v.delayOrder.Len()
+		delaying -= len(v.delayOrder.heads)
 		for pair := range v.effective {
 			if pair.user != nil && !slices.Contains(v.policies, pair.user) ||
 				pair.operator != nil && !slices.Contains(v.operatorPolicies, pair.operator) {

@@ -1,7 +1,6 @@
 package fsm
 
-// levelOversizedUploads is the level from which the declared size of an upload suffices to refuse it.
-const levelOversizedUploads = 9
+import "github.com/warrenmq/warren/fsm/internal/base/feature"
 
 // RefusesUpload reports whether a large body exceeds a limit of its vhost by itself. Its publish then
 // fails with QueueFull if only its first part is in the log.
@@ -13,7 +12,7 @@ func (m *Machine) RefusesUpload(vhost, bytes uint64) bool {
 }
 
 func (s *state) checkUploadSize(v *vhost, bytes uint64) Result {
-	if s.featureLevel < levelOversizedUploads || bytes <= MaxInlineBody {
+	if s.featureLevel < feature.OversizedUploads || bytes <= MaxInlineBody {
 		return Result{}
 	}
 	for _, k := range [...]limitKind{limitBytes, limitStoredBytes} {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 )
 
@@ -74,9 +75,9 @@ func (w *harness) limit(name string, value uint64) {
 }
 
 func TestVhostLimitsNeedTheirLevelAndAreRestored(t *testing.T) {
-	old, w := newHarnessAt(t, levelVhostLimits-1), newHarnessAt(t, levelVhostLimits)
+	old, w := newHarnessAt(t, feature.VhostLimits-1), newHarnessAt(t, feature.VhostLimits)
 	want := map[string]int64{}
-	for n, name := range VhostLimitNames(levelVhostLimits) {
+	for n, name := range VhostLimitNames(feature.VhostLimits) {
 		if !slices.Contains(VhostLimitNames(0), name) {
 			old.wantRefusal(old.one(PutLimit{Vhost: 1, Name: name}), "needs feature level 9")
 		}
@@ -86,7 +87,7 @@ func TestVhostLimitsNeedTheirLevelAndAreRestored(t *testing.T) {
 		want[name] = int64(n)
 	}
 	w.reload()
-	target := newHarnessAt(t, levelVhostLimits)
+	target := newHarnessAt(t, feature.VhostLimits)
 	target.restoreFrom(w, FinishRestore{})
 	v, _ := target.Vhost("/")
 	w.is("restored limits", maps.Collect(target.VhostLimits(v.Number).All), want)
@@ -96,10 +97,10 @@ func TestVhostLimitsNeedTheirLevelAndAreRestored(t *testing.T) {
 
 func TestStoredBytesCountPropertiesAndEmptyMessages(t *testing.T) {
 	for _, header := range []string{"", strings.Repeat("x", 10_000)} {
-		w := newHarnessAt(t, levelVhostLimits-1)
+		w := newHarnessAt(t, feature.VhostLimits-1)
 		q := w.queue("q")
 		p := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(encodeTable("h", header), 2)}
-		w.do(p, RaiseFeatureLevel{Level: levelVhostLimits})
+		w.do(p, RaiseFeatureLevel{Level: feature.VhostLimits})
 		one := uint64(50 + len(p.RoutingKey) + len(p.Properties))
 		w.limit("max-stored-bytes", 2*one+one/2)
 		w.reload()
@@ -113,7 +114,7 @@ func TestStoredBytesCountPropertiesAndEmptyMessages(t *testing.T) {
 }
 
 func TestMaxMessagesCountsCopies(t *testing.T) {
-	w := newHarnessAt(t, levelVhostLimits)
+	w := newHarnessAt(t, feature.VhostLimits)
 	q := w.queue("a")
 	w.queue("b")
 	w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "a"}, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "b"})
@@ -128,7 +129,7 @@ func TestMaxMessagesCountsCopies(t *testing.T) {
 
 // The x-death header is several times the size of a small message.
 func TestDeadLettersStopGrowingAtTwiceTheLimit(t *testing.T) {
-	w := newHarnessAt(t, levelVhostLimits)
+	w := newHarnessAt(t, feature.VhostLimits)
 	dead := w.queue("dead")
 	q := w.one(PutQueue{Vhost: 1, Name: "q", Arguments: encodeTable("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")}).Queue
 	w.publish("q", make([]string, 100)...)
@@ -152,7 +153,7 @@ func TestDeadLettersStopGrowingAtTwiceTheLimit(t *testing.T) {
 }
 
 func TestStoredMessagesStopMultiplyingAtTwiceTheLimit(t *testing.T) {
-	w := newHarnessAt(t, levelVhostLimits)
+	w := newHarnessAt(t, feature.VhostLimits)
 	for _, name := range []string{"a", "b"} {
 		w.queue(name)
 		w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: name})
@@ -196,7 +197,7 @@ func TestTopologyLimitsRefuseOnlyNewObjects(t *testing.T) {
 			return PutPolicy{Vhost: 1, Name: name, Pattern: "z", ApplyTo: "all", Definition: encodeTable("max-length", int32(1))}
 		}},
 	} {
-		w := newHarnessAt(t, levelVhostLimits)
+		w := newHarnessAt(t, feature.VhostLimits)
 		stream := w.typedQueue("s", "stream")
 		before, value := w.VhostSize(1).TopologyBytes, uint64(2)
 		if w.do(c.put("a", stream)); c.limit == "max-topology-bytes" {
@@ -214,7 +215,7 @@ func TestTopologyLimitsRefuseOnlyNewObjects(t *testing.T) {
 
 func TestTopologyLimitEvictsFromTheLargerWindows(t *testing.T) {
 	const values = 40
-	w := newHarnessAt(t, levelVhostLimits)
+	w := newHarnessAt(t, feature.VhostLimits)
 	for _, name := range []string{"large", "small"} {
 		w.do(PutExchange{Vhost: 1, Name: name, Type: fanout, Arguments: encodeTable("x-deduplication-header", "id")})
 		w.queue(name)

@@ -1,6 +1,9 @@
 package command
 
-import "github.com/warrenmq/warren/fsm/internal/base/wire"
+import (
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/base/wire"
+)
 
 // SettleKind selects what a Settle does to its messages.
 type SettleKind uint8
@@ -14,15 +17,12 @@ const (
 	Requeue     SettleKind = 4 // like Return, but the delivery has not failed and is not counted
 )
 
-// LevelRequeue is the feature level that Requeue needs.
-const LevelRequeue = 17
-
 // Requeues reports whether k is Return or Requeue.
 func (k SettleKind) Requeues() bool { return k == Return || k == Requeue }
 
 func (k SettleKind) level() uint16 {
 	if k == Requeue {
-		return LevelRequeue
+		return feature.Requeue
 	}
 	return 0
 }

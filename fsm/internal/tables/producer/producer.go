@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/heap"
 )
 
 // Limits of a Table.
@@ -75,7 +76,7 @@ type Table struct {
 
 	scopes   map[uint64]*scope // by vhost
 	unscoped *scope            // scopes[Unscoped], which saves each publish a lookup
-	bySize   scopesBySize
+	bySize   heap.Heap[*scope]
 	ring     Producer // sentinel of the inTable ring
 	count    int
 	runs     int // total number of outcomes recorded for all producers
@@ -99,7 +100,7 @@ func (t *Table) Verify() error {
 			sum, runs = sum+p.digest(), runs+len(p.outcomes)
 			bytes += producerBytes + runBytes*len(p.outcomes)
 		}
-		if bytes != s.bytes || t.bySize.Less(s.inHeap, 0) {
+		if bytes != s.bytes || s.Before(t.bySize[0]) {
 			return fmt.Errorf("the producers of vhost %d take %d bytes, but the table tracks %d, and %d as the most",
 				s.vhost, bytes, s.bytes, t.bySize[0].bytes)
 		}

@@ -1,9 +1,6 @@
 package producer
 
-import (
-	"container/heap"
-	"maps"
-)
+import "maps"
 
 // Unscoped stands for the vhost of a producer that was recorded without one. Its outcomes apply to
 // every vhost.
@@ -23,35 +20,17 @@ type scope struct {
 	byID   map[string]*Producer
 	ring   Producer // sentinel of the inScope ring
 	bytes  int
-	inHeap int // index in Table.bySize
+	inHeap int // position in Table.bySize
 }
 
 func (s *scope) oldest() *Producer { return s.ring.links[inScope].next }
 
-// scopesBySize is a heap with the largest scope first. Ties go to the newest vhost.
-type scopesBySize []*scope
-
-func (h scopesBySize) Len() int { return len(h) }
-
-func (h scopesBySize) Less(i, j int) bool {
-	return h[i].bytes > h[j].bytes || h[i].bytes == h[j].bytes && h[i].vhost > h[j].vhost
+// Before puts the largest scope first. Ties go to the newest vhost.
+func (s *scope) Before(o *scope) bool {
+	return s.bytes > o.bytes || s.bytes == o.bytes && s.vhost > o.vhost
 }
 
-func (h scopesBySize) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].inHeap, h[j].inHeap = i, j
-}
-
-func (h *scopesBySize) Push(x any) {
-	s := x.(*scope)
-	s.inHeap, *h = len(*h), append(*h, s)
-}
-
-func (h *scopesBySize) Pop() any {
-	last := len(*h) - 1
-	(*h)[last], *h = nil, (*h)[:last]
-	return nil
-}
+func (s *scope) SetPosition(position int) { s.inHeap = position }
 
 // openScope returns the scope of a vhost, which it creates if necessary.
 func (t *Table) openScope(vhost uint64) *scope {
@@ -63,7 +42,7 @@ func (t *Table) openScope(vhost uint64) *scope {
 		s = &scope{vhost: vhost, byID: make(map[string]*Producer)}
 		t.scopes[vhost] = s
 		t.unscoped = t.scopes[Unscoped]
-		heap.Push(&t.bySize, s)
+		t.bySize.Push(s)
 	}
 	return s
 }
@@ -72,10 +51,10 @@ func (t *Table) openScope(vhost uint64) *scope {
 func (t *Table) account(s *scope, producers, runs int) {
 	t.count, t.runs = t.count+producers, t.runs+runs
 	if s.bytes += producers*producerBytes + runs*runBytes; s.bytes > 0 {
-		heap.Fix(&t.bySize, s.inHeap)
+		t.bySize.Fix(s.inHeap)
 		return
 	}
-	heap.Remove(&t.bySize, s.inHeap)
+	t.bySize.Remove(s.inHeap)
 	delete(t.scopes, s.vhost)
 	t.unscoped = t.scopes[Unscoped]
 }
