@@ -80,7 +80,7 @@ func (s *state) checkPutTopicPermission(c *PutTopicPermission) (*permission, Res
 // checkPermission returns the permission that a command would store, with the vhost added to its
 // key, or a refusal.
 func (s *state) checkPermission(vhost uint64, key permissionKey, p patterns) (*permission, Result) {
-	if r := checkNames(nil, key.exchange); r.Code != OK {
+	if r := command.CheckNames(nil, key.exchange); r.Code != OK {
 		return nil, r
 	}
 	if r := p.check(s.patterns, s.featureLevel); r.Code != OK {
@@ -116,7 +116,7 @@ func (p patterns) check(cache *pattern.Cache, level uint16) Result {
 func (s *state) vhostForUser(vhost uint64, user string) (*vhost, Result) {
 	v := s.vhosts[vhost]
 	if v == nil {
-		return nil, noVhost(vhost)
+		return nil, command.NoVhost(vhost)
 	}
 	if s.access.users[user] == nil {
 		return nil, noUser(user)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // The tests in this file check the parts of AMQP 0-9-1 and RabbitMQ compatibility that the state
@@ -54,7 +55,7 @@ func exchangeNamed(name, kind string, arguments ...any) PutExchange {
 }
 
 func autoDelete(name string) PutExchange {
-	return PutExchange{Vhost: 1, Name: name, Type: fanout, AutoDelete: true}
+	return PutExchange{Vhost: 1, Name: name, Type: route.Fanout, AutoDelete: true}
 }
 
 func bindQueue(source, queue, key string, arguments ...any) PutBinding {
@@ -89,14 +90,14 @@ func TestPredeclaredExchanges(t *testing.T) {
 	}
 	w.is("exchanges", got, []string{" direct true false false", "amq.direct direct true false false", "amq.fanout fanout true false false",
 		"amq.headers headers true false false", "amq.match headers true false false", "amq.rabbitmq.trace topic true false true", "amq.topic topic true false false"})
-	w.expect(outcomeCase{exchangeNamed("amq.direct", direct), ""}, outcomeCase{exchangeNamed("amq.match", headers, "x-other", "1"), ""},
-		outcomeCase{exchangeNamed("amq.topic", direct), failed406 + "inequivalent arg 'type' for exchange 'amq.topic' in vhost '/': received 'direct' but current is 'topic'"})
+	w.expect(outcomeCase{exchangeNamed("amq.direct", route.Direct), ""}, outcomeCase{exchangeNamed("amq.match", route.Headers, "x-other", "1"), ""},
+		outcomeCase{exchangeNamed("amq.topic", route.Direct), failed406 + "inequivalent arg 'type' for exchange 'amq.topic' in vhost '/': received 'direct' but current is 'topic'"})
 }
 
 func TestDefaultExchange(t *testing.T) {
 	w := newHarness(t)
 	w.queue("q")
-	w.expect(outcomeCase{exchangeNamed("", direct), onDefault}, outcomeCase{DeleteExchange{Vhost: 1}, onDefault}, outcomeCase{bindQueue("", "q", "q"), onDefault},
+	w.expect(outcomeCase{exchangeNamed("", route.Direct), onDefault}, outcomeCase{DeleteExchange{Vhost: 1}, onDefault}, outcomeCase{bindQueue("", "q", "q"), onDefault},
 		outcomeCase{DeleteBinding(bindQueue("", "q", "q")), onDefault}, outcomeCase{bindExchange("", "amq.topic", ""), onDefault}, outcomeCase{bindExchange("amq.topic", "", ""), onDefault},
 		outcomeCase{DeleteBinding(bindExchange("amq.topic", "", "")), onDefault}, outcomeCase{bindQueue("", "none", ""), onDefault},
 		outcomeCase{bindQueue("amq.topic", "amq.rabbitmq.reply-to", ""), onReplyTo}, outcomeCase{bindQueue("amq.topic", "amq.rabbitmq.reply-to.g1h2", ""), onReplyTo},
@@ -105,7 +106,7 @@ func TestDefaultExchange(t *testing.T) {
 }
 
 func TestReservedExchangeNames(t *testing.T) {
-	newHarness(t).expect(outcomeCase{exchangeNamed("amq.x", direct), "403 ACCESS_REFUSED - exchange name 'amq.x' contains reserved prefix 'amq.*'"})
+	newHarness(t).expect(outcomeCase{exchangeNamed("amq.x", route.Direct), "403 ACCESS_REFUSED - exchange name 'amq.x' contains reserved prefix 'amq.*'"})
 }
 
 func TestUnknownExchangeType(t *testing.T) {
@@ -116,18 +117,18 @@ func TestUnknownExchangeType(t *testing.T) {
 
 func TestExchangeEquivalence(t *testing.T) {
 	w := newHarness(t)
-	w.expect(outcomeCase{exchangeNamed("e", direct), ""}, outcomeCase{exchangeNamed("e", direct), ""})
+	w.expect(outcomeCase{exchangeNamed("e", route.Direct), ""}, outcomeCase{exchangeNamed("e", route.Direct), ""})
 	text := func(argument, received, current string) string {
 		return fmt.Sprintf(failed406+"inequivalent arg '%s' for exchange 'e' in vhost '/': received '%s' but current is '%s'", argument, received, current)
 	}
 	for want, change := range map[string]func(*PutExchange){
-		text("type", "fanout", "direct"):                    func(e *PutExchange) { e.Type, e.Durable, e.Internal = fanout, false, true },
+		text("type", "fanout", "direct"):                    func(e *PutExchange) { e.Type, e.Durable, e.Internal = route.Fanout, false, true },
 		text("durable", "false", "true"):                    func(e *PutExchange) { e.Durable, e.AutoDelete = false, true },
 		text("auto_delete", "true", "false"):                func(e *PutExchange) { e.AutoDelete, e.Internal = true, true },
 		text("internal", "true", "false"):                   func(e *PutExchange) { e.Internal = true; e.Arguments = encodeTable("alternate-exchange", "a") },
 		"503 COMMAND_INVALID - unknown exchange type 'odd'": func(e *PutExchange) { e.Type = "odd" },
 	} {
-		c := exchangeNamed("e", direct)
+		c := exchangeNamed("e", route.Direct)
 		change(&c)
 		w.expect(outcomeCase{c, want})
 	}
@@ -138,20 +139,20 @@ func TestAlternateExchangeArgument(t *testing.T) {
 	inequivalent := func(received, current string) string {
 		return failed406 + "inequivalent arg 'alternate-exchange' for exchange 'e' in vhost '/': received " + received + " but current is " + current
 	}
-	w.expect(outcomeCase{exchangeNamed("e", direct, "alternate-exchange", "a", "other", "1"), ""},
-		outcomeCase{exchangeNamed("e", direct, "alternate-exchange", "a", "more", int32(1)), ""},
-		outcomeCase{exchangeNamed("e", direct), inequivalent("none", "the value 'a' of type 'longstr'")},
-		outcomeCase{exchangeNamed("e", direct, "alternate-exchange", "b"), inequivalent("'b'", "'a'")},
-		outcomeCase{exchangeNamed("e", direct, "alternate-exchange", true), inequivalent("'true'", "'a'")},
-		outcomeCase{exchangeNamed("n", direct, "alternate-exchange", int32(1)), failed406 + "invalid type 'signedint' for arg 'alternate-exchange' in exchange 'n' in vhost '/'"},
-		outcomeCase{exchangeNamed("n", direct, "alternate-exchange", nil), failed406 + "invalid type 'void' for arg 'alternate-exchange' in exchange 'n' in vhost '/'"})
+	w.expect(outcomeCase{exchangeNamed("e", route.Direct, "alternate-exchange", "a", "other", "1"), ""},
+		outcomeCase{exchangeNamed("e", route.Direct, "alternate-exchange", "a", "more", int32(1)), ""},
+		outcomeCase{exchangeNamed("e", route.Direct), inequivalent("none", "the value 'a' of type 'longstr'")},
+		outcomeCase{exchangeNamed("e", route.Direct, "alternate-exchange", "b"), inequivalent("'b'", "'a'")},
+		outcomeCase{exchangeNamed("e", route.Direct, "alternate-exchange", true), inequivalent("'true'", "'a'")},
+		outcomeCase{exchangeNamed("n", route.Direct, "alternate-exchange", int32(1)), failed406 + "invalid type 'signedint' for arg 'alternate-exchange' in exchange 'n' in vhost '/'"},
+		outcomeCase{exchangeNamed("n", route.Direct, "alternate-exchange", nil), failed406 + "invalid type 'void' for arg 'alternate-exchange' in exchange 'n' in vhost '/'"})
 	w.is("exchanges", w.exchanges(), "e")
 }
 
 func TestDeleteExchange(t *testing.T) {
 	w := newHarness(t)
 	w.queue("q")
-	w.do(exchangeNamed("source", fanout), exchangeNamed("destination", fanout), bindExchange("source", "destination", ""), bindQueue("destination", "q", ""))
+	w.do(exchangeNamed("source", route.Fanout), exchangeNamed("destination", route.Fanout), bindExchange("source", "destination", ""), bindQueue("destination", "q", ""))
 	w.expect(outcomeCase{DeleteExchange{Vhost: 1, Name: "none"}, ""}, outcomeCase{DeleteExchange{Vhost: 1, Name: "none", IfUnused: true}, ""},
 		outcomeCase{DeleteExchange{Vhost: 1, Name: "amq.topic"}, "403 ACCESS_REFUSED - deletion of system exchange 'amq.topic' in vhost '/' not allowed"},
 		outcomeCase{DeleteExchange{Vhost: 1, Name: "amq.none"}, "403 ACCESS_REFUSED - deletion of system exchange 'amq.none' in vhost '/' not allowed"},
@@ -171,7 +172,7 @@ func TestAutoDeleteExchanges(t *testing.T) {
 	w.is("exchanges with one binding left", w.exchanges(), "a")
 	w.do(DeleteBinding(bindQueue("a", "q", "2")))
 	w.is("exchanges after the last unbind", w.exchanges(), "")
-	w.do(autoDelete("a"), autoDelete("b"), autoDelete("c"), autoDelete("never"), exchangeNamed("stays", fanout), bindExchange("a", "b", ""), bindExchange("b", "c", ""),
+	w.do(autoDelete("a"), autoDelete("b"), autoDelete("c"), autoDelete("never"), exchangeNamed("stays", route.Fanout), bindExchange("a", "b", ""), bindExchange("b", "c", ""),
 		bindQueue("c", "r", ""), bindExchange("stays", "c", ""), bindExchange("stays", "never", ""))
 	w.do(DeleteQueue{Vhost: 1, Name: "r"})
 	w.is("exchanges after deleting the queue at the end of a chain", w.exchanges(), "never stays")
@@ -202,7 +203,7 @@ func TestLongAutoDeleteChain(t *testing.T) {
 func TestExchangeToExchangeBindings(t *testing.T) {
 	w := newHarness(t)
 	w.queue("q")
-	w.do(exchangeNamed("a", fanout), exchangeNamed("b", fanout), bindQueue("b", "q", ""))
+	w.do(exchangeNamed("a", route.Fanout), exchangeNamed("b", route.Fanout), bindQueue("b", "q", ""))
 	w.expect(outcomeCase{bindExchange("a", "b", "k"), ""}, outcomeCase{bindExchange("a", "b", "k"), ""},
 		outcomeCase{bindExchange("none", "none2", ""), "404 NOT_FOUND - no exchange 'none' in vhost '/'"}, outcomeCase{bindExchange("a", "none", ""), "404 NOT_FOUND - no exchange 'none' in vhost '/'"})
 	w.is("bindings", len(w.Bindings(1)), 2)
@@ -216,7 +217,7 @@ func TestExchangeToExchangeBindings(t *testing.T) {
 func TestDurableTopologySurvivesColdStart(t *testing.T) {
 	w := newHarness(t)
 	w.queue("q")
-	w.do(exchangeNamed("durable", fanout), PutExchange{Vhost: 1, Name: "transient", Type: fanout}, PutQueue{Vhost: 1, Name: "t"})
+	w.do(exchangeNamed("durable", route.Fanout), PutExchange{Vhost: 1, Name: "transient", Type: route.Fanout}, PutQueue{Vhost: 1, Name: "t"})
 	w.do(bindQueue("durable", "q", ""), bindQueue("durable", "t", ""), bindQueue("transient", "q", ""), bindExchange("durable", "transient", ""))
 	w.term++
 	w.do(LeaderStarted{Leader: "n", Cold: true})
@@ -228,7 +229,7 @@ func TestDurableTopologySurvivesColdStart(t *testing.T) {
 
 func TestPublishRefusals(t *testing.T) {
 	w := newHarness(t)
-	w.do(PutExchange{Vhost: 1, Name: "i", Type: fanout, Internal: true})
+	w.do(PutExchange{Vhost: 1, Name: "i", Type: route.Fanout, Internal: true})
 	w.expect(outcomeCase{&Publish{Vhost: 1, Exchange: "none"}, "404 NOT_FOUND - no exchange 'none' in vhost '/'"},
 		outcomeCase{&Publish{Vhost: 1, Exchange: "i"}, "403 ACCESS_REFUSED - cannot publish to internal exchange 'i' in vhost '/'"},
 		outcomeCase{&Publish{Vhost: 1, Exchange: "amq.rabbitmq.trace"}, "403 ACCESS_REFUSED - cannot publish to internal exchange 'amq.rabbitmq.trace' in vhost '/'"})
@@ -312,7 +313,7 @@ func TestHeadersBindingErrors(t *testing.T) {
 func TestExchangeChainAndCycle(t *testing.T) {
 	w := newHarness(t)
 	q := w.queue("q")
-	w.do(exchangeNamed("a", fanout), exchangeNamed("b", topic), exchangeNamed("c", direct), bindExchange("a", "b", ""), bindExchange("b", "c", "#"), bindExchange("c", "a", "k"),
+	w.do(exchangeNamed("a", route.Fanout), exchangeNamed("b", route.Topic), exchangeNamed("c", route.Direct), bindExchange("a", "b", ""), bindExchange("b", "c", "#"), bindExchange("c", "a", "k"),
 		bindExchange("a", "a", ""), bindQueue("a", "q", ""), bindQueue("b", "q", "k"), bindQueue("c", "q", "k"))
 	w.is("routed", w.routed("a", "k"), uint32(1))
 	m, _, _ := w.Get(q, 1)
@@ -324,17 +325,17 @@ func TestAlternateExchanges(t *testing.T) {
 	w := newHarness(t)
 	w.queue("q")
 	w.queue("lost")
-	w.do(exchangeNamed("a", direct, "alternate-exchange", "b"), exchangeNamed("b", topic, "alternate-exchange", "c"), exchangeNamed("c", fanout), exchangeNamed("d", direct, "alternate-exchange", "none"),
-		exchangeNamed("e", fanout), bindExchange("e", "d", ""), bindQueue("a", "q", "k"), bindQueue("c", "lost", ""))
+	w.do(exchangeNamed("a", route.Direct, "alternate-exchange", "b"), exchangeNamed("b", route.Topic, "alternate-exchange", "c"), exchangeNamed("c", route.Fanout), exchangeNamed("d", route.Direct, "alternate-exchange", "none"),
+		exchangeNamed("e", route.Fanout), bindExchange("e", "d", ""), bindQueue("a", "q", "k"), bindQueue("c", "lost", ""))
 	w.is("routed without the alternate exchange", w.routed("a", "k"), uint32(1))
 	w.is("routed through two alternate exchanges", w.routed("a", "other"), uint32(1))
 	w.is("routed with a missing alternate exchange", w.routed("d", "k"), uint32(0))
 	w.is("routed with a missing alternate behind another exchange", w.routed("e", "k"), uint32(0))
-	w.do(exchangeNamed("none", fanout), bindQueue("none", "lost", ""))
+	w.do(exchangeNamed("none", route.Fanout), bindQueue("none", "lost", ""))
 	w.is("routed after the alternate exchange is declared", w.routed("d", "k"), uint32(1))
 	lost, _ := w.Queue(1, "lost")
 	m, _, _ := w.Get(lost.Number, 1)
 	w.is("exchange", m.Exchange, "a")
-	w.do(exchangeNamed("self", direct, "alternate-exchange", "self"))
+	w.do(exchangeNamed("self", route.Direct, "alternate-exchange", "self"))
 	w.is("routed by an exchange that is its own alternate", w.routed("self", "k"), uint32(0))
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func durableQueue(name string, arguments ...any) PutQueue {
@@ -142,7 +144,7 @@ func TestPurgeAndDelete(t *testing.T) {
 func TestMaximumLengthNames(t *testing.T) {
 	w := newHarness(t)
 	name := strings.Repeat("n", 255)
-	w.expect(outcomeCase{durableQueue(name), ""}, outcomeCase{exchangeNamed(name, topic), ""}, outcomeCase{bindQueue(name, name, name), ""})
+	w.expect(outcomeCase{durableQueue(name), ""}, outcomeCase{exchangeNamed(name, route.Topic), ""}, outcomeCase{bindQueue(name, name, name), ""})
 	w.is("routed", w.routed(name, name), uint32(1))
 }
 

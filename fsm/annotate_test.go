@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func (w *harness) annotate(queue, sequence uint64, fields ...any) Result {
@@ -98,10 +99,10 @@ func TestAnnotationsSkipHeadersThatTheBrokerInterprets(t *testing.T) {
 	q := w.queue("q")
 	w.publish("q", "body")
 	w.do(PutQueue{Vhost: 1, Name: "next", Arguments: encodeTable("x-group-key", "x-g", "x-deduplication-header", "x-d")},
-		PutExchange{Vhost: 1, Name: "hash", Type: consistentHash, Arguments: encodeTable("hash-header", "x-h")})
+		PutExchange{Vhost: 1, Name: "hash", Type: route.ConsistentHash, Arguments: encodeTable("hash-header", "x-h")})
 	w.reload()
 	annotate := func() {
-		for _, name := range []string{"x-g", "x-d", "x-h", "CC", "x-death", "x-first-death-queue", "x-delay", pluginHeader,
+		for _, name := range []string{"x-g", "x-d", "x-h", "CC", "x-death", "x-first-death-queue", "x-delay", "x-deduplication-header",
 			"x-warren-amqp10"} {
 			w.is(name, w.annotate(q, 1, name, "1").Code, OK)
 		}

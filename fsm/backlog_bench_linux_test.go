@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/snapshotstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -95,7 +96,7 @@ func fillDelayed(due func(i, n int) int, perExchange int) func(*applyTimer, int)
 		if perExchange > 0 {
 			exchanges = n / perExchange
 		}
-		w.each(exchanges, func(i int) Command { return PutExchange{Vhost: 1, Name: strconv.Itoa(i), Type: fanout} })
+		w.each(exchanges, func(i int) Command { return PutExchange{Vhost: 1, Name: strconv.Itoa(i), Type: route.Fanout} })
 		w.each(exchanges, func(i int) Command { return PutBinding{Vhost: 1, Source: strconv.Itoa(i), Destination: "out"} })
 		w.each(n, func(i int) Command {
 			return &Publish{Vhost: 1, Exchange: strconv.Itoa(i % exchanges), Body: make([]byte, 100),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
@@ -86,7 +87,7 @@ func (s *state) detachBinding(b *binding) {
 // index adds b to the index by which e routes.
 func (e *exchange) index(b *binding) {
 	switch e.routes {
-	case direct:
+	case route.Direct:
 		if e.direct == nil {
 			e.direct = make(map[string]*bindingList)
 		}
@@ -96,35 +97,36 @@ func (e *exchange) index(b *binding) {
 			e.direct[b.key] = list
 		}
 		list.Add(b, route.InIndex)
-	case topic:
+	case route.Topic:
 		if e.topic == nil {
 			e.topic = new(route.TopicNode[*binding])
 		}
 		b.node = e.topic.Add(b, b.key)
-	case headers:
+	case route.Headers:
 		if e.headers == nil {
 			e.headers = new(route.HeadersIndex[*binding])
 		}
 		b.criteria = e.headers.Add(b, b.arguments)
-	case consistentHash, modulusHash, localRandom:
-		e.hashing.add(b)
+	case route.ConsistentHash, route.ModulusHash, route.LocalRandom:
+		kind, name := b.target()
+		e.hashing.Add(b, b.key, route.Destination{Number: b.destination(), Name: name, IsQueue: kind == ToQueue})
 	}
 }
 
 func (e *exchange) unindex(b *binding) {
 	switch e.routes {
-	case direct:
+	case route.Direct:
 		list := e.direct[b.key]
 		list.Remove(b, route.InIndex)
 		if len(*list) == 0 {
 			delete(e.direct, b.key)
 		}
-	case topic:
+	case route.Topic:
 		b.node.Remove(b)
-	case headers:
+	case route.Headers:
 		e.headers.Remove(b, b.criteria)
-	case consistentHash, modulusHash, localRandom:
-		e.hashing.remove(b)
+	case route.ConsistentHash, route.ModulusHash, route.LocalRandom:
+		e.hashing.Remove(b)
 	}
 }
 
@@ -136,7 +138,7 @@ const replyToPrefix = "amq.rabbitmq.reply-to"
 func (s *state) resolveBinding(c *PutBinding) (b *binding, refused Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
-		return nil, noVhost(c.Vhost)
+		return nil, command.NoVhost(c.Vhost)
 	}
 	if c.Source == "" || c.Kind == ToExchange && c.Destination == "" {
 		return nil, onDefaultExchange()
@@ -176,16 +178,16 @@ func (s *state) applyPutBinding(c *PutBinding) Result {
 	if b.queue != nil && b.queue.exclusive && b.queue.owner != c.Session {
 		return locked(b.queue.vhost, b.queue.name)
 	}
-	if r := checkNames(c.Arguments, c.Key); r.Code != OK {
+	if r := command.CheckNames(c.Arguments, c.Key); r.Code != OK {
 		return r
 	}
-	if b.source.routes == headers {
+	if b.source.routes == route.Headers {
 		if problem := route.ArgumentsProblem(c.Arguments); problem != "" {
 			return refuse(PreconditionFailed, "%s", problem)
 		}
 	}
-	if b.source.routes == consistentHash {
-		if _, r := parseWeight(c.Key); r.Code != OK {
+	if b.source.routes == route.ConsistentHash {
+		if _, r := route.ParseWeight(c.Key); r.Code != OK {
 			return r
 		}
 	}

@@ -54,7 +54,7 @@ func (q *queue) bulkSources() map[*exchange]int {
 func (e *exchange) reindex() {
 	e.direct, e.topic, e.headers = nil, nil, nil
 	if e.hashing != nil {
-		e.hashing.candidates = nil
+		e.hashing.Clear()
 	}
 	for _, b := range e.from {
 		e.index(b)

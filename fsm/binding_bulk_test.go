@@ -5,17 +5,18 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func TestDeletingAQueueWithMostBindingsKeepsTheOthers(t *testing.T) {
-	for _, kind := range []string{direct, fanout, topic, headers, consistentHash} {
+	for _, kind := range []string{route.Direct, route.Fanout, route.Topic, route.Headers, route.ConsistentHash} {
 		t.Run(kind, func(t *testing.T) {
 			w := newHarnessAt(t, feature.PluginExchanges)
 			kept := []Command{bindQueue("x", "a", "7", "n", int32(7)), bindQueue("x", "z", "7", "n", int32(7))}
 			// The exchange "q" shares its name with the queue. Deleting the queue deletes the exchange
 			// "temporary", and with it a binding of "x".
 			all := append([]Command{durableQueue("a"), durableQueue("q"), durableQueue("z"), exchangeNamed("x", kind),
-				exchangeNamed("q", fanout), autoDelete("temporary"), bindExchange("x", "temporary", "1"),
+				exchangeNamed("q", route.Fanout), autoDelete("temporary"), bindExchange("x", "temporary", "1"),
 				bindExchange("x", "q", "1")}, kept...)
 			for i := range int32(2 * minBulkBindings) {
 				key := fmt.Sprint(i + 1)
@@ -35,7 +36,7 @@ func TestDeletingAQueueWithMostBindingsKeepsTheOthers(t *testing.T) {
 
 			w.do(DeleteExchange{Vhost: 1, Name: "q"})
 			want := uint32(2)
-			if kind == consistentHash {
+			if kind == route.ConsistentHash {
 				want = 1
 			}
 			w.is("routed", w.routed("x", "7", "n", int32(7)), want)

@@ -1,13 +1,17 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
+)
 
 // A command's result must not depend on which queue a message reaches first.
 func TestResultsDoNotDependOnBindingOrder(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
 	full := encodeTable("x-max-length", int32(1), "x-overflow", "reject-publish")
-	l.apply(PutExchange{Vhost: 1, Name: "full", Type: fanout}, PutExchange{Vhost: 1, Name: "long", Type: fanout},
+	l.apply(PutExchange{Vhost: 1, Name: "full", Type: route.Fanout}, PutExchange{Vhost: 1, Name: "long", Type: route.Fanout},
 		PutQueue{Vhost: 1, Name: "a", Durable: true, Arguments: full}, PutQueue{Vhost: 1, Name: "b", Durable: true, Arguments: full},
 		PutQueue{Vhost: 1, Name: "c", Durable: true, Arguments: encodeTable("x-max-length-bytes", int32(10))}, PutQueue{Vhost: 1, Name: "d", Durable: true},
 		PutQueue{Vhost: 1, Name: "from", Durable: true, Arguments: encodeTable("x-queue-type", "quorum", "x-dead-letter-exchange", "full",

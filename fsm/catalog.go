@@ -56,7 +56,7 @@ func (c *catalog) count(q *queue, messages uint64) {
 	if q.stream != nil {
 		c.retained += messages - q.counted
 	}
-	if limit := q.rules.length; limit >= 0 && messages > uint64(limit) {
+	if limit := q.rules.Length; limit >= 0 && messages > uint64(limit) {
 		if c.overLength == nil {
 			c.overLength = make(map[uint64]*queue)
 		}

@@ -31,7 +31,7 @@ func checkCatalogs(t *rapid.T, m *Machine) {
 			if q.stream != nil {
 				totals.Retained += q.messages.Len()
 			}
-			if q.rules.length >= 0 && q.messages.Len() > uint64(q.rules.length) {
+			if q.rules.Length >= 0 && q.messages.Len() > uint64(q.rules.Length) {
 				overLength++
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func TestCCAndBCCAddRoutingKeys(t *testing.T) {
@@ -15,8 +16,8 @@ func TestCCAndBCCAddRoutingKeys(t *testing.T) {
 	for _, q := range []string{"own", "cc", "bcc", "both", "other"} {
 		w.queue(q)
 	}
-	w.do(PutExchange{Vhost: 1, Name: "d", Type: direct, Arguments: encodeTable("alternate-exchange", "f")}, PutExchange{Vhost: 1, Name: "t", Type: topic},
-		PutExchange{Vhost: 1, Name: "f", Type: fanout}, PutExchange{Vhost: 1, Name: "e", Type: fanout},
+	w.do(PutExchange{Vhost: 1, Name: "d", Type: route.Direct, Arguments: encodeTable("alternate-exchange", "f")}, PutExchange{Vhost: 1, Name: "t", Type: route.Topic},
+		PutExchange{Vhost: 1, Name: "f", Type: route.Fanout}, PutExchange{Vhost: 1, Name: "e", Type: route.Fanout},
 		PutBinding{Vhost: 1, Source: "d", Destination: "cc", Key: "cc"}, PutBinding{Vhost: 1, Source: "d", Destination: "bcc", Key: "bcc"},
 		PutBinding{Vhost: 1, Source: "d", Destination: "both", Key: "cc"}, PutBinding{Vhost: 1, Source: "d", Destination: "both", Key: "bcc"},
 		PutBinding{Vhost: 1, Source: "t", Destination: "other", Key: "c*.#"}, PutBinding{Vhost: 1, Source: "t", Destination: "both", Key: "#"},

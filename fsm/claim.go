@@ -23,7 +23,7 @@ func (s *state) applyClaim(c *Claim) Result {
 			}
 		}
 	}
-	available := q.messages.ClaimDeliverable(q.rules.defaultLevel, c.From, c.More, s.clock)
+	available := q.messages.ClaimDeliverable(q.rules.DefaultLevel, c.From, c.More, s.clock)
 	n += available
 	q.pendingClaims += min(c.More-available, MaxAwaited-q.pendingClaims)
 	if c.Less > 0 {

@@ -92,7 +92,7 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 		if q := e.state().dying[c.Queue]; q != nil {
 			reason, _ := q.messages.DeathReason(c.Sequence)
 			d, p := newDeath(q, Reason(reason), c, e.state().realNow()), c.Message
-			p.Exchange, p.RoutingKey, p.Properties = q.rules.deadExchange, d.Key, d.Properties
+			p.Exchange, p.RoutingKey, p.Properties = q.rules.DeadExchange, d.Key, d.Properties
 			e.addRoute(&cost, q.vhost, &p, fromDeadLetter)
 			cost.CopyBytes += int64(copyOverhead + max(len(d.Properties)-len(c.Message.Properties), 0))
 		}

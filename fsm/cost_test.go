@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func (w *harness) cost(c Command) Cost {
@@ -19,7 +20,7 @@ func TestCostlyRouteIsRefusedWithoutFollowingIt(t *testing.T) {
 	w.queue("q")
 	for i := range 100 {
 		name := fmt.Sprint(i)
-		w.do(PutExchange{Vhost: 1, Name: name, Type: topic}, PutBinding{Vhost: 1, Source: name, Destination: "q", Key: "#.z.#"},
+		w.do(PutExchange{Vhost: 1, Name: name, Type: route.Topic}, PutBinding{Vhost: 1, Source: name, Destination: "q", Key: "#.z.#"},
 			PutBinding{Vhost: 1, Source: "amq.fanout", Kind: ToExchange, Destination: name})
 	}
 	keys := []byte("\x02CCA\x00\x00\xaf\xc8") // an array of 5,000 × 9 bytes
@@ -44,7 +45,7 @@ func TestCostlyRouteIsRefusedWithoutFollowingIt(t *testing.T) {
 
 func TestEstimateDoesNotRelyOnDeduplication(t *testing.T) {
 	w := newHarnessAt(t, feature.VhostLimits)
-	w.one(PutExchange{Vhost: 1, Name: "x", Type: deduplicating, Arguments: encodeTable("x-cache-size", int32(1))})
+	w.one(PutExchange{Vhost: 1, Name: "x", Type: route.Deduplicating, Arguments: encodeTable("x-cache-size", int32(1))})
 	for _, name := range []string{"a", "b"} {
 		w.do(PutQueue{Vhost: 1, Name: name}, PutBinding{Vhost: 1, Source: "x", Destination: name})
 	}

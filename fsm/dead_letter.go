@@ -76,7 +76,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		s.counters.deadUnrouted++
 	} else {
 		s.counters.deadLettered++
-		if q.rules.retainDeadLetters {
+		if q.rules.RetainDeadLetters {
 			s.entry.deaths.Confirmed++
 		}
 	}
@@ -102,7 +102,7 @@ func newDeath(q *queue, reason Reason, c *DeadLetter, clock int64) *death.Letter
 	return death.Record(
 		&death.Message{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Deaths: c.Deaths},
 		&death.Cause{Queue: q.name, Reason: reason.String(), Time: clock,
-			OverrideKey: q.rules.overrideDeadKey, Key: q.rules.deadKey})
+			OverrideKey: q.rules.OverrideDeadKey, Key: q.rules.DeadKey})
 }
 
 // storeDeadLetter stores a dead letter from q that was just routed through e. It returns the number
@@ -120,7 +120,7 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.Key, Properties: properties, Body: body, Deaths: d.Deaths,
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
 		s.entry.bodies.Complete(letter)
-		s.entry.capacityChecked = q.rules.retainDeadLetters
+		s.entry.capacityChecked = q.rules.RetainDeadLetters
 		refused, _ = s.enqueue(queues, letter)
 		s.entry.capacityChecked = false
 		s.counters.routed += uint64(len(queues) - refused)
@@ -133,8 +133,8 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
 // or the reason why the message must stay in q.
 func (s *state) routeDeadLetter(q *queue, d *death.Letter, body uint64) (e *exchange, queues []*queue, stays Result) {
-	if q.rules.deadLetter { // the policy that set the dead-letter exchange may have been removed in the meantime
-		e = q.vhost.exchanges[q.rules.deadExchange]
+	if q.rules.DeadLetter { // the policy that set the dead-letter exchange may have been removed in the meantime
+		e = q.vhost.exchanges[q.rules.DeadExchange]
 	}
 	if e != nil {
 		queues = slices.DeleteFunc(s.route(e, d.Key, d.Properties, fromDeadLetter),
@@ -143,7 +143,7 @@ func (s *state) routeDeadLetter(q *queue, d *death.Letter, body uint64) (e *exch
 	if e != nil && !s.hasSpaceForDeadLetter(q.vhost, queues) {
 		return e, nil, q.vhost.refuseCopies()
 	}
-	if !q.rules.retainDeadLetters {
+	if !q.rules.RetainDeadLetters {
 		return e, queues, stays
 	}
 	if full := findFullQueue(queues, body, q); full != nil {
@@ -165,7 +165,7 @@ func (s *state) hasSpaceForDeadLetter(v *vhost, queues []*queue) bool {
 }
 
 // mayRetainDeadLetters reports whether routeDeadLetter can leave a message in q.
-func (q *queue) mayRetainDeadLetters() bool { return q.rules.retainDeadLetters || q.vhost.isOverfull() }
+func (q *queue) mayRetainDeadLetters() bool { return q.rules.RetainDeadLetters || q.vhost.isOverfull() }
 
 // Stays reports whether a DeadLetter command for msg, as returned by ReadDying, would currently
 // leave the message in its queue. Asking is cheaper than proposing an entry that has no effect.

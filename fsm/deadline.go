@@ -26,8 +26,8 @@ func (q *queue) deadlines() (d Deadlines, ok bool) {
 	if q.timed {
 		d.Expiry = q.messages.NextExpiry()
 	}
-	if q.rules.expires > 0 && !q.inUse {
-		d.Unused, d.UnusedSince = q.unusedSince+q.rules.expires, q.unusedSince
+	if q.rules.Expires > 0 && !q.inUse {
+		d.Unused, d.UnusedSince = q.unusedSince+q.rules.Expires, q.unusedSince
 	}
 	return d, d.Expiry != 0 || d.Unused != 0
 }

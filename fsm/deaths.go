@@ -21,7 +21,7 @@ type Deaths struct {
 // deadLetters reports whether q passes on the messages that die for a reason. The backlog of a queue for
 // QoS 0 must not fill other queues.
 func (q *queue) deadLetters(reason Reason) bool {
-	return q.rules.deadLetter && (!q.forQoS0 || reason == Rejected)
+	return q.rules.DeadLetter && (!q.forQoS0 || reason == Rejected)
 }
 
 // countDeaths counts n messages of q for the current entry.
@@ -29,7 +29,7 @@ func (s *state) countDeaths(q *queue, reason Reason, n uint64) {
 	handling := AtMostOnce
 	if !q.deadLetters(reason) {
 		handling = Discard
-	} else if q.rules.retainDeadLetters {
+	} else if q.rules.RetainDeadLetters {
 		handling = AtLeastOnce
 	}
 	s.entry.deaths.Messages[reason][handling] += n

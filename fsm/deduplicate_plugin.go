@@ -1,13 +1,9 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
-	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // RabbitMQ's deduplication plugin has two modes, both of which use a dedupWindow:
@@ -17,70 +13,16 @@ import (
 //     every way of removing that message ends the value at once. Ended values are evicted lazily.
 //   - An exchange of type x-message-deduplication has a *cache* of the values that it routed.
 
-const (
-	pluginHeader   = "x-deduplication-header"  // the message header that holds the value
-	pluginArgument = "x-message-deduplication" // the queue argument and policy key
-)
-
-// pluginDeduplication reports whether a queue's settings turn on the plugin's deduplication. As in
-// the plugin, its policy key takes precedence over its argument.
-func (s *settings) pluginDeduplication() (on bool) {
-	if f := cmp.Or(table.Find(s.policy, pluginArgument), table.Find(s.arguments, pluginArgument)); f != nil {
-		on, _ = parseSwitch(f)
-	}
-	return on
-}
-
-// deduplication returns the rules of a queue. Warren's own settings take precedence over the
-// plugin's.
-func (q *queue) deduplication(r *resolvedRules) deduplication {
-	if r.deduplication.header != "" || !r.pluginDeduplication {
-		return r.deduplication
-	}
-	return deduplication{header: pluginHeader, queue: &q.messages}
-}
-
-// parseSwitch reads a boolean, which some clients and forms send as text or as 0 or 1.
-func parseSwitch(f *table.Field) (on, ok bool) {
-	switch strings.ToLower(f.Text()) {
-	case "true", "1":
-		return true, true
-	case "false", "0", "undefined":
-		return false, true
-	}
-	return false, false
-}
-
-// checkQueueDeduplication validates the plugin's argument of a new queue. Redeclarations do not
-// compare it, as in RabbitMQ.
-func (s *state) checkQueueDeduplication(name string, v *vhost, arguments []table.Field) Result {
-	f := table.Find(arguments, pluginArgument)
-	if f == nil || s.featureLevel < feature.QueueDeduplication {
-		return Result{}
-	}
-	var reason string
-	on, ok := parseSwitch(f)
-	switch own := table.Find(arguments, "x-deduplication-header"); {
-	case !ok:
-		reason = "expected true or false; to deduplicate by another header, use the argument x-deduplication-header"
-	case on && own != nil && string(own.Value) != pluginHeader:
-		reason = "the argument x-deduplication-header names another header; remove one of the two"
-	default:
-		return Result{}
-	}
-	return refuse(PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", f.Name, name, v.name, reason)
-}
-
 // tracksQueue reports whether w remembers values only while their messages are queued. w may be
 // nil.
-func (w *dedupWindow) tracksQueue() bool { return w != nil && w.rules.queue != nil }
+func (w *dedupWindow) tracksQueue() bool { return w != nil && w.rules.WhileQueued }
 
 // recordQueued adds the value of q's newest message to its window, which must track the queue. A
 // duplicate that bypassed the check is not recorded. The caller must call enforceDedupLimit
 // afterwards.
 func (s *state) recordQueued(q *queue, properties []byte) {
 	w := q.window
-	k, ok := w.rules.keyOf(properties)
+	k, ok := keyOf(properties, w.rules.Header)
 	if !ok || s.featureLevel < feature.QueueDeduplication || w.hasKey(k, s.clock) {
 		return
 	}
@@ -131,73 +73,13 @@ func (m *Machine) DeduplicatesQueued(queue uint64) bool {
 	return q != nil && q.window.tracksQueue()
 }
 
-// deduplication returns the rules of an exchange.
-func (e *exchange) deduplication(set *settings) deduplication {
-	if e.routes != deduplicating {
-		return set.deduplication()
-	}
-	d := deduplication{header: pluginHeader, cache: true, window: maxPeriod}
-	size, _ := parsePositive(table.Find(set.arguments, "x-cache-size"))
-	d.size = uint64(size)
-	if ttl, ok := parsePositive(table.Find(set.arguments, "x-cache-ttl")); ok {
-		d.window = min(ttl, maxPeriod)
-	}
-	return d
-}
-
 // publishWindow returns the window that checks messages published directly to e, or nil. A cache is
 // checked during routing instead.
 func (e *exchange) publishWindow() *dedupWindow {
-	if e.window == nil || e.window.rules.cache {
+	if e.window == nil || e.window.rules.Cache {
 		return nil
 	}
 	return e.window
-}
-
-// cacheTTL returns how long, in ms, a cache remembers the value of a message.
-func (d *deduplication) cacheTTL(properties []byte) int64 {
-	if tag, value, found := table.Header(properties, "x-cache-ttl"); found {
-		if ttl, ok := parsePositive(&table.Field{Tag: tag, Value: value}); ok {
-			return min(ttl, maxPeriod)
-		}
-	}
-	return d.window
-}
-
-// parsePositive reads a positive integer, which may be given as text. f may be nil.
-func parsePositive(f *table.Field) (n int64, ok bool) {
-	if f == nil {
-		return 0, false
-	}
-	if n, ok = f.Integer(); !ok && f.Tag == 'S' {
-		var err error
-		n, err = strconv.ParseInt(string(f.Value), 10, 64)
-		ok = err == nil
-	}
-	return n, ok && n > 0
-}
-
-// checkCacheArguments validates the arguments of an x-message-deduplication exchange. The cache is
-// always replicated and durable, whatever x-cache-persistence says.
-func checkCacheArguments(arguments []table.Field) Result {
-	size, sized := parsePositive(table.Find(arguments, "x-cache-size"))
-	ttl, where := table.Find(arguments, "x-cache-ttl"), table.Find(arguments, "x-cache-persistence")
-	_, timed := parsePositive(ttl)
-	switch {
-	case !sized:
-		return refuse(PreconditionFailed, "Missing or invalid argument, 'x-cache-size' must be an integer greater than 0")
-	case size > maxDeduplicationSize:
-		return refuse(PreconditionFailed, "Invalid argument, 'x-cache-size' must be at most %d, like "+
-			"x-deduplication-size", maxDeduplicationSize)
-	case ttl != nil && !timed:
-		return refuse(PreconditionFailed, "Invalid argument, 'x-cache-ttl' must be an integer greater than 0")
-	case where != nil && !isOneOf("disk", "memory")(where):
-		return refuse(PreconditionFailed, "Invalid argument, 'x-cache-persistence' must be either 'disk' or 'memory'")
-	case table.Find(arguments, "x-deduplication-header") != nil:
-		return refuse(PreconditionFailed, "Invalid argument, 'x-deduplication-header' can't be combined with "+
-			"the type '%s': remove it, or use the type 'fanout'", deduplicating)
-	}
-	return Result{}
 }
 
 // recordRouted updates the caches that the message that was just routed met. They remember it only

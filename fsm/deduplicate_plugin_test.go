@@ -7,14 +7,14 @@ import (
 )
 
 func publishIdentified(queue string, value int32) *Publish {
-	return &Publish{Vhost: 1, RoutingKey: queue, Properties: properties(encodeTable(pluginHeader, value), 2), Body: []byte("m")}
+	return &Publish{Vhost: 1, RoutingKey: queue, Properties: properties(encodeTable("x-deduplication-header", value), 2), Body: []byte("m")}
 }
 
 // Queues that were declared with the plugin's argument below its feature level stay redeclarable,
 // and deduplicate from that level on.
 func TestQueueDeduplicationStartsAtItsFeatureLevel(t *testing.T) {
 	w := newHarnessAt(t, feature.QueueDeduplication-1)
-	valid, invalid := durableQueue("q", pluginArgument, true), durableQueue("odd", pluginArgument, "maybe")
+	valid, invalid := durableQueue("q", "x-message-deduplication", true), durableQueue("odd", "x-message-deduplication", "maybe")
 	q := w.do(valid, invalid, publishIdentified("q", 1), publishIdentified("q", 1))[0].Queue
 	w.is("below the level", w.bodies(q), "m m")
 	w.do(Purge{Queue: q}, RaiseFeatureLevel{Level: feature.QueueDeduplication}, publishIdentified("q", 1))
@@ -27,7 +27,7 @@ func TestQueueDeduplicationStartsAtItsFeatureLevel(t *testing.T) {
 // A message that stays at the head keeps its own value, and no others, in memory.
 func TestQueueDeduplicationMemoryFollowsTheQueue(t *testing.T) {
 	w := newHarnessAt(t, feature.QueueDeduplication)
-	q := w.do(durableQueue("q", pluginArgument, true), publishIdentified("q", 0))[0].Queue
+	q := w.do(durableQueue("q", "x-message-deduplication", true), publishIdentified("q", 0))[0].Queue
 	for n := uint64(1); n <= 3*dedupBlockSize; n++ {
 		w.do(publishIdentified("q", int32(n)), &Settle{Queue: q, Runs: []Run{{From: n + 1, To: n + 1}}})
 		if got := w.Totals().Remembered; got > 2 {

@@ -3,6 +3,8 @@ package fsm
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 func TestLargestWindowEqualsScan(t *testing.T) {
@@ -13,7 +15,7 @@ func TestLargestWindowEqualsScan(t *testing.T) {
 		w := s.windows[number]
 		switch action := r.IntN(50); {
 		case w == nil:
-			s.insertWindow(s.vhosts[1], number, deduplication{header: "h"})
+			s.insertWindow(s.vhosts[1], number, arguments.Deduplication{Header: "h"}, nil)
 		case action == 0:
 			s.removeWindow(w)
 		case action == 1:

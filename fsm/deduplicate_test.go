@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func publishWithHeaders(exchange, key string, pairs ...any) *Publish {
@@ -25,7 +28,7 @@ func TestDeduplicationArgumentsAreChecked(t *testing.T) {
 		{encodeTable("x-deduplication-header", "id", "x-deduplication-size", int32(1_000_001)), "{value_too_large,1000001}"},
 		{encodeTable("x-deduplication-header", "id", "x-deduplication-size", "many"), `"expected integer, got longstr"`},
 	} {
-		r := l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: c.arguments}, PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: c.arguments})
+		r := l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: c.arguments}, PutExchange{Vhost: 1, Name: "e", Type: route.Fanout, Arguments: c.arguments})
 		for i, kind := range []string{"queue 'q'", "exchange 'e'"} {
 			if r[i].Code != PreconditionFailed || !strings.HasSuffix(r[i].Message, kind+" in vhost '/': "+c.reason) {
 				t.Errorf("%s: got %q, want reason %s", kind, r[i].Message, c.reason)
@@ -33,7 +36,7 @@ func TestDeduplicationArgumentsAreChecked(t *testing.T) {
 		}
 	}
 	once := encodeTable("x-deduplication-header", "id")
-	r := l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: once}, PutExchange{Vhost: 1, Name: "e", Type: fanout})
+	r := l.apply(PutExchange{Vhost: 1, Name: "e", Type: route.Fanout, Arguments: once}, PutExchange{Vhost: 1, Name: "e", Type: route.Fanout})
 	if r[0].Code != OK || r[1].Message != "PRECONDITION_FAILED - inequivalent arg 'x-deduplication-header' for exchange 'e' in vhost '/': received none but current is the value 'id' of type 'longstr'" {
 		t.Errorf("declare returned %+v, redeclare without the argument returned %+v", r[0], r[1])
 	}
@@ -77,7 +80,7 @@ func TestExchangeAndQueueDeduplication(t *testing.T) {
 				exchange, one, other, total)
 		}
 	}
-	l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: once}, PutExchange{Vhost: 1, Name: "f", Type: fanout})
+	l.apply(PutExchange{Vhost: 1, Name: "e", Type: route.Fanout, Arguments: once}, PutExchange{Vhost: 1, Name: "f", Type: route.Fanout})
 	if r := l.apply(publishWithHeaders("e", "", "id", "1")); r[0].Routed != 0 || r[0].Duplicate {
 		t.Fatalf("unroutable publish: got %+v, want neither routed nor duplicate", r[0])
 	}
@@ -184,7 +187,7 @@ func TestDeduplicationEvictionIsDeterministic(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
 	once := encodeTable("x-deduplication-header", "id")
-	l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: once},
+	l.apply(PutExchange{Vhost: 1, Name: "e", Type: route.Fanout, Arguments: once},
 		PutQueue{Vhost: 1, Name: "a", Durable: true, Arguments: once}, PutQueue{Vhost: 1, Name: "b", Durable: true, Arguments: once},
 		PutBinding{Vhost: 1, Source: "e", Destination: "b"}, PutBinding{Vhost: 1, Source: "e", Destination: "a"})
 	l.addRestored()
@@ -215,15 +218,15 @@ func TestDeduplicationRulesChange(t *testing.T) {
 	for _, id := range []string{"1", "2", "3", "4"} {
 		fresh(id)
 	}
-	change := func(d deduplication) {
-		q.window = m.state.changeWindow(q.vhost, q.number, q.window, d)
+	change := func(d arguments.Deduplication) {
+		q.window = m.state.changeWindow(q.vhost, q.number, q.window, d, nil)
 		l.apply()
 	}
-	change(deduplication{header: "id", size: 2})
+	change(arguments.Deduplication{Header: "id", Size: 2})
 	if fresh("3") || fresh("4") || !fresh("2") {
 		t.Fatal("the window does not hold exactly the last two values")
 	}
-	change(deduplication{header: "id", size: 10, window: 50})
+	change(arguments.Deduplication{Header: "id", Size: 10, Window: 50})
 	if fresh("2") || len(m.state.expiringWindows) != 1 {
 		t.Fatal("after adding a time limit, the values were lost or do not expire")
 	}
@@ -231,11 +234,11 @@ func TestDeduplicationRulesChange(t *testing.T) {
 	if !fresh("2") {
 		t.Fatal("the value did not expire")
 	}
-	change(deduplication{header: "other", size: 10})
+	change(arguments.Deduplication{Header: "other", Size: 10})
 	if !fresh("2") || fresh("2") || len(m.state.expiringWindows) != 0 {
 		t.Fatal("changing the header did not reset the window")
 	}
-	change(deduplication{})
+	change(arguments.Deduplication{})
 	for range 2 {
 		if !fresh("2") || q.window != nil || m.state.dedupEntries != 0 {
 			t.Fatal("values are still recorded with deduplication off")

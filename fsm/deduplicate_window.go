@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // dedupBlockSize is the number of values in one block of a deduplication window.
@@ -16,12 +18,13 @@ const dedupBlockSize = 32
 // arrival order. A duplicate does not refresh the position of its value.
 type dedupWindow struct {
 	number     uint64 // number of the owning exchange or queue
-	rules      deduplication
+	rules      arguments.Deduplication
 	duplicates uint64 // number of messages dropped as duplicates
 	first      uint64 // position of the oldest value
 	next       uint64 // position of the next value; never decreases
 
 	// Derived fields.
+	queue      *msgstore.Queue               // nil for an exchange
 	usage      *vhostUsage                   // of the owner's vhost
 	blocks     []*[dedupBlockSize]dedupEntry // the values, from the oldest one's block on; shared with snapshots
 	positions  map[valueKey]uint64           // latest position of each value
@@ -59,18 +62,18 @@ func (w *dedupWindow) isExpired(position uint64, clock int64) bool {
 	case position < w.first:
 		return true
 	case w.tracksQueue():
-		expired, live := w.rules.queue.IsExpired(uint64(w.at(position).at), clock)
+		expired, live := w.queue.IsExpired(uint64(w.at(position).at), clock)
 		return expired || !live
 	}
-	return position+w.rules.size < w.next || w.hasExpiry() && w.expiry(position) <= clock
+	return position+w.rules.Size < w.next || w.hasExpiry() && w.expiry(position) <= clock
 }
 
 // expiry returns the time, in Unix ms, at which the value at position expires.
 func (w *dedupWindow) expiry(position uint64) int64 {
-	if w.rules.cache {
+	if w.rules.Cache {
 		return w.at(position).at
 	}
-	return w.at(position).at + w.rules.window
+	return w.at(position).at + w.rules.Window
 }
 
 // nextExpiry returns the time, in Unix ms, at which the oldest value expires. The window must not
@@ -93,22 +96,22 @@ func (w *dedupWindow) digestAt(position uint64) uint64 {
 
 // insertWindow creates the deduplication window of an exchange or a queue. It returns nil if the
 // rules disable deduplication.
-func (s *state) insertWindow(v *vhost, number uint64, rules deduplication) *dedupWindow {
-	if rules.header == "" {
+func (s *state) insertWindow(v *vhost, number uint64, rules arguments.Deduplication, queue *msgstore.Queue) *dedupWindow {
+	if rules.Header == "" {
 		return nil
 	}
-	w := &dedupWindow{number: number, usage: &v.usage, rules: rules, positions: map[valueKey]uint64{}}
+	w := &dedupWindow{number: number, usage: &v.usage, rules: rules, queue: queue, positions: map[valueKey]uint64{}}
 	s.windows[number], v.usage.windows[number] = w, w
-	v.usage.headers.Count(rules.header, 1)
+	v.usage.headers.Count(rules.Header, 1)
 	return w
 }
 
 // changeWindow applies new rules and returns the resulting window. A different header or mode
 // starts an empty window. Otherwise the recorded values are kept and the new limits apply to them.
-func (s *state) changeWindow(v *vhost, number uint64, w *dedupWindow, rules deduplication) *dedupWindow {
-	if w == nil || w.rules.header != rules.header || w.rules.queue != rules.queue {
+func (s *state) changeWindow(v *vhost, number uint64, w *dedupWindow, rules arguments.Deduplication, queue *msgstore.Queue) *dedupWindow {
+	if w == nil || w.rules.Header != rules.Header || w.rules.WhileQueued != rules.WhileQueued {
 		s.removeWindow(w)
-		return s.insertWindow(v, number, rules)
+		return s.insertWindow(v, number, rules, queue)
 	}
 	if w.hasExpiry() {
 		s.expiringWindows.Remove(w.inByExpiry)
@@ -126,7 +129,7 @@ func (s *state) removeWindow(w *dedupWindow) {
 	}
 	delete(s.windows, w.number)
 	delete(w.usage.windows, w.number)
-	w.usage.headers.Count(w.rules.header, -1)
+	w.usage.headers.Count(w.rules.Header, -1)
 	if w.hasExpiry() {
 		s.expiringWindows.Remove(w.inByExpiry)
 	}
@@ -138,7 +141,7 @@ func (s *state) removeWindow(w *dedupWindow) {
 
 // hasExpiry reports whether the window has values that expire, and is therefore in
 // state.expiringWindows.
-func (w *dedupWindow) hasExpiry() bool { return w.rules.window > 0 && w.count() > 0 }
+func (w *dedupWindow) hasExpiry() bool { return w.rules.Window > 0 && w.count() > 0 }
 
 // addDedupEntry appends a value to w and updates the state hash.
 func (s *state) addDedupEntry(w *dedupWindow, r dedupEntry) {
@@ -277,7 +280,7 @@ func (w *dedupWindow) has(properties []byte, now int64) bool {
 	if w == nil {
 		return false
 	}
-	k, ok := w.rules.keyOf(properties)
+	k, ok := keyOf(properties, w.rules.Header)
 	return ok && w.hasKey(k, now)
 }
 

@@ -3,6 +3,7 @@ package fsm
 import (
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -12,7 +13,7 @@ type deferralFixture struct{ *harness }
 
 func newDeferralFixture(t *testing.T) deferralFixture {
 	w := deferralFixture{newHarnessAt(t, LevelDeferral)}
-	w.do(PutExchange{Vhost: 1, Name: "x", Type: fanout, Durable: true, Arguments: encodeTable("x-deduplication-header", "id")},
+	w.do(PutExchange{Vhost: 1, Name: "x", Type: route.Fanout, Durable: true, Arguments: encodeTable("x-deduplication-header", "id")},
 		PutQueue{Vhost: 1, Name: "small", Durable: true, Arguments: encodeTable("x-max-length-bytes", int64(4),
 			"x-max-length", int64(2), "x-overflow", "reject-publish-dlx", "x-dead-letter-exchange", "amq.fanout")})
 	w.queue("other")

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // A delayed message waits in a delay queue and is routed when it is due, using the bindings that
@@ -22,7 +23,7 @@ func delayOf(properties []byte) int64 {
 	if !table.HasHeaders(properties) || !bytes.Contains(properties, delayHeader) {
 		return 0
 	}
-	if ms, ok := parseDelay(table.Headers(properties, nil)); ok && ms > 0 && ms <= maxPeriod {
+	if ms, ok := parseDelay(table.Headers(properties, nil)); ok && ms > 0 && ms <= table.MaxExpiration {
 		return ms
 	}
 	return 0
@@ -38,7 +39,7 @@ func parseDelay(fields []table.Field) (ms int64, ok bool) {
 		return ms, true
 	}
 	if x, ok := f.Float(); ok {
-		return int64(x), x > -maxPeriod && x <= maxPeriod
+		return int64(x), x > -table.MaxExpiration && x <= table.MaxExpiration
 	}
 	if f.Tag == 'S' || f.Tag == 'x' {
 		ms, err := strconv.ParseInt(string(f.Value), 10, 64)
@@ -70,22 +71,6 @@ func negateDelay(properties []byte, level uint16) []byte {
 	return table.WithHeaders(properties, encoded)
 }
 
-// checkDelayedType validates the x-delayed-type argument of an x-delayed-message exchange. The
-// error texts match those of RabbitMQ's plugin.
-func (s *state) checkDelayedType(kind string, arguments []table.Field) Result {
-	if kind != delayedMessage {
-		return Result{}
-	}
-	f := table.Find(arguments, "x-delayed-type")
-	if f == nil || f.Tag != 'S' && f.Tag != 'x' {
-		return refuse(PreconditionFailed, "Invalid argument, 'x-delayed-type' must be an existing exchange type")
-	}
-	if string(f.Value) == delayedMessage {
-		return refuse(PreconditionFailed, "Invalid argument, 'x-delayed-message' can't be used for 'x-delayed-type'")
-	}
-	return s.checkExchangeType(string(f.Value))
-}
-
 // delayRouted stores the message that was just routed in the delay queue of each exchange that
 // delays it, and returns the last of those queues or nil.
 func (s *state) delayRouted(p *Publish, body []byte) (q *queue) {
@@ -115,7 +100,7 @@ func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64) {
 // wouldDrop reports whether q is full and would refuse a message whose delay is over without
 // dead-lettering it. The message would be lost, because no publisher is waiting for the refusal.
 func (q *queue) wouldDrop(properties []byte, body uint64, now int64) bool {
-	dies := q.rules.overflow == rejectDead && q.rules.deadLetter
+	dies := q.rules.Overflow == arguments.RejectDead && q.rules.DeadLetter
 	return !dies && !q.hasCapacity(1, body) && !q.window.has(properties, now)
 }
 

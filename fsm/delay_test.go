@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func TestDelayedPublishInTransactionNeedsNoCapacity(t *testing.T) {
@@ -45,7 +47,7 @@ func TestDelayHeader(t *testing.T) {
 		value any
 		ms    int64
 	}{{int8(5), 5}, {int32(5000), 5000}, {int64(86_400_000), 86_400_000}, {"250", 250}, {int32(-5000), 0}, {int32(0), 0}, {"soon", 0}, {"", 0},
-		{nil, 0}, {true, 0}, {int64(maxPeriod), maxPeriod}, {int64(maxPeriod + 1), 0}} {
+		{nil, 0}, {true, 0}, {int64(table.MaxExpiration), table.MaxExpiration}, {int64(table.MaxExpiration + 1), 0}} {
 		p := properties(encodeTable("a", "b", "x-delay", c.value, "c", "d"), 2)
 		if ms := delayOf(p); ms != c.ms {
 			t.Errorf("x-delay %v: delay = %d ms, want %d", c.value, ms, c.ms)
@@ -79,7 +81,7 @@ func TestSharedDelayQueueForgetsDeletedExchanges(t *testing.T) {
 	w := newHarnessAt(t, feature.ExchangeDelays-1)
 	q := w.queue("q")
 	declare := func(name string) {
-		w.do(PutExchange{Vhost: 1, Name: name, Type: fanout, Durable: true}, PutBinding{Vhost: 1, Source: name, Destination: "q"})
+		w.do(PutExchange{Vhost: 1, Name: name, Type: route.Fanout, Durable: true}, PutBinding{Vhost: 1, Source: name, Destination: "q"})
 	}
 	delay := func(exchange, body string, ms int32) {
 		w.do(&Publish{Vhost: 1, Exchange: exchange, Properties: properties(encodeTable("x-delay", ms), 2), Body: []byte(body)})
@@ -113,7 +115,7 @@ func TestSeveralExchangesDelayOneMessage(t *testing.T) {
 		w := newHarnessAt(t, feature.ExchangeDelays)
 		q := w.queue("q")
 		for _, name := range []string{"a", "b"} {
-			w.do(PutExchange{Vhost: 1, Name: name, Type: delayedMessage, Arguments: encodeTable("x-delayed-type", fanout)})
+			w.do(PutExchange{Vhost: 1, Name: name, Type: route.DelayedMessage, Arguments: encodeTable("x-delayed-type", route.Fanout)})
 		}
 		for _, name := range order {
 			w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Kind: ToExchange, Destination: name})

@@ -2,15 +2,16 @@ package fsm
 
 import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
 func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 	v := s.vhosts[p.Vhost]
 	if v == nil {
-		return nil, noVhost(p.Vhost)
+		return nil, command.NoVhost(p.Vhost)
 	}
-	if r := checkNames(nil, name, p.Exchange, p.RoutingKey); r.Code != OK {
+	if r := command.CheckNames(nil, name, p.Exchange, p.RoutingKey); r.Code != OK {
 		return nil, r
 	}
 	q := v.queues[name]
@@ -36,11 +37,11 @@ func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 // fitsWithoutDropping reports whether one more message leaves the queue within its length limits,
 // whatever its overflow mode.
 func (q *queue) fitsWithoutDropping(bytes uint64) bool {
-	if !q.rules.limited() || q.pendingClaims > 0 {
+	if !q.rules.Limited() || q.pendingClaims > 0 {
 		return true
 	}
 	count, size := q.ready()
-	return !q.rules.exceeded(count+1, size+bytes)
+	return !q.rules.Exceeded(count+1, size+bytes)
 }
 
 func (s *state) applyEnqueue(c *Enqueue) Result { return s.enqueueAll(c, nil, Result{}) }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // The event exchange is an internal topic exchange to which the leader publishes.
@@ -28,7 +29,7 @@ func (e *exchange) isEventExchange() bool {
 // it. Its name is reserved, so no client's exchange can be in the way.
 func (s *state) addEventExchange() {
 	if v := s.vhostNames[EventVhost]; v != nil && s.featureLevel >= feature.Events && s.eventExchange() == nil {
-		s.insertExchange(&exchange{number: s.nextNumber(), vhost: v, name: EventExchange, kind: topic,
+		s.insertExchange(&exchange{number: s.nextNumber(), vhost: v, name: EventExchange, kind: route.Topic,
 			durable: true, internal: true})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // changes applies commands in one entry and describes the recorded changes.
@@ -45,7 +46,7 @@ func TestOnlyBoundKindsAreRecorded(t *testing.T) {
 	w.reload()
 	w.do(DeleteBinding(eventBinding("*.created")))
 	w.is("wanted", w.state.events().Wanted, EventSet(1<<EventQueueCreated|1<<EventQueueDeleted))
-	w.is("changes", w.changes(PutExchange{Vhost: 1, Name: "x", Type: direct}, PutQueue{Vhost: 1, Name: "q"}),
+	w.is("changes", w.changes(PutExchange{Vhost: 1, Name: "x", Type: route.Direct}, PutQueue{Vhost: 1, Name: "q"}),
 		[]string{"queue.created q"})
 	w.do(DeleteQueue{Vhost: 1, Name: "events"})
 	w.is("wanted without the queue", w.state.events().Wanted, EventSet(0))

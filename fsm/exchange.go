@@ -4,17 +4,19 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // insertExchange adds e to the state and computes its derived fields.
 func (s *state) insertExchange(e *exchange) {
 	fields, _ := table.Parse(e.arguments, nil)
-	e.routes = routingType(e.kind, fields)
-	e.hashing = newHashRouter(e.routes, fields)
-	if e.routes == federating {
+	e.routes = arguments.RoutingType(e.kind, fields)
+	e.hashing = route.NewHashIndex[*binding](e.routes, fields)
+	if e.routes == route.Federating {
 		limit, _ := hops.Parse(fields)
 		e.hops = &limit
 	}
@@ -34,87 +36,31 @@ func (s *state) insertExchange(e *exchange) {
 	s.recordExchange(EventExchangeCreated, e)
 }
 
-// routingType returns the type by which an exchange routes.
-func routingType(kind string, arguments []table.Field) string {
-	if f := table.Find(arguments, "x-delayed-type"); f != nil && kind == delayedMessage {
-		return string(f.Value)
-	}
-	return kind
-}
-
-// checkExchangeType refuses a type that is unknown or that the feature level does not allow.
-func (s *state) checkExchangeType(kind string) Result {
-	var level uint16
-	switch kind {
-	case direct, fanout, topic, headers, delayedMessage:
-	case consistentHash, modulusHash, deduplicating:
-		level = feature.PluginExchanges
-	case localRandom:
-		level = LevelAMQP10
-	case federating:
-		level = LevelFederation
-	default:
-		return refuse(CommandInvalid, "unknown exchange type '%s'", kind)
-	}
-	if s.featureLevel < level {
-		return refuse(CommandInvalid, "exchange type '%s' needs feature level %d, but the cluster is at level %d: "+
-			"upgrade every node and unset --max-feature-level", kind, level, s.featureLevel)
-	}
-	return Result{}
-}
-
-// checkExchangeArguments validates the arguments of a new exchange that depend on its type.
-func (s *state) checkExchangeArguments(kind string, arguments []table.Field) Result {
-	if r := s.checkDelayedType(kind, arguments); r.Code != OK {
-		return r
-	}
-	switch routingType(kind, arguments) {
-	case consistentHash:
-		return checkHashArguments(arguments)
-	case deduplicating:
-		return checkCacheArguments(arguments)
-	case federating:
-		if _, ok := hops.Parse(arguments); !ok {
-			return refuse(PreconditionFailed, "an exchange of type '%s' needs the integer argument 'x-max-hops'", federating)
-		}
-	}
-	return Result{}
-}
-
 // checkPutExchange validates a declaration. It returns the vhost and the existing exchange, if any,
 // or a refusal.
 func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
-		return nil, nil, noVhost(c.Vhost)
+		return nil, nil, command.NoVhost(c.Vhost)
 	}
 	if c.Type == "" {
 		return v, nil, refuse(CommandInvalid, "invalid exchange type ''")
 	}
-	if r := s.checkExchangeType(c.Type); r.Code != OK {
+	if r := arguments.CheckExchangeType(c.Type, s.featureLevel); r.Code != OK {
 		return v, nil, r
 	}
 	if c.Name == "" {
 		return v, nil, onDefaultExchange()
 	}
-	if r := checkNames(c.Arguments, c.Name); r.Code != OK {
+	if r := command.CheckNames(c.Arguments, c.Name); r.Code != OK {
 		return v, nil, r
 	}
-	fields, _ := table.Parse(c.Arguments, nil)
-	alternate := table.Find(fields, "alternate-exchange")
 	e := v.exchanges[c.Name]
 	if e == nil {
 		if strings.HasPrefix(c.Name, "amq.") {
 			return v, nil, refuse(AccessRefused, "exchange name '%s' contains reserved prefix 'amq.*'", c.Name)
 		}
-		if alternate != nil && alternate.Tag != 'S' {
-			return v, nil, refuse(PreconditionFailed,
-				"invalid type '%s' for arg 'alternate-exchange' in exchange '%s' in vhost '%s'", alternate.TypeName(), c.Name, v.name)
-		}
-		if r := s.checkExchangeArguments(c.Type, fields); r.Code != OK {
-			return v, nil, r
-		}
-		if r := checkExchangeDeduplication(c, v, fields); r.Code != OK {
+		if r := arguments.CheckNewExchange(c, v.name, s.featureLevel); r.Code != OK {
 			return v, nil, r
 		}
 		return v, nil, v.checkExchangeLimits(c.Name, c.Arguments)
@@ -125,34 +71,10 @@ func (s *state) checkPutExchange(c *PutExchange) (*vhost, *exchange, Result) {
 	}{{"type", c.Type, e.kind}, {"durable", c.Durable, e.durable}, {"auto_delete", c.AutoDelete, e.autoDelete},
 		{"internal", c.Internal, e.internal}} {
 		if x.received != x.current {
-			return v, e, inequivalent(x.argument, "exchange", c.Name, v, quoted(x.received), quoted(x.current))
+			return v, e, arguments.Inequivalent(x.argument, "exchange", c.Name, v.name, quoted(x.received), quoted(x.current))
 		}
 	}
-	current, _ := table.Parse(e.arguments, nil)
-	compared := exchangeArguments
-	if e.kind == delayedMessage {
-		compared = append([]string{"x-delayed-type"}, compared...)
-	}
-	if e.hops != nil {
-		compared = append([]string{"x-max-hops"}, compared...)
-	}
-	for _, name := range compared {
-		if f, was := table.Find(fields, name), table.Find(current, name); !sameArgument(f, was) {
-			received, present := table.DescribeBoth(f, was)
-			return v, e, inequivalent(name, "exchange", c.Name, v, received, present)
-		}
-	}
-	return v, e, Result{}
-}
-
-// exchangeArguments lists the arguments that must match when an exchange is redeclared.
-var exchangeArguments = []string{"alternate-exchange", "x-deduplication-header", "x-deduplication-window", "x-deduplication-size"}
-
-func sameArgument(a, b *table.Field) bool {
-	if a == nil || b == nil {
-		return a == b
-	}
-	return a.Equal(b)
+	return v, e, arguments.CheckEquivalentExchange(c, v.name, e.arguments)
 }
 
 func (s *state) applyPutExchange(c *PutExchange) Result {
@@ -171,7 +93,7 @@ func (s *state) checkDeleteExchange(c *DeleteExchange) (*exchange, Result) {
 	v := s.vhosts[c.Vhost]
 	switch {
 	case v == nil:
-		return nil, noVhost(c.Vhost)
+		return nil, command.NoVhost(c.Vhost)
 	case c.Name == "":
 		return nil, onDefaultExchange()
 	case strings.HasPrefix(c.Name, "amq."):

@@ -13,6 +13,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -215,7 +217,7 @@ func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 
 func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 	for _, q := range c.Queues {
-		if fields, _ := table.Parse(q.Arguments, nil); declaredTypes(fields) == stream {
+		if fields, _ := table.Parse(q.Arguments, nil); arguments.DeclaredTypes(fields) == arguments.Stream {
 			c.require(c.v3.FeatureLevel >= LevelStreams && q.Name != "" && q.Durable && !q.AutoDelete && !q.Lingers &&
 				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
 		}
@@ -258,16 +260,16 @@ func (c *imageCheck) checkUsers() {
 // checkDerived checks what only the state built from the image shows.
 func (c *imageCheck) checkDerived(s *state) {
 	for e := range s.exchanges.View().All {
-		c.require(s.checkExchangeType(e.kind).Code == OK && s.checkExchangeType(e.routes).Code == OK,
+		c.require(arguments.CheckExchangeType(e.kind, s.featureLevel).Code == OK && arguments.CheckExchangeType(e.routes, s.featureLevel).Code == OK,
 			"exchange", e.name, "has an unknown type")
 	}
 	for b := range s.bindings.View().All {
 		valid := b.source.name != "" && (b.queue == nil || !b.queue.isDelayQueue())
 		switch b.source.routes {
-		case headers:
+		case route.Headers:
 			valid = valid && b.criteria != nil
-		case consistentHash:
-			_, r := parseWeight(b.key)
+		case route.ConsistentHash:
+			_, r := route.ParseWeight(b.key)
 			valid = valid && r.Code == OK
 		}
 		c.require(valid, "binding", b.key, "is invalid")

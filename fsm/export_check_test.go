@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -24,8 +25,8 @@ func richState(t failer) *Machine {
 	commands := append(raiseTo(MaxFeatureLevel()),
 		PutQueue{Vhost: 1, Name: "retry", Durable: true, Arguments: drawnRetry},
 		PutQueue{Vhost: 1, Name: "once", Arguments: drawnOnce},
-		PutExchange{Vhost: 1, Name: "later", Type: delayedMessage, Arguments: encodeTable("x-delayed-type", fanout)},
-		PutExchange{Vhost: 1, Name: "hash", Type: consistentHash},
+		PutExchange{Vhost: 1, Name: "later", Type: route.DelayedMessage, Arguments: encodeTable("x-delayed-type", route.Fanout)},
+		PutExchange{Vhost: 1, Name: "hash", Type: route.ConsistentHash},
 		PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "retry"},
 		PutBinding{Vhost: 1, Source: "hash", Destination: "retry", Key: "1"},
 		PutBinding{Vhost: 1, Source: "amq.match", Destination: "once", Arguments: encodeTable("x-match", "all")},

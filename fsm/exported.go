@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // This file connects public types to their counterparts in internal packages.
@@ -44,3 +45,22 @@ func StripBCC(properties []byte) []byte { return table.WithoutBCC(properties) }
 // ValidExpiration reports whether the encoded properties have a valid expiration or none. An
 // invalid expiration would be ignored and the message would never expire, so front ends refuse it.
 func ValidExpiration(p []byte) bool { return table.HasValidExpiration(p) }
+
+// QueueArgumentNames returns the names of the arguments that a queue's declaration recognizes.
+func QueueArgumentNames() []string { return arguments.QueueArgumentNames() }
+
+// ParseInterval returns the length in ms of a value of x-max-age: a positive whole number followed
+// by Y, M, D, h, m or s. Intervals above 100 years count as 100 years.
+func ParseInterval(text string) (ms int64, ok bool) { return arguments.ParseInterval(text) }
+
+// PolicyWarnings returns one sentence for each key of a policy's definition that is accepted but has
+// no effect. The definition is a field table without its length prefix.
+func PolicyWarnings(definition []byte) (warnings []string) {
+	return arguments.PolicyWarnings(definition)
+}
+
+// FederationKey returns the key with which a policy's definition selects upstreams, and its value. The
+// key is "" if there is none, or if the definition has the problem that is returned.
+func FederationKey(definition []byte) (key, value, problem string) {
+	return arguments.FederationKey(definition)
+}

@@ -1,17 +1,9 @@
 package fsm
 
-import (
-	"slices"
-	"strings"
-
-	"github.com/warrenmq/warren/fsm/internal/base/table"
-	"github.com/warrenmq/warren/fsm/internal/rules/hops"
-)
+import "github.com/warrenmq/warren/fsm/internal/rules/hops"
 
 // upstreamComponent names the parameters of upstreams. It also begins federation's policy keys.
 const upstreamComponent = "federation-upstream"
-
-func isFederationKey(f table.Field) bool { return strings.HasPrefix(f.Name, upstreamComponent) }
 
 // noteFederated advances a version and reports changed parameters, if the policy federates its objects.
 func (s *state) noteFederated(g *effectivePolicy, version *uint64) {
@@ -57,19 +49,4 @@ func (m *Machine) Upstreams(user string) []ShovelInfo { return m.listTied(upstre
 // MayFederate reports whether an x-federation-upstream exchange with these arguments routes a message.
 func MayFederate(properties []byte, maxHops int64, cluster, vhost string) bool {
 	return hops.Limit{MaxHops: maxHops, Cluster: cluster, Vhost: vhost}.Allows(properties)
-}
-
-// FederationKey returns the key with which a policy's definition selects upstreams, and its value. The
-// key is "" if there is none, or if the definition has the problem that is returned.
-func FederationKey(definition []byte) (key, value, problem string) {
-	fields, _ := table.Parse(definition, nil)
-	switch fields = slices.DeleteFunc(fields, func(f table.Field) bool { return !isFederationKey(f) }); {
-	case len(fields) == 0:
-		return "", "", ""
-	case len(fields) > 1:
-		return "", "", fields[0].Name + " has no effect: it cannot be combined with " + fields[1].Name
-	case fields[0].Tag != 'S':
-		return "", "", fields[0].Name + " has no effect: its value must be a string"
-	}
-	return fields[0].Name, string(fields[0].Value), ""
 }

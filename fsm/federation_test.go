@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func TestUpstreamAndShovelOfOneNameHaveSeparateTies(t *testing.T) {
@@ -30,7 +31,7 @@ func TestUpstreamAndShovelOfOneNameHaveSeparateTies(t *testing.T) {
 func TestDeclaringAFederationExchange(t *testing.T) {
 	w := newHarness(t)
 	declare := func(arguments ...any) Code {
-		return w.one(PutExchange{Vhost: 1, Name: "x", Type: federating, Arguments: encodeTable(arguments...)}).Code
+		return w.one(PutExchange{Vhost: 1, Name: "x", Type: route.Federating, Arguments: encodeTable(arguments...)}).Code
 	}
 	w.do(raiseTo(LevelFederation - 1)...)
 	w.is("at an earlier level", declare("x-max-hops", int64(1)), CommandInvalid)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -28,7 +29,7 @@ func (w *harness) forward(c Forward, bodies ...string) string {
 func TestForwardWithholdsTheCopiesForFullQueues(t *testing.T) {
 	w := newHarness(t)
 	w.do(raiseTo(15)...)
-	w.do(PutExchange{Vhost: 1, Name: "x", Type: fanout, Arguments: encodeTable("x-deduplication-header", "id")})
+	w.do(PutExchange{Vhost: 1, Name: "x", Type: route.Fanout, Arguments: encodeTable("x-deduplication-header", "id")})
 	small := w.one(PutQueue{Vhost: 1, Name: "small", Durable: true, Arguments: encodeTable("x-max-length-bytes", int64(4),
 		"x-overflow", "reject-publish-dlx", "x-dead-letter-exchange", "amq.fanout", "x-deduplication-header", "id")}).Queue
 	other := w.queue("other")

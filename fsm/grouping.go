@@ -10,7 +10,7 @@ import (
 const GroupByRoutingKey = "routing-key"
 
 // Grouping assigns the messages of a queue to message groups, as configured by x-group-key.
-type Grouping struct{ by deduplication }
+type Grouping struct{ by string }
 
 // Group identifies a message group within a queue.
 type Group [2]uint64
@@ -21,17 +21,17 @@ func (q *QueueInfo) Grouping() (g Grouping, ok bool) {
 	if f == nil || f.Tag != 'S' || len(f.Value) == 0 {
 		return g, false
 	}
-	g.by.header = string(f.Value)
+	g.by = string(f.Value)
 	return g, true
 }
 
 // Of returns the group of a message. ok is false if the message lacks the group header. Header
 // values are compared as for deduplication.
 func (g Grouping) Of(m *Message) (group Group, ok bool) {
-	if g.by.header == GroupByRoutingKey {
+	if g.by == GroupByRoutingKey {
 		sum := sha256.Sum256([]byte(m.RoutingKey))
 		return Group{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}, true
 	}
-	k, ok := g.by.keyOf(m.Properties)
+	k, ok := keyOf(m.Properties, g.by)
 	return Group(k), ok
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // Applied returns the last applied index and its term.
@@ -248,7 +249,7 @@ func (q *queue) info() QueueInfo {
 	claimed, _ := q.messages.Claimed()
 	return QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive,
 		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.Len(),
-		MessageBytes: q.messages.Bytes(), Limited: q.rules.limited(), Claimed: claimed, FirstLive: q.firstRetained(),
+		MessageBytes: q.messages.Bytes(), Limited: q.rules.Limited(), Claimed: claimed, FirstLive: q.firstRetained(),
 		Next: q.messages.NextSequence(), Mark: q.mark,
 		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse,
 		UnusedSince: q.unusedSince, Duplicates: q.window.duplicateCount(), Governed: q.policyInfo()}
@@ -276,7 +277,7 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	defer m.mu.RUnlock()
 	var unused []UnusedQueue
 	for _, q := range m.state.expiring {
-		if !q.inUse && q.unusedSince+q.rules.expires <= now {
+		if !q.inUse && q.unusedSince+q.rules.Expires <= now {
 			unused = append(unused, UnusedQueue{q.number, q.unusedSince})
 		}
 	}
@@ -332,7 +333,7 @@ func (q *QueueInfo) Quorum() bool {
 // or was declared as a quorum queue.
 func (q *QueueInfo) Prioritized() bool {
 	fields, _ := table.Parse(q.Arguments, nil)
-	return (&settings{arguments: fields}).rules().highest > 0
+	return (&arguments.Settings{Arguments: fields}).Rules().Highest > 0
 }
 
 // SingleActiveConsumer reports whether the queue delivers to only one consumer at a time.
@@ -346,7 +347,7 @@ func (m *Machine) Expires(queue uint64) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	q := m.state.queues[queue]
-	return q != nil && q.rules.expires > 0
+	return q != nil && q.rules.Expires > 0
 }
 
 // ConsumerTimeout returns the time in ms within which the queue's deliveries must be settled. ok is
@@ -358,7 +359,8 @@ func (m *Machine) ConsumerTimeout(queue uint64) (ms int64, ok bool) {
 	if q == nil {
 		return 0, false
 	}
-	ms = q.settings().integer("x-consumer-timeout")
+	set := q.settings()
+	ms = set.Integer("x-consumer-timeout")
 	return max(ms, 0), ms >= 0
 }
 

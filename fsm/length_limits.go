@@ -6,15 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
-)
-
-// overflow is a queue's behaviour when a new message would exceed its limits (x-overflow).
-type overflow uint8
-
-const (
-	dropHead      overflow = iota // drop the oldest ready messages
-	rejectPublish                 // refuse the new message
-	rejectDead                    // refuse the new message and dead-letter it
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // maxDropped limits how many messages one log entry drops to enforce length limits. Once it is
@@ -25,35 +17,6 @@ const (
 	minDropped = 16
 )
 
-// limits holds the maximum number of ready messages in a queue and their maximum total body size.
-type limits struct {
-	length, bytes int64 // -1 means unlimited
-	overflow      overflow
-}
-
-func (l *limits) limited() bool { return l.length >= 0 || l.bytes >= 0 }
-
-// refuses reports whether the queue refuses publishes when it is full.
-func (l *limits) refuses() bool { return l.overflow != dropHead && l.limited() }
-
-func (l *limits) exceeded(count, bytes uint64) bool {
-	return l.length >= 0 && count > uint64(l.length) || l.bytes >= 0 && bytes > uint64(l.bytes)
-}
-
-func (s *settings) limits(quorum bool) limits {
-	if _, grouped := s.text("x-group-key"); grouped { // queues with message groups have no length limits; see checkGroupKey
-		return limits{length: -1, bytes: -1}
-	}
-	l := limits{length: s.integer("x-max-length"), bytes: s.integer("x-max-length-bytes")}
-	switch value, _ := s.text("x-overflow"); {
-	case value == "reject-publish":
-		l.overflow = rejectPublish
-	case value == "reject-publish-dlx" && !quorum: // RabbitMQ's quorum queues fall back to drop-head
-		l.overflow = rejectDead
-	}
-	return l
-}
-
 // ready returns the number and size of the messages that count towards the length limits. Messages
 // reserved for delivery and copies of retained ones do not count. Messages awaiting dead-lettering
 // count only with at-least-once dead-lettering.
@@ -61,7 +24,7 @@ func (q *queue) ready() (count, bytes uint64) {
 	m := &q.messages
 	claimed, claimedBytes := m.Claimed()
 	count, bytes = m.Len()-claimed, m.Bytes()-claimedBytes
-	if q.rules.retainDeadLetters {
+	if q.rules.RetainDeadLetters {
 		count, bytes = count+m.DyingLen(), bytes+m.DyingBytes()
 	}
 	copies, copyBytes := q.retainedCopies()
@@ -71,11 +34,11 @@ func (q *queue) ready() (count, bytes uint64) {
 // hasCapacity reports whether the queue would accept that many more messages with that many body
 // bytes.
 func (q *queue) hasCapacity(messages, bytes uint64) bool {
-	if !q.rules.refuses() || q.pendingClaims >= messages {
+	if !q.rules.Refuses() || q.pendingClaims >= messages {
 		return true
 	}
 	count, size := q.ready()
-	return !q.rules.exceeded(count+messages-q.pendingClaims, size+bytes)
+	return !q.rules.Exceeded(count+messages-q.pendingClaims, size+bytes)
 }
 
 // enforceLimits drops ready messages until q is within its limits or the log entry may drop no more
@@ -99,10 +62,10 @@ func (s *state) trimOverfull(queues []*queue) {
 // trim drops up to limit ready messages from a drop-head queue that exceeds its limits, and returns
 // the number dropped.
 func (s *state) trim(q *queue, limit int) (dropped uint64) {
-	if !q.rules.limited() || q.rules.overflow != dropHead {
+	if !q.rules.Limited() || q.rules.Overflow != arguments.DropHead {
 		return 0
 	}
-	for q.rules.exceeded(q.ready()) {
+	for q.rules.Exceeded(q.ready()) {
 		if limit == 0 {
 			if s.overfull[q.number] == nil {
 				s.overfull[q.number] = q
@@ -128,11 +91,11 @@ func (s *state) limitsChanged(q *queue) {
 	s.entry.limited = append(s.entry.limited, q.number)
 	q.vhost.catalog.count(q, q.counted)
 	delete(s.refusing, q.number)
-	if q.rules.refuses() {
+	if q.rules.Refuses() {
 		s.refusing[q.number] = q
 	}
 	delete(s.overfull, q.number)
-	if q.rules.overflow == dropHead && q.rules.exceeded(q.ready()) {
+	if q.rules.Overflow == arguments.DropHead && q.rules.Exceeded(q.ready()) {
 		s.overfull[q.number] = q
 		s.entry.overfull = true
 	}
@@ -143,7 +106,7 @@ func (s *state) limitsChanged(q *queue) {
 func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 	s.counters.refusedMaxLength++
 	s.entry.refusedBy = older(s.entry.refusedBy, q)
-	if q.rules.overflow != rejectDead || !q.rules.deadLetter {
+	if q.rules.Overflow != arguments.RejectDead || !q.rules.DeadLetter {
 		return
 	}
 	s.touch(q)
@@ -192,7 +155,7 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 		}
 		var full *queue
 		for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
-			if !q.rules.refuses() || q.wouldDeduplicate(p.Properties, s.clock, settles) {
+			if !q.rules.Refuses() || q.wouldDeduplicate(p.Properties, s.clock, settles) {
 				continue
 			}
 			n := needs[q]
@@ -248,7 +211,7 @@ func (m *Machine) Occupancy(queue uint64) Occupancy {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if q := m.state.queues[queue]; q != nil {
-		return Occupancy{Messages: q.messages.Len(), Bytes: q.messages.Bytes(), Awaited: q.pendingClaims, MaxLength: q.rules.length}
+		return Occupancy{Messages: q.messages.Len(), Bytes: q.messages.Bytes(), Awaited: q.pendingClaims, MaxLength: q.rules.Length}
 	}
 	return Occupancy{}
 }
@@ -259,11 +222,11 @@ func (m *Machine) DropsBeyond(queue uint64, bodyBytes int) (count int64, ok bool
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	q := m.state.queues[queue]
-	if q == nil || !q.rules.limited() || q.rules.refuses() {
+	if q == nil || !q.rules.Limited() || q.rules.Refuses() {
 		return 0, false
 	}
-	if count = q.rules.bytes / int64(max(bodyBytes, 1)); q.rules.bytes < 0 || q.rules.length >= 0 && q.rules.length < count {
-		count = q.rules.length
+	if count = q.rules.Bytes / int64(max(bodyBytes, 1)); q.rules.Bytes < 0 || q.rules.Length >= 0 && q.rules.Length < count {
+		count = q.rules.Length
 	}
 	return count, true
 }

@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // After a limit is lowered, the excess is dropped over many entries, so that no single entry blocks
@@ -43,7 +45,7 @@ func TestLoweredLimitIsEnforcedInSteps(t *testing.T) {
 func TestLoweredLimitDropsDeterministically(t *testing.T) {
 	m := New(Options{})
 	l := &entryLog{t: t, machines: []*Machine{m}}
-	l.apply(PutExchange{Vhost: 1, Name: "e", Type: fanout}, PutQueue{Vhost: 1, Name: "a", Durable: true}, PutQueue{Vhost: 1, Name: "b", Durable: true},
+	l.apply(PutExchange{Vhost: 1, Name: "e", Type: route.Fanout}, PutQueue{Vhost: 1, Name: "a", Durable: true}, PutQueue{Vhost: 1, Name: "b", Durable: true},
 		PutBinding{Vhost: 1, Source: "e", Destination: "b"}, PutBinding{Vhost: 1, Source: "e", Destination: "a"})
 	p := &Publish{Vhost: 1, Exchange: "e", Properties: []byte{0, 0}}
 	for range 35 {

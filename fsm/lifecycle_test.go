@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func TestRule12QueueLifecycleAcrossLeaderChange(t *testing.T) {
@@ -95,7 +97,7 @@ func TestNoQueueExpiresWhileAllNodesAreDown(t *testing.T) {
 func TestRule13ColdStartDropsTransientState(t *testing.T) {
 	w := newHarness(t)
 	q := w.queue("q")
-	w.do(PutQueue{Vhost: 1, Name: "t"}, PutExchange{Vhost: 1, Name: "e", Type: fanout}, PutExchange{Vhost: 1, Name: "d", Type: fanout, Durable: true},
+	w.do(PutQueue{Vhost: 1, Name: "t"}, PutExchange{Vhost: 1, Name: "e", Type: route.Fanout}, PutExchange{Vhost: 1, Name: "d", Type: route.Fanout, Durable: true},
 		PutBinding{Vhost: 1, Source: "e", Destination: "q"}, PutBinding{Vhost: 1, Source: "d", Destination: "t"},
 		PutBinding{Vhost: 1, Source: "d", Destination: "q"})
 	for i := range 200 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // apply applies a command to the model. The command must be within the size limits.
@@ -100,8 +101,8 @@ func (m *model) apply(c Command) Result {
 		if b.queue != nil && b.queue.exclusive && b.queue.owner != c.Session {
 			return Result{Code: ResourceLocked}
 		}
-		if b.source.routes == headers && bytes.Contains(c.Arguments, []byte("neither")) ||
-			b.source.routes == consistentHash && !slices.Contains(drawnWeights, c.Key) {
+		if b.source.routes == route.Headers && bytes.Contains(c.Arguments, []byte("neither")) ||
+			b.source.routes == route.ConsistentHash && !slices.Contains(drawnWeights, c.Key) {
 			return Result{Code: PreconditionFailed}
 		}
 		if m.binding(b) != nil {
@@ -197,7 +198,7 @@ func (m *model) putExchange(c *PutExchange) Result {
 	}
 	window := newModelWindow(withoutDelayedType(c.Arguments))
 	if e := m.exchange(v, c.Name); e != nil {
-		if e.kind != c.Type || e.durable != c.Durable || e.autoDelete != c.AutoDelete || e.internal != c.Internal || e.declaredAlternate != alternate || c.Type == delayedMessage && e.routes != inner ||
+		if e.kind != c.Type || e.durable != c.Durable || e.autoDelete != c.AutoDelete || e.internal != c.Internal || e.declaredAlternate != alternate || c.Type == route.DelayedMessage && e.routes != inner ||
 			(window.on || e.window.on) && !bytes.Equal(withoutDelayedType(e.arguments), withoutDelayedType(c.Arguments)) {
 			return Result{Code: PreconditionFailed}
 		}
@@ -207,9 +208,9 @@ func (m *model) putExchange(c *PutExchange) Result {
 		return Result{Code: AccessRefused}
 	}
 	routes := c.Type
-	if routes == delayedMessage {
+	if routes == route.DelayedMessage {
 		switch routes = inner; {
-		case inner == "" || inner == delayedMessage:
+		case inner == "" || inner == route.DelayedMessage:
 			return Result{Code: PreconditionFailed}
 		case !m.knowsType(inner):
 			return Result{Code: CommandInvalid}
@@ -382,7 +383,7 @@ func (m *model) applyLifecycle(c Command) Result {
 		m.featureLevel = c.Level
 		if v := m.vhost(1); c.Level >= 3 && m.exchange(v, EventExchange) == nil {
 			m.exchanges = append(m.exchanges, &modelExchange{number: m.next(), vhost: v, name: EventExchange,
-				kind: topic, routes: topic, durable: true, internal: true})
+				kind: route.Topic, routes: route.Topic, durable: true, internal: true})
 		}
 		m.applyPolicies()
 	case *UseQueue:

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // kill removes the messages for which f is true and returns their number. If the queue has a
@@ -86,7 +88,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 		return Result{Code: NotFound}
 	}
 	// Reuse the real encoder, which other tests cover.
-	d := newDeath(&queue{name: q.name, rules: queueRules{deadLetter: true}}, x.reason, c, m.clock)
+	d := newDeath(&queue{name: q.name, rules: arguments.Rules{DeadLetter: true}}, x.reason, c, m.clock)
 	m.delay(routing, &Publish{Exchange: "amq.fanout", RoutingKey: d.Key, Properties: d.Properties}, body)
 	maps.DeleteFunc(reached, func(to *modelQueue, _ bool) bool { return m.checkQueued(to, &c.Message) })
 	fresh := len(reached)

@@ -63,7 +63,7 @@ func (w *modelWindow) value(p *Publish) (string, bool) {
 		return "", false
 	}
 	for _, f := range table.Headers(p.Properties, nil) {
-		if f.Name == map[bool]string{false: "h", true: pluginHeader}[w.cache] && f.Tag != 'V' {
+		if f.Name == map[bool]string{false: "h", true: "x-deduplication-header"}[w.cache] && f.Tag != 'V' {
 			return string(f.Tag) + string(f.Value), true
 		}
 	}

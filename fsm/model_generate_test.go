@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // Flags of the AMQP 0-9-1 basic properties that tests set.
@@ -157,14 +159,14 @@ func (d drawer) command() Command {
 	case 1:
 		return &DeleteVhost{Name: drawOf(d, "vhost name", "v1", "v2", "none")}
 	case 2, 3, 4:
-		c := &PutExchange{Vhost: d.vhost(), Name: d.exchangeName(), Type: drawOf(d, "type", direct, fanout, topic, topic, headers, delayedMessage, delayedMessage, "odd"),
+		c := &PutExchange{Vhost: d.vhost(), Name: d.exchangeName(), Type: drawOf(d, "type", route.Direct, route.Fanout, route.Topic, route.Topic, route.Headers, route.DelayedMessage, route.DelayedMessage, "odd"),
 			Durable: d.bool("durable"), AutoDelete: drawOf(d, "auto-delete", false, false, true), Internal: drawOf(d, "internal", false, false, false, true)}
 		if d.bool("alternate") {
 			c.Arguments = encodeTable("alternate-exchange", drawOf(d, "alternate", "e0", "e1", "amq.fanout", "none"))
 		} else {
 			c.Arguments = drawOf(d, "window", nil, nil, drawnOnce, drawnEver, drawnPlain)
 		}
-		if inner := drawOf(d, "inner", "", fanout, fanout, topic, direct, headers, delayedMessage, "odd"); inner != "" {
+		if inner := drawOf(d, "inner", "", route.Fanout, route.Fanout, route.Topic, route.Direct, route.Headers, route.DelayedMessage, "odd"); inner != "" {
 			c.Arguments = slices.Concat(c.Arguments, encodeTable("x-delayed-type", inner))
 		}
 		return c

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // limits draws the arguments of a length-limited queue.
@@ -170,9 +171,9 @@ func (d drawer) claim() *Claim {
 // checkLimits checks that a drop-head queue is within its limits, and that the queue's index of
 // messages reserved for delivery is consistent.
 func checkLimits(t *rapid.T, q *queue) {
-	if q.rules.overflow == dropHead && q.rules.exceeded(q.ready()) {
+	if q.rules.Overflow == arguments.DropHead && q.rules.Exceeded(q.ready()) {
 		count, size := q.ready()
-		t.Fatalf("queue '%s' has %d ready messages of %d bytes, which exceeds %+v", q.name, count, size, q.rules.limits)
+		t.Fatalf("queue '%s' has %d ready messages of %d bytes, which exceeds %+v", q.name, count, size, q.rules.Limits)
 	}
 	if err := q.messages.VerifyClaims(); err != nil {
 		t.Fatalf("queue '%s': %v", q.name, err)

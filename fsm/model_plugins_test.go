@@ -9,24 +9,25 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // Arguments, headers and binding keys of RabbitMQ's plugins.
 var (
-	drawnQueued  = encodeTable(pluginArgument, true)
+	drawnQueued  = encodeTable("x-message-deduplication", true)
 	drawnCache   = encodeTable("x-cache-size", int32(2), "x-cache-ttl", "15")
 	drawnTTL     = encodeTable("x-cache-ttl", int32(500))
 	drawnWeights = []string{"1", "3", "1000000000000"}
 )
 
 func (m *model) knowsType(kind string) bool {
-	return slices.Contains([]string{direct, fanout, topic, headers, delayedMessage}, kind) ||
-		m.featureLevel >= 3 && (kind == consistentHash || kind == deduplicating)
+	return slices.Contains([]string{route.Direct, route.Fanout, route.Topic, route.Headers, route.DelayedMessage}, kind) ||
+		m.featureLevel >= 3 && (kind == route.ConsistentHash || kind == route.Deduplicating)
 }
 
 // newModelCache returns the cache of an exchange that routes by the given type.
 func newModelCache(routes string) modelWindow {
-	return modelWindow{on: routes == deduplicating, cache: true, size: 2, time: 15}
+	return modelWindow{on: routes == route.Deduplicating, cache: true, size: 2, time: 15}
 }
 
 func (m *model) recordRouted(r *modelRouting, p *Publish, accepted bool) {
@@ -45,7 +46,7 @@ func (m *model) identity(q *modelQueue, properties []byte) string {
 	if m.featureLevel < 3 || !bytes.Contains(q.arguments, drawnQueued) {
 		return ""
 	}
-	_, value, _ := table.Header(properties, pluginHeader)
+	_, value, _ := table.Header(properties, "x-deduplication-header")
 	return string(value)
 }
 
@@ -91,11 +92,11 @@ func (m *model) deduplicate(reached map[*modelQueue]bool, p *Publish, body int) 
 func (d drawer) pluginExchange() *PutExchange {
 	delaying := func(inner string) []byte { return encodeTable("x-delayed-type", inner) }
 	c := drawOf(d, "exchange",
-		PutExchange{Name: "e0", Type: delayedMessage, Arguments: delaying(fanout)},
-		PutExchange{Name: "e1", Type: delayedMessage, Arguments: delaying(consistentHash)},
-		PutExchange{Name: "e2", Type: consistentHash, Arguments: encodeTable("alternate-exchange", "e0")},
-		PutExchange{Name: "c0", Type: deduplicating, Arguments: slices.Concat(drawnCache, encodeTable("alternate-exchange", "e0"))},
-		PutExchange{Name: "c1", Type: delayedMessage, Arguments: slices.Concat(drawnCache, delaying(deduplicating))})
+		PutExchange{Name: "e0", Type: route.DelayedMessage, Arguments: delaying(route.Fanout)},
+		PutExchange{Name: "e1", Type: route.DelayedMessage, Arguments: delaying(route.ConsistentHash)},
+		PutExchange{Name: "e2", Type: route.ConsistentHash, Arguments: encodeTable("alternate-exchange", "e0")},
+		PutExchange{Name: "c0", Type: route.Deduplicating, Arguments: slices.Concat(drawnCache, encodeTable("alternate-exchange", "e0"))},
+		PutExchange{Name: "c1", Type: route.DelayedMessage, Arguments: slices.Concat(drawnCache, delaying(route.Deduplicating))})
 	c.Vhost, c.Durable, c.AutoDelete = 1, d.bool("durable"), drawOf(d, "auto-delete", false, false, true)
 	return &c
 }
@@ -112,7 +113,7 @@ func (d drawer) pluginExchangeName() string {
 
 func (d drawer) pluginPublish() *Publish {
 	p := d.publish()
-	identity := encodeTable(pluginHeader, drawOf(d, "identity", "1", "1", "2", "3"))
+	identity := encodeTable("x-deduplication-header", drawOf(d, "identity", "1", "1", "2", "3"))
 	p.Properties = properties(slices.Concat(identity, drawOf(d, "more", nil, drawnDelay, drawnDelay, drawnTTL)), 2)
 	if drawOf(d, "through an exchange", true, true, false) {
 		p.Vhost, p.Exchange = 1, d.pluginExchangeName()

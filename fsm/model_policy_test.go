@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // modelPolicy is a policy in the model.
@@ -181,11 +182,11 @@ func checkRules(t *rapid.T, s *state) {
 	}
 	for _, q := range s.queues {
 		g := q.vhost.matchPolicies(q.policyTarget())
-		set := &settings{}
-		set.arguments, _ = table.Parse(q.arguments, nil)
-		set.policy = s.policySettingsFor(q, set.arguments).fields
-		if !reflect.DeepEqual(q.policies, g) || q.rules != set.rules() || (s.expiring[q.number] == q) != (q.rules.expires > 0) {
-			t.Fatalf("queue %s has %+v, %+v; want %+v, %+v", q.name, q.policies, q.rules, g, set.rules())
+		set := &arguments.Settings{}
+		set.Arguments, _ = table.Parse(q.arguments, nil)
+		set.Policy = s.policySettingsFor(q, set.Arguments).Fields
+		if !reflect.DeepEqual(q.policies, g) || q.rules != set.Rules() || (s.expiring[q.number] == q) != (q.rules.Expires > 0) {
+			t.Fatalf("queue %s has %+v, %+v; want %+v, %+v", q.name, q.policies, q.rules, g, set.Rules())
 		}
 	}
 	for _, v := range s.vhosts {

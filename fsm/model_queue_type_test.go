@@ -51,7 +51,7 @@ func (m *model) isEquivalent(q *modelQueue, arguments []byte) bool {
 	for _, f := range slices.Concat(received, current) {
 		is, was := table.Find(received, f.Name), table.Find(current, f.Name)
 		switch {
-		case f.Name == "x-queue-type" || f.Name == pluginArgument:
+		case f.Name == "x-queue-type" || f.Name == "x-message-deduplication":
 		case f.Name == "x-max-priority" && q.keepAll:
 		case strings.HasPrefix(f.Name, "x-delayed-retry-") && (isClassic || lenient):
 		case isQuorumOnly(f) && (isClassic || lenient && !q.keepAll && was == nil):

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/rules/route/routetest"
 )
 
@@ -73,13 +74,13 @@ func modelRead(p []byte) []byte {
 
 func (m *model) matches(b *modelBinding, p *Publish) bool {
 	switch b.source.routes {
-	case direct:
+	case route.Direct:
 		return slices.Contains(modelKeys(p), b.key)
-	case topic:
+	case route.Topic:
 		return slices.ContainsFunc(modelKeys(p), func(key string) bool { return routetest.TopicMatches(b.key, key) })
-	case headers:
+	case route.Headers:
 		return modelHeaders(b.arguments, p.Properties)
-	case consistentHash:
+	case route.ConsistentHash:
 		return !slices.ContainsFunc(m.bindings, func(o *modelBinding) bool {
 			return o.source == b.source && o.distance(p.RoutingKey) < b.distance(p.RoutingKey)
 		})
@@ -89,14 +90,14 @@ func (m *model) matches(b *modelBinding, p *Publish) bool {
 
 // distance is the reference definition of weighted rendezvous hashing: the lowest distance wins.
 func (b *modelBinding) distance(key string) float64 {
-	var c candidate
+	var seed uint64
 	if b.queue != nil {
-		c.seed = digest.String(digest.SeedQueue, b.queue.name)
+		seed = digest.String(digest.SeedQueue, b.queue.name)
 	} else {
-		c.seed = digest.String(digest.SeedExchange, b.exchange.name)
+		seed = digest.String(digest.SeedExchange, b.exchange.name)
 	}
 	weight, _ := strconv.ParseFloat(b.key, 64)
-	return -math.Log1p(-float64(c.draw(digest.String(0, key)))/(1<<32)) / weight
+	return -math.Log1p(-float64(digest.Mix(seed, digest.String(0, key))>>32)/(1<<32)) / weight
 }
 
 // modelRouting is what a message reaches.
@@ -122,7 +123,7 @@ func (m *model) route(e *modelExchange, p *Publish, r *modelRouting) {
 	r.seen[e] = true
 	delays := r.from == fromPublisher
 	if e.vhost.delayByExchange {
-		delays = e.kind == delayedMessage && r.from != fromDelay
+		delays = e.kind == route.DelayedMessage && r.from != fromDelay
 	}
 	if delays && modelDelay(p.Properties) > 0 {
 		r.delays = append(r.delays, e)

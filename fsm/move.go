@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
@@ -120,7 +121,7 @@ func (m *Machine) CheckMoveRoute(p *Publish) Result {
 	defer m.mu.RUnlock()
 	v := m.state.vhosts[p.Vhost]
 	if v == nil {
-		return noVhost(p.Vhost)
+		return command.NoVhost(p.Vhost)
 	}
 	e, r := moveExchange(v, p.Exchange)
 	if r.Code != OK {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // checkPrediction requires CheckMoveRoute to give the result of routing p for a Move, and returns it.
@@ -37,8 +38,8 @@ func TestCheckMoveRouteAgreesWithMove(t *testing.T) {
 
 func TestCheckMoveRouteWithUnusualMessages(t *testing.T) {
 	w := newHarnessAt(t, feature.PluginExchanges)
-	w.do(durableQueue("q0"), exchangeNamed("once", deduplicating, "x-cache-size", int32(2)), bindQueue("once", "q0", ""))
-	duplicate := &Publish{Vhost: 1, Exchange: "once", Properties: properties(encodeTable(pluginHeader, int32(1)), 2)}
+	w.do(durableQueue("q0"), exchangeNamed("once", route.Deduplicating, "x-cache-size", int32(2)), bindQueue("once", "q0", ""))
+	duplicate := &Publish{Vhost: 1, Exchange: "once", Properties: properties(encodeTable("x-deduplication-header", int32(1)), 2)}
 	w.do(duplicate)
 	w.is("duplicate", w.checkPrediction("duplicate", duplicate), OK)
 	w.do(DeleteQueue{Vhost: 1, Name: "q0"}, durableQueue("q0"))

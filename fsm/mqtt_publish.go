@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
@@ -98,7 +99,7 @@ func (s *state) checkRetain(p *Publish) Result {
 	v := s.vhosts[p.Vhost]
 	switch {
 	case v == nil:
-		return noVhost(p.Vhost)
+		return command.NoVhost(p.Vhost)
 	case !isRetainable(mqtt.FromKey(p.RoutingKey), p.Properties):
 		return refuse(QueueFull, "a retained message needs a valid topic")
 	case s.featureLevel < LevelMQTTQueues && (p.Upload != 0 || len(p.Body) > MaxInlineBody):
@@ -230,7 +231,7 @@ func (s *state) checkRetainedCopies(q *queue, size msgstore.Sizes) Result {
 		return refuse(QueueFull, "%d retained messages would exceed the %s of vhost '%s'", size.Count, limitTable[limit].name, q.vhost.name)
 	}
 	count, waiting := q.retainedCopies()
-	if waiting > maxRetainedBacklog || q.rules.limited() && count > 2*s.retained.Usage(q.vhost.number)[keyed.Count]+spareRetained ||
+	if waiting > maxRetainedBacklog || q.rules.Limited() && count > 2*s.retained.Usage(q.vhost.number)[keyed.Count]+spareRetained ||
 		q.mqtt == nil && !q.hasCapacity(size.Count, size.Bodies) {
 		return refuse(QueueFull, "queue '%s' has no capacity for %d retained messages; receive its messages first", q.name, size.Count)
 	}

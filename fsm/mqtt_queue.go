@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -71,9 +72,9 @@ func (s *state) unpair(q *queue) {
 func (q *queue) restrictMQTTRules() {
 	q.messages.ExemptFromTTL(Run{From: q.mqtt.OnlyRetainedFrom, To: q.mqtt.RetainedTo})
 	if q.forQoS0 {
-		q.rules.limits = limits{length: -1, bytes: -1}
+		q.rules.Limits = arguments.Limits{Length: -1, Bytes: -1}
 	}
-	q.rules.expires = q.mqtt.Expires(q.rules.expires)
+	q.rules.Expires = q.mqtt.Expires(q.rules.Expires)
 }
 
 // hasMQTTMessages reports whether q, which may be nil, or its queue for QoS 0 holds a message.
@@ -161,7 +162,7 @@ func (q *queue) expectRetained(size msgstore.Sizes) {
 
 // nextToDrop returns the message that a limit of q drops first.
 func (q *queue) nextToDrop() (sequence uint64, ok bool) {
-	sequence, ok = q.messages.NextToDrop(q.rules.defaultLevel)
+	sequence, ok = q.messages.NextToDrop(q.rules.DefaultLevel)
 	for ok && q.mqtt != nil && (q.mqtt.Protects(sequence) || q.messages.IsClaimed(sequence)) {
 		sequence, ok = q.messages.Next(max(sequence, q.mqtt.RetainedTo) + 1)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -123,7 +124,7 @@ func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
 	m, old := s.connected(c), s.mqttSessions.Get(c.Vhost, c.Client)
 	switch {
 	case s.vhosts[c.Vhost] == nil:
-		return noVhost(c.Vhost)
+		return command.NoVhost(c.Vhost)
 	case !s.isRecorded(c.Owner):
 		return refuse(NotAllowed, "the connection has ended")
 	case old != nil && old.User != c.User && !c.AnyUser && !s.hasPassed(old.Ends()):

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -227,7 +228,7 @@ func (s *state) leaveShared(m *mqttsession.Session, filter string, seconds uint3
 	var period uint64
 	if q := s.sharedQueue(m.Vhost, filter); q != nil && q.mqtt != nil {
 		if q.hasMQTTMessages() {
-			period = max(q.mqtt.Limit, min(uint64(seconds)*1000, maxPeriod))
+			period = max(q.mqtt.Limit, min(uint64(seconds)*1000, table.MaxExpiration))
 		}
 		s.awaitMember(q, period)
 		if period > 0 && seconds > 0 {

@@ -77,7 +77,7 @@ func TestRandomMQTTCommands(t *testing.T) {
 				}
 				if q.mqtt != nil && q.mqtt.Limit > 0 && w.state.mqttSessions.Members(1, q.mqtt.Filter) == 0 {
 					w.is("bindings", len(q.into), 0)
-					w.is("expiry", q.rules.expires, int64(q.mqtt.Limit))
+					w.is("expiry", q.rules.Expires, int64(q.mqtt.Limit))
 					continue
 				}
 				got[name] = true

@@ -39,7 +39,7 @@ func compareParameterKeys(a, b parameterKey) int {
 func (s *state) checkPutParameter(c *PutParameter) Result {
 	switch {
 	case c.Vhost != 0 && s.vhosts[c.Vhost] == nil:
-		return noVhost(c.Vhost)
+		return command.NoVhost(c.Vhost)
 	case c.Vhost == 0 && c.Component != "":
 		return refuse(PreconditionFailed, "a global parameter has no component")
 	case len(c.Value) > MaxParameterBytes:

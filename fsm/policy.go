@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // policy applies settings to the queues and exchanges of a vhost whose names match a pattern. An
@@ -122,8 +123,8 @@ func (i *policyIndex) remove(p *policy) {
 // derivePolicy sets the fields that follow from p's definition.
 func (s *state) derivePolicy(p *policy) {
 	fields, _ := table.Parse(p.definition, nil)
-	limits := (&settings{policy: fields}).limits(false)
-	p.kinds, p.limitsLength = s.selectedKinds(p), limits.limited()
+	limits := (&arguments.Settings{Policy: fields}).Limits(false)
+	p.kinds, p.limitsLength = s.selectedKinds(p), limits.Limited()
 }
 
 // insertPolicy adds p to its vhost and computes its hash. It does not update queues or exchanges.
@@ -153,22 +154,16 @@ type policyPair struct{ user, operator *policy }
 // shared by all objects with the same policies. A nil pointer means that none applies.
 type effectivePolicy struct {
 	policyPair
-	policySettings                // the merged definitions
-	classic        policySettings // without the settings that are meant for quorum queues
-	federates      bool
-}
-
-// policySettings is a definition and its parsed form.
-type policySettings struct {
-	definition []byte
-	fields     []table.Field
+	arguments.Definition                      // the merged definitions
+	classic              arguments.Definition // without the settings that are meant for quorum queues
+	federates            bool
 }
 
 func (g *effectivePolicy) info() (i Governed) {
 	if g == nil {
 		return i
 	}
-	if i.Definition = g.definition; g.user != nil {
+	if i.Definition = g.Encoded; g.user != nil {
 		i.Policy = g.user.name
 	}
 	if g.operator != nil {
@@ -185,11 +180,11 @@ func (g *effectivePolicy) pair() policyPair {
 }
 
 // settings returns the effective settings.
-func (g *effectivePolicy) settings() policySettings {
+func (g *effectivePolicy) settings() arguments.Definition {
 	if g == nil {
-		return policySettings{}
+		return arguments.Definition{}
 	}
-	return g.policySettings
+	return g.Definition
 }
 
 // policyTarget is the name and kind of a queue or an exchange, as matched against policies.
@@ -252,34 +247,16 @@ func (v *vhost) effectivePolicy(pair policyPair) *effectivePolicy {
 	g = &effectivePolicy{policyPair: pair}
 	switch {
 	case pair.operator == nil:
-		g.definition = pair.user.definition
+		g.Encoded = pair.user.definition
 	case pair.user == nil:
-		g.definition = pair.operator.definition
+		g.Encoded = pair.operator.definition
 	default:
-		g.definition = mergeDefinitions(pair.user.definition, pair.operator.definition)
+		g.Encoded = arguments.MergeDefinitions(pair.user.definition, pair.operator.definition)
 	}
-	g.fields, _ = table.Parse(g.definition, nil)
-	g.classic, g.federates = g.forClassicQueue(false), slices.ContainsFunc(g.fields, isFederationKey)
+	g.Fields, _ = table.Parse(g.Encoded, nil)
+	g.classic, g.federates = g.ForClassicQueue(false), slices.ContainsFunc(g.Fields, arguments.IsFederationKey)
 	v.effective[pair] = g
 	return g
-}
-
-// mergeDefinitions merges the definitions of a user policy and an operator policy.
-func mergeDefinitions(user, operator []byte) (merged []byte) {
-	fields, _ := table.Parse(user, nil)
-	caps, _ := table.Parse(operator, nil)
-	for i := range fields {
-		f := &fields[i]
-		if c := table.Find(caps, f.Name); c == nil || isStricter(f, c) {
-			merged = f.Append(merged)
-		}
-	}
-	for i := range caps {
-		if f := table.Find(fields, caps[i].Name); f == nil || !isStricter(f, &caps[i]) {
-			merged = caps[i].Append(merged)
-		}
-	}
-	return table.Sorted(merged)
 }
 
 // policyChange is the replacement of one of a vhost's policies.
@@ -326,14 +303,6 @@ func (c *policyChange) rematch(pair policyPair, o policyTarget) policyPair {
 	return pair
 }
 
-// isStricter reports whether both fields are integers and f is the lower limit. A negative value
-// means unlimited.
-func isStricter(f, g *table.Field) bool {
-	x, ok := f.Integer()
-	y, also := g.Integer()
-	return ok && also && x >= 0 && (y < 0 || x < y)
-}
-
 // compilePolicyPattern compiles the pattern of a policy, if the current feature level allows it.
 // Otherwise it returns the reason for the refusal.
 func (s *state) compilePolicyPattern(text string) (compiled *pattern.Pattern, reason string) {
@@ -351,3 +320,13 @@ func (s *state) compilePolicyPattern(text string) (compiled *pattern.Pattern, re
 	}
 	return compiled, ""
 }
+
+// Limits on policies. They bound the cost of matching, which runs for each declared queue or
+// exchange, and for all of a vhost's objects when a policy changes.
+const (
+	MaxPolicies         = 256              // per vhost and kind of policy, below feature level 10
+	MaxPatternBytes     = pattern.MaxBytes // length of the regular expression, below feature level 10
+	maxLargePolicies    = 16_384           // replaces MaxPolicies
+	maxTotalPatternSize = 1 << 20          // per vhost and kind of policy; see patternSize
+	maxPolicyPriority   = 1 << 31
+)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // checkPutPolicy validates a PutPolicy. It returns the existing policy of that name, if any, and
@@ -15,9 +17,9 @@ import (
 func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
-		return nil, nil, noVhost(c.Vhost)
+		return nil, nil, command.NoVhost(c.Vhost)
 	}
-	if r := checkNames(nil, c.Name); r.Code != OK {
+	if r := command.CheckNames(nil, c.Name); r.Code != OK {
 		return nil, nil, r
 	}
 	text := strings.Clone(c.Pattern) // the compiled pattern outlives the log entry
@@ -35,7 +37,7 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy, r Result) {
 		return nil, nil, refuse(PreconditionFailed,
 			"Validation failed: priority %d is out of range: its magnitude must not exceed %d", c.Priority, maxPolicyPriority)
 	}
-	if r := checkDefinition(c.Definition, c.Operator, s.featureLevel); r.Code != OK {
+	if r := arguments.CheckDefinition(c.Definition, c.Operator, s.featureLevel); r.Code != OK {
 		return nil, nil, r
 	}
 	before = v.policyIndex(c.Operator).byName[c.Name]
@@ -96,7 +98,7 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
-		return noVhost(c.Vhost)
+		return command.NoVhost(c.Vhost)
 	}
 	p := v.policyIndex(c.Operator).byName[c.Name]
 	if p == nil {
@@ -160,10 +162,10 @@ func (e *exchange) policyTarget() policyTarget {
 // setExchangeRules recomputes an exchange's alternate exchange and deduplication from its arguments
 // and policies.
 func (s *state) setExchangeRules(e *exchange) {
-	arguments, _ := table.Parse(e.arguments, nil)
-	set := &settings{arguments: arguments, policy: e.policies.settings().fields}
-	e.alternate, _ = set.text("alternate-exchange")
-	e.window = s.changeWindow(e.vhost, e.number, e.window, e.deduplication(set))
+	fields, _ := table.Parse(e.arguments, nil)
+	set := &arguments.Settings{Arguments: fields, Policy: e.policies.settings().Fields}
+	e.alternate, _ = set.Text("alternate-exchange")
+	e.window = s.changeWindow(e.vhost, e.number, e.window, set.ExchangeDeduplication(e.routes), nil)
 }
 
 // PolicyInfo describes a policy.
@@ -227,4 +229,23 @@ func (m *Machine) MayLimit(vhost uint64, c Command) func(queue string) bool {
 	return func(queue string) bool {
 		return limiting.first(policyTarget{name: queue, kind: toClassic | toQuorum}) != nil
 	}
+}
+
+// PolicyWarnings adds to the function of that name a federation key whose upstream or set does not exist
+// in a vhost. It does not evaluate sets and patterns.
+func (m *Machine) PolicyWarnings(vhost string, definition []byte) []string {
+	warnings := PolicyWarnings(definition)
+	key, value, _ := FederationKey(definition)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	v := m.state.vhostNames[vhost]
+	if key == "" || v == nil {
+		return warnings
+	}
+	_, exists := m.state.parameters[parameterKey{v.number, key, value}]
+	unnamed := key == upstreamComponent+"-pattern" || key != upstreamComponent && value == "all"
+	if !exists && !unnamed || m.state.parameterCounts.byVhost[v.number].upstreams == 0 {
+		warnings = append(warnings, fmt.Sprintf("%s has no effect: %.60q selects no upstream, so nothing is federated", key, value))
+	}
+	return warnings
 }

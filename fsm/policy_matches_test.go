@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // costlyPattern matches the names that contain a digit, with many instructions and no literal text.
@@ -51,7 +52,7 @@ func TestMatchedHasTheEffectOfItsCommand(t *testing.T) {
 				return PutQueue{Vhost: 1, Name: name, Durable: true,
 					Arguments: []byte("\x0cx-queue-typeS\x00\x00\x00\x06" + []string{"quorum", "stream"}[random.IntN(2)])}
 			case 2:
-				return PutExchange{Vhost: 1, Name: name, Type: direct}
+				return PutExchange{Vhost: 1, Name: name, Type: route.Direct}
 			case 3:
 				return DeletePolicy{Vhost: 1, Name: policy, Operator: operator}
 			}
@@ -84,7 +85,7 @@ func TestApplyAndRestoreDoNotMatchAgain(t *testing.T) {
 	for _, c := range []Command{
 		PutPolicy{Vhost: 1, Name: "p", Pattern: costlyPattern(1), ApplyTo: "all", Definition: maxLengthOne},
 		PutQueue{Vhost: 1, Name: longName(11)},
-		PutExchange{Vhost: 1, Name: longName(11), Type: direct},
+		PutExchange{Vhost: 1, Name: longName(11), Type: route.Direct},
 	} {
 		m, ok := w.matched(c).(*Matched)
 		if !ok || len(m.Matches) == 0 {

@@ -5,33 +5,33 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // resolvedRules is what follows from a queue's arguments and policies.
 type resolvedRules struct {
-	rules               queueRules
-	policyDefinition    []byte
-	deduplication       deduplication
-	pluginDeduplication bool
+	rules            arguments.Rules
+	policyDefinition []byte
+	deduplication    arguments.Deduplication
 }
 
 func (s *state) resolveRules(q *queue) (r resolvedRules) {
-	var set settings
-	set.arguments, _ = table.Parse(q.arguments, make([]table.Field, 0, 8))
-	policy := s.policySettingsFor(q, set.arguments)
-	set.policy, r.policyDefinition = policy.fields, policy.definition
+	var set arguments.Settings
+	set.Arguments, _ = table.Parse(q.arguments, make([]table.Field, 0, 8))
+	policy := s.policySettingsFor(q, set.Arguments)
+	set.Policy, r.policyDefinition = policy.Fields, policy.Encoded
 	if q.draining { // a deleted queue uses only its dead-letter settings
 		foreign := func(f table.Field) bool {
 			name := strings.TrimPrefix(f.Name, "x-")
 			return name != "dead-letter-exchange" && name != "dead-letter-routing-key"
 		}
-		set.arguments = slices.DeleteFunc(set.arguments, foreign)
-		set.policy = slices.DeleteFunc(slices.Clone(set.policy), foreign)
+		set.Arguments = slices.DeleteFunc(set.Arguments, foreign)
+		set.Policy = slices.DeleteFunc(slices.Clone(set.Policy), foreign)
 	}
-	if r.rules = set.rules(); q.stream == nil {
-		r.rules.ttl, r.rules.expires = min(r.rules.ttl, maxPeriod), min(r.rules.expires, maxPeriod)
+	if r.rules = set.Rules(); q.stream == nil {
+		r.rules.TTL, r.rules.Expires = min(r.rules.TTL, table.MaxExpiration), min(r.rules.Expires, table.MaxExpiration)
 	}
-	r.deduplication, r.pluginDeduplication = set.deduplication(), set.pluginDeduplication()
+	r.deduplication = set.QueueDeduplication()
 	return r
 }
 
@@ -71,32 +71,32 @@ func (s *state) setRules(q *queue) {
 
 // installRules gives a queue new rules, and updates the indexes that depend on them.
 func (s *state) installRules(q *queue, r *resolvedRules) {
-	existed, before, expires := q.inAll != nil, q.rules.limits, q.rules.expires
+	existed, before, expires := q.inAll != nil, q.rules.Limits, q.rules.Expires
 	if !existed {
-		before = limits{length: -1, bytes: -1}
+		before = arguments.Limits{Length: -1, Bytes: -1}
 	}
 	q.rules, q.policyDefinition = r.rules, r.policyDefinition
 	if q.mqtt != nil {
 		q.restrictMQTTRules()
 	}
-	if existed && q.rules.expires > 0 && q.rules.expires != expires { // the new x-expires period starts now
+	if existed && q.rules.Expires > 0 && q.rules.Expires != expires { // the new x-expires period starts now
 		s.renewLease(q)
 	}
-	q.window = s.changeWindow(q.vhost, q.number, q.window, q.deduplication(r))
-	if q.messages.SetTTL(q.rules.ttl) && existed { // no expiry times of a new queue have been read
+	q.window = s.changeWindow(q.vhost, q.number, q.window, r.deduplication, &q.messages)
+	if q.messages.SetTTL(q.rules.TTL) && existed { // no expiry times of a new queue have been read
 		s.ttlChanged = true
 		s.touch(q)
 	}
 	if q.deferral != nil { // its messages may fit now
 		s.touch(q.deferral)
 	}
-	if q.rules.limits != before && (q.rules.limited() || before.limited()) {
+	if q.rules.Limits != before && (q.rules.Limited() || before.Limited()) {
 		s.limitsChanged(q)
 	}
 	if q.stream != nil {
 		s.noteStreamSize(q)
 	}
-	if q.rules.expires > 0 {
+	if q.rules.Expires > 0 {
 		s.expiring[q.number] = q
 	} else {
 		delete(s.expiring, q.number)
@@ -105,8 +105,8 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 
 // settings returns the arguments of a queue that is not draining, and the policy settings that act
 // on it.
-func (q *queue) settings() *settings {
-	arguments, _ := table.Parse(q.arguments, nil)
-	policy, _ := table.Parse(q.policyDefinition, nil)
-	return &settings{arguments: arguments, policy: policy}
+func (q *queue) settings() (set arguments.Settings) {
+	set.Arguments, _ = table.Parse(q.arguments, nil)
+	set.Policy, _ = table.Parse(q.policyDefinition, nil)
+	return set
 }

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+)
 
 func (w *harness) typedQueue(name, kind string) uint64 {
 	c := PutQueue{Vhost: 1, Name: name, Durable: true}
@@ -44,8 +48,8 @@ func TestClassicQueueIgnoresOnlyQuorumPolicyKeys(t *testing.T) {
 	w.reload()
 	info, _ := w.QueueByNumber(q)
 	w.is("effective policy", info.Definition, encodeTable("consumer-timeout", int32(7), "max-length", int32(9)))
-	w.is("retry", w.state.queues[q].rules.retry, retry{})
-	w.is("max length", w.state.queues[q].rules.length, int64(9))
+	w.is("retry", w.state.queues[q].rules.Retry, arguments.Retry{})
+	w.is("max length", w.state.queues[q].rules.Length, int64(9))
 }
 
 func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
@@ -59,7 +63,7 @@ func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
 		w.do(&DeadLetter{Queue: retaining, Sequence: 1,
 			Message: Publish{RoutingKey: "retaining", Properties: properties(nil, 2), Body: []byte("m")}})
 		w.is("retained dead letters", w.state.queues[retaining].messages.DyingLen(), uint64(1))
-		w.is("the other queue retains", w.state.queues[empty].rules.retainDeadLetters, false)
+		w.is("the other queue retains", w.state.queues[empty].rules.RetainDeadLetters, false)
 		w.reload()
 	}
 }

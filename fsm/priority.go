@@ -2,37 +2,6 @@ package fsm
 
 import "github.com/warrenmq/warren/fsm/internal/msgstore"
 
-// priorities is a queue's priority configuration: its highest level (0 if priorities are off) and
-// the level of messages without a priority.
-type priorities struct{ highest, defaultLevel uint8 }
-
-// quorumPriorities is the priority configuration of a queue declared as a quorum queue.
-var quorumPriorities = priorities{highest: 31, defaultLevel: 4}
-
-// code returns the number that identifies a message's priority level in the message store. The
-// queue's default level has code 0.
-func (p priorities) code(priority uint8) uint8 {
-	switch level := min(priority, p.highest); {
-	case level == p.defaultLevel:
-		return 0
-	case p.defaultLevel > 0:
-		return level + 1
-	default:
-		return level
-	}
-}
-
-// level returns the priority level that a code stands for. It is the inverse of code.
-func (p priorities) level(code uint8) uint8 {
-	switch {
-	case code == 0:
-		return p.defaultLevel
-	case p.defaultLevel > 0:
-		return code - 1
-	}
-	return code
-}
-
 // Level describes one priority level of a queue. See Machine.Levels.
 type Level struct {
 	Code uint8  // identifies the level in ReadLevel
@@ -49,7 +18,7 @@ func (m *Machine) Levels(number uint64, into []Level) []Level {
 		return into
 	}
 	var codes [256]uint8
-	for _, code := range q.messages.LevelCodes(q.rules.priorities.defaultLevel, codes[:0]) {
+	for _, code := range q.messages.LevelCodes(q.rules.DefaultLevel, codes[:0]) {
 		into = append(into, Level{Code: code, Last: q.messages.LastInLevel(code)})
 	}
 	return into

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 )
@@ -35,7 +36,7 @@ const (
 func (s *state) checkPublish(p *Publish, highest uint64) (*exchange, Result) {
 	v := s.vhosts[p.Vhost]
 	if v == nil {
-		return nil, noVhost(p.Vhost)
+		return nil, command.NoVhost(p.Vhost)
 	}
 	e := v.exchanges[p.Exchange]
 	switch {
@@ -189,15 +190,15 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 		qos0 = queues[0].vhost.usage.qos0
 	}
 	for _, q := range queues {
-		limited := q.rules.limited()
+		limited := q.rules.Limited()
 		if limited && !s.entry.capacityChecked && !q.hasCapacity(1, uint64(c.BodySize())) {
 			s.refuseMessage(q, c)
 			refused++
 			continue
 		}
 		code := uint8(0)
-		if hasPriority && q.rules.highest > 0 {
-			code = q.rules.code(priority)
+		if hasPriority && q.rules.Highest > 0 {
+			code = q.rules.Code(priority)
 		}
 		expires := expires
 		if q.stream != nil { // a message's own TTL would leave a gap
@@ -272,7 +273,7 @@ func (s *state) applySettle(c *Settle) Result {
 		n = q.messages.RemoveRuns(c.Runs)
 		s.counters.acknowledged += n
 	case Reject:
-		if q.rules.deadLetter {
+		if q.rules.DeadLetter {
 			n = s.rejectRuns(q, c.Runs)
 		} else {
 			n = q.messages.RemoveRuns(c.Runs)

@@ -10,13 +10,15 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
 // insertQueue adds q, including any messages it has, to the state and computes its derived fields.
 func (s *state) insertQueue(q *queue) {
 	fields, _ := table.Parse(q.arguments, nil)
-	types := declaredTypes(fields)
-	if q.alwaysPersistent = types == quorum || types == stream; types == stream {
+	types := arguments.DeclaredTypes(fields)
+	if q.alwaysPersistent = types == arguments.Quorum || types == arguments.Stream; types == arguments.Stream {
 		s.initStream(q)
 	}
 	q.forQoS0 = q.mqtt != nil && q.mqtt.Parent != 0
@@ -73,46 +75,36 @@ func (s *state) anyQueue(number uint64) *queue {
 func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
-		return nil, nil, noVhost(c.Vhost)
+		return nil, nil, command.NoVhost(c.Vhost)
 	}
 	if strings.HasPrefix(c.Name, "amq.") && !strings.HasPrefix(c.Name, "amq.gen-") {
 		return v, nil, refuse(AccessRefused, "queue name '%s' contains reserved prefix 'amq.*'", c.Name)
 	}
-	if r := checkNames(c.Arguments, c.Name); r.Code != OK {
+	if r := command.CheckNames(c.Arguments, c.Name); r.Code != OK {
 		return v, nil, r
 	}
 	if c.Name == "" {
 		return v, nil, refuse(PreconditionFailed, "a queue needs a name")
 	}
 	q := v.queues[c.Name]
-	arguments, defaulted := s.resolveArguments(c, v, q)
-	received, _ := table.Parse(arguments, nil)
+	declaration := v.queueDeclaration(c, q, s.featureLevel)
 	if q == nil {
-		if r := checkQueueArguments(c, v, received, s.featureLevel); r.Code != OK {
-			if defaulted == "quorum" || defaulted == "stream" {
-				r.Message += " (" + defaulted + " is the vhost's default queue type)"
-			}
+		resolved, r := declaration.CheckNew()
+		if r.Code != OK {
 			return v, nil, r
 		}
-		if r := s.checkQueueDeduplication(c.Name, v, received); r.Code != OK {
-			return v, nil, r
-		}
-		return v, nil, v.checkQueueLimits(c.Name, arguments)
+		return v, nil, v.checkQueueLimits(c.Name, resolved)
 	}
 	if q.exclusive != c.Exclusive || q.exclusive && q.owner != c.Owner {
 		return v, q, locked(v, c.Name)
 	}
 	if !q.exclusive && q.durable != c.Durable {
-		return v, q, inequivalent("durable", "queue", c.Name, v, quoted(c.Durable), quoted(q.durable))
+		return v, q, arguments.Inequivalent("durable", "queue", c.Name, v.name, quoted(c.Durable), quoted(q.durable))
 	}
 	if q.autoDelete != c.AutoDelete {
-		return v, q, inequivalent("auto_delete", "queue", c.Name, v, quoted(c.AutoDelete), quoted(q.autoDelete))
+		return v, q, arguments.Inequivalent("auto_delete", "queue", c.Name, v.name, quoted(c.AutoDelete), quoted(q.autoDelete))
 	}
-	current, _ := table.Parse(q.arguments, nil)
-	if name := firstInequivalent(received, current, s.featureLevel); name != "" {
-		return v, q, inequivalentArgument(name, c, v, received, current)
-	}
-	return v, q, Result{}
+	return v, q, declaration.CheckEquivalent()
 }
 
 func (s *state) applyPutQueue(c *PutQueue) Result {
@@ -122,14 +114,14 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	}
 	s.churn.Declared++
 	if q != nil {
-		if q.rules.expires > 0 && (!q.alwaysPersistent || s.featureLevel >= feature.DeclareRenews) {
+		if q.rules.Expires > 0 && (!q.alwaysPersistent || s.featureLevel >= feature.DeclareRenews) {
 			s.renewLease(q)
 		}
 		return Result{Queue: q.number, Messages: q.messages.Len()}
 	}
-	arguments, _ := s.resolveArguments(c, v, nil)
+	resolved, _ := v.queueDeclaration(c, nil, s.featureLevel).Resolve()
 	q = &queue{number: s.nextNumber(), vhost: v, name: strings.Clone(c.Name), durable: c.Durable && !c.Exclusive,
-		exclusive: c.Exclusive, autoDelete: c.AutoDelete, arguments: bytes.Clone(arguments), unusedSince: s.clock}
+		exclusive: c.Exclusive, autoDelete: c.AutoDelete, arguments: bytes.Clone(resolved), unusedSince: s.clock}
 	if c.Exclusive {
 		q.owner = c.Owner
 	}
@@ -208,7 +200,7 @@ func (q *queue) deletion() Command {
 func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
-		return noVhost(c.Vhost)
+		return command.NoVhost(c.Vhost)
 	}
 	q := v.queues[c.Name]
 	if q == nil || c.Number != 0 && q.number != c.Number {
@@ -283,4 +275,27 @@ func (s *state) queuesOf(v *vhost) iter.Seq[*queue] {
 			}
 		}
 	}
+}
+
+// queueDeclaration prepares the checks of c. q is the existing queue, or nil.
+func (v *vhost) queueDeclaration(c *PutQueue, q *queue, level uint16) *arguments.Queue {
+	d := &arguments.Queue{PutQueue: c, VhostName: v.name, DefaultType: v.settings.DefaultQueueType, Level: level}
+	if q != nil {
+		d.Exists, d.Current = true, q.arguments
+	}
+	return d
+}
+
+// CheckIgnoredArguments returns a refusal that names an argument which the declaration may carry for
+// compatibility with RabbitMQ, but which would have no effect: its value is invalid, or the queue
+// exists with another value. Otherwise it returns OK.
+func (m *Machine) CheckIgnoredArguments(c *PutQueue) Result {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	v := m.state.vhosts[c.Vhost]
+	if v == nil || m.state.featureLevel < feature.LenientDeclare {
+		return Result{}
+	}
+	q := v.queues[c.Name]
+	return v.queueDeclaration(c, q, m.state.featureLevel).CheckIgnored()
 }

@@ -2,10 +2,12 @@ package fsm
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // Old log entries must replay with the results that they had.
@@ -24,7 +26,7 @@ func TestLeniencyStartsAtLevel3(t *testing.T) {
 			declare("old", "x-consumer-timeout", int32(1)),
 			declare("old", "x-delivery-limit", int32(1)),
 			catchAll(encodeTable("federation-upstream", "u")),
-			catchAll(encodeTable("message-ttl", int64(maxPeriod+1))),
+			catchAll(encodeTable("message-ttl", int64(table.MaxExpiration+1))),
 			operator,
 		} {
 			w := newHarness(t)
@@ -44,9 +46,9 @@ func TestInvalidRetryArgumentsAreRefused(t *testing.T) {
 
 func TestLongPolicyPeriodsActAsTheLongestOne(t *testing.T) {
 	w := newHarness(t)
-	w.do(append(raiseTo(3), catchAll(encodeTable("message-ttl", int64(unlimited), "expires", int64(unlimited))))...)
+	w.do(append(raiseTo(3), catchAll(encodeTable("message-ttl", int64(math.MaxInt64), "expires", int64(math.MaxInt64))))...)
 	rules := w.state.queues[w.typedQueue("q", "")].rules
-	w.is("periods", []int64{rules.ttl, rules.expires}, []int64{maxPeriod, maxPeriod})
+	w.is("periods", []int64{rules.TTL, rules.Expires}, []int64{table.MaxExpiration, table.MaxExpiration})
 }
 
 func TestIgnoredArgumentsAreNamed(t *testing.T) {

@@ -51,8 +51,8 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 	memory, stored := q.messages.MemoryUsage(), q.messages.Census()
 	u = QueueUsage{Created: q.created, Memory: memory.Contents + memory.Index, InMemory: Amount(stored.Cached),
 		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(unacked),
-		Dying: Amount{q.messages.DyingLen(), q.messages.DyingBytes()}, DeliveryLimit: q.rules.deliveryLimit}
-	if q.rules.deadLetter && u.FirstUnheld != 0 {
+		Dying: Amount{q.messages.DyingLen(), q.messages.DyingBytes()}, DeliveryLimit: q.rules.DeliveryLimit}
+	if q.rules.DeadLetter && u.FirstUnheld != 0 {
 		at, _ := q.messages.ExpiryOf(u.FirstUnheld)
 		u.DeadLetterAt = max(at, -at)
 	}

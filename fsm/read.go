@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/store"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -157,9 +158,9 @@ func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kep
 	var messages []Message
 	var statuses []msgstore.Status
 	var sequences []uint64 // of statuses
-	var levels priorities
+	var levels arguments.Priorities
 	err = m.listAndLoad(number, &messages, func(q *queue) (loads []msgstore.PendingRead) {
-		levels = q.rules.priorities
+		levels = q.rules.Priorities
 		messages, statuses, next, loads = q.messages.ListStored(from, to, count, max(bytes, 1))
 		q.flagRedelivered(messages)
 		sequences = sequences[:0]
@@ -176,7 +177,7 @@ func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kep
 		at, _ := slices.BinarySearch(sequences, msg.Sequence)
 		status := statuses[at]
 		out[i] = Kept{Message: Message(msg), Dying: status.Dying, Reason: Reason(status.Reason), Claimed: status.Claimed,
-			Deferred: status.Deferred, Priority: levels.level(status.LevelCode)}
+			Deferred: status.Deferred, Priority: levels.Level(status.LevelCode)}
 	}
 	return out, next, err
 }

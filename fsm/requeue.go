@@ -26,25 +26,14 @@ func (s *state) requeue(q *queue, sequence uint64, failed bool) {
 	if !separate { // also if the table is full
 		failures = requeues
 	}
-	if failed && q.rules.deliveryLimit >= 0 && int64(failures) > q.rules.deliveryLimit {
+	if failed && q.rules.DeliveryLimit >= 0 && int64(failures) > q.rules.DeliveryLimit {
 		s.kill(q, sequence, DeliveryLimit)
 		s.counters.overDeliveryLimit++
-	} else if wait := q.rules.retry.waitAfter(failed, failures, requeues); wait > 0 {
+	} else if wait := q.rules.Retry.WaitAfter(failed, failures, requeues); wait > 0 {
 		q.messages.Postpone(sequence, max(s.clock, 1)+wait)
 	} else if s.featureLevel >= feature.ClaimsExempt {
 		q.claimNext(sequence)
 	}
-}
-
-// waitAfter returns the delay in ms after a requeue, which the counts include.
-func (r *retry) waitAfter(failed bool, failures, requeues uint32) int64 {
-	switch {
-	case !r.onlyFailed:
-		return r.wait(int64(requeues))
-	case failed:
-		return r.wait(int64(failures))
-	}
-	return 0
 }
 
 // putFailures stores the number of a message's failed deliveries until it leaves q.

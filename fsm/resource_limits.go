@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
 // limitKind identifies a limit. The state hash depends on the order, so new ones go last.
@@ -101,13 +102,13 @@ func (r *resourceLimits) mix(h uint64) uint64 {
 const maxLimitedUsers = 65_536
 
 func (s *state) applyPutLimit(c *PutLimit) Result {
-	if r := checkNames(nil, c.User); r.Code != OK {
+	if r := command.CheckNames(nil, c.User); r.Code != OK {
 		return r
 	}
 	limits, v := s.userLimits[c.User], s.vhosts[c.Vhost]
 	if c.Vhost != 0 {
 		if v == nil {
-			return noVhost(c.Vhost)
+			return command.NoVhost(c.Vhost)
 		}
 		limits = v.limits
 	}

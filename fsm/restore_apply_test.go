@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -44,7 +45,7 @@ func TestRestoreNeedsAnEmptyStateAtItsLevel(t *testing.T) {
 	for text, c := range map[string]Command{
 		"vhosts besides '/': 1": PutVhost{Name: "v"},
 		"queues: 1":             PutQueue{Vhost: 1, Name: "q"},
-		"exchanges: 1":          PutExchange{Vhost: 1, Name: "e", Type: fanout},
+		"exchanges: 1":          PutExchange{Vhost: 1, Name: "e", Type: route.Fanout},
 		"bindings: 1":           PutBinding{Vhost: 1, Source: "amq.topic", Kind: ToExchange, Destination: "amq.direct"},
 		"policies: 1":           PutPolicy{Vhost: 1, Name: "p", Pattern: ".", ApplyTo: "all", Definition: encodeTable("max-length", int32(1))},
 		"parameters: 1":         PutParameter{Name: "cluster_name", Value: `"c"`},

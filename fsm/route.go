@@ -8,20 +8,6 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
-// The exchange types.
-const (
-	direct         = "direct"
-	fanout         = "fanout"
-	topic          = "topic"
-	headers        = "headers"
-	delayedMessage = "x-delayed-message"       // routes like the type named by x-delayed-type
-	consistentHash = "x-consistent-hash"       // routes to one destination; binding keys are weights
-	modulusHash    = "x-modulus-hash"          // routes to one destination; binding keys are ignored
-	localRandom    = "x-local-random"          // like modulusHash, but the time and the properties count too
-	deduplicating  = "x-message-deduplication" // routes like fanout, except duplicates
-	federating     = "x-federation-upstream"   // routes like fanout, within the limit of hops
-)
-
 // router holds the scratch space for routing one message. It is reused for the next message.
 type router struct {
 	round     uint64 // incremented per message; stamped on the queues and exchanges visited
@@ -93,10 +79,10 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 func (r *router) pass(e *exchange, properties []byte, from origin, now int64) (diverted bool) {
 	found := false
 	switch {
-	case r.delay > 0 && (!e.vhost.settings.DelayByExchange || e.kind == delayedMessage):
+	case r.delay > 0 && (!e.vhost.settings.DelayByExchange || e.kind == route.DelayedMessage):
 		r.delays = append(r.delays, e)
 		return false
-	case e.routes != deduplicating || from == fromMove || r.estimating:
+	case e.routes != route.Deduplicating || from == fromMove || r.estimating:
 		found = r.follow(e, properties, now)
 	case e.window.has(properties, now):
 		r.duplicate = append(r.duplicate, e)
@@ -175,18 +161,18 @@ func (r *router) follow(e *exchange, properties []byte, now int64) (found bool) 
 				r.reach(q)
 			}
 		}
-	case e.routes == direct:
+	case e.routes == route.Direct:
 		for _, key := range r.keys {
 			if list := e.direct[key]; list != nil {
 				found = r.take(*list) || found
 			}
 		}
-	case e.routes == fanout || e.routes == deduplicating:
+	case e.routes == route.Fanout || e.routes == route.Deduplicating:
 		found = r.take(e.from)
 	case e.hops != nil:
 		r.matcher.Steps += len(properties) / 4 // the size of the smallest field
 		found = e.hops.Allows(properties) && r.take(e.from)
-	case e.routes == topic && e.topic != nil:
+	case e.routes == route.Topic && e.topic != nil:
 		for _, key := range r.keys {
 			for _, n := range r.matcher.MatchTopic(e.topic, key) {
 				if list := r.matcher.Take(n); list != nil {
@@ -196,7 +182,7 @@ func (r *router) follow(e *exchange, properties []byte, now int64) (found bool) 
 		}
 	case e.hashing != nil:
 		r.matcher.Steps += len(e.from)
-		if b := e.hashing.choose(r.key[0], properties, now); b != nil {
+		if b := e.hashing.Choose(r.key[0], properties, now); b != nil {
 			found = r.take(bindingList{b})
 		}
 	case e.headers != nil:

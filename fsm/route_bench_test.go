@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // forEachShape runs a benchmark for each shape, with 10,000 and 100,000 bindings.
@@ -76,7 +78,7 @@ func BenchmarkBindings(b *testing.B) {
 // BenchmarkRouteToOneQueue routes a message past many bindings that all lead to one queue. Except at
 // the hash exchange, they all match.
 func BenchmarkRouteToOneQueue(b *testing.B) {
-	for _, kind := range []string{direct, fanout, topic, headers, modulusHash} {
+	for _, kind := range []string{route.Direct, route.Fanout, route.Topic, route.Headers, route.ModulusHash} {
 		for _, n := range []int{10_000, 100_000} {
 			b.Run(fmt.Sprint(kind, "/", n), func(b *testing.B) {
 				s := routeShape{kind: kind, binding: func(i int) (string, []any) { return "k", []any{"x-n", int32(i)} }}

@@ -7,15 +7,15 @@ import (
 	"strconv"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // hashExchange returns the commands that bind one queue per weight, named by its index, to the
 // consistent-hash exchange "x". The first command declares the exchange.
 func hashExchange(weights ...int64) []Command {
-	commands := []Command{PutExchange{Vhost: 1, Name: "x", Type: consistentHash, Durable: true}}
+	commands := []Command{PutExchange{Vhost: 1, Name: "x", Type: route.ConsistentHash, Durable: true}}
 	for i := range weights {
 		commands = append(commands, durableQueue(strconv.Itoa(i)))
 	}
@@ -85,70 +85,24 @@ func TestHashChoiceIsStable(t *testing.T) {
 
 func TestLocalRandomSpreadsOneKey(t *testing.T) {
 	w, commands := newHarnessAt(t, LevelAMQP10), hashExchange(1, 9)
-	commands[0] = PutExchange{Vhost: 1, Name: "x", Type: localRandom, Durable: true}
-	w.is("below its level", newHarnessAt(t, LevelAMQP10-1).state.checkExchangeType(localRandom).Code, CommandInvalid)
+	commands[0] = PutExchange{Vhost: 1, Name: "x", Type: route.LocalRandom, Durable: true}
+	w.is("below its level", arguments.CheckExchangeType(route.LocalRandom, LevelAMQP10-1).Code, CommandInvalid)
 	w.do(commands...)
 	w.reload()
 	counts := map[string]int{}
 	for now := range int64(1000) {
-		counts[w.state.vhosts[1].exchanges["x"].hashing.choose("key", nil, now).queue.name]++
+		counts[w.state.vhosts[1].exchanges["x"].hashing.Choose("key", nil, now).queue.name]++
 	}
 	// The choice is replicated behaviour: these counts must never change.
 	w.is("messages", fmt.Sprint(counts), "map[0:534 1:466]")
 }
 
-func TestDistanceIsALogarithm(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		x := rapid.Uint32().Draw(t, "x")
-		want := -math.Log2(1-float64(x)/(1<<32)) * (1 << 32)
-		if got := distance(x); got < uint64(x) || math.Abs(float64(got)-want) > 2 {
-			t.Fatalf("distance(%d) = %d, want %.1f", x, got, want)
-		}
-	})
-}
-
 func TestPluginExchangesNeedTheFeatureLevel(t *testing.T) {
 	w := newHarnessAt(t, feature.PluginExchanges-1)
-	for _, kind := range []string{consistentHash, modulusHash, deduplicating} {
+	for _, kind := range []string{route.ConsistentHash, route.ModulusHash, route.Deduplicating} {
 		refusal := "503 COMMAND_INVALID - exchange type '" + kind + "' needs feature level 3, but the cluster is at " +
 			"level 2: upgrade every node and unset --max-feature-level"
 		w.expect(outcomeCase{PutExchange{Vhost: 1, Name: "x", Type: kind}, refusal},
-			outcomeCase{PutExchange{Vhost: 1, Name: "x", Type: delayedMessage, Arguments: encodeTable("x-delayed-type", kind)}, refusal})
+			outcomeCase{PutExchange{Vhost: 1, Name: "x", Type: route.DelayedMessage, Arguments: encodeTable("x-delayed-type", kind)}, refusal})
 	}
-}
-
-func BenchmarkRouteHash(b *testing.B) {
-	for _, n := range []int{4, 100, 5000} {
-		b.Run(strconv.Itoa(n), func(b *testing.B) {
-			h, e := new(hashRouter), &exchange{routes: consistentHash}
-			for i := range n {
-				h.add(&binding{source: e, queue: &queue{name: strconv.Itoa(i)}, key: "1000000"})
-			}
-			for i := 0; b.Loop(); i++ {
-				h.choose(strconv.Itoa(i), nil, 0)
-			}
-		})
-	}
-}
-
-// FuzzHashKey checks that any properties and weight lead to the only binding.
-func FuzzHashKey(f *testing.F) {
-	f.Add(properties(encodeTable("h", int32(5)), 2), "10")
-	f.Add([]byte{0x04, 0xc0, 1, 'c', 1, 'm', 0, 0, 0, 0, 0, 0, 0}, "-0")
-	f.Fuzz(func(t *testing.T, message []byte, key string) {
-		if weight, r := parseWeight(key); (weight > 0) != (r.Code == OK) {
-			t.Fatalf("key %q has weight %d and result %+v", key, weight, r)
-		}
-		header := "h"
-		routers := []*hashRouter{{header: &header}}
-		for _, property := range hashProperties {
-			routers = append(routers, &hashRouter{property: property})
-		}
-		b := &binding{source: &exchange{}, queue: &queue{}}
-		for _, h := range routers {
-			if h.add(b); h.choose(key, message, 0) != b {
-				t.Fatalf("properties %q reach no binding", message)
-			}
-		}
-	})
 }

@@ -53,11 +53,11 @@ func (m *routedTopology) route(exchange string, keys []string, message []byte, r
 
 func (m *routedTopology) matches(b PutBinding, keys []string, message []byte) bool {
 	switch m.kinds[b.Source] {
-	case headers:
+	case route.Headers:
 		return routetest.HeadersMatch(b.Arguments, message)
-	case topic:
+	case route.Topic:
 		return slices.ContainsFunc(keys, func(key string) bool { return routetest.TopicMatches(b.Key, key) })
-	case direct:
+	case route.Direct:
 		return slices.Contains(keys, b.Key)
 	}
 	return true
@@ -115,7 +115,7 @@ func (m *routedTopology) compare(w *harness, d routingDice) int {
 	if want := slices.Sorted(maps.Keys(reached)); !slices.Equal(slices.Sorted(slices.Values(got)), want) {
 		w.Fatalf("keys %q and headers %q at %s reach %v, want %v", keys, fields, name, got, want)
 	}
-	if e.routes == headers { // the exchange's own queues come first, in the order of their bindings
+	if e.routes == route.Headers { // the exchange's own queues come first, in the order of their bindings
 		var want []string
 		for _, b := range e.from {
 			if b.queue != nil && routetest.HeadersMatch(b.arguments, message) && !slices.Contains(want, b.queue.name) {
@@ -134,7 +134,7 @@ func TestIndexedRoutingEqualsTheNaiveMatcher(t *testing.T) {
 	if testing.Short() {
 		seeds = 1
 	}
-	for _, kinds := range [][]string{{headers}, {topic}, {headers, topic, headers, topic, direct, fanout}} {
+	for _, kinds := range [][]string{{route.Headers}, {route.Topic}, {route.Headers, route.Topic, route.Headers, route.Topic, route.Direct, route.Fanout}} {
 		for seed := range seeds {
 			t.Run(fmt.Sprint(strings.Join(kinds, "-"), "/", seed), func(t *testing.T) {
 				d, w := newRoutingDice(seed), newHarnessAt(t, uint16(seed)%(MaxFeatureLevel()+1))

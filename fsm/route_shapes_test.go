@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // routeShape is a family of bindings of one exchange, in which message i matches only binding i.
@@ -20,7 +21,7 @@ type routeShape struct {
 // headersShape returns a shape whose messages have the given pairs, as do its bindings unless bound
 // changes them.
 func headersShape(name, mode string, steps int, pairs func(i int) []any, bound func([]any) []any) routeShape {
-	return routeShape{name: "headers-" + name, kind: headers, steps: steps,
+	return routeShape{name: "headers-" + name, kind: route.Headers, steps: steps,
 		binding: func(i int) (string, []any) { return "", append(bound(pairs(i)), "x-match", mode) },
 		message: func(i int) (string, []any) { return "", pairs(i) }}
 }
@@ -64,10 +65,10 @@ func routeShapes() []routeShape {
 		return func(i int) []any { return append([]any{name, fmt.Sprint(i)}, others...) }
 	}
 	return []routeShape{
-		keyShape("direct", direct, 5, numbered("order.%d.new"), numbered("order.%d.new")),
-		keyShape("topic", topic, 10, numbered("order.%d.*"), numbered("order.%d.new")),
-		keyShape("topic-long", topic, 30, numbered("%d.a.b.c.d.e.f.g.h.i"), numbered("%d.a.b.c.d.e.f.g.h.i")),
-		keyShape("topic-wildcards", topic, 400, func(i int) string { return wildcards(i) + fmt.Sprint(i) },
+		keyShape("direct", route.Direct, 5, numbered("order.%d.new"), numbered("order.%d.new")),
+		keyShape("topic", route.Topic, 10, numbered("order.%d.*"), numbered("order.%d.new")),
+		keyShape("topic-long", route.Topic, 30, numbered("%d.a.b.c.d.e.f.g.h.i"), numbered("%d.a.b.c.d.e.f.g.h.i")),
+		keyShape("topic-wildcards", route.Topic, 400, func(i int) string { return wildcards(i) + fmt.Sprint(i) },
 			numbered(strings.Repeat("a.", 17)+"%d")),
 		headersShape("last", "all", 30, tenant("tenant", "kind", "order"), same),
 		headersShape("first", "all", 30, tenant("a", "kind", "order"), same),
@@ -82,7 +83,7 @@ func routeShapes() []routeShape {
 		headersShape("many-headers", "all", 30, tenant("tenant", digits(0, 2, 20)...),
 			func(pairs []any) []any { return pairs[:4] }),
 		// Every binding has other flags, and every message has them all.
-		{name: "headers-flags", kind: headers, steps: 150,
+		{name: "headers-flags", kind: route.Headers, steps: 150,
 			binding: func(i int) (string, []any) { return "", tenant("tenant", whereBitIsSet(i, digits(0, 2, 17))...)(i) },
 			message: func(i int) (string, []any) { return "", tenant("tenant", digits(0, 2, 17)...)(i) }},
 	}
@@ -164,7 +165,7 @@ func TestLongKeyThatMatchesManyPatternsTakesLinearSteps(t *testing.T) {
 		key[i] = fmt.Sprint(i + 1)
 	}
 	p := &Publish{Vhost: 1, Exchange: "x", Properties: properties(array("CC", strings.Join(key, ".")), 2)}
-	if trace, steps := routingSteps(manyBindings(t, topic, "#.N.#", n), p); trace.Enqueued != n || steps > 5*n {
+	if trace, steps := routingSteps(manyBindings(t, route.Topic, "#.N.#", n), p); trace.Enqueued != n || steps > 5*n {
 		t.Errorf("got %d queues in %d steps, want %d in at most %d", trace.Enqueued, steps, n, 5*n)
 	}
 }
@@ -175,7 +176,7 @@ func TestManyHeadersAtManyExchangesTakeFewSteps(t *testing.T) {
 	m, all := New(Options{}), []Command{durableQueue("q")}
 	for i := range exchanges {
 		name := fmt.Sprint("x", i)
-		all = append(all, exchangeNamed(name, headers), bindExchange("amq.fanout", name, ""))
+		all = append(all, exchangeNamed(name, route.Headers), bindExchange("amq.fanout", name, ""))
 		for n := range int32(10) {
 			all = append(all, bindQueue(name, "q", "", "d7", n), bindQueue(name, "q", "", "x-match", "any", "d9", n))
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // TestRefusals checks that error codes and texts match RabbitMQ's.
@@ -12,8 +14,8 @@ func TestRefusals(t *testing.T) {
 	owner := Session{Term: 1, Number: 1}
 	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-max-length", int32(5))},
 		PutQueue{Vhost: 1, Name: "k", Durable: true, Arguments: encodeTable("x-queue-type", "quorum")},
-		PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: owner}, PutExchange{Vhost: 1, Name: "e", Type: fanout, Arguments: encodeTable("alternate-exchange", "ae")},
-		PutExchange{Vhost: 1, Name: "h", Type: headers}, PutExchange{Vhost: 1, Name: "i", Type: fanout, Internal: true},
+		PutQueue{Vhost: 1, Name: "x", Exclusive: true, Owner: owner}, PutExchange{Vhost: 1, Name: "e", Type: route.Fanout, Arguments: encodeTable("alternate-exchange", "ae")},
+		PutExchange{Vhost: 1, Name: "h", Type: route.Headers}, PutExchange{Vhost: 1, Name: "i", Type: route.Fanout, Internal: true},
 		PutBinding{Vhost: 1, Source: "e", Destination: "q"})
 	const locked = "405 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."
 	queue := func(name string, arguments ...any) PutQueue {
@@ -27,8 +29,8 @@ func TestRefusals(t *testing.T) {
 		want    string
 	}{
 		{PutQueue{Vhost: 1, Name: "amq.q"}, "403 ACCESS_REFUSED - queue name 'amq.q' contains reserved prefix 'amq.*'"},
-		{PutExchange{Vhost: 1, Name: "amq.e", Type: direct}, "403 ACCESS_REFUSED - exchange name 'amq.e' contains reserved prefix 'amq.*'"},
-		{PutExchange{Vhost: 1, Type: direct}, "403 ACCESS_REFUSED - operation not permitted on the default exchange"},
+		{PutExchange{Vhost: 1, Name: "amq.e", Type: route.Direct}, "403 ACCESS_REFUSED - exchange name 'amq.e' contains reserved prefix 'amq.*'"},
+		{PutExchange{Vhost: 1, Type: route.Direct}, "403 ACCESS_REFUSED - operation not permitted on the default exchange"},
 		{DeleteExchange{Vhost: 1}, "403 ACCESS_REFUSED - operation not permitted on the default exchange"},
 		{PutBinding{Vhost: 1, Destination: "q"}, "403 ACCESS_REFUSED - operation not permitted on the default exchange"},
 		{DeleteBinding{Vhost: 1, Destination: "q"}, "403 ACCESS_REFUSED - operation not permitted on the default exchange"},
@@ -50,9 +52,9 @@ func TestRefusals(t *testing.T) {
 		{queue("q", "x-max-length", int64(6)), "406 PRECONDITION_FAILED - inequivalent arg 'x-max-length' for queue 'q' in vhost '/': received '6' but current is '5'"},
 		{queue("q", "x-max-length", int64(5)), ""}, {queue("q", "x-max-length", int8(5), "x-queue-type", "classic", "of-no-meaning", "1"), ""},
 		{queue("k"), "406 PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'k' in vhost '/': received none but current is the value 'quorum' of type 'longstr'"},
-		{PutExchange{Vhost: 1, Name: "e", Type: topic}, "406 PRECONDITION_FAILED - inequivalent arg 'type' for exchange 'e' in vhost '/': received 'topic' but current is 'fanout'"},
-		{PutExchange{Vhost: 1, Name: "e", Type: fanout, Durable: true}, "406 PRECONDITION_FAILED - inequivalent arg 'durable' for exchange 'e' in vhost '/': received 'true' but current is 'false'"},
-		{PutExchange{Vhost: 1, Name: "e", Type: fanout}, "406 PRECONDITION_FAILED - inequivalent arg 'alternate-exchange' for exchange 'e' in vhost '/': received none but current is the value 'ae' of type 'longstr'"},
+		{PutExchange{Vhost: 1, Name: "e", Type: route.Topic}, "406 PRECONDITION_FAILED - inequivalent arg 'type' for exchange 'e' in vhost '/': received 'topic' but current is 'fanout'"},
+		{PutExchange{Vhost: 1, Name: "e", Type: route.Fanout, Durable: true}, "406 PRECONDITION_FAILED - inequivalent arg 'durable' for exchange 'e' in vhost '/': received 'true' but current is 'false'"},
+		{PutExchange{Vhost: 1, Name: "e", Type: route.Fanout}, "406 PRECONDITION_FAILED - inequivalent arg 'alternate-exchange' for exchange 'e' in vhost '/': received none but current is the value 'ae' of type 'longstr'"},
 		{PutExchange{Vhost: 1, Name: "n", Type: "odd"}, "503 COMMAND_INVALID - unknown exchange type 'odd'"},
 		{PutExchange{Vhost: 1, Name: "n"}, "503 COMMAND_INVALID - invalid exchange type ''"},
 		{DeleteExchange{Vhost: 1, Name: "e", IfUnused: true}, "406 PRECONDITION_FAILED - exchange 'e' in vhost '/' in use"},
@@ -97,8 +99,8 @@ func TestRefusals(t *testing.T) {
 func TestAlternateExchangesAndCycles(t *testing.T) {
 	w := newHarness(t)
 	q, dead := w.queue("q"), w.queue("dead")
-	w.do(PutExchange{Vhost: 1, Name: "a", Type: topic, Arguments: encodeTable("alternate-exchange", "b")},
-		PutExchange{Vhost: 1, Name: "b", Type: direct, Arguments: encodeTable("alternate-exchange", "c")}, PutExchange{Vhost: 1, Name: "c", Type: fanout},
+	w.do(PutExchange{Vhost: 1, Name: "a", Type: route.Topic, Arguments: encodeTable("alternate-exchange", "b")},
+		PutExchange{Vhost: 1, Name: "b", Type: route.Direct, Arguments: encodeTable("alternate-exchange", "c")}, PutExchange{Vhost: 1, Name: "c", Type: route.Fanout},
 		PutBinding{Vhost: 1, Source: "a", Destination: "q", Key: "#.x"}, PutBinding{Vhost: 1, Source: "a", Destination: "q", Key: "x.#"},
 		PutBinding{Vhost: 1, Source: "c", Destination: "dead"},
 		// A cycle that includes the alternate exchanges.

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/heap"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
@@ -171,7 +172,7 @@ type exchange struct {
 	number     uint64
 	vhost      *vhost
 	name       string
-	kind       string // one of the types in route.go
+	kind       string // one of the types in package route
 	durable    bool
 	autoDelete bool
 	internal   bool
@@ -186,7 +187,7 @@ type exchange struct {
 	direct    map[string]*bindingList
 	topic     *route.TopicNode[*binding]    // root of the trie; nil until a topic exchange has a binding
 	headers   *route.HeadersIndex[*binding] // nil until a headers exchange has a binding
-	hashing   *hashRouter                   // nil unless the exchange routes by hash
+	hashing   *route.HashIndex[*binding]    // nil unless the exchange routes by hash
 	hops      *hops.Limit                   // nil unless it routes as x-federation-upstream
 	visited   uint64                        // router.round at the last visit; avoids two visits per message
 	transient *list.Element                 // element in state.drop; nil if durable
@@ -225,7 +226,7 @@ type queue struct {
 	policyDefinition []byte // the policy settings that act on this queue
 
 	policies         *effectivePolicy
-	rules            queueRules
+	rules            arguments.Rules
 	window           *dedupWindow // nil unless deduplication is on
 	qos0             *queue       // nil unless this MQTT queue has a second one
 	deferral         *queue       // nil unless copies wait for this queue

@@ -47,8 +47,8 @@ func (s *state) retain(q *queue) {
 // trimStream removes up to limit messages from a stream that exceeds its size limit, and returns
 // their number.
 func (s *state) trimStream(q *queue, limit uint64) (removed uint64) {
-	if q.rules.retainBytes >= 0 {
-		removed = q.messages.TrimTo(uint64(q.rules.retainBytes), limit)
+	if q.rules.RetainBytes >= 0 {
+		removed = q.messages.TrimTo(uint64(q.rules.RetainBytes), limit)
 		s.trimmed += removed
 	}
 	s.noteStreamSize(q)
@@ -103,7 +103,7 @@ func (m *Machine) Stream(number uint64) (info StreamInfo, ok bool) {
 	first := q.firstRetained()
 	return StreamInfo{First: first, Next: q.messages.NextSequence(), Messages: q.messages.Len(),
 		FirstTime: q.messages.ArrivalOf(first), LastTime: q.messages.LastArrival(),
-		StoredBytes: q.messages.StoredBytes(), MaxAge: q.rules.ttl, MaxBytes: q.rules.retainBytes,
+		StoredBytes: q.messages.StoredBytes(), MaxAge: q.rules.TTL, MaxBytes: q.rules.RetainBytes,
 		Cursors: len(q.stream.cursors)}, true
 }
 
@@ -160,4 +160,9 @@ func (m *Machine) ReadStream(number, from uint64, count, bytes int, into []Messa
 	}
 	r.Messages, _, err = m.read(number, from, into[:0], list)
 	return r, err
+}
+
+// exceedsRetention reports whether a stream's size limit requires removing a message.
+func (q *queue) exceedsRetention() bool {
+	return q.rules.RetainBytes >= 0 && q.messages.Exceeds(uint64(q.rules.RetainBytes))
 }

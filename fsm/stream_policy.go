@@ -49,7 +49,7 @@ func (s *state) migrateToStreamPolicies() {
 			continue
 		}
 		r := s.resolveRules(q)
-		if !shorter(r.rules.ttl, q.rules.ttl) && !shorter(r.rules.retainBytes, q.rules.retainBytes) {
+		if !shorter(r.rules.TTL, q.rules.TTL) && !shorter(r.rules.RetainBytes, q.rules.RetainBytes) {
 			s.installRules(q, &r)
 			continue
 		}

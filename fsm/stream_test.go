@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 func streamNamed(name string, arguments ...any) PutQueue {
@@ -163,19 +165,19 @@ func TestReadStreamAlsoLimitsProperties(t *testing.T) {
 
 func TestRetentionMayExceedTheLongestTTL(t *testing.T) {
 	w, s := newStreamHarness(t, "x-max-age", "20Y")
-	w.is("age", w.streamInfo(s).MaxAge, int64(2*maxPeriod))
+	w.is("age", w.streamInfo(s).MaxAge, int64(2*table.MaxExpiration))
 }
 
 func FuzzParseInterval(f *testing.F) {
 	for text, want := range map[string]int64{"1s": 1000, "90m": 5_400_000, "007D": 604_800_000, "1M": 2_592_000_000,
-		"99999999999999999999Y": 10 * maxPeriod, "0s": 0, "1d": 0, "s": 0, "": 0, "-1s": 0, "1h30m": 0, "1 s": 0} {
+		"99999999999999999999Y": 10 * table.MaxExpiration, "0s": 0, "1d": 0, "s": 0, "": 0, "-1s": 0, "1h30m": 0, "1 s": 0} {
 		if ms, _ := ParseInterval(text); ms != want {
 			f.Errorf("%q is %d ms, want %d", text, ms, want)
 		}
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if ms, ok := ParseInterval(text); ok != (ms >= 1000) || ms > 10*maxPeriod || ms%1000 != 0 {
+		if ms, ok := ParseInterval(text); ok != (ms >= 1000) || ms > 10*table.MaxExpiration || ms%1000 != 0 {
 			t.Errorf("%q is %d ms, valid: %t", text, ms, ok)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // topologyDice draws a random topology, and messages for it, from a few names.
@@ -27,22 +28,22 @@ func (d topologyDice) topology() []Command {
 		PutPolicy{Vhost: 1, Name: "p", Pattern: d.exchange(), ApplyTo: "exchanges",
 			Definition: encodeTable("alternate-exchange", d.exchange())}}
 	for i := range diceExchanges {
-		kind := roll(d, direct, fanout, topic, topic, headers, consistentHash, modulusHash, deduplicating)
+		kind := roll(d, route.Direct, route.Fanout, route.Topic, route.Topic, route.Headers, route.ConsistentHash, route.ModulusHash, route.Deduplicating)
 		arguments := roll(d, nil, nil, []any{"alternate-exchange", d.exchange()}, []any{"alternate-exchange", "gone"})
-		if kind == deduplicating {
+		if kind == route.Deduplicating {
 			arguments = append(arguments, "x-cache-size", int32(2))
 		} else if d.IntN(6) == 0 {
-			arguments = append(arguments, "x-deduplication-header", pluginHeader)
+			arguments = append(arguments, "x-deduplication-header", "x-deduplication-header")
 		}
 		if d.IntN(4) == 0 {
-			kind, arguments = delayedMessage, append(arguments, "x-delayed-type", kind)
+			kind, arguments = route.DelayedMessage, append(arguments, "x-delayed-type", kind)
 		}
 		x := exchangeNamed(fmt.Sprint("x", i), kind, arguments...)
 		x.Internal = d.IntN(10) == 0
 		all = append(all, x)
 	}
 	for i := range diceQueues {
-		all = append(all, durableQueue(fmt.Sprint("q", i), roll(d, nil, nil, []any{pluginArgument, true},
+		all = append(all, durableQueue(fmt.Sprint("q", i), roll(d, nil, nil, []any{"x-message-deduplication", true},
 			[]any{"x-max-length", int32(3), "x-overflow", "reject-publish"})...))
 	}
 	for range d.IntN(40) { // a binding that is invalid for its exchange is refused
@@ -61,7 +62,7 @@ func (d topologyDice) message(delayed bool) *Publish {
 	if delayed {
 		fields = append(fields, encodeTable("x-delay", int32(5))...)
 	} else if d.IntN(2) == 0 {
-		fields = append(fields, encodeTable(pluginHeader, int32(d.IntN(3)))...)
+		fields = append(fields, encodeTable("x-deduplication-header", int32(d.IntN(3)))...)
 	}
 	if d.IntN(3) == 0 {
 		fields = append(fields, array(roll(d, "CC", "BCC"), d.key(), d.key())...)
@@ -159,8 +160,8 @@ func TestTraceNamesTheQueuesThatAPublishReaches(t *testing.T) {
 		}
 	}
 	for _, what := range []string{"queue enqueued", "queue full", "queue duplicate", "delayed", "duplicate", "internal",
-		"unmatched", "alternate", "alternate by policy", "repeat", direct, fanout, topic, headers, consistentHash,
-		modulusHash, deduplicating} {
+		"unmatched", "alternate", "alternate by policy", "repeat", route.Direct, route.Fanout, route.Topic, route.Headers, route.ConsistentHash,
+		route.ModulusHash, route.Deduplicating} {
 		if seen[what] == 0 {
 			t.Errorf("no case covers %q", what)
 		}
@@ -194,12 +195,12 @@ func manyBindings(t testing.TB, kind, key string, n int) *Machine {
 
 func TestTraceListsAreBoundedAndItsCountsExact(t *testing.T) {
 	const n = 3 * maxTracedQueues
-	w := &harness{T: t, Machine: manyBindings(t, fanout, "", n)}
+	w := &harness{T: t, Machine: manyBindings(t, route.Fanout, "", n)}
 	trace := w.trace(publishWithHeaders("x", ""))
 	w.is("fanout", []any{trace.Enqueued, len(trace.Queues), len(trace.Exchanges[0].Bindings), trace.Truncated, trace.Incomplete},
 		[]any{n, maxTracedQueues, maxTracedQueues, true, false})
 
-	w.Machine = manyBindings(t, direct, "N", n)
+	w.Machine = manyBindings(t, route.Direct, "N", n)
 	trace = w.trace(publishWithHeaders("x", "500"))
 	x := trace.Exchanges[0]
 	w.is("direct", []any{x.BindingCount, x.MatchedCount, len(x.Bindings), x.Bindings[0].Destination, trace.Truncated},
@@ -209,7 +210,7 @@ func TestTraceListsAreBoundedAndItsCountsExact(t *testing.T) {
 	chain, last := []Command{durableQueue("q")}, "amq.fanout"
 	for i := range 2 * maxTracedExchanges {
 		next := fmt.Sprint("x", i)
-		chain, last = append(chain, exchangeNamed(next, fanout), bindExchange(last, next, "")), next
+		chain, last = append(chain, exchangeNamed(next, route.Fanout), bindExchange(last, next, "")), next
 	}
 	w.do(append(chain, bindQueue(last, "q", ""),
 		bindQueue("amq.fanout", "q", "", "large", strings.Repeat("a", maxTracedArguments)))...)
@@ -221,7 +222,7 @@ func TestTraceListsAreBoundedAndItsCountsExact(t *testing.T) {
 }
 
 func TestTraceStopsAtItsWorkLimit(t *testing.T) {
-	w := &harness{T: t, Machine: manyBindings(t, topic, "#.N", 1)}
+	w := &harness{T: t, Machine: manyBindings(t, route.Topic, "#.N", 1)}
 	long := strings.Repeat("a.", maxTraceSteps) + "1"
 	trace := w.trace(&Publish{Vhost: 1, Exchange: "x", Properties: properties(array("CC", long), 2)})
 	w.is("trace", []any{trace.Incomplete, trace.Truncated, trace.Exchanges[0].Outcome}, []any{true, true, TraceStopped})
@@ -236,7 +237,7 @@ func TestTraceStopsAtItsWorkLimit(t *testing.T) {
 
 // The race detector reports a trace that writes to the state.
 func TestTracesRunConcurrently(t *testing.T) {
-	m := manyBindings(t, topic, "#.N.*", 20)
+	m := manyBindings(t, route.Topic, "#.N.*", 20)
 	var group sync.WaitGroup
 	for range 4 {
 		group.Go(func() {
@@ -256,7 +257,7 @@ func TestTracesRunConcurrently(t *testing.T) {
 // BenchmarkTrace traces a message through an exchange with 100,000 bindings. The read lock is held
 // for nearly all of that time.
 func BenchmarkTrace(b *testing.B) {
-	for _, c := range [][2]string{{direct, "N"}, {topic, "#.N.#"}, {headers, ""}, {consistentHash, "N"}, {fanout, ""}} {
+	for _, c := range [][2]string{{route.Direct, "N"}, {route.Topic, "#.N.#"}, {route.Headers, ""}, {route.ConsistentHash, "N"}, {route.Fanout, ""}} {
 		b.Run(c[0], func(b *testing.B) {
 			m, p := manyBindings(b, c[0], c[1], 100_000), publishWithHeaders("x", "7", "h", "q7")
 			for b.Loop() {

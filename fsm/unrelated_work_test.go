@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func repeatCommand(n int, command func(name string) Command) (list []Command) {
@@ -60,7 +61,7 @@ func TestMayLimitCoversExistingAndNewPolicies(t *testing.T) {
 func TestReadDueMergesManyExchanges(t *testing.T) {
 	const exchanges, messages = 200, 1000
 	w, r := newHarnessAt(t, feature.ExchangeDelays), rand.New(rand.NewPCG(1, 2))
-	w.do(repeatCommand(exchanges, func(name string) Command { return PutExchange{Vhost: 1, Name: name, Type: fanout} })...)
+	w.do(repeatCommand(exchanges, func(name string) Command { return PutExchange{Vhost: 1, Name: name, Type: route.Fanout} })...)
 	w.do(repeatCommand(messages, func(string) Command {
 		return &Publish{Vhost: 1, Exchange: strconv.Itoa(r.IntN(exchanges)), Body: []byte("m"),
 			Properties: properties(encodeTable("x-delay", int32(1+r.IntN(300))), 2)}

@@ -3,6 +3,9 @@ package fsm
 import (
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // createVhost creates a vhost with the default and amq.* exchanges.
@@ -11,8 +14,8 @@ func (s *state) createVhost(name string) *vhost {
 	for _, e := range []struct {
 		name, kind string
 		internal   bool
-	}{{"", direct, false}, {"amq.direct", direct, false}, {"amq.fanout", fanout, false}, {"amq.headers", headers, false},
-		{"amq.match", headers, false}, {"amq.rabbitmq.trace", topic, true}, {"amq.topic", topic, false}} {
+	}{{"", route.Direct, false}, {"amq.direct", route.Direct, false}, {"amq.fanout", route.Fanout, false}, {"amq.headers", route.Headers, false},
+		{"amq.match", route.Headers, false}, {"amq.rabbitmq.trace", route.Topic, true}, {"amq.topic", route.Topic, false}} {
 		s.insertExchange(&exchange{number: s.nextNumber(), vhost: v, name: e.name, kind: e.kind, durable: true, internal: e.internal})
 	}
 	return v
@@ -33,7 +36,7 @@ func (s *state) applyPutVhost(c *PutVhost) Result {
 	if s.vhostNames[c.Name] != nil {
 		return Result{}
 	}
-	if r := checkNames(nil, c.Name); r.Code != OK {
+	if r := command.CheckNames(nil, c.Name); r.Code != OK {
 		return r
 	}
 	if c.Name == "" {

@@ -5,12 +5,13 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
 func (s *state) applyPutVhostSettings(c *PutVhostSettings) Result {
 	v := s.vhosts[c.Vhost]
 	if v == nil {
-		return noVhost(c.Vhost)
+		return command.NoVhost(c.Vhost)
 	}
 	if r := c.Settings.Check(); r.Code != OK {
 		return r

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 )
 
@@ -46,9 +47,9 @@ func (s *state) chargeExchange(e *exchange, sign int) {
 
 func (b *binding) size() footprint.Size {
 	switch b.source.routes {
-	case topic:
+	case route.Topic:
 		return footprint.TopicBinding(b.key, b.arguments)
-	case headers:
+	case route.Headers:
 		return footprint.HeadersBinding(b.key, b.arguments)
 	}
 	return footprint.Binding(b.key, b.arguments)

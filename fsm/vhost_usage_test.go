@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // verifyUsage counts the usage of each vhost again.
@@ -182,7 +183,7 @@ func TestStoredMessagesStopMultiplyingAtTwiceTheLimit(t *testing.T) {
 }
 
 func TestTopologyLimitsRefuseOnlyNewObjects(t *testing.T) {
-	exchange := func(name string, _ uint64) Command { return PutExchange{Vhost: 1, Name: name, Type: direct} }
+	exchange := func(name string, _ uint64) Command { return PutExchange{Vhost: 1, Name: name, Type: route.Direct} }
 	binding := func(name string, _ uint64) Command {
 		return PutBinding{Vhost: 1, Source: "amq.topic", Destination: "s", Key: name}
 	}
@@ -217,7 +218,7 @@ func TestTopologyLimitEvictsFromTheLargerWindows(t *testing.T) {
 	const values = 40
 	w := newHarnessAt(t, feature.VhostLimits)
 	for _, name := range []string{"large", "small"} {
-		w.do(PutExchange{Vhost: 1, Name: name, Type: fanout, Arguments: encodeTable("x-deduplication-header", "id")})
+		w.do(PutExchange{Vhost: 1, Name: name, Type: route.Fanout, Arguments: encodeTable("x-deduplication-header", "id")})
 		w.queue(name)
 		w.do(PutBinding{Vhost: 1, Source: name, Destination: name})
 	}

@@ -31,7 +31,7 @@ func (d *Decoder) Header() (h Header) {
 
 // Command decodes the command that follows opcode op, and returns a pointer to its struct.
 func (d *Decoder) Command(op Opcode) (Command, error) {
-	decode := table[op].decode
+	decode := opcodes[op].decode
 	if decode == nil {
 		return nil, fmt.Errorf("%w: command %d is unknown to this release: upgrade this node to the leader's version",
 			ErrEntry, op)

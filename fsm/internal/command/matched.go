@@ -32,7 +32,7 @@ func decodeMatched(d *Decoder) Command {
 	}
 	switch op := Opcode(d.Byte()); op {
 	case OpPutPolicy, OpDeletePolicy, OpPutQueue, OpPutExchange, OpOnce:
-		c.Command = table[op].decode(d)
+		c.Command = opcodes[op].decode(d)
 	default:
 		d.Fail()
 	}

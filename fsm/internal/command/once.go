@@ -37,10 +37,10 @@ func decodeOnce(d *Decoder) Command {
 	}
 	c.Client, c.Number = d.Bin(), d.Uint()
 	op := Opcode(d.Byte())
-	if len(c.Client) == 0 || len(c.Client) > MaxProducerBytes || !table[op].once {
+	if len(c.Client) == 0 || len(c.Client) > MaxProducerBytes || !opcodes[op].once {
 		d.Fail()
 		return c
 	}
-	c.Command = table[op].decode(d)
+	c.Command = opcodes[op].decode(d)
 	return c
 }

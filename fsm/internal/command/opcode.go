@@ -96,11 +96,11 @@ type definition struct {
 	once   bool                   // a Once may contain the command
 }
 
-// table is indexed by opcode. init fills it, because decodeOnce refers to it.
-var table [256]definition
+// opcodes is indexed by opcode. init fills it, because decodeOnce refers to it.
+var opcodes [256]definition
 
 func init() {
-	table = [256]definition{
+	opcodes = [256]definition{
 		OpPutVhost:              {level: 0, decode: decodePutVhost, once: true},
 		OpDeleteVhost:           {level: 0, decode: decodeDeleteVhost, once: true},
 		OpPutExchange:           {level: 0, decode: decodePutExchange},
@@ -208,5 +208,5 @@ func RequiredLevel(c Command) uint16 {
 	case *Transaction:
 		return settlementLevel(c.Operations)
 	}
-	return table[c.opcode()].level
+	return opcodes[c.opcode()].level
 }

@@ -59,3 +59,13 @@ var codeNames = map[Code]string{ContentTooLarge: "CONTENT_TOO_LARGE", AccessRefu
 func Refuse(code Code, format string, arguments ...any) Result {
 	return Result{Code: code, Message: codeNames[code] + " - " + fmt.Sprintf(format, arguments...)}
 }
+
+// Invalid is Refuse with PreconditionFailed.
+func Invalid(format string, arguments ...any) Result {
+	return Refuse(PreconditionFailed, format, arguments...)
+}
+
+// NoVhost refuses a command for a vhost that does not exist.
+func NoVhost(number uint64) Result {
+	return Refuse(NotFound, "no virtual host with number %d: it was deleted", number)
+}

@@ -6,6 +6,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/base/wire"
 )
 
@@ -62,4 +63,23 @@ func (d *Decoder) tags() (tags []string) {
 		tags = append(tags, d.Str())
 	}
 	return tags
+}
+
+// maxArgumentBytes limits the encoded arguments of a queue, exchange or binding.
+const maxArgumentBytes = 128 << 10
+
+// CheckNames refuses names that are too long and arguments that are too long or malformed.
+func CheckNames(arguments []byte, names ...string) Result {
+	for _, name := range names {
+		if len(name) > MaxNameBytes {
+			return Refuse(PreconditionFailed, "a name of %d bytes is longer than %d", len(name), MaxNameBytes)
+		}
+	}
+	if len(arguments) > maxArgumentBytes {
+		return Refuse(PreconditionFailed, "arguments of %d bytes are longer than %d", len(arguments), maxArgumentBytes)
+	}
+	if _, ok := table.Parse(arguments, nil); !ok {
+		return Refuse(PreconditionFailed, "the arguments are not a field table")
+	}
+	return Result{}
 }

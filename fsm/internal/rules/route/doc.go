@@ -1,4 +1,4 @@
-// Package route holds the indexes that find the bindings of a topic or headers exchange that match
+// Package route holds the indexes that find the bindings of a topic, headers or hash exchange for
 // a message. It is generic over the binding, and knows nothing about queues or exchanges. See
 // docs/internals/decisions/routing.md.
 //

@@ -1,4 +1,4 @@
-package fsm
+package arguments
 
 import (
 	"strconv"
@@ -7,13 +7,14 @@ import (
 	"github.com/agnivade/levenshtein"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
 // The functions in this file return a remedy to append to a refusal, or "".
 
 // suggestName names the known name that is nearest to given, within two edits.
 func suggestName(given string, known ...string) (remedy string) {
-	if len(given) > MaxNameBytes {
+	if len(given) > command.MaxNameBytes {
 		return ""
 	}
 	given = strings.TrimPrefix(strings.ReplaceAll(strings.ToLower(given), "_", "-"), "x-")

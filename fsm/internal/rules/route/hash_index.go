@@ -1,4 +1,4 @@
-package fsm
+package route
 
 import (
 	"errors"
@@ -8,28 +8,30 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
-	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
-// hashRouter chooses one binding of an exchange by weighted rendezvous hashing. Each destination
+// HashIndex chooses one binding of an exchange by weighted rendezvous hashing. Each destination
 // derives an exponentially distributed distance from its name and the message's key, and the lowest
 // distance per weight wins. The choice is therefore proportional to the weights and independent of
 // binding order, and adding or removing a destination moves only the keys that it gains or loses.
 //
 // Memory and time are linear in the number of bindings and independent of the weights. The choice
 // is replicated behaviour, so the arithmetic is integer and may change only with a feature level.
-type hashRouter struct {
+type HashIndex[B Binding] struct {
 	header     *string                        // the header to hash, or nil
 	property   func(properties []byte) []byte // reads the property to hash, or is nil
 	random     bool                           // hash all that varies between messages
-	candidates []candidate                    // unordered; binding.at[route.InIndex] is the index
+	weighted   bool                           // binding keys are weights
+	candidates []candidate[B]                 // unordered; a binding's InIndex is its index
 }
 
 // candidate is one binding. Bindings to the same destination share a seed, so only the greatest of
 // their weights counts.
-type candidate struct {
+type candidate[B Binding] struct {
 	seed, weight uint64
-	binding      *binding
+	number       uint64 // of the destination
+	binding      B
 }
 
 // hashProperties maps the values of the hash-property argument to their readers.
@@ -39,15 +41,15 @@ var hashProperties = map[string]func(properties []byte) []byte{
 	"timestamp":      table.EncodedTimestamp,
 }
 
-// newHashRouter returns nil unless the routing type routes by hash.
-func newHashRouter(routes string, arguments []table.Field) *hashRouter {
-	if routes == modulusHash || routes == localRandom {
-		return &hashRouter{random: routes == localRandom}
+// NewHashIndex returns nil unless the routing type routes by hash.
+func NewHashIndex[B Binding](routes string, arguments []table.Field) *HashIndex[B] {
+	if routes == ModulusHash || routes == LocalRandom {
+		return &HashIndex[B]{random: routes == LocalRandom}
 	}
-	if routes != consistentHash {
+	if routes != ConsistentHash {
 		return nil
 	}
-	h := new(hashRouter)
+	h := &HashIndex[B]{weighted: true}
 	if f := table.Find(arguments, "hash-header"); f != nil {
 		name := string(f.Value)
 		h.header = &name
@@ -57,65 +59,75 @@ func newHashRouter(routes string, arguments []table.Field) *hashRouter {
 	return h
 }
 
-// checkHashArguments validates the arguments of an x-consistent-hash exchange, with RabbitMQ's
+// CheckHashArguments validates the arguments of an x-consistent-hash exchange, with RabbitMQ's
 // error texts.
-func checkHashArguments(arguments []table.Field) Result {
+func CheckHashArguments(arguments []table.Field) command.Result {
 	header, property := table.Find(arguments, "hash-header"), table.Find(arguments, "hash-property")
 	for _, f := range []*table.Field{header, property} {
 		if f != nil && f.Tag != 'S' {
-			return refuse(PreconditionFailed, "%s must be a string, not of type '%s'", f.Name, f.TypeName())
+			return command.Invalid("%s must be a string, not of type '%s'", f.Name, f.TypeName())
 		}
 	}
 	switch {
 	case header != nil && property != nil:
-		return refuse(PreconditionFailed, "hash-header and hash-property are mutually exclusive")
+		return command.Invalid("hash-header and hash-property are mutually exclusive")
 	case property != nil && hashProperties[string(property.Value)] == nil:
-		return refuse(PreconditionFailed, "Unsupported property: %.255s", property.Value)
+		return command.Invalid("Unsupported property: %.255s", property.Value)
 	}
-	return Result{}
+	return command.Result{}
 }
 
-// parseWeight reads the binding key of an x-consistent-hash exchange, with RabbitMQ's error texts.
-func parseWeight(key string) (uint64, Result) {
+// ParseWeight reads the binding key of an x-consistent-hash exchange, with RabbitMQ's error texts.
+func ParseWeight(key string) (uint64, command.Result) {
 	weight, err := strconv.ParseInt(key, 10, 64)
 	switch {
 	case key == "":
-		return 0, refuse(PreconditionFailed, "The binding key must be an integer: <<>>")
+		return 0, command.Invalid("The binding key must be an integer: <<>>")
 	case errors.Is(err, strconv.ErrSyntax):
-		return 0, refuse(PreconditionFailed, "The binding key must be an integer: <<%q>>", key)
+		return 0, command.Invalid("The binding key must be an integer: <<%q>>", key)
 	case weight < 1:
-		return 0, refuse(PreconditionFailed, "The binding key must be greater than 0")
+		return 0, command.Invalid("The binding key must be greater than 0")
 	case err != nil:
-		return 0, refuse(PreconditionFailed, "The binding key must be an integer of at most %d", int64(math.MaxInt64))
+		return 0, command.Invalid("The binding key must be an integer of at most %d", int64(math.MaxInt64))
 	}
-	return uint64(weight), Result{}
+	return uint64(weight), command.Result{}
 }
 
-func (h *hashRouter) add(b *binding) {
-	c := candidate{weight: 1, binding: b}
-	if b.source.routes == consistentHash {
-		c.weight, _ = parseWeight(b.key)
+// Destination identifies the queue or the exchange that a binding leads to.
+type Destination struct {
+	Number  uint64
+	Name    string
+	IsQueue bool
+}
+
+// Add adds a binding with its key.
+func (h *HashIndex[B]) Add(b B, key string, to Destination) {
+	c := candidate[B]{weight: 1, seed: digest.String(digest.SeedExchange, to.Name), number: to.Number, binding: b}
+	if to.IsQueue {
+		c.seed = digest.String(digest.SeedQueue, to.Name)
 	}
-	if b.queue != nil {
-		c.seed = digest.String(digest.SeedQueue, b.queue.name)
-	} else {
-		c.seed = digest.String(digest.SeedExchange, b.exchange.name)
+	if h.weighted {
+		c.weight, _ = ParseWeight(key)
 	}
-	b.at[route.InIndex] = len(h.candidates)
+	b.Positions()[InIndex] = len(h.candidates)
 	h.candidates = append(h.candidates, c)
 }
 
-func (h *hashRouter) remove(b *binding) {
-	at, last := b.at[route.InIndex], len(h.candidates)-1
+// Clear removes all bindings.
+func (h *HashIndex[B]) Clear() { h.candidates = nil }
+
+// Remove removes a binding.
+func (h *HashIndex[B]) Remove(b B) {
+	at, last := b.Positions()[InIndex], len(h.candidates)-1
 	h.candidates[at] = h.candidates[last]
-	h.candidates[at].binding.at[route.InIndex] = at
-	h.candidates[last] = candidate{}
+	h.candidates[at].binding.Positions()[InIndex] = at
+	h.candidates[last] = candidate[B]{}
 	h.candidates = h.candidates[:last]
 }
 
 // keyOf hashes the value that selects a message's destination. All messages that lack the header or
 // property have the same key. CC and BCC play no part.
-func (h *hashRouter) keyOf(routingKey string, properties []byte) uint64 {
+func (h *HashIndex[B]) keyOf(routingKey string, properties []byte) uint64 {
 	switch {
 	case h.property != nil:
 		return digest.Bytes(0, h.property(properties))
@@ -130,10 +142,10 @@ func (h *hashRouter) keyOf(routingKey string, properties []byte) uint64 {
 	return digest.Bytes(0, table.AppendCanonical(short[:0], tag, value))
 }
 
-// choose returns the binding that a message follows, or nil if there are no bindings.
-func (h *hashRouter) choose(routingKey string, properties []byte, now int64) *binding {
+// Choose returns the binding that a message follows, or the zero value if there are no bindings.
+func (h *HashIndex[B]) Choose(routingKey string, properties []byte, now int64) (none B) {
 	if len(h.candidates) == 0 {
-		return nil
+		return none
 	}
 	key := h.keyOf(routingKey, properties)
 	if h.random {
@@ -161,14 +173,14 @@ func (h *hashRouter) choose(routingKey string, properties []byte, now int64) *bi
 }
 
 // draw returns a uniformly distributed number for this destination and a message's key.
-func (c *candidate) draw(key uint64) uint32 { return uint32(digest.Mix(c.seed, key) >> 32) }
+func (c *candidate[B]) draw(key uint64) uint32 { return uint32(digest.Mix(c.seed, key) >> 32) }
 
 // precedes breaks a tie. Object numbers decide only between names whose 64-bit hashes collide.
-func (c *candidate) precedes(other *candidate) bool {
+func (c *candidate[B]) precedes(other *candidate[B]) bool {
 	if c.seed != other.seed {
 		return c.seed < other.seed
 	}
-	return c.binding.destination() < other.binding.destination()
+	return c.number < other.number
 }
 
 // distance returns -log2(1 - x/2³²) with 32 fractional bits, rounded up. It is at least x.

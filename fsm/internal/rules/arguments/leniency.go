@@ -1,11 +1,11 @@
-package fsm
+package arguments
 
 import (
 	"slices"
 	"strconv"
 
-	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
 // recentArguments are not checked by RabbitMQ before 4.3, so applications send them with any queue
@@ -32,10 +32,10 @@ func (a *queueArgument) toleratesValue(f *table.Field) bool {
 
 // toleratesChange reports whether a redeclaration may differ in the argument from a queue of the
 // given types. current is the queue's value, or nil.
-func (a *queueArgument) toleratesChange(types queueTypes, current *table.Field) bool {
+func (a *queueArgument) toleratesChange(types QueueTypes, current *table.Field) bool {
 	// RabbitMQ compares only a classic queue's own arguments, and a queue without a type is one.
-	foreign := a.types&classic == 0 || a.name == "x-queue-leader-locator"
-	return a.isRecent() || foreign && types&classic != 0 && current == nil
+	foreign := a.types&Classic == 0 || a.name == "x-queue-leader-locator"
+	return a.isRecent() || foreign && types&Classic != 0 && current == nil
 }
 
 // disguisedInteger returns the value of a recent argument that is a whole number in the form of
@@ -57,35 +57,21 @@ func disguisedInteger(f *table.Field) (n int64, ok bool) {
 	return n, err == nil
 }
 
-// CheckIgnoredArguments returns a refusal that names an argument which the declaration may carry for
-// compatibility with RabbitMQ, but which would have no effect: its value is invalid, or the queue
-// exists with another value. Otherwise it returns OK.
-func (m *Machine) CheckIgnoredArguments(c *PutQueue) Result {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	v := m.state.vhosts[c.Vhost]
-	if v == nil || m.state.featureLevel < feature.LenientDeclare {
-		return Result{}
-	}
-	q := v.queues[c.Name]
-	arguments, _ := m.state.resolveArguments(c, v, q)
-	received, _ := table.Parse(arguments, nil)
-	var current []table.Field
-	if q != nil {
-		current, _ = table.Parse(q.arguments, nil)
-	}
+// CheckIgnored refuses an argument that is accepted for compatibility, but would have no effect.
+func (c *Queue) CheckIgnored() command.Result {
+	received, current := c.parse()
 	for i := range queueArguments {
 		a := &queueArguments[i]
 		f, stored := table.Find(received, a.name), table.Find(current, a.name)
 		switch {
 		case f == nil:
-		case q == nil && a.isRecent():
+		case !c.Exists && a.isRecent():
 			if reason := a.validate(f, received); reason != "" {
-				return invalidForQueue("arg", a.name, c, v, ": "+reason)
+				return c.invalid("arg", a.name, ": "+reason)
 			}
-		case q != nil && a.toleratesChange(declaredTypes(current), stored) && !sameArgument(f, stored):
-			return inequivalentArgument(a.name, c, v, received, current)
+		case c.Exists && a.toleratesChange(DeclaredTypes(current), stored) && !sameArgument(f, stored):
+			return c.inequivalent(a.name, received, current)
 		}
 	}
-	return Result{}
+	return command.Result{}
 }

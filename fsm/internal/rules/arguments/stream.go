@@ -1,10 +1,8 @@
-package fsm
+package arguments
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
 // intervalUnits holds the length in ms of each unit of RabbitMQ's intervals.
@@ -12,7 +10,7 @@ var intervalUnits = map[byte]int64{'s': 1000, 'm': 60_000, 'h': 3_600_000, 'D': 
 	'M': 30 * 86_400_000, 'Y': 365 * 86_400_000}
 
 // maxInterval is the longest interval, in ms.
-const maxInterval = 10 * maxPeriod
+const maxInterval = 10 * MaxPeriod
 
 // ParseInterval returns the length in ms of a value of x-max-age: a positive whole number followed
 // by Y, M, D, h, m or s. Intervals above 100 years count as 100 years.
@@ -59,49 +57,33 @@ const (
 	minFilterBytes, maxFilterBytes = 16, 255
 )
 
-// checkStreamArguments validates what RabbitMQ checks only for a new stream, with its error texts.
-func checkStreamArguments(c *PutQueue, v *vhost, fields []table.Field) Result {
+// checkStream validates what RabbitMQ checks only for a new stream, with its error texts.
+func (c *Queue) checkStream(fields []table.Field) command.Result {
 	if f := table.Find(fields, "x-initial-cluster-size"); f != nil {
 		if reason := integerIn(1, unlimited)(f, fields); reason != "" {
-			return invalidForQueue("arg", f.Name, c, v, ": "+reason)
+			return c.invalid("arg", f.Name, ": "+reason)
 		}
 	}
 	if f := table.Find(fields, "x-stream-max-segment-size-bytes"); f != nil && !isIntegerIn(0, maxSegmentBytes)(f) {
-		return refuse(PreconditionFailed, "Exceeded max value for %s", f.Name)
+		return command.Invalid("Exceeded max value for %s", f.Name)
 	}
 	if f := table.Find(fields, "x-stream-filter-size-bytes"); f != nil && !isIntegerIn(minFilterBytes, maxFilterBytes)(f) {
-		return refuse(PreconditionFailed, "Invalid value for  %s", f.Name)
+		return command.Invalid("Invalid value for  %s", f.Name)
 	}
-	return Result{}
+	return command.Result{}
 }
 
 // streamRules returns the rules of a stream. As in RabbitMQ, a policy's retention limit replaces the
 // argument's, so that an operator can also extend retention.
-func (s *settings) streamRules() queueRules {
+func (s *Settings) streamRules() Rules {
 	age := intervalOf(s.fromPolicy("x-max-age"))
 	if age < 0 {
-		age = intervalOf(table.Find(s.arguments, "x-max-age"))
+		age = intervalOf(table.Find(s.Arguments, "x-max-age"))
 	}
-	bytes := (&settings{policy: s.policy}).integer("x-max-length-bytes")
+	bytes := (&Settings{Policy: s.Policy}).Integer("x-max-length-bytes")
 	if bytes < 0 {
-		bytes = s.integer("x-max-length-bytes")
+		bytes = s.Integer("x-max-length-bytes")
 	}
-	return queueRules{ttl: age, retainBytes: bytes, expires: -1, deliveryLimit: -1,
-		limits: limits{length: -1, bytes: -1}}
-}
-
-// exceedsRetention reports whether a stream's size limit requires removing a message.
-func (q *queue) exceedsRetention() bool {
-	return q.rules.retainBytes >= 0 && q.messages.Exceeds(uint64(q.rules.retainBytes))
-}
-
-// forStream returns the policy settings that are meant for streams.
-func (all policySettings) forStream() (kept policySettings) {
-	for _, f := range all.fields {
-		if slices.Contains([]string{"max-age", "max-length-bytes", "consumer-timeout", "initial-cluster-size",
-			"queue-leader-locator"}, f.Name) || strings.HasPrefix(f.Name, "stream-") || strings.Contains(f.Name, "deduplication") {
-			kept.definition, kept.fields = f.Append(kept.definition), append(kept.fields, f)
-		}
-	}
-	return kept
+	return Rules{TTL: age, RetainBytes: bytes, Expires: -1, DeliveryLimit: -1,
+		Limits: Limits{Length: -1, Bytes: -1}}
 }

@@ -1,24 +1,15 @@
-package fsm
+package arguments
 
 import (
 	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
-	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
-// Limits on policies. They bound the cost of matching, which runs for each declared queue or
-// exchange, and for all of a vhost's objects when a policy changes.
-const (
-	MaxPolicies         = 256              // per vhost and kind of policy, below feature level 10
-	MaxPatternBytes     = pattern.MaxBytes // length of the regular expression, below feature level 10
-	maxLargePolicies    = 16_384           // replaces MaxPolicies
-	maxTotalPatternSize = 1 << 20          // per vhost and kind of policy; see patternSize
-	maxDefinitionBytes  = 16 << 10
-	maxPolicyPriority   = 1 << 31
-)
+const maxDefinitionBytes = 16 << 10
 
 // policyKey describes a key that is allowed in a policy definition.
 type policyKey struct {
@@ -59,7 +50,7 @@ var policyKeys = []policyKey{
 	{"dead-letter-strategy", inUserPolicy, isOneOf("at-most-once", "at-least-once"), "dead letter strategy", ""},
 	{"alternate-exchange", inUserPolicy, isText, "alternate exchange name", ""},
 	{"deduplication-header", inUserPolicy, isHeader, "name of a header", ""},
-	{"deduplication-window", inUserPolicy, isIntegerIn(0, maxPeriod), "deduplication window", ""},
+	{"deduplication-window", inUserPolicy, isIntegerIn(0, MaxPeriod), "deduplication window", ""},
 	{"deduplication-size", inUserPolicy, isIntegerIn(1, maxDeduplicationSize), "deduplication size", ""},
 	{"x-message-deduplication", inUserLater, isBoolean, "boolean", ""},
 	{"max-age", inUserLater, isInterval, "max age; use a number and one of Y, M, D, h, m and s", ""},
@@ -107,7 +98,7 @@ func isOneOf(texts ...string) func(*table.Field) bool {
 	return func(f *table.Field) bool { return f.Tag == 'S' && slices.Contains(texts, string(f.Value)) }
 }
 
-func isText(f *table.Field) bool { return f.Tag == 'S' && len(f.Value) <= MaxNameBytes }
+func isText(f *table.Field) bool { return f.Tag == 'S' && len(f.Value) <= command.MaxNameBytes }
 
 func isHeader(f *table.Field) bool { return isText(f) && len(f.Value) > 0 }
 
@@ -115,33 +106,33 @@ func isBoolean(f *table.Field) bool { return f.Tag == 't' }
 
 func anyValue(*table.Field) bool { return true }
 
-// checkDefinition validates the settings of a policy.
-func checkDefinition(definition []byte, operator bool, level uint16) Result {
+// CheckDefinition validates the settings of a policy.
+func CheckDefinition(definition []byte, operator bool, level uint16) command.Result {
 	fields, ok := table.Parse(definition, nil)
 	switch {
 	case !ok:
-		return refuse(PreconditionFailed, "the definition is not a field table")
+		return command.Invalid("the definition is not a field table")
 	case len(definition) > maxDefinitionBytes:
-		return refuse(PreconditionFailed, "a definition of %d bytes is longer than %d", len(definition), maxDefinitionBytes)
+		return command.Invalid("a definition of %d bytes is longer than %d", len(definition), maxDefinitionBytes)
 	case len(fields) == 0:
-		return refuse(PreconditionFailed, "Validation failed: no policy provided: the definition is empty")
+		return command.Invalid("Validation failed: no policy provided: the definition is empty")
 	}
 	for i := range fields {
 		f := &fields[i]
-		if r := checkPolicySetting(f, operator, level); r.Code != OK {
+		if r := checkPolicySetting(f, operator, level); r.Code != command.OK {
 			return r
 		}
 		if table.Find(fields[:i], f.Name) != nil {
-			return refuse(PreconditionFailed, "Validation failed: duplicate setting '%s'", f.Name)
+			return command.Invalid("Validation failed: duplicate setting '%s'", f.Name)
 		}
 	}
-	return Result{}
+	return command.Result{}
 }
 
-func checkPolicySetting(f *table.Field, operator bool, level uint16) Result {
+func checkPolicySetting(f *table.Field, operator bool, level uint16) command.Result {
 	k := findPolicyKey(f.Name)
 	if k == nil {
-		return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised policy setting%s", f.Name,
+		return command.Invalid("Validation failed: '%s' is not a recognised policy setting%s", f.Name,
 			suggestPolicyKey(f.Name))
 	}
 	required := k.scope.user
@@ -149,17 +140,17 @@ func checkPolicySetting(f *table.Field, operator bool, level uint16) Result {
 		required = k.scope.operator
 	}
 	ms, _ := f.Integer()
-	longPeriod := ms > maxPeriod && (f.Name == "message-ttl" || f.Name == "expires")
+	longPeriod := ms > MaxPeriod && (f.Name == "message-ttl" || f.Name == "expires")
 	switch {
 	case required == neverAllowed:
-		return refuse(PreconditionFailed, "Validation failed: '%s' is not a recognised operator policy setting", f.Name)
+		return command.Invalid("Validation failed: '%s' is not a recognised operator policy setting", f.Name)
 	case required > level:
-		return refuse(PreconditionFailed, "Validation failed: the setting '%s' needs feature level %d, but the "+
+		return command.Invalid("Validation failed: the setting '%s' needs feature level %d, but the "+
 			"cluster is at level %d: upgrade every node and unset --max-feature-level", f.Name, required, level)
-	case f.Name == "max-age" && level < LevelStreams: // earlier levels accept any value
+	case f.Name == "max-age" && level < feature.Streams: // earlier levels accept any value
 	case !k.valid(f) || longPeriod && level < feature.PluginKeys:
-		return refuse(PreconditionFailed, "Validation failed: '%s' is not a valid %s%s", f.Text(), k.description,
+		return command.Invalid("Validation failed: '%s' is not a valid %s%s", f.Text(), k.description,
 			k.suggestUnquoting(f))
 	}
-	return Result{}
+	return command.Result{}
 }
