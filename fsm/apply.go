@@ -220,9 +220,9 @@ func (s *state) dispatch(c Command) Result {
 	case *UseQueue:
 		s.applyUseQueue(c)
 	case *BodyPart:
-		return s.applyBodyPart(c)
+		return s.uploads.AddPart(c)
 	case *DropUpload:
-		return s.applyDropUpload(c)
+		s.uploads.Drop(c.Session, c.Upload)
 	case *Mark:
 		return s.applyMark(c)
 	case *MarkRuns:

@@ -181,8 +181,8 @@ func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (wor
 		if len(p.Body) < msgstore.MinLoggedBody || !e.machine.bodies.InLog() {
 			size += int64(len(p.Body))
 		}
-		if u := s.upload(p.Session, p.Upload); u != nil {
-			size += int64(u.total)
+		if total, ok := s.uploads.Declared(p); ok {
+			size += int64(total)
 		}
 		cost.Copies += copies - 1
 		cost.CopyBytes += (copies - 1) * size
@@ -260,10 +260,8 @@ func (e *Estimator) topologyWork(c Command) (work int) {
 			return e.deletionWork(q)
 		}
 	case ClientGone:
-		if owner := e.state().sessions[c.Session]; owner != nil {
-			for _, q := range owner.queues {
-				work += e.deletionWork(q)
-			}
+		for _, q := range e.state().drop.owned[c.Session] {
+			work += e.deletionWork(q)
 		}
 	}
 	return work

@@ -45,7 +45,7 @@ func (s *state) rejectRuns(q *queue, runs []Run) (n uint64) {
 func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	p := &c.Message
 	if p.Upload != 0 {
-		defer s.dropUpload(p.Session, p.Upload)
+		defer s.uploads.Drop(p.Session, p.Upload)
 	}
 	q := s.dying[c.Queue]
 	if q == nil {
@@ -55,10 +55,10 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if !ok {
 		return Result{}
 	}
-	if !s.hasBody(p) {
+	if !s.uploads.HasBody(p) {
 		return incompleteUpload(p)
 	}
-	body := s.bodyOf(p)
+	body := s.uploads.Body(p)
 	d := newDeath(q, Reason(reason), c, s.realNow())
 	e, queues, stays := s.routeDeadLetter(q, d, uint64(len(body)))
 	if stays.Code != OK {

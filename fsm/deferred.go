@@ -56,7 +56,7 @@ func (x *deferralIndex) remove(q *queue) {
 }
 
 func (s *state) applyPublishOrDefer(c *PublishOrDefer) Result {
-	defer s.dropTransactionUploads(&c.Transaction)
+	defer s.uploads.DropTransaction(&c.Transaction)
 	s.entry.deferring = true
 	defer func() { s.entry.deferring = false }()
 	parts, shared := make([]Result, len(c.Operations)), map[*exchange]bool{}
@@ -81,14 +81,14 @@ func (s *state) applyPublishOrDefer(c *PublishOrDefer) Result {
 // leadsBeyond for the command.
 func (s *state) findRefusingQueue(c *PublishOrDefer, p *Publish, shared map[*exchange]bool) (full *queue) {
 	v := s.vhosts[p.Vhost]
-	if v == nil || len(s.refusing)+v.deferrals.count == 0 || !s.hasBody(p) {
+	if v == nil || len(s.refusing)+v.deferrals.count == 0 || !s.uploads.HasBody(p) {
 		return nil
 	}
 	e := v.exchanges[p.Exchange]
 	for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
 		if d := q.deferral; d != nil && d.messages.Len() >= c.Messages && d.messages.StoredBytes() >= c.Bytes {
 			full = older(full, q)
-		} else if !q.hasCapacity(1, s.bodyBytes(p)) {
+		} else if !q.hasCapacity(1, s.uploads.BodyBytes(p)) {
 			if _, known := shared[e]; !known {
 				shared[e] = e.leadsBeyond(q)
 			}
@@ -136,7 +136,7 @@ func (s *state) deferCopies(queues []*queue, p *Publish, body []byte) []*queue {
 func (s *state) releaseDeferred(q *queue, c *Release) Result {
 	p := &c.Message
 	s.entry.capacityChecked = true
-	fresh, _ := s.filterDuplicates([]*queue{q.target}, p.Properties, s.bodyBytes(p))
+	fresh, _ := s.filterDuplicates([]*queue{q.target}, p.Properties, s.uploads.BodyBytes(p))
 	if len(fresh) > 0 {
 		s.enqueueRouted(q.target, p)
 	}

@@ -117,7 +117,7 @@ func (q *queue) retryDelay() int64 {
 func (s *state) applyRelease(c *Release) Result {
 	p := &c.Message
 	if p.Upload != 0 {
-		defer s.dropUpload(p.Session, p.Upload)
+		defer s.uploads.Drop(p.Session, p.Upload)
 	}
 	q := s.queues[c.Queue]
 	if q == nil || !q.isDelayQueue() {
@@ -126,13 +126,13 @@ func (s *state) applyRelease(c *Release) Result {
 	if !q.messages.IsDue(c.Sequence, s.clock) {
 		return Result{}
 	}
-	if !s.hasBody(p) {
+	if !s.uploads.HasBody(p) {
 		return incompleteUpload(p)
 	}
 	if q.target != nil {
 		return s.releaseDeferred(q, c)
 	}
-	body := s.bodyOf(p)
+	body := s.uploads.Body(p)
 	if s.outlivedExchange(q, p.Exchange) {
 		s.removeDelayed(q, c.Sequence)
 		s.counters.delayedDiscarded++

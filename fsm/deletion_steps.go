@@ -84,9 +84,9 @@ const maxDeletedWithSession = 4
 func (m *Machine) ExclusiveDeletions(id Session) (commands []Command) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if c := m.state.sessions[id]; c != nil && len(c.queues) > maxDeletedWithSession {
-		commands = make([]Command, 0, len(c.queues))
-		for _, q := range c.queues {
+	if owned := m.state.drop.owned[id]; len(owned) > maxDeletedWithSession {
+		commands = make([]Command, 0, len(owned))
+		for _, q := range owned {
 			commands = append(commands, q.deletion())
 		}
 	}

@@ -14,12 +14,13 @@ const dropScanFactor = 64
 // preserves the order.
 type orderedList = list.List
 
-// dropIndex lists the objects that DropExclusive and DropTransient delete in steps, so that the
+// dropIndex lists the objects that ClientGone, DropExclusive and DropTransient delete, so that the
 // next one is found in constant time.
 type dropIndex struct {
-	exclusive map[uint64]*orderedList // exclusive queues of unrecorded sessions, by the owner's term
-	queues    orderedList             // non-durable queues, including exclusive ones
-	exchanges orderedList             // non-durable exchanges
+	owned     map[Session]map[uint64]*queue // all exclusive queues, by owner and number
+	exclusive map[uint64]*orderedList       // exclusive queues of unrecorded sessions, by the owner's term
+	queues    orderedList                   // non-durable queues, including exclusive ones
+	exchanges orderedList                   // non-durable exchanges
 }
 
 // addQueue adds q. recorded tells whether its owner has a SessionRecord.
@@ -27,15 +28,19 @@ func (d *dropIndex) addQueue(q *queue, recorded bool) {
 	if !q.durable {
 		q.inTransient = d.queues.PushBack(q)
 	}
-	if q.exclusive && !recorded {
+	if !q.exclusive {
+		return
+	}
+	if d.owned[q.owner] == nil {
+		d.owned[q.owner] = map[uint64]*queue{}
+	}
+	d.owned[q.owner][q.number] = q
+	if !recorded {
 		d.addExclusive(q)
 	}
 }
 
 func (d *dropIndex) addExclusive(q *queue) {
-	if d.exclusive == nil {
-		d.exclusive = make(map[uint64]*orderedList)
-	}
 	term := d.exclusive[q.owner.Term]
 	if term == nil {
 		term = new(orderedList)
@@ -49,6 +54,10 @@ func (d *dropIndex) removeQueue(q *queue) {
 		d.queues.Remove(q.inTransient)
 	}
 	d.removeExclusive(q)
+	delete(d.owned[q.owner], q.number)
+	if len(d.owned[q.owner]) == 0 {
+		delete(d.owned, q.owner)
+	}
 }
 
 // removeExclusive removes q from d.exclusive if it is listed there.

@@ -24,7 +24,7 @@ func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 		return nil, refuse(ContentTooLarge, "properties of %d bytes are longer than %d",
 			len(p.Properties), maxPropertyBytes)
 	}
-	if !s.hasBody(p) {
+	if !s.uploads.HasBody(p) {
 		return nil, incompleteUpload(p)
 	}
 	// The sender retries, so a full queue neither dead-letters the message nor drops an older one.
@@ -64,14 +64,14 @@ func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
 			}
 		}
 		if p.Upload != 0 {
-			s.dropUpload(p.Session, p.Upload)
+			s.uploads.Drop(p.Session, p.Upload)
 		}
 	}
 	return r
 }
 
 func (s *state) enqueueRouted(q *queue, p *Publish) {
-	body := s.bodyOf(p)
+	body := s.uploads.Body(p)
 	m := s.newContent(len(body))
 	*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: s.messageID(s.entry.position), Transient: table.IsTransient(p.Properties)}

@@ -27,7 +27,7 @@ func (w *withholding) filter(queues []*queue, body uint64) []*queue {
 }
 
 func (s *state) applyForward(c *Forward) Result {
-	defer s.dropTransactionUploads(&c.Transaction)
+	defer s.uploads.DropTransaction(&c.Transaction)
 	w := &withholding{skip: make(map[uint64]bool, len(c.Skip))}
 	for _, number := range c.Skip {
 		w.skip[number] = true
@@ -58,7 +58,7 @@ func (s *state) forwardTo(q *queue, p *Publish, w *withholding) Result {
 		return Result{}
 	case len(p.Properties) > maxPropertyBytes || max(len(p.Exchange), len(p.RoutingKey)) > MaxNameBytes:
 		return refuse(ContentTooLarge, "the properties, the exchange or the routing key are too long")
-	case !s.hasBody(p):
+	case !s.uploads.HasBody(p):
 		return s.refuseIncomplete(q.vhost, p)
 	}
 	size := s.sizeOf(p, 1)

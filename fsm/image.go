@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
+	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
 
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the
@@ -42,7 +43,7 @@ type image struct {
 	Queues      queueImages
 	Bindings    bindingImages
 	Producers   []producer.Image // least recently used first
-	Uploads     []uploadImage
+	Uploads     []upload.Image
 	Windows     []windowImage
 	Policies    []policyImage
 	Users       []userImage // only users that have limits
@@ -154,14 +155,6 @@ type bindingImage struct {
 	Arguments           []byte
 }
 
-type uploadImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
-	Term, Session, Number, Total uint64
-	Parts                        [][]byte
-}
-
 // stateView is a point-in-time view of the state without its messages. Any goroutine may read it
 // without a lock.
 type stateView struct {
@@ -231,12 +224,7 @@ func (s *state) viewWithoutQueues() *stateView {
 			v.windows = append(v.windows, w.view())
 		}
 	}
-	for id, c := range s.sessions {
-		for _, u := range c.uploads {
-			i.Uploads = append(i.Uploads, uploadImage{Term: id.Term, Session: id.Number,
-				Number: u.number, Total: u.total, Parts: slices.Clone(u.parts)})
-		}
-	}
+	i.Uploads = s.uploads.View()
 	return v
 }
 
@@ -300,7 +288,7 @@ func (i *image) sort() {
 	})
 	slices.SortFunc(i.v17.Marks, func(a, b marks.Image) int { return cmp.Compare(a.Queue, b.Queue) })
 	slices.SortFunc(i.Windows, func(a, b windowImage) int { return cmp.Compare(a.Number, b.Number) })
-	slices.SortFunc(i.Uploads, func(a, b uploadImage) int {
+	slices.SortFunc(i.Uploads, func(a, b upload.Image) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})
 	slices.SortFunc(i.v7.Records, func(a, b sessionImage) int { return compareSessions(a.session(), b.session()) })

@@ -1,9 +1,8 @@
 package fsm
 
 import (
-	"slices"
-
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
 
 // sectionV6 is the state that image version 6 adds. Its encoded fields must never change: see
@@ -27,7 +26,7 @@ func (s *state) sectionV6() sectionV6 {
 	i := sectionV6{IDOffset: s.idOffset}
 	if p := s.pending; p != nil {
 		i.Restoring, i.Base, i.Received = true, p.base, p.received
-		i.Parts, i.Image = slices.Clone(p.buffer.parts), p.image
+		i.Parts, i.Image = p.buffer.Parts(), p.image
 		for _, q := range p.queues {
 			i.Queues = append(i.Queues, q.number)
 		}
@@ -39,10 +38,10 @@ func (s *state) restoreSectionV6(i *sectionV6, queues map[uint64]*msgstore.Queue
 	if s.idOffset = i.IDOffset; !i.Restoring {
 		return nil
 	}
-	s.pending = newPendingRestore(i.Base)
+	s.pending = &pendingRestore{base: i.Base, buffer: upload.New()}
 	s.pending.received = i.Received
 	for _, part := range i.Parts {
-		s.pending.buffer.add(part)
+		s.pending.buffer.Add(part)
 	}
 	if len(i.Image) > 0 {
 		s.pending.setImage(i.Image)

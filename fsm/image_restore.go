@@ -124,9 +124,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 			return missingReference("deduplication window", w.Number, "exchange, queue or list of values", w.Number)
 		}
 	}
-	for _, u := range i.Uploads {
-		s.insertUpload(Session{Term: u.Term, Number: u.Session}, u.Number, u.Total, u.Parts...)
-	}
+	s.uploads.Load(i.Uploads)
 	if err := s.restoreSectionV9(&i.v9); err != nil {
 		return err
 	}

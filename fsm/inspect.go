@@ -77,21 +77,16 @@ func (m *Machine) Totals() Totals {
 		Delayed: s.counters.delayed, Released: s.counters.released,
 		ReleasedUnrouted: s.counters.releasedUnrouted, DelayedDiscarded: s.counters.delayedDiscarded,
 		DroppedMaxLength: s.counters.droppedMaxLength, RefusedMaxLength: s.counters.refusedMaxLength,
-		RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploadBytes,
+		RefusedMaxBytes: s.counters.refusedMaxBytes, UploadBytes: s.uploads.Bytes(),
 		Streams: len(s.streams), StreamTrimmed: s.trimmed, StreamMessages: s.streamMessages,
 		StreamMessageBytes: s.streamBytes}
 }
 
 // UploadBytes returns the bytes that a session has uploaded as body parts but not yet published.
-func (m *Machine) UploadBytes(id Session) (n uint64) {
+func (m *Machine) UploadBytes(id Session) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if c := m.state.sessions[id]; c != nil {
-		for _, u := range c.uploads {
-			n += u.received
-		}
-	}
-	return n
+	return m.state.uploads.SessionBytes(id)
 }
 
 // Vhost looks up a vhost by name.

@@ -148,7 +148,7 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 		if !ok || s.hasTakenEffect(p) {
 			continue
 		}
-		body := s.bodyBytes(p)
+		body := s.uploads.BodyBytes(p)
 		e := s.vhosts[p.Vhost].exchanges[p.Exchange]
 		if e.publishWindow().has(p.Properties, s.clock) {
 			continue

@@ -7,21 +7,11 @@ const maxBoots = 256
 
 func (s *state) applyClientGone(c *ClientGone) Result {
 	s.deleteRecord(c.Session)
-	gone := s.sessions[c.Session]
-	if gone == nil {
-		return Result{}
-	}
-	s.dropUploads(c.Session, gone)
-	for _, q := range sortedQueues(gone.queues) {
+	s.uploads.DropSession(c.Session)
+	for _, q := range sortedQueues(s.drop.owned[c.Session]) {
 		s.deleteQueue(q)
 	}
 	return Result{}
-}
-
-func (s *state) dropUploads(id Session, c *session) {
-	for number := range c.uploads {
-		s.dropUpload(id, number)
-	}
 }
 
 // applyLeaderStarted resets the state that is valid for only one leader's term (rules 7, 11 and
@@ -39,11 +29,7 @@ func (s *state) applyLeaderResumed(c *LeaderResumed) { s.beginLeadership(c.Leade
 func (s *state) beginLeadership(leader string, cold bool, boots []MemberBoot) {
 	s.leader = string([]byte(leader))
 	s.cursor = dropCursor{}
-	for id, session := range s.sessions {
-		if !s.isRecorded(id) {
-			s.dropUploads(id, session)
-		}
-	}
+	s.uploads.DropExcept(s.isRecorded)
 	s.resetQueues(cold)
 	if cold { // clients could not reconnect while the cluster was down
 		s.mqttSessions.Restart(s.clock)

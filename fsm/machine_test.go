@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"reflect"
 	"slices"
 	"testing"
@@ -115,7 +116,7 @@ func checkHash(t interface {
 	if err := verifyUsage(s); err != nil {
 		t.Fatalf("%v", err)
 	}
-	if err := s.producers.Verify(); err != nil {
+	if err := errors.Join(s.producers.Verify(), s.uploads.Verify()); err != nil {
 		t.Fatalf("%v", err)
 	}
 	for _, w := range s.windows {
@@ -147,11 +148,6 @@ func checkHash(t interface {
 	for _, q := range s.streams {
 		for _, c := range q.stream.cursors {
 			sum += c.digest(q.number)
-		}
-	}
-	for _, c := range s.sessions {
-		for _, u := range c.uploads {
-			sum += u.sum()
 		}
 	}
 	if sum != s.sum || count != s.messages || waiting != s.delayedMessages || bytes != s.bytes {

@@ -126,12 +126,12 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		Moved: m.counters.moved, Deduplicated: m.counters.deduplicated, Waiting: waiting, WaitingBytes: waitingBytes, Delayed: m.counters.delayed, Released: m.counters.released,
 		ReleasedUnrouted: m.counters.releasedUnrouted, DelayedDiscarded: m.counters.delayedDiscarded,
 		DroppedMaxLength: m.counters.droppedMaxLength, RefusedMaxLength: m.counters.refusedMaxLength, RefusedMaxBytes: m.counters.refusedMaxBytes}
-	totals.Remembered, totals.UploadBytes = machine.state.dedupEntries, machine.state.uploadBytes // checkDerived verifies these
+	totals.Remembered, totals.UploadBytes = machine.state.dedupEntries, machine.state.uploads.Bytes() // checkDerived verifies these
 	if machine.Totals().replicated() != totals || bindings != totals.Bindings {
 		bad("totals", machine.Totals(), totals)
 	}
-	if machine.state.uploads != len(m.uploads) {
-		bad("uploads", machine.state.uploads, len(m.uploads))
+	if machine.state.uploads.Len() != len(m.uploads) {
+		bad("uploads", machine.state.uploads.Len(), len(m.uploads))
 	}
 }
 
@@ -166,19 +166,12 @@ func checkConservation(t *rapid.T, s *state) {
 
 // checkDerived recomputes the derived fields of a state and compares them with the stored values.
 func checkDerived(t *rapid.T, s *state) {
-	uploads, received := 0, uint64(0)
-	for _, c := range s.sessions {
-		if len(c.queues)+len(c.uploads) == 0 {
+	for _, queues := range s.drop.owned {
+		if len(queues) == 0 {
 			t.Fatal("an empty session was not removed")
 		}
-		for _, u := range c.uploads {
-			uploads, received = uploads+1, received+u.received
-		}
 	}
-	if uploads != s.uploads || received != s.uploadBytes {
-		t.Fatalf("found %d uploads of %d bytes, but the state tracks %d, %d", uploads, received, s.uploads, s.uploadBytes)
-	}
-	if err := s.producers.Verify(); err != nil {
+	if err := errors.Join(s.producers.Verify(), s.uploads.Verify()); err != nil {
 		t.Fatal(err)
 	}
 	checkWindows(t, s)

@@ -24,7 +24,7 @@ func (s *state) applyMove(c *Move) Result {
 			}
 		}
 		if m.Message.Upload != 0 {
-			s.dropUpload(m.Message.Session, m.Message.Upload)
+			s.uploads.Drop(m.Message.Session, m.Message.Upload)
 		}
 	}
 	return r
@@ -36,10 +36,10 @@ func (s *state) move(q *queue, m *Moved) Result {
 	if expired, live := q.messages.IsExpired(m.Sequence, s.clock); !live || expired || q.messages.IsClaimed(m.Sequence) {
 		return Result{}
 	}
-	if !s.hasBody(p) {
+	if !s.uploads.HasBody(p) {
 		return incompleteUpload(p)
 	}
-	body := s.bodyOf(p)
+	body := s.uploads.Body(p)
 	queues, r := s.moveDestinations(q, m)
 	if r.Code != OK {
 		return r

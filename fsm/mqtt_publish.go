@@ -16,7 +16,7 @@ import (
 
 func (s *state) applyPublishMQTT(c *PublishMQTT) Result {
 	p, id := &c.Message, uint64(c.PacketID)
-	defer s.dropUpload(p.Session, p.Upload)
+	defer s.uploads.Drop(p.Session, p.Upload)
 	return s.withMQTTSession(c.Owner, func(m *mqttsession.Session) (r Result) {
 		if m.Inbound.Has(id) {
 			return Result{Duplicate: true, Routed: 1}
@@ -82,8 +82,8 @@ func (s *state) publishWill(m *mqttsession.Session, mayWait bool) Result {
 // retainedGrowth assumes the least size for an upload that has not begun.
 func (s *state) retainedGrowth(p *Publish) keyed.Usage {
 	name, body := mqtt.FromKey(p.RoutingKey), uint64(len(p.Body))
-	if u := s.upload(p.Session, p.Upload); u != nil {
-		body = u.total
+	if total, ok := s.uploads.Declared(p); ok {
+		body = total
 	} else if p.Upload != 0 {
 		body = MaxInlineBody
 	}
@@ -104,10 +104,10 @@ func (s *state) checkRetain(p *Publish) Result {
 		return refuse(QueueFull, "a retained message needs a valid topic")
 	case s.featureLevel < LevelMQTTQueues && (p.Upload != 0 || len(p.Body) > MaxInlineBody):
 		return refuse(QueueFull, "a retained message has at most %d bytes until every node is upgraded", MaxInlineBody)
-	case !s.hasBody(p):
+	case !s.uploads.HasBody(p):
 		return s.refuseIncomplete(v, p)
 	}
-	p.Body = s.bodyOf(p)
+	p.Body = s.uploads.Body(p)
 	return checkMQTTGrowth(s, &s.retained.Table, v, s.retainedGrowth(p), retained.Limits)
 }
 

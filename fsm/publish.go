@@ -58,7 +58,7 @@ func (s *state) checkPublish(p *Publish, highest uint64) (*exchange, Result) {
 			return nil, r
 		}
 	}
-	if !s.hasBody(p) {
+	if !s.uploads.HasBody(p) {
 		return nil, s.refuseIncomplete(v, p)
 	}
 	return e, Result{}
@@ -71,7 +71,7 @@ func (s *state) applyPublish(p *Publish) Result { return s.publishExcept(p, nil)
 // publishExcept is applyPublish without the queues that w withholds. w may be nil.
 func (s *state) publishExcept(p *Publish, w *withholding) Result {
 	if p.Upload != 0 {
-		defer s.dropUpload(p.Session, p.Upload)
+		defer s.uploads.Drop(p.Session, p.Upload)
 	}
 	var known producer.History
 	var highest uint64
@@ -133,7 +133,7 @@ func (s *state) publishExcept(p *Publish, w *withholding) Result {
 // delay queues, deferred copies and the queues that dropped it as a duplicate too. longest is the
 // accepting queue with the most bytes.
 func (s *state) routeAndEnqueue(e *exchange, p *Publish, w *withholding) (routed uint32, refused int, longest *queue) {
-	body := s.bodyOf(p)
+	body := s.uploads.Body(p)
 	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
 	s.countRoute(len(queues))
 	if w != nil {
@@ -332,19 +332,19 @@ func (s *state) applyTransaction(c *Transaction) Result {
 			r = refuse(PreconditionFailed, "upload %d is published twice", p.Upload)
 		}
 		if r.Code != OK {
-			s.dropTransactionUploads(c)
+			s.uploads.DropTransaction(c)
 			return r
 		}
 		used[key] = true
 		highest[id] = max(top, p.Sequence)
 	}
 	if full := s.findFullQueueForTx(c); full != nil {
-		s.dropTransactionUploads(c)
+		s.uploads.DropTransaction(c)
 		return refuse(QueueFull, "queue '%s' in vhost '%s' does not have capacity for the transaction's messages", full.name,
 			full.vhost.name)
 	}
 	if full, limit := s.findFullVhostForTx(c); full != nil {
-		s.dropTransactionUploads(c)
+		s.uploads.DropTransaction(c)
 		return refuse(QueueFull, "the transaction's messages would exceed the limit of vhost '%s' (%s)", full.name, limitTable[limit].name)
 	}
 	s.entry.capacityChecked = true
@@ -354,15 +354,6 @@ func (s *state) applyTransaction(c *Transaction) Result {
 		r.Parts = append(r.Parts, s.dispatch(o))
 	}
 	return r
-}
-
-// dropTransactionUploads discards the uploads of a refused transaction.
-func (s *state) dropTransactionUploads(c *Transaction) {
-	for _, o := range c.Operations {
-		if p, ok := o.(*Publish); ok && p.Upload != 0 {
-			s.dropUpload(p.Session, p.Upload)
-		}
-	}
 }
 
 // hasTakenEffect reports whether p repeats a sequence that its producer has already published (rule

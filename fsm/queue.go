@@ -56,9 +56,6 @@ func (s *state) registerQueue(q *queue) {
 	}
 	s.queues[q.number] = q
 	s.drop.addQueue(q, q.exclusive && s.isRecorded(q.owner))
-	if q.exclusive {
-		s.session(q.owner).queues[q.number] = q
-	}
 }
 
 // anyQueue looks up a queue by number, including deleted queues whose messages still await
@@ -152,10 +149,6 @@ func (s *state) deleteQueue(q *queue) {
 	}
 	delete(s.queues, q.number)
 	s.drop.removeQueue(q)
-	if q.exclusive {
-		delete(s.session(q.owner).queues, q.number)
-		s.dropSessionIfEmpty(q.owner)
-	}
 	s.deleteBindingsInto(q)
 	s.recordQueue(EventQueueDeleted, q)
 	s.entry.deleted = append(s.entry.deleted, q.number)

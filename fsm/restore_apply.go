@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/death"
+	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -30,23 +31,17 @@ const LoadRecordParameter = "warren_loaded_definitions"
 // the message files of an aborted restore are never taken for those of the next one.
 type pendingRestore struct {
 	base     uint64
-	received uint64   // bytes of all commands so far
-	buffer   upload   // the bytes of RestorePart commands that no command has consumed yet
-	image    []byte   // the export's encoded state; empty before RestoreImage
-	queues   []*queue // ascending by number; only their number, messages and memory usage are set
+	received uint64         // bytes of all commands so far
+	buffer   *upload.Upload // the bytes of RestorePart commands that no command has consumed yet
+	image    []byte         // the export's encoded state; empty before RestoreImage
+	queues   []*queue       // ascending by number; only their number, messages and memory usage are set
 
 	// Derived fields.
 	sum uint64 // hash of image and queues
 }
 
-func newPendingRestore(base uint64) *pendingRestore {
-	p := &pendingRestore{base: base}
-	p.buffer.digest.Reset()
-	return p
-}
-
 func (p *pendingRestore) mix(h uint64) uint64 {
-	return digest.Mix(digest.Mix(digest.Mix(digest.Mix(h, p.base), p.received), p.buffer.sum()), p.sum)
+	return digest.Mix(digest.Mix(digest.Mix(digest.Mix(h, p.base), p.received), p.buffer.Sum()), p.sum)
 }
 
 func pendingDigest(q *queue) uint64 { return q.messages.Digest(digest.Mix(digest.SeedQueue, q.number)) }
@@ -123,7 +118,7 @@ func restoreInProgress() Result { return refuse(PreconditionFailed, "a restore i
 func (s *state) applyBeginRestore() Result {
 	r := s.checkEmpty()
 	if r.Code == OK {
-		s.pending = newPendingRestore(s.lastNumber)
+		s.pending = &pendingRestore{base: s.lastNumber, buffer: upload.New()}
 	}
 	return r
 }
@@ -140,7 +135,7 @@ func (s *state) dispatchRestoring(c Command) Result {
 		return s.dispatch(c)
 	case *RestorePart:
 		p.received += uint64(len(c.Bytes))
-		if p.buffer.add(c.Bytes); p.buffer.received > maxRestoreBuffer {
+		if p.buffer.Add(c.Bytes); p.buffer.Received() > maxRestoreBuffer {
 			err = fmt.Errorf("its state without messages exceeds %d bytes", maxRestoreBuffer)
 		}
 	case *RestoreImage:
@@ -163,13 +158,12 @@ func (s *state) dispatchRestoring(c Command) Result {
 // take empties the buffer, and returns its bytes followed by tail.
 func (p *pendingRestore) take(tail []byte) []byte {
 	p.received += uint64(len(tail))
-	if p.buffer.received == 0 {
+	if p.buffer.Received() == 0 {
 		return tail
 	}
-	p.buffer.add(tail)
-	whole := p.buffer.body()
-	p.buffer = upload{}
-	p.buffer.digest.Reset()
+	p.buffer.Add(tail)
+	whole := p.buffer.Body()
+	p.buffer = upload.New()
 	return whole
 }
 

@@ -13,7 +13,7 @@ import (
 // applyFinishRestore replaces the state with the restored one. After an error nothing has changed.
 func (s *state) applyFinishRestore(c *FinishRestore) error {
 	p := s.pending
-	if len(p.image) == 0 || p.buffer.received > 0 || p.base > maxCounter {
+	if len(p.image) == 0 || p.buffer.Received() > 0 || p.base > maxCounter {
 		return errors.New("it is incomplete")
 	}
 	totals := make(map[uint64]msgstore.Totals, len(p.queues))

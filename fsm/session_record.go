@@ -73,10 +73,8 @@ func (s *state) applyOpenSession(c *OpenSession) {
 		return
 	}
 	s.putRecord(SessionRecord{Session: c.Session, Holder: strings.Clone(c.Holder)})
-	if owner := s.sessions[c.Session]; owner != nil {
-		for _, q := range owner.queues {
-			s.drop.removeExclusive(q)
-		}
+	for _, q := range s.drop.owned[c.Session] {
+		s.drop.removeExclusive(q)
 	}
 }
 

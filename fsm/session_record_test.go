@@ -57,14 +57,14 @@ func TestLeaderResumedKeepsWhatRecordedSessionsHold(t *testing.T) {
 	w.is("messages after the claim ended", w.bodies(limited), "b")
 	w.do(ClientGone{Session: recorded})
 	w.is("queues at the end", w.queueNames(), []string{"limited"})
-	w.is("records and uploads at the end", len(w.SessionRecords())+w.state.uploads, 0)
+	w.is("records and uploads at the end", len(w.SessionRecords())+w.state.uploads.Len(), 0)
 }
 
 func TestLeaderStartedEndsRecordedSessions(t *testing.T) {
 	w, limited := newSessionHarness(t)
 	w.term++
 	w.do(LeaderStarted{Leader: "n3"})
-	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads+len(w.ClaimedQueues()), 0)
+	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads.Len()+len(w.ClaimedQueues()), 0)
 	w.is("messages", w.bodies(limited), "b")
 	w.is("queues left to drop", w.one(DropExclusive{Limit: 1}).Messages, uint64(1))
 	w.is("the oldest is dropped first", w.queueNames(), []string{"limited", "unrecorded"})
@@ -92,7 +92,7 @@ func TestRestoreEndsTheSessionsOfBothClusters(t *testing.T) {
 		w.is("restore", w.do(c, Steps{List: []Step{{Session: recorded, First: 1, Command: 0, Count: 1}}})[0].Message, "")
 		w.is("steps", w.observed.Steps, []Step{{Session: recorded, First: 1, Command: 0, Count: 1}})
 	}
-	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads+len(w.ClaimedQueues()), 0)
+	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads.Len()+len(w.ClaimedQueues()), 0)
 	w.is("queues", w.queueNames(), []string{"limited"})
 }
 

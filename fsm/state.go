@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
+	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
 
 // state is the result of applying the log up to one index, plus lookup indexes. All fields are
@@ -46,6 +47,7 @@ type state struct {
 	shovels    shovelRecords
 
 	parameterCounts parameterCounts
+	uploads         upload.Table
 	producers       producer.Table
 	annotations     annotation.Table
 	failures        annotation.Table // see requeue.go
@@ -67,9 +69,6 @@ type state struct {
 	overfull        map[uint64]*queue         // drop-head queues and streams that exceed their limits
 	abandoned       map[uint64]*queue         // auto-delete queues that await their consumers' return
 	streams         map[uint64]*queue
-	sessions        map[Session]*session
-	uploads         int    // number of unfinished uploads
-	uploadBytes     uint64 // bytes received by unfinished uploads
 	interest        eventInterest
 	expiringWindows heap.Heap[byExpiry]
 	windowsBySize   heap.Heap[bySize] // empty while the windows are far from their limit
@@ -274,12 +273,6 @@ type binding struct {
 	hash     uint64 // contribution to state.sum
 }
 
-// session holds the resources of a client connection. A session without resources is removed.
-type session struct {
-	queues  map[uint64]*queue // exclusive queues
-	uploads map[uint64]*upload
-}
-
 // newState returns an empty state, without even the default vhost.
 func newState() *state {
 	return &state{
@@ -292,8 +285,8 @@ func newState() *state {
 		refusing:   make(map[uint64]*queue),
 		overfull:   make(map[uint64]*queue),
 		abandoned:  make(map[uint64]*queue),
+		drop:       dropIndex{owned: map[Session]map[uint64]*queue{}, exclusive: map[uint64]*orderedList{}},
 		streams:    make(map[uint64]*queue),
-		sessions:   make(map[Session]*session),
 		records:    make(map[Session]SessionRecord),
 		windows:    make(map[uint64]*dedupWindow),
 		parameters: make(map[parameterKey]string),
@@ -317,23 +310,6 @@ func genesis() *state {
 func (s *state) nextNumber() uint64 {
 	s.lastNumber++
 	return s.lastNumber
-}
-
-// session returns the session with the given ID, creating it if necessary.
-func (s *state) session(id Session) *session {
-	c := s.sessions[id]
-	if c == nil {
-		c = &session{queues: make(map[uint64]*queue), uploads: make(map[uint64]*upload)}
-		s.sessions[id] = c
-	}
-	return c
-}
-
-// dropSessionIfEmpty removes a session that has no queues or uploads left.
-func (s *state) dropSessionIfEmpty(id Session) {
-	if c := s.sessions[id]; c != nil && len(c.queues) == 0 && len(c.uploads) == 0 {
-		delete(s.sessions, id)
-	}
 }
 
 // touch marks q as modified, so that its hash and totals are updated at the end of the entry.

@@ -26,11 +26,23 @@ func (s *state) checkUploadSize(v *vhost, bytes uint64) Result {
 
 // refuseIncomplete returns the result of a publish whose upload is missing or incomplete.
 func (s *state) refuseIncomplete(v *vhost, p *Publish) Result {
-	if u := s.upload(p.Session, p.Upload); u != nil {
-		if r := s.checkUploadSize(v, u.total); r.Code != OK {
+	if total, ok := s.uploads.Declared(p); ok {
+		if r := s.checkUploadSize(v, total); r.Code != OK {
 			s.counters.refusedMaxBytes++
 			return r
 		}
 	}
 	return incompleteUpload(p)
+}
+
+// LargeUnwritten returns the bytes of message contents that are not in a file yet, as Bodies does,
+// and how many of those belong to bodies above 4 MiB.
+func (m *Machine) LargeUnwritten() (all, large uint64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.memory.Unwritten, m.state.memory.Large
+}
+
+func incompleteUpload(p *Publish) Result {
+	return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
 }

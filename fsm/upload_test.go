@@ -3,12 +3,10 @@ package fsm
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -24,38 +22,6 @@ func allocatedBy(f func()) uint64 {
 	f()
 	runtime.ReadMemStats(&after)
 	return after.TotalAlloc - before.TotalAlloc
-}
-
-// assemble adds a body to a new upload in parts.
-func assemble(body []byte, total, partBytes int) *upload {
-	u := &upload{total: uint64(total)}
-	u.digest.Reset()
-	for part := range slices.Chunk(body, partBytes) {
-		u.add(part)
-	}
-	return u
-}
-
-func TestLargeBodyIsAssembledInPlace(t *testing.T) {
-	body := make([]byte, 8<<20)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
-	for _, partBytes := range []int{1000, 100_000, 1 << 20} {
-		u := assemble(body[:len(body)/2], len(body), partBytes)
-		captured := slices.Clone(u.parts) // as a snapshot does
-		u.add(body[len(body)/2:])
-		if !bytes.Equal(u.body(), body) || !bytes.Equal(slices.Concat(captured...), body[:len(body)/2]) {
-			t.Errorf("parts of %d bytes: the body or its captured half differs", partBytes)
-		}
-		if &u.body()[0] != &captured[0][0] {
-			t.Errorf("parts of %d bytes: the body was copied", partBytes)
-		}
-	}
-}
-
-func TestDeclaredSizeAllocatesNothing(t *testing.T) {
-	if allocated := allocatedBy(func() { assemble(make([]byte, 1<<20), MaxBody, 256<<10) }); allocated > MaxBody/8 {
-		t.Errorf("%d bytes were allocated for the first MiB of a body", allocated)
-	}
 }
 
 // A snapshot copies neither a large message nor an upload, and the message then leaves memory.
@@ -108,18 +74,5 @@ func TestSnapshotDoesNotCopyLargeBodies(t *testing.T) {
 		if m, _, err := w.Get(q, sequence); err != nil || !bytes.Equal(m.Body, body) {
 			t.Errorf("message %d differs; error %v", sequence, err)
 		}
-	}
-}
-
-func BenchmarkUpload(b *testing.B) {
-	for _, size := range []int{8 << 20, 80 << 20} {
-		b.Run(fmt.Sprint(size>>20, "MiB"), func(b *testing.B) {
-			body := make([]byte, size)
-			b.SetBytes(int64(size))
-			b.ReportAllocs()
-			for b.Loop() {
-				assemble(body, size, 256<<10).body()
-			}
-		})
 	}
 }

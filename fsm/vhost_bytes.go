@@ -73,16 +73,8 @@ func (v *vhost) refuseCopies() Result {
 // sizeOf returns the size of copies of a publish. It assumes that their records have all optional
 // fields.
 func (s *state) sizeOf(p *Publish, copies int) msgstore.Sizes {
-	body, rest := s.bodyBytes(p), store.FrameSize(len(p.Exchange)+len(p.RoutingKey)+len(p.Properties), true, true)
+	body, rest := s.uploads.BodyBytes(p), store.FrameSize(len(p.Exchange)+len(p.RoutingKey)+len(p.Properties), true, true)
 	return msgstore.Sizes{Count: uint64(copies), Bodies: uint64(copies) * body, Stored: uint64(copies) * (body + uint64(rest))}
-}
-
-// bodyBytes returns the body size of a publish. Its upload, if any, must exist.
-func (s *state) bodyBytes(p *Publish) uint64 {
-	if p.Upload != 0 {
-		return s.upload(p.Session, p.Upload).total
-	}
-	return uint64(len(p.Body))
 }
 
 // growth returns the bytes that a publish would add to its vhost: one copy for each exchange that
