@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -113,7 +114,7 @@ func (s *state) restoreAnnotation(q *queue, a annotation.Image) bool {
 func (i *sectionV14) checkMessages(queues map[uint64]*msgstore.Queue) error {
 	for _, a := range i.Annotations {
 		if next, ok := queues[a.Queue].NextStored(a.Sequence); !ok || next != a.Sequence {
-			return missingReference("queue", a.Queue, "annotated message", a.Sequence)
+			return imagecheck.Missing("queue", a.Queue, "annotated message", a.Sequence)
 		}
 	}
 	return nil

@@ -72,7 +72,7 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 	}
 	s.advanceClock(h.Clock)
 	s.producers.DropIdle(s.clock)
-	s.expireDedupEntries()
+	s.dedup.Expire(s.clock)
 	d := &s.entry.decoder
 	*d = start
 	for i := range results {

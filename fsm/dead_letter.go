@@ -111,7 +111,7 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 	routed = len(queues) + len(s.router.delays)
 	s.delayRouted(&Publish{Exchange: e.name, RoutingKey: d.Key, Properties: d.Properties}, body)
 	queues = slices.DeleteFunc(queues, func(to *queue) bool {
-		return to.window.tracksQueue() && s.checkDuplicate(to.window, d.Properties)
+		return to.window.TracksQueue() && s.checkDuplicate(to.window, d.Properties)
 	})
 	refused := 0
 	if len(queues) > 0 {

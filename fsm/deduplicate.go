@@ -1,90 +1,21 @@
 package fsm
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
+	"slices"
 
-	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 )
-
-// Limits of header-based deduplication.
-const (
-	// maxDedupEntries limits the values in all deduplication windows together, at about 60 bytes of
-	// memory each. Above the limit, the largest window evicts its oldest values.
-	maxDedupEntries = 4 << 20
-	// dedupEvictBatch is the number of values evicted at once above the limit, and the maximum
-	// number that one log entry expires.
-	dedupEvictBatch = 1000
-)
-
-// valueKey identifies a header value by 128 bits of a cryptographic hash. Two values have the same
-// key exactly when a headers exchange would consider them equal.
-type valueKey [2]uint64
-
-// keyOf returns a hash of the value of the message's deduplication header. ok is false if the
-// header is missing or void.
-func keyOf(properties []byte, header string) (k valueKey, ok bool) {
-	tag, value, ok := table.Header(properties, header)
-	if !ok || tag == 'V' {
-		return k, false
-	}
-	var short [128]byte
-	sum := sha256.Sum256(table.AppendCanonical(short[:0], tag, value))
-	return valueKey{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}, true
-}
 
 // checkDuplicate reports whether w has already seen a message with these properties, and counts the
 // duplicate if so. A nil window reports no duplicates.
-func (s *state) checkDuplicate(w *dedupWindow, properties []byte) bool {
-	if !w.has(properties, s.clock) {
+func (s *state) checkDuplicate(w *dedup.Window, properties []byte) bool {
+	if !w.Has(properties, s.clock) {
 		return false
 	}
-	s.countDuplicate(w)
-	return true
-}
-
-func (s *state) countDuplicate(w *dedupWindow) {
 	s.counters.deduplicated++
-	s.sum -= w.digest()
-	w.duplicates++
-	s.sum += w.digest()
-}
-
-// recordSeen adds the message's deduplication value to w. The caller must call enforceDedupLimit
-// afterwards. A window that tracks a queue is filled by recordQueued instead.
-func (s *state) recordSeen(w *dedupWindow, properties []byte) {
-	if w == nil || w.tracksQueue() {
-		return
-	}
-	k, ok := keyOf(properties, w.rules.Header)
-	if !ok {
-		return
-	}
-	entry := dedupEntry{k, s.clock}
-	if w.rules.Cache {
-		entry.at += w.rules.CacheTTL(properties)
-	}
-	s.addDedupEntry(w, entry)
-	for range 2 { // evict more than was added, so that an oversized window shrinks
-		if w.first == w.next || !w.isExpired(w.first, s.clock) {
-			break
-		}
-		s.dropOldestDedupEntry(w)
-	}
-}
-
-// enforceDedupLimit evicts values from the largest deduplication window until all windows together
-// are within the limit. It must run only after all destination queues have recorded a message.
-// Before that, which window is largest depends on the routing order, which differs between nodes.
-// v is the vhost of the message.
-func (s *state) enforceDedupLimit(v *vhost) {
-	s.enforceVhostDedupLimit(v)
-	for s.dedupEntries > s.dedupLimit {
-		largest := s.largestWindow()
-		for range min(largest.count(), dedupEvictBatch) {
-			s.dropOldestDedupEntry(largest)
-		}
-	}
+	s.dedup.CountDuplicate(w)
+	return true
 }
 
 // filterDuplicates returns the queues that have not seen the message, and records it in those that
@@ -97,7 +28,7 @@ func (s *state) filterDuplicates(queues []*queue, properties []byte, body uint64
 		}
 		fresh = append(fresh, q)
 		if s.entry.capacityChecked || q.hasCapacity(1, body) {
-			s.recordSeen(q.window, properties)
+			s.dedup.RecordSeen(q.window, properties, s.clock)
 		} else {
 			refused = true
 		}
@@ -105,13 +36,55 @@ func (s *state) filterDuplicates(queues []*queue, properties []byte, body uint64
 	return fresh, refused
 }
 
-// expireDedupEntries evicts a batch of expired deduplication values, so that idle exchanges and
-// queues release their memory too.
-func (s *state) expireDedupEntries() {
-	for range dedupEvictBatch {
-		if len(s.expiringWindows) == 0 || s.expiringWindows[0].nextExpiry() > s.clock {
-			return
-		}
-		s.dropOldestDedupEntry(s.expiringWindows[0].dedupWindow)
+// recordRouted updates the caches that the message that was just routed met. They remember it only
+// if it was accepted, so that a refused message can be sent again. The caller must call
+// enforceDedupLimit afterwards.
+func (s *state) recordRouted(properties []byte, accepted bool) {
+	for _, e := range s.router.duplicate {
+		s.counters.deduplicated++
+		s.dedup.CountDuplicate(e.window)
 	}
+	if accepted {
+		for _, e := range s.router.passed {
+			s.dedup.RecordSeen(e.window, properties, s.clock)
+		}
+	}
+}
+
+// wouldDeduplicate predicts whether q will drop a publish as a duplicate. settles is true if the
+// publish is in a transaction that may first remove the message that it duplicates.
+func (q *queue) wouldDeduplicate(properties []byte, now int64, settles bool) bool {
+	return !(settles && q.window.TracksQueue()) && q.window.Has(properties, now)
+}
+
+// hasSettles reports whether the transaction has operations other than publishes.
+func hasSettles(c *Transaction) bool {
+	return slices.ContainsFunc(c.Operations, func(o Command) bool { return OpcodeOf(o) != OpPublish })
+}
+
+// publishWindow returns the window that checks messages published directly to e, or nil. A cache is
+// checked during routing instead.
+func (e *exchange) publishWindow() *dedup.Window {
+	if e.window == nil || e.window.IsCache() {
+		return nil
+	}
+	return e.window
+}
+
+// DeduplicatesQueued reports whether a queue drops messages that duplicate one that it still holds.
+func (m *Machine) DeduplicatesQueued(queue uint64) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q := m.state.queues[queue]
+	return q != nil && q.window.TracksQueue()
+}
+
+// enforceDedupLimit must follow the recording of a message of v in all its windows.
+func (s *state) enforceDedupLimit(v *vhost) {
+	s.dedup.EnforceLimits(v.number, v.limits.value(limitTopologyBytes))
+}
+
+// windowOwner describes a queue of v, or with nil messages an exchange.
+func (v *vhost) windowOwner(number uint64, messages *msgstore.Queue) dedup.Owner {
+	return dedup.Owner{Vhost: v.number, Number: number, Messages: messages, Protected: &v.usage.headers}
 }

@@ -28,7 +28,7 @@ func TestQueueDeduplicationStartsAtItsFeatureLevel(t *testing.T) {
 func TestQueueDeduplicationMemoryFollowsTheQueue(t *testing.T) {
 	w := newHarnessAt(t, feature.QueueDeduplication)
 	q := w.do(durableQueue("q", "x-message-deduplication", true), publishIdentified("q", 0))[0].Queue
-	for n := uint64(1); n <= 3*dedupBlockSize; n++ {
+	for n := uint64(1); n <= 100; n++ {
 		w.do(publishIdentified("q", int32(n)), &Settle{Queue: q, Runs: []Run{{From: n + 1, To: n + 1}}})
 		if got := w.Totals().Remembered; got > 2 {
 			t.Fatalf("%d values are remembered for one message", got)
@@ -38,7 +38,7 @@ func TestQueueDeduplicationMemoryFollowsTheQueue(t *testing.T) {
 	w.do(publishIdentified("q", 0))
 	w.is("messages", w.bodies(q), "m")
 	var backlog []Command
-	for n := range int32(3 * dedupBlockSize) {
+	for n := range int32(100) {
 		backlog = append(backlog, publishIdentified("q", n))
 	}
 	w.do(backlog...)

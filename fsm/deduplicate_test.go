@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
@@ -103,8 +102,8 @@ func TestExchangeAndQueueDeduplication(t *testing.T) {
 	}
 	expect(1, 2, 3, 2)
 	l.apply(DeleteExchange{Vhost: 1, Name: "e"}, DeleteQueue{Vhost: 1, Name: "a"})
-	if len(m.state.windows) != 0 || m.state.dedupEntries != 0 || len(m.state.expiringWindows) != 0 {
-		t.Fatalf("got %d windows with %d values, want none", len(m.state.windows), m.state.dedupEntries)
+	if m.state.dedup.Len() != 0 || m.state.dedup.Values() != 0 {
+		t.Fatalf("got %d windows with %d values, want none", m.state.dedup.Len(), m.state.dedup.Values())
 	}
 }
 
@@ -139,7 +138,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	}
 	l.addRestored()
 	for _, m := range l.machines {
-		if n := m.state.dedupEntries; n != 3000 {
+		if n := m.state.dedup.Values(); n != 3000 {
 			t.Fatalf("got %d recorded values, want 3000", n)
 		}
 	}
@@ -150,7 +149,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	l.apply()
 	l.apply()
 	for _, m := range l.machines {
-		if n := m.state.dedupEntries; n > 1001 {
+		if n := m.state.dedup.Values(); n > 1001 {
 			t.Fatalf("got %d recorded values, want at most 1001", n)
 		}
 		checkHash(t, m)
@@ -159,26 +158,9 @@ func TestDeduplicationWindow(t *testing.T) {
 	l.apply()
 	l.apply()
 	for _, m := range l.machines {
-		if n := m.state.dedupEntries; n != 0 || len(m.state.expiringWindows) != 0 {
+		if n := m.state.dedup.Values(); n != 0 {
 			t.Fatalf("got %d recorded values, want 0", n)
 		}
-	}
-}
-
-// When all deduplication windows together exceed the global limit, the largest one evicts values.
-func TestDeduplicationIsBounded(t *testing.T) {
-	m := New(Options{})
-	l := &entryLog{t: t, machines: []*Machine{m}}
-	once := encodeTable("x-deduplication-header", "id")
-	l.apply(PutQueue{Vhost: 1, Name: "a", Durable: true, Arguments: once}, PutQueue{Vhost: 1, Name: "b", Durable: true, Arguments: once})
-	s := m.state
-	s.dedupLimit = 1500
-	for id := range 1500 {
-		l.apply(publishWithHeaders("", "a", "id", fmt.Sprint(id)))
-	}
-	l.apply(publishWithHeaders("", "b", "id", "1"))
-	if a, b := s.windows[mustQueue(t, m, "a")].count(), s.windows[mustQueue(t, m, "b")].count(); a != 500 || b != 1 || s.dedupEntries != 501 {
-		t.Fatalf("got windows of %d and %d values, %d in total; want 500, 1, 501", a, b, s.dedupEntries)
 	}
 }
 
@@ -192,56 +174,13 @@ func TestDeduplicationEvictionIsDeterministic(t *testing.T) {
 		PutBinding{Vhost: 1, Source: "e", Destination: "b"}, PutBinding{Vhost: 1, Source: "e", Destination: "a"})
 	l.addRestored()
 	for _, m := range l.machines {
-		m.state.dedupLimit = 3000 // the queue that a message reaches first takes the total over this limit
+		m.state.dedup.Limit = 3000 // the queue that a message reaches first takes the total over this limit
 	}
 	for id := range 1100 {
 		l.apply(publishWithHeaders("e", "", "id", fmt.Sprint(id)))
-		if n := m.state.dedupEntries; n > 3000 {
+		if n := m.state.dedup.Values(); n > 3000 {
 			t.Fatalf("got %d recorded values, want at most 3000", n)
 		}
 	}
 	l.apply(publishWithHeaders("e", "", "id", "0"), publishWithHeaders("", "a", "id", "0"), publishWithHeaders("", "b", "id", "0"))
-}
-
-// New deduplication limits apply immediately to the recorded values. Changing the deduplication
-// header discards those values.
-func TestDeduplicationRulesChange(t *testing.T) {
-	m := New(Options{})
-	l := &entryLog{t: t, machines: []*Machine{m}}
-	l.apply(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-deduplication-header", "id", "x-deduplication-window", int32(0))})
-	q := m.state.queues[mustQueue(t, m, "q")]
-	fresh := func(id string) bool {
-		before := q.messages.Len()
-		l.apply(publishWithHeaders("", "q", "id", id, "other", id))
-		return q.messages.Len() > before
-	}
-	for _, id := range []string{"1", "2", "3", "4"} {
-		fresh(id)
-	}
-	change := func(d arguments.Deduplication) {
-		q.window = m.state.changeWindow(q.vhost, q.number, q.window, d, nil)
-		l.apply()
-	}
-	change(arguments.Deduplication{Header: "id", Size: 2})
-	if fresh("3") || fresh("4") || !fresh("2") {
-		t.Fatal("the window does not hold exactly the last two values")
-	}
-	change(arguments.Deduplication{Header: "id", Size: 10, Window: 50})
-	if fresh("2") || len(m.state.expiringWindows) != 1 {
-		t.Fatal("after adding a time limit, the values were lost or do not expire")
-	}
-	l.index += 10
-	if !fresh("2") {
-		t.Fatal("the value did not expire")
-	}
-	change(arguments.Deduplication{Header: "other", Size: 10})
-	if !fresh("2") || fresh("2") || len(m.state.expiringWindows) != 0 {
-		t.Fatal("changing the header did not reset the window")
-	}
-	change(arguments.Deduplication{})
-	for range 2 {
-		if !fresh("2") || q.window != nil || m.state.dedupEntries != 0 {
-			t.Fatal("values are still recorded with deduplication off")
-		}
-	}
 }

@@ -101,7 +101,7 @@ func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64) {
 // dead-lettering it. The message would be lost, because no publisher is waiting for the refusal.
 func (q *queue) wouldDrop(properties []byte, body uint64, now int64) bool {
 	dies := q.rules.Overflow == arguments.RejectDead && q.rules.DeadLetter
-	return !dies && !q.hasCapacity(1, body) && !q.window.has(properties, now)
+	return !dies && !q.hasCapacity(1, body) && !q.window.Has(properties, now)
 }
 
 // retryBytesPerMS limits the rate, in body bytes per ms, at which delayed messages are retried.
@@ -156,7 +156,7 @@ func (s *state) applyRelease(c *Release) Result {
 	if routed == 0 {
 		s.counters.releasedUnrouted++
 	}
-	if len(s.windows) > 0 && e != nil {
+	if s.dedup.Len() > 0 && e != nil {
 		var full bool
 		queues, full = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
 		s.recordRouted(p.Properties, routed > 0 && !full)

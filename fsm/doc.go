@@ -52,13 +52,6 @@
 // queues. A message that waits for a retry instead keeps its position, and its due time is stored
 // with its delivery count.
 //
-// # Deduplication
-//
-// AMQP has no producer sequences, so its clients deduplicate by a header. The window must survive
-// the failover that causes duplicates, so it is replicated. A value is stored as 128 bits of its
-// SHA-256: about 60 bytes in memory and 20 in each snapshot. At a limit, a window forgets a value
-// and lets a duplicate through; it never drops a message that is not one.
-//
 // # Restoring a backup
 //
 // An [ExportReader] turns another cluster's export into commands, which load it beside the state

@@ -152,7 +152,7 @@ func (s *state) removeExchange(e *exchange) {
 	if moved := s.exchanges.Remove(e.row); moved != nil {
 		moved.row = e.row
 	}
-	s.removeWindow(e.window)
+	s.dedup.Remove(e.window)
 	s.discardDelayed(e)
 	s.sum -= e.hash
 	s.recordExchange(EventExchangeDeleted, e)

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -21,12 +22,6 @@ import (
 // A snapshot comes from a member, but an export to restore comes from a user. Its hash shows only
 // that it is intact, so this file also checks the invariants that apply and snapshots rely on.
 // FinishRestore runs these checks, so they may change only with a feature level.
-
-// Bounds on an export's numbers, which keep them from overflowing later.
-const (
-	maxExportNumber = 1 << 48 // object and user numbers, the index, and the clock in ms
-	maxCounter      = 1 << 62
-)
 
 // verifyImage decodes an export's state and verifies it, given the totals of each queue's messages
 // and the highest feature level to accept.
@@ -38,14 +33,14 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	if i.v6.Restoring {
 		return nil, errors.New("it was taken while a restore was in progress")
 	}
-	c := imageCheck{image: i, vhostOf: map[uint64]uint64{}, names: map[objectName]bool{}}
+	c := imageCheck{image: i, vhostOf: map[uint64]uint64{}}
 	c.checkGlobals()
 	c.checkTopology(totals)
 	c.checkStreams(totals)
 	c.checkProducers()
 	c.checkUsers()
-	if c.err != nil {
-		return nil, c.err
+	if c.Err != nil {
+		return nil, c.Err
 	}
 	empty := make(map[uint64]*msgstore.Queue, len(totals))
 	for number := range totals {
@@ -55,8 +50,8 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	if err != nil {
 		return nil, err
 	}
-	if c.checkDerived(s); c.err != nil {
-		return nil, c.err
+	if c.checkDerived(s); c.Err != nil {
+		return nil, c.Err
 	}
 	for e := s.byNumber.Front(); e != nil; e = e.Next() {
 		q := e.Value.(*queue)
@@ -77,7 +72,7 @@ func decodeExportImage(b []byte, level uint16) (*image, error) {
 	}
 	r := bytes.NewReader(b)
 	d := msgpack.NewDecoder(r)
-	shape := func(section any) error { return checkShape(d, reflect.TypeOf(section).Elem()) }
+	shape := func(section any) error { return imagecheck.Shape(d, reflect.TypeOf(section).Elem()) }
 	if err != nil || new(image).eachSection(uint16(version), shape) != nil || r.Len() > 0 {
 		return nil, errors.New("its state is malformed")
 	}
@@ -94,104 +89,42 @@ func decodeExportImage(b []byte, level uint16) (*image, error) {
 	return i, nil
 }
 
-var errShape = errors.New("the encoding does not match the type")
-
-// checkShape skips a value of type t, and fails unless every array has the elements that it
-// announces. The decoder allocates an array before it reads the elements.
-func checkShape(d *msgpack.Decoder, t reflect.Type) error {
-	isList := (t.Kind() == reflect.Slice || t.Kind() == reflect.Array) && t.Elem().Kind() != reflect.Uint8
-	if t.Kind() != reflect.Struct && !isList {
-		code, err := d.PeekCode()
-		if err != nil || code >= 0x80 && code <= 0x9f || code >= 0xdc && code <= 0xdf { // a map or an array
-			return errShape
-		}
-		return d.Skip()
-	}
-	n, err := d.DecodeArrayLen()
-	if isList {
-		for ; n > 0 && err == nil; n-- {
-			err = checkShape(d, t.Elem())
-		}
-		return err
-	}
-	for at := 0; at < t.NumField() && err == nil; at++ {
-		if f := t.Field(at); f.IsExported() && f.Tag.Get("msgpack") != "-" {
-			n, err = n-1, checkShape(d, f.Type)
-		}
-	}
-	if n != 0 {
-		return errShape
-	}
-	return err
-}
-
 // imageCheck holds the progress of checking an image.
 type imageCheck struct {
 	*image
 	vhostOf map[uint64]uint64 // by object number
-	names   map[objectName]bool
-	err     error // the first violation
-}
-
-// objectName is a name that must be unique.
-type objectName struct {
-	kind  string
-	vhost uint64
-	name  string
-}
-
-func (c *imageCheck) require(ok bool, kind, name, problem string) {
-	if !ok && c.err == nil {
-		c.err = fmt.Errorf("%s %.255q %s", kind, name, problem)
-	}
-}
-
-func (c *imageCheck) unique(kind string, vhost uint64, name string) {
-	key := objectName{kind, vhost, name}
-	c.require(!c.names[key], kind, name, "appears twice")
-	c.names[key] = true
-}
-
-// wellFormed does not limit the size of arguments, to which apply may have added a queue type.
-func wellFormed(name string, arguments []byte) bool {
-	_, ok := table.Parse(arguments, nil)
-	return ok && len(name) <= MaxNameBytes
+	imagecheck.Report
 }
 
 // object checks what vhosts, exchanges and queues have in common.
 func (c *imageCheck) object(kind string, number, vhost uint64, name string, arguments []byte) {
 	_, taken := c.vhostOf[number]
-	c.require(!taken && number > 0 && number <= c.LastNumber, kind, name, "has an invalid number")
-	c.require(wellFormed(name, arguments), kind, name, "has an invalid name or invalid arguments")
+	c.Require(!taken && number > 0 && number <= c.LastNumber, kind, name, "has an invalid number")
+	c.Require(imagecheck.WellFormed(name, arguments), kind, name, "has an invalid name or invalid arguments")
 	c.vhostOf[number] = vhost
 }
 
 func (c *imageCheck) checkGlobals() {
-	c.require(max(c.LastNumber, c.v4.LastUser, c.Index, c.v6.IDOffset, uint64(c.Clock)) <= maxExportNumber &&
-		c.LastStamp <= maxCounter, "cluster", c.Cluster, "has a counter or a clock that is out of range")
+	c.Require(max(c.LastNumber, c.v4.LastUser, c.Index, c.v6.IDOffset, uint64(c.Clock)) <= imagecheck.MaxNumber &&
+		c.LastStamp <= imagecheck.MaxCounter, "cluster", c.Cluster, "has a counter or a clock that is out of range")
 	for _, p := range c.Policies {
-		c.unique(fmt.Sprintf("policy (operator: %t)", p.Operator), p.Vhost, p.Name)
-		c.require(wellFormed(p.Name, p.Definition) && applyToKinds[p.ApplyTo] != 0, "policy", p.Name, "is invalid")
+		c.Unique(fmt.Sprintf("policy (operator: %t)", p.Operator), p.Vhost, p.Name)
+		c.Require(imagecheck.WellFormed(p.Name, p.Definition) && applyToKinds[p.ApplyTo] != 0, "policy", p.Name, "is invalid")
 	}
-	for _, w := range c.Windows {
-		name := fmt.Sprint(w.Number)
-		c.unique("deduplication window", 0, name)
-		c.require(w.First <= maxCounter, "deduplication window", name, "is out of range")
-		c.require(w.First > 0 || len(w.Values) > 0, "deduplication window", name, "was never used")
-	}
+	c.Windows.Check(&c.Report)
 }
 
 func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 	for _, v := range c.Vhosts {
 		c.object("vhost", v.Number, v.Number, v.Name, nil)
-		c.unique("vhost", 0, v.Name)
+		c.Unique("vhost", 0, v.Name)
 	}
 	for n, e := range c.Exchanges {
 		c.object("exchange", e.Number, e.Vhost, e.Name, e.Arguments)
-		c.require(n == 0 || c.Exchanges[n-1].Number < e.Number, "exchange", e.Name, "is out of order")
-		c.unique("exchange", e.Vhost, e.Name)
+		c.Require(n == 0 || c.Exchanges[n-1].Number < e.Number, "exchange", e.Name, "is out of order")
+		c.Unique("exchange", e.Vhost, e.Name)
 	}
-	c.require(len(totals) == len(c.Queues), "cluster", c.Cluster, "has messages without a queue")
+	c.Require(len(totals) == len(c.Queues), "cluster", c.Cluster, "has messages without a queue")
 	for n, q := range c.Queues {
 		c.object("queue", q.Number, q.Vhost, q.Name, q.Arguments)
 		t, valid := totals[q.Number]
@@ -201,15 +134,15 @@ func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 		case q.Lingers:
 			valid = valid && t.Live == 0 && t.Dying > 0
 		default:
-			c.unique("queue", q.Vhost, q.Name)
+			c.Unique("queue", q.Vhost, q.Name)
 		}
-		c.require(valid && !(q.Durable && q.Exclusive) && t.Last <= maxCounter && (n == 0 || c.Queues[n-1].Number < q.Number) &&
+		c.Require(valid && !(q.Durable && q.Exclusive) && t.Last <= imagecheck.MaxCounter && (n == 0 || c.Queues[n-1].Number < q.Number) &&
 			msgstore.ValidArrivals(q.Arrivals, max(c.Clock, 1)), "queue", q.Name, "is inconsistent")
 	}
 	seen := make(map[bindingKey]bool, len(c.Bindings))
 	for _, b := range c.Bindings {
 		key := bindingKey{b.Source, b.Destination, b.Key, string(b.Arguments)}
-		c.require(!seen[key] && c.vhostOf[b.Source] == c.vhostOf[b.Destination] && wellFormed(b.Key, b.Arguments),
+		c.Require(!seen[key] && c.vhostOf[b.Source] == c.vhostOf[b.Destination] && imagecheck.WellFormed(b.Key, b.Arguments),
 			"binding", b.Key, "is invalid")
 		seen[key] = true
 	}
@@ -218,49 +151,49 @@ func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 	for _, q := range c.Queues {
 		if fields, _ := table.Parse(q.Arguments, nil); arguments.DeclaredTypes(fields) == arguments.Stream {
-			c.require(c.v3.FeatureLevel >= LevelStreams && q.Name != "" && q.Durable && !q.AutoDelete && !q.Lingers &&
+			c.Require(c.v3.FeatureLevel >= LevelStreams && q.Name != "" && q.Durable && !q.AutoDelete && !q.Lingers &&
 				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
 		}
 	}
 	for _, k := range c.v10.Kept {
-		c.require(len(k.Streams) > 0 && slices.Max(k.Streams) <= c.LastNumber, "policy", k.Policy, "has invalid streams")
+		c.Require(len(k.Streams) > 0 && slices.Max(k.Streams) <= c.LastNumber, "policy", k.Policy, "has invalid streams")
 	}
 	counts := map[uint64]int{}
 	for _, x := range c.v9.Cursors {
 		c.object("cursor", x.Number, c.vhostOf[x.Queue], x.Name, nil)
-		c.unique("cursor", x.Queue, x.Name)
+		c.Unique("cursor", x.Queue, x.Name)
 		counts[x.Queue]++
-		c.require(CheckCursorName(x.Name).Code == OK && x.Next > 0 && x.Next-1 <= totals[x.Queue].Last &&
+		c.Require(CheckCursorName(x.Name).Code == OK && x.Next > 0 && x.Next-1 <= totals[x.Queue].Last &&
 			counts[x.Queue] <= MaxCursors, "cursor", x.Name, "is invalid")
 	}
 }
 
 func (c *imageCheck) checkProducers() {
 	for n, p := range c.Producers {
-		c.unique("producer", c.producerVhost(n), p.ID)
+		c.Unique("producer", c.producerVhost(n), p.ID)
 		valid := p.Stamp <= c.LastStamp && (n == 0 || c.Producers[n-1].Stamp < p.Stamp) && p.Valid()
-		c.require(valid, "producer", p.ID, "is inconsistent")
+		c.Require(valid, "producer", p.ID, "is inconsistent")
 	}
 }
 
 func (c *imageCheck) checkUsers() {
 	for _, u := range c.v4.Users {
-		c.unique("user", 0, u.Name)
-		c.require(u.Number <= c.v4.LastUser && command.CheckLabel("user name", u.Name).Code == OK && command.CheckTags(u.Tags).Code == OK &&
+		c.Unique("user", 0, u.Name)
+		c.Require(u.Number <= c.v4.LastUser && command.CheckLabel("user name", u.Name).Code == OK && command.CheckTags(u.Tags).Code == OK &&
 			checkPassword(u.Algorithm, u.Hash).Code == OK, "user", u.Name, "is invalid")
 	}
 	valid := map[patterns]bool{} // most permissions have the same patterns
 	for _, p := range c.v4.Permissions {
 		x := patterns{p.Configure, p.Write, p.Read}
 		valid[x] = valid[x] || x.check(new(pattern.Cache), c.v3.FeatureLevel).Code == OK
-		c.require(valid[x], "user", p.User, "has an invalid permission")
+		c.Require(valid[x], "user", p.User, "has an invalid permission")
 	}
 }
 
 // checkDerived checks what only the state built from the image shows.
 func (c *imageCheck) checkDerived(s *state) {
 	for e := range s.exchanges.View().All {
-		c.require(arguments.CheckExchangeType(e.kind, s.featureLevel).Code == OK && arguments.CheckExchangeType(e.routes, s.featureLevel).Code == OK,
+		c.Require(arguments.CheckExchangeType(e.kind, s.featureLevel).Code == OK && arguments.CheckExchangeType(e.routes, s.featureLevel).Code == OK,
 			"exchange", e.name, "has an unknown type")
 	}
 	for b := range s.bindings.View().All {
@@ -272,7 +205,7 @@ func (c *imageCheck) checkDerived(s *state) {
 			_, r := route.ParseWeight(b.key)
 			valid = valid && r.Code == OK
 		}
-		c.require(valid, "binding", b.key, "is invalid")
+		c.Require(valid, "binding", b.key, "is invalid")
 	}
 	delayQueues := 0
 	for _, q := range c.Queues {
@@ -280,5 +213,5 @@ func (c *imageCheck) checkDerived(s *state) {
 			delayQueues++
 		}
 	}
-	c.require(delayQueues == s.countDelayQueues(), "cluster", c.Cluster, "has delayed messages without an exchange")
+	c.Require(delayQueues == s.countDelayQueues(), "cluster", c.Cluster, "has delayed messages without an exchange")
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 )
 
 // A snapshot would not preserve these states, so a node that restarts would diverge from the others.
@@ -15,7 +17,7 @@ func TestExportsThatASnapshotWouldChangeAreRefused(t *testing.T) {
 	export := exportOf(t, m)
 	for text, change := range map[string]func(*image){
 		"out of order": func(i *image) { slices.Reverse(i.Exchanges) }, // the order of DropTransient
-		"never used":   func(i *image) { i.Windows = []windowImage{{Number: i.Queues[1].Number, Duplicates: 1}} },
+		"never used":   func(i *image) { i.Windows = []dedup.Image{{Number: i.Queues[1].Number, Duplicates: 1}} },
 	} {
 		i, err := decodeImage(m.state.view().encode())
 		if err != nil {

@@ -3,6 +3,8 @@ package fsm
 import (
 	"crypto/sha256"
 	"encoding/binary"
+
+	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 )
 
 // GroupByRoutingKey is the x-group-key value that groups messages by routing key. Any other value
@@ -32,6 +34,6 @@ func (g Grouping) Of(m *Message) (group Group, ok bool) {
 		sum := sha256.Sum256([]byte(m.RoutingKey))
 		return Group{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}, true
 	}
-	k, ok := keyOf(m.Properties, g.by)
+	k, ok := dedup.KeyOf(m.Properties, g.by)
 	return Group(k), ok
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
+	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
@@ -44,7 +45,7 @@ type image struct {
 	Bindings    bindingImages
 	Producers   []producer.Image // least recently used first
 	Uploads     []upload.Image
-	Windows     []windowImage
+	Windows     dedup.Images
 	Policies    []policyImage
 	Users       []userImage // only users that have limits
 
@@ -163,7 +164,7 @@ type stateView struct {
 	exchanges cowlist.View[exchange]
 	bindings  cowlist.View[binding]
 	producers producer.View
-	windows   []windowView
+	windows   dedup.View
 	access    accessView
 
 	annotations  annotation.View
@@ -219,11 +220,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	for name, limits := range s.userLimits {
 		i.Users = append(i.Users, userImage{Name: name, Limits: [2]uint64{limits[limitConnections], limits[limitChannels]}, Rate: limits[limitRate]})
 	}
-	for _, w := range s.windows {
-		if w.next > 0 {
-			v.windows = append(v.windows, w.view())
-		}
-	}
+	v.windows = s.dedup.View()
 	i.Uploads = s.uploads.View()
 	return v
 }
@@ -265,9 +262,7 @@ func (v *stateView) complete() *image {
 	for n := range i.v15.Sessions {
 		i.v19.Former = append(i.v19.Former, i.v15.Sessions[n].Former())
 	}
-	for n := range v.windows {
-		i.Windows = append(i.Windows, v.windows[n].image())
-	}
+	i.Windows = v.windows.Images()
 	return &i
 }
 
@@ -287,7 +282,6 @@ func (i *image) sort() {
 		return cmp.Or(strings.Compare(a.Key, b.Key), bytes.Compare(a.Arguments, b.Arguments))
 	})
 	slices.SortFunc(i.v17.Marks, func(a, b marks.Image) int { return cmp.Compare(a.Queue, b.Queue) })
-	slices.SortFunc(i.Windows, func(a, b windowImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Uploads, func(a, b upload.Image) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
 
@@ -48,7 +49,7 @@ func (s *state) restoreSectionV6(i *sectionV6, queues map[uint64]*msgstore.Queue
 	}
 	for _, number := range i.Queues {
 		if queues[number] == nil {
-			return missingReference("restored queue", number, "list of messages", number)
+			return imagecheck.Missing("restored queue", number, "list of messages", number)
 		}
 		s.addPendingQueue(number, queues[number])
 	}

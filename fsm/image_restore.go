@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -75,7 +76,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	for _, e := range i.Exchanges {
 		v := s.vhosts[e.Vhost]
 		if v == nil {
-			return missingReference("exchange", e.Number, "vhost", e.Vhost)
+			return imagecheck.Missing("exchange", e.Number, "vhost", e.Vhost)
 		}
 		exchanges[e.Number] = &exchange{number: e.Number, vhost: v, name: e.Name, kind: e.Kind, durable: e.Durable,
 			autoDelete: e.AutoDelete, internal: e.Internal, arguments: e.Arguments}
@@ -89,10 +90,10 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]
 		if v == nil {
-			return missingReference("queue", q.Number, "vhost", q.Vhost)
+			return imagecheck.Missing("queue", q.Number, "vhost", q.Vhost)
 		}
 		if m == nil {
-			return missingReference("queue", q.Number, "list of messages", q.Number)
+			return imagecheck.Missing("queue", q.Number, "list of messages", q.Number)
 		}
 		if !m.RestoreArrivals(q.Arrivals) {
 			return fmt.Errorf("%w: queue %d has invalid arrival times", store.ErrManifest, q.Number)
@@ -110,7 +111,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		object := &binding{source: exchanges[b.Source], queue: s.queues[b.Destination],
 			exchange: exchanges[b.Destination], key: b.Key, arguments: b.Arguments}
 		if object.source == nil || object.queue == nil && object.exchange == nil {
-			return missingReference("binding from exchange", b.Source, "destination", b.Destination)
+			return imagecheck.Missing("binding from exchange", b.Source, "destination", b.Destination)
 		}
 		s.insertBinding(object)
 	}
@@ -119,10 +120,8 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 			return err
 		}
 	}
-	for n := range i.Windows {
-		if w := &i.Windows[n]; !s.restoreWindow(w) {
-			return missingReference("deduplication window", w.Number, "exchange, queue or list of values", w.Number)
-		}
+	if err := s.dedup.Load(i.Windows); err != nil {
+		return err
 	}
 	s.uploads.Load(i.Uploads)
 	if err := s.restoreSectionV9(&i.v9); err != nil {
@@ -135,8 +134,4 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		return err
 	}
 	return s.restoreSectionV6(&i.v6, queues)
-}
-
-func missingReference(kind string, number uint64, of string, other uint64) error {
-	return fmt.Errorf("%w: %s %d has no %s %d", store.ErrManifest, kind, number, of, other)
 }

@@ -67,7 +67,7 @@ func (m *Machine) Totals() Totals {
 	}
 	return Totals{IndexBytes: s.memory.Index, IndexPagedBytes: uint64(paged), Vhosts: len(s.vhosts),
 		Exchanges: s.exchanges.Len(), Queues: len(s.queues) - s.countDelayQueues(), Bindings: s.bindings.Len(),
-		Producers: s.producers.Len(), Remembered: s.dedupEntries, Messages: s.messages, MessageBytes: s.bytes,
+		Producers: s.producers.Len(), Remembered: s.dedup.Values(), Messages: s.messages, MessageBytes: s.bytes,
 		Published: s.counters.published, Routed: s.counters.routed, Duplicates: s.counters.duplicates,
 		Acknowledged: s.counters.acknowledged, Rejected: s.counters.rejected,
 		Returned: s.counters.returned, Expired: s.counters.expired,
@@ -230,7 +230,7 @@ func (e *exchange) declaration() ExchangeInfo {
 
 func (e *exchange) info() ExchangeInfo {
 	i := e.declaration()
-	i.Duplicates, i.Governed = e.window.duplicateCount(), e.policies.info()
+	i.Duplicates, i.Governed = e.window.Duplicates(), e.policies.info()
 	return i
 }
 
@@ -247,7 +247,7 @@ func (q *queue) info() QueueInfo {
 		MessageBytes: q.messages.Bytes(), Limited: q.rules.Limited(), Claimed: claimed, FirstLive: q.firstRetained(),
 		Next: q.messages.NextSequence(), Mark: q.mark,
 		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse,
-		UnusedSince: q.unusedSince, Duplicates: q.window.duplicateCount(), Governed: q.policyInfo()}
+		UnusedSince: q.unusedSince, Duplicates: q.window.Duplicates(), Governed: q.policyInfo()}
 }
 
 // info reads only immutable fields, and so needs no lock.

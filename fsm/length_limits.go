@@ -150,7 +150,7 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 		}
 		body := s.uploads.BodyBytes(p)
 		e := s.vhosts[p.Vhost].exchanges[p.Exchange]
-		if e.publishWindow().has(p.Properties, s.clock) {
+		if e.publishWindow().Has(p.Properties, s.clock) {
 			continue
 		}
 		var full *queue

@@ -116,14 +116,8 @@ func checkHash(t interface {
 	if err := verifyUsage(s); err != nil {
 		t.Fatalf("%v", err)
 	}
-	if err := errors.Join(s.producers.Verify(), s.uploads.Verify()); err != nil {
+	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.dedup.Verify()); err != nil {
 		t.Fatalf("%v", err)
-	}
-	for _, w := range s.windows {
-		sum += w.digest()
-		for at := w.first; at < w.next; at++ {
-			sum += w.digestAt(at)
-		}
 	}
 	access, err := accessSum(s)
 	if err != nil {

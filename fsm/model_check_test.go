@@ -126,7 +126,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		Moved: m.counters.moved, Deduplicated: m.counters.deduplicated, Waiting: waiting, WaitingBytes: waitingBytes, Delayed: m.counters.delayed, Released: m.counters.released,
 		ReleasedUnrouted: m.counters.releasedUnrouted, DelayedDiscarded: m.counters.delayedDiscarded,
 		DroppedMaxLength: m.counters.droppedMaxLength, RefusedMaxLength: m.counters.refusedMaxLength, RefusedMaxBytes: m.counters.refusedMaxBytes}
-	totals.Remembered, totals.UploadBytes = machine.state.dedupEntries, machine.state.uploads.Bytes() // checkDerived verifies these
+	totals.Remembered, totals.UploadBytes = machine.state.dedup.Values(), machine.state.uploads.Bytes() // checkDerived verifies these
 	if machine.Totals().replicated() != totals || bindings != totals.Bindings {
 		bad("totals", machine.Totals(), totals)
 	}
@@ -171,10 +171,9 @@ func checkDerived(t *rapid.T, s *state) {
 			t.Fatal("an empty session was not removed")
 		}
 	}
-	if err := errors.Join(s.producers.Verify(), s.uploads.Verify()); err != nil {
+	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.dedup.Verify()); err != nil {
 		t.Fatal(err)
 	}
-	checkWindows(t, s)
 	checkRules(t, s)
 	var all []uint64
 	for e := s.byNumber.Front(); e != nil; e = e.Next() {

@@ -2,10 +2,7 @@ package fsm
 
 import (
 	"bytes"
-	"maps"
 	"slices"
-
-	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
@@ -78,33 +75,6 @@ func (m *model) checkDuplicate(w *modelWindow, p *Publish) bool {
 	w.refused++
 	m.counters.deduplicated++
 	return true
-}
-
-// checkWindows recomputes the derived fields of the deduplication windows and compares them with
-// the stored values.
-func checkWindows(t *rapid.T, s *state) {
-	values, aging := uint64(0), 0
-	for _, w := range s.windows {
-		values += w.count()
-		var sum uint64
-		last := map[valueKey]uint64{}
-		for at := w.first; at < w.next; at++ {
-			sum += w.digestAt(at)
-			last[w.at(at).key] = at
-		}
-		if sum != w.sum || !maps.Equal(last, w.positions) {
-			t.Fatalf("window %d has sum %x and positions %v, want %x and %v", w.number, w.sum, w.positions, sum, last)
-		}
-		if w.hasExpiry() {
-			aging++
-			if s.expiringWindows[w.inByExpiry-1].dedupWindow != w {
-				t.Fatalf("window %d has the wrong index in the expiry heap", w.number)
-			}
-		}
-	}
-	if values != s.dedupEntries || aging != len(s.expiringWindows) {
-		t.Fatalf("found %d values and %d expiring windows, but the state tracks %d and %d", values, aging, s.dedupEntries, len(s.expiringWindows))
-	}
 }
 
 func (m *model) recordSeen(w *modelWindow, p *Publish) {

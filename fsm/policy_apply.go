@@ -165,7 +165,7 @@ func (s *state) setExchangeRules(e *exchange) {
 	fields, _ := table.Parse(e.arguments, nil)
 	set := &arguments.Settings{Arguments: fields, Policy: e.policies.settings().Fields}
 	e.alternate, _ = set.Text("alternate-exchange")
-	e.window = s.changeWindow(e.vhost, e.number, e.window, set.ExchangeDeduplication(e.routes), nil)
+	e.window = s.dedup.Configure(e.window, e.vhost.windowOwner(e.number, nil), set.ExchangeDeduplication(e.routes))
 }
 
 // PolicyInfo describes a policy.

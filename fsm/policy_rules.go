@@ -82,7 +82,7 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if existed && q.rules.Expires > 0 && q.rules.Expires != expires { // the new x-expires period starts now
 		s.renewLease(q)
 	}
-	q.window = s.changeWindow(q.vhost, q.number, q.window, r.deduplication, &q.messages)
+	q.window = s.dedup.Configure(q.window, q.vhost.windowOwner(q.number, &q.messages), r.deduplication)
 	if q.messages.SetTTL(q.rules.TTL) && existed { // no expiry times of a new queue have been read
 		s.ttlChanged = true
 		s.touch(q)

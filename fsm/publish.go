@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
@@ -150,12 +151,12 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish, w *withholding) (routed
 	if len(queues) > 0 || routed == 0 { // each delayed copy has a position of its own
 		s.entry.position++
 	}
-	if len(s.windows) > 0 {
+	if s.dedup.Len() > 0 {
 		var full bool
 		queues, full = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
 		accepted := routed > 0 && !full && (w == nil || len(w.withheld) == 0)
 		if s.recordRouted(p.Properties, accepted); accepted {
-			s.recordSeen(e.publishWindow(), p.Properties)
+			s.dedup.RecordSeen(e.publishWindow(), p.Properties, s.clock)
 		}
 	}
 	if len(queues) == 0 {
@@ -217,8 +218,8 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 		}
 		s.enqueuedBytes += c.Size()
 		s.touch(q)
-		if q.window.tracksQueue() {
-			s.recordQueued(q, c.Properties)
+		if q.window.TracksQueue() && s.featureLevel >= feature.QueueDeduplication {
+			s.dedup.RecordQueued(q.window, c.Properties, s.clock)
 		}
 		if limited {
 			q.claimNext(q.messages.Last())

@@ -173,7 +173,7 @@ func (s *state) removeQueue(q *queue) {
 	delete(s.refusing, q.number)
 	delete(s.overfull, q.number)
 	s.byNumber.Remove(q.inAll)
-	s.removeWindow(q.window)
+	s.dedup.Remove(q.window)
 	if q.stream != nil {
 		s.forgetStream(q)
 	}

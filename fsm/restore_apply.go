@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/death"
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -180,7 +181,7 @@ func (s *state) applyRestoreImage(b []byte) error {
 		if err != nil {
 			return err
 		}
-		if q.Number == 0 || q.Number > maxExportNumber || p.base > maxCounter {
+		if q.Number == 0 || q.Number > imagecheck.MaxNumber || p.base > imagecheck.MaxCounter {
 			return fmt.Errorf("queue number %d is out of range", q.Number)
 		}
 		s.lastNumber = p.base + q.Number

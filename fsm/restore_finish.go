@@ -8,12 +8,13 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 )
 
 // applyFinishRestore replaces the state with the restored one. After an error nothing has changed.
 func (s *state) applyFinishRestore(c *FinishRestore) error {
 	p := s.pending
-	if len(p.image) == 0 || p.buffer.Received() > 0 || p.base > maxCounter {
+	if len(p.image) == 0 || p.buffer.Received() > 0 || p.base > imagecheck.MaxCounter {
 		return errors.New("it is incomplete")
 	}
 	totals := make(map[uint64]msgstore.Totals, len(p.queues))
@@ -37,7 +38,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	i.keepCluster(&target.image)
 	i.keepUsers(&target.image, c.DefaultUser)
 
-	entry, churn, enqueued, dedupLimit := s.entry, s.churn, s.enqueuedBytes, s.dedupLimit
+	entry, churn, enqueued, dedupLimit := s.entry, s.churn, s.enqueuedBytes, s.dedup.Limit
 	*s = *newState()
 	if err := i.fill(s, queues); err != nil {
 		panic(fmt.Sprintf("load a verified state: %v", err))
@@ -58,7 +59,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	}
 	s.flushDirty()
 	// The observer learns nothing about the new objects: the leader restarts its leadership.
-	s.entry, s.churn, s.enqueuedBytes, s.dedupLimit = entry, churn, enqueued, dedupLimit
+	s.entry, s.churn, s.enqueuedBytes, s.dedup.Limit = entry, churn, enqueued, dedupLimit
 	s.exchangesChanged, s.ttlChanged, s.entry.restored = true, true, true
 	return nil
 }
@@ -87,9 +88,7 @@ func (i *image) renumber(base, userBase uint64) {
 		i.Bindings[n].Source += base
 		i.Bindings[n].Destination += base
 	}
-	for n := range i.Windows {
-		i.Windows[n].Number += base
-	}
+	i.Windows.Renumber(base)
 	for n := range i.Policies {
 		i.Policies[n].Vhost += base
 	}

@@ -92,9 +92,8 @@ func describe(t failer, m *Machine) string {
 			add(vhosts[n], p)
 		}
 	}
-	for _, w := range m.state.windows {
-		view := w.view()
-		add(w.duplicates, w.first, view.image().Values)
+	for _, w := range m.state.dedup.View().Images() {
+		add(w.Duplicates, w.First, w.Values)
 	}
 	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
 		q := e.Value.(*queue)

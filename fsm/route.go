@@ -84,7 +84,7 @@ func (r *router) pass(e *exchange, properties []byte, from origin, now int64) (d
 		return false
 	case e.routes != route.Deduplicating || from == fromMove || r.estimating:
 		found = r.follow(e, properties, now)
-	case e.window.has(properties, now):
+	case e.window.Has(properties, now):
 		r.duplicate = append(r.duplicate, e)
 	default:
 		r.passed = append(r.passed, e)

@@ -3,6 +3,8 @@ package fsm
 import (
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 )
 
 // sectionV5 is the state that image version 5 adds. The encoded fields of the structs in this file
@@ -59,7 +61,7 @@ func (s *state) restoreSectionV5(i *sectionV5) error {
 	for n, x := range i.Settings {
 		v := s.vhosts[x.Vhost]
 		if v == nil {
-			return missingReference("vhost settings", uint64(n), "vhost", x.Vhost)
+			return imagecheck.Missing("vhost settings", uint64(n), "vhost", x.Vhost)
 		}
 		s.setVhostSettings(v, VhostSettings{Description: x.Description, Tags: x.Tags,
 			DefaultQueueType: x.DefaultQueueType, DelayByExchange: x.DelayByExchange,
@@ -67,7 +69,7 @@ func (s *state) restoreSectionV5(i *sectionV5) error {
 	}
 	for n, p := range i.Parameters {
 		if p.Vhost != 0 && s.vhosts[p.Vhost] == nil {
-			return missingReference("parameter", uint64(n), "vhost", p.Vhost)
+			return imagecheck.Missing("parameter", uint64(n), "vhost", p.Vhost)
 		}
 		s.setParameter(parameterKey{p.Vhost, p.Component, p.Name}, p.Value)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/tables/shoveltie"
 )
 
@@ -132,7 +133,7 @@ func (s *state) restoreShovels(shovels, upstreams shovelImages) error {
 	for n, r := range slices.Concat(shovels, upstreams) {
 		r.Upstream = n >= len(shovels)
 		if _, ok := s.parameters[recordKey(r)]; !ok || r.Vhost == 0 {
-			return missingReference("shovel", uint64(n), "parameter in vhost", r.Vhost)
+			return imagecheck.Missing("shovel", uint64(n), "parameter in vhost", r.Vhost)
 		}
 		s.setShovelRecord(r)
 	}

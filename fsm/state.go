@@ -4,7 +4,6 @@ import (
 	"container/list"
 
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
-	"github.com/warrenmq/warren/fsm/internal/base/heap"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
@@ -12,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
+	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
@@ -53,7 +53,7 @@ type state struct {
 	failures        annotation.Table // see requeue.go
 	mqttSessions    mqttsession.Table
 	retained        retained.Table
-	windows         map[uint64]*dedupWindow // deduplication windows, by exchange or queue number
+	dedup           dedup.Table
 
 	// Derived indexes and totals.
 	vhosts          map[uint64]*vhost
@@ -70,10 +70,6 @@ type state struct {
 	abandoned       map[uint64]*queue         // auto-delete queues that await their consumers' return
 	streams         map[uint64]*queue
 	interest        eventInterest
-	expiringWindows heap.Heap[byExpiry]
-	windowsBySize   heap.Heap[bySize] // empty while the windows are far from their limit
-	dedupEntries    uint64            // values in all deduplication windows
-	dedupLimit      uint64            // maxDedupEntries, unless a test lowers it
 	exchanges       cowlist.List[exchange]
 	bindings        cowlist.List[binding]
 	messages        uint64               // messages in all queues, excluding delayed ones and dead letters
@@ -192,7 +188,7 @@ type exchange struct {
 	transient *list.Element                 // element in state.drop; nil if durable
 	row       int                           // index in state.exchanges
 	traffic   exchangeTraffic
-	window    *dedupWindow // nil unless deduplication is on
+	window    *dedup.Window // nil unless deduplication is on
 	gone      bool
 	hash      uint64 // contribution to state.sum
 
@@ -226,12 +222,12 @@ type queue struct {
 
 	policies         *effectivePolicy
 	rules            arguments.Rules
-	window           *dedupWindow // nil unless deduplication is on
-	qos0             *queue       // nil unless this MQTT queue has a second one
-	deferral         *queue       // nil unless copies wait for this queue
-	target           *queue       // nil unless this is a deferral queue
-	forQoS0          bool         // this is the second queue of an MQTT queue; constant
-	alwaysPersistent bool         // the delivery mode is ignored, as on a quorum queue or a stream (rule 9)
+	window           *dedup.Window // nil unless deduplication is on
+	qos0             *queue        // nil unless this MQTT queue has a second one
+	deferral         *queue        // nil unless copies wait for this queue
+	target           *queue        // nil unless this is a deferral queue
+	forQoS0          bool          // this is the second queue of an MQTT queue; constant
+	alwaysPersistent bool          // the delivery mode is ignored, as on a quorum queue or a stream (rule 9)
 	into             bindingList
 	created          int64  // creation time in Unix ms; 0 if the queue was loaded from a snapshot
 	fixed            uint64 // cached hash of the queue's immutable fields
@@ -288,14 +284,13 @@ func newState() *state {
 		drop:       dropIndex{owned: map[Session]map[uint64]*queue{}, exclusive: map[uint64]*orderedList{}},
 		streams:    make(map[uint64]*queue),
 		records:    make(map[Session]SessionRecord),
-		windows:    make(map[uint64]*dedupWindow),
+		dedup:      dedup.NewTable(),
 		parameters: make(map[parameterKey]string),
 		shovels:    make(shovelRecords),
 		userLimits: make(map[string]resourceLimits),
 		access:     accessState{users: make(map[string]*user), adoptions: make(map[string]Adoption)},
 
-		dedupLimit: maxDedupEntries,
-		patterns:   new(pattern.Cache),
+		patterns: new(pattern.Cache),
 	}
 }
 
@@ -328,7 +323,7 @@ func (s *state) flushDirty() {
 			if q.stream != nil {
 				s.retain(q)
 			}
-			s.pruneQueued(q, dedupEvictBatch)
+			s.dedup.Prune(q.window, s.clock)
 			s.updateTotals(q)
 		}
 	}

@@ -1,6 +1,10 @@
 package fsm
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
+)
 
 // sectionV9 is the state that image version 9 adds. The encoded fields of the structs in this file
 // must never change: see image_versions.go.
@@ -42,7 +46,7 @@ func (s *state) restoreSectionV9(i *sectionV9) error {
 	for _, c := range i.Cursors {
 		q := s.streams[c.Queue]
 		if q == nil {
-			return missingReference("cursor", c.Number, "stream", c.Queue)
+			return imagecheck.Missing("cursor", c.Number, "stream", c.Queue)
 		}
 		s.storeCursor(q, cursor{name: c.Name, number: c.Number, next: c.Next, updated: c.Updated})
 	}

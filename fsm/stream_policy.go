@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 )
 
 // queueOnlyKeys lists the policy keys that streams do not support, besides delayed-retry-*.
@@ -109,7 +110,7 @@ func (s *state) restoreSectionV10(i *sectionV10) error {
 			p = v.policyIndex(k.Operator).byName[k.Policy]
 		}
 		if p == nil || !slices.IsSorted(k.Streams) {
-			return missingReference(fmt.Sprintf("policy '%s' of vhost", k.Policy), k.Vhost, "valid streams in vhost", k.Vhost)
+			return imagecheck.Missing(fmt.Sprintf("policy '%s' of vhost", k.Policy), k.Vhost, "valid streams in vhost", k.Vhost)
 		}
 		s.removePolicy(p)
 		p.keptStreams = k.Streams

@@ -61,23 +61,3 @@ func (v *vhost) exceeds(k limitKind, action, name string) Result {
 	return refuse(PreconditionFailed, "cannot %s '%s': vhost '%s' would exceed its %s (%d); delete unused objects "+
 		"or raise the limit", action, name, v.name, limitTable[k].name, v.limits.value(k))
 }
-
-// dedupEvictDivisor makes a window lose a sixteenth of its values at once, so that the scan of a
-// vhost's windows is rare.
-const dedupEvictDivisor = 16
-
-// enforceVhostDedupLimit evicts the oldest values from the larger windows of v, until all its values
-// fit max-topology-bytes. They do not share the limit with the topology, or publishing would make
-// declarations fail. The order of the windows does not affect the result.
-func (s *state) enforceVhostDedupLimit(v *vhost) {
-	for u := &v.usage; !v.limits.allows(limitTopologyBytes, u.dedupEntries*footprint.DedupValueBytes); {
-		mean := u.dedupEntries / uint64(len(u.windows))
-		for _, w := range u.windows {
-			if w.count() >= mean {
-				for range (w.count() + dedupEvictDivisor - 1) / dedupEvictDivisor {
-					s.dropOldestDedupEntry(w)
-				}
-			}
-		}
-	}
-}

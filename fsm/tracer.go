@@ -61,7 +61,7 @@ func (t *tracer) run(s *state, now int64) Result {
 		t.stopAt(s.vhosts[t.message.Vhost].exchanges[t.message.Exchange], TraceInternal)
 	case r.Code != OK:
 		return r
-	case !t.unique && e.publishWindow().has(t.message.Properties, now):
+	case !t.unique && e.publishWindow().Has(t.message.Properties, now):
 		t.stopAt(e, TraceDuplicate)
 		t.result.Deduplicated++
 	default:
@@ -221,7 +221,7 @@ func (t *tracer) reachQueue(q *queue) (listed, repeat bool) {
 		return listed, true
 	}
 	outcome, count := TraceEnqueued, &t.result.Enqueued
-	if !t.unique && q.window.has(t.message.Properties, t.now) {
+	if !t.unique && q.window.Has(t.message.Properties, t.now) {
 		outcome, count = TraceDuplicate, &t.result.Duplicates
 	} else if !q.hasCapacity(1, 1) {
 		outcome, count = TraceFull, &t.result.Full

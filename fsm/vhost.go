@@ -25,7 +25,7 @@ func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
 		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64),
 		grants: make(map[string]*grant), delayQueues: make(map[*exchange]*queue),
-		effective: make(map[policyPair]*effectivePolicy), usage: vhostUsage{windows: make(map[uint64]*dedupWindow)}}
+		effective: make(map[policyPair]*effectivePolicy)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash

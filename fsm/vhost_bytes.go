@@ -106,7 +106,7 @@ func (s *state) findFullVhostForTx(c *Transaction) (*vhost, limitKind) {
 		}
 		v := s.vhosts[p.Vhost]
 		e := v.exchanges[p.Exchange]
-		if e.publishWindow().has(p.Properties, s.clock) {
+		if e.publishWindow().Has(p.Properties, s.clock) {
 			continue
 		}
 		more := s.growth(e, p, settles)

@@ -13,15 +13,13 @@ import (
 
 // vhostUsage is derived state. Only memory differs between nodes.
 type vhostUsage struct {
-	messages     msgstore.Sizes // including delayed and dying ones
-	qos0         msgstore.Sizes // the messages in MQTT's queues for QoS 0, which the above leaves out
-	qos0Queues   int
-	memory       msgstore.MemoryUsage
-	topology     footprint.Total
-	exchanges    int // without built-in ones
-	windows      map[uint64]*dedupWindow
-	dedupEntries uint64
-	headers      annotation.Protected
+	messages   msgstore.Sizes // including delayed and dying ones
+	qos0       msgstore.Sizes // the messages in MQTT's queues for QoS 0, which the above leaves out
+	qos0Queues int
+	memory     msgstore.MemoryUsage
+	topology   footprint.Total
+	exchanges  int // without built-in ones
+	headers    annotation.Protected
 }
 
 // charge adds an object to the topology of v if sign is 1, and removes it if sign is -1.
@@ -64,7 +62,7 @@ func (p *policy) size() footprint.Size {
 
 // topologyMemory estimates the bytes that no snapshot can move out of memory.
 func (s *state) topologyMemory() uint64 {
-	return s.topology.Memory + s.dedupEntries*footprint.DedupValueBytes +
+	return s.topology.Memory + s.dedup.Values()*footprint.DedupValueBytes +
 		s.mqttSessions.Total()[keyed.Memory] + s.retained.Total()[keyed.Memory]
 }
 
@@ -96,7 +94,7 @@ func (m *Machine) VhostUsages() []VhostUsage {
 			Messages: u.memory.Contents + u.memory.Index, Unwritten: u.memory.Unwritten,
 			Queues: of[footprint.Queues], Exchanges: of[footprint.Exchanges], Bindings: of[footprint.Bindings],
 			Policies: of[footprint.Policies], Cursors: of[footprint.Cursors],
-			Deduplication: u.dedupEntries * footprint.DedupValueBytes, Producers: m.state.producers.Bytes(v.number),
+			Deduplication: m.state.dedup.VhostValues(v.number) * footprint.DedupValueBytes, Producers: m.state.producers.Bytes(v.number),
 			MQTT: m.state.mqttMemory(v)})
 	}
 	return list
@@ -120,7 +118,7 @@ func (m *Machine) VhostSize(vhost uint64) VhostSize {
 	if v := m.state.vhosts[vhost]; v != nil {
 		size.StoredBytes, size.TopologyBytes = v.usage.messages.Stored, v.usage.topology.Bytes
 		size.Messages, size.Alone = v.usage.messages.Count, len(m.state.vhosts) == 1
-		size.Memory = v.usage.topology.Memory + v.usage.dedupEntries*footprint.DedupValueBytes + m.state.mqttMemory(v)
+		size.Memory = v.usage.topology.Memory + m.state.dedup.VhostValues(v.number)*footprint.DedupValueBytes + m.state.mqttMemory(v)
 	}
 	return size
 }

@@ -10,18 +10,20 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 )
 
 // verifyUsage counts the usage of each vhost again.
 func verifyUsage(s *state) error {
 	var all footprint.Total
+	windows := 0
 	for _, v := range s.vhosts {
 		var want vhostUsage
 		add := func(size footprint.Size) { want.topology.Add(size, 1); all.Add(size, 1) }
-		windows := 0
-		addWindow := func(w *dedupWindow) {
+		values := uint64(0)
+		addWindow := func(w *dedup.Window) {
 			if w != nil {
-				windows, want.dedupEntries = windows+1, want.dedupEntries+w.count()
+				windows, values = windows+1, values+w.Len()
 			}
 		}
 		for e := s.byNumber.Front(); e != nil; e = e.Next() {
@@ -60,12 +62,12 @@ func verifyUsage(s *state) error {
 		if u := &v.usage; u.topology != want.topology || u.exchanges != want.exchanges || u.memory != want.memory ||
 			u.messages.Stored != want.messages.Stored || u.messages.Count != want.messages.Count ||
 			u.qos0.Stored != want.qos0.Stored || u.qos0.Count != want.qos0.Count ||
-			u.dedupEntries != want.dedupEntries || len(u.windows) != windows {
-			return fmt.Errorf("vhost %s tracks %+v, want %+v and %d windows", v.name, *u, want, windows)
+			s.dedup.VhostValues(v.number) != values {
+			return fmt.Errorf("vhost %s tracks %+v, want %+v and %d deduplication values", v.name, *u, want, values)
 		}
 	}
-	if all != s.topology {
-		return fmt.Errorf("the state tracks the topology %+v, want %+v", s.topology, all)
+	if all != s.topology || windows != s.dedup.Len() {
+		return fmt.Errorf("the state tracks the topology %+v and %d windows, want %+v and %d", s.topology, s.dedup.Len(), all, windows)
 	}
 	return nil
 }
@@ -229,7 +231,7 @@ func TestTopologyLimitEvictsFromTheLargerWindows(t *testing.T) {
 	duplicate("small", 0)
 	for id := range 100 {
 		duplicate("large", id)
-		w.is("within the limit", w.state.dedupEntries <= values, true)
+		w.is("within the limit", w.state.dedup.Values() <= values, true)
 	}
 	w.is("remembered", []bool{duplicate("small", 0), duplicate("large", 70), duplicate("large", 0)}, []bool{true, true, false})
 }
