@@ -1,214 +1,114 @@
 package fsm
 
 import (
-	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
-	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/tables/access"
 )
 
-// accessState holds the users and their permissions. It is empty below feature level 2.
-type accessState struct {
-	lastUser  uint64 // last number assigned to a user; independent of state.lastNumber
-	defaults  AccessDefaults
-	adoptions map[string]Adoption // by user name
+// The descriptions of users and permissions. Package [access] documents each.
+type (
+	UserInfo            = access.UserInfo
+	PermissionInfo      = access.PermissionInfo
+	TopicPermissionInfo = access.TopicPermissionInfo
+	Adoption            = access.Adoption
+	AccessDefaults      = access.Defaults
+)
 
-	users            map[string]*user
-	userRows         cowlist.List[user]
-	permissions      cowlist.List[permission]
-	topicPermissions cowlist.List[permission]
-}
-
-// user is a stored user. Snapshots share UserInfo, so a change replaces the whole user.
-type user struct {
-	UserInfo
-
-	// Derived fields.
-	grants map[uint64]*grant // by vhost number
-	row    int               // index in accessState.userRows
-}
-
-// permission is a permission for a vhost or a topic permission for an exchange. Snapshots share all
-// fields but row, so a change replaces the whole permission.
-type permission struct {
-	permissionKey
-	patterns
-	row int // derived: index in accessState.permissions or accessState.topicPermissions
-}
-
-type permissionKey struct {
-	vhost    *vhost
-	user     string
-	topic    bool
-	exchange string // empty unless topic is set
-}
-
-// patterns holds the texts of a permission's patterns. A topic permission has no configure pattern.
-type patterns struct{ configure, write, read string }
-
-// grant indexes the permissions of one user in one vhost. Both user.grants and vhost.grants list
-// it, for as long as it is not empty.
-type grant struct {
-	permission *permission            // may be nil
-	topics     map[string]*permission // by exchange name
-}
-
-func (u *user) digest() uint64 {
-	h := digest.String(digest.Mix(digest.SeedStoredUser, u.Number), u.Name)
-	h = digest.String(digest.String(h, u.Algorithm), u.Hash)
-	for _, tag := range u.Tags {
-		h = digest.String(h, tag)
+func (s *state) applyPutUser(c *PutUser) Result {
+	r := s.access.PutUser(c)
+	if r.Created {
+		s.untieNewUser(c.Name)
 	}
-	return h
+	return r
 }
 
-func (p *permission) digest() uint64 {
-	h := digest.Bools(digest.Mix(digest.SeedPermission, p.vhost.number), p.topic)
-	h = digest.String(digest.String(h, p.user), p.exchange)
-	return digest.String(digest.String(digest.String(h, p.configure), p.write), p.read)
-}
-
-func adoptionDigest(name string, a Adoption) uint64 {
-	h := digest.String(digest.Mix(digest.SeedAdoption, a.Number), name)
-	return digest.String(digest.String(h, a.Algorithm), a.Hash)
-}
-
-// mix folds the fields that belong to no object into h.
-func (a *accessState) mix(h uint64) uint64 {
-	return digest.Bools(digest.Mix(h, a.lastUser), a.defaults.NewCluster, a.defaults.UsersCreated)
-}
-
-func (a *accessState) nextUserNumber() uint64 {
-	a.lastUser++
-	return a.lastUser
-}
-
-// setUser adds a user, or replaces the one with that name and keeps its permissions.
-func (s *state) setUser(info UserInfo) {
-	a, u := &s.access, &user{UserInfo: info}
-	s.recordUser(a.users[u.Name], u)
-	if before := a.users[u.Name]; before != nil {
-		u.grants, u.row = before.grants, before.row
-		a.userRows.Set(u.row, u)
-		s.sum -= before.digest()
-	} else {
-		u.grants, u.row = make(map[uint64]*grant), a.userRows.Add(u)
+func (s *state) applyDeleteUser(c *DeleteUser) Result {
+	if r := s.access.DeleteUser(c); r.Code != OK {
+		return r
 	}
-	a.users[u.Name] = u
-	s.sum += u.digest()
-	s.entry.userChanged(u.Name)
+	s.untieDeletedUser(c.Name)
+	if _, limited := s.userLimits[c.Name]; limited {
+		s.setUserLimits(c.Name, resourceLimits{})
+		s.entry.resourcesChanged = true
+	}
+	return Result{}
 }
 
-// removeUser removes a user and its permissions, but not its limits.
-func (s *state) removeUser(u *user) {
-	s.removeUserPermissions(u)
-	if moved := s.access.userRows.Remove(u.row); moved != nil {
-		moved.row = u.row
+// accessChanged adds a change to the effects of the current entry.
+func (s *state) accessChanged(c access.Change) {
+	e := &s.entry
+	e.accessChanged = true
+	if len(e.users) == 0 || e.users[len(e.users)-1] != c.User {
+		e.users = append(e.users, c.User)
 	}
-	delete(s.access.users, u.Name)
-	s.record(EventUserDeleted, "", u.Name)
-	s.sum -= u.digest()
-	s.entry.userChanged(u.Name)
+	s.recordAccess(c)
 }
 
-func (s *state) setAdoption(name string, a Adoption) {
-	if before, ok := s.access.adoptions[name]; ok {
-		s.sum -= adoptionDigest(name, before)
-	}
-	s.access.adoptions[name] = a
-	s.sum += adoptionDigest(name, a)
-	s.entry.userChanged(name)
+// accessView lets a long list be read without delaying Apply.
+func (m *Machine) accessView() access.View {
+	m.mu.Lock() // taking a view modifies the lists
+	defer m.mu.Unlock()
+	return m.state.access.View()
 }
 
-func (a *accessState) permissionRows(topic bool) *cowlist.List[permission] {
-	if topic {
-		return &a.topicPermissions
-	}
-	return &a.permissions
+// User looks up a stored user by name.
+func (m *Machine) User(name string) (UserInfo, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.access.User(name)
 }
 
-// find returns the permission with this key, or nil.
-func (k permissionKey) find() *permission {
-	switch g := k.vhost.grants[k.user]; {
-	case g == nil:
-		return nil
-	case k.topic:
-		return g.topics[k.exchange]
-	default:
-		return g.permission
-	}
+// Users returns all stored users, sorted by name.
+func (m *Machine) Users() []UserInfo { return m.accessView().Users() }
+
+// Adoption returns the record of the last adoption of a default user with this name.
+func (m *Machine) Adoption(name string) (Adoption, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.access.Adoption(name)
 }
 
-// setPermission adds p or replaces the permission with the same key. The user must exist.
-func (s *state) setPermission(p *permission) {
-	if before := p.find(); before != nil {
-		s.unlinkPermission(before)
-	}
-	g := p.vhost.grants[p.user]
-	if g == nil {
-		g = new(grant)
-		p.vhost.grants[p.user], s.access.users[p.user].grants[p.vhost.number] = g, g
-	}
-	switch {
-	case !p.topic:
-		g.permission = p
-	case g.topics == nil:
-		g.topics = map[string]*permission{p.exchange: p}
-	default:
-		g.topics[p.exchange] = p
-	}
-	p.row = s.access.permissionRows(p.topic).Add(p)
-	s.sum += p.digest()
-	s.recordPermission(EventPermissionCreated, EventTopicPermissionCreated, p)
-	s.entry.userChanged(p.user)
+// AccessDefaults returns the facts that decide the default for anonymous access.
+func (m *Machine) AccessDefaults() AccessDefaults {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.access.Defaults()
 }
 
-func (s *state) removePermission(p *permission) {
-	s.unlinkPermission(p)
-	s.recordPermission(EventPermissionDeleted, EventTopicPermissionDeleted, p)
+// Permission looks up the permission of a user for a vhost.
+func (m *Machine) Permission(vhost uint64, user string) (PermissionInfo, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.access.Permission(vhost, user)
 }
 
-// unlinkPermission is removePermission without an event.
-func (s *state) unlinkPermission(p *permission) {
-	g := p.vhost.grants[p.user]
-	if p.topic {
-		delete(g.topics, p.exchange)
-	} else {
-		g.permission = nil
-	}
-	if g.permission == nil && len(g.topics) == 0 {
-		delete(p.vhost.grants, p.user)
-		delete(s.access.users[p.user].grants, p.vhost.number)
-	}
-	if moved := s.access.permissionRows(p.topic).Remove(p.row); moved != nil {
-		moved.row = p.row
-	}
-	s.sum -= p.digest()
-	s.entry.userChanged(p.user)
+// Permissions returns all permissions, sorted by vhost name and user.
+func (m *Machine) Permissions() []PermissionInfo { return m.PermissionsWhere(nil) }
+
+// GrantFilter selects permissions by the names of their vhost and user. It is called without a
+// lock. A nil GrantFilter selects all.
+type GrantFilter func(vhost, user string) bool
+
+// PermissionsWhere returns the part of Permissions that keep selects.
+func (m *Machine) PermissionsWhere(keep GrantFilter) []PermissionInfo {
+	return m.accessView().Permissions(keep)
 }
 
-// The functions below remove permissions in map order. That order affects only the rows, which are
-// sorted wherever they are read.
-
-func (s *state) removeTopicPermissions(g *grant) {
-	for _, p := range g.topics {
-		s.removePermission(p)
-	}
+// UserTopicPermissions returns the topic permissions of a user in a vhost, sorted by exchange.
+func (m *Machine) UserTopicPermissions(vhost uint64, user string) (list []TopicPermissionInfo) {
+	m.mu.RLock()
+	list = m.state.access.TopicPermissions(vhost, user)
+	m.mu.RUnlock()
+	slices.SortFunc(list, func(a, b TopicPermissionInfo) int { return strings.Compare(a.Exchange, b.Exchange) })
+	return list
 }
 
-func (s *state) removeGrant(g *grant) {
-	s.removeTopicPermissions(g)
-	if g.permission != nil {
-		s.removePermission(g.permission)
-	}
-}
+// TopicPermissions returns all topic permissions, sorted by vhost name, user and exchange.
+func (m *Machine) TopicPermissions() []TopicPermissionInfo { return m.TopicPermissionsWhere(nil) }
 
-func (s *state) removeUserPermissions(u *user) {
-	for _, g := range u.grants {
-		s.removeGrant(g)
-	}
-}
-
-func (s *state) removeVhostPermissions(v *vhost) {
-	for _, g := range v.grants {
-		s.removeGrant(g)
-	}
+// TopicPermissionsWhere returns the part of TopicPermissions that keep selects.
+func (m *Machine) TopicPermissionsWhere(keep GrantFilter) []TopicPermissionInfo {
+	return m.accessView().TopicPermissions(keep)
 }

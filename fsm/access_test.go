@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -104,54 +105,6 @@ func TestValuesAtTheirLimitsAreAccepted(t *testing.T) {
 	w.is("stored user", u, UserInfo{Number: 2, Name: c.Name, Tags: c.Tags, Hash: c.Hash})
 }
 
-func TestUsersAndPermissionsAreLimitedInNumber(t *testing.T) {
-	w := newAccessHarness(t)
-	s := w.state
-	vhosts := []*vhost{s.vhosts[1]}
-	for len(vhosts) < MaxPermissions/MaxUsers {
-		vhosts = append(vhosts, s.createVhost(fmt.Sprint("v", len(vhosts))))
-	}
-	spare := s.createVhost("spare").number
-	for i := 1; i < MaxUsers; i++ {
-		s.setUser(UserInfo{Number: s.access.nextUserNumber(), Name: fmt.Sprint(i)})
-	}
-	for name := range s.access.users {
-		for _, v := range vhosts {
-			s.setPermission(&permission{permissionKey: permissionKey{vhost: v, user: name}})
-			s.setPermission(&permission{permissionKey: permissionKey{vhost: v, user: name, topic: true}})
-		}
-	}
-	for i := 1; i < MaxAdoptions; i++ {
-		s.setAdoption(fmt.Sprint(i), Adoption{Hash: "h"})
-	}
-	steps := []struct {
-		command Command
-		refusal string
-	}{
-		{PutUser{Name: "new"}, "limit of 65536 users"},
-		{PutUser{Name: "u"}, ""},
-		{PutPermission{Vhost: spare, User: "u"}, "limit of 262144 permissions"},
-		{PutPermission{Vhost: 1, User: "u", Read: "a"}, ""},
-		{PutTopicPermission{Vhost: 1, User: "u", Exchange: "e"}, "limit of 262144 topic permissions"},
-		{PutTopicPermission{Vhost: 1, User: "u", Read: "a"}, ""},
-		{DeleteUser{Name: "u"}, ""},
-		{PutUser{Name: "new"}, ""},
-		{PutPermission{Vhost: spare, User: "new"}, ""},
-		{AdoptDefaultUser{Name: "admin", Hash: "h"}, ""}, // exceeds the limits of users and permissions
-		{AdoptDefaultUser{Name: "other", Hash: "h"}, "limit of 1024 default user names"},
-		{AdoptDefaultUser{Name: "admin", Hash: "k", Previous: "h"}, ""},
-	}
-	var commands []Command
-	for _, step := range steps {
-		commands = append(commands, step.command)
-	}
-	for i, r := range w.do(commands...) {
-		if want := steps[i].refusal; (r.Code == OK) != (want == "") || !strings.Contains(r.Message, want) {
-			t.Errorf("%+v: got %+v, want the refusal %q", commands[i], r, want)
-		}
-	}
-}
-
 func TestAdoptionReplacesTheUserOnce(t *testing.T) {
 	w := newAccessHarness(t)
 	w.do(PutLimit{User: "u", Name: "max-channels", Value: 3}, PutTopicPermission{Vhost: 1, User: "u"})
@@ -211,7 +164,7 @@ func TestStateHashCoversEveryAccessField(t *testing.T) {
 }
 
 func TestImageWithADanglingPermissionIsRefused(t *testing.T) {
-	for _, p := range []permissionImage{{Vhost: 99, User: "u"}, {Vhost: 1, User: "missing"}} {
+	for _, p := range []access.PermissionImage{{Vhost: 99, User: "u"}, {Vhost: 1, User: "missing"}} {
 		i, err := decodeImage(newAccessHarness(t).manifest().State)
 		if err != nil {
 			t.Fatal(err)

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/command"
@@ -41,13 +42,6 @@ type applyContext struct {
 	deaths            Deaths
 	steps             []Step
 	displaced         []Displaced
-}
-
-// userChanged records that the named user or its permissions changed.
-func (e *applyContext) userChanged(name string) {
-	if e.accessChanged = true; len(e.users) == 0 || e.users[len(e.users)-1] != name {
-		e.users = append(e.users, name)
-	}
 }
 
 // apply applies one log entry and returns a result for each command, reusing buf if it is large
@@ -242,17 +236,17 @@ func (s *state) dispatch(c Command) Result {
 	case *DeleteUser:
 		return s.applyDeleteUser(c)
 	case *PutPermission:
-		return s.applyPutPermission(c)
+		return s.access.PutPermission(c, s.featureLevel)
 	case *DeletePermission:
-		return s.applyDeletePermission(c)
+		return s.access.DeletePermission(c)
 	case *PutTopicPermission:
-		return s.applyPutTopicPermission(c)
+		return s.access.PutTopicPermission(c, s.featureLevel)
 	case *DeleteTopicPermission:
-		return s.applyDeleteTopicPermission(c)
+		return s.access.DeleteTopicPermission(c)
 	case *AdoptDefaultUser:
-		return s.applyAdoptDefaultUser(c)
+		return s.access.AdoptDefaultUser(c, maps.Keys(s.vhosts))
 	case *MarkNewCluster:
-		s.applyMarkNewCluster()
+		s.entry.accessChanged = s.access.MarkNewCluster() || s.entry.accessChanged
 	case *PutVhostSettings:
 		return s.applyPutVhostSettings(c)
 	case *PutParameter:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/tables/access"
 )
 
 // The event exchange is an internal topic exchange to which the leader publishes.
@@ -187,7 +188,7 @@ func (s *state) recordVhostLimits(v *vhost, limits resourceLimits) {
 }
 
 // recordUser records that a user was created or replaced. before is nil for a new user.
-func (s *state) recordUser(before, after *user) {
+func (s *state) recordUser(before, after *UserInfo) {
 	switch {
 	case before == nil:
 		s.record(EventUserCreated, "", after.Name)
@@ -204,13 +205,25 @@ func (s *state) recordUser(before, after *user) {
 	}
 }
 
-// recordPermission records a change of the given kind, or of topicKind for a topic permission.
-func (s *state) recordPermission(kind, topicKind EventKind, p *permission) {
-	if p.topic {
-		if c := s.record(topicKind, p.vhost.name, p.user); c != nil {
-			c.TopicPermission = new(p.topicInfo())
+func (s *state) recordAccess(a access.Change) {
+	kind := func(created, deleted EventKind) EventKind {
+		if a.Deleted {
+			return deleted
 		}
-	} else if c := s.record(kind, p.vhost.name, p.user); c != nil {
-		c.Permission = new(p.info())
+		return created
+	}
+	switch {
+	case a.Permission != nil:
+		if c := s.record(kind(EventPermissionCreated, EventPermissionDeleted), a.Permission.Vhost, a.User); c != nil {
+			c.Permission = a.Permission
+		}
+	case a.TopicPermission != nil:
+		if c := s.record(kind(EventTopicPermissionCreated, EventTopicPermissionDeleted), a.TopicPermission.Vhost, a.User); c != nil {
+			c.TopicPermission = a.TopicPermission
+		}
+	case a.Deleted:
+		s.record(EventUserDeleted, "", a.User)
+	default:
+		s.recordUser(a.Before, a.After)
 	}
 }

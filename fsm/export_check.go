@@ -9,9 +9,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
-	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
@@ -38,7 +36,7 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	c.checkTopology(totals)
 	c.checkStreams(totals)
 	c.checkProducers()
-	c.checkUsers()
+	i.v4.Check(&c.Report, i.v3.FeatureLevel)
 	if c.Err != nil {
 		return nil, c.Err
 	}
@@ -173,20 +171,6 @@ func (c *imageCheck) checkProducers() {
 		c.Unique("producer", c.producerVhost(n), p.ID)
 		valid := p.Stamp <= c.LastStamp && (n == 0 || c.Producers[n-1].Stamp < p.Stamp) && p.Valid()
 		c.Require(valid, "producer", p.ID, "is inconsistent")
-	}
-}
-
-func (c *imageCheck) checkUsers() {
-	for _, u := range c.v4.Users {
-		c.Unique("user", 0, u.Name)
-		c.Require(u.Number <= c.v4.LastUser && command.CheckLabel("user name", u.Name).Code == OK && command.CheckTags(u.Tags).Code == OK &&
-			checkPassword(u.Algorithm, u.Hash).Code == OK, "user", u.Name, "is invalid")
-	}
-	valid := map[patterns]bool{} // most permissions have the same patterns
-	for _, p := range c.v4.Permissions {
-		x := patterns{p.Configure, p.Write, p.Read}
-		valid[x] = valid[x] || x.check(new(pattern.Cache), c.v3.FeatureLevel).Code == OK
-		c.Require(valid[x], "user", p.User, "has an invalid permission")
 	}
 }
 

@@ -77,7 +77,7 @@ func (s *state) hash() uint64 {
 		}
 	}
 	if s.featureLevel >= feature.Users {
-		h = s.access.mix(h)
+		h = s.access.Mix(h)
 	}
 	if s.featureLevel >= feature.Restore {
 		if h = digest.Mix(h, s.idOffset); s.pending != nil {
@@ -92,7 +92,7 @@ func (s *state) hash() uint64 {
 
 // objectSum returns the sum of all objects' hashes.
 func (s *state) objectSum() uint64 {
-	return s.sum + s.dedup.Sum() + s.uploads.Sum() + s.producers.Sum() + s.annotations.Sum() + s.failures.Sum() + s.mqttSessions.Sum() + s.retained.Sum()
+	return s.sum + s.access.Sum() + s.dedup.Sum() + s.uploads.Sum() + s.producers.Sum() + s.annotations.Sum() + s.failures.Sum() + s.mqttSessions.Sum() + s.retained.Sum()
 }
 
 // hashRing holds this node's recent state hashes. It is not replicated.

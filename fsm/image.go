@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
@@ -49,16 +50,16 @@ type image struct {
 	Policies    []policyImage
 	Users       []userImage // only users that have limits
 
-	v3  sectionV3  // fields added by image version 3, encoded as a separate array
-	v4  sectionV4  // likewise for version 4
-	v5  sectionV5  // and for version 5
-	v6  sectionV6  // and for version 6
-	v7  sectionV7  // and for version 7
-	v9  sectionV9  // and for version 9; version 8 adds none
-	v10 sectionV10 // and for version 10
-	v11 sectionV11 // and for version 11
-	v14 sectionV14 // and for version 14; versions 12 and 13 add none
-	v15 sectionV15 // and for version 15
+	v3  sectionV3    // fields added by image version 3, encoded as a separate array
+	v4  access.Image // likewise for version 4
+	v5  sectionV5    // and for version 5
+	v6  sectionV6    // and for version 6
+	v7  sectionV7    // and for version 7
+	v9  sectionV9    // and for version 9; version 8 adds none
+	v10 sectionV10   // and for version 10
+	v11 sectionV11   // and for version 11
+	v14 sectionV14   // and for version 14; versions 12 and 13 add none
+	v15 sectionV15   // and for version 15
 	v16 sectionV16
 	v17 sectionV17
 	v19 sectionV19
@@ -165,7 +166,7 @@ type stateView struct {
 	bindings  cowlist.View[binding]
 	producers producer.View
 	windows   dedup.View
-	access    accessView
+	access    access.View
 
 	annotations  annotation.View
 	failures     annotation.View
@@ -190,7 +191,7 @@ func (s *state) viewWithoutQueues() *stateView {
 		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
 		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.producers.LastStamp,
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
-	v.access, v.annotations, v.failures = s.access.view(), s.annotations.View(), s.failures.View()
+	v.access, v.annotations, v.failures = s.access.View(), s.annotations.View(), s.failures.View()
 	v.mqttSessions, v.retained = s.mqttSessions.View(), s.retained.View()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
@@ -231,7 +232,7 @@ func (v *stateView) pieces() [][]byte { return v.complete().pieces() }
 // complete returns the image of everything in the view.
 func (v *stateView) complete() *image {
 	i := v.image
-	i.v4 = v.access.section()
+	i.v4 = v.access.Image()
 	i.Exchanges = make([]exchangeImage, 0, v.exchanges.Len())
 	for e := range v.exchanges.All {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,

@@ -49,7 +49,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err := s.restoreLimits(i.v11.Limits); err != nil {
 		return err
 	}
-	if err := s.restoreAccess(&i.v4); err != nil {
+	if err := s.access.Load(&i.v4); err != nil {
 		return err
 	}
 	if err := s.restoreSectionV5(&i.v5); err != nil {

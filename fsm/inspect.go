@@ -192,7 +192,7 @@ func (m *Machine) Check(c Command) (r Result) {
 		_, _, r = m.state.checkPutPolicy(c)
 	default:
 		if r = checkLevel(c, m.state.featureLevel); r.Code == OK {
-			r = m.state.checkAccessCommand(c)
+			r = m.state.access.Check(c, m.state.featureLevel)
 		}
 	}
 	return r

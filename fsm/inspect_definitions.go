@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/ordered"
+	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 )
 
@@ -45,9 +46,9 @@ func (m *Machine) Definitions(name string) *Definitions {
 	m.mu.Lock() // taking a view modifies the lists
 	s := m.state
 	d := &Definitions{ClusterID: s.cluster, Parameters: s.listParameters()}
-	var access accessView
+	var users access.View
 	if name == "" {
-		access, d.userLimits = s.access.view(), maps.Clone(s.userLimits)
+		users, d.userLimits = s.access.View(), maps.Clone(s.userLimits)
 		d.Vhosts = make([]VhostDefinitions, 0, len(s.vhosts))
 		for _, v := range s.vhosts {
 			d.Vhosts = append(d.Vhosts, s.definitionsOf(v))
@@ -59,9 +60,8 @@ func (m *Machine) Definitions(name string) *Definitions {
 
 	slices.SortFunc(d.Vhosts, func(a, b VhostDefinitions) int { return cmp.Compare(a.Name, b.Name) })
 	sortParameters(d.Parameters)
-	d.adoptions, d.Users = access.adoptions, sortedUsers(access.users.All)
-	d.Permissions = sortedPermissions(access.permissions.All, nil, (*permission).info)
-	d.TopicPermissions = sortedPermissions(access.topicPermissions.All, nil, (*permission).topicInfo)
+	d.adoptions, d.Users = users.Adoptions, users.Users()
+	d.Permissions, d.TopicPermissions = users.Permissions(nil), users.TopicPermissions(nil)
 	return d
 }
 

@@ -116,14 +116,9 @@ func checkHash(t interface {
 	if err := verifyUsage(s); err != nil {
 		t.Fatalf("%v", err)
 	}
-	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.dedup.Verify()); err != nil {
+	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.access.Verify(), s.dedup.Verify()); err != nil {
 		t.Fatalf("%v", err)
 	}
-	access, err := accessSum(s)
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
-	sum += access
 	for _, v := range s.vhosts {
 		sum += v.settingsDigest()
 	}

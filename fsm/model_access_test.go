@@ -236,7 +236,7 @@ func (a *modelAccess) describe() string {
 
 func describeAccess(m *Machine) string {
 	return fmt.Sprintf("%+v %+v %+v %+v %+v",
-		m.AccessDefaults(), m.Users(), m.state.access.adoptions, m.Permissions(), m.TopicPermissions())
+		m.AccessDefaults(), m.Users(), m.accessView().Adoptions, m.Permissions(), m.TopicPermissions())
 }
 
 // checkAccess compares a machine's lists and lookups with the model.
@@ -261,37 +261,6 @@ func (m *model) checkAccess(t *rapid.T, machine *Machine) {
 	if !slices.Equal(permissions, a.permissions) || !slices.Equal(topics, a.topics) {
 		t.Fatalf("lookups found %+v and %+v, want %+v and %+v", permissions, topics, a.permissions, a.topics)
 	}
-}
-
-// accessSum recomputes the contribution of users and permissions to state.sum. It returns an error
-// if the indexes contradict each other.
-func accessSum(s *state) (sum uint64, err error) {
-	a := &s.access
-	for name, adoption := range a.adoptions {
-		sum += adoptionDigest(name, adoption)
-	}
-	grants, permissions := 0, 0
-	for _, u := range a.users {
-		sum += u.digest()
-		for number, g := range u.grants {
-			if v := s.vhosts[number]; v == nil || v.grants[u.Name] != g || g.permission == nil && len(g.topics) == 0 {
-				return 0, fmt.Errorf("user %s has a stale grant for vhost %d", u.Name, number)
-			}
-			grants++
-			for _, p := range append(slices.Collect(maps.Values(g.topics)), g.permission) {
-				if p != nil {
-					sum, permissions = sum+p.digest(), permissions+1
-				}
-			}
-		}
-	}
-	for _, v := range s.vhosts {
-		grants -= len(v.grants)
-	}
-	if grants != 0 || len(a.users) != a.userRows.Len() || permissions != a.permissions.Len()+a.topicPermissions.Len() {
-		return 0, fmt.Errorf("the indexes of %d users and %d permissions differ in size", len(a.users), permissions)
-	}
-	return sum, nil
 }
 
 // A view must not change, whatever is applied before it is encoded.

@@ -1,9 +1,6 @@
 package fsm
 
 import (
-	"fmt"
-
-	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
@@ -21,17 +18,6 @@ func CompilePattern(text string) (*Pattern, error) {
 		return nil, err
 	}
 	return &Pattern{matcher}, nil
-}
-
-// compileAtLevel compiles a pattern, and refuses a large one below feature.LargePolicies.
-func compileAtLevel(cache *pattern.Cache, text string, level uint16) (*pattern.Pattern, error) {
-	p, err := cache.Compile(text)
-	if err == nil && p.Large() && level < feature.LargePolicies {
-		return nil, fmt.Errorf("a pattern that is longer than %d bytes or too complex for %d instructions needs "+
-			"feature level %d, but the cluster is at level %d: upgrade every node and unset --max-feature-level",
-			pattern.MaxBytes, pattern.MaxInstructions, feature.LargePolicies, level)
-	}
-	return p, err
 }
 
 // MatchBounded is MatchString, but returns false instead of taking more than a few milliseconds for a

@@ -306,7 +306,7 @@ func (c *policyChange) rematch(pair policyPair, o policyTarget) policyPair {
 // compilePolicyPattern compiles the pattern of a policy, if the current feature level allows it.
 // Otherwise it returns the reason for the refusal.
 func (s *state) compilePolicyPattern(text string) (compiled *pattern.Pattern, reason string) {
-	compiled, err := compileAtLevel(s.patterns, text, s.featureLevel)
+	compiled, err := s.patterns.CompileAt(text, s.featureLevel)
 	var malformed *pattern.SyntaxError
 	switch {
 	case errors.As(err, &malformed):

@@ -26,12 +26,12 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	if err != nil {
 		return err
 	}
-	i.renumber(p.base, s.access.lastUser)
+	target := s.view()
+	target.v4 = target.access.Image()
+	i.renumber(p.base, target.v4.LastUser)
 	if err := i.v14.checkMessages(queues); err != nil {
 		return err
 	}
-	target := s.view()
-	target.v4 = target.access.section()
 	if s.featureLevel >= feature.RestoredClusterName {
 		i.keepClusterName()
 	}
@@ -39,7 +39,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	i.keepUsers(&target.image, c.DefaultUser)
 
 	entry, churn, enqueued, dedupLimit := s.entry, s.churn, s.enqueuedBytes, s.dedup.Limit
-	*s = *newState()
+	s.reset()
 	if err := i.fill(s, queues); err != nil {
 		panic(fmt.Sprintf("load a verified state: %v", err))
 	}
@@ -95,9 +95,7 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v3.StrategyExempt {
 		i.v3.StrategyExempt[n] += base
 	}
-	for n := range i.v4.Permissions {
-		i.v4.Permissions[n].Vhost += base
-	}
+	i.v4.Renumber(base, userBase)
 	for n := range i.v5.Settings {
 		i.v5.Settings[n].Vhost += base
 	}
@@ -138,13 +136,6 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v17.Marks {
 		i.v17.Marks[n].Queue += base
 	}
-	i.v4.LastUser += userBase
-	for n := range i.v4.Users {
-		i.v4.Users[n].Number += userBase
-	}
-	for n := range i.v4.Adoptions {
-		i.v4.Adoptions[n].Number += userBase
-	}
 }
 
 // keepClusterName stores the default name of the exporting cluster, which is its ID, if it has
@@ -169,28 +160,12 @@ func (i *image) keepCluster(target *image) {
 	i.v5.Parameters = append(i.v5.Parameters, target.v5.Parameters...) // at most the load record
 }
 
-// keepUsers adds the target's users, permissions and user limits. Where both have one, the export's
-// wins, except that the target's administrators and adoptions stay as they are. Anonymous access
-// stays restricted if either cluster restricted it. See FinishRestore for defaultUser.
-//
-// It relies on fill, in which a later item replaces an earlier one with the same key.
+// keepUsers adds the target's users, permissions and user limits. The export's limits win.
 func (i *image) keepUsers(target *image, defaultUser string) {
-	a, own := &i.v4, &target.v4
-	a.NewCluster, a.UsersCreated = a.NewCluster || own.NewCluster, a.UsersCreated || own.UsersCreated
-	a.Users = slices.Concat(own.Users, a.Users)
-	for _, u := range own.Users {
-		if slices.Contains(u.Tags, "administrator") {
-			a.Users = append(a.Users, u)
-		}
-	}
-	a.Adoptions = slices.DeleteFunc(a.Adoptions, func(x adoptionImage) bool { return x.Name == defaultUser })
-	a.Adoptions = append(a.Adoptions, own.Adoptions...)
-	i.Users = slices.Concat(target.Users, i.Users)
-	// An empty target has no other vhost than "/".
+	var root uint64
 	if at := slices.IndexFunc(i.Vhosts, func(v vhostImage) bool { return v.Name == "/" }); at >= 0 {
-		for n := range own.Permissions {
-			own.Permissions[n].Vhost = i.Vhosts[at].Number
-		}
-		a.Permissions = slices.Concat(own.Permissions, a.Permissions)
+		root = i.Vhosts[at].Number
 	}
+	i.v4.Keep(&target.v4, root, defaultUser)
+	i.Users = slices.Concat(target.Users, i.Users)
 }

@@ -74,7 +74,7 @@ func describe(t failer, m *Machine) string {
 	t.Helper()
 	var lines []string
 	add := func(values ...any) { lines = append(lines, fmt.Sprintf("%+v", values)) }
-	add(m.Totals().replicated(), m.AccessDefaults(), m.FeatureLevel(), m.LimitedUsers(), m.state.access.adoptions, m.Users())
+	add(m.Totals().replicated(), m.AccessDefaults(), m.FeatureLevel(), m.LimitedUsers(), m.accessView().Adoptions, m.Users())
 	add(m.Permissions(), m.TopicPermissions(), m.Parameters(), m.SessionRecords())
 	for _, v := range m.Vhosts() {
 		add(v.Name, m.VhostLimits(v.Number), m.VhostSize(v.Number), m.VhostSettings(v.Number), m.Delayed(v.Number), m.Bindings(v.Number),

@@ -41,7 +41,7 @@ func (s *state) applyPutShovel(c *PutShovel, component string) Result {
 	r.SetterKind, r.Setter = strings.Clone(c.SetterKind), strings.Clone(c.Setter)
 	if c.SetterKind == SetByUser {
 		r.Ties = slices.Concat(r.Ties, []shoveltie.Tie{{Role: shoveltie.Setter, Name: r.Setter}})
-		if u := s.access.users[c.Setter]; c.SetterNumber != 0 && (u == nil || u.Number != c.SetterNumber) {
+		if u, ok := s.access.User(c.Setter); c.SetterNumber != 0 && (!ok || u.Number != c.SetterNumber) {
 			r, _ = r.Break(shoveltie.Users, c.Setter, shoveltie.Intact)
 		}
 	}
@@ -70,8 +70,8 @@ func (s *state) tieStoredShovels() {
 		}
 		ties := shoveltie.Parse(value)
 		for i, t := range ties {
-			switch {
-			case t.Role == shoveltie.Login && s.access.users[t.Name] == nil:
+			switch _, stored := s.access.User(t.Name); {
+			case t.Role == shoveltie.Login && !stored:
 				ties[i].State = shoveltie.Unstored
 			case t.Role != shoveltie.Login && s.vhostNames[t.Name] == nil:
 				ties[i].State = shoveltie.Broken

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
@@ -41,7 +42,7 @@ type state struct {
 	pending  *pendingRestore // nil unless a restore is in progress
 	idOffset uint64          // added to the index in message IDs, which keeps them above restored ones
 
-	access     accessState
+	access     access.Table
 	records    map[Session]SessionRecord
 	parameters map[parameterKey]string
 	shovels    shovelRecords
@@ -150,8 +151,7 @@ type vhost struct {
 
 	catalog catalog // derived
 
-	grants map[string]*grant // derived: permissions by user name
-	usage  vhostUsage
+	usage vhostUsage
 
 	delayQueues map[*exchange]*queue // derived: the delay queue of each exchange that has one
 	delayOrder  delayOrder           // derived
@@ -271,7 +271,14 @@ type binding struct {
 
 // newState returns an empty state, without even the default vhost.
 func newState() *state {
-	return &state{
+	s := new(state)
+	s.reset()
+	return s
+}
+
+// reset empties the state in place, because its tables refer to it.
+func (s *state) reset() {
+	*s = state{
 		vhosts:     make(map[uint64]*vhost),
 		vhostNames: make(map[string]*vhost),
 		queues:     make(map[uint64]*queue),
@@ -288,10 +295,10 @@ func newState() *state {
 		parameters: make(map[parameterKey]string),
 		shovels:    make(shovelRecords),
 		userLimits: make(map[string]resourceLimits),
-		access:     accessState{users: make(map[string]*user), adoptions: make(map[string]Adoption)},
 
 		patterns: new(pattern.Cache),
 	}
+	s.access = access.NewTable(access.Environment{VhostName: s.vhostName, Patterns: s.patterns, Changed: s.accessChanged})
 }
 
 // genesis returns the state before the first log entry.

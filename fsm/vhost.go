@@ -24,8 +24,8 @@ func (s *state) createVhost(name string) *vhost {
 func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *vhost {
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
 		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64),
-		grants: make(map[string]*grant), delayQueues: make(map[*exchange]*queue),
-		effective: make(map[policyPair]*effectivePolicy)}
+		delayQueues: make(map[*exchange]*queue),
+		effective:   make(map[policyPair]*effectivePolicy)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash
@@ -79,7 +79,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 		s.sum -= p.hash
 		s.charge(v, p.size(), -1)
 	}
-	s.removeVhostPermissions(v)
+	s.access.DeleteVhost(v.number)
 	s.removeVhostParameters(v)
 	s.producers.DropVhost(v.number)
 	s.mqttSessions.RemoveVhost(v.number)
@@ -92,4 +92,11 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	delete(s.vhostNames, v.name)
 	s.sum -= v.hash
 	return Result{}
+}
+
+func (s *state) vhostName(number uint64) (name string, exists bool) {
+	if v := s.vhosts[number]; v != nil {
+		return v.name, true
+	}
+	return "", false
 }

@@ -1,8 +1,11 @@
 package pattern
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 )
 
 // Cache keeps the most recent results of Compile, so that a pattern can be compiled before a lock
@@ -43,4 +46,15 @@ func (c *ring) compile(text string) (*Pattern, error) {
 	e.pattern, e.err = Compile(e.text)
 	c.entries[c.next.Add(1)%uint32(len(c.entries))].Store(e)
 	return e.pattern, e.err
+}
+
+// CompileAt compiles a pattern, and refuses a large one below feature.LargePolicies.
+func (c *Cache) CompileAt(text string, level uint16) (*Pattern, error) {
+	p, err := c.Compile(text)
+	if err == nil && p.Large() && level < feature.LargePolicies {
+		return nil, fmt.Errorf("a pattern that is longer than %d bytes or too complex for %d instructions needs "+
+			"feature level %d, but the cluster is at level %d: upgrade every node and unset --max-feature-level",
+			MaxBytes, MaxInstructions, feature.LargePolicies, level)
+	}
+	return p, err
 }
