@@ -19,7 +19,7 @@ type (
 func (s *state) applyPutUser(c *PutUser) Result {
 	r := s.access.PutUser(c)
 	if r.Created {
-		s.untieNewUser(c.Name)
+		s.parameters.UntieNewUser(c.Name)
 	}
 	return r
 }
@@ -28,7 +28,7 @@ func (s *state) applyDeleteUser(c *DeleteUser) Result {
 	if r := s.access.DeleteUser(c); r.Code != OK {
 		return r
 	}
-	s.untieDeletedUser(c.Name)
+	s.parameters.UntieDeletedUser(c.Name)
 	if _, limited := s.userLimits[c.Name]; limited {
 		s.setUserLimits(c.Name, resourceLimits{})
 		s.entry.resourcesChanged = true

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
 
 // applyContext holds what is valid only while one log entry is applied. It is reset at the start of
@@ -250,13 +251,13 @@ func (s *state) dispatch(c Command) Result {
 	case *PutVhostSettings:
 		return s.applyPutVhostSettings(c)
 	case *PutParameter:
-		return s.applyPutParameter(c)
+		return s.parameters.Put(c)
 	case *PutShovel:
-		return s.applyPutShovel(c, shovelComponent)
+		return s.parameters.PutShovel(c, parameters.Shovel)
 	case *PutUpstream:
-		return s.applyPutShovel((*PutShovel)(c), upstreamComponent)
+		return s.parameters.PutShovel((*PutShovel)(c), parameters.Upstream)
 	case *DeleteParameter:
-		return s.applyDeleteParameter(c)
+		return s.parameters.Delete(c)
 	case *PublishOrDefer:
 		return s.applyPublishOrDefer(c)
 	case *Forward:
@@ -274,7 +275,7 @@ func (s *state) dispatch(c Command) Result {
 	case *CopyToStream:
 		return s.applyCopyToStream(c)
 	case *PutShovelPosition:
-		return s.applyPutShovelPosition(c)
+		return s.parameters.PutPosition(c)
 	case *ConnectMQTT:
 		return s.applyConnectMQTT(c)
 	case *DisconnectMQTT:

@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
 
 // The event exchange is an internal topic exchange to which the leader publishes.
@@ -147,13 +148,10 @@ func (s *state) recordPolicy(before, after *policy) {
 	}
 }
 
-func (s *state) recordParameter(kind EventKind, key parameterKey) {
-	vhost := ""
-	if v := s.vhosts[key.vhost]; v != nil {
-		vhost = v.name
-	}
-	if c := s.record(kind, vhost, key.name); c != nil {
-		c.Component = key.component
+func (s *state) recordParameter(kind EventKind, key parameters.Key) {
+	vhost, _ := s.vhostName(key.Vhost)
+	if c := s.record(kind, vhost, key.Name); c != nil {
+		c.Component = key.Component
 	}
 }
 

@@ -1,9 +1,9 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/rules/hops"
-
-// upstreamComponent names the parameters of upstreams. It also begins federation's policy keys.
-const upstreamComponent = "federation-upstream"
+import (
+	"github.com/warrenmq/warren/fsm/internal/rules/hops"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
+)
 
 // noteFederated advances a version and reports changed parameters, if the policy federates its objects.
 func (s *state) noteFederated(g *effectivePolicy, version *uint64) {
@@ -40,11 +40,11 @@ func (m *Machine) BindingsVersion(number uint64, exchange string) uint64 {
 func (m *Machine) Upstream(vhost uint64, name string) (ShovelInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.describeShovel(parameterKey{vhost, upstreamComponent, name})
+	return m.state.describeShovel(parameters.Key{Vhost: vhost, Component: parameters.Upstream, Name: name})
 }
 
 // Upstreams is like Shovels for federation upstreams.
-func (m *Machine) Upstreams(user string) []ShovelInfo { return m.listTied(upstreamComponent, user) }
+func (m *Machine) Upstreams(user string) []ShovelInfo { return m.listTied(parameters.Upstream, user) }
 
 // MayFederate reports whether an x-federation-upstream exchange with these arguments routes a message.
 func MayFederate(properties []byte, maxHops int64, cluster, vhost string) bool {

@@ -25,7 +25,8 @@ func TestUpstreamAndShovelOfOneNameHaveSeparateTies(t *testing.T) {
 	w.is("deleted", fmt.Sprint(u.DeletedVhosts, u.DeletedUsers, u.SetterDeleted), "[a] [ops] true")
 	w.do(DeleteParameter{Vhost: u.Vhost.Number, Component: u.Component, Name: "s"})
 	w.reload()
-	w.is("records", len(w.state.shovels), 1)
+	_, shovels, upstreams := w.state.parameters.View()
+	w.is("records", len(shovels)+len(upstreams), 1)
 }
 
 func TestDeclaringAFederationExchange(t *testing.T) {

@@ -198,7 +198,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
 	i.v10, i.v11.Matches = s.sectionV10(), s.matchesImages()
 	i.v11.Limits = s.limitImages()
-	i.v11.Shovels, i.v16.Upstreams = s.shovels.images()
+	i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams = s.parameters.View()
 	i.v17.RealTime = s.realTime
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
@@ -240,7 +240,7 @@ func (v *stateView) complete() *image {
 	}
 	i.v7.Records = slices.Clone(i.v7.Records)
 	i.v9.Cursors = slices.SortedFunc(slices.Values(i.v9.Cursors), compareCursorImages)
-	i.v5.Parameters = slices.SortedFunc(slices.Values(i.v5.Parameters), compareParameterImages)
+	i.v5.Parameters = i.v5.Parameters.Sorted()
 	i.Users = slices.SortedFunc(slices.Values(i.Users), func(a, b userImage) int { return strings.Compare(a.Name, b.Name) })
 	i.Queues = make([]queueImage, len(v.queues))
 	for n := range v.queues {

@@ -55,7 +55,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err := s.restoreSectionV5(&i.v5); err != nil {
 		return err
 	}
-	if err := s.restoreShovels(i.v11.Shovels, i.v16.Upstreams); err != nil {
+	if err := s.parameters.Load(i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams); err != nil {
 		return err
 	}
 	s.restoreSectionV7(&i.v7)

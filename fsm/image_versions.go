@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -34,7 +35,7 @@ type sectionV11 struct {
 
 	Limits  []limitImage
 	Matches []matchesImage
-	Shovels shovelImages
+	Shovels parameters.Records
 
 	ProducerVhosts []uint64 // one for each of image.Producers
 }
@@ -44,7 +45,7 @@ type sectionV16 struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
-	Upstreams shovelImages
+	Upstreams parameters.Records
 }
 
 // sectionV17 is the state that image version 17 adds.

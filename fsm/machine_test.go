@@ -116,17 +116,11 @@ func checkHash(t interface {
 	if err := verifyUsage(s); err != nil {
 		t.Fatalf("%v", err)
 	}
-	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.access.Verify(), s.dedup.Verify()); err != nil {
+	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.parameters.Verify(), s.access.Verify(), s.dedup.Verify()); err != nil {
 		t.Fatalf("%v", err)
 	}
 	for _, v := range s.vhosts {
 		sum += v.settingsDigest()
-	}
-	for _, r := range s.shovels {
-		sum += r.Digest()
-	}
-	for key, value := range s.parameters {
-		sum += key.digest(value)
 	}
 	for user, limits := range s.userLimits {
 		sum += userDigest(user, limits)

@@ -3,120 +3,15 @@ package fsm
 import (
 	"cmp"
 	"slices"
-	"strings"
 
-	"github.com/warrenmq/warren/fsm/internal/base/digest"
-	"github.com/warrenmq/warren/fsm/internal/base/feature"
-	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
-
-// A parameter is a named value that configures something outside the state machine, such as a
-// shovel or the cluster's name. The state machine interprets only the local URIs of shovels and
-// upstreams, and never puts a value into a Result, because it may contain passwords.
-// The commands need feature level 3.
 
 // Limits of parameters.
 const (
-	MaxParameters     = 4096 // in the whole cluster, but see reservedParameters
-	MaxParameterBytes = 16 << 10
+	MaxParameters     = parameters.Max // in the whole cluster, besides a few that each vhost can always have
+	MaxParameterBytes = parameters.MaxBytes
 )
-
-// parameterKey identifies a parameter. vhost is 0 for a global one.
-type parameterKey struct {
-	vhost           uint64
-	component, name string
-}
-
-func (k parameterKey) digest(value string) uint64 {
-	h := digest.String(digest.Mix(digest.SeedParameter, k.vhost), k.component)
-	return digest.String(digest.String(h, k.name), value)
-}
-
-func compareParameterKeys(a, b parameterKey) int {
-	return cmp.Or(cmp.Compare(a.vhost, b.vhost), cmp.Compare(a.component, b.component), cmp.Compare(a.name, b.name))
-}
-
-func (s *state) checkPutParameter(c *PutParameter) Result {
-	switch {
-	case c.Vhost != 0 && s.vhosts[c.Vhost] == nil:
-		return command.NoVhost(c.Vhost)
-	case c.Vhost == 0 && c.Component != "":
-		return refuse(PreconditionFailed, "a global parameter has no component")
-	case len(c.Value) > MaxParameterBytes:
-		return refuse(PreconditionFailed, "a parameter's value must be at most %d bytes long, not %d",
-			MaxParameterBytes, len(c.Value))
-	}
-	if r := command.CheckLabel("parameter's component", c.Component); r.Code != OK && c.Vhost != 0 {
-		return r
-	}
-	return command.CheckLabel("parameter's name", c.Name)
-}
-
-func (s *state) applyPutParameter(c *PutParameter) Result {
-	if r := s.checkPutParameter(c); r.Code != OK {
-		return r
-	}
-	key := parameterKey{c.Vhost, strings.Clone(c.Component), strings.Clone(c.Name)}
-	before, exists := s.parameters[key]
-	if !exists {
-		if r := s.checkParameterLimits(key); r.Code != OK {
-			return r
-		}
-	}
-	s.setParameter(key, strings.Clone(c.Value))
-	if key.component == shovelComponent && s.featureLevel >= feature.ShovelTies {
-		s.tieShovel(key, c.Value)
-	} else if key.component == upstreamComponent && s.featureLevel >= LevelFederation {
-		s.tieUpstream(key, c.Value)
-	}
-	if !exists || before != c.Value {
-		s.recordParameter(EventParameterSet, key)
-	}
-	return Result{Created: !exists}
-}
-
-func (s *state) applyDeleteParameter(c *DeleteParameter) Result {
-	key := parameterKey{c.Vhost, c.Component, c.Name}
-	if value, ok := s.parameters[key]; !ok || key.isPosition() || c.IfValue != "" && c.IfValue != value {
-		return refuse(NotFound, "no parameter '%.255s'", c.Name)
-	}
-	s.removeParameter(key)
-	if c.Component == shovelComponent {
-		s.removeParameter(parameterKey{vhost: c.Vhost, name: c.Name}) // its position
-	}
-	s.removeShovelRecord(key)
-	s.recordParameter(EventParameterCleared, key)
-	return Result{}
-}
-
-func (s *state) setParameter(key parameterKey, value string) {
-	s.removeParameter(key)
-	s.parameters[key] = value
-	s.parameterCounts.add(key, 1)
-	s.sum += key.digest(value)
-	s.entry.parametersChanged = true
-}
-
-func (s *state) removeParameter(key parameterKey) {
-	if value, ok := s.parameters[key]; ok {
-		delete(s.parameters, key)
-		s.parameterCounts.add(key, -1)
-		s.sum -= key.digest(value)
-		s.entry.parametersChanged = true
-	}
-}
-
-// removeVhostParameters removes the parameters of a vhost. The order does not affect the result.
-func (s *state) removeVhostParameters(v *vhost) {
-	for key := range s.parameters {
-		if key.vhost == v.number {
-			s.removeShovelRecord(key)
-			if s.removeParameter(key); !key.isPosition() {
-				s.recordParameter(EventParameterCleared, key)
-			}
-		}
-	}
-}
 
 // ParameterInfo describes a parameter. A global one has a zero Vhost and an empty Component.
 type ParameterInfo struct {
@@ -128,8 +23,7 @@ type ParameterInfo struct {
 func (m *Machine) Parameter(vhost uint64, component, name string) (value string, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	value, ok = m.state.parameters[parameterKey{vhost, component, name}]
-	return value, ok
+	return m.state.parameters.Get(vhost, component, name)
 }
 
 // Parameters lists the global parameters, then those of each vhost in the order of creation. Within
@@ -144,13 +38,10 @@ func (m *Machine) Parameters() []ParameterInfo {
 
 // listParameters returns all parameters in no particular order.
 func (s *state) listParameters() []ParameterInfo {
-	list := slices.Grow([]ParameterInfo(nil), len(s.parameters))
-	for key, value := range s.parameters {
-		if key.isPosition() {
-			continue
-		}
-		p := ParameterInfo{Component: key.component, Name: key.name, Value: value}
-		if v := s.vhosts[key.vhost]; v != nil {
+	list := slices.Grow([]ParameterInfo(nil), s.parameters.Len())
+	for key, value := range s.parameters.All {
+		p := ParameterInfo{Component: key.Component, Name: key.Name, Value: value}
+		if v := s.vhosts[key.Vhost]; v != nil {
 			p.Vhost = VhostInfo{Number: v.number, Name: v.name}
 		}
 		list = append(list, p)
@@ -159,46 +50,75 @@ func (s *state) listParameters() []ParameterInfo {
 }
 
 func sortParameters(list []ParameterInfo) {
-	key := func(p *ParameterInfo) parameterKey {
-		return parameterKey{vhost: p.Vhost.Number, component: p.Component, name: p.Name}
-	}
-	slices.SortFunc(list, func(a, b ParameterInfo) int { return compareParameterKeys(key(&a), key(&b)) })
-}
-
-// A shovel that reads a stream has a position, which the state machine does not interpret. It is
-// stored as a parameter with the shovel's vhost and name and without a component, a key that
-// PutParameter refuses. It is not listed, raises no events, and is removed with
-// the shovel's parameter.
-
-const (
-	shovelComponent  = "shovel"
-	maxPositionBytes = 256
-)
-
-func (k parameterKey) isPosition() bool { return k.vhost != 0 && k.component == "" }
-
-func (s *state) applyPutShovelPosition(c *PutShovelPosition) Result {
-	key := parameterKey{vhost: c.Vhost, name: strings.Clone(c.Name)}
-	_, defined := s.parameters[parameterKey{c.Vhost, shovelComponent, c.Name}]
-	before, exists := s.parameters[key]
-	switch {
-	case !defined || !exists && !c.Create:
-		return refuse(NotFound, "shovel '%.255s' was deleted", c.Name)
-	case len(c.Value) > maxPositionBytes:
-		return refuse(PreconditionFailed, "a shovel's position must be at most %d bytes long, not %d",
-			maxPositionBytes, len(c.Value))
-	case exists:
-		s.sum -= key.digest(before)
-	case len(s.parameters) >= MaxParameters && s.featureLevel < feature.ParameterShares:
-		return refuse(PreconditionFailed, "cannot store the position of shovel '%s': the cluster has reached "+
-			"the limit of %d parameters; delete one first", c.Name, MaxParameters)
-	}
-	s.parameters[key] = strings.Clone(c.Value) // setParameter would wake the watchers of parameters
-	s.sum += key.digest(c.Value)
-	return Result{Created: !exists}
+	slices.SortFunc(list, func(a, b ParameterInfo) int {
+		return cmp.Or(cmp.Compare(a.Vhost.Number, b.Vhost.Number), cmp.Compare(a.Component, b.Component), cmp.Compare(a.Name, b.Name))
+	})
 }
 
 // ShovelPosition returns the value of a shovel's last PutShovelPosition.
 func (m *Machine) ShovelPosition(vhost uint64, name string) (value string, ok bool) {
 	return m.Parameter(vhost, "", name)
+}
+
+// The values of PutShovel.SetterKind. It is "" for a shovel that predates feature level 9, or that a
+// node or an embedding program has set.
+const (
+	SetByUser      = parameters.SetByUser
+	SetByToken     = "token"
+	SetByAnonymous = "anonymous"
+)
+
+// ShovelInfo describes a shovel or an upstream. Below feature level 9, only ParameterInfo is set.
+type ShovelInfo struct {
+	ParameterInfo
+	SetterKind, Setter string // see PutShovel
+	SetterDeleted      bool
+	// DeletedVhosts and DeletedUsers name what the local ends were tied to and must no longer use.
+	DeletedVhosts, DeletedUsers []string
+}
+
+func (s *state) describeShovel(key parameters.Key) (info ShovelInfo, ok bool) {
+	value, ok := s.parameters.Get(key.Vhost, key.Component, key.Name)
+	r, v := s.parameters.Record(key), s.vhosts[key.Vhost]
+	if !ok || v == nil {
+		return info, false
+	}
+	return ShovelInfo{ParameterInfo: ParameterInfo{VhostInfo{Number: v.number, Name: v.name}, key.Component, key.Name, value},
+		SetterKind: r.SetterKind, Setter: r.Setter, SetterDeleted: len(r.BrokenNames(parameters.Setter)) > 0,
+		DeletedVhosts: r.BrokenNames(parameters.Vhosts), DeletedUsers: r.BrokenNames(parameters.Login)}, true
+}
+
+// Shovel looks up a shovel.
+func (m *Machine) Shovel(vhost uint64, name string) (ShovelInfo, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.describeShovel(parameters.Key{Vhost: vhost, Component: parameters.Shovel, Name: name})
+}
+
+// Shovels lists the shovels that a user has set or that run as the user without a password, or all
+// shovels for "". They are in the order of Parameters.
+func (m *Machine) Shovels(user string) []ShovelInfo { return m.listTied(parameters.Shovel, user) }
+
+func (m *Machine) listTied(component, user string) (list []ShovelInfo) {
+	m.mu.RLock()
+	if user == "" && component == parameters.Shovel {
+		list = slices.Grow(list, m.state.parameters.Len())
+	}
+	for key := range m.state.parameters.All {
+		if key.Component != component || user != "" && !m.state.parameters.Record(key).Has(parameters.Users, user) {
+			continue
+		}
+		if info, ok := m.state.describeShovel(key); ok {
+			list = append(list, info)
+		}
+	}
+	m.mu.RUnlock()
+	slices.SortFunc(list, func(a, b ShovelInfo) int {
+		return cmp.Or(cmp.Compare(a.Vhost.Number, b.Vhost.Number), cmp.Compare(a.Name, b.Name))
+	})
+	return list
+}
+
+func (s *state) tieStoredShovels() {
+	s.parameters.TieStoredShovels(func(vhost string) bool { return s.vhostNames[vhost] != nil })
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
 
 // checkPutPolicy validates a PutPolicy. It returns the existing policy of that name, if any, and
@@ -242,9 +243,9 @@ func (m *Machine) PolicyWarnings(vhost string, definition []byte) []string {
 	if key == "" || v == nil {
 		return warnings
 	}
-	_, exists := m.state.parameters[parameterKey{v.number, key, value}]
-	unnamed := key == upstreamComponent+"-pattern" || key != upstreamComponent && value == "all"
-	if !exists && !unnamed || m.state.parameterCounts.byVhost[v.number].upstreams == 0 {
+	_, exists := m.state.parameters.Get(v.number, key, value)
+	unnamed := key == parameters.Upstream+"-pattern" || key != parameters.Upstream && value == "all"
+	if !exists && !unnamed || m.state.parameters.Upstreams(v.number) == 0 {
 		warnings = append(warnings, fmt.Sprintf("%s has no effect: %.60q selects no upstream, so nothing is federated", key, value))
 	}
 	return warnings

@@ -91,8 +91,8 @@ func (s *state) checkEmpty() Result {
 			}
 		}
 	}
-	parameters := len(s.parameters)
-	if _, ok := s.parameters[parameterKey{name: LoadRecordParameter}]; ok {
+	parameters := s.parameters.Len()
+	if _, ok := s.parameters.Get(0, "", LoadRecordParameter); ok {
 		parameters--
 	}
 	var found []string

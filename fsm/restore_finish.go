@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
 
 // applyFinishRestore replaces the state with the restored one. After an error nothing has changed.
@@ -99,11 +100,7 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v5.Settings {
 		i.v5.Settings[n].Vhost += base
 	}
-	for n, p := range i.v5.Parameters {
-		if p.Vhost != 0 {
-			i.v5.Parameters[n].Vhost += base
-		}
-	}
+	i.v5.Parameters.Renumber(base)
 	for n := range i.v9.Cursors {
 		i.v9.Cursors[n].Queue += base
 		i.v9.Cursors[n].Number += base
@@ -117,9 +114,7 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v11.Limits {
 		i.v11.Limits[n].Vhost += base
 	}
-	for n := range i.v11.Shovels {
-		i.v11.Shovels[n].Vhost += base
-	}
+	i.v11.Shovels.Renumber(base)
 	for n, vhost := range i.v11.ProducerVhosts {
 		if vhost != 0 {
 			i.v11.ProducerVhosts[n] += base
@@ -130,9 +125,7 @@ func (i *image) renumber(base, userBase uint64) {
 	}
 	i.v15.renumber(base)
 	i.v19.renumber(base)
-	for n := range i.v16.Upstreams {
-		i.v16.Upstreams[n].Vhost += base
-	}
+	i.v16.Upstreams.Renumber(base)
 	for n := range i.v17.Marks {
 		i.v17.Marks[n].Queue += base
 	}
@@ -142,9 +135,9 @@ func (i *image) renumber(base, userBase uint64) {
 // federation upstreams. The queues of its links are named after it.
 func (i *image) keepClusterName() {
 	const name = "cluster_name"
-	named := slices.ContainsFunc(i.v5.Parameters, func(p parameterImage) bool { return p.Vhost == 0 && p.Name == name })
+	named := slices.ContainsFunc(i.v5.Parameters, func(p parameters.Image) bool { return p.Vhost == 0 && p.Name == name })
 	if !named && i.Cluster != "" && len(i.v16.Upstreams) > 0 {
-		i.v5.Parameters = append(i.v5.Parameters, parameterImage{Name: name, Value: strconv.QuoteToASCII(i.Cluster)})
+		i.v5.Parameters = append(i.v5.Parameters, parameters.Image{Name: name, Value: strconv.QuoteToASCII(i.Cluster)})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
 
 // sectionV5 is the state that image version 5 adds. The encoded fields of the structs in this file
@@ -14,7 +15,7 @@ type sectionV5 struct {
 	_msgpack struct{} `msgpack:",as_array"`
 
 	Settings   []vhostSettingsImage // sorted by vhost; only vhosts whose settings are not the defaults
-	Parameters []parameterImage     // sorted by vhost, component and name when encoded
+	Parameters parameters.Images    // sorted by vhost, component and name when encoded
 }
 
 type vhostSettingsImage struct {
@@ -28,18 +29,6 @@ type vhostSettingsImage struct {
 	DelayByExchange, Protected, Tracing bool
 }
 
-type parameterImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
-	Vhost                  uint64
-	Component, Name, Value string
-}
-
-func compareParameterImages(a, b parameterImage) int {
-	return compareParameterKeys(parameterKey{a.Vhost, a.Component, a.Name}, parameterKey{b.Vhost, b.Component, b.Name})
-}
-
 // sectionV5 captures the section. The result shares only immutable data with the state.
 func (s *state) sectionV5() (i sectionV5) {
 	for _, number := range slices.Sorted(maps.Keys(s.vhosts)) {
@@ -48,10 +37,6 @@ func (s *state) sectionV5() (i sectionV5) {
 				Tags: x.Tags, DefaultQueueType: x.DefaultQueueType, DelayByExchange: x.DelayByExchange,
 				Protected: x.Protected, Tracing: x.Tracing})
 		}
-	}
-	for key, value := range s.parameters {
-		i.Parameters = append(i.Parameters, parameterImage{Vhost: key.vhost, Component: key.component,
-			Name: key.name, Value: value})
 	}
 	return i
 }
@@ -66,12 +51,6 @@ func (s *state) restoreSectionV5(i *sectionV5) error {
 		s.setVhostSettings(v, VhostSettings{Description: x.Description, Tags: x.Tags,
 			DefaultQueueType: x.DefaultQueueType, DelayByExchange: x.DelayByExchange,
 			Protected: x.Protected, Tracing: x.Tracing})
-	}
-	for n, p := range i.Parameters {
-		if p.Vhost != 0 && s.vhosts[p.Vhost] == nil {
-			return imagecheck.Missing("parameter", uint64(n), "vhost", p.Vhost)
-		}
-		s.setParameter(parameterKey{p.Vhost, p.Component, p.Name}, p.Value)
 	}
 	return nil
 }

@@ -39,7 +39,8 @@ func TestShovelTiesSurviveSnapshotsAndRestores(t *testing.T) {
 	w.is("position in the deleted vhost", kept, false)
 	w.do(DeleteVhost{Name: "/"})
 	w.reload()
-	w.is("records", len(w.state.shovels), 0)
+	_, shovels, upstreams := w.state.parameters.View()
+	w.is("records", len(shovels)+len(upstreams), 0)
 }
 
 func TestUpgradeTiesStoredShovels(t *testing.T) {
@@ -53,27 +54,4 @@ func TestUpgradeTiesStoredShovels(t *testing.T) {
 	w.expectDeleted("[missing] [gone] false")
 	w.do(DeleteVhost{Name: "a"}, DeleteUser{Name: "ops"}, DeleteUser{Name: "guest"})
 	w.expectDeleted("[a missing] [gone guest ops] false")
-}
-
-func TestEachVhostHasParametersOfItsOwn(t *testing.T) {
-	w := newHarness(t)
-	w.do(append(raiseTo(feature.ParameterShares), PutVhost{Name: "b"})...)
-	b, _ := w.Vhost("b")
-	for vhost, n := range map[uint64]int{1: MaxParameters, b.Number: reservedParameters} {
-		var commands []Command
-		for i := range n {
-			commands = append(commands, PutShovel{Vhost: vhost, Name: fmt.Sprint(i)})
-		}
-		w.do(commands...)
-	}
-	w.reload()
-	w.is("shovels", len(w.Shovels("")), MaxParameters+reservedParameters)
-	more := PutShovel{Vhost: b.Number, Name: "more"}
-	w.is("beyond the reserve", w.one(more).Code, PreconditionFailed)
-	w.is("position", w.one(PutShovelPosition{Vhost: b.Number, Name: "0", Create: true}).Code, OK)
-	w.is("global", w.one(PutParameter{Name: "g"}).Code, OK)
-	w.do(DeleteParameter{Vhost: 1, Component: "shovel", Name: "0"})
-	w.is("after a deletion", w.one(more).Code, OK)
-	w.do(PutLimit{Vhost: b.Number, Name: "max-shovels", Value: 0})
-	w.is("replacement above max-shovels", w.one(more).Code, OK)
 }

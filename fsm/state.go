@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
@@ -42,19 +43,16 @@ type state struct {
 	pending  *pendingRestore // nil unless a restore is in progress
 	idOffset uint64          // added to the index in message IDs, which keeps them above restored ones
 
-	access     access.Table
-	records    map[Session]SessionRecord
-	parameters map[parameterKey]string
-	shovels    shovelRecords
-
-	parameterCounts parameterCounts
-	uploads         upload.Table
-	producers       producer.Table
-	annotations     annotation.Table
-	failures        annotation.Table // see requeue.go
-	mqttSessions    mqttsession.Table
-	retained        retained.Table
-	dedup           dedup.Table
+	access       access.Table
+	records      map[Session]SessionRecord
+	parameters   parameters.Table
+	uploads      upload.Table
+	producers    producer.Table
+	annotations  annotation.Table
+	failures     annotation.Table // see requeue.go
+	mqttSessions mqttsession.Table
+	retained     retained.Table
+	dedup        dedup.Table
 
 	// Derived indexes and totals.
 	vhosts          map[uint64]*vhost
@@ -292,13 +290,20 @@ func (s *state) reset() {
 		streams:    make(map[uint64]*queue),
 		records:    make(map[Session]SessionRecord),
 		dedup:      dedup.NewTable(),
-		parameters: make(map[parameterKey]string),
-		shovels:    make(shovelRecords),
 		userLimits: make(map[string]resourceLimits),
 
 		patterns: new(pattern.Cache),
 	}
 	s.access = access.NewTable(access.Environment{VhostName: s.vhostName, Patterns: s.patterns, Changed: s.accessChanged})
+	s.parameters = parameters.NewTable(parameters.Environment{
+		Level:      func() uint16 { return s.featureLevel },
+		VhostName:  s.vhostName,
+		MaxShovels: func(vhost uint64) int64 { return s.vhosts[vhost].limits.value(limitShovels) },
+		User:       s.access.User,
+		Changed:    func() { s.entry.parametersChanged = true },
+		Set:        func(key parameters.Key) { s.recordParameter(EventParameterSet, key) },
+		Cleared:    func(key parameters.Key) { s.recordParameter(EventParameterCleared, key) },
+	})
 }
 
 // genesis returns the state before the first log entry.

@@ -80,11 +80,10 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 		s.charge(v, p.size(), -1)
 	}
 	s.access.DeleteVhost(v.number)
-	s.removeVhostParameters(v)
+	s.parameters.DeleteVhost(v.number, v.name)
 	s.producers.DropVhost(v.number)
 	s.mqttSessions.RemoveVhost(v.number)
 	s.retained.DeleteVhost(v.number)
-	s.untieDeletedVhost(v.name)
 	s.setVhostSettings(v, VhostSettings{})
 	s.entry.accessChanged = true
 	s.recordVhostDeleted(v)

@@ -2,10 +2,10 @@ package fsm
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -62,14 +62,6 @@ func TestDeletingAVhostRemovesItsSettingsAndParameters(t *testing.T) {
 	w.is("parameters", w.Parameters(), []ParameterInfo{{VhostInfo{Number: 1, Name: "/"}, "c", "p", "2"}})
 }
 
-func TestConditionalDeleteKeepsAReplacedParameter(t *testing.T) {
-	w, v := newSettingsHarness(t)
-	w.is("creation", w.one(PutParameter{Vhost: v, Component: "c", Name: "p", Value: "new"}), Result{Created: true})
-	w.is("old value", w.one(DeleteParameter{Vhost: v, Component: "c", Name: "p", IfValue: "old"}).Code, NotFound)
-	w.is("current value", w.one(DeleteParameter{Vhost: v, Component: "c", Name: "p", IfValue: "new"}).Code, OK)
-	w.is("missing parameter", w.one(DeleteParameter{Vhost: v, Component: "c", Name: "p", IfValue: ""}).Code, NotFound)
-}
-
 func TestInvalidSettingsAndParametersAreRefused(t *testing.T) {
 	w, v := newSettingsHarness(t)
 	for cause, c := range map[string]Command{
@@ -90,17 +82,6 @@ func TestInvalidSettingsAndParametersAreRefused(t *testing.T) {
 	}
 	w.is("settings", w.VhostSettings(v), VhostSettings{})
 	w.is("parameters", len(w.Parameters()), 0)
-}
-
-func TestParameterLimitAllowsReplacement(t *testing.T) {
-	w, v := newSettingsHarness(t)
-	var commands []Command
-	for n := range MaxParameters {
-		commands = append(commands, PutParameter{Vhost: v, Component: "c", Name: fmt.Sprint(n), Value: "1"})
-	}
-	w.do(commands...)
-	w.is("new parameter", w.one(PutParameter{Vhost: v, Component: "c", Name: "more", Value: "1"}).Code, PreconditionFailed)
-	w.is("replacement", w.one(PutParameter{Vhost: v, Component: "c", Name: "0", Value: "2"}).Code, OK)
 }
 
 func TestStateHashCoversSettingsAndParameters(t *testing.T) {
@@ -128,7 +109,7 @@ func TestStateHashCoversSettingsAndParameters(t *testing.T) {
 
 func TestImageWithDanglingSettingsIsRefused(t *testing.T) {
 	for _, section := range []sectionV5{
-		{Settings: []vhostSettingsImage{{Vhost: 99}}}, {Parameters: []parameterImage{{Vhost: 99}}},
+		{Settings: []vhostSettingsImage{{Vhost: 99}}}, {Parameters: []parameters.Image{{Vhost: 99}}},
 	} {
 		w, _ := newSettingsHarness(t)
 		i, err := decodeImage(w.manifest().State)

@@ -1,7 +1,4 @@
-// Package shoveltie records who set a shovel, and ties the shovel to the vhosts and users that it
-// names. Deleting one of those breaks its ties, so that the shovel cannot use a later one of the same
-// name. Ties hold no numbers, which a restore or the adoption of the default user would change.
-package shoveltie
+package parameters
 
 import (
 	"slices"

@@ -1,4 +1,4 @@
-package shoveltie
+package parameters
 
 import (
 	"cmp"
@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// Parse returns the distinct ties of a shovel's local ends, and ignores what is malformed. Apply calls
+// parseShovel returns the distinct ties of a shovel's local ends, and ignores what is malformed. Apply calls
 // it, so its results may change only with a feature level. It therefore avoids url.Parse, whose checks
 // differ between Go releases.
-func Parse(definition string) []Tie {
+func parseShovel(definition string) []Tie {
 	return parse(definition, "/", end{Source, "src-"}, end{Destination, "dest-"})
 }
 
-// ParseUpstream is Parse for a federation upstream. A URI without a vhost names the upstream's own,
+// parseUpstream is Parse for a federation upstream. A URI without a vhost names the upstream's own,
 // which needs no tie.
-func ParseUpstream(definition string) []Tie { return parse(definition, "", end{Source, ""}) }
+func parseUpstream(definition string) []Tie { return parse(definition, "", end{Source, ""}) }
 
 type end struct {
 	role   Role
