@@ -120,8 +120,8 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 		e.addMQTT(&cost, c)
 	case *Matched:
 		cost = e.Of(c.Command)
-		if v := e.state().vhosts[c.Vhost]; c.Upto == 0 && v != nil && e.state().policiesDigest(v) == c.Policies {
-			cost.Work = int64(v.policyLists().len() / patternStepsPerCopy)
+		if v := e.state().vhosts[c.Vhost]; c.Upto == 0 && v != nil && v.policies.Digest(e.state().featureLevel) == c.Policies {
+			cost.Work = int64(v.policies.Len() / patternStepsPerCopy)
 		}
 	default:
 		cost.Work = int64(e.topologyWork(c))
@@ -221,11 +221,11 @@ func (e *Estimator) topologyWork(c Command) (work int) {
 	switch c := c.(type) {
 	case PutQueue:
 		if v := e.state().vhosts[c.Vhost]; v != nil {
-			return v.policyLists().steps(c.Name) / patternStepsPerCopy
+			return v.policies.Steps(c.Name) / patternStepsPerCopy
 		}
 	case PutExchange:
 		if v := e.reroute(c.Vhost, 0); v != nil {
-			return v.policyLists().steps(c.Name) / patternStepsPerCopy
+			return v.policies.Steps(c.Name) / patternStepsPerCopy
 		}
 	case PutBinding:
 		if v := e.reroute(c.Vhost, 1); v != nil && c.Kind == ToExchange {
@@ -273,7 +273,7 @@ func (e *Estimator) policyWork(vhost uint64) int {
 		return 0
 	}
 	e.reroute(vhost, unknownRouteWork) // a policy can set an alternate exchange
-	return len(v.queues) + len(v.exchanges) + v.policyLists().len()/policiesPerCopy
+	return len(v.queues) + len(v.exchanges) + v.policies.Len()/policiesPerCopy
 }
 
 func (e *Estimator) deletionWork(q *queue) int {

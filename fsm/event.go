@@ -1,12 +1,14 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
+	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 )
 
 // The event exchange is an internal topic exchange to which the leader publishes.
@@ -135,16 +137,16 @@ func (s *state) recordBinding(kind EventKind, b *binding) {
 
 // recordPolicy records that a policy was replaced. before is nil for a new policy, and after for a
 // deleted one.
-func (s *state) recordPolicy(before, after *policy) {
-	switch {
-	case after == nil && before.operator:
-		s.record(EventOperatorPolicyCleared, before.vhost.name, before.name)
-	case after == nil:
-		s.record(EventPolicyCleared, before.vhost.name, before.name)
-	case before == nil || before.hash != after.hash:
-		if c := s.record(EventPolicySet, after.vhost.name, after.name); c != nil {
-			c.Policy = new(after.info())
+func (s *state) recordPolicy(before, after *policy.Policy) {
+	switch info := cmp.Or(after, before).Info(); {
+	case after != nil:
+		if c := s.record(EventPolicySet, info.Vhost, info.Name); c != nil {
+			c.Policy = new(info)
 		}
+	case before.IsOperator():
+		s.record(EventOperatorPolicyCleared, info.Vhost, info.Name)
+	default:
+		s.record(EventPolicyCleared, info.Vhost, info.Name)
 	}
 }
 
@@ -164,7 +166,7 @@ func (s *state) recordVhost(kind EventKind, v *vhost) {
 // recordVhostDeleted also records the end of the vhost's policies and limits, which are not removed
 // one by one.
 func (s *state) recordVhostDeleted(v *vhost) {
-	for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
+	for _, p := range v.policies.All() {
 		s.recordPolicy(p, nil)
 	}
 	s.recordVhostLimits(v, resourceLimits{})

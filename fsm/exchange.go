@@ -20,7 +20,7 @@ func (s *state) insertExchange(e *exchange) {
 		limit, _ := hops.Parse(fields)
 		e.hops = &limit
 	}
-	e.policies = e.vhost.initialPolicy(e.number, e.policyTarget())
+	e.policies = e.vhost.policies.Initial(e.number, e.policyTarget())
 	s.setExchangeRules(e)
 	e.vhost.exchanges[e.name] = e
 	e.vhost.catalog.addExchange(e)

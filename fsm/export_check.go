@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -105,10 +104,7 @@ func (c *imageCheck) object(kind string, number, vhost uint64, name string, argu
 func (c *imageCheck) checkGlobals() {
 	c.Require(max(c.LastNumber, c.v4.LastUser, c.Index, c.v6.IDOffset, uint64(c.Clock)) <= imagecheck.MaxNumber &&
 		c.LastStamp <= imagecheck.MaxCounter, "cluster", c.Cluster, "has a counter or a clock that is out of range")
-	for _, p := range c.Policies {
-		c.Unique(fmt.Sprintf("policy (operator: %t)", p.Operator), p.Vhost, p.Name)
-		c.Require(imagecheck.WellFormed(p.Name, p.Definition) && applyToKinds[p.ApplyTo] != 0, "policy", p.Name, "is invalid")
-	}
+	c.Policies.Check(&c.Report)
 	c.Windows.Check(&c.Report)
 }
 
@@ -153,9 +149,7 @@ func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
 		}
 	}
-	for _, k := range c.v10.Kept {
-		c.Require(len(k.Streams) > 0 && slices.Max(k.Streams) <= c.LastNumber, "policy", k.Policy, "has invalid streams")
-	}
+	c.v10.Kept.Check(&c.Report, c.LastNumber)
 	counts := map[uint64]int{}
 	for _, x := range c.v9.Cursors {
 		c.object("cursor", x.Number, c.vhostOf[x.Queue], x.Name, nil)

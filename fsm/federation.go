@@ -3,18 +3,19 @@ package fsm
 import (
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
+	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 )
 
 // noteFederated advances a version and reports changed parameters, if the policy federates its objects.
-func (s *state) noteFederated(g *effectivePolicy, version *uint64) {
-	if g != nil && g.federates {
+func (s *state) noteFederated(g *policy.Effective, version *uint64) {
+	if g != nil && g.Federates {
 		*version++
 		s.entry.parametersChanged = true
 	}
 }
 
 // replacePolicy gives one of the vhost's objects other policies.
-func (s *state) replacePolicy(v *vhost, current **effectivePolicy, next *effectivePolicy) {
+func (s *state) replacePolicy(v *vhost, current **policy.Effective, next *policy.Effective) {
 	s.noteFederated(*current, &v.catalog.federation)
 	s.noteFederated(next, &v.catalog.federation)
 	*current = next

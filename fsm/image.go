@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
 	"github.com/warrenmq/warren/fsm/internal/tables/upload"
@@ -47,7 +48,7 @@ type image struct {
 	Producers   []producer.Image // least recently used first
 	Uploads     []upload.Image
 	Windows     dedup.Images
-	Policies    []policyImage
+	Policies    policy.Images
 	Users       []userImage // only users that have limits
 
 	v3  sectionV3    // fields added by image version 3, encoded as a separate array
@@ -100,19 +101,6 @@ type waitingImage struct {
 
 	Exchange string
 	Messages uint64
-}
-
-type policyImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
-	Vhost      uint64
-	Operator   bool
-	Name       string
-	Pattern    string
-	ApplyTo    string
-	Priority   int64
-	Definition []byte
 }
 
 type exchangeImage struct {
@@ -196,7 +184,8 @@ func (s *state) viewWithoutQueues() *stateView {
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
 	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
-	i.v10, i.v11.Matches = s.sectionV10(), s.matchesImages()
+	i.Policies, i.v10.Kept = s.policies.View()
+	i.v11.Matches = s.matchesImages()
 	i.v11.Limits = s.limitImages()
 	i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams = s.parameters.View()
 	i.v17.RealTime = s.realTime
@@ -213,10 +202,6 @@ func (s *state) viewWithoutQueues() *stateView {
 			encoded.Waiting = append(encoded.Waiting, waitingImage{Exchange: exchange, Messages: v.delayedByExchange[exchange]})
 		}
 		i.Vhosts = append(i.Vhosts, encoded)
-		for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
-			i.Policies = append(i.Policies, policyImage{Vhost: v.number, Operator: p.operator, Name: p.name, Pattern: p.pattern,
-				ApplyTo: p.applyTo, Priority: p.priority, Definition: p.definition})
-		}
 	}
 	for name, limits := range s.userLimits {
 		i.Users = append(i.Users, userImage{Name: name, Limits: [2]uint64{limits[limitConnections], limits[limitChannels]}, Rate: limits[limitRate]})
@@ -270,10 +255,7 @@ func (v *stateView) complete() *image {
 // sort puts the image into the order in which it is encoded.
 func (i *image) sort() {
 	slices.SortFunc(i.Vhosts, func(a, b vhostImage) int { return cmp.Compare(a.Number, b.Number) })
-	slices.SortFunc(i.Policies, func(a, b policyImage) int {
-		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost),
-			strings.Compare(fmt.Sprint(a.Operator), fmt.Sprint(b.Operator)), strings.Compare(a.Name, b.Name))
-	})
+	i.Policies.Sort()
 	slices.SortFunc(i.Exchanges, func(a, b exchangeImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Queues, func(a, b queueImage) int { return cmp.Compare(a.Number, b.Number) })
 	slices.SortFunc(i.Bindings, func(a, b bindingImage) int {

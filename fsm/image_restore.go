@@ -59,20 +59,15 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		return err
 	}
 	s.restoreSectionV7(&i.v7)
-	for _, p := range i.Policies {
-		v := s.vhosts[p.Vhost]
-		matches, reason := s.compilePolicyPattern(p.Pattern)
-		if v == nil || reason != "" {
-			return fmt.Errorf("%w: policy '%s' refers to a missing vhost %d or has an invalid pattern",
-				store.ErrManifest, p.Name, p.Vhost)
-		}
-		s.insertPolicy(&policy{vhost: v, operator: p.Operator, name: p.Name, pattern: p.Pattern,
-			applyTo: p.ApplyTo, priority: p.Priority, definition: p.Definition, matches: matches})
-	}
-	if err := s.restoreSectionV10(&i.v10); err != nil {
+	if err := s.policies.Load(i.Policies, i.v10.Kept, s.featureLevel); err != nil {
 		return err
 	}
-	defer s.useMatches(i.v11.Matches)()
+	for _, v := range s.vhosts {
+		for _, p := range v.policies.All() {
+			s.charge(v, p.Size(), 1)
+		}
+	}
+	defer s.policies.UseMatches(i.v11.Matches)()
 	for _, e := range i.Exchanges {
 		v := s.vhosts[e.Vhost]
 		if v == nil {

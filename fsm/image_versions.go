@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
+	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -34,7 +35,7 @@ type sectionV11 struct {
 	_msgpack struct{} `msgpack:",as_array"`
 
 	Limits  []limitImage
-	Matches []matchesImage
+	Matches []policy.MatchesImage
 	Shovels parameters.Records
 
 	ProducerVhosts []uint64 // one for each of image.Producers

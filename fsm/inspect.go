@@ -230,7 +230,7 @@ func (e *exchange) declaration() ExchangeInfo {
 
 func (e *exchange) info() ExchangeInfo {
 	i := e.declaration()
-	i.Duplicates, i.Governed = e.window.Duplicates(), e.policies.info()
+	i.Duplicates, i.Governed = e.window.Duplicates(), governedBy(e.policies, e.policies.Settings().Encoded)
 	return i
 }
 
@@ -247,7 +247,7 @@ func (q *queue) info() QueueInfo {
 		MessageBytes: q.messages.Bytes(), Limited: q.rules.Limited(), Claimed: claimed, FirstLive: q.firstRetained(),
 		Next: q.messages.NextSequence(), Mark: q.mark,
 		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse,
-		UnusedSince: q.unusedSince, Duplicates: q.window.Duplicates(), Governed: q.policyInfo()}
+		UnusedSince: q.unusedSince, Duplicates: q.window.Duplicates(), Governed: governedBy(q.policies, q.policyDefinition)}
 }
 
 // info reads only immutable fields, and so needs no lock.

@@ -66,16 +66,9 @@ func (m *Machine) Definitions(name string) *Definitions {
 }
 
 func (s *state) definitionsOf(v *vhost) VhostDefinitions {
-	d := VhostDefinitions{VhostInfo: VhostInfo{v.number, v.name}, Settings: v.settings, Limits: v.limits.toLimits(),
+	return VhostDefinitions{VhostInfo: VhostInfo{v.number, v.name}, Settings: v.settings, Limits: v.limits.toLimits(),
 		queues: v.catalog.queues.View(), exchanges: v.declaredExchanges(), bindings: v.catalog.bindings.View(),
-		ofMQTT: s.mqttSessions.QueueNames(v.number)}
-	for _, p := range v.policies {
-		d.Policies = append(d.Policies, p.info())
-	}
-	for _, p := range v.operatorPolicies {
-		d.OperatorPolicies = append(d.OperatorPolicies, p.info())
-	}
-	return d
+		ofMQTT: s.mqttSessions.QueueNames(v.number), Policies: v.policies.Infos(false), OperatorPolicies: v.policies.Infos(true)}
 }
 
 // Adoption is like Machine.Adoption.

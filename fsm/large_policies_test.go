@@ -49,7 +49,7 @@ func TestOnePolicyForEachQueue(t *testing.T) {
 	}
 	restored := newHarnessAt(t, feature.LargePolicies)
 	restored.restoreFrom(w, FinishRestore{})
-	w.is("policy after a restore", restored.state.vhostNames["/"].queues["orders.99"].policyInfo().Policy, "orders.99")
+	w.is("policy after a restore", restored.state.vhostNames["/"].queues["orders.99"].info().Policy, "orders.99")
 }
 
 func TestLargePatternsNeedTheirLevel(t *testing.T) {
@@ -74,7 +74,7 @@ func TestLargePatternsNeedTheirLevel(t *testing.T) {
 
 func TestPatternsOfAVhostHaveATotalSize(t *testing.T) {
 	w := newHarnessAt(t, feature.LargePolicies)
-	text := "^[" + strings.Repeat("a", maxTotalPatternSize/32-3) + "]"
+	text := "^[" + strings.Repeat("a", (1<<20)/32-3) + "]"
 	for n := range 32 {
 		w.is("created", w.one(policyFor(fmt.Sprint(n), text)).Created, true)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"reflect"
-	"slices"
 	"testing"
 )
 
@@ -70,9 +69,6 @@ func checkHash(t interface {
 	var sum, count, bytes, waiting uint64
 	for _, v := range s.vhosts {
 		sum += v.digest()
-		for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
-			sum += p.digest()
-		}
 		for _, e := range v.exchanges {
 			sum += e.digest()
 		}
@@ -116,7 +112,7 @@ func checkHash(t interface {
 	if err := verifyUsage(s); err != nil {
 		t.Fatalf("%v", err)
 	}
-	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.parameters.Verify(), s.access.Verify(), s.dedup.Verify()); err != nil {
+	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.policies.Verify(), s.parameters.Verify(), s.access.Verify(), s.dedup.Verify()); err != nil {
 		t.Fatalf("%v", err)
 	}
 	for _, v := range s.vhosts {

@@ -181,7 +181,7 @@ func checkRules(t *rapid.T, s *state) {
 		t.Fatal(err)
 	}
 	for _, q := range s.queues {
-		g := q.vhost.matchPolicies(q.policyTarget())
+		g := q.vhost.policies.Match(q.policyTarget())
 		set := &arguments.Settings{}
 		set.Arguments, _ = table.Parse(q.arguments, nil)
 		set.Policy = s.policySettingsFor(q, set.Arguments).Fields
@@ -191,7 +191,7 @@ func checkRules(t *rapid.T, s *state) {
 	}
 	for _, v := range s.vhosts {
 		for _, e := range v.exchanges {
-			if g := v.matchPolicies(e.policyTarget()); !reflect.DeepEqual(e.policies, g) {
+			if g := v.policies.Match(e.policyTarget()); !reflect.DeepEqual(e.policies, g) {
 				t.Fatalf("exchange %s has %+v, want %+v", e.name, e.policies, g)
 			}
 		}

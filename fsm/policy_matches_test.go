@@ -31,9 +31,9 @@ func (w *harness) matched(c Command) Command {
 
 func (w *harness) policiesByObject() map[uint64][2]string {
 	all, v := map[uint64][2]string{}, w.state.vhosts[1]
-	for o := range w.state.governed(v) {
-		i := v.effectivePolicy(o.pair).info()
-		all[o.number] = [2]string{i.Policy, i.OperatorPolicy}
+	for o := range w.state.governed(v).All {
+		user, operator := o.Policies.Names()
+		all[o.Number] = [2]string{user, operator}
 	}
 	return all
 }
@@ -100,13 +100,10 @@ func TestApplyAndRestoreDoNotMatchAgain(t *testing.T) {
 	}
 }
 
-func TestPatternIsCompiledOnce(t *testing.T) {
+func TestMatchedNeedsItsFeatureLevel(t *testing.T) {
 	w := newHarnessAt(t, feature.Matched-1)
 	c := PutPolicy{Vhost: 1, Name: "p", Pattern: costlyPattern(1), ApplyTo: "all", Definition: maxLengthOne}
 	w.is("the command below the level", w.matched(c), c)
-	compiled, _ := w.state.patterns.Compile(c.Pattern)
-	w.one(c)
-	w.is("the same pattern", w.state.vhosts[1].policies[0].matches == compiled, true)
 }
 
 func TestCompiledPatternCountsAsTopology(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 )
 
 // resolvedRules is what follows from a queue's arguments and policies.
@@ -47,7 +48,7 @@ type rulesCache struct {
 
 type rulesKey struct {
 	arguments string
-	policies  *effectivePolicy
+	policies  *policy.Effective
 	exempt    bool // see state.strategyExempt
 }
 

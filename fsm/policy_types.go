@@ -13,15 +13,15 @@ import (
 // queue. A stream gets only its own settings.
 func (s *state) policySettingsFor(q *queue, fields []table.Field) arguments.Definition {
 	if q.stream != nil {
-		return q.policies.settings().ForStream()
+		return q.policies.Settings().ForStream()
 	}
 	if q.policies == nil || s.featureLevel < feature.TypedPolicies || arguments.DeclaredTypes(fields) != arguments.Classic {
-		return q.policies.settings()
+		return q.policies.Settings()
 	}
 	if s.isStrategyExempt(q) {
 		return q.policies.ForClassicQueue(true)
 	}
-	return q.policies.classic
+	return q.policies.Classic
 }
 
 func (s *state) isStrategyExempt(q *queue) bool {
@@ -43,11 +43,4 @@ func (s *state) migrateToTypedPolicies() {
 		}
 		s.setRules(q)
 	}
-}
-
-// policyInfo describes the policies of q, with only the settings that act on it.
-func (q *queue) policyInfo() Governed {
-	info := q.policies.info()
-	info.Definition = q.policyDefinition
-	return info
 }

@@ -22,7 +22,7 @@ func (s *state) insertQueue(q *queue) {
 		s.initStream(q)
 	}
 	q.forQoS0 = q.mqtt != nil && q.mqtt.Parent != 0
-	q.policies = q.vhost.initialPolicy(q.number, q.policyTarget())
+	q.policies = q.vhost.policies.Initial(q.number, q.policyTarget())
 	s.setRules(q)
 	if q.isDelayQueue() {
 		s.initDelayQueue(q)

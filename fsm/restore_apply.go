@@ -82,7 +82,7 @@ func (s *state) checkEmpty() Result {
 	}
 	var vhosts, exchanges, policies int
 	for _, v := range s.vhosts {
-		if policies += len(v.policies) + len(v.operatorPolicies); v.name != "/" {
+		if policies += v.policies.Len(); v.name != "/" {
 			vhosts++
 		}
 		for name := range v.exchanges {

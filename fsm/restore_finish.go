@@ -90,9 +90,7 @@ func (i *image) renumber(base, userBase uint64) {
 		i.Bindings[n].Destination += base
 	}
 	i.Windows.Renumber(base)
-	for n := range i.Policies {
-		i.Policies[n].Vhost += base
-	}
+	i.Policies.Renumber(base)
 	for n := range i.v3.StrategyExempt {
 		i.v3.StrategyExempt[n] += base
 	}
@@ -105,12 +103,7 @@ func (i *image) renumber(base, userBase uint64) {
 		i.v9.Cursors[n].Queue += base
 		i.v9.Cursors[n].Number += base
 	}
-	for n, k := range i.v10.Kept {
-		i.v10.Kept[n].Vhost += base
-		for at := range k.Streams {
-			k.Streams[at] += base
-		}
-	}
+	i.v10.Kept.Renumber(base)
 	for n := range i.v11.Limits {
 		i.v11.Limits[n].Vhost += base
 	}

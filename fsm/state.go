@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
+	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
@@ -46,6 +47,7 @@ type state struct {
 	access       access.Table
 	records      map[Session]SessionRecord
 	parameters   parameters.Table
+	policies     *policy.Table
 	uploads      upload.Table
 	producers    producer.Table
 	annotations  annotation.Table
@@ -142,10 +144,9 @@ type vhost struct {
 	delayedByExchange map[string]uint64 // number of messages in the shared delay queue per exchange name
 	hash              uint64            // contribution to state.sum, excluding delayedByExchange and settings
 
-	policies, operatorPolicies policies
-	userIndex, operatorIndex   policyIndex
-	limits                     resourceLimits
-	settings                   VhostSettings
+	policies *policy.Set
+	limits   resourceLimits
+	settings VhostSettings
 
 	catalog catalog // derived
 
@@ -155,8 +156,6 @@ type vhost struct {
 	delayOrder  delayOrder           // derived
 	deferrals   deferralIndex        // derived
 
-	effective map[policyPair]*effectivePolicy // derived: the pairs of current policies merged so far
-	matched   *Matched                        // scratch: the matches of the current command or snapshot
 }
 
 // exchange is an AMQP exchange. The default exchange has an empty name and no bindings, and routes
@@ -173,7 +172,7 @@ type exchange struct {
 
 	// Derived fields.
 	routes    string // type used for routing: kind, or a delayed exchange's x-delayed-type
-	policies  *effectivePolicy
+	policies  *policy.Effective
 	alternate string      // name of the alternate exchange; empty if none
 	from      bindingList // bindings with this exchange as the source
 	into      bindingList // bindings with this exchange as the destination
@@ -218,7 +217,7 @@ type queue struct {
 	// Derived fields.
 	policyDefinition []byte // the policy settings that act on this queue
 
-	policies         *effectivePolicy
+	policies         *policy.Effective
 	rules            arguments.Rules
 	window           *dedup.Window // nil unless deduplication is on
 	qos0             *queue        // nil unless this MQTT queue has a second one
@@ -294,6 +293,7 @@ func (s *state) reset() {
 
 		patterns: new(pattern.Cache),
 	}
+	s.policies = policy.NewTable(s.patterns)
 	s.access = access.NewTable(access.Environment{VhostName: s.vhostName, Patterns: s.patterns, Changed: s.accessChanged})
 	s.parameters = parameters.NewTable(parameters.Environment{
 		Level:      func() uint16 { return s.featureLevel },

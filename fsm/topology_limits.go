@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/rules/footprint"
+import (
+	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
+	"github.com/warrenmq/warren/fsm/internal/tables/policy"
+)
 
 // checkQueueLimits refuses a new queue that would exceed a limit of the vhost.
 func (v *vhost) checkQueueLimits(name string, arguments []byte) Result {
@@ -27,15 +30,15 @@ func (v *vhost) checkBindingLimits(b *binding) Result {
 
 // checkPolicyLimits never refuses an operator policy, nor one that is no larger than the one that it
 // replaces. before may be nil.
-func (v *vhost) checkPolicyLimits(before, after *policy) Result {
-	more := after.size().Bytes()
+func (v *vhost) checkPolicyLimits(before, after *policy.Policy) Result {
+	more := after.Size().Bytes()
 	if before != nil {
-		more -= min(more, before.size().Bytes())
+		more -= min(more, before.Size().Bytes())
 	}
-	if more == 0 || after.operator {
+	if more == 0 || after.IsOperator() {
 		return Result{}
 	}
-	return v.checkTopologyBytes("set policy", after.name, more)
+	return v.checkTopologyBytes("set policy", after.Info().Name, more)
 }
 
 // checkCursorLimits refuses a cursor that does not exist yet and would exceed a limit.

@@ -120,15 +120,9 @@ func checkBackgroundIndexes(s *state) error {
 	}
 	for _, v := range s.vhosts {
 		delaying -= len(v.delayOrder.heads)
-		for pair := range v.effective {
-			if pair.user != nil && !slices.Contains(v.policies, pair.user) ||
-				pair.operator != nil && !slices.Contains(v.operatorPolicies, pair.operator) {
-				return fmt.Errorf("vhost %s keeps a removed policy", v.name)
-			}
-		}
 	}
 	if abandoned != len(s.abandoned) || delaying != 0 {
 		return fmt.Errorf("%d abandoned and %d delay queues too many are listed", len(s.abandoned)-abandoned, -delaying)
 	}
-	return nil
+	return s.policies.Verify()
 }

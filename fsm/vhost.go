@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/command"
@@ -25,7 +24,7 @@ func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
 		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64),
 		delayQueues: make(map[*exchange]*queue),
-		effective:   make(map[policyPair]*effectivePolicy)}
+		policies:    s.policies.AddVhost(number, name)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash
@@ -75,10 +74,10 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	for _, e := range v.exchanges {
 		s.deleteExchange(e)
 	}
-	for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
-		s.sum -= p.hash
-		s.charge(v, p.size(), -1)
+	for _, p := range v.policies.All() {
+		s.charge(v, p.Size(), -1)
 	}
+	s.policies.DeleteVhost(v.number)
 	s.access.DeleteVhost(v.number)
 	s.parameters.DeleteVhost(v.number, v.name)
 	s.producers.DropVhost(v.number)

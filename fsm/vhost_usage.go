@@ -53,13 +53,6 @@ func (b *binding) size() footprint.Size {
 	return footprint.Binding(b.key, b.arguments)
 }
 
-func (p *policy) size() footprint.Size {
-	if p.matches.Large() {
-		return footprint.LargePolicy(p.name, p.pattern, p.patternSize(), p.definition)
-	}
-	return footprint.Policy(p.name, p.pattern, p.matches.Instructions(), p.definition)
-}
-
 // topologyMemory estimates the bytes that no snapshot can move out of memory.
 func (s *state) topologyMemory() uint64 {
 	return s.topology.Memory + s.dedup.Values()*footprint.DedupValueBytes +
@@ -144,8 +137,8 @@ func (m *Machine) Growth(c Command) uint64 {
 		}
 	case PutPolicy:
 		if before, after, r := s.checkPutPolicy(&c); r.Code == OK && !c.Operator &&
-			(before == nil || before.pattern != after.pattern) {
-			return after.size().Memory()
+			(before == nil || before.Info().Pattern != after.Info().Pattern) {
+			return after.Size().Memory()
 		}
 	case PutCursor:
 		if q := s.streams[c.Queue]; q != nil && q.stream.cursors[c.Name] == (cursor{}) {

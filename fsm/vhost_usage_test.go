@@ -56,8 +56,8 @@ func verifyUsage(s *state) error {
 		for _, b := range v.bindings {
 			add(b.size())
 		}
-		for _, p := range slices.Concat(v.policies, v.operatorPolicies) {
-			add(p.size())
+		for _, p := range v.policies.All() {
+			add(p.Size())
 		}
 		if u := &v.usage; u.topology != want.topology || u.exchanges != want.exchanges || u.memory != want.memory ||
 			u.messages.Stored != want.messages.Stored || u.messages.Count != want.messages.Count ||

@@ -1,0 +1,37 @@
+package policy
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/base/pattern"
+	"github.com/warrenmq/warren/fsm/internal/base/table/tabletest"
+	"github.com/warrenmq/warren/fsm/internal/command"
+)
+
+// An object's policies are updated from each change alone, and must equal those that a new match finds.
+func TestChangesEqualMatchingAnew(t *testing.T) {
+	r, all := rand.New(rand.NewPCG(1, 2)), NewTable(new(pattern.Cache))
+	s, current := all.AddVhost(1, "/"), map[string]*Effective{"a": nil, "b": nil, "ab": nil}
+	for step := range 2000 {
+		c := &command.PutPolicy{Name: fmt.Sprint(r.IntN(4)), Operator: r.IntN(3) == 0, Pattern: []string{"", "^a", "b$"}[r.IntN(3)],
+			ApplyTo: []string{"all", "exchanges"}[r.IntN(2)], Priority: r.Int64N(3), Definition: tabletest.Encode("max-length", int32(step))}
+		before, after, result := s.CheckPut(c, feature.LargePolicies)
+		if compiled, _ := all.patterns.Compile(c.Pattern); result.Code != command.OK || after.matches != compiled {
+			t.Fatalf("%+v was refused or compiled again: %s", c, result.Message)
+		}
+		if before != nil && r.IntN(2) == 0 {
+			after = nil
+		}
+		change := s.Replace(before, after)
+		for name, g := range current {
+			target := Target{Name: name, Kind: ToClassic}
+			current[name] = change.After(g, 1, target)
+			if err := all.Verify(); err != nil || current[name] != s.Match(target) {
+				t.Fatalf("step %d: queue %s has %+v, want %+v; error %v", step, name, current[name], s.Match(target), err)
+			}
+		}
+	}
+}
