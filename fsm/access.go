@@ -43,7 +43,7 @@ func (s *state) accessChanged(c access.Change) {
 	if len(e.users) == 0 || e.users[len(e.users)-1] != c.User {
 		e.users = append(e.users, c.User)
 	}
-	s.recordAccess(c)
+	s.events.recordAccess(c)
 }
 
 // accessView lets a long list be read without delaying Apply.

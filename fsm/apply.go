@@ -38,7 +38,6 @@ type applyContext struct {
 
 	parametersChanged bool
 	restored          bool
-	events            Events
 	deadlines         []Deadlines
 	deaths            Deaths
 	steps             []Step
@@ -57,6 +56,7 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
 	s.index, s.term, s.entry = index, term, applyContext{bodies: bodies, clock: h.Clock}
+	s.events.entry = Events{}
 	results := slices.Grow(buf[:0], int(h.Count))[:h.Count]
 	if h.Term != term { // the batch was built in a different term than it was logged in (rule 1)
 		for i := range results {
@@ -72,7 +72,7 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 	*d = start
 	for i := range results {
 		var err error
-		s.entry.command = i
+		s.entry.command, s.events.command = i, i
 		if results[i], err = s.applyNext(d, ring); err != nil {
 			return h, nil, fmt.Errorf("entry %d, command %d: %w", index, i, err)
 		}
@@ -201,7 +201,7 @@ func (s *state) dispatch(c Command) Result {
 	case *OpenSession:
 		s.applyOpenSession(c)
 	case *MarkLate:
-		s.applyMarkLate(c)
+		s.records.markLate(c)
 	case *MemberBoots:
 		s.recordBoots(c.Boots)
 	case *DropExclusive:

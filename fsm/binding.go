@@ -49,7 +49,7 @@ func (s *state) insertBinding(b *binding) {
 	b.row = s.bindings.Add(b)
 	b.hash = b.digest()
 	s.sum += b.hash
-	s.recordBinding(EventBindingCreated, b)
+	s.events.recordBinding(EventBindingCreated, b)
 }
 
 // deleteBinding removes a binding. If it was the last binding of an auto-delete source exchange,
@@ -81,7 +81,7 @@ func (s *state) detachBinding(b *binding) {
 		moved.row = b.row
 	}
 	s.sum -= b.hash
-	s.recordBinding(EventBindingDeleted, b)
+	s.events.recordBinding(EventBindingDeleted, b)
 }
 
 // index adds b to the index by which e routes.

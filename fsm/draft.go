@@ -17,7 +17,8 @@ func (m *Machine) Draft() (Draft, error) {
 	m.mu.Lock() // taking a view modifies the lists
 	full := m.state.view()
 	m.mu.Unlock()
-	v := stateView{image: full.image, exchanges: full.exchanges, bindings: full.bindings, access: full.access}
+	v := stateView{image: full.image, exchanges: full.exchanges, bindings: full.bindings}
+	v.access = full.access
 	v.Uploads, v.v6, v.v7 = nil, sectionV6{}, sectionV7{}
 	v.queues = slices.DeleteFunc(full.queues, func(q queueView) bool { return q.draining })
 	empty := make(map[uint64]*msgstore.Queue, len(v.queues))
@@ -42,7 +43,7 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.state
-	s.entry = applyContext{bodies: &d.bodies}
+	s.entry, s.events.entry = applyContext{bodies: &d.bodies}, Events{}
 	before := s.objectSum()
 	encoded := command.NewDecoder(command.Append(nil, c))
 	r, err := s.applyNext(&encoded, &d.hashes)

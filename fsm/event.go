@@ -83,98 +83,104 @@ type Change struct {
 	Component       string   // of a parameter
 }
 
+// recorder collects the changes of the current entry that a binding of the event exchange matches.
+type recorder struct {
+	interest eventInterest
+	entry    Events
+	command  int // index of the current command
+}
+
 // record adds a change to the entry's record and returns it, so that the caller can add details
 // before it records another. It returns nil if the change is not recorded.
-func (s *state) record(kind EventKind, vhost, name string) *Change {
-	events := &s.entry.events
+func (r *recorder) record(kind EventKind, vhost, name string) *Change {
+	events := &r.entry
 	switch {
-	case !s.interest.wanted.Has(kind):
+	case !r.interest.wanted.Has(kind):
 		return nil
 	case len(events.Changes) == maxChanges:
 		events.Omitted++
 		return nil
 	}
-	events.Changes = append(events.Changes, Change{Kind: kind, Command: s.entry.command, Vhost: vhost, Name: name})
+	events.Changes = append(events.Changes, Change{Kind: kind, Command: r.command, Vhost: vhost, Name: name})
 	return &events.Changes[len(events.Changes)-1]
 }
 
-// events returns the record of the entry that was just applied.
-func (s *state) events() Events {
-	events := s.entry.events
-	events.Wanted = s.interest.wanted
+// recorded returns the record of the entry that was just applied.
+func (r *recorder) recorded() Events {
+	events := r.entry
+	events.Wanted = r.interest.wanted
 	return events
 }
 
-func (s *state) recordQueue(kind EventKind, q *queue) {
+func (r *recorder) recordQueue(kind EventKind, q *queue) {
 	if q.isDelayQueue() {
 		return
 	}
-	if c := s.record(kind, q.vhost.name, q.name); c != nil {
+	if c := r.record(kind, q.vhost.name, q.name); c != nil {
 		c.Queue, c.Quorum = new(q.info()), q.alwaysPersistent && q.stream == nil
 	}
 }
 
-func (s *state) recordExchange(kind EventKind, e *exchange) {
-	if c := s.record(kind, e.vhost.name, e.name); c != nil {
+func (r *recorder) recordExchange(kind EventKind, e *exchange) {
+	if c := r.record(kind, e.vhost.name, e.name); c != nil {
 		c.Exchange = new(e.info())
 	}
 }
 
 // recordBinding must be called for every binding that is added or removed, also during a restore,
-// because it maintains state.interest.
-func (s *state) recordBinding(kind EventKind, b *binding) {
+// because it maintains the interest.
+func (r *recorder) recordBinding(kind EventKind, b *binding) {
 	if b.source.isEventExchange() {
 		delta := 1
 		if kind == EventBindingDeleted {
 			delta = -1
 		}
-		s.interest.count(b.key, delta)
+		r.interest.count(b.key, delta)
 	}
-	if c := s.record(kind, b.source.vhost.name, ""); c != nil {
+	if c := r.record(kind, b.source.vhost.name, ""); c != nil {
 		c.Binding = new(b.info())
 	}
 }
 
 // recordPolicy records that a policy was replaced. before is nil for a new policy, and after for a
 // deleted one.
-func (s *state) recordPolicy(before, after *policy.Policy) {
+func (r *recorder) recordPolicy(before, after *policy.Policy) {
 	switch info := cmp.Or(after, before).Info(); {
 	case after != nil:
-		if c := s.record(EventPolicySet, info.Vhost, info.Name); c != nil {
+		if c := r.record(EventPolicySet, info.Vhost, info.Name); c != nil {
 			c.Policy = new(info)
 		}
 	case before.IsOperator():
-		s.record(EventOperatorPolicyCleared, info.Vhost, info.Name)
+		r.record(EventOperatorPolicyCleared, info.Vhost, info.Name)
 	default:
-		s.record(EventPolicyCleared, info.Vhost, info.Name)
+		r.record(EventPolicyCleared, info.Vhost, info.Name)
 	}
 }
 
-func (s *state) recordParameter(kind EventKind, key parameters.Key) {
-	vhost, _ := s.vhostName(key.Vhost)
-	if c := s.record(kind, vhost, key.Name); c != nil {
+func (r *recorder) recordParameter(kind EventKind, vhost string, key parameters.Key) {
+	if c := r.record(kind, vhost, key.Name); c != nil {
 		c.Component = key.Component
 	}
 }
 
-func (s *state) recordVhost(kind EventKind, v *vhost) {
-	if c := s.record(kind, v.name, v.name); c != nil {
+func (r *recorder) recordVhost(kind EventKind, v *vhost) {
+	if c := r.record(kind, v.name, v.name); c != nil {
 		c.Settings = new(v.settings)
 	}
 }
 
 // recordVhostDeleted also records the end of the vhost's policies and limits, which are not removed
 // one by one.
-func (s *state) recordVhostDeleted(v *vhost) {
+func (r *recorder) recordVhostDeleted(v *vhost) {
 	for _, p := range v.policies.All() {
-		s.recordPolicy(p, nil)
+		r.recordPolicy(p, nil)
 	}
-	s.recordVhostLimits(v, resourceLimits{})
-	s.record(EventVhostDeleted, v.name, v.name)
+	r.recordVhostLimits(v, resourceLimits{})
+	r.record(EventVhostDeleted, v.name, v.name)
 }
 
 // recordVhostLimits records that the limits of v are about to be replaced.
-func (s *state) recordVhostLimits(v *vhost, limits resourceLimits) {
+func (r *recorder) recordVhostLimits(v *vhost, limits resourceLimits) {
 	if limits == v.limits {
 		return
 	}
@@ -182,30 +188,30 @@ func (s *state) recordVhostLimits(v *vhost, limits resourceLimits) {
 	if limits == (resourceLimits{}) {
 		kind = EventVhostLimitsCleared
 	}
-	if c := s.record(kind, v.name, "limits"); c != nil {
+	if c := r.record(kind, v.name, "limits"); c != nil {
 		c.Limits = new(limits.toLimits())
 	}
 }
 
 // recordUser records that a user was created or replaced. before is nil for a new user.
-func (s *state) recordUser(before, after *UserInfo) {
+func (r *recorder) recordUser(before, after *UserInfo) {
 	switch {
 	case before == nil:
-		s.record(EventUserCreated, "", after.Name)
+		r.record(EventUserCreated, "", after.Name)
 	case before.Hash == after.Hash:
 	case after.Hash == "":
-		s.record(EventPasswordCleared, "", after.Name)
+		r.record(EventPasswordCleared, "", after.Name)
 	default:
-		s.record(EventPasswordChanged, "", after.Name)
+		r.record(EventPasswordChanged, "", after.Name)
 	}
 	if before == nil || !slices.Equal(before.Tags, after.Tags) {
-		if c := s.record(EventUserTagsSet, "", after.Name); c != nil {
+		if c := r.record(EventUserTagsSet, "", after.Name); c != nil {
 			c.Tags = after.Tags
 		}
 	}
 }
 
-func (s *state) recordAccess(a access.Change) {
+func (r *recorder) recordAccess(a access.Change) {
 	kind := func(created, deleted EventKind) EventKind {
 		if a.Deleted {
 			return deleted
@@ -214,16 +220,16 @@ func (s *state) recordAccess(a access.Change) {
 	}
 	switch {
 	case a.Permission != nil:
-		if c := s.record(kind(EventPermissionCreated, EventPermissionDeleted), a.Permission.Vhost, a.User); c != nil {
+		if c := r.record(kind(EventPermissionCreated, EventPermissionDeleted), a.Permission.Vhost, a.User); c != nil {
 			c.Permission = a.Permission
 		}
 	case a.TopicPermission != nil:
-		if c := s.record(kind(EventTopicPermissionCreated, EventTopicPermissionDeleted), a.TopicPermission.Vhost, a.User); c != nil {
+		if c := r.record(kind(EventTopicPermissionCreated, EventTopicPermissionDeleted), a.TopicPermission.Vhost, a.User); c != nil {
 			c.TopicPermission = a.TopicPermission
 		}
 	case a.Deleted:
-		s.record(EventUserDeleted, "", a.User)
+		r.record(EventUserDeleted, "", a.User)
 	default:
-		s.recordUser(a.Before, a.After)
+		r.recordUser(a.Before, a.After)
 	}
 }

@@ -13,7 +13,7 @@ import (
 func (w *harness) changes(commands ...Command) (list []string) {
 	w.Helper()
 	w.do(commands...)
-	for _, c := range w.state.events().Changes {
+	for _, c := range w.state.events.recorded().Changes {
 		list = append(list, strings.TrimSpace(c.Kind.String()+" "+c.Name))
 	}
 	return list
@@ -45,11 +45,11 @@ func TestOnlyBoundKindsAreRecorded(t *testing.T) {
 	w.do(eventBinding("*.created"), eventBinding("queue.#"), eventBinding("other"))
 	w.reload()
 	w.do(DeleteBinding(eventBinding("*.created")))
-	w.is("wanted", w.state.events().Wanted, EventSet(1<<EventQueueCreated|1<<EventQueueDeleted))
+	w.is("wanted", w.state.events.recorded().Wanted, EventSet(1<<EventQueueCreated|1<<EventQueueDeleted))
 	w.is("changes", w.changes(PutExchange{Vhost: 1, Name: "x", Type: route.Direct}, PutQueue{Vhost: 1, Name: "q"}),
 		[]string{"queue.created q"})
 	w.do(DeleteQueue{Vhost: 1, Name: "events"})
-	w.is("wanted without the queue", w.state.events().Wanted, EventSet(0))
+	w.is("wanted without the queue", w.state.events.recorded().Wanted, EventSet(0))
 }
 
 // Field report 16: a repeated command records nothing, and deleting a vhost records its contents.

@@ -33,7 +33,7 @@ func (s *state) insertExchange(e *exchange) {
 	e.row = s.exchanges.Add(e)
 	e.hash = e.digest()
 	s.sum += e.hash
-	s.recordExchange(EventExchangeCreated, e)
+	s.events.recordExchange(EventExchangeCreated, e)
 }
 
 // checkPutExchange validates a declaration. It returns the vhost and the existing exchange, if any,
@@ -155,5 +155,5 @@ func (s *state) removeExchange(e *exchange) {
 	s.dedup.Remove(e.window)
 	s.discardDelayed(e)
 	s.sum -= e.hash
-	s.recordExchange(EventExchangeDeleted, e)
+	s.events.recordExchange(EventExchangeDeleted, e)
 }

@@ -34,8 +34,7 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	c.checkGlobals()
 	c.checkTopology(totals)
 	c.checkStreams(totals)
-	c.checkProducers()
-	i.v4.Check(&c.Report, i.v3.FeatureLevel)
+	c.checkTables()
 	if c.Err != nil {
 		return nil, c.Err
 	}
@@ -104,8 +103,6 @@ func (c *imageCheck) object(kind string, number, vhost uint64, name string, argu
 func (c *imageCheck) checkGlobals() {
 	c.Require(max(c.LastNumber, c.v4.LastUser, c.Index, c.v6.IDOffset, uint64(c.Clock)) <= imagecheck.MaxNumber &&
 		c.LastStamp <= imagecheck.MaxCounter, "cluster", c.Cluster, "has a counter or a clock that is out of range")
-	c.Policies.Check(&c.Report)
-	c.Windows.Check(&c.Report)
 }
 
 func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
@@ -149,7 +146,6 @@ func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
 		}
 	}
-	c.v10.Kept.Check(&c.Report, c.LastNumber)
 	counts := map[uint64]int{}
 	for _, x := range c.v9.Cursors {
 		c.object("cursor", x.Number, c.vhostOf[x.Queue], x.Name, nil)

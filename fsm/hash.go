@@ -91,9 +91,7 @@ func (s *state) hash() uint64 {
 }
 
 // objectSum returns the sum of all objects' hashes.
-func (s *state) objectSum() uint64 {
-	return s.sum + s.policies.Sum() + s.parameters.Sum() + s.access.Sum() + s.dedup.Sum() + s.uploads.Sum() + s.producers.Sum() + s.annotations.Sum() + s.failures.Sum() + s.mqttSessions.Sum() + s.retained.Sum()
-}
+func (s *state) objectSum() uint64 { return s.sum + s.tables.hashSum() }
 
 // hashRing holds this node's recent state hashes. It is not replicated.
 type hashRing struct {

@@ -11,15 +11,11 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
-	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
-	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
-	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
-	"github.com/warrenmq/warren/fsm/internal/tables/retained"
 	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
 
@@ -152,14 +148,7 @@ type stateView struct {
 	queues    []queueView // in ascending order of number
 	exchanges cowlist.View[exchange]
 	bindings  cowlist.View[binding]
-	producers producer.View
-	windows   dedup.View
-	access    access.View
-
-	annotations  annotation.View
-	failures     annotation.View
-	mqttSessions keyed.View[mqttsession.Session]
-	retained     keyed.View[retained.Message]
+	tablesView
 }
 
 // view captures the state, sharing immutable objects and copying mutable ones such as queues. The
@@ -174,20 +163,16 @@ func (s *state) view() *stateView {
 }
 
 func (s *state) viewWithoutQueues() *stateView {
-	v := &stateView{exchanges: s.exchanges.View(), bindings: s.bindings.View(), producers: s.producers.View()}
+	v := &stateView{exchanges: s.exchanges.View(), bindings: s.bindings.View()}
 	v.image = image{Version: featureLevels[s.featureLevel].imageVersion, HashVersion: s.hashVersion(),
 		Hash: s.hash(), Index: s.index, Term: s.term, Clock: s.clock,
 		Cluster: s.cluster, Leader: s.leader, LastNumber: s.lastNumber, LastStamp: s.producers.LastStamp,
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
-	v.access, v.annotations, v.failures = s.access.View(), s.annotations.View(), s.failures.View()
-	v.mqttSessions, v.retained = s.mqttSessions.View(), s.retained.View()
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
-	i.v5, i.v6, i.v7, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV7(), s.sectionV9()
-	i.Policies, i.v10.Kept = s.policies.View()
+	i.v5, i.v6, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV9()
 	i.v11.Matches = s.matchesImages()
 	i.v11.Limits = s.limitImages()
-	i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams = s.parameters.View()
 	i.v17.RealTime = s.realTime
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
@@ -206,8 +191,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	for name, limits := range s.userLimits {
 		i.Users = append(i.Users, userImage{Name: name, Limits: [2]uint64{limits[limitConnections], limits[limitChannels]}, Rate: limits[limitRate]})
 	}
-	v.windows = s.dedup.View()
-	i.Uploads = s.uploads.View()
+	v.tablesView = s.tables.view(i)
 	return v
 }
 
@@ -217,15 +201,13 @@ func (v *stateView) pieces() [][]byte { return v.complete().pieces() }
 // complete returns the image of everything in the view.
 func (v *stateView) complete() *image {
 	i := v.image
-	i.v4 = v.access.Image()
+	v.tablesView.addTo(&i)
 	i.Exchanges = make([]exchangeImage, 0, v.exchanges.Len())
 	for e := range v.exchanges.All {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,
 			Durable: e.durable, AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments})
 	}
-	i.v7.Records = slices.Clone(i.v7.Records)
 	i.v9.Cursors = slices.SortedFunc(slices.Values(i.v9.Cursors), compareCursorImages)
-	i.v5.Parameters = i.v5.Parameters.Sorted()
 	i.Users = slices.SortedFunc(slices.Values(i.Users), func(a, b userImage) int { return strings.Compare(a.Name, b.Name) })
 	i.Queues = make([]queueImage, len(v.queues))
 	for n := range v.queues {
@@ -242,13 +224,6 @@ func (v *stateView) complete() *image {
 		i.Bindings = append(i.Bindings, bindingImage{Source: b.source.number,
 			Destination: b.destination(), Key: b.key, Arguments: b.arguments})
 	}
-	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
-	i.v14.Annotations = append(v.annotations.Images(), v.failures.Images()...)
-	i.v15 = sectionV15{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
-	for n := range i.v15.Sessions {
-		i.v19.Former = append(i.v19.Former, i.v15.Sessions[n].Former())
-	}
-	i.Windows = v.windows.Images()
 	return &i
 }
 

@@ -49,17 +49,10 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err := s.restoreLimits(i.v11.Limits); err != nil {
 		return err
 	}
-	if err := s.access.Load(&i.v4); err != nil {
-		return err
-	}
 	if err := s.restoreSectionV5(&i.v5); err != nil {
 		return err
 	}
-	if err := s.parameters.Load(i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams); err != nil {
-		return err
-	}
-	s.restoreSectionV7(&i.v7)
-	if err := s.policies.Load(i.Policies, i.v10.Kept, s.featureLevel); err != nil {
+	if err := s.tables.loadBeforeTopology(i); err != nil {
 		return err
 	}
 	for _, v := range s.vhosts {
@@ -110,22 +103,10 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		}
 		s.insertBinding(object)
 	}
-	for n, p := range i.Producers {
-		if err := s.restoreProducer(i.producerVhost(n), p); err != nil {
-			return err
-		}
-	}
-	if err := s.dedup.Load(i.Windows); err != nil {
-		return err
-	}
-	s.uploads.Load(i.Uploads)
 	if err := s.restoreSectionV9(&i.v9); err != nil {
 		return err
 	}
-	if err := s.restoreSectionV14(&i.v14); err != nil {
-		return err
-	}
-	if err := s.restoreSectionV15(&i.v15, i.v19.Former); err != nil {
+	if err := s.loadAfterTopology(i); err != nil {
 		return err
 	}
 	return s.restoreSectionV6(&i.v6, queues)

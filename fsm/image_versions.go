@@ -61,46 +61,15 @@ type sectionV17 struct {
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
-	if err := code(i); err != nil || version < 3 {
-		return err
+	for added, section := range [...]any{0: i, 3: &i.v3, 4: &i.v4, 5: &i.v5, 6: &i.v6, 7: &i.v7, 9: &i.v9, 10: &i.v10,
+		11: &i.v11, 14: &i.v14, 15: &i.v15, 16: &i.v16, 17: &i.v17, 19: &i.v19} {
+		if section != nil && added <= int(version) {
+			if err := code(section); err != nil {
+				return err
+			}
+		}
 	}
-	if err := code(&i.v3); err != nil || version < 4 {
-		return err
-	}
-	if err := code(&i.v4); err != nil || version < 5 {
-		return err
-	}
-	if err := code(&i.v5); err != nil || version < 6 {
-		return err
-	}
-	if err := code(&i.v6); err != nil || version < 7 {
-		return err
-	}
-	if err := code(&i.v7); err != nil || version < 9 {
-		return err
-	}
-	if err := code(&i.v9); err != nil || version < 10 {
-		return err
-	}
-	if err := code(&i.v10); err != nil || version < 11 {
-		return err
-	}
-	if err := code(&i.v11); err != nil || version < 14 {
-		return err
-	}
-	if err := code(&i.v14); err != nil || version < 15 {
-		return err
-	}
-	if err := code(&i.v15); err != nil || version < 16 {
-		return err
-	}
-	if err := code(&i.v16); err != nil || version < 17 {
-		return err
-	}
-	if err := code(&i.v17); err != nil || version < 19 {
-		return err
-	}
-	return code(&i.v19)
+	return nil
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -29,7 +29,7 @@ func (s *state) applyLeaderResumed(c *LeaderResumed) { s.beginLeadership(c.Leade
 func (s *state) beginLeadership(leader string, cold bool, boots []MemberBoot) {
 	s.leader = string([]byte(leader))
 	s.cursor = dropCursor{}
-	s.uploads.DropExcept(s.isRecorded)
+	s.uploads.DropExcept(s.records.has)
 	s.resetQueues(cold)
 	if cold { // clients could not reconnect while the cluster was down
 		s.mqttSessions.Restart(s.clock)

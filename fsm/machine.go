@@ -230,7 +230,7 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results, Steps: e.steps,
 		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
 		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,
-		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events(),
+		Parameters: e.parametersChanged, Suspect: e.suspect, Deadlines: e.deadlines, Events: s.events.recorded(),
 		Churn: s.churn.since(churn), Deaths: e.deaths, Displaced: e.displaced, Restored: e.restored}
 	if h.Term == term && h.Clock == s.clock {
 		applied.Clock = h.Clock

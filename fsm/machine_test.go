@@ -112,7 +112,7 @@ func checkHash(t interface {
 	if err := verifyUsage(s); err != nil {
 		t.Fatalf("%v", err)
 	}
-	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.policies.Verify(), s.parameters.Verify(), s.access.Verify(), s.dedup.Verify()); err != nil {
+	if err := s.tables.verify(); err != nil {
 		t.Fatalf("%v", err)
 	}
 	for _, v := range s.vhosts {
@@ -121,7 +121,7 @@ func checkHash(t interface {
 	for user, limits := range s.userLimits {
 		sum += userDigest(user, limits)
 	}
-	for _, r := range s.records {
+	for _, r := range s.records.byID {
 		sum += r.digest()
 	}
 	for _, q := range s.streams {
@@ -129,7 +129,7 @@ func checkHash(t interface {
 			sum += c.digest(q.number)
 		}
 	}
-	if sum != s.sum || count != s.messages || waiting != s.delayedMessages || bytes != s.bytes {
+	if sum != s.sum+s.records.sum || count != s.messages || waiting != s.delayedMessages || bytes != s.bytes {
 		t.Fatalf("got sums %x, %d, %d; want %x, %d, %d", s.sum, s.messages, s.bytes, sum, count, bytes)
 	}
 }
@@ -180,4 +180,10 @@ func TestRule1BatchFromAnotherTermIsRefused(t *testing.T) {
 	if err != nil || r[0].Code != StaleTerm || m.Totals().Queues != 0 {
 		t.Fatalf("%+v, %v", r, err)
 	}
+}
+
+// verify recomputes the hashes and indexes of the tables.
+func (t *tables) verify() error {
+	return errors.Join(t.access.Verify(), t.parameters.Verify(), t.policies.Verify(), t.dedup.Verify(),
+		t.uploads.Verify(), t.producers.Verify())
 }

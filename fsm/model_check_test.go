@@ -171,7 +171,7 @@ func checkDerived(t *rapid.T, s *state) {
 			t.Fatal("an empty session was not removed")
 		}
 	}
-	if err := errors.Join(s.producers.Verify(), s.uploads.Verify(), s.dedup.Verify()); err != nil {
+	if err := s.tables.verify(); err != nil {
 		t.Fatal(err)
 	}
 	checkRules(t, s)

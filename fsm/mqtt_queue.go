@@ -41,7 +41,7 @@ func (s *state) addQoS0Queue(q *queue, filter string, created int64) {
 		created: s.clock, mqtt: &mqttsession.Queue{Number: number, Parent: q.number, Limit: DefaultMQTTQoS0Bytes}}
 	s.churn.Created++
 	s.insertQueue(q.qos0)
-	s.recordQueue(EventQueueCreated, q.qos0)
+	s.events.recordQueue(EventQueueCreated, q.qos0)
 }
 
 // addQoS0Queues migrates the sessions to LevelMQTTQueues. Their waiting messages stay where they are.

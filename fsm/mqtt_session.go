@@ -125,7 +125,7 @@ func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
 	switch {
 	case s.vhosts[c.Vhost] == nil:
 		return command.NoVhost(c.Vhost)
-	case !s.isRecorded(c.Owner):
+	case !s.records.has(c.Owner):
 		return refuse(NotAllowed, "the connection has ended")
 	case old != nil && old.User != c.User && !c.AnyUser && !s.hasPassed(old.Ends()):
 		return refuse(AccessRefused, "another user has a session with this client ID; taking it over needs the configure "+

@@ -58,12 +58,12 @@ func TestRandomMQTTCommands(t *testing.T) {
 				reloaded.reload()
 			}
 			w.is("hash", reloaded.state.hash(), w.state.hash())
-			if w.state.isRecorded(next) {
+			if w.state.records.has(next) {
 				last++
 			}
 			got, want := map[string]bool{}, map[string]bool{}
 			for _, m := range allRows(w.MQTTSessions(1, nil)) {
-				w.is("owner is recorded", w.state.isRecorded(m.Owner), m.Ends == 0)
+				w.is("owner is recorded", w.state.records.has(m.Owner), m.Ends == 0)
 				want[m.Queue] = true
 				for _, x := range m.Subscriptions {
 					queue := mqtt.Queue(m.Client, x.Filter)

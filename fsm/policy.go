@@ -63,7 +63,7 @@ func (s *state) changePolicy(v *vhost, before, after *policy.Policy) {
 	if after != nil {
 		s.charge(v, after.Size(), 1)
 	}
-	s.recordPolicy(before, after)
+	s.events.recordPolicy(before, after)
 	c, resolved := v.policies.Replace(before, after), rulesCache{known: make(map[rulesKey]*resolvedRules)}
 	for q := range s.queuesOf(v) {
 		if g := c.After(q.policies, q.number, q.policyTarget()); g != q.policies {

@@ -45,6 +45,6 @@ func (s *state) restoreProducer(vhost uint64, p producer.Image) error {
 	if vhost != producer.Unscoped && s.vhosts[vhost] == nil {
 		return fmt.Errorf("%w: producer %q has no vhost %d", store.ErrManifest, p.ID, vhost)
 	}
-	s.producers.Restore(vhost, p)
+	s.producers.Load(vhost, p)
 	return nil
 }

@@ -55,7 +55,7 @@ func (s *state) registerQueue(q *queue) {
 		q.vhost.usage.qos0Queues++
 	}
 	s.queues[q.number] = q
-	s.drop.addQueue(q, q.exclusive && s.isRecorded(q.owner))
+	s.drop.addQueue(q, q.exclusive && s.records.has(q.owner))
 }
 
 // anyQueue looks up a queue by number, including deleted queues whose messages still await
@@ -125,7 +125,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	s.churn.Created++
 	q.created = s.clock
 	s.insertQueue(q)
-	s.recordQueue(EventQueueCreated, q)
+	s.events.recordQueue(EventQueueCreated, q)
 	return Result{Queue: q.number, Created: true}
 }
 
@@ -150,7 +150,7 @@ func (s *state) deleteQueue(q *queue) {
 	delete(s.queues, q.number)
 	s.drop.removeQueue(q)
 	s.deleteBindingsInto(q)
-	s.recordQueue(EventQueueDeleted, q)
+	s.events.recordQueue(EventQueueDeleted, q)
 	s.entry.deleted = append(s.entry.deleted, q.number)
 	if q.messages.DyingLen() == 0 {
 		s.removeQueue(q)

@@ -134,7 +134,7 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 		limits[kind] = uint64(c.Value) + 1
 	}
 	if v != nil {
-		s.recordVhostLimits(v, limits)
+		s.events.recordVhostLimits(v, limits)
 		s.setVhostLimits(v, limits)
 		s.enforceProducerLimit(v)
 		return Result{}

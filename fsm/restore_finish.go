@@ -39,7 +39,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	i.keepCluster(&target.image)
 	i.keepUsers(&target.image, c.DefaultUser)
 
-	entry, churn, enqueued, dedupLimit := s.entry, s.churn, s.enqueuedBytes, s.dedup.Limit
+	entry, events, churn, enqueued, dedupLimit := s.entry, s.events.entry, s.churn, s.enqueuedBytes, s.dedup.Limit
 	s.reset()
 	if err := i.fill(s, queues); err != nil {
 		panic(fmt.Sprintf("load a verified state: %v", err))
@@ -60,7 +60,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	}
 	s.flushDirty()
 	// The observer learns nothing about the new objects: the leader restarts its leadership.
-	s.entry, s.churn, s.enqueuedBytes, s.dedup.Limit = entry, churn, enqueued, dedupLimit
+	s.entry, s.events.entry, s.churn, s.enqueuedBytes, s.dedup.Limit = entry, events, churn, enqueued, dedupLimit
 	s.exchangesChanged, s.ttlChanged, s.entry.restored = true, true, true
 	return nil
 }
@@ -89,36 +89,20 @@ func (i *image) renumber(base, userBase uint64) {
 		i.Bindings[n].Source += base
 		i.Bindings[n].Destination += base
 	}
-	i.Windows.Renumber(base)
-	i.Policies.Renumber(base)
 	for n := range i.v3.StrategyExempt {
 		i.v3.StrategyExempt[n] += base
 	}
-	i.v4.Renumber(base, userBase)
 	for n := range i.v5.Settings {
 		i.v5.Settings[n].Vhost += base
 	}
-	i.v5.Parameters.Renumber(base)
 	for n := range i.v9.Cursors {
 		i.v9.Cursors[n].Queue += base
 		i.v9.Cursors[n].Number += base
 	}
-	i.v10.Kept.Renumber(base)
 	for n := range i.v11.Limits {
 		i.v11.Limits[n].Vhost += base
 	}
-	i.v11.Shovels.Renumber(base)
-	for n, vhost := range i.v11.ProducerVhosts {
-		if vhost != 0 {
-			i.v11.ProducerVhosts[n] += base
-		}
-	}
-	for n := range i.v14.Annotations {
-		i.v14.Annotations[n].Queue += base
-	}
-	i.v15.renumber(base)
-	i.v19.renumber(base)
-	i.v16.Upstreams.Renumber(base)
+	i.renumberTables(base, userBase)
 	for n := range i.v17.Marks {
 		i.v17.Marks[n].Queue += base
 	}

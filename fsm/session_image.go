@@ -20,17 +20,15 @@ type sessionImage struct {
 
 func (i sessionImage) session() Session { return Session{Term: i.Term, Number: i.Number} }
 
-// sectionV7 captures the section. The result shares only immutable data with the state.
-func (s *state) sectionV7() (i sectionV7) {
-	for id, r := range s.records {
+func (t *sessionRecords) view() (i sectionV7) {
+	for id, r := range t.byID {
 		i.Records = append(i.Records, sessionImage{Term: id.Term, Number: id.Number, Holder: r.Holder, Late: r.Late})
 	}
 	return i
 }
 
-// restoreSectionV7 adds the section to a state that has no queues yet.
-func (s *state) restoreSectionV7(i *sectionV7) {
+func (t *sessionRecords) load(i *sectionV7) {
 	for _, r := range i.Records {
-		s.putRecord(SessionRecord{Session: r.session(), Holder: r.Holder, Late: r.Late})
+		t.put(SessionRecord{Session: r.session(), Holder: r.Holder, Late: r.Late})
 	}
 }

@@ -30,62 +30,75 @@ func compareSessions(a, b Session) int {
 // SessionRecords returns all records, sorted by session.
 func (m *Machine) SessionRecords() []SessionRecord {
 	m.mu.RLock()
-	records := slices.Collect(maps.Values(m.state.records))
+	records := slices.Collect(maps.Values(m.state.records.byID))
 	m.mu.RUnlock()
 	slices.SortFunc(records, func(a, b SessionRecord) int { return compareSessions(a.Session, b.Session) })
 	return records
 }
 
-func (s *state) isRecorded(id Session) bool {
-	_, ok := s.records[id]
+// sessionRecords is the table of recorded sessions.
+type sessionRecords struct {
+	byID map[Session]SessionRecord
+	sum  uint64
+}
+
+func (t *sessionRecords) has(id Session) bool {
+	_, ok := t.byID[id]
 	return ok
 }
 
-// putRecord adds or replaces a record.
-func (s *state) putRecord(r SessionRecord) {
-	s.deleteRecord(r.Session)
-	s.records[r.Session] = r
-	s.sum += r.digest()
+// put adds or replaces a record.
+func (t *sessionRecords) put(r SessionRecord) {
+	if before, ok := t.byID[r.Session]; ok {
+		t.sum -= before.digest()
+	}
+	t.byID[r.Session] = r
+	t.sum += r.digest()
+}
+
+func (t *sessionRecords) remove(id Session) bool {
+	r, ok := t.byID[id]
+	if ok {
+		delete(t.byID, id)
+		t.sum -= r.digest()
+	}
+	return ok
+}
+
+func (t *sessionRecords) markLate(c *MarkLate) {
+	for _, r := range t.byID {
+		if r.Holder == c.Holder && r.Late != c.Late {
+			r.Late = c.Late
+			t.put(r)
+		}
+	}
 }
 
 // deleteRecord removes a session's record, if it has one, without updating s.drop.
 func (s *state) deleteRecord(id Session) {
-	if r, ok := s.records[id]; ok {
-		delete(s.records, id)
-		s.sum -= r.digest()
+	if s.records.remove(id) {
 		s.releaseMQTTSession(id)
 	}
 }
 
 // deleteAllRecords removes every record, which exposes the sessions' queues to DropExclusive.
 func (s *state) deleteAllRecords() {
-	if len(s.records) == 0 {
+	if len(s.records.byID) == 0 {
 		return
 	}
-	for id := range s.records {
+	for id := range s.records.byID {
 		s.deleteRecord(id)
 	}
 	s.drop.reindexExclusive()
 }
 
 func (s *state) applyOpenSession(c *OpenSession) {
-	if s.isRecorded(c.Session) {
+	if s.records.has(c.Session) {
 		return
 	}
-	s.putRecord(SessionRecord{Session: c.Session, Holder: strings.Clone(c.Holder)})
+	s.records.put(SessionRecord{Session: c.Session, Holder: strings.Clone(c.Holder)})
 	for _, q := range s.drop.owned[c.Session] {
 		s.drop.removeExclusive(q)
-	}
-}
-
-func (s *state) applyMarkLate(c *MarkLate) {
-	for id, r := range s.records {
-		if r.Holder == c.Holder && r.Late != c.Late {
-			s.sum -= r.digest()
-			r.Late = c.Late
-			s.records[id] = r
-			s.sum += r.digest()
-		}
 	}
 }
 

@@ -10,17 +10,11 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
-	"github.com/warrenmq/warren/fsm/internal/tables/access"
-	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
-	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
-	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/realtime"
-	"github.com/warrenmq/warren/fsm/internal/tables/retained"
-	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
 
 // state is the result of applying the log up to one index, plus lookup indexes. All fields are
@@ -44,17 +38,7 @@ type state struct {
 	pending  *pendingRestore // nil unless a restore is in progress
 	idOffset uint64          // added to the index in message IDs, which keeps them above restored ones
 
-	access       access.Table
-	records      map[Session]SessionRecord
-	parameters   parameters.Table
-	policies     *policy.Table
-	uploads      upload.Table
-	producers    producer.Table
-	annotations  annotation.Table
-	failures     annotation.Table // see requeue.go
-	mqttSessions mqttsession.Table
-	retained     retained.Table
-	dedup        dedup.Table
+	tables
 
 	// Derived indexes and totals.
 	vhosts          map[uint64]*vhost
@@ -70,7 +54,7 @@ type state struct {
 	overfull        map[uint64]*queue         // drop-head queues and streams that exceed their limits
 	abandoned       map[uint64]*queue         // auto-delete queues that await their consumers' return
 	streams         map[uint64]*queue
-	interest        eventInterest
+	events          recorder
 	exchanges       cowlist.List[exchange]
 	bindings        cowlist.List[binding]
 	messages        uint64               // messages in all queues, excluding delayed ones and dead letters
@@ -86,7 +70,7 @@ type state struct {
 	copiedBytes     uint64               // the part of enqueuedBytes that shares its memory with another copy
 	writtenBytes    uint64               // enqueuedBytes less copiedBytes when the last written snapshot began
 
-	sum uint64 // sum of the hashes of all objects
+	sum uint64 // sum of the hashes of all objects outside the tables
 
 	// Scratch fields.
 	entry            applyContext
@@ -287,23 +271,11 @@ func (s *state) reset() {
 		abandoned:  make(map[uint64]*queue),
 		drop:       dropIndex{owned: map[Session]map[uint64]*queue{}, exclusive: map[uint64]*orderedList{}},
 		streams:    make(map[uint64]*queue),
-		records:    make(map[Session]SessionRecord),
-		dedup:      dedup.NewTable(),
 		userLimits: make(map[string]resourceLimits),
 
 		patterns: new(pattern.Cache),
 	}
-	s.policies = policy.NewTable(s.patterns)
-	s.access = access.NewTable(access.Environment{VhostName: s.vhostName, Patterns: s.patterns, Changed: s.accessChanged})
-	s.parameters = parameters.NewTable(parameters.Environment{
-		Level:      func() uint16 { return s.featureLevel },
-		VhostName:  s.vhostName,
-		MaxShovels: func(vhost uint64) int64 { return s.vhosts[vhost].limits.value(limitShovels) },
-		User:       s.access.User,
-		Changed:    func() { s.entry.parametersChanged = true },
-		Set:        func(key parameters.Key) { s.recordParameter(EventParameterSet, key) },
-		Cleared:    func(key parameters.Key) { s.recordParameter(EventParameterCleared, key) },
-	})
+	s.initTables()
 }
 
 // genesis returns the state before the first log entry.

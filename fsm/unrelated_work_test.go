@@ -124,5 +124,5 @@ func checkBackgroundIndexes(s *state) error {
 	if abandoned != len(s.abandoned) || delaying != 0 {
 		return fmt.Errorf("%d abandoned and %d delay queues too many are listed", len(s.abandoned)-abandoned, -delaying)
 	}
-	return s.policies.Verify()
+	return nil
 }

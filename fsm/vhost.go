@@ -41,7 +41,7 @@ func (s *state) applyPutVhost(c *PutVhost) Result {
 	if c.Name == "" {
 		return refuse(PreconditionFailed, "a virtual host needs a name")
 	}
-	s.recordVhost(EventVhostCreated, s.createVhost(strings.Clone(c.Name)))
+	s.events.recordVhost(EventVhostCreated, s.createVhost(strings.Clone(c.Name)))
 	s.addEventExchange()
 	return Result{Created: true}
 }
@@ -77,15 +77,10 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	for _, p := range v.policies.All() {
 		s.charge(v, p.Size(), -1)
 	}
-	s.policies.DeleteVhost(v.number)
-	s.access.DeleteVhost(v.number)
-	s.parameters.DeleteVhost(v.number, v.name)
-	s.producers.DropVhost(v.number)
-	s.mqttSessions.RemoveVhost(v.number)
-	s.retained.DeleteVhost(v.number)
+	s.tables.deleteVhost(v.number, v.name)
 	s.setVhostSettings(v, VhostSettings{})
 	s.entry.accessChanged = true
-	s.recordVhostDeleted(v)
+	s.events.recordVhostDeleted(v)
 	delete(s.vhosts, v.number)
 	delete(s.vhostNames, v.name)
 	s.sum -= v.hash

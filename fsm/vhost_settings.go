@@ -21,7 +21,7 @@ func (s *state) applyPutVhostSettings(c *PutVhostSettings) Result {
 			"classic or quorum, or upgrade every node and unset --max-feature-level", LevelStreams, s.featureLevel)
 	}
 	if !v.settings.Equal(c.Settings) {
-		defer s.recordVhost(EventVhostUpdated, v)
+		defer s.events.recordVhost(EventVhostUpdated, v)
 	}
 	s.setVhostSettings(v, c.Settings)
 	return Result{}

@@ -58,7 +58,7 @@ var mutants = []mutant{
 		"	s.mu.RUnlock()\n	if err := s.opt.Watch(tail.file.Sync);", "	s.mu.RUnlock()\n	if err := error(nil);"},
 	{"leader confirms before its own fsync", "cluster/machine.go",
 		"!m.waitSynced(l.Index)", "false"},
-	{"restore drops producers", "fsm/image_restore.go",
+	{"restore drops producers", "fsm/tables.go",
 		"range i.Producers {", "range i.Producers[:0] {"},
 	{"restore reuses an object number", "fsm/image_restore.go",
 		"= i.LastNumber, i.LastStamp", "= i.LastNumber-1, i.LastStamp"},

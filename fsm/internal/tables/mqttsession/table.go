@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
-// Table holds the sessions of all vhosts. Only Put, Remove and RemoveVhost may change it. The zero
+// Table holds the sessions of all vhosts. Only Put, Remove and DeleteVhost may change it. The zero
 // value is empty.
 type Table struct {
 	keyed.Table[Session]
@@ -85,13 +85,13 @@ func (t *Table) Remove(vhost uint64, client string) {
 	}
 }
 
-// RemoveVhost removes the sessions of a vhost.
-func (t *Table) RemoveVhost(vhost uint64) {
+// DeleteVhost removes the sessions of a vhost.
+func (t *Table) DeleteVhost(vhost uint64) {
 	if t.Usage(vhost)[keyed.Count] > 0 {
 		maps.DeleteFunc(t.byOwner, func(_ command.Session, s *Session) bool { return s.Vhost == vhost })
 		maps.DeleteFunc(t.members, func(k share, _ [2]int) bool { return k.vhost == vhost })
 	}
-	t.DeleteVhost(vhost)
+	t.Table.DeleteVhost(vhost)
 }
 
 func (t *Table) countShares(s *Session, change int) {

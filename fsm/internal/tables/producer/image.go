@@ -51,8 +51,8 @@ func (v View) Images() (images []Image, vhosts []uint64) {
 	return images, vhosts
 }
 
-// Restore adds a producer as the most recently used one.
-func (t *Table) Restore(vhost uint64, i Image) {
+// Load adds a producer as the most recently used one.
+func (t *Table) Load(vhost uint64, i Image) {
 	p := &Producer{stored: &stored{vhost: vhost, id: i.ID, highest: i.Highest, used: i.Used, stamp: i.Stamp}}
 	for o := i.Outcomes; len(o) >= 3; o = o[3:] {
 		p.outcomes = append(p.outcomes, outcome{from: o[0], to: o[1], routed: uint32(o[2])})

@@ -70,8 +70,8 @@ func (t *Table) Bytes(vhost uint64) uint64 {
 // Shrink drops the least recently used producers of a vhost until they fit limit bytes or minShare.
 func (t *Table) Shrink(vhost, limit uint64) { t.dropAbove(vhost, max(limit, minShare)) }
 
-// DropVhost drops all producers of a vhost.
-func (t *Table) DropVhost(vhost uint64) { t.dropAbove(vhost, 0) }
+// DeleteVhost drops all producers of a vhost.
+func (t *Table) DeleteVhost(vhost uint64) { t.dropAbove(vhost, 0) }
 
 func (t *Table) dropAbove(vhost, bytes uint64) {
 	s := t.scopes[vhost]

@@ -1,0 +1,156 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/tables/access"
+	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
+	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
+	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
+	"github.com/warrenmq/warren/fsm/internal/tables/policy"
+	"github.com/warrenmq/warren/fsm/internal/tables/producer"
+	"github.com/warrenmq/warren/fsm/internal/tables/retained"
+	"github.com/warrenmq/warren/fsm/internal/tables/upload"
+)
+
+// tables holds the replicated data outside vhosts, exchanges, queues and bindings. Each table owns its
+// indexes and its part of the state hash. A new table joins the functions in this file.
+type tables struct {
+	access       access.Table
+	parameters   parameters.Table
+	policies     *policy.Table
+	records      sessionRecords
+	dedup        dedup.Table
+	uploads      upload.Table
+	producers    producer.Table
+	annotations  annotation.Table
+	failures     annotation.Table // see requeue.go
+	mqttSessions mqttsession.Table
+	retained     retained.Table
+}
+
+func (s *state) initTables() {
+	s.policies, s.dedup, s.records.byID = policy.NewTable(s.patterns), dedup.NewTable(), map[Session]SessionRecord{}
+	s.access = access.NewTable(access.Environment{VhostName: s.vhostName, Patterns: s.patterns, Changed: s.accessChanged})
+	record := func(kind EventKind) func(parameters.Key) {
+		return func(key parameters.Key) {
+			vhost, _ := s.vhostName(key.Vhost)
+			s.events.recordParameter(kind, vhost, key)
+		}
+	}
+	s.parameters = parameters.NewTable(parameters.Environment{
+		Level:      func() uint16 { return s.featureLevel },
+		VhostName:  s.vhostName,
+		MaxShovels: func(vhost uint64) int64 { return s.vhosts[vhost].limits.value(limitShovels) },
+		User:       s.access.User,
+		Changed:    func() { s.entry.parametersChanged = true },
+		Set:        record(EventParameterSet),
+		Cleared:    record(EventParameterCleared),
+	})
+}
+
+func (t *tables) hashSum() uint64 {
+	return t.access.Sum() + t.parameters.Sum() + t.policies.Sum() + t.records.sum + t.dedup.Sum() + t.uploads.Sum() +
+		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum()
+}
+
+// deleteVhost skips the tables whose rows belong to a session, an exchange or a queue.
+func (t *tables) deleteVhost(number uint64, name string) {
+	t.access.DeleteVhost(number)
+	t.parameters.DeleteVhost(number, name)
+	t.policies.DeleteVhost(number)
+	t.producers.DeleteVhost(number)
+	t.mqttSessions.DeleteVhost(number)
+	t.retained.DeleteVhost(number)
+}
+
+// tablesView holds the tables that are too large to copy while Apply waits.
+type tablesView struct {
+	access                access.View
+	windows               dedup.View
+	producers             producer.View
+	annotations, failures annotation.View
+	mqttSessions          keyed.View[mqttsession.Session]
+	retained              keyed.View[retained.Message]
+}
+
+// view copies the small tables into i, and returns the others.
+func (t *tables) view(i *image) tablesView {
+	i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams = t.parameters.View()
+	i.Policies, i.v10.Kept = t.policies.View()
+	i.v7, i.Uploads = t.records.view(), t.uploads.View()
+	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
+		t.mqttSessions.View(), t.retained.View()}
+}
+
+// addTo completes a copy of the image that view has filled. It needs no lock.
+func (v *tablesView) addTo(i *image) {
+	i.v4, i.Windows = v.access.Image(), v.windows.Images()
+	i.v5.Parameters, i.v7.Records = i.v5.Parameters.Sorted(), slices.Clone(i.v7.Records)
+	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
+	i.v14.Annotations = append(v.annotations.Images(), v.failures.Images()...)
+	i.v15 = sectionV15{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
+	for n := range i.v15.Sessions {
+		i.v19.Former = append(i.v19.Former, i.v15.Sessions[n].Former())
+	}
+}
+
+// loadBeforeTopology loads the tables that need only the vhosts.
+func (t *tables) loadBeforeTopology(i *image) error {
+	t.records.load(&i.v7)
+	if err := t.access.Load(&i.v4); err != nil {
+		return err
+	}
+	if err := t.parameters.Load(i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams); err != nil {
+		return err
+	}
+	return t.policies.Load(i.Policies, i.v10.Kept, i.v3.FeatureLevel)
+}
+
+// loadAfterTopology loads the other tables, once the exchanges and queues exist.
+func (s *state) loadAfterTopology(i *image) error {
+	for n, p := range i.Producers {
+		if err := s.restoreProducer(i.producerVhost(n), p); err != nil {
+			return err
+		}
+	}
+	if err := s.dedup.Load(i.Windows); err != nil {
+		return err
+	}
+	s.uploads.Load(i.Uploads)
+	if err := s.restoreSectionV14(&i.v14); err != nil {
+		return err
+	}
+	return s.restoreSectionV15(&i.v15, i.v19.Former)
+}
+
+// checkTables validates what loading the tables of a backup would not.
+func (c *imageCheck) checkTables() {
+	c.Policies.Check(&c.Report)
+	c.Windows.Check(&c.Report)
+	c.v10.Kept.Check(&c.Report, c.LastNumber)
+	c.checkProducers()
+	c.v4.Check(&c.Report, c.v3.FeatureLevel)
+}
+
+func (i *image) renumberTables(base, userBase uint64) {
+	i.v4.Renumber(base, userBase)
+	i.v5.Parameters.Renumber(base)
+	i.v11.Shovels.Renumber(base)
+	i.v16.Upstreams.Renumber(base)
+	i.Policies.Renumber(base)
+	i.v10.Kept.Renumber(base)
+	i.Windows.Renumber(base)
+	for n, vhost := range i.v11.ProducerVhosts {
+		if vhost != producer.Unscoped {
+			i.v11.ProducerVhosts[n] += base
+		}
+	}
+	for n := range i.v14.Annotations {
+		i.v14.Annotations[n].Queue += base
+	}
+	i.v15.renumber(base)
+	i.v19.renumber(base)
+}
