@@ -2,7 +2,13 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -96,4 +102,196 @@ func (m *Machine) Damaged() (corrupt []store.Damage, missing bool) {
 	}
 	m.files.ForgetRemoved(m.state.storedMessages)
 	return m.files.Corruptions()
+}
+
+// verifyStep is the number of messages that a verification lists each time it takes the lock.
+const verifyStep = 256
+
+// CorruptError lists the messages that a read has left out because they are corrupt.
+type CorruptError = msgstore.CorruptError
+
+// isPartial reports whether a read with this error has returned the intact messages.
+func isPartial(err error) bool {
+	_, ok := errors.AsType[*CorruptError](err)
+	return ok
+}
+
+// keepIntact moves the messages that are not corrupt to the front, merges their annotations, clears
+// the rest and returns the number kept.
+func keepIntact(messages []Message, annotations [][]byte, corrupt *CorruptError) int {
+	isCorrupt := func(m Message) bool {
+		_, found := slices.BinarySearch(corrupt.Sequences, m.Sequence)
+		return found
+	}
+	for i := range annotations {
+		if isCorrupt(messages[i]) {
+			annotations[i] = nil
+		}
+	}
+	mergeAnnotations(messages, annotations)
+	return len(slices.DeleteFunc(messages, isCorrupt))
+}
+
+// StoredQueue identifies anything that stores messages: a queue or a stream, a deleted queue that
+// still has dead letters, the delayed messages of an exchange, or the deferred ones of a queue.
+type StoredQueue struct {
+	Number      uint64
+	Vhost, Name string
+	Delayed     bool // Name is that of an exchange
+	Deferred    bool // Name is that of the queue for which the messages wait
+}
+
+func (q *queue) asStored() StoredQueue {
+	stored := StoredQueue{Number: q.number, Name: q.name}
+	if q.vhost == nil { // a queue that is being restored
+		return stored
+	}
+	stored.Vhost = q.vhost.name
+	if q.target != nil {
+		stored.Name, stored.Deferred = q.target.name, true
+	} else if stored.Delayed = q.isDelayQueue(); stored.Delayed {
+		if e := q.delayingExchange(""); e != nil {
+			stored.Name = e.name
+		}
+	}
+	return stored
+}
+
+// StoredQueues lists where a vhost has messages, in ascending order of number.
+func (m *Machine) StoredQueues(vhost uint64) (list []StoredQueue) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
+		if q := e.Value.(*queue); q.vhost.number == vhost && q.messages.Len()+q.messages.DyingLen() > 0 {
+			list = append(list, q.asStored())
+		}
+	}
+	return list
+}
+
+// storedMessages returns the messages of storedQueue, or nil.
+func (s *state) storedMessages(number uint64) *msgstore.Queue {
+	if q := s.storedQueue(number); q != nil {
+		return &q.messages
+	}
+	return nil
+}
+
+// CorruptMessage is a stored message whose copy on this node's disk is corrupt.
+type CorruptMessage struct {
+	Queue    StoredQueue
+	Sequence uint64
+}
+
+// Corruption describes what this node has found. It is not replicated, and a restart forgets it.
+type Corruption struct {
+	Messages int              // corrupt messages that are still stored, counted once per queue
+	First    []CorruptMessage // some of them, in order of queue and sequence
+	Found    uint64           // corrupt places found in message files so far
+	Received uint64           // corrupt records received in snapshots and exports so far
+}
+
+// Corruption returns the known corruption, and lists up to limit messages. It reads no file.
+func (m *Machine) Corruption(limit int) (c Corruption) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if c.Received = m.corruptReceived.Load(); m.files == nil {
+		return c
+	}
+	m.files.ForgetRemoved(m.state.storedMessages)
+	c.Found = m.root.Corruptions()
+	c.Messages = m.files.CorruptMessages(limit, func(queue, sequence uint64) {
+		if q := m.state.storedQueue(queue); q != nil {
+			c.First = append(c.First, CorruptMessage{q.asStored(), sequence})
+		}
+	})
+	return c
+}
+
+// IsCorrupt reports whether a message is still stored, and known to be corrupt. It reads no file.
+func (m *Machine) IsCorrupt(queue, sequence uint64) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q := m.state.storedMessages(queue)
+	if q == nil {
+		return false
+	}
+	next, _ := q.NextStored(sequence)
+	return next == sequence && m.files.IsCorrupt(queue, sequence)
+}
+
+// VerifyMessage reads a message from disk, which updates IsCorrupt. Corruption is not an error.
+func (m *Machine) VerifyMessage(queue, sequence uint64) error {
+	_, err := m.verifyFrom(queue, sequence, 1)
+	return err
+}
+
+// VerifyMessages is like VerifyMessage for all messages. If forget is set and it succeeds, Damaged
+// no longer reports the earlier corruption that has turned out to affect no message.
+func (m *Machine) VerifyMessages(ctx context.Context, forget bool) (failed error) {
+	reports, _ := m.Damaged()
+	m.mu.RLock()
+	files := m.files
+	numbers := slices.AppendSeq(slices.Collect(maps.Keys(m.state.queues)), maps.Keys(m.state.dying))
+	m.mu.RUnlock()
+	slices.Sort(numbers)
+	for _, number := range slices.Compact(numbers) {
+		var err error
+		for from, last := uint64(1), m.LastSequence(number); from != 0 && from <= last && err == nil; {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			from, err = m.verifyFrom(number, from, verifyStep)
+		}
+		failed = cmp.Or(failed, err)
+	}
+	if failed == nil && forget && files != nil {
+		files.ForgetReports(reports)
+	}
+	return failed
+}
+
+// verifyFrom verifies up to count messages. next is 0 at the end of the queue.
+func (m *Machine) verifyFrom(number, from uint64, count int) (next uint64, err error) {
+	for range readAttempts {
+		m.mu.RLock()
+		q, files := m.state.storedMessages(number), m.files
+		if q == nil || files == nil {
+			m.mu.RUnlock()
+			return 0, nil
+		}
+		out, next, loads := q.ListOnDisk(from, count)
+		m.mu.RUnlock()
+		if err = files.Verify(number, out, loads); !errors.Is(err, store.ErrGone) {
+			return next, err
+		}
+	}
+	return 0, err
+}
+
+func (s *state) applyDeleteCorrupt(c *DeleteCorrupt) (r Result) {
+	q := s.anyQueue(c.Queue)
+	if q == nil {
+		return r
+	}
+	s.touch(q)
+	for _, run := range c.Runs {
+		for at, ok := q.messages.NextStored(run.From); ok && at <= run.To; at, ok = q.messages.NextStored(at + 1) {
+			if q.messages.IsClaimed(at) {
+				r.Routed++
+			}
+			if !q.messages.Remove(at) {
+				q.messages.RemoveDying(at)
+			}
+			r.Messages++
+		}
+	}
+	if q.isDelayQueue() {
+		q.messages.PruneSchedule()
+		s.counters.delayedDiscarded += r.Messages
+	} else {
+		s.counters.discarded += r.Messages
+	}
+	s.finishDying(q)
+	return r
 }

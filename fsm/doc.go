@@ -64,20 +64,9 @@
 // Machine.mu before they load bodies from disk. A snapshot captures references under Machine.mu and
 // is written without it, taking it again only briefly to record where messages were written.
 //
-// # Internal packages
+// # Layout
 //
-//   - command: the commands, their results and the entry encoding, which command.go publishes
-//   - route: the indexes of topic and headers exchanges
-//   - producer: the outcomes of each producer's publishes, by which retries are deduplicated
-//   - mqttsession, retained: the state of MQTT, in the tables of package keyed
-//   - death: x-death headers and the detection of dead-letter cycles
-//   - msgstore: the messages of each queue, in memory and in message files
-//   - table: AMQP field tables and message properties
-//   - pattern: the regular expressions of policies and permissions
-//   - spool: the log entries that are applied during a repair
-//   - pieces: a buffer for snapshot images that does not copy large slices
-//   - wire: the primitives of the entry encoding
-//   - digest: the primitives of the state hash
-//   - cowlist: a copy-on-write list for cheap snapshots
-//   - ordered: a sorted copy-on-write list, from which listings are read by position
+// This package holds the vhosts, exchanges, queues and bindings, and the commands that span several
+// tables. Other replicated data belongs in internal/tables, and tables.go connects it. Outside its own
+// directory, fsm imports only protocol/mqtt/topic.
 package fsm

@@ -29,6 +29,14 @@ type sectionV3 struct {
 	StrategyExempt []uint64
 }
 
+// sectionV10 is the state that image version 10 adds.
+type sectionV10 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Kept policy.KeptImages
+}
+
 // sectionV11 is the state that image version 11 adds.
 type sectionV11 struct {
 	//lint:ignore U1000 msgpack reads its tag

@@ -122,3 +122,13 @@ func (m *Machine) listTied(component, user string) (list []ShovelInfo) {
 func (s *state) tieStoredShovels() {
 	s.parameters.TieStoredShovels(func(vhost string) bool { return s.vhostNames[vhost] != nil })
 }
+
+// Upstream looks up a federation upstream, which has a setter and ties like a shovel.
+func (m *Machine) Upstream(vhost uint64, name string) (ShovelInfo, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.describeShovel(parameters.Key{Vhost: vhost, Component: parameters.Upstream, Name: name})
+}
+
+// Upstreams is like Shovels for federation upstreams.
+func (m *Machine) Upstreams(user string) []ShovelInfo { return m.listTied(parameters.Upstream, user) }

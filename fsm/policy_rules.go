@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
@@ -110,4 +111,62 @@ func (q *queue) settings() (set arguments.Settings) {
 	set.Arguments, _ = table.Parse(q.arguments, nil)
 	set.Policy, _ = table.Parse(q.policyDefinition, nil)
 	return set
+}
+
+// policySettingsFor returns the policy settings that apply to q. From feature level
+// feature.TypedPolicies on, it omits settings meant for quorum queues if q was declared as a classic
+// queue. A stream gets only its own settings.
+func (s *state) policySettingsFor(q *queue, fields []table.Field) arguments.Definition {
+	if q.stream != nil {
+		return q.policies.Settings().ForStream()
+	}
+	if q.policies == nil || s.featureLevel < feature.TypedPolicies || arguments.DeclaredTypes(fields) != arguments.Classic {
+		return q.policies.Settings()
+	}
+	if s.isStrategyExempt(q) {
+		return q.policies.ForClassicQueue(true)
+	}
+	return q.policies.Classic
+}
+
+func (s *state) isStrategyExempt(q *queue) bool {
+	_, exempt := slices.BinarySearch(s.strategyExempt, q.number)
+	return exempt
+}
+
+// migrateToTypedPolicies makes existing classic queues ignore policy keys meant for quorum queues.
+// A queue that is currently retaining dead letters keeps following dead-letter-strategy, because
+// ignoring that key would discard them.
+func (s *state) migrateToTypedPolicies() {
+	for _, q := range sortedQueues(s.queues) {
+		fields, _ := table.Parse(q.arguments, nil)
+		if q.policies == nil || arguments.DeclaredTypes(fields) != arguments.Classic {
+			continue
+		}
+		if q.rules.RetainDeadLetters && q.messages.DyingLen() > 0 {
+			s.strategyExempt = append(s.strategyExempt, q.number)
+		}
+		s.setRules(q)
+	}
+}
+
+// migrateToStreamPolicies matches the streams anew. One whose retention would become shorter keeps
+// its policies until they are deleted, so that raising the level removes no message.
+func (s *state) migrateToStreamPolicies() {
+	s.policies.Refresh(s.featureLevel)
+	shorter := func(after, before int64) bool { return after >= 0 && (before < 0 || after < before) }
+	for _, q := range sortedQueues(s.streams) {
+		before := q.policies
+		if q.policies = q.vhost.policies.Match(q.policyTarget()); q.policies == before {
+			continue
+		}
+		r := s.resolveRules(q)
+		if !shorter(r.rules.TTL, q.rules.TTL) && !shorter(r.rules.RetainBytes, q.rules.RetainBytes) {
+			s.installRules(q, &r)
+			continue
+		}
+		q.policies = before
+		before.KeepStream(q.number)
+	}
+	s.policies.Refresh(s.featureLevel)
 }

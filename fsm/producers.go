@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/store"
@@ -47,4 +48,41 @@ func (s *state) restoreProducer(vhost uint64, p producer.Image) error {
 	}
 	s.producers.Load(vhost, p)
 	return nil
+}
+
+func (s *state) applyOnce(c *Once) Result {
+	known := s.findProducer(c.Vhost, c.Client)
+	if producer.TooOld(known.Highest(), c.Number) {
+		return refuse(SequenceTooOld, "the outcome of request %d is no longer known", c.Number)
+	}
+	if _, ok := known.Outcome(c.Number); ok {
+		return refuse(PreconditionFailed, "the request has already taken effect")
+	}
+	r := s.dispatch(c.Command)
+	if r.Code != OK {
+		return r
+	}
+	// The command may have deleted the vhost or dropped producers, so both are looked up now.
+	scope := uint64(producer.Unscoped)
+	if v := s.vhosts[c.Vhost]; v != nil {
+		scope = v.number
+		defer s.enforceProducerLimit(v)
+	}
+	s.producers.Record(s.producers.Find(scope, c.Client), scope, c.Client, c.Number,
+		uint32(min(r.Messages, math.MaxInt32)), s.clock)
+	return r
+}
+
+// Outcome is OutcomeIn for a Once without a vhost.
+func (m *Machine) Outcome(client []byte, number uint64) (messages uint64, ok bool) {
+	return m.OutcomeIn(producer.Unscoped, client, number)
+}
+
+// OutcomeIn reports whether a Once with this client and number, and this vhost or none, has
+// succeeded, and its Result.Messages.
+func (m *Machine) OutcomeIn(vhost uint64, client []byte, number uint64) (messages uint64, ok bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	n, ok := m.state.findProducer(vhost, client).Outcome(number)
+	return uint64(n), ok
 }

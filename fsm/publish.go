@@ -262,47 +262,6 @@ func (s *state) newContent(body int) *msgstore.Content {
 	return c
 }
 
-func (s *state) applySettle(c *Settle) Result {
-	q := s.queues[c.Queue]
-	if q == nil || q.stream != nil {
-		return Result{}
-	}
-	s.touch(q)
-	var n uint64
-	switch c.Kind {
-	case Acknowledge:
-		n = q.messages.RemoveRuns(c.Runs)
-		s.counters.acknowledged += n
-	case Reject:
-		if q.rules.DeadLetter {
-			n = s.rejectRuns(q, c.Runs)
-		} else {
-			n = q.messages.RemoveRuns(c.Runs)
-			s.countDeaths(q, Rejected, n)
-		}
-		s.counters.rejected += n
-	case Return, Requeue:
-		for _, r := range c.Runs {
-			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
-				s.requeue(q, at, c.Kind == Return || s.featureLevel < LevelRequeue)
-				n++
-			}
-		}
-		s.counters.returned += n
-		s.enforceLimits(q)
-	case Unclaim:
-		for _, r := range c.Runs {
-			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
-				if q.messages.Unclaim(at) {
-					n++
-				}
-			}
-		}
-		s.enforceLimits(q)
-	}
-	return Result{Messages: n}
-}
-
 // applyTransaction validates every publish before the first takes effect (rule 8). An earlier
 // publish can invalidate a later one only by advancing a producer's sequence or by using the same
 // upload, so the validation loop tracks both.

@@ -32,3 +32,7 @@ func onDefaultExchange() Result {
 
 // quoted formats a value in single quotes, as RabbitMQ's declaration errors do.
 func quoted(v any) string { return fmt.Sprintf("'%v'", v) }
+
+func incompleteUpload(p *Publish) Result {
+	return refuse(PreconditionFailed, "upload %d is incomplete", p.Upload)
+}

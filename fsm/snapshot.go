@@ -2,10 +2,12 @@ package fsm
 
 import (
 	"fmt"
+	"io"
 	"runtime"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // FileSink is implemented by a snapshot sink that can include files by reference instead of copying
@@ -168,4 +170,26 @@ func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *sn
 		files.Lease()
 	}
 	return s
+}
+
+// CheckSnapshot verifies a snapshot that is stored in files, without writing anything or building
+// the state. It returns an error if a node could not restore all messages from it; see Unreadable.
+// warning is not "" if a node could, but would find a corrupt message when delivering it.
+func CheckSnapshot(files vfs.FS, r io.Reader) (warning string, err error) {
+	var state *image
+	corrupt, err := msgstore.Check(files, r, func(encoded []byte) (err error) {
+		if err = refuseNewerImage(encoded); err == nil {
+			state, err = decodeImage(encoded)
+		}
+		return err
+	})
+	if corrupt == nil {
+		return "", err
+	}
+	for i := range state.Queues {
+		if q := &state.Queues[i]; q.Number == corrupt.Queue {
+			return fmt.Sprintf("queue %q has a corrupt message (%s)", q.Name, corrupt.What), nil
+		}
+	}
+	return fmt.Sprintf("a message is corrupt (%s)", corrupt.What), nil
 }

@@ -26,7 +26,7 @@ type tables struct {
 	uploads      upload.Table
 	producers    producer.Table
 	annotations  annotation.Table
-	failures     annotation.Table // see requeue.go
+	failures     annotation.Table // see settle.go
 	mqttSessions mqttsession.Table
 	retained     retained.Table
 }

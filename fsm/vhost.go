@@ -1,10 +1,15 @@
 package fsm
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
 
 // createVhost creates a vhost with the default and amq.* exchanges.
@@ -92,4 +97,109 @@ func (s *state) vhostName(number uint64) (name string, exists bool) {
 		return v.name, true
 	}
 	return "", false
+}
+
+func (s *state) applyPutVhostSettings(c *PutVhostSettings) Result {
+	v := s.vhosts[c.Vhost]
+	if v == nil {
+		return command.NoVhost(c.Vhost)
+	}
+	if r := c.Settings.Check(); r.Code != OK {
+		return r
+	}
+	if c.Settings.DefaultQueueType == "stream" && s.featureLevel < LevelStreams {
+		return refuse(PreconditionFailed, "streams need feature level %d, but the cluster is at level %d: use "+
+			"classic or quorum, or upgrade every node and unset --max-feature-level", LevelStreams, s.featureLevel)
+	}
+	if !v.settings.Equal(c.Settings) {
+		defer s.events.recordVhost(EventVhostUpdated, v)
+	}
+	s.setVhostSettings(v, c.Settings)
+	return Result{}
+}
+
+// setVhostSettings stores a copy of the settings. The stored tags are never modified, so views may
+// share them.
+func (s *state) setVhostSettings(v *vhost, settings VhostSettings) {
+	s.sum -= v.settingsDigest()
+	v.settings = settings
+	v.settings.Description = strings.Clone(settings.Description)
+	v.settings.DefaultQueueType = strings.Clone(settings.DefaultQueueType)
+	v.settings.Tags = nil
+	for _, tag := range settings.Tags {
+		v.settings.Tags = append(v.settings.Tags, strings.Clone(tag))
+	}
+	s.sum += v.settingsDigest()
+}
+
+// settingsDigest is 0 for the default settings, so hashes below feature level 3 are unchanged.
+func (v *vhost) settingsDigest() uint64 {
+	x := &v.settings
+	if x.Equal(VhostSettings{}) {
+		return 0
+	}
+	h := digest.String(digest.Mix(digest.SeedSettings, v.number), x.Description)
+	h = digest.Bools(digest.String(h, x.DefaultQueueType), x.DelayByExchange, x.Protected, x.Tracing)
+	for _, tag := range x.Tags {
+		h = digest.String(h, tag)
+	}
+	return h
+}
+
+// VhostSettings returns the settings of a vhost, or the zero value if it does not exist.
+func (m *Machine) VhostSettings(vhost uint64) (settings VhostSettings) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if v := m.state.vhosts[vhost]; v != nil {
+		settings = v.settings
+		settings.Tags = slices.Clone(settings.Tags)
+	}
+	return settings
+}
+
+// sectionV5 is the state that image version 5 adds. Its encoded fields, and those of its rows,
+// must never change: see image_versions.go.
+type sectionV5 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Settings   []vhostSettingsImage // sorted by vhost; only vhosts whose settings are not the defaults
+	Parameters parameters.Images    // sorted by vhost, component and name when encoded
+}
+
+type vhostSettingsImage struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Vhost                               uint64
+	Description                         string
+	Tags                                []string
+	DefaultQueueType                    string
+	DelayByExchange, Protected, Tracing bool
+}
+
+// sectionV5 captures the section. The result shares only immutable data with the state.
+func (s *state) sectionV5() (i sectionV5) {
+	for _, number := range slices.Sorted(maps.Keys(s.vhosts)) {
+		if x := s.vhosts[number].settings; !x.Equal(VhostSettings{}) {
+			i.Settings = append(i.Settings, vhostSettingsImage{Vhost: number, Description: x.Description,
+				Tags: x.Tags, DefaultQueueType: x.DefaultQueueType, DelayByExchange: x.DelayByExchange,
+				Protected: x.Protected, Tracing: x.Tracing})
+		}
+	}
+	return i
+}
+
+// restoreSectionV5 adds the section to a state that has its vhosts.
+func (s *state) restoreSectionV5(i *sectionV5) error {
+	for n, x := range i.Settings {
+		v := s.vhosts[x.Vhost]
+		if v == nil {
+			return imagecheck.Missing("vhost settings", uint64(n), "vhost", x.Vhost)
+		}
+		s.setVhostSettings(v, VhostSettings{Description: x.Description, Tags: x.Tags,
+			DefaultQueueType: x.DefaultQueueType, DelayByExchange: x.DelayByExchange,
+			Protected: x.Protected, Tracing: x.Tracing})
+	}
+	return nil
 }

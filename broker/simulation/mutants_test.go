@@ -78,7 +78,7 @@ var mutants = []mutant{
 		"count > uint64(l.Length) ||", "count > uint64(l.Length)+1 ||"},
 	{"emptied queue reuses a sequence", "fsm/internal/msgstore/queue.go",
 		"	q.last++\n", "	if q.count > 0 || q.last == 0 {\n		q.last++\n	}\n"},
-	{"second requeue drops the message", "fsm/requeue.go",
+	{"second requeue drops the message", "fsm/settle.go",
 		"q.rules.DeliveryLimit >= 0 && ", "(q.rules.DeliveryLimit >= 0 || failures > 1) && "},
 	{"snapshot directory is not fsynced", "cluster/snapshotstore/sink.go",
 		"if err := files.SyncDir(s.dir); err != nil {", "if err := error(nil); err != nil {"},

@@ -57,3 +57,44 @@ func (s *state) splitCounts(q *queue, messages []Message) {
 		}
 	}
 }
+
+func (s *state) applySettle(c *Settle) Result {
+	q := s.queues[c.Queue]
+	if q == nil || q.stream != nil {
+		return Result{}
+	}
+	s.touch(q)
+	var n uint64
+	switch c.Kind {
+	case Acknowledge:
+		n = q.messages.RemoveRuns(c.Runs)
+		s.counters.acknowledged += n
+	case Reject:
+		if q.rules.DeadLetter {
+			n = s.rejectRuns(q, c.Runs)
+		} else {
+			n = q.messages.RemoveRuns(c.Runs)
+			s.countDeaths(q, Rejected, n)
+		}
+		s.counters.rejected += n
+	case Return, Requeue:
+		for _, r := range c.Runs {
+			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
+				s.requeue(q, at, c.Kind == Return || s.featureLevel < LevelRequeue)
+				n++
+			}
+		}
+		s.counters.returned += n
+		s.enforceLimits(q)
+	case Unclaim:
+		for _, r := range c.Runs {
+			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
+				if q.messages.Unclaim(at) {
+					n++
+				}
+			}
+		}
+		s.enforceLimits(q)
+	}
+	return Result{Messages: n}
+}
