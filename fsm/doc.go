@@ -67,6 +67,5 @@
 // # Layout
 //
 // This package holds the vhosts, exchanges, queues and bindings, and the commands that span several
-// tables. Other replicated data belongs in internal/tables, and tables.go connects it. Outside its own
-// directory, fsm imports only protocol/mqtt/topic.
+// tables. Other replicated data belongs in internal/tables, and tables.go connects it.
 package fsm

@@ -9,8 +9,11 @@ import (
 
 // A protocol reaches the broker through frontend, and takes only value types from broker and fsm.
 func TestProtocolsUseOnlyTheFrontEnd(t *testing.T) {
+	const frontend = "broker/internal/frontend"
 	exempt := []string{
-		"broker/server",         // assembles the node
+		frontend + "/holder",
+		frontend + "/guard",
+		"broker/amqp/amqptest",
 		"broker/native",         // keeps its sessions on the leader
 		"broker/relay",          // forwards bytes
 		"broker/amqp/server.go", // has released signatures
@@ -18,7 +21,7 @@ func TestProtocolsUseOnlyTheFrontEnd(t *testing.T) {
 	forbidden := []string{"cluster", "holder", "link", "broker.Broker", "broker.Session", "broker.Channel",
 		"broker.Inspection", "fsm.Machine"}
 	for _, s := range sources(t) {
-		if s.test() || !slices.Contains(allowedImports[s.dir()], frontend) ||
+		if s.test() || layerOf(s.dir()) != layerOf(frontend) || s.dir() == frontend ||
 			slices.ContainsFunc(exempt, func(p string) bool { return within(s.name, p) }) {
 			continue
 		}

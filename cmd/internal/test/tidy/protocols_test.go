@@ -18,7 +18,7 @@ func TestProtocolNamesAreNotCompared(t *testing.T) {
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if slices.ContainsFunc(comparedIn(n), namesProtocol) {
-				t.Errorf("%s compares a protocol; add a column to %s", s.set.Position(n.Pos()), protocols)
+				t.Errorf("%s compares a protocol; add a column to broker/internal/format/protocols", s.set.Position(n.Pos()))
 			}
 			return true
 		})
