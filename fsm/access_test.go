@@ -110,8 +110,8 @@ func TestAdoptionReplacesTheUserOnce(t *testing.T) {
 	w.do(PutLimit{User: "u", Name: "max-channels", Value: 3}, PutTopicPermission{Vhost: 1, User: "u"})
 	adopt := AdoptDefaultUser{Name: "u", Algorithm: "b", Hash: "k"}
 	w.is("first adoption", w.one(adopt), Result{Created: true})
-	w.is("users", w.Users(), []UserInfo{{2, "u", []string{"administrator"}, "b", "k"}})
-	w.is("permissions", w.Permissions(), []PermissionInfo{{"/", "u", ".*", ".*", ".*"}})
+	w.is("users", w.Users(), []UserInfo{{Number: 2, Name: "u", Tags: []string{"administrator"}, Algorithm: "b", Hash: "k"}})
+	w.is("permissions", w.Permissions(), []PermissionInfo{{Vhost: "/", User: "u", Configure: ".*", Write: ".*", Read: ".*"}})
 	w.is("topic permissions", len(w.TopicPermissions()), 0)
 	w.is("limit", w.UserLimits("u").Channels, int64(3))
 
@@ -123,7 +123,7 @@ func TestAdoptionReplacesTheUserOnce(t *testing.T) {
 	_, exists := w.User("u")
 	w.is("the deleted user exists", exists, false)
 	record, _ := w.Adoption("u")
-	w.is("record", record, Adoption{2, "b", "k"})
+	w.is("record", record, Adoption{Number: 2, Algorithm: "b", Hash: "k"})
 }
 
 func TestUsersSurviveAColdStartButNotAReset(t *testing.T) {

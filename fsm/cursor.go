@@ -147,8 +147,8 @@ func (m *Machine) Cursors(stream uint64) (list []CursorInfo) {
 	return list
 }
 
-// sectionV9 is the state that image version 9 adds. Its encoded fields, and those of its rows,
-// must never change: see image_versions.go.
+// sectionV9 is the state that image version 9 adds. Its encoded fields, and those of its rows, must
+// never change: see image_versions.go.
 type sectionV9 struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`

@@ -14,8 +14,8 @@ import (
 // delayed message and deleted with that exchange, in constant time. Its only argument names the
 // exchange, which puts the relation into snapshots and the state hash.
 //
-// Below feature.ExchangeDelays, all exchanges of a vhost share one delay queue without arguments, and
-// a message goes to whichever exchange has the right name when it is due.
+// Below feature.ExchangeDelays, all exchanges of a vhost share one delay queue without arguments,
+// and a message goes to whichever exchange has the right name when it is due.
 
 // delayOwnerArgument is the argument of a delay queue that names its exchange.
 const delayOwnerArgument = "exchange"

@@ -75,8 +75,8 @@ func TestNegatedDelayHas32BitsWhileItFits(t *testing.T) {
 	}
 }
 
-// Messages that were delayed below feature.ExchangeDelays also end with their exchange from that level
-// on (field report 20).
+// Messages that were delayed below feature.ExchangeDelays also end with their exchange from that
+// level on (field report 20).
 func TestSharedDelayQueueForgetsDeletedExchanges(t *testing.T) {
 	w := newHarnessAt(t, feature.ExchangeDelays-1)
 	q := w.queue("q")

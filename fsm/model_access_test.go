@@ -115,7 +115,7 @@ func (m *model) applyAccess(c Command) Result {
 			return Result{Code: code}
 		}
 		existed := removeWhere(&a.permissions, func(p PermissionInfo) bool { return p.Vhost == v && p.User == c.User })
-		a.permissions = append(a.permissions, PermissionInfo{v, c.User, c.Configure, c.Write, c.Read})
+		a.permissions = append(a.permissions, PermissionInfo{Vhost: v, User: c.User, Configure: c.Configure, Write: c.Write, Read: c.Read})
 		return Result{Created: !existed}
 	case *PutTopicPermission:
 		v, code := m.permissionVhost(c.Vhost, c.User, c.Write, c.Read)
@@ -123,7 +123,7 @@ func (m *model) applyAccess(c Command) Result {
 			return Result{Code: code}
 		}
 		existed := a.removeTopics(v, c.User, c.Exchange, false)
-		a.topics = append(a.topics, TopicPermissionInfo{v, c.User, c.Exchange, c.Write, c.Read})
+		a.topics = append(a.topics, TopicPermissionInfo{Vhost: v, User: c.User, Exchange: c.Exchange, Write: c.Write, Read: c.Read})
 		return Result{Created: !existed}
 	case *DeletePermission:
 		v, _ := m.permissionVhost(c.Vhost, c.User)
@@ -190,10 +190,10 @@ func (a *modelAccess) adopt(c *AdoptDefaultUser, vhosts []*modelVhost) Result {
 	}
 	a.removeUser(c.Name)
 	a.lastUser++
-	a.users[c.Name] = UserInfo{a.lastUser, c.Name, []string{"administrator"}, c.Algorithm, c.Hash}
-	a.adoptions[c.Name] = Adoption{a.lastUser, c.Algorithm, c.Hash}
+	a.users[c.Name] = UserInfo{Number: a.lastUser, Name: c.Name, Tags: []string{"administrator"}, Algorithm: c.Algorithm, Hash: c.Hash}
+	a.adoptions[c.Name] = Adoption{Number: a.lastUser, Algorithm: c.Algorithm, Hash: c.Hash}
 	for _, v := range vhosts {
-		a.permissions = append(a.permissions, PermissionInfo{v.name, c.Name, ".*", ".*", ".*"})
+		a.permissions = append(a.permissions, PermissionInfo{Vhost: v.name, User: c.Name, Configure: ".*", Write: ".*", Read: ".*"})
 	}
 	return Result{Created: true}
 }

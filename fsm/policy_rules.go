@@ -114,8 +114,8 @@ func (q *queue) settings() (set arguments.Settings) {
 }
 
 // policySettingsFor returns the policy settings that apply to q. From feature level
-// feature.TypedPolicies on, it omits settings meant for quorum queues if q was declared as a classic
-// queue. A stream gets only its own settings.
+// feature.TypedPolicies on, it omits settings meant for quorum queues if q was declared as a
+// classic queue. A stream gets only its own settings.
 func (s *state) policySettingsFor(q *queue, fields []table.Field) arguments.Definition {
 	if q.stream != nil {
 		return q.policies.Settings().ForStream()

@@ -113,8 +113,8 @@ func (s *state) applySteps(list []Step) {
 	s.entry.steps = list
 }
 
-// sectionV7 is the state that image version 7 adds. Its encoded fields, and those of its rows,
-// must never change: see image_versions.go.
+// sectionV7 is the state that image version 7 adds. Its encoded fields, and those of its rows, must
+// never change: see image_versions.go.
 type sectionV7 struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`

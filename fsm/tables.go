@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
 
-// tables holds the replicated data outside vhosts, exchanges, queues and bindings. Each table owns its
-// indexes and its part of the state hash. A new table joins the functions in this file.
+// tables holds the replicated data outside vhosts, exchanges, queues and bindings. Each table owns
+// its indexes and its part of the state hash. A new table joins the functions in this file.
 type tables struct {
 	access       access.Table
 	parameters   parameters.Table

@@ -157,8 +157,8 @@ func (m *Machine) VhostSettings(vhost uint64) (settings VhostSettings) {
 	return settings
 }
 
-// sectionV5 is the state that image version 5 adds. Its encoded fields, and those of its rows,
-// must never change: see image_versions.go.
+// sectionV5 is the state that image version 5 adds. Its encoded fields, and those of its rows, must
+// never change: see image_versions.go.
 type sectionV5 struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`

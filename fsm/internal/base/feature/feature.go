@@ -27,8 +27,8 @@ const (
 	Events = 3
 	// ExchangeDelays is the level from which delayed messages belong to their exchange.
 	ExchangeDelays = 3
-	// LenientDeclare is the level from which a queue declaration succeeds if RabbitMQ 3.10 or 4.2
-	// would accept it, and gets its vhost's default type.
+	// LenientDeclare is the level from which a queue declaration succeeds if RabbitMQ 3.10 or 4.2 would
+	// accept it, and gets its vhost's default type.
 	LenientDeclare = 3
 	// PluginExchanges is the level from which the exchange types of RabbitMQ's plugins, other than
 	// x-delayed-message, can be declared.
@@ -36,8 +36,8 @@ const (
 	// PluginKeys is the level from which a policy may have every key of RabbitMQ and its bundled
 	// plugins, and periods longer than the longest TTL, which act as that TTL.
 	PluginKeys = 3
-	// QueueDeduplication is the level from which x-message-deduplication acts on a queue. Below it,
-	// the queue's window stays empty, and an empty window is not part of the replicated state.
+	// QueueDeduplication is the level from which x-message-deduplication acts on a queue. Below it, the
+	// queue's window stays empty, and an empty window is not part of the replicated state.
 	QueueDeduplication = 3
 	// WideBindings is the level from which a binding whose numbers have 64 bits, as after an import
 	// from JSON, is also found by a client that sends them in fewer bits.
@@ -100,8 +100,7 @@ const (
 	// Federation is the level from which there are upstreams and x-federation-upstream exchanges.
 	Federation = 14
 
-	// ClockOffset is the level from which the cluster clock may differ from real time: see
-	// ClockOffset.
+	// ClockOffset is the level from which the cluster clock may differ from real time: see ClockOffset.
 	ClockOffset = 15
 	// MarkRuns is the level from which a leader can withdraw delivery marks: see MarkRuns.
 	MarkRuns = 15

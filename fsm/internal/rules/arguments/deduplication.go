@@ -92,8 +92,8 @@ var deduplicationArguments = []queueArgument{
 	{"x-deduplication-size", Classic | Quorum | Stream, requires("x-deduplication-header", integerIn(1, maxDeduplicationSize))},
 }
 
-// checkDeduplication validates the plugin's argument of a new queue. Redeclarations do not
-// compare it, as in RabbitMQ.
+// checkDeduplication validates the plugin's argument of a new queue. Redeclarations do not compare
+// it, as in RabbitMQ.
 func (c *Queue) checkDeduplication(arguments []table.Field) command.Result {
 	f := table.Find(arguments, pluginArgument)
 	if f == nil || c.Level < feature.QueueDeduplication {

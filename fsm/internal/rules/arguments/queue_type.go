@@ -62,9 +62,9 @@ func (c *Queue) isUndefinedType(f table.Field) bool {
 		(string(f.Value) == "undefined" || len(f.Value) == 0 && c.Level >= feature.ArgumentValues)
 }
 
-// Resolve returns the arguments that a declaration stands for: with the vhost's default
-// type, and with integers in place of numbers that recent arguments give as text or floats.
-// defaulted is the type that was added, if any.
+// Resolve returns the arguments that a declaration stands for: with the vhost's default type, and
+// with integers in place of numbers that recent arguments give as text or floats. defaulted is the
+// type that was added, if any.
 func (c *Queue) Resolve() (arguments []byte, defaulted string) {
 	if c.Level < feature.LenientDeclare {
 		return c.Arguments, ""

@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
-// The validators in this file return RabbitMQ's error reason for an invalid value, or "" for a valid one.
+// The validators in this file return RabbitMQ's error reason for an invalid value, or "" for a
+// valid one.
 
 func unacceptable(f *table.Field) string { return fmt.Sprintf("{unacceptable_type,%s}", f.TypeName()) }
 

@@ -1,6 +1,6 @@
-// Package imagecheck holds what the tables share to validate a snapshot image. A backup comes from a
-// user, and its hash shows only that it is intact. Apply runs these checks when it restores one, so
-// they may change only with a feature level.
+// Package imagecheck holds what the tables share to validate a snapshot image. A backup comes from
+// a user, and its hash shows only that it is intact. Apply runs these checks when it restores one,
+// so they may change only with a feature level.
 package imagecheck
 
 import (
@@ -64,8 +64,8 @@ func Missing(kind string, number uint64, of string, other uint64) error {
 
 var errShape = errors.New("the encoding does not match the type")
 
-// Shape skips a value of type t, and fails unless every array has the elements that it
-// announces. The decoder allocates an array before it reads the elements.
+// Shape skips a value of type t, and fails unless every array has the elements that it announces.
+// The decoder allocates an array before it reads the elements.
 func Shape(d *msgpack.Decoder, t reflect.Type) error {
 	isList := (t.Kind() == reflect.Slice || t.Kind() == reflect.Array) && t.Elem().Kind() != reflect.Uint8
 	if t.Kind() != reflect.Struct && !isList {

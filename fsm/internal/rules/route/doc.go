@@ -1,5 +1,5 @@
-// Package route holds the indexes that find the bindings of a topic, headers or hash exchange for
-// a message. It is generic over the binding, and knows nothing about queues or exchanges. See
+// Package route holds the indexes that find the bindings of a topic, headers or hash exchange for a
+// message. It is generic over the binding, and knows nothing about queues or exchanges. See
 // docs/internals/decisions/routing.md.
 //
 // Matching calls no method of a binding. The order of its results depends on the history of an

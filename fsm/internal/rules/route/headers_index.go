@@ -6,7 +6,8 @@ import "slices"
 const maxNodeCriteria = 4
 
 // HeadersIndex finds the bindings of a headers exchange that match a message. Its shape depends on
-// the order in which bindings were added, but its results do not. See docs/internals/decisions/routing.md.
+// the order in which bindings were added, but its results do not. See
+// docs/internals/decisions/routing.md.
 type HeadersIndex[B Binding] struct {
 	all headersNode[B]            // the root of the tree of criteria that need all their conditions
 	any conditionMap[*anyLink[B]] // for each condition, the criteria for which it suffices

@@ -1,5 +1,5 @@
-// Package access holds the stored users and their permissions. It validates patterns, but the broker
-// matches them and checks passwords.
+// Package access holds the stored users and their permissions. It validates patterns, but the
+// broker matches them and checks passwords.
 package access
 
 import (

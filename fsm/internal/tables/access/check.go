@@ -5,9 +5,9 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
-// Check returns the refusal that a command which adds a user or a permission would
-// get, unless that is NotFound: a default user exists only once the broker has adopted it, which it
-// does after this check. The result is OK for all other commands.
+// Check returns the refusal that a command which adds a user or a permission would get, unless that
+// is NotFound: a default user exists only once the broker has adopted it, which it does after this
+// check. The result is OK for all other commands.
 func (t *Table) Check(c command.Command, level uint16) (r command.Result) {
 	switch c := c.(type) {
 	case command.PutUser:

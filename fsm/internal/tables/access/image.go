@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// Image is the table's part of a snapshot. The encoded fields of the structs in this file
-// must never change.
+// Image is the table's part of a snapshot. The encoded fields of the structs in this file must
+// never change.
 type Image struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
@@ -130,10 +130,10 @@ func (i *Image) Renumber(base, userBase uint64) {
 	}
 }
 
-// Keep adds to a backup the users and permissions of the cluster that restores it. Where both have one,
-// the backup's wins, except that the cluster's own administrators and adoptions stay as they are.
-// Anonymous access stays restricted if either restricted it. root is the number of the backup's vhost
-// "/", or 0. See FinishRestore for defaultUser.
+// Keep adds to a backup the users and permissions of the cluster that restores it. Where both have
+// one, the backup's wins, except that the cluster's own administrators and adoptions stay as they
+// are. Anonymous access stays restricted if either restricted it. root is the number of the
+// backup's vhost "/", or 0. See FinishRestore for defaultUser.
 //
 // It relies on Load, in which a later item replaces an earlier one with the same key.
 func (i *Image) Keep(own *Image, root uint64, defaultUser string) {

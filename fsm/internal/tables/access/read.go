@@ -30,8 +30,7 @@ type Adoption struct {
 	Algorithm, Hash string // the configured password at that time
 }
 
-// Defaults holds the facts that decide the default for anonymous access. Neither is ever
-// cleared.
+// Defaults holds the facts that decide the default for anonymous access. Neither is ever cleared.
 type Defaults struct {
 	NewCluster   bool // MarkNewCluster was applied
 	UsersCreated bool // PutUser has created a user

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 )
 
-// Expire evicts a batch of expired deduplication values, so that idle exchanges and
-// queues release their memory too.
+// Expire evicts a batch of expired deduplication values, so that idle exchanges and queues release
+// their memory too.
 func (t *Table) Expire(now int64) {
 	for range evictBatch {
 		if len(t.byExpiry) == 0 || t.byExpiry[0].nextExpiry() > now {
@@ -18,10 +18,10 @@ func (t *Table) Expire(now int64) {
 	}
 }
 
-// EnforceLimits evicts values from the largest deduplication window until all windows together
-// are within the limit. It must run only after all destination queues have recorded a message.
-// Before that, which window is largest depends on the routing order, which differs between nodes.
-// maxBytes is the max-topology-bytes of the message's vhost, or -1.
+// EnforceLimits evicts values from the largest deduplication window until all windows together are
+// within the limit. It must run only after all destination queues have recorded a message. Before
+// that, which window is largest depends on the routing order, which differs between nodes. maxBytes
+// is the max-topology-bytes of the message's vhost, or -1.
 func (t *Table) EnforceLimits(vhost uint64, maxBytes int64) {
 	if maxBytes >= 0 {
 		t.shrink(t.scopes[vhost], uint64(maxBytes))
@@ -34,12 +34,12 @@ func (t *Table) EnforceLimits(vhost uint64, maxBytes int64) {
 	}
 }
 
-// evictDivisor makes a window lose a sixteenth of its values at once, so that the scan of a
-// vhost's windows is rare.
+// evictDivisor makes a window lose a sixteenth of its values at once, so that the scan of a vhost's
+// windows is rare.
 const evictDivisor = 16
 
-// shrink evicts the oldest values from the larger windows of a vhost, until all its values
-// fit max-topology-bytes. They do not share the limit with the topology, or publishing would make
+// shrink evicts the oldest values from the larger windows of a vhost, until all its values fit
+// max-topology-bytes. They do not share the limit with the topology, or publishing would make
 // declarations fail. The order of the windows does not affect the result.
 func (t *Table) shrink(u *scope, maxBytes uint64) {
 	for u != nil && u.values*footprint.DedupValueBytes > maxBytes {
@@ -54,8 +54,8 @@ func (t *Table) shrink(u *scope, maxBytes uint64) {
 	}
 }
 
-// Prune evicts a batch of the values whose messages have left the queue that w tracks. It ignores other
-// windows and nil.
+// Prune evicts a batch of the values whose messages have left the queue that w tracks. It ignores
+// other windows and nil.
 func (t *Table) Prune(w *Window, now int64) { t.prune(w, evictBatch, now) }
 
 // prune examines up to limit of the oldest values of a window that tracks a queue, and evicts those

@@ -12,11 +12,11 @@ import (
 
 // Limits of header-based deduplication.
 const (
-	// maxValues limits the values in all deduplication windows together, at about 60 bytes of
-	// memory each. Above the limit, the largest window evicts its oldest values.
+	// maxValues limits the values in all deduplication windows together, at about 60 bytes of memory
+	// each. Above the limit, the largest window evicts its oldest values.
 	maxValues = 4 << 20
-	// evictBatch is the number of values evicted at once above the limit, and the maximum
-	// number that one log entry expires.
+	// evictBatch is the number of values evicted at once above the limit, and the maximum number that
+	// one log entry expires.
 	evictBatch = 1000
 )
 
@@ -80,9 +80,9 @@ func (t *Table) insert(o Owner, rules arguments.Deduplication) *Window {
 	return w
 }
 
-// Configure applies new rules and returns the resulting window. A different header or mode
-// starts an empty window. Otherwise the recorded values are kept and the new limits apply to them.
-// A nil window stands for no deduplication.
+// Configure applies new rules and returns the resulting window. A different header or mode starts
+// an empty window. Otherwise the recorded values are kept and the new limits apply to them. A nil
+// window stands for no deduplication.
 func (t *Table) Configure(w *Window, o Owner, rules arguments.Deduplication) *Window {
 	if w == nil || w.rules.Header != rules.Header || w.rules.WhileQueued != rules.WhileQueued {
 		t.Remove(w)
@@ -147,9 +147,8 @@ func (t *Table) RecordSeen(w *Window, properties []byte, now int64) {
 	}
 }
 
-// RecordQueued adds the value of the newest message of the queue that w tracks. A
-// duplicate that bypassed the check is not recorded. The caller must call EnforceLimits
-// afterwards.
+// RecordQueued adds the value of the newest message of the queue that w tracks. A duplicate that
+// bypassed the check is not recorded. The caller must call EnforceLimits afterwards.
 func (t *Table) RecordQueued(w *Window, properties []byte, now int64) {
 	k, ok := KeyOf(properties, w.rules.Header)
 	if !ok || w.hasKey(k, now) {

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
-// Key identifies a header value by 128 bits of a cryptographic hash. Two values have the same
-// key exactly when a headers exchange would consider them equal.
+// Key identifies a header value by 128 bits of a cryptographic hash. Two values have the same key
+// exactly when a headers exchange would consider them equal.
 type Key [2]uint64
 
 // KeyOf returns a hash of the value of the message's deduplication header. ok is false if the
@@ -25,12 +25,12 @@ func KeyOf(properties []byte, header string) (k Key, ok bool) {
 	return Key{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}, true
 }
 
-// blockSize is the number of values in one block of a deduplication window.
-// It is small because each of very many queues may have a window with a few values.
+// blockSize is the number of values in one block of a deduplication window. It is small because
+// each of very many queues may have a window with a few values.
 const blockSize = 32
 
-// Window holds the deduplication header values that an exchange or a queue has seen, in
-// arrival order. A duplicate does not refresh the position of its value.
+// Window holds the deduplication header values that an exchange or a queue has seen, in arrival
+// order. A duplicate does not refresh the position of its value.
 type Window struct {
 	owner      Owner
 	rules      arguments.Deduplication
@@ -47,9 +47,9 @@ type Window struct {
 	inBySize   int                 // position in Table.bySize, or 0
 }
 
-// entry is the hash of a header value and the time at which it was seen, in Unix ms. In a
-// cache, at is the time at which the value expires. In a window that tracks a queue, it is the
-// sequence of the value's message.
+// entry is the hash of a header value and the time at which it was seen, in Unix ms. In a cache, at
+// is the time at which the value expires. In a window that tracks a queue, it is the sequence of
+// the value's message.
 type entry struct {
 	key Key
 	at  int64
@@ -109,8 +109,7 @@ func (w *Window) digestAt(position uint64) uint64 {
 		r.key[1]), uint64(r.at))
 }
 
-// hasExpiry reports whether the window has values that expire, and is therefore in
-// Table.byExpiry.
+// hasExpiry reports whether the window has values that expire, and is therefore in Table.byExpiry.
 func (w *Window) hasExpiry() bool { return w.rules.Window > 0 && w.Len() > 0 }
 
 func (w *Window) put(r entry) {

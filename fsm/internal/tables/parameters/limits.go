@@ -5,9 +5,9 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
-// From feature.ParameterShares on, each vhost can always have this many parameters, and so can
-// the global ones. All further parameters share the rest of Max, and positions do not count.
-// Whatever fitted before still fits, in any order of creation.
+// From feature.ParameterShares on, each vhost can always have this many parameters, and so can the
+// global ones. All further parameters share the rest of Max, and positions do not count. Whatever
+// fitted before still fits, in any order of creation.
 const reserved = 64
 
 // counts is derived from Table.values.

@@ -1,6 +1,6 @@
-// Package parameters holds the named values that configure something outside the state machine, such
-// as a shovel or the cluster's name. It interprets only the local URIs of shovels and upstreams, and
-// never puts a value into a result, because it may contain passwords.
+// Package parameters holds the named values that configure something outside the state machine,
+// such as a shovel or the cluster's name. It interprets only the local URIs of shovels and
+// upstreams, and never puts a value into a result, because it may contain passwords.
 //
 // The table also records who set a shovel, and ties the shovel to the vhosts and users that it
 // names. Deleting one of those breaks its ties, so that the shovel cannot use a later one of the same

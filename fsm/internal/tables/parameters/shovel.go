@@ -60,8 +60,8 @@ func (t *Table) tieUpstream(key Key, value string) {
 	t.setRecord(Record{Vhost: key.Vhost, Name: key.Name, Ties: parseUpstream(value), Upstream: true})
 }
 
-// TieStoredShovels ties all shovels to the vhosts and users that exist. The order does not affect the
-// result.
+// TieStoredShovels ties all shovels to the vhosts and users that exist. The order does not affect
+// the result.
 func (t *Table) TieStoredShovels(hasVhost func(name string) bool) {
 	for key, value := range t.values {
 		if key.Component != Shovel {

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// parseShovel returns the distinct ties of a shovel's local ends, and ignores what is malformed. Apply calls
-// it, so its results may change only with a feature level. It therefore avoids url.Parse, whose checks
-// differ between Go releases.
+// parseShovel returns the distinct ties of a shovel's local ends, and ignores what is malformed.
+// Apply calls it, so its results may change only with a feature level. It therefore avoids
+// url.Parse, whose checks differ between Go releases.
 func parseShovel(definition string) []Tie {
 	return parse(definition, "/", end{Source, "src-"}, end{Destination, "dest-"})
 }

@@ -11,8 +11,8 @@ import (
 // policyPair is a user policy and an operator policy, either of which may be nil.
 type policyPair struct{ user, operator *Policy }
 
-// Effective holds the policies that apply to a queue or an exchange. It is immutable and
-// shared by all objects with the same policies. A nil pointer means that none applies.
+// Effective holds the policies that apply to a queue or an exchange. It is immutable and shared by
+// all objects with the same policies. A nil pointer means that none applies.
 type Effective struct {
 	policyPair
 	arguments.Definition                      // the merged definitions
@@ -38,8 +38,8 @@ func (g *Effective) Names() (user, operator string) {
 	return user, operator
 }
 
-// KeepStream makes the policies apply to a stream although they have keys for queues. Streams must be
-// kept in ascending order of number, and Table.Refresh must follow.
+// KeepStream makes the policies apply to a stream although they have keys for queues. Streams must
+// be kept in ascending order of number, and Table.Refresh must follow.
 func (g *Effective) KeepStream(number uint64) {
 	for _, p := range []*Policy{g.user, g.operator} {
 		if p != nil && p.kinds&ToStreams == 0 {
@@ -122,8 +122,8 @@ func newChange(all list, before, after *Policy) Change {
 	return c
 }
 
-// After returns an object's effective policy after the change. It is g, the one so far, if
-// the change does not affect the object.
+// After returns an object's effective policy after the change. It is g, the one so far, if the
+// change does not affect the object.
 func (c *Change) After(g *Effective, number uint64, o Target) *Effective {
 	s, pair := c.set, g.pair()
 	if s.matched != nil && number <= s.matched.Upto {

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/fsm/store"
 )
 
-// Images is the part of a snapshot that holds the policies. The encoded fields of the structs in this
-// file must never change.
+// Images is the part of a snapshot that holds the policies. The encoded fields of the structs in
+// this file must never change.
 type Images []Image
 
 // KeptImages lists the streams of the policies that have kept any; see KeepStream.

@@ -151,7 +151,8 @@ func (s *Set) PlanDeclaration(name string, level uint16, kinds ...Kind) *Job {
 	return job
 }
 
-// PlanChange matches the objects as after a Replace. Like PlanDeclaration, it returns nil if that is cheap.
+// PlanChange matches the objects as after a Replace. Like PlanDeclaration, it returns nil if that
+// is cheap.
 func (s *Set) PlanChange(before, after *Policy, objects Objects, level uint16) *Job {
 	if before == nil && !(lists{user: list{after}}).mayBeCostly(objects.Count) { // no other pattern runs
 		return nil
@@ -170,8 +171,8 @@ func (s *Set) PlanChange(before, after *Policy, objects Objects, level uint16) *
 		lists: next, objects: slices.AppendSeq(make([]Object, 0, objects.Count), objects.All), match: change.rematch}
 }
 
-// Run matches the names, and returns c with the results. It calls pace before each pattern runs, with a
-// bound on its steps, and stops at its first error.
+// Run matches the names, and returns c with the results. It calls pace before each pattern runs,
+// with a bound on its steps, and stops at its first error.
 func (job *Job) Run(c command.Command, pace func(steps int) error) (_ command.Command, err error) {
 	result := job.result
 	var matches []objectMatch

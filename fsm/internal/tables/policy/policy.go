@@ -1,5 +1,5 @@
-// Package policy holds the policies of each vhost, and finds those that apply to a queue or an exchange.
-// Package arguments defines what their keys mean.
+// Package policy holds the policies of each vhost, and finds those that apply to a queue or an
+// exchange. Package arguments defines what their keys mean.
 package policy
 
 import (

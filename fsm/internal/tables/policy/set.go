@@ -135,8 +135,8 @@ func (s *Set) Infos(operator bool) (infos []Info) {
 	return infos
 }
 
-// Replace removes before and adds after, one of which may be nil. The caller must then pass each of the
-// vhost's objects to Change.After.
+// Replace removes before and adds after, one of which may be nil. The caller must then pass each of
+// the vhost's objects to Change.After.
 func (s *Set) Replace(before, after *Policy) Change {
 	if before != nil {
 		s.lists.of(before.operator).remove(before)
@@ -152,15 +152,15 @@ func (s *Set) Replace(before, after *Policy) Change {
 	return newChange(*s.lists.of(cmp.Or(before, after).operator), before, after)
 }
 
-// MayLimit returns a function that tells, by a queue's name, whether one of the policies may give it a
-// length limit. It takes ownership of the slice, and the function needs no lock.
+// MayLimit returns a function that tells, by a queue's name, whether one of the policies may give
+// it a length limit. It takes ownership of the slice, and the function needs no lock.
 func MayLimit(all []*Policy) func(queue string) bool {
 	limiting := list(slices.DeleteFunc(all, func(p *Policy) bool { return !p.limitsLength }))
 	return func(queue string) bool { return limiting.first(Target{Name: queue, Kind: ToClassic | ToQuorum}) != nil }
 }
 
-// CheckPut validates a PutPolicy. It returns the existing policy of that name, if any, and
-// the policy that replaces it, or a refusal.
+// CheckPut validates a PutPolicy. It returns the existing policy of that name, if any, and the
+// policy that replaces it, or a refusal.
 func (s *Set) CheckPut(c *command.PutPolicy, level uint16) (before, after *Policy, r command.Result) {
 	if r := command.CheckNames(nil, c.Name); r.Code != command.OK {
 		return nil, nil, r
@@ -219,8 +219,8 @@ func (s *Set) checkTotals(before, after *Policy, level uint16) command.Result {
 		after.name, s.name, limit)
 }
 
-// compile compiles the pattern of a policy, if the feature level allows it.
-// Otherwise it returns the reason for the refusal.
+// compile compiles the pattern of a policy, if the feature level allows it. Otherwise it returns
+// the reason for the refusal.
 func (t *Table) compile(text string, level uint16) (compiled *pattern.Pattern, reason string) {
 	compiled, err := t.patterns.CompileAt(text, level)
 	var malformed *pattern.SyntaxError
