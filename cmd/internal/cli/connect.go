@@ -17,7 +17,7 @@ import (
 
 // target holds the connection flags shared by all commands that connect to a cluster.
 type target struct {
-	Servers      []string      `env:"WARREN_SERVERS" sep:"," default:"127.0.0.1:5670" placeholder:"HOST:PORT" help:"Comma-separated native addresses of nodes, used to find the leader."`
+	Servers      []string      `env:"WARREN_SERVERS" sep:"," default:"127.0.0.1:5670" placeholder:"HOST:PORT" help:"Comma-separated addresses of one or more nodes, each as HOST:PORT with the port of --native-addr. The command finds the leader through them."`
 	Vhost        string        `env:"WARREN_VHOST" default:"/" overridable:"" help:"Virtual host to connect to."`
 	User         string        `env:"WARREN_USER" overridable:"" help:"User to log in as (default: anonymous)."`
 	Password     string        `env:"WARREN_PASSWORD" binary:"" overridable:"" help:"Login password. Prefer the environment variable, since other users can see flags."`

@@ -11,8 +11,8 @@ import (
 )
 
 type cursorsCommand struct {
-	List   listCursors  `cmd:"" help:"List a stream's cursors and their lag."`
-	Reset  resetCursor  `cmd:"" help:"Move a cursor that has no consumers, or create it."`
+	List   listCursors  `cmd:"" help:"List a stream's cursors (stored reading positions), and how far each is behind."`
+	Reset  resetCursor  `cmd:"" help:"Set the position from which a cursor's next consumer reads, creating the cursor if needed. It must have no consumers."`
 	Delete deleteCursor `cmd:"" help:"Delete a cursor that has no consumers."`
 }
 

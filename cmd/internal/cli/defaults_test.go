@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/cmd/internal/test/docs"
 )
 
 // allFlags returns the flags of all commands.
@@ -57,7 +59,7 @@ func TestChartSettingsReferenceIsCurrent(t *testing.T) {
 		}
 	}
 	want := strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), "")
-	if *update {
+	if *docs.Update {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -19,12 +19,12 @@ type federationCommand struct {
 	Restart   restartLink `cmd:"" help:"Make a federation link connect again."`
 	Upstreams struct {
 		List   listUpstreams  `cmd:"" help:"List federation upstreams, without their passwords."`
-		Set    setUpstream    `cmd:"" help:"Create or replace an upstream. Links start where a policy names it."`
+		Set    setUpstream    `cmd:"" help:"Create or replace an upstream: a broker to fetch messages from. It is used for the exchanges and queues whose policy names it."`
 		Delete deleteUpstream `cmd:"" help:"Delete an upstream and its links."`
 	} `cmd:"" help:"List, set or delete the brokers that messages come from."`
 	Sets struct {
 		List   listUpstreamSets  `cmd:"" help:"List upstream sets."`
-		Set    setUpstreamSet    `cmd:"" help:"Create or replace an upstream set."`
+		Set    setUpstreamSet    `cmd:"" help:"Create or replace an upstream set: a list of upstreams that a policy can refer to by one name."`
 		Delete deleteUpstreamSet `cmd:"" help:"Delete an upstream set and its links."`
 	} `cmd:"" help:"List, set or delete named groups of upstreams."`
 }

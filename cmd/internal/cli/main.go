@@ -25,45 +25,47 @@ type Streams struct {
 	Out, Err io.Writer
 }
 
+// commands lists the commands in the order of the help. commandGroups has the titles of the groups.
 type commands struct {
-	Serve   serve          `cmd:"" help:"Run a broker node."`
-	Cluster cluster        `cmd:"" destructive:"" help:"Show the cluster's status, remove a node, move the leader, or run a local cluster."`
-	Declare declare        `cmd:"" help:"Create an exchange, queue, stream or virtual host unless an identical one exists."`
-	Set     set            `cmd:"" destructive:"" help:"Set a policy, limit, user or permission."`
-	Delete  deleteCommand  `cmd:"" destructive:"" help:"Delete an exchange, queue, policy, limit, user, permission, virtual host or selected messages."`
-	Bind    bind           `cmd:"" help:"Bind a queue or exchange to an exchange."`
-	Unbind  unbind         `cmd:"" destructive:"" help:"Remove a binding."`
-	Publish publish        `cmd:"" help:"Publish messages, and fail unless all are confirmed."`
-	Consume consume        `cmd:"" destructive:"" help:"Print and acknowledge the messages of a queue or stream as they arrive."`
-	Get     get            `cmd:"" destructive:"" help:"Print and acknowledge one message from a queue."`
-	Purge   purge          `cmd:"" destructive:"" help:"Delete all ready messages from a queue."`
-	Peek    peek           `cmd:"" help:"Show a queue's messages without consuming them."`
-	Move    move           `cmd:"" destructive:"" help:"Move messages to another queue or an exchange."`
-	Redrive redrive        `cmd:"" destructive:"" help:"Move dead letters back to the queues that first dead-lettered them."`
-	Cursors cursorsCommand `cmd:"" destructive:"" help:"List, reset or delete the cursors of a stream."`
-	MQTT    mqttCommand    `cmd:"" name:"mqtt" destructive:"" help:"List, show or delete MQTT sessions and retained messages."`
-	List    list           `cmd:"" help:"List queues, exchanges and other objects."`
-	Migrate migrateCommand `cmd:"" destructive:"" help:"Copy the definitions of RabbitMQ or another cluster, and move its messages here."`
-	Backup  backupCommand  `cmd:"" destructive:"" help:"Back up a running cluster with --to FILE, or verify a backup."`
-	Restore restoreCommand `cmd:"" destructive:"" help:"Load a backup into an empty running cluster."`
-	Health  health         `cmd:"" help:"Check over HTTP whether a node is ready."`
-	Doctor  doctorCommand  `cmd:"" help:"Check fsync latency, file limits, clocks, peers, certificates and ports, before a start or on a running cluster."`
-	TLS     tlsCommand     `cmd:"" name:"tls" help:"Create and rotate a cluster's certificates and gossip key."`
-	Demo    demoCommand    `cmd:"" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`
-	Bench   bench          `cmd:"" help:"Measure a cluster's throughput and latency."`
-	Chaos   chaos          `cmd:"" help:"Start three nodes, inject faults under load, and check the delivery guarantees."`
-	Show    version        `cmd:"" name:"version" help:"Print the version."`
+	Serve   serve         `cmd:"" group:"run" help:"Run a broker node."`
+	Cluster cluster       `cmd:"" group:"run" destructive:"" help:"Show the cluster's status, remove a node, move the leader, or run a local cluster."`
+	Health  health        `cmd:"" group:"run" help:"Check over HTTP whether a node is ready."`
+	Doctor  doctorCommand `cmd:"" group:"run" help:"Check fsync latency, file limits, clocks, peers, certificates and ports, before a start or on a running cluster."`
+	TLS     tlsCommand    `cmd:"" group:"run" name:"tls" help:"Create and rotate a cluster's certificates and gossip key."`
 
-	Definitions definitionsCommand `cmd:"" destructive:"" help:"Export or import users, virtual hosts, policies, queues and other definitions as JSON."`
+	Publish publish `cmd:"" group:"messages" help:"Publish messages, and fail unless all are confirmed."`
+	Consume consume `cmd:"" group:"messages" destructive:"" help:"Print and acknowledge the messages of a queue or stream as they arrive."`
+	Get     get     `cmd:"" group:"messages" destructive:"" help:"Print and acknowledge one message from a queue."`
+	Peek    peek    `cmd:"" group:"messages" help:"Show a queue's messages without consuming them."`
+	Move    move    `cmd:"" group:"messages" destructive:"" help:"Move messages to another queue or an exchange."`
+	Redrive redrive `cmd:"" group:"messages" destructive:"" help:"Move the messages of a dead-letter queue back to the queues that first dead-lettered them."`
+	Purge   purge   `cmd:"" group:"messages" destructive:"" help:"Delete all messages that wait for delivery in a queue."`
 
-	Federation federationCommand `cmd:"" destructive:"" help:"Show or restart federation links, and manage their upstreams."`
+	List       list              `cmd:"" group:"objects" help:"List queues, exchanges and other objects."`
+	Declare    declare           `cmd:"" group:"objects" help:"Create an exchange, queue, stream or virtual host unless an identical one exists."`
+	Bind       bind              `cmd:"" group:"objects" help:"Bind a queue or exchange to an exchange."`
+	Unbind     unbind            `cmd:"" group:"objects" destructive:"" help:"Remove a binding."`
+	Set        set               `cmd:"" group:"objects" destructive:"" help:"Create or change a policy, limit, user, permission or virtual host."`
+	Delete     deleteCommand     `cmd:"" group:"objects" destructive:"" help:"Delete an exchange, queue, policy, limit, user, permission, virtual host or selected messages."`
+	Cursors    cursorsCommand    `cmd:"" group:"objects" destructive:"" help:"List, reset or delete a stream's cursors, which are the stored positions of its readers."`
+	MQTT       mqttCommand       `cmd:"" group:"objects" name:"mqtt" destructive:"" help:"List, show or delete MQTT sessions and retained messages."`
+	Federation federationCommand `cmd:"" group:"objects" destructive:"" help:"Manage federation, which brings messages here from other brokers (upstreams)."`
 
-	Recover recoverCommand `cmd:"" destructive:"" help:"Turn one stopped node's data directory into a working cluster after a majority is lost."`
+	Definitions definitionsCommand `cmd:"" group:"data" destructive:"" help:"Export or import users, virtual hosts, policies, queues and other definitions as JSON."`
+	Backup      backupCommand      `cmd:"" group:"data" destructive:"" help:"Back up a running cluster with --to FILE, or verify a backup."`
+	Restore     restoreCommand     `cmd:"" group:"data" destructive:"" help:"Load a backup into an empty running cluster."`
+	Recover     recoverCommand     `cmd:"" group:"data" destructive:"" help:"Rebuild a cluster from one stopped node's data directory, after a majority of its nodes is lost for good."`
+	Migrate     migrateCommand     `cmd:"" group:"data" destructive:"" help:"Copy the users, queues and other definitions of RabbitMQ or another Warren cluster, and move its messages to this cluster."`
 
-	Completion completionCommand `cmd:"" help:"Print the completion script for bash, zsh or fish."`
+	Demo  demoCommand `cmd:"" group:"test" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`
+	Bench bench       `cmd:"" group:"test" help:"Measure a cluster's throughput and latency."`
+	Chaos chaos       `cmd:"" group:"test" help:"Start three nodes, inject faults under load, and check the delivery guarantees."`
 
-	Complete    completeWords `cmd:"" name:"__complete" hidden:""`
-	FaultyServe faultyServe   `cmd:"" name:"serve-badly" hidden:""`
+	Completion completionCommand `cmd:"" group:"other" help:"Print the completion script for bash, zsh or fish."`
+	Show       version           `cmd:"" group:"other" name:"version" help:"Print the version."`
+
+	Complete    completeWords `cmd:"" group:"other" name:"__complete" hidden:""`
+	FaultyServe faultyServe   `cmd:"" group:"other" name:"serve-badly" hidden:""`
 }
 
 // exit is a panic value that carries an exit status out of Kong, which would otherwise call
@@ -165,6 +167,7 @@ func newParser(std Streams, options ...kong.Option) (*kong.Kong, error) {
 		// Accept values that start with a hyphen, as in --count -1 or --body -x.
 		kong.WithHyphenPrefixedParameters(true),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
+		kong.Help(printHelp), commandGroups,
 		kong.Vars{"workloads": workloadNames()}, kong.Bind(std))...)
 }
 

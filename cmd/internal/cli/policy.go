@@ -11,10 +11,10 @@ import (
 type set struct {
 	Limit  setLimit  `cmd:"" help:"Set a resource limit on a virtual host or user."`
 	Policy setPolicy `cmd:"" help:"Create or replace a policy, which configures matching queues and exchanges."`
-	Vhost  setVhost  `cmd:"" help:"Create a virtual host, or change the settings that the flags give."`
+	Vhost  setVhost  `cmd:"" help:"Create a virtual host or change its settings. Settings without a flag keep their values."`
 
 	User            setUser            `cmd:"" help:"Create a user, or change its password or tags."`
-	Permission      setPermission      `cmd:"" help:"Replace a user's permissions on the virtual host with unanchored regular expressions."`
+	Permission      setPermission      `cmd:"" help:"Set which queues and exchanges a user may configure, write to and read in the virtual host. Each permission is a regular expression, which matches anywhere in a name unless anchored."`
 	TopicPermission setTopicPermission `cmd:"" help:"Restrict the routing keys that a user may use with a topic exchange."`
 }
 

@@ -1,6 +1,10 @@
 package cli
 
-import "testing"
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
 
 func TestUsageErrorsNameTheIntendedFlag(t *testing.T) {
 	for line, want := range map[string]string{
@@ -24,4 +28,17 @@ func TestUsageErrorsNameTheIntendedFlag(t *testing.T) {
 		expectOutput(t, line, 2, want)
 	}
 	expectOutput(t, "serve warren.toml", exitConfig, `did you mean "--config warren.toml"?`)
+}
+
+func TestHelpOpensWithWhatMostUsersNeed(t *testing.T) {
+	for line, parts := range map[string][]string{
+		"--help":         {"Run and check", "  serve ", "Send, read", "  publish ", "  recover ", "  chaos ", "  version "},
+		"serve --help":   {"Examples:", "\nCommon flags", "--data-dir=", "--memory=", "\nCluster\n", "--timing=", "\nLDAP\n"},
+		"declare --help": {"\nCommands:", "declare queue"},
+	} {
+		help := warren(t, "", strings.Fields(line)...)
+		if !regexp.MustCompile("(?s)" + strings.Join(parts, ".*")).MatchString(help) {
+			t.Errorf("warren %s does not print %q in this order:\n%s", line, parts, help)
+		}
+	}
 }

@@ -32,7 +32,7 @@ type ClientTLS struct {
 	TLSClientCerts string `name:"tls-client-certs" env:"WARREN_TLS_CLIENT_CERTS" values:"none,optional,required" placeholder:"MODE" group:"TLS" help:"Whether TLS clients present a certificate: none, optional or required. Defaults to optional if the node has a client CA."`
 	TLSUserFrom    string `name:"tls-user-from" env:"WARREN_TLS_USER_FROM" values:"common-name,distinguished-name,dns,email,uri,other-name" default:"common-name" group:"TLS" help:"Part of a client certificate that is the user name for SASL EXTERNAL: common-name, distinguished-name, or an alternative name of type dns, email, uri or other-name."`
 
-	TLSUserIndex       Count  `name:"tls-user-index" env:"WARREN_TLS_USER_INDEX" placeholder:"N" group:"TLS" help:"Which alternative name of the type in --tls-user-from is the user name. The default, 0, is the first."`
+	TLSUserIndex       Count  `name:"tls-user-index" env:"WARREN_TLS_USER_INDEX" placeholder:"N" group:"TLS" help:"If a client certificate has several alternative names of the type in --tls-user-from, the position of the one that is the user name. The default, 0, is the first."`
 	TLSKeyPasswordFile string `name:"tls-key-password-file" env:"WARREN_TLS_KEY_PASSWORD_FILE" placeholder:"FILE" group:"TLS" help:"File whose first line is the passphrase of --tls-key and of the keys in --tls-dir, where they are encrypted. Reloaded when it changes."`
 
 	ProxyProtocolFrom []string `name:"proxy-protocol-from" env:"WARREN_PROXY_PROTOCOL_FROM" sep:"," placeholder:"CIDR" group:"TLS" help:"Comma-separated IP addresses or CIDR ranges of load balancers that report clients' addresses with the PROXY protocol (v1 or v2), on all client ports. Their connections without a header are served, but never count as local."`

@@ -14,11 +14,11 @@ const maxSessionExpiry = (math.MaxUint32 - 1) * time.Second
 type MQTT struct {
 	MQTTAddr             string   `name:"mqtt-addr" env:"WARREN_MQTT_ADDR" placeholder:"HOST:PORT" group:"MQTT" help:"Listen address for MQTT 3.1.1 and 5, also over WebSocket, such as 127.0.0.1:1883. Off by default."`
 	MQTTSAddr            string   `name:"mqtts-addr" env:"WARREN_MQTTS_ADDR" placeholder:"HOST:PORT" group:"MQTT" help:"Listen address for MQTT over TLS, also over WebSocket, such as :8883. Needs --tls-cert or --tls-dir. Off by default."`
-	MQTTMaxKeepAlive     Duration `name:"mqtt-max-keep-alive" env:"WARREN_MQTT_MAX_KEEP_ALIVE" default:"0s" group:"MQTT" help:"Keep-alive period for MQTT 5 clients that ask for a longer one or none, so that lost connections are noticed and their wills published. 0s keeps their own."`
+	MQTTMaxKeepAlive     Duration `name:"mqtt-max-keep-alive" env:"WARREN_MQTT_MAX_KEEP_ALIVE" default:"0s" group:"MQTT" help:"Keep-alive period for MQTT 5 clients that ask for a longer one or none, so that lost connections are noticed and their wills published. With 0s, every client gets the period that it asks for."`
 	MQTTMaxSessionExpiry Duration `name:"mqtt-max-session-expiry" env:"WARREN_MQTT_MAX_SESSION_EXPIRY" default:"24h" group:"MQTT" help:"Longest time that an MQTT session and its messages are kept without a connection. Persistent 3.1.1 sessions are kept this long. Use the same value on all nodes."`
-	MQTTMaxSubscriptions Count    `name:"mqtt-max-subscriptions" env:"WARREN_MQTT_MAX_SUBSCRIPTIONS" default:"65536" group:"MQTT" help:"Most subscriptions that one MQTT session may have."`
+	MQTTMaxSubscriptions Count    `name:"mqtt-max-subscriptions" env:"WARREN_MQTT_MAX_SUBSCRIPTIONS" default:"65536" group:"MQTT" help:"Maximum number of subscriptions of one MQTT session."`
 	MQTTMaxQoS0Bytes     Size     `name:"mqtt-max-qos0-bytes" env:"WARREN_MQTT_MAX_QOS0_BYTES" default:"32MiB" group:"MQTT" help:"Size of the messages that may wait for delivery at QoS 0 to one MQTT session or shared subscription. Beyond it, the oldest are dropped. Use the same value on all nodes."`
-	MQTTText             string   `name:"mqtt-text" env:"WARREN_MQTT_TEXT" default:"lenient" group:"MQTT" help:"lenient accepts MQTT messages with control characters in their topic or properties. strict refuses them, because some subscribers disconnect on receiving one."`
+	MQTTText             string   `name:"mqtt-text" env:"WARREN_MQTT_TEXT" default:"lenient" group:"MQTT" help:"How to treat MQTT messages with control characters in their topic or properties: lenient accepts them, and strict refuses them. Some subscribers disconnect when they receive one."`
 }
 
 func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {

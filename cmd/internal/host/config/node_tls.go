@@ -11,7 +11,7 @@ import (
 
 // NodeTLS holds the settings for encryption between nodes.
 type NodeTLS struct {
-	TLSDir     string `name:"tls-dir" env:"WARREN_TLS_DIR" placeholder:"DIR" group:"TLS" help:"This node's directory from warren tls init. Turns on TLS for clients and between nodes. Changed files are reloaded without a restart."`
+	TLSDir     string `name:"tls-dir" env:"WARREN_TLS_DIR" placeholder:"DIR" group:"TLS" help:"Directory with this node's certificates and keys, as created by warren tls init. Turns on TLS for clients and between nodes. Changed files are reloaded without a restart."`
 	ClusterTLS string `name:"cluster-tls" env:"WARREN_CLUSTER_TLS" values:"off,accept,prefer,require" placeholder:"MODE" group:"TLS" help:"Mutual TLS and encrypted gossip between nodes: off, accept (send plain text, accept both), prefer (encrypt, accept both) or require. A running cluster adopts them in this order, with a rolling restart each. Defaults to require if --tls-dir is set."`
 }
 

@@ -12,7 +12,7 @@ const discoveryPath = "/.well-known/openid-configuration"
 
 // OAuth holds the settings for OAuth 2 logins.
 type OAuth struct {
-	OAuthIssuer      string   `name:"oauth-issuer" env:"WARREN_OAUTH_ISSUER" placeholder:"URL" group:"OAuth" help:"Accept JWT access tokens from this issuer as passwords and bearer tokens. Their iss claim must be this, or the name in its discovery document. Signing keys are found by OpenID Connect discovery."`
+	OAuthIssuer      string   `name:"oauth-issuer" env:"WARREN_OAUTH_ISSUER" placeholder:"URL" group:"OAuth" help:"URL of the OAuth 2 provider whose JWT access tokens are accepted as passwords and bearer tokens. A token's iss claim must be this URL, or the issuer in the provider's discovery document. Signing keys are found by OpenID Connect discovery."`
 	OAuthJWKSURL     string   `name:"oauth-jwks-url" env:"WARREN_OAUTH_JWKS_URL" placeholder:"URL" group:"OAuth" help:"Fetch the token issuer's signing keys from this URL instead of using discovery."`
 	OAuthAudience    string   `name:"oauth-audience" env:"WARREN_OAUTH_AUDIENCE" placeholder:"NAME" group:"OAuth" help:"Name that a token's aud claim must include (resource_server_id in RabbitMQ). Required with --oauth-issuer."`
 	OAuthScopePrefix *string  `name:"oauth-scope-prefix" env:"WARREN_OAUTH_SCOPE_PREFIX" placeholder:"TEXT" group:"OAuth" help:"Prefix of the token scopes that apply to this cluster; may be empty. The default is the audience followed by a dot."`
@@ -24,9 +24,9 @@ type OAuth struct {
 	OAuthKeys           []string `name:"oauth-keys" env:"WARREN_OAUTH_KEYS" sep:"," placeholder:"FILE" group:"OAuth" help:"Comma-separated files with the token issuer's public keys, as PEM or JWK sets, to use instead of fetching them. --oauth-issuer is then optional."`
 	OAuthOtherAudiences []string `name:"oauth-other-audiences" env:"WARREN_OAUTH_OTHER_AUDIENCES" sep:"," placeholder:"NAME" group:"OAuth" help:"Comma-separated audiences to accept besides --oauth-audience."`
 	OAuthAudienceClaim  string   `name:"oauth-audience-claim" env:"WARREN_OAUTH_AUDIENCE_CLAIM" placeholder:"CLAIM" group:"OAuth" help:"Token claim that must name the audience, such as client_id; none accepts tokens for any audience or without one. The default is aud."`
-	OAuthScopeAliases   []string `name:"oauth-scope-aliases" env:"WARREN_OAUTH_SCOPE_ALIASES" sep:"," commas:"" placeholder:"NAME=SCOPES" group:"OAuth" help:"Comma-separated aliases. A token with the scope or role NAME also gets the space-separated SCOPES, which begin with the scope prefix."`
+	OAuthScopeAliases   []string `name:"oauth-scope-aliases" env:"WARREN_OAUTH_SCOPE_ALIASES" sep:"," commas:"" placeholder:"NAME=SCOPES" group:"OAuth" help:"Comma-separated aliases for token scopes, each as NAME=SCOPES. A token with the scope or role NAME also gets the space-separated SCOPES, which begin with --oauth-scope-prefix."`
 	OAuthResourceType   string   `name:"oauth-resource-type" env:"WARREN_OAUTH_RESOURCE_TYPE" placeholder:"TYPE" group:"OAuth" help:"Grant the permissions in a token's authorization_details of this type (rich authorization requests)."`
-	OAuthPermissions    string   `name:"oauth-permissions" env:"WARREN_OAUTH_PERMISSIONS" values:"scopes,stored" placeholder:"SOURCE" group:"OAuth" help:"Source of a token's permissions: scopes (the default), or stored for those of the stored user that the token names."`
+	OAuthPermissions    string   `name:"oauth-permissions" env:"WARREN_OAUTH_PERMISSIONS" values:"scopes,stored" placeholder:"SOURCE" group:"OAuth" help:"Where a token's permissions come from: scopes (the token's own; the default) or stored (those of the Warren user that the token names)."`
 }
 
 // tokenSettings returns the settings without surrounding white space.

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"flag"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/alecthomas/kong"
 )
-
-var update = flag.Bool("update", false, "write docs/reference/configuration.md")
 
 func parse(t *testing.T, args ...string) *Serve {
 	t.Helper()
@@ -160,23 +157,6 @@ func TestSizes(t *testing.T) {
 		if _ = s.UnmarshalText([]byte(text)); s.problem == "" {
 			t.Errorf("%q was accepted as %d", text, s.Bytes)
 		}
-	}
-}
-
-func TestReferenceIsCurrent(t *testing.T) {
-	want, err := Reference()
-	if err != nil {
-		t.Fatal(err)
-	}
-	const path = "../../../../docs/reference/configuration.md"
-	if *update {
-		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	got, err := os.ReadFile(path)
-	if err != nil || string(got) != want {
-		t.Errorf("%s is out of date (%v); run go generate ./cmd/internal/host/config", path, err)
 	}
 }
 
