@@ -28,7 +28,7 @@ const (
 
 var (
 	// takeBackup leaves the administrator tag to the broker, which checks it on a current state.
-	takeBackup    = requirement{role: auth.Management, leaderless: true, timeout: transferTimeout}
+	takeBackup    = requirement{role: auth.Management, text: "tag administrator", leaderless: true, timeout: transferTimeout}
 	restoreBackup = administrator.allowing(math.MaxInt64, transferTimeout)
 
 	errStopping = errors.New("the node is shutting down")

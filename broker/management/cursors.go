@@ -20,10 +20,10 @@ var (
 // cursorRoutes returns the routes for the cursors of streams.
 func cursorRoutes() []route {
 	return []route{
-		{get, "queues/{}/{}/cursors", seeContents, (*call).cursors},
-		{get, "queues/{}/{}/cursors/{}", seeContents, (*call).cursor},
-		{put, "queues/{}/{}/cursors/{}", readQueue, putCursorOptions.guard((*call).putCursor)},
-		{del, "queues/{}/{}/cursors/{}", readQueue, deleteCursorOptions.guard((*call).deleteCursor)},
+		{get, "queues/{vhost}/{stream}/cursors", seeContents, (*call).cursors},
+		{get, "queues/{vhost}/{stream}/cursors/{cursor}", seeContents, (*call).cursor},
+		{put, "queues/{vhost}/{stream}/cursors/{cursor}", readQueue, putCursorOptions.guard((*call).putCursor)},
+		{del, "queues/{vhost}/{stream}/cursors/{cursor}", readQueue, deleteCursorOptions.guard((*call).deleteCursor)},
 	}
 }
 

@@ -27,7 +27,7 @@ var (
 )
 
 func definitionsRoutes() (list []route) {
-	for _, pattern := range []string{"definitions", "definitions/{}", "all-configuration"} {
+	for _, pattern := range []string{"definitions", "definitions/{vhost}", "all-configuration"} {
 		list = append(list, route{get, pattern, manageDefinitions, (*call).exportDefinitions},
 			route{post, pattern, manageDefinitions, (*call).importDefinitions},
 			route{put, pattern, manageDefinitions, (*call).importDefinitions})

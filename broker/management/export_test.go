@@ -3,13 +3,19 @@ package management
 import (
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 )
+
+var wildcardName = regexp.MustCompile(`\{\w+\}`)
+
+// shape returns the pattern with {} for each wildcard.
+func (r *route) shape() string { return wildcardName.ReplaceAllString(r.pattern, "{}") }
 
 // DeletePatterns returns the path patterns of all endpoints that serve DELETE.
 func DeletePatterns() (patterns []string) {
 	for _, r := range routes() {
 		if r.method == http.MethodDelete {
-			patterns = append(patterns, r.pattern)
+			patterns = append(patterns, r.shape())
 		}
 	}
 	return patterns
@@ -18,7 +24,7 @@ func DeletePatterns() (patterns []string) {
 // Routes returns the method and path pattern of every route, separated by a space.
 func Routes() (list []string) {
 	for _, r := range routes() {
-		list = append(list, r.method+" "+r.pattern)
+		list = append(list, r.method+" "+r.shape())
 	}
 	return list
 }
@@ -30,5 +36,5 @@ func RouteOf(method, path string) string {
 	if err != nil {
 		return ""
 	}
-	return r.method + " " + r.pattern
+	return r.method + " " + r.shape()
 }

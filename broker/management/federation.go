@@ -24,7 +24,7 @@ var seeLinks = requirement{role: auth.Management, onPath: func(c *call) error {
 		return c.permitContents()
 	}
 	return nil
-}}
+}, text: "tag monitoring, or tag policymaker and vhost access"}
 
 var restartLinkOptions = options{single: true, flags: []string{"take-over"}, redundant: singleOptions.redundant}
 
@@ -35,9 +35,9 @@ func federationRoutes() []route {
 	return []route{
 		{get, "federation-links", seeLinks, all},
 		{get, "federation-links/state/down", seeLinks, down},
-		{get, "federation-links/{}", seeLinks, all},
-		{get, "federation-links/{}/state/down", seeLinks, down},
-		{del, "federation-links/vhost/{}/{}/{}/restart", policymaker, restartLinkOptions.guard((*call).restartLink)},
+		{get, "federation-links/{vhost}", seeLinks, all},
+		{get, "federation-links/{vhost}/state/down", seeLinks, down},
+		{del, "federation-links/vhost/{vhost}/{id}/{node}/restart", policymaker, restartLinkOptions.guard((*call).restartLink)},
 	}
 }
 

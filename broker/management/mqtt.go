@@ -20,13 +20,16 @@ var deleteMQTTOptions = options{texts: []string{"name"}}
 func mqttRoutes() []route {
 	return []route{
 		{get, "mqtt/sessions", anyTag, (*call).mqttSessions},
-		{get, "mqtt/sessions/{}", seeContents, (*call).mqttSessions},
-		{get, "mqtt/sessions/{}/{}", seeContents, withMQTTName((*call).mqttSession)},
-		{del, "mqtt/sessions/{}/{}", seeContents, deleteMQTT((*broker.Session).DeleteMQTTSession)},
+		{get, "mqtt/sessions/{vhost}", seeContents, (*call).mqttSessions},
+		{get, "mqtt/sessions/{vhost}/{client}", seeContents, withMQTTName((*call).mqttSession)},
+		{del, "mqtt/sessions/{vhost}/{client}", seeContents.and("configure on the session's queues"),
+			deleteMQTT((*broker.Session).DeleteMQTTSession)},
 		{get, "mqtt/retained", anyTag, (*call).retainedMessages},
-		{get, "mqtt/retained/{}", seeContents, (*call).retainedMessages},
-		{get, "mqtt/retained/{}/{}", seeContents, withMQTTName((*call).retainedMessage)},
-		{del, "mqtt/retained/{}/{}", seeContents, deleteMQTT((*broker.Session).DeleteRetained)},
+		{get, "mqtt/retained/{vhost}", seeContents, (*call).retainedMessages},
+		{get, "mqtt/retained/{vhost}/{topic}", seeContents.and("read on amq.topic and the topic"),
+			withMQTTName((*call).retainedMessage)},
+		{del, "mqtt/retained/{vhost}/{topic}", seeContents.and("write on amq.topic and the topic"),
+			deleteMQTT((*broker.Session).DeleteRetained)},
 	}
 }
 

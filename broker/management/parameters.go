@@ -19,29 +19,29 @@ const limitsName = "limits"
 var (
 	anyPolicymaker = requirement{role: auth.Policymaker}
 	// The paths of parameters name the component first and the vhost second.
-	seeParameters = requirement{role: auth.Policymaker,
+	seeParameters = requirement{role: auth.Policymaker, text: "tag policymaker and vhost access",
 		onPath: func(c *call) error { return c.inspection.PermitContents(c.args[1]) }}
 	changeParameter = requirement{role: auth.Policymaker, onPath: func(c *call) error {
 		if c.args[0] == parameter.VhostLimits || c.args[0] == parameter.OperatorPolicy {
 			return administrator.check(c) // as at their own routes
 		}
 		return seeParameters.onPath(c)
-	}}
+	}, text: "tag policymaker and vhost access; tag administrator for limits and operator policies"}
 )
 
 func parameterRoutes() []route {
 	return []route{
 		{get, "parameters", anyPolicymaker, (*call).parameters},
-		{get, "parameters/{}", anyPolicymaker, (*call).parameters},
-		{get, "parameters/{}/{}", seeParameters, (*call).parameters},
-		{get, "parameters/{}/{}/{}", seeParameters, (*call).parameter},
-		{put, "parameters/{}/{}/{}", changeParameter, (*call).putParameter},
-		{del, "parameters/{}/{}/{}", changeParameter, singleOptions.guard((*call).deleteParameter)},
+		{get, "parameters/{component}", anyPolicymaker, (*call).parameters},
+		{get, "parameters/{component}/{vhost}", seeParameters, (*call).parameters},
+		{get, "parameters/{component}/{vhost}/{name}", seeParameters, (*call).parameter},
+		{put, "parameters/{component}/{vhost}/{name}", changeParameter, (*call).putParameter},
+		{del, "parameters/{component}/{vhost}/{name}", changeParameter, singleOptions.guard((*call).deleteParameter)},
 
 		{get, "global-parameters", anyPolicymaker, (*call).globalParameters},
-		{get, "global-parameters/{}", anyPolicymaker, (*call).globalParameter},
-		{put, "global-parameters/{}", administrator, (*call).putGlobalParameter},
-		{del, "global-parameters/{}", administrator, singleOptions.guard((*call).deleteGlobalParameter)},
+		{get, "global-parameters/{name}", anyPolicymaker, (*call).globalParameter},
+		{put, "global-parameters/{name}", administrator, (*call).putGlobalParameter},
+		{del, "global-parameters/{name}", administrator, singleOptions.guard((*call).deleteGlobalParameter)},
 		{put, "cluster-name", administrator, (*call).putClusterName},
 	}
 }

@@ -15,6 +15,7 @@ type requirement struct {
 	role       auth.Role
 	onPath     func(*call) error // checks the objects that the path names; may be nil
 	leaderless bool              // any node serves the route; its default timeout is healthTimeout
+	text       string            // the permission in docs/reference/routes.md, if role does not say it all
 
 	// These replace the defaults if they are not zero, once the user has met the requirement.
 	maxBody int64         // bytes in the request body, a whole number of MiB
@@ -27,36 +28,36 @@ var (
 	healthCheck   = requirement{role: auth.Management, leaderless: true}
 	monitoring    = requirement{role: auth.Monitoring}
 	administrator = requirement{role: auth.Administrator}
-	policymaker   = requirement{role: auth.Policymaker, onPath: (*call).permitContents}
+	policymaker   = requirement{role: auth.Policymaker, text: "tag policymaker and vhost access", onPath: (*call).permitContents}
 	// ownerOrAdministrator leaves the check to the session, which knows who owns a connection.
-	ownerOrAdministrator = requirement{role: auth.Management}
+	ownerOrAdministrator = requirement{role: auth.Management, text: "own connections, or tag administrator"}
 
-	seeContents = requirement{role: auth.Management, onPath: (*call).permitContents}
-	seeVhost    = requirement{role: auth.Management,
+	seeContents = requirement{role: auth.Management, text: "vhost access", onPath: (*call).permitContents}
+	seeVhost    = requirement{role: auth.Management, text: "vhost access or tag monitoring",
 		onPath: func(c *call) error { return c.inspection.PermitVhost(c.args[0]) }}
-	seeUser = requirement{role: auth.Management,
+	seeUser = requirement{role: auth.Management, text: "own connections, or tag monitoring",
 		onPath: func(c *call) error { return c.inspection.PermitConnectionsOf(c.args[0]) }}
 
-	configureQueue = inVhost(func(c *call, s *broker.Session) error {
+	configureQueue = inVhost("configure on the queue", func(c *call, s *broker.Session) error {
 		return s.PermitQueue(auth.Configure, c.args[1])
 	})
-	readQueue = inVhost(func(c *call, s *broker.Session) error {
+	readQueue = inVhost("read on the queue", func(c *call, s *broker.Session) error {
 		return s.PermitQueue(auth.Read, c.args[1])
 	})
-	configureExchange = inVhost(func(c *call, s *broker.Session) error {
+	configureExchange = inVhost("configure on the exchange", func(c *call, s *broker.Session) error {
 		return s.PermitExchange(auth.Configure, c.args[1])
 	})
-	changeBinding = inVhost(func(c *call, s *broker.Session) error {
+	changeBinding = inVhost("read on the source, write on the destination", func(c *call, s *broker.Session) error {
 		permitDestination := s.PermitQueue
 		if c.bindsExchange() {
 			permitDestination = s.PermitExchange
 		}
 		return cmp.Or(permitDestination(auth.Write, c.args[2]), s.PermitExchange(auth.Read, c.args[1]))
 	})
-	publishToExchange = inVhost(func(c *call, s *broker.Session) error {
+	publishToExchange = inVhost("write on the exchange", func(c *call, s *broker.Session) error {
 		return s.PermitExchange(auth.Write, c.args[1])
 	}).allowing(maxPublishRequest, publishTimeout)
-	useAlivenessQueue = inVhost(func(_ *call, s *broker.Session) error {
+	useAlivenessQueue = inVhost("configure and read on aliveness-test, write on amq.default", func(_ *call, s *broker.Session) error {
 		return cmp.Or(s.PermitQueue(auth.Configure, alivenessQueue), s.PermitExchange(auth.Write, ""),
 			s.PermitQueue(auth.Read, alivenessQueue))
 	})
@@ -68,9 +69,15 @@ func (r requirement) allowing(maxBody int64, timeout time.Duration) requirement 
 	return r
 }
 
+// and documents a further permission, which the handler's session checks.
+func (r requirement) and(text string) requirement {
+	r.text += ", " + text
+	return r
+}
+
 // inVhost requires permissions in the vhost that the path names first.
-func inVhost(permit func(*call, *broker.Session) error) requirement {
-	return requirement{role: auth.Management, onPath: func(c *call) error {
+func inVhost(text string, permit func(*call, *broker.Session) error) requirement {
+	return requirement{role: auth.Management, text: text, onPath: func(c *call) error {
 		_, visible := c.inspection.Vhost(c.args[0])
 		if err := c.permitContents(); err != nil || !visible {
 			return err // the handler reports a missing vhost

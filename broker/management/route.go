@@ -15,7 +15,7 @@ const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, htt
 
 type handler func(*call) error
 
-// route maps a method and a path pattern to a handler. In a pattern, {} matches any single segment.
+// route maps a method and a path pattern to a handler. In a pattern, {name} matches any one segment.
 type route struct {
 	method, pattern string
 	needs           requirement
@@ -32,101 +32,104 @@ func routes() []route {
 func objectRoutes() []route {
 	return []route{
 		{get, "connections", anyTag, (*call).connections},
-		{get, "connections/username/{}", seeUser, (*call).userConnections},
-		{del, "connections/username/{}", ownerOrAdministrator, closeOptions.guard((*call).closeUserConnections)},
-		{get, "connections/{}", anyTag, (*call).connection},
-		{del, "connections/{}", ownerOrAdministrator, closeOptions.guard((*call).closeConnection)},
-		{get, "connections/{}/channels", anyTag, (*call).connectionChannels},
-		{get, "connections/{}/sessions", anyTag, (*call).connectionSessions},
-		{get, "vhosts/{}/connections", seeVhost, (*call).vhostConnections},
+		{get, "connections/username/{user}", seeUser, (*call).userConnections},
+		{del, "connections/username/{user}", ownerOrAdministrator, closeOptions.guard((*call).closeUserConnections)},
+		{get, "connections/{connection}", anyTag, (*call).connection},
+		{del, "connections/{connection}", ownerOrAdministrator, closeOptions.guard((*call).closeConnection)},
+		{get, "connections/{connection}/channels", anyTag, (*call).connectionChannels},
+		{get, "connections/{connection}/sessions", anyTag, (*call).connectionSessions},
+		{get, "vhosts/{vhost}/connections", seeVhost, (*call).vhostConnections},
 		{get, "channels", anyTag, (*call).channels},
-		{get, "channels/{}", anyTag, (*call).channel},
-		{get, "vhosts/{}/channels", seeVhost, (*call).vhostChannels},
+		{get, "channels/{channel}", anyTag, (*call).channel},
+		{get, "vhosts/{vhost}/channels", seeVhost, (*call).vhostChannels},
 		{get, "consumers", anyTag, (*call).consumers},
-		{get, "consumers/{}", seeVhost, (*call).vhostConsumers},
+		{get, "consumers/{vhost}", seeVhost, (*call).vhostConsumers},
 
 		{get, "queues", anyTag, (*call).queues},
-		{get, "queues/{}", seeContents, (*call).vhostQueues},
-		{get, "queues/{}/{}", seeContents, (*call).queue},
-		{put, "queues/{}/{}", configureQueue, (*call).putQueue},
-		{del, "queues/{}/{}", configureQueue, deleteQueueOptions.guard((*call).deleteQueue)},
-		{del, "queues/{}/{}/contents", readQueue, purgeOptions.guard((*call).purge)},
-		{post, "queues/{}/{}/get", readQueue, (*call).getMessages},
-		{get, "queues/{}/{}/messages", readQueue, (*call).peekMessages},
-		{post, "queues/{}/{}/move", readQueue, moveOptions.guard((*call).moveMessages)},
-		{get, "queues/{}/{}/bindings", seeContents, (*call).queueBindings},
+		{get, "queues/{vhost}", seeContents, (*call).vhostQueues},
+		{get, "queues/{vhost}/{queue}", seeContents, (*call).queue},
+		{put, "queues/{vhost}/{queue}", configureQueue, (*call).putQueue},
+		{del, "queues/{vhost}/{queue}", configureQueue, deleteQueueOptions.guard((*call).deleteQueue)},
+		{del, "queues/{vhost}/{queue}/contents", readQueue, purgeOptions.guard((*call).purge)},
+		{post, "queues/{vhost}/{queue}/get", readQueue, (*call).getMessages},
+		{get, "queues/{vhost}/{queue}/messages", readQueue, (*call).peekMessages},
+		{post, "queues/{vhost}/{queue}/move", readQueue.and("write on the destination exchange or amq.default"),
+			moveOptions.guard((*call).moveMessages)},
+		{get, "queues/{vhost}/{queue}/bindings", seeContents, (*call).queueBindings},
 
 		{get, "exchanges", anyTag, (*call).exchanges},
-		{get, "exchanges/{}", seeContents, (*call).vhostExchanges},
-		{get, "exchanges/{}/{}", seeContents, (*call).exchange},
-		{put, "exchanges/{}/{}", configureExchange, (*call).putExchange},
-		{del, "exchanges/{}/{}", configureExchange, deleteExchangeOptions.guard((*call).deleteExchange)},
-		{get, "exchanges/{}/{}/bindings/source", seeContents, (*call).bindingsFrom},
-		{get, "exchanges/{}/{}/bindings/destination", seeContents, (*call).bindingsTo},
+		{get, "exchanges/{vhost}", seeContents, (*call).vhostExchanges},
+		{get, "exchanges/{vhost}/{exchange}", seeContents, (*call).exchange},
+		{put, "exchanges/{vhost}/{exchange}", configureExchange, (*call).putExchange},
+		{del, "exchanges/{vhost}/{exchange}", configureExchange, deleteExchangeOptions.guard((*call).deleteExchange)},
+		{get, "exchanges/{vhost}/{exchange}/bindings/source", seeContents, (*call).bindingsFrom},
+		{get, "exchanges/{vhost}/{exchange}/bindings/destination", seeContents, (*call).bindingsTo},
 
 		{get, "bindings", anyTag, (*call).bindings},
-		{get, "bindings/{}", seeContents, (*call).vhostBindings},
-		{get, "bindings/{}/e/{}/q/{}", seeContents, (*call).bindingsBetween},
-		{get, "bindings/{}/e/{}/e/{}", seeContents, (*call).bindingsBetween},
-		{post, "bindings/{}/e/{}/q/{}", changeBinding, (*call).bind},
-		{post, "bindings/{}/e/{}/e/{}", changeBinding, (*call).bind},
-		{get, "bindings/{}/e/{}/q/{}/{}", seeContents, (*call).binding},
-		{get, "bindings/{}/e/{}/e/{}/{}", seeContents, (*call).binding},
-		{del, "bindings/{}/e/{}/q/{}/{}", changeBinding, unbindOptions.guard((*call).unbind)},
-		{del, "bindings/{}/e/{}/e/{}/{}", changeBinding, unbindOptions.guard((*call).unbind)},
+		{get, "bindings/{vhost}", seeContents, (*call).vhostBindings},
+		{get, "bindings/{vhost}/e/{exchange}/q/{queue}", seeContents, (*call).bindingsBetween},
+		{get, "bindings/{vhost}/e/{source}/e/{destination}", seeContents, (*call).bindingsBetween},
+		{post, "bindings/{vhost}/e/{exchange}/q/{queue}", changeBinding, (*call).bind},
+		{post, "bindings/{vhost}/e/{source}/e/{destination}", changeBinding, (*call).bind},
+		{get, "bindings/{vhost}/e/{exchange}/q/{queue}/{properties_key}", seeContents, (*call).binding},
+		{get, "bindings/{vhost}/e/{source}/e/{destination}/{properties_key}", seeContents, (*call).binding},
+		{del, "bindings/{vhost}/e/{exchange}/q/{queue}/{properties_key}", changeBinding, unbindOptions.guard((*call).unbind)},
+		{del, "bindings/{vhost}/e/{source}/e/{destination}/{properties_key}", changeBinding,
+			unbindOptions.guard((*call).unbind)},
 
 		{get, "policies", anyTag, forPolicies((*call).policies)},
-		{get, "policies/{}", seeContents, forPolicies((*call).vhostPolicies)},
-		{get, "policies/{}/{}", seeContents, forPolicies((*call).policy)},
-		{put, "policies/{}/{}", policymaker, putPolicyOptions.guard(forPolicies((*call).putPolicy))},
-		{del, "policies/{}/{}", policymaker, singleOptions.guard(forPolicies((*call).deletePolicy))},
+		{get, "policies/{vhost}", seeContents, forPolicies((*call).vhostPolicies)},
+		{get, "policies/{vhost}/{policy}", seeContents, forPolicies((*call).policy)},
+		{put, "policies/{vhost}/{policy}", policymaker, putPolicyOptions.guard(forPolicies((*call).putPolicy))},
+		{del, "policies/{vhost}/{policy}", policymaker, singleOptions.guard(forPolicies((*call).deletePolicy))},
 		{get, "operator-policies", anyTag, forOperatorPolicies((*call).policies)},
-		{get, "operator-policies/{}", seeContents, forOperatorPolicies((*call).vhostPolicies)},
-		{get, "operator-policies/{}/{}", seeContents, forOperatorPolicies((*call).policy)},
-		{put, "operator-policies/{}/{}", administrator,
+		{get, "operator-policies/{vhost}", seeContents, forOperatorPolicies((*call).vhostPolicies)},
+		{get, "operator-policies/{vhost}/{policy}", seeContents, forOperatorPolicies((*call).policy)},
+		{put, "operator-policies/{vhost}/{policy}", administrator,
 			putPolicyOptions.guard(forOperatorPolicies((*call).putPolicy))},
-		{del, "operator-policies/{}/{}", administrator,
+		{del, "operator-policies/{vhost}/{policy}", administrator,
 			singleOptions.guard(forOperatorPolicies((*call).deletePolicy))},
 
 		{get, "vhost-limits", anyTag, (*call).vhostLimits},
-		{get, "vhost-limits/{}", seeVhost, (*call).oneVhostLimits},
-		{put, "vhost-limits/{}/{}", administrator, putLimitOptions.guard((*call).putVhostLimit)},
-		{del, "vhost-limits/{}/{}", administrator, singleOptions.guard((*call).deleteVhostLimit)},
+		{get, "vhost-limits/{vhost}", seeVhost, (*call).oneVhostLimits},
+		{put, "vhost-limits/{vhost}/{limit}", administrator, putLimitOptions.guard((*call).putVhostLimit)},
+		{del, "vhost-limits/{vhost}/{limit}", administrator, singleOptions.guard((*call).deleteVhostLimit)},
 		{get, "user-limits", anyTag, (*call).userLimits},
-		{get, "user-limits/{}", anyTag, (*call).oneUserLimits},
-		{put, "user-limits/{}/{}", administrator, putLimitOptions.guard((*call).putUserLimit)},
-		{del, "user-limits/{}/{}", administrator, singleOptions.guard((*call).deleteUserLimit)},
+		{get, "user-limits/{user}", anyTag, (*call).oneUserLimits},
+		{put, "user-limits/{user}/{limit}", administrator, putLimitOptions.guard((*call).putUserLimit)},
+		{del, "user-limits/{user}/{limit}", administrator, singleOptions.guard((*call).deleteUserLimit)},
 	}
 }
 
 // userRoutes returns the routes for users and permissions.
 func userRoutes() []route {
 	return []route{
-		{get, "whoami/queues/{}/{}", seeContents, rightsBy((*broker.Session).PermitQueue)},
-		{get, "whoami/exchanges/{}/{}", seeContents, rightsBy((*broker.Session).PermitExchange)},
+		{get, "whoami/queues/{vhost}/{queue}", seeContents, rightsBy((*broker.Session).PermitQueue)},
+		{get, "whoami/exchanges/{vhost}/{exchange}", seeContents, rightsBy((*broker.Session).PermitExchange)},
 
 		{get, "users", administrator, (*call).users},
 		{get, "users/without-permissions", administrator, (*call).usersWithoutPermissions},
 		{post, "users/bulk-delete", administrator, deleteUsersOptions.guard((*call).deleteUsers)},
-		{get, "users/{}", administrator, (*call).getUser},
-		{put, "users/{}", administrator, putUserOptions.guard((*call).putUser)},
-		{del, "users/{}", administrator, singleOptions.guard((*call).deleteUser)},
+		{get, "users/{user}", administrator, (*call).getUser},
+		{put, "users/{user}", administrator, putUserOptions.guard((*call).putUser)},
+		{del, "users/{user}", administrator, singleOptions.guard((*call).deleteUser)},
 
 		{get, "permissions", administrator, listAll((*call).permissions)},
-		{get, "users/{}/permissions", administrator, listOfUser((*call).permissions)},
-		{get, "vhosts/{}/permissions", administrator, listOfVhost((*call).permissions)},
-		{get, "permissions/{}/{}", administrator, (*call).permission},
-		{put, "permissions/{}/{}", administrator, putPermissionOptions.guard((*call).putPermission)},
-		{del, "permissions/{}/{}", administrator, singleOptions.guard((*call).deletePermission)},
+		{get, "users/{user}/permissions", administrator, listOfUser((*call).permissions)},
+		{get, "vhosts/{vhost}/permissions", administrator, listOfVhost((*call).permissions)},
+		{get, "permissions/{vhost}/{user}", administrator, (*call).permission},
+		{put, "permissions/{vhost}/{user}", administrator, putPermissionOptions.guard((*call).putPermission)},
+		{del, "permissions/{vhost}/{user}", administrator, singleOptions.guard((*call).deletePermission)},
 
 		{get, "topic-permissions", administrator, listAll((*call).topicPermissions)},
-		{get, "users/{}/topic-permissions", administrator, listOfUser((*call).topicPermissions)},
-		{get, "vhosts/{}/topic-permissions", administrator, listOfVhost((*call).topicPermissions)},
-		{get, "topic-permissions/{}/{}", administrator, (*call).topicPermission},
-		{get, "topic-permissions/{}/{}/{}", administrator, (*call).topicPermission},
-		{put, "topic-permissions/{}/{}", administrator, putTopicPermissionOptions.guard((*call).putTopicPermission)},
-		{del, "topic-permissions/{}/{}", administrator, deleteTopicPermissionsOptions.guard((*call).deleteTopicPermissions)},
-		{del, "topic-permissions/{}/{}/{}", administrator,
+		{get, "users/{user}/topic-permissions", administrator, listOfUser((*call).topicPermissions)},
+		{get, "vhosts/{vhost}/topic-permissions", administrator, listOfVhost((*call).topicPermissions)},
+		{get, "topic-permissions/{vhost}/{user}", administrator, (*call).topicPermission},
+		{get, "topic-permissions/{vhost}/{user}/{exchange}", administrator, (*call).topicPermission},
+		{put, "topic-permissions/{vhost}/{user}", administrator, putTopicPermissionOptions.guard((*call).putTopicPermission)},
+		{del, "topic-permissions/{vhost}/{user}", administrator,
+			deleteTopicPermissionsOptions.guard((*call).deleteTopicPermissions)},
+		{del, "topic-permissions/{vhost}/{user}/{exchange}", administrator,
 			deleteTopicPermissionOptions.guard((*call).deleteTopicPermission)},
 	}
 }
@@ -193,10 +196,11 @@ func unescapeNames(names []string) (err error) {
 func match(pattern string, segments []string) (args []string, ok bool) {
 	n := 0
 	for want := range strings.SplitSeq(pattern, "/") {
-		if n == len(segments) || want != "{}" && want != segments[n] {
+		wildcard := strings.HasPrefix(want, "{")
+		if n == len(segments) || !wildcard && want != segments[n] {
 			return nil, false
 		}
-		if want == "{}" {
+		if wildcard {
 			args = append(args, segments[n])
 		}
 		n++

@@ -20,10 +20,10 @@ func shovelRoutes() []route {
 	guard := singleOptions.guard
 	return []route{
 		{get, "shovels", anyTag, (*call).shovels},
-		{get, "shovels/{}", seeContents, (*call).shovels},
-		{get, "shovels/vhost/{}/{}", anyTag, (*call).shovel},
-		{del, "shovels/vhost/{}/{}", policymaker, guard((*call).deleteShovel)},
-		{del, "shovels/vhost/{}/{}/restart", policymaker, guard((*call).restartShovel)},
+		{get, "shovels/{vhost}", seeContents, (*call).shovels},
+		{get, "shovels/vhost/{vhost}/{shovel}", anyTag, (*call).shovel},
+		{del, "shovels/vhost/{vhost}/{shovel}", policymaker, guard((*call).deleteShovel)},
+		{del, "shovels/vhost/{vhost}/{shovel}/restart", policymaker, guard((*call).restartShovel)},
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 func traceRoutes() []route {
-	return []route{{post, "exchanges/{}/{}/route", seeContents, (*call).trace}}
+	return []route{{post, "exchanges/{vhost}/{exchange}/route", seeContents, (*call).trace}}
 }
 
 // traceResponse is the JSON form of fsm.Trace.

@@ -78,10 +78,10 @@ func (c *call) deleteVhost() error {
 func vhostRoutes() []route {
 	return []route{
 		{get, "vhosts", anyTag, (*call).vhosts},
-		{get, "vhosts/{}", anyTag, (*call).vhost},
-		{put, "vhosts/{}", administrator, (*call).putVhost},
-		{del, "vhosts/{}", administrator, deleteVhostOptions.guard((*call).deleteVhost)},
-		{post, "vhosts/{}/deletion/protection", administrator, protectVhost(true)},
-		{del, "vhosts/{}/deletion/protection", administrator, protectVhost(false)},
+		{get, "vhosts/{vhost}", anyTag, (*call).vhost},
+		{put, "vhosts/{vhost}", administrator, (*call).putVhost},
+		{del, "vhosts/{vhost}", administrator, deleteVhostOptions.guard((*call).deleteVhost)},
+		{post, "vhosts/{vhost}/deletion/protection", administrator, protectVhost(true)},
+		{del, "vhosts/{vhost}/deletion/protection", administrator, protectVhost(false)},
 	}
 }
