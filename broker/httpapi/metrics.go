@@ -98,7 +98,8 @@ var (
 	commit    = desc("commit_seconds", "Time from proposing a log entry to Raft until the leader has applied it.")
 	apply     = desc("apply_seconds", "Time to apply one committed log entry to this node's state machine.")
 	wait      = desc("propose_wait_seconds", "Time from submitting a command until its log entry is proposed to Raft.")
-	lost      = desc("connections_not_resumed_total", "AMQP connections on this node that were closed because they could not resume under a leader.", "reason")
+	lost      = desc("connections_not_resumed_total", "AMQP connections on this node that were closed because they could not resume under a leader. "+
+		"The reason is no_leader, late (also after lost contact), outcome_unknown or refused.", "reason")
 
 	appliedMetrics = []metric[applied]{
 		gauge("raft_applied_index", "Index of the last log entry applied on this node.", func(a *applied) float64 { return float64(a.index) }),
@@ -117,12 +118,7 @@ var (
 		counter("snapshots_total", "Snapshots taken since this process started.", func(s *cluster.Stats) float64 { return float64(s.Snapshots) }),
 		counter("snapshot_failures_total", "Snapshots that failed since this process started.", func(s *cluster.Stats) float64 { return float64(s.SnapshotFailures) }),
 		counter("raft_elections_total", "Raft term changes observed since this process started.", func(s *cluster.Stats) float64 { return float64(s.Elections) }),
-		gauge("disk_stalled", "1 while this node's disk is stalled, otherwise 0.", func(s *cluster.Stats) float64 {
-			if s.DiskStalled {
-				return 1
-			}
-			return 0
-		}),
+		gauge("disk_stalled", "1 while this node's disk is stalled, otherwise 0.", func(s *cluster.Stats) float64 { return oneIf(s.DiskStalled) }),
 		gauge("replication_paused", "1 while this node stores no new messages because its disk is full, otherwise 0.",
 			func(s *cluster.Stats) float64 { return oneIf(s.ReplicationPaused) }),
 		counter("disk_stalls_total", "Stalls of this node's disk that lasted a second or more.", func(s *cluster.Stats) float64 { return float64(s.DiskStalls) }),
@@ -177,8 +173,9 @@ var (
 		gauge("consumers", "Consumers that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Consumers) }),
 		gauge("connections_held", "AMQP connections that this node has accepted and keeps open across leader changes.", func(s *broker.Stats) float64 { return float64(s.Resumable.Held) }),
 		counter("connections_resumed_total", "AMQP connections on this node that continued under a new leader, counted once per leader change.", func(s *broker.Stats) float64 { return float64(s.Resumable.Resumed) }),
-		gauge("connections_last_pause_seconds", "Time from this node's last contact with the previous leader until the current one served its AMQP connections.", func(s *broker.Stats) float64 { return s.Resumable.LastPause.Seconds() }),
-		gauge("leader_link_up", "1 while a leader serves the AMQP connections that this node holds, otherwise 0.", func(s *broker.Stats) float64 { return oneIf(s.Resumable.Linked) }),
+		gauge("connections_last_pause_seconds", "Time from this node's last contact with the previous leader until the current one served its AMQP connections. "+
+			"On an idle node, it includes up to 1 s before the failure.", func(s *broker.Stats) float64 { return s.Resumable.LastPause.Seconds() }),
+		gauge("leader_link_up", "1 while a leader serves the AMQP connections that this node holds; 0 after 2 s without contact.", func(s *broker.Stats) float64 { return oneIf(s.Resumable.Linked) }),
 		gauge("queue_views", "Queues for which this node, as the leader, runs a dispatcher.", func(s *broker.Stats) float64 { return float64(s.Views) }),
 		gauge("publishers_blocked", "1 while a memory or disk alarm blocks publishing, otherwise 0.", func(s *broker.Stats) float64 { return oneIf(s.Blocked) }),
 		counter("connections_opened_total", "New client connections that this node admitted as the leader.", func(s *broker.Stats) float64 { return float64(s.ConnectionsOpened) }),
@@ -195,7 +192,7 @@ var (
 		counter("nacks_total", "Messages rejected or requeued by clients of this node.", func(s *broker.Stats) float64 { return float64(s.Nacks) }),
 		counter("stream_missed_total", "Messages that retention removed before a stream's consumer on this node read them, counted once per consumer.", func(s *broker.Stats) float64 { return float64(s.StreamMissed) }),
 		gauge("corrupt_messages", "Stored messages that are known to be corrupt on this node's disk, counted once per queue.", func(s *broker.Stats) float64 { return float64(s.CorruptMessages) }),
-		counter("corruptions_total", "Corrupt places found in this node's message files.", func(s *broker.Stats) float64 { return float64(s.Corruptions) }),
+		counter("corruptions_total", "Corrupt regions found in this node's message files.", func(s *broker.Stats) float64 { return float64(s.Corruptions) }),
 		counter("repairs_total", "Times that this node replaced its state with a copy from another node.", func(s *broker.Stats) float64 { return float64(s.Repairs) }),
 		counter("repair_failures_total", "Failed attempts to fetch the state from another node.", func(s *broker.Stats) float64 { return float64(s.RepairFailures) }),
 		counter("entries_total", "Log entries proposed by this node.", func(s *broker.Stats) float64 { return float64(s.Entries) }),

@@ -8,18 +8,19 @@ import (
 )
 
 var perLinkFigures = []figure[federation.Status]{
-	{"warren_per_federation_link_up", "", "1 if the link is running.",
+	{"warren_per_federation_link_up", "", "1 if the federation link is running, otherwise 0.",
 		func(l *federation.Status) float64 { return oneIf(l.State == shovel.Running) }},
 	{"warren_per_federation_link_waiting", "", "1 if the link runs, but waits for a full queue, an alarm or memory.",
 		func(l *federation.Status) float64 { return oneIf(federation.Waits(l)) }},
-	{"warren_per_federation_link_forwarded_total", "", "Messages that the link has brought here since it was started.",
+	{"warren_per_federation_link_forwarded_total", "", "Messages that the link has brought here; restarts at 0 under a new leader.",
 		func(l *federation.Status) float64 { return float64(l.Forwarded) }},
 }
 
 // links counts the federation links, and writes series for up to limit of them, first for those
 // that are not running or wait.
 func (s *scrape) links(links []federation.Status, limit int) {
-	write, ok := s.metric(definition{"rabbitmq_federation_links", "", "Federation links; 0 on a follower."}, "status")
+	write, ok := s.metric(definition{"rabbitmq_federation_links", "",
+		"Federation links by status (starting, running or error); 0 on a follower."}, "status")
 	if !ok {
 		return
 	}

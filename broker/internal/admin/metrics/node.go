@@ -36,7 +36,7 @@ const (
 var reportedFigures = map[string]definition{
 	"fd_used":       {"rabbitmq_process_open_fds", nodeCoarse, "Open file descriptors."},
 	"fd_total":      {"rabbitmq_process_max_fds", nodeLimits, "Limit on open file descriptors."},
-	"sockets_used":  {"rabbitmq_process_open_tcp_sockets", nodeCoarse, "Sockets used for clients, including held and relayed ones."},
+	"sockets_used":  {"rabbitmq_process_open_tcp_sockets", nodeCoarse, "Sockets used for clients, including those forwarded to the leader."},
 	"sockets_total": {"rabbitmq_process_max_tcp_sockets", nodeLimits, "Limit on the sockets for clients."},
 	"mem_limit":     {"rabbitmq_resident_memory_limit_bytes", nodeLimits, "Memory budget of this node (--memory)."},
 	"disk_free":     {"rabbitmq_disk_space_available_bytes", nodeCoarse, "Free space for the data directory."},
@@ -51,7 +51,7 @@ var nodeFigures = []figure[Node]{
 		func(n *Node) float64 { return oneIf(n.MemoryAlarm) }},
 	{"rabbitmq_alarms_free_disk_space_watermark", "", "1 while this node has a disk alarm, otherwise 0.",
 		func(n *Node) float64 { return oneIf(n.DiskAlarm) }},
-	{"rabbitmq_alarms_file_descriptor_limit", "", "1 while this node has no socket for another client, otherwise 0.",
+	{"rabbitmq_alarms_file_descriptor_limit", "", "1 while this node has no socket for another client. It blocks no publisher.",
 		func(n *Node) float64 {
 			return oneIf(n.Report.Figures["sockets_used"] >= n.Report.Figures["sockets_total"])
 		}},
@@ -72,13 +72,13 @@ var nodeFigures = []figure[Node]{
 	{"rabbitmq_raft_log_snapshot_index", raftFamily, "Log index of this node's latest snapshot.",
 		func(n *Node) float64 { return float64(n.Raft.SnapshotIndex) }},
 
-	{"warren_ready", "", "1 if this node passes its readiness check, otherwise 0.",
+	{"warren_ready", "", "1 if this node passes its readiness check within 500 ms, otherwise 0.",
 		func(n *Node) float64 { return oneIf(n.Ready) }},
 	{"warren_raft_voters", "", "Voters in this node's Raft configuration.",
 		func(n *Node) float64 { return float64(n.Presence.Voters) }},
 	{"warren_raft_voters_reachable", "", "Voters that gossip reports as alive, including this node.",
 		func(n *Node) float64 { return float64(n.Presence.Voters - n.Presence.AbsentVoters) }},
-	{"warren_memory_used_bytes", "", "Live heap at the last garbage collection.",
+	{"warren_memory_used_bytes", "", "Live heap at the last garbage collection, which decides the memory alarm.",
 		func(n *Node) float64 { return float64(n.LiveHeap) }},
 	{"warren_ldap_failures_total", "", "Times that an LDAP server could not check a login. Wrong passwords do not count.",
 		func(n *Node) float64 { return float64(n.LDAPFailures) }},
@@ -108,7 +108,8 @@ func (s *scrape) node(n *Node) {
 	if !ok {
 		resident = n.Report.Figures["mem_used"]
 	}
-	s.single(definition{"rabbitmq_process_resident_memory_bytes", nodeCoarse, "Memory used by the process."}, float64(resident))
+	s.single(definition{"rabbitmq_process_resident_memory_bytes", nodeCoarse,
+		"Resident memory of the process; outside Linux, the Go runtime's."}, float64(resident))
 	if read, written, ok := storageBytes(); ok {
 		s.single(definition{"rabbitmq_io_read_bytes_total", nodePersister, "Bytes that the process read from storage."},
 			float64(read))

@@ -81,7 +81,7 @@ var (
 	queueExchangePublished = definition{"rabbitmq_queue_exchange_messages_published_total", "queue_exchange_metrics",
 		enqueuedHelp}
 	headTimestamp = definition{"rabbitmq_queue_head_message_timestamp", queueFine,
-		"Timestamp property of the oldest message, if it has one."}
+		"Timestamp property of the oldest message, if it has one and the scrape can read it within 300 ms."}
 )
 
 // The series of single queues at Path. Their names differ from RabbitMQ's, whose sums they would
@@ -109,8 +109,8 @@ type queueSums struct {
 }
 
 var queueCounts = []figure[queueSums]{
-	{"rabbitmq_queues", "", "Queues.", func(s *queueSums) float64 { return float64(s.queues) }},
-	{"rabbitmq_consumers", "", "Consumers.", func(s *queueSums) float64 { return float64(s.consumers) }},
+	{"rabbitmq_queues", "", "Queues and streams; 0 on a follower.", func(s *queueSums) float64 { return float64(s.queues) }},
+	{"rabbitmq_consumers", "", "Consumers of all queues; 0 on a follower.", func(s *queueSums) float64 { return float64(s.consumers) }},
 }
 
 // adding passes queues on, and adds each to the sums, so that a scrape measures it only once.

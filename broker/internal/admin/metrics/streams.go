@@ -69,7 +69,7 @@ var perCursorGauges = []figure[cursor]{
 		func(c *cursor) float64 { return float64(c.Lag) }},
 	{"warren_per_cursor_lag_seconds", "", "Age of the oldest retained message that the cursor has not passed; 0 if there is none.",
 		func(c *cursor) float64 { return c.Age.Seconds() }},
-	{"warren_per_cursor_missed_messages", "", "Messages that retention has removed before the cursor passed them.",
+	{"warren_per_cursor_missed_messages", "", "Messages that retention removed before the cursor passed them; 0 once it resumes.",
 		func(c *cursor) float64 { return float64(c.Missed) }},
 	{"warren_per_cursor_consumers", "", "Consumers of the cursor, of which one is active.",
 		func(c *cursor) float64 { return float64(c.Consumers) }},

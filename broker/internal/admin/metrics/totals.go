@@ -23,7 +23,8 @@ var (
 var brokerFigures = []figure[census.Broker]{
 	{"rabbitmq_connections", "", "Open client connections.",
 		func(c *census.Broker) float64 { return float64(len(c.Connections)) }},
-	{"rabbitmq_channels", "", "Open channels.", func(c *census.Broker) float64 { return float64(len(c.Channels)) }},
+	{"rabbitmq_channels", "", "Open channels, including one that each Go client opens for its own use.",
+		func(c *census.Broker) float64 { return float64(len(c.Channels)) }},
 	{"rabbitmq_queues_declared_total", churnFamily, "Successful queue declarations.",
 		func(c *census.Broker) float64 { return float64(c.Churn.Declared) }},
 	{"rabbitmq_queues_created_total", churnFamily, "Queues created.",
