@@ -66,17 +66,33 @@ func TestPathsInPagesExist(t *testing.T) {
 
 func TestPagesAndRulesCitedInCodeExist(t *testing.T) {
 	pages := readFiles(t, ".md")
-	page := regexp.MustCompile(`docs/[\w/-]+\.md`)
-	rule := regexp.MustCompile(`\b[Rr]ules? (\d+)`)
-	for name, source := range readFiles(t, ".go") {
-		for _, cited := range page.FindAllString(source, -1) {
-			if pages[cited] == "" {
-				t.Errorf("%s cites %s, which does not exist", name, cited)
+	page := regexp.MustCompile(`(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+	for name, source := range readFiles(t) {
+		for _, m := range page.FindAllStringSubmatch(source, -1) {
+			if cited, anchor := pages[m[1]], m[2]; cited == "" || anchor != "" && !slices.Contains(anchors(cited), anchor) {
+				t.Errorf("%s cites %s, which does not exist", name, m[0])
 			}
 		}
+	}
+	rule := regexp.MustCompile(`\b[Rr]ules? (\d+)`)
+	for name, source := range readFiles(t, ".go") {
 		for _, m := range rule.FindAllStringSubmatch(source, -1) {
 			if !strings.Contains(pages["docs/internals/invariants.md"], "\n"+m[1]+". **") {
 				t.Errorf("%s cites %s, which is not in docs/internals/invariants.md", name, m[0])
+			}
+		}
+	}
+}
+
+// The console links each problem to the anchor in its Runbook field. The tests of broker/diagnosis
+// check the anchors that are not assigned as literals.
+func TestProblemsLinkToTheRunbook(t *testing.T) {
+	entries := anchors(readFiles(t, ".md")["docs/runbook.md"])
+	field := regexp.MustCompile(`Runbook(?::| =) "([\w-]+)"`)
+	for name, source := range readFiles(t, ".go") {
+		for _, m := range field.FindAllStringSubmatch(source, -1) {
+			if !slices.Contains(entries, m[1]) {
+				t.Errorf("%s links to #%s, but docs/runbook.md has no such heading", name, m[1])
 			}
 		}
 	}

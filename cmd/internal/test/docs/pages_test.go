@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
 	"path"
@@ -16,6 +17,7 @@ var repository = os.DirFS("../../../..")
 var sourceDirs = []string{".ci", "broker", "client", "cluster", "cmd", "deploy", "docs", "fsm", "protocol"}
 
 // readFiles returns the contents, by path, of the repository's files with one of the extensions.
+// Without extensions, it returns all text files.
 func readFiles(t *testing.T, extensions ...string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
@@ -24,14 +26,16 @@ func readFiles(t *testing.T, extensions ...string) map[string]string {
 			return err
 		}
 		if entry.IsDir() {
-			if top, _, _ := strings.Cut(name, "/"); !slices.Contains(sourceDirs, top) {
+			if top, _, _ := strings.Cut(name, "/"); !slices.Contains(sourceDirs, top) || entry.Name() == "node_modules" {
 				return fs.SkipDir
 			}
 			return nil
 		}
-		if slices.Contains(extensions, path.Ext(name)) {
+		if len(extensions) == 0 && entry.Type().IsRegular() || slices.Contains(extensions, path.Ext(name)) {
 			text, err := fs.ReadFile(repository, name)
-			files[name] = string(text)
+			if !bytes.Contains(text, []byte{0}) {
+				files[name] = string(text)
+			}
 			return err
 		}
 		return nil
