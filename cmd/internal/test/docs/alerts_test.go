@@ -1,32 +1,28 @@
 package docs
 
 import (
-	"io/fs"
+	"fmt"
 	"regexp"
-	"slices"
+	"strings"
 	"testing"
 )
 
-func TestAlertsLinkToTheRunbookAndAreListed(t *testing.T) {
-	rules, err := fs.ReadFile(repository, "deploy/monitoring/alerts.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages := readFiles(t, ".md")
-	linked := regexp.MustCompile(`(?s)- alert: (\w+).*?runbook_url: https://\S+/docs/runbook\.md#(\S+)`).
-		FindAllStringSubmatch(string(rules), -1)
-	listed := regexp.MustCompile(`(?m)^\| \[\**(Warren\w+)\**\]\(\.\./runbook\.md#(\S+)\)`).
-		FindAllStringSubmatch(pages["docs/operate/monitoring.md"], -1)
-	if len(linked) == 0 || len(linked) != len(listed) {
-		t.Errorf("%d alerts link to the runbook, and docs/operate/monitoring.md lists %d", len(linked), len(listed))
-	}
-	for _, rule := range linked {
-		alert, anchor := rule[1], rule[2]
-		if !slices.Contains(anchors(pages["docs/runbook.md"]), anchor) {
-			t.Errorf("%s links to #%s, but docs/runbook.md has no such heading", alert, anchor)
+//go:generate go test -run TestAlertReferenceIsCurrent -update .
+
+var alertRule = regexp.MustCompile(`(?s)^(\w+)\s+# Fires when ([^\n]+)\.\n.*?(?:for: (\w+)\s+)?` +
+	`labels: \{severity: (\w+)\}.*runbook_url: https://\S+/docs/runbook\.md#(\S+)`)
+
+// The tests of links and citations check the anchors, in the page and in the rules.
+func TestAlertReferenceIsCurrent(t *testing.T) {
+	rules := readFiles(t, ".yml")["deploy/monitoring/alerts.yml"]
+	table := "\n| Alert | Severity | Fires when | For |\n|---|---|---|---|\n"
+	for _, rule := range strings.Split(rules, "- alert: ")[1:] {
+		m := alertRule.FindStringSubmatch(rule)
+		if m == nil {
+			t.Fatalf(`this alert lacks a "Fires when" comment, a severity or a link to the runbook: %s`, rule)
 		}
-		if !slices.ContainsFunc(listed, func(row []string) bool { return slices.Equal(row[1:], rule[1:]) }) {
-			t.Errorf("docs/operate/monitoring.md does not list %s with a link to #%s", alert, anchor)
-		}
+		name, condition, duration, severity, anchor := m[1], m[2], m[3], m[4], m[5]
+		table += fmt.Sprintf("| [%s](../runbook.md#%s) | %s | %s | %s |\n", name, anchor, severity, condition, duration)
 	}
+	CheckGenerated(t, "../../../../docs/reference/alerts.md", table)
 }

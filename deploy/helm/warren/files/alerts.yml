@@ -1,11 +1,13 @@
 # Prometheus alert rules for Warren; see docs/operate/monitoring.md. The target label warren_cluster tells
-# clusters apart. Adjust the thresholds to your workload.
+# clusters apart. Adjust the thresholds to your workload. The "Fires when" comments are the source of
+# docs/reference/alerts.md.
 groups:
   - name: warren-availability
     rules:
       # The last term keeps a cluster known for an hour after service discovery has lost all its
       # nodes.
       - alert: WarrenNoLeader
+        # Fires when no node that Prometheus scrapes is the leader.
         expr: |-
           group by (warren_cluster) (
             warren_build_info or up{warren_cluster!=""} or last_over_time(warren_build_info{warren_cluster!=""}[1h])
@@ -20,6 +22,7 @@ groups:
 
       # The second term finds nodes whose target lacks the warren_cluster label.
       - alert: WarrenNodeDown
+        # Fires when Prometheus cannot scrape a node.
         expr: |-
           up{warren_cluster!=""} == 0
           or up == 0 and on (job, instance) last_over_time(warren_build_info[1d])
@@ -32,6 +35,7 @@ groups:
 
       # A pod that cannot be scheduled has no target, and therefore no series named up.
       - alert: WarrenNodeMissing
+        # Fires when the cluster has more voters than Prometheus has targets for it.
         expr: |-
           max by (warren_cluster) (warren_raft_voters and on (job, instance) warren_raft_state{state="leader"} == 1)
           - count by (warren_cluster) (up{warren_cluster!=""}) > 0
@@ -43,6 +47,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-node-is-down
 
       - alert: WarrenNodeNotReady
+        # Fires when a node fails its readiness check.
         expr: warren_ready == 0
         for: 5m
         labels: {severity: warning}
@@ -52,6 +57,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-node-is-not-ready
 
       - alert: WarrenNodeRestarting
+        # Fires when a node has restarted more than 3 times in 30 minutes.
         expr: changes(process_start_time_seconds[30m]) > 3 and on (job, instance) last_over_time(warren_build_info[30m])
         labels: {severity: warning}
         annotations:
@@ -61,6 +67,7 @@ groups:
 
       # A cluster of one or two voters never has redundancy, so a voter must also be unreachable.
       - alert: WarrenRedundancyLost
+        # Fires when a voter is unreachable, and one more failure would stop the cluster.
         expr: |-
           max by (warren_cluster) (
             warren_raft_voters_reachable < warren_raft_voters
@@ -75,6 +82,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#redundancy-is-lost
 
       - alert: WarrenNodeQuarantined
+        # Fires when a node cannot lead until it has repaired its data.
         expr: warren_raft_quarantined == 1
         for: 2m
         labels: {severity: warning}
@@ -85,6 +93,7 @@ groups:
 
       # Each node that has started recently excuses two elections, so a rolling restart is quiet.
       - alert: WarrenFrequentElections
+        # Fires when the elections of the last 15 minutes exceed 3, plus 2 for each restarted node.
         expr: |-
           max by (warren_cluster) (increase(warren_raft_elections_total[15m]))
           > 3 + 2 * sum by (warren_cluster) (
@@ -101,6 +110,7 @@ groups:
     rules:
       # Shorter alarms are backpressure.
       - alert: WarrenPublishersBlocked
+        # Fires when a memory or disk alarm blocks publishing.
         expr: max by (warren_cluster) (warren_publishers_blocked) == 1
         for: 2m
         labels: {severity: critical}
@@ -110,6 +120,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#alarms
 
       - alert: WarrenDiskFull
+        # Fires when a node stores no new messages because its disk is full.
         expr: warren_replication_paused == 1
         for: 2m
         labels: {severity: critical}
@@ -119,6 +130,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-alarm
 
       - alert: WarrenMemoryHigh
+        # Fires when a node uses over 90% of the memory at which it raises its alarm.
         expr: warren_memory_used_bytes / (warren_memory_alarm_bytes > 0) > 0.9
         for: 10m
         labels: {severity: warning}
@@ -129,6 +141,7 @@ groups:
 
       # The last term excludes RabbitMQ nodes, which have the same metrics.
       - alert: WarrenDiskLow
+        # Fires when a node's free disk space is less than twice `--min-disk-free`.
         expr: |-
           rabbitmq_disk_space_available_bytes < 2 * rabbitmq_disk_space_available_limit_bytes
           and on (job, instance) warren_build_info
@@ -141,6 +154,7 @@ groups:
 
       # The offset requires an hour of history.
       - alert: WarrenDiskFilling
+        # Fires when the last hour's trend would fill a node's disk within 4 hours.
         expr: |-
           predict_linear(rabbitmq_disk_space_available_bytes[1h], 4 * 3600) < rabbitmq_disk_space_available_limit_bytes
           and rabbitmq_disk_space_available_bytes offset 1h
@@ -153,6 +167,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#disk-space-is-low
 
       - alert: WarrenDiskStalled
+        # Fires when a disk operation took a second or more in the last 10 minutes.
         expr: increase(warren_disk_stalls_total[10m]) > 0 or warren_disk_stalled == 1
         labels: {severity: warning}
         annotations:
@@ -161,6 +176,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-disk-is-stalled
 
       - alert: WarrenMessagesCorrupt
+        # Fires when a node stores corrupt messages.
         expr: warren_corrupt_messages > 0
         for: 1m
         labels: {severity: critical}
@@ -170,6 +186,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-corrupt
 
       - alert: WarrenCorruptionFound
+        # Fires when a node has found corrupt data in the last hour.
         expr: increase(warren_corruptions_total[1h]) > 0
         labels: {severity: warning}
         annotations:
@@ -178,6 +195,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-corrupt
 
       - alert: WarrenSnapshotsFailing
+        # Fires when a snapshot has failed in the last 5 minutes.
         expr: increase(warren_snapshot_failures_total[5m]) > 0
         labels: {severity: warning}
         annotations:
@@ -187,6 +205,7 @@ groups:
 
       # Client sockets have a lower limit of their own.
       - alert: WarrenFileDescriptorsLow
+        # Fires when a node uses over 80% of its limit on open files or client sockets.
         expr: |-
           (
             process_open_fds / process_max_fds > 0.8
@@ -203,6 +222,7 @@ groups:
   - name: warren-messages
     rules:
       - alert: WarrenSlowConfirms
+        # Fires when the p99 of the time to commit a log entry is above 0.5 s.
         expr: histogram_quantile(0.99, sum by (warren_cluster, le) (rate(warren_commit_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
@@ -214,6 +234,7 @@ groups:
       # The leader's value is used, because a follower's lags while it is disconnected or
       # restarting.
       - alert: WarrenBacklogGrowing
+        # Fires when the queues grow by over 1 message per second, measured over 15 minutes.
         expr: |-
           deriv(
             max by (warren_cluster) (warren_queue_messages and on (job, instance) warren_raft_state{state="leader"} == 1)[15m:1m]
@@ -228,6 +249,7 @@ groups:
       # The queues of offline MQTT clients are exempt. To exempt others, add a matcher such as
       # queue!~".*[.]dlq" to the first metric.
       - alert: WarrenQueueWithoutConsumer
+        # Fires when a queue, other than an MQTT client's, has ready messages and no consumer.
         expr: |-
           max by (warren_cluster, vhost, queue) (warren_per_queue_messages_ready{queue!~"mqtt-subscription-(?s:.*)"}) > 0
           and max by (warren_cluster, vhost, queue) (warren_per_queue_consumers) == 0
@@ -239,6 +261,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-has-no-consumer
 
       - alert: WarrenQueueStalled
+        # Fires when a queue has unacknowledged messages, and saw no acknowledgement in 5 minutes.
         expr: |-
           max by (warren_cluster, vhost, queue) (warren_per_queue_messages_unacked) > 0
           and sum by (warren_cluster, vhost, queue) (rate(warren_per_queue_acked_total[5m])) == 0
@@ -251,6 +274,7 @@ groups:
 
       # Every node counts the same messages.
       - alert: WarrenMessagesDropped
+        # Fires when a dead letter or delayed message reached no queue in the last 10 minutes.
         expr: |-
           max by (warren_cluster) (
             increase(warren_cluster_dead_unrouted_total[10m]) + increase(warren_cluster_delayed_unrouted_total[10m])
@@ -262,6 +286,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
 
       - alert: WarrenFederationLinkDown
+        # Fires when a federation link is not running.
         expr: |-
           sum by (warren_cluster) (
             rabbitmq_federation_links{status!="running"} and on (job, instance) warren_build_info
@@ -274,6 +299,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-federation-link-is-down
 
       - alert: WarrenFederationLinkWaiting
+        # Fires when a federation link waits for a full queue, an alarm or memory.
         expr: sum by (warren_cluster) (warren_federation_links_waiting) > 0
         for: 5m
         labels: {severity: warning}
@@ -288,6 +314,7 @@ groups:
       # The second term keeps a cursor quiet while it catches up, as during a replay. To exempt cursors,
       # add a matcher such as {cursor!="nightly"} to the first metric.
       - alert: WarrenCursorFallingBehind
+        # Fires when a cursor is over 15 minutes behind, and no closer than 10 minutes earlier.
         expr: |-
           max by (warren_cluster, vhost, queue, cursor) (warren_per_cursor_lag_seconds) > 15 * 60
           and max by (warren_cluster, vhost, queue, cursor) (warren_per_cursor_lag_seconds)
@@ -300,6 +327,7 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-cursor-falls-behind
 
       - alert: WarrenCursorOvertaken
+        # Fires when a stream's retention has removed messages that a cursor has not passed.
         expr: max by (warren_cluster, vhost, queue, cursor) (warren_per_cursor_missed_messages) > 0
         for: 2m
         labels: {severity: warning}
@@ -310,6 +338,7 @@ groups:
 
       # Each node counts what was missed while it was the leader.
       - alert: WarrenStreamMessagesMissed
+        # Fires when a stream's consumer has skipped removed messages in the last 10 minutes.
         expr: sum by (warren_cluster) (increase(warren_stream_missed_total[10m])) > 0
         labels: {severity: warning}
         annotations:
