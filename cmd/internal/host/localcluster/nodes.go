@@ -121,43 +121,29 @@ func (n *Nodes) EnablePermissions() {
 	n.access, n.restricted = n.access.AsDefaultUser(), true
 }
 
+// Dir returns the directory with the subdirectories of the nodes and their certificates.
+func (n *Nodes) Dir() string { return n.dir }
+
 // Access returns how clients connect to the cluster once it has formed.
 func (n *Nodes) Access() Access { return n.access }
 
 // Servers returns the nodes' native protocol addresses.
-func (n *Nodes) Servers() []string {
-	var servers []string
-	for _, m := range n.all {
-		servers = append(servers, m.native)
-	}
-	return servers
-}
+func (n *Nodes) Servers() []string { return n.addresses(func(m *node) string { return m.native }) }
 
 // AMQP returns the nodes' AMQP 0-9-1 addresses, which after EnableTLS are those for TLS.
-func (n *Nodes) AMQP() []string {
-	var servers []string
-	for _, m := range n.all {
-		servers = append(servers, m.amqp)
-	}
-	return servers
-}
+func (n *Nodes) AMQP() []string { return n.addresses(func(m *node) string { return m.amqp }) }
 
 // MQTT returns the nodes' addresses from EnableMQTT.
-func (n *Nodes) MQTT() []string {
-	var servers []string
-	for _, m := range n.all {
-		servers = append(servers, m.mqtt)
-	}
-	return servers
-}
+func (n *Nodes) MQTT() []string { return n.addresses(func(m *node) string { return m.mqtt }) }
 
 // HTTP returns the nodes' HTTP addresses.
-func (n *Nodes) HTTP() []string {
-	var servers []string
+func (n *Nodes) HTTP() []string { return n.addresses(func(m *node) string { return m.http }) }
+
+func (n *Nodes) addresses(of func(*node) string) (all []string) {
 	for _, m := range n.all {
-		servers = append(servers, m.http)
+		all = append(all, of(m))
 	}
-	return servers
+	return all
 }
 
 // StartAll starts every node.

@@ -31,6 +31,12 @@ func (p *Process) Ended() bool {
 	}
 }
 
+// Done returns a channel that is closed when the process that was started last exits.
+func (p *Process) Done() <-chan struct{} { return p.ended }
+
+// State describes the exit of a process for which Ended is true.
+func (p *Process) State() *os.ProcessState { return p.running.ProcessState }
+
 // Await waits for the process to exit and returns its exit status. If the timeout expires first,
 // Await kills the process and returns an error.
 func (p *Process) Await(timeout time.Duration) (status int, err error) {

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/brokertest"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -184,27 +184,9 @@ func wantError(t *testing.T, err error, text string) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = proctest.Must
 
-func await(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for !condition() {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
+var await = proctest.Poller{Timeout: time.Minute, Interval: 20 * time.Millisecond}.Await
 
 // userBody describes a user with a SHA-256 hash. A clear password would get a slow hash, which can
 // exceed the request's time limit on a busy machine.

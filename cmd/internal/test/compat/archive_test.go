@@ -10,14 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = proctest.Must
 
 // pack returns a directory as a compressed tar archive. Unlike Git and module zips, the archive
 // keeps hard links and empty directories. It has no owners or modification times.

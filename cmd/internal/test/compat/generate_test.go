@@ -13,7 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cluster/snapshotstore"
-	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // variant is one of the data directories of a fixture.
@@ -132,7 +132,7 @@ func takeCheckpoint(s *session, step string) checkpoint {
 // writer is the process that writes a data directory.
 type writer struct {
 	t        *testing.T
-	nodes    *localcluster.Nodes
+	nodes    proctest.Cluster
 	dir      string
 	endpoint endpoint
 	sessions []*session
@@ -143,21 +143,14 @@ func startWriter(t *testing.T, binary string, v variant) *writer {
 	if v.snapshots {
 		snapshotBytes = "3MiB" // more than one run of the scenario writes
 	}
-	dir := t.TempDir()
-	n, err := localcluster.New(binary, dir, 1, "--log-store", v.logStore, "--snapshot-log-bytes", snapshotBytes,
+	n := proctest.New(t, binary, 1, "--log-store", v.logStore, "--snapshot-log-bytes", snapshotBytes,
 		"--segment-size", "1MiB", "--min-disk-free", "0", "--disk-timeout", "1m")
-	check(t, err)
 	check(t, n.EnableMQTT())
 	check(t, n.StartAll())
-	t.Cleanup(func() {
-		if log, err := os.ReadFile(n.Processes()[0].Log()); err == nil && t.Failed() {
-			t.Logf("log of the node that wrote %s:\n%s", v.name, log)
-		}
-	})
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
-	return &writer{t: t, nodes: n, dir: filepath.Join(dir, "n1", "data"),
+	return &writer{t: t, nodes: n, dir: filepath.Join(n.Dir(), "n1", "data"),
 		endpoint: endpoint{n.Servers()[0], n.AMQP()[0], n.HTTP()[0], n.MQTT()[0], dial}}
 }
 

@@ -2,12 +2,12 @@ package compat
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -34,16 +34,8 @@ const definitionsTemplate = `{
 // request sends a management request, which only the process that writes a fixture serves.
 func (s *session) request(method, path, body string) string {
 	s.t.Helper()
-	r, err := http.NewRequestWithContext(s.ctx, method, "http://guest:guest@"+s.node.http+"/api/"+path,
-		strings.NewReader(body))
+	_, answer, err := proctest.Request(&http.Client{Timeout: timeout}, method, "http://guest:guest@"+s.node.http+"/api/"+path, body)
 	check(s.t, err)
-	response, err := http.DefaultClient.Do(r)
-	check(s.t, err)
-	defer response.Body.Close()
-	answer, _ := io.ReadAll(response.Body)
-	if response.StatusCode/100 != 2 {
-		s.t.Fatalf("%s %s: %s %s", method, path, response.Status, answer)
-	}
 	return string(answer)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -17,15 +18,7 @@ type table = map[string]any
 // timeout bounds each wait for a node.
 const timeout = 2 * time.Minute
 
-// await polls until a condition holds.
-func await(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(timeout); !condition(); <-time.After(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
+var await = proctest.Poller{Timeout: timeout, Interval: 20 * time.Millisecond}.Await
 
 // endpoint holds a node's addresses and the function that dials them.
 type endpoint struct {

@@ -4,16 +4,15 @@ package console
 
 import (
 	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/tools/bench"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
 )
 
 // pollInterval is how long a view waits before it loads its data again.
@@ -117,18 +116,9 @@ func BenchmarkOpenConsole(b *testing.B) {
 // because that of a process has a resolution of 10 ms, which is more than a request takes.
 func (c *cluster) cpuTime() (total time.Duration) {
 	for _, p := range c.Processes() {
-		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.PID()))
-		if must(c.t, err); len(threads) == 0 {
-			c.t.Fatal("this benchmark needs Linux's /proc/PID/task/TID/schedstat")
-		}
-		for _, name := range threads {
-			text, err := os.ReadFile(name)
-			must(c.t, err)
-			var running time.Duration
-			_, err = fmt.Sscan(string(text), &running)
-			must(c.t, err)
-			total += running
-		}
+		used, err := usage.Of([]int{p.PID()})
+		must(c.t, err)
+		total += used.CPU
 	}
 	return total
 }

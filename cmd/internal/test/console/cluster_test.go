@@ -5,10 +5,8 @@ package console
 import (
 	"encoding/json"
 	"flag"
-	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -28,22 +26,14 @@ const markup = `"'><img class=injected src=x onerror=alert(1)>`
 
 // cluster is a set of nodes that a test has started, and a client of them as the user guest.
 type cluster struct {
-	*localcluster.Nodes
+	proctest.Cluster
 	t testing.TB
 }
 
 // startCluster starts size nodes with the given flags, and waits until users can be created.
 func startCluster(t testing.TB, size int, flags ...string) *cluster {
 	t.Helper()
-	binary := os.Getenv("WARREN_BINARY")
-	if binary == "" {
-		t.Fatal("set WARREN_BINARY, or run .ci/console")
-	}
-	nodes, err := localcluster.New(binary, t.TempDir(), size, flags...)
-	must(t, err)
-	t.Cleanup(nodes.StopAll)
-	must(t, nodes.Form(t.Context()))
-	c := &cluster{nodes, t}
+	c := &cluster{proctest.Start(t, size, flags...), t}
 	await(t, "the feature level of the event exchange", func() bool {
 		status, _ := c.try(0, "GET", "/api/exchanges/%2F/amq.rabbitmq.event", "")
 		return status == http.StatusOK
@@ -53,19 +43,11 @@ func startCluster(t testing.TB, size int, flags ...string) *cluster {
 
 // try sends a request to a node. The status is 0 if the node does not answer.
 func (c *cluster) try(node int, method, path, body string) (status int, response string) {
-	r, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.HTTP()[node]+path, strings.NewReader(body))
-	must(c.t, err)
-	r.SetBasicAuth("guest", "guest")
-	got, err := http.DefaultClient.Do(r)
-	if err != nil {
+	status, text, err := proctest.Request(http.DefaultClient, method, "http://guest:guest@"+c.HTTP()[node]+path, body)
+	if status == 0 {
 		return 0, err.Error()
 	}
-	defer got.Body.Close()
-	text, err := io.ReadAll(got.Body)
-	if err != nil {
-		return 0, err.Error()
-	}
-	return got.StatusCode, string(text)
+	return status, string(text)
 }
 
 // api sends a request to the first node's /api, which must succeed, and returns the response.
@@ -122,21 +104,9 @@ func quote(text string) string {
 	return string(quoted)
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = proctest.Must
 
 func await(t testing.TB, what string, done func() bool) {
 	t.Helper()
-	limit, tick := time.After(*waitLimit), time.Tick(25*time.Millisecond)
-	for !done() {
-		select {
-		case <-tick:
-		case <-limit:
-			t.Fatalf("waited %v for %s", *waitLimit, what)
-		}
-	}
+	proctest.Poller{Timeout: *waitLimit, Interval: 25 * time.Millisecond}.Await(t, what, done)
 }

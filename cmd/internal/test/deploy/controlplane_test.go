@@ -62,7 +62,7 @@ var controlPlane = sync.OnceValue(func() error {
 	if err != nil {
 		return err
 	}
-	if err := poll(func() error { return request(http.MethodGet, "/readyz", nil, nil) }); err != nil {
+	if err := poller.Try(func() error { return request(http.MethodGet, "/readyz", nil, nil) }); err != nil {
 		return fmt.Errorf("%w\n%s\n%s", err, tail(file("etcd.log")), tail(file("kube-apiserver.log")))
 	}
 	return startDaemon("kube-controller-manager", "--kubeconfig="+file("kubeconfig"), "--leader-elect=false",

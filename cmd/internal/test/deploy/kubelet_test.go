@@ -5,7 +5,6 @@ package deploy
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -14,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // The parts of the Kubernetes API that the kubelet reads.
@@ -153,14 +154,9 @@ func (k *kubelet) sync() {
 var probeClient = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 
 func (p *runningPod) passes(probe probe) bool {
-	response, err := probeClient.Get(fmt.Sprintf("http://%s:%d%s", p.ip,
-		p.Spec.Containers[0].port(probe.HTTPGet.Port), probe.HTTPGet.Path))
-	if err != nil {
-		return false
-	}
-	defer response.Body.Close()
-	_, _ = io.Copy(io.Discard, response.Body)
-	return response.StatusCode == http.StatusOK
+	status, _, _ := proctest.Request(probeClient, http.MethodGet, fmt.Sprintf("http://%s:%d%s", p.ip,
+		p.Spec.Containers[0].port(probe.HTTPGet.Port), probe.HTTPGet.Path), "")
+	return status == http.StatusOK
 }
 
 // reportReady updates a pod's status. That fails if the controller has just replaced the pod.

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 const (
@@ -93,12 +95,7 @@ func run(t *testing.T, program string, args ...string) string {
 	return out
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = proctest.Must
 
 func wantError(t *testing.T, err error, text string) {
 	t.Helper()
@@ -107,21 +104,10 @@ func wantError(t *testing.T, err error, text string) {
 	}
 }
 
-// poll waits until condition returns nil, and returns its last error if it never does.
-func poll(condition func() error) error {
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); ; <-tick.C {
-		if err := condition(); err == nil || time.Now().After(deadline) {
-			return err
-		}
-	}
-}
-
-func eventually(t *testing.T, condition func() error) {
-	t.Helper()
-	check(t, poll(condition))
-}
+var (
+	poller     = proctest.Poller{Timeout: patience, Interval: 200 * time.Millisecond}
+	eventually = poller.Eventually
+)
 
 // tail returns the end of a log file.
 func tail(path string) string {

@@ -4,6 +4,7 @@ package docs
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/cli"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // commandTimeout bounds each example and each wait for a node.
@@ -98,8 +100,8 @@ const defaultHTTP = "127.0.0.1:15672"
 func newShell(t *testing.T) *shell {
 	s := &shell{t: t, dir: t.TempDir(), addresses: map[string]string{}}
 	executable, err := os.Executable()
-	s.check(err)
-	s.check(os.Symlink(executable, filepath.Join(s.dir, "warren")))
+	proctest.Must(s.t, err)
+	proctest.Must(s.t, os.Symlink(executable, filepath.Join(s.dir, "warren")))
 	s.env = append(strings.Fields(s.remap(`
 		WARREN_SERVERS=127.0.0.1:5670 WARREN_NATIVE_ADDR=127.0.0.1:5670 WARREN_AMQP_ADDR=127.0.0.1:5672
 		WARREN_RAFT_ADDR=127.0.0.1:5680 WARREN_GOSSIP_ADDR=127.0.0.1:5690 WARREN_HTTP_ADDR=`+defaultHTTP)),
@@ -107,18 +109,10 @@ func newShell(t *testing.T) *shell {
 	t.Cleanup(func() {
 		localcluster.Stop(s.nodes...)
 		if t.Failed() && len(s.nodes) > 0 {
-			log, _ := os.ReadFile(s.nodes[0].Log())
-			t.Logf("log of the nodes:\n%s", log)
+			proctest.PrintLog(t, s.nodes[0]) // the nodes share one log
 		}
 	})
 	return s
-}
-
-func (s *shell) check(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // remap replaces the loopback addresses in text, each always with the same free address.
@@ -126,7 +120,7 @@ func (s *shell) remap(text string) string {
 	return loopbackAddress.ReplaceAllStringFunc(text, func(documented string) string {
 		if s.addresses[documented] == "" {
 			free, err := loopback.Addresses(1)
-			s.check(err)
+			proctest.Must(s.t, err)
 			s.addresses[documented] = free[0]
 		}
 		return s.addresses[documented]
@@ -168,7 +162,7 @@ func (s *shell) start(command string) {
 		Name: "node " + strconv.Itoa(len(s.nodes)+1), Dir: s.dir, Env: s.env,
 		Path: "sh", Args: []string{"-c", "exec " + s.remap(command)},
 	}
-	s.check(node.Start())
+	proctest.Must(s.t, node.Start())
 	s.nodes = append(s.nodes, node)
 }
 
@@ -209,13 +203,12 @@ func (s *shell) startNode(command string) {
 }
 
 func (s *shell) awaitNodes() {
-	deadline := time.Now().Add(commandTimeout)
-	for tick := time.Tick(50 * time.Millisecond); len(s.starting) > 0; <-tick {
-		output, err := s.run("warren health --http " + s.starting[0])
-		if err == nil {
-			s.starting = s.starting[1:]
-		} else if time.Now().After(deadline) {
-			s.t.Fatalf("the node at %s did not become ready: %s", s.starting[0], output)
+	proctest.Poller{Timeout: commandTimeout, Interval: 50 * time.Millisecond}.Eventually(s.t, func() error {
+		for ; len(s.starting) > 0; s.starting = s.starting[1:] {
+			if output, err := s.run("warren health --http " + s.starting[0]); err != nil {
+				return fmt.Errorf("the node at %s did not become ready: %s", s.starting[0], output)
+			}
 		}
-	}
+		return nil
+	})
 }

@@ -3,11 +3,8 @@
 package failover
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -60,13 +57,13 @@ func TestBacklogIdle(t *testing.T) {
 			if !n.Logged("restored the state", "phase=snapshot", "percent=100") || !n.Logged("replayed the log", "phase=log", "percent=100") {
 				t.Error("the node did not log its startup progress")
 			}
-			resident, used := n.RSS(), n.cpuTime()
+			resident, used := n.RSS(), n.usage().CPU
 			idle := time.Second
 			if *long {
 				idle = 10 * time.Second
 			}
 			sleep(t, idle)
-			used = n.cpuTime() - used
+			used = n.usage().CPU - used
 			t.Logf("%d queues of %d messages and one of %d: snapshot with one new message took %v; ready "+
 				"%v after kill -9, %d MiB resident (peak %d); idle CPU %.2f%%",
 				s.queues, s.each, s.deep, again.Round(time.Millisecond), ready.Round(10*time.Millisecond), resident>>20, peak.Peak()>>20,
@@ -131,20 +128,4 @@ func (n *node) snapshotNow(c *cluster) time.Duration {
 		return nil
 	})
 	return time.Duration(n.Metric("warren_snapshot_duration_seconds") * 1e9)
-}
-
-// cpuTime returns the CPU time that the process has used so far.
-func (n *node) cpuTime() time.Duration {
-	n.t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.cmd.Process.Pid))
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	_, rest, _ := bytes.Cut(stat, []byte(") "))
-	fields, ticks := bytes.Fields(rest), 0
-	for _, f := range fields[11:13] { // utime, stime, in hundredths of a second
-		v, _ := strconv.Atoi(string(f))
-		ticks += v
-	}
-	return time.Duration(ticks) * 10 * time.Millisecond
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/cli"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -111,9 +112,8 @@ func newCluster(t *testing.T, size int, args ...string) *cluster {
 	c.log, err = os.Create(filepath.Join(dir, "clients.log"))
 	c.check(err)
 	for i := range size {
-		id := "n" + strconv.Itoa(i+1)
-		c.nodes = append(c.nodes, &node{t: t, id: id, dir: filepath.Join(dir, id), logs: filepath.Join(dir, id+".log"),
-			args: append([]string{"--bootstrap-expect", strconv.Itoa(size), "--disk-timeout", minTimeout.String()}, args...)})
+		flags := append([]string{"--bootstrap-expect", strconv.Itoa(size), "--disk-timeout", minTimeout.String()}, args...)
+		c.nodes = append(c.nodes, newNode(t, "n"+strconv.Itoa(i+1), flags))
 	}
 	c.Readdress()
 	t.Cleanup(c.cleanup)
@@ -137,11 +137,7 @@ func (c *cluster) cleanup() {
 		return
 	}
 	for _, n := range c.nodes {
-		log, _ := os.ReadFile(n.logs)
-		if limit := 200 << 10; len(log) > limit {
-			log = append([]byte("… "), log[len(log)-limit:]...)
-		}
-		c.t.Logf("log of %s:\n%s", n.id, log)
+		proctest.PrintLog(c.t, &n.process)
 	}
 	log, _ := os.ReadFile(c.log.Name())
 	c.t.Logf("log of the clients:\n%s", log)
@@ -296,7 +292,5 @@ func (c *cluster) Depth(queue string) uint64 {
 
 func (c *cluster) check(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	proctest.Must(c.t, err)
 }

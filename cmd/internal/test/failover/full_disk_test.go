@@ -4,7 +4,6 @@ package failover
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"os"
@@ -171,7 +170,7 @@ func testReserveExhausted(t *testing.T) {
 	conn := c.Dial()
 	confirmed := c.publishBatch(conn, 0, 1000)
 	filler := n.startDiskFiller()
-	ended := n.done
+	ended := n.process.Done()
 	ch := c.Channel()
 	for i := 0; ; i++ { // declarations are accepted even while low disk space blocks publishers
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -186,11 +185,10 @@ func testReserveExhausted(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("the node neither answers nor exits on a full disk")
 	}
-	var exit *exec.ExitError
-	if !errors.As(n.err, &exit) || exit.ExitCode() != server.ExitDisk || !n.Logged("disk", "is full", "no confirmed message is lost") {
-		t.Errorf("the node exited with %v, want the disk failure status and a log line with the reason", n.err)
+	if n.process.State().ExitCode() != server.ExitDisk || !n.Logged("disk", "is full", "no confirmed message is lost") {
+		t.Errorf("the node exited with %v, want the disk failure status and a log line with the reason", n.process.State())
 	}
-	n.cmd = nil
+	n.Kill() // records that the node is not running
 	filler.stop()
 	filler.remove()
 	n.Start()

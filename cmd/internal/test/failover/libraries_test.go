@@ -16,6 +16,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 var changes = flag.Int("changes", 50, "the number of leader kills, and of transfers, that the client libraries work through")
@@ -100,16 +102,9 @@ func (n *node) awaitLatestFeatureLevel() {
 func (n *node) takeLeadership() {
 	n.t.Helper()
 	n.wait(minTimeout, "a leadership transfer", func() error {
-		r, err := httpClient.Post("http://"+n.addr.http+"/v1/cluster/transfer-leader", "application/json",
-			strings.NewReader(fmt.Sprintf(`{"node": %q}`, n.id)))
-		if err != nil {
-			return err
-		}
-		defer r.Body.Close()
-		if body, _ := io.ReadAll(r.Body); r.StatusCode != http.StatusOK {
-			return fmt.Errorf("%s: %s", r.Status, body)
-		}
-		return nil
+		_, _, err := proctest.Request(httpClient, http.MethodPost, "http://"+n.addr.http+"/v1/cluster/transfer-leader",
+			fmt.Sprintf(`{"node": %q}`, n.id))
+		return err
 	})
 }
 

@@ -5,13 +5,10 @@ package failover
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
-	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -19,6 +16,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -175,30 +174,16 @@ func TestLargeMessagesWithinBudget(t *testing.T) {
 // sendJSON sends a request to the management API, and expects it to succeed.
 func (n *node) sendJSON(method, path string, body map[string]any) {
 	encoded, _ := json.Marshal(body)
-	request, _ := http.NewRequest(method, "http://guest:guest@"+n.addr.http+path, bytes.NewReader(encoded))
-	request.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(request)
+	_, _, err := proctest.Request(http.DefaultClient, method, "http://guest:guest@"+n.addr.http+path, string(encoded))
 	if err != nil {
 		n.t.Error(err)
-		return
-	}
-	defer response.Body.Close()
-	if text, _ := io.ReadAll(response.Body); response.StatusCode >= 300 {
-		n.t.Errorf("%s %s: %s: %s", method, path, response.Status, text)
 	}
 }
-
-var peakRSS = regexp.MustCompile(`VmHWM:\s*(\d+) kB`)
 
 // takePeakRSS returns the node's highest resident memory since the previous call, in bytes, as the
 // kernel has recorded it.
 func (n *node) takePeakRSS() int64 {
-	dir := fmt.Sprintf("/proc/%d/", n.cmd.Process.Pid)
-	status, _ := os.ReadFile(dir + "status")
-	match := peakRSS.FindSubmatch(status)
-	if err := os.WriteFile(dir+"clear_refs", []byte("5"), 0); err != nil || match == nil {
-		n.t.Fatalf("cannot read or reset the peak memory of %s: %v", n.id, err)
-	}
-	kib, _ := strconv.ParseInt(string(match[1]), 10, 64)
-	return kib << 10
+	peak, err := usage.Peak(n.process.PID())
+	proctest.Must(n.t, errors.Join(err, usage.ResetPeak(n.process.PID())))
+	return peak
 }

@@ -3,15 +3,15 @@
 package failover
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
 )
 
 // memoryCgroup creates a cgroup (v2 or v1) with a memory limit and returns the path of its
@@ -35,7 +35,7 @@ func memoryCgroup(t *testing.T, limit int64) (procsFile string) {
 // joinCgroup moves a running node into the cgroup with the given cgroup.procs file.
 func (n *node) joinCgroup(procsFile string) {
 	n.t.Helper()
-	if err := os.WriteFile(procsFile, []byte(strconv.Itoa(n.cmd.Process.Pid)), 0o644); err != nil {
+	if err := os.WriteFile(procsFile, []byte(strconv.Itoa(n.process.PID())), 0o644); err != nil {
 		n.t.Fatalf("move %s into its cgroup: %v", n.id, err)
 	}
 }
@@ -44,7 +44,7 @@ func (n *node) joinCgroup(procsFile string) {
 // wait for it to restart.
 func (n *node) processContext() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(n.t.Context())
-	done := n.done
+	done := n.process.Done()
 	go func() {
 		select {
 		case <-done:
@@ -57,20 +57,9 @@ func (n *node) processContext() (context.Context, context.CancelFunc) {
 
 // sampleRSS samples the node's resident memory every 20 ms.
 func (n *node) sampleRSS() *sampler {
-	pid := n.cmd.Process.Pid
-	return sample(n.t, 20*time.Millisecond, func() (int64, error) { return rssOf(pid) })
-}
-
-// rssOf returns a process's resident memory in bytes.
-func rssOf(pid int) (int64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, err
-	}
-	_, rest, found := bytes.Cut(status, []byte("VmRSS:"))
-	if !found {
-		return 0, errors.New("no VmRSS line")
-	}
-	kib, err := strconv.ParseInt(string(bytes.Fields(rest)[0]), 10, 64)
-	return kib << 10, err
+	pid := n.process.PID()
+	return sample(n.t, 20*time.Millisecond, func() (int64, error) {
+		used, err := usage.Of([]int{pid})
+		return used.Resident, err
+	})
 }

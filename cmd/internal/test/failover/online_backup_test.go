@@ -222,7 +222,7 @@ func TestInterruptedRestoreChangesNothing(t *testing.T) {
 		c.check(err)
 		await(t, minTimeout, "the restore to start", func() error {
 			for _, n := range c.nodes {
-				log, _ := os.ReadFile(n.logs)
+				log, _ := os.ReadFile(n.process.Log())
 				if started := bytes.Count(log, []byte("restore started")); started > attempts[n] {
 					leader, attempts[n] = n, started
 					return nil

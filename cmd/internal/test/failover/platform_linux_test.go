@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// childAttributes makes a node exit with the test process.
+// childAttributes makes a program exit with the test process.
 func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
 // mount mounts a tmpfs of the given size on the data directory of a node that has not been started.

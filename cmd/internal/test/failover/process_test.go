@@ -1,17 +1,13 @@
 package failover
 
 import (
-	"bufio"
 	"cmp"
-	"context"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -21,6 +17,8 @@ import (
 
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -48,10 +46,12 @@ type node struct {
 	mqtt   string      // value of --mqtt-addr, if any
 	https  *tls.Config // if set, the test's HTTP requests use TLS
 
-	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has exited
-	err  error         // result of Wait; valid once done is closed
-	logs string        // path of the log file
+	process localcluster.Process
+}
+
+func newNode(t *testing.T, id string, args []string) *node {
+	dir := t.TempDir()
+	return &node{t: t, id: id, dir: filepath.Join(dir, id), args: args, process: localcluster.Process{Name: id, Dir: dir}}
 }
 
 // addresses holds a node's addresses. The node uses amqps only if it has a certificate.
@@ -69,15 +69,6 @@ func freshAddresses(t *testing.T) addresses {
 // Start starts the process without waiting for it; see Ready.
 func (n *node) Start() {
 	n.t.Helper()
-	if n.cmd != nil {
-		n.t.Fatalf("%s is already running", n.id)
-	}
-	log, err := os.OpenFile(n.logs, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	defer log.Close()
-	fmt.Fprintf(log, "--- %s starts at %s\n", n.id, time.Now().Format("15:04:05.000"))
 	a := *cmp.Or(n.listen, &n.addr)
 	args := append([]string{"serve", "--node-id", n.id, "--data-dir", n.dir, "--native-addr", a.native, "--amqp-addr", a.amqp,
 		"--http-addr", a.http, "--raft-addr", a.raft, "--gossip-addr", a.gossip}, n.args...)
@@ -94,45 +85,33 @@ func (n *node) Start() {
 	if len(n.join) > 0 {
 		args = append(args, "--join", strings.Join(n.join, ","))
 	}
-	n.cmd = exec.Command(cmp.Or(n.binary, warren), args...)
-	n.cmd.Stdout, n.cmd.Stderr = log, log
-	n.cmd.SysProcAttr = childAttributes()
-	if err := n.cmd.Start(); err != nil {
-		n.t.Fatalf("start %s: %v", n.id, err)
-	}
-	cmd, done := n.cmd, make(chan struct{})
-	n.done = done
-	go func() { n.err = cmd.Wait(); close(done) }()
+	path, err := filepath.Abs(cmp.Or(n.binary, warren))
+	proctest.Must(n.t, err)
+	n.process.Path, n.process.Args = path, args
+	proctest.Must(n.t, n.process.Start())
 }
 
 // Running reports whether the test has started the process and not killed or stopped it since.
-func (n *node) Running() bool { return n.cmd != nil }
+func (n *node) Running() bool { return n.process.Running() }
 
-// Kill terminates the process with SIGKILL.
-func (n *node) Kill() {
-	if n.cmd == nil {
-		return
-	}
-	_ = n.cmd.Process.Kill()
-	<-n.done
-	n.cmd = nil
-}
+// Kill terminates the process with SIGKILL, unless it has exited.
+func (n *node) Kill() { _ = n.process.Kill() }
 
 // Stop sends SIGTERM and expects the process to exit successfully.
 func (n *node) Stop() {
 	n.t.Helper()
 	n.signal(syscall.SIGTERM)
 	select {
-	case <-n.done:
-		if n.err != nil {
-			n.t.Errorf("%s exited with %v", n.id, n.err)
+	case <-n.process.Done():
+		if !n.process.State().Success() {
+			n.t.Errorf("%s exited with %v", n.id, n.process.State())
 		}
 	case <-time.After(stopTimeout):
 		n.t.Errorf("%s did not exit within %v", n.id, stopTimeout)
 		n.signal(syscall.SIGQUIT) // dumps the goroutine stacks into the log
-		<-n.done
+		<-n.process.Done()
 	}
-	n.cmd = nil
+	n.Kill() // records that the node is not running
 }
 
 // Pause suspends the process until Resume is called.
@@ -141,12 +120,7 @@ func (n *node) Resume() { n.signal(localcluster.ResumeSignal) }
 
 func (n *node) signal(s os.Signal) {
 	n.t.Helper()
-	if n.cmd == nil {
-		n.t.Fatalf("%s is not running", n.id)
-	}
-	if err := n.cmd.Process.Signal(s); err != nil {
-		n.t.Fatalf("send %v to %s: %v", s, n.id, err)
-	}
+	proctest.Must(n.t, n.process.Signal(s))
 }
 
 // Ready waits until the node's readiness check passes: it knows a leader and has caught up.
@@ -192,21 +166,13 @@ func (n *node) metric(name string) (float64, error) {
 }
 
 // RSS returns the process's resident memory in bytes.
-func (n *node) RSS() int64 {
+func (n *node) RSS() int64 { return n.usage().Resident }
+
+func (n *node) usage() usage.Usage {
 	n.t.Helper()
-	f, err := os.Open(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	defer f.Close()
-	for s := bufio.NewScanner(f); s.Scan(); {
-		if rest, ok := strings.CutPrefix(s.Text(), "VmRSS:"); ok {
-			kib, _ := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-			return kib << 10
-		}
-	}
-	n.t.Fatal("no VmRSS line")
-	return 0
+	used, err := usage.Of([]int{n.process.PID()})
+	proctest.Must(n.t, err)
+	return used
 }
 
 // Wipe moves the data directory aside, so that the node starts empty.
@@ -239,27 +205,16 @@ func (n *node) getAs(user *url.Userinfo, path string) ([]byte, error) {
 		base.Scheme = "https"
 		web.Transport = &http.Transport{DisableKeepAlives: true, TLSClientConfig: n.https}
 	}
-	r, err := web.Get(base.String() + path)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Body.Close()
-	body, err := io.ReadAll(r.Body)
-	if err == nil && r.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s returned %s: %.200s", n.id, r.Status, body)
-	}
+	_, body, err := proctest.Request(&web, http.MethodGet, base.String()+path, "")
 	return body, err
 }
 
 // wait is like await, but fails the test immediately if the node exits.
 func (n *node) wait(timeout time.Duration, what string, ok func() error) {
 	n.t.Helper()
-	done := n.done
 	await(n.t, timeout, what+" on "+n.id, func() error {
-		select {
-		case <-done:
-			n.t.Fatalf("%s exited unexpectedly (%v) while the test waited for %s", n.id, n.err, what)
-		default:
+		if !n.Running() || n.process.Ended() {
+			n.t.Fatalf("while the test waited for %s: %v", what, n.process.ExitError())
 		}
 		return ok()
 	})
@@ -271,20 +226,9 @@ func await(t *testing.T, timeout time.Duration, what string, ok func() error) {
 	if !*long {
 		timeout = max(timeout, minTimeout)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := ok()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("timed out after %v waiting for %s: %v", timeout, what, err)
-		case <-tick.C:
-		}
+	poller := proctest.Poller{Timeout: timeout, Interval: 10 * time.Millisecond}
+	if err := poller.Try(ok); err != nil {
+		t.Fatalf("timed out after %v waiting for %s: %v", timeout, what, err)
 	}
 }
 
@@ -302,7 +246,7 @@ func sleep(t *testing.T, d time.Duration) {
 // case.
 func (n *node) Logged(words ...string) bool {
 	n.t.Helper()
-	log, err := os.ReadFile(n.logs)
+	log, err := os.ReadFile(n.process.Log())
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // unit runs the command and environment of warren.service, and takes systemd's place at the
@@ -104,15 +106,8 @@ func (u *unit) stop(cmd *exec.Cmd) {
 // expectStatus sends a request without a login.
 func (u *unit) expectStatus(method, path string, want int) {
 	u.t.Helper()
-	request, _ := http.NewRequestWithContext(u.t.Context(), method, "http://"+u.addr.http+path, nil)
-	request.Close = true
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	defer response.Body.Close()
-	if response.StatusCode != want {
-		u.t.Errorf("%s %s: got status %d, want %d", method, path, response.StatusCode, want)
+	if status, _, err := proctest.Request(httpClient, method, "http://"+u.addr.http+path, ""); status != want {
+		u.t.Errorf("%s %s: got status %d (%v), want %d", method, path, status, err, want)
 	}
 }
 

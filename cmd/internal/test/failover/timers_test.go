@@ -16,7 +16,7 @@ import (
 // runtime starts before main.
 func TestEveryThreadHasTimerSlack(t *testing.T) {
 	node := startCluster(t, 1).Leader()
-	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", node.cmd.Process.Pid))
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", node.process.PID()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -100,7 +100,7 @@ func TestTLSClusterAdmitsOnlyItsOwnNodes(t *testing.T) {
 	// also issued for servers passes that check, so the members have to refuse it.
 	joiner := startJoiner(t, a.withClientCertificate(a.read("clients", certificateUser, "cert.pem")), c.nodes[0])
 	joiner.AwaitLog("cluster-cert.pem", "not valid for both server and client authentication")
-	<-joiner.done
+	<-joiner.process.Done()
 	dualUse := a.clientCertificateFor(x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth)
 
 	const gossip, raft = "cannot gossip with another node", "cannot connect with another node securely"

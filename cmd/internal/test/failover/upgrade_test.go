@@ -12,13 +12,13 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cluster/loopback"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -71,14 +71,9 @@ func startReleased(t *testing.T, flags ...string) *upgrade {
 func (u *upgrade) stop(n *node) {
 	u.t.Helper()
 	n.wait(minTimeout, "the quorum check", func() error {
-		r, err := httpClient.Get("http://guest:guest@" + n.addr.http + "/api/health/checks/node-is-quorum-critical")
-		if err != nil {
-			return err
-		}
-		if r.Body.Close(); r.StatusCode != http.StatusOK {
-			return errors.New(r.Status)
-		}
-		return nil
+		_, _, err := proctest.Request(httpClient, http.MethodGet,
+			"http://guest:guest@"+n.addr.http+"/api/health/checks/node-is-quorum-critical", "")
+		return err
 	})
 	n.Stop()
 }
@@ -259,16 +254,15 @@ func TestUpgradedClusterRefusesTheOldRelease(t *testing.T) {
 	} else {
 		n.AwaitLog("is at feature level", fmt.Sprint("this release supports up to ", *releasedLevel))
 	}
-	<-n.done
+	<-n.process.Done()
 	n.Kill()
 	if after := n.checksums(); len(before) == 0 || !maps.Equal(before, after) {
 		t.Errorf("the released binary changed the stored data:\nbefore: %v\nafter: %v", before, after)
 	}
 	u.restart(n, warren)
 
-	dir := t.TempDir()
-	joiner := &node{t: t, id: "n4", dir: filepath.Join(dir, "data"), logs: filepath.Join(dir, "log"),
-		args: u.flags, addr: freshAddresses(t), join: n.join, binary: *released}
+	joiner := newNode(t, "n4", u.flags)
+	joiner.addr, joiner.join, joiner.binary = freshAddresses(t), n.join, *released
 	joiner.Start()
 	defer joiner.Kill()
 	await(t, minTimeout, "a refusal of n4", func() error {

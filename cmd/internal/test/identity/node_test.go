@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cmd/internal/host/config"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // node holds the addresses of Warren or RabbitMQ.
@@ -34,13 +34,7 @@ func startWarren(t *testing.T, settings string) node {
 	c.Cluster.SegmentBytes = 1 << 20
 	s, err := server.New(c)
 	must(t, err)
-	ctx, stop := context.WithCancel(context.Background())
-	stopped := make(chan error)
-	go func() { stopped <- s.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		must(t, <-stopped)
-	})
+	proctest.Serve(t, s.Run)
 	n := node{amqp: s.AMQPAddr(), amqps: s.AMQPSAddr(), http: s.HTTPAddr()}
 	n.prepare(t)
 	return n
@@ -48,14 +42,9 @@ func startWarren(t *testing.T, settings string) node {
 
 // prepare waits for the node, and creates what the tests use.
 func (n node) prepare(t *testing.T) {
-	deadline := time.After(2 * time.Minute)
-	for n.put(t, `{"durable":true}`, "queues", "/", "q") != nil {
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-deadline:
-			t.Fatal("the node does not accept a queue")
-		}
-	}
+	proctest.Poller{Timeout: 2 * time.Minute, Interval: 20 * time.Millisecond}.Eventually(t, func() error {
+		return n.put(t, `{"durable":true}`, "queues", "/", "q")
+	})
 	n.addUser(t, "stored")
 }
 
@@ -66,9 +55,7 @@ func (n node) addUser(t *testing.T, name string) {
 }
 
 func (n node) put(t *testing.T, body string, path ...string) error {
-	api, err := adminapi.New(adminapi.Config{URLs: []string{"http://" + n.http}, User: "guest", Password: "guest", RetryFor: time.Minute})
-	must(t, err)
-	return api.Do(t.Context(), "PUT", adminapi.Path(path...), []byte(body), nil)
+	return proctest.API(t, time.Minute, n.http).Do(t.Context(), "PUT", adminapi.Path(path...), []byte(body), nil)
 }
 
 func write(t *testing.T, name string, data []byte) string {
@@ -77,9 +64,4 @@ func write(t *testing.T, name string, data []byte) string {
 	return path
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = proctest.Must

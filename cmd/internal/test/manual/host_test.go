@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // timeout bounds each script and each wait.
@@ -51,7 +53,7 @@ func startHost(t *testing.T, script string, env ...string) *host {
 // modules from the module cache.
 func newWorkstation(t *testing.T) *host {
 	bin := t.TempDir()
-	check(t, os.Symlink(setting(t, "WARREN_BINARY"), filepath.Join(bin, "warren")))
+	check(t, os.Symlink(proctest.Binary(t), filepath.Join(bin, "warren")))
 	h := startHost(t, "exec sleep infinity")
 	h.env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WARREN_") })
 	modules := strings.TrimSpace(h.run("mount -t proc proc /proc; ip link set lo up; go env GOMODCACHE"))
@@ -62,7 +64,7 @@ func newWorkstation(t *testing.T) *host {
 // bootDebian returns a host that runs systemd on a root file system of its own.
 func bootDebian(t *testing.T, name string) *host {
 	h := startHost(t, readFile(t, "testdata/boot"),
-		"NAME="+name, "CGROUP="+newCgroup(t), "HOST_IMAGE="+setting(t, "HOST_IMAGE"))
+		"NAME="+name, "CGROUP="+newCgroup(t), "HOST_IMAGE="+proctest.Env(t, "HOST_IMAGE"))
 	h.dir, h.env = "/root", []string{"HOME=/root", "PATH=/usr/sbin:/usr/bin"}
 	// Until systemd runs, a script could still reach this machine's files.
 	eventually(t, func() error {
@@ -158,22 +160,4 @@ func (h *host) write(name, text string) {
 	check(h.t, os.WriteFile(fmt.Sprintf("/proc/%d/root%s/%s", h.pid, h.dir, name), []byte(text), 0o600))
 }
 
-func eventually(t *testing.T, try func() error) {
-	t.Helper()
-	deadline := time.Now().Add(timeout)
-	for err := try(); err != nil; err = try() {
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-		<-time.After(200 * time.Millisecond)
-	}
-}
-
-func setting(t *testing.T, name string) string {
-	t.Helper()
-	value := os.Getenv(name)
-	if value == "" {
-		t.Fatalf("%s is not set; run these tests with .ci/manual", name)
-	}
-	return value
-}
+var eventually = proctest.Poller{Timeout: timeout, Interval: 200 * time.Millisecond}.Eventually

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 const repository = "../../../../"
@@ -49,12 +51,7 @@ func readFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = proctest.Must
 
 func requireText(t *testing.T, output string, wanted ...string) {
 	t.Helper()

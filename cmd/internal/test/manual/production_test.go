@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // The hosts are minimal Debian systems with systemd and sshd, and no command is replaced. They
@@ -16,7 +18,7 @@ import (
 func TestProduction(t *testing.T) {
 	t.Parallel()
 	admin := bootHosts(t)
-	deb := setting(t, "WARREN_PACKAGE")
+	deb := proctest.Env(t, "WARREN_PACKAGE")
 	admin.write(filepath.Base(deb), readFile(t, deb))
 
 	production := readPage(t, "docs/start/production.md")

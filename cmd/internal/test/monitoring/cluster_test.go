@@ -4,67 +4,26 @@ package monitoring
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"os"
-	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
-	"github.com/warrenmq/warren/protocol/native"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // cluster is a cluster of warren processes. Its name is the value of the label warren_cluster.
 type cluster struct {
 	name  string
-	nodes *localcluster.Nodes
+	nodes proctest.Cluster
 	api   *adminapi.Client
 }
 
 func startCluster(t *testing.T, name string, size int) *cluster {
-	binary := os.Getenv("WARREN_BINARY")
-	if binary == "" {
-		t.Fatal("WARREN_BINARY is not set: run .ci/monitoring")
-	}
-	nodes, err := localcluster.New(binary, t.TempDir(), size)
-	check(t, err)
-	t.Cleanup(func() {
-		for _, node := range nodes.Processes() {
-			_ = node.Kill() // some have been killed already
-		}
-	})
-	check(t, nodes.Form(t.Context()))
-	config := adminapi.Config{RetryFor: patience}
-	config.User, config.Password = nodes.Access().Credentials()
-	for _, address := range nodes.HTTP() {
-		config.URLs = append(config.URLs, "http://"+address)
-	}
-	api, err := adminapi.New(config)
-	check(t, err)
-	return &cluster{name, nodes, api}
-}
-
-// leader returns the index of the leader, according to the first running node.
-func (c *cluster) leader() (node int, err error) {
-	running := slices.IndexFunc(c.nodes.Processes(), (*localcluster.Process).Running)
-	response, err := httpClient.Get("http://" + c.nodes.HTTP()[running] + "/v1/cluster")
-	if err != nil {
-		return 0, err
-	}
-	defer response.Body.Close()
-	var status native.ClusterStatus
-	err = json.NewDecoder(response.Body).Decode(&status)
-	for i, node := range c.nodes.Processes() {
-		if node.Name == status.Leader && node.Running() {
-			return i, nil
-		}
-	}
-	return 0, errors.Join(err, errors.New("there is no leader"))
+	nodes := proctest.Start(t, size)
+	return &cluster{name, nodes, proctest.API(t, patience, nodes.HTTP()...)}
 }
 
 // killLeader returns the HTTP address of the node that it killed.
@@ -76,7 +35,7 @@ func (c *cluster) killLeader(t *testing.T) string {
 
 func (c *cluster) awaitLeader(t *testing.T) (node int) {
 	eventually(t, func() (err error) {
-		node, err = c.leader()
+		node, err = c.nodes.Leader()
 		return err
 	})
 	return node

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 const directory = "../../../../deploy/monitoring/"
@@ -35,12 +37,7 @@ type dashboard struct {
 	}
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = proctest.Must
 
 func read(t *testing.T, path string) []byte {
 	t.Helper()

@@ -218,7 +218,7 @@ func (c *cluster) figures(t *testing.T, running int) ([]figure, error) {
 		Type     string
 		Messages float64
 	}
-	leader, err := c.leader()
+	leader, err := c.nodes.Leader()
 	err = errors.Join(err, c.api.Get(t.Context(), adminapi.Path("queues"), &queues),
 		c.api.Get(t.Context(), adminapi.Path("overview"), &overview),
 		c.api.Get(t.Context(), adminapi.Path("queues", "/", "held"), &held))

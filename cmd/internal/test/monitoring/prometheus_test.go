@@ -20,6 +20,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // patience limits every wait.
@@ -27,18 +28,7 @@ const patience = 2 * time.Minute
 
 var httpClient = &http.Client{Timeout: patience}
 
-// eventually waits until condition returns nil, and fails with its last error if it never does.
-func eventually(t *testing.T, condition func() error) {
-	t.Helper()
-	ticks, timeout := time.Tick(250*time.Millisecond), time.After(patience)
-	for err := condition(); err != nil; err = condition() {
-		select {
-		case <-ticks:
-		case <-timeout:
-			t.Fatal(err)
-		}
-	}
-}
+var eventually = proctest.Poller{Timeout: patience, Interval: 250 * time.Millisecond}.Eventually
 
 // knownLint is promtool's objection to a name that RabbitMQ chose.
 const knownLint = `rabbitmq_unreachable_cluster_peers_count non-histogram and non-summary metrics should not have "_count" suffix`

@@ -12,16 +12,14 @@ import (
 
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
 
 // startMosquitto runs a broker with further lines of configuration until the case ends, and returns its
 // address.
 func (c cluster) startMosquitto(settings string) string {
-	p := &localcluster.Process{Name: "mosquitto", Path: os.Getenv("MOSQUITTO"), Args: []string{"-c", "config"}, Dir: c.TempDir()}
-	if p.Path == "" {
-		c.Fatal("set MOSQUITTO, or run .ci/mqtt")
-	}
+	p := &localcluster.Process{Name: "mosquitto", Path: proctest.Env(c.T, "MOSQUITTO"), Args: []string{"-c", "config"}, Dir: c.TempDir()}
 	self, err := user.Current() // after a change of user, the process would outlive a killed test
 	c.check(err)
 	addresses, err := loopback.Addresses(1)
@@ -41,11 +39,10 @@ func (c cluster) startMosquitto(settings string) string {
 
 // awaitBroker waits until a broker accepts a client.
 func (c cluster) awaitBroker(address string) {
-	for tick := time.Tick(50 * time.Millisecond); ; take(c, tick) {
-		if _, err := c.mosquitto("pub", address, "-t", "ready", "-n"); err == nil {
-			return
-		}
-	}
+	proctest.Poller{Timeout: patience, Interval: 50 * time.Millisecond}.Eventually(c.T, func() error {
+		_, err := c.mosquitto("pub", address, "-t", "ready", "-n")
+		return err
+	})
 }
 
 // startBridge has a Mosquitto bridge the topics below root, and returns a client of each broker.

@@ -5,7 +5,6 @@ package mqtt
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/cmd/internal/host/pki"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // patience limits each case.
@@ -47,7 +47,7 @@ func TestClients(t *testing.T) {
 type cluster struct {
 	*testing.T
 	ctx           context.Context
-	nodes         *localcluster.Nodes
+	nodes         proctest.Cluster
 	plain, secure []string // each node's MQTT addresses
 	admin         *client.Connection
 	authority     *pki.Authority
@@ -62,18 +62,12 @@ func (c cluster) within(t *testing.T) cluster {
 }
 
 func startCluster(t *testing.T) cluster {
-	binary, dir := os.Getenv("WARREN_BINARY"), t.TempDir()
-	if binary == "" {
-		t.Fatal("set WARREN_BINARY, or run .ci/mqtt")
-	}
 	c := cluster{origin: serveSite(t)}.within(t)
-	var err error
-	c.nodes, err = localcluster.New(binary, dir, 3, "--client-tls=allow", "--websocket-origins", c.origin)
-	c.check(err)
-	t.Cleanup(c.nodes.StopAll)
+	c.nodes = proctest.New(t, proctest.Binary(t), 3, "--client-tls=allow", "--websocket-origins", c.origin)
 	c.check(c.nodes.EnableMQTT())
 	c.check(c.nodes.EnableTLS())
 	c.plain = c.nodes.MQTT()
+	var err error
 	c.secure, err = loopback.Addresses(3)
 	c.check(err)
 	for i, p := range c.nodes.Processes() {
@@ -84,7 +78,7 @@ func startCluster(t *testing.T) cluster {
 		c.awaitBroker(address)
 	}
 
-	c.authority, err = pki.Open(filepath.Join(dir, "tls"))
+	c.authority, err = pki.Open(filepath.Join(c.nodes.Dir(), "tls"))
 	c.check(err)
 	c.check(c.authority.IssueClient(certificateUser))
 	c.admin, err = client.Dial(c.ctx, c.nodes.Servers(), c.nodes.Access().AsDefaultUser().Options()...)
@@ -103,9 +97,7 @@ func (c cluster) leader() int {
 
 func (c cluster) check(err error) {
 	c.Helper()
-	if err != nil {
-		c.Fatal(err)
-	}
+	proctest.Must(c.T, err)
 }
 
 // equal compares the printed forms of two values.

@@ -3,7 +3,6 @@
 package nodetls
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -19,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/host/pki"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 const testTimeout = time.Minute
@@ -81,16 +81,7 @@ func (n *node) start(t *testing.T, mode cluster.TLSMode) {
 	n.config.NodeTLS.Mode = mode
 	s, err := server.New(n.config)
 	must(t, err)
-	ctx, cancel := context.WithCancel(context.Background())
-	result := make(chan error, 1)
-	go func() { result <- s.Run(ctx) }()
-	n.Server, n.stop = s, sync.OnceFunc(func() {
-		cancel()
-		if err := <-result; err != nil {
-			t.Error(err)
-		}
-	})
-	t.Cleanup(n.stop)
+	n.Server, n.stop = s, proctest.Serve(t, s.Run)
 }
 
 func (n *node) Write(p []byte) (int, error) {
@@ -125,18 +116,6 @@ func awaitHealthy(t *testing.T, nodes []*node) {
 	})
 }
 
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(testTimeout); !cond(); <-time.After(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
+var eventually = proctest.Poller{Timeout: testTimeout, Interval: 10 * time.Millisecond}.Await
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = proctest.Must

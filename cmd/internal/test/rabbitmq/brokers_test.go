@@ -3,7 +3,6 @@
 package rabbitmq
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench/systems"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -79,13 +79,7 @@ type broker struct {
 }
 
 func newBroker(t *testing.T, amqp string, http ...string) *broker {
-	config := adminapi.Config{User: "guest", Password: "guest", RetryFor: time.Minute}
-	for _, address := range http {
-		config.URLs = append(config.URLs, "http://"+address)
-	}
-	api, err := adminapi.New(config)
-	must(t, err)
-	return &broker{amqp: amqp, http: http[0], api: api}
+	return &broker{amqp: amqp, http: http[0], api: proctest.API(t, time.Minute, http...)}
 }
 
 // put creates an object from JSON.
@@ -109,28 +103,12 @@ func (b *broker) channel(t *testing.T, user, password, vhost string) *amqp.Chann
 // warren is a cluster of warren processes.
 type warren struct {
 	*broker
-	nodes *localcluster.Nodes
-}
-
-func binary(t *testing.T) string {
-	path := os.Getenv("WARREN_BINARY")
-	if path == "" {
-		t.Fatal("WARREN_BINARY is not set: run .ci/rabbitmq")
-	}
-	return path
+	nodes proctest.Cluster
 }
 
 func startWarren(t *testing.T, size int) *warren {
-	nodes, err := localcluster.New(binary(t), t.TempDir(), size)
-	must(t, err)
-	t.Cleanup(nodes.StopAll)
-	must(t, nodes.Form(t.Context()))
-	w := &warren{nodes: nodes}
-	var addresses []string
-	for _, m := range w.status(t).Members {
-		addresses = append(addresses, m.HTTP)
-	}
-	w.broker = newBroker(t, nodes.AMQP()[0], addresses...)
+	nodes := proctest.Start(t, size)
+	w := &warren{newBroker(t, nodes.AMQP()[0], nodes.HTTP()...), nodes}
 	await(t, "the feature level that parameters need", func() bool {
 		return w.api.Do(t.Context(), http.MethodPut, adminapi.Path("cluster-name"), []byte(`{"name":"warren"}`), nil) == nil
 	})
@@ -139,7 +117,7 @@ func startWarren(t *testing.T, size int) *warren {
 
 // command returns a warren command for the cluster, not yet started.
 func (w *warren) command(t *testing.T, args ...string) *localcluster.Process {
-	p := &localcluster.Process{Name: "warren " + args[0], Path: binary(t), Dir: t.TempDir(),
+	p := &localcluster.Process{Name: "warren " + args[0], Path: proctest.Binary(t), Dir: t.TempDir(),
 		Args: append(args, "--servers", strings.Join(w.nodes.Servers(), ","), "--timeout", "1m")}
 	t.Cleanup(func() { _ = p.Kill() })
 	return p
@@ -169,27 +147,9 @@ func (w *warren) status(t *testing.T) (status native.ClusterStatus) {
 	return status
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = proctest.Must
 
-func await(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	for !condition() {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
+var await = proctest.Poller{Timeout: patience, Interval: 10 * time.Millisecond}.Await
 
 func wantText(t *testing.T, output string, parts ...string) {
 	t.Helper()

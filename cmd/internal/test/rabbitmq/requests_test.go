@@ -5,10 +5,11 @@ package rabbitmq
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // request is sent to both brokers. In its texts, § stands for the name of the test's vhost and user.
@@ -30,17 +31,11 @@ func onlyWarren(line, body string) request { return request{line, body, "refused
 func (r request) outcome(t *testing.T, b *broker) (outcome string, answer []byte) {
 	expand := strings.NewReplacer("§", "requests").Replace
 	method, path, _ := strings.Cut(expand(r.line), " ")
-	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+b.http+"/api/"+path, strings.NewReader(expand(r.body)))
-	must(t, err)
-	req.SetBasicAuth("guest", "guest")
-	req.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(req)
-	must(t, err)
-	defer response.Body.Close()
-	answer, err = io.ReadAll(response.Body)
-	must(t, err)
+	status, answer, err := proctest.Request(http.DefaultClient, method, "http://guest:guest@"+b.http+"/api/"+path, expand(r.body))
 	switch {
-	case response.StatusCode >= http.StatusBadRequest:
+	case status == 0:
+		t.Fatal(err)
+	case status >= http.StatusBadRequest:
 		return "refused", answer
 	case method != http.MethodGet:
 		return "accepted", answer

@@ -2,11 +2,9 @@ package script
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cmd/internal/cli"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 var update = flag.Bool("update", false, "rewrite the scripts with the current output")
@@ -133,18 +132,8 @@ type scriptEnv struct {
 func newScriptEnv(t *testing.T) *scriptEnv {
 	node, err := server.New(server.Config{NativeAddr: "127.0.0.1:0", AMQPAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0",
 		Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, BootstrapExpect: 1, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
+	proctest.Must(t, err)
+	proctest.Serve(t, node.Run)
 	t.Setenv("WARREN_SERVERS", node.NativeAddr())
 	w := &scriptEnv{node: node}
 	if out := w.warren([]string{"list", "vhosts", "--timeout", "1m"}, ""); strings.HasPrefix(out, "!") {
@@ -192,26 +181,16 @@ func (w *scriptEnv) http(t *testing.T, words []string) string {
 	if len(words) < 2 {
 		t.Fatal("http METHOD PATH [BODY]")
 	}
-	r, err := http.NewRequest(words[0], "http://"+w.node.HTTPAddr()+words[1], strings.NewReader(strings.Join(words[2:], " ")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth("guest", "guest")
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	answer, err := client.Do(r)
-	if err != nil {
-		return "! " + err.Error()
-	}
-	defer answer.Body.Close()
-	b, err := io.ReadAll(answer.Body)
-	if err != nil {
+	status, b, err := proctest.Request(client, words[0], "http://guest:guest@"+w.node.HTTPAddr()+words[1], strings.Join(words[2:], " "))
+	if status == 0 {
 		return "! " + err.Error()
 	}
 	var value any
 	if json.Unmarshal(b, &value) == nil {
 		b, _ = json.MarshalIndent(value, "", "  ")
 	}
-	return strings.TrimSpace(fmt.Sprintf("%d\n%s", answer.StatusCode, b))
+	return strings.TrimSpace(fmt.Sprintf("%d\n%s", status, b))
 }
 
 // split splits a line into words, honouring single and double quotes.

@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/conditions"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/network"
 )
@@ -37,17 +37,7 @@ func shellCluster(t *testing.T, commands ...string) *cluster {
 	return c
 }
 
-func eventually(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	if err := await(t.Context(), time.Minute, what, func(context.Context) error {
-		if !condition() {
-			return errors.New("not yet")
-		}
-		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
-}
+var eventually = proctest.Poller{Timeout: time.Minute, Interval: pollInterval}.Await
 
 // The final shutdown reports nodes that exit with an error or have already exited.
 func TestUncleanShutdownIsAViolation(t *testing.T) {

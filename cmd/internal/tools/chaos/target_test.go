@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/server"
 	raft "github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 )
 
@@ -39,18 +40,8 @@ func TestFailedHookIsUndone(t *testing.T) {
 func startTarget(t *testing.T) (address string) {
 	node, err := server.New(server.Config{AMQPAddr: "127.0.0.1:0", Cluster: raft.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, BootstrapExpect: 1,
 		RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error)
-	go func() { done <- node.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
+	proctest.Must(t, err)
+	proctest.Serve(t, node.Run)
 	return node.AMQPAddr()
 }
 

@@ -10,24 +10,15 @@ import (
 
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // startNode runs a node until the test ends.
 func startNode(t *testing.T) *server.Server {
 	node, err := server.New(server.Config{NativeAddr: "127.0.0.1:0", AMQPAddr: "127.0.0.1:0", Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, BootstrapExpect: 1,
 		RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error)
-	go func() { done <- node.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
+	proctest.Must(t, err)
+	proctest.Serve(t, node.Run)
 	return node
 }
 
