@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -238,25 +237,16 @@ func (l *load) confirmed(m message) {
 	l.confirms = append(l.confirms, time.Now())
 }
 
-// amqpCounter consumes a queue over AMQP, reconnecting as needed, and counts the deliveries of each
-// message. Duplicates are allowed, because AMQP publishers resend.
-type amqpCounter struct {
-	t      *testing.T
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-
-	mu         sync.Mutex
-	deliveries map[message]int // guarded by mu
-}
-
-func (c *cluster) startAMQPCounter(queue string) *amqpCounter {
+// startAMQPCounter starts a counter that consumes over AMQP, reconnecting as needed. It allows
+// unflagged duplicates and any order, because AMQP publishers resend.
+func (c *cluster) startAMQPCounter(queue string) *counter {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	k := &amqpCounter{t: c.t, cancel: cancel, deliveries: map[message]int{}}
+	k := &counter{t: c.t, cancel: cancel, deliveries: map[message]int{}}
 	k.wg.Go(func() {
 		for node := 0; ctx.Err() == nil; node++ {
 			if conn, ch := c.dialAMQP(ctx, node); conn != nil {
-				k.count(ctx, ch, queue)
+				k.countAMQP(ctx, ch, queue)
 				_ = conn.CloseDeadline(time.Now().Add(time.Second))
 			}
 		}
@@ -265,9 +255,7 @@ func (c *cluster) startAMQPCounter(queue string) *amqpCounter {
 	return k
 }
 
-func (k *amqpCounter) Stop() { k.cancel(); k.wg.Wait() }
-
-func (k *amqpCounter) count(ctx context.Context, ch *amqp.Channel, queue string) {
+func (k *counter) countAMQP(ctx context.Context, ch *amqp.Channel, queue string) {
 	if ch.Qos(1000, 0, false) != nil {
 		return
 	}
@@ -294,34 +282,4 @@ func (k *amqpCounter) count(ctx context.Context, ch *amqp.Channel, queue string)
 			return
 		}
 	}
-}
-
-// Expect waits until every confirmed message has been delivered, and checks that every delivered
-// message was published.
-func (k *amqpCounter) Expect(published map[message]bool, within time.Duration) {
-	k.t.Helper()
-	await(k.t, within, "every confirmed message to be delivered", func() error {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		missing := 0
-		for m, confirmed := range published {
-			if confirmed && k.deliveries[m] == 0 {
-				missing++
-			}
-		}
-		if missing > 0 {
-			return fmt.Errorf("%d of %d are missing", missing, len(published))
-		}
-		return nil
-	})
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	again := 0
-	for m, times := range k.deliveries {
-		if _, ok := published[m]; !ok {
-			k.t.Errorf("%v was delivered but never published", m)
-		}
-		again += times - 1
-	}
-	k.t.Logf("0 of %d messages lost, %d duplicate deliveries", len(published), again)
 }

@@ -9,14 +9,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // backupCommands returns the shell commands of the manual's offline copy.
 func backupCommands(t *testing.T) string {
 	page, err := os.ReadFile("../../../../docs/operate/backup.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	proctest.Must(t, err)
 	block := regexp.MustCompile("(?s)## Offline copy\n.*?```\n(.*?)```").FindSubmatch(page)
 	if block == nil {
 		t.Fatal("the manual has no backup commands")

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // port names a kind of port in a capture.
@@ -104,9 +106,7 @@ func (c *capture) closeAfter(ctx context.Context, socket io.Closer) {
 
 func (c *capture) proxyTCP(ctx context.Context, p port, from, to string) {
 	l, err := net.Listen("tcp", from)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	proctest.Must(c.t, err)
 	c.closeAfter(ctx, l)
 	c.wg.Go(func() {
 		for {
@@ -143,14 +143,10 @@ func (c *capture) forward(ctx context.Context, p port, conn net.Conn, to string)
 // source address are recorded too.
 func (c *capture) proxyUDP(ctx context.Context, p port, from, to string) {
 	front, err := net.ListenPacket("udp", from)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	proctest.Must(c.t, err)
 	c.closeAfter(ctx, front)
 	target, err := net.ResolveUDPAddr("udp", to)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	proctest.Must(c.t, err)
 	backs := map[string]net.PacketConn{} // by sender
 	c.readPackets(p, front, func(packet []byte, sender net.Addr) {
 		back := backs[sender.String()]

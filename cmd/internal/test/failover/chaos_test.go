@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos"
 )
 
@@ -25,9 +26,7 @@ func TestChaos(t *testing.T) {
 			t.Run(kind, func(t *testing.T) {
 				r, err := chaos.Run(t.Context(), chaos.Options{Executable: warren, Duration: duration, Seed: seed, Rate: 500, Dir: t.TempDir(),
 					Loopback: kind == "loopback", TLS: kind == "tls", Log: t.Output()})
-				if err != nil {
-					t.Fatal(err)
-				}
+				proctest.Must(t, err)
 				t.Logf("%+v", r)
 				if len(r.Violations) > 0 || r.Counts.Confirmed == 0 {
 					t.Errorf("%d messages confirmed; %d violations: %q", r.Counts.Confirmed, len(r.Violations), r.Violations)

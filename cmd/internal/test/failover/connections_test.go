@@ -90,40 +90,38 @@ func (n *node) awaitConnections(t *testing.T, want float64) {
 // churnConnections opens connections concurrently and closes each in one of four ways.
 func churnConnections(t *testing.T, n *node, count int) {
 	t.Helper()
-	var next atomic.Int64
-	var work sync.WaitGroup
-	for range 32 {
-		work.Go(func() {
-			for i := int(next.Add(1)) - 1; i < count; i = int(next.Add(1)) - 1 {
-				conn, err := openAMQP(n.addr.amqp, i/4000)
-				if err != nil {
-					t.Errorf("connection %d: %v", i, err)
-					return
-				}
-				switch i % 4 {
-				case 0:
-					if err := conn.Call(0, &amqp091.ConnectionClose{ReplyCode: 200}, amqp091.ConnectionCloseOkID); err != nil {
-						t.Errorf("close connection %d: %v", i, err)
-					}
-				case 1:
-					_ = conn.Conn.(*net.TCPConn).SetLinger(0) // close with a TCP reset
-				case 2:
-					_, _ = conn.Write([]byte{1, 0, 1, 0, 0, 1}) // close in the middle of a frame
-				}
-				conn.Close()
+	n.openConcurrently(t, count, 32, func(i int, conn *clients.Raw) {
+		switch i % 4 {
+		case 0:
+			if err := conn.Call(0, &amqp091.ConnectionClose{ReplyCode: 200}, amqp091.ConnectionCloseOkID); err != nil {
+				t.Errorf("close connection %d: %v", i, err)
 			}
-		})
-	}
-	work.Wait()
+		case 1:
+			_ = conn.Conn.(*net.TCPConn).SetLinger(0) // close with a TCP reset
+		case 2:
+			_, _ = conn.Write([]byte{1, 0, 1, 0, 0, 1}) // close in the middle of a frame
+		}
+		conn.Close()
+	})
 }
 
 // openIdle opens count AMQP connections with one channel each.
 func (n *node) openIdle(t *testing.T, count int) []net.Conn {
 	t.Helper()
 	all := make([]net.Conn, count)
+	n.openConcurrently(t, count, 16, func(i int, conn *clients.Raw) {
+		all[i] = conn.Conn // lets the read buffer be garbage collected
+		t.Cleanup(func() { conn.Conn.Close() })
+	})
+	return all
+}
+
+// openConcurrently opens count AMQP connections in a number of goroutines, which pass them to use.
+func (n *node) openConcurrently(t *testing.T, count, goroutines int, use func(i int, conn *clients.Raw)) {
+	t.Helper()
 	var next atomic.Int64
 	var work sync.WaitGroup
-	for range 16 {
+	for range goroutines {
 		work.Go(func() {
 			for i := int(next.Add(1)) - 1; i < count; i = int(next.Add(1)) - 1 {
 				conn, err := openAMQP(n.addr.amqp, i/4000)
@@ -131,8 +129,7 @@ func (n *node) openIdle(t *testing.T, count int) []net.Conn {
 					t.Errorf("connection %d: %v", i, err)
 					return
 				}
-				all[i] = conn.Conn // lets the read buffer be garbage collected
-				t.Cleanup(func() { conn.Conn.Close() })
+				use(i, conn)
 			}
 		})
 	}
@@ -140,7 +137,6 @@ func (n *node) openIdle(t *testing.T, count int) []net.Conn {
 	if t.Failed() {
 		t.FailNow()
 	}
-	return all
 }
 
 // openAMQP opens a connection and channel 1. The argument from selects the source address in

@@ -18,6 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -201,9 +202,7 @@ func testReserveExhausted(t *testing.T) {
 
 func (n *node) diskFree() uint64 {
 	free, err := vfs.Free(n.dir)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	proctest.Must(n.t, err)
 	return free
 }
 
@@ -218,9 +217,7 @@ type diskFiller struct {
 func (n *node) startDiskFiller() *diskFiller {
 	f := &diskFiller{name: filepath.Join(n.dir, "other"), quit: make(chan struct{})}
 	out, err := os.Create(f.name)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	proctest.Must(n.t, err)
 	f.wg.Go(func() {
 		defer out.Close()
 		piece := make([]byte, 64<<10)

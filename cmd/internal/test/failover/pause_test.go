@@ -11,10 +11,7 @@ import (
 func TestLeaderIsPaused(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
-	c.declareFanout()
-	counter := c.startCounter("live")
-	load := c.startLoad("all", "", 2, 1000, 2)
-	load.AwaitConfirms(500, 10*time.Second)
+	load, verify := c.startFanoutLoad()
 	leader := c.Leader()
 	paused := time.Now()
 	leader.Pause()
@@ -27,21 +24,14 @@ func TestLeaderIsPaused(t *testing.T) {
 	if *long && gap > 2500*time.Millisecond { // without -long the machine may be busy
 		t.Errorf("no confirm for %v after the leader was paused, want at most 2.5s", gap)
 	}
-	published := load.Stop()
-	counter.Expect(published, 20*time.Second)
-	counter.Stop()
-	c.ExpectKept("kept", published)
-	c.AwaitConverged()
+	verify()
 }
 
 // Restarting each node in turn with SIGTERM loses no message.
 func TestRollingRestart(t *testing.T) {
 	overlap(t)
 	c := startCluster(t, 3)
-	c.declareFanout()
-	counter := c.startCounter("live")
-	load := c.startLoad("all", "", 2, 1000, 2)
-	load.AwaitConfirms(500, 10*time.Second)
+	load, verify := c.startFanoutLoad()
 	for _, n := range c.nodes {
 		isLeader := n == c.Leader()
 		began := time.Now()
@@ -53,9 +43,5 @@ func TestRollingRestart(t *testing.T) {
 		t.Logf("%s (leader: %v) stopped at %s within %v and restarted: no confirm for %v", n.id, isLeader, began.Format("05.000"),
 			stopped.Round(time.Millisecond), load.Gap(began).Round(time.Millisecond))
 	}
-	published := load.Stop()
-	counter.Expect(published, 20*time.Second)
-	counter.Stop()
-	c.ExpectKept("kept", published)
-	c.AwaitConverged()
+	verify()
 }

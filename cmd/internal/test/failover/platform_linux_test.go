@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // childAttributes makes a program exit with the test process.
@@ -12,9 +14,7 @@ func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeath
 // mount mounts a tmpfs of the given size on the data directory of a node that has not been started.
 func (n *node) mount(size int) {
 	n.t.Helper()
-	if err := os.MkdirAll(n.dir, 0o755); err != nil {
-		n.t.Fatal(err)
-	}
+	proctest.Must(n.t, os.MkdirAll(n.dir, 0o755))
 	if err := syscall.Mount("tmpfs", n.dir, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
 		n.t.Fatalf("mount a small disk (this test must run as root): %v", err)
 	}

@@ -60,9 +60,7 @@ type addresses struct{ native, amqp, amqps, http, raft, gossip string }
 func freshAddresses(t *testing.T) addresses {
 	t.Helper()
 	a, err := loopback.Addresses(6)
-	if err != nil {
-		t.Fatal(err)
-	}
+	proctest.Must(t, err)
 	return addresses{a[0], a[1], a[2], a[3], a[4], a[5]}
 }
 
@@ -178,9 +176,7 @@ func (n *node) usage() usage.Usage {
 // Wipe moves the data directory aside, so that the node starts empty.
 func (n *node) Wipe() {
 	n.t.Helper()
-	if err := os.Rename(n.dir, n.dir+".before"); err != nil {
-		n.t.Fatal(err)
-	}
+	proctest.Must(n.t, os.Rename(n.dir, n.dir+".before"))
 }
 
 // bytesUnder returns the total size of the files in a subdirectory of the data directory.
@@ -247,9 +243,7 @@ func sleep(t *testing.T, d time.Duration) {
 func (n *node) Logged(words ...string) bool {
 	n.t.Helper()
 	log, err := os.ReadFile(n.process.Log())
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	proctest.Must(n.t, err)
 lines:
 	for line := range strings.Lines(string(log)) {
 		for _, word := range words {

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -60,9 +61,7 @@ func (a authority) path(names ...string) string { return filepath.Join(a.dir, fi
 func (a authority) read(names ...string) []byte {
 	a.t.Helper()
 	b, err := os.ReadFile(a.path(names...))
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	proctest.Must(a.t, err)
 	return b
 }
 
@@ -80,9 +79,7 @@ func (a authority) Trust() *tls.Config {
 func (a authority) Identity() *tls.Config {
 	a.t.Helper()
 	pair, err := tls.X509KeyPair(a.read("clients", certificateUser, "cert.pem"), a.read("clients", certificateUser, "key.pem"))
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	proctest.Must(a.t, err)
 	config := a.Trust()
 	config.Certificates = []tls.Certificate{pair}
 	return config
@@ -120,9 +117,7 @@ func (s shell) Try(input string, args ...string) (string, error) {
 func (s shell) Run(args ...string) string {
 	s.t.Helper()
 	out, err := s.Try("", args...)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	proctest.Must(s.t, err)
 	return out
 }
 

@@ -47,17 +47,13 @@ func (u *unit) start(settings string) *exec.Cmd {
 	file, a := filepath.Join(u.dir, "warren.toml"), u.addr
 	settings += fmt.Sprintf("\nnative-addr = %q\namqp-addr = %q\nhttp-addr = %q\nraft-addr = %q\ngossip-addr = %q\n"+
 		"min-disk-free = '0'\nsegment-size = '1MiB'\n", a.native, a.amqp, a.http, a.raft, a.gossip)
-	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
-		u.t.Fatal(err)
-	}
+	proctest.Must(u.t, os.WriteFile(file, []byte(settings), 0o600))
 	ctx, cancel := context.WithTimeout(u.t.Context(), 2*minTimeout)
 	cmd := exec.CommandContext(ctx, warren)
 	cmd.Dir, cmd.Stderr, cmd.SysProcAttr = u.dir, u.t.Output(), childAttributes()
 	for _, path := range []string{"systemd/warren.service", "deb/warren.env"} {
 		text, err := os.ReadFile("../../../../deploy/" + path)
-		if err != nil {
-			u.t.Fatal(err)
-		}
+		proctest.Must(u.t, err)
 		for _, line := range strings.Split(strings.ReplaceAll(string(text), "/etc/warren/warren.toml", file), "\n") {
 			switch key, value, _ := strings.Cut(line, "="); {
 			case key == "ExecStart":
@@ -73,9 +69,7 @@ func (u *unit) start(settings string) *exec.Cmd {
 			}
 		}
 	}
-	if err := cmd.Start(); err != nil {
-		u.t.Fatal(err)
-	}
+	proctest.Must(u.t, cmd.Start())
 	u.t.Cleanup(func() { cancel(); _ = cmd.Wait() })
 	return cmd
 }
@@ -126,9 +120,7 @@ func TestServiceFollowsItsSettingsFile(t *testing.T) {
 	if err := node.Wait(); node.ProcessState.ExitCode() != 78 {
 		t.Errorf("with the data in the state directory: got %v, want status 78", err)
 	}
-	if err := os.Rename(state, disk); err != nil {
-		t.Fatal(err)
-	}
+	proctest.Must(t, os.Rename(state, disk))
 	node = u.start(settings)
 	u.await("READY=1")
 	u.expectStatus("DELETE", "/v1/cluster/members/other", http.StatusConflict) // permitted, but no such member

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // Every thread of a node has a timer slack of at least 1 ms, including the threads that the Go
@@ -17,9 +19,7 @@ import (
 func TestEveryThreadHasTimerSlack(t *testing.T) {
 	node := startCluster(t, 1).Leader()
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", node.process.PID()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	proctest.Must(t, err)
 	for _, thread := range threads {
 		text, err := os.ReadFile("/proc/" + thread.Name() + "/timerslack_ns")
 		if errors.Is(err, os.ErrPermission) {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // startJoiner starts the node n4, which tries to join the cluster through one member. With a nil
@@ -40,9 +41,7 @@ func (n *node) Stores(text string) (found bool) {
 		found = found || bytes.Contains(b, []byte(text))
 		return err
 	})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	proctest.Must(n.t, err)
 	return found
 }
 
@@ -51,15 +50,11 @@ func (n *node) Stores(text string) (found bool) {
 func (a authority) clientCertificateFor(usages ...x509.ExtKeyUsage) []byte {
 	a.t.Helper()
 	ca, err := tls.X509KeyPair(a.read("ca", "1", "ca.pem"), a.read("ca", "1", "ca-key.pem"))
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	proctest.Must(a.t, err)
 	template := a.Identity().Certificates[0].Leaf
 	template.ExtKeyUsage = usages
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.Leaf, template.PublicKey, ca.PrivateKey)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	proctest.Must(a.t, err)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
@@ -68,17 +63,13 @@ func (a authority) clientCertificateFor(usages ...x509.ExtKeyUsage) []byte {
 func (a authority) withClientCertificate(certificate []byte) *authority {
 	a.t.Helper()
 	copied := authority{a.t, a.t.TempDir()}
-	if err := os.CopyFS(copied.dir, os.DirFS(a.dir)); err != nil {
-		a.t.Fatal(err)
-	}
+	proctest.Must(a.t, os.CopyFS(copied.dir, os.DirFS(a.dir)))
 	for name, content := range map[string][]byte{
 		"cluster-cert.pem": certificate,
 		"cluster-key.pem":  a.read("clients", certificateUser, "key.pem"),
 		"cluster-ca.pem":   slices.Concat(a.read("n4", "cluster-ca.pem"), a.read("ca.pem")),
 	} {
-		if err := os.WriteFile(copied.path("n4", name), content, 0o600); err != nil {
-			a.t.Fatal(err)
-		}
+		proctest.Must(a.t, os.WriteFile(copied.path("n4", name), content, 0o600))
 	}
 	return &copied
 }

@@ -286,9 +286,7 @@ func (n *node) checksums() map[string]uint32 {
 			sums[name] = crc32.ChecksumIEEE(b)
 			return err
 		})
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		proctest.Must(n.t, err)
 	}
 	return sums
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -177,9 +178,7 @@ func (a *amqp) publish(args, pairs []string) string {
 
 func (a *amqp) number(word string) uint64 {
 	n, err := strconv.ParseUint(word, 10, 64)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	proctest.Must(a.t, err)
 	return n
 }
 

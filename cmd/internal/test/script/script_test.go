@@ -40,9 +40,7 @@ func TestScripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			proctest.Must(t, err)
 			w := newScriptEnv(t)
 			var updated bytes.Buffer
 			for _, s := range parse(string(text)) {
@@ -57,9 +55,7 @@ func TestScripts(t *testing.T) {
 				updated.WriteString(s.text + keepWildcards(s.expected, got))
 			}
 			if *update {
-				if err := os.WriteFile(file, updated.Bytes(), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				proctest.Must(t, os.WriteFile(file, updated.Bytes(), 0o644))
 			}
 		})
 	}
