@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
@@ -200,9 +201,7 @@ func (p *pacedReader) Read(b []byte) (int, error) {
 		return p.from.Read(b)
 	}
 	if wait := time.Until(p.due); wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-p.ctx.Done():
+		if !poll.Sleep(p.ctx, wait) {
 			return 0, p.ctx.Err()
 		}
 	} else if wait < -maxPaceCredit {

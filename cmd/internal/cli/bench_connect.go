@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
 )
@@ -77,9 +78,7 @@ func (b *bench) connectRounds(ctx context.Context, o loadgen.ConnectOptions) (ro
 		if rounds = append(rounds, r); len(rounds) == b.Repeat {
 			return rounds, nil
 		}
-		select {
-		case <-time.After(roundPause):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, roundPause) {
 			return rounds, ctx.Err()
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/ratelog"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // awaitListenName returns true once the host of a listen address resolves, or false if ctx ends
@@ -24,9 +25,7 @@ func awaitListenName(ctx context.Context, address string, log *slog.Logger,
 			return ctx.Err() == nil
 		}
 		failedLog.Warn(log, "cannot resolve the listen address yet; retrying every second", "name", host, "error", err)
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, time.Second) {
 			return false
 		}
 	}

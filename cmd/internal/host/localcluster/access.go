@@ -11,10 +11,10 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/host/pki"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // Access describes how a client connects to a cluster. The zero value uses plain text, and is
@@ -120,17 +120,13 @@ const (
 // connection's virtual host. admin is a connection of an administrator.
 func CreateUser(ctx context.Context, admin *client.Connection) (user, password string, err error) {
 	user, password = "workload", rand.Text()
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
 	for {
 		// A new cluster accepts users only after its leader has raised the feature level.
 		err = admin.PutUser(ctx, client.User{Name: user, Password: password})
 		if !errors.Is(err, client.ErrPreconditionFailed) {
 			break
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, pollInterval) {
 			return "", "", fmt.Errorf("create user %s: %w", user, errors.Join(err, ctx.Err()))
 		}
 	}

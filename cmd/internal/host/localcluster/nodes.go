@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cluster/loopback"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -192,16 +193,12 @@ func (n *Nodes) StopAll() {
 func (n *Nodes) AwaitHealthy(ctx context.Context, control *client.Connection) (native.ClusterStatus, error) {
 	limit, cancel := context.WithTimeout(ctx, formTimeout)
 	defer cancel()
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
 	for {
 		status, err := control.ClusterStatus(limit)
 		if err == nil && status.Leader != "" && countHealthy(status) == len(n.all) {
 			return status, nil
 		}
-		select {
-		case <-ticker.C:
-		case <-limit.Done():
+		if !poll.Sleep(limit, pollInterval) {
 			if ctx.Err() != nil {
 				return status, ctx.Err()
 			}

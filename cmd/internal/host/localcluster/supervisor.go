@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 const (
@@ -37,8 +38,6 @@ type restarts struct {
 // run supervises the nodes until ctx ends or one keeps failing.
 func (s *supervisor) run(ctx context.Context) error {
 	history := make([]restarts, len(s.nodes.all))
-	ticker := time.NewTicker(superviseInterval)
-	defer ticker.Stop()
 	for ctx.Err() == nil {
 		for i, m := range s.nodes.all {
 			if err := s.keepRunning(m, &history[i]); err != nil {
@@ -49,10 +48,7 @@ func (s *supervisor) run(ctx context.Context) error {
 			s.leader = leader
 			s.event("%s is the leader", leader)
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-		}
+		poll.Sleep(ctx, superviseInterval)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/ratelog"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 const (
@@ -83,9 +84,7 @@ func (r *reporter) run(ctx context.Context) {
 		if r.started {
 			wait = pollInterval
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, wait) {
 			return
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 const (
@@ -194,9 +196,7 @@ func (c *Client) retry(ctx context.Context, attempt func(base *url.URL) error) e
 		if !time.Now().Before(giveUp) {
 			return reported
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, retryPause) {
 			return ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
@@ -109,8 +110,6 @@ func (s *shovels) remove(ctx context.Context, id shovelID) (shovelStatus, error)
 	if err != nil && adminapi.Status(err) != http.StatusNotFound {
 		return shovelStatus{}, err
 	}
-	ticker := time.NewTicker(stepInterval / 10)
-	defer ticker.Stop()
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	for {
@@ -122,10 +121,7 @@ func (s *shovels) remove(ctx context.Context, id shovelID) (shovelStatus, error)
 		case err != nil || status.State == "deleted":
 			return status, err
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-		}
+		poll.Sleep(ctx, stepInterval/10)
 	}
 }
 

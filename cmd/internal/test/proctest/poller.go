@@ -1,9 +1,12 @@
 package proctest
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // Poller checks a condition every Interval, for at most Timeout. It also works in a test's cleanup.
@@ -11,12 +14,9 @@ type Poller struct{ Timeout, Interval time.Duration }
 
 // Try waits until condition returns nil, and returns its last error if it never does.
 func (p Poller) Try(condition func() error) error {
-	deadline := time.Now().Add(p.Timeout)
-	for ticks := time.Tick(p.Interval); ; <-ticks {
-		if err := condition(); err == nil || time.Now().After(deadline) {
-			return err
-		}
-	}
+	ctx, cancel := context.WithTimeout(context.Background(), p.Timeout)
+	defer cancel()
+	return poll.Until(ctx, p.Interval, condition)
 }
 
 // Eventually is like Try, but ends the test with the error.

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // redialPause is the delay before retrying after every address has failed.
@@ -87,10 +89,7 @@ func (a *AMQP) open(ctx context.Context, name string) (*link, error) {
 			last = err
 		}
 		if (i-first+1)%len(a.URLs) == 0 {
-			select {
-			case <-time.After(redialPause):
-			case <-ctx.Done():
-			}
+			poll.Sleep(ctx, redialPause)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
 )
 
@@ -122,10 +123,7 @@ func (s *connectRun) connect(ctx context.Context, index int) (disconnect func())
 		if ctx.Err() == nil {
 			s.failed(err)
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
-		}
+		poll.Sleep(ctx, retryPause)
 	}
 	return nil
 }

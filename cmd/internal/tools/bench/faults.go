@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/ledger"
 )
 
@@ -21,7 +22,7 @@ func (r *run) prepareKill(ctx context.Context) (func(), error) {
 	defer cancel()
 	kill, err := r.o.Cluster.Leader(finding, r.topology.Queues[0])
 	return func() {
-		pause(r.publishing, r.o.Duration/2)
+		poll.Sleep(r.publishing, r.o.Duration/2)
 		if err := kill(); err != nil {
 			r.fail(err)
 		}
@@ -72,14 +73,6 @@ func (r *run) awaitFirstMessage(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return err
 		}
-		pause(ctx, redialPause)
-	}
-}
-
-// pause sleeps for d or until the context is cancelled.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+		poll.Sleep(ctx, redialPause)
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // NATS drives NATS JetStream through its official Go client. A queue maps to a work-queue stream,
@@ -52,7 +54,7 @@ func (n *NATS) open(ctx context.Context, name string, o ...jetstream.JetStreamOp
 		if ctx.Err() != nil {
 			return nil, nil, errors.Join(ctx.Err(), err)
 		}
-		pause(ctx, redialPause)
+		poll.Sleep(ctx, redialPause)
 	}
 }
 
@@ -77,7 +79,7 @@ func retryUntilReady(ctx context.Context, request func(context.Context) error) e
 		if err == nil || refused || ctx.Err() != nil {
 			return err
 		}
-		pause(ctx, redialPause)
+		poll.Sleep(ctx, redialPause)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 const (
@@ -83,7 +85,7 @@ func (p *natsPublisher) Confirmed(ctx context.Context) error {
 			continue
 		case <-oldest.Err():
 			oldest.failed = true
-			pause(ctx, redialPause) // let related failures arrive, to retry them together
+			poll.Sleep(ctx, redialPause) // let related failures arrive, to retry them together
 		case <-p.retryTimer.C:
 		case <-ctx.Done():
 			return ctx.Err()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // Timeouts of a run's phases: waiting for the last confirms, waiting for the next delivery, and
@@ -141,16 +143,12 @@ func (r *run) startPublishers(ctx context.Context, all []Publisher, limit time.D
 // awaitDeliveries waits until every confirmed message is delivered, or until no delivery has
 // arrived for idleTimeout.
 func (r *run) awaitDeliveries(ctx context.Context) {
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
 	seen, since := r.consumed.Load(), time.Now()
 	for {
 		if r.totals().Lost == 0 || time.Since(since) > idleTimeout {
 			return
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, 20*time.Millisecond) {
 			return
 		}
 		if n := r.consumed.Load(); n != seen {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/abuse"
 )
 
@@ -97,7 +98,7 @@ func (r *run) attack(ctx context.Context) map[string]int64 {
 		for node := range r.cluster.nodes {
 			for _, address := range attack.At(r.cluster.ports(node)) {
 				work.Go(func() {
-					for sleep(ctx, attackInterval) {
+					for poll.Sleep(ctx, attackInterval) {
 						attack.Do(ctx, from, address)
 						counts[i].Add(1)
 					}

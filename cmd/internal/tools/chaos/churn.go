@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 )
 
@@ -52,7 +53,7 @@ func (a *agent) churn() {
 		}
 		a.history.Emptied(declared)
 		a.disconnect(s)
-		sleep(a.publishing, a.randomDuration(0, 500*time.Millisecond))
+		poll.Sleep(a.publishing, a.randomDuration(0, 500*time.Millisecond))
 	}
 }
 

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/closes"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/conditions"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/network"
@@ -343,32 +345,9 @@ func (c *cluster) awaitHealthy(ctx context.Context, timeout time.Duration) (s na
 func await(ctx context.Context, timeout time.Duration, what string, condition func(context.Context) error) error {
 	deadline, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var last error
-	for {
-		err := condition(deadline)
-		if err == nil {
-			return nil
-		}
-		if deadline.Err() == nil || last == nil {
-			last = err
-		}
-		if !sleep(deadline, pollInterval) {
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			return fmt.Errorf("timed out after %v waiting for %s: %w", timeout, what, last)
-		}
+	err := poll.Until(deadline, pollInterval, func() error { return condition(deadline) })
+	if err != nil {
+		return cmp.Or(ctx.Err(), fmt.Errorf("timed out after %v waiting for %s: %w", timeout, what, err))
 	}
-}
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 )
 
@@ -82,7 +83,7 @@ func (a *agent) get() {
 			return // the publishing phase is over
 		}
 		for number := 1; a.publishing.Err() == nil && a.rand.IntN(50) > 0; number++ {
-			sleep(a.publishing, a.randomDuration(time.Millisecond, 40*time.Millisecond))
+			poll.Sleep(a.publishing, a.randomDuration(time.Millisecond, 40*time.Millisecond))
 			queue := queues[a.rand.IntN(len(queues))]
 			if a.rand.IntN(3) == 0 && !a.external {
 				if !a.move(s, name, number, queue) {

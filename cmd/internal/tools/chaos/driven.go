@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 	"github.com/warrenmq/warren/cmd/internal/tools/driver"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -56,7 +57,7 @@ func (r *run) startDriven() (finish func() []amqpcheck.Connection) {
 			c.options.Prefetch, meters = [clusterSize]int{2, 20, 200}[c.node], append(meters, &c.deliveries)
 		}
 		running.Go(func() {
-			for generation := 1; sleep(ctx, pollInterval); generation++ {
+			for generation := 1; poll.Sleep(ctx, pollInterval); generation++ {
 				c.connect(ctx, fmt.Sprintf("%s-%d", c.name, generation))
 			}
 		})
@@ -154,7 +155,7 @@ type drivenPublish struct {
 // send publishes at half the rate of the other publishers, but often enough for awaitProgress.
 func (c *drivenClient) send(ctx context.Context, conn driver.Conn, inFlight chan<- drivenPublish) (err error) {
 	interval := time.Duration(float64(time.Second) / max(c.rate/2, 20))
-	for number := 1; sleep(ctx, interval); number++ {
+	for number := 1; poll.Sleep(ctx, interval); number++ {
 		p := drivenPublish{id: c.history.Publishing(c.options.Name, number, drivenQueue), sent: time.Now()}
 		if p.receipt, err = conn.Send(ctx, p.id, c.body(p.id)); err != nil {
 			return err

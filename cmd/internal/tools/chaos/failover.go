@@ -5,6 +5,8 @@ import (
 	"errors"
 	"math/rand/v2"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // Failover starts a cluster and kills its leader the given number of times while clients publish
@@ -37,7 +39,7 @@ func (r *run) killLeaders(ctx context.Context, kills int) (meters []*gapMeter, e
 		if err := r.awaitProgress(ctx, meters); err != nil {
 			return nil, err
 		}
-		sleep(ctx, time.Duration(random.Int64N(int64(500*time.Millisecond))))
+		poll.Sleep(ctx, time.Duration(random.Int64N(int64(500*time.Millisecond))))
 		leader := r.cluster.leader(ctx)
 		if leader < 0 {
 			return nil, errors.Join(errors.New("no leader"), ctx.Err())

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/closes"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -52,7 +53,7 @@ func (inj *injector) fillDisk(ctx context.Context, node int) error {
 		inj.measureStall(ctx, length)
 		inj.reportUnhealthy(ctx, "while the disk of "+m.id+" was full", inj.awaitPublishing(ctx))
 	} else {
-		sleep(ctx, length)
+		poll.Sleep(ctx, length)
 	}
 	if err := errors.Join(<-filled, m.disk.release()); err != nil {
 		return err
@@ -72,7 +73,7 @@ func (inj *injector) fillDisk(ctx context.Context, node int) error {
 }
 
 func fill(ctx context.Context, disk *smallDisk, slowly bool) error {
-	for left := int64(slowFillFrom); slowly && left > 0 && sleep(ctx, slowFillPause); left -= slowFillFrom / slowFillSteps {
+	for left := int64(slowFillFrom); slowly && left > 0 && poll.Sleep(ctx, slowFillPause); left -= slowFillFrom / slowFillSteps {
 		if err := disk.fill(left); err != nil {
 			return err
 		}

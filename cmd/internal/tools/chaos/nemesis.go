@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // nemesis injects a seeded random sequence of faults, one at a time. The nodes that are down,
@@ -63,7 +65,7 @@ func (n *nemesis) run(ctx context.Context) {
 		<-ctx.Done()
 		return
 	}
-	for sleep(ctx, n.randomDuration(50*time.Millisecond, 2*time.Second)) && n.err == nil {
+	for poll.Sleep(ctx, n.randomDuration(50*time.Millisecond, 2*time.Second)) && n.err == nil {
 		pick := n.rand.IntN(total)
 		for _, f := range n.faults {
 			if pick -= f.weight; pick < 0 {
@@ -100,5 +102,5 @@ func (n *nemesis) randomDuration(lo, hi time.Duration) time.Duration {
 
 // hold keeps the current fault active for a random time below limit.
 func (n *nemesis) hold(ctx context.Context, limit time.Duration) {
-	sleep(ctx, n.randomDuration(50*time.Millisecond, limit))
+	poll.Sleep(ctx, n.randomDuration(50*time.Millisecond, limit))
 }

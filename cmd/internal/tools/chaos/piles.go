@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 	"github.com/warrenmq/warren/cmd/internal/tools/ledger"
 )
@@ -48,7 +49,7 @@ func (a *agent) cyclePiles(bytes int, hold time.Duration) {
 	for generation := 0; a.publishing.Err() == nil; {
 		a.pileRoom.Store(int64(bytes))
 		for _, queue := range pileRoutes[1:] {
-			sleep(a.publishing, a.randomDuration(0, hold/2))
+			poll.Sleep(a.publishing, a.randomDuration(0, hold/2))
 			for done := false; !done && a.publishing.Err() == nil; generation++ {
 				done = a.reducePile(fmt.Sprintf("%s-%d", a.name, generation), queue)
 			}

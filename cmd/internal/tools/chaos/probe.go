@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 )
 
@@ -53,7 +54,7 @@ func (a *agent) probe() {
 			}
 		}
 		a.disconnect(s)
-		sleep(a.publishing, a.randomDuration(0, 200*time.Millisecond))
+		poll.Sleep(a.publishing, a.randomDuration(0, 200*time.Millisecond))
 	}
 }
 

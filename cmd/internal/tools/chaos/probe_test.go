@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 )
 
@@ -51,7 +52,7 @@ func TestStallExtendsFirstDeliveryTimeout(t *testing.T) {
 			a.begin(t.Context())
 			defer a.phases.end()
 			go func() {
-				for sleep(t.Context(), stall); sleep(t.Context(), time.Millisecond); {
+				for poll.Sleep(t.Context(), stall); poll.Sleep(t.Context(), time.Millisecond); {
 					a.confirmed.Add(1)
 				}
 			}()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 )
 
@@ -70,7 +71,7 @@ func (a *agent) publishOn(ctx context.Context, s clients.Session, publisher stri
 				return
 			}
 		}
-		sleep(ctx, a.randomDuration(time.Millisecond, 20*time.Millisecond))
+		poll.Sleep(ctx, a.randomDuration(time.Millisecond, 20*time.Millisecond))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/closes"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -34,7 +35,7 @@ const (
 func (inj *injector) startBurst(ctx context.Context) {
 	if inj.burst != nil {
 		inj.burst(burstLength)
-		sleep(ctx, burstLead)
+		poll.Sleep(ctx, burstLead)
 	}
 }
 

@@ -3,6 +3,8 @@ package chaos
 import (
 	"context"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // maxStall is the longest allowed gap between confirms while one node is down or partitioned. It is
@@ -29,7 +31,7 @@ func (inj *injector) runMinorityFault(ctx context.Context, limit time.Duration, 
 	length := inj.randomDuration(50*time.Millisecond, limit)
 	switch {
 	case !measurable:
-		sleep(ctx, length)
+		poll.Sleep(ctx, length)
 	case length > limit*9/10:
 		inj.measureStall(ctx, longFaultDuration)
 	default:
@@ -55,7 +57,7 @@ func (inj *injector) measureStall(ctx context.Context, length time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, length)
 	defer cancel()
 	var stall, longest time.Duration
-	for last := inj.workload.confirmed.Load(); sleep(ctx, pollInterval); {
+	for last := inj.workload.confirmed.Load(); poll.Sleep(ctx, pollInterval); {
 		stall += pollInterval
 		if now := inj.workload.confirmed.Load(); now != last {
 			last, stall = now, 0

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 )
 
@@ -104,7 +105,7 @@ func (a *agent) publishToStreamOn(s clients.Session, name string, l *streamLedge
 		}
 	})
 	began := time.Now()
-	for number := 1; sleep(a.publishing, a.randomDuration(time.Millisecond, 50*time.Millisecond)); {
+	for number := 1; poll.Sleep(a.publishing, a.randomDuration(time.Millisecond, 50*time.Millisecond)); {
 		for due := time.Since(began).Seconds() * a.rate * streamRateShare; float64(number) < due && a.publishing.Err() == nil; number++ {
 			id := l.publishing(name, number)
 			p := clients.Publish{Key: l.name, ID: id, Body: history.Small(id, a.rand.IntN(maxStreamPadding))}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench"
 )
 
@@ -137,7 +138,7 @@ func (d *demo) killLeaders(ctx context.Context) error {
 	every := d.Duration / time.Duration(d.Kills+1)
 	next := time.Now().Add(every)
 	for range d.Kills {
-		if !wait(ctx, time.Until(next)) {
+		if !poll.Sleep(ctx, time.Until(next)) {
 			return nil
 		}
 		next = next.Add(every)
@@ -149,7 +150,7 @@ func (d *demo) killLeaders(ctx context.Context) error {
 		if err := d.nodes.Kill(status.Leader); err != nil {
 			return err
 		}
-		if !wait(ctx, restartDelay) {
+		if !poll.Sleep(ctx, restartDelay) {
 			return nil
 		}
 		if err := d.nodes.Start(status.Leader); err != nil {
@@ -197,16 +198,4 @@ func (d *demo) progress(_ time.Duration, confirmed, consumed uint64) {
 		return
 	}
 	d.logf("confirmed %d, consumed %d", confirmed, consumed)
-}
-
-// wait sleeps for d. It returns false if the context is cancelled first.
-func wait(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

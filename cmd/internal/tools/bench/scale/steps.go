@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench"
 )
 
@@ -64,30 +65,17 @@ func (c *cluster) forEach(ctx context.Context, n int, r request) error {
 
 // pause waits for d, unless ctx ends first.
 func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	poll.Sleep(ctx, d)
+	return ctx.Err()
 }
 
 // eventually calls check until it succeeds. If ctx ends first, the error includes the last failure
 // before that.
 func eventually(ctx context.Context, check func() error) error {
-	var last error
-	for {
-		err := check()
-		if err == nil {
-			return nil
-		}
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		if err := pause(ctx, pollInterval); err != nil {
-			return fmt.Errorf("%w: %w", err, last)
-		}
+	if err := poll.Until(ctx, pollInterval, check); err != nil {
+		return fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
+	return nil
 }
 
 func expect[T comparable](what string, got, want T) error {

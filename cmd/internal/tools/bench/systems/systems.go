@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench"
 )
 
@@ -146,8 +147,6 @@ func (c *Cluster) Stop() {
 
 // awaitListening waits until a started process accepts connections at an address.
 func awaitListening(ctx context.Context, p *localcluster.Process, address string) error {
-	ticker := time.NewTicker(50 * time.Millisecond)
-	defer ticker.Stop()
 	var dialer net.Dialer
 	for {
 		conn, err := dialer.DialContext(ctx, "tcp", address)
@@ -157,9 +156,7 @@ func awaitListening(ctx context.Context, p *localcluster.Process, address string
 		if p.Ended() {
 			return p.ExitError()
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("%s is not listening on %s: %w", p.Name, address, err)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"net"
 	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // Ports holds the addresses of a node, by protocol.
@@ -126,7 +128,7 @@ func holdIdle(ctx context.Context, from Client, address string) {
 		defer c.Close()
 		_, _ = c.Write(randomPrefix())
 	}
-	sleep(ctx, time.Duration(rand.IntN(3000))*time.Millisecond)
+	poll.Sleep(ctx, time.Duration(rand.IntN(3000))*time.Millisecond)
 }
 
 // sendSlowly writes the start of a protocol message and some random bytes, one byte every 50 ms.
@@ -140,7 +142,7 @@ func sendSlowly(ctx context.Context, from Client, address string) {
 		if _, err := c.Write([]byte{b}); err != nil {
 			return
 		}
-		sleep(ctx, 50*time.Millisecond)
+		poll.Sleep(ctx, 50*time.Millisecond)
 	}
 }
 
@@ -171,16 +173,6 @@ func sendPackets(ctx context.Context, from Client, address string) {
 			packet = append([]byte{244, 6, 'w', 'a', 'r', 'r', 'e', 'n'}, packet...)
 		}
 		_, _ = c.Write(packet)
-	}
-}
-
-// sleep waits for d or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
 	}
 }
 

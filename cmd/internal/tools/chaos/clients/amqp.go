@@ -12,6 +12,8 @@ import (
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // AMQP opens AMQP 0-9-1 sessions with RabbitMQ's Go client.
@@ -40,9 +42,7 @@ func (a *AMQP) Open(ctx context.Context, name string, settled func(*Delivery, Di
 			s.settled = settled
 			return s, nil
 		}
-		select {
-		case <-time.After(redialPause):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, redialPause) {
 			return nil, errors.Join(ctx.Err(), err)
 		}
 	}

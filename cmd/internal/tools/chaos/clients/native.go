@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
 // Native opens sessions on Warren's native protocol.
@@ -65,9 +66,7 @@ func (n *Native) Open(ctx context.Context, name string, settled func(*Delivery, 
 			refused(name, err)
 			refused = nil
 		}
-		select {
-		case <-time.After(redialPause):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, redialPause) {
 			return nil, errors.Join(ctx.Err(), err)
 		}
 	}
