@@ -18,7 +18,7 @@ func TestBacklog(t *testing.T) {
 	}
 	c := startCluster(t, 3, "--snapshot-log-bytes", "8MiB")
 	c.Declare("backlog", "other")
-	c.fill("backlog", messages, 1024)
+	c.publishNumbered("backlog", messages, 1024)
 	leader := c.Leader()
 	c.forceSnapshots(leader, 2) // moves the backlog into message files
 	c.AwaitConverged()
@@ -74,22 +74,4 @@ func (c *cluster) forceSnapshots(n *node, more int) (slowest time.Duration, byte
 		}
 	}
 	return slowest, bytes
-}
-
-// fill publishes persistent messages as fast as they are confirmed.
-func (c *cluster) fill(queue string, messages, size int) {
-	c.t.Helper()
-	ch := c.Channel()
-	confirms := make(chan *client.Confirm, messages)
-	body := make([]byte, size)
-	for range messages {
-		confirm, err := ch.PublishAsync(c.t.Context(), "", queue, client.Message{Body: body})
-		c.check(err)
-		confirms <- confirm
-	}
-	close(confirms)
-	for confirm := range confirms {
-		_, err := confirm.Wait(c.t.Context())
-		c.check(err)
-	}
 }

@@ -22,8 +22,8 @@ func TestLargeQueue(t *testing.T) {
 	}
 	c := startCluster(t, 1)
 	c.Declare("large", "doomed", "other")
-	c.fill("large", messages, 16)
-	c.fill("doomed", messages, 16)
+	c.publishNumbered("large", messages, 16)
+	c.publishNumbered("doomed", messages, 16)
 	conn, ch := c.dialAMQP(t.Context(), 0)
 	defer conn.Close()
 	other := c.startProbe("other")

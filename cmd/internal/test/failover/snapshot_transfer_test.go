@@ -27,7 +27,7 @@ func TestLeaderServesDuringSnapshotTransfer(t *testing.T) {
 	c.Declare("backlog", "load")
 	lagging := c.Followers()[0]
 	lagging.Kill()
-	c.fill("backlog", messages, size)
+	c.publishNumbered("backlog", messages, size)
 	leader := c.Leader()
 	c.forceSnapshots(leader, 3) // truncates the log past the follower's last entry
 	term := leader.Metric("warren_raft_term")

@@ -7,15 +7,21 @@ import (
 	"testing"
 )
 
-// The program is built in Warren's module. .ci/install checks the import from another module.
 func TestEmbedding(t *testing.T) {
 	t.Parallel()
 	embedding := readPage(t, "docs/start/embedding.md")
+	h := buildProgram(t, embedding.code("go"))
+	h.run("./program; ./program", embedding.code("text"))
+}
+
+// buildProgram returns a workstation with ./program, which is built in Warren's module. .ci/install
+// checks the import from another module.
+func buildProgram(t *testing.T, source string) *host {
 	module, err := filepath.Abs(repository)
 	check(t, err)
 	h := newWorkstation(t)
 	h.env = append(h.env, "MODULE="+module)
-	h.write("main.go", embedding.code("go"))
+	h.write("main.go", source)
 	h.run(`gofmt main.go | diff main.go -; go build -C "$MODULE" -o "$PWD/program" "$PWD/main.go"`)
-	h.run("./program; ./program", embedding.code("text"))
+	return h
 }
