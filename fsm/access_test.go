@@ -166,9 +166,7 @@ func TestStateHashCoversEveryAccessField(t *testing.T) {
 func TestImageWithADanglingPermissionIsRefused(t *testing.T) {
 	for _, p := range []access.PermissionImage{{Vhost: 99, User: "u"}, {Vhost: 1, User: "missing"}} {
 		i, err := decodeImage(newAccessHarness(t).manifest().State)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		i.v4.Permissions = append(i.v4.Permissions, p)
 		if _, err := i.state(nil); !errors.Is(err, store.ErrManifest) {
 			t.Errorf("%+v: got %v, want ErrManifest", p, err)

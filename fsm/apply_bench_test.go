@@ -26,9 +26,7 @@ func mustApply(b testing.TB, m *Machine, index uint64, commands ...Command) []Re
 		e.Append(c)
 	}
 	r, err := m.Apply(index, 1, e.Finish())
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	return r
 }
 
@@ -169,9 +167,7 @@ func BenchmarkManyBindings(b *testing.B) {
 		for i := range 20 {
 			start := time.Now()
 			s, err := m.takeSnapshot()
-			if err != nil {
-				b.Fatal(err)
-			}
+			must(b, err)
 			if best = min(best, time.Since(start)); i == 0 {
 				report("first-stall-ms", best)
 			}

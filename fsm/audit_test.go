@@ -34,9 +34,7 @@ func TestRule15AuditDetectsDivergence(t *testing.T) {
 	if err != nil || at != good.index {
 		t.Fatal(err)
 	}
-	if err := bad.Replace(&b); err != nil {
-		t.Fatal(err)
-	}
+	must(t, bad.Replace(&b))
 	bad.is("notification", bad.observed, Applied{Index: at, Term: 1, Replaced: true})
 	if _, ok := bad.HashAt(index); ok {
 		t.Error("a hash from before the repair is still retained")

@@ -74,9 +74,7 @@ var toFanout = encodeTable("x-dead-letter-exchange", "amq.fanout")
 
 func (w *applyTimer) writeMessageFiles(dir string) {
 	check := func(err error) {
-		if err != nil {
-			w.Fatal(err)
-		}
+		must(w, err)
 	}
 	snapshots, err := snapshotstore.New(vfs.OS{}, dir, 2, nil)
 	check(err)
@@ -122,9 +120,7 @@ func republished(m *Message) Publish {
 
 func releaseStep(w *applyTimer) int {
 	due, err := w.ReadDue(1, w.now, 1024, 1<<20)
-	if err != nil {
-		w.Fatal(err)
-	}
+	must(w, err)
 	w.each(len(due), func(i int) Command {
 		return &Release{Queue: due[i].Queue, Sequence: due[i].Sequence, Message: republished(&due[i].Message)}
 	})
@@ -144,9 +140,7 @@ func deadLetterStep(w *applyTimer) int {
 	expireStep(w)
 	in, _ := w.Queue(1, "in")
 	dying, err := w.ReadDying(in.Number, 0, DyingSet{}, 256, 1<<20)
-	if err != nil {
-		w.Fatal(err)
-	}
+	must(w, err)
 	w.each(len(dying), func(i int) Command {
 		return &DeadLetter{Queue: in.Number, Sequence: dying[i].Sequence, Message: republished(&dying[i])}
 	})

@@ -30,9 +30,7 @@ func copyCommand(from uint64, sequences ...uint64) *CopyToStream {
 // copied lists a stream as SEQUENCE=BODY, followed by the position of the copy.
 func copied(t *testing.T, w *harness, stream uint64) string {
 	read, err := w.ReadStream(stream, 1, 100, 1<<20, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var b strings.Builder
 	for _, m := range read.Messages {
 		fmt.Fprintf(&b, "%d=%s ", m.Sequence, m.Body)

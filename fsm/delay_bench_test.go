@@ -46,9 +46,7 @@ func BenchmarkDelayed(b *testing.B) {
 				continue
 			}
 			due, err := m.ReadDelayed(numbers[0], clock, 1024, 1<<20)
-			if err != nil {
-				b.Fatal(err)
-			}
+			must(b, err)
 			var e Batch
 			index++
 			e.Begin(1, index, clock, 300*len(due)+1000)

@@ -150,9 +150,7 @@ func TestInconsistentExportsAreRefused(t *testing.T) {
 		{"invalid permission", func(i *image) { i.v4.Permissions[0].Read = "(" }},
 	} {
 		i, err := decodeImage(m.state.view().encode())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		c.change(i)
 		if _, err := forgeExport(t, export, i.encode()); !strings.Contains(fmt.Sprint(err), c.text) {
 			t.Errorf("case %d: got %v, want %q", n, err, c.text)

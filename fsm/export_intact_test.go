@@ -16,10 +16,7 @@ func machineWithFiles(t *testing.T) (*Machine, *vfs.Mem, *snapshotstore.Store) {
 	mem := vfs.NewMem()
 	m := New(Options{Files: mem, Dir: "/data/messages", BodyMemory: 1})
 	t.Cleanup(func() { m.Close() })
-	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, mem, "/data/snapshots", 1)
 	applyTo(t, 1, fiveMessages(), m)
 	saveSnapshot(t, m, snapshots, 1)
 	return m, mem, snapshots

@@ -20,9 +20,7 @@ func TestExportsThatASnapshotWouldChangeAreRefused(t *testing.T) {
 		"never used":   func(i *image) { i.Windows = []dedup.Image{{Number: i.Queues[1].Number, Duplicates: 1}} },
 	} {
 		i, err := decodeImage(m.state.view().encode())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		change(i)
 		var state strings.Builder
 		if err := i.eachSection(i.Version, msgpack.NewEncoder(&state).Encode); err != nil { // encode would sort

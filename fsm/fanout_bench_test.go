@@ -9,9 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -33,10 +30,7 @@ func BenchmarkFanOut(b *testing.B) {
 
 func benchmarkFanOut(b *testing.B, count, size, queues, consumed int) {
 	dir := b.TempDir()
-	snapshots, err := snapshotstore.New(vfs.OS{}, path.Join(dir, "snapshots"), 2, nil)
-	if err != nil {
-		b.Fatal(err)
-	}
+	snapshots := openSnapshots(b, vfs.OS{}, path.Join(dir, "snapshots"), 2)
 	m := New(Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages"), BodyMemory: 1})
 	defer m.Close()
 	index := uint64(1)
@@ -63,21 +57,7 @@ func benchmarkFanOut(b *testing.B, count, size, queues, consumed int) {
 	}
 	memory, _ := m.Bodies()
 	began = time.Now()
-	s, err := m.takeSnapshot()
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer s.release()
-	sink, err := snapshots.Create(1, index, 1, raft.Configuration{}, 0, nil)
-	if err != nil {
-		b.Fatal(err)
-	}
-	if err := s.Persist(sink); err != nil {
-		b.Fatal(err)
-	}
-	if err := sink.Close(); err != nil {
-		b.Fatal(err)
-	}
+	saveSnapshot(b, m, snapshots, index)
 	b.ReportMetric(time.Since(began).Seconds(), "snapshot-s")
 	var written int64
 	_ = filepath.WalkDir(path.Join(dir, "messages"), func(_ string, e os.DirEntry, err error) error {

@@ -35,9 +35,7 @@ func (w *harness) manifest() *store.Manifest {
 		w.Fatal(err)
 	}
 	m, err := store.ReadManifest(&b)
-	if err != nil {
-		w.Fatal(err)
-	}
+	must(w, err)
 	return m
 }
 
@@ -50,9 +48,7 @@ func TestFormatsFollowTheFeatureLevel(t *testing.T) {
 		w.reload()
 		w.is("level after a restore", w.FeatureLevel(), uint16(level))
 		image, err := decodeImage(w.manifest().State)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		w.is("image and hash versions", [2]uint16{image.Version, image.HashVersion}, want)
 		hashes = append(hashes, image.Hash)
 	}
@@ -75,9 +71,7 @@ func TestUnsupportedFeatureLevelStopsApply(t *testing.T) {
 func TestNewerSnapshotIsRefusedAndIsNotCorruption(t *testing.T) {
 	stream := func(state []byte) []byte {
 		var b bytes.Buffer
-		if err := (&store.Manifest{State: state}).Write(&b); err != nil {
-			t.Fatal(err)
-		}
+		must(t, (&store.Manifest{State: state}).Write(&b))
 		return b.Bytes()
 	}
 	newerManifest := stream(genesis().view().encode())

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -9,8 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/internal/base/table/tabletest"
 	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 var encodeTable, properties, array = tabletest.Encode, tabletest.Properties, tabletest.Array
@@ -39,9 +42,7 @@ func (w *harness) do(commands ...Command) []Result {
 		b.Append(c)
 	}
 	results, err := w.Machine.Apply(w.index, w.term, b.Finish())
-	if err != nil {
-		w.Fatal(err)
-	}
+	must(w, err)
 	checkHash(w.T, w.Machine)
 	return results
 }
@@ -68,9 +69,7 @@ func (w *harness) publish(queue string, bodies ...string) {
 func (w *harness) bodies(queue uint64) string {
 	w.Helper()
 	out, _, err := w.Read(queue, 1, 1000, 1<<20, nil)
-	if err != nil {
-		w.Fatal(err)
-	}
+	must(w, err)
 	var s []string
 	for _, m := range out {
 		s = append(s, string(m.Body)+map[bool]string{true: "!"}[m.Redelivered])
@@ -105,9 +104,7 @@ func (w *harness) reload() {
 		w.Fatal(err)
 	}
 	fresh := New(w.options)
-	if err := fresh.Replace(&b); err != nil {
-		w.Fatal(err)
-	}
+	must(w, fresh.Replace(&b))
 	w.Machine = fresh
 }
 
@@ -127,9 +124,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 func samples(t testing.TB) (all []Command) {
 	t.Helper()
 	golden, err := os.ReadFile("internal/command/testdata/commands.golden")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	commands, _, _ := strings.Cut(string(golden), "\nentry ")
 	for line := range strings.Lines(commands) {
 		var op Opcode
@@ -151,3 +146,23 @@ func samples(t testing.TB) (all []Command) {
 func (v *stateView) encode() []byte { return v.complete().encode() }
 
 func (i *image) encode() []byte { return bytes.Join(i.pieces(), nil) }
+
+// fataler is a test, a benchmark or a run of a property test.
+type fataler interface {
+	Helper()
+	Fatalf(format string, arguments ...any)
+}
+
+func must(t fataler, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatalf("%v", err)
+	}
+}
+
+func openSnapshots(t fataler, files vfs.FS, dir string, retain int) *snapshotstore.Store {
+	t.Helper()
+	s, err := snapshotstore.New(files, dir, retain, nil)
+	must(t, err)
+	return s
+}

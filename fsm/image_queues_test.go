@@ -16,9 +16,7 @@ func TestQueuesAndBindingsEncodeAsByReflection(t *testing.T) {
 			var b bytes.Buffer
 			e := msgpack.NewEncoder(&b)
 			e.UseCompactInts(true)
-			if err := e.Encode(v); err != nil {
-				t.Fatal(err)
-			}
+			must(t, e.Encode(v))
 			return b.Bytes()
 		}
 		queues, bindings := rapid.Make[[]queueImage]().Draw(t, "queues"), rapid.Make[[]bindingImage]().Draw(t, "bindings")

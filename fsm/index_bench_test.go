@@ -7,9 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -39,10 +36,7 @@ func BenchmarkIndex(b *testing.B) {
 
 func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 	dir := b.TempDir()
-	snapshots, err := snapshotstore.New(vfs.OS{}, path.Join(dir, "snapshots"), 2, nil)
-	if err != nil {
-		b.Fatal(err)
-	}
+	snapshots := openSnapshots(b, vfs.OS{}, path.Join(dir, "snapshots"), 2)
 	heap := func() float64 {
 		runtime.GC()
 		runtime.GC() // collect what finalizers released
@@ -56,21 +50,7 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 	q := mustApply(b, m, index, PutQueue{Vhost: 1, Name: "orders.paid.europe", Durable: true})[0].Queue
 	random := rand.New(rand.NewPCG(1, 2))
 	snapshot := func() {
-		s, err := m.takeSnapshot()
-		if err != nil {
-			b.Fatal(err)
-		}
-		defer s.release()
-		sink, err := snapshots.Create(1, index, 1, raft.Configuration{}, 0, nil)
-		if err != nil {
-			b.Fatal(err)
-		}
-		if err := s.Persist(sink); err != nil {
-			b.Fatal(err)
-		}
-		if err := sink.Close(); err != nil {
-			b.Fatal(err)
-		}
+		saveSnapshot(b, m, snapshots, index)
 	}
 	for n := 0; n < count; n += benchBatch {
 		index++

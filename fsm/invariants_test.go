@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -298,35 +297,24 @@ func TestRule16SnapshotAfterMembershipChange(t *testing.T) {
 // crashes during its next snapshot.
 func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 	mem := vfs.NewMem()
-	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 5, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, mem, "/data/snapshots", 5)
 	options := Options{Files: mem, Dir: "/data/messages"}
 	w := newHarness(t)
 	w.Machine = New(options)
 	persist := func(complete bool) string {
 		t.Helper()
 		taken, err := w.FSM().Snapshot()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer taken.Release()
 		sink, err := snapshots.Create(1, w.index, 1, raft.Configuration{}, 1, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := taken.Persist(sink); err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
+		must(t, taken.Persist(sink))
 		if complete {
 			err = sink.Close()
 		} else {
 			err = sink.Cancel()
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return sink.ID()
 	}
 	q := w.queue("q")
@@ -338,12 +326,8 @@ func TestRule16RecordsAtOrAboveTheNextSequenceAreIgnored(t *testing.T) {
 	_ = w.Close()
 	w.Machine = New(options)
 	_, r, err := snapshots.Open(id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := w.FSM().Restore(r); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, w.FSM().Restore(r))
 	w.is("queue", w.bodies(q), "a b")
 	if _, got := w.Hash(); got != hash {
 		t.Errorf("hash = %x, want %x", got, hash)

@@ -68,13 +68,6 @@ func mustOpenLogged(t *testing.T, fs vfs.FS) *loggedNode {
 	return n
 }
 
-func must(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // withNewest calls f with the newest snapshot, if there is one.
 func (n *loggedNode) withNewest(f func(*raft.SnapshotMeta, io.ReadCloser) error) error {
 	list, err := n.snapshots.List()

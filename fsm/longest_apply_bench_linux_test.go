@@ -51,9 +51,7 @@ func (w *applyTimer) do(commands ...Command) []Result {
 	entry, start := e.Finish(), readCPUClock(threadClock)
 	results, err := w.Apply(w.index, 1, entry)
 	w.longest = max(w.longest, readCPUClock(threadClock)-start)
-	if err != nil {
-		w.Fatal(err)
-	}
+	must(w, err)
 	for _, r := range results {
 		if r.Code != OK {
 			w.Fatal(r.Message)

@@ -27,9 +27,7 @@ func (l *entryLog) apply(commands ...Command) []Result {
 	var hash uint64
 	for i, m := range l.machines {
 		got, err := m.Apply(l.index, 1, entry)
-		if err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, err)
 		_, h := m.Hash()
 		if i == 0 {
 			results, hash = got, h
@@ -51,19 +49,14 @@ func (l *entryLog) addRestored() *Machine {
 		l.t.Fatal(err)
 	}
 	m := New(Options{})
-	if err := m.Replace(&b); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, m.Replace(&b))
 	l.machines = append(l.machines, m)
 	return m
 }
 
 // checkHash recomputes the state's hash sum and message totals from scratch, and compares them with
 // the incrementally maintained values.
-func checkHash(t interface {
-	Helper()
-	Fatalf(string, ...any)
-}, m *Machine) {
+func checkHash(t fataler, m *Machine) {
 	t.Helper()
 	s := m.state
 	var sum, count, bytes, waiting uint64

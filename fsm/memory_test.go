@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -50,10 +49,7 @@ func TestSnapshotEvictsBodies(t *testing.T) {
 		want   uint64
 	}{{0, 4000}, {index + 3000, 3000}, {1, 500}} {
 		mem := vfs.NewMem()
-		snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 		m := New(Options{Files: mem, Dir: "/data/messages", BodyMemory: 4000, Memory: c.memory})
 		applyTo(t, 1, []Command{PutQueue{Vhost: 1, Name: "q", Durable: true}}, m)
 		for i := range uint64(100) {
@@ -64,23 +60,13 @@ func TestSnapshotEvictsBodies(t *testing.T) {
 		}
 		for round := range uint64(2) { // round 0 writes the bodies to files; round 1 finds them already written
 			sink, err := snapshots.Create(1, 101+round, 1, raft.Configuration{}, 1, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			s, err := m.takeSnapshot()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := s.Persist(sink); err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
+			must(t, s.Persist(sink))
 			s.release()
-			if err := sink.Close(); err != nil {
-				t.Fatal(err)
-			}
-			if err := m.verifyMemory(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, sink.Close())
+			must(t, m.verifyMemory())
 			memory, unwritten := m.Bodies()
 			if memory > c.want || unwritten != 0 {
 				t.Errorf("Memory %d: after the snapshot, %d bytes in memory and %d unwritten; want at most %d and 0", c.memory, memory, unwritten, c.want)

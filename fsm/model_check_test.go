@@ -171,9 +171,7 @@ func checkDerived(t *rapid.T, s *state) {
 			t.Fatal("an empty session was not removed")
 		}
 	}
-	if err := s.tables.verify(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.tables.verify())
 	checkRules(t, s)
 	var all []uint64
 	for e := s.byNumber.Front(); e != nil; e = e.Next() {
@@ -240,9 +238,7 @@ func advanceSeed(t *testing.T) {
 		return
 	}
 	set := func(seed uint64) {
-		if err := option.Set(strconv.FormatUint(seed, 10)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, option.Set(strconv.FormatUint(seed, 10)))
 	}
 	t.Cleanup(func() { set(seed) })
 	set(seed + 1<<32)
@@ -255,10 +251,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 	var observed Applied
 	first := New(Options{Observer: observerFunc(func(a Applied) { observed = a })})
 	mem := vfs.NewMem()
-	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 	options := Options{Files: mem, Dir: "/data/messages", CollectRecords: 10, IndexMemoryMessages: drawOf(drawer{t, m}, "index", 1, 10, 1<<30),
 		pageBytes: drawOf(drawer{t, m}, "page", 1, 30), BodyMemory: drawOf(drawer{t, m}, "memory", int64(1), 1000, 1<<30)}
 	second := New(options)
@@ -379,41 +372,27 @@ func transferState(t *rapid.T, m *Machine, snapshots *snapshotstore.Store, mem v
 			t.Fatalf("export at %d: %v", at, err)
 		}
 		next := New(other)
-		if err := next.Replace(&b); err != nil {
-			t.Fatal(err)
-		}
+		must(t, next.Replace(&b))
 		return next
 	}
 	taken, err := m.FSM().Snapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	sink, err := snapshots.Create(1, index, 1, raft.Configuration{}, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(taken.Persist(sink), sink.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, errors.Join(taken.Persist(sink), sink.Close()))
 	taken.Release()
 	_, r, err := snapshots.Open(sink.ID())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	switch how {
 	case 1: // another node installs the snapshot
 		next := New(other)
-		if err := next.FSM().Restore(io.NopCloser(struct{ anyReader }{r})); err != nil {
-			t.Fatal(err)
-		}
+		must(t, next.FSM().Restore(io.NopCloser(struct{ anyReader }{r})))
 		_ = r.Close()
 		return next
 	case 2: // the node restarts from its own snapshot
 		_ = m.Close()
 		next := New(options)
-		if err := next.FSM().Restore(r); err != nil {
-			t.Fatal(err)
-		}
+		must(t, next.FSM().Restore(r))
 		return next
 	}
 	_ = r.Close()

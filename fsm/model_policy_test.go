@@ -177,9 +177,7 @@ func (m *model) configureExchange(e *modelExchange) {
 // checkRules recomputes the policies of all queues and exchanges, and the rules of all queues, and
 // compares them with the stored values. It also checks the indexes of the background tasks.
 func checkRules(t *rapid.T, s *state) {
-	if err := checkBackgroundIndexes(s); err != nil {
-		t.Fatal(err)
-	}
+	must(t, checkBackgroundIndexes(s))
 	for _, q := range s.queues {
 		g := q.vhost.policies.Match(q.policyTarget())
 		set := &arguments.Settings{}

@@ -26,10 +26,7 @@ type pagedMachine struct {
 }
 
 func newPaged(t *testing.T, files vfs.FS) *pagedMachine {
-	snapshots, err := snapshotstore.New(files, "/data/snapshots", 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, files, "/data/snapshots", 2)
 	p := &pagedMachine{t: t, snapshots: snapshots, index: 1, body: 5,
 		options: Options{Files: files, Dir: "/data/messages", BodyMemory: 1, IndexMemoryMessages: 1000, pageBytes: 16 << 10}}
 	p.Machine = New(p.options)
@@ -55,9 +52,7 @@ func (p *pagedMachine) apply(c Command) {
 func (p *pagedMachine) snapshot() {
 	p.t.Helper()
 	s, err := p.takeSnapshot()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	defer s.release()
 	sink, err := p.snapshots.Create(1, p.index, 1, raft.Configuration{}, 0, nil)
 	if err == nil {
@@ -66,28 +61,20 @@ func (p *pagedMachine) snapshot() {
 	if err == nil {
 		err = p.verifyMemory()
 	}
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 }
 
 // restarted returns a machine restored from the latest snapshot.
 func (p *pagedMachine) restarted() *pagedMachine {
 	p.t.Helper()
 	list, err := p.snapshots.List()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	_, r, err := p.snapshots.Open(list[0].ID)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	defer r.Close()
 	again := *p
 	again.Machine = New(p.options)
-	if err := again.restore(r, false); err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, again.restore(r, false))
 	return &again
 }
 

@@ -23,9 +23,7 @@ var (
 func (w *harness) matched(c Command) Command {
 	w.Helper()
 	c, err := w.MatchPolicies(w.Context(), c)
-	if err != nil {
-		w.Fatal(err)
-	}
+	must(w, err)
 	return c
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -17,10 +16,7 @@ func BenchmarkReadAfterRestore(b *testing.B) {
 	const count, size = 200_000, 1024
 	dir := b.TempDir()
 	options := Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages")}
-	snapshots, err := snapshotstore.New(vfs.OS{}, path.Join(dir, "snapshots"), 1, nil)
-	if err != nil {
-		b.Fatal(err)
-	}
+	snapshots := openSnapshots(b, vfs.OS{}, path.Join(dir, "snapshots"), 1)
 	m := New(options)
 	q := mustApply(b, m, 1, PutQueue{Vhost: 1, Name: "q", Durable: true})[0].Queue
 	p := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2), Body: make([]byte, size)}
@@ -32,26 +28,16 @@ func BenchmarkReadAfterRestore(b *testing.B) {
 		}
 	}
 	taken, err := m.FSM().Snapshot()
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	sink, err := snapshots.Create(1, index, 1, raft.Configuration{}, 1, nil)
-	if err != nil {
-		b.Fatal(err)
-	}
-	if err := errors.Join(taken.Persist(sink), sink.Close()); err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
+	must(b, errors.Join(taken.Persist(sink), sink.Close()))
 	taken.Release()
 	_ = m.Close()
 	m = New(options)
 	_, r, err := snapshots.Open(sink.ID())
-	if err != nil {
-		b.Fatal(err)
-	}
-	if err := m.FSM().Restore(r); err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
+	must(b, m.FSM().Restore(r))
 	defer m.Close()
 	b.SetBytes(count * size)
 	var out []Message

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -48,18 +47,11 @@ func TestReadOfConcurrentlyDeletedQueueReturnsNothing(t *testing.T) {
 			queue := w.queue("q")
 			w.publish("q", "first", "second")
 
-			snapshots, err := snapshotstore.New(files, "/data/snapshots", 2, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			snapshots := openSnapshots(t, files, "/data/snapshots", 2)
 			sink, _ := snapshots.Create(1, w.index, 1, raft.Configuration{}, 1, nil)
 			taken, err := w.takeSnapshot()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := errors.Join(taken.Persist(sink), sink.Close()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
+			must(t, errors.Join(taken.Persist(sink), sink.Close()))
 			taken.release()
 
 			files.beforeOpen = func() { w.one(DeleteQueue{Vhost: 1, Name: "q"}) }

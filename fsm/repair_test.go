@@ -24,23 +24,16 @@ func fiveMessages() []Command {
 }
 
 // saveSnapshot takes a snapshot and stores it, as Raft does.
-func saveSnapshot(t *testing.T, m *Machine, s *snapshotstore.Store, index uint64) {
+func saveSnapshot(t fataler, m *Machine, s *snapshotstore.Store, index uint64) (id string) {
 	t.Helper()
 	sink, err := s.Create(1, index, 1, raft.Configuration{}, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	taken, err := m.takeSnapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer taken.release()
-	if err := taken.Persist(sink); err != nil {
-		t.Fatal(err)
-	}
-	if err := sink.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, taken.Persist(sink))
+	must(t, sink.Close())
+	return sink.ID()
 }
 
 // filesUnder recursively lists the files in a directory.
@@ -72,19 +65,14 @@ func TestReplaceRemovesOldFiles(t *testing.T) {
 	mem := vfs.NewMem()
 	m, other := New(Options{Files: mem, Dir: "/data/messages"}), New(Options{})
 	defer m.Close()
-	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 	applyTo(t, 1, fiveMessages(), m, other)
 	saveSnapshot(t, m, snapshots, 1)
 	var b bytes.Buffer
 	if _, err := other.Export(&b); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Replace(&b); err != nil {
-		t.Fatal(err)
-	}
+	must(t, m.Replace(&b))
 	checkNothingSetAside(t, mem, "/data/messages")
 }
 
@@ -96,37 +84,26 @@ func TestRestartRemovesFilesOfInstalledState(t *testing.T) {
 	disk := vfstest.NewSmall(t.TempDir(), size*5/2)
 	options := Options{Files: disk, Dir: disk.Dir() + "/messages"}
 	m, leader := New(options), New(Options{})
-	snapshots, err := snapshotstore.New(disk, disk.Dir()+"/snapshots", 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, disk, disk.Dir()+"/snapshots", 2)
 	commands := []Command{PutQueue{Vhost: 1, Name: "q", Durable: true}}
 	for range 16 {
 		commands = append(commands, Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0}, Body: make([]byte, size/16)})
 	}
 	applyTo(t, 1, commands, leader)
 	sink, err := snapshots.Create(1, 1, 1, raft.Configuration{}, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := leader.Export(sink); err != nil {
 		t.Fatal(err)
 	}
-	if err := sink.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, sink.Close())
 	restart := func(id string) {
 		t.Helper()
 		m.Close()
 		m = New(options)
 		_, r, err := snapshots.Open(id)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer r.Close()
-		if err := m.restore(r, false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.restore(r, false))
 	}
 	for range 3 { // the first pass installs the snapshot, and the other two are restarts
 		restart(sink.ID())
@@ -137,9 +114,7 @@ func TestRestartRemovesFilesOfInstalledState(t *testing.T) {
 	applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, m)
 	saveSnapshot(t, m, snapshots, 2)
 	newest, err := snapshots.List()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	restart(newest[0].ID)
 	if m.Mended() {
 		t.Error("Mended = true after restoring a local snapshot, want false")
@@ -153,9 +128,7 @@ func corruptBody(t *testing.T, mem *vfs.Mem, dir, body string) {
 	t.Helper()
 	for _, name := range filesUnder(mem, dir) {
 		if at := bytes.Index(readFile(mem, name), []byte(body)); at >= 0 {
-			if err := vfs.FlipBit(mem, name, 8*int64(at)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, vfs.FlipBit(mem, name, 8*int64(at)))
 			return
 		}
 	}
@@ -169,10 +142,7 @@ func repairOneNode(t *testing.T, level uint16) {
 	mem := vfs.NewMem()
 	options := Options{Files: mem, Dir: "/data/messages", BodyMemory: 1}
 	m, other := New(options), New(Options{})
-	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 	applyTo(t, 1, append(raiseTo(level), fiveMessages()...), m, other)
 	saveSnapshot(t, m, snapshots, 1)
 	corruptBody(t, mem, "/data/messages", "message 2")
@@ -184,9 +154,7 @@ func repairOneNode(t *testing.T, level uint16) {
 	if _, err := other.Export(&b); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Replace(&b); err != nil {
-		t.Fatal(err)
-	}
+	must(t, m.Replace(&b))
 	if _, _, err := m.Read(q, 1, 10, 1000, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -206,10 +174,7 @@ func repairEachOther(t *testing.T, level uint16) {
 	for i := range m {
 		m[i] = New(Options{Files: mem[i], Dir: "/data/messages", BodyMemory: 1})
 		defer m[i].Close()
-		snapshots, err := snapshotstore.New(mem[i], "/data/snapshots", 2, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		snapshots := openSnapshots(t, mem[i], "/data/snapshots", 2)
 		applyTo(t, 1, append(raiseTo(level), fiveMessages()...), m[i])
 		saveSnapshot(t, m[i], snapshots, 1)
 		corruptBody(t, mem[i], "/data/messages", fmt.Sprint("message ", 1+i))
@@ -245,12 +210,8 @@ func TestInstallRepairsCorruptRecordFromLocalCopy(t *testing.T) {
 			applyTo(t, 1, commands, leader, behind)
 			if inFiles {
 				s, err := behind.takeSnapshot()
-				if err != nil {
-					t.Fatal(err)
-				}
-				if err := s.Persist(newTestSink(t, options.Files, "/data")); err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
+				must(t, s.Persist(newTestSink(t, options.Files, "/data")))
 				s.release()
 			}
 			applyTo(t, 2, []Command{PutQueue{Vhost: 1, Name: "r", Durable: true}}, leader)

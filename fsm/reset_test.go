@@ -10,9 +10,7 @@ func TestResetRestoresInitialState(t *testing.T) {
 	if !ok {
 		t.Fatal("the FSM has no Reset method")
 	}
-	if err := reset.Reset(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, reset.Reset())
 	if _, ok := m.Vhost("/"); !ok {
 		t.Error("the default vhost is missing")
 	}

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -21,24 +19,17 @@ func BenchmarkRestart(b *testing.B) {
 		b.Run(fmt.Sprintf("%d-messages-and-%d-queues-of-%d", of.messages, of.queues, of.each), func(b *testing.B) {
 			dir := b.TempDir()
 			options := Options{Files: vfs.OS{}, Dir: path.Join(dir, "messages")}
-			snapshots, err := snapshotstore.New(vfs.OS{}, path.Join(dir, "snapshots"), 2, nil)
-			if err != nil {
-				b.Fatal(err)
-			}
+			snapshots := openSnapshots(b, vfs.OS{}, path.Join(dir, "snapshots"), 2)
 			id := backlogSnapshot(b, New(options), snapshots, of.messages, of.queues, of.each)
 			runtime.GC()
 			for b.Loop() {
 				b.StopTimer()
 				m := New(options)
 				_, r, err := snapshots.Open(id)
-				if err != nil {
-					b.Fatal(err)
-				}
+				must(b, err)
 				runtime.GC()
 				b.StartTimer()
-				if err := m.FSM().Restore(r); err != nil {
-					b.Fatal(err)
-				}
+				must(b, m.FSM().Restore(r))
 				b.StopTimer()
 				began := time.Now()
 				at, _ := m.Applied()
@@ -72,21 +63,7 @@ func backlogSnapshot(b *testing.B, m *Machine, snapshots *snapshotstore.Store, m
 	}
 	publish("q-0", messages)
 	began := time.Now()
-	s, err := m.takeSnapshot()
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer s.release()
-	sink, err := snapshots.Create(1, index, 1, raft.Configuration{}, 0, nil)
-	if err != nil {
-		b.Fatal(err)
-	}
-	if err := s.Persist(sink); err != nil {
-		b.Fatal(err)
-	}
-	if err := sink.Close(); err != nil {
-		b.Fatal(err)
-	}
+	id := saveSnapshot(b, m, snapshots, index)
 	b.ReportMetric(time.Since(began).Seconds(), "snapshot-s")
-	return sink.ID()
+	return id
 }

@@ -178,9 +178,7 @@ func TestRestoredMessagesSpillToFiles(t *testing.T) {
 		w.is("a command fits in an entry", Size(c) < MaxInlineBody, true)
 		w.is("result", w.one(c).Message, "")
 		s, err := w.takeSnapshot()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		w.is("persist", s.Persist(newTestSink(t, mem, "/snapshots")), nil)
 		s.release()
 		memory, _ := w.Bodies()

@@ -12,7 +12,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -143,10 +142,7 @@ func TestRestoreEqualsItsSource(t *testing.T) {
 func restoreRandomState(t *rapid.T, source *Machine) {
 	commands, clock := restoreCommands(t, exportOf(t, source)), source.Clock()
 	mem := vfs.NewMem()
-	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 	options := Options{Files: mem, Dir: "/data/messages", BodyMemory: 1, IndexMemoryMessages: 1, pageBytes: 30}
 	straight, m := New(Options{}), New(options)
 	apply := func(commands ...Command) {
@@ -158,9 +154,7 @@ func restoreRandomState(t *rapid.T, source *Machine) {
 		if index, _ := m.Applied(); rapid.IntRange(0, 4).Draw(t, "transfer") == 0 {
 			m = transferState(t, m, snapshots, mem, options, index)
 		}
-		if err := errors.Join(m.verifyMemory(), straight.verifyMemory()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(m.verifyMemory(), straight.verifyMemory()))
 	}
 	apply(raiseTo(MaxFeatureLevel())...)
 	empty := describe(t, m)

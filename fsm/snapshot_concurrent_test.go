@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -18,10 +17,7 @@ import (
 // are evicted and files are compacted. Every message read must have the body that matches its ID.
 func TestSnapshotsConcurrentWithApply(t *testing.T) {
 	mem := vfs.NewMem()
-	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 	straight, m := New(Options{}), New(Options{Files: mem, Dir: "/data/messages", CollectRecords: 50, BodyMemory: 2000})
 	applyTo(t, 1, append(raiseTo(MaxFeatureLevel()), PutQueue{Vhost: 1, Name: "q", Durable: true},
 		PutQueue{Vhost: 1, Name: "small", Durable: true}), straight, m)
@@ -77,9 +73,7 @@ func TestSnapshotsConcurrentWithApply(t *testing.T) {
 		applyTo(t, i, commands, straight, m)
 		persists.Wait() // Raft persists one snapshot at a time, concurrently with Apply
 		taken, err := m.takeSnapshot()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		persists.Go(func() {
 			defer taken.release()
 			sink, err := snapshots.Create(1, i, 1, raft.Configuration{}, 1, nil)

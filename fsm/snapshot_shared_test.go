@@ -27,17 +27,13 @@ func TestFilesAreSharedOnlyFromTheirFeatureLevel(t *testing.T) {
 		mem := vfs.NewMem()
 		sender, receiver := New(Options{Files: mem, Dir: "/sender"}), New(Options{Files: mem, Dir: "/receiver"})
 		snapshots, err := snapshotstore.New(mem, "/snapshots", 2, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		applyTo(t, 1, append(raiseTo(level), smallQueues(20)...), sender)
 		saveSnapshot(t, sender, snapshots, 1)
 		var export bytes.Buffer
 		_, err = sender.Export(&export)
 		_, invalid := VerifyExport(bytes.NewReader(export.Bytes()))
-		if err := errors.Join(err, invalid, receiver.Replace(&export), sameMachines(sender, receiver)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(err, invalid, receiver.Replace(&export), sameMachines(sender, receiver)))
 		for _, dir := range []string{"/sender", "/receiver"} {
 			if files := filesUnder(mem, dir); len(files) != want {
 				t.Errorf("got %v, want %d files", files, want)

@@ -49,9 +49,7 @@ func BenchmarkSnapshotStall(b *testing.B) {
 					b.ReportMetric(float64(stalls[len(stalls)-1].Microseconds())/1000, name+"-longest-apply-ms")
 					b.ReportMetric(float64(stalls[len(stalls)*99/100].Microseconds())/1000, name+"-p99-apply-ms")
 				}
-				if err := m.Close(); err != nil {
-					b.Fatal(err)
-				}
+				must(b, m.Close())
 			}
 		})
 	}
@@ -68,9 +66,7 @@ func applyDuring(b *testing.B, m *Machine, index *uint64, p *Publish, snapshot f
 	for {
 		select {
 		case err := <-done:
-			if err != nil {
-				b.Fatal(err)
-			}
+			must(b, err)
 			took = time.Since(began)
 			slices.Sort(stalls)
 			return stalls, took

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
-	"github.com/warrenmq/warren/cluster/snapshotstore"
 	"github.com/warrenmq/warren/fsm/store"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -109,10 +108,7 @@ func drawCommand(t *rapid.T) Command {
 func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := vfs.NewMem()
-		snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 		options := Options{Files: mem, Dir: "/data/messages", CollectRecords: 20, BodyMemory: int64(rapid.SampledFrom([]int{1, 2000, 1 << 30}).Draw(t, "memory"))}
 		straight, m := New(Options{}), New(options)
 		index := uint64(0)
@@ -129,43 +125,27 @@ func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 				t.Fatalf("before: %v", err)
 			}
 			sink, err := snapshots.Create(1, index, 1, raft.Configuration{}, 1, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			taken, err := m.takeSnapshot()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := errors.Join(taken.Persist(sink), sink.Close()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
+			must(t, errors.Join(taken.Persist(sink), sink.Close()))
 			taken.release()
-			if err := m.verifyMemory(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, m.verifyMemory())
 			next := m
 			switch rapid.IntRange(0, 3).Draw(t, "then") {
 			case 0: // the node restarts from its own snapshot
 				m.Close()
 				next = New(options)
 				_, r, err := snapshots.Open(sink.ID())
-				if err != nil {
-					t.Fatal(err)
-				}
-				if err := errors.Join(next.restore(r, false), r.Close()); err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
+				must(t, errors.Join(next.restore(r, false), r.Close()))
 			case 1: // a follower installs the snapshot
 				_, r, err := snapshots.Open(sink.ID())
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				other := options
 				other.Dir = path.Join("/data", fmt.Sprint("other", index))
 				next = New(other)
-				if err := errors.Join(next.restore(struct{ anyReader }{r}, false), r.Close()); err != nil {
-					t.Fatal(err)
-				}
+				must(t, errors.Join(next.restore(struct{ anyReader }{r}, false), r.Close()))
 			case 2: // the state is repaired from another node's export while entries are applied
 				var b bytes.Buffer
 				release := m.Keep()
@@ -176,9 +156,7 @@ func TestRestoreAtAnyPointEqualsReplay(t *testing.T) {
 					index++
 					applyTo(t, index, rapid.SliceOfN(rapid.Custom(drawCommand), 1, 12).Draw(t, "commands"), straight, m)
 				}
-				if err := m.Replace(&b); err != nil {
-					t.Fatal(err)
-				}
+				must(t, m.Replace(&b))
 				release()
 			}
 			m = next
@@ -221,10 +199,7 @@ func TestReplaceKeepsTheOldStateOnError(t *testing.T) {
 // restore, report the queue, serve the other queues, and refuse snapshots until it is repaired.
 func TestCorruptQueueDoesNotStopTheNode(t *testing.T) {
 	mem := vfs.NewMem()
-	snapshots, err := snapshotstore.New(mem, "/data/snapshots", 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 	options := Options{Files: mem, Dir: "/data/messages"}
 	good, m := New(Options{}), New(options)
 	commands := []Command{PutQueue{Vhost: 1, Name: "a", Durable: true}, PutQueue{Vhost: 1, Name: "b", Durable: true}}
@@ -235,12 +210,8 @@ func TestCorruptQueueDoesNotStopTheNode(t *testing.T) {
 	applyTo(t, 1, commands, good, m)
 	sink, _ := snapshots.Create(1, 1, 1, raft.Configuration{}, 1, nil)
 	taken, err := m.takeSnapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(taken.Persist(sink), sink.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, errors.Join(taken.Persist(sink), sink.Close()))
 	taken.release()
 	m.Close()
 	a, _ := good.Queue(1, "a")
@@ -249,12 +220,8 @@ func TestCorruptQueueDoesNotStopTheNode(t *testing.T) {
 
 	m = New(options)
 	_, r, err := snapshots.Open(sink.ID())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(m.restore(r, false), r.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, errors.Join(m.restore(r, false), r.Close()))
 	corrupt, missing := m.Damaged()
 	if len(corrupt) != 1 || corrupt[0].Queue != a.Number || corrupt[0].Offset != 60 || !missing {
 		t.Fatalf("corrupt %+v, missing %v", corrupt, missing)
@@ -269,9 +236,7 @@ func TestCorruptQueueDoesNotStopTheNode(t *testing.T) {
 	if _, err := good.Export(&b); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Replace(&b); err != nil {
-		t.Fatal(err)
-	}
+	must(t, m.Replace(&b))
 	if err := sameMachines(good, m); err != nil {
 		t.Error(err)
 	}
@@ -301,9 +266,7 @@ func TestFailedInstallStopsApply(t *testing.T) {
 	if follower.Apply(&raft.Log{Index: 2, Term: 1}); fatal == nil {
 		t.Error("an entry was applied to the old state")
 	}
-	if err := follower.Restore(io.NopCloser(bytes.NewReader(b.Bytes()))); err != nil {
-		t.Fatal(err)
-	}
+	must(t, follower.Restore(io.NopCloser(bytes.NewReader(b.Bytes()))))
 	if err := sameMachines(leader, m); err != nil {
 		t.Error(err)
 	}
@@ -330,9 +293,7 @@ var sinks int
 func newTestSink(t testing.TB, files vfs.FS, dir string) *testSink {
 	sinks++
 	s := &testSink{fs: files, dir: path.Join(dir, fmt.Sprint("snapshot-", sinks))}
-	if err := files.MkdirAll(s.dir, 0o750); err != nil {
-		t.Fatal(err)
-	}
+	must(t, files.MkdirAll(s.dir, 0o750))
 	return s
 }
 

@@ -15,15 +15,11 @@ func TestSnapshotCopiesUploadsOnce(t *testing.T) {
 		mustApply(t, m, i+1, BodyPart{Session: Session{Term: 1, Number: 1}, Upload: 1, Offset: i * size, Total: parts * size, Bytes: make([]byte, size)})
 	}
 	s, err := m.takeSnapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer s.release()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	if err := s.Persist(io.Discard); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Persist(io.Discard))
 	runtime.ReadMemStats(&after)
 	if took := after.TotalAlloc - before.TotalAlloc; took > parts*size*3/2 {
 		t.Errorf("the snapshot allocated %d MiB for %d MiB of uploads", took>>20, parts*size>>20)

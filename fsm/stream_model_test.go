@@ -64,9 +64,7 @@ func TestStreamMatchesItsModelInMemoryAndOnDisk(outer *testing.T) {
 					err = snapshot.Persist(newTestSink(outer, disk, "/snapshots"))
 					snapshot.release()
 				}
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 			case 1:
 				model.limit = rapid.Int64Range(0, 40_000).Draw(t, "limit")
 				apply(catchAll(encodeTable("max-length-bytes", model.limit)), Trim{Queue: s, Limit: 1 << 20})
@@ -85,9 +83,7 @@ func TestStreamMatchesItsModelInMemoryAndOnDisk(outer *testing.T) {
 			model.trim()
 			checkStream(t, onDisk, s, &model)
 		}
-		if err := sameMachines(inMemory, onDisk); err != nil {
-			t.Fatal(err)
-		}
+		must(t, sameMachines(inMemory, onDisk))
 	})
 }
 

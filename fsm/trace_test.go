@@ -92,9 +92,7 @@ func (w *harness) grownQueues() (names []string) {
 func (w *harness) releaseDelayed() (names []string) {
 	w.now += 1_000_000
 	due, err := w.ReadDue(1, w.now, 100, 1<<20)
-	if err != nil {
-		w.Fatal(err)
-	}
+	must(w, err)
 	for _, m := range due {
 		w.do(&Release{Queue: m.Queue, Sequence: m.Sequence, Message: Publish{Vhost: 1, Exchange: m.Exchange,
 			RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}})

@@ -98,9 +98,7 @@ func TestReplaceCatchesUpFromDisk(t *testing.T) {
 			applyTo(t, index, []Command{Publish{Vhost: 1, RoutingKey: "q", Properties: []byte{0, 0}, Body: body}}, m)
 		}
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	release()
 	if at, _ := m.Hash(); at != index || m.Totals().Messages != 16+index-1 {
 		t.Errorf("got %d messages at index %d, want %d at %d", m.Totals().Messages, at, 16+index-1, index)

@@ -113,9 +113,7 @@ func TestImageWithDanglingSettingsIsRefused(t *testing.T) {
 	} {
 		w, _ := newSettingsHarness(t)
 		i, err := decodeImage(w.manifest().State)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		i.v5 = section
 		if _, err := i.state(nil); !errors.Is(err, store.ErrManifest) {
 			t.Errorf("%+v: got %v, want ErrManifest", section, err)
