@@ -1,29 +1,13 @@
 package broker
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
 )
-
-// rights holds a session's login and its current permissions.
-type rights struct {
-	identity atomic.Pointer[auth.Identity] // replaced by UpdateSecret
-	access   atomic.Pointer[auth.Access]   // written with mu held, once the session is open
-
-	mu        sync.Mutex
-	answering int    // calls of Answering in progress; guarded by mu
-	lost      string // why the session must end; "" while it may stay; guarded by mu
-}
-
-func (s *Session) access() *auth.Access { return s.rights.access.Load() }
 
 // grantAccess sets the permissions of a new session. It fails if the user may not open it.
 func (s *Session) grantAccess(id *auth.Identity) error {
@@ -31,28 +15,12 @@ func (s *Session) grantAccess(id *auth.Identity) error {
 	if err != nil {
 		return err
 	}
-	access := auth.ClientAccess(user, s.Vhost, s.mqttID)
-	if !s.mayStay(access) {
-		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - %s", s.vhostRefusal())
-		s.control.audit.Refusal(s.actor(), auth.WithScopes(err, id))
+	if refusal := s.permit.Grant(id, user); refusal != nil {
+		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - %v", refusal)
+		s.control.audit.Refusal(s.permit.Actor, auth.WithScopes(err, id))
 		return err
 	}
-	s.rights.identity.Store(id)
-	s.rights.access.Store(access)
 	return nil
-}
-
-// mayStay reports whether a user with the given access may have this session. An administrator may
-// manage a vhost without having permissions in it.
-func (s *Session) mayStay(a *auth.Access) bool {
-	if s.Vhost.Number == 0 {
-		return a.Is(auth.Management)
-	}
-	return a.Connects || s.operator && a.Is(auth.Administrator)
-}
-
-func (s *Session) vhostRefusal() string {
-	return fmt.Sprintf("access to vhost '%s' refused for user '%s'", s.Vhost.Name, s.Client.User)
 }
 
 // accessChanged refreshes the sessions of the named users, and those of anonymous clients if their
@@ -70,7 +38,7 @@ func (l *leadership) accessChanged(users []string) {
 	var affected []*Session
 	l.mu.Lock()
 	for _, s := range l.sessions {
-		if changed[s.Client.User] || shadowed(s.rights.identity.Load()) {
+		if changed[s.Client.User] || shadowed(s.permit.Identity()) {
 			affected = append(affected, s)
 		}
 	}
@@ -85,24 +53,10 @@ func (l *leadership) accessChanged(users []string) {
 // user may no longer read, and ends the session if the user may no longer have it. The
 // deadline and the result are those of revokeUnreadable.
 func (s *Session) refreshAccess(deadline time.Time) bool {
-	r := &s.rights
-	if r.identity.Load().IsEmbedded() {
+	if s.permit.Identity().IsEmbedded() {
 		return true
 	}
-	r.mu.Lock()
-	access := auth.Revoked(s.Client.User)
-	if user, err := s.control.users.Resolve(r.identity.Load()); err != nil {
-		r.lost = cmp.Or(r.lost, err.Error())
-	} else if current := auth.ClientAccess(user, s.Vhost, s.mqttID); s.mayStay(current) && r.lost == "" {
-		access = current
-	} else if _, exists := s.machine.Vhost(s.Vhost.Name); !exists && s.Vhost.Number != 0 {
-		r.lost = cmp.Or(r.lost, fmt.Sprintf("vhost '%s' is deleted", s.Vhost.Name))
-	} else {
-		r.lost = cmp.Or(r.lost, s.vhostRefusal())
-	}
-	r.access.Store(access)
-	staying := r.lost == ""
-	r.mu.Unlock()
+	staying := s.permit.Refresh()
 	if !staying {
 		deadline = time.Time{} // no pattern runs
 	}
@@ -112,11 +66,8 @@ func (s *Session) refreshAccess(deadline time.Time) bool {
 
 // endIfLost ends a session whose user has lost access to it, unless a response is pending.
 func (s *Session) endIfLost() {
-	r := &s.rights
-	r.mu.Lock()
-	reason, pending := r.lost, r.answering > 0
-	r.mu.Unlock()
-	if reason == "" || pending || s.operator {
+	reason := s.permit.Lost()
+	if reason == "" || s.operator {
 		return
 	}
 	select {
@@ -131,20 +82,15 @@ func (s *Session) endIfLost() {
 // meanwhile, as by deleting itself, further requests are refused at once, but the session ends only
 // after respond has returned.
 func (s *Session) Answering(respond func()) {
-	add := func(n int) {
-		s.rights.mu.Lock()
-		defer s.rights.mu.Unlock()
-		s.rights.answering += n
-	}
-	add(1)
+	s.permit.CountAnswers(1)
 	respond()
-	add(-1)
+	s.permit.CountAnswers(-1)
 	s.endIfLost()
 }
 
 // checkExpiry ends the session if its token has expired.
 func (s *Session) checkExpiry() {
-	if id := s.rights.identity.Load(); auth.HasToken(id) && id.Expired(time.Now()) {
+	if id := s.permit.Identity(); auth.HasToken(id) && id.Expired(time.Now()) {
 		s.refreshAccess(time.Time{})
 	}
 }
@@ -153,7 +99,7 @@ func (s *Session) checkExpiry() {
 // and expiry then apply. It fails with NotAllowed if that token is refused. It does nothing for a
 // session that did not log in with a token.
 func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
-	if !auth.HasToken(s.rights.identity.Load()) {
+	if !auth.HasToken(s.permit.Identity()) {
 		return nil
 	}
 	id, failure := s.control.authenticate(ctx, auth.Login{Method: auth.ByToken, User: s.Client.User, Secret: secret,
@@ -164,10 +110,21 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 	if id.Name != s.Client.User {
 		err := errorf(fsm.NotAllowed, "NOT_ALLOWED - New secret was refused: it is for user '%s', not '%s'",
 			id.Name, s.Client.User)
-		s.control.audit.Refusal(s.actor(), err)
+		s.control.audit.Refusal(s.permit.Actor, err)
 		return err
 	}
-	s.rights.identity.Store(id)
+	s.permit.Renew(id)
 	s.refreshAccess(time.Time{})
 	return nil
+}
+
+// PermitPublish returns an error unless the user may publish m. Publish, Submit and Commit refuse
+// all their messages if one is not permitted, so a front end calls it to refuse a single message.
+func (s *Session) PermitPublish(m *Publication) error {
+	return s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties)
+}
+
+// PermitStatus is Broker.PermitStatus for the session's user.
+func (s *Session) PermitStatus() error {
+	return s.control.permitStatus(s.permit.Identity())
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/auth/usercheck"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/stats/census"
@@ -21,10 +22,9 @@ type accessControl struct {
 	checker     *usercheck.Checker // nil unless the node can be left behind
 	reportLogin func(*auth.Login, *auth.Identity, *auth.LoginError)
 
-	settings                      auth.Settings
-	statusLogin, eventsWithoutTag bool // see Config
-	stopRevokedShovels            bool
-	changes                       atomic.Uint64 // see ParameterWatch.AccessChanges
+	settings                        auth.Settings
+	statusLogin, stopRevokedShovels bool          // see Config
+	changes                         atomic.Uint64 // see ParameterWatch.AccessChanges
 }
 
 func (c *accessControl) attach(node Node, machine *fsm.Machine) {
@@ -86,7 +86,7 @@ func (c *accessControl) permitStatus(id *auth.Identity) error {
 	case id.IsAnonymous():
 		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - the cluster's status needs a login with the monitoring tag")
 	}
-	return require(p, auth.Monitoring)
+	return permit.Require(p, auth.Monitoring)
 }
 
 // verifiedPrincipal is principal, but also fails if the password has changed since the login.

@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
@@ -96,7 +98,7 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 	}
 	var err error
 	if m.Total > 0 {
-		if err = a.session.permitUpload(); err == nil {
+		if err = a.session.permit.Upload(); err == nil {
 			err = a.session.uploads.Admit(context.Background(), m.Upload, m.Total, largebody.InProgress)
 		}
 	} else {
@@ -114,7 +116,7 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 
 // checkPublish repeats the checks that the holder's front end made with its cache.
 func (s *Session) checkPublish(m *link.Publication) error {
-	if err := s.PermitPublish(&Publication{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties}); err != nil {
+	if err := s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties); err != nil {
 		return err
 	}
 	if _, found := s.FindExchange(m.Exchange); !found {
@@ -161,10 +163,10 @@ func (a *attachment) check(m *link.Publication) (*link.Answer, error) {
 	s := a.session
 	a.endCheck()
 	a.checked = s.HoldPublish() // a get on another connection must not overtake the publish
-	t := link.Target{Version: s.leadership.links.version.Load(), Impersonates: s.impersonates()}
+	t := link.Target{Version: s.leadership.links.version.Load(), Impersonates: s.permit.Access().Is(auth.Impersonator)}
 	e, found := s.FindExchange(m.Exchange)
 	t.Found, t.Internal = found, e.Internal
-	if access := s.access(); access.LimitsTopics(m.Exchange) && routesByTopic(&e) {
+	if access := s.permit.Access(); access.LimitsTopics(m.Exchange) && permit.RoutesByTopic(&e) {
 		t.LimitsKeys, t.KeyPattern = true, access.KeyPattern(m.Exchange)
 	}
 	p := publicationOf(m)

@@ -157,14 +157,14 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 	switch kind := r.Kind; {
 	case kind == link.UpdateSecret:
 		if err = s.UpdateSecret(ctx, r.Name); err == nil {
-			answer.Identity, err = s.rights.identity.Load().MarshalBinary()
+			answer.Identity, err = s.permit.Identity().MarshalBinary()
 		}
 	case kind == link.Admit && r.Publication != nil:
 		source := largebody.FromClient
 		if r.Count > 0 {
 			source = largebody.Returnable
 		}
-		if err = s.permitUpload(); err == nil {
+		if err = s.permit.Upload(); err == nil {
 			err = s.uploads.Admit(ctx, r.Publication.Upload, r.Publication.Total, source)
 		}
 	case kind == link.Admit:

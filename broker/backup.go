@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/internode/repair"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
@@ -73,7 +74,7 @@ func (b *Broker) permitBackup(ctx context.Context, id *auth.Identity) error {
 	if err != nil {
 		return err
 	}
-	return require(user, auth.Administrator)
+	return permit.Require(user, auth.Administrator)
 }
 
 // contextWriter fails with the context's cause once the context has ended.

@@ -2,8 +2,6 @@ package broker
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"log/slog"
 	"net"
@@ -191,8 +189,7 @@ func New(c Config) *Broker {
 	users, audit := auth.NewDirectory(settings), auth.NewAudit(c.Logger)
 	b.control = accessControl{users: users, audit: audit, logins: auth.NewAuthenticator(users, c.Tokens, b.catchUp, audit),
 		totals: &b.stats.totals, reportLogin: b.reportLogin,
-		settings: settings, statusLogin: c.StatusLogin, eventsWithoutTag: c.EventsWithoutTag,
-		stopRevokedShovels: c.StopRevokedShovels}
+		settings: settings, statusLogin: c.StatusLogin, stopRevokedShovels: c.StopRevokedShovels}
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
 	if c.Watermarks.Budget > 0 {
 		b.outgoing.Large = largebody.NewDeliveryPool(b.flow)
@@ -392,12 +389,4 @@ func notServing(node Node) error {
 			at.Leader.Clients.Native)
 	}
 	return errorf(NoLeader, "NO_LEADER - the cluster currently has no leader; try again")
-}
-
-// generateName returns a unique name in RabbitMQ's format: prefix followed by 22 random base64
-// characters.
-func generateName(prefix string) string {
-	var random [16]byte
-	_, _ = rand.Read(random[:]) // never fails
-	return prefix + base64.RawURLEncoding.EncodeToString(random[:])
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
@@ -78,7 +77,7 @@ func (s *Session) Connections(filter string) []ConnectionRow {
 func (s *Session) ListConnections(filter string) fsm.Listing[ConnectionRow] {
 	return s.leadership.connections(func(other *Session) bool {
 		c := &other.Client
-		return (contains(c.Name, filter) || contains(c.Peer, filter)) && s.access().SeesConnectionsOf(c.User)
+		return (contains(c.Name, filter) || contains(c.Peer, filter)) && s.permit.Access().SeesConnectionsOf(c.User)
 	})
 }
 
@@ -121,13 +120,13 @@ func noConnection(name string) error {
 // CloseConnection is Broker.CloseSession on behalf of the session's user. Closing another user's
 // connection needs the administrator tag.
 func (s *Session) CloseConnection(name, reason string) (err error) {
-	defer s.audit("connection.close", &err, slog.String("name", name), slog.String("reason", reason))
+	defer s.permit.Audit("connection.close", &err, slog.String("name", name), slog.String("reason", reason))
 	err = noConnection(name)
 	if n, endErr := s.leadership.endSessions(reason, func(other *Session) bool {
 		if !other.isNamed(name) {
 			return false
 		}
-		err = s.permitClosing(other.Client.User)
+		err = s.permit.Closing(other.Client.User)
 		return err == nil
 	}); n > 0 {
 		return endErr
@@ -138,19 +137,12 @@ func (s *Session) CloseConnection(name, reason string) (err error) {
 // CloseConnectionsOf is CloseConnection for all connections of a user. It succeeds if there are
 // none.
 func (s *Session) CloseConnectionsOf(user, reason string) (err error) {
-	defer s.audit("connection.close", &err, slog.String("for_user", user), slog.String("reason", reason))
-	if err := s.permitClosing(user); err != nil {
+	defer s.permit.Audit("connection.close", &err, slog.String("for_user", user), slog.String("reason", reason))
+	if err := s.permit.Closing(user); err != nil {
 		return err
 	}
 	_, err = s.leadership.endSessions(reason, func(other *Session) bool { return other.Client.User == user })
 	return err
-}
-
-func (s *Session) permitClosing(user string) error {
-	if user == s.Client.User {
-		return s.require(auth.Management)
-	}
-	return s.require(auth.Administrator)
 }
 
 // endSessions ends the client sessions that match and returns their number. It waits until resumable
@@ -252,7 +244,7 @@ func (s *Session) Consumers(filter string) []ConsumerRow {
 
 // ListConsumers is like Consumers, but builds only the rows that are read.
 func (s *Session) ListConsumers(filter string) fsm.Listing[ConsumerRow] {
-	viewer := s.access()
+	viewer := s.permit.Access()
 	list := s.leadership.consumers(func(other *Session) bool { return other.Vhost.Number == s.Vhost.Number })
 	list = slices.DeleteFunc(list, func(c *consumer) bool {
 		queue := c.Dispatcher.Queue().Name

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/unacked"
@@ -135,7 +136,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 		return err
 	}
 	if want.Tag == "" {
-		want.Tag = generateName("amq.ctag-")
+		want.Tag = reserved.NewName("amq.ctag-")
 	}
 	ch.mu.Lock()
 	err := ch.checkNewConsumer(want.Tag)

@@ -18,7 +18,7 @@ type StreamCopy struct {
 // CopyToStream is Enqueue for messages from another stream, which keep their offsets if those are
 // unused. It fails with ResourceLocked unless the cursor is at c.From: see fsm.CopyToStream.
 func (s *Session) CopyToStream(ctx context.Context, stream string, messages []Publication, c StreamCopy) (int, error) {
-	if err := s.permitQueue(auth.Read, stream); err != nil { // for the cursor
+	if err := s.permit.Queue(auth.Read, stream); err != nil { // for the cursor
 		return 0, err
 	}
 	sequences := make([]uint64, len(c.Offsets))

@@ -15,6 +15,7 @@
 // This package owns sessions, channels, delivery tags, transactions, topology requests and the
 // leadership's lifecycle. Its internal packages do the rest:
 //
+//   - permit checks the permissions of each request.
 //   - proposer batches commands into log entries and returns their results.
 //   - dispatch decides which consumer receives which message.
 //   - sweep expires, dead-letters, releases and trims messages in the background.

@@ -19,7 +19,7 @@ func (s *Session) Enqueue(ctx context.Context, queue string, messages []Publicat
 // enqueue is Enqueue with the command that wrap returns.
 func (s *Session) enqueue(ctx context.Context, queue string, messages []Publication,
 	wrap func(*fsm.Enqueue) fsm.Command) (int, error) {
-	if err := s.permitQueue(auth.Write, queue); err != nil {
+	if err := s.permit.Queue(auth.Write, queue); err != nil {
 		return 0, err
 	}
 	if len(messages) > fsm.MaxEnqueued {

@@ -78,13 +78,3 @@ func (b *Broker) reportLogin(login *auth.Login, id *auth.Identity, failure *auth
 		l.events.Login(fsm.EventLoginFailed, login, strings.Clone(login.ClaimedUser()))
 	}
 }
-
-// permitEvents checks a binding from the event exchange, whose events concern every vhost.
-func (s *Session) permitEvents(source string) error {
-	if source != fsm.EventExchange || s.Vhost.Name != fsm.EventVhost ||
-		s.control.eventsWithoutTag || s.access().Is(auth.Monitoring) {
-		return nil
-	}
-	return errorf(fsm.AccessRefused, "ACCESS_REFUSED - exchange '%s' reveals all vhosts: give user '%s' "+
-		"the monitoring tag, or start the nodes with --event-access permitted", source, s.Client.User)
-}

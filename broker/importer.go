@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -172,7 +173,7 @@ func (i *Importer) applyTogether(ctx context.Context, window []pendingChange) (f
 		case r := <-results:
 			err := resultError(r)
 			i.auditChange(p, err)
-			first = firstError(first, err)
+			first = cmp.Or(first, err)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -20,7 +20,7 @@ func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, e
 	}
 	list := s.machine.Vhosts()
 	return slices.DeleteFunc(list, func(v fsm.VhostInfo) bool {
-		return !contains(v.Name, filter) || !s.access().SeesVhost(v)
+		return !contains(v.Name, filter) || !s.permit.Access().SeesVhost(v)
 	}), nil
 }
 
@@ -28,10 +28,10 @@ func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, e
 // this call. It waits like the methods that list objects, and reports whether the user's
 // permissions are still the same.
 func (s *Session) WatchAccess() func(context.Context) (same bool, err error) {
-	before := s.access()
+	before := s.permit.Access()
 	return func(ctx context.Context) (bool, error) {
 		err := s.readBarrier(ctx)
-		return s.access() == before, err
+		return s.permit.Access() == before, err
 	}
 }
 
@@ -55,7 +55,7 @@ func (s *Session) QueueTotals(vhost fsm.VhostInfo) (queues, messages uint64) {
 }
 
 func (s *Session) countedQueues(vhost fsm.VhostInfo) fsm.NameFilter {
-	viewer := s.access().Principal
+	viewer := s.permit.Access().Principal
 	if viewer.Is(auth.Monitoring) || viewer.SeesContents(vhost) {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (s *Session) listsAll(viewer *auth.Access, filter string) bool {
 
 // nameFilter selects the queues or exchanges that a list includes.
 func (s *Session) nameFilter(filter string) fsm.NameFilter {
-	viewer := s.access()
+	viewer := s.permit.Access()
 	if s.listsAll(viewer, filter) {
 		return nil
 	}
@@ -137,7 +137,7 @@ func (s *Session) ListBindings(ctx context.Context, filter string) (fsm.Listing[
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	viewer := s.access()
+	viewer := s.permit.Access()
 	if s.listsAll(viewer, filter) {
 		return s.machine.ListBindings(s.Vhost.Number, nil), nil
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/leader/metering"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
@@ -71,7 +72,7 @@ func (b *Broker) authorizeOnLeader(ctx context.Context, id *auth.Identity,
 	if err != nil {
 		return nil, nil, err
 	}
-	return l, user, require(user, role)
+	return l, user, permit.Require(user, role)
 }
 
 // Err returns an error if the leadership has ended. The figures that were read since then are
@@ -281,7 +282,7 @@ func (i *Inspection) PermitConnectionsOf(user string) error {
 	if i.viewer.SeesConnectionsOf(user) {
 		return nil
 	}
-	return require(i.viewer, auth.Monitoring)
+	return permit.Require(i.viewer, auth.Monitoring)
 }
 
 func (i *Inspection) seesClient(c *Client) bool { return i.viewer.SeesConnectionsOf(c.User) }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
@@ -37,6 +38,7 @@ type leadership struct {
 	flow            *flow.Controller
 	stats           *counters
 	control         *accessControl
+	permits         permit.Env
 	lastNumbers     *lastNumbers
 	replyBacklog    *connio.Budget
 	consumerTimeout time.Duration // see Config

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
@@ -26,6 +27,8 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l := &leadership{
 		node: b.node, machine: b.machine, log: &b.sessionLog, clock: &b.clock, flow: b.flow, stats: &b.stats,
 		control: &b.control, lastNumbers: &b.lastNumbers, replyBacklog: b.replyBacklog,
+		permits: permit.Env{Machine: b.machine, Users: b.control.users, Audit: b.control.audit,
+			LoopbackUsers: b.control.settings.LoopbackUsers, EventsWithoutTag: b.config.EventsWithoutTag},
 		consumerTimeout: b.config.ConsumerTimeout,
 
 		term:        number,

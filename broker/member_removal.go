@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/cluster"
 )
@@ -40,7 +41,7 @@ func (b *Broker) permitClusterChange(ctx context.Context, id *auth.Identity) (*l
 	if err != nil {
 		return nil, err
 	}
-	if err := require(user, auth.Administrator); err != nil {
+	if err := permit.Require(user, auth.Administrator); err != nil {
 		return nil, err
 	}
 	l, _, err := b.permitOnLeader(ctx, id, auth.Administrator)

@@ -2,9 +2,11 @@ package broker
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/redrive"
@@ -366,7 +368,7 @@ func (m *moveStep) destination(k *fsm.Kept) (moved fsm.Moved, reason string) {
 		}
 	}
 	if m.Target == TargetExchange || m.Target == TargetFirstExchange {
-		if err := m.session.permitRouting(p.Exchange, key, p.Properties); err != nil {
+		if err := m.session.permit.Routing(p.Exchange, key, p.Properties); err != nil {
 			return moved, err.Error()
 		}
 	}
@@ -460,4 +462,35 @@ func sequencesOf(messages []fsm.Kept) []uint64 {
 		sequences[i] = messages[i].Sequence
 	}
 	return sequences
+}
+
+// permitMove requires what consuming the messages and publishing them again would. The exchanges
+// that dead letters return to are checked for each message.
+func (s *Session) permitMove(m *Move) error {
+	if err := s.permit.Queue(auth.Read, m.Queue); err != nil {
+		return err
+	}
+	switch m.Target {
+	case TargetQueue, TargetFirstQueue:
+		return s.permit.Exchange(auth.Write, "")
+	case TargetExchange:
+		return s.permit.Routing(m.To, m.Key, nil)
+	}
+	return nil
+}
+
+// auditMove logs one step of a move. moved is nil if the step failed before it began.
+func (s *Session) auditMove(m *Move, moved *Moved, err error) {
+	action, count := "messages.move", uint64(0)
+	switch m.Target {
+	case TargetFirstQueue, TargetFirstExchange:
+		action = "messages.redrive"
+	case TargetNowhere, TargetCorruptNowhere:
+		action = "messages.delete"
+	}
+	if moved != nil {
+		count = moved.Moved
+	}
+	s.permit.Audit(action, &err, slog.String("vhost", s.Vhost.Name), slog.String("name", m.Queue),
+		slog.String("to", m.To), slog.Uint64("messages", count))
 }

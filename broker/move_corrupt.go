@@ -53,7 +53,7 @@ func (s *Session) queuesToSearch(ctx context.Context, m *Move) ([]fsm.StoredQueu
 	}
 	if m.Queue == "" {
 		return slices.DeleteFunc(s.machine.StoredQueues(s.Vhost.Number), func(q fsm.StoredQueue) bool {
-			return !s.access().Allows(auth.Read, auth.ExchangeName(q.Name))
+			return !s.permit.Access().Allows(auth.Read, auth.ExchangeName(q.Name))
 		}), nil
 	}
 	if err := s.permitMove(m); err != nil {
@@ -97,7 +97,7 @@ func (m *moveStep) removeCorrupt(ctx context.Context, sequences []uint64) error 
 		return nil
 	case m.dispatcher == nil:
 		r, err := m.session.submissions.Call(ctx, c)
-		return firstError(err, m.tally(outcome{result: r}))
+		return cmp.Or(err, m.tally(outcome{result: r}))
 	case allowed.Code == fsm.OK:
 		return m.remove(ctx, sequences, true)
 	}

@@ -71,9 +71,9 @@ func (s *Session) runMQTT(ctx context.Context, r *link.MQTTCommand) (_ *fsm.MQTT
 
 func (s *Session) connectMQTT(ctx context.Context, c fsm.ConnectMQTT) (*fsm.MQTTSessionInfo, error) {
 	c.Owner, c.Vhost, c.Client = s.ID, s.Vhost.Number, s.mqttID
-	c.User, c.AnyUser = s.Client.User, s.access().Allows(auth.Configure, topic.SessionQueue(c.Client))
+	c.User, c.AnyUser = s.Client.User, s.permit.Access().Allows(auth.Configure, topic.SessionQueue(c.Client))
 	if w := &c.Will; w.Topic != "" {
-		if err := s.permitRouting(topic.Exchange, topic.Key(w.Topic), w.Properties); err != nil {
+		if err := s.permit.Routing(topic.Exchange, topic.Key(w.Topic), w.Properties); err != nil {
 			return nil, err
 		}
 		if err := s.leadership.sweeper.Throttle(ctx, len(w.Properties)+len(w.Body)); err != nil {
@@ -81,7 +81,7 @@ func (s *Session) connectMQTT(ctx context.Context, c fsm.ConnectMQTT) (*fsm.MQTT
 		}
 	}
 	info, _ := s.machine.MQTTSession(c.Vhost, c.Client)
-	if err := s.permitMQTTSession(&info, !c.Clean && info.Expiry > 0); err != nil {
+	if err := s.permit.MQTTSession(&info, !c.Clean && info.Expiry > 0); err != nil {
 		return nil, err
 	}
 	r, err := s.declare(ctx, c)
@@ -92,7 +92,7 @@ func (s *Session) connectMQTT(ctx context.Context, c fsm.ConnectMQTT) (*fsm.MQTT
 	if info, _ = s.machine.MQTTSession(c.Vhost, c.Client); info.Owner != s.ID {
 		return nil, errorf(fsm.ResourceLocked, "RESOURCE_LOCKED - %s", link.TakenOver)
 	}
-	return &info, s.permitMQTTSession(&info, true) // the previous connection may have subscribed meanwhile
+	return &info, s.permit.MQTTSession(&info, true) // the previous connection may have subscribed meanwhile
 }
 
 func (s *Session) subscribeMQTT(ctx context.Context, c fsm.SubscribeMQTT) error {
@@ -132,7 +132,7 @@ func (s *Session) subscriptionCheck(ctx context.Context) func(fsm.SubscribeMQTT)
 		return s.flow.Wait(ctx, s.ended) != nil
 	})
 	return func(c fsm.SubscribeMQTT) error {
-		err := s.permitMQTTFilter(c.Subscription.Filter)
+		err := s.permit.MQTTFilter(c.Subscription.Filter)
 		if err == nil && s.flow.Blocked() && s.machine.SendsRetained(s.Vhost.Number, c) && alarmStays() {
 			return errorf(fsm.QueueFull, "QUEUE_FULL - an alarm blocks the copies of retained messages; subscribe again later")
 		}
@@ -140,50 +140,9 @@ func (s *Session) subscriptionCheck(ctx context.Context) func(fsm.SubscribeMQTT)
 	}
 }
 
-// permitMQTTSession checks that the user may resume a session, or else delete its queues.
-func (s *Session) permitMQTTSession(info *fsm.MQTTSessionInfo, resumes bool) (err error) {
-	if info.Queue != "" {
-		err = s.permitQueue(auth.Configure, info.Queue)
-	}
-	if resumes && err == nil && len(info.Former) >= fsm.MaxFormerMQTTSubscriptions && info.User != s.Client.User {
-		err = s.permitMQTTFilter("#") // the list may be incomplete, so any topic may be waiting
-	}
-	for i := 0; i < len(info.Former) && resumes && err == nil; i++ {
-		err = s.permitMQTTFilter(info.Former[i].Filter)
-	}
-	for i := 0; i < len(info.Subscriptions) && err == nil; i++ {
-		if filter := info.Subscriptions[i].Filter; resumes {
-			err = s.permitMQTTFilter(filter)
-		} else if topic.IsShared(filter) {
-			err = s.permitQueue(auth.Configure, topic.Queue(s.mqttID, filter))
-		}
-	}
-	return err
-}
-
-func (s *Session) permitMQTTFilter(filter string) error {
-	b := Binding{Kind: fsm.ToQueue, Destination: topic.Queue(s.mqttID, filter), Source: topic.Exchange, Key: topic.BindingKey(filter)}
-	return firstError(s.permitQueue(auth.Configure, b.Destination), s.permitQueue(auth.Read, b.Destination), s.permitBinding(&b))
-}
-
-// mayReadTopics reports whether the user may still read the queue and the filters of an MQTT consumer.
-// The tag of a shared subscription's consumer is its filter.
-func (s *Session) mayReadTopics(tag string) bool {
-	tag = link.ParentTag(tag)
-	refused := func(x fsm.MQTTSubscription) bool {
-		return s.permitTopic(auth.Read, topic.Exchange, topic.BindingKey(x.Filter)) != nil
-	}
-	info := fsm.MQTTSessionInfo{Subscriptions: []fsm.MQTTSubscription{{Filter: tag}}}
-	if !topic.IsShared(tag) {
-		info, _ = s.machine.MQTTSession(s.Vhost.Number, s.mqttID)
-	}
-	return s.access().Allows(auth.Read, topic.Queue(s.mqttID, tag)) && s.access().Allows(auth.Read, topic.Exchange) &&
-		!slices.ContainsFunc(info.Subscriptions, refused) && !slices.ContainsFunc(info.Former, refused)
-}
-
 // permitConsuming also keeps other clients from the queues of an MQTT session.
 func (s *Session) permitConsuming(queue string) error {
-	err := s.permitQueue(auth.Read, queue)
+	err := s.permit.Queue(auth.Read, queue)
 	parent, _ := s.machine.MQTTQueues(s.Vhost.Number, queue)
 	if client, ok := topic.ClientOf(parent); ok && err == nil {
 		if info, _ := s.machine.MQTTSession(s.Vhost.Number, client); info.Queue != "" && info.Owner != s.ID {

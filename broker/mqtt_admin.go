@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 
@@ -42,15 +43,15 @@ func (i *Inspection) ListRetained(v fsm.VhostInfo) fsm.Listing[fsm.RetainedMessa
 // queue. It needs the configure permission on that queue, even if there is none yet, and on those of
 // the session's shared subscriptions.
 func (s *Session) DeleteMQTTSession(ctx context.Context, client string) (err error) {
-	defer s.audit("mqtt-session.delete", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", client))
-	if err := s.permitQueue(auth.Configure, topic.SessionQueue(client)); err != nil {
+	defer s.permit.Audit("mqtt-session.delete", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", client))
+	if err := s.permit.Queue(auth.Configure, topic.SessionQueue(client)); err != nil {
 		return err
 	}
 	info, found := s.machine.MQTTSession(s.Vhost.Number, client)
 	if !found {
 		return errorf(fsm.NotFound, "NOT_FOUND - no MQTT session '%s' in vhost '%s'", client, s.Vhost.Name)
 	}
-	if err := s.permitMQTTSession(&info, false); err != nil {
+	if err := s.permit.MQTTSession(&info, false); err != nil {
 		return err
 	}
 	r, err := s.submissions.Call(ctx, fsm.DeleteMQTTSession{Vhost: s.Vhost.Number, Client: client})
@@ -66,7 +67,7 @@ func (s *Session) Retained(name string) (fsm.RetainedMessage, error) {
 // DeleteRetained deletes the retained message of an MQTT topic, if the user may publish to that
 // topic. Subscribers receive nothing.
 func (s *Session) DeleteRetained(ctx context.Context, name string) (err error) {
-	defer s.audit("mqtt-retained.delete", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", name))
+	defer s.permit.Audit("mqtt-retained.delete", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", name))
 	if _, err = s.findRetained(auth.Write, name); err == nil {
 		_, err = s.submissions.Call(ctx, fsm.DeleteRetained{Vhost: s.Vhost.Number, Topic: name})
 	}
@@ -74,7 +75,7 @@ func (s *Session) DeleteRetained(ctx context.Context, name string) (err error) {
 }
 
 func (s *Session) findRetained(p auth.Permission, name string) (fsm.RetainedMessage, error) {
-	if err := firstError(s.permitExchange(p, topic.Exchange), s.permitTopic(p, topic.Exchange, topic.Key(name))); err != nil {
+	if err := cmp.Or(s.permit.Exchange(p, topic.Exchange), s.permit.Topic(p, topic.Exchange, topic.Key(name))); err != nil {
 		return fsm.RetainedMessage{}, err
 	}
 	m, found := s.machine.RetainedMessage(s.Vhost.Number, name)

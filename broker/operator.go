@@ -29,11 +29,11 @@ func (discardReceiver) Cancelled(Cancellation) {}
 // PermitQueue returns an AccessRefused error unless the user has a permission on the named queue.
 // The session's other methods check permissions themselves. PermitQueue is for a front end that
 // looks objects up, or takes several steps, and must refuse a request before that.
-func (s *Session) PermitQueue(p auth.Permission, name string) error { return s.permitQueue(p, name) }
+func (s *Session) PermitQueue(p auth.Permission, name string) error { return s.permit.Queue(p, name) }
 
 // PermitExchange is PermitQueue for an exchange.
 func (s *Session) PermitExchange(p auth.Permission, name string) error {
-	return s.permitExchange(p, name)
+	return s.permit.Exchange(p, name)
 }
 
 // AuditRefusal logs that a front end refused a request for lack of a tag or permission. request

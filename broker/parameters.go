@@ -15,8 +15,8 @@ import (
 // PutParameter creates or replaces a parameter of the session's vhost, or a global one if component
 // is "". value is JSON. Redacted passwords in URIs are replaced by the stored ones.
 func (s *Session) PutParameter(ctx context.Context, component, name, value string) (created bool, err error) {
-	defer s.auditParameter("put", component, name, &err)
-	vhost, err := s.permitParameter(component)
+	defer s.permit.AuditParameter("put", component, name, &err)
+	vhost, err := s.permit.Parameter(component)
 	if err != nil {
 		return false, err
 	}
@@ -29,20 +29,20 @@ func (s *Session) PutParameter(ctx context.Context, component, name, value strin
 	if err := cmp.Or(parameter.Check(component, name, value), parameter.CheckLevel(component, s.machine.FeatureLevel())); err != nil {
 		return false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - Validation failed: %v", err)
 	}
-	checked := s.checkedVhosts(value)
-	if err := s.permitValue(component, value, passwordsFrom); err != nil {
+	checked := s.permit.CheckedVhosts(value)
+	if err := s.permit.ParameterValue(component, value, passwordsFrom); err != nil {
 		return false, err
 	}
 	c := fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value}
-	r, err := s.submissions.Call(ctx, s.leadership.withSetter(c, s.rights.identity.Load(), checked))
+	r, err := s.submissions.Call(ctx, s.leadership.withSetter(c, s.permit.Identity(), checked))
 	return r.Created, err
 }
 
 // DeleteParameter removes a parameter. It fails with NotFound if the parameter does not exist, or
 // if ifValue is neither empty nor its value.
 func (s *Session) DeleteParameter(ctx context.Context, component, name, ifValue string) (err error) {
-	defer s.auditParameter("delete", component, name, &err)
-	vhost, err := s.permitParameter(component)
+	defer s.permit.AuditParameter("delete", component, name, &err)
+	vhost, err := s.permit.Parameter(component)
 	if err != nil {
 		return err
 	}
@@ -51,28 +51,21 @@ func (s *Session) DeleteParameter(ctx context.Context, component, name, ifValue 
 	return err
 }
 
-// permitParameter checks that the user may change the parameters of a component, and returns the
-// number of their vhost: 0 for global ones.
-func (s *Session) permitParameter(component string) (vhost uint64, err error) {
-	if component == "" {
-		return 0, s.require(auth.Administrator)
-	}
-	if err := s.require(auth.Policymaker); err != nil {
-		return 0, err
-	}
-	if s.Vhost.Number == 0 {
-		return 0, errorf(fsm.NotFound, "NOT_FOUND - the connection has no vhost for the parameter; connect to one")
-	}
-	return s.Vhost.Number, nil
+// RestartShovel calls restart if the user may change the shovels of the session's vhost. It fails
+// with NotFound if restart returns false.
+func (s *Session) RestartShovel(name string, restart func() bool) (err error) {
+	defer s.permit.Audit("shovel.restart", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", name))
+	return s.restart("shovel", name, restart)
 }
 
-func (s *Session) auditParameter(verb, component, name string, err *error) {
-	if component == "" {
-		s.audit("global-parameter."+verb, err, slog.String("name", name))
-		return
+func (s *Session) restart(kind, name string, restart func() bool) error {
+	if _, err := s.permit.Parameter(spec.Component); err != nil {
+		return err
 	}
-	s.audit("parameter."+verb, err, slog.String("vhost", s.Vhost.Name), slog.String("component", component),
-		slog.String("name", name))
+	if !restart() {
+		return errorf(fsm.NotFound, "NOT_FOUND - no %s '%s' in vhost '%s'", kind, name, s.Vhost.Name)
+	}
+	return nil
 }
 
 // Parameters lists the global parameters and those of the vhosts whose contents the viewer sees. It

@@ -98,7 +98,7 @@ type Peeked struct {
 // may have left the queue since. Peek scans a bounded number of messages, so with a filter it may
 // return fewer than the limit, or none, while Next is not 0.
 func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
-	if err := s.permitQueue(auth.Read, p.Queue); err != nil {
+	if err := s.permit.Queue(auth.Read, p.Queue); err != nil {
 		return nil, err
 	}
 	if err := browse.Check(&p.Filter); err != nil {
@@ -147,7 +147,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	for i := range r.out.Messages {
 		m := &r.out.Messages[i]
 		m.Expires, m.NotBefore = s.machine.RealTime(m.Expires), s.machine.RealTime(m.NotBefore)
-		if m.Holder != nil && !s.access().SeesConnectionsOf(m.Holder.Client.User) {
+		if m.Holder != nil && !s.permit.Access().SeesConnectionsOf(m.Holder.Client.User) {
 			*m.Holder = Holder{Since: m.Holder.Since}
 		}
 	}

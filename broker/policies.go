@@ -14,8 +14,8 @@ import (
 // PutPolicy creates or replaces a policy in the session's vhost (see fsm.PutPolicy) and reports
 // whether it was created. The policy applies to existing objects by the time PutPolicy returns.
 func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool, err error) {
-	defer s.auditPolicy("put", p.Operator, p.Name, &err)
-	if err := s.permitPolicy(p.Operator); err != nil {
+	defer s.permit.AuditPolicy("put", p.Operator, p.Name, &err)
+	if err := s.permit.Policy(p.Operator); err != nil {
 		return false, err
 	}
 	p.Vhost = s.Vhost.Number
@@ -31,8 +31,8 @@ func (s *Session) PutPolicy(ctx context.Context, p fsm.PutPolicy) (created bool,
 // DeletePolicy removes a policy from the session's vhost. It fails with NotFound if there is none
 // of that name.
 func (s *Session) DeletePolicy(ctx context.Context, operator bool, name string) (err error) {
-	defer s.auditPolicy("delete", operator, name, &err)
-	if err := s.permitPolicy(operator); err != nil {
+	defer s.permit.AuditPolicy("delete", operator, name, &err)
+	if err := s.permit.Policy(operator); err != nil {
 		return err
 	}
 	_, err = s.leadership.changePolicies(ctx, s.submissions, s.Vhost,
@@ -128,7 +128,7 @@ func (l *leadership) dispatchersInUse(vhost string) []*dispatch.Dispatcher {
 // Policies lists the policies in the session's vhost whose name contains filter, in order of
 // precedence.
 func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([]fsm.PolicyInfo, error) {
-	if err := s.require(auth.Management); err != nil {
+	if err := s.permit.Require(auth.Management); err != nil {
 		return nil, err
 	}
 	if err := s.readBarrier(ctx); err != nil {

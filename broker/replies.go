@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/format/parameter"
+	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -65,7 +66,7 @@ func replySize(m *fsm.Message) int64 {
 // one reply consumer, which Cancel or Close ends. ConsumeReplies does not block.
 func (ch *Channel) ConsumeReplies(tag string, started func(tag string)) (address string, err error) {
 	if tag == "" {
-		tag = generateName("amq.ctag-")
+		tag = reserved.NewName("amq.ctag-")
 	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -75,7 +76,7 @@ func (ch *Channel) ConsumeReplies(tag string, started func(tag string)) (address
 	if ch.replies.address != "" {
 		return "", errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - reply consumer already set")
 	}
-	ch.replies = replyConsumer{tag: tag, address: generateName(replyPrefix)}
+	ch.replies = replyConsumer{tag: tag, address: reserved.NewName(replyPrefix)}
 	ch.session.leadership.replies.put(ch.replies.address, ch)
 	started(tag)
 	return ch.replies.address, nil

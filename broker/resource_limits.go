@@ -13,9 +13,9 @@ import (
 // PutLimit sets or clears a limit of the session's vhost or, if c.User is set, of a user (see
 // fsm.PutLimit). Existing objects and connections are not affected.
 func (s *Session) PutLimit(ctx context.Context, c fsm.PutLimit) (err error) {
-	defer s.audit("limit.put", &err, slog.String("vhost", s.Vhost.Name), slog.String("for_user", c.User),
+	defer s.permit.Audit("limit.put", &err, slog.String("vhost", s.Vhost.Name), slog.String("for_user", c.User),
 		slog.String("name", c.Name), slog.Int64("value", c.Value))
-	if err := s.require(auth.Administrator); err != nil {
+	if err := s.permit.Require(auth.Administrator); err != nil {
 		return err
 	}
 	if c.User == "" {
@@ -40,7 +40,7 @@ func (s *Session) Limits(ctx context.Context, filter string) (rows []LimitRow, e
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	viewer := s.access()
+	viewer := s.permit.Access()
 	all := viewer.Is(auth.Administrator)
 	for _, v := range s.machine.Vhosts() {
 		if contains(v.Name, filter) && (all || viewer.HasVhost(v)) {

@@ -40,7 +40,7 @@ type adoptedConsumer struct {
 // suspendIfRestricted keeps messages from a consumer whose user may have lost the read permission.
 // The whole queue waits, so that its consumers keep their priorities and turns.
 func (c *adoptedConsumer) suspendIfRestricted() {
-	if !c.unchecked && !auth.ReadsAll(c.channel.session.access()) {
+	if !c.unchecked && !auth.ReadsAll(c.channel.session.permit.Access()) {
 		c.unchecked = true
 		c.Dispatcher.Suspend()
 	}

@@ -83,18 +83,18 @@ func (l *leadership) checkAdopted(consumers []*consumer) {
 func (c *consumer) mayRead() bool {
 	s := c.channel.session
 	if s.mqttID != "" {
-		return s.mayReadTopics(c.tag)
+		return s.permit.MayReadTopics(link.ParentTag(c.tag))
 	}
 	queue := c.Dispatcher.Queue().Name
 	if _, subscribes := amqp091.Table(c.arguments).Lookup(link.SubscriptionArgument); subscribes && s.Client.protocol().HasLinks() {
 		bindings := s.machine.ListBindingsTo(s.Vhost.Number, fsm.ToQueue, queue)
 		for b := range bindings.Range(0, min(bindings.Len(), 2)) { // one for each reading of the address
-			if firstError(s.permitExchange(auth.Read, b.Source), s.permitTopic(auth.Read, b.Source, b.Key), s.permitEvents(b.Source)) != nil {
+			if s.permit.BindingSource(b.Source, b.Key) != nil {
 				return false
 			}
 		}
 	}
-	return s.access().Allows(auth.Read, queue)
+	return s.permit.Access().Allows(auth.Read, queue)
 }
 
 func (ch *Channel) joinedConsumers() (list []*consumer) {

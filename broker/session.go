@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
@@ -73,7 +74,7 @@ type Session struct {
 	blocked     atomic.Int32  // publishes blocked by an alarm
 	rateLimited atomic.Int32  // publishes waiting for a rate limit
 	exchanges   exchangeCache
-	rights      rights
+	permit      *permit.Checker
 	// resuming is set while the session, its channels and its consumers are rebuilt after a leader
 	// change. They are then neither reported nor counted as new.
 	resuming atomic.Bool

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
@@ -52,7 +53,7 @@ func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver
 	return s, nil
 }
 
-// unopenedSession returns a Session that can only check permissions and report events.
+// unopenedSession returns a Session that can only report events.
 func (l *leadership) unopenedSession(client Client, vhost fsm.VhostInfo) *Session {
 	return &Session{Client: client, Vhost: vhost, leadership: l,
 		machine: l.machine, flow: l.flow, control: l.control, stats: l.stats, log: l.log}
@@ -84,6 +85,7 @@ func (l *leadership) admit(s *Session, id *auth.Identity, vhost string, kind ses
 	if s.Vhost, ok = l.machine.Vhost(vhost); !ok && (kind == clientSession || vhost != "") {
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - vhost %s not found", vhost)
 	}
+	s.bindVhost()
 	if err := s.grantAccess(id); err != nil {
 		return err
 	}
@@ -113,16 +115,21 @@ func (l *leadership) readmit(s *Session, id *auth.Identity) error {
 	if err != nil {
 		return err
 	}
-	access := auth.ClientAccess(user, s.Vhost, s.mqttID)
-	if !s.mayStay(access) {
-		return errors.New(s.vhostRefusal())
+	s.bindVhost()
+	if err := s.permit.Grant(id, user); err != nil {
+		return err
 	}
-	s.rights.identity.Store(id)
-	s.rights.access.Store(access)
 	l.sessionShares.Add(s.tenant(), 1)
 	s.countObject(s.asObject(), 1)
 	l.register(s)
 	return nil
+}
+
+// bindVhost creates the components that depend on the session's user and vhost.
+func (s *Session) bindVhost() {
+	l, c := s.leadership, &s.Client
+	s.permit = permit.New(&l.permits, permit.Client{Actor: auth.Actor{User: c.User, Peer: c.Peer, Protocol: c.Protocol},
+		Vhost: s.Vhost, MQTTID: s.mqttID, Operator: s.operator, FindExchange: s.FindExchange})
 }
 
 // tenant returns the owner of the session's share of maxSessions. An operator has its own, so that it

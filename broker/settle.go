@@ -149,7 +149,7 @@ func (s *Session) annotate(ctx context.Context, c fsm.Annotate) error {
 	if !found || s.machine.DeliveryCounts(c.Queue, []uint64{c.Sequence})[0] != int64(c.DeliveryCount) {
 		return nil
 	}
-	if err := s.permitQueue(auth.Read, q.Name); err != nil {
+	if err := s.permit.Queue(auth.Read, q.Name); err != nil {
 		return err
 	}
 	if len(c.Fields) > fsm.MaxAnnotationBytes {

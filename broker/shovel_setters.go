@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -34,28 +35,6 @@ func (l *leadership) withSetter(p fsm.PutParameter, id *auth.Identity, checked [
 	return c
 }
 
-// checkedVhosts returns the numbers of the vhosts that permitValue is about to check. That of a
-// missing one is 0, which fsm.PutShovel refuses.
-func (s *Session) checkedVhosts(value string) (numbers []uint64) {
-	if s.access().Is(auth.Administrator) {
-		return nil
-	}
-	var uris []spec.URI
-	if d, err := spec.Parse(value); err == nil {
-		uris = slices.Concat(d.Source.URIs, d.Destination.URIs)
-	} else if u, err := spec.ParseUpstream(value, s.Vhost.Name); err == nil {
-		uris = u.URIs
-	}
-	for _, u := range uris {
-		if u.Local && !u.HasPassword {
-			v, _ := s.machine.Vhost(u.Vhost)
-			numbers = append(numbers, v.Number)
-		}
-	}
-	slices.Sort(numbers)
-	return slices.Compact(numbers)
-}
-
 // Revocation returns why the user who set a listed shovel could not set it now, or "". The rights of
 // a token or an anonymous client cannot be checked again.
 func (w ParameterWatch) Revocation(p *fsm.ShovelInfo) string {
@@ -68,11 +47,8 @@ func (w ParameterWatch) Revocation(p *fsm.ShovelInfo) string {
 	if err != nil || p.SetterDeleted {
 		return fmt.Sprintf("user %q, who set it, was deleted", p.Setter)
 	}
-	s := l.unopenedSession(Client{User: p.Setter}, p.Vhost)
-	s.operator = true
-	s.rights.identity.Store(id)
-	s.rights.access.Store(user.Access(p.Vhost))
-	if !user.Is(auth.Policymaker) || !s.mayStay(s.access()) || s.permitValue(p.Component, p.Value, "") != nil {
+	setter := permit.New(&l.permits, permit.Client{Actor: auth.Actor{User: p.Setter}, Vhost: p.Vhost, Operator: true})
+	if !user.Is(auth.Policymaker) || setter.Grant(id, user) != nil || setter.ParameterValue(p.Component, p.Value, "") != nil {
 		return fmt.Sprintf("user %q, who set it, has lost the access that it needs", p.Setter)
 	}
 	return ""

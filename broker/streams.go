@@ -105,7 +105,7 @@ func cursorState(m *fsm.Machine, c fsm.CursorInfo, consumers int) CursorState {
 // findStream returns the dispatcher of a stream that the session may read, once the session's earlier
 // commands are applied.
 func (s *Session) findStream(ctx context.Context, name string) (*dispatch.Dispatcher, error) {
-	if err := s.permitQueue(auth.Read, name); err != nil {
+	if err := s.permit.Queue(auth.Read, name); err != nil {
 		return nil, err
 	}
 	if err := s.Settled(ctx); err != nil {
@@ -190,6 +190,6 @@ func (s *Session) changeCursor(ctx context.Context, d *dispatch.Dispatcher, name
 }
 
 func (s *Session) auditCursor(action, stream, name string, err *error, details ...slog.Attr) {
-	s.audit(action, err, append([]slog.Attr{slog.String("vhost", s.Vhost.Name), slog.String("stream", stream),
+	s.permit.Audit(action, err, append([]slog.Attr{slog.String("vhost", s.Vhost.Name), slog.String("stream", stream),
 		slog.String("name", name)}, details...)...)
 }

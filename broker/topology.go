@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
+	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
@@ -30,7 +32,7 @@ type Queue struct {
 
 // DeclareExchange creates an exchange. It also succeeds if an equivalent one exists.
 func (s *Session) DeclareExchange(ctx context.Context, e Exchange) error {
-	if err := s.permitExchangeDeclaration(&e); err != nil {
+	if err := s.permit.ExchangeDeclaration(e.Name, e.Arguments); err != nil {
 		return err
 	}
 	c := fsm.PutExchange{Vhost: s.Vhost.Number, Name: e.Name, Type: e.Kind, Durable: e.Durable,
@@ -95,8 +97,8 @@ func (s *Session) readBarrier(ctx context.Context) error {
 
 // DeleteExchange removes an exchange.
 func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool) (err error) {
-	defer s.auditRemoval("exchange.delete", name, &err)
-	if err := s.permitExchange(auth.Configure, name); err != nil {
+	defer s.permit.AuditRemoval("exchange.delete", name, &err)
+	if err := s.permit.Exchange(auth.Configure, name); err != nil {
 		return err
 	}
 	c := fsm.DeleteExchange{Vhost: s.Vhost.Number, Name: name, IfUnused: ifUnused}
@@ -115,14 +117,14 @@ type QueueState struct {
 // reply address succeeds while its consumer exists.
 func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error) {
 	if q.Name == "" {
-		q.Name = generateName("amq.gen-")
+		q.Name = reserved.NewName("amq.gen-")
 	} else if strings.HasPrefix(q.Name, ReplyQueue) {
 		return s.replyState(q.Name)
 	} else if strings.HasPrefix(q.Name, "amq.") {
 		return QueueState{}, errorf(fsm.AccessRefused,
 			"ACCESS_REFUSED - queue name '%s' contains reserved prefix 'amq.*'", q.Name)
 	}
-	if err := s.permitQueueDeclaration(&q); err != nil {
+	if err := s.permit.QueueDeclaration(q.Name, q.Arguments); err != nil {
 		return QueueState{}, err
 	}
 	c := fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
@@ -219,7 +221,7 @@ func (s *Session) describeQueue(ctx context.Context, name string) (*link.Answer,
 	d := &link.QueueDetails{Type: "classic", Leader: nodeinfo.NamePrefix + node.Self().NodeID,
 		Queue: link.Queue{Name: name, Durable: q.Durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete,
 			Arguments: q.Arguments}}
-	if types := textArguments(q.Arguments, "x-queue-type"); len(types) > 0 && types[0] != "" {
+	if types := permit.TextArguments(q.Arguments, "x-queue-type"); len(types) > 0 && types[0] != "" {
 		d.Type = types[0]
 	}
 	for _, m := range node.Members() {
@@ -243,8 +245,8 @@ func (s *Session) renewLease(ctx context.Context, name string) error {
 // DeleteQueue deletes a queue and returns the number of ready messages that it had. Deleting a
 // queue that does not exist is not an error.
 func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (_ uint64, err error) {
-	defer s.auditRemoval("queue.delete", name, &err)
-	if err := s.permitQueue(auth.Configure, name); err != nil {
+	defer s.permit.AuditRemoval("queue.delete", name, &err)
+	if err := s.permit.Queue(auth.Configure, name); err != nil {
 		return 0, err
 	}
 	if err := s.Settled(ctx); err != nil {
@@ -271,8 +273,8 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 
 // Purge removes the ready messages of a queue and returns their number.
 func (s *Session) Purge(ctx context.Context, name string) (_ uint64, err error) {
-	defer s.auditRemoval("queue.purge", name, &err)
-	if err := s.permitQueue(auth.Read, name); err != nil {
+	defer s.permit.AuditRemoval("queue.purge", name, &err)
+	if err := s.permit.Queue(auth.Read, name); err != nil {
 		return 0, err
 	}
 	if err := s.Settled(ctx); err != nil {
@@ -318,10 +320,7 @@ type Binding struct {
 
 // Bind creates a binding.
 func (s *Session) Bind(ctx context.Context, b Binding) error {
-	if err := s.permitBinding(&b); err != nil {
-		return err
-	}
-	if err := b.check(); err != nil {
+	if err := b.check(s.permit); err != nil {
 		return err
 	}
 	_, err := s.declare(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source,
@@ -329,8 +328,11 @@ func (s *Session) Bind(ctx context.Context, b Binding) error {
 	return err
 }
 
-// check refuses a binding that must not reach the log.
-func (b *Binding) check() error {
+// check refuses a binding that is not permitted or must not reach the log.
+func (b *Binding) check(user *permit.Checker) error {
+	if err := user.Binding(b.Kind, b.Destination, b.Source, b.Key); err != nil {
+		return err
+	}
 	if b.Kind > fsm.ToExchange {
 		return errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - invalid binding destination type %d; use a queue (0) or an exchange (1)", b.Kind)
@@ -343,10 +345,7 @@ func (b *Binding) check() error {
 
 // Unbind removes a binding.
 func (s *Session) Unbind(ctx context.Context, b Binding) error {
-	if err := s.permitBinding(&b); err != nil {
-		return err
-	}
-	if err := b.check(); err != nil {
+	if err := b.check(s.permit); err != nil {
 		return err
 	}
 	_, err := s.submissions.Call(ctx, fsm.DeleteBinding{Vhost: s.Vhost.Number, Source: b.Source,
@@ -362,7 +361,7 @@ const (
 
 // bindingArguments returns the arguments of each binding that otherwise equals b.
 func (s *Session) bindingArguments(ctx context.Context, b Binding) (arguments [][]byte, err error) {
-	if err := firstError(s.permitBinding(&b), b.check()); err != nil {
+	if err := b.check(s.permit); err != nil {
 		return nil, err
 	}
 	if err := s.readBarrier(ctx); err != nil {
@@ -381,8 +380,8 @@ func (s *Session) bindingArguments(ctx context.Context, b Binding) (arguments []
 
 // PutVhost creates a virtual host. A stored user who creates one gets full access to it.
 func (s *Session) PutVhost(ctx context.Context, name string) (err error) {
-	defer s.audit("vhost.put", &err, slog.String("vhost", name))
-	if err := s.require(auth.Administrator); err != nil {
+	defer s.permit.Audit("vhost.put", &err, slog.String("vhost", name))
+	if err := s.permit.Require(auth.Administrator); err != nil {
 		return err
 	}
 	if name == "" || len(name) > fsm.MaxNameBytes {
@@ -394,7 +393,7 @@ func (s *Session) PutVhost(ctx context.Context, name string) (err error) {
 		return err
 	}
 	v, _ := s.machine.Vhost(name)
-	if user := s.access(); !existed && user.IsStored() {
+	if user := s.permit.Access(); !existed && user.IsStored() {
 		_, err = s.submissions.Call(ctx, fsm.PutPermission{Vhost: v.Number, User: user.Name,
 			Configure: auth.MatchAll, Write: auth.MatchAll, Read: auth.MatchAll})
 	}
@@ -405,11 +404,11 @@ func (s *Session) PutVhost(ctx context.Context, name string) (err error) {
 // this one. answer is called after the deletion and before the sessions end. A large vhost is
 // emptied in steps first, so after an error it may remain with part of its contents.
 func (s *Session) DeleteVhost(ctx context.Context, name string, answer func()) (err error) {
-	defer s.audit("vhost.delete", &err, slog.String("vhost", name))
-	if err := s.require(auth.Administrator); err != nil {
+	defer s.permit.Audit("vhost.delete", &err, slog.String("vhost", name))
+	if err := s.permit.Require(auth.Administrator); err != nil {
 		return err
 	}
-	defer s.leadership.auditRevocations("", s.actor())()
+	defer s.leadership.auditRevocations("", s.permit.Actor)()
 	info, found := s.machine.Vhost(name)
 	s.Answering(func() {
 		step := func() ([]fsm.Command, int) { return s.machine.VhostDeletionStep(info.Number) }

@@ -12,7 +12,7 @@ import (
 // the later parts and the publish, if the body exceeds what their memory budgets allow.
 func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, bytes []byte,
 	token uint64, done Completer) error {
-	if err := s.permitUpload(); err != nil {
+	if err := s.permit.Upload(); err != nil {
 		return err
 	}
 	if offset == 0 {
@@ -48,7 +48,7 @@ func (s *Session) Upload(ctx context.Context, m *Publication) error {
 	if len(m.Body) <= fsm.MaxInlineBody {
 		return nil
 	}
-	if err := s.permitUpload(); err != nil {
+	if err := s.permit.Upload(); err != nil {
 		return err
 	}
 	if err := s.waitForFlow(ctx); err != nil {

@@ -15,7 +15,7 @@ import (
 
 // PutPermission sets a user's permissions in a vhost, and reports whether it had none there.
 func (s *Session) PutPermission(ctx context.Context, p fsm.PermissionInfo) (created bool, err error) {
-	defer s.audit("permission.put", &err, slog.String("vhost", p.Vhost), slog.String("name", p.User),
+	defer s.permit.Audit("permission.put", &err, slog.String("vhost", p.Vhost), slog.String("name", p.User),
 		slog.String("configure", p.Configure), slog.String("write", p.Write), slog.String("read", p.Read))
 	vhost, err := s.managedVhost(p.Vhost)
 	if err != nil || s.control.users.IsDefaultUser(p.User) && p == fullAccess(p.Vhost, p.User) {
@@ -31,7 +31,7 @@ func fullAccess(vhost, user string) fsm.PermissionInfo {
 
 // managedVhost checks that the user is an administrator and returns the number of a vhost.
 func (s *Session) managedVhost(name string) (uint64, error) {
-	if err := s.require(auth.Administrator); err != nil {
+	if err := s.permit.Require(auth.Administrator); err != nil {
 		return 0, err
 	}
 	v, ok := s.machine.Vhost(name)
@@ -43,7 +43,7 @@ func (s *Session) managedVhost(name string) (uint64, error) {
 
 // DeletePermission removes a user's access to a vhost, and ends the user's sessions there.
 func (s *Session) DeletePermission(ctx context.Context, vhost, user string) (err error) {
-	defer s.audit("permission.delete", &err, slog.String("vhost", vhost), slog.String("name", user))
+	defer s.permit.Audit("permission.delete", &err, slog.String("vhost", vhost), slog.String("name", user))
 	number, err := s.managedVhost(vhost)
 	if err == nil {
 		_, err = s.changeUser(ctx, user, &fsm.DeletePermission{Vhost: number, User: user})
@@ -54,7 +54,7 @@ func (s *Session) DeletePermission(ctx context.Context, vhost, user string) (err
 // PutTopicPermission restricts the keys that a user may use on a topic exchange, and reports
 // whether they were unrestricted.
 func (s *Session) PutTopicPermission(ctx context.Context, p fsm.TopicPermissionInfo) (created bool, err error) {
-	defer s.audit("topic-permission.put", &err, slog.String("vhost", p.Vhost), slog.String("name", p.User),
+	defer s.permit.Audit("topic-permission.put", &err, slog.String("vhost", p.Vhost), slog.String("name", p.User),
 		slog.String("exchange", p.Exchange), slog.String("write", p.Write), slog.String("read", p.Read))
 	vhost, err := s.managedVhost(p.Vhost)
 	if err != nil {
@@ -67,7 +67,7 @@ func (s *Session) PutTopicPermission(ctx context.Context, p fsm.TopicPermissionI
 // DeleteTopicPermission removes a user's topic permission for an exchange, or all of them in the
 // vhost if exchange is "".
 func (s *Session) DeleteTopicPermission(ctx context.Context, vhost, user, exchange string) (err error) {
-	defer s.audit("topic-permission.delete", &err, slog.String("vhost", vhost), slog.String("name", user),
+	defer s.permit.Audit("topic-permission.delete", &err, slog.String("vhost", vhost), slog.String("name", user),
 		slog.String("exchange", exchange))
 	number, err := s.managedVhost(vhost)
 	switch {

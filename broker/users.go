@@ -40,8 +40,8 @@ func (s *Session) PutUser(ctx context.Context, u UserChange) (created bool, err 
 	if !u.KeepTags {
 		details = append(details, slog.String("tags", strings.Join(u.Tags, ",")))
 	}
-	defer s.audit("user.put", &err, details...)
-	if err := firstError(s.require(auth.Administrator), u.check()); err != nil {
+	defer s.permit.Audit("user.put", &err, details...)
+	if err := cmp.Or(s.permit.Require(auth.Administrator), u.check()); err != nil {
 		return false, err
 	}
 	if s.control.users.IsDefaultUser(u.Name) && (u.KeepTags || slices.Equal(u.Tags, []string{auth.AdministratorTag})) &&
@@ -89,7 +89,7 @@ func (s *Session) hashOf(ctx context.Context, u *UserChange) (hash password.Hash
 // changeUser applies a command that concerns the named user. If that is the default user, it first
 // adopts it.
 func (s *Session) changeUser(ctx context.Context, name string, c fsm.Command) (created bool, err error) {
-	if err := firstError(resultError(s.machine.CheckFeatureLevel(c)), resultError(s.machine.Check(c))); err != nil {
+	if err := cmp.Or(resultError(s.machine.CheckFeatureLevel(c)), resultError(s.machine.Check(c))); err != nil {
 		return false, err
 	}
 	adoption, err := s.control.users.Adopt(ctx, name)
@@ -99,7 +99,7 @@ func (s *Session) changeUser(ctx context.Context, name string, c fsm.Command) (c
 	if err != nil {
 		return false, err
 	}
-	defer s.leadership.auditRevocations(name, s.actor())()
+	defer s.leadership.auditRevocations(name, s.permit.Actor)()
 	r, err := s.submissions.Call(ctx, c)
 	if err == nil {
 		err = s.leadership.awaitRevocations(ctx)
@@ -110,8 +110,8 @@ func (s *Session) changeUser(ctx context.Context, name string, c fsm.Command) (c
 // DeleteUser deletes a user with its permissions and limits, and ends its sessions. It fails with
 // NotFound if there is no such user.
 func (s *Session) DeleteUser(ctx context.Context, name string) (err error) {
-	defer s.audit("user.delete", &err, slog.String("name", name))
-	if err := s.require(auth.Administrator); err != nil {
+	defer s.permit.Audit("user.delete", &err, slog.String("name", name))
+	if err := s.permit.Require(auth.Administrator); err != nil {
 		return err
 	}
 	_, err = s.changeUser(ctx, name, &fsm.DeleteUser{Name: name})
@@ -157,7 +157,7 @@ func defaultUserRow(name string) UserRow {
 }
 
 func (s *Session) beginListing(ctx context.Context) error {
-	if err := s.require(auth.Administrator); err != nil {
+	if err := s.permit.Require(auth.Administrator); err != nil {
 		return err
 	}
 	return s.readBarrier(ctx)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 
@@ -26,8 +27,8 @@ func (s *Session) DeclareVhost(ctx context.Context, name string, change func(*fs
 		refusal = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the default queue type stream needs feature level "+
 			"%d, but the cluster is at level %d: upgrade every node and unset --max-feature-level", fsm.LevelStreams, level)
 	}
-	if err := firstError(s.require(auth.Administrator), refusal); err != nil {
-		s.audit("vhost.put", &err, slog.String("vhost", name))
+	if err := cmp.Or(s.permit.Require(auth.Administrator), refusal); err != nil {
+		s.permit.Audit("vhost.put", &err, slog.String("vhost", name))
 		return err
 	}
 	if err := s.PutVhost(ctx, name); err != nil {
@@ -54,12 +55,12 @@ func (s *Session) UpdateVhostSettings(ctx context.Context, vhost string, change 
 	settings, unchanged := fsm.VhostSettings{}, false
 	defer func() {
 		if !unchanged {
-			s.audit("vhost.configure", &err, slog.String("vhost", vhost),
+			s.permit.Audit("vhost.configure", &err, slog.String("vhost", vhost),
 				slog.String("default_queue_type", settings.DefaultQueueType),
 				slog.Bool("delay_by_exchange", settings.DelayByExchange), slog.Bool("protected", settings.Protected))
 		}
 	}()
-	if err := s.require(auth.Administrator); err != nil {
+	if err := s.permit.Require(auth.Administrator); err != nil {
 		return err
 	}
 	s.leadership.vhostSettings.Lock()

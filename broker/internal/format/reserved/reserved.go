@@ -1,10 +1,13 @@
 // Package reserved names the headers in which a protocol stores what AMQP 0-9-1 properties cannot
 // express. They stay with a message wherever the broker copies it, and are removed when it is shown
 // to a client of another protocol. Any publisher can set them, so readers must validate them.
+// The package also generates the names that have a reserved prefix, such as "amq.gen-".
 package reserved
 
 import (
 	"bytes"
+	"crypto/rand"
+	"encoding/base64"
 
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -56,4 +59,12 @@ func Strip(properties []byte) []byte {
 		return p.AppendWith(make([]byte, 0, len(p)), amqp091.PropertyHeaders, nil)
 	}
 	return p
+}
+
+// NewName returns a unique name in RabbitMQ's format: prefix followed by 22 random base64
+// characters.
+func NewName(prefix string) string {
+	var random [16]byte
+	_, _ = rand.Read(random[:]) // never fails
+	return prefix + base64.RawURLEncoding.EncodeToString(random[:])
 }
