@@ -190,9 +190,7 @@ func (a *attachment) updateGate(mayOpen bool) {
 	if a.gated && !mayOpen {
 		return
 	}
-	ofUser, ofVhost := s.rateLimiters()
-	gated := ofUser != nil || ofVhost != nil || s.flow.Pacer().Throttles(s.submissions.Account())
-	if gated != a.gated {
+	if gated := s.admission.Gated(); gated != a.gated {
 		a.gated = gated
 		a.event(&link.Event{Kind: link.Gate, On: gated})
 	}
@@ -202,14 +200,11 @@ func (a *attachment) updateGate(mayOpen bool) {
 // limits allow at once.
 func (a *attachment) admit(ctx context.Context, n, spare int) (uint64, error) {
 	s := a.session
-	if err := s.waitForFlow(ctx); err != nil {
-		return 0, err
-	}
-	if err := s.waitForRate(ctx, n); err != nil {
+	if err := s.admission.Wait(ctx, n); err != nil {
 		return 0, err
 	}
 	a.updateGate(true)
-	for spare = max(spare, 0); spare > 0 && !s.takeRate(spare); {
+	for spare = max(spare, 0); spare > 0 && !s.admission.TakeRate(spare); {
 		spare /= 2
 	}
 	return uint64(spare), nil

@@ -1,11 +1,5 @@
 package broker
 
-import (
-	"context"
-
-	"github.com/warrenmq/warren/broker/internal/limit/flow"
-)
-
 // Watermarks are the memory and disk limits at which a node blocks publishes. Consumers are never
 // blocked. Near a watermark, publishers that make queues grow are throttled first. A nil function
 // or a zero limit disables the respective watermark.
@@ -52,31 +46,13 @@ func (b *Broker) Blocked() bool { return b.flow.Blocked() }
 // voters. A full disk that the cluster can do without sets only short.
 func (b *Broker) Alarm() (reason, short string) { return b.flow.LocalAlarm() }
 
-// waitForFlow waits while the session is throttled near a watermark or publishes are blocked.
-func (s *Session) waitForFlow(ctx context.Context) error {
-	if err := s.flow.Pacer().Wait(ctx, s.submissions.Account(), s.ended); err != nil {
-		return err
-	}
-	if !s.flow.Blocked() {
-		return nil
-	}
-	s.blocked.Add(1)
-	defer s.blocked.Add(-1)
-	return s.flow.Wait(ctx, s.ended)
-}
-
 // HeldUp reports whether Publish would wait because of an alarm, throttling or a rate limit. The
 // protocol front end then queues the publish separately, so that acknowledgements can overtake it.
-func (s *Session) HeldUp() bool { return s.underPressure() || !s.rateAllows() }
-
-// underPressure reports whether the session's publishes would wait for memory or disk space.
-func (s *Session) underPressure() bool {
-	return s.flow.Blocked() || s.flow.Pacer().Throttles(s.submissions.Account())
-}
+func (s *Session) HeldUp() bool { return s.admission.UnderPressure() || !s.admission.RateAllows() }
 
 // LetIn reports whether n messages may be published now. If so, they count against the rate limits
 // and the caller passes them to Submit. Otherwise the caller uses Publish, which waits.
-func (s *Session) LetIn(n int) bool { return !s.underPressure() && s.takeRate(n) }
+func (s *Session) LetIn(n int) bool { return !s.admission.UnderPressure() && s.admission.TakeRate(n) }
 
 // updateRateLimits loads the publish rate limits from the replicated state.
 func (l *leadership) updateRateLimits() {
@@ -92,53 +68,4 @@ func (l *leadership) updateRateLimits() {
 			a.updateGate(false)
 		}
 	}
-}
-
-// rateLimiters returns the limiters that apply to the session; either may be nil. If the cluster
-// has no rate limits, it costs one atomic load.
-func (s *Session) rateLimiters() (ofUser, ofVhost *flow.RateLimiter) {
-	r := s.leadership.rates.Load()
-	if r == nil || s.operator {
-		return nil, nil
-	}
-	return r.Lookup(s.Client.User, s.Vhost.Number)
-}
-
-// waitForRate waits until the rate limits allow the session to publish n messages.
-func (s *Session) waitForRate(ctx context.Context, n int) error {
-	ofUser, ofVhost := s.rateLimiters()
-	for _, r := range []*flow.RateLimiter{ofUser, ofVhost} {
-		if r == nil || r.TryTake(n) {
-			continue
-		}
-		s.rateLimited.Add(1)
-		err := r.Wait(ctx, n, s.ended)
-		s.rateLimited.Add(-1)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// rateAllows reports whether the rate limits allow the session to publish a message now.
-func (s *Session) rateAllows() bool {
-	ofUser, ofVhost := s.rateLimiters()
-	return (ofUser == nil || ofUser.Available(1)) && (ofVhost == nil || ofVhost.Available(1))
-}
-
-// takeRate counts n messages against the session's rate limits if both allow them now, and reports
-// whether they do.
-func (s *Session) takeRate(n int) bool {
-	ofUser, ofVhost := s.rateLimiters()
-	if ofUser != nil && !ofUser.TryTake(n) {
-		return false
-	}
-	if ofVhost == nil || ofVhost.TryTake(n) {
-		return true
-	}
-	if ofUser != nil {
-		ofUser.Refund(n)
-	}
-	return false
 }

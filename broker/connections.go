@@ -56,11 +56,11 @@ func (s *Session) row() ConnectionRow {
 	switch {
 	case s.closed:
 		state = StateClosing
-	case s.blocked.Load() > 0:
+	case s.admission.Blocked.Load() > 0:
 		state = StateBlocked
 	case s.flow.Blocked():
 		state = StateBlocking
-	case s.rateLimited.Load() > 0, s.flow.Pacer().Throttles(s.submissions.Account()):
+	case s.admission.Throttled.Load() > 0, s.admission.Paced():
 		state = StateFlow
 	}
 	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state,

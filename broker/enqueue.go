@@ -35,10 +35,7 @@ func (s *Session) enqueue(ctx context.Context, queue string, messages []Publicat
 		c.Messages[i] = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey,
 			Properties: m.Properties, Body: m.Body, Upload: m.Upload, Session: s.ID}
 	}
-	if err := s.waitForFlow(ctx); err != nil {
-		return 0, err
-	}
-	if err := s.waitForRate(ctx, len(messages)); err != nil {
+	if err := s.admission.Wait(ctx, len(messages)); err != nil {
 		return 0, err
 	}
 	command := wrap(c)

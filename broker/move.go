@@ -174,7 +174,7 @@ func (m *moveStep) resolveTarget(from fsm.QueueInfo) error {
 func (m *moveStep) run(ctx context.Context) error {
 	for scanned, bytes, handled := 0, 0, 0; scanned < maxScanned && bytes < maxScannedBytes && handled < maxStepMoves && time.Now().Before(m.deadline); {
 		if !m.DryRun && m.Target != TargetNowhere {
-			if err := m.session.waitForFlow(ctx); err != nil {
+			if err := m.session.admission.WaitForCapacity(ctx); err != nil {
 				// A move uses as much disk space as a publish.
 				return err
 			}

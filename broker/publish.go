@@ -31,10 +31,7 @@ var submissionPool = sync.Pool{New: func() any { return new([]proposer.Submissio
 // Publish blocks while that consumer has too many unread replies, and done gets QueueFull if it has
 // stopped reading.
 func (s *Session) Publish(ctx context.Context, messages []Publication, done Completer) error {
-	if err := s.waitForFlow(ctx); err != nil {
-		return err
-	}
-	if err := s.waitForRate(ctx, len(messages)); err != nil {
+	if err := s.admission.Wait(ctx, len(messages)); err != nil {
 		return err
 	}
 	return s.Submit(ctx, messages, done)

@@ -71,8 +71,7 @@ type Session struct {
 	attachment  *attachment // nil unless the session is resumable
 	submissions *proposer.Queue
 	ended       chan struct{} // closed when the session ends
-	blocked     atomic.Int32  // publishes blocked by an alarm
-	rateLimited atomic.Int32  // publishes waiting for a rate limit
+	admission   flow.Admission
 	exchanges   exchangeCache
 	permit      *permit.Checker
 	// resuming is set while the session, its channels and its consumers are rebuilt after a leader

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
+	"github.com/warrenmq/warren/broker/internal/limit/flow"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -130,6 +131,8 @@ func (s *Session) bindVhost() {
 	l, c := s.leadership, &s.Client
 	s.permit = permit.New(&l.permits, permit.Client{Actor: auth.Actor{User: c.User, Peer: c.Peer, Protocol: c.Protocol},
 		Vhost: s.Vhost, MQTTID: s.mqttID, Operator: s.operator, FindExchange: s.FindExchange})
+	s.admission = flow.Admission{Controller: l.flow, Account: s.submissions.Account(), Rates: &l.rates,
+		User: c.User, Vhost: s.Vhost.Number, Unlimited: s.operator, Ended: s.ended}
 }
 
 // tenant returns the owner of the session's share of maxSessions. An operator has its own, so that it
@@ -149,7 +152,7 @@ func (l *leadership) register(s *Session) {
 	}
 	s.startMetering(&l.ledger)
 	l.uploads.Register(&s.uploads, largebody.Owner{ID: s.ID, Serial: s.serial, Vhost: s.Vhost,
-		Operator: s.operator, Submissions: s.submissions, Throttled: &s.rateLimited, Ended: s.ended, Evict: s.evict})
+		Operator: s.operator, Submissions: s.submissions, Throttled: &s.admission.Throttled, Ended: s.ended, Evict: s.evict})
 	l.sessions[s.ID] = s
 	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.Totals.Routed}
 	if a := s.attachment; a != nil {

@@ -30,7 +30,7 @@ type BodyPool interface {
 func (b *Broker) DeliveryPool() BodyPool { return b.outgoing.Large }
 
 // Throttled reports whether a publish waits for a rate limit, or for its turn to be uploaded.
-func (s *Session) Throttled() bool { return s.rateLimited.Load() > 0 }
+func (s *Session) Throttled() bool { return s.admission.Throttled.Load() > 0 }
 
 // showsConsumersTo reports whether a user may see the session's consumers. Those of a shovel are
 // visible to all who manage the vhost whose messages it takes.

@@ -116,10 +116,7 @@ func (ch *Channel) commit(ctx context.Context, operations []Operation, deferring
 	s := ch.session
 	publishes := countPublishes(operations)
 	if publishes > 0 {
-		if err := s.waitForFlow(ctx); err != nil {
-			return fsm.Result{}, err
-		}
-		if err := s.waitForRate(ctx, publishes); err != nil {
+		if err := s.admission.Wait(ctx, publishes); err != nil {
 			return fsm.Result{}, err
 		}
 	}

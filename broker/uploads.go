@@ -21,7 +21,7 @@ func (s *Session) BodyPart(ctx context.Context, upload, offset, total uint64, by
 	if err := s.uploads.Admit(ctx, upload, total, largebody.FromClient); err != nil {
 		return err
 	}
-	if err := s.waitForFlow(ctx); err != nil {
+	if err := s.admission.WaitForCapacity(ctx); err != nil {
 		return err
 	}
 	s.markOwner()
@@ -51,7 +51,7 @@ func (s *Session) Upload(ctx context.Context, m *Publication) error {
 	if err := s.permit.Upload(); err != nil {
 		return err
 	}
-	if err := s.waitForFlow(ctx); err != nil {
+	if err := s.admission.WaitForCapacity(ctx); err != nil {
 		return err
 	}
 	p := fsm.Publish{Body: m.Body}
