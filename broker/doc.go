@@ -26,7 +26,7 @@
 //   - term submits the leader's own commands: a term's first ones, feature levels and audits.
 //   - unacked holds a channel's unacknowledged deliveries.
 //   - largebody limits message sizes and admits uploads, and quota limits connections and channels.
-//   - browse and redrive read, filter and trace messages for peek and move.
+//   - browse reads and filters stored messages, and redrive moves them.
 //   - metering measures sessions and queues, and traffic derives rates and histories.
 //
 // Broker.newLeadership gives each component what it uses, instead of the Broker.

@@ -24,13 +24,7 @@ func errorf(code fsm.Code, format string, args ...any) *Error {
 	return failure.Errorf(code, format, args...)
 }
 
-// resultError converts a failed result to an *Error. It returns nil for a successful one.
-func resultError(r fsm.Result) error {
-	if r.Code == fsm.OK {
-		return nil
-	}
-	return &Error{Code: r.Code, Message: r.Message}
-}
+func resultError(r fsm.Result) error { return failure.Of(r) }
 
 // AsError returns the *Error in err's chain. Any other error becomes an InternalError.
 func AsError(err error) *Error {

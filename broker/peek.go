@@ -18,11 +18,9 @@ import (
 
 // Limits of one Peek.
 const (
-	maxPeeked       = 1000     // messages returned
-	maxPeekBytes    = 16 << 20 // bytes returned
-	maxScanned      = 100_000  // messages scanned, also in one step of a Move
-	maxScannedBytes = 64 << 20 // approximate body bytes scanned, also in one step of a Move
-	peekOverhead    = 256      // bytes counted per returned message besides its contents
+	maxPeeked    = 1000     // messages returned
+	maxPeekBytes = 16 << 20 // bytes returned
+	peekOverhead = 256      // bytes counted per returned message besides its contents
 )
 
 // Filter selects the messages that match all of its Headers and its Key, which is a routing key or a
@@ -125,7 +123,7 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	if browse.MatchesAll(&p.Filter) {
 		count = min(count, r.limit)
 	}
-	for scanned, bytes, full := 0, 0, false; scanned < maxScanned && bytes < maxScannedBytes; {
+	for scanned, bytes, full := 0, 0, false; scanned < browse.MaxScanned && bytes < browse.MaxScannedBytes; {
 		batch, err := s.leadership.reader.Read(ctx, info, r.out.Next, math.MaxUint64, count)
 		if err != nil {
 			return nil, err

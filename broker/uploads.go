@@ -7,6 +7,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
+// operatorUpload is set in the numbers of the broker's uploads, which keeps them from a client's.
+const operatorUpload = 1 << 63
+
 // BodyPart submits one part of a large body and passes the result to done. The first part
 // waits until the nodes have memory for the whole body. It fails with fsm.ContentTooLarge, as do
 // the later parts and the publish, if the body exceeds what their memory budgets allow.

@@ -20,3 +20,11 @@ func (e *Error) Error() string { return e.Message }
 func Errorf(code fsm.Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
+
+// Of converts a failed result to an *Error. It returns nil for a successful one.
+func Of(r fsm.Result) error {
+	if r.Code == fsm.OK {
+		return nil
+	}
+	return &Error{Code: r.Code, Message: r.Message}
+}

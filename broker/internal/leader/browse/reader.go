@@ -12,6 +12,12 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
+// Limits of one peek, and of one step of a move.
+const (
+	MaxScanned      = 100_000  // messages
+	MaxScannedBytes = 64 << 20 // approximate body bytes
+)
+
 // Reader reads messages within the output budget, and waits for the repair of corrupt ones. Safe for
 // concurrent use.
 type Reader struct {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/warrenmq/warren/broker/internal/format/failure"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -56,7 +57,7 @@ func (p *Proposer) checkAndMatch(ctx context.Context, c fsm.Command) (fsm.Comman
 			return nil, err
 		}
 	}
-	if err := p.resultError(p.options.Machine.Check(c)); err != nil {
+	if err := failure.Of(p.options.Machine.Check(c)); err != nil {
 		return nil, err
 	}
 	return p.options.Machine.MatchPoliciesPaced(c, cpu.pace)

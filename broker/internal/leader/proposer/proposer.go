@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/warrenmq/warren/broker/internal/format/failure"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -94,14 +93,6 @@ func (p *Proposer) QueuedBytes() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.uncut
-}
-
-// resultError converts a failed result to an error. It returns nil for a successful one.
-func (p *Proposer) resultError(r fsm.Result) error {
-	if r.Code == fsm.OK {
-		return nil
-	}
-	return &failure.Error{Code: r.Code, Message: r.Message}
 }
 
 // Run assembles and proposes log entries until the proposer is closed.

@@ -318,7 +318,7 @@ func (q *Queue) CallSubmission(ctx context.Context, s Submission) (fsm.Result, e
 	}
 	select {
 	case r := <-done:
-		return r, q.proposer.resultError(r)
+		return r, failure.Of(r)
 	case <-ctx.Done():
 		return fsm.Result{}, ctx.Err()
 	}
@@ -346,7 +346,7 @@ func (q *Queue) SendParts(ctx context.Context, p *fsm.Publish, session fsm.Sessi
 func (p *Proposer) checkFeatureLevel(subs []Submission) error {
 	for i := range subs {
 		if c := subs[i].Command; c != nil {
-			if err := p.resultError(p.options.Machine.CheckFeatureLevel(c)); err != nil {
+			if err := failure.Of(p.options.Machine.CheckFeatureLevel(c)); err != nil {
 				return err
 			}
 		}

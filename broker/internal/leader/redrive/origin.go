@@ -1,4 +1,4 @@
-// Package redrive finds out where a dead letter came from, so that it can be sent back.
+// Package redrive moves and deletes a queue's messages, and returns dead letters to their origin.
 package redrive
 
 import (

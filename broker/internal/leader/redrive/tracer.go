@@ -7,23 +7,18 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// Tracer traces the routes of dead letters in one vhost. It caches binding keys, so it serves one
+// tracer traces the routes of dead letters in one vhost. It caches binding keys, so it serves one
 // step of a move. Not safe for concurrent use.
-type Tracer struct {
+type tracer struct {
 	machine   *fsm.Machine
 	vhost     uint64
 	boundKeys map[string][]string // results of keysLeadingTo by queue name
 }
 
-// NewTracer returns a Tracer for the vhost with the given number.
-func NewTracer(machine *fsm.Machine, vhost uint64) *Tracer {
-	return &Tracer{machine: machine, vhost: vhost, boundKeys: map[string][]string{}}
-}
-
-// CopyKey reports whether p is one of several copies, and returns the key for the permission check.
+// copyKey reports whether p is one of several copies, and returns the key for the permission check.
 // It is if it has a CC header, or seems to have reached the queue that it died in by a CC or BCC key
 // that it no longer has. BCC keys are not recorded, so those of the queue's bindings stand in for them.
-func (r *Tracer) CopyKey(p fsm.Publish, origin *Origin) (key string, ok bool) {
+func (r *tracer) copyKey(p fsm.Publish, origin *Origin) (key string, ok bool) {
 	p.Vhost = r.vhost
 	isOrigin := func(q fsm.TracedQueue) bool { return q.Name == origin.Queue }
 	t, _ := r.machine.TraceUnique(&p, 0)

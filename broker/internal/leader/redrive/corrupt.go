@@ -1,4 +1,4 @@
-package broker
+package redrive
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/format/failure"
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/fsm"
@@ -16,12 +17,12 @@ import (
 
 // deleteCorrupt performs one step of a Move with TargetCorruptNowhere. It reads every message, so it
 // deletes none that is readable now. Upto carries the number of the queue in which to continue.
-func (s *Session) deleteCorrupt(ctx context.Context, m Move) (*Moved, error) {
-	queues, err := s.queuesToSearch(ctx, &m)
+func (m *Step) deleteCorrupt(ctx context.Context) (*Moved, error) {
+	queues, err := m.queuesToSearch(ctx)
 	if err != nil {
 		return nil, err
 	}
-	step, deadline := &moveStep{Move: m, session: s}, time.Now().Add(maxStepTime)
+	deadline := time.Now().Add(maxStepTime)
 	for _, q := range queues {
 		from := uint64(1)
 		if q.Number < m.Upto {
@@ -29,51 +30,50 @@ func (s *Session) deleteCorrupt(ctx context.Context, m Move) (*Moved, error) {
 		} else if q.Number == m.Upto {
 			from = max(m.From, 1)
 		}
-		for from != 0 && (m.Limit == 0 || step.out.Moved < m.Limit) {
+		for from != 0 && (m.Limit == 0 || m.out.Moved < m.Limit) {
 			if time.Now().After(deadline) {
-				step.out.Next, step.out.Upto = from, q.Number
-				return &step.out, nil
+				m.out.Next, m.out.Upto = from, q.Number
+				return &m.out, nil
 			}
-			if from, err = step.searchCorrupt(ctx, q, from); err != nil {
-				return &step.out, err
+			if from, err = m.searchCorrupt(ctx, q, from); err != nil {
+				return &m.out, err
 			}
 		}
 	}
-	return &step.out, nil
+	return &m.out, nil
 }
 
 // queuesToSearch returns the queue that m names with its deferred messages, or everything in the
 // vhost that the user may read.
-func (s *Session) queuesToSearch(ctx context.Context, m *Move) ([]fsm.StoredQueue, error) {
+func (m *Step) queuesToSearch(ctx context.Context) ([]fsm.StoredQueue, error) {
 	if !browse.MatchesAll(&m.Filter) {
-		return nil, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a filter cannot select corrupt messages")
+		return nil, failure.Errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a filter cannot select corrupt messages")
 	}
-	if err := s.readBarrier(ctx); err != nil {
+	if err := m.Barrier(ctx); err != nil {
 		return nil, err
 	}
 	if m.Queue == "" {
-		return slices.DeleteFunc(s.machine.StoredQueues(s.Vhost.Number), func(q fsm.StoredQueue) bool {
-			return !s.permit.Access().Allows(auth.Read, auth.ExchangeName(q.Name))
+		return slices.DeleteFunc(m.Machine.StoredQueues(m.Permit.Vhost.Number), func(q fsm.StoredQueue) bool {
+			return !m.Permit.Access().Allows(auth.Read, auth.ExchangeName(q.Name))
 		}), nil
 	}
-	if err := s.permitMove(m); err != nil {
+	if err := m.permitMove(); err != nil {
 		return nil, err
 	}
-	q, _, err := s.findQueue(ctx, m.Queue)
-	return slices.DeleteFunc(s.machine.StoredQueues(s.Vhost.Number), func(other fsm.StoredQueue) bool {
+	q, _, err := m.FindSource(ctx, m.Queue)
+	return slices.DeleteFunc(m.Machine.StoredQueues(m.Permit.Vhost.Number), func(other fsm.StoredQueue) bool {
 		return other.Number != q.Number && !(other.Deferred && other.Name == q.Name)
 	}), err
 }
 
 // searchCorrupt reads one batch of q and deletes its corrupt messages. next is 0 at the end of q.
-func (m *moveStep) searchCorrupt(ctx context.Context, q fsm.StoredQueue, from uint64) (next uint64, err error) {
-	l := m.session.leadership
-	batch, err := l.reader.Read(ctx, fsm.QueueInfo{Number: q.Number, Vhost: q.Vhost, Name: q.Name},
+func (m *Step) searchCorrupt(ctx context.Context, q fsm.StoredQueue, from uint64) (next uint64, err error) {
+	batch, err := m.Reader.Read(ctx, fsm.QueueInfo{Number: q.Number, Vhost: q.Vhost, Name: q.Name},
 		from, math.MaxUint64, maxMoveMessages)
 	if err != nil {
 		return 0, err
 	}
-	l.reader.Release(batch.Reserved)
+	m.Reader.Release(batch.Reserved)
 	if len(batch.Corrupt) == 0 {
 		return batch.Next, nil
 	}
@@ -81,22 +81,22 @@ func (m *moveStep) searchCorrupt(ctx context.Context, q fsm.StoredQueue, from ui
 		batch.Corrupt, batch.Next = batch.Corrupt[:left], batch.Corrupt[left]
 	}
 	if m.number, m.dispatcher = q.Number, nil; !q.Delayed && !q.Deferred {
-		m.dispatcher = l.dispatcher(q.Number)
+		m.dispatcher = m.DispatcherOf(q.Number)
 	}
 	return batch.Next, m.removeCorrupt(ctx, batch.Corrupt)
 }
 
 // removeCorrupt deletes corrupt messages. A queue without a dispatcher has no deliveries.
-func (m *moveStep) removeCorrupt(ctx context.Context, sequences []uint64) error {
+func (m *Step) removeCorrupt(ctx context.Context, sequences []uint64) error {
 	m.out.Matched += uint64(len(sequences))
 	c := &fsm.DeleteCorrupt{Queue: m.number, Runs: dispatch.ToRuns(sequences)}
-	allowed := m.session.machine.CheckFeatureLevel(c)
+	allowed := m.Machine.CheckFeatureLevel(c)
 	switch {
 	case m.DryRun:
 		m.out.Moved += uint64(len(sequences))
 		return nil
 	case m.dispatcher == nil:
-		r, err := m.session.submissions.Call(ctx, c)
+		r, err := m.Submissions.Call(ctx, c)
 		return cmp.Or(err, m.tally(outcome{result: r}))
 	case allowed.Code == fsm.OK:
 		return m.remove(ctx, sequences, true)
@@ -108,17 +108,17 @@ func (m *moveStep) removeCorrupt(ctx context.Context, sequences []uint64) error 
 			return err
 		}
 	}
-	return resultError(allowed)
+	return failure.Of(allowed)
 }
 
 // selectsCorrupt reports whether the move needs no message's content.
-func (m *moveStep) selectsCorrupt() bool {
+func (m *Step) selectsCorrupt() bool {
 	return m.Target == TargetNowhere && browse.MatchesAll(&m.Filter)
 }
 
 // withCorrupt returns the messages of a batch in order. If the move selects the corrupt ones, it
 // includes them, with only their sequence.
-func (m *moveStep) withCorrupt(b browse.Batch) []fsm.Kept {
+func (m *Step) withCorrupt(b browse.Batch) []fsm.Kept {
 	if len(b.Corrupt) > 0 && m.selectsCorrupt() {
 		for _, sequence := range b.Corrupt {
 			b.Kept = append(b.Kept, fsm.Kept{Message: fsm.Message{Sequence: sequence}})
@@ -130,7 +130,7 @@ func (m *moveStep) withCorrupt(b browse.Batch) []fsm.Kept {
 
 // handleCorrupt deletes the corrupt messages before next, or counts them as kept. It returns matched
 // without them.
-func (m *moveStep) handleCorrupt(ctx context.Context, matched []fsm.Kept, corrupt []uint64, next uint64) ([]fsm.Kept, error) {
+func (m *Step) handleCorrupt(ctx context.Context, matched []fsm.Kept, corrupt []uint64, next uint64) ([]fsm.Kept, error) {
 	corrupt = slices.DeleteFunc(corrupt, func(sequence uint64) bool { return next != 0 && sequence >= next })
 	if len(corrupt) == 0 {
 		return matched, nil
