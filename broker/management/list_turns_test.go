@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 // unreadResponse blocks every write until read is closed.
@@ -22,7 +23,7 @@ func (u unreadResponse) Write(b []byte) (int, error) {
 
 func TestLongListsOfOneUserTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, build, read := &api{lists: newListTurns()}, make(chan struct{}), make(chan struct{})
+		a, build, read := &api{lists: &fairshare.Turns{PerKey: listsPerUser()}}, make(chan struct{}), make(chan struct{})
 		var begun atomic.Int64
 		list := func(user string) {
 			rows := make([]bool, longList)
@@ -39,7 +40,7 @@ func TestLongListsOfOneUserTakeTurns(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		turns := int64(cap(a.lists[0]))
+		turns := int64(a.lists.PerKey)
 		for range turns + 3 {
 			go list("busy")
 		}

@@ -44,7 +44,7 @@ type api struct {
 	routes []route
 	origin *http.CrossOriginProtection
 	slots  [slotKinds]*fairshare.Slots
-	lists  listTurns
+	lists  *fairshare.Turns // by user
 }
 
 // New returns the handler for all paths under /api, and for those that Local names. It is safe for
@@ -56,7 +56,8 @@ func New(c Config) http.Handler {
 	if c.Node.Report == nil {
 		c.Node = bareNode(c.Broker)
 	}
-	a := &api{Config: c, routes: routes(), origin: http.NewCrossOriginProtection(), lists: newListTurns()}
+	a := &api{Config: c, routes: routes(), origin: http.NewCrossOriginProtection(),
+		lists: &fairshare.Turns{PerKey: listsPerUser()}}
 	for kind := range a.slots {
 		a.slots[kind] = fairshare.NewReserving(slotTable[kind].limit)
 	}

@@ -76,7 +76,7 @@ func (l listResponse[Row]) respond(c *call) error {
 	}
 	all := listing.Concat(l.parts...)
 	if all.Len() >= longList && c.identity != nil {
-		c.turn = c.lists.of(c.identity.Name)
+		c.turn = listTurn{turns: c.lists, user: c.identity.Name}
 		defer c.turn.release()
 	}
 	if err := c.turn.take(c.ctx); err != nil {

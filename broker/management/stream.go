@@ -4,9 +4,11 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"runtime"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/format/jsontable"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 const (
@@ -84,4 +86,36 @@ func (c *call) streamItems(each func(use func(object) error) error) error {
 		}
 		return array.Close()
 	})
+}
+
+// longList is the number of rows from which building a list takes turns.
+const longList = 256
+
+// listsPerUser keeps a user's long lists to a quarter of the CPUs, or one, because all clients wait
+// while every CPU builds a list.
+func listsPerUser() int { return max(runtime.GOMAXPROCS(0)/4, 1) }
+
+// listTurn is one request's claim on a CPU. The methods of the zero value do nothing.
+type listTurn struct {
+	turns *fairshare.Turns
+	user  string
+	held  bool
+}
+
+func (t *listTurn) take(ctx context.Context) (err error) {
+	if t.turns != nil && !t.held {
+		if err = ctx.Err(); err == nil {
+			err = t.turns.Take(ctx, t.user)
+		}
+		t.held = err == nil
+	}
+	return err
+}
+
+// release must precede each write to the client, who may not read.
+func (t *listTurn) release() {
+	if t.held {
+		t.turns.Release(t.user)
+		t.held = false
+	}
 }

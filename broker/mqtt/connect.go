@@ -189,7 +189,27 @@ func (n *connection) disconnect(p *mqtt.Packet) error {
 	return errDisconnected
 }
 
-func (n *connection) takeTurn() (done func()) { return n.server.turns.take(n.Context(), n.vhost) }
+func (n *connection) takeTurn() (done func()) { return n.server.takeTurn(n.Context(), n.vhost) }
+
+const (
+	maxTurns    = 16                     // of one vhost on one node
+	longestTurn = 250 * time.Millisecond // after this, a stalled connection no longer delays the next
+)
+
+// takeTurn waits for a turn or the end of ctx. Turns limit how many clients of a vhost connect,
+// subscribe or close at once. Thousands do after a network failure, and would otherwise queue ahead
+// of all other work for the CPU, the link and the log.
+func (s *Server) takeTurn(ctx context.Context, vhost string) (done func()) {
+	if s.turns.Take(ctx, vhost) != nil {
+		return func() {}
+	}
+	timer := time.AfterFunc(longestTurn, func() { s.turns.Release(vhost) })
+	return func() {
+		if timer.Stop() {
+			s.turns.Release(vhost)
+		}
+	}
+}
 
 // hasLineBreak finds text that may not be part of a queue's name, which the API and definitions refuse.
 func hasLineBreak(text string) bool { return strings.ContainsAny(text, "\r\n") }

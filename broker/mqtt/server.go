@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/broker/internal/socket/preface"
 	"github.com/warrenmq/warren/broker/internal/socket/websocket"
 	"github.com/warrenmq/warren/cluster/ratelog"
@@ -38,7 +39,7 @@ type Server struct {
 	acceptor *frontend.Acceptor
 	front    *frontend.Server
 	warning  ratelog.Limiter
-	turns    turns
+	turns    fairshare.Turns // by vhost
 	started  time.Time
 }
 
@@ -50,7 +51,8 @@ func NewServer(c Config) *Server {
 	if c.Clients == nil {
 		c.Clients = func(string) uint64 { return 0 }
 	}
-	s := &Server{config: c, started: time.Now(), acceptor: frontend.NewAcceptor("MQTT", c.Frontend.Logger), warning: ratelog.Limiter{Burst: 10}}
+	s := &Server{config: c, started: time.Now(), acceptor: frontend.NewAcceptor("MQTT", c.Frontend.Logger),
+		warning: ratelog.Limiter{Burst: 10}, turns: fairshare.Turns{PerKey: maxTurns}}
 	s.front = frontend.NewServer(c.Frontend, func(c *frontend.Conn) { newConnection(s, c).run() })
 	return s
 }

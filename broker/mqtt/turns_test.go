@@ -8,17 +8,17 @@ import (
 
 func TestStalledTurnsDelayOnlyTheirVhost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var all turns
+		var s Server
+		s.turns.PerKey = maxTurns
 		start := time.Now()
 		for range maxTurns {
-			defer all.take(t.Context(), "a")()
+			defer s.takeTurn(t.Context(), "a")()
 		}
-		all.take(t.Context(), "b")()
+		s.takeTurn(t.Context(), "b")()
 		other := time.Since(start)
-		all.take(t.Context(), "a")()
-		synctest.Wait()
-		if own := time.Since(start); other != 0 || own != longestTurn || len(all.vhosts) != 0 {
-			t.Errorf("waited %v and %v, and %d vhosts remain", other, own, len(all.vhosts))
+		s.takeTurn(t.Context(), "a")()
+		if own := time.Since(start); other != 0 || own != longestTurn {
+			t.Errorf("waited %v and %v", other, own)
 		}
 	})
 }

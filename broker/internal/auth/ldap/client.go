@@ -14,6 +14,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -64,7 +65,7 @@ type Client struct {
 	preferred atomic.Int64 // the index of the pool to try first
 	accepted  *cache
 	refused   *cache
-	turns     turns
+	turns     fairshare.Turns // by folded name
 
 	mu      sync.Mutex
 	pending map[string]*sharedLookup // by the digest of name and password; guarded by mu
@@ -89,7 +90,7 @@ func New(config Config, dial DialFunc, log *slog.Logger) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--ldap-ca: %w", err)
 	}
-	c := &Client{settings: s, log: log, turns: turns{names: map[string]*turn{}}, pending: map[string]*sharedLookup{},
+	c := &Client{settings: s, log: log, turns: fairshare.Turns{PerKey: maxPerName}, pending: map[string]*sharedLookup{},
 		accepted: newCache(s.CacheTime), refused: newCache(min(s.CacheTime, refusalTime))}
 	c.open, c.cancel = context.WithCancel(context.Background())
 	for _, u := range s.urls {
@@ -142,15 +143,19 @@ func (c *Client) Login(ctx context.Context, a Attempt) (*User, error) {
 	return c.await(ctx, a)
 }
 
+// maxPerName limits the concurrent lookups of one name, so that an account whose binds hang cannot
+// occupy a pool.
+const maxPerName = 4
+
 func (c *Client) loginInTurn(a Attempt, minCacheTime func() time.Duration) (*User, error) {
 	// Under overload, every lookup starts at the end of its wait, and must still have time to finish.
 	waiting, cancel := context.WithTimeout(c.open, max(loginTime-c.settings.Timeout, time.Second))
 	defer cancel()
-	done, err := c.turns.await(waiting, Fold(a.Name))
-	if err != nil {
-		return nil, err
+	name := Fold(a.Name)
+	if c.turns.Take(waiting, name) != nil {
+		return nil, errBusy
 	}
-	defer done()
+	defer c.turns.Release(name)
 	if !a.Admit() {
 		return nil, ErrNotAdmitted
 	}
@@ -162,7 +167,7 @@ func (c *Client) loginInTurn(a Attempt, minCacheTime func() time.Duration) (*Use
 		return nil, fmt.Errorf("%w within the last %v", ErrRefused, refusalTime)
 	}
 	var e Entry
-	err = c.ask(c.open, waiting, func(conn *goldap.Conn) (err error) {
+	err := c.ask(c.open, waiting, func(conn *goldap.Conn) (err error) {
 		if !a.Admit() {
 			return ErrNotAdmitted
 		}
@@ -200,7 +205,7 @@ func (c *Client) ask(ctx, waiting context.Context, requests func(*goldap.Conn) e
 	for len(failures) < len(c.pools) {
 		i := next()
 		p := c.pools[i]
-		if !acquire(waiting, p.busy) {
+		if !fairshare.Acquire(waiting, p.busy) {
 			return errBusy
 		}
 		if i != next() { // the server has failed meanwhile

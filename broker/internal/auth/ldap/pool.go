@@ -54,21 +54,6 @@ func (c connection) within(ctx context.Context, requests func(*goldap.Conn) erro
 	return err
 }
 
-// acquire adds an item to a semaphore. It waits until ctx ends, but takes a free place even after that.
-func acquire(ctx context.Context, semaphore chan<- struct{}) bool {
-	select {
-	case semaphore <- struct{}{}:
-		return true
-	default:
-	}
-	select {
-	case semaphore <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // use runs requests on a connection that nothing else uses meanwhile. The caller has acquired p.busy.
 func (p *pool) use(ctx context.Context, requests func(*goldap.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)

@@ -110,3 +110,16 @@ func TestReserveIsForOwnersThatHoldLittle(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestTurnsLimitEachKeyAndForgetIdleOnes(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	turns := Turns{PerKey: 1}
+	if turns.Take(ended, "a") != nil || turns.Take(ended, "a") == nil || turns.Take(ended, "b") != nil {
+		t.Fatal("want exactly one turn for each key")
+	}
+	turns.Release("a")
+	if len(turns.keys) != 1 {
+		t.Errorf("got the keys %v, want only b", turns.keys)
+	}
+}
