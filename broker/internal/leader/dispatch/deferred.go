@@ -1,10 +1,10 @@
 package dispatch
 
 import (
-	"container/heap"
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/leader/minheap"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -16,19 +16,9 @@ type deferredMessage struct {
 	sequence uint64
 }
 
-// deferredHeap is a min-heap of deferred messages by due time. A message that has left the queue
-// stays in the heap until it is due or pruneDeferred runs.
-type deferredHeap []deferredMessage
-
-func (h deferredHeap) Len() int           { return len(h) }
-func (h deferredHeap) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h deferredHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *deferredHeap) Push(x any)        { *h = append(*h, x.(deferredMessage)) }
-func (h *deferredHeap) Pop() any {
-	last := (*h)[len(*h)-1]
-	*h = (*h)[:len(*h)-1]
-	return last
-}
+// byDueTime orders the heap of deferred messages. A message that has left the queue stays in the
+// heap until it is due or pruneDeferred runs.
+var byDueTime = minheap.Order[deferredMessage]{Less: func(a, b deferredMessage) bool { return a.at < b.at }}
 
 // deferIfEarly reports whether a message is not due yet, and if so keeps it for later. Queues with
 // groups never defer, whatever their policy, because later messages of the group would overtake the
@@ -37,7 +27,7 @@ func (d *Dispatcher) deferIfEarly(m *fsm.Message) bool {
 	if m.NotBefore == 0 || d.groups != nil || m.NotBefore <= d.env.Clock.Now() {
 		return false
 	}
-	heap.Push(&d.deferred, deferredMessage{m.NotBefore, m.Sequence})
+	byDueTime.Push(&d.deferred, deferredMessage{m.NotBefore, m.Sequence})
 	if len(d.deferred) > d.deferredLimit {
 		d.pruneDeferred()
 	}
@@ -47,7 +37,7 @@ func (d *Dispatcher) deferIfEarly(m *fsm.Message) bool {
 // pruneDeferred drops the deferred messages that have left the queue. The caller holds mu.
 func (d *Dispatcher) pruneDeferred() {
 	d.deferred = slices.DeleteFunc(d.deferred, func(m deferredMessage) bool { return d.isGone(m.sequence) })
-	heap.Init(&d.deferred)
+	byDueTime.Init(d.deferred)
 	d.deferredLimit = 2*len(d.deferred) + deferredSpare
 }
 
@@ -57,7 +47,7 @@ func (d *Dispatcher) releaseDeferred() {
 		return
 	}
 	for now := d.env.Clock.Now(); len(d.deferred) > 0 && d.deferred[0].at <= now; {
-		d.putBack(heap.Pop(&d.deferred).(deferredMessage).sequence)
+		d.putBack(byDueTime.Pop(&d.deferred).sequence)
 	}
 }
 

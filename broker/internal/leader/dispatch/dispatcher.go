@@ -76,14 +76,14 @@ type Dispatcher struct {
 	thaws     int           // number of calls of Thaw so far
 
 	reader
-	levels        *levelReaders // nil unless the queue has priorities
-	deferred      deferredHeap  // requeued messages that are not due yet
-	deferredLimit int           // length of the deferred heap at which removed messages are pruned
-	unacked       runSet        // delivered messages whose settlement is not applied yet
-	requeuing     runSet        // the part of unacked whose requeue is in flight
-	lastAdopted   uint64        // highest sequence that Adopt made unacknowledged; 0 for none
-	autoAcked     uint64        // position of the last auto-ack command in Env.System
-	groups        *groups       // nil unless the queue has message groups
+	levels        *levelReaders     // nil unless the queue has priorities
+	deferred      []deferredMessage // heap of requeued messages that are not due yet
+	deferredLimit int               // length of the deferred heap at which removed messages are pruned
+	unacked       runSet            // delivered messages whose settlement is not applied yet
+	requeuing     runSet            // the part of unacked whose requeue is in flight
+	lastAdopted   uint64            // highest sequence that Adopt made unacknowledged; 0 for none
+	autoAcked     uint64            // position of the last auto-ack command in Env.System
+	groups        *groups           // nil unless the queue has message groups
 
 	zeroTTLMark uint64 // messages with a TTL of zero up to this sequence are expired
 	ttlVersion  uint64 // Machine.LifetimesVersion when the buffered messages were read

@@ -1,10 +1,10 @@
 package dispatch
 
 import (
-	"container/heap"
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/leader/minheap"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -222,7 +222,7 @@ func (gs *groups) setAsideRequeued() {
 			d.readFailed(err)
 			return
 		}
-		sequence := heap.Pop(&d.requeued).(uint64)
+		sequence := bySequence.Pop(&d.requeued)
 		if live {
 			gs.setAside(gs.groupOf(&m), sequence)
 		}
@@ -280,16 +280,16 @@ func (gs *groups) reindex(g *group) {
 	}
 	switch was := g.heap; {
 	case was == in && in != nil:
-		heap.Fix(in, g.index)
+		byOldestAside.Fix(in.groups, g.index)
 	case was != in:
 		if was != nil {
-			heap.Remove(was, g.index)
+			byOldestAside.Remove(&was.groups, g.index)
 			if len(was.groups) == 0 && was.holder != nil {
 				delete(gs.waiting, was.holder)
 			}
 		}
 		if in != nil {
-			heap.Push(in, g)
+			byOldestAside.Push(&in.groups, g)
 		}
 		g.heap = in
 	}
@@ -308,31 +308,17 @@ type groupHeap struct {
 func (h *groupHeap) oldestAside(n int) (sequences []uint64) {
 	oldest := make([]*group, min(n, len(h.groups)))
 	for i := range oldest {
-		g := heap.Pop(h).(*group)
+		g := byOldestAside.Pop(&h.groups)
 		oldest[i], sequences = g, append(sequences, g.aside[:min(n-i, len(g.aside))]...)
 	}
 	for _, g := range oldest {
-		heap.Push(h, g)
+		byOldestAside.Push(&h.groups, g)
 	}
 	slices.Sort(sequences)
 	return sequences[:min(n, len(sequences))]
 }
 
-func (h *groupHeap) Len() int           { return len(h.groups) }
-func (h *groupHeap) Less(i, j int) bool { return h.groups[i].aside[0] < h.groups[j].aside[0] }
-func (h *groupHeap) Swap(i, j int) {
-	h.groups[i], h.groups[j] = h.groups[j], h.groups[i]
-	h.groups[i].index, h.groups[j].index = i, j
-}
-func (h *groupHeap) Push(x any) {
-	g := x.(*group)
-	g.index = len(h.groups)
-	h.groups = append(h.groups, g)
-}
-func (h *groupHeap) Pop() any {
-	last := len(h.groups) - 1
-	g := h.groups[last]
-	h.groups[last] = nil
-	h.groups = h.groups[:last]
-	return g
+var byOldestAside = minheap.Order[*group]{
+	Less:   func(a, b *group) bool { return a.aside[0] < b.aside[0] },
+	Placed: func(g *group, i int) { g.index = i },
 }

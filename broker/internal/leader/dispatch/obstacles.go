@@ -43,7 +43,7 @@ func (d *Dispatcher) Obstacles() (o Obstacles) {
 	if gs := d.groups; gs != nil {
 		o.Aside = gs.aside
 		for h, waiting := range gs.waiting {
-			o.HeldGroups += waiting.Len()
+			o.HeldGroups += len(waiting.groups)
 			if c, ok := h.(*Consumer); ok {
 				o.GroupHolders = append(o.GroupHolders, c)
 			}

@@ -1,10 +1,11 @@
 package dispatch
 
 import (
-	"container/heap"
+	"cmp"
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/leader/minheap"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -15,7 +16,7 @@ type reader struct {
 	cursor   uint64        // next sequence to read from the replicated state
 	ahead    []fsm.Message // read-ahead: undelivered messages below cursor
 	buffer   *messageList  // backing array of ahead; nil while ahead is empty
-	requeued sequenceHeap  // messages that were put back after being read
+	requeued []uint64      // a heap of messages that were put back after being read
 	unloaded int           // body size of ahead[0] if its content was dropped; see unloadLarge
 }
 
@@ -57,7 +58,7 @@ func (d *Dispatcher) levelOf(sequence uint64) uint8 {
 
 // putBack makes a message that was already read deliverable again. The caller holds mu.
 func (d *Dispatcher) putBack(sequence uint64) {
-	heap.Push(&d.readerOf(d.levelOf(sequence)).requeued, sequence)
+	bySequence.Push(&d.readerOf(d.levelOf(sequence)).requeued, sequence)
 }
 
 // isGone reports whether a message has left the queue or is waiting to be dead-lettered.
@@ -167,19 +168,19 @@ func (r *reader) reset() {
 // frontOf takes the first live message of one priority level. The caller holds mu.
 func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
 	for len(r.requeued) > 0 && (len(r.ahead) == 0 || r.requeued[0] < r.ahead[0].Sequence) {
-		sequence := heap.Pop(&r.requeued).(uint64)
+		sequence := bySequence.Pop(&r.requeued)
 		m, live, err := d.reread(sequence)
 		if err != nil {
-			heap.Push(&r.requeued, sequence)
+			bySequence.Push(&r.requeued, sequence)
 			d.readFailed(err)
 			return m, readWait
 		}
 		if live && d.mustWaitForMark(&m, claimedOnly) {
-			heap.Push(&r.requeued, sequence)
+			bySequence.Push(&r.requeued, sequence)
 			return m, readWait
 		}
 		if live && claimedOnly && d.needsClaim(&m) {
-			heap.Push(&r.requeued, sequence)
+			bySequence.Push(&r.requeued, sequence)
 			return m, readUnclaimed
 		}
 		if live {
@@ -251,18 +252,7 @@ func (d *Dispatcher) readLevel(code uint8, from uint64, count int, into []fsm.Me
 	return d.skipCorrupt(d.env.Machine.ReadLevel(d.queue.Number, code, from, count, ReadAheadBytes, into))
 }
 
-// sequenceHeap is a min-heap of sequence numbers.
-type sequenceHeap []uint64
-
-func (h sequenceHeap) Len() int           { return len(h) }
-func (h sequenceHeap) Less(i, j int) bool { return h[i] < h[j] }
-func (h sequenceHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *sequenceHeap) Push(x any)        { *h = append(*h, x.(uint64)) }
-func (h *sequenceHeap) Pop() any {
-	last := (*h)[len(*h)-1]
-	*h = (*h)[:len(*h)-1]
-	return last
-}
+var bySequence = minheap.Order[uint64]{Less: cmp.Less[uint64]}
 
 // nextSize returns the known or estimated body size of the next message, or 0 if there is none. The
 // caller holds mu.

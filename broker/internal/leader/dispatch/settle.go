@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"container/heap"
 	"context"
 	"iter"
 	"math"
@@ -217,7 +216,7 @@ func (d *Dispatcher) untrack(sequence uint64, kind fsm.SettleKind) {
 	switch {
 	case !kind.Requeues() || d.isUnread(sequence):
 	case d.groups != nil: // groups.next returns the message to its group, which ignores priorities
-		heap.Push(&d.requeued, sequence)
+		bySequence.Push(&d.requeued, sequence)
 	default:
 		d.putBack(sequence)
 	}

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"container/heap"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,9 +25,9 @@ type StreamReader struct {
 	// mu guards these fields. It is not held during a disk read. While the reader runs, only its
 	// goroutine writes next.
 	mu       sync.Mutex
-	next     uint64       // the first sequence that was neither delivered nor skipped
-	pending  pendingSet   // with a cursor: the unacknowledged and the requeued messages
-	requeued sequenceHeap // the part of pending to deliver again
+	next     uint64     // the first sequence that was neither delivered nor skipped
+	pending  pendingSet // with a cursor: the unacknowledged and the requeued messages
+	requeued []uint64   // a heap of the part of pending to deliver again
 
 	// Only the goroutine uses these fields.
 	batch   streamBatch
@@ -319,12 +318,12 @@ func (r *StreamReader) redeliver() (more bool, wait readerWait, err error) {
 		switch {
 		case r.requeued[0] != sequence: // an earlier message was requeued during the read
 		case m == nil || m.Sequence != sequence:
-			heap.Pop(&r.requeued)
+			bySequence.Pop(&r.requeued)
 			r.pending.remove(sequence)
 			r.countMissed(1)
 		default:
 			if m.Redelivered = true; r.consumer.deliver(m, time.Since(d.env.Began), false) {
-				heap.Pop(&r.requeued)
+				bySequence.Pop(&r.requeued)
 				d.meter.CountDelivery(false, true)
 			}
 		}

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"container/heap"
 	"context"
 	"slices"
 	"time"
@@ -79,7 +78,7 @@ func (r *StreamReader) settle(kind fsm.SettleKind, sequences []uint64) {
 		if !kind.Requeues() {
 			r.pending.remove(sequence)
 		} else if r.pending.has(sequence) {
-			heap.Push(&r.requeued, sequence)
+			bySequence.Push(&r.requeued, sequence)
 		}
 	}
 }

@@ -1,12 +1,12 @@
 package sweep
 
 import (
-	"container/heap"
 	"context"
 	"math"
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/leader/minheap"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 )
 
@@ -21,7 +21,7 @@ type schedule struct {
 	sooner chan struct{} // capacity 1; signals that the earliest time has become earlier
 
 	mu      sync.Mutex
-	order   checkHeap         // guarded by mu
+	order   []*check          // a heap; guarded by mu
 	byQueue map[uint64]*check // guarded by mu
 }
 
@@ -30,7 +30,7 @@ type check struct {
 	queue     uint64
 	at        int64
 	notBefore int64 // lower bound of at
-	index     int   // position in the checkHeap
+	index     int   // position in schedule.order
 }
 
 func newSchedule() *schedule {
@@ -48,7 +48,7 @@ func (s *schedule) add(queue uint64, at int64) {
 	if c == nil {
 		c = &check{queue: queue, at: never}
 		s.byQueue[queue] = c
-		heap.Push(&s.order, c)
+		byTime.Push(&s.order, c)
 	}
 	s.advance(c, at)
 }
@@ -66,7 +66,7 @@ func (s *schedule) expedite(queue uint64) {
 func (s *schedule) advance(c *check, at int64) {
 	if at = max(at, c.notBefore); at < c.at {
 		c.at = at
-		if heap.Fix(&s.order, c.index); c.index == 0 {
+		if byTime.Fix(s.order, c.index); c.index == 0 {
 			signal(s.sooner)
 		}
 	}
@@ -80,7 +80,7 @@ func (s *schedule) take(now int64) (queues []uint64) {
 	for len(s.order) > 0 && s.order[0].at <= now && len(queues) < roundQueues {
 		queues = append(queues, s.order[0].queue)
 		s.order[0].at = never
-		heap.Fix(&s.order, 0)
+		byTime.Fix(s.order, 0)
 	}
 	return queues
 }
@@ -95,12 +95,12 @@ func (s *schedule) finish(queue uint64, next, notBefore int64) {
 		c.at = min(c.at, next)
 	}
 	if c.at == never {
-		heap.Remove(&s.order, c.index)
+		byTime.Remove(&s.order, c.index)
 		delete(s.byQueue, queue)
 		return
 	}
 	c.at, c.notBefore = max(c.at, notBefore), notBefore
-	heap.Fix(&s.order, c.index)
+	byTime.Fix(s.order, c.index)
 }
 
 func (s *schedule) earliest() int64 {
@@ -153,29 +153,7 @@ func (s *schedule) run(ctx context.Context, clock *proposer.Clock,
 	}
 }
 
-// checkHeap is a min-heap of checks by time, then by queue number.
-type checkHeap []*check
-
-func (h checkHeap) Len() int { return len(h) }
-
-func (h checkHeap) Less(i, j int) bool {
-	return h[i].at < h[j].at || h[i].at == h[j].at && h[i].queue < h[j].queue
-}
-
-func (h checkHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
-}
-
-func (h *checkHeap) Push(x any) {
-	c := x.(*check)
-	c.index = len(*h)
-	*h = append(*h, c)
-}
-
-func (h *checkHeap) Pop() any {
-	last := len(*h) - 1
-	c := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
-	return c
+var byTime = minheap.Order[*check]{
+	Less:   func(a, b *check) bool { return a.at < b.at || a.at == b.at && a.queue < b.queue },
+	Placed: func(c *check, i int) { c.index = i },
 }
