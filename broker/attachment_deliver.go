@@ -102,6 +102,7 @@ func (a *attachment) drained() {
 func (k *memberLink) Credit(lane uint64, bytes int) {
 	if a := k.begin(lane); a != nil {
 		a.handling.Unlock()
+		a.qos0.Credited(&a.spent, int64(bytes))
 		a.spent.Add(-int64(bytes))
 		a.drained()
 	}

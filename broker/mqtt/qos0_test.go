@@ -110,6 +110,22 @@ func TestStalledQoS0SubscribersGiveWayToALargerDelivery(t *testing.T) {
 	}
 }
 
+func TestSubscriberThatStallsAfterALargeQoS0MessageStays(t *testing.T) {
+	run(t, func(c *cluster) {
+		s, p := c.connect("s", clean).subscribe("t", 0), c.connect("p")
+		p.publishLarge("t", 0, "read", 2_000_000)
+		s.expectBodies("read").stall()
+		p.publishLarge("t", 0, numbers(40), 100_000)
+		for i := range 8 { // some of their deliveries wait for memory
+			c.connect(fmt.Sprint("stalled", i), clean).subscribe("u", 1).stall()
+		}
+		p.publish("u", 1, "last").publishLarge("u", 1, "unread", 2_000_000)
+		pass(5 * time.Second)
+		_, connected := c.Leader().Machine().MQTTSession(1, "s")
+		c.equal(connected, true)
+	}, func(config *server.Config) { config.Broker.Watermarks.Budget = 128 << 20 })
+}
+
 func TestDisconnectingAStalledSubscriberIsLogged(t *testing.T) {
 	var log nodetest.Log
 	run(t, func(c *cluster) {

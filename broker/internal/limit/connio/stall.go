@@ -20,7 +20,7 @@ func IsStalled(o *Outgoing) bool {
 // QoS0Watch tells the leader when a client of any node has stopped reading a large delivery at
 // QoS 0 whose memory is needed. Only closing the connection frees that memory.
 type QoS0Watch struct {
-	size    atomic.Int64 // of the last large body if it has QoS 0, and otherwise 0
+	size    atomic.Int64 // of the last large body if it has QoS 0 and is unwritten, and otherwise 0
 	blocked time.Time    // the first of the reports without progress; zero after one with progress
 }
 
@@ -31,6 +31,15 @@ func (w *QoS0Watch) Delivered(size int, qos0 bool) {
 	case qos0:
 		w.size.Store(int64(size))
 	default:
+		w.size.Store(0)
+	}
+}
+
+// Credited forgets the body if credit nearly empties r, which shows that the client's node has
+// written it. Report cannot tell that from a body in flight. Call it before the credit lets the
+// next delivery start.
+func (w *QoS0Watch) Credited(r *RemoteBuffer, credit int64) {
+	if r.hasLarge.Load() && r.Bytes()-credit <= minBuffered {
 		w.size.Store(0)
 	}
 }

@@ -8,12 +8,14 @@ import (
 
 func TestQoS0Watch(t *testing.T) {
 	for name, c := range map[string]struct {
-		qos0                bool
-		sent, pending, want int64
+		qos0                        bool
+		credit, sent, pending, want int64
 	}{
 		"stalled":          {qos0: true, pending: 2 * mib, want: 2 * mib},
 		"slow":             {qos0: true, sent: 1, pending: 2 * mib},
 		"past the message": {qos0: true, pending: 100},
+		"written":          {qos0: true, credit: 2 * mib, pending: 2 * mib},
+		"earlier credit":   {qos0: true, credit: mib, pending: 2 * mib, want: 2 * mib},
 		"stalled at QoS 1": {pending: 2 * mib},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -21,6 +23,9 @@ func TestQoS0Watch(t *testing.T) {
 			w.Delivered(3*mib, true)
 			w.Delivered(2*mib, c.qos0)
 			w.Delivered(100, false)
+			var spent RemoteBuffer
+			spent.Add(2 * mib)
+			w.Credited(&spent, c.credit)
 			for second, want := range []int64{0, 0, c.want} {
 				if got := w.Report(c.sent, c.pending); got != want {
 					t.Errorf("%s, after %d s: got %d, want %d", name, second, got, want)
