@@ -11,8 +11,11 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/fsm"
 )
+
+func init() { testenv.FixSeed() }
 
 // Field tables of queue arguments.
 var (

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -259,7 +260,7 @@ func runStress(t *testing.T, messages int, kind string, meanwhile func(w *testCl
 	if testing.Short() {
 		messages /= 4
 	} else {
-		messages /= scaled(4, 1)
+		messages /= testenv.Scaled(4, 1)
 	}
 	a := startNode(t, Config{})
 	w := a.connect()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	wire "github.com/warrenmq/warren/protocol/amqp10"
 )
 
@@ -107,7 +108,7 @@ func (m *creditModel) step(l *modelLink) {
 }
 
 func FuzzCreditModel(f *testing.F) {
-	for seed := range scaled[uint64](3, 6) {
+	for seed := range testenv.Scaled[uint64](3, 6) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
@@ -192,7 +193,7 @@ func (s *randomClient) step() {
 }
 
 func FuzzFrameSequences(f *testing.F) {
-	for seed := range scaled[uint64](1, 4) {
+	for seed := range testenv.Scaled[uint64](1, 4) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {

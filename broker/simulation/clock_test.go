@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -78,7 +79,7 @@ const timerSlack = 2 * time.Second
 // wall clock at a time is offset and corrected. Nothing may end early, and only a wrong clock may keep
 // downtime from counting.
 func TestClocks(t *testing.T) {
-	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, scaled(3, 30))); seed++ {
+	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, testenv.Scaled(3, 30))); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { runClocks(t, seed) })

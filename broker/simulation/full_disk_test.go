@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -27,7 +28,7 @@ func (f measuredFiles) Free(string) (uint64, error) {
 
 // TestFullDisks fills one disk after another, and adds a second fault while each is full.
 func TestFullDisks(t *testing.T) {
-	runSeeds(t, scaled(1, 2), 0, func(_ uint64, c *Cluster) {
+	runSeeds(t, testenv.Scaled(1, 2), 0, func(_ uint64, c *Cluster) {
 		full := map[string]*atomic.Bool{}
 		for _, m := range c.machines {
 			full[m.name] = new(atomic.Bool)

@@ -16,6 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/client"
 )
 
@@ -95,7 +96,7 @@ func withoutQueue(in operation, out outcome) []any {
 // messages, and purges, deletes and declares it. Their results must fit a single order in which
 // each operation takes effect between its call and its return.
 func TestAQueueIsLinearizable(t *testing.T) {
-	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, scaled(1, 4))); seed++ {
+	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, testenv.Scaled(1, 4))); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			var operations []porcupine.Operation

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -138,7 +139,7 @@ func TestRestoreUnderFaults(t *testing.T) {
 		"power cut": {run: func(t *testing.T, c *Cluster, _ int) { c.cutPower(t) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(scaled(1, 4)) {
+			for seed := range uint64(testenv.Scaled(1, 4)) {
 				synctest.Test(t, func(t *testing.T) { restoreUnderFault(t, seed, export.Bytes(), f) })
 			}
 		})

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/broker/server"
 )
 
@@ -38,9 +39,9 @@ func simulate(t *testing.T, seed uint64, prepare func(*Cluster)) (r Report) {
 // TestSeeds runs the simulation for the seeds selected by -seed and -seeds. A seed fixes the random
 // choices but not goroutine scheduling, so reproducing a failure may take several runs.
 func TestSeeds(t *testing.T) {
-	count := scaled(1, 200) // each seed takes about two seconds of CPU time
+	count := testenv.Scaled(1, 200) // each seed takes about two seconds of CPU time
 	if testing.Short() {
-		count = scaled(1, 4)
+		count = testenv.Scaled(1, 4)
 	}
 	runSeeds(t, count, 8, func(seed uint64, c *Cluster) {
 		if seed%4 == 2 && !c.mqtt { // with these seeds, the feature level rises during the faults
@@ -51,7 +52,7 @@ func TestSeeds(t *testing.T) {
 
 // TestFailovers is like TestSeeds, without native clients and with more leader changes.
 func TestFailovers(t *testing.T) {
-	count := scaled(1, 10)
+	count := testenv.Scaled(1, 10)
 	if testing.Short() {
 		count = 1
 	}

@@ -6,9 +6,12 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
+
+func init() { testenv.FixSeed() }
 
 // referenceTopicMatch is the recursive definition of a topic match.
 func referenceTopicMatch(pattern, key []string) bool {

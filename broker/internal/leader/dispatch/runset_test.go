@@ -7,8 +7,11 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/fsm"
 )
+
+func init() { testenv.FixSeed() }
 
 func TestRunSetIsASet(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

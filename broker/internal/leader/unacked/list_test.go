@@ -8,7 +8,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 )
+
+func init() { testenv.FixSeed() }
 
 // List behaves like a sorted map under random adds, takes and put-backs.
 func TestListIsASortedMap(t *testing.T) {

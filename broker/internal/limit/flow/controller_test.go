@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 )
 
 func TestMemoryWatermarkBlocksAndUnblocks(t *testing.T) {
@@ -78,7 +80,7 @@ func TestMemoryAlarmDoesNotRaiseDiskAlarm(t *testing.T) {
 		if reasonAfter(2<<30, time.Second); c.Low() != Memory {
 			t.Errorf("got %q, want a memory alarm only", c.Low())
 		}
-		if reason := reasonAfter(0, scaled(time.Minute, time.Hour)); reason != "" {
+		if reason := reasonAfter(0, testenv.Scaled(time.Minute, time.Hour)); reason != "" {
 			t.Errorf("still blocked after the memory alarm cleared: %s", reason)
 		}
 		cancel()

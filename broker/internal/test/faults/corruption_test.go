@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/cluster/stablestore"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -66,7 +67,7 @@ func TestSingleNodeDetectsCorruption(t *testing.T) {
 			if !*all {
 				var selected []vfstest.Rot
 				for i := range corruptions {
-					if i%scaled(3*corruptionStride, corruptionStride) == 0 {
+					if i%testenv.Scaled(3*corruptionStride, corruptionStride) == 0 {
 						selected = append(selected, corruptions[i])
 					}
 				}

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 )
@@ -120,7 +121,7 @@ func TestEveryFileCallFailsOnce(t *testing.T) {
 	calls := recordCalls(t)
 	t.Logf("%d calls", len(calls))
 	e := newOutcomes()
-	for _, f := range selectFaults(calls, scaled(quickStride, stride), func(k vfstest.Kind) bool { return k != vfstest.Hangs }) {
+	for _, f := range selectFaults(calls, testenv.Scaled(quickStride, stride), func(k vfstest.Kind) bool { return k != vfstest.Hangs }) {
 		synctest.Test(t, func(t *testing.T) {
 			p := newRunner()
 			p.machine.disk.Pick(f.Call, f.Kind)
@@ -151,7 +152,7 @@ func TestEveryFileCallHangsOnce(t *testing.T) {
 		})
 	}
 	for _, f := range selectFaults(recordCalls(t), hangStride, func(k vfstest.Kind) bool { return k == vfstest.Hangs }) {
-		if f.Call.Op != vfs.OpRemoveAll || scaled(*all, true) { // a hung removal is reported only after 30 s
+		if f.Call.Op != vfs.OpRemoveAll || testenv.Scaled(*all, true) { // a hung removal is reported only after 30 s
 			faults <- f
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/test/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -30,7 +31,7 @@ type creditModel struct {
 }
 
 func TestCreditModel(t *testing.T) {
-	for seed := range scaled[uint64](1, 3) {
+	for seed := range testenv.Scaled[uint64](1, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			withEachKind(t, func(t *testing.T, c creditCluster, k queueKind) {
 				m, random := creditModel{acked: map[int]bool{}}, rand.New(rand.NewPCG(seed, 0))

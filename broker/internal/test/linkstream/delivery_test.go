@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/internode/link/stream"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 )
 
 // noise is the source of message bodies.
@@ -61,7 +62,7 @@ func (tr *traffic) check(t *testing.T) {
 
 func TestMessagesArriveOnceAndInOrderAcrossBrokenConnections(t *testing.T) {
 	seeds := uint64(20)
-	if sampled() {
+	if testenv.Sampled() {
 		seeds = 2
 	}
 	for seed := range seeds {

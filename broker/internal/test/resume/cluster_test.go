@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/broker/simulation"
 	"github.com/warrenmq/warren/fsm"
@@ -62,7 +63,7 @@ type testCluster struct {
 // connect and changes the leader with failOver.
 func onEachFailover(t *testing.T, test func(t *testing.T, c *testCluster), configure ...func(*server.Config)) {
 	list := failovers
-	if sampled() {
+	if testenv.Sampled() {
 		list = list[:2]
 	}
 	for _, f := range list {

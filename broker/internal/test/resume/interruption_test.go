@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/broker/server"
 )
 
@@ -44,7 +45,7 @@ func onEachInterruption(t *testing.T, test func(t *testing.T, c *testCluster, i 
 	configure ...func(*server.Config)) {
 	t.Parallel()
 	list := interruptions
-	if sampled() {
+	if testenv.Sampled() {
 		list = list[:2]
 	}
 	for _, i := range list {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -109,7 +110,7 @@ func TestRefusalIsNotReconsidered(t *testing.T) {
 func TestLeaderChangesAgainDuringResending(t *testing.T) {
 	t.Parallel()
 	delays := []time.Duration{2, 6, 0, 1, 3, 4, 9}
-	if sampled() {
+	if testenv.Sampled() {
 		delays = delays[:2]
 	}
 	for _, delay := range delays {

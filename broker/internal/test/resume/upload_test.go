@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -55,7 +56,7 @@ func TestLargeMessageSurvivesTwoFailovers(t *testing.T) {
 		name                  string
 		transaction, routable bool
 	}{{"transaction, returned", true, false}, {"confirmed", false, true}, {"transaction", true, true}, {"returned", false, false}}
-	if sampled() {
+	if testenv.Sampled() {
 		cases = cases[:1]
 	}
 	for _, test := range cases {
