@@ -77,9 +77,7 @@ func TestEndedLeadershipReportsNotLeader(t *testing.T) {
 	w := a.connect()
 	w.declare(Queue{Name: "q", Durable: true})
 	_, disp, err := w.session.findQueue(t.Context(), "q")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	a.restartLeadership()
 	if err := w.session.leadership.joinError(disp,
 		disp.Join(t.Context(), &dispatch.Consumer{}, nil)); AsError(err).Code != NotLeader {

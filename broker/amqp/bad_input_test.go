@@ -317,9 +317,7 @@ func TestBadInputUnusualNamesAreStoredSafely(t *testing.T) {
 	if got := ch.Queue("line\r\nbreak"); got != "linebreak" {
 		t.Errorf("got name %q, want the line breaks removed", got)
 	}
-	if err := n.Node().Snapshot(); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, n.Node().Snapshot())
 	for _, q := range names {
 		if d := ch.MustGet(q); d.Text() != q || d.Exchange != q || d.Key != q {
 			t.Errorf("queue %q: got message %q", q, d.Text())

@@ -167,9 +167,7 @@ func TestOperatorCanCloseConnection(t *testing.T) {
 		if err != nil || len(rows) != 1 {
 			t.Fatalf("got %d connections, %v; want 1", len(rows), err)
 		}
-		if err := node.Broker().CloseSession(rows[0].Name, "closed for a test"); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, node.Broker().CloseSession(rows[0].Name, "closed for a test"))
 		c.ReceiveClose(amqp091.ConnectionForced, 0, "closed for a test")
 		if node.open(t, amqptest.Options{}).Channel(1).Exists("e") {
 			t.Fatal("the exclusive queue outlived connection.close")

@@ -59,9 +59,7 @@ func (c *testCluster) operate(vhost string) *broker.Session {
 // Field report 16: the events of a client's life in another vhost, through a follower.
 func TestEventsOfAClient(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
-		if err := c.operate("").PutVhost(t.Context(), "v"); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.operate("").PutVhost(t.Context(), "v"))
 		follower := c.Followers()[0]
 		_, ch := c.dial(follower)
 		w := watchEvents(ch, "#")

@@ -55,7 +55,7 @@ func (e entryPoint) nativeChannel(t *testing.T) *client.Channel {
 	return ch
 }
 
-func noError(t *testing.T, err error) {
+func noError(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

@@ -85,9 +85,7 @@ func startVia(t testing.TB, way string, config server.Config) *node {
 	}
 	config.CloseWithin = 2 * time.Second
 	n, err := launch(way, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	t.Cleanup(func() { _ = n.stop() })
 	return n
 }
@@ -108,9 +106,7 @@ func shared(t testing.TB) *node {
 			}
 		}
 		common.node, err = launch(*via, config)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 	})
 	if common.node == nil {
 		t.Fatal("the shared node did not start")

@@ -27,9 +27,7 @@ func operatorOf(t *testing.T, vhost string) *operatorSession {
 		t.Skip("the test needs direct access to the node to set policies")
 	}
 	s, err := nodeOf(t).Broker().Operate(broker.Client{Protocol: "test"}, vhost)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	t.Cleanup(s.Close)
 	return &operatorSession{t, s}
 }
@@ -62,9 +60,7 @@ func TestPolicySetsAlternateExchange(t *testing.T) {
 		ch.Put(argued, "none", "2")
 		ch.ExpectDepth(q1, 1)
 		ch.ExpectDepth(q2, 1)
-		if err := p.session.DeletePolicy(t.Context(), false, name(t, "plain")); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, p.session.DeletePolicy(t.Context(), false, name(t, "plain")))
 		ch.PutMandatory(plain, "none", "3")
 		ch.Expect((&amqp091.BasicReturn{}).ID())
 	})
@@ -134,9 +130,7 @@ func TestPolicyLimitAppliesToExistingMessages(t *testing.T) {
 		other.ExpectBodies("17", "18")
 		other.Leave()
 		ch.ExpectDepth(q, 3)
-		if err := p.session.DeletePolicy(t.Context(), false, name(t, "q")); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, p.session.DeletePolicy(t.Context(), false, name(t, "q")))
 		for i := range 20 {
 			ch.Put("", q, fmt.Sprint(i))
 		}
@@ -190,9 +184,7 @@ func TestDeletingPolicyLiftsTTL(t *testing.T) {
 			p.set("q", fsm.PutPolicy{}, amqp091.Map{"message-ttl": shortTTL})
 			ch.PutWith("", q, "own", withTTL(time.Duration(shortTTL)*time.Millisecond))
 			ch.Put("", q, "1")
-			if err := p.session.DeletePolicy(t.Context(), false, name(t, "q")); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, p.session.DeletePolicy(t.Context(), false, name(t, "q")))
 			if ch.Look(q).MessageCount > 0 {
 				break // on a loaded machine the TTL may elapse first, so retry until it does not
 			}

@@ -162,9 +162,7 @@ func TestConsumerTimeoutActsOnClassicQueue(t *testing.T) {
 func TestHandshakeHasTheClusterName(t *testing.T) {
 	withCluster(t, nil, func(t *testing.T, c *testCluster) {
 		admin, err := c.Leader().Broker().Operate(broker.Client{}, "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		defer admin.Close()
 		if _, err := admin.PutParameter(t.Context(), "", "cluster_name", `"east"`); err != nil {
 			t.Fatal(err)

@@ -18,14 +18,10 @@ func TestLargeDirectReplyFromNativeClient(t *testing.T) {
 	consumeReplies(asks)
 	to := replyTo(request(asks, asks, q))
 	c, err := client.Dial(t.Context(), []string{n.NativeAddr()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	defer c.Close(t.Context())
 	ch, err := c.Channel(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	body := bytes.Repeat([]byte("0123456789abcdef"), 200_000)
 	for range 2 {
 		if ok, err := ch.Publish(t.Context(), "", to, client.Message{Body: body}); err != nil || ok.Routed != 1 {

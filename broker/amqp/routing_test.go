@@ -45,13 +45,9 @@ func TestTopicHashMatchesZeroOrMoreWords(t *testing.T) {
 func TestTopicRoutingMatchesTable(t *testing.T) {
 	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		text, err := os.ReadFile("testdata/routing.json")
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		var table struct{ Topic [][3]any }
-		if err := json.Unmarshal(text, &table); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, json.Unmarshal(text, &table))
 		keys := map[string][]string{} // routing keys by pattern
 		want := map[string][]string{}
 		for _, row := range table.Topic {

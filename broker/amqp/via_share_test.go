@@ -33,9 +33,7 @@ func TestOtherPaths(t *testing.T) {
 			var names []string
 			for _, file := range files {
 				source, err := os.ReadFile(file + "_test.go")
-				if err != nil {
-					t.Fatal(err)
-				}
+				noError(t, err)
 				for _, match := range testDeclaration.FindAllSubmatch(source, -1) {
 					names = append(names, string(match[1]))
 				}

@@ -89,9 +89,7 @@ func (n *node) connect(t testing.TB) *amqptest.Conn {
 		return amqptest.Connect(t, n.AMQPAddr())
 	}
 	conn, err := n.virtual.Dialer("127.0.0.1")(t.Context(), n.AMQPAddr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return amqptest.On(t, conn)
 }
 

@@ -12,9 +12,7 @@ import (
 
 func TestAnEmbeddedNodeReportsTheVersion(t *testing.T) {
 	response, err := http.Get(strings.Replace(brokertest.Start(t).HTTPURL(), "//", "//guest:guest@", 1) + "/api/overview")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer response.Body.Close()
 	var overview struct {
 		Version string `json:"product_version"`

@@ -32,9 +32,7 @@ func connect(t testing.TB, node *fakeNode) *rawClient {
 
 func dialRaw(t testing.TB, node *fakeNode) *rawClient {
 	c, err := net.Dial("tcp", node.address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ok(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	return &rawClient{t, c, native.NewReader(bufio.NewReader(c), native.DefaultFrameMax)}
@@ -56,14 +54,10 @@ func (r *rawClient) reply() native.Reply {
 	r.t.Helper()
 	for {
 		t, payload, err := r.reader.Next()
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		ok(r.t, err)
 		if t.IsResponse() {
 			p := native.Reply{Of: t.Request()}
-			if err := native.Decode(payload, &p); err != nil {
-				r.t.Fatal(err)
-			}
+			ok(r.t, native.Decode(payload, &p))
 			return p
 		}
 	}

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"unicode/utf8"
@@ -15,11 +16,11 @@ import (
 func check(f native.Frame) error {
 	switch f := f.(type) {
 	case *native.ExchangeDeclare:
-		return firstError(checkNames(f.Name, f.Kind), checkArguments(f.Arguments))
+		return cmp.Or(checkNames(f.Name, f.Kind), checkArguments(f.Arguments))
 	case *native.ExchangeDelete:
 		return checkNames(f.Name)
 	case *native.QueueDeclare:
-		return firstError(checkNames(f.Name), checkArguments(f.Arguments))
+		return cmp.Or(checkNames(f.Name), checkArguments(f.Arguments))
 	case *native.QueueDelete:
 		return checkNames(f.Name)
 	case *native.Purge:
@@ -29,7 +30,7 @@ func check(f native.Frame) error {
 	case *native.Unbind:
 		return checkBinding(&f.Binding)
 	case *native.Consume:
-		return firstError(checkNames(f.Queue), checkString("consumer tag", f.ConsumerTag), checkArguments(f.Arguments))
+		return cmp.Or(checkNames(f.Queue), checkString("consumer tag", f.ConsumerTag), checkArguments(f.Arguments))
 	case *native.Cancel:
 		return checkString("consumer tag", f.ConsumerTag)
 	case *native.Get:
@@ -37,9 +38,9 @@ func check(f native.Frame) error {
 	case *native.Peek:
 		return checkNames(f.Queue)
 	case *native.Move:
-		return firstError(checkNames(f.Queue, f.To), checkString("routing key", f.RoutingKey))
+		return cmp.Or(checkNames(f.Queue, f.To), checkString("routing key", f.RoutingKey))
 	case *native.PolicyPut:
-		return firstError(checkNames(f.Name), checkString("apply-to", f.ApplyTo), checkArguments(f.Definition))
+		return cmp.Or(checkNames(f.Name), checkString("apply-to", f.ApplyTo), checkArguments(f.Definition))
 	case *native.PolicyDelete:
 		return checkNames(f.Name)
 	case *native.LimitPut:
@@ -63,7 +64,7 @@ func check(f native.Frame) error {
 }
 
 func checkBinding(b *native.Binding) error {
-	return firstError(checkNames(b.Destination, b.Exchange), checkString("binding key", b.BindingKey), checkArguments(b.Arguments))
+	return cmp.Or(checkNames(b.Destination, b.Exchange), checkString("binding key", b.BindingKey), checkArguments(b.Arguments))
 }
 
 // checkPublish validates a publish. It is on the hot path and does not allocate for a valid
@@ -91,16 +92,6 @@ func checkPublish(exchange, routingKey string, properties, body []byte, upload u
 		return nil
 	}
 	return checkInlineSize("message body", body)
-}
-
-// firstError returns the first non-nil error, or nil.
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // checkNames validates object names. Line breaks are rejected because the AMQP front end strips

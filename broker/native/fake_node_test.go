@@ -156,14 +156,10 @@ func dial(t testing.TB, node *fakeNode) (*client.Connection, *client.Channel) {
 	defer cancel()
 	// Use a long heartbeat, so that a loaded machine does not time the connection out.
 	c, err := client.Dial(ctx, []string{node.address}, append(node.options, client.WithHeartbeat(time.Minute))...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ok(t, err)
 	t.Cleanup(func() { _ = c.Close(context.Background()) })
 	ch, err := c.Channel(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ok(t, err)
 	return c, ch
 }
 

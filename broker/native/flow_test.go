@@ -60,9 +60,7 @@ func TestBlockedPublishesDoNotBlockOtherRequests(t *testing.T) {
 		kind, payload := r.next()
 		if kind == native.TypeFlow {
 			var f native.Flow
-			if err := native.Decode(payload, &f); err != nil {
-				t.Fatal(err)
-			}
+			ok(t, native.Decode(payload, &f))
 			free = !f.Blocked
 			continue
 		}
@@ -83,9 +81,7 @@ func TestClientHoldsPublishesWhileBlocked(t *testing.T) {
 	d := must[*client.Delivery](t)(ch.Get(testContext(t), "q", false))
 	memoryUsed.Store(2 << 20)
 	for conn.Blocked() == "" {
-		if err := testContext(t).Err(); err != nil {
-			t.Fatal(err)
-		}
+		ok(t, testContext(t).Err())
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/frontend/guard"
@@ -33,7 +34,7 @@ func (n *connection) observe(ctx context.Context, f *native.Observe, reply nativ
 	if err := native.Decode(f.Payload, request); err != nil {
 		return nil, refusal(native.PreconditionFailed, "PRECONDITION_FAILED - %v", err)
 	}
-	if err := firstError(check(request), checkAccessRequest(request)); err != nil {
+	if err := cmp.Or(check(request), checkAccessRequest(request)); err != nil {
 		return nil, err
 	}
 	seen, err := guard.Observe(ctx, n.session, request)

@@ -14,9 +14,7 @@ func (r *rawClient) next() (native.Type, []byte) {
 	r.t.Helper()
 	for {
 		t, payload, err := r.reader.Next()
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		ok(r.t, err)
 		if t != native.TypeHeartbeat {
 			return t, payload
 		}

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/warrenmq/warren/broker"
@@ -52,7 +53,7 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	if c == nil {
 		return n.serveWithoutChannel(t, head)
 	}
-	if err := firstError(check(f), checkAccessRequest(f), n.checkGuard(g, t, head)); err != nil {
+	if err := cmp.Or(check(f), checkAccessRequest(f), n.checkGuard(g, t, head)); err != nil {
 		c.runOrEnqueue(len(payload), func() {
 			if tx, ok := f.(*native.Tx); ok {
 				n.abandonUploads(tx)

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/warrenmq/warren/broker"
@@ -33,7 +34,7 @@ func newAccessRequest(t native.Type) native.Frame {
 func checkAccessRequest(f native.Frame) error {
 	switch f := f.(type) {
 	case *native.UserPut:
-		return firstError(checkNames(f.Name), checkNames(f.Tags...), checkString("hashing algorithm", f.Algorithm))
+		return cmp.Or(checkNames(f.Name), checkNames(f.Tags...), checkString("hashing algorithm", f.Algorithm))
 	case *native.UserDelete:
 		return checkNames(f.Name)
 	case *native.PermissionPut:

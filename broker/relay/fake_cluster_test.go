@@ -247,9 +247,7 @@ type node struct {
 func (n *fakeCluster) start(t *testing.T, name string, front Front) *node {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	r := &fakeNode{n, name}
 	s := NewServer(r, r, front, nil)
 	var work sync.WaitGroup
@@ -279,9 +277,7 @@ func (n *fakeCluster) start(t *testing.T, name string, front Front) *node {
 func connect(t *testing.T, n *node) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", n.address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	_ = c.SetDeadline(time.Now().Add(testTimeout))
 	return c
@@ -300,9 +296,7 @@ func greet(t *testing.T, n *node) (net.Conn, string) {
 func expectStart(t *testing.T, c net.Conn) string {
 	t.Helper()
 	var m amqp091.ConnectionStart
-	if err := m.Decode([]byte(expect(t, c, amqp091.ConnectionStartID))); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, m.Decode([]byte(expect(t, c, amqp091.ConnectionStartID))))
 	return m.Mechanisms
 }
 

@@ -351,3 +351,10 @@ func BenchmarkRelay(b *testing.B) {
 	work.Wait()
 	_ = far.Close()
 }
+
+func noError(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -24,9 +24,7 @@ var tlsFront = frontFunc(func(c net.Conn) { echoFront(fmt.Sprint(netio.TLSOf(c))
 func greetAs(t *testing.T, n *node, info *netio.TLSInfo) string {
 	t.Helper()
 	near, far, err := pair()
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	defer near.Close()
 	n.server.start(&clientConn{Conn: far, remote: textAddr("127.0.0.1:1 (proxy)"), local: far.LocalAddr(), tls: info})
 	_, _ = near.Write(amqp091.ProtocolHeader[:])
@@ -104,9 +102,7 @@ func TestClientCannotSupplyTLSDetailsOverHTTP(t *testing.T) {
 	expect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.URL.Scheme, r.URL.Host, r.RequestURI = "http", "61", "" // "a" in hexadecimal
 		answer, err := webs["b"].proxy.Transport.RoundTrip(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		defer answer.Body.Close()
 		_, _ = io.Copy(w, answer.Body)
 	}), nil, nil)

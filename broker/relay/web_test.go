@@ -33,20 +33,14 @@ func (n *fakeCluster) startWeb(t *testing.T, name string) *httptest.Server {
 func ask(t *testing.T, s *httptest.Server, path, body string) (status int, answer string) {
 	t.Helper()
 	r, err := http.NewRequest("PUT", s.URL+path, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	r.Header.Set("Authorization", "Basic x")
 	r.Header.Set(peerHeader, "10.0.0.1:1") // a forged client address, which must not reach the handler
 	a, err := s.Client().Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	defer a.Body.Close()
 	b, err := io.ReadAll(a.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return a.StatusCode, string(b)
 }
 

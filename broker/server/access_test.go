@@ -218,9 +218,7 @@ func TestUserWithoutWritePermissionCannotUpload(t *testing.T) {
 				t.Fatal(failure)
 			}
 			s, err := n.Broker().OperateAs(id, broker.Client{}, "/")
-			if err != nil {
-				t.Fatal(err)
-			}
+			succeed(t, err)
 			err = s.BodyPart(t.Context(), 1, 0, 2, []byte("a"), 0, broker.CompleterFunc(func(fsm.Result) {}))
 			if s.Close(); (err == nil) != want {
 				t.Errorf("write pattern %q: got error %v, want success = %v", write, err, want)

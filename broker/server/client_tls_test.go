@@ -88,7 +88,7 @@ func (r route) get(address, path string) string {
 	return answer.Status + " " + string(body)
 }
 
-func succeed(t *testing.T, err error) {
+func succeed(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

@@ -162,14 +162,10 @@ func stalledLeaderGivesWay(t *testing.T, size int, body string) {
 	s := newStallTest(t, size)
 	old := s.nodes[0]
 	conn, err := client.Dial(t.Context(), []string{old.NativeAddr()}, client.WithDialer(s.cluster.Dialer("client")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, err)
 	defer conn.Close(t.Context())
 	ch, err := conn.Channel(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, err)
 	began := time.Now()
 	s.stall(4*stallLength, old) // long enough for the new leader to drop an unresponsive node
 	if _, err := ch.Publish(t.Context(), "", "q", client.Message{Body: []byte(body)}); err != nil {
@@ -248,9 +244,7 @@ func TestRule19LeadershipIsNotTransferredToStalledFollower(t *testing.T) {
 				s := newStallTest(t, 3)
 				term := s.term()
 				s.stall(stallLength, s.nodes[stalled])
-				if err := s.nodes[0].Node().TransferLeadership(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				succeed(t, s.nodes[0].Node().TransferLeadership(t.Context()))
 				s.expectRecovery(term+1, s.nodes[stalled])
 				if !s.nodes[3-stalled].Node().Leadership().Local {
 					t.Error("the healthy follower does not lead")
@@ -307,9 +301,7 @@ func TestRule19StalledFollowerFindsNewLeader(t *testing.T) {
 		s.stall(stallLength, follower)
 		s.publishThrough(s.nodes[0])
 		<-time.After(2 * time.Second)
-		if err := s.nodes[0].Node().TransferLeadership(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, s.nodes[0].Node().TransferLeadership(t.Context()))
 		<-time.After(time.Second / 2)
 		s.publishThrough(follower)
 		s.expectStalled(follower)

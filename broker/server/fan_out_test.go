@@ -37,13 +37,9 @@ func TestWideFanOutBlocksNobody(t *testing.T) {
 		}
 
 		operator, err := leader.Broker().Operate(broker.Client{}, "/")
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, err)
 		defer operator.Close()
-		if err := operator.PutLimit(t.Context(), fsm.PutLimit{Name: "max-transaction-copies", Value: queues}); err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, operator.PutLimit(t.Context(), fsm.PutLimit{Name: "max-transaction-copies", Value: queues}))
 		tx := conn.Channel(2)
 		tx.Call(&amqp091.TxSelect{})
 		tx.Ack(tx.Get("0", false).Tag, false)

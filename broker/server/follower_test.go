@@ -21,17 +21,13 @@ func connections(t *testing.T, nodes testCluster, n *nodetest.Node) (list []stru
 }) {
 	t.Helper()
 	r, err := http.NewRequest("GET", "http://"+n.HTTPAddr()+"/api/connections", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, err)
 	r.SetBasicAuth("guest", "guest")
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 		return nodes.Dialer("client")(ctx, address)
 	}
 	a, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}).Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, err)
 	defer a.Body.Close()
 	if err := json.NewDecoder(a.Body).Decode(&list); err != nil || a.StatusCode != 200 {
 		t.Fatalf("%s: %v", a.Status, err)
@@ -94,9 +90,7 @@ func TestSingleNodeKeepsClientsAfterItGrows(t *testing.T) {
 		nodes.Add()
 		nodes.Add()
 		nodes.Await("three voters", func() bool { return len(first.Node().Voters()) == 3 })
-		if err := first.Broker().HandOver(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, first.Broker().HandOver(t.Context()))
 		nodes.LeaderOf(nodes.Others(first)...)
 		ch.Ack(unacked.Tag, false)
 		ch.Fill("q", "after")

@@ -33,9 +33,7 @@ func TestForcedCloseDeletesExclusiveQueuesInSteps(t *testing.T) {
 				nodes.Await("the declarations", func() bool { return queues() == channels*perChannel })
 
 				operator, err := leader.Broker().Operate(broker.Client{}, "/")
-				if err != nil {
-					t.Fatal(err)
-				}
+				succeed(t, err)
 				defer operator.Close()
 				nodes.Net.Delay(20 * time.Millisecond) // makes each step outlast a poll
 				closed := make(chan error, 1)

@@ -38,13 +38,9 @@ func startFullDisks(t *testing.T) *smallDisks {
 func TestConsumersSurviveALeaderChangeWithLittleReserve(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := startFullDisks(t)
-		if err := s.Stop(); err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, s.Stop())
 		for _, n := range s.Nodes { // leave a quarter of the reserve
-			if err := os.Truncate(filepath.Join(diskOf(n).Dir(), "reserve"), tinyFree/16); err != nil {
-				t.Fatal(err)
-			}
+			succeed(t, os.Truncate(filepath.Join(diskOf(n).Dir(), "reserve"), tinyFree/16))
 			s.leave(n, 0)
 			n.Restart()
 		}

@@ -67,9 +67,7 @@ func fullDisk(t *testing.T, size int) {
 	}
 	for _, n := range nodes.Nodes { // every node reports the alarms of all members
 		status, err := n.Broker().Status(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, err)
 		for _, m := range status.Members {
 			if (m.Alarm != "") != (m.ID == self.NodeID) || m.MinDiskFree != diskFree {
 				t.Errorf("member %s: unexpected alarm %q or MinDiskFree %d", m.ID, m.Alarm, m.MinDiskFree)
@@ -106,8 +104,6 @@ func fullDisk(t *testing.T, size int) {
 func free(t *testing.T, disk *vfstest.Small) uint64 {
 	t.Helper()
 	n, err := disk.Free("")
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, err)
 	return n
 }

@@ -16,19 +16,13 @@ func TestLargeDeclarationAboveTheLimitIsNotLogged(t *testing.T) {
 		nodes.AwaitFeatureLevel()
 		leader, _ := nodes.Roles()
 		s, err := leader.Broker().Operate(broker.Client{}, "/")
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, err)
 		defer s.Close()
-		if err := s.PutLimit(t.Context(), fsm.PutLimit{Name: "max-topology-bytes", Value: 15_000}); err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, s.PutLimit(t.Context(), fsm.PutLimit{Name: "max-topology-bytes", Value: 15_000}))
 		arguments, _ := amqp091.AppendMap(nil, amqp091.Map{"padding": strings.Repeat("x", 10_000)})
 		b := broker.Binding{Kind: fsm.ToExchange, Source: "amq.direct", Destination: "amq.fanout", Arguments: arguments}
 		for range 2 { // an existing binding needs no space
-			if err := s.Bind(t.Context(), b); err != nil {
-				t.Fatal(err)
-			}
+			succeed(t, s.Bind(t.Context(), b))
 		}
 		before, _ := leader.Machine().Applied()
 		b.Key = "second"

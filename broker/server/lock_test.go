@@ -20,17 +20,13 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 	config := server.Config{Cluster: cluster.Config{DataDir: dir, DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"}, NativeAddr: "127.0.0.1:0"}
 	open := func() *server.Server {
 		s, err := server.New(config)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, err)
 		return s
 	}
 	stop := func(s *server.Server) {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
-		if err := s.Run(ctx); err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, s.Run(ctx))
 	}
 	first := open()
 	before := contents(t, dir)
@@ -86,8 +82,6 @@ func contents(t *testing.T, dir string) map[string]string {
 		all[relative] = text
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, err)
 	return all
 }

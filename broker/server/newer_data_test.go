@@ -34,9 +34,7 @@ func readTree(t *testing.T, dir string) map[string]string {
 		tree[name] = string(b)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, err)
 	return tree
 }
 
@@ -50,9 +48,7 @@ func TestNewerDataDirectoryIsRefusedAndUnchanged(t *testing.T) {
 		}
 		sum := crc32.Checksum([]byte(newer), crc32.MakeTable(crc32.Castagnoli))
 		err := os.WriteFile(filepath.Join(dir, "identity"), fmt.Appendf(nil, "warren identity 1 %08x\n%s", sum, newer), 0o644)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, err)
 		before := readTree(t, dir)
 		_, err = server.New(server.Config{Cluster: cluster.Config{DataDir: dir}})
 		if err == nil || !strings.Contains(err.Error(), "feature level 99") {

@@ -36,24 +36,18 @@ func TestFullVhostIsListed(t *testing.T) {
 		s.connect(leader)
 		s.publish(20)
 		operator, err := leader.Broker().Operate(broker.Client{}, "/")
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, err)
 		defer operator.Close()
 		for _, step := range []struct {
 			messages       int64
 			full, overfull bool
 		}{{30, false, false}, {21, true, false}, {11, true, false}, {10, false, true}, {-1, false, false}} {
 			limit := fsm.PutLimit{Name: "max-stored-bytes", Value: max(step.messages*tinyBody, -1)}
-			if err := operator.PutLimit(t.Context(), limit); err != nil {
-				t.Fatal(err)
-			}
+			succeed(t, operator.PutLimit(t.Context(), limit))
 			s.awaitProblem(`vhost \"/\" is at or near its max-stored-bytes`, step.full)
 			s.awaitProblem(`vhost \"/\" holds more than twice its max-stored-bytes`, step.overfull)
 		}
-		if err := operator.PutLimit(t.Context(), fsm.PutLimit{Name: "max-messages", Value: 20}); err != nil {
-			t.Fatal(err)
-		}
+		succeed(t, operator.PutLimit(t.Context(), fsm.PutLimit{Name: "max-messages", Value: 20}))
 		s.awaitProblem(`is at or near its max-messages`, true)
 	})
 }

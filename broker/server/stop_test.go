@@ -14,12 +14,8 @@ import (
 func TestSlowClientsLeaveTheNodeTimeToStop(t *testing.T) {
 	s, err := server.New(server.Config{Cluster: cluster.Config{DataDir: t.TempDir(), DiskTimeout: time.Minute, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"},
 		NativeAddr: "127.0.0.1:0", CloseWithin: time.Nanosecond})
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := s.Run(ctx); err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, s.Run(ctx))
 }

@@ -10,9 +10,7 @@ func TestEveryNodeServesAMQP(t *testing.T) {
 	withCluster(t, func(*Cluster) {}, func(t *testing.T, c *Cluster) {
 		for i, name := range c.Names() {
 			socket, err := c.DialAMQP(t.Context(), "c1", i)
-			if err != nil {
-				t.Fatal(err)
-			}
+			noError(t, err)
 			conn := amqptest.On(t, socket)
 			conn.Open(amqptest.Options{})
 			ch := conn.Channel(1)

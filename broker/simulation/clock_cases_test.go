@@ -282,14 +282,10 @@ func TestTimestampsFollowRealTime(t *testing.T) {
 				amqp091.Map{"x-message-ttl": 5000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": ch.Queue("dead")})})
 			ch.Fill("expiring", "m")
 			operator, err := c.Leader().Broker().Operate(broker.Client{User: "operator"}, "/")
-			if err != nil {
-				t.Fatal(err)
-			}
+			noError(t, err)
 			defer operator.Close()
 			peeked, err := operator.Peek(t.Context(), broker.Peek{Queue: "expiring"})
-			if err != nil {
-				t.Fatal(err)
-			}
+			noError(t, err)
 			ch.Consume("dead", "")
 			headers, _ := ch.Deliver().Properties.Headers().Map()
 			died := headers["x-death"].([]any)[0].(amqp091.Map)["time"].(time.Time)

@@ -109,9 +109,7 @@ func runClocks(t *testing.T, seed uint64) {
 	for range 8 {
 		began, leader := time.Now(), c.awaitServing(t)
 		socket, err := c.DialAMQP(t.Context(), "client", leader)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		conn := amqptest.On(t, socket)
 		conn.Open(amqptest.Options{})
 		timers = append(timers, startTimers(t, conn.Channel(1), n.between(time.Second, 90*time.Second).Round(time.Second))...)

@@ -23,20 +23,14 @@ func TestThreeNodesServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(1, logger())
 		for i := range Nodes {
-			if err := c.Start(i); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, c.Start(i))
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
 		conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		ch, err := conn.Channel(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "q", Durable: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -50,9 +44,7 @@ func TestThreeNodesServe(t *testing.T) {
 			if err != nil || d == nil || string(d.Body) != fmt.Sprint(i) {
 				t.Fatalf("%d: %v %v", i, d, err)
 			}
-			if err := d.Ack(ctx); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, d.Ack(ctx))
 		}
 		_ = conn.Close(ctx)
 		for i := range Nodes {
@@ -62,4 +54,11 @@ func TestThreeNodesServe(t *testing.T) {
 		}
 		c.Wait()
 	})
+}
+
+func noError(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -31,20 +31,14 @@ func withMessages(t *testing.T, do func(ctx context.Context, c *Cluster, conn *c
 func withMessagesInBubble(t *testing.T, do func(context.Context, *Cluster, *client.Connection, *client.Channel)) {
 	c := NewCluster(1, logger())
 	for i := range Nodes {
-		if err := c.Start(i); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.Start(i))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	ch, err := conn.Channel(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "q", Durable: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -80,9 +74,7 @@ func TestCorruptSnapshotFromLeaderIsRepaired(t *testing.T) {
 		c.Crash(victim, 0)
 		c.Wipe(victim)
 		for range 2 {
-			if err := c.Start(victim); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, c.Start(victim))
 			if !await(recoveryTimeout, func() bool {
 				m := c.Server(victim).Machine()
 				q, _ := m.Queue(1, "q")
@@ -114,9 +106,7 @@ func TestWipedNodeRejoinsDespiteLeaderReadError(t *testing.T) {
 		victim := (leader + 1) % Nodes
 		c.Crash(victim, 0)
 		c.Wipe(victim)
-		if err := c.Start(victim); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.Start(victim))
 		if !await(recoveryTimeout, func() bool {
 			q, _ := c.Server(victim).Machine().Queue(1, "q")
 			return q.Messages == messages && c.Server(victim).Node().CaughtUp()
@@ -155,9 +145,7 @@ func TestTwoCorruptNodesDoNotFlapLeadership(t *testing.T) {
 		if now := c.Server(first).Node().Leadership().Term; now > term+3 {
 			t.Errorf("the term went from %d to %d", term, now)
 		}
-		if err := c.Start(third); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.Start(third))
 		if !await(recoveryTimeout, func() bool {
 			for _, i := range []int{first, second} {
 				if corrupt, missing := c.Server(i).Machine().Damaged(); missing || len(corrupt) > 0 {
@@ -261,18 +249,12 @@ func findBody(t *testing.T, disk *vfs.Mem, dir, body string, do func(name string
 			continue
 		}
 		f, err := disk.OpenFile(name, os.O_RDONLY, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		data, err := io.ReadAll(f)
 		_ = f.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		if at := bytes.Index(data, []byte(body)); at >= 0 {
-			if err := do(name, int64(at)); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, do(name, int64(at)))
 			found++
 		}
 	}

@@ -46,9 +46,7 @@ func (c *Cluster) serving() bool {
 
 func (c *Cluster) mustStart(t *testing.T, i int) {
 	t.Helper()
-	if err := c.Start(i); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, c.Start(i))
 }
 
 func (c *Cluster) atLevel(level uint16) bool {

@@ -18,9 +18,7 @@ func (c *Cluster) loseFiles(t *testing.T, i int) {
 	for _, id := range ids {
 		files, _ := disk.ReadDir(path.Join(snapshots, id, "files"))
 		for _, file := range files {
-			if err := disk.Remove(path.Join(snapshots, id, "files", file)); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, disk.Remove(path.Join(snapshots, id, "files", file)))
 			lost++
 		}
 	}
@@ -38,9 +36,7 @@ func TestCorruptAndLaggingFollowersRecoverTogether(t *testing.T) {
 		victim, behind := (leader+1)%Nodes, (leader+2)%Nodes
 		c.Crash(victim, 0)
 		c.loseFiles(t, victim)
-		if err := c.Start(victim); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.Start(victim))
 		if !await(2*time.Second, c.Server(victim).Node().CaughtUp) {
 			t.Fatal("the corrupted node did not catch up")
 		}

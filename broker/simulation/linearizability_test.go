@@ -144,9 +144,7 @@ func recordOperations(t *testing.T, seed uint64) (operations []porcupine.Operati
 	c := NewCluster(seed, logger())
 	h := history.New()
 	for i := range Nodes {
-		if err := c.Start(i); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.Start(i))
 	}
 	w := &Workload{cluster: c, history: h, plans: []plan{{name: "q"}}}
 	forming, cancel := context.WithTimeout(t.Context(), formTimeout)

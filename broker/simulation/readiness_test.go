@@ -34,14 +34,10 @@ func (c *Cluster) probe(t *testing.T, i int, path string) (ok bool, body string)
 			return c.Net.Attach("probe").Dial(ctx, address)
 		}}}
 	r, err := web.Get("http://guest:guest@" + c.Names()[i] + ":15672" + path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	defer r.Body.Close()
 	b, err := io.ReadAll(r.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return r.StatusCode == http.StatusOK, string(b)
 }
 
@@ -59,9 +55,7 @@ func TestQuarantinedNodeDoesNotCountAsReady(t *testing.T) {
 		corrupt := (leader + 1) % Nodes
 		c.awaitOK(t, corrupt, readyPath)
 		c.Crash(corrupt, 0)
-		if err := c.Disk(corrupt).RemoveAll(path.Join(dataDir, "log")); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.Disk(corrupt).RemoveAll(path.Join(dataDir, "log")))
 		c.mustStart(t, corrupt)
 		if node := c.Server(corrupt).Node(); !await(time.Minute, node.CaughtUp) || !node.Quarantined() {
 			t.Fatal("the node should have caught up and still be quarantined")
@@ -121,9 +115,7 @@ func (c *Cluster) publishLarge(t *testing.T, count int) {
 	t.Helper()
 	ctx := t.Context()
 	conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	defer conn.Close(ctx)
 	ch, err := conn.Channel(ctx)
 	if err == nil {
@@ -133,7 +125,5 @@ func (c *Cluster) publishLarge(t *testing.T, count int) {
 		_, err = ch.Publish(ctx, "", "q", client.Message{Body: make([]byte, 100<<10)})
 		time.Sleep(50 * time.Millisecond)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 }

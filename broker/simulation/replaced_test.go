@@ -28,9 +28,7 @@ func (c *Cluster) replace(t *testing.T, i int) {
 	t.Helper()
 	c.Crash(i, 0)
 	c.Wipe(i)
-	if err := c.Start(i); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, c.Start(i))
 }
 
 // corruptMessage flips a bit of one message in a node's message files.
@@ -61,9 +59,7 @@ func TestRepairIsDurable(t *testing.T) {
 			c.Crash(i, 0)
 		}
 		for i := range Nodes {
-			if err := c.Start(i); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, c.Start(i))
 		}
 		if !await(2*time.Minute, c.allIntact) {
 			t.Error("not all nodes have all messages after the power cut")

@@ -55,9 +55,7 @@ func streamBody(offset int) string { return fmt.Sprintf("%1000d", offset) }
 // addStream adds the stream "log", which retention has shortened, with the cursor "c".
 func (c *Cluster) addStream(t *testing.T) {
 	socket, err := c.DialAMQP(t.Context(), "c2", c.Leader())
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	conn := amqptest.On(t, socket)
 	conn.Open(amqptest.Options{})
 	defer conn.Close()
@@ -132,9 +130,7 @@ func TestRestoreUnderFaults(t *testing.T) {
 			c.mustStart(t, leader)
 		}},
 		"leader hands over": {run: func(t *testing.T, c *Cluster, leader int) {
-			if err := c.Server(leader).Broker().HandOver(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, c.Server(leader).Broker().HandOver(t.Context()))
 		}},
 		"power cut": {run: func(t *testing.T, c *Cluster, _ int) { c.cutPower(t) }},
 	} {

@@ -19,9 +19,7 @@ func TestLostFollowerRequeuesRelayedDeliveries(t *testing.T) {
 			s.AMQPAddr, s.Broker.LoopbackUsers = s.Cluster.NodeID+":5672", []string{}
 		}
 		for i := range Nodes {
-			if err := c.Start(i); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, c.Start(i))
 		}
 		defer func() {
 			c.Net.Heal()
@@ -36,9 +34,7 @@ func TestLostFollowerRequeuesRelayedDeliveries(t *testing.T) {
 		leader, names := c.Leader(), c.Names()
 		connect := func(client string, i int) *amqptest.Channel {
 			conn, err := c.Net.Attach(client).Dial(t.Context(), names[i]+":5672")
-			if err != nil {
-				t.Fatal(err)
-			}
+			noError(t, err)
 			to := amqptest.On(t, conn)
 			to.Open(amqptest.Options{})
 			return to.Channel(1)

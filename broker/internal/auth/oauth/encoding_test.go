@@ -11,9 +11,7 @@ func encodedToken(t testing.TB) (*Token, []byte) {
 		"tag:monitoring", "read:*/*", "write:%2F/{vhost}-{sub}-*/a.*.%FF", "configure://", "read:v/q/")
 	token.User, token.Expires = "bob", time.Unix(1<<40, 5).UTC()
 	data, err := token.MarshalBinary()
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return token, data
 }
 

@@ -42,17 +42,13 @@ func TestCAFile(t *testing.T) {
 	issuer := oauthtest.NewTLS(t)
 	config := configFor(issuer)
 	text, err := os.ReadFile(issuer.CAFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	config.CAFile = filepath.Join(t.TempDir(), "ca.pem")
 	if _, err := New(config); err == nil || !strings.Contains(err.Error(), config.CAFile) {
 		t.Errorf("missing file: %v", err)
 	}
 	write := func(content string) {
-		if err := os.WriteFile(config.CAFile, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, os.WriteFile(config.CAFile, []byte(content), 0o600))
 	}
 	write("text")
 	if _, err := New(config); err == nil || !strings.Contains(err.Error(), "no PEM certificate") {
@@ -119,22 +115,16 @@ func TestBadResponses(t *testing.T) {
 func TestAbandonedFetchClosesItsConnection(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		defer listener.Close()
 		f, err := newFetcher(Config{Issuer: scheme + "://" + listener.Addr().String()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		result := make(chan error, 1)
 		go func() { _, err := f.fetch(ctx); result <- err }()
 		conn, err := listener.Accept()
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		defer conn.Close()
 		_, _ = conn.Read(make([]byte, 1))
 		cancel()
@@ -175,9 +165,7 @@ func TestKeysWithHarmlessMistakes(t *testing.T) {
 func TestDiscoveryIsNotRepeatedAfterItUsedUpTheTime(t *testing.T) {
 	var requests []string
 	f, err := newFetcher(Config{Issuer: "http://localhost"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	f.client.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
 		if requests = append(requests, r.URL.Path[1:2]); r.URL.Path == "/keys" {
 			return nil, context.DeadlineExceeded

@@ -27,17 +27,13 @@ func TestSavedKeysServeOnlyDuringAnOutage(t *testing.T) {
 	other.JWKSURL = issuer.URL + "/elsewhere"
 	expect(t, newVerifier(t, other), old, ErrUnavailable)
 
-	if err := os.Truncate(path, 20); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, os.Truncate(path, 20))
 	restart(true, old, ErrUnavailable)
 	restart(false, old, nil)
 	restart(true, old, nil)
 
 	// A withdrawn key does not return, even if the new ones cannot be saved.
-	if err := os.Mkdir(path+".tmp", 0o700); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, os.Mkdir(path+".tmp", 0o700))
 	issuer.Rotate()
 	issuer.WithdrawOldKeys()
 	restart(false, old, ErrUnknownKey)

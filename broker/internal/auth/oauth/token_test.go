@@ -14,9 +14,7 @@ import (
 func withScopes(t testing.TB, variables claims, scopes ...string) *Token {
 	t.Helper()
 	token := &Token{}
-	if err := token.addScopes(scopes, "", variables); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, token.addScopes(scopes, "", variables))
 	return token
 }
 

@@ -28,9 +28,7 @@ func configFor(issuer *oauthtest.Issuer) Config {
 func newVerifier(t testing.TB, c Config) *Verifier {
 	t.Helper()
 	v, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return v
 }
 
@@ -147,9 +145,7 @@ func TestAlgorithms(t *testing.T) {
 	rsaKey, err1 := rsa.GenerateKey(rand.Reader, 2048)
 	weakKey, err2 := rsa.GenerateKey(rand.Reader, 1024)
 	_, edKey, err3 := ed25519.GenerateKey(rand.Reader)
-	if err := errors.Join(err1, err2, err3); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, errors.Join(err1, err2, err3))
 	for _, c := range []struct {
 		published jose.JSONWebKey
 		algorithm string
@@ -272,5 +268,12 @@ func TestAudienceCheckCanBeDisabled(t *testing.T) {
 		if got := expect(t, v, raw, nil).Tags; !slices.Equal(got, []string{want}) {
 			t.Errorf("audience %v: got the tags %q, want %q", audience, got, want)
 		}
+	}
+}
+
+func noError(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -42,9 +42,7 @@ func TestAcknowledgementsLinger(t *testing.T) {
 				node, _, q := startProposer(t, Options{})
 				s := &fixedSettlement{kind: fsm.Acknowledge}
 				prepare := func() fsm.Command { return &fsm.Settle{Kind: fsm.Acknowledge} }
-				if err := q.Submit(t.Context(), true, Submission{Settlement: s, Prepare: prepare}); err != nil {
-					t.Fatal(err)
-				}
+				check(t, q.Submit(t.Context(), true, Submission{Settlement: s, Prepare: prepare}))
 				began := time.Now()
 				synctest.Wait()
 				c.then(q)

@@ -40,9 +40,7 @@ func TestRule06ResultsComeFromApply(t *testing.T) {
 	submit := func(token uint64) {
 		s := Submission{Command: fsm.PutVhost{Name: fmt.Sprint(token)}, Token: token,
 			Done: tokenCompleter(func(token uint64, r fsm.Result) { outcomes <- outcome{token, r.Code} })}
-		if err := q.Submit(context.Background(), true, s); err != nil {
-			t.Fatal(err)
-		}
+		check(t, q.Submit(context.Background(), true, s))
 	}
 	submit(1)
 	answer := <-node.entries

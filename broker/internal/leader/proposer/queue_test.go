@@ -19,13 +19,9 @@ func TestQueuesAreServedRoundRobin(t *testing.T) {
 		return s
 	}
 	for range 4000 {
-		if err := flood.Submit(context.Background(), false, publish(1000)); err != nil {
-			t.Fatal(err)
-		}
+		check(t, flood.Submit(context.Background(), false, publish(1000)))
 	}
-	if err := calm.Submit(context.Background(), false, publish(10)); err != nil {
-		t.Fatal(err)
-	}
+	check(t, calm.Submit(context.Background(), false, publish(10)))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f := &proposal{}
