@@ -21,14 +21,10 @@ func TestRule21CrashedLeaderIsReplacedBeforeHeartbeatTimeout(t *testing.T) {
 		}
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
-		if err := leader.propose(t, "a"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.propose(t, "a"))
 		rest := without(nodes, leader)
 		for _, n := range rest {
-			if err := n.Barrier(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, n.Barrier(t.Context()))
 		}
 		began := time.Now()
 		leader.fail(errors.New("killed"))
@@ -38,9 +34,7 @@ func TestRule21CrashedLeaderIsReplacedBeforeHeartbeatTimeout(t *testing.T) {
 		if took > candidateStagger {
 			t.Errorf("electing a new leader took %v, want at most candidateStagger", took)
 		}
-		if err := next.propose(t, "b"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, next.propose(t, "b"))
 	})
 }
 
@@ -71,9 +65,7 @@ func TestFollowerDoesNotYieldToShorterLog(t *testing.T) {
 		}
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
-		if err := leader.propose(t, "a"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.propose(t, "a"))
 		rest := without(nodes, leader)
 		if err := rest[1].Barrier(t.Context()); err != nil { // rest[1] now has the entry
 			t.Fatal(err)

@@ -15,13 +15,9 @@ func TestLevelIsRecordedBeforeASnapshotIsWritten(t *testing.T) {
 		Commands: 9, FeatureLevel: func() uint16 { return uint16(level.Load()) }}
 	n := start(t, c)
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
-	if err := n.propose(t, "a"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.propose(t, "a"))
 	level.Store(6)
-	if err := n.Snapshot(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Snapshot())
 	if CheckDataDir(vfs.OS{}, c.DataDir, 5) == nil {
 		t.Error("a release that supports level 5 accepts the directory")
 	}

@@ -24,9 +24,7 @@ func TestHandOverRefusesNodesThatCannotLead(t *testing.T) {
 				t.Errorf("hand over to %q: got %v, want %q", nodeID, err, want)
 			}
 		}
-		if err := leader.raft.AddNonvoter(raft.ServerID("n4@1"), "n4@1", 0, 0).Error(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.raft.AddNonvoter(raft.ServerID("n4@1"), "n4@1", 0, 0).Error())
 		expect("n4", "node n4 is not a voter")
 		target := without(nodes, leader)[0]
 		target.quarantine("its log is corrupt")

@@ -20,9 +20,7 @@ func TestRule04NodesRestartAtNewAddresses(t *testing.T) {
 	configs := threeConfigs(t)
 	nodes := startThree(t, configs)
 	leader := leaderOf(t, nodes)
-	if err := leader.propose(t, "kept"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, leader.propose(t, "kept"))
 	cluster := leader.ClusterID()
 	eventually(t, "all nodes to apply the entry", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.fsm.all()) != 1 })
@@ -97,9 +95,7 @@ func TestEmptiedNodeReplacesItsOldServer(t *testing.T) {
 	nodes := startThree(t, configs)
 	leader := leaderOf(t, nodes)
 	for i := range 10 {
-		if err := leader.propose(t, fmt.Sprint(i)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.propose(t, fmt.Sprint(i)))
 	}
 	var lost *testNode
 	for _, n := range nodes {
@@ -182,9 +178,7 @@ func TestFourthNodeJoinsAndIsRemoved(t *testing.T) {
 		leader := leaderOf(t, nodes)
 		fourth := start(t, joining(t, "n4", configs[0]))
 		eventually(t, "four voters", func() bool { return len(leader.Voters()) == 4 })
-		if err := leader.Remove(t.Context(), "n4"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.Remove(t.Context(), "n4"))
 		for range 4 { // the removed node must not rejoin by itself
 			<-time.After(membershipTick)
 			if len(leader.Members()) != 3 {
@@ -217,9 +211,7 @@ func TestRemoveTargetsDuplicateNodeID(t *testing.T) {
 		c := joining(t, id, configs[0])
 		second := start(t, c)
 		eventually(t, "the duplicate to be added", func() bool { return leader.isMember(second.server) })
-		if err := leader.Remove(t.Context(), id); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.Remove(t.Context(), id))
 		if left := leader.Voters(); !slices.Equal(left, voters) || leader.isMember(second.server) {
 			t.Errorf("got voters %v, want %v; duplicate is still a member: %t", left, voters, leader.isMember(second.server))
 		}
@@ -232,9 +224,7 @@ func TestInvalidConnectionsAreRefused(t *testing.T) {
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
 	for _, invalid := range []string{"GET / HTTP/1.1\r\n\r\n", "WRRN\x02\x01\x00\x00", "WRRN\x01\x01\xff\xff", "WRRN\x01\x01\x00\x04\xde\xff\xff\xff"} {
 		c, err := net.Dial("tcp", n.static.Raft)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		_, _ = c.Write([]byte(invalid))
 		_ = c.SetReadDeadline(time.Now().Add(testTimeout))
 		if b, err := io.ReadAll(c); err == nil && len(b) > 0 {
@@ -246,9 +236,7 @@ func TestInvalidConnectionsAreRefused(t *testing.T) {
 	var open []net.Conn
 	for range transport.MaxHandshakes + 20 {
 		c, err := net.Dial("tcp", n.static.Raft)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		open = append(open, c)
 	}
 	for _, c := range open {
@@ -260,7 +248,5 @@ func TestInvalidConnectionsAreRefused(t *testing.T) {
 		}
 		_ = c.Close()
 	}
-	if err := n.propose(t, "a"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.propose(t, "a"))
 }

@@ -20,14 +20,10 @@ func TestMissingStoreQuarantinesNode(t *testing.T) {
 				leader := leaderOf(t, nodes)
 				proposeMany(t, leader, 0, 20)
 				victim := without(nodes, leader)[0]
-				if err := victim.Barrier(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				must(t, victim.Barrier(t.Context()))
 				victim.stop(t)
 				for _, name := range gone {
-					if err := os.RemoveAll(filepath.Join(victim.config.DataDir, name)); err != nil {
-						t.Fatal(err)
-					}
+					must(t, os.RemoveAll(filepath.Join(victim.config.DataDir, name)))
 				}
 				restarted := start(t, victim.config)
 				if !restarted.eligibility.Quarantined.Load() {
@@ -49,9 +45,7 @@ func TestNodeKeepsItsLogStoreType(t *testing.T) {
 			n := start(t, c)
 			eventually(t, "leadership", func() bool { return n.Leadership().Local })
 			proposeMany(t, n, 0, 5)
-			if err := n.Snapshot(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, n.Snapshot())
 			proposeMany(t, n, 5, 10)
 			had := n.fsm.all()
 			n.stop(t)
@@ -86,9 +80,7 @@ func TestCorruptionBeforeBootstrapStartsEmpty(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, configs []Config) {
 				first := start(t, configs[0])
 				first.stop(t)
-				if err := corruption.do(configs[0].DataDir); err != nil {
-					t.Fatal(err)
-				}
+				must(t, corruption.do(configs[0].DataDir))
 				nodes := startThree(t, configs)
 				eventually(t, "three voters", func() bool { return len(nodes[0].Voters()) == 3 })
 				leaderOf(t, nodes)
@@ -108,9 +100,7 @@ func TestCorruptionBeforeJoinStartsEmpty(t *testing.T) {
 		t.Fatal(err)
 	}
 	fourth.stop(t)
-	if err := os.RemoveAll(filepath.Join(c.DataDir, "log")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.RemoveAll(filepath.Join(c.DataDir, "log")))
 	c.Join = configs[0].Join
 	fourth = start(t, c)
 	eventually(t, "the fourth node to become a voter", func() bool { return slices.Contains(leader.Voters(), fourth.server) })

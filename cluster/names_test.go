@@ -128,9 +128,7 @@ func TestClusterWorksWhileDNSIsDown(t *testing.T) {
 					t.Errorf("%s does not see that the leader has exited", n.server)
 				}
 			}
-			if err := leaderOf(t, rest).propose(t, "a"); err != nil {
-				t.Fatal(err)
-			}
+			must(t, leaderOf(t, rest).propose(t, "a"))
 			eventually(t, "a warning", func() bool { return dns.hasLogged("using its last known address") })
 		})
 	}

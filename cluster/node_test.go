@@ -126,9 +126,7 @@ func start(t *testing.T, c Config) *testNode {
 		c.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: level}))
 	}
 	n, err := Open(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	c.Report = report // a restart with this configuration must not report on the old state machine
 	tn := &testNode{n, f, c}
 	t.Cleanup(func() { tn.stop(t) })
@@ -170,9 +168,7 @@ func (n *testNode) propose(t *testing.T, entry string) error {
 func freeAddresses(t *testing.T, n int) []string {
 	t.Helper()
 	out, err := loopback.Addresses(n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return out
 }
 
@@ -217,9 +213,7 @@ func TestOneNodeLeads(t *testing.T) {
 	c := Config{NodeID: "solo", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1}
 	n := start(t, c)
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
-	if err := n.propose(t, "a"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.propose(t, "a"))
 	if !n.LeaseValid() || n.VerifyLeader(t.Context()) != nil || n.Barrier(t.Context()) != nil {
 		t.Error("a single-node leader cannot confirm its leadership")
 	}
@@ -236,14 +230,10 @@ func TestThreeNodesElectProposeAndApply(t *testing.T) {
 	nodes := startThree(t, threeConfigs(t))
 	leader := leaderOf(t, nodes)
 	for i := range 100 {
-		if err := leader.propose(t, fmt.Sprint(i)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.propose(t, fmt.Sprint(i)))
 	}
 	for _, n := range nodes {
-		if err := n.Barrier(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Barrier(t.Context()))
 		if got := len(n.fsm.all()); got != 100 {
 			t.Errorf("%s applied %d entries, want 100", n.static.NodeID, got)
 		}
@@ -258,5 +248,12 @@ func TestThreeNodesElectProposeAndApply(t *testing.T) {
 		if !s.Reachable || s.AppliedIndex == 0 {
 			t.Errorf("status of %s: %+v", s.NodeID, s)
 		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -71,9 +71,7 @@ func TestRepeatedlyEmptiedNodeIsOneMember(t *testing.T) {
 		leader := leaderOf(t, nodes)
 		for i := range 3 {
 			lost := fmt.Sprintf("n4@%d", i)
-			if err := leader.raft.AddNonvoter(raft.ServerID(lost), raft.ServerAddress(lost), 0, testTimeout).Error(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, leader.raft.AddNonvoter(raft.ServerID(lost), raft.ServerAddress(lost), 0, testTimeout).Error())
 		}
 		fourth := start(t, joining(t, "n4", configs[0]))
 		eventually(t, "the fourth node to be added", func() bool { return leader.isMember(fourth.server) })
@@ -90,9 +88,7 @@ func TestIdleConnectionsDoNotBlockPeers(t *testing.T) {
 	eventually(t, "a node to get through", func() bool { // succeeds at once unless the machine is busy
 		for range 2 * transport.MaxHandshakes {
 			c, err := net.Dial("tcp", nodes[0].static.Raft)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			defer c.Close()
 		}
 		return nodes[1].streams.Probe(nodes[0].server) == nil

@@ -64,13 +64,9 @@ func TestStartupLogsProgress(t *testing.T) {
 	n := start(t, c)
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
 	proposeMany(t, n, 0, 3)
-	if err := n.Snapshot(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Snapshot())
 	for _, entry := range []string{"first", "second"} {
-		if err := n.propose(t, entry); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.propose(t, entry))
 	}
 	n.stop(t)
 
@@ -84,9 +80,7 @@ func TestStartupLogsProgress(t *testing.T) {
 	c.FSM, c.Report, c.Logger = machine, machine.report, slog.New(slog.NewTextHandler(log, nil))
 	c.Restoring = func() Progress { return Progress{Messages: 4, Of: 10, Bytes: 400, OfBytes: 1000} }
 	again, err := Open(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() {
 		if err := again.Close(t.Context()); err != nil {
 			t.Error(err)

@@ -37,9 +37,7 @@ func TestFirstNodeOfGrownClusterRecoversFromPeers(t *testing.T) {
 		if err != nil || len(segments) == 0 {
 			t.Fatal(err, "no segments")
 		}
-		if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
-			t.Fatal(err)
-		}
+		must(t, vfs.FlipBit(vfs.OS{}, segments[0], 8*3000))
 		restarted := start(t, first.config)
 		requireRecovered(t, restarted, leaderOf(t, []*testNode{restarted, nodes[1], nodes[2]}))
 	})

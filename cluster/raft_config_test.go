@@ -14,9 +14,7 @@ func TestRaftConfigurationIsAccessible(t *testing.T) {
 	store := raft.NewInmemStore()
 	_, network := raft.NewInmemTransport("n1")
 	r, err := raft.NewRaft(config, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), network)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = r.Shutdown().Error() }()
 	if (&localRaft{Raft: r}).configCell() == nil {
 		t.Error("Raft's configuration was not found, so its lease would depose a paused leader")

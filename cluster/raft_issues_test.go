@@ -91,9 +91,7 @@ func TestRaftIssue524RemovedServerDoesNotDisruptLeader(t *testing.T) {
 		leader := leaderOf(t, nodes)
 		removed := without(nodes, leader)[0]
 		before := leader.Leadership()
-		if err := leader.Remove(t.Context(), removed.static.NodeID); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.Remove(t.Context(), removed.static.NodeID))
 		election := leader.Node.config.Timing.Election
 		for round := range 2 {
 			for end := time.Now().Add(4 * election); time.Now().Before(end); <-time.After(10 * time.Millisecond) {
@@ -101,9 +99,7 @@ func TestRaftIssue524RemovedServerDoesNotDisruptLeader(t *testing.T) {
 					t.Fatalf("round %d: leadership changed from %+v to %+v", round, before, now)
 				}
 			}
-			if err := leader.propose(t, "x"); err != nil {
-				t.Fatal(err)
-			}
+			must(t, leader.propose(t, "x"))
 			if round == 0 {
 				removed.stop(t)
 				removed = start(t, removed.config)
@@ -121,9 +117,7 @@ func TestRaftIssue696LeaderWorksAfterFailedTransfer(t *testing.T) {
 		answer := make(chan struct{})
 		faults[hung].Add(vfs.Rule{Op: vfs.OpSync, Path: "seg-*", Count: -1, Hang: answer})
 		defer close(answer)
-		if err := leader.propose(t, "unwritable on the target"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.propose(t, "unwritable on the target"))
 		err := leader.callRaft(t.Context(), func() raft.Future {
 			return leader.raft.LeadershipTransferToServer(raft.ServerID(hung.server), raft.ServerAddress(hung.server))
 		})
@@ -152,9 +146,7 @@ func TestRepeatedTransferToStuckFollowerLeavesLeaderWorking(t *testing.T) {
 		faults[hung].Add(vfs.Rule{Op: vfs.OpSync, Path: "seg-*", Count: -1, Hang: answer})
 		defer close(answer)
 		for range 5 { // fill the pipeline
-			if err := leader.propose(t, "unwritable on the target"); err != nil {
-				t.Fatal(err)
-			}
+			must(t, leader.propose(t, "unwritable on the target"))
 		}
 		for range 2 {
 			if err := leader.transferTo(t.Context(), raft.ServerID(hung.server)); err == nil {
@@ -178,9 +170,7 @@ func TestRaftIssue695NewTermHeartbeatSkipsFastPath(t *testing.T) {
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("other"), Addr: []byte("other")}
 		n.transport.SetHeartbeatHandler(func(raft.RPC) { fast = true })
 		heartbeat := &raft.AppendEntriesRequest{RPCHeader: header, Term: term}
-		if err := n.transport.Deliver(raft.RPC{Command: heartbeat, RespChan: answers}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.transport.Deliver(raft.RPC{Command: heartbeat, RespChan: answers}))
 		if !fast {
 			<-answers
 		}
@@ -206,9 +196,7 @@ func TestResentSnapshotIsIgnored(t *testing.T) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		proposeMany(t, leader, 0, 20)
-		if err := leader.Snapshot(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.Snapshot())
 		fourth := start(t, joining(t, "n4", configs[0]))
 		eventually(t, "the fourth node to become a voter", func() bool { return slices.Contains(leader.Voters(), fourth.server) })
 		proposeMany(t, leader, 20, 30)
@@ -216,17 +204,11 @@ func TestResentSnapshotIsIgnored(t *testing.T) {
 		eventually(t, "the follower to catch up", func() bool { return slices.Equal(f.fsm.all(), leader.fsm.all()) && len(f.Voters()) == 4 })
 
 		list, err := leader.stores.Snapshots.List()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		meta, r, err := leader.stores.Snapshots.Open(list[0].ID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		state, err := io.ReadAll(r)
-		if err := errors.Join(err, r.Close()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(err, r.Close()))
 		term, applied := leader.raft.CurrentTerm(), f.raft.AppliedIndex()
 		resend := func() {
 			t.Helper()
@@ -235,9 +217,7 @@ func TestResentSnapshotIsIgnored(t *testing.T) {
 				Size: meta.Size, Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex}
 			answer := make(chan raft.RPCResponse, 1)
 			rpc := raft.RPC{Command: req, Reader: bytes.NewReader(state), RespChan: answer}
-			if err := f.transport.Deliver(rpc); err != nil {
-				t.Fatal(err)
-			}
+			must(t, f.transport.Deliver(rpc))
 			if a := <-answer; a.Error != nil || !a.Response.(*raft.InstallSnapshotResponse).Success {
 				t.Errorf("got response %+v, error %v; want success", a.Response, a.Error)
 			}

@@ -22,9 +22,7 @@ func corruptSnapshots(t *testing.T, n *testNode, file string, limit int) {
 		t.Fatalf("got %d snapshots, error %v; want at least one", len(list), err)
 	}
 	for _, meta := range list[:min(limit, len(list))] {
-		if err := vfs.FlipBit(vfs.OS{}, filepath.Join(n.config.DataDir, "snapshots", meta.ID, file), 7); err != nil {
-			t.Fatal(err)
-		}
+		must(t, vfs.FlipBit(vfs.OS{}, filepath.Join(n.config.DataDir, "snapshots", meta.ID, file), 7))
 	}
 }
 
@@ -34,9 +32,7 @@ func compactLog(t *testing.T, leader, n *testNode) {
 	t.Helper()
 	eventually(t, "the log to be compacted", func() bool {
 		proposeMany(t, leader, 0, 30)
-		if err := n.Barrier(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Barrier(t.Context()))
 		_ = n.Snapshot()
 		first, _ := n.stores.Log.FirstIndex()
 		list, _ := n.stores.Snapshots.List()
@@ -56,9 +52,7 @@ func countMovedAside(t *testing.T, n *testNode) (snapshots, logs int) {
 	t.Helper()
 	s, err := filepath.Glob(filepath.Join(n.config.DataDir, "snapshots", "*.damaged"))
 	l, err2 := filepath.Glob(filepath.Join(n.config.DataDir, "log*.damaged-*"))
-	if err := errors.Join(err, err2); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(err, err2))
 	return len(s), len(l)
 }
 
@@ -133,9 +127,7 @@ func TestRule18OlderSnapshotWithoutLogQuarantinesNode(t *testing.T) {
 		})
 		victim.config.SnapshotBytes = 1 << 30 // the follower takes no snapshot itself
 		victim = start(t, victim.config)
-		if err := victim.Barrier(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, victim.Barrier(t.Context()))
 		victim.stop(t)
 		list, _ := victim.stores.Snapshots.List()
 		if len(list) < 2 || list[0].Index <= last || list[1].Index > last {
@@ -199,9 +191,7 @@ func TestStandaloneNodeWithFullLogNeedsNoSnapshot(t *testing.T) {
 	n := start(t, c)
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
 	proposeMany(t, n, 0, 30)
-	if err := n.Snapshot(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Snapshot())
 	if first, _ := n.stores.Log.FirstIndex(); first != 1 {
 		t.Fatalf("got first index %d, want 1", first)
 	}

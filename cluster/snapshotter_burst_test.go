@@ -48,9 +48,7 @@ func TestSnapshotWaitsForBurst(t *testing.T) {
 						t.Fatalf("step %d: due is %v, want %v", i, due, step.due)
 					}
 					if step.due {
-						if err := s.take(t.Context()); err != nil {
-							t.Fatal(err)
-						}
+						must(t, s.take(t.Context()))
 					}
 				}
 			})
@@ -66,14 +64,10 @@ func TestCorruptSnapshotIsReplacedDuringAnUpload(t *testing.T) {
 		}
 		leader := leaderOf(t, startThree(t, configs))
 		proposeMany(t, leader, 0, 1)
-		if err := leader.Snapshot(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.Snapshot())
 		store := leader.stores.RaftSnapshots()
 		before, err := store.List()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		corruptSnapshots(t, leader, "layout", 1)
 		if _, _, err := store.Open(before[0].ID); err == nil {
 			t.Fatal("opened a corrupt snapshot")

@@ -24,9 +24,7 @@ func proposeMany(t *testing.T, n *testNode, from, to int) {
 	t.Helper()
 	pad := strings.Repeat("x", 1000)
 	for i := from; i < to; i++ {
-		if err := n.propose(t, fmt.Sprintf("%d-%s", i, pad)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.propose(t, fmt.Sprintf("%d-%s", i, pad)))
 	}
 }
 
@@ -76,9 +74,7 @@ func TestLaggingFollowerInstallsSnapshot(t *testing.T) {
 			return first > 20
 		})
 		restarted := start(t, behind.config)
-		if err := restarted.Barrier(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, restarted.Barrier(t.Context()))
 		if !slices.Equal(restarted.fsm.all(), leader.fsm.all()) {
 			t.Errorf("got %d entries, want %d", len(restarted.fsm.all()), len(leader.fsm.all()))
 		}
@@ -98,9 +94,7 @@ func TestBoltLogSurvivesRestarts(t *testing.T) {
 		nodes := startThree(t, configs)
 		leader := leaderOf(t, nodes)
 		proposeMany(t, leader, 0, 50)
-		if err := leader.Snapshot(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.Snapshot())
 		proposeMany(t, leader, 50, 60)
 		want := leader.fsm.all()
 		for range 2 {
@@ -124,17 +118,13 @@ func TestRule18CorruptLogQuarantinesUntilCaughtUp(t *testing.T) {
 		leader := leaderOf(t, nodes)
 		proposeMany(t, leader, 0, 20)
 		victim := without(nodes, leader)[0]
-		if err := victim.Barrier(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, victim.Barrier(t.Context()))
 		victim.stop(t)
 		segments, err := filepath.Glob(filepath.Join(victim.config.DataDir, "log", "seg-*"))
 		if err != nil || len(segments) == 0 {
 			t.Fatal(err, "no segments")
 		}
-		if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
-			t.Fatal(err)
-		}
+		must(t, vfs.FlipBit(vfs.OS{}, segments[0], 8*3000))
 		restarted := start(t, victim.config)
 		if !restarted.eligibility.Quarantined.Load() {
 			t.Fatal("the node is not quarantined")
@@ -187,9 +177,7 @@ func TestRule18LostVoteQuarantinesUntilCaughtUp(t *testing.T) {
 			if err == nil {
 				err = os.WriteFile(filepath.Join(dir, name), make([]byte, info.Size()), 0o600)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 		}
 		restarted := start(t, victim.config)
 		if !restarted.eligibility.Quarantined.Load() || !strings.Contains(restarted.identity.Get().Quarantined, filepath.Join(dir, "stable.db")) {
@@ -228,9 +216,7 @@ func TestRule18OutdatedDirectoryVotesOnlyWhenCaughtUp(t *testing.T) {
 				proposeMany(t, leader, 0, 5)
 				n.stop(t)
 				last := n.identity.Get().Boots
-				if err := n.identity.Update(func(v *peer.Record) { v.Boots, v.Peers = last-ago, nil }); err != nil {
-					t.Fatal(err)
-				}
+				must(t, n.identity.Update(func(v *peer.Record) { v.Boots, v.Peers = last-ago, nil }))
 				restarted := start(t, n.config)
 				eventually(t, "a higher boot counter and the end of the quarantine", func() bool {
 					return restarted.identity.Get().Boots > last && !restarted.eligibility.Quarantined.Load() && !leader.streams.IsStale(restarted.server)
@@ -262,9 +248,7 @@ func TestRule18OutdatedDirectoryIsDetectedWhenLeaderDialsFirst(t *testing.T) {
 		n := without(nodes, leader)[0]
 		n = restartTwice(t, n, leader)
 		n.stop(t)
-		if err := n.identity.Update(func(v *peer.Record) { v.Boots, v.Peers = 1, nil }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.identity.Update(func(v *peer.Record) { v.Boots, v.Peers = 1, nil }))
 		gate := &gatedNetwork{Network: n.config.Network}
 		n.config.Network = gate
 		restarted := start(t, n.config)
@@ -283,9 +267,7 @@ func TestStandaloneNodeRefusesCorruptLog(t *testing.T) {
 	proposeMany(t, n, 0, 20)
 	n.stop(t)
 	segments, _ := filepath.Glob(filepath.Join(c.DataDir, "log", "seg-*"))
-	if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
-		t.Fatal(err)
-	}
+	must(t, vfs.FlipBit(vfs.OS{}, segments[0], 8*3000))
 	c.FSM = &linesFSM{}
 	if _, err := Open(c); err == nil || !strings.Contains(err.Error(), "backup") {
 		t.Errorf("with a corrupt log: got %v, want advice to restore a backup", err)
@@ -298,16 +280,12 @@ func TestCorruptionCoveredBySnapshotIsTolerated(t *testing.T) {
 	n := start(t, c)
 	eventually(t, "leadership", func() bool { return n.Leadership().Local })
 	proposeMany(t, n, 0, 20)
-	if err := n.Snapshot(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Snapshot())
 	proposeMany(t, n, 20, 30)
 	want := n.fsm.all()
 	n.stop(t)
 	segments, _ := filepath.Glob(filepath.Join(c.DataDir, "log", "seg-*"))
-	if err := vfs.FlipBit(vfs.OS{}, segments[0], 8*3000); err != nil {
-		t.Fatal(err)
-	}
+	must(t, vfs.FlipBit(vfs.OS{}, segments[0], 8*3000))
 	again := start(t, c)
 	eventually(t, "leadership", func() bool { return again.Leadership().Local })
 	if err := again.Barrier(t.Context()); err != nil || !slices.Equal(again.fsm.all(), want) {

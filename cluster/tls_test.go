@@ -37,14 +37,10 @@ func TestCrashedLeaderIsReplacedAtOnceWithTLS(t *testing.T) {
 		}
 		nodes, _ := startThreeWithTLS(t, configs)
 		leader := leaderOf(t, nodes)
-		if err := leader.propose(t, "a"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.propose(t, "a"))
 		rest := without(nodes, leader)
 		for _, n := range rest {
-			if err := n.Barrier(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, n.Barrier(t.Context()))
 		}
 		began := time.Now()
 		leader.fail(errors.New("killed"))
@@ -72,9 +68,7 @@ func TestOnlyNodesWithCredentialsJoin(t *testing.T) {
 	configs := threeConfigs(t)
 	nodes, ca := startThreeWithTLS(t, configs)
 	leader := leaderOf(t, nodes)
-	if err := leader.propose(t, "secret"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, leader.propose(t, "secret"))
 	join := func(id string, credentials TLS, log *logFlag) *testNode {
 		c := joining(t, id, configs[0])
 		c.TLS, c.Logger = credentials, slog.New(slog.NewTextHandler(log, nil))

@@ -23,16 +23,12 @@ func TestTransferPrefersSlowVoterToOneThatCannotLead(t *testing.T) {
 		nodes := startThree(t, configs)
 		if leaderOf(t, nodes) == nodes[2] {
 			<-time.After(time.Second)
-			if err := nodes[2].TransferLeadership(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, nodes[2].TransferLeadership(t.Context()))
 		}
 		<-time.After(time.Second)
 		leader := leaderOf(t, nodes)
 		without(nodes[:2], leader)[0].quarantine("its log is corrupt")
-		if err := leader.TransferLeadership(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.TransferLeadership(t.Context()))
 		eventually(t, "the slow voter to lead", func() bool { return nodes[2].Leadership().Local })
 	})
 }
@@ -53,8 +49,6 @@ func TestOlderReleaseCanTakeOver(t *testing.T) {
 				_ = writeMessage(c, &r)
 			})
 		}
-		if err := leader.TransferLeadership(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.TransferLeadership(t.Context()))
 	})
 }

@@ -63,9 +63,7 @@ func TestRule10OldResponsesDoNotVerifyLeader(t *testing.T) {
 			nodes, networks[n] = append(nodes, n), network
 		}
 		leader := leaderOf(t, nodes)
-		if err := leader.VerifyLeader(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.VerifyLeader(t.Context()))
 		network, resume := networks[leader], make(chan struct{})
 		network.stalled.Store(&resume)
 		eventually(t, "responses from both followers", func() bool { return network.waiting.Load() >= 2 })

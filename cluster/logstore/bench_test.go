@@ -16,16 +16,12 @@ func BenchmarkStoreLogs(b *testing.B) {
 				var s raft.LogStore
 				if kind == "bolt" {
 					bolt, err := stablestore.OpenBoltLog(filepath.Join(b.TempDir(), "bolt"))
-					if err != nil {
-						b.Fatal(err)
-					}
+					must(b, err)
 					defer bolt.Close()
 					s = bolt
 				} else {
 					own, err := Open(Options{Dir: b.TempDir()})
-					if err != nil {
-						b.Fatal(err)
-					}
+					must(b, err)
 					defer own.Close()
 					s = own
 				}
@@ -33,9 +29,7 @@ func BenchmarkStoreLogs(b *testing.B) {
 				b.SetBytes(int64(size))
 				for b.Loop() {
 					l.Index++
-					if err := s.StoreLog(l); err != nil {
-						b.Fatal(err)
-					}
+					must(b, s.StoreLog(l))
 				}
 			})
 		}

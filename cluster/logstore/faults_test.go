@@ -106,12 +106,8 @@ func readIndexes(d *vfstest.Disk) (string, error) {
 func newDisk(t *testing.T) *vfstest.Disk {
 	t.Helper()
 	d := vfstest.NewDisk(nil)
-	if err := d.Mem.MkdirAll("data", 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.Mem.SyncDir("/"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.Mem.MkdirAll("data", 0o700))
+	must(t, d.Mem.SyncDir("/"))
 	return d
 }
 
@@ -129,9 +125,7 @@ func TestEveryFileCallFailsOnce(t *testing.T) {
 	clean := newDisk(t)
 	for from := 0; from < len(actions); {
 		n, err := play(clean, actions[:min(from+8, len(actions))], from) // restart every 8 actions
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		clean.Cut()
 		from = n
 	}
@@ -204,21 +198,15 @@ func TestCorruptionIsDetected(t *testing.T) {
 	}
 	clean.Cut()
 	want, err := readIndexes(clean)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	clean.Cut()
 	rots, err := vfstest.Rots(clean.Mem, "data", 16<<10)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	detected := 0
 	for _, rot := range rots {
 		d := vfstest.NewDisk(nil)
 		d.Mem = clean.Mem.Clone()
-		if err := rot.Do(d.Mem); err != nil {
-			t.Fatal(err)
-		}
+		must(t, rot.Do(d.Mem))
 		got, err := readIndexes(d)
 		var corruption *DamageError
 		switch {

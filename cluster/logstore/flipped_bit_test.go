@@ -21,9 +21,7 @@ func closedLog(t *testing.T) (mem *vfs.Mem, name string, bits int64) {
 func flip(t *testing.T, fs vfs.FS, name string, bits ...int64) {
 	t.Helper()
 	for _, bit := range bits {
-		if err := vfs.FlipBit(fs, name, bit); err != nil {
-			t.Fatal(err)
-		}
+		must(t, vfs.FlipBit(fs, name, bit))
 	}
 }
 

@@ -67,9 +67,7 @@ func TestStoredLogsOpen(t *testing.T) {
 	} {
 		opt := smallOptions(vfs.OS{})
 		opt.Dir = t.TempDir()
-		if err := os.CopyFS(opt.Dir, os.DirFS(filepath.Join("testdata", c.fixture))); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.CopyFS(opt.Dir, os.DirFS(filepath.Join("testdata", c.fixture))))
 		flip(t, opt.FS, filepath.Join(opt.Dir, segmentName(1)), c.bits...)
 		if got := contents(t, open(t, opt)); got != c.want {
 			t.Errorf("%s with %d flipped bits: got log %s, want %s", c.fixture, len(c.bits), got, c.want)

@@ -30,9 +30,7 @@ func history(t *testing.T, r *rand.Rand) {
 	}
 	faulty := vfs.Faulty(mem)
 	s, err := begin(faulty)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() {
 		if s != nil {
 			s.Close()
@@ -163,9 +161,7 @@ func TestRule17PowerLossKeepsSyncedPrefix(t *testing.T) {
 					for i := from; i <= last; i++ {
 						sizes[i] = size
 					}
-					if err := s.WriteLogs(entries(from, last, size)); err != nil {
-						t.Fatal(err)
-					}
+					must(t, s.WriteLogs(entries(from, last, size)))
 					if from == 1 {
 						synced = last
 					}

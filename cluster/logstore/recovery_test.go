@@ -17,18 +17,14 @@ import (
 func open(t *testing.T, opt Options) *Store {
 	t.Helper()
 	s, err := Open(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { s.Close() })
 	return s
 }
 
 func store(t *testing.T, s *Store, logs []*raft.Log) {
 	t.Helper()
-	if err := s.StoreLogs(logs); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.StoreLogs(logs))
 }
 
 func wantCorruption(t *testing.T, opt Options) *DamageError {
@@ -54,9 +50,7 @@ func overwrite(t *testing.T, fs vfs.FS, generation uint64, off int64, b []byte) 
 	if err == nil {
 		err = f.Sync()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	f.Close()
 }
 
@@ -114,9 +108,7 @@ func TestRule17BadGroupBeforeValidGroupIsCorruption(t *testing.T) {
 func size(t *testing.T, s *segment) int64 {
 	t.Helper()
 	info, err := s.file.Stat()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return info.Size()
 }
 
@@ -286,9 +278,7 @@ func TestCorruptionCoveredBySnapshotIsDropped(t *testing.T) {
 			}
 			name := s.segments[victim-1].file.Name()
 			s.Close()
-			if err := corrupt(mem, name); err != nil {
-				t.Fatal(err)
-			}
+			must(t, corrupt(mem, name))
 			if victim > snapshot {
 				wantCorruption(t, opt)
 				continue
@@ -321,13 +311,9 @@ func TestOneCopyOfTheMarkIsEnough(t *testing.T) {
 			s := open(t, smallOptions(mem))
 			store(t, s, entries(1, 1, 3000))
 			store(t, s, entries(2, 2, 3000))
-			if err := change(s); err != nil {
-				t.Fatal(err)
-			}
+			must(t, change(s))
 			want := contents(t, s) // the store is not closed, as after a kill
-			if err := vfs.FlipBit(mem, "log/"+markName, 8*(copy+20)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, vfs.FlipBit(mem, "log/"+markName, 8*(copy+20)))
 			if got := contents(t, open(t, smallOptions(mem))); got != want {
 				t.Errorf("%s, mark copy at offset %d corrupt: got log %s, want %s", what, copy, got, want)
 			}
@@ -349,9 +335,7 @@ func TestCorruptEntryBeforeTheSnapshotIsDropped(t *testing.T) {
 			}
 			name, at := s.segments[0].file.Name(), s.segments[0].entries[victim-1].off
 			s.Close()
-			if err := vfs.FlipBit(mem, name, 8*int64(at+100)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, vfs.FlipBit(mem, name, 8*int64(at+100)))
 			if victim >= snapshot {
 				wantCorruption(t, opt)
 				continue
@@ -365,5 +349,12 @@ func TestCorruptEntryBeforeTheSnapshotIsDropped(t *testing.T) {
 				s.Close()
 			}
 		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -15,9 +15,7 @@ func cycle(t *testing.T, s *Store) {
 	for range 8 {
 		last, _ := s.LastIndex()
 		store(t, s, entries(last+1, last+3, int(s.opt.SegmentSize/4)))
-		if err := s.DeleteRange(0, last); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.DeleteRange(0, last))
 	}
 }
 
@@ -33,9 +31,7 @@ func TestRule16LinkedSegmentNeverChanges(t *testing.T) {
 			s := open(t, opt)
 			err := errors.Join(s.StoreLog(entry(1, 100)), s.WriteLogs(entries(2, 5, 100)))
 			at := s.Locate(2)
-			if err := errors.Join(err, at.File.Link("/link"), mem.SyncDir("/")); err != nil {
-				t.Fatal(err)
-			}
+			must(t, errors.Join(err, at.File.Link("/link"), mem.SyncDir("/")))
 			read := func() []byte {
 				f, _ := vfs.Open(mem, "/link")
 				b, _ := io.ReadAll(f)
@@ -47,9 +43,7 @@ func TestRule16LinkedSegmentNeverChanges(t *testing.T) {
 				mem.Crash(nil)
 				s = open(t, opt)
 			}
-			if err := change(s); err != nil {
-				t.Fatal(err)
-			}
+			must(t, change(s))
 			cycle(t, s)
 			if got := read(); !bytes.Equal(got, want) || !bytes.HasPrefix(got[at.Offset:], entry(2, 100).Data) {
 				t.Errorf("%s, restart %t: the linked segment has changed", name, restart)

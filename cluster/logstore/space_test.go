@@ -15,28 +15,18 @@ import (
 func TestAppendWithoutPreallocation(t *testing.T) {
 	mem := vfs.NewMem()
 	s, err := Open(Options{FS: vfs.Faulty(mem, vfs.Rule{Op: vfs.OpAllocate, Count: -1, Err: syscall.ENOSPC}), Dir: "log", SegmentSize: 4 << 10, SnapshotIndex: 150})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	const entries = 200
 	for i := range uint64(entries) {
-		if err := s.StoreLog(&raft.Log{Index: i + 1, Term: 1, Data: make([]byte, 100)}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLog(&raft.Log{Index: i + 1, Term: 1, Data: make([]byte, 100)}))
 	}
 	if err := s.DeleteRange(1, 150); err != nil { // later segments reuse the freed files
 		t.Fatal(err)
 	}
-	if err := s.StoreLogs([]*raft.Log{{Index: entries + 1, Term: 1, Data: make([]byte, 8000)}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.StoreLogs([]*raft.Log{{Index: entries + 1, Term: 1, Data: make([]byte, 8000)}}))
+	must(t, s.Close())
 	again, err := Open(Options{FS: mem, Dir: "log", SegmentSize: 4 << 10, SnapshotIndex: 150})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer again.Close()
 	if last, err := again.LastIndex(); last != entries+1 || err != nil {
 		t.Errorf("LastIndex: got %d, %v; want 201", last, err)
@@ -106,14 +96,10 @@ func TestReopenedLogKnowsThatTheDiskIsFull(t *testing.T) {
 	full := vfs.Faulty(mem, vfs.Rule{Op: vfs.OpAllocate, Count: -1, Err: syscall.ENOSPC})
 	for i, files := range []vfs.FS{full, full, mem} {
 		s, err := Open(Options{FS: files, Dir: "log"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if got, want := s.OutOfSpace(), i < 2; got != want {
 			t.Errorf("start %d: OutOfSpace is %v, want %v", i, got, want)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Close())
 	}
 }

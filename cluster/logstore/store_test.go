@@ -32,9 +32,7 @@ func entries(from, to uint64, size int) []*raft.Log {
 func contents(t *testing.T, s raft.LogStore) string {
 	t.Helper()
 	first, err := s.FirstIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	last, _ := s.LastIndex()
 	for i := first; i <= last && first > 0; i++ {
 		var l raft.Log
@@ -78,19 +76,13 @@ func smallOptions(fs vfs.FS) Options {
 
 func TestConformance(t *testing.T) {
 	bolt, err := raftboltdb.NewBoltStore(filepath.Join(t.TempDir(), "bolt"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer bolt.Close()
 	disk, err := Open(Options{Dir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer disk.Close()
 	mem, err := Open(smallOptions(vfs.NewMem()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer mem.Close()
 	for name, s := range map[string]raft.LogStore{"bolt": bolt, "disk": disk, "mem": mem, "raft": raft.NewInmemStore()} {
 		t.Run(name, func(t *testing.T) {
@@ -170,13 +162,9 @@ func TestRule17BitFlipsAreDetected(t *testing.T) {
 	build := func() *vfs.Mem {
 		mem := vfs.NewMem()
 		s, err := Open(smallOptions(mem))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, step := range script[:7] {
-			if err := step.do(s); err != nil {
-				t.Fatal(err)
-			}
+			must(t, step.do(s))
 		}
 		s.Close()
 		return mem
@@ -186,17 +174,13 @@ func TestRule17BitFlipsAreDetected(t *testing.T) {
 		info, _ := build().Stat("log/" + name)
 		for bit := int64(3); bit < info.Size()*8; bit += 1009 {
 			mem := build()
-			if err := vfs.FlipBit(mem, "log/"+name, bit); err != nil {
-				t.Fatal(err)
-			}
+			must(t, vfs.FlipBit(mem, "log/"+name, bit))
 			s, err := Open(smallOptions(mem))
 			var corruption *DamageError
 			if errors.As(err, &corruption) {
 				continue
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if got := contents(t, s); got != "13-40" && (s.Dropped() == nil || !strings.HasSuffix(got, "-40")) {
 				t.Fatalf("%s bit %d: %s", name, bit, got)
 			}
@@ -209,9 +193,7 @@ func TestRule17MissingOrTruncatedSegmentIsDetected(t *testing.T) {
 	for _, remove := range []bool{true, false} {
 		mem := vfs.NewMem()
 		s, _ := Open(smallOptions(mem))
-		if err := s.StoreLogs(entries(1, 5, 100)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLogs(entries(1, 5, 100)))
 		s.Close()
 		if remove {
 			mem.Remove("log/" + segmentName(1))
@@ -236,9 +218,7 @@ func FuzzRecovery(f *testing.F) {
 	f.Fuzz(func(t *testing.T, junk []byte, off uint16) {
 		mem := vfs.NewMem()
 		s, err := Open(smallOptions(mem))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		store(t, s, entries(1, 3, 50))
 		s.Close()
 		overwrite(t, mem, 1, int64(off), junk)

@@ -60,9 +60,7 @@ func TestReadersDuringTruncation(t *testing.T) {
 			err = s.DeleteRange(first, last-4)
 			first = last - 3
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 	close(stop)
 	readers.Wait()
@@ -76,9 +74,7 @@ func TestFinishedSegmentsReleaseUnusedSpace(t *testing.T) {
 	store(t, s, entries(1, 10, 1000))
 	name := filepath.Join(dir, segmentName(s.segments[0].generation))
 	store(t, s, entries(11, 300, 1000))
-	if err := s.DeleteRange(11, 300); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.DeleteRange(11, 300))
 	if n := onDisk(t, name); n > 64<<10 {
 		t.Errorf("segment truncated to 10 entries of 1 KB occupies %d bytes, want at most 64 KiB", n)
 	}
@@ -100,9 +96,7 @@ func TestOversizedSegmentsAreNotKept(t *testing.T) {
 	mem := vfs.NewMem()
 	s := open(t, smallOptions(mem))
 	store(t, s, entries(1, 1, 20000))
-	if err := s.DeleteRange(1, 1); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.DeleteRange(1, 1))
 	names, _ := mem.ReadDir("log")
 	for _, name := range names {
 		if info, _ := mem.Stat("log/" + name); info.Size() > 8192 {
@@ -112,9 +106,7 @@ func TestOversizedSegmentsAreNotKept(t *testing.T) {
 	s.Close()
 	const free = "log/free-00000000000000ff"
 	f, err := mem.OpenFile(free, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	f.WriteAt(make([]byte, 20000), 0)
 	f.Close()
 	open(t, smallOptions(mem))
@@ -136,9 +128,7 @@ func TestRule17LostSnapshotAfterInstallIsDetected(t *testing.T) {
 		s := open(t, opt)
 		store(t, s, entries(1, 20, 10))
 		snapshot = 12 // from the leader; entries 13 to 20 were never committed
-		if err := s.DeleteRange(1, 20); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.DeleteRange(1, 20))
 		if got := s.Complete(); got != 12 {
 			t.Errorf("got Complete %d, want the snapshot index 12", got)
 		}
@@ -178,9 +168,7 @@ func TestRule17LossOfRemainingEntriesIsDetected(t *testing.T) {
 	store(t, s, entries(1, 4, 10))
 	last := s.segments[0].end
 	store(t, s, entries(5, 5, 10))
-	if err := s.DeleteRange(1, 4); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.DeleteRange(1, 4))
 	overwrite(t, mem, s.segments[0].generation, last, make([]byte, groupHeaderSize))
 	mem.Crash(nil)
 	if d := wantCorruption(t, smallOptions(mem)); d.Index != 5 {

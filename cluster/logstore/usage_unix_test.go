@@ -11,9 +11,7 @@ import (
 func onDisk(t *testing.T, name string) int64 {
 	t.Helper()
 	info, err := os.Stat(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		t.Skip("this system does not report a file's block count")

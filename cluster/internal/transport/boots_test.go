@@ -14,9 +14,7 @@ func newTestStreams(t *testing.T) *Streams {
 	t.Helper()
 	isMember := func(server string) bool { return server == "member@1" }
 	id, _, err := peer.OpenIdentity(vfs.NewMem(), "/data", "n1", isMember)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return NewStreams(t.Context(), StreamOptions{
 		Identity: id, Book: peer.NewAddressBook(isMember), Logger: slog.New(slog.DiscardHandler),
 	})

@@ -18,9 +18,7 @@ func TestPreVoteIsDeniedAfterAnsweringNewLeader(t *testing.T) {
 		Eligibility: &Eligibility{}, HeartbeatTimeout: time.Hour}}
 	tr.Disk.Stalled.Store(true)
 	answers := make(chan raft.RPCResponse, 1)
-	if err := tr.Deliver(raft.RPC{Command: &raft.AppendEntriesRequest{Term: 2}, RespChan: answers}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tr.Deliver(raft.RPC{Command: &raft.AppendEntriesRequest{Term: 2}, RespChan: answers}))
 	if r := <-answers; !r.Response.(*raft.AppendEntriesResponse).Success {
 		t.Fatal("the heartbeat was rejected")
 	}

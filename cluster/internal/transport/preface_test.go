@@ -10,9 +10,7 @@ import (
 
 func TestCallerReadsOnlyThePreface(t *testing.T) {
 	var b bytes.Buffer
-	if err := writePreface(&b, byte(KindRaft), &hello{From: peer.ToWire(longMember()), To: "n1@0"}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, writePreface(&b, byte(KindRaft), &hello{From: peer.ToWire(longMember()), To: "n1@0"}))
 	preface := b.String()
 	b.WriteString("and more")
 	id, read, err := ReadCaller(&b)

@@ -13,9 +13,7 @@ import (
 func TestCommandsShowAMQP10Messages(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 	conn, err := amqp.Dial(t.Context(), "amqp://guest:guest@"+nodeWithQueue(t).amqp, nil)
 	check(err)

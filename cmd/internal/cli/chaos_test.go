@@ -9,13 +9,9 @@ import (
 func TestChaosAcceptsHarmAsAliasOfFaults(t *testing.T) {
 	for _, flag := range []string{"--faults", "--harm"} {
 		parser, err := newParser(Streams{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ctx, err := parser.Parse([]string{"chaos", flag, "kill,clock jump"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		got := ctx.Selected().Target.Interface().(chaos).Faults
 		if want := []string{"kill", "clock jump"}; !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", flag, got, want)

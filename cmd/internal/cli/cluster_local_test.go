@@ -28,9 +28,7 @@ type localRun struct {
 func startLocal(t *testing.T, dir string, mqtt bool) *localRun {
 	t.Helper()
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for {
 		r := &localRun{process: process{t: t}, pids: map[string]int{}}
 		// The ports stay below the ephemeral range.
@@ -38,13 +36,9 @@ func startLocal(t *testing.T, dir string, mqtt bool) *localRun {
 			"--port-offset", strconv.Itoa(500+rand.IntN(3500)), fmt.Sprint("--mqtt=", mqtt))
 		r.cmd.Env = append(os.Environ(), asProgram+"=1", "WARREN_BIND=invalid:1", "WARREN_CONFIG=missing.toml")
 		out, err := r.cmd.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		r.cmd.Stderr, r.lines = r.cmd.Stdout, bufio.NewScanner(out)
-		if err := r.cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.cmd.Start())
 		t.Cleanup(func() { _ = r.cmd.Process.Signal(syscall.SIGTERM); _ = r.cmd.Wait() })
 		if r.await(`Starting|--port-offset`)[0] != "Starting" {
 			continue // another test has one of the ports
@@ -90,9 +84,7 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 	}
 
 	leader := r.await(`(n\d) is the leader`)[1]
-	if err := syscall.Kill(r.pids[leader], syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	must(t, syscall.Kill(r.pids[leader], syscall.SIGKILL))
 	r.await(leader + ` exited \(signal: killed\)`)
 	r.pids[leader], _ = strconv.Atoi(r.await(leader + ` restarted with PID (\d+)`)[1])
 	if status := r.stop(); status != 0 {
@@ -106,9 +98,7 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 
 	r = startLocal(t, dir, true)
 	c, err := net.Dial("tcp", r.mqtt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	if got := warren(t, "", "get", "q", "--servers", r.native, "--timeout", "1m"); got != "kept\n" {
 		t.Errorf("after a second start, the queue holds %q", got)
@@ -117,9 +107,7 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 
 func TestLocalClusterNamesBusyPorts(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer busy.Close()
 	offset := fmt.Sprint(busy.Addr().(*net.TCPAddr).Port - 15872) // the HTTP port of n3
 	_, failure, status := try("", "cluster", "local", "--data-dir", t.TempDir(), "--port-offset", offset)

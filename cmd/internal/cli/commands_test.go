@@ -40,9 +40,7 @@ func TestCommandsOnSingleNode(t *testing.T) {
 	}
 
 	var first messageJSON
-	if err := json.Unmarshal([]byte(warren(t, "", "consume", "invoices", "--count", "1", "--json")), &first); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal([]byte(warren(t, "", "consume", "invoices", "--count", "1", "--json")), &first))
 	if *first.Body != `{"id":42}` || first.Exchange != "orders" || first.RoutingKey != "order.42.paid" || first.Redelivered || !first.Persistent ||
 		first.Properties["content_type"] != "application/json" || first.Properties["priority"] != 3.0 || first.Headers["attempt"] != 1.0 {
 		t.Errorf("%+v", first)
@@ -237,17 +235,11 @@ func TestVersion(t *testing.T) {
 func TestStatusWithoutAMajority(t *testing.T) {
 	t.Setenv(asProgram, "1")
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	all, err := localcluster.New(exe, t.TempDir(), 3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer all.StopAll()
-	if err := all.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, all.StartAll())
 	t.Setenv("WARREN_SERVERS", strings.Join(all.Servers(), ","))
 	for begin, table := time.Now(), ""; strings.Count(table, "\n") != 6; { // six lines: three nodes and no advice
 		if table = warren(t, "", "cluster", "status", "--timeout", "5m"); time.Since(begin) > 5*time.Minute {
@@ -255,9 +247,7 @@ func TestStatusWithoutAMajority(t *testing.T) {
 		}
 	}
 	for _, id := range []string{"n2", "n3"} {
-		if err := all.Kill(id); err != nil {
-			t.Fatal(err)
-		}
+		must(t, all.Kill(id))
 	}
 	const advice = "start at least 1 of n2, n3"
 	var out, failure string
@@ -279,13 +269,9 @@ func TestStatusWithoutAMajority(t *testing.T) {
 		t.Errorf("%s", out)
 	}
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+known.Members[0].HTTP+"/", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	page, err := doDirect(request, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer page.Body.Close()
 	if text, err := io.ReadAll(page.Body); err != nil || !strings.Contains(string(text), advice) {
 		t.Errorf("%v: %s", err, text)
@@ -304,9 +290,7 @@ func TestServeReportsAllInvalidSettings(t *testing.T) {
 
 func TestServeNamesTheFlagOfAPortInUse(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer taken.Close()
 	for _, kind := range []string{"native", "amqp", "http", "raft", "gossip"} {
 		flag := "--" + kind + "-addr"
@@ -327,9 +311,7 @@ func TestBenchOverBothProtocols(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out := warren(t, "", append([]string{"bench"}, append(target, "--duration", "500ms", "--consumers", "1", "--rate", "2000", "--json")...)...)
 			var r map[string]any
-			if err := json.Unmarshal([]byte(out), &r); err != nil {
-				t.Fatal(err)
-			}
+			must(t, json.Unmarshal([]byte(out), &r))
 			for _, key := range []string{"confirmed_per_second", "consumed_per_second", "confirm_ms", "end_to_end_ms", "errors"} {
 				if r[key] == nil {
 					t.Errorf("no %s in %s", key, out)
@@ -359,9 +341,7 @@ func TestBenchStartsItsOwnCluster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out := warren(t, "", append([]string{"bench", "--local", "1", "--json", "--workload", name}, args...)...)
 			var r loadgen.Result
-			if err := json.Unmarshal([]byte(out), &r); err != nil {
-				t.Fatal(err)
-			}
+			must(t, json.Unmarshal([]byte(out), &r))
 			copies := uint64(1)
 			switch {
 			case r.Load.FanOut:
@@ -395,15 +375,11 @@ func TestBenchAgainstMissingBroker(t *testing.T) {
 func TestKilledLeaderLosesNothing(t *testing.T) {
 	t.Setenv(asProgram, "1")
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var out, log strings.Builder
 	err = demo.Run(t.Context(), demo.Options{Executable: exe, Duration: 4 * time.Second, Kills: 1, Rate: 2000, Out: &out, Log: &log})
 	t.Logf("%s%s", &log, &out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var confirmed, delivered, lost, duplicated, gap int
 	if n, err := fmt.Sscanf(out.String(), "confirmed %d, delivered %d, lost %d, duplicated %d, longest gap between confirms %d ms\n", &confirmed, &delivered, &lost, &duplicated, &gap); n != 5 {
 		t.Fatalf("%q: %v", &out, err)

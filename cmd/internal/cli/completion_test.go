@@ -30,19 +30,11 @@ var shellDrivers = map[string]string{
 // The test runs the shells that are installed.
 func TestCompletionInShells(t *testing.T) {
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	dir := t.TempDir()
-	if err := os.Symlink(exe, filepath.Join(dir, "warren")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Mkdir(filepath.Join(dir, "settings"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "settings", "node.toml"), nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Symlink(exe, filepath.Join(dir, "warren")))
+	must(t, os.Mkdir(filepath.Join(dir, "settings"), 0o755))
+	must(t, os.WriteFile(filepath.Join(dir, "settings", "node.toml"), nil, 0o644))
 	for shell, driver := range shellDrivers {
 		if script := warren(t, "", "completion", shell); !strings.Contains(script, "__complete") {
 			t.Errorf("the script for %s is %q", shell, script)

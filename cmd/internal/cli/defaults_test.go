@@ -16,9 +16,7 @@ import (
 // allFlags returns the flags of all commands.
 func allFlags(t *testing.T) (flags []*kong.Flag) {
 	parser, err := newParser(Streams{nil, io.Discard, io.Discard})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	_ = kong.Visit(parser.Model, func(node kong.Visitable, next kong.Next) error {
 		if f, ok := node.(*kong.Flag); ok {
 			flags = append(flags, f)
@@ -38,9 +36,7 @@ func TestDefaultOutputsAreIgnored(t *testing.T) {
 	}
 	for file, anywhere := range map[string]string{".gitignore": "", ".dockerignore": "**/"} {
 		text, err := os.ReadFile("../../../" + file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, name := range outputs {
 			if !slices.Contains(strings.Fields(string(text)), anywhere+name) {
 				t.Errorf("%s lacks %s", file, anywhere+name)
@@ -60,9 +56,7 @@ func TestChartSettingsReferenceIsCurrent(t *testing.T) {
 	}
 	want := strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), "")
 	if *docs.Update {
-		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(file, []byte(want), 0o644))
 	}
 	if got, err := os.ReadFile(file); err != nil || string(got) != want {
 		t.Errorf("%s is out of date (%v); run go generate ./cmd/internal/cli", file, err)

@@ -35,9 +35,7 @@ func TestDefinitionsCommands(t *testing.T) {
 	expect("", "export --vhost v", 0, `"name": "q2"`)
 
 	path := filepath.Join(t.TempDir(), "backup.json")
-	if err := os.WriteFile(path, []byte("earlier"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, []byte("earlier"), 0o644))
 	expect("", "export "+path+" --vhost gone", 1, "does not exist")
 	if kept, _ := os.ReadFile(path); string(kept) != "earlier" {
 		t.Errorf("a failed export left %q", kept)
@@ -54,9 +52,7 @@ func TestDefinitionsCommands(t *testing.T) {
 
 func TestNewClusterDoesNotStartWithoutItsDefinitions(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "definitions.json")
-	if err := os.WriteFile(path, []byte(`{"queues":[{"vhost":"gone","name":"q"}]}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, []byte(`{"queues":[{"vhost":"gone","name":"q"}]}`), 0o600))
 	p := startNode(t, append(anyPorts(t.TempDir()), "--load-definitions", path)...)
 	_ = p.cmd.Wait()
 	if p.cmd.ProcessState.ExitCode() != exitConfig || !strings.Contains(p.stderr.String(), `vhost "gone" does not exist`) {

@@ -41,9 +41,7 @@ func expectChecks(t *testing.T, args []string, want ...string) {
 
 func TestDoctorBeforeStart(t *testing.T) {
 	peer, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer peer.Close()
 	dir, address := filepath.Join(t.TempDir(), "data"), peer.Addr().String()
 	expectChecks(t, append(anyPorts(dir), "--bootstrap-expect=3", "--join", address),
@@ -90,9 +88,7 @@ func TestDoctorAsksRunningNode(t *testing.T) {
 
 func TestDoctorChecksJoinOfNodeWithoutCluster(t *testing.T) {
 	peer, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer peer.Close()
 	settings := append(anyPorts(t.TempDir()), "--bootstrap-expect=3", "--join", peer.Addr().String())
 	node := startNode(t, settings...)
@@ -101,9 +97,7 @@ func TestDoctorChecksJoinOfNodeWithoutCluster(t *testing.T) {
 
 func TestDoctorReportsSilentDirectory(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer silent.Close()
 	url := "ldap://" + silent.Addr().String()
 	settings := append(anyPorts(t.TempDir()), "--ldap-servers", url, "--ldap-user-dn=uid={username},o=x", "--ldap-timeout=100ms")

@@ -11,9 +11,7 @@ func TestConnectionsCannotExhaustFileDescriptors(t *testing.T) {
 	p := startNode(t, anyPorts(t.TempDir())...)
 	for range 400 {
 		c, err := net.Dial("tcp", p.amqp)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer c.Close()
 	}
 	warren(t, "", "health", "--live", "--http", p.http)

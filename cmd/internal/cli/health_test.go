@@ -16,9 +16,7 @@ func TestHealthIgnoresProxy(t *testing.T) {
 	defer node.Close()
 	_, port, _ := net.SplitHostPort(node.Listener.Addr().String())
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cmd := exec.Command(exe, "health", "--live", "--http", "0.0.0.0:"+port)
 	cmd.Env = append(os.Environ(), asProgram+"=1", "HTTP_PROXY=http://127.0.0.1:1", "NO_PROXY=")
 	if out, err := cmd.CombinedOutput(); err != nil {

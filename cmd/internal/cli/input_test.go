@@ -165,9 +165,7 @@ func TestPublishedFiles(t *testing.T) {
 	nodeWithQueue(t)
 	const content = "\ufeffa\r\nb"
 	path := filepath.Join(t.TempDir(), "body")
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, []byte(content), 0o600))
 	for _, file := range []string{path, "-"} {
 		warren(t, content, "publish", "", "q", "--file", file)
 		expectOutput(t, "get q", 0, content+"\n")
@@ -204,5 +202,12 @@ func TestMisspelledVariablesAreNamed(t *testing.T) {
 	node.stop()
 	if log := node.stderr.String(); !strings.Contains(log, "WARREN_DEFAULT_PASS is ignored") || strings.Contains(log, "WARREN_USER") {
 		t.Errorf("log: %s", log)
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

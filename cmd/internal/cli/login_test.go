@@ -48,12 +48,8 @@ func TestLoginPrecedence(t *testing.T) {
 func TestTokenFileIsReadAgain(t *testing.T) {
 	flags := &target{TokenFile: secretFile(t, "old\n")}
 	login, err := flags.credentials()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(flags.TokenFile, []byte("new\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, os.WriteFile(flags.TokenFile, []byte("new\n"), 0o600))
 	if token, err := login.currentToken(t.Context()); token != "new" {
 		t.Errorf("got %q, %v", token, err)
 	}
@@ -96,9 +92,7 @@ func TestCertificateAndKeyInOneWindowsFile(t *testing.T) {
 	both := ""
 	for _, name := range []string{"key.pem", "cert.pem"} {
 		text, err := os.ReadFile(file("clients/device/" + name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		both += "\ufeff" + strings.ReplaceAll(string(text), "\n", "\r\n")
 	}
 	flags := &target{connectTLS: connectTLS{TLSClientCert: secretFile(t, both)}}

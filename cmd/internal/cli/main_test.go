@@ -77,20 +77,14 @@ func startNode(t *testing.T, args ...string) *process {
 func startNodeWithStderr(t *testing.T, stderr io.Writer, args ...string) *process {
 	t.Helper()
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	p := &process{t: t}
 	p.cmd = exec.Command(exe, append([]string{"serve"}, args...)...)
 	p.cmd.Env = append(os.Environ(), asProgram+"=1")
 	p.cmd.Stderr = stderr
 	stdout, err := p.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, p.cmd.Start())
 	t.Cleanup(func() { _ = p.cmd.Process.Kill(); _ = p.cmd.Wait() })
 	line, err := bufio.NewReader(stdout).ReadString('\n')
 	if err != nil {
@@ -109,9 +103,7 @@ func startNodeWithStderr(t *testing.T, stderr io.Writer, args ...string) *proces
 // stop sends SIGTERM to the node and returns its exit status.
 func (p *process) stop() int {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = p.cmd.Wait() }()
 	select {

@@ -15,9 +15,7 @@ import (
 func TestMigrateCommand(t *testing.T) {
 	const queue, password = "jobs\x1b[2J", "p@ss/w:rd #1"
 	passwordFile := filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(passwordFile, []byte(password+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(passwordFile, []byte(password+"\n"), 0o600))
 	from := startNode(t, append(anyPorts(t.TempDir()), "--default-user", "admin", "--default-password-file", passwordFile)...)
 	to := startNode(t, anyPorts(t.TempDir())...)
 	for _, name := range []string{queue, "full"} {

@@ -12,16 +12,12 @@ import (
 
 func TestMQTTCommands(t *testing.T) {
 	addresses, err := loopback.Addresses(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Setenv("WARREN_MQTT_ADDR", addresses[0])
 	nodeWithQueue(t)
 	expectOutput(t, "mqtt sessions list --json", 0, "[]\n")
 	conn, err := net.Dial("tcp", addresses[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	const id = "a\x1b\b\u009b"
 	c := mqtttest.Connect(t, conn, mqtt.Login{ClientID: id})
 	c.Subscribe(mqtt.Filter{Text: "x/+", QoS: 2})

@@ -16,20 +16,14 @@ func TestParserOfOneCommandPrintsTheSameHelp(t *testing.T) {
 		if err == nil {
 			err = command.PrintUsage(false)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return out.String()
 	}
 	full, err := newParser(std)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, command := range full.Model.Children {
 		parser, err := parserFor([]string{command.Name}, std)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if got, want := help(parser, command.Name), help(full, command.Name); got != want {
 			t.Errorf("%s: got the help\n%s\nwant\n%s", command.Name, got, want)
 		}

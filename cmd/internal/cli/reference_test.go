@@ -73,9 +73,7 @@ func (r *reference) writeList(t *testing.T, command *kong.Node) {
 
 func TestReferenceIsCurrent(t *testing.T) {
 	parser, err := newParser(Streams{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var r reference
 	var shared strings.Builder
 	for _, f := range kong.Must(new(target), kong.NoDefaultHelp()).Model.Flags {

@@ -175,9 +175,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 	t.Run("shovels of a user", func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "shovel.json")
 		write := func(text string) {
-			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.WriteFile(file, []byte(text), 0o600))
 		}
 		write(`{"users":[{"name":"mover","password":"p","tags":"administrator"}]}`)
 		warren(t, "", "definitions", "import", file)

@@ -11,9 +11,7 @@ func TestLogOfAFirstStartAndAStop(t *testing.T) {
 	for _, signal := range []os.Signal{os.Interrupt, syscall.SIGTERM} {
 		node := startNode(t, append(anyPorts(t.TempDir()), "--log-level=info")...)
 		warren(t, "", "declare", "queue", "q", "--servers", node.native, "--timeout=1m")
-		if err := node.cmd.Process.Signal(signal); err != nil {
-			t.Fatal(err)
-		}
+		must(t, node.cmd.Process.Signal(signal))
 		if err := node.cmd.Wait(); err != nil {
 			t.Error(err)
 		}

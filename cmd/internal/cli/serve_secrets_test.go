@@ -40,9 +40,7 @@ func TestSettingsFileErrorsOmitThePassword(t *testing.T) {
 		{"yaml", "node-id: a\n  default-password:horse", "node-id"},
 	} {
 		name := "settings." + c.format
-		if err := os.WriteFile(name, []byte(c.content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(name, []byte(c.content), 0o600))
 		expectNoPassword(t, c.want, "--config", name)
 	}
 }
