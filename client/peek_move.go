@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/native"
@@ -157,7 +158,7 @@ type Tally struct {
 	Moved   uint64 // messages moved or deleted; in a dry run, messages that would have been
 	Held    uint64 // not moved, because they are delivered and unacknowledged
 	Kept    uint64 // not moved, because they would have reached no queue, or are corrupt
-	Reason  string // why the first of the Kept messages was not moved
+	Reason  string // a full destination, or else why the first of the Kept messages was not moved
 	// Incomplete is true if a response was lost, so that the counts may omit a batch.
 	Incomplete bool
 }
@@ -203,7 +204,8 @@ func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Ta
 		sum.Matched += ok.Matched
 		sum.Moved += ok.Moved
 		sum.Held += ok.Occupied
-		if sum.Kept += ok.Kept; sum.Reason == "" {
+		sum.Kept += ok.Kept
+		if sum.Reason == "" || strings.HasPrefix(ok.Reason, "QUEUE_FULL") {
 			sum.Reason = ok.Reason
 		}
 		f.From, f.Upto = ok.Next, ok.Upto

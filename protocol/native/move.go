@@ -57,7 +57,7 @@ type MoveOK struct {
 	Moved    uint64
 	Occupied uint64 // messages not moved because they are delivered and unacknowledged
 	Kept     uint64 // messages not moved because they would have reached no queue
-	Reason   string // why the first message counted in Kept was not moved
+	Reason   string // a full destination, or else why the first message in Kept was not moved
 	Next     uint64 // value of Move.From for the next request; 0 when the move is complete
 	Upto     uint64 // value of Move.Upto for the next request
 }

@@ -52,10 +52,13 @@ func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb
 		if m.DryRun {
 			action = "would " + verb
 		}
-		if err := printTally(std, sum, action, route); err != nil || !m.DryRun || sum.Matched == 0 {
+		if err := printTally(std, sum, action, route); err != nil {
 			return err
 		}
-		if want.Target == native.MoveCorruptToNowhere { // there is no content to show
+		if strings.HasPrefix(sum.Reason, "QUEUE_FULL") { // as for publish, a refusal is a failure
+			return fmt.Errorf("a destination is full, so messages remain in queue %s; repeat the command when it has capacity", want.Queue)
+		}
+		if !m.DryRun || sum.Matched == 0 || want.Target == native.MoveCorruptToNowhere { // there is no content to show
 			return nil
 		}
 		t := newPeekTable(std)

@@ -42,7 +42,7 @@ type Moved struct {
 	Moved   uint64 // messages moved, or that a dry run would move
 	Held    uint64 // messages skipped because they are unacknowledged
 	Kept    uint64 // messages skipped because they would reach no queue, or are corrupt
-	Reason  string // why the first message counted in Kept was skipped
+	Reason  string // a full destination, or else why the first message in Kept was skipped
 	Next    uint64 // Move.From for the next step; 0 when the move is complete
 	Upto    uint64 // Move.Upto for the next step
 }

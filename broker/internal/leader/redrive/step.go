@@ -3,6 +3,7 @@ package redrive
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
@@ -250,7 +251,8 @@ func (m *Step) tally(o outcome) error {
 }
 
 func (m *Step) keep(n uint64, reason string) {
-	if m.out.Kept += n; m.out.Reason == "" {
+	m.out.Kept += n
+	if m.out.Reason == "" || strings.HasPrefix(reason, "QUEUE_FULL") {
 		m.out.Reason = reason
 	}
 }
