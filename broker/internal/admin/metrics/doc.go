@@ -3,5 +3,5 @@
 //
 // Every scrape takes a fresh census.Broker and describes it by the tables in this package. The only
 // state is the ranking that decides which queues get series of their own. The package starts no
-// goroutine. docs/operate/monitoring.md lists the metrics.
+// goroutine. docs/reference/metrics.md lists the metrics.
 package metrics
