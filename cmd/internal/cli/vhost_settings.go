@@ -64,7 +64,9 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 		return fmt.Errorf("the default queue type of virtual host %s was not stored: streams need feature level %d; "+
 			"upgrade every node and unset --max-feature-level", s.Name, fsm.LevelStreams)
 	}
-	if done == "set" && reflect.DeepEqual(before, after) {
+	// The API reports classic for a vhost without a default type too, which hides that change.
+	hidden := s.DefaultQueueType != nil && after.DefaultQueueType == "classic"
+	if done == "set" && !hidden && reflect.DeepEqual(before, after) {
 		noteIfPresent(std.Err, present, "the virtual host already has these settings")
 	}
 	return printLine(std.Out, "%s virtual host %s", done, s.Name)
