@@ -40,6 +40,8 @@ func checkProviders(t *testing.T, n node, settings []string, selected func(provi
 			issuers, settings = append(issuers, i), append(settings, i.rabbitSettings(fmt.Sprint("p", number))...)
 		}
 	}
+	// RabbitMQ fetches the keys during the first login, which can exceed its 10 s on a busy machine.
+	settings = append(settings, "handshake_timeout = 120000")
 	rabbit, err := systems.StartManagedRabbitMQ(t.Context(), os.Getenv("RABBITMQ_SCRIPTS"), settings...)
 	must(t, err)
 	t.Cleanup(rabbit.Stop)
