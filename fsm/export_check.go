@@ -167,8 +167,8 @@ func (c *imageCheck) checkProducers() {
 // checkDerived checks what only the state built from the image shows.
 func (c *imageCheck) checkDerived(s *state) {
 	for e := range s.exchanges.View().All {
-		c.Require(arguments.CheckExchangeType(e.kind, s.featureLevel).Code == OK && arguments.CheckExchangeType(e.routes, s.featureLevel).Code == OK,
-			"exchange", e.name, "has an unknown type")
+		c.Require(arguments.CheckExchangeType(e.kind, s.featureLevel).Code == OK &&
+			arguments.CheckExchangeType(e.routes, s.featureLevel).Code == OK, "exchange", e.name, "has an unknown type")
 	}
 	for b := range s.bindings.View().All {
 		valid := b.source.name != "" && (b.queue == nil || !b.queue.isDelayQueue())

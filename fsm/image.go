@@ -267,8 +267,8 @@ func (i *image) pieces() [][]byte {
 	return b.Finish()
 }
 
-// The following keeps the cost of a snapshot low for the two kinds of object that can number in the
-// hundreds of thousands.
+// Queues and bindings can number in the hundreds of thousands, so their images avoid copying and
+// reflection.
 
 // queueView is a queue at one point in time. Only the mutable fields are copied while Apply waits.
 type queueView struct {

@@ -18,8 +18,9 @@ func (s *state) createVhost(name string) *vhost {
 	for _, e := range []struct {
 		name, kind string
 		internal   bool
-	}{{"", route.Direct, false}, {"amq.direct", route.Direct, false}, {"amq.fanout", route.Fanout, false}, {"amq.headers", route.Headers, false},
-		{"amq.match", route.Headers, false}, {"amq.rabbitmq.trace", route.Topic, true}, {"amq.topic", route.Topic, false}} {
+	}{{"", route.Direct, false}, {"amq.direct", route.Direct, false}, {"amq.fanout", route.Fanout, false},
+		{"amq.headers", route.Headers, false}, {"amq.match", route.Headers, false},
+		{"amq.rabbitmq.trace", route.Topic, true}, {"amq.topic", route.Topic, false}} {
 		s.insertExchange(&exchange{number: s.nextNumber(), vhost: v, name: e.name, kind: e.kind, durable: true, internal: e.internal})
 	}
 	return v

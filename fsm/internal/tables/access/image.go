@@ -105,8 +105,9 @@ func (t *Table) Load(i *Image) error {
 func (i *Image) Check(c *imagecheck.Report, level uint16) {
 	for _, u := range i.Users {
 		c.Unique("user", 0, u.Name)
-		c.Require(u.Number <= i.LastUser && command.CheckLabel("user name", u.Name).Code == command.OK && command.CheckTags(u.Tags).Code == command.OK &&
-			checkPassword(u.Algorithm, u.Hash).Code == command.OK, "user", u.Name, "is invalid")
+		c.Require(u.Number <= i.LastUser && command.CheckLabel("user name", u.Name).Code == command.OK &&
+			command.CheckTags(u.Tags).Code == command.OK && checkPassword(u.Algorithm, u.Hash).Code == command.OK,
+			"user", u.Name, "is invalid")
 	}
 	valid := map[patterns]bool{} // most permissions have the same patterns
 	for _, p := range i.Permissions {
