@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"reflect"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -61,7 +62,7 @@ func sameMachines(a, b *Machine) error {
 		if err := errors.Join(err, err2); err != nil {
 			return err
 		}
-		if fmt.Sprint(x) != fmt.Sprint(y) {
+		if !reflect.DeepEqual(x, y) && fmt.Sprint(x) != fmt.Sprint(y) { // Sprint is slow, but equates nil and empty
 			return fmt.Errorf("queue %d has %v and %v", number, x, y)
 		}
 	}
