@@ -218,6 +218,19 @@ func TestClientsOfALocalProxyAreNotLocal(t *testing.T) {
 	}
 }
 
+func TestForwardedRequestsAreNotLocal(t *testing.T) {
+	t.Parallel()
+	s, _ := startOnLoopback(t, server.ClientTLS{})
+	for header, want := range map[string]int{"X-Other": 200, "x-forwarded-for": 401, "Forwarded": 401, "X-Real-IP": 401} {
+		r, _ := http.NewRequest("GET", "http://guest:guest@"+s.HTTPAddr()+"/api/whoami", nil)
+		r.Header, r.Close = http.Header{header: {"127.0.0.1"}}, true
+		got, err := http.DefaultClient.Do(r)
+		succeed(t, err)
+		succeed(t, got.Body.Close())
+		expectText(t, header+": "+got.Status, http.StatusText(want))
+	}
+}
+
 func TestCertificateLoginThroughEveryNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		ca := tlstest.NewCA(t, "ca")

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
@@ -54,7 +55,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 	c := &conn{Conn: socket, listener: l}
 	at := &endpoints{remote: socket.RemoteAddr(), local: socket.LocalAddr()}
 	if source, listed := findProxy(l.port.Proxies, at.remote); listed {
-		c.proxy, at.remote = source, proxyAddr(source)
+		c.proxy, at.remote = source, netio.ProxyAddr(source)
 	}
 	c.endpoints.Store(at)
 	return c, nil

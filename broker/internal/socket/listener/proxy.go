@@ -12,6 +12,8 @@ import (
 	"slices"
 
 	"github.com/pires/go-proxyproto"
+
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 )
 
 // The signatures and sizes of PROXY headers. Sizes are in bytes.
@@ -26,13 +28,6 @@ const (
 // proxyV2Unspecified is the command PROXY without an address family, the equivalent of UNKNOWN in
 // version 1. The specification allows it, but the parser does not.
 const proxyV2Unspecified = proxyV2Signature + "\x21\x00"
-
-// proxyAddr stands for a client behind a proxy that has no address as seen from this host. Its text
-// does not parse as an address, so the client never counts as local.
-type proxyAddr netip.AddrPort
-
-func (proxyAddr) Network() string  { return "proxy" }
-func (a proxyAddr) String() string { return netip.AddrPort(a).String() + " (proxy)" }
 
 // findProxy returns the address of peer and reports whether one of the prefixes contains it.
 func findProxy(proxies []netip.Prefix, peer net.Addr) (netip.AddrPort, bool) {
@@ -63,7 +58,7 @@ func (c *conn) readProxyHeader() error {
 		return c.refuseProxyHeader(fmt.Sprintf("it is invalid (%.200v); check the proxy's settings", err))
 	case source == nil:
 	case source.IP.IsLoopback() && !c.proxy.Addr().IsLoopback(): // local to another host
-		c.endpoints.Store(&endpoints{proxyAddr(source.AddrPort()), destination})
+		c.endpoints.Store(&endpoints{netio.ProxyAddr(source.AddrPort()), destination})
 	default:
 		c.endpoints.Store(&endpoints{source, destination})
 	}

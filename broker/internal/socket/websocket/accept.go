@@ -56,6 +56,7 @@ func Accept(c net.Conn, subprotocol string, origins []string) (net.Conn, error) 
 		_ = c.Close()
 		return nil, err
 	}
+	upgraded.peer = netio.RequestSource(c.RemoteAddr(), r.Header)
 	upgraded.start()
 	return upgraded, nil
 }

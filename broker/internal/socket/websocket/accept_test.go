@@ -113,9 +113,13 @@ func TestLibraryClientOverTCP(t *testing.T) {
 	go func() {
 		c := must(Accept(must(l.Accept()), "amqp", nil))
 		defer c.Close()
+		if peer := c.RemoteAddr().String(); !strings.HasSuffix(peer, " (proxy)") {
+			t.Errorf("a forwarded client has the local address %s", peer)
+		}
 		must(c.Write(must(io.ReadAll(io.LimitReader(c, int64(len(want)))))))
 	}()
-	client, _, err := websocket.Dial(t.Context(), "ws://"+l.Addr().String(), &websocket.DialOptions{Subprotocols: []string{"amqp"}})
+	client, _, err := websocket.Dial(t.Context(), "ws://"+l.Addr().String(), &websocket.DialOptions{Subprotocols: []string{"amqp"},
+		HTTPHeader: http.Header{"X-Forwarded-For": {"192.0.2.1"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,6 +54,7 @@ func (s *socket) Write(b []byte) (int, error) {
 // conn implements net.Conn and netio.HalfCloser.
 type conn struct {
 	socket   socket
+	peer     net.Addr
 	messages *websocket.Conn
 
 	in, feed     net.Conn // the ends of the pipe from receive to Read
@@ -229,5 +230,5 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 }
 
 func (c *conn) LocalAddr() net.Addr     { return c.socket.LocalAddr() }
-func (c *conn) RemoteAddr() net.Addr    { return c.socket.RemoteAddr() }
+func (c *conn) RemoteAddr() net.Addr    { return c.peer }
 func (c *conn) TLSInfo() *netio.TLSInfo { return netio.TLSOf(c.socket.Conn) }

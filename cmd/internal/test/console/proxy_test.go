@@ -46,7 +46,7 @@ func (p *proxy) openLoginForm(t *testing.T) *tab {
 }
 
 func TestBehindAProxy(t *testing.T) {
-	c := startCluster(t, 1)
+	c := startCluster(t, 1, "--loopback-users", "none")
 	c.api("PUT", "queues/%2F/orders", "")
 
 	t.Run("each prefix has its own session", func(t *testing.T) {
