@@ -54,7 +54,7 @@ func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle
 		if failure != nil {
 			return nil, failure
 		}
-		return a.directory.ldapIdentity(user, isLoopback(l.Peer))
+		return a.directory.ldapIdentity(l.User, user, isLoopback(l.Peer))
 	}
 }
 
@@ -85,7 +85,7 @@ func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.A
 }
 
 // ldapIdentity returns the identity of a user whom LDAP has authenticated.
-func (d *Directory) ldapIdentity(user *ldap.User, local bool) (*Identity, *LoginError) {
+func (d *Directory) ldapIdentity(login string, user *ldap.User, local bool) (*Identity, *LoginError) {
 	isNamesake := func(name string) bool { return ldap.Fold(name) == ldap.Fold(user.Name) }
 	switch stored := d.namesakes(user.Name); {
 	case !local && slices.ContainsFunc(d.settings.LoopbackUsers, isNamesake):
@@ -96,6 +96,8 @@ func (d *Directory) ldapIdentity(user *ldap.User, local bool) (*Identity, *Login
 		return &Identity{Name: stored[0].Name, kind: storedUser, number: stored[0].Number, local: local}, nil
 	case len(stored) == 1:
 		return nil, refuse("the name of the LDAP entry belongs to the stored user '" + stored[0].Name + "'")
+	case len(d.namesakes(login)) > 0: // grants must not replace that user's rights
+		return nil, refuse("LDAP calls the stored user '" + login + "' '" + user.Name + "'; create the user under that name")
 	case user.Rights == nil:
 		return nil, refuse("LDAP accepts the password, but none of --ldap-grants applies, and there is no user '" +
 			user.Name + "' with the tag " + ldapTag)

@@ -231,6 +231,9 @@ func TestStoredUsersCountInAnyCase(t *testing.T) {
 		after("PUT", "bob", delegating, 401, "")
 		after("DELETE", "Bob", "", 200, "ldap")
 		after("DELETE", "bob", "", 200, "administrator")
+		s.root.Must("PUT", "/api/users/bób", delegating)
+		s.AwaitConvergence()
+		s.whoami("bób", password, 401, "") // rather than with the rights of bob's groups
 	})
 }
 
