@@ -97,7 +97,16 @@ func (s *Server) ldapFailures() uint64 {
 }
 
 func (s *Server) ldapProblems() []nodeinfo.Problem {
-	if s.ldap == nil || !s.ldap.Unavailable() {
+	if s.ldap == nil {
+		return nil
+	}
+	if retry, refused := s.ldap.ServiceRetry(); refused {
+		return []nodeinfo.Problem{{Runbook: "the-ldap-directory-refuses-the-service-account",
+			Summary: "the LDAP directory refuses the service account",
+			Advice: "check --ldap-bind-dn and its password, and restart the node; to avoid a lockout, " +
+				"it does not try again before " + retry.UTC().Format(time.RFC3339)}}
+	}
+	if !s.ldap.Unavailable() {
 		return nil
 	}
 	return []nodeinfo.Problem{{Runbook: "the-ldap-directory-is-unavailable",

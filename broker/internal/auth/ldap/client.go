@@ -61,6 +61,7 @@ type User struct {
 // Client checks logins against the servers of one directory. Safe for concurrent use.
 type Client struct {
 	settings  *settings
+	service   serviceAccount
 	pools     []*pool
 	preferred atomic.Int64 // the index of the pool to try first
 	accepted  *cache
@@ -92,9 +93,10 @@ func New(config Config, dial DialFunc, log *slog.Logger) (*Client, error) {
 	}
 	c := &Client{settings: s, log: log, turns: fairshare.Turns{PerKey: maxPerName}, pending: map[string]*sharedLookup{},
 		accepted: newCache(s.CacheTime), refused: newCache(min(s.CacheTime, refusalTime))}
+	c.service.dn, c.service.password = s.BindDN, s.BindPassword
 	c.open, c.cancel = context.WithCancel(context.Background())
 	for _, u := range s.urls {
-		p := &pool{url: u, dial: dial, timeout: s.Timeout,
+		p := &pool{url: u, dial: dial, timeout: s.Timeout, binding: make(chan struct{}, 1),
 			busy: make(chan struct{}, maxConnections), idle: make(chan connection, maxConnections)}
 		if u.Scheme == "ldaps" || !s.Plaintext {
 			p.tls = &tls.Config{RootCAs: roots, ServerName: u.Hostname()}
@@ -167,11 +169,11 @@ func (c *Client) loginInTurn(a Attempt, minCacheTime func() time.Duration) (*Use
 		return nil, fmt.Errorf("%w within the last %v", ErrRefused, refusalTime)
 	}
 	var e Entry
-	err := c.ask(c.open, waiting, func(conn *goldap.Conn) (err error) {
+	err := c.ask(c.open, waiting, func(l lookup) (err error) {
 		if !a.Admit() {
 			return ErrNotAdmitted
 		}
-		e, err = lookup{c.settings, conn, a.Name, a.Password}.run(c.settings.grantsToGroups())
+		e, err = l.run(a.Name, a.Password, c.settings.grantsToGroups())
 		return err
 	})
 	if errors.Is(err, ErrRefused) {
@@ -192,7 +194,11 @@ func (c *Client) loginInTurn(a Attempt, minCacheTime func() time.Duration) (*Use
 
 // ask runs requests on one server after another until one decides. It waits for a connection until
 // waiting ends, which is not the failure of a server.
-func (c *Client) ask(ctx, waiting context.Context, requests func(*goldap.Conn) error) error {
+func (c *Client) ask(ctx, waiting context.Context, requests func(lookup) error) error {
+	if err := c.service.paused(); err != nil {
+		c.failures.Add(1)
+		return err
+	}
 	var failures []string
 	tried := make([]bool, len(c.pools))
 	next := func() int64 {
@@ -217,15 +223,23 @@ func (c *Client) ask(ctx, waiting context.Context, requests func(*goldap.Conn) e
 			return err
 		}
 		tried[i], failures = true, append(failures, fmt.Sprintf("%s: %v", p.url, err))
+		if errors.Is(err, errServiceRefused) { // the servers share the count of failed binds
+			break
+		}
 	}
 	c.outage.Store(new(time.Now()))
 	return errors.New(strings.Join(failures, "; "))
 }
 
 // askServer runs requests on one server, and records which to try first from then on.
-func (c *Client) askServer(ctx context.Context, i int64, requests func(*goldap.Conn) error) error {
+func (c *Client) askServer(ctx context.Context, i int64, requests func(lookup) error) error {
 	p, start := c.pools[i], time.Now()
-	err := p.use(ctx, requests)
+	limited, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	err := p.use(limited, func(conn *goldap.Conn) error {
+		return requests(lookup{settings: c.settings, conn: conn,
+			bindService: func() error { return c.service.bind(limited, conn, p.binding) }})
+	})
 	if isFinal(err) {
 		c.preferred.Store(i)
 		c.outage.Store(nil)

@@ -16,15 +16,15 @@ type Findings struct{ Missing, Unchecked []string }
 // it reads anonymously, so an entry that it cannot see is a finding and not an error.
 func (c *Client) Check(ctx context.Context) (f Findings, err error) {
 	s := c.settings
-	err = c.ask(ctx, ctx, func(conn *goldap.Conn) (err error) {
+	err = c.ask(ctx, ctx, func(l lookup) (err error) {
 		if s.readsAsUser() {
-			f = readAnonymously(conn, s.entries())
-			return ping(conn)
+			f = readAnonymously(l.conn, s.entries())
+			return ping(l.conn)
 		}
-		err = lookup{settings: s, conn: conn}.bindReader()
+		err = l.bindReader()
 		for _, dn := range s.entries() {
 			if err == nil {
-				_, err = read(conn, dn, noAttributes)
+				_, err = read(l.conn, dn, noAttributes)
 			}
 		}
 		return err
@@ -68,8 +68,8 @@ func (c *Client) Explain(ctx context.Context, name, password string) (e Entry, e
 	if password == "" && c.settings.readsAsUser() {
 		return e, errors.New("without a service account, the lookup needs the user's password")
 	}
-	err = c.ask(ctx, ctx, func(conn *goldap.Conn) (err error) {
-		e, err = lookup{c.settings, conn, name, password}.run(true)
+	err = c.ask(ctx, ctx, func(l lookup) (err error) {
+		e, err = l.run(name, password, true)
 		return err
 	})
 	for i, scope := range e.Scopes {

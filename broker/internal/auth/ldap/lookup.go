@@ -28,12 +28,14 @@ type Entry struct {
 type lookup struct {
 	*settings
 	conn           *goldap.Conn
+	bindService    func() error
 	name, password string // as the client gave them; only Explain may omit the password
 }
 
 // run checks the password and reads the user's entry. It begins with a bind, so the connection's
 // previous user does not matter.
-func (l lookup) run(withGroups bool) (Entry, error) {
+func (l lookup) run(name, password string, withGroups bool) (Entry, error) {
+	l.name, l.password = name, password
 	if err := l.bindReader(); err != nil {
 		return Entry{}, err
 	}
@@ -73,7 +75,7 @@ func (l lookup) bindReader() error {
 	case l.BindDN == "":
 		return wrap("bind anonymously", l.conn.UnauthenticatedBind(""))
 	}
-	return wrap("bind as the service account in --ldap-bind-dn", l.conn.Bind(l.BindDN, l.BindPassword))
+	return l.bindService()
 }
 
 func (l lookup) bindUser(dn string) error {

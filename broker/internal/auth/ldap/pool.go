@@ -31,6 +31,7 @@ type pool struct {
 	timeout time.Duration
 	busy    chan struct{} // has an item for each connection in use
 	idle    chan connection
+	binding chan struct{} // see serviceAccount.bind
 }
 
 type connection struct {
@@ -56,8 +57,6 @@ func (c connection) within(ctx context.Context, requests func(*goldap.Conn) erro
 
 // use runs requests on a connection that nothing else uses meanwhile. The caller has acquired p.busy.
 func (p *pool) use(ctx context.Context, requests func(*goldap.Conn) error) error {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout)
-	defer cancel()
 	c, err := p.take(ctx)
 	if err != nil {
 		return err

@@ -29,6 +29,7 @@ type fake struct {
 	groups       []string // of every user
 	memberOf     string   // the attribute's name in answers
 	hangs        string   // binds of DNs with this prefix get no answer
+	refusal      string   // unless empty, every bind fails with this message
 	dials, binds int
 	forgotten    int // connections up to this number get no more answers
 }
@@ -105,14 +106,14 @@ func (f *fake) serve(conn net.Conn, host string, number int) {
 
 func (f *fake) answer(host string, request *ber.Packet) []*ber.Packet {
 	result := func(tag ber.Tag, code int, entries ...*ber.Packet) []*ber.Packet {
-		return append(entries, packet(ber.ClassApplication, tag, ber.NewInteger(0, 0, ber.TagEnumerated, code, ""), text(""), text("")))
+		return append(entries, packet(ber.ClassApplication, tag, ber.NewInteger(0, 0, ber.TagEnumerated, code, ""), text(""), text(f.refusal)))
 	}
 	switch request.Tag {
 	case goldap.ApplicationBindRequest:
 		if f.binds++; f.hangs != "" && strings.HasPrefix(request.Children[1].Data.String(), f.hangs) {
 			return nil
 		}
-		if request.Children[2].Data.String() != password {
+		if request.Children[2].Data.String() != password || f.refusal != "" {
 			return result(goldap.ApplicationBindResponse, goldap.LDAPResultInvalidCredentials)
 		}
 		return result(goldap.ApplicationBindResponse, 0)

@@ -2,9 +2,7 @@ package doctor
 
 import (
 	"context"
-	"slices"
 	"strings"
-	"sync"
 
 	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/server"
@@ -18,23 +16,28 @@ const (
 	checkLDAPRights = "LDAP rights"
 )
 
-// LDAP checks each server of the directory from this host.
-func LDAP(ctx context.Context, settings server.LDAP) []diagnosis.Result {
-	results := make([][]diagnosis.Result, len(settings.Servers))
-	var work sync.WaitGroup
-	for i, url := range settings.Servers {
-		work.Go(func() { results[i] = checkLDAPServer(ctx, settings, url) })
+// serviceRefused is part of the error for a wrong service password.
+const serviceRefused = "refuses the service account"
+
+// LDAP checks each server of the directory from this host. It stops at one that refuses the service
+// account, because each failed bind counts towards a lockout.
+func LDAP(ctx context.Context, settings server.LDAP) (results []diagnosis.Result) {
+	refused := false
+	for _, url := range settings.Servers {
+		settings.Servers = []string{url}
+		if refused {
+			results = append(results, diagnosis.Found(checkLDAP, "%s was not checked, to avoid a lockout", url).
+				As(diagnosis.Skipped, "correct the service account first"))
+		} else if findings, err := settings.Check(ctx); err != nil {
+			results, refused = append(results, ldapFailure(checkLDAP, err)...), strings.Contains(err.Error(), serviceRefused)
+		} else {
+			results = append(results, describeLDAPServer(settings, url, findings)...)
+		}
 	}
-	work.Wait()
-	return slices.Concat(results...)
+	return results
 }
 
-func checkLDAPServer(ctx context.Context, settings server.LDAP, url string) []diagnosis.Result {
-	settings.Servers = []string{url}
-	findings, err := settings.Check(ctx)
-	if err != nil {
-		return ldapFailure(checkLDAP, err)
-	}
+func describeLDAPServer(settings server.LDAP, url string, findings server.LDAPFindings) []diagnosis.Result {
 	results := []diagnosis.Result{diagnosis.Found(checkLDAP, "%s is available", url)}
 	if settings.Plaintext && strings.HasPrefix(strings.ToLower(url), "ldap:") {
 		results[0] = diagnosis.Found(checkLDAP, "%s gets passwords unencrypted", url).As(diagnosis.Warn, "use ldaps://, or unset --ldap-starttls")
@@ -58,7 +61,7 @@ var ldapRemedies = []struct{ cause, remedy string }{
 	{"refused by LDAP", "check the name, and --ldap-user-base and --ldap-user-filter or --ldap-user-dn"},
 	{"failed to verify certificate", "check --ldap-ca, and that the certificate names the host in --ldap-servers"},
 	{"TLS", "check the scheme and port in --ldap-servers, and that the server has TLS"},
-	{"bind as the service account", "check --ldap-bind-dn and its password"},
+	{"the service account", "check --ldap-bind-dn and its password"},
 	{"No Such Object", "check the DNs in the --ldap settings, and that the searching account may read them"},
 	{"dial tcp", "check the host and port in --ldap-servers, and that the server is running"},
 	{"no answer", "check the server, the network and --ldap-timeout"},

@@ -1,0 +1,36 @@
+package doctor
+
+import (
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/diagnosis"
+	"github.com/warrenmq/warren/broker/server"
+)
+
+func TestWrongServicePasswordIsSentToOneServer(t *testing.T) {
+	const invalidCredentials = "\x30\x0c\x02\x01\x01\x61\x07\x0a\x01\x31\x04\x00\x04\x00"
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var binds int
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			t.Cleanup(func() { _ = conn.Close() })
+			_, _ = conn.Read(make([]byte, 1024))
+			_, _ = conn.Write([]byte(invalidCredentials))
+			binds++
+		}
+	})
+	results := LDAP(t.Context(), server.LDAP{Servers: slices.Repeat([]string{"ldap://" + listener.Addr().String()}, 3),
+		Plaintext: true, BindDN: "cn=warren", BindPassword: "wrong", UserBase: "o=x", Timeout: time.Minute})
+	_ = listener.Close()
+	if serving.Wait(); binds != 1 || len(results) != 3 || results[0].Status != diagnosis.Fail || results[2].Status != diagnosis.Skipped {
+		t.Errorf("got %d binds and %v", binds, results)
+	}
+}
