@@ -75,10 +75,11 @@ type Client struct {
 	open       context.Context // ends at Close
 	cancel     context.CancelFunc
 
-	log      *slog.Logger
-	warnings ratelog.Limiter
-	failures atomic.Uint64
-	outage   atomic.Pointer[time.Time] // when all servers last failed; nil if one has decided since
+	log        *slog.Logger
+	warnings   ratelog.Limiter
+	failures   atomic.Uint64
+	outage     atomic.Pointer[time.Time] // when all servers last failed; nil if one has decided since
+	unreadable atomic.Pointer[string]    // the DN of the user whose lookup last failed; likewise nil
 }
 
 // New returns a Client without contacting a server. The caller must close it.
@@ -178,6 +179,8 @@ func (c *Client) loginInTurn(a Attempt, minCacheTime func() time.Duration) (*Use
 	})
 	if errors.Is(err, ErrRefused) {
 		c.refused.put(guess, a.Password, new(User), minCacheTime())
+	} else if _, failed := errors.AsType[serverFailures](err); failed {
+		c.noteFailure(e.DN)
 	}
 	if err != nil {
 		return nil, err
@@ -199,7 +202,7 @@ func (c *Client) ask(ctx, waiting context.Context, requests func(lookup) error) 
 		c.failures.Add(1)
 		return err
 	}
-	var failures []string
+	var failures serverFailures
 	tried := make([]bool, len(c.pools))
 	next := func() int64 {
 		i := c.preferred.Load()
@@ -227,8 +230,20 @@ func (c *Client) ask(ctx, waiting context.Context, requests func(lookup) error) 
 			break
 		}
 	}
-	c.outage.Store(new(time.Now()))
-	return errors.New(strings.Join(failures, "; "))
+	return failures
+}
+
+// serverFailures is the error of a lookup that no server has decided.
+type serverFailures []string
+
+func (f serverFailures) Error() string { return strings.Join(f, "; ") }
+
+// noteFailure records that no server has decided a login. If one has accepted the password, dn is the
+// user's. The cause may then be that user's entry, so only a second such user makes it an outage.
+func (c *Client) noteFailure(dn string) {
+	if previous := c.unreadable.Swap(&dn); dn == "" || previous != nil && *previous != dn {
+		c.outage.Store(new(time.Now()))
+	}
 }
 
 // askServer runs requests on one server, and records which to try first from then on.
@@ -243,6 +258,7 @@ func (c *Client) askServer(ctx context.Context, i int64, requests func(lookup) e
 	if isFinal(err) {
 		c.preferred.Store(i)
 		c.outage.Store(nil)
+		c.unreadable.Store(nil)
 	} else if ctx.Err() == nil {
 		c.failures.Add(1)
 		c.warnings.Warn(c.log, "LDAP server failed", "server", p.url.String(), "error", err)

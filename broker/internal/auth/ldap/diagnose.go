@@ -34,7 +34,7 @@ func (c *Client) Check(ctx context.Context) (f Findings, err error) {
 
 func readAnonymously(conn *goldap.Conn, entries []string) (f Findings) {
 	for _, dn := range entries {
-		found, err := search(conn, dn, goldap.ScopeBaseObject, anyEntry, noAttributes, 1)
+		found, err := search(conn, dn, goldap.ScopeBaseObject, anyEntry, 1, noAttributes)
 		if e, ok := errors.AsType[*goldap.Error](err); ok && e.ResultCode == goldap.LDAPResultNoSuchObject && e.MatchedDN != "" {
 			f.Missing = append(f.Missing, dn)
 		} else if len(found) == 0 {

@@ -10,10 +10,6 @@ import (
 )
 
 const (
-	// maxGroups limits a user's groups, including nested ones, and so the searches of a login.
-	maxGroups = 1024
-
-	memberOf     = "memberOf"
 	noAttributes = "1.1"
 	anyEntry     = "(objectClass=*)"
 )
@@ -33,7 +29,7 @@ type lookup struct {
 }
 
 // run checks the password and reads the user's entry. It begins with a bind, so the connection's
-// previous user does not matter.
+// previous user does not matter. If it fails after the password was accepted, the entry has its DN.
 func (l lookup) run(name, password string, withGroups bool) (Entry, error) {
 	l.name, l.password = name, password
 	if err := l.bindReader(); err != nil {
@@ -51,13 +47,13 @@ func (l lookup) run(name, password string, withGroups bool) (Entry, error) {
 	}
 	names := found.GetEqualFoldAttributeValues(l.NameAttribute)
 	if len(names) == 0 || !validName(slices.Min(names)) {
-		return Entry{}, fmt.Errorf("%q has no usable attribute %s; check --ldap-name-attribute", found.DN, l.NameAttribute)
+		return Entry{DN: found.DN}, fmt.Errorf("%q has no usable attribute %s; check --ldap-name-attribute", found.DN, l.NameAttribute)
 	}
 	e := Entry{Name: slices.Min(names), DN: found.DN} // the order of values is undefined
 	var groups []*goldap.DN
 	if withGroups {
-		if e.Groups, groups, err = l.groupsOf(e); err != nil {
-			return Entry{}, fmt.Errorf("read the groups of %q: %w", e.DN, err)
+		if e.Groups, groups, err = l.groupsOf(e.Name, found); err != nil {
+			return e, fmt.Errorf("read the groups of %q: %w", e.DN, err)
 		}
 	}
 	e.Scopes = l.scopesOf(groups)
@@ -91,10 +87,11 @@ func (l lookup) bindUser(dn string) error {
 
 func (l lookup) findUser() (_ *goldap.Entry, err error) {
 	var found []*goldap.Entry
+	attributes := []string{l.NameAttribute, objectSID, primaryGroupID}
 	if l.UserBase != "" {
-		found, err = search(l.conn, l.UserBase, goldap.ScopeWholeSubtree, fillFilter(l.UserFilter, l.name, ""), l.NameAttribute, 2)
+		found, err = search(l.conn, l.UserBase, goldap.ScopeWholeSubtree, fillFilter(l.UserFilter, l.name, ""), 2, attributes...)
 	} else {
-		found, err = search(l.conn, fillDN(l.UserDN, l.name), goldap.ScopeBaseObject, anyEntry, l.NameAttribute, 1)
+		found, err = search(l.conn, fillDN(l.UserDN, l.name), goldap.ScopeBaseObject, anyEntry, 1, attributes...)
 		if goldap.IsErrorAnyOf(err, goldap.LDAPResultNoSuchObject, goldap.LDAPResultInvalidDNSyntax) {
 			err = nil
 		}
@@ -110,63 +107,11 @@ func (l lookup) findUser() (_ *goldap.Entry, err error) {
 	return found[0], nil
 }
 
-// groupsOf returns all groups of a user, as text and parsed, or fails.
-func (l lookup) groupsOf(user Entry) (texts []string, groups []*goldap.DN, err error) {
-	if !l.readsAsUser() {
-		if err := l.bindReader(); err != nil {
-			return nil, nil, err
-		}
-	}
-	seen := map[string]bool{}
-	for members := []string{user.DN}; len(members) > 0; members = members[1:] {
-		direct, err := l.directGroups(user.Name, members[0])
-		if err != nil {
-			return nil, nil, err
-		}
-		for _, text := range direct {
-			group, err := parseDN(text)
-			switch {
-			case err != nil:
-				return nil, nil, err
-			case seen[group.String()] || !l.inGroupBase(group):
-				continue
-			case len(groups) == maxGroups:
-				return nil, nil, fmt.Errorf("there are more than %d; narrow --ldap-group-base", maxGroups)
-			case l.NestedGroups:
-				members = append(members, text)
-			}
-			seen[group.String()], texts, groups = true, append(texts, text), append(groups, group)
-		}
-	}
-	return texts, groups, nil
-}
-
-// directGroups returns the groups that list member, which is the DN of a user or a group.
-func (l lookup) directGroups(user, member string) (groups []string, err error) {
-	if l.GroupFilter != "" {
-		found, err := search(l.conn, l.GroupBase, goldap.ScopeWholeSubtree, fillFilter(l.GroupFilter, user, member), noAttributes, maxGroups+1)
-		for _, e := range found {
-			groups = append(groups, e.DN)
-		}
-		return groups, wrap("search --ldap-group-base", err)
-	}
-	e, err := read(l.conn, member, memberOf)
-	if err != nil {
-		return nil, err
-	}
-	for _, a := range e.Attributes {
-		if strings.Contains(strings.ToLower(a.Name), ";range=") { // Active Directory's mark of a partial list
-			return nil, errors.New("the server truncates memberOf; set --ldap-group-filter")
-		}
-	}
-	return e.GetEqualFoldAttributeValues(memberOf), nil
-}
-
 // search returns up to limit entries, also with an error. It ignores references to other servers, which
 // Active Directory adds to every search of a domain.
-func search(conn *goldap.Conn, base string, scope int, filter, attribute string, limit int) ([]*goldap.Entry, error) {
+func search(conn *goldap.Conn, base string, scope int, filter string, limit int, attributes ...string) ([]*goldap.Entry, error) {
 	result, err := conn.Search(&goldap.SearchRequest{BaseDN: base, Scope: scope, Filter: filter,
-		Attributes: []string{attribute}, SizeLimit: limit, EnforceSizeLimit: true})
+		Attributes: attributes, SizeLimit: limit, EnforceSizeLimit: true})
 	if result == nil {
 		return nil, err
 	}
@@ -175,7 +120,7 @@ func search(conn *goldap.Conn, base string, scope int, filter, attribute string,
 
 // read returns an entry that must exist.
 func read(conn *goldap.Conn, dn, attribute string) (*goldap.Entry, error) {
-	found, err := search(conn, dn, goldap.ScopeBaseObject, anyEntry, attribute, 1)
+	found, err := search(conn, dn, goldap.ScopeBaseObject, anyEntry, 1, attribute)
 	if err == nil && len(found) == 0 {
 		err = errors.New("the entry is not readable")
 	}

@@ -88,7 +88,7 @@ func (p *pool) take(ctx context.Context) (connection, error) {
 
 // ping reads the root entry. Any result from the server will do.
 func ping(conn *goldap.Conn) error {
-	_, err := search(conn, "", goldap.ScopeBaseObject, anyEntry, noAttributes, 1)
+	_, err := search(conn, "", goldap.ScopeBaseObject, anyEntry, 1, noAttributes)
 	if e, ok := errors.AsType[*goldap.Error](err); ok && e.ResultCode < goldap.ErrorNetwork {
 		return nil
 	}

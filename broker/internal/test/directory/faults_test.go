@@ -155,6 +155,10 @@ func TestPartialGroupsAreAnError(t *testing.T) {
 		expectUnavailable(t, c, "alice", "not a DN")
 		f.locked(func() { f.memberOf = "memberOf;range=0-1499" })
 		expectUnavailable(t, c, "alice", "truncates")
+		if expectUnavailable(t, c, "ALICE", "truncates"); c.Unavailable() {
+			t.Error("one user's failure is reported as an outage")
+		}
+		expectUnavailable(t, c, "bob", "truncates")
 		during := c.Unavailable()
 		f.locked(func() { f.groups, f.memberOf = nil, "memberOf" })
 		if expectLogin(t, c, "alice"); !during || c.Unavailable() {
