@@ -26,6 +26,9 @@ type LDAP struct {
 	UserFilter    string // with {username}; "" compares NameAttribute
 	NameAttribute string // holds the user's name; "" means the one compared with {username}, or uid
 
+	// Domains are accepted in login names, as DOMAIN\NAME or NAME@DOMAIN.
+	Domains []string `json:",omitempty"` // omitted, so that the digest equals that of older releases
+
 	GroupBase    string   // only groups below it count
 	GroupFilter  string   // with {dn} or {username}; "" reads memberOf
 	NestedGroups bool     // include the groups of groups

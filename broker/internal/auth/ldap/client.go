@@ -92,6 +92,9 @@ func New(config Config, dial DialFunc, log *slog.Logger) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--ldap-ca: %w", err)
 	}
+	if s.UserDN != "" && !isDN(s.UserDN) && config.UserFilter == "" && config.NameAttribute == "" {
+		log.Warn("LDAP users are searched by uid, which Active Directory leaves empty; set --ldap-name-attribute")
+	}
 	c := &Client{settings: s, log: log, turns: fairshare.Turns{PerKey: maxPerName}, pending: map[string]*sharedLookup{},
 		accepted: newCache(s.CacheTime), refused: newCache(min(s.CacheTime, refusalTime))}
 	c.service.dn, c.service.password = s.BindDN, s.BindPassword

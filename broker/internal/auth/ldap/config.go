@@ -29,6 +29,7 @@ type Config struct {
 	CAFile                                      string
 	BindDN, BindPassword                        string
 	UserDN, UserBase, UserFilter, NameAttribute string
+	Domains                                     []string
 	GroupBase, GroupFilter                      string
 	NestedGroups                                bool
 	Grants                                      []string
@@ -88,6 +89,9 @@ func (c Config) parse() (s *settings, problems []error) {
 	_, err := parseDN(c.UserBase)
 	check("user-base", err)
 	check("user-filter", checkFilter(c.UserFilter, userVariable))
+	for _, domain := range c.Domains {
+		require(validName(domain) && !strings.ContainsAny(domain, `\@=*;`), "domains", "each must be a name like EXAMPLE or example.com")
+	}
 
 	s.groupBase, err = parseDN(c.GroupBase)
 	check("group-base", err)

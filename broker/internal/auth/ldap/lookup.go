@@ -67,7 +67,7 @@ func (s *settings) readsAsUser() bool { return s.BindDN == "" && s.UserDN != "" 
 func (l lookup) bindReader() error {
 	switch {
 	case l.readsAsUser():
-		return l.bindUser(fillDN(l.UserDN, l.name))
+		return l.bindUser(l.bindName(l.name))
 	case l.BindDN == "":
 		return wrap("bind anonymously", l.conn.UnauthenticatedBind(""))
 	}
@@ -89,9 +89,15 @@ func (l lookup) findUser() (_ *goldap.Entry, err error) {
 	var found []*goldap.Entry
 	attributes := []string{l.NameAttribute, objectSID, primaryGroupID}
 	if l.UserBase != "" {
-		found, err = search(l.conn, l.UserBase, goldap.ScopeWholeSubtree, fillFilter(l.UserFilter, l.name, ""), 2, attributes...)
+		// As in Active Directory, a userPrincipalName takes precedence over another user's account name.
+		for _, name := range slices.Compact([]string{l.name, l.withoutDomain(l.name)}) {
+			found, err = search(l.conn, l.UserBase, goldap.ScopeWholeSubtree, fillFilter(l.UserFilter, name, ""), 2, attributes...)
+			if err != nil || len(found) > 0 {
+				break
+			}
+		}
 	} else {
-		found, err = search(l.conn, fillDN(l.UserDN, l.name), goldap.ScopeBaseObject, anyEntry, 1, attributes...)
+		found, err = search(l.conn, l.bindName(l.name), goldap.ScopeBaseObject, anyEntry, 1, attributes...)
 		if goldap.IsErrorAnyOf(err, goldap.LDAPResultNoSuchObject, goldap.LDAPResultInvalidDNSyntax) {
 			err = nil
 		}
@@ -101,6 +107,8 @@ func (l lookup) findUser() (_ *goldap.Entry, err error) {
 		return nil, fmt.Errorf("%w: several entries match the name", ErrRefused)
 	case err != nil:
 		return nil, wrap("search for the user", err)
+	case len(found) == 0 && l.UserBase != "":
+		return nil, fmt.Errorf("%w: no readable entry matches the name with --ldap-user-filter %s", ErrRefused, l.UserFilter)
 	case len(found) == 0 || found[0].DN == "":
 		return nil, fmt.Errorf("%w: no readable entry matches the name", ErrRefused)
 	}

@@ -1,6 +1,7 @@
 package ldap
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -37,6 +38,28 @@ func validName(name string) bool {
 // which a directory may cut the password.
 func validPassword(password string) bool {
 	return password != "" && len(password) <= maxPasswordBytes && !strings.Contains(password, "\x00")
+}
+
+// withoutDomain returns NAME for DOMAIN\NAME or NAME@DOMAIN if the domain is configured, and any
+// other login name unchanged.
+func (s *settings) withoutDomain(login string) string {
+	domain, name, found := strings.Cut(login, `\`)
+	if !found {
+		name, domain, _ = strings.Cut(login, "@")
+	}
+	configured := slices.ContainsFunc(s.Domains, func(d string) bool { return strings.EqualFold(d, domain) })
+	if !configured || !validName(name) || strings.ContainsAny(name, `\@`) {
+		return login
+	}
+	return name
+}
+
+// bindName fills UserDN. A pattern that adds nothing leaves the domain to the directory.
+func (s *settings) bindName(login string) string {
+	if s.UserDN == userVariable {
+		return login
+	}
+	return fillDN(s.UserDN, s.withoutDomain(login))
 }
 
 func fillDN(pattern, name string) string {

@@ -60,7 +60,7 @@ func entries() string {
 	add("o=x", "organization")
 	add("ou=groups,o=x", "organizationalUnit")
 	add("ou=elsewhere,o=x", "referral", "ref", "ldap:///o=y")
-	add("uid=warren,o=x", "account", "userPassword", servicePassword, "description", "alice")
+	add("uid=warren,o=x", "account", "userPassword", servicePassword, "description", "alice", "mail", "alice@x")
 	members := []string{"memberOf", admins, "member", admins}
 	for i, name := range userNames {
 		dn := "uid=" + goldap.EscapeDN(name) + ",o=x"
@@ -205,6 +205,15 @@ func TestSlapdSearchFindsOneUser(t *testing.T) {
 	user, err := s.config().Explain(t.Context(), "ALICE", "")
 	if err != nil || user.DN != "uid=alice,o=x" || len(user.Groups) != 2 || !slices.Contains(user.Rights, "read:*/*") {
 		t.Errorf("explained as %+v: %v", user, err)
+	}
+}
+
+func TestSlapdPrefersTheWholeLoginName(t *testing.T) {
+	c := startSlapd(t).client(func(c *server.LDAP) { c.UserFilter, c.Domains = "(|(uid={username})(mail={username}))", []string{"x"} })
+	for name, want := range map[string]string{"alice@x": "warren", `X\alice`: "alice", "zoë@x": "zoë"} {
+		if user, err := c.Explain(t.Context(), name, ""); err != nil || user.Name != want {
+			t.Errorf("%s is %q, want %s: %v", name, user.Name, want, err)
+		}
 	}
 }
 

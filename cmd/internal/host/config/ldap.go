@@ -23,10 +23,11 @@ type LDAP struct {
 	LDAPBindDN           string   `name:"ldap-bind-dn" env:"WARREN_LDAP_BIND_DN" placeholder:"DN" group:"LDAP" help:"Service account that searches the directory. Without it, searches run as the user in --ldap-user-dn, or else anonymously."`
 	LDAPBindPassword     string   `name:"ldap-bind-password" env:"WARREN_LDAP_BIND_PASSWORD" binary:"" placeholder:"TEXT" group:"LDAP" help:"Password of the LDAP service account. Prefer --ldap-bind-password-file or the environment, since every process on the host can read flags."`
 	LDAPBindPasswordFile string   `name:"ldap-bind-password-file" env:"WARREN_LDAP_BIND_PASSWORD_FILE" placeholder:"FILE" group:"LDAP" help:"File that holds the LDAP service account's password. It is read at startup."`
-	LDAPUserDN           string   `name:"ldap-user-dn" env:"WARREN_LDAP_USER_DN" placeholder:"PATTERN" group:"LDAP" help:"Name with which a user binds, such as uid={username},ou=people,dc=example,dc=com. One that is not a DN, such as {username}@example.com, needs --ldap-user-base."`
+	LDAPUserDN           string   `name:"ldap-user-dn" env:"WARREN_LDAP_USER_DN" placeholder:"PATTERN" group:"LDAP" help:"Name with which a user binds, such as uid={username},ou=people,dc=example,dc=com. One that is not a DN, such as {username}@example.com, needs --ldap-user-base, and in Active Directory also --ldap-name-attribute or --ldap-user-filter."`
 	LDAPUserBase         string   `name:"ldap-user-base" env:"WARREN_LDAP_USER_BASE" placeholder:"DN" group:"LDAP" help:"Search for a user's entry below this DN."`
 	LDAPUserFilter       string   `name:"ldap-user-filter" env:"WARREN_LDAP_USER_FILTER" placeholder:"FILTER" group:"LDAP" help:"Filter that finds a user's entry, such as (sAMAccountName={username}). The default compares --ldap-name-attribute."`
 	LDAPNameAttribute    string   `name:"ldap-name-attribute" env:"WARREN_LDAP_NAME_ATTRIBUTE" placeholder:"NAME" group:"LDAP" help:"Attribute that holds a user's name in Warren. The default is the first one that the user filter or DN compares with {username}, or uid."`
+	LDAPDomains          []string `name:"ldap-domains" env:"WARREN_LDAP_DOMAINS" sep:"," placeholder:"NAME" group:"LDAP" help:"Comma-separated names of the directory's domain, such as EXAMPLE,example.com. A user can then also log in as DOMAIN\\NAME or NAME@DOMAIN."`
 	LDAPGroupBase        string   `name:"ldap-group-base" env:"WARREN_LDAP_GROUP_BASE" placeholder:"DN" group:"LDAP" help:"DN below which a user's LDAP groups must be. Other groups are ignored."`
 	LDAPGroupFilter      string   `name:"ldap-group-filter" env:"WARREN_LDAP_GROUP_FILTER" placeholder:"FILTER" group:"LDAP" help:"Find a user's groups by searching --ldap-group-base with this filter, such as (member={dn}) or (memberUid={username}). By default, memberOf is read."`
 	LDAPGroups           string   `name:"ldap-groups" env:"WARREN_LDAP_GROUPS" values:"direct,nested" default:"direct" group:"LDAP" help:"Which LDAP groups of a user are matched against --ldap-grants: direct, or nested to include the groups that those belong to."`
@@ -48,7 +49,7 @@ func (l *LDAP) ldapSettings() server.LDAP {
 		BindDN: trim(l.LDAPBindDN), BindPassword: cmp.Or(l.ldapFilePassword, l.LDAPBindPassword),
 		UserDN: trim(l.LDAPUserDN), UserBase: trim(l.LDAPUserBase), UserFilter: trim(l.LDAPUserFilter),
 		NameAttribute: trim(l.LDAPNameAttribute), GroupBase: trim(l.LDAPGroupBase), GroupFilter: trim(l.LDAPGroupFilter),
-		NestedGroups: l.LDAPGroups == "nested", Grants: items(l.LDAPGrants),
+		NestedGroups: l.LDAPGroups == "nested", Grants: items(l.LDAPGrants), Domains: items(l.LDAPDomains),
 	}
 	if settings.Enabled() {
 		settings.Timeout, settings.CacheTime = l.LDAPTimeout.Duration, l.LDAPCacheTime.Duration

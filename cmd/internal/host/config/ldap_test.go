@@ -46,6 +46,7 @@ func TestLDAPProblems(t *testing.T) {
 		valid + "grants=*=>read:*/^a":                          "is not a right",
 		valid + "grants=*=>read:*/*,write:*/*":                 "is not a right",
 		valid + "grants=dc=y=>read:*/* --ldap-group-base=dc=x": "is not below",
+		valid + "domains=A,@a.example":                         "--ldap-domains: each must be",
 		valid + "timeout=1m":                                   "above the maximum",
 	} {
 		got := strings.Join(parse(t, strings.Fields(args)...).Problems(), "\n")

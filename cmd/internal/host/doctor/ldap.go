@@ -22,6 +22,10 @@ const serviceRefused = "refuses the service account"
 // LDAP checks each server of the directory from this host. It stops at one that refuses the service
 // account, because each failed bind counts towards a lockout.
 func LDAP(ctx context.Context, settings server.LDAP) (results []diagnosis.Result) {
+	if settings.UserDN != "" && !strings.Contains(settings.UserDN, "=") && settings.UserFilter == "" && settings.NameAttribute == "" {
+		results = append(results, diagnosis.Found(checkLDAPUser, "users are searched by uid, which Active Directory leaves empty").
+			As(diagnosis.Warn, "set --ldap-name-attribute, usually to sAMAccountName"))
+	}
 	refused := false
 	for _, url := range settings.Servers {
 		settings.Servers = []string{url}

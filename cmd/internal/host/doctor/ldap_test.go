@@ -34,3 +34,12 @@ func TestWrongServicePasswordIsSentToOneServer(t *testing.T) {
 		t.Errorf("got %d binds and %v", binds, results)
 	}
 }
+
+func TestBindNameWithoutAnAttributeIsAWarning(t *testing.T) {
+	for i, settings := range []server.LDAP{{UserDN: "{username}@x"}, {}, {UserDN: "cn={username}"},
+		{UserDN: "{username}@x", NameAttribute: "uid"}, {UserDN: "{username}@x", UserFilter: "(cn={username})"}} {
+		if results := LDAP(t.Context(), settings); (len(results) == 1) != (i == 0) {
+			t.Errorf("%+v: got %v", settings, results)
+		}
+	}
+}
