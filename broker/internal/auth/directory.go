@@ -14,6 +14,7 @@ import (
 
 // State is the part of the replicated state that holds users. *fsm.Machine implements it.
 type State interface {
+	FeatureLevel() uint16
 	User(name string) (fsm.UserInfo, bool)
 	Users() []fsm.UserInfo
 	Adoption(name string) (fsm.Adoption, bool)

@@ -16,6 +16,7 @@ type Identity struct {
 	local  bool         // the client connected from a loopback address
 	number uint64       // of a stored user; a later user of the same name has another. See also grantedByLDAP.
 	hash   string       // the stored password hash that the login was checked against, if any
+	alias  string       // the name with which an LDAP user logged in, if that differs from Name
 	token  *oauth.Token // of a login with a token; its permissions apply only to a tokenUser
 }
 
@@ -57,6 +58,9 @@ func StoredNumber(id *Identity) uint64 {
 	}
 	return id.number
 }
+
+// IsAlias reports whether the user has logged in with this name, for which LDAP has another.
+func IsAlias(id *Identity, name []byte) bool { return id.alias != "" && id.alias == string(name) }
 
 // IsEmbedded reports whether the identity comes from Embedded.
 func (id *Identity) IsEmbedded() bool { return id.kind == embeddingProgram }

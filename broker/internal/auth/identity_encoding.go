@@ -10,7 +10,7 @@ import (
 )
 
 // An encoded identity starts with its version, kind, local flag and user number. A list of its name,
-// password hash and token follows.
+// password hash and token follows, and ends with its alias if it has one.
 const (
 	identityVersion    = 1
 	identityHeaderSize = 3 + 8
@@ -38,7 +38,11 @@ func (id *Identity) MarshalBinary() (data []byte, err error) {
 		local = 1
 	}
 	data = binary.BigEndian.AppendUint64([]byte{identityVersion, byte(id.kind), local}, id.number)
-	return append(data, strlist.Join(id.Name, id.hash, string(token))...), nil
+	fields := []string{id.Name, id.hash, string(token)}
+	if id.alias != "" {
+		fields = append(fields, id.alias)
+	}
+	return append(data, strlist.Join(fields...)...), nil
 }
 
 // UnmarshalBinary decodes the result of MarshalBinary into an identity that is not in use yet, and
@@ -55,11 +59,14 @@ func (id *Identity) UnmarshalBinary(data []byte) error {
 		return errEmbeddedIdentity
 	}
 	fields, err := strlist.Split(string(data[identityHeaderSize:]))
-	if err != nil || len(fields) != 3 || kind > tokenUser || data[2] > 1 ||
+	if err != nil || len(fields) < 3 || len(fields) > 4 || kind > tokenUser || data[2] > 1 ||
 		kind == tokenUser && fields[2] == "" || kind == anonymousClient && fields[2] != "" {
 		return errMalformedIdentity
 	}
 	decoded := Identity{Name: fields[0], kind: kind, local: data[2] == 1, number: binary.BigEndian.Uint64(data[3:]), hash: fields[1]}
+	if len(fields) == 4 {
+		decoded.alias = fields[3]
+	}
 	if fields[2] != "" {
 		decoded.token = new(oauth.Token)
 		if err := decoded.token.UnmarshalBinary([]byte(fields[2])); err != nil {

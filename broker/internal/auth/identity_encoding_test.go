@@ -30,9 +30,10 @@ func expectRoundTrip(t testing.TB, id *Identity) []byte {
 }
 
 func TestIdentitySurvivesEncoding(t *testing.T) {
-	if n := reflect.TypeFor[Identity]().NumField(); n != 6 {
+	if n := reflect.TypeFor[Identity]().NumField(); n != 7 {
 		t.Fatalf("Identity has %d fields: encode the new ones", n)
 	}
+	expectRoundTrip(t, &Identity{Name: "a", kind: storedUser, alias: "a@example.com"})
 	for _, id := range encodableIdentities {
 		data := expectRoundTrip(t, id)
 		for n := range len(data) {

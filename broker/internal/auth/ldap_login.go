@@ -17,6 +17,9 @@ import (
 // for certificates or tokens, and an entry of the same name must not gain its permissions.
 const ldapTag = "ldap"
 
+// levelAliases is the feature level from which every node can decode an identity with an alias.
+const levelAliases = 17
+
 // nativePatience gets the answer to a native client before it abandons its handshake after 2 s.
 const nativePatience = 1500 * time.Millisecond
 
@@ -54,7 +57,11 @@ func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle
 		if failure != nil {
 			return nil, failure
 		}
-		return a.directory.ldapIdentity(l.User, user, isLoopback(l.Peer))
+		id, refusal := a.directory.ldapIdentity(l.User, user, isLoopback(l.Peer))
+		if id != nil && id.Name != l.User && a.directory.state.FeatureLevel() >= levelAliases {
+			id.alias = strings.Clone(l.User) // which may share its memory with the password
+		}
+		return id, refusal
 	}
 }
 
@@ -97,7 +104,8 @@ func (d *Directory) ldapIdentity(login string, user *ldap.User, local bool) (*Id
 	case len(stored) == 1:
 		return nil, refuse("the name of the LDAP entry belongs to the stored user '" + stored[0].Name + "'")
 	case len(d.namesakes(login)) > 0: // grants must not replace that user's rights
-		return nil, refuse("LDAP calls the stored user '" + login + "' '" + user.Name + "'; create the user under that name")
+		return nil, refuse("the user is stored as '" + login + "', but its name in the LDAP directory is '" + user.Name +
+			"'; create the user with that name")
 	case user.Rights == nil:
 		return nil, refuse("LDAP accepts the password, but none of --ldap-grants applies, and there is no user '" +
 			user.Name + "' with the tag " + ldapTag)

@@ -103,7 +103,7 @@ func (c *Checker) Publish(exchange, key string, properties []byte) error {
 	}
 	// Consumers trust user_id because the broker has verified it.
 	claimed, ok := amqp091.PropertyBytes(properties).Value(amqp091.PropertyUserID)
-	if ok && string(claimed) != c.User && !c.Access().Is(auth.Impersonator) {
+	if ok && string(claimed) != c.User && !auth.IsAlias(c.Identity(), claimed) && !c.Access().Is(auth.Impersonator) {
 		return failure.Errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - user_id property set to '%s' but authenticated user was '%s'", claimed, c.User)
 	}

@@ -24,6 +24,7 @@ type Session struct {
 	context  context.Context // of the connection; interrupts the methods that take none
 	receiver broker.Receiver
 	ended    chan struct{}
+	login    *auth.Identity // as given to Open
 
 	targets    targetCache
 	gate       gate
@@ -124,6 +125,7 @@ func (h *Holder) Open(ctx context.Context, id *auth.Identity, client broker.Clie
 	}
 	client.User = id.Name
 	s := h.newSession(ctx, r)
+	s.login = id
 	request := link.Request{Kind: link.Open, Identity: identity, Client: (*link.Client)(&client), Name: vhost}
 	// The call must not be abandoned, or the leader could keep a session that has no client.
 	if _, err = s.call(context.Background(), &call{request: request, accept: func(a *link.Answer) {

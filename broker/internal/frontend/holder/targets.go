@@ -89,7 +89,7 @@ func (s *Session) check(exchange, key string, properties []byte) (*link.Answer, 
 func (s *Session) PermitPublish(m *broker.Publication) error {
 	if t, ok := s.targets.get(m.Exchange); ok && t.allowsKeys(m) {
 		user, claimed := amqp091.PropertyBytes(m.Properties).Value(amqp091.PropertyUserID)
-		if !claimed || t.Impersonates || string(user) == s.client.User {
+		if !claimed || t.Impersonates || string(user) == s.client.User || auth.IsAlias(s.login, user) {
 			return nil
 		}
 	}

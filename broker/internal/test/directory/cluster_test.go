@@ -33,12 +33,15 @@ type site struct {
 	log       nodetest.Log
 }
 
-func withSite(t *testing.T, test func(*testing.T, *site)) {
+func withSite(t *testing.T, test func(*testing.T, *site), edits ...func(*server.Config)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{t: t, fake: newFake()}
 		s.Cluster = webtest.Start(t, s.log.Capture, nodetest.WithMQTT, func(c *server.Config) {
 			c.AMQPAddr = c.Cluster.NodeID + ":5672"
 			c.Broker.Tokens = auth.Providers{LDAP: s.client(t, fakeConfig("ldap://good"))}
+			for _, edit := range edits {
+				edit(c)
+			}
 		})
 		s.AwaitFeatureLevel()
 		s.follower = s.Followers()[0]
@@ -187,6 +190,46 @@ func TestRightsOfOpenConnectionsAndSessions(t *testing.T) {
 		s.root.Must("DELETE", "/api/connections/username/b*", "")
 		s.Await("the administrator to end the connection", conn.IsClosed)
 	})
+}
+
+// expectUserIDs checks with which values of user_id a connection may publish.
+func expectUserIDs(t *testing.T, conn *amqp.Connection, allowed map[string]bool) {
+	t.Helper()
+	for id, want := range allowed {
+		ch, err := conn.Channel()
+		must(t, err)
+		must(t, ch.Confirm(false))
+		confirm, err := ch.PublishWithDeferredConfirm("amq.topic", "key", false, false, amqp.Publishing{UserId: id})
+		if must(t, err); confirm.Wait() != want {
+			t.Errorf("user_id %q: confirmed is %v", id, !want)
+		}
+	}
+}
+
+func TestUserIDMayBeTheLoginName(t *testing.T) {
+	for _, stored := range []bool{false, true} {
+		withSite(t, func(t *testing.T, s *site) {
+			if stored {
+				s.root.Must("PUT", "/api/users/bob", `{"password_hash":"","tags":"ldap"}`)
+				s.root.Must("PUT", "/api/permissions/%2F/bob", `{"configure":"","write":".*","read":""}`)
+			}
+			conn, err := s.dialAMQP("Bób", password)
+			must(t, err)
+			allowed := map[string]bool{"Bób": true, "bob": true, "BOB": false, "alice": false}
+			expectUserIDs(t, conn, allowed)
+			s.Leader().Kill()
+			s.Leader()
+			expectUserIDs(t, conn, allowed)
+		})
+	}
+}
+
+func TestOlderReleasesGetNoAlias(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		conn, err := s.dialAMQP("Bob", password)
+		must(t, err)
+		expectUserIDs(t, conn, map[string]bool{"Bob": false, "bob": true})
+	}, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(14)) })
 }
 
 func TestStoredUsersAreNotTakenOver(t *testing.T) {
