@@ -61,7 +61,13 @@ definitions:
   existingSecretKey: definitions.json
 
 # Settings of warren serve by flag name, such as "log-level: debug". See docs/reference/configuration.md.
+# The chart passes passwords and tokens among them through a Secret.
 settings: {}
+
+# A Secret with the password of the LDAP service account, in place of settings.ldap-bind-password.
+ldap:
+  existingSecret: ""
+  existingSecretKey: password
 
 resources:
   requests:
@@ -84,6 +90,10 @@ persistence:
 # The service for clients.
 service:
   type: ClusterIP
+  # Some of amqp, amqps, http, native, mqtt and mqtts. Empty publishes all that are open.
+  ports: []
+  # For NodePort and LoadBalancer: Cluster (the default), or Local to keep clients' addresses.
+  externalTrafficPolicy: ""
   annotations: {}
   loadBalancerSourceRanges: []
   # Also send new connections to nodes that are not ready.

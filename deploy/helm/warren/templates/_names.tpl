@@ -58,6 +58,10 @@ dot. A StatefulSet with more than 52 characters cannot create pods. A hash keeps
 {{ .Values.clusterTLS.existingGossipSecret | default (printf "%s-gossip" (include "warren.fullname" .)) }}
 {{- end }}
 
+{{- define "warren.settingsSecret" -}}
+{{ include "warren.fullname" . }}-settings
+{{- end }}
+
 {{/* Empty if there are no definitions. */}}
 {{- define "warren.definitionsSecret" -}}
 {{- if .Values.definitions.inline }}

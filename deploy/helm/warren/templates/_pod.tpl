@@ -86,6 +86,48 @@ mqtts: 8883
 {{- end }}
 {{- end }}
 
+{{/* The client ports of the service. */}}
+{{- define "warren.servicePorts" -}}
+{{- $open := include "warren.clientPorts" . | fromYaml }}
+{{- range .Values.service.ports | default (keys $open) }}
+{{- if not (hasKey $open .) }}
+{{- fail (printf "service.ports: %s is not open; choose from %s" . (keys $open | sortAlpha | join ", ")) }}
+{{- end }}
+{{ . }}: {{ get $open . }}
+{{- end }}
+{{- end }}
+
+{{/* Prints a setting as its variable takes it. Takes its name and its value. */}}
+{{- define "warren.setting" -}}
+{{- $name := first . }}
+{{- $value := last . }}
+{{- if and (kindIs "slice" $value) (eq $name "ldap-grants") }}
+{{- /* An item without an arrow is the start of a DN that YAML or --set has split at a comma. */}}
+{{- $separator := "" }}
+{{- range compact $value | toStrings }}{{ $separator }}{{ . }}{{ $separator = contains "=>" . | ternary ";" "," }}{{ end }}
+{{- else if and (kindIs "slice" $value) (eq $name "oauth-scope-aliases") }}
+{{- /* A comma before the first scope belongs to the alias's name, which may be a DN. */}}
+{{- range $i, $item := toStrings $value }}
+{{- $start := regexFind "^[^:]*:" $item }}
+{{- if $i }},{{ end }}{{ regexReplaceAllLiteral `\\?,` $start `\,` }}{{ trimPrefix $start $item }}
+{{- end }}
+{{- else }}
+{{- include "warren.text" $value }}
+{{- end }}
+{{- end }}
+
+{{/* The data of the Secret for settings that hold credentials, also in a URL. Empty without any. */}}
+{{- define "warren.secretSettings" -}}
+{{- range $key, $value := .Values.settings }}
+{{- $name := lower $key | replace "_" "-" }}
+{{- $text := include "warren.setting" (list $name $value) }}
+{{- if and $text (not (kindIs "invalid" $value))
+  (or (regexMatch "(password|secret|token|^from|^from-amqp)$" $name) (regexMatch "://[^/]*@" $text)) }}
+{{ $name }}: {{ b64enc $text | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The variables for .Values.settings and their defaults. */}}
 {{- define "warren.settings" -}}
 {{- $ownedBy := dict "bootstrap-expect" "replicaCount" "join" "replicaCount" "data-dir" "persistence"
@@ -105,7 +147,7 @@ mqtts: 8883
 {{- /* YAML reads an unquoted off as false. */}}
 {{- $_ := set $settings $name "off" }}
 {{- else if not (kindIs "invalid" $value) }}
-{{- $_ := set $settings $name (include "warren.text" $value) }}
+{{- $_ := set $settings $name (include "warren.setting" (list $name $value)) }}
 {{- end }}
 {{- end }}
 {{- range $port, $number := include "warren.mqttPorts" . | fromYaml }}
@@ -113,9 +155,21 @@ mqtts: 8883
 {{- end }}
 {{- $_ := set $settings "default-user" (include "warren.username" .) }}
 {{- $_ := set $settings "user" (include "warren.username" .) }}
+{{- if (.Values.ldap).existingSecret }}
+{{- if or (get $settings "ldap-bind-password") (get $settings "ldap-bind-password-file") }}
+{{- fail "set only one of ldap.existingSecret, settings.ldap-bind-password and settings.ldap-bind-password-file" }}
+{{- end }}
+{{- $_ := set $settings "ldap-bind-password-file" "/etc/warren/ldap-bind/password" }}
+{{- end }}
+{{- $secrets := include "warren.secretSettings" . | fromYaml }}
 {{- range $name, $value := $settings }}
 - name: WARREN_{{ upper $name | replace "-" "_" }}
+  {{- if hasKey $secrets $name }}
+  valueFrom:
+    secretKeyRef: {name: {{ include "warren.settingsSecret" $ | quote }}, key: {{ $name }}}
+  {{- else }}
   {{- /* Kubernetes expands $(NAME), and turns $$ into $. */}}
   value: {{ replace "$" "$$" $value | toJson }}
+  {{- end }}
 {{- end }}
 {{- end }}

@@ -80,6 +80,9 @@ auto
 {{- if and .Values.tls.caConfigMap (not (and .Values.tls.enabled .Values.tls.caKey)) }}
 {{- fail "tls.caConfigMap needs tls.enabled and tls.caKey" }}
 {{- end }}
+{{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") }}
+{{- fail "service.externalTrafficPolicy needs the service.type NodePort or LoadBalancer" }}
+{{- end }}
 {{- if and .Values.recover.confirm (not .Values.recover.claim) }}
 {{- fail "recover.confirm needs recover.claim, the claim of the surviving volume" }}
 {{- end }}

@@ -33,3 +33,12 @@ metadata:
 data:
   definitions.json: {{ b64enc . | quote }}
 {{- end }}
+
+{{- with include "warren.secretSettings" . }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "warren.metadata" (list $ (include "warren.settingsSecret" $)) | nindent 2 }}
+data: {{- trim . | nindent 2 }}
+{{- end }}

@@ -7,13 +7,16 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.externalTrafficPolicy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
   publishNotReadyAddresses: {{ .Values.service.publishNotReadyAddresses }}
   {{- with .Values.service.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{- toYaml . | nindent 4 }}
   {{- end }}
   selector: {{- include "warren.selector" . | nindent 4 }}
   ports:
-    {{- range $port, $number := include "warren.clientPorts" . | fromYaml }}
+    {{- range $port, $number := include "warren.servicePorts" . | fromYaml }}
     - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
     {{- end }}
 ---

@@ -23,10 +23,11 @@ spec:
         {{- with .Values.podLabels }}{{ include "warren.textMap" . | nindent 8 }}{{ end }}
       annotations:
         {{- /*
-        Nodes read the password and the definitions only at startup. derivePassword applies scrypt,
+        Nodes read passwords and the definitions only at startup. derivePassword applies scrypt,
         which makes it costly to guess a password from this annotation.
         */}}
         {{- $secrets := list (include "warren.password" .) (include "warren.definitions" .) | toJson }}
+        {{- $secrets = print $secrets (include "warren.secretSettings" .) }}
         checksum/secrets: {{ derivePassword 1 "maximum" $secrets $name .Release.Namespace | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ include "warren.textMap" . | nindent 8 }}{{ end }}
     spec:
@@ -109,6 +110,9 @@ spec:
             {{- if $definitions }}
             - {name: definitions, mountPath: /etc/warren/definitions, readOnly: true}
             {{- end }}
+            {{- if (.Values.ldap).existingSecret }}
+            - {name: ldap-bind, mountPath: /etc/warren/ldap-bind, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: auth
@@ -155,6 +159,14 @@ spec:
             items:
               - key: {{ empty .Values.definitions.inline | ternary .Values.definitions.existingSecretKey "definitions.json" | quote }}
                 path: definitions.json
+        {{- end }}
+        {{- with (.Values.ldap).existingSecret }}
+        - name: ldap-bind
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+            items:
+              - {key: {{ $.Values.ldap.existingSecretKey | default "password" | quote }}, path: password}
         {{- end }}
         {{- if not .Values.persistence.enabled }}
         - name: data
