@@ -45,7 +45,7 @@ type URI struct {
 type TLS struct {
 	CAFile, CertFile, KeyFile string
 	KeyPassword               string // the passphrase of an encrypted key
-	ServerName                string // "" selects the URI's host
+	ServerName                string // "" selects the URI's host; "disable" sends and checks no name
 	SkipVerify                bool
 	Depth                     int // the limit of intermediate certificates; -1 for none
 }
@@ -167,9 +167,7 @@ func (u *URI) set(name, value string) (err error) {
 	case "keyfile":
 		t.KeyFile = value
 	case "server_name_indication":
-		if value != "disable" {
-			t.ServerName = value
-		}
+		t.ServerName = value
 	case "verify":
 		if t.SkipVerify = value == "verify_none"; !t.SkipVerify && value != "verify_peer" && u.TLS != nil {
 			return errors.New("must be verify_peer or verify_none")

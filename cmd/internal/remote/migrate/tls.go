@@ -86,8 +86,10 @@ func newSourceTLS(o Options) (s sourceTLS, err error) {
 
 // applyVerification applies the parameters that decide which server certificates are accepted.
 func applyVerification(c *tls.Config, query url.Values) error {
-	if name := query.Get("server_name_indication"); name != "disable" {
-		c.ServerName = name
+	c.ServerName = query.Get("server_name_indication")
+	anyName := c.ServerName == "disable"
+	if anyName {
+		c.ServerName, c.InsecureSkipVerify = "0.0.0.0", true // crypto/tls sends no name for an address
 	}
 	switch query.Get("verify") {
 	case "verify_none":
@@ -97,18 +99,32 @@ func applyVerification(c *tls.Config, query url.Values) error {
 	default:
 		return errors.New("verify of --from-amqp must be verify_peer or verify_none")
 	}
-	if !query.Has("depth") {
+	if !query.Has("depth") && !anyName {
 		return nil
 	}
-	depth, err := strconv.ParseUint(query.Get("depth"), 10, 8)
+	depth, err := strconv.ParseUint(cmp.Or(query.Get("depth"), "255"), 10, 8)
 	if err != nil {
 		return errors.New("depth of --from-amqp must be a whole number from 0 to 255")
 	}
-	c.VerifyConnection = func(s tls.ConnectionState) error {
+	c.VerifyConnection = func(s tls.ConnectionState) (err error) {
+		if anyName {
+			if s.VerifiedChains, err = verifyChain(s.PeerCertificates, c.RootCAs); err != nil {
+				return err
+			}
+		}
 		if slices.ContainsFunc(s.VerifiedChains, func(c []*x509.Certificate) bool { return len(c)-2 <= int(depth) }) {
 			return nil
 		}
 		return fmt.Errorf("the server's chain has more than %d intermediate certificates; raise depth", depth)
 	}
 	return nil
+}
+
+// verifyChain is the standard verification of a server without the check of its name.
+func verifyChain(sent []*x509.Certificate, roots *x509.CertPool) ([][]*x509.Certificate, error) {
+	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+	for _, c := range sent[1:] {
+		options.Intermediates.AddCert(c)
+	}
+	return sent[0].Verify(options)
 }

@@ -28,11 +28,13 @@ func TestTLSParametersOfTheAMQPURL(t *testing.T) {
 	must(t, err)
 	defer listener.Close()
 	expand := strings.NewReplacer("CERT", "certfile="+filepath.Join(client, "cert.pem"), "KEY", "keyfile="+filepath.Join(client, "key.pem"),
-		"CA", "cacertfile="+authority.CAFile(), "NAME", "server_name_indication=rabbit.example")
+		"CA", "cacertfile="+authority.CAFile(), "ANY", "server_name_indication=disable", "NAME", "server_name_indication=rabbit.example")
 	for query, want := range map[string]string{
 		"CERT&KEY&CA&NAME&depth=0":     "",
 		"CERT&KEY&verify=verify_none":  "",
 		"CERT&KEY&CA&NAME.org":         "rabbit.example.org",
+		"CERT&KEY&CA&ANY&depth=0":      "",
+		"CERT&KEY&ANY":                 "unknown authority",
 		"CERT&KEY&NAME":                "x509",
 		"certfile=missing&KEY&CA&NAME": "needs the URL's certfile too",
 		"CERT&CA&NAME":                 "certfile and keyfile",

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net"
 	"slices"
@@ -154,6 +155,38 @@ func TestTLS(t *testing.T) {
 			}
 			if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want %q", query, err, want)
+			}
+		}
+	})
+}
+
+func TestTLSWithoutServerName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const disable = "&server_name_indication=disable"
+		ca := tlstest.NewCA(t, "ca")
+		unnamed := func(c *x509.Certificate) { c.DNSNames, c.IPAddresses = nil, nil }
+		middle := ca.Intermediate(t, "middle")
+		chained := middle.Issue(t, "server", unnamed)
+		chained.TLS.Certificate = append(chained.TLS.Certificate, middle.TLS.Certificate...)
+		base := "amqps://127.0.0.1:42600?cacertfile=" + ca.Write(t, chained).CA
+		for _, test := range []struct {
+			server      tlstest.Pair
+			query, want string
+		}{
+			{chained, disable, ""},
+			{chained, disable + "&depth=1", ""},
+			{chained, disable + "&depth=0", "raise depth"},
+			{chained, "", "server_name_indication=disable"},
+			{ca.Issue(t, "server", tlstest.Expired), disable, "expired"},
+			{tlstest.NewCA(t, "other").Issue(t, "server"), disable, "unknown authority"},
+		} {
+			server := &tls.Config{Certificates: []tls.Certificate{test.server.TLS}}
+			c, err := open(t, base+test.query, server, new(recorder), greeting, nil)
+			if err == nil {
+				_ = c.Close(t.Context())
+			}
+			if (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
+				t.Errorf("%s: got %v, want %q", test.query, err, test.want)
 			}
 		}
 	})

@@ -56,7 +56,7 @@ func (d Dialer) Open(ctx context.Context, u spec.URI, h Handler) (*Conn, error) 
 	r := &reader{frames: amqp091.NewReader(input, maxFrame)}
 	heartbeat, err := d.handshake(c, r, u)
 	if err != nil {
-		return nil, c.Abort(err)
+		return nil, explainName(c.Abort(err))
 	}
 	r.handler = h
 	input.SetIdleTimeout(2*heartbeat + heartbeat/2)

@@ -42,15 +42,42 @@ func tlsConfig(u spec.URI) (_ *tls.Config, err error) {
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
-	if t.Depth >= 0 && !t.SkipVerify {
-		c.VerifyConnection = func(s tls.ConnectionState) error {
-			if slices.ContainsFunc(s.VerifiedChains, func(c []*x509.Certificate) bool { return len(c)-2 <= t.Depth }) {
+	anyName := t.ServerName == "disable"
+	if anyName {
+		c.ServerName, c.InsecureSkipVerify = "", true
+	}
+	if !t.SkipVerify {
+		c.VerifyConnection = func(s tls.ConnectionState) (err error) {
+			if anyName {
+				if s.VerifiedChains, err = verifyChain(s.PeerCertificates, c.RootCAs); err != nil {
+					return err
+				}
+			}
+			if t.Depth < 0 || slices.ContainsFunc(s.VerifiedChains, func(c []*x509.Certificate) bool { return len(c)-2 <= t.Depth }) {
 				return nil
 			}
 			return fmt.Errorf("the server's chain has more than %d intermediate certificates; raise depth", t.Depth)
 		}
 	}
 	return c, nil
+}
+
+// verifyChain is the standard verification of a server without the check of its name.
+func verifyChain(sent []*x509.Certificate, roots *x509.CertPool) ([][]*x509.Certificate, error) {
+	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+	for _, c := range sent[1:] {
+		options.Intermediates.AddCert(c)
+	}
+	return sent[0].Verify(options)
+}
+
+// explainName adds the remedies if err says that the server's certificate lacks the expected name.
+func explainName(err error) error {
+	if _, wrong := errors.AsType[x509.HostnameError](err); wrong {
+		return fmt.Errorf("%w; set the URI parameter server_name_indication to one of the certificate's alternative "+
+			"names, or use server_name_indication=disable to accept any certificate from the CAs in cacertfile", err)
+	}
+	return err
 }
 
 func readKeyPair(t *spec.TLS, cas []byte) (tls.Certificate, error) {
