@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -23,8 +24,8 @@ const (
 )
 
 // Accept reads an HTTP request for any path from c and upgrades it. The request must offer the
-// subprotocol, and any Origin must be in origins, where "*" matches all. Otherwise Accept explains
-// the refusal to the client and closes c.
+// subprotocol, and the Origin of another site must be in origins, where "*" matches all. Otherwise
+// Accept explains the refusal to the client and closes c.
 //
 // The caller limits the handshake with a deadline on c. It keeps limiting reads until a read
 // deadline is set on the result. Each Write starts a message, and a failed one is final.
@@ -45,7 +46,7 @@ func Accept(c net.Conn, subprotocol string, origins []string) (net.Conn, error) 
 		if err = w.check(r, subprotocol, origins); err == nil {
 			// The library's own check of the origin admits the Host, which allows DNS rebinding.
 			upgraded.messages, err = websocket.Accept(w, r, &websocket.AcceptOptions{
-				Subprotocols: []string{subprotocol}, InsecureSkipVerify: true,
+				Subprotocols: namesOf(subprotocol), InsecureSkipVerify: true,
 				CompressionMode: websocket.CompressionDisabled, OnPingReceived: upgraded.queuePong})
 		}
 	}
@@ -57,7 +58,8 @@ func Accept(c net.Conn, subprotocol string, origins []string) (net.Conn, error) 
 		return nil, err
 	}
 	upgraded.peer = netio.RequestSource(c.RemoteAddr(), r.Header)
-	upgraded.start()
+	// Paho for Java sends none of these headers, and disconnects when it gets a ping or a pong.
+	upgraded.start(subprotocol != "mqtt" || mayBeBrowser(r) || hasHeader(r, "Origin", "Sec-WebSocket-Extensions"))
 	return upgraded, nil
 }
 
@@ -71,16 +73,46 @@ func (w *response) check(r *http.Request, subprotocol string, origins []string) 
 	}
 	for _, origin := range r.Header.Values("Origin") {
 		want := normalize(origin)
-		if !slices.ContainsFunc(origins, func(o string) bool { return o == "*" || normalize(o) == want }) {
+		if !isOwnOrigin(r, want) && !slices.ContainsFunc(origins, func(o string) bool { return o == "*" || normalize(o) == want }) {
 			return w.refuse(http.StatusForbidden,
-				"the origin %.300q is not allowed; add it to --websocket-origins, or send no Origin header", origin)
+				"the origin %.300q is not allowed for the host %.300q; add it to --websocket-origins, "+
+					"make the proxy pass on the Host header, or send no Origin header", origin, r.Host)
 		}
 	}
-	if !hasToken(r.Header, "Sec-WebSocket-Protocol", subprotocol) {
+	offered := func(name string) bool { return hasToken(r.Header, "Sec-WebSocket-Protocol", name) }
+	if !slices.ContainsFunc(namesOf(subprotocol), offered) {
 		return w.refuse(http.StatusBadRequest,
 			"the request does not offer the subprotocol %q; list it in Sec-WebSocket-Protocol", subprotocol)
 	}
 	return nil
+}
+
+// namesOf returns the names under which clients offer a subprotocol, the preferred one first.
+func namesOf(subprotocol string) []string {
+	if subprotocol == "mqtt" {
+		return []string{subprotocol, "mqttv3.1"}
+	}
+	return []string{subprotocol}
+}
+
+// isOwnOrigin reports whether a normalized origin names the host that the client dialled, as those
+// of client libraries do. A page must also have the same port and use HTTPS, because any site can
+// point its own name at this node (DNS rebinding), but then fails the TLS handshake.
+func isOwnOrigin(r *http.Request, origin string) bool {
+	if mayBeBrowser(r) {
+		return origin == normalize("https://"+r.Host)
+	}
+	u, err := url.Parse(origin)
+	return err == nil && u.Hostname() != "" && strings.EqualFold(u.Hostname(), (&url.URL{Host: r.Host}).Hostname())
+}
+
+// mayBeBrowser looks for headers that browsers add to a handshake, and that a page cannot remove.
+func mayBeBrowser(r *http.Request) bool {
+	return hasHeader(r, "User-Agent", "Accept-Language", "Cache-Control", "Pragma", "Sec-Fetch-Mode")
+}
+
+func hasHeader(r *http.Request, names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return r.Header.Values(name) != nil })
 }
 
 func hasToken(h http.Header, name, token string) bool {

@@ -20,7 +20,8 @@ const (
 	plain   = "GET /any?path HTTP/1.1\r\nHost: broker.example\r\n"
 	upgrade = plain + "Connection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\nSec-WebSocket-Version: 13\r\n" +
 		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Extensions: permessage-deflate\r\n"
-	valid = upgrade + "Sec-WebSocket-Protocol: binary, amqp\r\n"
+	valid   = upgrade + "Sec-WebSocket-Protocol: binary, amqp\r\n"
+	browser = "User-Agent: Mozilla/5.0\r\n"
 
 	handshakeTimeout = 10 * time.Second
 )
@@ -65,7 +66,14 @@ func TestHandshake(t *testing.T) {
 		{from("null"), "*", 101, ""},
 		{from("https://a.example"), "http://b.example HTTPS://A.example:443/", 101, ""},
 		{from("http://[::1]:80"), "http://[::1]", 101, ""},
-		{from("http://broker.example"), "", 403, "--websocket-origins"},
+		{from("https://broker.example:443") + browser, "", 101, ""},
+		{from("https://Broker.example:8001"), "", 101, ""}, // Paho, through a proxy that drops the port
+		{from("http://broker.example:1883"), "", 101, ""},
+		{from("http://broker.example") + browser, "", 403, "--websocket-origins"},
+		{from("http://broker.example") + "Pragma: no-cache\r\n", "", 403, "origin"},
+		{from("https://broker.example:8443") + browser, "", 403, "origin"},
+		{from("https://broker.example.org"), "", 403, "origin"},
+		{upgrade + "Sec-WebSocket-Protocol: mqttv3.1\r\n", "", 400, `"amqp"`},
 		{from(""), "", 403, "origin"},
 		{from("http://a.example"), "https://a.example http://a.example:443 http://a.example:8080", 403, "http://a.example"},
 		{from("http://a.example") + "Origin: null\r\n", "http://a.example", 403, "null"},
@@ -90,6 +98,18 @@ func TestHandshake(t *testing.T) {
 		}
 		if socket.SetDeadline(time.Time{}) == nil {
 			t.Errorf("%.400q: the socket is open", c.request)
+		}
+	}
+}
+
+func TestSubprotocolsOfMQTT(t *testing.T) {
+	for offer, want := range map[string]string{"mqttv3.1": "mqttv3.1", "mqttv3.1, mqtt": "mqtt"} {
+		socket := script(upgrade + "Sec-WebSocket-Protocol: " + offer + "\r\n\r\n")
+		if c, err := Accept(socket, "mqtt", nil); err == nil {
+			_ = c.Close()
+		}
+		if got := socket.out.String(); !strings.Contains(got, "Protocol: "+want+"\r\n") {
+			t.Errorf("%s: got %q", offer, got)
 		}
 	}
 }

@@ -20,6 +20,7 @@ const (
 	messageBytes = 32 << 10              // in a message that is sent; client libraries limit their size
 	maxPongs     = 16                    // that wait for the socket; older ones are dropped
 	closeTimeout = 50 * time.Millisecond // for a close frame to fit in the socket's buffer
+	maxSilence   = 45 * time.Second      // before a heartbeat; common proxies disconnect after 60 s
 )
 
 // The first bytes of control frames. The payload's length and the payload follow.
@@ -61,6 +62,7 @@ type conn struct {
 	readErr      error    // set before feed is closed
 	endHandshake sync.Once
 
+	silence    *time.Ticker  // restarted by each Write
 	pongs      chan []byte   // closed when receive has returned
 	writing    chan struct{} // capacity 1; full while a frame is being written
 	closeSent  chan struct{} // closed when the close frame has been written or given up
@@ -77,10 +79,11 @@ func newConn(c net.Conn) *conn {
 		writing: make(chan struct{}, 1), closeSent: make(chan struct{})}
 }
 
-func (c *conn) start() {
+func (c *conn) start(heartbeats bool) {
 	c.messages.SetReadLimit(-1) // messages are streamed
 	_ = c.socket.SetWriteDeadline(time.Time{})
-	c.goroutines.Go(c.sendPongs)
+	c.silence = time.NewTicker(maxSilence)
+	c.goroutines.Go(func() { c.sendPongs(heartbeats) })
 	c.goroutines.Go(func() {
 		c.readErr = c.receive()
 		if errors.Is(c.readErr, io.EOF) || websocket.CloseStatus(c.readErr) != -1 {
@@ -133,6 +136,7 @@ func (c *conn) Write(b []byte) (n int, err error) {
 	defer c.updateWrites(func() { c.writers-- })
 	c.writing <- struct{}{}
 	defer func() { <-c.writing }()
+	c.silence.Reset(maxSilence)
 	for message := range slices.Chunk(b, messageBytes) {
 		if err := c.messages.Write(context.Background(), websocket.MessageBinary, message); err != nil {
 			return n, err
@@ -169,8 +173,22 @@ func (c *conn) queuePong(_ context.Context, payload []byte) (libraryAnswers bool
 	return false
 }
 
-func (c *conn) sendPongs() {
-	for frame := range c.pongs {
+// sendPongs answers pings, and sends unsolicited pongs as heartbeats (RFC 6455, section 5.5.3). A
+// ping would disconnect Paho for Python, whose answer is not masked.
+func (c *conn) sendPongs(heartbeats bool) {
+	var due <-chan time.Time
+	if heartbeats {
+		due = c.silence.C
+	}
+	for {
+		frame := []byte{pongFrame, 0}
+		select {
+		case <-due:
+		case frame = <-c.pongs:
+			if frame == nil {
+				return
+			}
+		}
 		c.writing <- struct{}{}
 		_, _ = c.socket.Write(frame) // the next Write reports a failure
 		<-c.writing

@@ -95,7 +95,7 @@ func TestReadDeadlinesMayExpireInsideAFrame(t *testing.T) {
 			time.AfterFunc(time.Second, r.Interrupt)
 			expectReadError(t, r, netio.ErrInterrupted)
 			r.Resume()
-			r.SetIdleTimeout(time.Minute)
+			r.SetIdleTimeout(2 * time.Second)
 			expectReadError(t, r, os.ErrDeadlineExceeded)
 			must(client.Write([]byte{b}))
 		}
@@ -119,7 +119,7 @@ func TestHugeFrameIsStreamed(t *testing.T) {
 
 func TestPingsDuringBackpressure(t *testing.T) {
 	connected(t, func(t *testing.T, c, client net.Conn) {
-		_ = c.SetReadDeadline(time.Now().Add(time.Minute))
+		_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
 		go c.Write([]byte("out"))
 		synctest.Wait()
 		must(io.WriteString(client, strings.Repeat(frame(ping, "p"), 1000)+frame(ping, "z")+frame(binary, "in")))
@@ -132,7 +132,7 @@ func TestPingsDuringBackpressure(t *testing.T) {
 func TestWriteDeadlineAppliesOnlyToWrites(t *testing.T) {
 	for _, unread := range []string{"", frame(ping, "")} {
 		connected(t, func(t *testing.T, c, client net.Conn) {
-			_ = c.SetDeadline(time.Now().Add(time.Minute))
+			_ = c.SetDeadline(time.Now().Add(time.Second))
 			expectReadError(t, c, os.ErrDeadlineExceeded)
 			must(io.WriteString(client, frame(ping, "p")+unread))
 			expect(t, client, "\x8a\x01p")
@@ -142,6 +142,27 @@ func TestWriteDeadlineAppliesOnlyToWrites(t *testing.T) {
 			if _, err := c.Write([]byte("a")); !errors.Is(err, os.ErrDeadlineExceeded) || !time.Now().Equal(deadline) {
 				t.Errorf("got %v, %v after the deadline", err, time.Since(deadline))
 			}
+		})
+	}
+}
+
+func TestIdleClientsGetHeartbeats(t *testing.T) {
+	bare := strings.Replace(upgrade, "Sec-WebSocket-Extensions", "Other", 1) + "Sec-WebSocket-Protocol: mqtt\r\n"
+	for header, want := range map[string]int{"": 0, browser: 3, "Origin: https://broker.example\r\n": 3} {
+		synctest.Test(t, func(t *testing.T) {
+			client, server := net.Pipe()
+			go func() {
+				c := must(Accept(server, "mqtt", nil))
+				defer c.Close()
+				for range 3 {
+					time.Sleep(30 * time.Second)
+					must(c.Write([]byte("a")))
+				}
+				time.Sleep(150 * time.Second)
+			}()
+			must(io.WriteString(client, bare+header+"\r\n"))
+			must(http.ReadResponse(bufio.NewReader(client), nil))
+			expectRest(t, client, strings.Repeat("\x82\x01a", 3)+strings.Repeat("\x8a\x00", want)+normalClose)
 		})
 	}
 }

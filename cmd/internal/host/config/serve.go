@@ -35,7 +35,7 @@ type Serve struct {
 	LoopbackUsers   []string `env:"WARREN_LOOPBACK_USERS" sep:"," default:"guest" placeholder:"NAME" group:"Clients" help:"Comma-separated users who may log in only from this host. Use none to allow remote logins for all users."`
 	ConsumerTimeout Duration `env:"WARREN_CONSUMER_TIMEOUT" default:"0s" group:"Clients" help:"How long a delivery may stay unacknowledged before it is requeued and its consumer cancelled; 0s disables the timeout. x-consumer-timeout on a consumer or queue takes precedence."`
 
-	WebSocketOrigins []string `name:"websocket-origins" env:"WARREN_WEBSOCKET_ORIGINS" sep:"," placeholder:"ORIGIN" group:"Clients" help:"Comma-separated origins of the web pages that may connect over WebSocket, such as https://app.example.com. With *, any page may, even to a loopback port. Clients that send no Origin header are always allowed."`
+	WebSocketOrigins []string `name:"websocket-origins" env:"WARREN_WEBSOCKET_ORIGINS" sep:"," placeholder:"ORIGIN" group:"Clients" help:"Comma-separated origins of the web pages that may connect over WebSocket, such as https://app.example.com. With *, any page may, even to a loopback port. Client libraries that send no origin or that of the host they dial, and HTTPS pages of the same host and port, are always allowed."`
 
 	Access    `embed:""`
 	OAuth     `embed:""`
