@@ -32,6 +32,9 @@ type ClientTLS struct {
 
 	KeyPasswordFile string // holds the passphrase of KeyFile, if that is encrypted
 	UserIndex       int    // selects among the alternative names of the type UserFrom; 0 is the first
+
+	// ForwardedFrom lists the sources whose X-Forwarded-For headers are honoured, for HTTP and WebSocket.
+	ForwardedFrom []netip.Prefix
 }
 
 // ClientTLSMode tells whether clients use TLS.
@@ -80,6 +83,8 @@ var fileFlags = map[tlsconfig.Role]string{
 
 // Enabled reports whether clients can use TLS.
 func (c ClientTLS) Enabled() bool { return c.mode() != ClientTLSOff }
+
+func (c ClientTLS) proxied() bool { return len(c.ProxyFrom)+len(c.ForwardedFrom) > 0 }
 
 func (c ClientTLS) mode() ClientTLSMode {
 	if c.CertFile == "" {

@@ -231,6 +231,19 @@ func TestForwardedRequestsAreNotLocal(t *testing.T) {
 	}
 }
 
+func TestListedProxiesReportTheirClients(t *testing.T) {
+	t.Parallel()
+	local := []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
+	s, log := startOnLoopback(t, server.ClientTLS{ProxyFrom: local, ForwardedFrom: local})
+	r, _ := http.NewRequest("GET", "http://guest:guest@"+s.HTTPAddr()+"/api/whoami", nil)
+	r.Header, r.Close = http.Header{"X-Forwarded-For": {"127.0.0.1, 192.0.2.1"}}, true
+	got, err := http.DefaultClient.Do(r)
+	succeed(t, err)
+	succeed(t, got.Body.Close())
+	expectText(t, got.Status, "401")
+	expectText(t, strings.Join(log.Lines("login refused"), ""), "192.0.2.1:")
+}
+
 func TestCertificateLoginThroughEveryNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		ca := tlstest.NewCA(t, "ca")

@@ -44,7 +44,7 @@ func (s *Server) exposure() string {
 		raft:    cmp.Or(c.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.GossipAddr, cluster.DefaultGossipAddr),
 		anonymous: s.broker.AnonymousAccess() == "any", guest: s.broker.GuestExposed(),
 		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode),
-		proxied:    len(s.config.ClientTLS.ProxyFrom) > 0, bypass: s.broker.AnonymousBypassesPasswords(),
+		proxied:    s.config.ClientTLS.proxied(), bypass: s.broker.AnonymousBypassesPasswords(),
 		renamed: cmp.Or(s.config.Broker.DefaultUser, auth.Guest) != auth.Guest,
 	}.exposure()
 }
@@ -65,7 +65,7 @@ func (c Config) Exposure() string {
 		anonymous:  b.Anonymous == auth.AnonymousAny || b.Anonymous == "" && guest,
 		guest:      guest && !slices.Contains(local, cmp.Or(b.DefaultUser, auth.Guest)),
 		clusterTLS: cmp.Or(c.NodeTLS.mode(), c.Cluster.TLS.Mode),
-		proxied:    len(c.ClientTLS.ProxyFrom) > 0, renamed: cmp.Or(b.DefaultUser, auth.Guest) != auth.Guest,
+		proxied:    c.ClientTLS.proxied(), renamed: cmp.Or(b.DefaultUser, auth.Guest) != auth.Guest,
 	}.exposure()
 }
 

@@ -93,7 +93,7 @@ func (s *Server) listen(address string, p listener.Port) (*listener.Listener, er
 		return nil, fmt.Errorf("listen for %s clients on %s: %w; choose another --%s-addr or stop the "+
 			"process that uses the address", p.Protocol, address, err, p.Protocol)
 	}
-	p.Proxies, p.Log = s.config.ClientTLS.ProxyFrom, s.log
+	p.Proxies, p.HTTPProxies, p.Log = s.config.ClientTLS.ProxyFrom, s.config.ClientTLS.ForwardedFrom, s.log
 	p.Refused = func() { s.broker.Rejected() } // the broker is created after the listeners
 	return listener.New(l, p), nil
 }

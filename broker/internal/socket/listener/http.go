@@ -31,7 +31,7 @@ func (l *Listener) AdaptHTTP(s *http.Server, exempt func(*http.Request) bool) {
 			return
 		}
 		r = r.WithContext(netio.WithTLS(r.Context(), info))
-		r.RemoteAddr = netio.RequestSource(c.RemoteAddr(), r.Header).String() // net/http's ignores PROXY headers
+		r.RemoteAddr = netio.RequestSource(c, r.Header).String() // net/http's ignores PROXY headers
 		next.ServeHTTP(w, r)
 	})
 }

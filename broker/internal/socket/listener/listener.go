@@ -14,8 +14,9 @@ const maxWarnings = 10
 
 // Port describes what a port accepts.
 type Port struct {
-	Protocol string         // names the port in log messages
-	Proxies  []netip.Prefix // the sources whose PROXY headers are honoured
+	Protocol    string         // names the port in log messages
+	Proxies     []netip.Prefix // the sources whose PROXY headers are honoured
+	HTTPProxies []netip.Prefix // the sources whose X-Forwarded-For headers are honoured
 
 	// TLS configures handshakes. If it is nil, a client that starts one is sent NotTLS, which makes
 	// its TLS library fail at once, and NoTLSReason is logged.

@@ -15,9 +15,21 @@ type ProxyAddr netip.AddrPort
 func (ProxyAddr) Network() string  { return "proxy" }
 func (a ProxyAddr) String() string { return netip.AddrPort(a).String() + " (proxy)" }
 
-// RequestSource returns peer, or a ProxyAddr if a proxy on this host has forwarded the request. It
-// ignores the values of the headers, which a client can forge.
-func RequestSource(peer net.Addr, h http.Header) net.Addr {
+// ForwardedFor returns the client of a request on c if c comes from a listed HTTP proxy, or else nil.
+func ForwardedFor(c net.Conn, h http.Header) net.Addr {
+	if proxied, ok := c.(interface{ ForwardedFor(http.Header) net.Addr }); ok {
+		return proxied.ForwardedFor(h)
+	}
+	return nil
+}
+
+// RequestSource returns the client of a request on c. That is a ProxyAddr if a proxy on this host
+// that is not listed has forwarded the request, because a client could have forged the headers.
+func RequestSource(c net.Conn, h http.Header) net.Addr {
+	if client := ForwardedFor(c, h); client != nil {
+		return client
+	}
+	peer := c.RemoteAddr()
 	at, _ := netip.ParseAddrPort(peer.String())
 	for name := range h {
 		forwarded := strings.HasPrefix(name, "X-Forwarded-") || name == "Forwarded" || name == "X-Real-Ip" || name == "Via"

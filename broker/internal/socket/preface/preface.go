@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
@@ -81,3 +82,5 @@ func (r *replayed) Read(b []byte) (int, error) {
 func (r *replayed) Elapsed() time.Duration  { return r.elapsed }
 func (r *replayed) CloseWrite() error       { return netio.CloseWrite(r.Conn) }
 func (r *replayed) TLSInfo() *netio.TLSInfo { return netio.TLSOf(r.Conn) }
+
+func (r *replayed) ForwardedFor(h http.Header) net.Addr { return netio.ForwardedFor(r.Conn, h) }

@@ -57,7 +57,7 @@ func Accept(c net.Conn, subprotocol string, origins []string) (net.Conn, error) 
 		_ = c.Close()
 		return nil, err
 	}
-	upgraded.peer = netio.RequestSource(c.RemoteAddr(), r.Header)
+	upgraded.peer = netio.RequestSource(c, r.Header)
 	// Paho for Java sends none of these headers, and disconnects when it gets a ping or a pong.
 	upgraded.start(subprotocol != "mqtt" || mayBeBrowser(r) || hasHeader(r, "Origin", "Sec-WebSocket-Extensions"))
 	return upgraded, nil

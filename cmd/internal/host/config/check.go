@@ -48,7 +48,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	if s.LogLevel == "warning" {
 		s.LogLevel = "warn"
 	}
-	for _, items := range [][]string{s.Join, s.LoopbackUsers, s.ProxyProtocolFrom, s.WebSocketOrigins} {
+	for _, items := range [][]string{s.Join, s.LoopbackUsers, s.ProxyProtocolFrom, s.ForwardedForFrom, s.WebSocketOrigins} {
 		for i := range items {
 			items[i] = strings.TrimSpace(items[i])
 		}

@@ -36,14 +36,20 @@ type ClientTLS struct {
 	TLSKeyPasswordFile string `name:"tls-key-password-file" env:"WARREN_TLS_KEY_PASSWORD_FILE" placeholder:"FILE" group:"TLS" help:"File whose first line is the passphrase of --tls-key and of the keys in --tls-dir, where they are encrypted. Reloaded when it changes."`
 
 	ProxyProtocolFrom []string `name:"proxy-protocol-from" env:"WARREN_PROXY_PROTOCOL_FROM" sep:"," placeholder:"CIDR" group:"TLS" help:"Comma-separated IP addresses or CIDR ranges of load balancers that report clients' addresses with the PROXY protocol (v1 or v2), on all client ports. Their connections without a header are served, but never count as local."`
+	ForwardedForFrom  []string `name:"forwarded-for-from" env:"WARREN_FORWARDED_FOR_FROM" sep:"," placeholder:"CIDR" group:"TLS" help:"Comma-separated IP addresses or CIDR ranges of reverse proxies that report the addresses of HTTP and WebSocket clients in X-Forwarded-For. Their requests never count as local."`
+}
+
+func (c *check) sources(flag string, list []string) {
+	for _, text := range list {
+		if _, ok := parseSource(text); !ok && text != "" {
+			c.add(flag, "%q must be an IP address or a CIDR range, such as 10.0.0.0/8", text)
+		}
+	}
 }
 
 func (s *Serve) checkClientTLS(c *check) {
-	for _, text := range s.ProxyProtocolFrom {
-		if _, ok := parseSource(text); !ok && text != "" {
-			c.add("proxy-protocol-from", "%q must be an IP address or a CIDR range, such as 10.0.0.0/8", text)
-		}
-	}
+	c.sources("proxy-protocol-from", s.ProxyProtocolFrom)
+	c.sources("forwarded-for-from", s.ForwardedForFrom)
 	if problem := s.TLSUserIndex.problem; problem != "" {
 		c.add("tls-user-index", "%s", problem)
 	}
@@ -94,12 +100,17 @@ func (s *Serve) clientTLS() server.ClientTLS {
 			c.ClientCAFile = cmp.Or(c.ClientCAFile, ca)
 		}
 	}
-	for _, text := range s.ProxyProtocolFrom {
+	c.ProxyFrom, c.ForwardedFrom = validSources(s.ProxyProtocolFrom), validSources(s.ForwardedForFrom)
+	return c
+}
+
+func validSources(list []string) (sources []netip.Prefix) {
+	for _, text := range list {
 		if source, ok := parseSource(text); ok {
-			c.ProxyFrom = append(c.ProxyFrom, source)
+			sources = append(sources, source)
 		}
 	}
-	return c
+	return sources
 }
 
 // defaultAMQPSAddr returns the address for TLS that goes with an AMQP address, or "" if none does.

@@ -25,6 +25,7 @@ func TestClientTLSProblemsNameTheFlag(t *testing.T) {
 		`--amqps-addr: "5671": must be`:                                 {"--amqps-addr", "5671"},
 		"--amqps-addr: 127.0.0.1:5671 is already used by --native-addr": {"--tls-dir", dir, "--native-addr", "127.0.0.1:5671"},
 		"--amqps-addr: is required":                                     {"--tls-dir", dir, "--amqp-addr", "127.0.0.1:50000"},
+		`--forwarded-for-from: "lb" must be`:                            {"--forwarded-for-from", "10.0.0.1, lb"},
 		`--proxy-protocol-from: "lb" must be`:                           {"--proxy-protocol-from", "10.0.0.1,lb"},
 	} {
 		got := parse(t, args...).Problems()
