@@ -80,8 +80,7 @@ func TestDelayedExchangeRejectsInvalidType(t *testing.T) {
 		ch.Call(delayedExchange(ch, x, "topic"))
 		ch.Refused(delayedExchange(ch, x, "fanout"), amqp091.PreconditionFailed, "inequivalent arg 'x-delayed-type' for exchange '"+x+
 			"' in vhost '/': received 'fanout' but current is 'topic'")
-		ch.Fatal(delayedExchange(ch, name(t, "odd"), "odd"), amqp091.CommandInvalid, "unknown exchange type 'odd'")
-		c.Cut()
+		ch.Refused(delayedExchange(ch, name(t, "odd"), "odd"), amqp091.PreconditionFailed, "unknown exchange type 'odd'")
 	})
 }
 

@@ -51,10 +51,10 @@ func TestReservedExchangeNamesAreRejected(t *testing.T) {
 	})
 }
 
-func TestUnknownExchangeTypeIsFatal(t *testing.T) {
+func TestUnknownExchangeTypeClosesOnlyTheChannel(t *testing.T) {
 	withNode(t, func(t *testing.T) {
 		for kind, text := range map[string]string{"x-nonsense": "unknown exchange type 'x-nonsense'", "Direct": "unknown exchange type 'Direct'", "": "invalid exchange type ''"} {
-			dial(t).Channel(1).Fatal(&amqp091.ExchangeDeclare{Exchange: name(t, "x"), Type: kind}, amqp091.CommandInvalid, text)
+			dial(t).Channel(1).Refused(&amqp091.ExchangeDeclare{Exchange: name(t, "x"), Type: kind}, amqp091.PreconditionFailed, text)
 		}
 	})
 }

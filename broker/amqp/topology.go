@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"errors"
 	"math"
 	"strings"
 
@@ -92,6 +93,12 @@ func (c *channel) declareExchange(ctx context.Context, m *amqp091.ExchangeDeclar
 	default:
 		err = c.DeclareExchange(ctx, broker.Exchange{Name: name, Kind: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete,
 			Internal: m.Internal, Arguments: m.Arguments})
+	}
+	// The state machine refuses a type with 503, which would close the connection.
+	if e, ok := errors.AsType[*broker.Error](err); ok {
+		if reason, badType := strings.CutPrefix(e.Message, "COMMAND_INVALID - "); badType {
+			err = refuse(amqp091.PreconditionFailed, "%s", reason)
+		}
 	}
 	return c.replyIfOK(err, m.NoWait, &amqp091.ExchangeDeclareOk{})
 }
