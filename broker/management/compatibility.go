@@ -1,9 +1,13 @@
 package management
 
 import (
+	"crypto/rand"
 	"io"
 	"net/http"
+	"regexp"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/auth/password"
 )
 
 // This file answers the requests with which tools probe or drive features of RabbitMQ that Warren
@@ -49,6 +53,25 @@ func (c *call) none() error { return c.list(nil) }
 
 // loginSettings tells a web UI that there is no interactive OAuth 2 login.
 func (c *call) loginSettings() error { return c.ok(object{"oauth_enabled": false}) }
+
+// hashPassword responds with the kind of hash that a user without hashing_algorithm has. Unlike
+// Argon2id, it is too cheap to need a limit.
+func (c *call) hashPassword() error {
+	var salt [4]byte
+	_, _ = rand.Read(salt[:]) // never fails
+	c.w.Header().Set("Cache-Control", "no-store")
+	return c.ok(object{"ok": password.ForRabbitMQ(salt, c.args[0]).Text})
+}
+
+var passwordPath = regexp.MustCompile(`(?i)^(/+api)+/+auth/+hash.?password`)
+
+// loggedPath returns the request's path without a password, even if the path matches no route.
+func (c *call) loggedPath() string {
+	if passwordPath.MatchString(c.r.URL.Path) {
+		return "/api/auth/hash_password/(hidden)"
+	}
+	return c.r.URL.EscapedPath()
+}
 
 func (c *call) version() error { return c.ok(compatibleVersion) }
 

@@ -210,10 +210,7 @@ func consumer(r *broker.ConsumerRow, node string) object {
 	o := object{"consumer_tag": r.Tag, "queue": object{"name": r.Queue, "vhost": r.Vhost},
 		"channel_details": withProvidedName(details, &r.Client), "messages_unacknowledged": r.Unacked,
 		"ack_required": !r.AutoAck, "exclusive": r.Exclusive, "active": r.Active, "activity_status": status,
-		"prefetch_count": r.Prefetch, "arguments": fromTable(r.Arguments)}
-	if r.Timeout > 0 {
-		o["consumer_timeout"] = r.Timeout.Milliseconds()
-	}
+		"prefetch_count": r.Prefetch, "arguments": fromTable(r.Arguments), "consumer_timeout": max(r.Timeout, 0).Milliseconds()}
 	if r.Stream != nil {
 		o["stream"] = progressObject(r.Stream)
 	}

@@ -178,7 +178,7 @@ func (c *call) auditRefusal(err error) {
 	status := asHTTPError(err).status
 	refused := status == http.StatusUnauthorized || status == http.StatusForbidden
 	if refused && method(c.r) != get || errors.Is(err, errNoTag) {
-		c.Broker.AuditRefusal(c.identity, c.client(), c.r.Method+" "+c.r.URL.EscapedPath(), err)
+		c.Broker.AuditRefusal(c.identity, c.client(), c.r.Method+" "+c.loggedPath(), err)
 	}
 }
 

@@ -374,6 +374,9 @@ func TestConnectionsChannelsConsumers(t *testing.T) {
 	if got := n.names("/api/consumers/%2F", "consumer_tag"); got != "mine" {
 		t.Error(got)
 	}
+	if got := n.names("/api/consumers", "consumer_timeout"); got != "0" {
+		t.Errorf("got the timeout %s", got)
+	}
 	// The client also has a control channel.
 	if got := n.names("/api/channels?sort=consumer_count&sort_reverse=true", "consumer_count"); got != "1 0" {
 		t.Error(got)
