@@ -71,6 +71,10 @@ func (c *call) linkObject(s *federation.Status) object {
 	if s.Kind == "queue" && s.Spec != nil {
 		o["consumer_tag"] = s.Spec.Source.ConsumerTag
 	}
+	if s.State == shovel.Running { // monitoring tools read a link's figures from here
+		o["local_channel"] = object{"state": s.Flow, "messages_unconfirmed": s.Pending,
+			"message_stats": object{"publish": s.Forwarded, "confirm": s.Forwarded}}
+	}
 	c.explainShovel(o, &s.Status)
 	if s.Warning != "" && o["warning"] == nil && c.user.SeesContents(s.Vhost) {
 		o["warning"] = s.Warning

@@ -42,6 +42,14 @@ func TestFederationLinks(t *testing.T) {
 		}
 		restart := await("?search=east", `"status":"running"`, `"exchange":"amq.topic"`, `"upstream_exchange":"amq.fanout"`)
 		await("/%2f/state/down", `"status":"error"`, `"error":"`, `"type":"queue"`, `"consumer_tag":"federation-link-lost"`)
+		w.root.Must("POST", "/api/bindings/%2f/e/amq.topic/q/jobs", `{}`)
+		nodetest.Await(t, "the binding on the upstream", func() bool {
+			return strings.Contains(w.root.Must("POST", "/api/exchanges/east/amq.fanout/publish", message("", "{}")).Body, "true")
+		})
+		await("?search=east", `"local_channel":{`, `"message_stats":{"confirm":1,"publish":1}`)
+		nodetest.Await(t, "a problem that names the upstream", func() bool {
+			return strings.Contains(w.root.Must("GET", "/v1/problems", "").Body, `to upstream \"lost\" is down`)
+		})
 		setter.Expect("GET", links, "", 200, `"set_by":"setter"`)
 		w.root.As("plain").Expect("GET", links, "", 401, "Not monitor user")
 		w.root.As("outsider").Expect("GET", links+"/%2f", "", 200, "[]")

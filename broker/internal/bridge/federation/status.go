@@ -87,7 +87,8 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 	}
 	var lossy, waiting, foreign, down, shared, refused, revoked []string
 	for _, s := range Current(r) {
-		subject := fmt.Sprintf("a federation link of %s %.60q in vhost %.60q", s.Kind, s.Local, s.Vhost.Name)
+		subject := fmt.Sprintf("a federation link of %s %.60q in vhost %.60q to upstream %.60q",
+			s.Kind, s.Local, s.Vhost.Name, s.Upstream)
 		if s.lossWarning != "" {
 			lossy = append(lossy, subject+" can lose messages: "+s.lossWarning)
 		}
@@ -107,7 +108,7 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 		}
 	}
 	add(*cmp.Or(p.problems.Load(), new([]string)), "correct or narrow its federation policies")
-	add(down, "see the reason in /api/federation-links")
+	add(down, "see the reason on the console's Federation page, or with warren federation links")
 	add(foreign, "if this cluster replaces that one, as after a restore, run warren federation restart --take-over ID; "+
 		"otherwise rename this cluster")
 	add(lossy, lossyRemedy)

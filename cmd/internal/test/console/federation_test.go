@@ -56,4 +56,11 @@ func TestFederation(t *testing.T) {
 	b.click("Delete upstream " + row)
 	b.submit("Delete")
 	c.wantMissing(upstream)
+
+	c.api("PUT", "parameters/federation-upstream/%2F/lost", `{"value":{"uri":"amqp://`+c.AMQP()[0]+`/missing"}}`)
+	c.api("PUT", "parameters/federation-upstream-set/%2F/sites", `{"value":[{"upstream":"lost"}]}`)
+	b.visit("#/")
+	b.see(`to upstream "lost" is down`)
+	b.click("Federation links")
+	b.see("Add upstream")
 }

@@ -74,6 +74,8 @@ function problemNotice({ severity, summary, advice, nodes, runbook }) {
         'p',
         {},
         `${errorText(advice)}. `,
+        summary.startsWith('a federation link ') &&
+          h('a', { href: '#/federation' }, 'Federation links'),
         runbook &&
           h('a', { href: `${RUNBOOK}#${runbook}`, target: '_blank', rel: 'noreferrer' }, 'Runbook'),
       ),
