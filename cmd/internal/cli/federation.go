@@ -5,13 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/host/config"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
-	"github.com/warrenmq/warren/fsm"
 )
 
 type federationCommand struct {
@@ -31,20 +29,6 @@ type federationCommand struct {
 
 // The components of federation's parameters.
 const upstreamComponent, upstreamSetComponent = "federation-upstream", "federation-upstream-set"
-
-// noteFederationKey says what a policy's federation key needs to take effect.
-func noteFederationKey(w io.Writer, definition []byte) {
-	key, value, _ := fsm.FederationKey(definition)
-	if key == upstreamComponent+"-pattern" {
-		if _, err := fsm.CompilePattern(value); err != nil {
-			warn(w, key+" has no effect: "+err.Error())
-			return
-		}
-	}
-	if key != "" {
-		_ = printLine(w, "warren: %s takes effect only if it selects an upstream; check with warren federation links", key)
-	}
-}
 
 type federationTarget struct{ adminTarget }
 

@@ -30,6 +30,14 @@ func TestFederationCommands(t *testing.T) {
 	expectOutput(t, "federation sets set 2 1", 0, "set federation-upstream-set")
 	expectOutput(t, "federation sets list", 0, `[{"upstream":"1"}]`)
 	expectOutput(t, "set policy p ^amq.fanout$ federation-upstream-pattern=(", 0, "warning: federation-upstream-pattern has no effect")
+	expectOutput(t, "federation sets set empty typo", 0, "")
+	for selector, selects := range map[string]bool{"=1": true, "=2": false, "-set=all": true, "-set=2": true,
+		"-set=1": false, "-set=empty": false, "-pattern=^un": true, "-pattern=^x": false} {
+		out := expectOutput(t, "set policy p ^none$ federation-upstream"+selector, 0, "set policy")
+		if selects && out != "set policy p\n" || !selects && !strings.Contains(out, "selects no upstream") {
+			t.Errorf("%s: got %q", selector, out)
+		}
+	}
 	expectOutput(t, "set policy p ^amq.fanout$ federation-upstream-set=2", 0, "set policy")
 	_, row, _ := strings.Cut(expectOutput(t, "federation links", 0, "exchange  amq.fanout  1"), "\n")
 	id, _, _ := strings.Cut(row, " ")

@@ -19,7 +19,7 @@ type set struct {
 }
 
 type setPolicy struct {
-	target
+	adminTarget
 	Name     string            `arg:"" help:"Policy name."`
 	Pattern  string            `arg:"" help:"Unanchored regular expression for queue and exchange names."`
 	Settings map[string]string `arg:"" mapsep:"none" placeholder:"KEY=VALUE" help:"Arguments to apply, without the x- prefix, such as message-ttl=60000."`
@@ -50,7 +50,7 @@ func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 			return err
 		}
 		warnAll(std.Err, append(fsm.PolicyWarnings(encoded), declared(ctx, ch, settings.table).PolicyWarnings(s.ApplyTo)...))
-		noteFederationKey(std.Err, encoded)
+		s.checkFederationKey(ctx, std, encoded)
 		noteIfPresent(std.Err, before, "the policy already has these settings")
 		return printLine(std.Out, "set policy %s", s.Name)
 	})
