@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/warrenmq/warren/cmd/internal/host/config"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
@@ -30,11 +29,12 @@ type federationCommand struct {
 // The components of federation's parameters.
 const upstreamComponent, upstreamSetComponent = "federation-upstream", "federation-upstream-set"
 
-type federationTarget struct{ adminTarget }
+// parameterTarget holds the flags of the commands for federation and shovels.
+type parameterTarget struct{ adminTarget }
 
 // call sends a request. missing names the object that status 404 refers to; "" is the vhost.
-func (t *federationTarget) call(ctx context.Context, std Streams, method, path, missing string, body, result any) error {
-	t.tag = "policymaker"
+func (t *parameterTarget) call(ctx context.Context, std Streams, method, path, missing string, body, result any) error {
+	t.tag = cmp.Or(t.tag, "policymaker")
 	api, err := t.admin(ctx)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (t *federationTarget) call(ctx context.Context, std Streams, method, path, 
 	return fmt.Errorf("no %svirtual host %s", missing, t.Vhost)
 }
 
-func (t *federationTarget) set(ctx context.Context, std Streams, component, name string, value any) error {
+func (t *parameterTarget) set(ctx context.Context, std Streams, component, name string, value any) error {
 	path := adminapi.Path("parameters", component, t.Vhost, name)
 	if err := t.call(ctx, std, http.MethodPut, path, "", map[string]any{"value": value}, nil); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (t *federationTarget) set(ctx context.Context, std Streams, component, name
 	return printLine(std.Out, "set %s %q", component, name)
 }
 
-func (t *federationTarget) delete(ctx context.Context, std Streams, component, name string) error {
+func (t *parameterTarget) delete(ctx context.Context, std Streams, component, name string) error {
 	path, object := adminapi.Path("parameters", component, t.Vhost, name), fmt.Sprintf("%s %q", component, name)
 	if err := t.call(ctx, std, http.MethodDelete, path, object, nil, nil); err != nil {
 		return err
@@ -68,13 +68,13 @@ func (t *federationTarget) delete(ctx context.Context, std Streams, component, n
 	return printLine(std.Out, "deleted %s", object)
 }
 
-type federationQuery struct {
-	federationTarget
+type parameterQuery struct {
+	parameterTarget
 	JSON bool `name:"json" help:"Print all fields as JSON."`
 }
 
 // fetch decodes a list into rows or, with --json, prints it.
-func (q *federationQuery) fetch(ctx context.Context, std Streams, path string, rows any) error {
+func (q *parameterQuery) fetch(ctx context.Context, std Streams, path string, rows any) error {
 	var raw json.RawMessage
 	if q.JSON {
 		rows = &raw
@@ -85,7 +85,7 @@ func (q *federationQuery) fetch(ctx context.Context, std Streams, path string, r
 	return printJSON(std.Out, raw)
 }
 
-func (q *federationQuery) list(ctx context.Context, std Streams, component string) error {
+func (q *parameterQuery) list(ctx context.Context, std Streams, component string) error {
 	var rows []struct {
 		Name  string
 		Value json.RawMessage
@@ -103,7 +103,7 @@ func (q *federationQuery) list(ctx context.Context, std Streams, component strin
 }
 
 type listLinks struct {
-	federationQuery
+	parameterQuery
 	Down bool `help:"List only the links that have failed."`
 }
 
@@ -128,7 +128,7 @@ func (l *listLinks) Run(ctx context.Context, std Streams) error {
 }
 
 type restartLink struct {
-	federationTarget
+	parameterTarget
 	ID string `arg:"" help:"The link's ID, as warren federation links prints it."`
 
 	TakeOver bool `help:"Take the link's queue on the upstream from another cluster of the same name, which this one replaces."`
@@ -149,7 +149,7 @@ func (r *restartLink) Run(ctx context.Context, std Streams) error {
 	return printLine(std.Out, "restarted %s", link)
 }
 
-type listUpstreams struct{ federationQuery }
+type listUpstreams struct{ parameterQuery }
 
 // Run lists the upstreams.
 func (l *listUpstreams) Run(ctx context.Context, std Streams) error {
@@ -157,7 +157,7 @@ func (l *listUpstreams) Run(ctx context.Context, std Streams) error {
 }
 
 type setUpstream struct {
-	federationTarget
+	parameterTarget
 	Name string `arg:"" help:"Upstream name."`
 	// Settings is not a map, because the parser's error would quote the password of a misplaced URI.
 	Settings []string `arg:"" optional:"" sep:"none" placeholder:"KEY=VALUE" help:"Further keys of the upstream, such as max-hops=2 or expires=3600000."`
@@ -167,47 +167,21 @@ type setUpstream struct {
 
 // Run sets the upstream.
 func (s *setUpstream) Run(ctx context.Context, std Streams) error {
-	value := map[string]any{}
-	for i, setting := range s.Settings {
-		switch key, word, ok := strings.Cut(setting, "="); {
-		case !ok || key == "uri" || strings.Contains(key, ":"):
-			return usageErrorf("setting %d: write KEY=VALUE, and give the URI with --uri or --uri-file", i+1)
-		case value[key] != nil:
-			return usageErrorf("the key %q is given twice", key)
-		case key == "exchange" || key == "queue" || key == "consumer-tag":
-			value[key] = word
-		default:
-			value[key] = inferType(word)
-		}
+	value, err := parseParameter(s.Settings, "--uri or --uri-file")
+	if err == nil {
+		err = value.setURIs(std, "uri", s.URI, s.URIFile)
 	}
-	switch uris, err := s.uris(std); {
-	case err != nil:
-		return usageErrorf("--uri-file: %w", err)
-	case len(uris) == 0:
+	if err != nil {
+		return err
+	}
+	if value["uri"] == nil {
 		return usageErrorf("an upstream needs --uri or --uri-file")
-	case len(uris) == 1:
-		value["uri"] = uris[0]
-	default:
-		value["uri"] = uris
 	}
 	return s.set(ctx, std, upstreamComponent, s.Name, value)
 }
 
-func (s *setUpstream) uris(std Streams) (_ []string, err error) {
-	var line string
-	switch s.URIFile {
-	case "":
-		return s.URI, nil
-	case "-":
-		line, err = config.ParseSecret(std.In)
-	default:
-		line, err = config.ReadSecret(s.URIFile)
-	}
-	return strings.Fields(line), err
-}
-
 type deleteUpstream struct {
-	federationTarget
+	parameterTarget
 	Name string `arg:"" help:"Upstream name."`
 }
 
@@ -216,7 +190,7 @@ func (d *deleteUpstream) Run(ctx context.Context, std Streams) error {
 	return d.delete(ctx, std, upstreamComponent, d.Name)
 }
 
-type listUpstreamSets struct{ federationQuery }
+type listUpstreamSets struct{ parameterQuery }
 
 // Run lists the sets.
 func (l *listUpstreamSets) Run(ctx context.Context, std Streams) error {
@@ -224,7 +198,7 @@ func (l *listUpstreamSets) Run(ctx context.Context, std Streams) error {
 }
 
 type setUpstreamSet struct {
-	federationTarget
+	parameterTarget
 	Name      string   `arg:"" help:"Set name."`
 	Upstreams []string `arg:"" sep:"none" help:"Names of its upstreams."`
 }
@@ -239,7 +213,7 @@ func (s *setUpstreamSet) Run(ctx context.Context, std Streams) error {
 }
 
 type deleteUpstreamSet struct {
-	federationTarget
+	parameterTarget
 	Name string `arg:"" help:"Set name."`
 }
 

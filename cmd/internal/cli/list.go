@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -15,6 +16,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -26,6 +28,8 @@ type list struct {
 	Vhosts      listVhosts      `cmd:"" help:"List virtual hosts."`
 	Consumers   listConsumers   `cmd:"" help:"List consumers."`
 	Connections listConnections `cmd:"" help:"List client connections to all virtual hosts, or to the one in --vhost."`
+	Channels    listChannels    `cmd:"" help:"List the channels of all virtual hosts, or of the one in --vhost."`
+	Shovels     listShovels     `cmd:"" help:"List shovels with their status."`
 	Policies    listPolicies    `cmd:"" help:"List policies."`
 	Limits      listLimits      `cmd:"" help:"List virtual host and user limits."`
 
@@ -171,6 +175,61 @@ func (l *listConnections) Run(ctx context.Context, command *kong.Context, std St
 			return []any{r.ID, r.ClientName, r.Peer, r.Vhost, r.User, r.Protocol, r.Channels,
 				time.UnixMilli(int64(r.ConnectedAt)).UTC().Format(time.RFC3339)}
 		}))
+}
+
+// httpList is listFlags for the lists that only the management API has.
+type httpList struct {
+	parameterQuery
+	Filter string `arg:"" optional:"" help:"List only items whose name contains this text."`
+}
+
+// matching returns the rows that pass the filter as a JSON array or, with --json, prints them.
+func (l *httpList) matching(ctx context.Context, std Streams, path string) ([]byte, error) {
+	var rows []json.RawMessage
+	if err := l.call(ctx, std, http.MethodGet, path, "", nil, &rows); err != nil {
+		return nil, err
+	}
+	rows = slices.DeleteFunc(rows, func(row json.RawMessage) bool {
+		var r struct{ Name string }
+		return json.Unmarshal(row, &r) == nil && !strings.Contains(r.Name, l.Filter)
+	})
+	if l.JSON {
+		return nil, printJSON(std.Out, rows)
+	}
+	return json.Marshal(rows)
+}
+
+type listChannels struct{ httpList }
+
+// Run lists channels.
+func (l *listChannels) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	var rows []struct {
+		Name, Vhost, User, State string
+		Confirm, Transactional   bool
+
+		Consumers   int `json:"consumer_count"`
+		Prefetch    int `json:"prefetch_count"`
+		Unacked     int `json:"messages_unacknowledged"`
+		Unconfirmed int `json:"messages_unconfirmed"`
+	}
+	path := adminapi.Path("channels")
+	if hasVhostFlag(command) && l.Vhost != "" {
+		path = adminapi.Path("vhosts", l.Vhost, "channels")
+	}
+	l.tag = "management"
+	list, err := l.matching(ctx, std, path)
+	if err != nil || l.JSON {
+		return err
+	}
+	if err := json.Unmarshal(list, &rows); err != nil {
+		return err
+	}
+	t := newTable(std.Out, "NAME", "VHOST", "USER", "STATE", "CONSUMERS", "PREFETCH", "UNACKED", "UNCONFIRMED", "FLAGS")
+	for _, r := range rows {
+		t.row(r.Name, r.Vhost, r.User, r.State, r.Consumers, r.Prefetch, r.Unacked, r.Unconfirmed,
+			joinFlags("confirm", r.Confirm, "transactional", r.Transactional))
+	}
+	return t.flush()
 }
 
 // exchangeLabel returns an exchange's name, or a label for the unnamed default exchange.

@@ -49,6 +49,7 @@ type commands struct {
 	Delete     deleteCommand     `cmd:"" group:"objects" destructive:"" help:"Delete an exchange, queue, policy, limit, user, permission, virtual host or selected messages."`
 	Cursors    cursorsCommand    `cmd:"" group:"objects" destructive:"" help:"List, reset or delete a stream's cursors, which are the stored positions of its readers."`
 	MQTT       mqttCommand       `cmd:"" group:"objects" name:"mqtt" destructive:"" help:"List, show or delete MQTT sessions and retained messages."`
+	Shovels    shovelsCommand    `cmd:"" group:"objects" destructive:"" help:"Manage shovels, which move messages between queues, virtual hosts or brokers."`
 	Federation federationCommand `cmd:"" group:"objects" destructive:"" help:"Manage federation, which brings messages here from other brokers (upstreams)."`
 
 	Definitions definitionsCommand `cmd:"" group:"data" destructive:"" help:"Export or import users, virtual hosts, policies, queues and other definitions as JSON."`
