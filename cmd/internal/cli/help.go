@@ -2,6 +2,7 @@ package cli
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/alecthomas/kong"
 )
@@ -34,6 +35,26 @@ func (*serve) Help() string {
   warren serve --config warren.toml
 
 Before other hosts can reach a node, set up TLS and a password as docs/start/production.md describes.`
+}
+
+// expandHelp turns "help COMMAND" into "COMMAND --help". It drops all flags, which could take
+// --help as their value and let the command run.
+func expandHelp(args []string) []string {
+	if len(args) == 0 || args[0] != "help" {
+		return args
+	}
+	return append(slices.DeleteFunc(beforeFlags(args), func(word string) bool { return word == "help" }), "--help")
+}
+
+// beforeFlags returns a copy of the arguments that precede the first flag.
+func beforeFlags(args []string) (words []string) {
+	for _, arg := range args {
+		if strings.HasPrefix(arg, "-") {
+			break
+		}
+		words = append(words, arg)
+	}
+	return words
 }
 
 // printHelp rearranges the parser's model for reading, and prints the help of the selected command.

@@ -93,6 +93,7 @@ func MainWith(d *driver.Driver, args []string, std Streams) (status int) {
 			panic(r)
 		}
 	}()
+	args = expandHelp(args)
 	if len(args) > 0 && args[0] == "serve" {
 		std.Err = &logWriter{to: std.Err}
 		signal.Ignore(syscall.SIGPIPE) // keep running if the log reader exits

@@ -25,6 +25,10 @@ func explainUsage(err error) error {
 	if !ok || failed.Context == nil {
 		return err
 	}
+	if advice := adviseCommand(failed); advice != "" {
+		cause, _, _ := strings.Cut(err.Error(), ", did you mean")
+		return fmt.Errorf("%s, %s", cause, advice)
+	}
 	command := strings.TrimPrefix(parsedCommand(err), "warren ")
 	if m := unknownShortFlag.FindStringSubmatch(err.Error()); m != nil {
 		return explainShortFlag(m[1], command, failed.Context.Flags())
