@@ -81,6 +81,10 @@ type Config struct {
 	// LoopbackUsers may only log in from a loopback address. Nil means "guest"; an empty list
 	// restricts no user.
 	LoopbackUsers []string
+	// RefusedLogins lists kinds of login to refuse: "password", "certificate" and "anonymous" for AMQP
+	// and the native protocol, and the same with the prefix "mqtt-". Passwords include tokens, and an
+	// anonymous login is one that would otherwise count as guest's.
+	RefusedLogins []string
 	// Anonymous is where clients may connect from without a login: "any", "loopback" or "none". If
 	// it is "", a cluster that was formed with access control and has a DefaultPassword uses
 	// "loopback", and "none" once it has another user. Other clusters use "any".
@@ -185,7 +189,7 @@ func New(c Config) *Broker {
 		repairer:     repair.New(c.Logger),
 	}
 	settings := auth.Settings{DefaultUser: c.DefaultUser, DefaultPassword: c.DefaultPassword,
-		LoopbackUsers: c.LoopbackUsers, Anonymous: c.Anonymous}
+		LoopbackUsers: c.LoopbackUsers, RefusedLogins: c.RefusedLogins, Anonymous: c.Anonymous}
 	users, audit := auth.NewDirectory(settings), auth.NewAudit(c.Logger)
 	b.control = accessControl{users: users, audit: audit, logins: auth.NewAuthenticator(users, c.Tokens, b.catchUp, audit),
 		totals: &b.stats.totals, reportLogin: b.reportLogin,

@@ -50,7 +50,7 @@ func (b *Broker) ImportAs(ctx context.Context, id *auth.Identity, client Client)
 	}
 	i := l.newImporter(l.proposer.NewQueue())
 	i.turn, i.actor = b.importing, actorOf(id, client)
-	if !id.IsEmbedded() {
+	if auth.IsAudited(id) {
 		i.user, i.identity = user, id
 		i.submissions.SetOwner(proposer.Owner{User: id.Name})
 	}

@@ -85,7 +85,7 @@ func (n *connection) readCredentials() (l auth.Login, err error) {
 	case l.Mechanism == "PLAIN" && len(parts) == 3 && (parts[0] == "" || parts[0] == parts[1]):
 		l.User, l.Secret = parts[1], parts[2]
 	case l.Mechanism == "ANONYMOUS":
-		l.User, l.Secret = auth.Guest, auth.Guest
+		l.User, l.Secret, l.Unnamed = auth.Guest, auth.Guest, true
 	case l.Mechanism == "EXTERNAL" && n.UsesTLS():
 		l.Method = auth.ByCertificate
 	default:

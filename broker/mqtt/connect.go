@@ -153,7 +153,7 @@ func (n *connection) credentials(l *mqtt.Login) auth.Login {
 	if l.Password == "" && n.HasCertificateUser() {
 		login.Method, login.Mechanism = auth.ByCertificate, "EXTERNAL"
 	} else if login.User == "" {
-		login.User, login.Secret = auth.Guest, cmp.Or(l.Password, auth.Guest)
+		login.User, login.Secret, login.Unnamed = auth.Guest, cmp.Or(l.Password, auth.Guest), l.Password == ""
 	}
 	n.vhost = vhost[:min(len(vhost), fsm.MaxNameBytes+1)]
 	return login

@@ -35,6 +35,9 @@ type ClientTLS struct {
 
 	// ForwardedFrom lists the sources whose X-Forwarded-For headers are honoured, for HTTP and WebSocket.
 	ForwardedFrom []netip.Prefix
+	MinVersion    uint16 // as in crypto/tls; never below TLS 1.2
+	// MaxClientChain, unless 0, limits the certificates in a client's chain, including the trusted CA.
+	MaxClientChain int
 }
 
 // ClientTLSMode tells whether clients use TLS.

@@ -20,20 +20,25 @@ type Definitions struct {
 	// KeepGuest keeps the default user guest with the password guest. Otherwise a new cluster
 	// removes that user if the definitions have users and do not name it.
 	KeepGuest bool
+	// Seed is the text of a definitions file that only a new cluster imports, before Path. Its users
+	// replace the default user.
+	Seed string
+	// SkipUnchanged skips the import of Path at a restart, unless its contents have changed.
+	SkipUnchanged bool
 }
 
 // openDefinitions reads the definitions, and has the broker import them before it serves clients.
 func (s *Server) openDefinitions() (err error) {
 	d := s.config.Definitions
-	if d.Path == "" {
+	if d.Path == "" && d.Seed == "" {
 		return nil
 	}
-	if s.loader, err = definitions.NewLoader(d.Path, d.KeepGuest, s.log); err != nil {
+	if s.loader, err = definitions.NewLoader(d.Path, d.Seed, d.KeepGuest, s.log); err != nil {
 		return definitionsFailure(err)
 	}
 	next := s.config.Broker.Prepare
 	s.config.Broker.Prepare = func(ctx context.Context, i *broker.Importer, cold bool) error {
-		if err := s.loader.Prepare(ctx, s.machine, i, cold); err != nil || next == nil {
+		if err := s.loader.Prepare(ctx, s.machine, i, cold && !d.SkipUnchanged); err != nil || next == nil {
 			return err
 		}
 		return next(ctx, i, cold)

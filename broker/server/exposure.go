@@ -40,7 +40,7 @@ func (s *Server) exposure() string {
 	}
 	c := &s.config.Cluster
 	return reachability{
-		clients: s.ports.bound,
+		clients: s.ports.bound.widened(s.ports.further.bound()),
 		raft:    cmp.Or(c.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.GossipAddr, cluster.DefaultGossipAddr),
 		anonymous: s.broker.AnonymousAccess() == "any", guest: s.broker.GuestExposed(),
 		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode),
@@ -60,7 +60,7 @@ func (c Config) Exposure() string {
 		local = []string{auth.Guest}
 	}
 	return reachability{
-		clients: c.portAddresses(),
+		clients: c.portAddresses().widened(c.Listeners),
 		raft:    cmp.Or(c.Cluster.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.Cluster.GossipAddr, cluster.DefaultGossipAddr),
 		anonymous:  b.Anonymous == auth.AnonymousAny || b.Anonymous == "" && guest,
 		guest:      guest && !slices.Contains(local, cmp.Or(b.DefaultUser, auth.Guest)),

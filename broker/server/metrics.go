@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/httpapi"
 	"github.com/warrenmq/warren/broker/internal/admin/metrics"
 	"github.com/warrenmq/warren/broker/internal/bridge/federation"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
@@ -22,10 +21,7 @@ type Metrics struct {
 	MaxQueues int
 }
 
-const (
-	scrapeReadyTimeout  = 500 * time.Millisecond // for the readiness check of a scrape
-	metricsCloseTimeout = time.Second            // for the scrapes in progress when the node stops
-)
+const scrapeReadyTimeout = 500 * time.Millisecond // for the readiness check of a scrape
 
 // metricSources connects the metrics to this node. report measures the process.
 func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
@@ -48,21 +44,14 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 
 // serveMetrics serves the metrics port until it is closed.
 func (s *Server) serveMetrics(l *listener.Listener) {
-	server := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	serveHTTP(l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if metrics.IsPath(r.URL.EscapedPath()) {
 			s.routes.ServeHTTP(w, r)
 		} else {
 			http.Error(w, "this port serves only "+metrics.Path+", "+metrics.PerObjectPath+" and "+metrics.DetailedPath,
 				http.StatusNotFound)
 		}
-	}))
-	l.AdaptHTTP(server, func(*http.Request) bool { return false })
-	_ = server.Serve(l)
-	ctx, cancel := context.WithTimeout(context.Background(), metricsCloseTimeout)
-	defer cancel()
-	if server.Shutdown(ctx) != nil {
-		_ = server.Close()
-	}
+	}), func(*http.Request) bool { return false })
 }
 
 // MetricsAddr returns the address of the metrics listener, or "" if it is disabled.

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
@@ -20,7 +21,7 @@ import (
 func (s *Server) managedNode() management.Node {
 	meter, listeners := nodeinfo.NewMeter(), s.listeners()
 	report := func() nodeinfo.Report {
-		r := meter.Report(listeners, s.figures())
+		r := meter.Report(slices.Concat(listeners, s.ports.further.describe()), s.figures())
 		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self().Clients)
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
 		r.Access = accessDigests(&s.config.Broker, s.config.OAuth, s.config.LDAP)
@@ -29,7 +30,11 @@ func (s *Server) managedNode() management.Node {
 		return r
 	}
 	s.node.SetDescription(func() []byte { return report().Encode() })
-	return management.Node{Listeners: listeners, Report: report, Ready: s.ready, Certificates: s.certificates,
+	fixed := listeners
+	if s.config.Listeners != nil { // they can change, so health checks read the report
+		fixed = nil
+	}
+	return management.Node{Listeners: fixed, Report: report, Ready: s.ready, Certificates: s.certificates,
 		Others:     func(ctx context.Context) map[string]nodeinfo.Report { return nodeinfo.Collect(ctx, s.node) },
 		Sessions:   sessioninfo.New(s.node, s.amqp.amqp10.Sessions).Fetch,
 		MaxMessage: s.config.AMQP.MaxMessage, Summaries: s.summaries.Between}
@@ -80,6 +85,9 @@ func (s *Server) listeners() []nodeinfo.Listener {
 		if mode != ClientTLSOff {
 			add(&secure, spec.secureAs, true)
 		}
+	}
+	if strings.HasSuffix(self.Raft, ":0") { // the network has opened no port
+		return slices.Concat(plain, secure, either)
 	}
 	return append(slices.Concat(plain, secure, either), nodeinfo.Listener{Protocol: nodeinfo.Clustering, Address: self.Raft,
 		Bound: s.config.Cluster.RaftAddr, TLS: s.node.Certificate() != nil})

@@ -31,6 +31,8 @@ type clientPorts struct {
 	listeners    [portCount]*listener.Listener // nil if disabled
 	bound        portAddresses
 	certificates *tlsconfig.Store // nil if TLS is off
+	secure       *listener.TLS    // nil if TLS is off
+	further      furtherPorts
 }
 
 // openPorts loads the TLS files and binds the listeners. The caller closes them after an error.
@@ -44,21 +46,22 @@ func (s *Server) openPorts() error {
 		return errors.New("--mqtts-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
 	}
 	p.certificates = store
-	var secure *listener.TLS
 	if store != nil {
-		secure = listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.user)
+		p.secure = listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.user)
+		p.secure.MinVersion, p.secure.MaxChain = c.MinVersion, c.MaxClientChain
 	}
 	for id, address := range s.config.portAddresses() {
 		if address == "" {
 			continue
 		}
-		l, err := s.listen(address, p.rules(&portTable[id], secure, c.mode() == ClientTLSRequire))
+		spec := &portTable[id]
+		l, err := s.listen(address, p.rules(spec, p.secure, c.mode() == ClientTLSRequire), "--"+spec.name+"-addr")
 		if err != nil {
 			return err
 		}
 		p.listeners[id], p.bound[id] = l, l.Addr().String()
 	}
-	return nil
+	return s.SetListeners(s.config.Listeners)
 }
 
 // rules returns how a port treats clients with and without TLS. secure is nil if TLS is off.
@@ -82,16 +85,16 @@ func (p *clientPorts) rules(spec *portSpec, secure *listener.TLS, required bool)
 	return port
 }
 
-// listen binds the listener of a port.
-func (s *Server) listen(address string, p listener.Port) (*listener.Listener, error) {
+// listen binds the listener of a port. setting names what to change if that fails.
+func (s *Server) listen(address string, p listener.Port, setting string) (*listener.Listener, error) {
 	listen := func(a string) (net.Listener, error) { return net.Listen("tcp", a) }
 	if n := s.config.Cluster.Network; n != nil {
 		listen = n.Listen
 	}
 	l, err := listen(address)
 	if err != nil {
-		return nil, fmt.Errorf("listen for %s clients on %s: %w; choose another --%s-addr or stop the "+
-			"process that uses the address", p.Protocol, address, err, p.Protocol)
+		return nil, fmt.Errorf("listen for %s clients on %s: %w; choose another %s or stop the "+
+			"process that uses the address", p.Protocol, address, err, setting)
 	}
 	p.Proxies, p.HTTPProxies, p.Log = s.config.ClientTLS.ProxyFrom, s.config.ClientTLS.ForwardedFrom, s.log
 	p.Refused = func() { s.broker.Rejected() } // the broker is created after the listeners
@@ -111,6 +114,7 @@ func (p *clientPorts) watchCertificates(ctx context.Context) {
 }
 
 func (p *clientPorts) close() {
+	p.further.close()
 	for _, l := range p.listeners {
 		if l != nil {
 			_ = l.Close()

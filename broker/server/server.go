@@ -43,6 +43,8 @@ type Config struct {
 	// NativeAdvertise, AMQPAdvertise and HTTPAdvertise are the addresses announced to clients and
 	// other nodes. Each defaults to the address of its listener.
 	NativeAdvertise, AMQPAdvertise, HTTPAdvertise string
+	// Listeners are further listen addresses. They are not announced to other nodes.
+	Listeners []Listener
 
 	ClientTLS ClientTLS // TLS and the PROXY protocol for clients
 	NodeTLS   NodeTLS   // TLS and gossip encryption between nodes
@@ -100,6 +102,7 @@ type Server struct {
 	shovels    *shovels
 	web        *http.Server
 	routes     http.Handler // of web, before it is adapted to the HTTP port
+	api        http.Handler // the management API, without forwarding
 	management *relay.Web   // forwards management requests to the leader
 	sharers    atomic.Pointer[[]sharer]
 	timeline   *timeline.Timeline
@@ -284,7 +287,8 @@ func (s *Server) Run(ctx context.Context) error {
 			work.Go(func() { portTable[id].serve(s, l) })
 		}
 	}
-	if s.HTTPAddr() != "" {
+	s.ports.further.start(func(p furtherPort) { work.Go(func() { p.spec().serve(s, p.socket) }) })
+	if s.ports.bound.widened(s.config.Listeners)[httpPort] != "" {
 		work.Go(func() { s.feedTimeline(serving) })
 	}
 	return s.stopWithTimeout(s.wait(ctx), func(err error) error { return s.shutdown(err, stopHolder, stop, &work) })

@@ -6,9 +6,11 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/broker/httpapi"
 	"github.com/warrenmq/warren/broker/internal/admin/websession"
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/socket/listener"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/relay"
@@ -35,6 +37,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 			here.ServeHTTP(w, r)
 		}
 	}), s.log)
+	s.api = here
 	s.sharers.Store(&[]sharer{s.broker, leader, here.(sharer)})
 	routes := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
@@ -67,6 +70,28 @@ func (s *Server) ready(ctx context.Context) error {
 func (s *Server) serveWeb(l *listener.Listener) {
 	l.AdaptHTTP(s.web, isHealthCheck)
 	_ = s.web.Serve(l)
+}
+
+// httpCloseTimeout is the time for the requests in progress when a port other than the HTTP port closes.
+const httpCloseTimeout = time.Second
+
+// serveHTTP serves a port until it is closed. exempt selects the requests that never need TLS.
+func serveHTTP(l *listener.Listener, handler http.Handler, exempt func(*http.Request) bool) {
+	server := httpapi.NewServer(handler)
+	l.AdaptHTTP(server, exempt)
+	_ = server.Serve(l)
+	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTimeout)
+	defer cancel()
+	if server.Shutdown(ctx) != nil {
+		_ = server.Close()
+	}
+}
+
+// Administer serves a request to the management API for a local client that the caller has
+// authenticated. The client gets full access, and its changes are audited under name. The request is
+// not forwarded, so this node must be the leader.
+func (s *Server) Administer(w http.ResponseWriter, r *http.Request, name string) {
+	s.api.ServeHTTP(w, httpauth.AsLocalAdministrator(r, name))
 }
 
 func (s *Server) closeWeb(ctx context.Context) {

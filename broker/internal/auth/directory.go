@@ -36,7 +36,7 @@ const (
 // Settings holds a node's own access settings.
 type Settings struct {
 	DefaultUser, DefaultPassword string
-	LoopbackUsers                []string
+	LoopbackUsers, RefusedLogins []string
 	Anonymous                    string // "" derives the mode from the cluster's state
 }
 

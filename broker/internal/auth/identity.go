@@ -41,6 +41,14 @@ func (id *Identity) hasLDAPRights() bool { return id.kind == tokenUser && id.num
 // login. It has full access.
 func Embedded(name string) *Identity { return &Identity{Name: name, kind: embeddingProgram} }
 
+// LocalAdministrator is like Embedded, for a person whom the program has authenticated.
+func LocalAdministrator(name string) *Identity {
+	return &Identity{Name: name, kind: embeddingProgram, local: true}
+}
+
+// IsAudited reports whether the identity's administrative actions go into the audit log.
+func IsAudited(id *Identity) bool { return id.kind != embeddingProgram || id.local }
+
 // Current returns the identity that a login of the named user would have now. It checks no
 // credentials, so it must not open a session.
 func Current(d *Directory, name string) *Identity {

@@ -34,8 +34,10 @@ type Login struct {
 	// OtherUser is RabbitMQ's spelling of the name in a certificate, if that differs. It applies unless
 	// User exists.
 	OtherUser string `msgpack:",omitempty"`
-	Peer      string // the client's address, as HOST:PORT
-	Protocol  string // for the audit log
+	// Unnamed means that the client named no user, and the protocol has filled in guest.
+	Unnamed  bool   `msgpack:",omitempty"`
+	Peer     string // the client's address, as HOST:PORT
+	Protocol string // for the audit log
 	// UsersOutdated means that the node has not replayed its log, and so cannot tell which users exist.
 	UsersOutdated bool
 
@@ -137,13 +139,15 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 	}
 	var id *Identity
 	var err *LoginError
-	switch l.Method {
-	case Anonymously:
+	switch kind := l.kind(); {
+	case kind != "" && slices.Contains(a.directory.settings.RefusedLogins, kind):
+		err = explain(Refused, "this node does not accept "+kind+" logins")
+	case l.Method == Anonymously:
 		id = &Identity{kind: anonymousClient, local: isLoopback(l.Peer)}
 		if refusal := a.directory.admitAnonymous(id.local); refusal != nil {
 			err = explain(Refused, refusal.Error())
 		}
-	case Malformed:
+	case l.Method == Malformed:
 		err = refuse("unsupported mechanism or malformed credentials")
 	default:
 		id, err = a.checkCredentials(ctx, l)

@@ -27,6 +27,7 @@ const (
 // later changes. Safe for concurrent use.
 type Loader struct {
 	document *Document
+	seed     *Document // may be nil
 	digest   string
 	read     time.Time
 	log      *slog.Logger
@@ -39,11 +40,14 @@ type Loader struct {
 }
 
 // NewLoader reads and checks the definitions at a path. With keepGuest, the default user remains
-// even if it is guest with the password guest and the document has other users.
-func NewLoader(path string, keepGuest bool, log *slog.Logger) (*Loader, error) {
-	files, err := ReadFiles(path)
-	if err != nil {
-		return nil, err
+// even if it is guest with the password guest and the document has other users. seed is a document
+// for importSeed. Either path or seed may be "".
+func NewLoader(path, seed string, keepGuest bool, log *slog.Logger) (_ *Loader, err error) {
+	var files []File
+	if path != "" {
+		if files, err = ReadFiles(path); err != nil {
+			return nil, err
+		}
 	}
 	d, err := Parse(files...)
 	if err != nil {
@@ -52,8 +56,12 @@ func NewLoader(path string, keepGuest bool, log *slog.Logger) (*Loader, error) {
 	if err := d.Check(context.Background()); err != nil {
 		return nil, err
 	}
-	return &Loader{document: d, digest: d.digest(), read: time.Now(), log: log.With("path", path),
-		keepGuest: keepGuest, failed: make(chan error, 1)}, nil
+	l := &Loader{document: d, digest: d.digest(), read: time.Now(), log: log.With("path", path),
+		keepGuest: keepGuest, failed: make(chan error, 1)}
+	if seed != "" {
+		l.seed, err = Parse(File{Name: "default user and vhost", Data: []byte(seed)})
+	}
+	return l, err
 }
 
 // Failed receives an *Invalid if an unused cluster cannot import the document. The node must then
@@ -62,7 +70,10 @@ func (l *Loader) Failed() <-chan error { return l.failed }
 
 // Prepare does the work of broker.Config.Prepare for the cluster with the given state.
 func (l *Loader) Prepare(ctx context.Context, state *fsm.Machine, i *broker.Importer, cold bool) error {
-	l.first.Store(isUnused(state))
+	l.first.Store(l.isUnused(state))
+	if !l.first.Load() && l.seed != nil && len(l.document.roots) == 0 {
+		return nil
+	}
 	if l.first.Load() {
 		if err := awaitRecordLevel(ctx, state, i); err != nil {
 			return err
@@ -95,10 +106,11 @@ func (l *Loader) Prepare(ctx context.Context, state *fsm.Machine, i *broker.Impo
 	return nil
 }
 
-// isUnused reports whether no client can depend on the cluster yet.
-func isUnused(state *fsm.Machine) bool {
+// isUnused reports whether no client can depend on the cluster yet. Users may be left from a
+// seed whose import was interrupted.
+func (l *Loader) isUnused(state *fsm.Machine) bool {
 	t := state.Totals()
-	return t.Queues == 0 && t.Published == 0 && !state.AccessDefaults().UsersCreated &&
+	return t.Queues == 0 && t.Published == 0 && (l.seed != nil || !state.AccessDefaults().UsersCreated) &&
 		len(readLoadRecord(state).Digests) == 0
 }
 
@@ -138,6 +150,12 @@ func (l *Loader) logFailure(err error) {
 
 // load imports the document and records that.
 func (l *Loader) load(ctx context.Context, state *fsm.Machine, i *broker.Importer) error {
+	seeding := l.seed != nil && l.first.Load()
+	if seeding {
+		if err := importSeed(ctx, state, i, l.seed); err != nil {
+			return err
+		}
+	}
 	login := i.DefaultLogin()
 	builtIn := !l.keepGuest && login.Name == auth.Guest && login.Password == auth.Guest
 	report, err := Import(ctx, i, l.document, Options{retireDefault: builtIn && l.first.Load()})
@@ -146,11 +164,17 @@ func (l *Loader) load(ctx context.Context, state *fsm.Machine, i *broker.Importe
 	}
 	if state.FeatureLevel() >= recordLevel {
 		if err := i.Apply(ctx, []broker.Change{readLoadRecord(state).adding(l.digest, time.Now())}); err != nil {
+			if seeding { // a later leader would restore the seed's users
+				return err
+			}
 			l.log.Warn("cannot record the import of definitions; the next leader repeats it", "error", err)
 		}
 	}
 	l.first.Store(false)
 	l.deferred.Store(false)
+	if seeding && len(l.document.roots) == 0 {
+		return nil
+	}
 	l.logNotes("skipped a definition", report.Skipped)
 	l.logNotes("loaded a definition with a warning", report.Warnings)
 	t := report.Total()

@@ -48,9 +48,21 @@ func (f *Failure) SetHeaders(h http.Header) {
 	}
 }
 
+type localKey struct{}
+
+// AsLocalAdministrator returns a request that Login accepts as auth.LocalAdministrator.
+func AsLocalAdministrator(r *http.Request, name string) *http.Request {
+	r = r.WithContext(context.WithValue(r.Context(), localKey{}, auth.LocalAdministrator(name)))
+	r.RemoteAddr = "local"
+	return r
+}
+
 // Login checks a request's credentials. A request without any is refused, but is neither logged nor
 // counted as a failed login: many clients send credentials only after a 401.
 func Login(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
+	if id, ok := r.Context().Value(localKey{}).(*auth.Identity); ok {
+		return id, nil
+	}
 	if !hasCredentials(r) {
 		return nil, Unauthorized(loginFailed)
 	}

@@ -126,7 +126,7 @@ func (c *Checker) vhostRefusal() string {
 // Audit logs an administrative action of the user. It takes the error by reference so that
 // it can be deferred.
 func (c *Checker) Audit(action string, err *error, details ...slog.Attr) {
-	if !c.Identity().IsEmbedded() {
+	if auth.IsAudited(c.Identity()) {
 		c.env.Audit.Action(action, c.Actor, *err, details...)
 	}
 }

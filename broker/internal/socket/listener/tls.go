@@ -3,9 +3,11 @@ package listener
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,6 +32,10 @@ type UserFunc func(*x509.Certificate) certname.User
 
 // TLS runs the TLS handshakes of any number of ports. It is safe for concurrent use.
 type TLS struct {
+	// These optional limits must be set before the first handshake.
+	MinVersion uint16
+	MaxChain   int // certificates of a client, including the trusted CA
+
 	store    *tlsconfig.Store
 	required bool
 	user     UserFunc
@@ -59,7 +65,7 @@ func (t *TLS) current() *tls.Config {
 		return t.config
 	}
 	t.cert, t.config = cert, &tls.Config{Certificates: []tls.Certificate{*cert}, ClientCAs: roots,
-		MinVersion: tls.VersionTLS12, DynamicRecordSizingDisabled: true}
+		MinVersion: max(t.MinVersion, tls.VersionTLS12), VerifyConnection: t.checkChain, DynamicRecordSizingDisabled: true}
 	switch {
 	case roots == nil: // verifying would use the system's CAs
 	case t.required:
@@ -68,6 +74,14 @@ func (t *TLS) current() *tls.Config {
 		t.config.ClientAuth = tls.VerifyClientCertIfGiven
 	}
 	return t.config
+}
+
+func (t *TLS) checkChain(state tls.ConnectionState) error {
+	short := func(chain []*x509.Certificate) bool { return len(chain) <= t.MaxChain }
+	if t.MaxChain == 0 || len(state.VerifiedChains) == 0 || slices.ContainsFunc(state.VerifiedChains, short) {
+		return nil
+	}
+	return errors.New("the client's certificate has more intermediate CAs than --tls-client-depth allows")
 }
 
 // handshake runs the server's side of a handshake, under the socket's read deadline.

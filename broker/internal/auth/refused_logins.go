@@ -1,0 +1,23 @@
+package auth
+
+import "github.com/warrenmq/warren/broker/internal/format/protocols"
+
+// kind returns the name by which Settings.RefusedLogins refers to a login, or "" if it cannot.
+func (l *Login) kind() string {
+	prefix := ""
+	switch p := protocols.Named(l.Protocol); {
+	case p.IsMQTT():
+		prefix = "mqtt-"
+	case p.LogsInPerRequest(), p.Label() == "": // HTTP, and logins within the process
+		return ""
+	case l.Method == Anonymously, l.Method == Malformed:
+		return ""
+	}
+	switch {
+	case l.Method == ByCertificate:
+		return prefix + "certificate"
+	case l.Unnamed:
+		return prefix + "anonymous"
+	}
+	return prefix + "password"
+}
