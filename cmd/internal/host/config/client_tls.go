@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"io/fs"
 	"math"
@@ -28,10 +29,12 @@ type ClientTLS struct {
 	TLSKey         string `name:"tls-key" env:"WARREN_TLS_KEY" placeholder:"FILE" group:"TLS" help:"PEM private key of --tls-cert. Defaults to key.pem in --tls-dir."`
 	TLSClientCA    string `name:"tls-client-ca" env:"WARREN_TLS_CLIENT_CA" placeholder:"FILE" group:"TLS" help:"PEM certificates of the CAs that issue client certificates. Reloaded when it changes. Defaults to ca.pem in --tls-dir, if that exists."`
 	ClientTLSMode  string `name:"client-tls" env:"WARREN_CLIENT_TLS" values:"off,allow,require" placeholder:"MODE" group:"TLS" help:"Whether clients use TLS: off, allow (TLS and plain text) or require (plain text only for /healthz/*). Defaults to require if the node has a certificate."`
-	AMQPSAddr      string `name:"amqps-addr" env:"WARREN_AMQPS_ADDR" placeholder:"HOST:PORT" group:"TLS" help:"Listen address for AMQP over TLS; the native and HTTP ports detect TLS. Defaults to the host of --amqp-addr with port 5671, or with its port plus 20000 if that is not 5672."`
+	AMQPSAddr      string `name:"amqps-addr" env:"WARREN_AMQPS_ADDR" placeholder:"HOST:PORT" group:"TLS" help:"Listen address for AMQP over TLS, or none; the native and HTTP ports detect TLS. Defaults to the host of --amqp-addr with port 5671, or with its port plus 20000 if that is not 5672."`
 	TLSClientCerts string `name:"tls-client-certs" env:"WARREN_TLS_CLIENT_CERTS" values:"none,optional,required" placeholder:"MODE" group:"TLS" help:"Whether TLS clients present a certificate: none, optional or required. Defaults to optional if the node has a client CA."`
 	TLSUserFrom    string `name:"tls-user-from" env:"WARREN_TLS_USER_FROM" values:"common-name,distinguished-name,dns,email,uri,other-name" default:"common-name" group:"TLS" help:"Part of a client certificate that is the user name for SASL EXTERNAL: common-name, distinguished-name, or an alternative name of type dns, email, uri or other-name."`
 
+	TLSMinVersion      string `name:"tls-min-version" env:"WARREN_TLS_MIN_VERSION" values:"tls1.2,tls1.3" default:"tls1.2" group:"TLS" help:"Oldest version of TLS that clients may use: tls1.2 or tls1.3."`
+	TLSClientDepth     Count  `name:"tls-client-depth" env:"WARREN_TLS_CLIENT_DEPTH" default:"100" group:"TLS" help:"Maximum number of intermediate CAs between a client's certificate and a CA in --tls-client-ca."`
 	TLSUserIndex       Count  `name:"tls-user-index" env:"WARREN_TLS_USER_INDEX" placeholder:"N" group:"TLS" help:"If a client certificate has several alternative names of the type in --tls-user-from, the position of the one that is the user name. The default, 0, is the first."`
 	TLSKeyPasswordFile string `name:"tls-key-password-file" env:"WARREN_TLS_KEY_PASSWORD_FILE" placeholder:"FILE" group:"TLS" help:"File whose first line is the passphrase of --tls-key and of the keys in --tls-dir, where they are encrypted. Reloaded when it changes."`
 
@@ -53,6 +56,8 @@ func (s *Serve) checkClientTLS(c *check) {
 	if problem := s.TLSUserIndex.problem; problem != "" {
 		c.add("tls-user-index", "%s", problem)
 	}
+	c.oneOf("tls-min-version", s.TLSMinVersion, "tls1.2", "tls1.3")
+	c.count("tls-client-depth", s.TLSClientDepth, 0, math.MaxUint8)
 	flag, err := s.clientTLS().Check()
 	if err == nil {
 		return
@@ -70,7 +75,7 @@ func (s *Serve) checkClientTLS(c *check) {
 // addresses.
 func (s *Serve) checkAMQPSAddr(c *check, usedBy map[string]string) {
 	config := s.clientTLS()
-	if _, _, err := splitAddress(s.AMQPAddr); s.AMQPSAddr == "" && (err != nil || !config.Enabled()) {
+	if _, _, err := splitAddress(s.AMQPAddr); isClosed(s.AMQPSAddr) || s.AMQPSAddr == "" && (err != nil || !config.Enabled()) {
 		return
 	}
 	switch _, port, err := splitAddress(config.AMQPSAddr); {
@@ -91,7 +96,10 @@ func (s *Serve) clientTLS() server.ClientTLS {
 	c := server.ClientTLS{CertFile: s.TLSCert, KeyFile: s.TLSKey, ClientCAFile: s.TLSClientCA,
 		Mode: server.ClientTLSMode(s.ClientTLSMode), ClientCerts: server.ClientCerts(s.TLSClientCerts),
 		UserFrom: server.CertificateName(s.TLSUserFrom), UserIndex: s.TLSUserIndex.N, KeyPasswordFile: s.TLSKeyPasswordFile,
-		AMQPSAddr: cmp.Or(s.AMQPSAddr, defaultAMQPSAddr(s.AMQPAddr))}
+		AMQPSAddr: listenAddress(cmp.Or(s.AMQPSAddr, defaultAMQPSAddr(s.AMQPAddr))), MaxClientChain: s.TLSClientDepth.N + 2}
+	if s.TLSMinVersion == "tls1.3" {
+		c.MinVersion = tls.VersionTLS13
+	}
 	if s.TLSDir != "" {
 		c.CertFile = cmp.Or(c.CertFile, filepath.Join(s.TLSDir, "cert.pem"))
 		c.KeyFile = cmp.Or(c.KeyFile, filepath.Join(s.TLSDir, "key.pem"))

@@ -1,14 +1,18 @@
 package config
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 )
 
 // defaultGossipPort is the port of a --join entry that has none.
@@ -27,12 +31,15 @@ type endpoint struct {
 	listen, advertise *string
 }
 
+func (e endpoint) isForClients() bool { return e.name != "raft" && e.name != "gossip" }
+
+// endpoints returns the ports that are not closed.
 func (s *Serve) endpoints() []endpoint {
-	return []endpoint{
+	return slices.DeleteFunc([]endpoint{
 		{"native", &s.NativeAddr, &s.AdvertiseNative}, {"amqp", &s.AMQPAddr, &s.AdvertiseAMQP},
 		{"http", &s.HTTPAddr, &s.AdvertiseHTTP}, {"raft", &s.RaftAddr, &s.AdvertiseRaft},
 		{"gossip", &s.GossipAddr, &s.AdvertiseGossip},
-	}
+	}, func(e endpoint) bool { return (e.name == "amqp" || e.name == "http") && isClosed(*e.listen) })
 }
 
 // applyHosts derives addresses from --bind and --advertise, and adds the default port to --join.
@@ -55,7 +62,11 @@ func (s *Serve) applyHosts(given func(flag string) bool) {
 		c.add("advertise", "%s cannot be dialed; give the name or address at which others reach this host", advertise)
 	}
 	if len(c.problems) == 0 {
-		bound := s.applyBind(bind, given)
+		single := advertise == "" && s.BootstrapExpect.N == 1 && len(s.Join) == 0
+		bound := s.applyBind(bind, single && isWildcard(bind), given)
+		if single {
+			s.advertiseHostName()
+		}
 		switch _, err := netip.ParseAddr(bind); {
 		case advertise != "":
 			s.applyAdvertise(c, advertise, given)
@@ -63,7 +74,7 @@ func (s *Serve) applyHosts(given func(flag string) bool) {
 			for _, e := range bound {
 				*e.advertise = *e.listen
 			}
-		case isWildcard(bind) && len(bound) > 0:
+		case isWildcard(bind) && len(bound) > 0 && !single:
 			c.add("advertise", "is required because --bind %s is a wildcard address, which cannot be dialed; "+
 				"give the name or address at which others reach this host", bind)
 		}
@@ -72,10 +83,10 @@ func (s *Serve) applyHosts(given func(flag string) bool) {
 }
 
 // applyBind moves the listeners without an address of their own to host. It returns those of them
-// that have no advertised address.
-func (s *Serve) applyBind(host string, given func(flag string) bool) (bound []endpoint) {
+// that have no advertised address. With onlyClients, Raft and gossip move only if they are advertised.
+func (s *Serve) applyBind(host string, onlyClients bool, given func(flag string) bool) (bound []endpoint) {
 	for _, e := range s.endpoints() {
-		if host == "" || given(e.name+"-addr") {
+		if host == "" || given(e.name+"-addr") || onlyClients && !e.isForClients() && *e.advertise == "" {
 			continue
 		}
 		_, port, _ := net.SplitHostPort(*e.listen) // the default is valid
@@ -85,6 +96,27 @@ func (s *Serve) applyBind(host string, given func(flag string) bool) (bound []en
 	}
 	return bound
 }
+
+// advertiseHostName advertises this host for the client ports that listen on a wildcard address.
+func (s *Serve) advertiseHostName() {
+	for _, e := range s.endpoints() {
+		host, port, err := splitAddress(*e.listen)
+		if err == nil && port != 0 && isWildcard(host) && e.isForClients() && *e.advertise == "" {
+			*e.advertise, s.openSingle = net.JoinHostPort(ownHostName(), strconv.Itoa(int(port))), true
+		}
+	}
+}
+
+// ownHostName returns the name of this host, or a loopback address if the name does not resolve.
+var ownHostName = sync.OnceValue(func() string {
+	ctx, cancel := context.WithTimeout(context.Background(), 250*time.Millisecond)
+	defer cancel()
+	name, _ := os.Hostname()
+	if _, err := net.DefaultResolver.LookupHost(ctx, name); err != nil {
+		return "127.0.0.1"
+	}
+	return name
+})
 
 // applyAdvertise advertises host for the listeners without an advertised address of their own.
 func (s *Serve) applyAdvertise(c *check, host string, given func(flag string) bool) {

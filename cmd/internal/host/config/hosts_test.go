@@ -57,22 +57,22 @@ func TestSpecificAddressesWinFromEverySource(t *testing.T) {
 
 func TestHostProblems(t *testing.T) {
 	for flags, want := range map[string]string{
-		"--bind 0.0.0.0":                              "--advertise: is required",
-		"--bind [::]":                                 "--advertise: is required",
-		"--bind 0.0.0.0:5672":                         "without a port",
-		"--bind [::1]:5672":                           "without a port",
-		"--bind 5672":                                 "one host name",
-		"--bind 10.0.0.256":                           "one host name",
-		"--bind a,b":                                  "one host name",
-		"--bind :: --advertise a:1":                   "--advertise-amqp",
-		"--bind :: --advertise amqp://u:horse@a":      "not a URL",
-		"--bind :: --advertise 0.0.0.0":               "cannot be dialed",
-		"--bind :: --advertise a --http-addr :0":      "--http-addr has port 0",
-		"--advertise 10.0.0.1":                        "--bind 0.0.0.0",
-		"--advertise 127.0.0.11":                      "add --bind 127.0.0.11",
-		"--bind localhost --advertise a":              "only on loopback",
-		"--advertise a --amqp-addr 0.0.0.0:5672":      "only on loopback (--native-addr, --http-addr",
-		"--bootstrap-expect 3 --join http://a:1/path": "HOST or HOST:PORT",
+		"--bind 0.0.0.0 --bootstrap-expect 3 --join a": "--advertise: is required",
+		"--bind [::] --bootstrap-expect 3 --join a":    "--advertise: is required",
+		"--bind 0.0.0.0:5672":                          "without a port",
+		"--bind [::1]:5672":                            "without a port",
+		"--bind 5672":                                  "one host name",
+		"--bind 10.0.0.256":                            "one host name",
+		"--bind a,b":                                   "one host name",
+		"--bind :: --advertise a:1":                    "--advertise-amqp",
+		"--bind :: --advertise amqp://u:horse@a":       "not a URL",
+		"--bind :: --advertise 0.0.0.0":                "cannot be dialed",
+		"--bind :: --advertise a --http-addr :0":       "--http-addr has port 0",
+		"--advertise 10.0.0.1":                         "--bind 0.0.0.0",
+		"--advertise 127.0.0.11":                       "add --bind 127.0.0.11",
+		"--bind localhost --advertise a":               "only on loopback",
+		"--advertise a --amqp-addr 0.0.0.0:5672":       "only on loopback (--native-addr, --http-addr",
+		"--bootstrap-expect 3 --join http://a:1/path":  "HOST or HOST:PORT",
 	} {
 		p := parse(t, strings.Fields(flags)...).Problems()
 		if len(p) != 1 || !strings.Contains(p[0], want) || strings.Contains(p[0], "horse") {
@@ -112,6 +112,16 @@ func TestOnBoundHost(t *testing.T) {
 		t.Setenv("WARREN_BIND", bind)
 		if got := OnBoundHost("127.0.0.1:1"); got != want {
 			t.Errorf("WARREN_BIND=%s: got %s, want %s", bind, got, want)
+		}
+	}
+}
+
+func TestOneSettingOpensASingleNodeToClients(t *testing.T) {
+	for _, flag := range []string{"--bind=0.0.0.0", "--amqp-addr=0.0.0.0:5672"} {
+		s := parse(t, flag)
+		problems, c := s.Problems(), s.Config(nil, "")
+		if problems != nil || c.AMQPAddr != "0.0.0.0:5672" || c.AMQPAdvertise != ownHostName()+":5672" || c.Exposure() != "" {
+			t.Errorf("%s: got %v, %s as %s, and the exposure %q", flag, problems, c.AMQPAddr, c.AMQPAdvertise, c.Exposure())
 		}
 	}
 }

@@ -52,6 +52,12 @@ func (s *Serve) checkMemory(c *check) {
 	}
 }
 
+// TotalMemory returns the memory of the machine or container in bytes, or 0 if it is unknown.
+func TotalMemory() uint64 {
+	allowed, _ := allowedMemory("/")
+	return allowed
+}
+
 // allowedMemory returns the smallest of the machine's memory and the process's cgroup (v1 or v2)
 // limits, and the source of that limit. It returns 0 if the limit is unknown. root is "/" except in
 // tests.

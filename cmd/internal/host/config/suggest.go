@@ -11,7 +11,7 @@ import (
 // maxTypos is the edit distance up to which a name counts as a misspelling of a known one.
 const maxTypos = 2
 
-const rabbitMQAdvice = "; translate RabbitMQ's settings with the table in docs/start/migrating.md#rabbitmqconf"
+const rabbitMQAdvice = "; translate RabbitMQ's settings with warren convert-config (docs/start/migrating.md#rabbitmqconf)"
 
 // rabbitMQKeys are the first parts of keys that rabbitmq.conf has and Warren lacks.
 const rabbitMQKeys = `(listeners|num_acceptors|management|prometheus|ssl_\w+|auth_\w+|tcp_listen_options|` +

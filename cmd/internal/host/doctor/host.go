@@ -101,11 +101,9 @@ func checkAddresses(ctx context.Context, c server.Config) (results []diagnosis.R
 	if c.ClientTLS.Enabled() {
 		listeners = append(listeners, listener{"amqps", "tcp", c.ClientTLS.AMQPSAddr})
 	}
-	for _, l := range []listener{{"mqtt", "tcp", c.MQTT.Addr}, {"mqtts", "tcp", c.MQTT.TLSAddr}, {"metrics", "tcp", c.Metrics.Addr}} {
-		if l.address != "" {
-			listeners = append(listeners, l)
-		}
-	}
+	listeners = append(listeners, listener{"mqtt", "tcp", c.MQTT.Addr}, listener{"mqtts", "tcp", c.MQTT.TLSAddr},
+		listener{"metrics", "tcp", c.Metrics.Addr})
+	listeners = slices.DeleteFunc(listeners, func(l listener) bool { return l.address == "" })
 	var free []string
 	for _, l := range listeners {
 		if err := tryListen(ctx, l.network, l.address); err != nil {
