@@ -1,0 +1,156 @@
+package rabbitconf
+
+import (
+	"cmp"
+	"net"
+	"strings"
+	"time"
+)
+
+const aliasPrefix = "auth_oauth2.scope_aliases."
+
+func oauthRules() []rule {
+	const p, see = "auth_oauth2.", "see docs/secure/oauth.md for Warren's settings"
+	return []rule{
+		flag(p+"issuer", "oauth-issuer"),
+		flag(p+"jwks_uri "+p+"jwks_url", "oauth-jwks-url"),
+		list(p+"signing_keys.*", "oauth-keys"),
+		{p + "default_key", "Not needed: Warren tries each key", nil},
+		flag(p+"https.cacertfile", "oauth-ca"),
+		only(p+"https.peer_verification "+p+"https.verify", "verify_peer", "name the issuer's CA in "+p+"https.cacertfile"),
+		only(p+"https.hostname_verification", "wildcard", "remove the line"),
+		flag(p+"resource_server_id", "oauth-audience"),
+		flag(p+"resource_server_type", "oauth-resource-type"),
+		flag(p+"scope_prefix", "oauth-scope-prefix"),
+		list(p+"preferred_username_claims.*", "oauth-user-claims"),
+		{p + "additional_scopes_key", "`--oauth-scope-claims`", func(t *translator, e entry) {
+			for claim := range strings.FieldsSeq(e.value) {
+				t.add("oauth-scope-claims", claim, e)
+			}
+		}},
+		{p + "verify_aud", "`--oauth-audience-claim`", func(t *translator, e entry) {
+			if t.isFalse(e.key) {
+				t.set("oauth-audience-claim", "none", e)
+			}
+		}},
+		{aliasPrefix + "*", "`--oauth-scope-aliases`", func(t *translator, e entry) {
+			name := strings.TrimPrefix(e.key, aliasPrefix)
+			if index, ok := strings.CutSuffix(e.key, ".scope"); ok {
+				name = t.text(index+".alias", name)
+			}
+			if !strings.HasSuffix(e.key, ".alias") {
+				t.add("oauth-scope-aliases", name+"="+e.value, e)
+			}
+		}},
+		refused(p+"*", see),
+	}
+}
+
+func ldapRules() []rule {
+	const p, see = "auth_ldap.", "see docs/secure/ldap.md for Warren's settings"
+	return []rule{
+		{p + "servers.* " + p + "port " + p + "use_ssl " + p + "use_starttls", "`--ldap-servers`, `--ldap-starttls`", nil},
+		flag(p+"ssl_options.cacertfile", "ldap-ca"),
+		only(p+"ssl_options.verify", "verify_peer", "name the directory's CA in "+p+"ssl_options.cacertfile"),
+		{p + "user_dn_pattern " + p + "user_bind_pattern", "`--ldap-user-dn`", nil},
+		flag(p+"dn_lookup_base", "ldap-user-base"),
+		flag(p+"dn_lookup_attribute", "ldap-name-attribute"),
+		flag(p+"group_lookup_base", "ldap-group-base"),
+		{p + "*_bind.user_dn " + p + "*_bind.password", "`--ldap-bind-dn`, `--ldap-bind-password-file`", nil},
+		only(p+"dn_lookup_bind "+p+"other_bind", "as_user", see),
+		{p + "queries.*", "Needs [grants](../secure/ldap.md#from-rabbitmq) in `WARREN_LDAP_GRANTS`", nil},
+		duration(p+"timeout", "ldap-timeout", time.Millisecond, 100*time.Millisecond, 7*time.Second),
+		duration("auth_cache.cache_ttl", "ldap-cache-time", time.Millisecond, 0, time.Hour),
+		ignored(p+"log "+p+"connection_pool_size "+p+"idle_timeout auth_cache.cache_module auth_cache.cache_refusals",
+			"Warren manages its LDAP connections and cache itself"),
+		refused(p+"*", see),
+	}
+}
+
+// backendSet tells which services check logins besides the stored users.
+type backendSet struct{ ldap, oauth bool }
+
+// backend returns the short names of what authenticates and what authorizes for a key.
+func (t *translator) backend(key string) (authn, authz string) {
+	name := func(value string) string {
+		return strings.TrimSuffix(strings.TrimPrefix(strings.ToLower(value), "rabbit_auth_backend_"), "2")
+	}
+	authn = t.text(key+".authn", t.text(key, ""))
+	return name(authn), name(t.text(key+".authz", authn))
+}
+
+func (t *translator) backends() (set backendSet) {
+	given, internal, done := t.all("auth_backends.*"), false, map[string]bool{}
+	for _, e := range given {
+		key := strings.TrimSuffix(strings.TrimSuffix(e.key, ".authn"), ".authz")
+		if done[key] {
+			continue
+		}
+		done[key] = true
+		authn, authz := t.backend(key)
+		if authn == "cache" && authz == authn {
+			authn, authz = t.backend("auth_cache.cached_backend")
+		}
+		switch stored := authz == "internal"; {
+		case authn == "internal" && stored:
+			internal = true
+		case authn == "ldap" && (stored || authz == authn) && !set.ldap:
+			set.ldap = true
+			t.ldap(e, stored)
+		case authn == "oauth" && (stored || authz == authn) && !set.oauth:
+			if set.oauth = true; stored {
+				t.set("oauth-permissions", "stored", e)
+			}
+			if t.all("auth_oauth2.resource_server_id") == nil {
+				t.needs(e, "WARREN_OAUTH_AUDIENCE", "auth_oauth2.resource_server_id, or the audience")
+			}
+		default:
+			t.refuse(e, "not supported; use internal, ldap or oauth2, each at most once")
+		}
+	}
+	if !internal && (set.ldap || set.oauth) {
+		t.refuse(given[0], "Warren always accepts the passwords of stored users; add internal to auth_backends, and delete "+
+			"the users that must not log in")
+	}
+	return set
+}
+
+// ldap translates the keys that depend on each other. With stored, users get their rights from Warren.
+func (t *translator) ldap(backend entry, stored bool) {
+	const p = "auth_ldap."
+	scheme, servers := "ldap://", t.all(p+"servers.*")
+	if servers == nil {
+		t.needs(backend, "WARREN_LDAP_SERVERS", "auth_ldap.servers, or the servers")
+		return
+	}
+	if t.isTrue(p + "use_ssl") {
+		scheme = "ldaps://"
+	} else if !t.isTrue(p + "use_starttls") {
+		t.set("ldap-starttls", "none", backend)
+	}
+	for _, e := range servers {
+		t.add("ldap-servers", scheme+net.JoinHostPort(e.value, t.text(p+"port", "389")), e)
+	}
+	binds := []string{p + "dn_lookup_bind.", p + "other_bind."}
+	if e := t.common("user_dn", binds); e.key != "" {
+		t.set("ldap-bind-dn", e.value, e)
+		t.Secrets["ldap-bind-password-file"] = t.common("password", binds).value
+	}
+	pattern := cmp.Or(t.entries[p+"user_bind_pattern"], t.entries[p+"user_dn_pattern"])
+	switch name := strings.ReplaceAll(cmp.Or(pattern.value, "${username}"), "${username}", "{username}"); {
+	case strings.Contains(name, "${"):
+		t.needs(pattern, "WARREN_LDAP_USER_DN", "the pattern")
+	case t.all(binds[0]+"user_dn") == nil:
+		t.set("ldap-user-dn", name, cmp.Or(pattern, backend))
+	case name != "{username}":
+		t.set("ldap-user-filter", "("+t.text(p+"dn_lookup_attribute", "uid")+"="+name+")", pattern)
+	}
+	switch queries := t.all(p + "queries.*"); {
+	case stored:
+		t.note(backend, "give the tag ldap to the stored users who log in through LDAP")
+	case queries != nil:
+		t.needs(queries[0], "WARREN_LDAP_GRANTS", "the rights of groups (docs/secure/ldap.md)")
+	default: // the queries are often in advanced.config, so their absence here must not grant everything
+		t.needs(backend, "WARREN_LDAP_GRANTS", "the rights of groups (RabbitMQ's default is '* => configure:*/* write:*/* read:*/*')")
+	}
+}

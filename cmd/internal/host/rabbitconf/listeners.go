@@ -1,0 +1,162 @@
+package rabbitconf
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+func listenerRules() []rule {
+	return []rule{
+		{"listeners.tcp listeners.tcp.* listeners.ssl listeners.ssl.*", "`--amqp-addr`, `--amqps-addr`, `--listen`", nil},
+		{"mqtt.listeners.tcp mqtt.listeners.tcp.* mqtt.listeners.ssl mqtt.listeners.ssl.*", "`--mqtt-addr`, `--mqtts-addr`, `--listen`", nil},
+		{"management.tcp.port management.tcp.ip management.ssl.port management.ssl.ip management.listener.port " +
+			"management.listener.ip management.listener.ssl", "`--http-addr`, `--listen`", nil},
+		{"prometheus.tcp.port prometheus.tcp.ip prometheus.tcp.listener prometheus.ssl.port prometheus.ssl.ip", "`--metrics-addr`, `--listen`", nil},
+		{"web_mqtt.tcp.port web_mqtt.tcp.ip web_mqtt.tcp.listener web_mqtt.ssl.port web_mqtt.ssl.ip web_mqtt.ssl.listener",
+			"`--listen`, `--websocket-origins '*'`", nil},
+		{"proxy_protocol *mqtt.proxy_protocol", "Needs the load balancers' addresses in `WARREN_PROXY_PROTOCOL_FROM`", func(t *translator, e entry) {
+			if t.isTrue(e.key) {
+				t.needs(e, "WARREN_PROXY_PROTOCOL_FROM", "the addresses of the load balancers")
+			}
+		}},
+		{strings.Join(tlsPrefixes, "* ") + "*", "See [TLS](#tls)", (*translator).checkTLSOption},
+		only("ssl_options", "none", "remove the line"),
+		only("ssl_allow_poodle_attack", "false", "remove the line"),
+	}
+}
+
+// needs refuses an entry unless a variable of Warren's supplies what is missing.
+func (t *translator) needs(e entry, variable, content string) {
+	if t.target == WarrenServe || t.site.env[variable] == "" {
+		t.refuse(e, "cannot be translated; give "+content+" in "+variable)
+	}
+}
+
+// isActive reports whether a plugin runs. The settings for warren serve may come without a list of
+// plugins, so there a plugin's keys are enough.
+func (t *translator) isActive(plugin string) bool {
+	if slices.Contains(t.plugins, pluginPrefix+plugin) {
+		return true
+	}
+	keys := t.all(plugin + ".*")
+	if len(keys) > 0 && t.target == WarrenServe && !exists(t.site.PluginsFile()) {
+		return true
+	} else if len(keys) > 0 {
+		t.note(keys[0], "has no effect until the plugin "+pluginPrefix+plugin+" is enabled")
+	}
+	return false
+}
+
+func (t *translator) listeners() {
+	amqp := entry{value: "5672"}
+	if ip, port := t.site.variable("NODE_IP_ADDRESS"), t.site.variable("NODE_PORT"); ip+port != "" {
+		amqp = entry{where: "RABBITMQ_NODE_IP_ADDRESS and RABBITMQ_NODE_PORT", value: strings.TrimPrefix(ip, "auto") + ":" + cmp.Or(port, "5672")}
+	}
+	t.listen("amqp", "", t.members("listeners.tcp", amqp)...)
+	t.listen("amqps", "ssl_options.", t.members("listeners.ssl")...)
+	t.managementListeners()
+	if t.isActive("mqtt") {
+		t.listen("mqtt", "", t.members("mqtt.listeners.tcp", entry{value: "1883"})...)
+		t.listen("mqtts", "ssl_options.", t.members("mqtt.listeners.ssl")...)
+	}
+	if t.isActive("web_mqtt") {
+		t.listen("mqtt", "", t.webAddress("web_mqtt.tcp.", "15675", true)...)
+		t.listen("mqtts", "web_mqtt.ssl.", t.webAddress("web_mqtt.ssl.", "15676", false)...)
+		t.add("websocket-origins", "*", entry{})
+	}
+	metrics := t.isActive("prometheus")
+	if metrics {
+		secure := t.webAddress("prometheus.ssl.", "15691", false)
+		t.listen("metrics", "", t.webAddress("prometheus.tcp.", "15692", secure == nil)...)
+		t.listen("metrics-tls", "prometheus.ssl.", secure...)
+	}
+	if t.isTrue("prometheus.authentication.enabled") || !metrics {
+		t.set("status-access", "login", entry{})
+	}
+	for _, name := range []string{"amqp-addr", "amqps-addr", "http-addr"} {
+		if _, open := t.Settings[name]; !open && (name != "amqps-addr" || t.tlsGroups != nil) {
+			t.set(name, "none", entry{})
+		}
+	}
+}
+
+func (t *translator) managementListeners() {
+	secure, legacy := t.webAddress("management.ssl.", "15671", false), t.webAddress("management.listener.", "15672", false)
+	t.listen("http", "", t.webAddress("management.tcp.", "15672", secure == nil && legacy == nil)...)
+	t.listen("https", "management.ssl.", secure...)
+	if t.isTrue("management.listener.ssl") {
+		t.listen("https", "management.listener.ssl_opts.", legacy...)
+	} else {
+		t.listen("http", "", legacy...)
+	}
+}
+
+// members returns the entries KEY.NAME, or else the defaults. KEY = none overrides both.
+func (t *translator) members(key string, defaults ...entry) []entry {
+	if _, closed := t.entries[key]; closed {
+		t.choice(key, "none")
+		return nil
+	}
+	if given := t.all(key + ".*"); given != nil {
+		return given
+	}
+	return defaults
+}
+
+// webAddress returns the address of a listener that has the keys ip and port. Any key with the prefix
+// opens it.
+func (t *translator) webAddress(prefix, port string, byDefault bool) []entry {
+	given := t.all(prefix + "*")
+	switch e, ok := t.entries[prefix+"listener"]; {
+	case strings.EqualFold(e.value, "none"), given == nil && !byDefault:
+		return nil
+	case ok:
+		return []entry{e}
+	}
+	e := cmp.Or(t.entries[prefix+"port"], cmp.Or(given...))
+	e.value = t.text(prefix+"ip", "") + ":" + t.text(prefix+"port", port)
+	return []entry{e}
+}
+
+// listen adds listeners. tlsPrefix begins the keys of their TLS options, if they use TLS.
+func (t *translator) listen(protocol, tlsPrefix string, addresses ...entry) {
+	seen := map[string]bool{}
+	for _, e := range addresses {
+		address, ok := listenAddress(e.value)
+		own, taken := t.Settings[protocol+"-addr"]
+		// Only the ports in --listen can close while the node runs, as those of plugins must.
+		hasFlag := matches("amqp amqps http", protocol) || t.target == WarrenServe && matches("mqtt mqtts metrics", protocol)
+		switch {
+		case !ok:
+			t.refuse(e, "must be PORT or IP:PORT")
+		case seen[address], slices.Contains(own.Values, address):
+		case hasFlag && !taken:
+			t.set(protocol+"-addr", address, e)
+		default:
+			t.add("listen", protocol+"="+address, e)
+		}
+		seen[address] = true
+		if tlsPrefix != "" && !slices.Contains(t.tlsGroups, tlsPrefix) {
+			t.tlsGroups = append(t.tlsGroups, tlsPrefix)
+			if t.text(tlsPrefix+"certfile", "") == "" {
+				t.refuse(e, "a TLS listener needs "+tlsPrefix+"certfile")
+			}
+		}
+	}
+}
+
+// listenAddress converts PORT or IP:PORT. RabbitMQ writes IPv6 addresses without brackets. Both
+// wildcards give the same result, because one listener serves IPv4 and IPv6.
+func listenAddress(text string) (address string, ok bool) {
+	at := strings.LastIndexByte(text, ':')
+	host := strings.Trim(text[:max(at, 0)], "[]")
+	ip := net.ParseIP(host)
+	if ip.IsUnspecified() {
+		host = ""
+	}
+	port, err := strconv.ParseUint(text[at+1:], 10, 16)
+	return net.JoinHostPort(host, strconv.Itoa(int(port))), err == nil && (host == "" || ip != nil || isWord(host, ".-"))
+}

@@ -1,0 +1,81 @@
+package rabbitconf
+
+import (
+	"cmp"
+	"strings"
+)
+
+func loginRules() []rule {
+	const logIn = "let the clients log in as that user"
+	return []rule{
+		{"default_user default_pass", "The first user, or `--default-user` and `--default-password-file`", nil},
+		{firstStartKeys, "Applied at the first start of `rabbitmq-server`; for `warren serve`, use definitions", nil},
+		refused("default_users.*", "create the users with load_definitions"),
+		{"loopback_users loopback_users.*", "`--loopback-users`", nil},
+		{"auth_mechanisms.* mqtt.allow_anonymous mqtt.ssl_cert_login", "`--refuse-logins`", nil},
+		only("anonymous_login_user anonymous_login_pass amqp1_0.default_user", "guest none", logIn),
+		only("mqtt.default_user mqtt.default_pass", "guest", logIn),
+		only("mqtt.vhost amqp1_0.default_vhost", "/", "let the clients name the virtual host"),
+		only("mqtt.exchange", "amq.topic", "bind that exchange to amq.topic"),
+		{"ssl_cert_login_from ssl_cert_login_san_type ssl_cert_login_san_index", "`--tls-user-from`, `--tls-user-index`", nil},
+		refused("mqtt.ssl_cert_*", "restrict client IDs with permissions on their queues"),
+		{"auth_backends.* auth_cache.cached_backend*", "`internal`, and optionally `ldap`, `oauth2` and `cache`", nil},
+		{"password_hashing_module", "Not needed: Warren checks all of RabbitMQ's hashes, and stores new passwords with Argon2", nil},
+		{"prometheus.authentication.enabled", "`--status-access`", nil},
+		only("management.disable_basic_auth management.oauth_enabled management.restrictions.operator_policy_changes.disabled",
+			"false", "control access to the console with user tags"),
+		refused("management.oauth_* management.login_session_timeout", "remove the line, and use the console's own login"),
+		refused("credential_validator.*", "check passwords where users are created"),
+		refused("auth_http.* http_dispatch.* trust_store.*", "use stored users, LDAP, OAuth 2 or a client CA"),
+	}
+}
+
+func (t *translator) logins() {
+	t.set("anonymous", "none", entry{})
+	t.loopbackUsers()
+	mechanisms, given := map[string]bool{}, t.all("auth_mechanisms.*")
+	for _, e := range given {
+		mechanisms[t.choice(e.key, "plain", "amqplain", "external", "anonymous")] = true
+	}
+	isNone := func(key string) bool { return strings.EqualFold(t.text(key, ""), "none") }
+	noAnonymous := isNone("anonymous_login_user") || isNone("anonymous_login_pass")
+	refuseIf := func(kind string, refused bool) {
+		if refused {
+			t.add("refuse-logins", kind, entry{})
+		}
+	}
+	refuseIf("password", given != nil && !mechanisms["plain"] && !mechanisms["amqplain"])
+	refuseIf("certificate", !mechanisms["external"])
+	refuseIf("anonymous", given != nil && !mechanisms["anonymous"] || noAnonymous || isNone("amqp1_0.default_user"))
+	refuseIf("mqtt-certificate", !t.isTrue("mqtt.ssl_cert_login"))
+	refuseIf("mqtt-anonymous", t.isFalse("mqtt.allow_anonymous") || noAnonymous)
+
+	from := t.choice("ssl_cert_login_from", "distinguished_name", "common_name", "subject_alternative_name", "subject_alt_name")
+	if t.tlsGroups == nil {
+		return
+	}
+	if strings.HasPrefix(from, "subject_alt") {
+		from = t.choice("ssl_cert_login_san_type", "dns", "email", "uri", "other_name")
+		if e, ok := t.entries["ssl_cert_login_san_index"]; ok {
+			t.set("tls-user-index", e.value, e)
+		}
+	}
+	t.set("tls-user-from", strings.ReplaceAll(from, "_", "-"), t.entries["ssl_cert_login_from"])
+}
+
+// loopbackUsers translates the list. As in RabbitMQ, any of its keys replaces the default, guest.
+func (t *translator) loopbackUsers() {
+	const key = "loopback_users"
+	for _, e := range t.members(key) {
+		if name := e.key[len(key)+1:]; !t.isTrue(e.key) {
+			continue
+		} else if name == "none" {
+			t.refuse(e, "Warren cannot confine a user called none; rename the user")
+		} else {
+			t.add("loopback-users", name, e)
+		}
+	}
+	if e := cmp.Or(t.all(key + "*")...); e.key != "" && t.Settings["loopback-users"].Values == nil {
+		t.add("loopback-users", "none", e)
+	}
+}

@@ -1,0 +1,70 @@
+package rabbitconf
+
+import (
+	"slices"
+	"strings"
+)
+
+// rule is a row of the table of keys, from which the manual's table is generated.
+type rule struct {
+	keys  string // space-separated patterns
+	doc   string
+	apply func(*translator, entry) // nil if a step of Translate reads the keys together
+}
+
+// flag copies a value.
+func flag(keys, name string) rule {
+	return rule{keys, "`--" + name + "`", func(t *translator, e entry) { t.set(name, e.value, e) }}
+}
+
+// list collects values.
+func list(keys, name string) rule {
+	return rule{keys, "`--" + name + "`", func(t *translator, e entry) { t.add(name, e.value, e) }}
+}
+
+// ignored is for tuning without an equivalent.
+func ignored(keys, reason string) rule {
+	return rule{keys, "Ignored: " + reason, func(t *translator, e entry) { t.note(e, "ignored: "+reason) }}
+}
+
+// refused is for a setting that the node must not start without.
+func refused(keys, alternative string) rule {
+	return rule{keys, "Refused: " + alternative, func(t *translator, e entry) { t.refuse(e, "not supported; "+alternative) }}
+}
+
+// only accepts the space-separated values that describe what Warren does.
+func only(keys, values, alternative string) rule {
+	allowed := strings.Fields(values)
+	return rule{keys, "Only `" + strings.Join(allowed, "` or `") + "`; otherwise " + alternative, func(t *translator, e entry) {
+		if !slices.Contains(allowed, strings.ToLower(e.value)) {
+			t.refuse(e, "only "+strings.Join(allowed, " or ")+" is supported; "+alternative)
+		}
+	}}
+}
+
+// rules returns the table. The first row that matches a key applies.
+func rules() []rule {
+	return slices.Concat(listenerRules(), loginRules(), oauthRules(), ldapRules(), []rule{
+		flag("load_definitions management.load_definitions definitions.local.path", "load-definitions"),
+		only("definitions.import_backend", "local_filesystem local rabbit_definitions_import_local_filesystem", useLocalDefinitions),
+		refused("definitions.https.* definitions.tls.*", useLocalDefinitions),
+		{"definitions.skip_if_unchanged definitions.hashing.algorithm", "`rabbitmq-server` skips unchanged definitions; `warren serve` does not", (*translator).skipUnchanged},
+		{"cluster_formation.classic_config.nodes.*", "`--join`, `--bootstrap-expect`; `rabbitmq-server` refuses other nodes", nil},
+		only("cluster_formation.peer_discovery_backend", "classic_config rabbit_peer_discovery_classic_config", clusterAdvice),
+		refused("cluster_formation.*", clusterAdvice),
+		only("cluster_partition_handling", "pause_minority", "remove the line, because only a majority of Warren's nodes serves clients"),
+		refused("cluster_partition_handling.*", "remove the line"),
+		only("prevent_startup_if_node_was_reset", "false", "remove the line"),
+	}, tuningRules())
+}
+
+const useLocalDefinitions = "download the definitions, and name the file in load_definitions"
+
+func (t *translator) skipUnchanged(e entry) {
+	if e.key != "definitions.skip_if_unchanged" {
+		return
+	}
+	if t.SkipUnchanged = t.isTrue(e.key); t.SkipUnchanged && t.target == WarrenServe {
+		t.note(e, "ignored: warren serve imports the definitions whenever the whole cluster starts")
+	}
+}

@@ -1,0 +1,77 @@
+package rabbitconf
+
+import (
+	"encoding/json"
+	"strings"
+)
+
+// firstStartKeys describe objects for which warren serve has no flags.
+const firstStartKeys = "default_vhost default_user_tags.* default_permissions.configure default_permissions.write " +
+	"default_permissions.read default_queue_type cluster_name"
+
+const guest = "guest"
+
+// defaultUser translates the user and the virtual host that RabbitMQ creates at its first start.
+func (t *translator) defaultUser() {
+	for _, e := range t.all("default_user default_pass default_vhost") {
+		if e.value == "" {
+			t.refuse(e, "must not be empty")
+		}
+	}
+	user, password := t.text("default_user", guest), t.text("default_pass", guest)
+	if t.target == RabbitMQServer {
+		t.seed(user, password)
+		return
+	}
+	if user != guest {
+		t.set("default-user", user, t.entries["default_user"])
+	}
+	if password != guest {
+		t.Secrets["default-password-file"] = password
+	}
+	for _, e := range t.all(firstStartKeys) {
+		switch {
+		case !matches("default_permissions.* default_user_tags.*", e.key):
+			t.note(e, "has no flag; put it in the file for load-definitions")
+		case e.value != ".*" && (e.key != "default_user_tags.administrator" || !t.isTrue(e.key)):
+			t.refuse(e, "Warren's default user is an administrator with full access; create this user with load-definitions")
+		}
+	}
+}
+
+func (t *translator) seed(user, password string) {
+	type object = map[string]string
+	document := map[string][]object{"users": {}}
+	if e, ok := t.entries["cluster_name"]; ok {
+		document["global_parameters"] = []object{{"name": e.key, "value": e.value}}
+	}
+	vhost := t.text("default_vhost", "/")
+	document["vhosts"] = []object{{"name": vhost}}
+	if e, ok := t.entries["default_queue_type"]; ok {
+		document["vhosts"][0][e.key] = t.choice(e.key, "classic", "quorum", "stream")
+		t.note(e, "applies only to the default virtual host; give others their type with --default-queue-type")
+	}
+	var tags []string
+	given := t.all("default_user_tags.*")
+	for _, e := range given {
+		if t.isTrue(e.key) {
+			tags = append(tags, strings.TrimPrefix(e.key, "default_user_tags."))
+		}
+	}
+	if given == nil {
+		tags = []string{"administrator"}
+	}
+	// RabbitMQ creates no user if it loads definitions, so the well-known password must not work then.
+	if _, loads := t.Settings["load-definitions"]; password != guest || !loads && t.site.env["WARREN_LOAD_DEFINITIONS"] == "" {
+		permission := object{"user": user, "vhost": vhost}
+		for _, kind := range []string{"configure", "write", "read"} {
+			permission[kind] = t.text("default_permissions."+kind, ".*")
+		}
+		document["users"] = []object{{"name": user, "password": password, "tags": strings.Join(tags, ",")}}
+		document["permissions"] = []object{permission}
+	} else if e, ok := t.entries["default_user"]; ok {
+		t.note(e, "is not created with the password guest, because definitions are loaded")
+	}
+	text, _ := json.Marshal(document) // strings cannot fail
+	t.Seed = string(text)
+}

@@ -1,0 +1,206 @@
+package rabbitconf
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Note tells why a setting was left out or changed.
+type Note struct {
+	Where, Key, Reason string // Key may be ""
+	Fatal              bool   // a node must not start without the setting
+}
+
+func (n Note) String() string {
+	return strings.Join(slices.DeleteFunc([]string{n.Where, n.Key, n.Reason}, func(s string) bool { return s == "" }), ": ")
+}
+
+// Setting is the value of a flag of warren serve.
+type Setting struct {
+	Values []string // one, unless IsList
+	IsList bool
+	Origin string // the place and key that it comes from; may be ""
+}
+
+// Translation is a configuration in Warren's terms.
+type Translation struct {
+	Settings map[string]Setting // by flag name
+	Secrets  map[string]string  // the content of the file that a flag must name, by flag name
+	Notes    []Note
+
+	// These are for server.Definitions, and have no flags.
+	Seed          string
+	SkipUnchanged bool
+}
+
+// Target is the command that a translation is for.
+type Target int
+
+// The targets.
+const (
+	RabbitMQServer Target = iota // a single node, whose plugins can change while it runs
+	WarrenServe
+)
+
+// translator holds one translation in progress.
+type translator struct {
+	*Config
+	Translation
+	target    Target
+	plugins   []string // the active ones
+	memory    uint64   // of the machine or container, in bytes
+	tlsGroups []string // the prefixes of the options of the TLS listeners
+}
+
+// Translate converts the configuration with the given enabled plugins, for a host with that many bytes
+// of memory.
+func (c *Config) Translate(target Target, plugins []string, memory uint64) Translation {
+	t := &translator{Config: c, target: target, plugins: ActivePlugins(plugins), memory: memory,
+		Translation: Translation{Settings: map[string]Setting{}, Secrets: map[string]string{}, Notes: slices.Clone(c.notes)}}
+	t.checkVariables()
+	for _, name := range plugins {
+		if n, ok := PluginNote(name); ok {
+			t.Notes = append(t.Notes, n)
+		}
+	}
+	t.listeners()
+	backends := t.backends()
+	table := rules()
+	for _, key := range c.keys {
+		e := c.entries[key]
+		group, _, _ := strings.Cut(key, ".")
+		switch i := slices.IndexFunc(table, func(r rule) bool { return matches(r.keys, key) }); {
+		case i < 0:
+			t.refuse(e, "unknown setting; correct or remove it")
+		case strings.HasPrefix(e.value, "encrypted:"):
+			t.refuse(e, "Warren cannot decrypt this value; pass it in an environment variable, and write $(NAME) here")
+		case group == "auth_oauth2" && !backends.oauth, (group == "auth_ldap" || group == "auth_cache") && !backends.ldap:
+			t.note(e, "has no effect, because auth_backends does not name its backend")
+		case table[i].apply != nil:
+			table[i].apply(t, e)
+		}
+	}
+	t.tls()
+	t.logins()
+	t.defaultUser()
+	t.cluster()
+	t.watermarks()
+	return t.Translation
+}
+
+// matches reports whether one of the space-separated patterns matches key. A * also matches dots.
+func matches(patterns, key string) bool {
+	for pattern := range strings.FieldsSeq(patterns) {
+		if ok, _ := path.Match(pattern, key); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// all returns the entries whose keys match the patterns.
+func (t *translator) all(patterns string) (list []entry) {
+	for _, key := range t.keys {
+		if matches(patterns, key) {
+			list = append(list, t.entries[key])
+		}
+	}
+	return list
+}
+
+// text returns the value of a key, or fallback if the key is absent.
+func (t *translator) text(key, fallback string) string {
+	if e, ok := t.entries[key]; ok {
+		return e.value
+	}
+	return fallback
+}
+
+// choice returns the value of a key, which must be one of the keywords. The first is the default.
+func (t *translator) choice(key string, keywords ...string) string {
+	value := strings.ToLower(t.text(key, keywords[0]))
+	if !slices.Contains(keywords, value) {
+		t.refuse(t.entries[key], "must be one of "+strings.Join(keywords, ", "))
+	}
+	return value
+}
+
+func (t *translator) isTrue(key string) bool  { return t.choice(key, "false", "true") == "true" }
+func (t *translator) isFalse(key string) bool { return t.choice(key, "true", "false") == "false" }
+
+// number returns the value of an entry as a non-negative integer.
+func (t *translator) number(e entry) uint64 {
+	n, err := strconv.ParseUint(e.value, 10, 63)
+	if err != nil {
+		t.refuse(e, "must be a whole number")
+	}
+	return n
+}
+
+func (e entry) origin() string { return Note{Where: e.where, Key: e.key}.String() }
+
+func (t *translator) set(flag, value string, from entry) {
+	t.Settings[flag] = Setting{Values: []string{value}, Origin: from.origin()}
+}
+
+// add appends to a list.
+func (t *translator) add(flag, value string, from entry) {
+	s := t.Settings[flag]
+	t.Settings[flag] = Setting{Values: append(s.Values, value), IsList: true, Origin: cmp.Or(s.Origin, from.origin())}
+}
+
+func (t *translator) note(e entry, reason string) {
+	t.Notes = append(t.Notes, Note{Where: e.where, Key: e.key, Reason: reason})
+}
+
+func (t *translator) refuse(e entry, reason string) {
+	t.Notes = append(t.Notes, Note{Where: e.where, Key: e.key, Reason: reason, Fatal: true})
+}
+
+// checkVariables reports the variables that configure RabbitMQ, but not Warren.
+func (t *translator) checkVariables() {
+	for _, variable := range slices.Sorted(maps.Keys(t.site.env)) {
+		e := entry{where: variable, value: t.site.env[variable]}
+		switch name, ok := strings.CutPrefix(variable, variablePrefix); {
+		case !ok || e.value == "":
+		case matches("DEFAULT_*_FILE", name):
+			t.refuse(e, "RabbitMQ no longer reads this variable; write default_user or default_pass = $(< FILE) in rabbitmq.conf")
+		case matches("*SSL_*FILE *SSL_VERIFY *SSL_DEPTH *SSL_FAIL_IF_NO_PEER_CERT", name):
+			t.refuse(e, "RabbitMQ no longer reads this variable; set ssl_options in rabbitmq.conf")
+		case name == "VM_MEMORY_HIGH_WATERMARK":
+			t.note(e, "RabbitMQ no longer reads this variable; set vm_memory_high_watermark in rabbitmq.conf")
+		case matches("USERNAME PASSWORD", name) && t.entries["default_pass"].key == "":
+			t.note(e, "creates no user; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS")
+		case !matches("SERVER_*ERL_ARGS SERVER_START_ARGS", name):
+		case slices.ContainsFunc(strings.Fields("ssl tls auth user pass login anonymous cluster listen definitions vhost "+
+			"permissions proxy credential config"), func(word string) bool { return strings.Contains(e.value, word) }):
+			t.refuse(e, "these Erlang arguments concern logins, ports, TLS or clustering; move them to rabbitmq.conf")
+		default:
+			t.note(e, "Erlang's arguments have no effect; move any settings to rabbitmq.conf")
+		}
+	}
+}
+
+const clusterAdvice = "run a cluster with warren serve --join; warren convert-config prints its settings"
+
+// cluster translates a fixed list of nodes.
+func (t *translator) cluster() {
+	nodes := t.all("cluster_formation.classic_config.nodes.*")
+	if len(nodes) == 0 || len(nodes) == 1 && IsNode(nodes[0].value, t.site.NodeName()) {
+		return
+	}
+	if t.target == RabbitMQServer {
+		t.refuse(nodes[0], "rabbitmq-server runs a single node; "+clusterAdvice)
+		return
+	}
+	for _, e := range nodes {
+		t.add("join", e.value[strings.IndexByte(e.value, '@')+1:], e)
+	}
+	t.set("bootstrap-expect", fmt.Sprint(len(nodes)), nodes[0])
+	t.note(nodes[0], "each node also needs bind, advertise and tls-dir; see docs/start/production.md")
+}
