@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 )
 
 // maxAnswer is the number of bytes that confirm reads.
@@ -19,7 +21,7 @@ var (
 
 // confirm asks a question, and returns nil if the answer is yes.
 func confirm(ctx context.Context, keys io.Reader, screen io.Writer, question string) error {
-	fmt.Fprintf(screen, "\n%s [y/N] ", escape(question, ""))
+	fmt.Fprintf(screen, "\n%s [y/N] ", printable.Text(question, ""))
 	answer := make(chan string, 1)
 	go func() { // a read from a terminal cannot be cancelled; after an interrupt, the process exits
 		line, _ := bufio.NewReader(io.LimitReader(keys, maxAnswer)).ReadString('\n')

@@ -12,6 +12,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
@@ -121,7 +122,7 @@ func (c *importDefinitions) locate(n adminapi.Note) string {
 
 // invalid returns the error for a file with problems.
 func (c *importDefinitions) invalid(out io.Writer, problems []adminapi.Note) error {
-	lines := []string{escape(c.name(), "") + " is invalid, so nothing was imported"}
+	lines := []string{printable.Text(c.name(), "") + " is invalid, so nothing was imported"}
 	if c.JSON {
 		if err := printJSON(out, map[string][]adminapi.Note{"problems": problems}); err != nil {
 			return err
@@ -129,7 +130,7 @@ func (c *importDefinitions) invalid(out io.Writer, problems []adminapi.Note) err
 		return errors.New(lines[0])
 	}
 	for _, p := range problems {
-		lines = append(lines, escape(c.locate(p), ""))
+		lines = append(lines, printable.Text(c.locate(p), ""))
 	}
 	return exitError{1, errors.New(strings.Join(lines, "\n  "))}
 }

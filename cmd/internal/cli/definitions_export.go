@@ -12,6 +12,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
 )
 
@@ -39,7 +40,7 @@ func (c *exportDefinitions) Run(ctx context.Context, command *kong.Context, std 
 	if json.Unmarshal(compact, &content) != nil || content.Version == "" || json.Indent(&indented, compact, "", "  ") != nil {
 		return errors.New("the response is not a definitions file: check --http")
 	}
-	file := append(escapeJSON(bytes.TrimSpace(indented.Bytes())), '\n')
+	file := append(printable.JSON(bytes.TrimSpace(indented.Bytes())), '\n')
 	if c.File == "" || c.File == standardStream {
 		if _, err = std.Out.Write(file); err == nil {
 			err = syncFile(std.Out)

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 )
 
 func TestLineLimitIsExact(t *testing.T) {
@@ -60,12 +61,12 @@ func FuzzUserText(f *testing.F) {
 		if got := fmt.Sprint(inferType(word)); got != unquoted(word) {
 			t.Errorf("typed as %q", got)
 		}
-		if got := escape(word, ""); !utf8.ValidString(got) || strings.ContainsFunc(got, isControl) {
+		if got := printable.Text(word, ""); !utf8.ValidString(got) || strings.ContainsFunc(got, printable.IsControl) {
 			t.Errorf("escaped as %q", got)
 		}
 		encoded, _ := json.Marshal(word)
 		var decoded string
-		if err := json.Unmarshal(escapeJSON(encoded), &decoded); err != nil || utf8.ValidString(word) && decoded != word {
+		if err := json.Unmarshal(printable.JSON(encoded), &decoded); err != nil || utf8.ValidString(word) && decoded != word {
 			t.Errorf("JSON decodes as %q, %v", decoded, err)
 		}
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 	"github.com/warrenmq/warren/protocol/native"
@@ -272,7 +273,7 @@ func printJSON(out io.Writer, v any) error {
 	if err != nil {
 		return err
 	}
-	_, err = out.Write(append(escapeJSON(encoded), '\n'))
+	_, err = out.Write(append(printable.JSON(encoded), '\n'))
 	return err
 }
 
@@ -298,7 +299,7 @@ func newTable(out io.Writer, head ...string) *table {
 func (t *table) row(cells ...any) {
 	for i, c := range cells {
 		text := fmt.Sprint(c)
-		if escape(text, "") != text {
+		if printable.Text(text, "") != text {
 			text = fmt.Sprintf("%q", text)
 		}
 		if i > 0 {

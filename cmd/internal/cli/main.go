@@ -14,6 +14,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/host/config"
 	"github.com/warrenmq/warren/cmd/internal/host/systemd"
 	"github.com/warrenmq/warren/cmd/internal/tools/driver"
@@ -57,6 +58,7 @@ type commands struct {
 	Restore     restoreCommand     `cmd:"" group:"data" destructive:"" help:"Load a backup into an empty running cluster."`
 	Recover     recoverCommand     `cmd:"" group:"data" destructive:"" help:"Rebuild a cluster from one stopped node's data directory, after a majority of its nodes is lost for good."`
 	Migrate     migrateCommand     `cmd:"" group:"data" destructive:"" help:"Copy the users, queues and other definitions of RabbitMQ or another Warren cluster, and move its messages to this cluster."`
+	Convert     convertConfig      `cmd:"" group:"data" name:"convert-config" help:"Print Warren's settings for a rabbitmq.conf, with what is left out and why."`
 
 	Demo  demoCommand `cmd:"" group:"test" name:"demo" help:"Start three nodes, kill the leader under load, and check that no confirmed message is lost."`
 	Bench bench       `cmd:"" group:"test" help:"Measure a cluster's throughput and latency."`
@@ -127,16 +129,20 @@ func MainWith(d *driver.Driver, args []string, std Streams) (status int) {
 	context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
 	command.BindTo(ctx, (*context.Context)(nil))
 	command.Bind(systemd.TakeSocket(), d)
-	err = runCommand(command, std)
+	return exitStatus(runCommand(command, std), std.Err)
+}
+
+// exitStatus prints the error of a command, if any, and returns its exit status.
+func exitStatus(err error, stderr io.Writer) int {
 	var code exitError
 	switch {
 	case err == nil:
 		return 0
 	case errors.As(err, &code):
-		fmt.Fprintln(std.Err, "warren:", escape(code.err.Error(), "\n"))
+		fmt.Fprintln(stderr, "warren:", printable.Text(code.err.Error(), "\n"))
 		return code.status
 	}
-	fmt.Fprintln(std.Err, "warren:", oneLine(err))
+	fmt.Fprintln(stderr, "warren:", oneLine(err))
 	return 1
 }
 
@@ -215,4 +221,6 @@ func usageErrorf(format string, args ...any) error {
 	return exitError{2, errors.New(oneLine(fmt.Errorf(format, args...)))}
 }
 
-func oneLine(err error) string { return escape(strings.ReplaceAll(err.Error(), "\n", "; "), "") }
+func oneLine(err error) string {
+	return printable.Text(strings.ReplaceAll(err.Error(), "\n", "; "), "")
+}

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 				panic(err)
 			}
 		}
-		os.Exit(Main(os.Args[1:], Streams{os.Stdin, os.Stdout, os.Stderr}))
+		os.Exit(MainAs(os.Args[0], os.Args[1:], Streams{os.Stdin, os.Stdout, os.Stderr}))
 	}
 	goleak.VerifyTestMain(m)
 }

@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/cmd/internal/remote/migrate"
 )
@@ -84,7 +85,7 @@ func (c *migrateCommand) printOutcome(w io.Writer, plan migrate.Plan, result *mi
 		if err != nil {
 			return err
 		}
-		r.Write(append(escapeJSON(encoded), '\n'))
+		r.Write(append(printable.JSON(encoded), '\n'))
 	case result == nil:
 		r.WriteString("\ndry run: nothing was changed\n")
 	case c.DefinitionsOnly:
@@ -102,7 +103,7 @@ func (r *migrateReport) counts(result *migrate.Result) {
 	var inWarren int64
 	for _, q := range result.Queues {
 		inWarren += q.InWarren
-		rows = append(rows, fmt.Sprintf("%s\t%s\t%d\t%d\t%d\t%d", escape(q.Vhost, ""), escape(q.Name, ""),
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%d\t%d\t%d\t%d", printable.Text(q.Vhost, ""), printable.Text(q.Name, ""),
 			q.Before, q.Moved, q.Left, q.InWarren))
 		if q.Reason != "" {
 			left = append(left, migrate.Finding{Text: fmt.Sprintf("%d in queue %q in vhost %q: %s",

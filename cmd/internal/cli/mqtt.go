@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
@@ -212,7 +213,7 @@ func (s *showRetained) Run(ctx context.Context, std Streams) error {
 		r.Payload = string(payload)
 	}
 	if isTerminal(std.Out) {
-		r.Payload = escape(r.Payload, "\n\t")
+		r.Payload = printable.Text(r.Payload, "\n\t")
 	}
 	_, err := fmt.Fprintln(std.Out, r.Payload)
 	return err

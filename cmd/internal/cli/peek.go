@@ -12,6 +12,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 )
 
 // filter holds the flags that select messages in a queue.
@@ -67,7 +68,7 @@ func (p *peek) Run(ctx context.Context, command *kong.Context, std Streams) erro
 			touch()
 			b, err := json.Marshal(describePeeked(p.Queue, m))
 			if err == nil {
-				_, err = out.Write(append(escapeJSON(b), '\n'))
+				_, err = out.Write(append(printable.JSON(b), '\n'))
 			}
 			return err
 		}))

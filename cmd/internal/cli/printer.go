@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 
@@ -39,13 +40,13 @@ func (p *messagePrinter) print(d *client.Delivery) error {
 		if err != nil {
 			return fmt.Errorf("message %s: %w", d.MessageID, err)
 		}
-		p.w.Write(escapeJSON(b))
+		p.w.Write(printable.JSON(b))
 	} else if p.terminal {
 		text := string(d.Body)
 		if v := viewBody(&d.Message, false); v != nil && v.Format != "base64" && !v.Truncated {
 			text = v.Content
 		}
-		p.w.WriteString(escape(text, "\n\t"))
+		p.w.WriteString(printable.Text(text, "\n\t"))
 	} else {
 		p.w.Write(d.Body)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 )
 
 type recoverCommand struct {
@@ -52,7 +53,7 @@ func (c *recoverCommand) Run(ctx context.Context, std Streams) (err error) {
 	risk, next := "", ""
 	if !alone {
 		risk, next = "a recovery can lose confirmed messages, so ", ", and the other nodes with empty data directories"
-		if _, err := io.WriteString(std.Out, escape(describeRisks(s), "\n")); err != nil {
+		if _, err := io.WriteString(std.Out, printable.Text(describeRisks(s), "\n")); err != nil {
 			return err
 		}
 	}
@@ -140,10 +141,10 @@ func printSurvivor(out io.Writer, dir string, s *server.Survivor) error {
 		{"snapshot", snapshot},
 		{"quarantined", quarantine},
 	} {
-		fmt.Fprintf(&text, "%-13s%s\n", row[0]+":", escape(row[1], ""))
+		fmt.Fprintf(&text, "%-13s%s\n", row[0]+":", printable.Text(row[1], ""))
 	}
 	for _, warning := range survivorWarnings(s, role == "voter") {
-		fmt.Fprintf(&text, "\nwarning: %s\n", escape(warning, ""))
+		fmt.Fprintf(&text, "\nwarning: %s\n", printable.Text(warning, ""))
 	}
 	_, err := fmt.Fprintln(out, text.String())
 	return err

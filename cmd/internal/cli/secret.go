@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/host/config"
 
 	"golang.org/x/term"
@@ -46,7 +47,7 @@ func askTwice(keys io.Reader, screen io.Writer, user string) (string, error) {
 		io.Writer
 	}{keys, screen}, "")
 	var answers [2]string
-	for i, prompt := range []string{"New password for " + escape(user, "") + ": ", "Repeat the password: "} {
+	for i, prompt := range []string{"New password for " + printable.Text(user, "") + ": ", "Repeat the password: "} {
 		var err error
 		switch answers[i], err = editor.ReadPassword(prompt); {
 		case errors.Is(err, io.EOF):

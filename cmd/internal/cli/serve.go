@@ -62,14 +62,19 @@ func (s *serve) runNode(ctx context.Context, std Streams, socket systemd.Socket,
 	return run(ctx, node)
 }
 
+func parseServe(flags []string) (*serve, error) {
+	s := new(serve)
+	parser, err := kong.New(s, kong.NoDefaultHelp())
+	if err == nil {
+		_, err = parser.Parse(flags)
+	}
+	return s, err
+}
+
 // checkServe validates serve flags without starting a node.
 func checkServe(flags []string) error {
-	var s serve
-	parser, err := kong.New(&s, kong.NoDefaultHelp())
+	s, err := parseServe(flags)
 	if err != nil {
-		return err
-	}
-	if _, err := parser.Parse(flags); err != nil {
 		return err
 	}
 	if problems := s.Problems(); len(problems) > 0 {
@@ -91,10 +96,15 @@ func (s *serve) check(std Streams) (*slog.Logger, error) {
 	for _, warning := range s.Warnings() {
 		log.Warn("ignored configuration", "detail", warning)
 	}
-	if problems := s.Problems(); len(problems) > 0 {
-		return nil, exitError{exitConfig, errors.New("invalid settings:\n  " + strings.Join(problems, "\n  "))}
+	return log, invalidSettings(s.Problems())
+}
+
+// invalidSettings returns an error that lists the problems, or nil if there are none.
+func invalidSettings(problems []string) error {
+	if len(problems) == 0 {
+		return nil
 	}
-	return log, nil
+	return exitError{exitConfig, errors.New("invalid settings:\n  " + strings.Join(problems, "\n  "))}
 }
 
 // open creates the node. change may adjust the configuration first.

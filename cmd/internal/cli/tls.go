@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/host/pki"
 )
 
@@ -168,7 +169,7 @@ func printCertificate(w io.Writer, dir string) error {
 func printSteps(w io.Writer, steps ...string) error {
 	text := "\nNext:\n"
 	for i, step := range steps {
-		text += fmt.Sprintf("  %d. %s\n", i+1, escape(step, ""))
+		text += fmt.Sprintf("  %d. %s\n", i+1, printable.Text(step, ""))
 	}
 	_, err := io.WriteString(w, text)
 	return err

@@ -39,6 +39,9 @@ type Config struct {
 	RetryFor    time.Duration // how long to try again after a temporary failure; 0 tries each URL once
 	MaxResponse int64         // bytes; default 256 MiB
 
+	// Transport, if not nil, carries the requests in place of TCP and TLS.
+	Transport http.RoundTripper
+
 	// Explain may add advice to the error of a request. It must wrap the error.
 	Explain func(error) error
 }
@@ -49,6 +52,7 @@ type Client struct {
 	bases  []*url.URL
 	next   *atomic.Uint32 // selects the base to try first; advanced by each temporary failure
 	warn   func(string)   // may be nil
+	reason string         // see WithReason
 }
 
 // New returns a client. It does not connect.
@@ -84,6 +88,13 @@ func (c *Client) WithTimeout(limit time.Duration) *Client {
 func (c *Client) WithWarnings(warn func(text string)) *Client {
 	other := *c
 	other.warn = warn
+	return &other
+}
+
+// WithReason returns a client for the same cluster that gives a reason to the connections that it closes.
+func (c *Client) WithReason(reason string) *Client {
+	other := *c
+	other.reason = reason
 	return &other
 }
 
@@ -212,6 +223,9 @@ func (c *Client) attempt(ctx context.Context, base *url.URL, method, path string
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
+	if c.reason != "" {
+		request.Header.Set("X-Reason", c.reason)
+	}
 	response, err := c.send(request)
 	if err != nil {
 		return nil, err
@@ -237,7 +251,11 @@ func (c *Client) send(request *http.Request) (*http.Response, error) {
 	if err := c.authorize(request); err != nil {
 		return nil, err
 	}
-	response, err := Direct(request, c.config.TLS)
+	send := func(r *http.Request) (*http.Response, error) { return Direct(r, c.config.TLS) }
+	if c.config.Transport != nil {
+		send = c.config.Transport.RoundTrip
+	}
+	response, err := send(request)
 	if err != nil {
 		return nil, &unreachable{request.URL.Host, err}
 	}

@@ -41,8 +41,9 @@ func RabbitMQFrom(scripts string) (System, error) {
 
 // ManagedRabbitMQ is a single RabbitMQ node with the management plugin. Its user is guest.
 type ManagedRabbitMQ struct {
-	AMQP, HTTP string // addresses
-	Stop       func() // kills the node and removes its data
+	AMQP, HTTP string   // addresses
+	Env        []string // the variables with which its commands reach it
+	Stop       func()   // kills the node and removes its data
 }
 
 // StartManagedRabbitMQ starts a node from the scripts in a directory, or if that is "", from the
@@ -69,6 +70,7 @@ func StartManagedRabbitMQ(ctx context.Context, scripts string, settings ...strin
 		if err := r.configureNode(0, node.AMQP, addresses[2]); err != nil {
 			return err
 		}
+		node.Env = r.nodes[0].Env
 		if err := r.nodes[0].Start(); err != nil {
 			return err
 		}

@@ -1,0 +1,162 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
+	"github.com/warrenmq/warren/cmd/internal/host/config"
+	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
+)
+
+// localNode answers the administration socket of rabbitmq-server.
+type localNode struct {
+	config  *rabbitconf.Config
+	initial rabbitconf.Translation
+	stop    context.CancelCauseFunc
+
+	mu   sync.Mutex // guards the fields below
+	info adminsocket.Node
+	node *server.Server // nil while the data directory is loaded
+	log  *slog.Logger   // set with node
+}
+
+// socketPeer is the loopback address under which the socket's failed logins count, apart from those of
+// local applications.
+var socketPeer = net.IPv4(127, 255, 255, 254)
+
+const stillLoading = "the node is loading its data"
+
+// newLocalNode reads and translates a site's configuration.
+func newLocalNode(site rabbitconf.Site) (_ *localNode, err error) {
+	l := &localNode{info: adminsocket.Node{Name: site.NodeName(), PID: os.Getpid()}}
+	for _, flag := range []string{"config", "join", "bootstrap-expect", "default-user", "default-password", "default-password-file", "listen"} {
+		if os.Getenv(variableOf(flag)) != "" {
+			return nil, errors.New(variableOf(flag) + " does not apply to rabbitmq-server; use rabbitmq.conf, or run warren serve")
+		}
+	}
+	if l.info.PluginsFile, err = filepath.Abs(site.PluginsFile()); err != nil {
+		return nil, err
+	}
+	if l.info.Plugins, err = site.Plugins(); err != nil {
+		return nil, err
+	}
+	if l.config, err = site.ReadConfig(); err != nil {
+		return nil, err
+	}
+	l.info.ConfigFiles = l.config.Files
+	l.initial, err = l.translate(l.info.Plugins)
+	return l, err
+}
+
+func (l *localNode) translate(plugins []string) (rabbitconf.Translation, error) {
+	t := l.config.Translate(rabbitconf.RabbitMQServer, plugins, config.TotalMemory())
+	return t, invalidSettings(fatalNotes(t))
+}
+
+func fatalNotes(t rabbitconf.Translation) (problems []string) {
+	for _, note := range t.Notes {
+		if note.Fatal {
+			problems = append(problems, note.String())
+		}
+	}
+	return problems
+}
+
+func (l *localNode) attach(node *server.Server, log *slog.Logger) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.node, l.log = node, log
+}
+
+func (l *localNode) current() (*server.Server, adminsocket.Node) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.node, l.info
+}
+
+func (l *localNode) describe(ctx context.Context) adminsocket.Node {
+	node, info := l.current()
+	if node == nil {
+		info.NotReady = stillLoading
+	} else if err := node.Ready(ctx); err != nil {
+		info.NotReady = err.Error()
+	}
+	return info
+}
+
+func (l *localNode) serveHTTP(w http.ResponseWriter, r *http.Request, account string) {
+	in := json.NewDecoder(io.LimitReader(r.Body, 1<<20))
+	out := json.NewEncoder(w) // its errors mean that the client has left
+	fail := func(status int, reason string) {
+		w.WriteHeader(status)
+		_ = out.Encode(map[string]string{"reason": reason})
+	}
+	node, _ := l.current()
+	switch route := r.Method + " " + r.URL.Path; {
+	case route == "GET "+adminsocket.NodePath:
+		_ = out.Encode(l.describe(r.Context()))
+	case route == "POST "+adminsocket.StopPath:
+		l.stop(errors.New("requested by " + account))
+	case node == nil:
+		fail(http.StatusServiceUnavailable, stillLoading)
+	case route == "POST "+adminsocket.LoginPath:
+		var login adminsocket.Login
+		if err := in.Decode(&login); err != nil {
+			fail(http.StatusBadRequest, err.Error())
+		} else if err := node.Broker().Login(login.User, login.Password, &net.TCPAddr{IP: socketPeer}); err != nil {
+			fail(http.StatusUnauthorized, err.Error())
+		}
+	case route == "PUT "+adminsocket.PluginsPath:
+		var plugins []string
+		if err := in.Decode(&plugins); err != nil {
+			fail(http.StatusBadRequest, err.Error())
+		} else if warnings, err := l.setPlugins(plugins, account); err != nil {
+			fail(http.StatusConflict, err.Error())
+		} else {
+			_ = out.Encode(warnings)
+		}
+	default:
+		node.Administer(w, r, account)
+	}
+}
+
+// setPlugins opens and closes the ports of plugins. No other setting can change while the node runs.
+func (l *localNode) setPlugins(plugins []string, account string) (warnings []string, err error) {
+	t, err := l.translate(plugins)
+	if err != nil {
+		return nil, err
+	}
+	flags := slices.Concat(slices.Collect(maps.Keys(t.Settings)), slices.Collect(maps.Keys(l.initial.Settings)))
+	for _, flag := range slices.Compact(slices.Sorted(slices.Values(flags))) {
+		switch now := t.Settings[flag].Values; {
+		case slices.Equal(now, l.initial.Settings[flag].Values):
+		case now != nil && strings.HasPrefix(flag, "tls-"):
+			return nil, errors.New("these plugins change the node's TLS settings; repeat the command with --offline, and restart the node")
+		case flag == "status-access":
+			warnings = append(warnings, "whether metrics need a login changes only when the node restarts")
+		case flag == "websocket-origins":
+			warnings = append(warnings, "whether web pages of other sites can connect changes only when the node restarts")
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.node.SetListeners(config.ParseListeners(t.Settings["listen"].Values)); err != nil {
+		return nil, err
+	}
+	l.info.Plugins = plugins
+	l.log.Info("administrative action", "audit", "plugins.set", "user", account, "peer", "local", "plugins", strings.Join(plugins, ","))
+	return warnings, nil
+}
