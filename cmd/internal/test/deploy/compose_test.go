@@ -168,7 +168,7 @@ func composeLeader(t *testing.T) (leader, follower composeNode) {
 func TestComposeCluster(t *testing.T) {
 	t.Parallel()
 	startEngine(t)
-	buildImage(t)
+	buildImage(t, "docker", "warren")
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(runCompose(t, "logs", "--tail=15"))

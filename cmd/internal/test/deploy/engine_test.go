@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 )
@@ -62,9 +63,16 @@ func removeCgroup(name string) error {
 	return err
 }
 
+var engineStart sync.Mutex
+
 // startEngine starts Podman's Docker API. It skips the test if this machine cannot run a container
 // with a network and a published port. That probe uses no file of Warren's, so it cannot hide a fault.
 func startEngine(t *testing.T) {
+	engineStart.Lock()
+	defer engineStart.Unlock()
+	if _, err := os.Stat(engineSocket); err == nil {
+		return
+	}
 	root := t.TempDir()
 	run(t, "cp", "/sbin/ldconfig", root) // statically linked
 	run(t, "podman", "--version")
@@ -84,13 +92,13 @@ func startEngine(t *testing.T) {
 	})
 }
 
-// buildImage builds the Dockerfile's final stage. A directory replaces the first stage, whose base
+// buildImage builds a Dockerfile's final stage. A directory replaces the first stage, whose base
 // image would need a registry.
-func buildImage(t *testing.T) {
+func buildImage(t *testing.T, directory, tag string) {
 	stage := t.TempDir()
 	run(t, "install", "-d", stage+"/data")
 	run(t, "install", os.Getenv("WARREN_BINARY"), stage+"/warren")
 	run(t, "install", "-D", "-m", "0644", os.DevNull, stage+"/etc/ssl/certs/ca-certificates.crt")
 	run(t, "podman", "build", "--pull=never", "--format=docker", "--layers=false", "--build-context", "build="+stage,
-		"--file", repository+"/deploy/docker/Dockerfile", "--tag", "warren", stage)
+		"--isolation=chroot", "--build-arg", "BASE="+baseImage, "--file", repository+"/deploy/"+directory+"/Dockerfile", "--tag", tag, repository)
 }

@@ -33,6 +33,8 @@ func TestMain(m *testing.M) {
 	step := isolate
 	if scratch != "" {
 		step = func() error { return runIsolated(m) }
+	} else if os.Args[0] == clientPath {
+		step = func() error { return runClient(os.Args[1], os.Args[2]) }
 	}
 	if err := step(); err != nil {
 		fmt.Fprintln(os.Stderr, err)

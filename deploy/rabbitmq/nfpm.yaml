@@ -1,0 +1,34 @@
+# Read by deploy/release, which sets the variables.
+name: warren-rabbitmq
+arch: ${ARCH}
+version: ${VERSION}
+version_schema: none
+section: net
+priority: optional
+maintainer: Warren maintainers
+description: |-
+  Warren message broker with RabbitMQ's commands and settings
+  A single Warren node that takes the place of rabbitmq-server.
+depends: [passwd]
+provides: [rabbitmq-server]
+conflicts: [rabbitmq-server, warren]
+umask: 0o022
+contents:
+  - src: ${STAGE}/warren
+    dst: /usr/bin/warren
+    expand: true
+  - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-server}
+  - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmqctl}
+  - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-diagnostics}
+  - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-plugins}
+  - {type: dir, dst: /etc/rabbitmq/conf.d}
+  - src: deploy/rabbitmq/rabbitmq-server.service
+    dst: /usr/lib/systemd/system/rabbitmq-server.service
+    file_info: {mode: 0o644}
+  - src: docs/
+    dst: /usr/share/doc/warren-rabbitmq/docs
+    file_info: {mode: 0o644}
+scripts:
+  postinstall: deploy/rabbitmq/postinst
+  preremove: deploy/rabbitmq/prerm
+  postremove: deploy/rabbitmq/postrm
