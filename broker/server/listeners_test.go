@@ -48,12 +48,19 @@ func TestLoginsAndTLSCanBeRestricted(t *testing.T) {
 		expectText(t, r.get(n.HTTPAddr(), "/api/whoami"), "guest")
 		first, old := ca.Intermediate(t, "first"), ca.Client(ca.Issue(t, "guest"))
 		old.MaxVersion = tls.VersionTLS12
+		issuedBy := func(chain ...*tlstest.CA) *tls.Config {
+			pair := chain[0].Issue(t, "guest")
+			for _, issuer := range chain {
+				pair.TLS.Certificate = append(pair.TLS.Certificate, issuer.TLS.Leaf.Raw)
+			}
+			return ca.Client(pair)
+		}
 		for name, c := range map[string]struct {
 			tls  *tls.Config
 			sasl amqp.Authentication
 		}{
-			"admitted":   {ca.Client(first.Issue(t, "guest")), &amqp.ExternalAuth{}},
-			"long chain": {ca.Client(first.Intermediate(t, "second").Issue(t, "guest")), &amqp.ExternalAuth{}},
+			"admitted":   {issuedBy(first), &amqp.ExternalAuth{}},
+			"long chain": {issuedBy(first.Intermediate(t, "second"), first), &amqp.ExternalAuth{}},
 			"TLS 1.2":    {old, &amqp.ExternalAuth{}},
 			"password":   {ca.Client(), &amqp.PlainAuth{Username: "guest", Password: "guest"}},
 		} {

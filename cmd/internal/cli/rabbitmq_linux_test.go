@@ -104,7 +104,7 @@ func TestRabbitMQServerCreatesItsUserOnlyOnce(t *testing.T) {
 
 func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 	t.Parallel()
-	s := newRabbitSite(t, "")
+	s := newRabbitSite(t, "log.console.level = error")
 	stop := s.start()
 	s.write("more.json", `{"queues": [{"name": "a\u001b\tb", "vhost": "/", "durable": true}]}`)
 	for _, line := range []string{"delete_user guest", "add_user a:b", "set_user_tags a:b monitoring", "add_vhost v --description d",
@@ -142,6 +142,9 @@ func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 		t.Errorf("the connection was closed with %v", reason)
 	}
 	log := stop()
+	if strings.Count(log, "Server startup complete") != 1 || strings.Contains(log, "became leader") {
+		t.Errorf("the log at the level error is:\n%s", log)
+	}
 	for _, action := range []string{"user.delete", "permission.put", "definitions.import", "plugins.set"} {
 		if !strings.Contains(log, "audit="+action+" user=unix:") || strings.Contains(log, "piped") {
 			t.Fatalf("the log lacks %s, or has a password:\n%s", action, log)

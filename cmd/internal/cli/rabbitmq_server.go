@@ -80,7 +80,7 @@ func serveAsRabbitMQ(ctx context.Context, args []string, std Streams) error {
 	if err != nil {
 		return exitError{exitConfig, err}
 	}
-	log := s.Logger(std.Out)
+	log := config.WithAudit(s.Logger(std.Out))
 	for _, note := range local.initial.Notes {
 		log.Warn("setting differs from RabbitMQ", "detail", note.String())
 	}

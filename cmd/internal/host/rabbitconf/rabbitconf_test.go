@@ -62,11 +62,11 @@ const (
 )
 
 var examples = map[string]string{
-	"":                                   "amqp-addr=:5672\n",
-	"\ufeff Default_Pass\t= a b # c\r\n": `"password":"a b"`,
-	"default_pass = 'a#b' # c":           `"password":"a#b"`,
-	`default_pass = "a"`:                 `"password":"\"a\""`,
-	"default_pass = '''\na\n'''\nx = 1":  "error: rabbitmq.conf:4: x: unknown setting",
+	"": "amqp-addr=:5672\n",
+	"\ufeff Default_Pass\t=\u00a0a b # c\r\n":               `"password":"a b"`,
+	"default_pass = 'a#b' # c":                              `"password":"a#b"`,
+	`default_pass = "a"`:                                    `"password":"\"a\""`,
+	"default_pass = '''\na\n'''\nx = 1":                     "error: rabbitmq.conf:4: x: unknown setting",
 	"default_pass = $(A)-$(default_user)\ndefault_user = u": `"password":"$(B)-u"`,
 	"default_pass = $(default_pass)":                        "error: rabbitmq.conf:1: default_pass: its references are circular",
 	"default_pass = $(B)":                                   "error: rabbitmq.conf:1: default_pass: the environment variable",

@@ -14,7 +14,7 @@ type entry struct {
 	where string // FILE:LINE, or the name of a variable
 }
 
-const blanks = " \t\r"
+const blanks = " \t\r\u00a0" // text copied from a web page has no-break spaces
 
 // parse returns the entries of a file in the syntax of rabbitmq.conf.
 func parse(file, text string) (list []entry, err error) {
