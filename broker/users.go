@@ -36,7 +36,9 @@ type UserRow struct {
 // PutUser creates or changes a user, and reports whether it was created. A new password does not
 // end the user's sessions.
 func (s *Session) PutUser(ctx context.Context, u UserChange) (created bool, err error) {
-	details := []slog.Attr{slog.String("name", u.Name), slog.Bool("password_changed", !u.KeepPassword)}
+	old, stored := s.machine.User(u.Name)
+	sameHash := stored && u.Password == "" && u.Hash == old.Hash && !s.control.users.IsDefaultUser(u.Name)
+	details := []slog.Attr{slog.String("name", u.Name), slog.Bool("password_changed", !u.KeepPassword && !sameHash)}
 	if !u.KeepTags {
 		details = append(details, slog.String("tags", strings.Join(u.Tags, ",")))
 	}
