@@ -133,7 +133,7 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 		}
 	}
 	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s\n", server.Version(),
-		node.NativeAddr(), node.AMQPAddr(), node.HTTPAddr(), s.RaftAddr, s.GossipAddr, s.DataDir, optional)
+		node.NativeAddr(), cmp.Or(node.AMQPAddr(), "none"), cmp.Or(node.HTTPAddr(), "none"), s.RaftAddr, s.GossipAddr, s.DataDir, optional)
 	fmt.Fprint(std.Out, s.Hints(node.NativeAddr(), node.AMQPAddr(), node.AMQPSAddr(), node.HTTPAddr()))
 	return node, nil
 }

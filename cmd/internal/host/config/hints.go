@@ -17,13 +17,21 @@ func (s *Serve) Hints(native, amqp, amqps, http string) string {
 		if s.AMQPSAddr == "" || isWildcard(host) {
 			host, _, _ = net.SplitHostPort(amqp)
 		}
-		amqp, secure = net.JoinHostPort(host, port), "s"
+		amqp, secure = net.JoinHostPort(cmp.Or(host, "localhost"), port), "s"
 	}
 	password := "the configured password"
 	if cmp.Or(s.filePassword, s.DefaultPassword) == guestPassword {
 		password = "the password " + guestPassword
 	}
-	return fmt.Sprintf("AMQP clients:  amqp%s://%s/\nWeb console:   http%s://%s/\n"+
-		"Login:         %q with %s\nCommands:      export WARREN_SERVERS=%s\n",
-		secure, amqp, secure, cmp.Or(s.AdvertiseHTTP, http), s.DefaultUser, password, cmp.Or(s.AdvertiseNative, native))
+	text := ""
+	if amqp != "" {
+		text += fmt.Sprintf("AMQP clients:  amqp%s://%s/\n", secure, amqp)
+	}
+	if http != "" {
+		text += fmt.Sprintf("Web console:   http%s://%s/\n", secure, cmp.Or(s.AdvertiseHTTP, http))
+	}
+	if s.LoadDefinitions == "" { // definitions can replace the default user
+		text += fmt.Sprintf("Login:         %q with %s\n", s.DefaultUser, password)
+	}
+	return text + fmt.Sprintf("Commands:      export WARREN_SERVERS=%s\n", cmp.Or(s.AdvertiseNative, native))
 }
