@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // syncBytes is the most data that a File leaves unsynced. One large fsync would stall the log of a
@@ -69,3 +70,13 @@ func (f *File) Commit() error {
 
 // Discard removes the new content unless it has been committed.
 func (f *File) Discard() { _, _ = f.temporary.Close(), os.Remove(f.temporary.Name()) }
+
+// ReplaceOrOverwrite is like Replace, but writes in place if the file is a mount point or its directory
+// is not writable.
+func ReplaceOrOverwrite(path string, data []byte, mode fs.FileMode) error {
+	err := Replace(path, data, mode)
+	if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
+		return os.WriteFile(path, data, mode)
+	}
+	return err
+}

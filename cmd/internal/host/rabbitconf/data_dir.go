@@ -72,7 +72,7 @@ func (s Site) CheckData() error {
 			if !holdsWarren(own) && holdsRabbitMQ(dir) {
 				return fmt.Errorf("%s holds RabbitMQ's data, which Warren cannot read and has not changed; to keep the messages, "+
 					"run both brokers and use warren migrate (docs/start/migrating.md); to start empty, use another volume or "+
-					"set WARREN_DATA_DIR=%s", dir, own)
+					"move that directory away", dir)
 			}
 			if other := filepath.Join(dir, "warren"); other != own && isDir(other) && holdsWarren(other) {
 				return fmt.Errorf("the data directory is %s, but %s holds a node's data; move it, or choose with WARREN_DATA_DIR", own, other)

@@ -174,6 +174,7 @@ func (c *Config) expand() (err error) {
 		expanded[key] = e
 	}
 	c.entries = expanded
+	c.readErlangArguments()
 	for _, name := range []string{"DEFAULT_USER", "DEFAULT_PASS", "DEFAULT_VHOST"} {
 		if value := c.site.variable(name); value != "" {
 			c.put(entry{strings.ToLower(name), value, variablePrefix + name})

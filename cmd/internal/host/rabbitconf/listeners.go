@@ -85,13 +85,28 @@ func (t *translator) listeners() {
 
 func (t *translator) managementListeners() {
 	secure, legacy := t.webAddress("management.ssl.", "15671", false), t.webAddress("management.listener.", "15672", false)
-	t.listen("http", "", t.webAddress("management.tcp.", "15672", secure == nil && legacy == nil)...)
+	plain := t.webAddress("management.tcp.", "15672", secure == nil && legacy == nil)
+	if plain != nil && t.all("management.tcp.ip") == nil && !slices.Contains(t.plugins, pluginPrefix+"management") {
+		plain[0].value = t.passwordHost() + plain[0].value // RabbitMQ would not open this port
+	}
+	t.listen("http", "", plain...)
 	t.listen("https", "management.ssl.", secure...)
 	if t.isTrue("management.listener.ssl") {
 		t.listen("https", "management.listener.ssl_opts.", legacy...)
 	} else {
 		t.listen("http", "", legacy...)
 	}
+}
+
+// passwordHost returns the host on which AMQP accepts passwords without TLS, or else loopback.
+func (t *translator) passwordHost() string {
+	mechanisms := t.all("auth_mechanisms.*")
+	isPlain := func(e entry) bool { return strings.HasSuffix(strings.ToLower(e.value), "plain") }
+	host, _, err := net.SplitHostPort(cmp.Or(t.Settings["amqp-addr"].Values...))
+	if err != nil || mechanisms != nil && !slices.ContainsFunc(mechanisms, isPlain) {
+		return "127.0.0.1"
+	}
+	return host
 }
 
 // members returns the entries KEY.NAME, or else the defaults. KEY = none overrides both.

@@ -1,14 +1,11 @@
 package rabbitconf
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
 )
@@ -127,9 +124,5 @@ func WritePlugins(path string, names []string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	err := atomicfile.Replace(path, text, 0o644)
-	if errors.Is(err, syscall.EBUSY) || errors.Is(err, fs.ErrPermission) { // the file is mounted, or only it is writable
-		return os.WriteFile(path, text, 0o644)
-	}
-	return err
+	return atomicfile.ReplaceOrOverwrite(path, text, 0o644)
 }

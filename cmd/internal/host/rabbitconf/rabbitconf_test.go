@@ -138,6 +138,13 @@ func TestSourcesAndTheirPrecedence(t *testing.T) {
 		{files{"rabbitmq.conf": strings.Repeat("#", maxBytes+1)}, "", "error: rabbitmq.conf is larger"},
 		{files{"enabled_plugins": "% c\r\n[ 'rabbitmq_web_mqtt',\r\n rabbitmq_stomp ].\r\n"}, "", "listen=mqtt=:1883,mqtt=:15675\n"},
 		{files{"enabled_plugins": "[rabbitmq_mqtt rabbitmq_stomp]."}, "", "error: enabled_plugins must be a list"},
+		{files{}, "RABBITMQ_NODE_IP_ADDRESS=10.0.0.1", "http-addr=10.0.0.1:15672\n"},
+		{files{"rabbitmq.conf": "listeners.tcp = none"}, "", "http-addr=127.0.0.1:15672\n"},
+		{files{"rabbitmq.conf": "auth_mechanisms.1 = EXTERNAL"}, "", "http-addr=127.0.0.1:15672\n"},
+		{files{"rabbitmq.conf": "listeners.tcp = none"}, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management", "http-addr=:15672\n"},
+		{files{"rabbitmq.conf": "cluster_partition_handling = autoheal"}, "", "note: rabbitmq.conf:1"},
+		{files{}, `RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+S 1 -rabbitmq_management load_definitions "/d.json"`, "load-definitions=/d.json\n"},
+		{files{}, "RABBITMQ_SERVER_START_ARGS=-rabbit loopback_users [] -rabbit consumer_timeout 1000", "loopback-users=none\n"},
 		{files{}, "RABBITMQ_DEFAULT_PASS_FILE=a", "error: RABBITMQ_DEFAULT_PASS_FILE"},
 		{files{}, "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-rabbit auth_backends [a]", "error: RABBITMQ_SERVER"},
 	} {

@@ -52,7 +52,11 @@ func rules() []rule {
 		{"cluster_formation.classic_config.nodes.*", "`--join`, `--bootstrap-expect`; `rabbitmq-server` refuses other nodes", nil},
 		only("cluster_formation.peer_discovery_backend", "classic_config rabbit_peer_discovery_classic_config", clusterAdvice),
 		refused("cluster_formation.*", clusterAdvice),
-		only("cluster_partition_handling", "pause_minority", "remove the line, because only a majority of Warren's nodes serves clients"),
+		{"cluster_partition_handling", "Always `pause_minority`, which makes no difference to one node", func(t *translator, e entry) {
+			if t.choice(e.key, "pause_minority", "autoheal", "ignore") != "pause_minority" {
+				t.note(e, "changed to pause_minority, because only a majority of Warren's nodes serves clients")
+			}
+		}},
 		refused("cluster_partition_handling.*", "remove the line"),
 		only("prevent_startup_if_node_was_reset", "false", "remove the line"),
 	}, tuningRules())

@@ -3,7 +3,6 @@ package rabbitconf
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -160,30 +159,6 @@ func (t *translator) note(e entry, reason string) {
 
 func (t *translator) refuse(e entry, reason string) {
 	t.Notes = append(t.Notes, Note{Where: e.where, Key: e.key, Reason: reason, Fatal: true})
-}
-
-// checkVariables reports the variables that configure RabbitMQ, but not Warren.
-func (t *translator) checkVariables() {
-	for _, variable := range slices.Sorted(maps.Keys(t.site.env)) {
-		e := entry{where: variable, value: t.site.env[variable]}
-		switch name, ok := strings.CutPrefix(variable, variablePrefix); {
-		case !ok || e.value == "":
-		case matches("DEFAULT_*_FILE", name):
-			t.refuse(e, "RabbitMQ no longer reads this variable; write default_user or default_pass = $(< FILE) in rabbitmq.conf")
-		case matches("*SSL_*FILE *SSL_VERIFY *SSL_DEPTH *SSL_FAIL_IF_NO_PEER_CERT", name):
-			t.refuse(e, "RabbitMQ no longer reads this variable; set ssl_options in rabbitmq.conf")
-		case name == "VM_MEMORY_HIGH_WATERMARK":
-			t.note(e, "RabbitMQ no longer reads this variable; set vm_memory_high_watermark in rabbitmq.conf")
-		case matches("USERNAME PASSWORD", name) && t.entries["default_pass"].key == "":
-			t.note(e, "creates no user; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS")
-		case !matches("SERVER_*ERL_ARGS SERVER_START_ARGS", name):
-		case slices.ContainsFunc(strings.Fields("ssl tls auth user pass login anonymous cluster listen definitions vhost "+
-			"permissions proxy credential config"), func(word string) bool { return strings.Contains(e.value, word) }):
-			t.refuse(e, "these Erlang arguments concern logins, ports, TLS or clustering; move them to rabbitmq.conf")
-		default:
-			t.note(e, "Erlang's arguments have no effect; move any settings to rabbitmq.conf")
-		}
-	}
 }
 
 const clusterAdvice = "run a cluster with warren serve --join; warren convert-config prints its settings"
