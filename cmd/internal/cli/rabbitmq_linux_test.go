@@ -106,6 +106,7 @@ func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 	t.Parallel()
 	s := newRabbitSite(t, "log.console.level = error")
 	stop := s.start()
+	s.ctl("list_user_limits --user guest", 0, "{}\n")
 	s.write("more.json", `{"queues": [{"name": "a\u001b\tb", "vhost": "/", "durable": true}]}`)
 	for _, line := range []string{"delete_user guest", "add_user a:b", "set_user_tags a:b monitoring", "add_vhost v --description d",
 		"add_vhost v", "set_permissions_globally a:b x y z", `set_user_limits a:b {"max-channels":3}`, "import_definitions " + s.dir + "/more.json"} {
@@ -142,7 +143,8 @@ func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 		t.Errorf("the connection was closed with %v", reason)
 	}
 	log := stop()
-	if strings.Count(log, "Server startup complete") != 1 || strings.Contains(log, "became leader") {
+	if strings.Count(log, "Server startup complete") != 1 || strings.Contains(log, "became leader") ||
+		!strings.Contains(log, "password_changed=false tags=monitoring") {
 		t.Errorf("the log at the level error is:\n%s", log)
 	}
 	for _, action := range []string{"user.delete", "permission.put", "definitions.import", "plugins.set"} {

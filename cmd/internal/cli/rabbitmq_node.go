@@ -147,6 +147,8 @@ func (l *localNode) setPlugins(plugins []string, account string) (warnings []str
 			return nil, errors.New("these plugins change the node's TLS settings; repeat the command with --offline, and restart the node")
 		case flag == "status-access":
 			warnings = append(warnings, "whether metrics need a login changes only when the node restarts")
+		case flag == "http-addr":
+			warnings = append(warnings, "the address of the management API changes only when the node restarts")
 		case flag == "websocket-origins":
 			warnings = append(warnings, "whether web pages of other sites can connect changes only when the node restarts")
 		}

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/user"
@@ -53,11 +55,12 @@ func detach(ctx context.Context, site rabbitconf.Site) error {
 		return err
 	}
 	_ = os.MkdirAll(filepath.Dir(site.LogFile()), 0o755) // the next call reports a failure
-	log, err := os.OpenFile(site.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
+	log, err := os.OpenFile(site.LogFile(), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o640)
 	if err != nil {
 		return fmt.Errorf("%w; set RABBITMQ_LOG_BASE to another directory", err)
 	}
 	defer log.Close()
+	start, _ := log.Seek(0, io.SeekEnd)
 	child := &exec.Cmd{Path: program, Args: os.Args[:1], Stdout: log, Stderr: log, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	if err := child.Start(); err != nil {
 		return err
@@ -65,7 +68,8 @@ func detach(ctx context.Context, site rabbitconf.Site) error {
 	for poll.Sleep(ctx, 10*time.Millisecond) {
 		var status syscall.WaitStatus
 		if pid, _ := syscall.Wait4(child.Process.Pid, &status, syscall.WNOHANG, nil); pid > 0 {
-			return exitError{max(1, status.ExitStatus()), fmt.Errorf("the node did not start; see %s", log.Name())}
+			text, _ := io.ReadAll(io.NewSectionReader(log, start, 64<<10))
+			return exitError{max(1, status.ExitStatus()), fmt.Errorf("the node did not start; %s has:\n%s", log.Name(), bytes.TrimSpace(text))}
 		}
 		if node, err := rabbitctl.Describe(ctx, site); err == nil && node.PID == child.Process.Pid && node.NotReady == "" {
 			return nil

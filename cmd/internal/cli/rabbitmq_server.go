@@ -145,7 +145,11 @@ func (s *serve) runLocalNode(ctx context.Context, local *localNode, out io.Write
 		c.AMQPAdvertise, c.HTTPAdvertise = "", ""                 // the API then shows the interfaces, as in RabbitMQ
 		config.Isolate(&c.Cluster)
 	})
-	if err != nil {
+	if failed, ok := errors.AsType[exitError](err); ok {
+		keys := strings.NewReplacer("--amqp-addr", "port in listeners.tcp", "--amqps-addr", "port in listeners.ssl",
+			"--http-addr", "management.tcp.port", "--native-addr", "WARREN_NATIVE_ADDR", "--load-definitions", "load_definitions")
+		return exitError{failed.status, errors.New(keys.Replace(err.Error()))}
+	} else if err != nil {
 		return err
 	}
 	local.attach(node, log)

@@ -51,9 +51,7 @@ func (c *call) deleteQueue() error {
 		conditions := fmt.Sprintf("?if-empty=%t&if-unused=%t", c.has("if-empty"), c.has("if-unused"))
 		err = c.api.Do(c.ctx, http.MethodDelete, adminapi.Path("queues", c.vhost(), c.args[0])+conditions, nil, nil)
 	}
-	if adminapi.Status(err) == http.StatusBadRequest {
-		return failure{exitUsage, err.Error()}
-	} else if err != nil {
+	if err != nil {
 		return ifMissing(err, failure{exitUsage, "No such queue was found"})
 	}
 	return c.report("Queue was successfully deleted with " + queue.text("messages_ready") + " ready messages")
@@ -112,7 +110,7 @@ func (c *call) exportDefinitions() error {
 		return nil
 	}
 	c.announce(`Exporting definitions in JSON to a file at "{0}" ...`)
-	write := atomicfile.Replace
+	write := atomicfile.ReplaceOrOverwrite
 	if info, err := os.Lstat(c.args[0]); err == nil && !info.Mode().IsRegular() { // such as /dev/stdout
 		write = os.WriteFile
 	}

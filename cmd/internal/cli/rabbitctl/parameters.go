@@ -116,7 +116,7 @@ func (c *call) listLimits(kind, name string) error {
 	limits, err := c.limits(kind, name)
 	if err != nil {
 		return err
-	} else if len(limits) == 0 && !c.isJSON() {
+	} else if len(limits) == 0 && !c.isJSON() && kind == "vhost" { // RabbitMQ prints {} for a user
 		c.line("")
 	} else {
 		c.printJSON(limits)

@@ -81,7 +81,7 @@ func (c *call) changePlugins(before []string) error {
 		after = slices.DeleteFunc(without(before, named), func(name string) bool {
 			return len(without(named, rabbitconf.ActivePlugins([]string{name}))) < len(named)
 		})
-		for _, name := range without(before, after) {
+		for _, name := range union(c.args, without(before, after)) {
 			if _, absent := rabbitconf.PluginNote(name); !absent && !strings.Contains(name, "mqtt") && name != "rabbitmq_prometheus" {
 				c.warn(name + " is built into Warren, and keeps working")
 			}

@@ -27,9 +27,10 @@ type installation struct {
 	stop func()
 }
 
-// sharedSettings use the syntax of rabbitmq.conf in ways that list_permissions reveals.
-var sharedSettings = []string{"default_permissions.configure = first", "default_permissions.configure = .*|a#b\r",
-	"  default_permissions.write='.*|c#d' # comment", `default_permissions.read = "$(LANG)"$(default_permissions.configure)`}
+// sharedSettings use the syntax of rabbitmq.conf in ways that list_permissions reveals. The last two
+// are equal, because RabbitMQ 4.2.5 swaps them.
+var sharedSettings = []string{"default_permissions.configure = first", "default_permissions.configure = .*|\"$(LANG)\"#b\r",
+	"  default_permissions.write='.*|c#d' # comment", "default_permissions.read = $(default_permissions.write)"}
 
 func installRabbitMQ(t testing.TB) installation {
 	scripts := os.Getenv("RABBITMQ_SCRIPTS")

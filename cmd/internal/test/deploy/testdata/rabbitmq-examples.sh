@@ -62,8 +62,11 @@ example_05_only_ports() {
 }
 
 example_06_status_in_a_shell() {
-	start "${login[@]}"
+	touch definitions.json
+	start "${login[@]}" -v "$PWD/definitions.json:/definitions.json"
 	await inside sh -c 'rabbitmqctl status'
+	inside rabbitmqctl export_definitions /definitions.json
+	grep '"app"' definitions.json
 	works $app
 }
 
