@@ -75,7 +75,7 @@ var examples = map[string]string{
 	"default_pass = 'a'hunter2":                             "error: rabbitmq.conf:1: default_pass has text",
 	"default_pass = #hunter2":                               "error: rabbitmq.conf:1: default_pass has no value",
 	"default_pass = encrypted:a":                            "error: rabbitmq.conf:1: default_pass: Warren cannot decrypt",
-	"[{rabbit, []}].":                                       "error: rabbitmq.conf:1: Warren cannot read settings in Erlang",
+	"[{rabbit, []}].":                                       "error: rabbitmq.conf:1: cannot read settings in Erlang",
 	"include rabbitmq.conf":                                 "error: rabbitmq.conf: the settings exceed",
 
 	"consumer_timeout = 86400000":                                   "consumer-timeout=24h0m0s\n",
@@ -134,7 +134,7 @@ func TestSourcesAndTheirPrecedence(t *testing.T) {
 		{files{"rabbitmq-env.conf": "P=1\r\nexport NODE_PORT=\"${P}2\"'3' # c\nNODE_IP_ADDRESS=::2"}, "RABBITMQ_NODE_IP_ADDRESS=::1", "amqp-addr=[::1]:123\n"},
 		{files{"rabbitmq-env.conf": "\nNODE_PORT=$(cat port)"}, "", "error: rabbitmq-env.conf:2"},
 		{files{"advanced.config": "% none\n[ ]."}, "", "anonymous=none\n"},
-		{files{"advanced.config": "[{rabbit, []}]."}, "", "error: advanced.config: Warren cannot read"},
+		{files{"advanced.config": "[{rabbit, []}]."}, "", "error: advanced.config: cannot read"},
 		{files{"rabbitmq.conf": strings.Repeat("#", maxBytes+1)}, "", "error: rabbitmq.conf is larger"},
 		{files{"enabled_plugins": "% c\r\n[ 'rabbitmq_web_mqtt',\r\n rabbitmq_stomp ].\r\n"}, "", "listen=mqtt=:1883,mqtt=:15675\n"},
 		{files{"enabled_plugins": "[rabbitmq_mqtt rabbitmq_stomp]."}, "", "error: enabled_plugins must be a list"},

@@ -34,7 +34,7 @@ func parse(file, text string) (list []entry, err error) {
 	return list, nil
 }
 
-var errErlang = errors.New("Warren cannot read settings in Erlang syntax; write them as KEY = VALUE in rabbitmq.conf, " +
+var errErlang = errors.New("cannot read settings in Erlang syntax; write them as KEY = VALUE in rabbitmq.conf, " +
 	"or as WARREN_ variables")
 
 // parseLine parses the first line of text, and the further lines of a quoted value. The entry is zero
