@@ -152,6 +152,18 @@ func TestSourcesAndTheirPrecedence(t *testing.T) {
 	}
 }
 
+func TestConversionWithDefinitionsNeedsANewPassword(t *testing.T) {
+	for _, line := range []string{"default_user = app", "default_pass = guest", "loopback_users = none"} {
+		site, err := Beside(files{"rabbitmq.conf": "load_definitions = d\n" + line}.write(t), nil)
+		must(t, err)
+		c, err := site.ReadConfig()
+		must(t, err)
+		if _, ok := c.Translate(WarrenServe, nil, 0).Secrets["default-password-file"]; !ok {
+			t.Errorf("%s: the default user has the password guest", line)
+		}
+	}
+}
+
 func TestDataIsOnTheInnermostVolume(t *testing.T) {
 	for existing, want := range map[string]string{
 		".erlang.cookie":    "warren",

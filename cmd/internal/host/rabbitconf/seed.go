@@ -28,6 +28,10 @@ func (t *translator) defaultUser() {
 	}
 	if password != guest {
 		t.Secrets["default-password-file"] = password
+	} else if definitions, loads := t.Settings["load-definitions"]; loads {
+		t.Secrets["default-password-file"] = ""
+		t.note(entry{where: definitions.Origin}, "unlike RabbitMQ, warren serve has a default administrator "+
+			"besides the definitions' users; choose a password for it")
 	}
 	for _, e := range t.all(firstStartKeys) {
 		switch {
