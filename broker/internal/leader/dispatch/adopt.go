@@ -64,7 +64,7 @@ func (d *Dispatcher) Adopt(consumers []*Consumer, held []Holding) {
 	}
 	if len(consumers) > 0 {
 		d.env.Consumers.Add(int64(len(consumers)))
-		d.announce()
+		d.announce(false)
 		d.startDeliveries(busyFirst(consumers)...)
 	}
 }
@@ -111,6 +111,7 @@ func (d *Dispatcher) Rejoin(c *Consumer) error {
 	if err := d.admit(c); err != nil {
 		return err
 	}
+	d.announce(false)
 	d.enlist(c)
 	d.env.Consumers.Add(1)
 	d.startDeliveries(c)

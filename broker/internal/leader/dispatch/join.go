@@ -34,6 +34,7 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 		d.mu.Unlock()
 		return err
 	}
+	d.announce(true) // shares the barrier's entry
 	d.joining++
 	d.mu.Unlock()
 
@@ -45,7 +46,7 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 	}
 	if err != nil {
 		if d.noteLeft(c) {
-			d.submitPresence(false)
+			d.submitAbsence()
 		}
 		d.mu.Unlock()
 		return err
@@ -58,7 +59,8 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 	return nil
 }
 
-// admit checks that a consumer may join, and if so announces it. The caller holds mu.
+// admit checks that a consumer may join, and if so marks its first deliveries. The caller
+// holds mu.
 func (d *Dispatcher) admit(c *Consumer) error {
 	if d.closed || c.Reader != nil && !c.Reader.cursor.isCurrent() {
 		return ErrClosed
@@ -69,16 +71,17 @@ func (d *Dispatcher) admit(c *Consumer) error {
 	if c.Exclusive {
 		d.exclusive = c
 	}
-	d.announce()
 	d.markForConsumer(c)
 	return nil
 }
 
 // announce submits the consumers' presence, if needed. The caller holds mu.
-func (d *Dispatcher) announce() {
+func (d *Dispatcher) announce(lazy bool) {
 	if !d.present {
 		d.present = true
-		d.submitPresence(true)
+		s := proposer.NewSubmission(fsm.ConsumerPresence{Queue: d.queue.Number, Present: true}, nil)
+		s.Lazy = lazy
+		_ = d.env.System.Submit(context.Background(), false, s) // fails only after the leadership has ended
 	}
 }
 
@@ -146,7 +149,7 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 		deleted = d.autoDelete(client)
 	default:
 		d.reduceMarks(0, false)
-		d.submitPresence(false)
+		d.submitAbsence()
 	}
 	return deleted, autoAcked
 }
@@ -164,12 +167,9 @@ func (d *Dispatcher) noteLeft(c *Consumer) bool {
 	return last
 }
 
-// submitPresence records in the replicated state that the first consumer has joined or the last has
-// left. The system queue keeps these commands in order. The caller holds mu.
-func (d *Dispatcher) submitPresence(present bool) {
-	c := fsm.ConsumerPresence{Queue: d.queue.Number, Present: present}
-	d.env.System.Post(c)
-}
+// submitAbsence records in the replicated state that the last consumer has left. The system queue
+// orders this command with those of announce. The caller holds mu.
+func (d *Dispatcher) submitAbsence() { d.env.System.Post(fsm.ConsumerPresence{Queue: d.queue.Number}) }
 
 // autoDelete deletes an auto-delete queue after its last consumer has left, and returns the
 // command's position in the client's submission queue. Using that queue orders the deletion after

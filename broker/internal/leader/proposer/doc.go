@@ -18,17 +18,19 @@
 //
 // # When an entry is cut
 //
-// An entry costs three nodes an fsync each and about 1 ms of CPU in total, whatever its size. The
-// proposer therefore keeps one entry of up to 1,000 KiB in flight and batches what arrives
-// meanwhile. An idle proposer submits immediately. The exceptions are:
+// An entry costs an fsync and several wake-ups on each node, whatever its size. The proposer
+// therefore keeps one entry of up to 1,000 KiB in flight, and batches what arrives meanwhile. The next
+// entry is cut when it has 64 KiB, or when one of its commands is due and the expected responses to
+// the previous entry have arrived; see returns. No command waits for more than 10 ms for that.
 //
-//   - Acknowledgements linger for up to 10 ms, since no client waits for them.
-//   - Small publishes linger until 2 ms after the previous entry if the client will keep
-//     publishing, that is, if it has fewer unconfirmed than at its peak in the last second. This
-//     saves a third of the CPU at 2,000 messages/s. A fixed delay would cost synchronous publishers
-//     75% of their throughput. RPC messages and entries of 64 KiB never linger.
-//   - A full entry may overlap the previous one when there are no consumers, or when messages
-//     average 16 KiB or more.
+//   - A command that a client waits for is due at once.
+//   - A publish is due 2 ms after the previous entry if its client will keep publishing, that is, if
+//     it has fewer unconfirmed than at its peak in the last second. This saves a third of the CPU at
+//     2,000 messages/s. RPC messages are due at once.
+//   - Acknowledgements and other commands that no client waits for are due after 10 ms.
+//
+// A full entry may overlap the previous one when there are no consumers, or when messages average
+// 16 KiB or more.
 //
 // A client that publishes in bulk to one queue misses its turns while that queue's consumerlag.Governor
 // holds publishers back for its consumers.

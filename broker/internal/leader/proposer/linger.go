@@ -7,34 +7,31 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// ackLinger is how long acknowledgements wait to share an entry with other commands. If the leader
-// crashes meanwhile, their messages are redelivered, as they are for acknowledgements in flight.
-const ackLinger = 10 * time.Millisecond
+// maxLinger is the longest time that a command waits to share an entry with others. If the leader
+// crashes while acknowledgements wait, their messages are redelivered, as for those in flight.
+const maxLinger = 10 * time.Millisecond
 
 // publishLinger is the minimum interval between log entries that contain only publishes whose
 // clients are not waiting for the confirms.
 const publishLinger = 2 * time.Millisecond
 
-// linger delays entries that would contain only commands that no client is waiting for:
-// acknowledgements, and publishes whose client continues without their confirms. Every entry costs
-// an fsync on every node and wakes a dozen goroutines. Without the delay, traffic of single
-// messages would need several times as many entries, each delaying the next. Guarded by the
-// proposer's mu.
+// linger decides when a small entry is cut; see the package comment. Guarded by the proposer's mu.
 type linger struct {
-	urgent       int       // number of queued submissions that must not be delayed
-	flushing     bool      // propose the queued submissions without further delay
-	oldestAck    time.Time // arrival of the oldest queued acknowledgement; zero if none
-	lastSettle   time.Time // when a consumer last settled messages
-	ackTimer     *time.Timer
-	pipelined    bool        // publishes are queued whose clients are not waiting for confirms
-	lastCut      time.Time   // when the last log entry was assembled
-	publishTimer *time.Timer // fires after publishLinger; nil unless running
+	dueAt      time.Time // when the first of the queued commands is due; zero if there are none
+	returns    returns
+	lastSettle time.Time // when a consumer last settled messages
+	lastCut    time.Time // when the last log entry was assembled
+	timer      *time.Timer
+	timerAt    time.Time // when timer wakes Run; zero unless it is armed
 }
 
-// mayLinger reports whether a submission can be delayed because no client is waiting for it.
-func (s *Submission) mayLinger() bool {
-	return s.pipelined || s.Lazy || s.Settlement != nil && s.Settlement.Kind() == fsm.Acknowledge
+// isLazy reports whether no client waits for a submission.
+func (s *Submission) isLazy() bool {
+	return s.Lazy || s.Settlement != nil && s.Settlement.Kind() == fsm.Acknowledge
 }
+
+// isAwaited reports whether a client may react to the result of a submission.
+func (s *Submission) isAwaited() bool { return s.isPublish() || s.Done != nil && !s.isLazy() }
 
 // settles reports whether a submission settles deliveries. It assumes that every transaction does.
 func (s *Submission) settles() bool {
@@ -79,71 +76,70 @@ func (s *Submission) isRPC() bool {
 	return properties.Has(amqp091.PropertyReplyTo) || properties.Has(amqp091.PropertyCorrelationID)
 }
 
-// pipelinedDue reports whether publishes that were delayed to share a log entry have waited long
-// enough. If they have not, it arms a timer for the remaining time. The caller holds mu.
-func (p *Proposer) pipelinedDue() bool {
-	l := &p.linger
-	if !l.pipelined {
-		return false
+// noteSubmission records when a new submission is due. The caller holds mu.
+func (l *linger) noteSubmission(q *Queue, s *Submission, now time.Time) {
+	if s.settles() {
+		l.lastSettle = now
 	}
-	left := publishLinger - time.Since(l.lastCut)
-	if left > 0 && l.publishTimer == nil {
-		l.publishTimer = time.AfterFunc(left, func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			l.publishTimer = nil
-			p.ready.Signal()
-		})
+	if s.isAwaited() {
+		l.returns.count(q, now)
+	}
+	switch {
+	case s.isPublish() && q.addPublish(now) && !s.isRPC():
+		l.dueBy(l.lastCut.Add(publishLinger))
+	case s.isLazy():
+		l.dueBy(now.Add(maxLinger))
+	default:
+		l.dueBy(now)
+	}
+}
+
+func (l *linger) dueBy(t time.Time) {
+	if l.dueAt.IsZero() || t.Before(l.dueAt) {
+		l.dueAt = t
+	}
+}
+
+// hasLingered reports whether a small entry should be cut now. If not, it has Run woken in time. The
+// caller holds mu.
+func (p *Proposer) hasLingered() bool {
+	at := p.dueAt
+	if r := &p.returns; r.arrived < r.expected && r.deadline.After(at) {
+		at = r.deadline
+	}
+	left := time.Until(at)
+	if left > 0 && (p.timerAt.IsZero() || at.Before(p.timerAt)) {
+		p.timerAt = at
+		if p.timer == nil {
+			p.timer = time.AfterFunc(left, p.onTimer)
+		} else {
+			p.timer.Reset(left)
+		}
 	}
 	return left <= 0
 }
 
-// noteSubmission records whether a new submission may be delayed, and starts the timer for a
-// delayed acknowledgement. The caller holds mu.
-func (p *Proposer) noteSubmission(s *Submission) {
-	l := &p.linger
-	if s.settles() {
-		l.lastSettle = time.Now()
-	}
-	if s.pipelined {
-		l.pipelined = true
-		return
-	}
-	if !s.mayLinger() {
-		l.urgent++
-		return
-	}
-	if !l.oldestAck.IsZero() {
-		return
-	}
-	l.oldestAck = time.Now()
-	if l.ackTimer == nil {
-		l.ackTimer = time.AfterFunc(ackLinger, p.onAckTimer)
-	}
-}
-
-// onAckTimer flushes acknowledgements that have lingered long enough. The timer is not reset for
-// each entry, so it is rearmed here if it fired early.
-func (p *Proposer) onAckTimer() {
+func (p *Proposer) onTimer() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l := &p.linger
-	l.ackTimer = nil
-	if p.closed || l.oldestAck.IsZero() {
-		return
-	}
-	if left := ackLinger - time.Since(l.oldestAck); left > 0 {
-		l.ackTimer = time.AfterFunc(left, p.onAckTimer)
-		return
-	}
-	p.flush()
+	p.timerAt = time.Time{}
+	p.wakeIfDue()
 }
 
-// flush stops delaying the queued submissions, because a caller has started to wait for them. The
-// caller holds mu.
+// noteCut records that an entry was cut. The caller holds mu.
+func (l *linger) noteCut() {
+	l.lastCut = time.Now()
+	if !l.timerAt.IsZero() {
+		l.timer.Stop()
+		l.timerAt = time.Time{}
+	}
+}
+
+// flush makes the queued submissions due, because a caller has started to wait for them. The caller
+// holds mu.
 func (p *Proposer) flush() {
-	p.linger.flushing = len(p.active) > 0
-	if p.due() {
-		p.ready.Signal()
+	if len(p.active) > 0 {
+		p.dueBy(time.Now())
+		p.wakeIfDue()
 	}
 }

@@ -30,7 +30,7 @@ func TestAcknowledgementsLinger(t *testing.T) {
 		then func(*Queue)
 		wait time.Duration
 	}{
-		{"alone", func(*Queue) {}, ackLinger},
+		{"alone", func(*Queue) {}, maxLinger},
 		{"with a publish", func(q *Queue) {
 			_ = q.Submit(t.Context(), true, Submission{Publish: fsm.Publish{Vhost: 1}, Size: 64})
 		}, 0},

@@ -19,6 +19,7 @@ type waiter struct {
 	token   uint64
 	size    int
 	publish bool
+	awaited bool // see Submission.isAwaited
 	commit  bool // the command is a transaction or an fsm.PublishOrDefer
 	yields  bool // see Queue.mayYield
 }
@@ -39,10 +40,9 @@ type proposal struct {
 // robin. Safe for concurrent use.
 //
 // Normally one entry is in flight at a time, and commands that arrive meanwhile are batched into
-// the next. When none is in flight, a command that a caller waits for is proposed immediately. A
-// full entry may overlap the previous one, so that disk writes and replication run in parallel.
-// That is disabled while small messages are being consumed, because acknowledgements would wait for
-// both entries and snapshots would write more bodies.
+// the next. A full entry may overlap the previous one, so that disk writes and replication run in
+// parallel. That is disabled while small messages are being consumed, because acknowledgements would
+// wait for both entries and snapshots would write more bodies.
 //
 // An entry is proposed only after Raft has accepted the previous one. Raft could otherwise refuse
 // the first and commit the second, and resent publishes would end up behind later ones.
@@ -111,7 +111,8 @@ func (p *Proposer) Run() {
 		if last := len(p.spare) - 1; last >= 0 {
 			pr, p.spare = p.spare[last], p.spare[:last]
 		}
-		cut, p.lastCut = p.cut(cut[:0], pr), time.Now()
+		cut = p.cut(cut[:0], pr)
+		p.noteCut()
 		if len(cut) == 0 { // only delayed commands were waiting
 			p.spare = append(p.spare, pr)
 			p.signalEnd()
@@ -142,7 +143,14 @@ func (p *Proposer) due() bool {
 			p.uncut >= p.options.EntryBytes && !p.inFlight[0].alone &&
 			(p.options.Overlap || p.inFlight[0].large || time.Since(p.lastSettle) > activityWindow)
 	}
-	return p.urgent > 0 || p.flushing || p.uncut >= maxLingerBytes || p.pipelinedDue()
+	return p.uncut >= maxLingerBytes || p.hasLingered()
+}
+
+// wakeIfDue has Run propose an entry if one is due. The caller holds mu.
+func (p *Proposer) wakeIfDue() {
+	if p.due() {
+		p.ready.Signal()
+	}
 }
 
 // propose encodes an entry and passes it to Raft.
@@ -220,9 +228,7 @@ func (p *Proposer) accepted(number uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.indexed = number
-	if p.due() {
-		p.ready.Signal()
-	}
+	p.wakeIfDue()
 }
 
 // Pause stops proposing entries and waits until none is in flight, so that a leadership transfer
@@ -231,7 +237,7 @@ func (p *Proposer) accepted(number uint64) {
 func (p *Proposer) Pause(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.oldestAck.IsZero() || p.pipelined {
+	if !p.paused {
 		p.flush()
 		for last := p.number; p.number == last && len(p.active) > 0 && !p.closed && ctx.Err() == nil; {
 			p.awaitProposalEnd(ctx)
@@ -278,7 +284,7 @@ func (p *Proposer) Close() {
 		return
 	}
 	p.closed = true
-	for _, timer := range []*time.Timer{p.ackTimer, p.publishTimer, p.retryTimer} {
+	for _, timer := range []*time.Timer{p.timer, p.retryTimer} {
 		if timer != nil {
 			timer.Stop()
 		}

@@ -35,6 +35,7 @@ type Queue struct {
 	changed    chan struct{} // closed and replaced to wake the waiting callers
 	owner      Owner         // constant once the queue is in use
 	held       heldPublishes
+	responses  promptness
 	pipeline
 
 	lastOther   uint64 // position of the last command that is not a publish
@@ -151,8 +152,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 		p.uncut += subs[i].Size
 		q.sent++
 		subs[i].since = now
-		subs[i].pipelined = subs[i].isPublish() && q.addPublish(now) && !subs[i].isRPC()
-		p.noteSubmission(&subs[i])
+		p.noteSubmission(q, &subs[i], now)
 		if !subs[i].isPublish() {
 			q.lastOther = q.sent
 		}
@@ -168,9 +168,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 		q.active = true
 		p.activate(q)
 	}
-	if p.due() {
-		p.ready.Signal()
-	}
+	p.wakeIfDue()
 	return nil
 }
 

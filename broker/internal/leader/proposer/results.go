@@ -32,6 +32,7 @@ func (p *Proposer) DeliverResults() {
 	for pr = range p.results {
 		now := time.Now()
 		p.options.Stats.Commit.Observe(now.Sub(pr.proposed))
+		p.countAnswers(pr, now)
 		p.options.BeforeResults(&pr.applied)
 		if p.options.Events != nil {
 			p.options.Events(pr.applied.Events, user)
@@ -39,7 +40,6 @@ func (p *Proposer) DeliverResults() {
 		p.options.Stats.LastCommit.Store(int64(time.Since(pr.proposed)))
 		countRouted(pr)
 		p.noteDestinations(pr, now)
-		p.countConfirmed(pr)
 		confirmed := uint64(0)
 		for i := range pr.waiters {
 			w := &pr.waiters[i]
@@ -81,11 +81,12 @@ func (p *Proposer) charge(pr *proposal) {
 	}
 }
 
-// countConfirmed updates each submission queue's count of unconfirmed publishes. It runs before the
-// confirms are sent, so that a client's next publish sees the new count.
-func (p *Proposer) countConfirmed(pr *proposal) {
+// countAnswers updates what the proposer expects its clients to send next. It runs before they can
+// react to the entry.
+func (p *Proposer) countAnswers(pr *proposal, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.returns.begin(pr, now)
 	for i := range pr.waiters {
 		if w := &pr.waiters[i]; w.publish {
 			w.queue.unconfirmed--
@@ -118,7 +119,7 @@ func (p *Proposer) release(pr *proposal, due []progress) []progress {
 	}
 	p.inFlight = slices.DeleteFunc(p.inFlight, func(other *proposal) bool { return other == pr })
 	p.signalEnd()
-	p.ready.Signal()
+	p.wakeIfDue()
 	return due
 }
 

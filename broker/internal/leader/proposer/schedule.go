@@ -140,7 +140,7 @@ func (p *Proposer) cut(into []Submission, pr *proposal) []Submission {
 	pr.alone = e.costs.Close() || e.work > maxEntryWork/2
 	pr.large = e.bytes >= len(e.commands)*largeCommandBytes
 	if len(p.active) == 0 {
-		p.flushing, p.pipelined, p.oldestAck = false, false, time.Time{}
+		p.dueAt = time.Time{}
 	}
 	return e.commands
 }
@@ -212,13 +212,10 @@ func (p *Proposer) take(e *entry, q *Queue) {
 	_, deferring := s.Command.(*fsm.PublishOrDefer)
 	e.commands = append(e.commands, *s)
 	e.waiters = append(e.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size,
-		publish: s.isPublish(), commit: commit || deferring, yields: q.mayYield()})
+		publish: s.isPublish(), awaited: s.isAwaited(), commit: commit || deferring, yields: q.mayYield()})
 	e.bytes += s.Size
 	e.full = s.Last || len(e.commands) == maxEntryCommands
 	p.uncut -= s.Size
-	if !s.mayLinger() {
-		p.urgent--
-	}
 	if q.open != nil && q.open == s.Settlement {
 		q.open = nil
 	}

@@ -40,9 +40,8 @@ type Submission struct {
 	Lazy      bool // the command may wait to share an entry with others, as acknowledgements do
 	Last      bool // no other command may follow this one in its log entry
 
-	pipelined bool      // a publish whose client does not wait for the confirm
-	fanOut    fanOut    // as last estimated
-	since     time.Time // time of submission
+	fanOut fanOut    // as last estimated
+	since  time.Time // time of submission
 }
 
 // NewSubmission returns the submission of a command. done may be nil.

@@ -19,7 +19,7 @@ func (f *tenants) publishTo(q *Queue, n int, queues ...uint64) {
 	}
 	f.mu.Unlock()
 	f.noteDestinations(pr, time.Now())
-	f.countConfirmed(pr)
+	f.countAnswers(pr, time.Now())
 	f.release(pr, nil)
 }
 
