@@ -43,7 +43,8 @@ func (a *acceptances) take(entry []byte) func() {
 // only after the commit.
 type acceptanceLog struct {
 	raft.LogStore
-	waiting *acceptances
+	waiting   *acceptances
+	appending func(last uint64)
 }
 
 func (l acceptanceLog) IsMonotonic() bool {
@@ -61,6 +62,9 @@ func (l acceptanceLog) StoreLogs(logs []*raft.Log) error {
 		if accepted := l.waiting.take(log.Data); accepted != nil {
 			accepted()
 		}
+	}
+	if len(logs) > 0 {
+		l.appending(logs[len(logs)-1].Index)
 	}
 	return l.LogStore.StoreLogs(logs)
 }

@@ -74,6 +74,8 @@
 //     acknowledges stale installs. Entries after an installed snapshot are kept.
 //   - Pipelined replication can deadlock after a failed call, which also counts as contact. The
 //     transport wraps the pipeline.
+//   - The transport batches appends by blocking the pipeline's sender. Raft must handle the
+//     response on another goroutine, and read the end of the log after the call.
 //   - Heartbeats that change the term wait for a running append (hashicorp/raft#695).
 //   - raft_config.go disables the leader lease by writing Raft's unexported configuration.
 //   - A second leadership transfer to a follower whose replication is stuck can leave Raft

@@ -47,6 +47,7 @@ func (n *Node) observeRaft(o *raft.Observation) bool {
 	switch o.Data.(type) {
 	case raft.RaftState, raft.LeaderObservation, raft.RequestVoteRequest, raft.PeerObservation:
 		n.notifyRaftChanged()
+		n.transport.ResumeAppends()
 	}
 	return false
 }

@@ -238,7 +238,7 @@ func (n *Node) startRaft() (err error) {
 			err = fmt.Errorf("read the raft log: %v", p)
 		}
 	}()
-	r, err := raft.NewRaft(n.raftConfig(), n.machine, acceptanceLog{n.stores.Log, &n.accepting},
+	r, err := raft.NewRaft(n.raftConfig(), n.machine, acceptanceLog{n.stores.Log, &n.accepting, n.transport.Appending},
 		&termStore{StableStore: n.stores.Stable}, n.stores.RaftSnapshots(), n.transport)
 	if err == nil {
 		n.raft = &localRaft{Raft: r, self: n.server, lastAtStart: r.LastIndex()}

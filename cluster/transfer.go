@@ -95,6 +95,7 @@ func (n *Node) transferTo(ctx context.Context, id raft.ServerID) error {
 		a.latest[id] = transferAttempt{time.Now(), n.raft.LastIndex()}
 	}
 	a.mu.Unlock()
+	defer n.transport.SuspendPacing()()
 	if stuck {
 		return fmt.Errorf("node %s has not caught up since the previous attempt", peer.NodeID(string(id)))
 	}

@@ -9,7 +9,7 @@
 // the first byte.
 //
 // Transport is the raft.Transport on top of Streams. It enforces the node's Eligibility for
-// elections, records follower contact, limits the rate of snapshot transfers, and works around
+// elections, records follower contact, paces appends and snapshot transfers, and works around
 // several defects of hashicorp/raft, each described where it is handled.
 //
 // # Goroutines and locks

@@ -108,6 +108,7 @@ func (t *Transport) retryDeadConns(call func() error) error {
 		if !isDeadConnection(err) || retries == 0 || t.streams.ctx.Err() != nil {
 			return err
 		}
+		t.ResumeAppends() // a restarted follower needs the commit index
 	}
 }
 

@@ -15,9 +15,16 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 	if err != nil {
 		return nil, err
 	}
-	return newPipeline(inner, t.prepareAppend, func(f raft.AppendFuture) {
+	pace := newFollowerPace()
+	wait := func(sent *raft.AppendEntriesRequest) { t.pacing.wait(pace, sent) }
+	return newPipeline(inner, t.prepareAppend, wait, func(f raft.AppendFuture) {
 		if f.Error() == nil {
 			t.recordAnswer(id, f.Start(), f.Request(), f.Response())
+		}
+		if f.Response().Success {
+			t.pacing.answered(pace, f.Request())
+		} else {
+			pace.wake()
 		}
 	}), nil
 }
@@ -27,6 +34,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 type pipeline struct {
 	raft.AppendPipeline
 	prepare   func(*raft.AppendEntriesRequest) error // called before a request is sent
+	wait      func(*raft.AppendEntriesRequest)       // called after a request was sent
 	observe   func(raft.AppendFuture)                // called with each response that is forwarded
 	failed    atomic.Bool
 	responses chan raft.AppendFuture
@@ -34,9 +42,10 @@ type pipeline struct {
 	ended     chan struct{} // closed when forwardResponses returns
 }
 
-func newPipeline(inner raft.AppendPipeline, prepare func(*raft.AppendEntriesRequest) error, observe func(raft.AppendFuture)) *pipeline {
-	p := &pipeline{AppendPipeline: inner, prepare: prepare, observe: observe, responses: make(chan raft.AppendFuture),
-		closed: make(chan struct{}), ended: make(chan struct{})}
+func newPipeline(inner raft.AppendPipeline, prepare func(*raft.AppendEntriesRequest) error,
+	wait func(*raft.AppendEntriesRequest), observe func(raft.AppendFuture)) *pipeline {
+	p := &pipeline{AppendPipeline: inner, prepare: prepare, wait: wait, observe: observe,
+		responses: make(chan raft.AppendFuture), closed: make(chan struct{}), ended: make(chan struct{})}
 	go p.forwardResponses()
 	return p
 }
@@ -73,7 +82,11 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if err := p.prepare(args); err != nil {
 		return nil, err
 	}
-	return p.AppendPipeline.AppendEntries(args, resp)
+	future, err := p.AppendPipeline.AppendEntries(args, resp)
+	if err == nil {
+		p.wait(args)
+	}
+	return future, err
 }
 
 // Consumer returns the channel of responses.

@@ -53,7 +53,8 @@ func TestFailedPipelineUnblocksSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &rejectingPipeline{sent: make(chan raft.AppendFuture), responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
 		go inner.answer()
-		p := newPipeline(inner, func(*raft.AppendEntriesRequest) error { return nil }, func(raft.AppendFuture) {})
+		p := newPipeline(inner, func(*raft.AppendEntriesRequest) error { return nil },
+			func(*raft.AppendEntriesRequest) {}, func(raft.AppendFuture) {})
 		read := make(chan struct{})
 		go func() { <-p.Consumer(); close(read) }()
 		done := make(chan struct{})

@@ -87,6 +87,7 @@ type Transport struct {
 	retention    retentionLeases
 	terms        termHistory
 	large        largeEntries
+	pacing       pacing
 
 	mu       sync.Mutex // guards contacts and sending
 	contacts map[raft.ServerID]contact
@@ -110,8 +111,10 @@ func New(s *Streams, opt Options) *Transport {
 		local:            make(chan raft.RPC),
 		rpcs:             make(chan raft.RPC),
 		rate:             rateLimiter{bytesPerSecond: opt.SnapshotRate},
-		contacts:         map[raft.ServerID]contact{},
-		sending:          map[*outboundSnapshot]struct{}{},
+		pacing: pacing{idleInterval: opt.HeartbeatTimeout, done: s.ctx.Done(), waiting: map[*followerPace]uint64{},
+			committed: func() uint64 { return opt.Raft().CommitIndex() }},
+		contacts: map[raft.ServerID]contact{},
+		sending:  map[*outboundSnapshot]struct{}{},
 	}
 	s.serveRaft = t.receive
 	return t
