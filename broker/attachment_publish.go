@@ -27,6 +27,7 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 	}
 	defer a.handling.Unlock()
 	s, ch := a.session, a.channels[p.Channel]
+	unconfirmed := ch != nil && !ch.confirms()
 	scratch := submissionPool.Get().(*[]proposer.Submission)
 	subs, messages := (*scratch)[:0], 0
 	var replies []int   // indexes in p.List
@@ -51,7 +52,7 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 		case IsReply(m.Exchange, m.RoutingKey):
 			replies = append(replies, i)
 		default:
-			subs = append(subs, proposer.Submission{Done: a, Token: op, Operation: op})
+			subs = append(subs, proposer.Submission{Done: a, Token: op, Operation: op, Unconfirmed: unconfirmed})
 			sub := &subs[len(subs)-1]
 			sub.Publish = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey,
 				Properties: m.Properties, Body: m.Body, Upload: m.Upload, Session: s.ID}

@@ -162,16 +162,22 @@ func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n 
 	return len(ended), err
 }
 
-// Mode describes how a channel's front end handles publishes. It is only shown in listings.
+// Mode describes how a channel's front end handles publishes.
 type Mode struct {
 	Confirm, Transactional bool
 }
 
-// SetMode records the channel's mode for listings.
+// SetMode records the channel's mode for listings, and for the message counts of redeclarations.
 func (ch *Channel) SetMode(m Mode) {
 	ch.mu.Lock()
 	ch.mode = m
 	ch.mu.Unlock()
+}
+
+func (ch *Channel) confirms() bool {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return ch.mode.Confirm
 }
 
 // ChannelRow describes a channel.

@@ -59,6 +59,7 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 		*scratch = subs
 		submissionPool.Put(scratch)
 	}()
+	unconfirmed := !s.Client.protocol().AlwaysConfirms()
 	n, completer := 0, proposer.Completer(done) // convert once, not per message
 	for i := range messages {
 		m := &messages[i]
@@ -71,7 +72,7 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 			Properties: m.Properties,
 			Body:       m.Body, Upload: m.Upload, Session: s.ID, Producer: m.Producer, Sequence: m.Sequence}
 		sub.Size = fsm.Size(&sub.Publish)
-		sub.Done, sub.Token = completer, m.Token
+		sub.Done, sub.Token, sub.Unconfirmed = completer, m.Token, unconfirmed
 	}
 	s.countPublishes(len(messages))
 	if err := s.submissions.Submit(ctx, true, subs[:n]...); err != nil {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -32,13 +34,68 @@ type Queue struct {
 
 // DeclareExchange creates an exchange. It also succeeds if an equivalent one exists.
 func (s *Session) DeclareExchange(ctx context.Context, e Exchange) error {
-	if err := s.permit.ExchangeDeclaration(e.Name, e.Arguments); err != nil {
+	permitted := func() error { return s.permit.ExchangeDeclaration(e.Name, e.Arguments) }
+	if err := permitted(); err != nil {
 		return err
 	}
 	c := fsm.PutExchange{Vhost: s.Vhost.Number, Name: e.Name, Type: e.Kind, Durable: e.Durable,
 		AutoDelete: e.AutoDelete, Internal: e.Internal, Arguments: e.Arguments}
-	_, err := s.declare(ctx, c)
+	_, err := s.declareTopology(ctx, c, permitted)
 	return err
+}
+
+// declareTopology runs a PutExchange, PutQueue or PutBinding, and returns the state of a declared
+// queue. One that changes nothing is answered without a log entry (rule 10). permitted repeats the
+// caller's permission check after the wait for that.
+func (s *Session) declareTopology(ctx context.Context, c fsm.Command, permitted func() error) (QueueState, error) {
+	l := s.leadership
+	queue, isQueue := c.(fsm.PutQueue)
+	if r, unchanged := s.machine.Redeclaration(c); unchanged {
+		var state QueueState
+		read := func() {
+			if r, unchanged = s.machine.Redeclaration(c); isQueue {
+				state = s.queueState(queue.Name, r.Queue, r.Messages)
+			}
+		}
+		failed := l.readRedeclared(ctx, s.submissions, r.Queue, read)
+		if err := cmp.Or(ctx.Err(), permitted()); err != nil {
+			return QueueState{}, err
+		}
+		// After a failure the log decides: it outlasts a leadership transfer, or reports the loss.
+		if failed == nil && unchanged {
+			if isQueue {
+				l.ledger.CountRedeclaration(&s.stats.totals)
+			}
+			return state, nil
+		}
+	}
+	r, err := s.declare(ctx, c)
+	if err != nil || !isQueue {
+		return QueueState{}, err
+	}
+	return s.queueState(queue.Name, r.Queue, r.Messages), nil
+}
+
+// readRedeclared calls read, possibly twice, behind a read barrier that waits only for the commands
+// that a session's redeclaration must reflect. queue is 0 unless read counts a queue's messages.
+func (l *leadership) readRedeclared(ctx context.Context, own *proposer.Queue, queue uint64, read func()) error {
+	if err := own.WaitVisible(ctx); err != nil {
+		return err
+	}
+	if queue != 0 {
+		own.AwaitUnanswered(ctx)
+		l.sweeper.AwaitDeadLetters(ctx, own)
+	}
+	if err := l.verify(ctx); err != nil {
+		return err
+	}
+	if d := l.existingDispatcher(queue); d != nil {
+		if unacked, _ := d.Counts(); unacked > 0 {
+			return own.ReadBetweenSettlements(ctx, read)
+		}
+	}
+	read()
+	return nil
 }
 
 // ExchangeExists implements a passive exchange declaration. It fails with NotFound if the exchange
@@ -124,7 +181,8 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 		return QueueState{}, errorf(fsm.AccessRefused,
 			"ACCESS_REFUSED - queue name '%s' contains reserved prefix 'amq.*'", q.Name)
 	}
-	if err := s.permit.QueueDeclaration(q.Name, q.Arguments); err != nil {
+	permitted := func() error { return s.permit.QueueDeclaration(q.Name, q.Arguments) }
+	if err := permitted(); err != nil {
 		return QueueState{}, err
 	}
 	c := fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
@@ -139,14 +197,14 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	if q.Exclusive {
 		s.markOwner()
 	}
-	r, err := s.declare(ctx, c)
+	state, err := s.declareTopology(ctx, c, permitted)
 	if err != nil {
 		return QueueState{}, explainStreamRefusal(err, s.machine.FeatureLevel())
 	}
 	if ignored != nil {
 		s.log.ignoredArguments.Warn(s.log.Logger, "ignored a queue argument, as RabbitMQ does", "reason", ignored)
 	}
-	return s.queueState(q.Name, r.Queue, r.Messages), nil
+	return state, nil
 }
 
 // queueState returns the result of a declaration, excluding unacknowledged messages from the count.
@@ -182,8 +240,12 @@ func (s *Session) QueueExists(ctx context.Context, name string) (QueueState, err
 	if err := s.submissions.WaitVisible(ctx); err != nil {
 		return QueueState{}, err
 	}
-	if err := s.renewLease(ctx, name); err != nil {
-		return QueueState{}, err
+	// A queue that exists after the renewal will not expire for a full period. A missing or locked
+	// queue is reported below, after verifying leadership.
+	if q, err := s.queue(name); err == nil && !q.InUse && s.machine.Expires(q.Number) {
+		if _, err := s.submissions.Call(ctx, fsm.UseQueue{Queue: q.Number}); err != nil {
+			return QueueState{}, err
+		}
 	}
 	if err := s.submissions.AwaitOthers(ctx); err != nil {
 		return QueueState{}, err
@@ -229,17 +291,6 @@ func (s *Session) describeQueue(ctx context.Context, name string) (*link.Answer,
 	}
 	answer.Details = d
 	return answer, nil
-}
-
-// renewLease restarts the x-expires period of a queue, if it has one. It waits until that is
-// applied, so a queue that still exists afterwards will not expire for a full period.
-func (s *Session) renewLease(ctx context.Context, name string) error {
-	q, err := s.queue(name)
-	if err != nil || q.InUse || !s.machine.Expires(q.Number) {
-		return nil // the caller reports a missing or locked queue, after verifying leadership
-	}
-	_, err = s.submissions.Call(ctx, fsm.UseQueue{Queue: q.Number})
-	return err
 }
 
 // DeleteQueue deletes a queue and returns the number of ready messages that it had. Deleting a
@@ -320,11 +371,12 @@ type Binding struct {
 
 // Bind creates a binding.
 func (s *Session) Bind(ctx context.Context, b Binding) error {
-	if err := b.check(s.permit); err != nil {
+	permitted := func() error { return b.check(s.permit) }
+	if err := permitted(); err != nil {
 		return err
 	}
-	_, err := s.declare(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source,
-		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
+	_, err := s.declareTopology(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source,
+		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID}, permitted)
 	return err
 }
 

@@ -171,11 +171,8 @@ func (s *state) findBinding(b *binding) *binding {
 	return bindings[key]
 }
 
-func (s *state) applyPutBinding(c *PutBinding) Result {
-	b, r := s.resolveBinding(c)
-	if r.Code != OK {
-		return r
-	}
+// checkDeclaration validates c, from which b was resolved.
+func (b *binding) checkDeclaration(c *PutBinding) Result {
 	if b.queue != nil && b.queue.exclusive && b.queue.owner != c.Session {
 		return locked(b.queue.vhost, b.queue.name)
 	}
@@ -192,8 +189,16 @@ func (s *state) applyPutBinding(c *PutBinding) Result {
 			return r
 		}
 	}
-	if s.findBinding(b) != nil {
-		return Result{}
+	return Result{}
+}
+
+func (s *state) applyPutBinding(c *PutBinding) Result {
+	b, r := s.resolveBinding(c)
+	if r.Code != OK {
+		return r
+	}
+	if r := b.checkDeclaration(c); r.Code != OK || s.findBinding(b) != nil {
+		return r
 	}
 	if r := b.source.vhost.checkBindingLimits(b); r.Code != OK {
 		return r

@@ -37,10 +37,12 @@ var table = [Count]struct {
 	retriesSlowLogins       bool
 	hasLinks                bool
 	namesFullQueues         bool
+	alwaysConfirms          bool
 }{
 	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
-	Native:  {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true},
-	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true},
+	Native: {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true,
+		alwaysConfirms: true},
+	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true, alwaysConfirms: true},
 	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true},
 	Unknown: {auditsDeletions: true},
 	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}", hasLinks: true, namesFullQueues: true},
@@ -94,6 +96,9 @@ func (p Protocol) AuditsDeletions() bool { return table[p].auditsDeletions }
 // RefusesIgnoredArguments reports whether a queue argument without effect is an error. Clients that
 // were written for RabbitMQ expect it to be accepted.
 func (p Protocol) RefusesIgnoredArguments() bool { return table[p].refusesIgnoredArguments }
+
+// AlwaysConfirms reports whether a client is told the outcome of every publish.
+func (p Protocol) AlwaysConfirms() bool { return table[p].alwaysConfirms }
 
 // NamesFullQueues reports whether a publisher is told which queue has refused its message.
 func (p Protocol) NamesFullQueues() bool { return table[p].namesFullQueues }

@@ -14,7 +14,8 @@ import (
 
 // Ledger holds the traffic counts of one leadership. The zero value is empty. Safe for concurrent use.
 type Ledger struct {
-	churn census.ClientChurn
+	churn      census.ClientChurn
+	redeclared atomic.Int64
 
 	lastChannel atomic.Uint64 // the last result of OpenChannel
 
@@ -139,6 +140,12 @@ func (g *Ledger) CountClosed(totals *census.SessionTotals, connections, channels
 	totals.Churn.ConnectionsClosed.Add(int64(connections))
 	g.churn.ChannelsClosed.Add(int64(channels))
 	totals.Churn.ChannelsClosed.Add(int64(channels))
+}
+
+// CountRedeclaration counts a queue declaration that needed no log entry.
+func (g *Ledger) CountRedeclaration(totals *census.Totals) {
+	g.redeclared.Add(1)
+	totals.CountRedeclaration()
 }
 
 // Vhost returns the counts of a vhost, and when they started. Both are zero if it had no session.

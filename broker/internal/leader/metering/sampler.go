@@ -80,7 +80,7 @@ func (s *Sampler) collect(record func(traffic.Key, *traffic.Values)) {
 // Total returns the counters of the whole cluster.
 func (s *Sampler) Total() traffic.Values {
 	v, churn := s.Ledger.total(), s.Machine.QueueChurn()
-	v[traffic.QueuesDeclared] = int64(churn.Declared)
+	v[traffic.QueuesDeclared] = int64(churn.Declared) + s.Ledger.redeclared.Load()
 	v[traffic.QueuesCreated] = int64(churn.Created)
 	v[traffic.QueuesDeleted] = int64(churn.Deleted)
 	return v

@@ -79,10 +79,63 @@ func (q *Queue) AwaitOthers(ctx context.Context) error {
 		}
 	}
 	awaitAll(ctx, maxHeldWait, targets, func(other *Queue) uint64 { return other.held.ended })
-	clear(targets)
+	q.awaitPeers(ctx, func(other *Queue) uint64 { return other.visible })
+	return ctx.Err()
+}
+
+// countPositions holds the positions of a queue's last commands that matter to a count of messages.
+// Guarded by the proposer's mu.
+type countPositions struct {
+	unanswered uint64 // an unconfirmed publish, a rejection or a requeue
+	settlement uint64
+}
+
+func (c *countPositions) note(s *Submission, position uint64) {
+	if s.Settlement != nil {
+		c.settlement = position
+	}
+	if s.Unconfirmed || s.Settlement != nil && s.Settlement.Kind() != fsm.Acknowledge {
+		c.unanswered = position
+	}
+}
+
+// AwaitUnanswered is like AwaitOthers, but waits only for submitted commands that get no answer, so
+// that their clients cannot wait for them.
+func (q *Queue) AwaitUnanswered(ctx context.Context) {
+	q.proposer.mu.Lock()
+	defer q.proposer.mu.Unlock()
+	q.awaitPeers(ctx, func(other *Queue) uint64 { return other.counted.unanswered })
+}
+
+// ReadBetweenSettlements calls read. If one of the queue's earlier settlements may have been in flight
+// meanwhile, it waits for them and calls read again: a settlement reaches the state machine before
+// its dispatcher, so their counts may have disagreed.
+func (q *Queue) ReadBetweenSettlements(ctx context.Context, read func()) error {
+	p := q.proposer
+	p.mu.Lock()
+	finished, last := q.finished, q.counted.settlement
+	p.mu.Unlock()
+	read()
+	p.mu.Lock()
+	proposed := q.sent - uint64(len(q.items)-q.head)
+	p.mu.Unlock()
+	if min(last, proposed) <= finished {
+		return nil
+	}
+	if err := q.WaitFor(ctx, last); err != nil {
+		return err
+	}
+	read()
+	return nil
+}
+
+// awaitPeers waits until each other client of the vhost has finished its commands up to a position.
+// The caller holds the proposer's mu, which is released meanwhile.
+func (q *Queue) awaitPeers(ctx context.Context, position func(*Queue) uint64) {
+	p, targets := q.proposer, map[*Queue]uint64{}
 	note := func(other *Queue) {
-		if q.isPeer(other) && other.visible > other.finished {
-			targets[other] = other.visible
+		if q.isPeer(other) && position(other) > other.finished {
+			targets[other] = position(other)
 		}
 	}
 	for _, other := range p.waitingQueues() {
@@ -96,7 +149,6 @@ func (q *Queue) AwaitOthers(ctx context.Context) error {
 		}
 	}
 	awaitAll(ctx, maxSubmittedWait, targets, func(other *Queue) uint64 { return other.finished })
-	return ctx.Err()
 }
 
 // isPeer reports whether other belongs to another client of the same vhost.

@@ -40,6 +40,7 @@ type Queue struct {
 
 	lastOther   uint64 // position of the last command that is not a publish
 	destination destination
+	counted     countPositions
 }
 
 // NewQueue returns a submission queue for a client.
@@ -151,6 +152,7 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 		q.addBytes(subs[i].Size)
 		p.uncut += subs[i].Size
 		q.sent++
+		q.counted.note(&subs[i], q.sent)
 		subs[i].since = now
 		p.noteSubmission(q, &subs[i], now)
 		if !subs[i].isPublish() {

@@ -34,6 +34,8 @@ type Submission struct {
 	Size       int       // estimated encoded size in bytes
 	Done       Completer // may be nil
 	Token      uint64    // passed to Done
+	// Unconfirmed marks a publish whose client may get no confirm; see Queue.AwaitUnanswered.
+	Unconfirmed bool
 	// Operation, unless 0, is the number that a resumable session gave the command. The log entry names
 	// it, so that the session's holder learns the result even if the leader fails.
 	Operation uint64

@@ -72,6 +72,13 @@ func (t *Totals) CountEntry(a *fsm.Applied) {
 	t.deaths.Add(&a.Deaths)
 }
 
+// CountRedeclaration counts a queue declaration that needed no log entry.
+func (t *Totals) CountRedeclaration() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.churn.Declared++
+}
+
 // Read copies the counters to c.
 func (t *Totals) Read(c *Broker) {
 	for p := range protocols.Count {
