@@ -79,7 +79,7 @@ func (s *Session) declareTopology(ctx context.Context, c fsm.Command, permitted 
 // readRedeclared calls read, possibly twice, behind a read barrier that waits only for the commands
 // that a session's redeclaration must reflect. queue is 0 unless read counts a queue's messages.
 func (l *leadership) readRedeclared(ctx context.Context, own *proposer.Queue, queue uint64, read func()) error {
-	if err := own.WaitVisible(ctx); err != nil {
+	if err := own.WaitUrgent(ctx); err != nil {
 		return err
 	}
 	if queue != 0 {

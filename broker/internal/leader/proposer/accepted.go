@@ -88,15 +88,28 @@ func (q *Queue) AwaitOthers(ctx context.Context) error {
 type countPositions struct {
 	unanswered uint64 // an unconfirmed publish, a rejection or a requeue
 	settlement uint64
+	urgent     uint64 // any command that is not lazy
 }
 
 func (c *countPositions) note(s *Submission, position uint64) {
+	if !s.isLazy() {
+		c.urgent = position
+	}
 	if s.Settlement != nil {
 		c.settlement = position
 	}
 	if s.Unconfirmed || s.Settlement != nil && s.Settlement.Kind() != fsm.Acknowledge {
 		c.unanswered = position
 	}
+}
+
+// WaitUrgent is like WaitVisible, but does not wait for a new session's record. It must therefore not
+// precede a delivery (rule 27).
+func (q *Queue) WaitUrgent(ctx context.Context) error {
+	q.proposer.mu.Lock()
+	target := q.counted.urgent
+	q.proposer.mu.Unlock()
+	return q.WaitFor(ctx, target)
 }
 
 // AwaitUnanswered is like AwaitOthers, but waits only for submitted commands that get no answer, so
