@@ -32,8 +32,8 @@ type Nodes struct {
 
 type node struct {
 	Process
-	native, amqp, http string
-	mqtt               string // "" if MQTT is off
+	native, amqp, http, raft string
+	mqtt                     string // "" if MQTT is off
 }
 
 // New configures a cluster of size nodes in dir, on free loopback ports, without starting it. flags
@@ -68,7 +68,7 @@ func newNodes(executable, dir string, addresses, flags []string) (*Nodes, error)
 		if err := os.MkdirAll(nodeDir, 0o755); err != nil {
 			return nil, err
 		}
-		n.all = append(n.all, &node{native: address(i, 0), amqp: address(i, 1), http: address(i, 2),
+		n.all = append(n.all, &node{native: address(i, 0), amqp: address(i, 1), http: address(i, 2), raft: address(i, 3),
 			Process: Process{Name: id, Path: executable,
 				Dir: nodeDir, Args: append([]string{"serve", "--node-id", id,
 					"--data-dir", filepath.Join(nodeDir, "data"), "--bootstrap-expect", fmt.Sprint(size), "--join", strings.Join(join, ","),
@@ -139,6 +139,9 @@ func (n *Nodes) MQTT() []string { return n.addresses(func(m *node) string { retu
 
 // HTTP returns the nodes' HTTP addresses.
 func (n *Nodes) HTTP() []string { return n.addresses(func(m *node) string { return m.http }) }
+
+// Raft returns the addresses on which the nodes listen for each other.
+func (n *Nodes) Raft() []string { return n.addresses(func(m *node) string { return m.raft }) }
 
 func (n *Nodes) addresses(of func(*node) string) (all []string) {
 	for _, m := range n.all {

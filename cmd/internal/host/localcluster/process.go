@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -20,6 +21,9 @@ type Process struct {
 	Args []string
 	Env  []string // added to the parent's environment, minus its WARREN_ variables
 	Dir  string   // working directory; output is appended to the file "log" in it
+	// PrepareThread, if not nil, runs on the OS thread that starts the process, to set attributes that
+	// the process inherits. release is called after the process exits, and the thread is discarded.
+	PrepareThread func() (release func(), err error)
 
 	running *exec.Cmd     // nil unless the process is running
 	ended   chan struct{} // closed when the process exits
@@ -44,12 +48,34 @@ func (p *Process) Start() error {
 	}
 	c.Env = append(c.Env, p.Env...)
 	started, ended := make(chan error, 1), make(chan struct{})
-	go startAndWait(c, started, ended)
+	go p.startAndWait(c, started, ended)
 	if err := <-started; err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
 	p.running, p.ended = c, ended
 	return nil
+}
+
+// startAndWait starts a process and waits for it on the same OS thread, because Linux sends the
+// parent-death signal when the starting thread exits, not when the parent process does.
+func (p *Process) startAndWait(c *exec.Cmd, started chan<- error, ended chan<- struct{}) {
+	defer close(ended)
+	runtime.LockOSThread()
+	if p.PrepareThread == nil {
+		defer runtime.UnlockOSThread()
+	} else {
+		release, err := p.PrepareThread()
+		if err != nil {
+			started <- err
+			return
+		}
+		defer release()
+	}
+	err := c.Start()
+	started <- err
+	if err == nil {
+		_ = c.Wait()
+	}
 }
 
 // PID returns the process ID, or 0 if the process is not running.
