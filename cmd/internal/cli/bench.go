@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,7 +33,7 @@ type bench struct {
 	Size       int           `type:"size" placeholder:"256" help:"Message body size in bytes."`
 	Window     int           `placeholder:"1000" help:"Maximum unconfirmed messages per publisher."`
 	Duration   time.Duration `default:"5s" help:"How long to publish."`
-	Rate       float64       `placeholder:"N" help:"Total messages per second (default: unlimited). Latency then counts from each message's scheduled send time."`
+	Rate       float64       `placeholder:"N" help:"Total messages per second (default: unlimited). Latency then counts from each message's scheduled send time. The waiting workloads and random-arrivals instead use random gaps, and count from the actual start."`
 	Backlog    int           `placeholder:"N" help:"Publish N messages, then measure how fast they are consumed. Overrides --duration; ignored by named workloads other than w4 and w7."`
 	Queue      string        `placeholder:"NAME" help:"Use and keep this durable queue instead of a temporary one."`
 	Prefetch   int           `placeholder:"1000" help:"Prefetch count per consumer."`
@@ -41,6 +42,9 @@ type bench struct {
 	Connect     int    `placeholder:"N" help:"Instead of publishing, connect N clients at once and measure the time until all have an open channel. AMQP clients are spread over the nodes."`
 	Permissions bool   `help:"With --local, run the clients as a stored user whose permissions are look-ahead patterns."`
 	Executable  string `placeholder:"FILE" help:"Warren binary for the nodes that bench starts (default: this one)."`
+
+	FsyncDelay time.Duration `placeholder:"DURATION" help:"Add this time to every fsync of the brokers that bench starts (Linux only). Workloads that wait for each answer then report their fsyncs in series."`
+	LinkDelay  time.Duration `placeholder:"DURATION" help:"Add this time to every round trip between the Warren nodes that bench starts, half in each direction."`
 
 	CoalesceWrites bool `help:"Batch the AMQP client's socket reads and writes to save CPU. An unmodified amqp091-go client does not."`
 
@@ -55,10 +59,13 @@ const ballastBytes = 32 << 20
 // workloadNames lists the named workloads for help and error messages.
 func workloadNames() string {
 	names := []string{}
-	for _, w := range loadgen.Workloads {
+	for _, w := range slices.Concat(loadgen.Workloads, loadgen.PatternWorkloads) {
 		names = append(names, fmt.Sprintf("%s (%s)", w.Name, w.About))
 	}
-	return strings.Join(append(names, "all"), "; ")
+	group := func(name string, of []loadgen.Workload) string {
+		return fmt.Sprintf("%s (%s to %s)", name, of[0].Name, of[len(of)-1].Name)
+	}
+	return strings.Join(append(names, group("all", loadgen.Workloads), group("waiting", loadgen.Waiting)), "; ")
 }
 
 // Run runs the benchmark. It fails if a message is lost or a client reports an error.
@@ -111,6 +118,9 @@ func (b *bench) check(workloads []loadgen.Workload) error {
 	if err := b.checkTimeout(); err != nil {
 		return err
 	}
+	if err := b.selectPatternProtocol(workloads); err != nil {
+		return err
+	}
 	if b.CoalesceWrites && b.Protocol != "amqp" && len(b.Against) == 0 {
 		return usageErrorf("--coalesce-writes requires --protocol amqp or --against")
 	}
@@ -138,12 +148,32 @@ func (b *bench) check(workloads []loadgen.Workload) error {
 	return nil
 }
 
+// selectPatternProtocol selects AMQP for patterns, unless that would change another workload or the
+// meaning of --servers.
+func (b *bench) selectPatternProtocol(workloads []loadgen.Workload) error {
+	i := slices.IndexFunc(workloads, func(w loadgen.Workload) bool { return w.Pattern != "" })
+	mixed := slices.ContainsFunc(workloads, func(w loadgen.Workload) bool { return w.Pattern == "" })
+	switch {
+	case i < 0:
+	case b.driver != nil:
+		return usageErrorf("--workload %s: the %s client does not support it", workloads[i].Name, b.driver.Name)
+	case b.Protocol == "amqp" || len(b.Against) > 0:
+	case mixed || b.Local == 0 && len(b.URL) == 0:
+		return usageErrorf("--workload %s: requires --protocol amqp", workloads[i].Name)
+	default:
+		b.Protocol = "amqp"
+	}
+	return nil
+}
+
 // workloads returns the selected workloads with the flags' overrides applied.
 func (b *bench) workloads() ([]loadgen.Workload, error) {
 	var all []loadgen.Workload
 	for name := range strings.SplitSeq(b.Workload, ",") {
 		if name == "all" {
 			all = append(all, loadgen.Workloads...)
+		} else if name == "waiting" {
+			all = append(all, loadgen.Waiting...)
 		} else if w, ok := loadgen.Named(name); ok {
 			all = append(all, w)
 		} else {
@@ -204,7 +234,12 @@ func (b *bench) runOnNewCluster(ctx context.Context, std Streams, s systems.Syst
 
 // runOn runs a workload against a cluster of the named system.
 func (b *bench) runOn(ctx context.Context, std Streams, system string, cluster *systems.Cluster, w loadgen.Workload) (loadgen.Result, error) {
-	r, err := b.measure(ctx, std, w, system+" "+w.Name, loadgen.Options{Protocol: cluster.Protocol, Cluster: cluster, Servers: cluster.Processes()})
+	o := loadgen.Options{Protocol: cluster.Protocol, Cluster: cluster, Servers: cluster.Processes()}
+	if system == classicColumn {
+		o.Protocol = &loadgen.AMQP{URLs: cluster.AMQP}
+	}
+	r, err := b.measure(ctx, std, w, system+" "+w.Name, o)
+	r.FsyncDelayMS, r.LinkDelayMS = b.FsyncDelay.Seconds()*1e3, b.LinkDelay.Seconds()*1e3
 	r.System, r.Version = system, cluster.Version
 	return r, err
 }

@@ -39,6 +39,20 @@ type turn struct {
 	workload loadgen.Workload
 }
 
+// classicColumn is RabbitMQ with classic queues, which are not replicated.
+const classicColumn = "rabbitmq-classic"
+
+// supported reports whether the column takes part in the workload.
+func (t turn) supported() bool {
+	switch pattern := t.workload.Pattern; t.system.Name {
+	case classicColumn:
+		return pattern != "" && pattern != loadgen.Idle
+	case "warren", "nats", "nats-synced":
+		return pattern == ""
+	}
+	return true
+}
+
 // planRound returns the columns of a comparison and the turns of one round, without those in --skip.
 func (b *bench) planRound(workloads []loadgen.Workload) (columns []string, turns []turn, err error) {
 	known := map[string]bool{}
@@ -48,8 +62,9 @@ func (b *bench) planRound(workloads []loadgen.Workload) (columns []string, turns
 			return nil, nil, err
 		}
 		for _, s := range all {
-			cell, shown := s.Name+":"+w.Name, !slices.Contains(b.Skip, s.Name)
-			if shown && !known[s.Name] {
+			s.Delays = b.delays()
+			cell, shown := s.Name+":"+w.Name, turn{s, w}.supported() && !slices.Contains(b.Skip, s.Name)
+			if shown && !slices.Contains(columns, s.Name) {
 				columns = append(columns, s.Name)
 			}
 			if shown && !slices.Contains(b.Skip, cell) {
@@ -149,7 +164,8 @@ func (b *bench) systems(lasting bool) ([]systems.System, error) {
 				return nil, err
 			}
 			if name == "rabbitmq" {
-				s = s.With(b.driver)
+				all = append(all, s.With(b.driver))
+				s.Name = classicColumn
 			}
 			all = append(all, s)
 		}

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
 )
@@ -11,6 +12,10 @@ import (
 func printResult(out io.Writer, w loadgen.Workload, r loadgen.Result) error {
 	if w.Name != "" {
 		fmt.Fprintf(out, "%s: %s\n", w.Name, w.About)
+	}
+	if w.Pattern != "" {
+		_, err := fmt.Fprintf(out, "%s\n\n", strings.Join(loadgen.FormatMetrics(&r), "; "))
+		return err
 	}
 	t := newTable(out, "", "MSG/S", "P50 MS", "P99 MS", "P99.9 MS", "MAX MS")
 	line := func(name string, rate float64, p loadgen.Percentiles) {
@@ -46,6 +51,9 @@ func printResult(out io.Writer, w loadgen.Workload, r loadgen.Result) error {
 	if s := r.Servers; s != nil && err == nil {
 		_, err = fmt.Fprintf(out, "servers (%d): CPU %.1f µs/message, %.2f cores, write amplification %.1f, RSS %.0f MiB\n",
 			s.Processes, s.CPUPerMessage, s.Cores, s.WrittenRatio, s.ResidentMiB)
+	}
+	if r.FsyncDelayMS > 0 && r.Load.Window == 1 && err == nil {
+		err = printLine(out, "fsyncs in series %.2f", r.ConfirmMS.P50/r.FsyncDelayMS)
 	}
 	if r.CoalesceWrites != nil && err == nil {
 		err = printCoalescing(out, *r.CoalesceWrites)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench/systems"
@@ -16,6 +17,13 @@ import (
 // maxLocal is the maximum number of nodes for --local.
 const maxLocal = 7
 
+// maxAddedDelay is the maximum for --fsync-delay and --link-delay.
+const maxAddedDelay = time.Second
+
+func (b *bench) delays() systems.Delays {
+	return systems.Delays{Fsync: b.FsyncDelay, Link: b.LinkDelay}
+}
+
 // checkLocal validates the flags that describe the clusters that bench starts.
 func (b *bench) checkLocal() error {
 	switch starts := b.Local != 0 || len(b.Against) > 0; {
@@ -23,6 +31,12 @@ func (b *bench) checkLocal() error {
 		return usageErrorf("--permissions requires --local; for an existing cluster, log in with --user")
 	case b.Executable != "" && !starts:
 		return usageErrorf("--executable requires --local or --against")
+	case min(b.FsyncDelay, b.LinkDelay) < 0 || max(b.FsyncDelay, b.LinkDelay) > maxAddedDelay:
+		return usageErrorf("--fsync-delay and --link-delay must be between 0 and %v", maxAddedDelay)
+	case b.delays() != systems.Delays{} && !starts:
+		return usageErrorf("--fsync-delay and --link-delay require --local or --against")
+	case b.LinkDelay > 0 && (slices.Contains(b.Against, "rabbitmq") || slices.Contains(b.Against, "nats")):
+		return usageErrorf("--link-delay cannot delay the links of RabbitMQ or NATS; use --local or --against baseline")
 	case (b.Baseline != "") != slices.Contains(b.Against, "baseline"):
 		return usageErrorf("--baseline FILE and --against baseline require each other")
 	case (len(b.Skip) > 0 || b.Reuse) && len(b.Against) == 0:
@@ -61,8 +75,10 @@ func (b *bench) localSystem(lasting bool) (systems.System, error) {
 		return systems.System{}, usageErrorf("--local cannot be combined with --url or --user")
 	}
 	executable, err := b.executable()
-	return systems.Warren(systems.WarrenOptions{Executable: executable, Size: b.Local, AMQP: b.Protocol == "amqp",
-		TLS: b.tlsRequested(), Permissions: b.Permissions, Lasting: lasting, Flags: b.ServeFlag}), err
+	s := systems.Warren(systems.WarrenOptions{Executable: executable, Size: b.Local, AMQP: b.Protocol == "amqp",
+		TLS: b.tlsRequested(), Permissions: b.Permissions, Lasting: lasting, Flags: b.ServeFlag})
+	s.Delays = b.delays()
+	return s, err
 }
 
 // protocol returns the driver and server addresses selected by --protocol, --url and --servers.

@@ -239,13 +239,18 @@ func (a *AMQP) declare(l *link, queue string) error {
 	if !errors.As(err, &missing) || missing.Code != amqp091.NotFound {
 		return err
 	}
+	if l.ch, err = l.conn.Channel(); err != nil {
+		return err
+	}
+	return a.declareDurable(l.ch, queue)
+}
+
+func (a *AMQP) declareDurable(ch *amqp091.Channel, queue string) error {
 	var arguments amqp091.Table
 	if a.Quorum {
 		arguments = amqp091.Table{amqp091.QueueTypeArg: amqp091.QueueTypeQuorum}
 	}
-	if l.ch, err = l.conn.Channel(); err == nil {
-		_, err = l.ch.QueueDeclare(queue, true, false, false, false, arguments)
-	}
+	_, err := ch.QueueDeclare(queue, true, false, false, false, arguments)
 	return err
 }
 

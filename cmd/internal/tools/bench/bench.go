@@ -43,6 +43,8 @@ type Load struct {
 	// AckEach acknowledges every message by itself. Such consumers can fall minutes behind, so they
 	// stop with the publishers, and the run does not look for lost messages.
 	AckEach bool `json:"ack_each,omitempty"`
+	// Pattern, if set, is what each of the Publishers repeats. A Rate then makes the gaps random.
+	Pattern Pattern `json:"pattern,omitempty"`
 }
 
 // Options configures a run.
@@ -52,7 +54,7 @@ type Options struct {
 	Queue    string        // queue to use and keep; if empty, temporary queues are used
 	Timeout  time.Duration // limit for each setup and teardown request
 	Protocol Protocol
-	Cluster  Cluster // required if the load kills or restarts nodes, or is lasting
+	Cluster  Cluster // required if the load kills or restarts nodes, or is lasting or idle
 	// Servers lists the IDs of the processes whose resource usage is measured. It may be nil.
 	Servers []int
 	// Progress, if not nil, is called once per second with the totals so far.
@@ -63,6 +65,8 @@ type Options struct {
 type Cluster interface {
 	// Leader finds the node that leads a queue and returns a function that kills it with SIGKILL.
 	Leader(ctx context.Context, queue string) (kill func() error, err error)
+	// LeaderNode returns the index of that node in Options.Servers.
+	LeaderNode(ctx context.Context, queue string) (int, error)
 	// Restart stops all nodes and starts them again, without waiting for them to become ready. It
 	// returns the time at which the last node stopped.
 	Restart() (stopped time.Time, err error)
@@ -124,6 +128,10 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	defer stop()
 	var result Result
 	switch {
+	case o.Pattern == Idle:
+		err = r.measureIdle(ctx, &result)
+	case o.Pattern != "":
+		err = r.runPattern(ctx, patterns[o.Pattern], &result)
 	case o.Restart:
 		err = r.restart(ctx, &result)
 	case o.Backlog > 0 && !o.Lasting:
@@ -168,7 +176,7 @@ func (o *Options) Check() error {
 	case o.Lasting && o.Cluster == nil:
 		return errors.New("this workload waits for snapshots, so it requires a local cluster (--local 3)")
 	}
-	return nil
+	return o.checkPattern()
 }
 
 // declare creates the queues and returns a function that deletes them.
@@ -191,7 +199,7 @@ func (r *run) declare(ctx context.Context) (func(), error) {
 			r.topology.Queues = append(r.topology.Queues, fmt.Sprintf("%s-%d", name, i))
 		}
 	}
-	if r.o.FanOut {
+	if r.o.FanOut || r.o.Pattern != "" {
 		r.topology.Exchange = name
 	}
 	starting, cancel := context.WithTimeout(ctx, timeout)

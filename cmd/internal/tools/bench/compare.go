@@ -65,7 +65,7 @@ var metrics = map[string][]Metric{
 	"w2b":  {consumed, cpu, written},
 	"w2c":  {consumed, cpu, written, cpuPerMiB},
 	"w2d":  {consumed, cpu, written, cpuPerMiB},
-	"w3":   {confirmP50, confirmP99},
+	"w3":   {confirmP50, confirmP99, cpu},
 	"w4":   {consumed, cpu},
 	"w5":   {endP50, endP99, cores},
 	"w6":   {gap, publisherGap, lost},
@@ -81,6 +81,32 @@ var metrics = map[string][]Metric{
 	"p100": {confirmed, consumed, share, endP50},
 	"p250": {confirmed, consumed, share, endP50},
 	"":     {confirmed, consumed, cpu, written},
+}
+
+// The metrics of patterns.
+var (
+	operations   = Metric{"operations/s", false, func(r *Result) float64 { return r.Operations.PerSecond }}
+	operationP50 = Metric{"p50, ms", true, func(r *Result) float64 { return r.Operations.LatencyMS.P50 }}
+	operationP99 = Metric{"p99, ms", true, func(r *Result) float64 { return r.Operations.LatencyMS.P99 }}
+	operationCPU = Metric{"server CPU, µs/operation", true, cpu.value}
+	leaderCPU    = Metric{"leader CPU, % of a core", true, func(r *Result) float64 { return r.IdleCPU.Leader }}
+	followerCPU  = Metric{"follower CPU, % of a core", true, func(r *Result) float64 { return r.IdleCPU.Follower }}
+)
+
+// reported returns the metrics of a result's workload.
+func (r *Result) reported() []Metric {
+	all, median := metrics[r.Workload], confirmP50
+	switch {
+	case r.IdleCPU != nil:
+		return []Metric{leaderCPU, followerCPU}
+	case r.Operations != nil:
+		all, median = []Metric{operations, operationP50, operationP99, operationCPU}, operationP50
+	}
+	if r.FsyncDelayMS == 0 || r.Load.Window != 1 {
+		return all
+	}
+	inSeries := Metric{"fsyncs in series", true, func(r *Result) float64 { return median.value(r) / r.FsyncDelayMS }}
+	return append(slices.Clip(all), inSeries)
 }
 
 // Row compares the systems on one metric of one workload.
@@ -102,7 +128,7 @@ func Compare(results []Result, systems []string) []Row {
 			continue
 		}
 		done[r.Workload] = true
-		for _, f := range metrics[r.Workload] {
+		for _, f := range r.reported() {
 			rows = append(rows, compare(results, systems, r.Workload, f))
 		}
 		if r.Workload == "w11" && done["w10b"] {
@@ -125,7 +151,10 @@ func compare(results []Result, systems []string, workload string, f Metric) Row 
 	for _, system := range systems {
 		var values []float64
 		for _, r := range results {
-			if value := f.value(&r); r.Workload == workload && r.System == system && !math.IsNaN(value) {
+			if r.Workload != workload || r.System != system {
+				continue
+			}
+			if value := f.value(&r); !math.IsNaN(value) {
 				values = append(values, value)
 			}
 		}
@@ -150,7 +179,7 @@ func compare(results []Result, systems []string, workload string, f Metric) Row 
 // FormatMetrics returns the metrics of a result in human-readable form.
 func FormatMetrics(r *Result) []string {
 	var all []string
-	for _, f := range metrics[r.Workload] {
+	for _, f := range r.reported() {
 		if value := f.value(r); !math.IsNaN(value) {
 			all = append(all, f.Name+" "+FormatNumber(value))
 		}

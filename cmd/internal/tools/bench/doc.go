@@ -3,5 +3,6 @@
 // tracks every message, so that a run with failures reports losses and duplicates.
 //
 // Each publisher has one goroutine that sends and one that collects confirms; each consumer has
-// one goroutine. They record latencies separately and merge them when they finish.
+// one goroutine. They record latencies separately and merge them when they finish. A Pattern instead
+// has one goroutine per client, which waits for each answer.
 package bench

@@ -55,6 +55,14 @@ type Result struct {
 	// other protocols, whose clients batch writes themselves.
 	CoalesceWrites *bool `json:"coalesce_writes,omitempty"`
 
+	// With a Pattern, one of these replaces the rates, latencies and counts of messages.
+	Operations *Operations `json:"operations,omitempty"`
+	IdleCPU    *IdleCPU    `json:"idle_cpu_percent,omitempty"`
+
+	// FsyncDelayMS was added to each fsync, and LinkDelayMS to each round trip between nodes.
+	FsyncDelayMS float64 `json:"fsync_delay_ms,omitempty"`
+	LinkDelayMS  float64 `json:"link_delay_ms,omitempty"`
+
 	Servers *ServerUsage `json:"servers,omitempty"` // nil if the processes cannot be observed
 	Load    Load         `json:"load"`
 }
@@ -74,7 +82,7 @@ func (r *Result) Failure() error {
 type ServerUsage struct {
 	Processes int `json:"processes"`
 	// CPUPerMessage is the CPU time in microseconds per delivered message, or per confirmed message
-	// if there are no consumers.
+	// if there are no consumers, or per operation of a Pattern.
 	CPUPerMessage float64 `json:"cpu_us_per_message"`
 	Cores         float64 `json:"cores"` // average number of busy cores
 	WrittenRatio  float64 `json:"written_per_payload_byte"`

@@ -1,5 +1,7 @@
 package bench
 
+import "slices"
+
 // Workload is a named load, which makes results comparable across brokers and runs.
 type Workload struct {
 	Name  string
@@ -10,7 +12,7 @@ type Workload struct {
 // defaultLoad is the load used when no workload is selected.
 var defaultLoad = Load{Publishers: 4, Size: 256, Window: 1000, Prefetch: 1000, Queues: 1}
 
-// Workloads lists the named workloads.
+// Workloads lists the named workloads that every protocol supports.
 var Workloads = []Workload{
 	{"w1", "publish with confirms, 256 B", defaultLoad},
 	{"w1b", "publish with confirms, 4 KiB", with(func(l *Load) { l.Size = 4096 })},
@@ -78,7 +80,7 @@ func Named(name string) (Workload, bool) {
 	if name == "" {
 		return Workload{Load: defaultLoad}, true
 	}
-	for _, w := range Workloads {
+	for _, w := range slices.Concat(Workloads, PatternWorkloads) {
 		if w.Name == name {
 			return w, true
 		}

@@ -161,15 +161,17 @@ func (s settings) systems() ([]systems.System, error) {
 		if err != nil {
 			return nil, err
 		}
-		start := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true, MQTT: s.mqtt,
-			Flags: s.serveFlags}).Start
-		all = append(all, systems.System{Name: w.name, Start: start})
+		system := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true, MQTT: s.mqtt,
+			Flags: s.serveFlags})
+		system.Name = w.name
+		all = append(all, system)
 	}
 	if !s.rabbitMQ {
 		return all, nil
 	}
 	r, err := systems.RabbitMQFrom(os.Getenv("RABBITMQ_SCRIPTS"))
-	return append(all, systems.System{Name: rabbitMQ, Start: r.Start}), err
+	r.Name = rabbitMQ
+	return append(all, r), err
 }
 
 // inTurn returns the systems in the order of a round. The order alternates, so that a drift in the

@@ -14,8 +14,8 @@ func (s System) With(d *driver.Driver) System {
 	if d == nil {
 		return s
 	}
-	return System{strings.TrimSuffix(s.Name, "-amqp") + "-" + d.Name, func(ctx context.Context) (*Cluster, error) {
-		c, err := s.Start(ctx)
+	return System{Name: strings.TrimSuffix(s.Name, "-amqp") + "-" + d.Name, Delays: s.Delays, start: func(ctx context.Context, delays Delays) (*Cluster, error) {
+		c, err := s.start(ctx, delays)
 		if err == nil {
 			c.Protocol = bench.Driven{AMQP: c.Protocol.(*bench.AMQP), Driver: d}
 		}

@@ -17,8 +17,8 @@ func RabbitMQWithMQTT(scripts string) (System, error) {
 	installed, err := findRabbitMQ(scripts)
 	installed.plugins = "rabbitmq_mqtt"
 	installed.config = fmt.Sprintf("mqtt.durable_queue_type = quorum\nmqtt.prefetch = %d\n", MQTTWindow)
-	return System{"rabbitmq", func(ctx context.Context) (*Cluster, error) {
-		return installed.launch(ctx, (*rabbitMQ).startWithMQTT)
+	return System{Name: "rabbitmq", start: func(ctx context.Context, delays Delays) (*Cluster, error) {
+		return installed.launch(ctx, delays, (*rabbitMQ).startWithMQTT)
 	}}, err
 }
 
@@ -35,8 +35,8 @@ func (r *rabbitMQ) startWithMQTT(ctx context.Context) (err error) {
 // Mosquitto returns one Mosquitto process that keeps any number of messages, in memory. Its cluster
 // has no Protocol and no leader.
 func Mosquitto(executable string) System {
-	return System{"mosquitto", func(ctx context.Context) (*Cluster, error) {
-		c, err := newCluster("mosquitto")
+	return System{Name: "mosquitto", start: func(ctx context.Context, delays Delays) (*Cluster, error) {
+		c, err := newCluster("mosquitto", delays)
 		if err != nil {
 			return nil, err
 		}

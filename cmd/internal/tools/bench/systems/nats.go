@@ -24,8 +24,8 @@ func nats(name string, synced bool) (System, error) {
 	if !found {
 		return System{}, errors.New("NATS is not installed: go install github.com/nats-io/nats-server/v2@latest")
 	}
-	return System{name, func(ctx context.Context) (*Cluster, error) {
-		c, err := newCluster(name)
+	return System{Name: name, start: func(ctx context.Context, delays Delays) (*Cluster, error) {
+		c, err := newCluster(name, delays)
 		if err != nil {
 			return nil, err
 		}

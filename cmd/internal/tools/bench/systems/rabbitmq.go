@@ -34,8 +34,8 @@ func RabbitMQFrom(scripts string) (System, error) {
 	if err != nil {
 		return System{}, err
 	}
-	return System{"rabbitmq", func(ctx context.Context) (*Cluster, error) {
-		return installed.launch(ctx, (*rabbitMQ).startCluster)
+	return System{Name: "rabbitmq", start: func(ctx context.Context, delays Delays) (*Cluster, error) {
+		return installed.launch(ctx, delays, (*rabbitMQ).startCluster)
 	}}, nil
 }
 
@@ -66,7 +66,7 @@ func StartManagedRabbitMQ(ctx context.Context, scripts string, settings ...strin
 	if strings.Contains(installed.config, "\nauth_") {
 		installed.plugins += ",rabbitmq_auth_backend_oauth2,rabbitmq_auth_mechanism_ssl"
 	}
-	c, err := installed.launch(ctx, func(r *rabbitMQ, ctx context.Context) error {
+	c, err := installed.launch(ctx, Delays{}, func(r *rabbitMQ, ctx context.Context) error {
 		if err := r.configureNode(0, node.AMQP, addresses[2]); err != nil {
 			return err
 		}
@@ -118,8 +118,8 @@ func findRabbitMQ(scripts string) (rabbitMQ, error) {
 }
 
 // launch creates a cluster from a copy of the installation, and calls startNodes for it.
-func (r rabbitMQ) launch(ctx context.Context, startNodes func(*rabbitMQ, context.Context) error) (_ *Cluster, err error) {
-	if r.Cluster, err = newCluster("rabbitmq"); err != nil {
+func (r rabbitMQ) launch(ctx context.Context, delays Delays, startNodes func(*rabbitMQ, context.Context) error) (_ *Cluster, err error) {
+	if r.Cluster, err = newCluster("rabbitmq", delays); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*startTimeout) // Erlang starts slowly on a busy machine

@@ -24,9 +24,13 @@ const startTimeout = 2 * time.Minute
 
 // System is a broker configuration that can be started as a cluster.
 type System struct {
-	Name  string
-	Start func(ctx context.Context) (*Cluster, error)
+	Name   string
+	Delays Delays
+	start  func(context.Context, Delays) (*Cluster, error)
 }
+
+// Start starts a cluster and waits until it is ready.
+func (s System) Start(ctx context.Context) (*Cluster, error) { return s.start(ctx, s.Delays) }
 
 // Cluster is a running System. Only its Protocol may be used concurrently.
 type Cluster struct {
@@ -35,6 +39,9 @@ type Cluster struct {
 	HTTP     []string // each node's HTTP address, for Warren
 	MQTT     []string // each node's MQTT address, if it has one
 	Version  string   // for RabbitMQ
+
+	delays    Delays
+	stopLinks []func()
 
 	dir     string
 	nodes   []*localcluster.Process
@@ -45,15 +52,16 @@ type Cluster struct {
 }
 
 // newCluster creates an empty cluster and its temporary directory.
-func newCluster(name string) (*Cluster, error) {
+func newCluster(name string, delays Delays) (*Cluster, error) {
 	dir, err := os.MkdirTemp("", "warren-bench-"+name+"-")
-	return &Cluster{dir: dir}, err
+	return &Cluster{dir: dir, delays: delays}, err
 }
 
 // newProcess creates a working directory with the given files and returns a process, not yet
 // started, that runs in it.
 func (c *Cluster) newProcess(name, path string, args, env []string, files map[string]string) (*localcluster.Process, error) {
 	p := &localcluster.Process{Name: name, Path: path, Args: args, Env: env, Dir: filepath.Join(c.dir, name)}
+	c.delayFsyncs(p)
 	if err := os.Mkdir(p.Dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -141,6 +149,9 @@ func (c *Cluster) Restart() (stopped time.Time, err error) {
 func (c *Cluster) Stop() {
 	for _, p := range slices.Concat(c.nodes, c.helpers) {
 		_ = p.Kill() // fails if the process is not running
+	}
+	for _, stop := range c.stopLinks {
+		stop()
 	}
 	_ = os.RemoveAll(c.dir)
 }

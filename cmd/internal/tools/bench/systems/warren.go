@@ -40,8 +40,8 @@ func Warren(o WarrenOptions) System {
 	if o.Lasting {
 		o.Flags = slices.Concat(lastingFlags, o.Flags)
 	}
-	return System{name, func(ctx context.Context) (*Cluster, error) {
-		c, err := newCluster(name)
+	return System{Name: name, start: func(ctx context.Context, delays Delays) (*Cluster, error) {
+		c, err := newCluster(name, delays)
 		if err != nil {
 			return nil, err
 		}
@@ -61,6 +61,12 @@ func startWarren(ctx context.Context, c *Cluster, o WarrenOptions) error {
 		return err
 	}
 	c.nodes = all.Processes()
+	for _, p := range c.nodes {
+		c.delayFsyncs(p)
+	}
+	if err := c.delayLinks(all.Raft()); err != nil {
+		return err
+	}
 	if o.TLS {
 		if err := all.EnableTLS(); err != nil {
 			return err
