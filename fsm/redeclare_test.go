@@ -39,7 +39,7 @@ func TestRedeclarationAgreesWithApply(t *testing.T) {
 	answered := map[Opcode]int{}
 	for seed := range 2 * (MaxFeatureLevel() + 1) {
 		w, r := newHarness(t), rand.New(rand.NewPCG(uint64(seed), 0))
-		w.one(RaiseFeatureLevel{Level: seed / 2})
+		w.do(raiseTo(seed / 2)...)
 		for range 1000 {
 			w.now++
 			w.one(MemberBoots{}) // advances the clock, so that a renewal changes the hash
@@ -62,7 +62,7 @@ func TestRedeclarationAgreesWithApply(t *testing.T) {
 
 func TestRedeclarationIsNotAnsweredDuringRestore(t *testing.T) {
 	w := newHarness(t)
-	w.one(RaiseFeatureLevel{Level: MaxFeatureLevel()})
+	w.do(raiseTo(MaxFeatureLevel())...)
 	c := PutExchange{Vhost: 1, Name: "amq.direct", Type: "direct", Durable: true}
 	_, unchanged := w.Redeclaration(c)
 	w.is("before the restore", unchanged, true)

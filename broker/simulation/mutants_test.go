@@ -52,6 +52,12 @@ var mqttMutants = []mutant{
 		"if !c.KeepWill {", "if false {"},
 }
 
+// readMutants must be detected by TestRedeclarationsAreLinearizable.
+var readMutants = []mutant{
+	{"redeclaration skips the read barrier", "broker/topology.go",
+		"if err := l.verify(ctx);", "if err := error(nil);"},
+}
+
 // mutants must be detected by TestDirected or TestSeeds.
 var mutants = []mutant{
 	{"log is not fsynced", "cluster/logstore/store.go",
@@ -90,7 +96,7 @@ var mutants = []mutant{
 
 // TestMutantsMatchSource fails when a source change has made a mutant inapplicable.
 func TestMutantsMatchSource(t *testing.T) {
-	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants) {
+	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants, readMutants) {
 		source, err := os.ReadFile(filepath.Join("../..", m.file))
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +117,7 @@ func TestMutants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants) {
+	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants, readMutants) {
 		t.Run(m.name, func(t *testing.T) {
 			original := filepath.Join(root, m.file)
 			source, err := os.ReadFile(original)
@@ -144,6 +150,8 @@ func TestMutants(t *testing.T) {
 			test, mqtt := "^TestSeeds$", slices.Contains(mqttMutants, m)
 			if mqtt || slices.Contains(sessionMutants, m) {
 				test = "^TestFailovers$"
+			} else if slices.Contains(readMutants, m) {
+				test = "^TestRedeclarationsAreLinearizable$"
 			} else if finds("-test.run", "^TestDirected$") {
 				return
 			}
