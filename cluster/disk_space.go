@@ -121,16 +121,18 @@ func (n *Node) watchSpace() {
 		return
 	}
 	var w spaceWatch
+	tick := time.NewTicker(spaceTick) // shares its wake-ups with the node's other tickers
+	defer tick.Stop()
 	for {
-		pause := spaceTick
+		next := tick.C
 		if n.hasDiskPolicy() {
 			n.checkSpace(&w)
 			if s := n.space.State(); s.Low && s.Spare && n.isLeader() {
-				pause = lowSpaceTick
+				next = time.After(lowSpaceTick)
 			}
 		}
 		select {
-		case <-time.After(pause):
+		case <-next:
 		case <-n.ctx.Done():
 			return
 		}

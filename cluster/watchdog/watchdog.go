@@ -43,6 +43,8 @@ type Watchdog struct {
 	closed  bool
 	elapsed time.Duration // the process's running time, excluding pauses, at the last tick
 	ticked  time.Time
+	tick    *time.Ticker
+	idle    bool // tick is stopped until the next call
 
 	raftStarted atomic.Bool // set by Run
 
@@ -68,6 +70,7 @@ func New(opt Options) *Watchdog {
 		opt.Limit = DefaultLimit
 	}
 	w := &Watchdog{opt: opt, running: map[*activeCall]struct{}{}, ticked: time.Now(), stop: make(chan struct{})}
+	w.tick = time.NewTicker(w.interval())
 	w.done.Add(1)
 	go w.watch()
 	return w
@@ -125,16 +128,18 @@ func (w *Watchdog) Oldest() (op string, running time.Duration) {
 // Limit/8 late.
 func (w *Watchdog) watch() {
 	defer w.done.Done()
-	tick := time.NewTicker(w.interval())
-	defer tick.Stop()
+	defer w.tick.Stop()
 	for {
 		select {
 		case <-w.stop:
 			return
-		case <-tick.C:
+		case <-w.tick.C:
 		}
 		w.mu.Lock()
 		w.elapsed, w.ticked = w.now(), time.Now()
+		if w.idle = len(w.running) == 0; w.idle {
+			w.tick.Stop()
+		}
 		for c := range w.running {
 			if d := w.elapsed - c.start; d >= w.opt.Limit && !c.inParts {
 				w.fail(fmt.Errorf("%s has hung for %v: the disk is not responding", c.op, d.Round(time.Millisecond)))
@@ -177,9 +182,15 @@ func (w *Watchdog) do(what call, expected func(error) bool, f func() error) erro
 		defer w.mu.Unlock()
 		return w.err
 	}
-	c := new(activeCall)
+	if w.idle {
+		w.idle, w.ticked = false, time.Now()
+		w.tick.Reset(w.interval())
+	}
+	var c *activeCall
 	if n := len(w.spare); n > 0 {
 		c, w.spare = w.spare[n-1], w.spare[:n-1]
+	} else {
+		c = new(activeCall)
 	}
 	*c = activeCall{what, w.now()}
 	w.running[c] = struct{}{}
