@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -105,6 +106,7 @@ func (a *attachment) request(r *link.Request) {
 		a.requests[r.Op] = cancel
 		a.mu.Unlock()
 		a.session.leadership.start(func() {
+			connio.GrowStack()
 			defer a.abort(r.Op)
 			a.run(ctx, ch, r)
 		})

@@ -176,6 +176,7 @@ func (r *Requests) Do(bytes int, run func()) {
 
 // runAll runs requests until the queue is empty.
 func (r *Requests) runAll() {
+	GrowStack()
 	for {
 		r.mu.Lock()
 		if len(r.waiting) == 0 {
