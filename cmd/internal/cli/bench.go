@@ -157,6 +157,8 @@ func (b *bench) selectPatternProtocol(workloads []loadgen.Workload) error {
 	case i < 0:
 	case b.driver != nil:
 		return usageErrorf("--workload %s: the %s client does not support it", workloads[i].Name, b.driver.Name)
+	case b.Permissions:
+		return usageErrorf("--workload %s: cannot be combined with --permissions", workloads[i].Name)
 	case b.Protocol == "amqp" || len(b.Against) > 0:
 	case mixed || b.Local == 0 && len(b.URL) == 0:
 		return usageErrorf("--workload %s: requires --protocol amqp", workloads[i].Name)

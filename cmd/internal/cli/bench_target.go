@@ -17,8 +17,8 @@ import (
 // maxLocal is the maximum number of nodes for --local.
 const maxLocal = 7
 
-// maxAddedDelay is the maximum for --fsync-delay and --link-delay.
-const maxAddedDelay = time.Second
+// maxAddedDelay is the maximum for --fsync-delay and --link-delay. Elections must fit their timeout.
+const maxAddedDelay = 100 * time.Millisecond
 
 func (b *bench) delays() systems.Delays {
 	return systems.Delays{Fsync: b.FsyncDelay, Link: b.LinkDelay}
@@ -35,6 +35,8 @@ func (b *bench) checkLocal() error {
 		return usageErrorf("--fsync-delay and --link-delay must be between 0 and %v", maxAddedDelay)
 	case b.delays() != systems.Delays{} && !starts:
 		return usageErrorf("--fsync-delay and --link-delay require --local or --against")
+	case b.LinkDelay > 0 && b.Local == 1:
+		return usageErrorf("--link-delay requires more than one node")
 	case b.LinkDelay > 0 && (slices.Contains(b.Against, "rabbitmq") || slices.Contains(b.Against, "nats")):
 		return usageErrorf("--link-delay cannot delay the links of RabbitMQ or NATS; use --local or --against baseline")
 	case (b.Baseline != "") != slices.Contains(b.Against, "baseline"):

@@ -51,6 +51,7 @@ func TestBenchRunsEveryPattern(t *testing.T) {
 	if out := expectOutput(t, load, 0, "p99"); strings.Count(out, "operations/s") != 11 {
 		t.Errorf("want 11 results: %s", out)
 	}
+	expectOutput(t, load+" --rate 0.001", 1, "no operation was measured")
 }
 
 func TestBenchDelaysFsyncsAndLinks(t *testing.T) {
@@ -69,26 +70,28 @@ func TestBenchRejectsConflictingFlags(t *testing.T) {
 	node := nodeWithQueue(t)
 	url := "amqp://user:secret@" + node.amqp
 	for flags, want := range map[string]string{
-		"--permissions":                       "--permissions requires --local",
-		"--executable warren":                 "--executable requires --local",
-		"--local 1 --executable ./missing":    "--executable: ",
-		"--local 1 --tls-ca ca.pem":           "creates its own certificates",
-		"--against nats --tls":                "cannot be combined with TLS",
-		"--against baseline":                  "require each other",
-		"--fsync-delay 1ms":                   "require --local or --against",
-		"--local 1 --link-delay=-1ms":         "must be between 0 and",
-		"--against rabbitmq --link-delay 1ms": "cannot delay the links",
-		"--workload confirm":                  "requires --protocol amqp",
-		"--local 1 --workload w1,get":         "requires --protocol amqp",
-		"--local 1 --workload get --queue q":  "does not support --queue",
-		"--workload idle --url " + url:        "requires a local cluster",
-		"--reuse":                             "require --against",
-		"--workload w10b":                     "requires a local cluster",
-		"--connect=-1":                        "must be between 1 and",
-		"--connect 1 --workload w2":           "cannot be combined with --workload",
-		"--connect 1 --repeat 0":              "must be at least 1",
-		"--protocol amqp --tls --url " + url:  "amqps://",
-		"--url " + url:                        "user:xxxxx@",
+		"--permissions":                          "--permissions requires --local",
+		"--executable warren":                    "--executable requires --local",
+		"--local 1 --executable ./missing":       "--executable: ",
+		"--local 1 --tls-ca ca.pem":              "creates its own certificates",
+		"--against nats --tls":                   "cannot be combined with TLS",
+		"--against baseline":                     "require each other",
+		"--fsync-delay 1ms":                      "require --local or --against",
+		"--local 1 --link-delay=-1ms":            "must be between 0 and",
+		"--against rabbitmq --link-delay 1ms":    "cannot delay the links",
+		"--local 1 --link-delay 1ms":             "more than one node",
+		"--local 1 --workload get --permissions": "cannot be combined with --permissions",
+		"--workload confirm":                     "requires --protocol amqp",
+		"--local 1 --workload w1,get":            "requires --protocol amqp",
+		"--local 1 --workload get --queue q":     "does not support --queue",
+		"--workload idle --url " + url:           "requires a local cluster",
+		"--reuse":                                "require --against",
+		"--workload w10b":                        "requires a local cluster",
+		"--connect=-1":                           "must be between 1 and",
+		"--connect 1 --workload w2":              "cannot be combined with --workload",
+		"--connect 1 --repeat 0":                 "must be at least 1",
+		"--protocol amqp --tls --url " + url:     "amqps://",
+		"--url " + url:                           "user:xxxxx@",
 	} {
 		expectOutput(t, "bench "+flags, 2, want)
 	}

@@ -64,7 +64,7 @@ func (o *Options) checkPattern() error {
 	case o.Queue != "" || o.Queues != 1 || o.Consumers != 0 || o.Window != 1 || o.Prefetch != 1:
 		return errors.New("this workload does not support --queue, --queues, --consumers, --window or --prefetch")
 	case o.Pattern == Idle && o.Cluster == nil:
-		return errors.New("this workload measures single nodes, so it requires a local cluster (--local 3)")
+		return errors.New("this workload measures the nodes' processes, so it requires a local cluster (--local 3)")
 	}
 	return nil
 }

@@ -55,16 +55,23 @@ func (r *run) runPattern(ctx context.Context, s steps, result *Result) error {
 		p.clients = append(p.clients, &waiter{ctx: ctx, tasks: &tasks, amqp: a, index: i, fetched: fetched,
 			exchange: r.topology.Exchange, queue: r.topology.Queues[0], body: make([]byte, r.o.Size)})
 	}
+	servers := r.sampleUsage().Processes
 	if err := p.runPhases(); err != nil {
 		if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 			return fmt.Errorf("%w: %w", cause, err)
 		}
 		return err
 	}
+	if p.used.Processes < servers {
+		return errors.New("a node exited during the measurement")
+	}
 	count := p.latencies.TotalCount()
+	if count == 0 {
+		return errors.New("no operation was measured; raise --duration or --rate")
+	}
 	result.Seconds = p.took.Seconds()
 	result.Operations = &Operations{count, float64(count) / result.Seconds, percentiles(p.latencies)}
-	if p.used.Processes > 0 && count > 0 {
+	if p.used.Processes > 0 {
 		result.Servers = &ServerUsage{
 			Processes:     p.used.Processes,
 			CPUPerMessage: float64(p.used.CPU.Microseconds()) / float64(count),
@@ -131,7 +138,9 @@ func (p *patternRun) measure(limit int64) error {
 	var remaining atomic.Int64
 	remaining.Store(limit)
 	before, began, planned := p.sampleUsage(), time.Now(), p.o.Duration-p.took
-	err := p.forEach(p.clients, planned, func(w *waiter) error { return p.repeat(w, began.Add(planned), &remaining) })
+	err := p.forEach(p.clients, planned, func(w *waiter) error {
+		return p.repeat(w, began, began.Add(planned), &remaining)
+	})
 	p.took += time.Since(began)
 	after := p.sampleUsage()
 	p.used = usage.Usage{Processes: min(before.Processes, after.Processes), Resident: after.Resident,
@@ -141,13 +150,13 @@ func (p *patternRun) measure(limit int64) error {
 
 // repeat runs one client's operations. With a rate, they follow a Poisson schedule that is the same
 // in every run.
-func (p *patternRun) repeat(w *waiter, end time.Time, remaining *atomic.Int64) error {
+func (p *patternRun) repeat(w *waiter, start, end time.Time, remaining *atomic.Int64) error {
 	timer, err := delay.NewTimer() // coarser timers would release independent clients together
 	if err != nil {
 		return err
 	}
 	defer timer.Close()
-	random, due := rand.New(rand.NewPCG(1, uint64(w.index))), time.Now()
+	random, due := rand.New(rand.NewPCG(1, uint64(w.index))), start
 	for remaining.Add(-1) >= 0 {
 		if p.o.Rate > 0 {
 			seconds := min(random.ExpFloat64()*float64(len(p.clients))/p.o.Rate, end.Sub(due).Seconds()+1e-6)
@@ -159,7 +168,7 @@ func (p *patternRun) repeat(w *waiter, end time.Time, remaining *atomic.Int64) e
 			timer.SleepUntil(due)
 		}
 		began := time.Now()
-		if !began.Before(end) {
+		if p.o.Rate > 0 && !due.Before(end) {
 			break
 		}
 		if err := p.operate(w); err != nil {
@@ -170,6 +179,9 @@ func (p *patternRun) repeat(w *waiter, end time.Time, remaining *atomic.Int64) e
 		p.mu.Lock()
 		_ = p.latencies.RecordValue(min(latency, p.latencies.HighestTrackableValue()))
 		p.mu.Unlock()
+		if !time.Now().Before(end) {
+			break
+		}
 	}
 	return nil
 }
