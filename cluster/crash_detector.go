@@ -76,7 +76,7 @@ func (d *crashDetector) checkLeader(l Leadership) {
 	}
 	for began := time.Now(); time.Since(began) < time.Duration(d.countAhead(others[:place], l.Term))*candidateStagger; {
 		select {
-		case <-time.After(crashRetryDelay):
+		case <-time.After(time.Millisecond): // a follower ahead in line may turn out to have a shorter log
 		case <-ctx.Done():
 			return
 		}
