@@ -7,7 +7,7 @@ const (
 )
 
 var cursorEntries = []entry{
-	repeat("queues/{}/{}", "queues/vhome/vhome-stream", streamBody, may("c")),
+	redeclare("queues/{}/{}", "queues/vhome/vhome-stream", streamBody, may("c")),
 	create("queues/{}/{}/cursors/{}", cursorPath, offsetBody, may("r"), 201),
 	remove("queues/{}/{}/cursors/{}", cursorPath, offsetBody, may("r")),
 	{route: "PUT queues/{}/{}/cursors/{}", path: cursorPath, body: offsetBody, allowed: may("r"), status: 200,

@@ -18,8 +18,9 @@ type entry struct {
 	refusal int
 	// prepare puts the state in place that the request changes. It runs at first and after each
 	// allowed request, and is nil for a request that changes nothing.
-	prepare func(*matrix)
-	shows   string // a part of the body if allowed; may be ""
+	prepare  func(*matrix)
+	shows    string // a part of the body if allowed; may be ""
+	unlogged bool   // the request changes nothing, although it needs prepare
 }
 
 const (
@@ -58,6 +59,13 @@ func create(pattern, path, body string, allowed rule, status int) entry {
 func repeat(pattern, path, body string, allowed rule) entry {
 	return entry{route: "PUT " + pattern, path: path, body: body, allowed: allowed, status: 204,
 		prepare: request("PUT", path, body)}
+}
+
+// redeclare is repeat for a queue or an exchange, which writes nothing to the log.
+func redeclare(pattern, path, body string, allowed rule) entry {
+	e := repeat(pattern, path, body, allowed)
+	e.unlogged = true
+	return e
 }
 
 // remove describes a DELETE of an object that a PUT with body creates.
@@ -111,7 +119,7 @@ var objectEntries = []entry{
 	read("queues/{}/{}", "queues/vhome/vhome-held", seesContents, `"consumers":1`),
 	read("queues/{}/{}", "queues/vhome/vhome-exclusive", seesContents, `"exclusive":true`),
 	create("queues/{}/{}", "queues/vhome/vhome-new", "", may("c"), 201),
-	repeat("queues/{}/{}", "queues/vhome/vhome-q", "", may("c")),
+	redeclare("queues/{}/{}", "queues/vhome/vhome-q", "", may("c")),
 	create("queues/{}/{}", "queues/vhome/vhome-dl", `{"arguments":{"x-dead-letter-exchange":"vhome-x"}}`,
 		may("cwr"), 201),
 	remove("queues/{}/{}", "queues/vhome/vhome-new", "", may("c")),
@@ -133,7 +141,7 @@ var objectEntries = []entry{
 	read("exchanges/{}", "exchanges/vhome", seesContents, "vhome-x"),
 	read("exchanges/{}/{}", "exchanges/vhome/vhome-x", seesContents, "vhome-x"),
 	create("exchanges/{}/{}", "exchanges/vhome/vhome-new", "", may("c"), 201),
-	repeat("exchanges/{}/{}", "exchanges/vhome/vhome-x", "", may("c")),
+	redeclare("exchanges/{}/{}", "exchanges/vhome/vhome-x", "", may("c")),
 	create("exchanges/{}/{}", "exchanges/vhome/vhome-ae", `{"arguments":{"alternate-exchange":"vhome-x"}}`,
 		may("cwr"), 201),
 	remove("exchanges/{}/{}", "exchanges/vhome/vhome-new", "", may("c")),

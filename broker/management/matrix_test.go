@@ -177,7 +177,7 @@ func (m *matrix) try(via string, client webtest.Client, p persona, e *entry) {
 	if allowed && !strings.Contains(got.Body, e.shows) {
 		fail("the response lacks", e.shows)
 	}
-	if changed != (allowed && e.prepare != nil) {
+	if changed != (allowed && e.prepare != nil && !e.unlogged) {
 		fail("the state changed:", changed)
 	}
 	others := strings.ReplaceAll(got.Body, p.name(), "")
