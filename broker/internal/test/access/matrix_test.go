@@ -86,6 +86,7 @@ func TestNativeMatrixOnFollower(t *testing.T) {
 		for _, p := range profiles() {
 			c.install(&p)
 			before := c.state()
+			c.AwaitConvergence() // the follower may still have the previous user of this name
 			conn, o := c.hello(c.follower(), p.user, p.vhost())
 			if o.code != native.OK {
 				t.Fatalf("%s: hello: %v", p.name, o)
