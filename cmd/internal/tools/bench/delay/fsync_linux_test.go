@@ -19,10 +19,19 @@ func TestFsyncsAreInterceptedAndResumed(t *testing.T) {
 	}
 	runtime.LockOSThread()
 	stop, err := Fsyncs(time.Millisecond)
-	if err != nil {
+	if err != nil && !kernelCanNotify() {
 		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
 	}
 	expect(unix.EBADF)
 	stop()
 	expect(unix.ENOSYS)
+}
+
+// kernelCanNotify installs a missing filter. The kernel reports that only if it accepts the flags.
+func kernelCanNotify() bool {
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER,
+		unix.SECCOMP_FILTER_FLAG_NEW_LISTENER|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, 0)
+	return errno == unix.EFAULT
 }
