@@ -100,3 +100,21 @@ func TestStatusKeepsTheLevelUntilTheLogIsReplayed(t *testing.T) {
 		}
 	})
 }
+
+// At a level in between, an import would skip what every member supports.
+func TestLevelRisesInOneStep(t *testing.T) {
+	withCluster(t, holdLevelUntilRestart, func(t *testing.T, c *Cluster) {
+		c.Crash(0, 0)
+		c.mustStart(t, 0)
+		for end := time.Now().Add(time.Minute); !c.atLevel(fsm.MaxFeatureLevel()); time.Sleep(time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("the level did not rise")
+			}
+			for i, name := range c.Names() {
+				if level := c.Server(i).Machine().FeatureLevel(); level != 0 && level != fsm.MaxFeatureLevel() {
+					t.Fatalf("%s is at level %d, want 0 or %d", name, level, fsm.MaxFeatureLevel())
+				}
+			}
+		}
+	})
+}

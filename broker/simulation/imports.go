@@ -97,7 +97,8 @@ func (im *importer) post(path, body string) bool {
 	defer response.Body.Close()
 	answer, _ := io.ReadAll(response.Body)
 	early := len(im.imports) == 0 && strings.Contains(string(answer), "feature level")
-	if response.StatusCode/100 == 4 && !early {
+	partial := strings.Contains(string(answer), `"skipped":[{`)
+	if response.StatusCode/100 == 4 && !early || partial {
 		im.workload.history.Violation("%s: POST %s: %s %s", im.name, path, response.Status, answer)
 	}
 	return response.StatusCode/100 == 2

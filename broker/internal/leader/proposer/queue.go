@@ -342,10 +342,14 @@ func (q *Queue) SendParts(ctx context.Context, p *fsm.Publish, session fsm.Sessi
 	return nil
 }
 
-// checkFeatureLevel refuses submissions that the cluster's feature level does not allow.
+// checkFeatureLevel refuses submissions that the cluster's feature level does not allow. A
+// raise of the level may depend on the one just before it.
 func (p *Proposer) checkFeatureLevel(subs []Submission) error {
 	for i := range subs {
 		if c := subs[i].Command; c != nil {
+			if r, ok := c.(fsm.RaiseFeatureLevel); ok && i > 0 && subs[i-1].Command == (fsm.RaiseFeatureLevel{Level: r.Level - 1}) {
+				continue
+			}
 			if err := failure.Of(p.options.Machine.CheckFeatureLevel(c)); err != nil {
 				return err
 			}

@@ -131,10 +131,13 @@ func TestTrimReleasesBurstCapacity(t *testing.T) {
 
 func TestCommandAboveTheFeatureLevelIsNotProposed(t *testing.T) {
 	q := newTestProposer(Options{}).NewSystemQueue()
-	var e *failure.Error
-	err := q.Submit(t.Context(), true, Submission{Command: fsm.RaiseFeatureLevel{Level: 2}})
-	if !errors.As(err, &e) || e.Code != fsm.PreconditionFailed || q.Position() != 0 {
-		t.Fatalf("got error %v and %d queued commands, want 406 and none", err, q.Position())
+	raise := func(level uint16) Submission { return Submission{Command: fsm.RaiseFeatureLevel{Level: level}} }
+	for i, subs := range [][]Submission{{raise(2)}, {raise(2), raise(3)}, {raise(1), raise(3)}} {
+		var e *failure.Error
+		err := q.Submit(t.Context(), true, subs...)
+		if !errors.As(err, &e) || e.Code != fsm.PreconditionFailed || q.Position() != 0 {
+			t.Fatalf("case %d: got error %v and %d queued commands, want 406 and none", i, err, q.Position())
+		}
 	}
 }
 

@@ -35,6 +35,7 @@ type Duties struct {
 	Logger     *slog.Logger
 	Users      *auth.Directory
 	System     *proposer.Queue
+	Levels     *proposer.Queue // raises the feature level; must come from NewPriorityQueue
 	Term       uint64
 	Began      time.Time
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/internode/members"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -33,16 +34,27 @@ func (d *Duties) WatchFeatureLevel(ctx context.Context) {
 // RaiseFeatureLevel polls the members once and raises the level as far as all of them allow.
 func (d *Duties) RaiseFeatureLevel(ctx context.Context) error {
 	target := commonFeatureLevel(members.Poll(ctx, d.Node), d.Node.Members())
-	for level := d.Machine.FeatureLevel() + 1; level <= target; level++ {
-		if _, err := d.System.Call(ctx, fsm.RaiseFeatureLevel{Level: level}); err != nil {
-			return fmt.Errorf("raise the feature level to %d: %w", level, err)
+	if current := d.Machine.FeatureLevel(); current < target {
+		if err := d.raise(ctx, current, target); err != nil {
+			return fmt.Errorf("raise the feature level to %d: %w", target, err)
 		}
-		if level == target {
-			d.Logger.Info("raised the cluster feature level", "feature_level", level)
-		}
+		d.Logger.Info("raised the cluster feature level", "feature_level", target)
 	}
 	d.StartLinks()
 	return d.markNewCluster(ctx)
+}
+
+// raise submits all steps for one log entry. At a level in between, an import would skip definitions
+// that every member supports.
+func (d *Duties) raise(ctx context.Context, current, target uint16) error {
+	var steps []proposer.Submission
+	for level := current + 1; level <= target; level++ {
+		steps = append(steps, proposer.NewSubmission(fsm.RaiseFeatureLevel{Level: level}, nil))
+	}
+	if err := d.Levels.Submit(ctx, true, steps...); err != nil {
+		return err
+	}
+	return d.Levels.Wait(ctx)
 }
 
 // commonFeatureLevel returns the highest level that all members allow, non-voters included. A
