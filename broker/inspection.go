@@ -24,6 +24,7 @@ type Inspection struct {
 	nodeStats   interface{ Stats() Stats }
 	defaultUser string
 	viewer      *auth.Principal
+	identity    *auth.Identity // set by InspectAs
 }
 
 func (b *Broker) newInspection(l *leadership, viewer *auth.Principal) *Inspection {
@@ -44,7 +45,9 @@ func (b *Broker) InspectAs(ctx context.Context, id *auth.Identity) (*Inspection,
 	if err != nil {
 		return nil, err
 	}
-	return b.newInspection(l, viewer), nil
+	i := b.newInspection(l, viewer)
+	i.identity = id
+	return i, nil
 }
 
 // permitOnLeader is authorizeOnLeader for a request that is refused during a restore.

@@ -31,14 +31,18 @@ func errRestoring() error {
 
 // CheckRestore returns the error that Restore would give before it reads anything.
 func (b *Broker) CheckRestore(id *auth.Identity, client Client) error {
-	_, err := b.permitRestore(context.Background(), id)
+	return b.checkRestore(id, client, false)
+}
+
+func (b *Broker) checkRestore(id *auth.Identity, client Client, holdLinks bool) error {
+	_, err := b.permitRestore(context.Background(), id, holdLinks)
 	if err != nil {
 		b.control.audit.Action("cluster.restore", actorOf(id, client), err)
 	}
 	return err
 }
 
-func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity) (*leadership, error) {
+func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity, holdLinks bool) (*leadership, error) {
 	l, _, err := b.authorizeOnLeader(ctx, id, auth.Administrator)
 	if err != nil {
 		return nil, err
@@ -47,6 +51,9 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity) (*leaders
 		if err := l.duties.RaiseFeatureLevel(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if r := b.machine.CheckFeatureLevel(fsm.FinishRestore{HoldLinks: true}); holdLinks && r.Code != fsm.OK {
+		return nil, errorf(r.Code, "%s, or restore without holding shovels and federation links", r.Message)
 	}
 	return l, resultError(b.machine.CheckRestore())
 }
@@ -58,12 +65,17 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity) (*leaders
 // After an error the cluster is unchanged, unless the code is LeadershipLost. An error from export
 // is returned wrapped. If ctx ends or export blocks for a minute, the restore is aborted at once,
 // but Restore returns only when the pending Read does.
-func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, export io.Reader) (s fsm.ExportSummary, err error) {
+func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, export io.Reader) (fsm.ExportSummary, error) {
+	return b.restore(ctx, id, client, export, false)
+}
+
+func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, export io.Reader,
+	holdLinks bool) (s fsm.ExportSummary, err error) {
 	defer func() {
 		b.control.audit.Action("cluster.restore", actorOf(id, client), err,
-			slog.String("from_cluster", s.Cluster), slog.Uint64("index", s.Index))
+			slog.String("from_cluster", s.Cluster), slog.Uint64("index", s.Index), slog.Bool("hold_links", holdLinks))
 	}()
-	l, err := b.permitRestore(ctx, id)
+	l, err := b.permitRestore(ctx, id, holdLinks)
 	if err != nil {
 		return s, err
 	}
@@ -97,10 +109,37 @@ func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, 
 	if running := stop(); err != nil || !running {
 		err = explainAbort(ctx, err)
 	} else {
-		err = r.finish(b.defaultUserOf(id))
+		err = r.finish(fsm.FinishRestore{DefaultUser: b.defaultUserOf(id), HoldLinks: holdLinks})
 	}
 	b.logRestore(x.Summary, err)
 	return x.Summary, err
+}
+
+// CheckRestoreHoldingLinks is CheckRestore for RestoreHoldingLinks.
+func (b *Broker) CheckRestoreHoldingLinks(as *Inspection, client Client) error {
+	return b.checkRestore(as.identity, client, true)
+}
+
+// RestoreHoldingLinks is Restore for the user of an Inspection. If the export has shovels or federation
+// upstreams, no link runs until ReleaseLinks.
+func (b *Broker) RestoreHoldingLinks(ctx context.Context, as *Inspection, client Client,
+	export io.Reader) (fsm.ExportSummary, error) {
+	return b.restore(ctx, as.identity, client, export, true)
+}
+
+// ReleaseLinks starts the shovels and federation links that a restore has held, if the user of the
+// Inspection is an administrator. It fails with NotFound if they are not held.
+func (b *Broker) ReleaseLinks(ctx context.Context, as *Inspection, client Client) (err error) {
+	defer func() { b.control.audit.Action("links.release", actorOf(as.identity, client), err) }()
+	l, _, err := b.permitOnLeader(ctx, as.identity, auth.Administrator)
+	if err != nil {
+		return err
+	}
+	if !b.machine.LinksHeld() { // also below the command's feature level
+		return errorf(fsm.NotFound, "NOT_FOUND - shovels and federation links are not held")
+	}
+	_, err = l.system.Call(ctx, fsm.ReleaseLinks{})
+	return err
 }
 
 // defaultUserOf returns the identity's name if the node's settings define that user, or else "".
@@ -248,8 +287,8 @@ func explainAbort(ctx context.Context, err error) error {
 	return abortedByLeader(err)
 }
 
-func (r *restore) finish(defaultUser string) error {
-	_, err := r.submissions.Call(context.Background(), fsm.FinishRestore{DefaultUser: defaultUser})
+func (r *restore) finish(c fsm.FinishRestore) error {
+	_, err := r.submissions.Call(context.Background(), c)
 	if err != nil && AsError(err).Code == LeadershipLost {
 		return errorf(LeadershipLost, "LEADERSHIP_LOST - the leader changed while the restore was being committed, so "+
 			"its outcome is unknown: the cluster is either empty or completely restored; repeat the restore if it is empty")

@@ -258,6 +258,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.parameters.PutShovel((*PutShovel)(c), parameters.Upstream)
 	case *DeleteParameter:
 		return s.parameters.Delete(c)
+	case *ReleaseLinks:
+		return s.parameters.ReleaseLinks()
 	case *PublishOrDefer:
 		return s.applyPublishOrDefer(c)
 	case *Forward:

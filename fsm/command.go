@@ -78,6 +78,7 @@ type (
 	RestoreImage          = command.RestoreImage
 	RestoreMessages       = command.RestoreMessages
 	FinishRestore         = command.FinishRestore
+	ReleaseLinks          = command.ReleaseLinks
 	OpenSession           = command.OpenSession
 	MarkLate              = command.MarkLate
 	LeaderResumed         = command.LeaderResumed
@@ -179,6 +180,7 @@ const (
 	OpRestoreImage          = command.OpRestoreImage
 	OpRestoreMessages       = command.OpRestoreMessages
 	OpFinishRestore         = command.OpFinishRestore
+	OpReleaseLinks          = command.OpReleaseLinks
 	OpOpenSession           = command.OpOpenSession
 	OpMarkLate              = command.OpMarkLate
 	OpLeaderResumed         = command.OpLeaderResumed

@@ -33,6 +33,9 @@ type ExportSummary struct {
 	Messages, MessageBytes uint64
 
 	MQTTSessions, RetainedMessages int
+
+	Links     int  // shovels and federation upstreams
+	LinksHeld bool // a restore holds them even without FinishRestore.HoldLinks
 }
 
 // VerifyExport reads an export to the end and checks every record, every reference and the state
@@ -127,7 +130,8 @@ func summarize(i *image, queues []store.Queue) ExportSummary {
 	s := ExportSummary{Index: i.Index, Term: i.Term, Clock: i.Clock + i.v17.RealTime.Offset(i.Clock), Cluster: i.Cluster,
 		FeatureLevel: i.v3.FeatureLevel, Hash: i.Hash, Vhosts: len(i.Vhosts), Exchanges: len(i.Exchanges),
 		Bindings: len(i.Bindings), Policies: len(i.Policies), Users: len(i.v4.Users), Parameters: len(i.v5.Parameters),
-		MQTTSessions: len(i.v15.Sessions), RetainedMessages: len(i.v15.Retained)}
+		MQTTSessions: len(i.v15.Sessions), RetainedMessages: len(i.v15.Retained),
+		Links: i.v5.Parameters.Links(), LinksHeld: i.v20.LinksHeld}
 	for n, q := range i.Queues {
 		if q.Name != "" && !q.Lingers {
 			s.Queues++

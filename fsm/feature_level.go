@@ -42,6 +42,7 @@ var featureLevels = []featureLevel{
 	15: {imageVersion: 17, hashVersion: 18},
 	16: {imageVersion: 18, hashVersion: 19},
 	17: {imageVersion: 19, hashVersion: 20, migrate: (*state).addQoS0Queues},
+	18: {imageVersion: 20, hashVersion: 21},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.

@@ -65,3 +65,16 @@ func TestRestoreKeepsTheNameOfAFederatedCluster(t *testing.T) {
 		w.is(name, got, c.want)
 	}
 }
+
+func TestLinkHoldIsInSnapshotsAndTheHash(t *testing.T) {
+	source, w := newTarget(t), newTarget(t)
+	source.do(PutUpstream{Vhost: 1, Name: "u", Value: `{"uri":"amqp://"}`})
+	w.restoreFrom(source, FinishRestore{HoldLinks: true})
+	w.reload()
+	held := w.state.hash()
+	w.is("held", w.LinksHeld(), true)
+	w.is("release", w.one(ReleaseLinks{}).Code, OK)
+	w.is("the hash has changed", w.state.hash() != held, true)
+	w.reload()
+	w.is("second release", w.one(ReleaseLinks{}).Code, NotFound)
+}

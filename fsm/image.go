@@ -64,6 +64,7 @@ type image struct {
 	v16 sectionV16
 	v17 sectionV17
 	v19 sectionV19
+	v20 sectionV20
 }
 
 type bootImage struct {

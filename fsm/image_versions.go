@@ -66,11 +66,19 @@ type sectionV17 struct {
 	Marks    []marks.Image
 }
 
+// sectionV20 is the state that image version 20 adds.
+type sectionV20 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	LinksHeld bool
+}
+
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
 	for added, section := range [...]any{0: i, 3: &i.v3, 4: &i.v4, 5: &i.v5, 6: &i.v6, 7: &i.v7, 9: &i.v9, 10: &i.v10,
-		11: &i.v11, 14: &i.v14, 15: &i.v15, 16: &i.v16, 17: &i.v17, 19: &i.v19} {
+		11: &i.v11, 14: &i.v14, 15: &i.v15, 16: &i.v16, 17: &i.v17, 19: &i.v19, 20: &i.v20} {
 		if section != nil && added <= int(version) {
 			if err := code(section); err != nil {
 				return err

@@ -132,3 +132,10 @@ func (m *Machine) Upstream(vhost uint64, name string) (ShovelInfo, bool) {
 
 // Upstreams is like Shovels for federation upstreams.
 func (m *Machine) Upstreams(user string) []ShovelInfo { return m.listTied(parameters.Upstream, user) }
+
+// LinksHeld reports whether shovels and federation links must not run: see FinishRestore.
+func (m *Machine) LinksHeld() bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.parameters.LinksHeld()
+}

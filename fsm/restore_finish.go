@@ -47,6 +47,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	for s.featureLevel < target.v3.FeatureLevel {
 		s.raiseFeatureLevel(s.featureLevel + 1)
 	}
+	s.parameters.HoldLinks((c.HoldLinks || i.v20.LinksHeld) && i.v5.Parameters.Links() > 0)
 	s.resetQueues(true)
 	s.restartRestoredMQTT()
 	s.unclaimAll()

@@ -79,6 +79,7 @@ type tablesView struct {
 // view copies the small tables into i, and returns the others.
 func (t *tables) view(i *image) tablesView {
 	i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams = t.parameters.View()
+	i.v20.LinksHeld = t.parameters.LinksHeld()
 	i.Policies, i.v10.Kept = t.policies.View()
 	i.v7, i.Uploads = t.records.view(), t.uploads.View()
 	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
@@ -100,6 +101,7 @@ func (v *tablesView) addTo(i *image) {
 // loadBeforeTopology loads the tables that need only the vhosts.
 func (t *tables) loadBeforeTopology(i *image) error {
 	t.records.load(&i.v7)
+	t.parameters.HoldLinks(i.v20.LinksHeld)
 	if err := t.access.Load(&i.v4); err != nil {
 		return err
 	}

@@ -39,6 +39,7 @@ func backupRoutes() []route {
 		{get, "backup", takeBackup, (*call).backup},
 		{get, "restore", administrator, (*call).checkRestore},
 		{post, "restore", restoreBackup, (*call).restore},
+		{del, "link-hold", administrator, options{}.guard((*call).releaseLinks)},
 	}
 }
 
@@ -96,17 +97,44 @@ func (r *backupResponse) Write(b []byte) (int, error) {
 
 // checkRestore responds with status 204 if the cluster would accept a restore.
 func (c *call) checkRestore() error {
-	if err := c.Broker.CheckRestore(c.identity, c.client()); err != nil {
-		return restoreError(err)
+	hold, err := c.permitRestore()
+	if err != nil {
+		return err
+	}
+	if hold { // earlier releases ignore the query
+		c.w.Header().Set("Warren-Hold-Links", "true")
+	}
+	return c.done(http.StatusNoContent)
+}
+
+const holdLinksFlag = "hold-links"
+
+// permitRestore fails if the cluster would refuse the restore, and reports whether it holds links.
+func (c *call) permitRestore() (hold bool, err error) {
+	if hold = queryFlag(c.r.URL.Query(), holdLinksFlag); hold {
+		err = c.Broker.CheckRestoreHoldingLinks(c.inspection, c.client())
+	} else {
+		err = c.Broker.CheckRestore(c.identity, c.client())
+	}
+	if err != nil {
+		return false, restoreError(err)
+	}
+	return hold, nil
+}
+
+func (c *call) releaseLinks() error {
+	if err := c.Broker.ReleaseLinks(c.ctx, c.inspection, c.client()); err != nil {
+		return err
 	}
 	return c.done(http.StatusNoContent)
 }
 
 // restored is the body of the response to a restore.
 type restored struct {
-	Index    uint64 `json:"index"`
-	Queues   int    `json:"queues"`
-	Messages uint64 `json:"messages"`
+	Index     uint64 `json:"index"`
+	Queues    int    `json:"queues"`
+	Messages  uint64 `json:"messages"`
+	HeldLinks int    `json:"held_links"` // shovels and federation upstreams
 }
 
 // restore loads the backup file in the request body.
@@ -121,21 +149,31 @@ func (c *call) restore() error {
 }
 
 func (c *call) load(upload io.Reader) error {
-	if err := (options{}).checkQuery(c.r.URL.RawQuery); err != nil {
+	if err := (options{flags: []string{holdLinksFlag}}).checkQuery(c.r.URL.RawQuery); err != nil {
 		return err
 	}
-	if err := c.Broker.CheckRestore(c.identity, c.client()); err != nil {
-		return restoreError(err)
+	hold, err := c.permitRestore()
+	if err != nil {
+		return err
 	}
 	fairshare.Connection(c.ctx).Protect()
 	file, err := backupfile.NewReader(upload)
 	if err != nil {
 		return badRequest("%v", err)
 	}
-	summary, err := c.Broker.Restore(c.ctx, c.identity, c.client(), file)
+	var summary fsm.ExportSummary
+	if hold {
+		summary, err = c.Broker.RestoreHoldingLinks(c.ctx, c.inspection, c.client(), file)
+	} else {
+		summary, err = c.Broker.Restore(c.ctx, c.identity, c.client(), file)
+	}
 	switch {
 	case err == nil:
-		return c.ok(restored{summary.Index, summary.Queues, summary.Messages})
+		response := restored{Index: summary.Index, Queues: summary.Queues, Messages: summary.Messages}
+		if hold || summary.LinksHeld {
+			response.HeldLinks = summary.Links
+		}
+		return c.ok(response)
 	case file.Err() != nil:
 		return badRequest("%v", file.Err())
 	}

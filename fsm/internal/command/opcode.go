@@ -87,6 +87,7 @@ const (
 	OpDeleteCorrupt         Opcode = 115
 	OpPublishOrDefer        Opcode = 116
 	OpChangeSubscriptions   Opcode = 117
+	OpReleaseLinks          Opcode = 118
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -183,6 +184,7 @@ func init() {
 		OpDeleteCorrupt:         {level: 15, decode: decodeDeleteCorrupt},
 		OpPublishOrDefer:        {level: 16, decode: decodePublishOrDefer},
 		OpChangeSubscriptions:   {level: 17, decode: decodeChangeSubscriptions},
+		OpReleaseLinks:          {level: levelLinkHold, decode: decodeReleaseLinks},
 	}
 }
 
@@ -198,6 +200,12 @@ func RequiredLevel(c Command) uint16 {
 			return levelOnceVhost
 		}
 	case *Once:
+		return RequiredLevel(*c)
+	case FinishRestore:
+		if c.HoldLinks {
+			return levelLinkHold
+		}
+	case *FinishRestore:
 		return RequiredLevel(*c)
 	case Settle:
 		return c.Kind.level()

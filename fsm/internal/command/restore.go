@@ -67,15 +67,41 @@ func decodeRestoreMessages(d *Decoder) Command {
 // FinishRestore checks what has arrived against the export's state hash and makes it the state.
 // If DefaultUser is not empty, the export's adoption of that user is ignored, so that the nodes'
 // settings keep defining it.
-type FinishRestore struct{ DefaultUser string }
+type FinishRestore struct {
+	DefaultUser string
+	// HoldLinks keeps all shovels and federation links from running until ReleaseLinks, if the export
+	// has a shovel or an upstream. It needs feature level 18.
+	HoldLinks bool
+}
+
+const levelLinkHold = 18
 
 func (FinishRestore) opcode() Opcode { return OpFinishRestore }
 
 func (c FinishRestore) appendTo(b []byte) []byte {
+	if c.HoldLinks {
+		return wire.AppendBool(wire.AppendString(wire.AppendArray(b, 2), c.DefaultUser), true)
+	}
 	return wire.AppendString(wire.AppendArray(b, 1), c.DefaultUser)
 }
 
 func decodeFinishRestore(d *Decoder) Command {
-	d.ExpectArray(1)
-	return &FinishRestore{DefaultUser: d.Str()}
+	fields := d.Array()
+	c := &FinishRestore{DefaultUser: d.Str()}
+	if c.HoldLinks = fields == 2 && d.Bool(); fields != 1 && !c.HoldLinks {
+		d.Fail()
+	}
+	return c
+}
+
+// ReleaseLinks ends the hold of FinishRestore.HoldLinks. It fails with NotFound if there is none.
+type ReleaseLinks struct{}
+
+func (ReleaseLinks) opcode() Opcode { return OpReleaseLinks }
+
+func (ReleaseLinks) appendTo(b []byte) []byte { return wire.AppendArray(b, 0) }
+
+func decodeReleaseLinks(d *Decoder) Command {
+	d.ExpectArray(0)
+	return &ReleaseLinks{}
 }

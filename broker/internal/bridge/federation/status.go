@@ -87,6 +87,9 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 	}
 	var lossy, waiting, foreign, down, shared, refused, revoked []string
 	for _, s := range Current(r) {
+		if s.Reason == shovel.HeldReason { // shovel.Problems reports the hold
+			continue
+		}
 		subject := fmt.Sprintf("a federation link of %s %.60q in vhost %.60q to upstream %.60q",
 			s.Kind, s.Local, s.Vhost.Name, s.Upstream)
 		if s.lossWarning != "" {

@@ -142,7 +142,7 @@ func (r *Runner) updateManaged(watch broker.ParameterWatch, accessChanged bool) 
 			r.standings[m.Parameter] = now
 		}
 		j := r.jobs[key{m.Parameter.Vhost.Number, m.ID, true}]
-		if j == nil || j.stopped || j.managed != m {
+		if j == nil || j.stopped || j.managed != m || j.released() {
 			j = r.start(m.Parameter, m, watch, m.Spec, now.stopCause, new(progress))
 		} else if j.stopCause != now.stopCause {
 			j = r.start(m.Parameter, m, watch, m.Spec, now.stopCause, j.status.progress)

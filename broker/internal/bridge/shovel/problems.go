@@ -36,6 +36,7 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 	if jobs == nil {
 		return nil
 	}
+	list = r.holdProblems()
 	revoked := problemKind{advice: setAgain(spec.Component) + ", or use --revoked-shovels stop"}
 	stopped := problemKind{advice: setAgain(spec.Component)}
 	waiting := problemKind{advice: "delete shovels, and set max-shovels for the vhosts that have the most"}
@@ -43,7 +44,7 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 	refused := problemKind{advice: RefusedAdvice}
 	for _, j := range *jobs {
 		switch s := j.status.snapshot(); {
-		case j.managed != nil:
+		case j.managed != nil || j.held:
 		case j.stopCause != "":
 			stopped.add(&s, "is stopped: ", j.stopCause)
 		case s.Revocation != "":

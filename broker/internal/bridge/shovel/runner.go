@@ -66,6 +66,7 @@ type Runner struct {
 	uploads         uploadGate
 	smallBodies     *connio.Pool           // see storedBodies
 	defined         atomic.Pointer[[]*job] // as of the last reconcile
+	held            atomic.Bool            // likewise
 	failures, stops ratelog.Limiter
 	work            sync.WaitGroup
 
@@ -91,6 +92,7 @@ type job struct {
 	watch     broker.ParameterWatch // identifies the leadership
 	status    *tracker
 	stopCause string // why the shovel must not run; "" if it may
+	held      bool   // see HeldReason
 	stop      context.CancelFunc
 	done      chan struct{}
 	stopped   bool // guarded by Runner.mu
@@ -146,6 +148,7 @@ func (r *Runner) reconcile() (watch broker.ParameterWatch) {
 	}
 	r.access = access
 	r.defined.Store(&jobs)
+	r.held.Store(watch.State() != nil && watch.State().LinksHeld())
 	for _, j := range r.jobs {
 		if !defined[j] {
 			j.stopped = true
@@ -158,7 +161,7 @@ func (r *Runner) reconcile() (watch broker.ParameterWatch) {
 // update returns the job of a shovel, which it replaces if necessary. The caller holds mu.
 func (r *Runner) update(p *fsm.ShovelInfo, watch broker.ParameterWatch, accessChanged bool) *job {
 	j := r.jobs[key{p.Vhost.Number, p.Name, false}]
-	current := j != nil && !j.stopped && j.watch == watch && j.parameter.Value == p.Value
+	current := j != nil && !j.stopped && j.watch == watch && j.parameter.Value == p.Value && !j.released()
 	var status Status
 	if !current {
 		status.Spec, _ = spec.Parse(p.Value) // the job reports the error
@@ -196,8 +199,13 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 	if stopCause != "" {
 		invalid = errors.New("stopped: " + stopCause + "; " + setAgain(p.Component))
 	}
+	// The hold is read after the parameter, so it cannot be from before the restore that set both.
+	held := invalid == nil && watch.State().LinksHeld()
+	if held {
+		status.State, status.Reason = Terminated, HeldReason
+	}
 	running, stop := context.WithCancel(context.Background())
-	j := &job{parameter: p, managed: m, watch: watch, stopCause: stopCause, stop: stop, done: make(chan struct{}),
+	j := &job{parameter: p, managed: m, watch: watch, stopCause: stopCause, held: held, stop: stop, done: make(chan struct{}),
 		status: &tracker{kind: kind, status: status, log: r.config.Logger.With("vhost", p.Vhost.Name, label),
 			failures: &r.failures, progress: counts}}
 	previous := r.jobs[k]
@@ -214,7 +222,7 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 		if invalid != nil {
 			j.status.failed(invalid)
 		}
-		finished := invalid == nil && r.runShovel(running, j, definition)
+		finished := invalid == nil && !held && r.runShovel(running, j, definition)
 		if !finished {
 			<-running.Done() // a shovel that has failed stays listed
 		}

@@ -158,6 +158,7 @@ var brokerOpcodes = map[string]string{
 	"RestoreImage":        "only over HTTP; see the matrix in broker/management",
 	"RestoreMessages":     "only over HTTP; see the matrix in broker/management",
 	"FinishRestore":       "only over HTTP; see the matrix in broker/management",
+	"ReleaseLinks":        "only over HTTP; see the matrix in broker/management",
 	"PutVhostSettings":    "only over HTTP; see the matrix in broker/management",
 	"PutParameter":        "only over HTTP; see the matrix in broker/management",
 	"PutShovel":           "only over HTTP; see the matrix in broker/management",

@@ -116,4 +116,7 @@ const (
 	MQTTQueues = 17
 	// Requeue is the level from which a message can be requeued without counting a failed delivery.
 	Requeue = 17
+
+	// LinkHold is the level from which a restore can hold shovels and federation links.
+	LinkHold = 18
 )

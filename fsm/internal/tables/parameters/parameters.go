@@ -36,6 +36,7 @@ type Table struct {
 	values  map[Key]string
 	records map[Key]Record
 	counts  counts
+	held    bool // see HoldLinks
 	sum     uint64
 }
 
@@ -56,7 +57,12 @@ func NewTable(env Environment) Table {
 }
 
 // Sum returns the table's part of the state hash.
-func (t *Table) Sum() uint64 { return t.sum }
+func (t *Table) Sum() uint64 {
+	if t.held {
+		return t.sum + digest.SeedLinkHold
+	}
+	return t.sum
+}
 
 // Len returns the number of parameters and positions.
 func (t *Table) Len() int { return len(t.values) }
