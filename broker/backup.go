@@ -43,7 +43,7 @@ func (b *Broker) Backup(ctx context.Context, id *auth.Identity, client Client, w
 	var file *backupfile.Writer
 	err = b.machine.ExportIntact(func(h fsm.ExportHead) (_ io.Writer, err error) {
 		self := b.node.Self()
-		header = backupfile.Header{Created: time.Now().UTC().Truncate(time.Second), Release: self.Version,
+		header = backupfile.Header{Created: b.Now().UTC().Truncate(time.Second), Release: self.Version,
 			Cluster: b.node.ClusterID(), Node: self.NodeID, Index: h.Index, FeatureLevel: h.FeatureLevel,
 			Messages: h.Messages, ExportBytes: h.Bytes}
 		file, err = backupfile.NewWriter(w, header)

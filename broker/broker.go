@@ -135,11 +135,13 @@ type Broker struct {
 	node    Node
 	machine *fsm.Machine
 
-	current     atomic.Pointer[leadership] // the leadership that is starting or serving; nil on a follower
-	lastNumbers lastNumbers
-	resumption  resumption
-	importing   chan struct{} // semaphore for the one open Importer
-	backups     atomic.Int32  // backups in progress; see maxBackups
+	current       atomic.Pointer[leadership] // the leadership that is starting or serving; nil on a follower
+	lastNumbers   lastNumbers
+	resumption    resumption
+	importing     chan struct{} // semaphore for the one open Importer
+	backups       atomic.Int32  // backups in progress; see maxBackups
+	logStreams    atomic.Int32  // see maxLogStreams
+	queueRestores atomic.Int32  // at most one runs
 
 	mu      sync.Mutex
 	changed chan struct{} // closed when the leader or the serving state changes; guarded by mu

@@ -43,7 +43,7 @@ type machine struct {
 	applied  atomic.Uint64 // index of the last applied command
 	waiting  atomic.Int32
 
-	replaced atomic.Bool // a snapshot from the leader has replaced the state restored at startup
+	installs atomic.Uint64 // snapshots from the leader that have begun to replace the state
 
 	mu      sync.Mutex // guards changed
 	changed chan struct{}
@@ -128,7 +128,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore is called by Raft to install a snapshot from the leader.
 func (m *machine) Restore(r io.ReadCloser) error {
-	m.replaced.Store(true)
+	m.installs.Add(1)
 	err := m.restore(r, m.newestSnapshot())
 	if err == nil {
 		m.onInstall()

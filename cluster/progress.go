@@ -82,7 +82,7 @@ func (m *machine) logReplay(r storage.Replay, done <-chan struct{}) {
 	})
 	finished := m.waitApplied(r.To, done)
 	stop()
-	if finished && !m.replaced.Load() {
+	if finished && m.installs.Load() == 0 {
 		m.log.Info("replayed the log", "phase", "log", "percent", 100, "entries", r.To-r.From,
 			"bytes", total, "took", time.Since(began).Round(time.Millisecond))
 	}

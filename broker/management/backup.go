@@ -8,12 +8,14 @@ import (
 	"math"
 	"net/http"
 	"os"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
@@ -37,19 +39,43 @@ var (
 func backupRoutes() []route {
 	return []route{
 		{get, "backup", takeBackup, (*call).backup},
+		{get, "log", takeBackup, (*call).streamLog},
 		{get, "restore", administrator, (*call).checkRestore},
 		{post, "restore", restoreBackup, (*call).restore},
 		{del, "link-hold", administrator, options{}.guard((*call).releaseLinks)},
+		{post, "restore/{vhost}/{queue}", restoreBackup, (*call).restoreQueue},
 	}
 }
 
 // backup streams a backup of this node's state.
 func (c *call) backup() error {
+	return c.download("warren.backup", options{}, func(ctx context.Context, w io.Writer) error {
+		return c.Broker.Backup(ctx, c.identity, c.client(), w)
+	})
+}
+
+// streamLog streams this node's log until the client disconnects.
+func (c *call) streamLog() error {
+	return c.download("warren.log", options{texts: []string{"from"}}, func(ctx context.Context, w io.Writer) error {
+		from, err := strconv.ParseUint(c.r.URL.Query().Get("from"), 10, 64)
+		if err != nil || from == 0 {
+			return badRequest("from must be the index of a log entry, which is at least 1")
+		}
+		err = c.Broker.StreamLog(auth.NewContext(ctx, c.identity), c.client(), from, w)
+		if errors.Is(err, cluster.ErrNotInLog) {
+			return &httpError{http.StatusGone, errorBody{"gone", fmt.Sprintf("entry %d is not in this node's log", from)}}
+		}
+		return err
+	})
+}
+
+// download responds with a file of any length, whose writing ends when the node shuts down.
+func (c *call) download(name string, query options, write func(context.Context, io.Writer) error) error {
 	if c.r.Method == http.MethodHead {
 		c.w.Header().Set("Allow", get) // net/http would discard a whole backup
 		return &httpError{http.StatusMethodNotAllowed, errorBody{"method_not_allowed", "use GET"}}
 	}
-	if err := (options{}).checkQuery(c.r.URL.RawQuery); err != nil {
+	if err := query.checkQuery(c.r.URL.RawQuery); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(c.ctx)
@@ -63,8 +89,8 @@ func (c *call) backup() error {
 		case <-ctx.Done():
 		}
 	})
-	response := &backupResponse{w: c.w, slot: fairshare.Connection(ctx)}
-	err := c.Broker.Backup(ctx, c.identity, c.client(), response)
+	response := &backupResponse{w: c.w, name: name, slot: fairshare.Connection(ctx)}
+	err := write(ctx, response)
 	if err != nil && response.begun {
 		panic(http.ErrAbortHandler) // an incomplete response makes any HTTP client report the failure
 	}
@@ -74,6 +100,7 @@ func (c *call) backup() error {
 // backupResponse begins a successful response at its first write.
 type backupResponse struct {
 	w     http.ResponseWriter
+	name  string
 	slot  *fairshare.Slot
 	begun bool
 }
@@ -85,7 +112,7 @@ func (r *backupResponse) Write(b []byte) (int, error) {
 		r.begun = true
 		r.slot.Protect()
 		r.w.Header().Set("Content-Type", "application/octet-stream")
-		r.w.Header().Set("Content-Disposition", `attachment; filename="warren.backup"`)
+		r.w.Header().Set("Content-Disposition", `attachment; filename="`+r.name+`"`)
 		r.w.Header().Set("Cache-Control", "no-store")
 	}
 	n, err := r.w.Write(b)
@@ -138,10 +165,13 @@ type restored struct {
 }
 
 // restore loads the backup file in the request body.
-func (c *call) restore() error {
+func (c *call) restore() error { return c.receive(c.load) }
+
+// receive passes a request body of any length to load.
+func (c *call) receive(load func(io.Reader) error) error {
 	c.w.Header().Set("Connection", "close") // a refusal then does not wait for the rest of the body
 	upload := &uploadReader{body: c.r.Body, connection: http.NewResponseController(c.w)}
-	if err := c.load(upload); err != nil {
+	if err := load(upload); err != nil {
 		c.writeError(c.w, err) // the broker has audited a refusal
 		upload.linger()
 	}

@@ -35,14 +35,19 @@ func (w *world) fillBacklog() {
 // beginBackup returns the unread body of a backup.
 func (w *world) beginBackup(from *nodetest.Node) io.ReadCloser {
 	w.t.Helper()
+	return w.beginDownload(from, webtest.Root, "/api/backup")
+}
+
+func (w *world) beginDownload(from *nodetest.Node, user, path string) io.ReadCloser {
+	w.t.Helper()
 	dial := w.Dialer("192.0.2.3")
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }}}
-	response, err := client.Get("http://" + webtest.Root + ":" + webtest.Password + "@" + from.HTTPAddr() + "/api/backup")
+	response, err := client.Get("http://" + user + ":" + webtest.Password + "@" + from.HTTPAddr() + path)
 	w.check(err)
 	w.t.Cleanup(func() { response.Body.Close() })
 	if response.StatusCode != http.StatusOK {
-		w.t.Fatalf("backup: %s", response.Status)
+		w.t.Fatalf("%s: %s", path, response.Status)
 	}
 	return response.Body
 }

@@ -14,7 +14,7 @@ import (
 func Local(escapedPath string) bool {
 	return strings.HasPrefix(escapedPath, "/api/health/checks/") ||
 		strings.HasPrefix(escapedPath, "/api/healthchecks/") || escapedPath == adminScriptPath ||
-		strings.TrimSuffix(escapedPath, "/") == "/api/backup"
+		strings.TrimSuffix(escapedPath, "/") == "/api/backup" || strings.TrimSuffix(escapedPath, "/") == "/api/log"
 }
 
 // leaderKnown returns an error unless this node knows of a leader.

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"time"
@@ -44,6 +45,19 @@ func Embedded(name string) *Identity { return &Identity{Name: name, kind: embedd
 // LocalAdministrator is like Embedded, for a person whom the program has authenticated.
 func LocalAdministrator(name string) *Identity {
 	return &Identity{Name: name, kind: embeddingProgram, local: true}
+}
+
+type identityKey struct{}
+
+// NewContext returns a context that carries the identity of a request's client.
+func NewContext(ctx context.Context, id *Identity) context.Context {
+	return context.WithValue(ctx, identityKey{}, id)
+}
+
+// FromContext returns the identity from NewContext.
+func FromContext(ctx context.Context) (id *Identity, ok bool) {
+	id, ok = ctx.Value(identityKey{}).(*Identity)
+	return id, ok
 }
 
 // IsAudited reports whether the identity's administrative actions go into the audit log.
