@@ -43,6 +43,23 @@ func Create(path string, mode fs.FileMode) (*File, error) {
 	return &File{temporary: temporary, path: path, mode: mode}, nil
 }
 
+// CreateAs is like Create with a given temporary name, so that a repetition after a crash leaves no
+// file behind.
+func CreateAs(name, path string, mode fs.FileMode) (*File, error) {
+	_ = os.Remove(name) // if it fails, so does OpenFile
+	temporary, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return &File{temporary: temporary, path: path, mode: mode}, nil
+}
+
+// CommitAs is like Commit with another path, for a name that depends on the content.
+func (f *File) CommitAs(path string) error {
+	f.path = path
+	return f.Commit()
+}
+
 // Write appends to the new content.
 func (f *File) Write(b []byte) (int, error) {
 	n, err := f.temporary.Write(b)

@@ -19,7 +19,7 @@ var layers = []layer{
 	{"cmd/internal/test", ""},
 	{"cmd/internal/cli cmd/warren", "alecthomas/kong x/term x/text"},
 	{"cmd/internal/tools", "HdrHistogram/hdrhistogram-go nats-io/nats.go rabbitmq/amqp091-go x/sys"},
-	{"cmd/internal/remote", "rabbitmq/amqp091-go"},
+	{"cmd/internal/remote", "age klauspost/compress minio/minio-go prometheus/client_golang rabbitmq/amqp091-go x/sync x/text"},
 	{"cmd/internal/host", "BurntSushi/toml agnivade/levenshtein alecthomas/kong dustin/go-humanize " +
 		"xhit/go-str2duration yaml/v3 x/sys x/text"},
 	{"broker/internal/test broker/brokertest broker/simulation broker/history broker/faults", ""},

@@ -1,0 +1,177 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
+	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
+)
+
+const (
+	firstRetry = 100 * time.Millisecond
+	maxRetry   = 3 * time.Second
+	// maxSlowRetry applies to work that burdens the cluster or the store.
+	maxSlowRetry = 5 * time.Minute
+	// drainTimeout is how long uploads continue after the archiver is told to stop.
+	drainTimeout = 10 * time.Second
+)
+
+// ErrLogGone means that no node has a requested log entry.
+var ErrLogGone = errors.New("no node has the next log entries")
+
+// Cluster is what an archiver reads. It is safe for concurrent use.
+type Cluster interface {
+	Backup(ctx context.Context) (io.ReadCloser, error)
+	// Log returns a stream of package logstream, or an error that may wrap ErrLogGone.
+	Log(ctx context.Context, from uint64) (io.ReadCloser, error)
+}
+
+// Config configures an Archiver.
+type Config struct {
+	Cluster    Cluster
+	Store      objstore.Store
+	StateDir   string
+	Recipients Recipients
+	Logger     *slog.Logger
+	Progress   Progress
+
+	BaseEvery  time.Duration
+	LogEvery   time.Duration // 0 archives only bases
+	ChainEvery time.Duration // the least time between the beginnings of two chains
+	Keep       time.Duration // 0 prunes nothing
+	SpoolBytes int64         // of waiting log objects, at which reading pauses
+}
+
+// Progress begins the report of a task. The task writes each byte that it has handled, and then closes
+// the writer. A nil Progress reports nothing.
+type Progress func(verb string, bytes uint64) io.WriteCloser
+
+func (p Progress) begin(verb string, bytes uint64) io.WriteCloser {
+	if p == nil {
+		return plainWriter{io.Discard}
+	}
+	return p(verb, bytes)
+}
+
+// Archiver copies a cluster's bases and log to a store. Reading and uploading meet only in the spool,
+// so the cluster never waits for the store.
+type Archiver struct {
+	config Config
+	spool  *spool
+
+	gaps         atomic.Uint64
+	checkDue     atomic.Bool // the store's content is to be checked and pruned
+	prunedAt     object      // the newest base at the last pruning; used only by maintain
+	warnedLevels sync.Once
+}
+
+// NewArchiver locks and loads the state directory. The caller must call Close.
+func NewArchiver(c Config) (*Archiver, error) {
+	s, err := openSpool(c.StateDir)
+	if err != nil {
+		return nil, err
+	}
+	return &Archiver{config: c, spool: s}, nil
+}
+
+// Close releases the state directory.
+func (a *Archiver) Close() error { return a.spool.lock.Close() }
+
+// Run archives until ctx ends. It retries after every failure, except that an archiver which has never
+// stored anything fails if it cannot begin a chain or the store refuses it.
+func (a *Archiver) Run(parent context.Context) error {
+	ctx, stop := context.WithCancelCause(parent)
+	defer stop(nil)
+	uploading, stopUploads := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopUploads()
+	var readers, uploaders sync.WaitGroup
+	a.checkDue.Store(true)
+	readers.Go(func() {
+		a.repeat(ctx, "cannot take a base", maxSlowRetry, func(ctx context.Context) error {
+			err := a.takeBase(ctx)
+			if err != nil && len(a.spool.view().Chains) == 0 {
+				stop(err)
+			}
+			return err
+		})
+	})
+	if a.config.LogEvery > 0 {
+		readers.Go(func() { a.repeat(ctx, "cannot read the log", maxRetry, a.readLog) })
+	}
+	readers.Go(func() { a.repeat(ctx, "cannot check or prune the archive", maxSlowRetry, a.maintain) })
+	for k, pause := range map[kind]time.Duration{baseKind: 10 * maxRetry, logKind: maxRetry} {
+		uploaders.Go(func() {
+			a.repeat(uploading, "cannot upload", pause, func(ctx context.Context) error {
+				err := a.upload(ctx, k)
+				if v := a.spool.view(); objstore.Misconfigured(err) && len(v.Chains) == 1 && v.Base.StoredSequence == 0 {
+					stop(err)
+					stopUploads()
+				}
+				return err
+			})
+		})
+	}
+	readers.Wait()
+	defer time.AfterFunc(drainTimeout, stopUploads).Stop()
+	v, _ := a.spool.wait(uploading, func(v view) bool { return v.bytes == [2]int64{} })
+	stopUploads()
+	uploaders.Wait()
+	if parent.Err() == nil {
+		return context.Cause(ctx)
+	}
+	if bytes := v.bytes[baseKind] + v.bytes[logKind]; bytes > 0 {
+		a.config.Logger.Warn("stopped before everything was uploaded; the next start continues", "bytes", bytes)
+	}
+	return nil
+}
+
+// repeat calls step until ctx ends. While it fails, the pauses grow, and one error a minute is logged.
+func (a *Archiver) repeat(ctx context.Context, failure string, maxPause time.Duration, step func(context.Context) error) {
+	var logged time.Time
+	for pause := firstRetry; ctx.Err() == nil; {
+		err := step(ctx)
+		if err == nil || errors.Is(err, errChainEnded) || ctx.Err() != nil {
+			pause, logged = firstRetry, time.Time{}
+			continue
+		}
+		if time.Since(logged) >= time.Minute {
+			logged = time.Now()
+			a.config.Logger.Warn(failure+"; retrying", "error", err)
+		}
+		poll.Sleep(ctx, pause)
+		pause = min(2*pause, maxPause)
+	}
+}
+
+// endChain records a gap, after which takeBase begins a new chain.
+func (a *Archiver) endChain(chain chainID, cause string) error {
+	var last view
+	err := a.spool.update(chain, func(v *view) { last, v.Chain = *v, "" })
+	if err == nil {
+		a.gaps.Add(1)
+		a.config.Logger.Error("the archive has a gap until a new chain begins", "cause", cause, "chain", chain,
+			"index", last.Log.Index, "new_chain_in", max(0, a.chainPause()-time.Since(last.Started)).Round(time.Second))
+	}
+	return err
+}
+
+func (a *Archiver) chainPause() time.Duration { return min(a.config.ChainEvery, a.config.BaseEvery) }
+
+func (a *Archiver) warnNewerLevel(level uint16) {
+	a.warnedLevels.Do(func() {
+		a.config.Logger.Warn("the cluster has a newer feature level than this release; archiving continues with "+
+			"checksums only, and a restore needs the newer release", "level", level)
+	})
+}
+
+// elapsed reports whether a period has passed since a time, or the clock has been turned back.
+func elapsed(since time.Time, period time.Duration) bool {
+	d := time.Since(since)
+	return d >= period || d < 0
+}

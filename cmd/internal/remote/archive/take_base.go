@@ -1,0 +1,101 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/units"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/fsm/store/vfs"
+	"github.com/warrenmq/warren/protocol/backupfile"
+)
+
+func (a *Archiver) baseDue(v view) bool {
+	switch {
+	case len(v.waiting[baseKind]) > 0: // the spool holds one base at most
+		return false
+	case v.Chain == "":
+		return elapsed(v.Started, a.chainPause())
+	}
+	return elapsed(v.Base.Taken, a.config.BaseEvery) || v.Base.Recipients != a.config.Recipients.text
+}
+
+// baseTime returns a time that is not before any change in a backup.
+func baseTime(h backupfile.Header) time.Time {
+	return h.Created.UTC().Truncate(time.Second).Add(time.Second)
+}
+
+// takeBase waits until a base is due, and spools it. Without a chain, it begins one as soon as the
+// base's index is known, so that the log is read meanwhile.
+func (a *Archiver) takeBase(ctx context.Context) error {
+	v, err := a.spool.wait(ctx, a.baseDue)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	out, err := a.spool.create(baseKind, a.config.Recipients)
+	if err != nil {
+		return err
+	}
+	defer out.file.Discard()
+	body, err := a.config.Cluster.Backup(ctx)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	file, err := backupfile.NewReader(io.TeeReader(body, out))
+	if err != nil {
+		return err
+	}
+	h := file.Header
+	if free, err := vfs.Free(a.config.StateDir); err == nil && free < h.ExportBytes {
+		return fmt.Errorf("the base needs %s in --state-dir, which has %s", units.FormatSize(h.ExportBytes), units.FormatSize(free))
+	}
+	o := object{Point: Point{h.Index, baseTime(h)}, chain: v.Chain, sequence: v.Log.Sequence + 1}
+	if cluster, _ := v.Chain.split(); v.Chain == "" {
+		o.sequence = 1
+		if o.chain, err = a.beginChain(h.Cluster, o.Point); err != nil {
+			return err
+		}
+	} else if h.Cluster != cluster || h.Index < max(v.Log.Index, v.Base.Index) {
+		return a.endChain(v.Chain, "the cluster was replaced, or has returned to an earlier state")
+	}
+	if err := a.verifyBase(file); err != nil {
+		return err
+	}
+	return a.spool.commit(out, o, func(v *view, o object) {
+		v.Base.Taken, v.Base.Index, v.Base.Recipients = began, o.Index, a.config.Recipients.text
+	})
+}
+
+func (a *Archiver) beginChain(cluster string, at Point) (chainID, error) {
+	var random [6]byte
+	rand.Read(random[:])
+	chain := chainID(fmt.Sprintf("%s/%x", cluster, random))
+	if !validChain.MatchString(string(chain)) {
+		return "", fmt.Errorf("the backup has the invalid cluster ID %.80q", cluster)
+	}
+	a.config.Logger.Info("beginning a chain", "chain", chain, "index", at.Index)
+	return chain, a.spool.update("", func(v *view) {
+		v.Chains, v.Chain, v.Started = append(slices.Clip(v.Chains), chain), chain, time.Now()
+		v.Log, v.Base = logState{Point: at}, baseState{}
+	})
+}
+
+// verifyBase reads a backup to its end.
+func (a *Archiver) verifyBase(file *backupfile.Reader) error {
+	shown := a.config.Progress.begin("backing up", file.Header.ExportBytes)
+	defer shown.Close()
+	_, err := fsm.VerifyExport(io.TeeReader(file, shown))
+	if errors.Is(err, fsm.ErrNewerExport) {
+		a.warnNewerLevel(file.Header.FeatureLevel)
+		_, err = io.Copy(shown, file)
+	}
+	return cmp.Or(file.Err(), err)
+}

@@ -1,0 +1,102 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/backupfile"
+)
+
+// Report is the result of Verify.
+type Report struct {
+	Bases, LogObjects int
+	Hashes            int // of the cluster that the replay has reproduced
+	Problems          []string
+}
+
+// Verify reads every object of the chains, replays the log, and compares the state's hash with those in
+// the log and in the bases. It returns an error only if it could not finish.
+func (r *Reader) Verify(ctx context.Context, list Catalog) (Report, error) {
+	v := verifier{reader: r}
+	for _, c := range list {
+		v.Problems = append(v.Problems, c.Problems...)
+		for _, period := range c.Ranges {
+			if err := v.verifyRange(ctx, period); err != nil {
+				return v.Report, err
+			}
+		}
+	}
+	return v.Report, nil
+}
+
+type verifier struct {
+	Report
+	reader *Reader
+}
+
+// note records a problem of the archive, and returns any other error.
+func (v *verifier) note(ctx context.Context, err error) error {
+	if err == nil || ctx.Err() != nil || errors.Is(err, ErrNoKey) || errors.As(err, new(workDirError)) {
+		return err
+	}
+	v.Problems = append(v.Problems, err.Error())
+	return nil
+}
+
+func (v *verifier) verifyRange(ctx context.Context, r Range) error {
+	var intact []object
+	hashes := map[uint64]uint64{} // of the bases, by index
+	for _, base := range r.bases {
+		var summary fsm.ExportSummary
+		err := v.reader.readBase(ctx, base, func(file *backupfile.Reader) (err error) {
+			summary, err = fsm.VerifyExport(file)
+			return cmp.Or(file.Err(), err)
+		})
+		if err == nil {
+			v.Bases++
+			intact, hashes[base.Index] = append(intact, base), summary.Hash
+		} else if err := v.note(ctx, err); err != nil {
+			return err
+		}
+	}
+	for len(intact) > 0 && len(r.logs) > 0 { // after a problem, the next base takes over
+		end, err := v.replay(ctx, intact[0], r.logsFrom(intact[0].sequence), hashes)
+		if err := v.note(ctx, err); err != nil {
+			return err
+		}
+		intact = slices.DeleteFunc(intact, func(base object) bool { return base.sequence <= end })
+	}
+	return nil
+}
+
+// replay returns the sequence of the first log object that it has not verified.
+func (v *verifier) replay(ctx context.Context, base object, logs []object, hashes map[uint64]uint64) (end uint64, err error) {
+	p, err := v.reader.begin(ctx, base)
+	if err != nil {
+		return base.sequence, err
+	}
+	defer p.Close()
+	var mismatch error
+	var counted uint64
+	compare := func(c fsm.Comparison) {
+		if c.Equal && c.Index > counted {
+			v.Hashes, counted = v.Hashes+1, c.Index
+		} else if !c.Equal && c.Index > 0 && mismatch == nil {
+			mismatch = fmt.Errorf("chain %s: the replayed state differs from the cluster's at index %d", base.chain, c.Index)
+		}
+	}
+	p.readIdle, p.applied = true, func(c fsm.Comparison) {
+		compare(c)
+		if want, ok := hashes[p.index]; ok {
+			index, hash := p.Hash()
+			compare(fsm.Comparison{Index: index, Equal: hash == want})
+		}
+	}
+	err = p.play(ctx, logs)
+	v.LogObjects += int(p.sequence - base.sequence)
+	return p.sequence, errors.Join(mismatch, err)
+}

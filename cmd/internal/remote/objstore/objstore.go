@@ -1,0 +1,38 @@
+// Package objstore keeps named objects in a directory or in S3-compatible storage.
+package objstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+)
+
+// Store holds objects, whose names are relative paths with slashes. It is safe for concurrent use.
+type Store interface {
+	// Put stores an object durably. Readers see all of it or none.
+	Put(ctx context.Context, name string, content *io.SectionReader) error
+	// Get opens an object. The error wraps fs.ErrNotExist if there is none.
+	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	// List visits, in any order, the objects whose names begin with prefix and sort after the name
+	// after. prefix is empty or ends with a slash.
+	List(ctx context.Context, prefix, after string, visit func(name string, size int64)) error
+	// Delete removes an object, if it exists.
+	Delete(ctx context.Context, name string) error
+}
+
+// IsURL reports whether a location is not a local path.
+func IsURL(location string) bool { return strings.Contains(location, "://") }
+
+// Open returns the store at a directory or at s3://BUCKET/PREFIX. It does not contact the store.
+func Open(location string, config S3Config) (Store, error) {
+	scheme, rest, isURL := strings.Cut(location, "://")
+	switch {
+	case !isURL:
+		return Dir(location), nil
+	case !strings.EqualFold(scheme, "s3") || strings.Contains(rest, "@") && strings.Contains(rest, ":"):
+		return nil, errors.New("the location must be a local path or s3://BUCKET/PREFIX, without a login; " +
+			"--s3-endpoint names the server")
+	}
+	return openS3(rest, config)
+}

@@ -1,0 +1,87 @@
+package fsm
+
+import (
+	"io"
+	"math"
+
+	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+// replayIndexMessages is Options.IndexMemoryMessages for a Replay, which delivers nothing.
+const replayIndexMessages = 16 << 10
+
+// Replay applies a cluster's log to an export of its state, outside the cluster. Messages are kept
+// in files. It is not safe for concurrent use.
+type Replay struct{ replayer }
+
+// NewReplay loads an export. The caller must close the machine, and then remove dir.
+func NewReplay(files vfs.FS, dir string, export io.Reader) (*Replay, error) {
+	m := New(Options{Files: files, Dir: dir, BodyMemory: 1, IndexMemoryMessages: replayIndexMessages})
+	if err := m.Replace(export); err != nil {
+		_ = m.Close()
+		return nil, err
+	}
+	return &Replay{replayer{machine: m}}, nil
+}
+
+// Machine returns the replayed state, for reading and exporting.
+func (r *Replay) Machine() *Machine { return r.machine }
+
+// Comparison is the result of comparing the replayed state's hash with a cluster's.
+type Comparison struct {
+	Index uint64 // 0 if nothing was compared
+	Equal bool
+}
+
+// Apply applies a command entry and keeps its memory. It returns the result of the entry's Audit, if
+// any. It cannot notice an omitted entry. After an error, the state is unusable.
+func (r *Replay) Apply(index, term uint64, entry []byte) (c Comparison, err error) {
+	m := r.machine
+	audits := m.hashes.audits
+	results, err := m.Apply(index, term, entry)
+	if err != nil {
+		return c, err
+	}
+	m.Recycle(results)
+	if n := m.hashes.audits; n > audits {
+		c = Comparison{Index: m.hashes.audited[(n-1)%auditedHashes].index, Equal: m.state.entry.suspect == nil}
+	}
+	if r.unwritten += len(entry); r.unwritten >= replayFlushBytes || m.state.memory.Unwritten >= replayFlushBytes {
+		err = r.flush()
+	}
+	return c, err
+}
+
+// TimeOf returns the real time of the next entry in Unix ms. It returns 0 for an entry without a
+// time, such as the first of a leadership.
+func (r *Replay) TimeOf(term uint64, entry []byte) int64 {
+	s, d := r.machine.state, command.NewDecoder(entry)
+	h := d.Header()
+	if d.Failed() || h.Term != term || h.Clock == 0 || h.Clock < s.clock || s.realTime.Stopped {
+		return 0
+	}
+	offset := s.realTime.Offset(h.Clock)
+	for range h.Count { // the entry may record a new offset
+		c, err := d.Command(Opcode(d.Byte()))
+		if err != nil {
+			break // Apply reports it
+		}
+		if recorded, ok := c.(*ClockOffset); ok {
+			offset = recorded.Offset
+		}
+	}
+	return h.Clock + offset
+}
+
+// InRestore reports whether the cluster was loading a backup, so that its state cannot be exported.
+func (r *Replay) InRestore() bool { return r.machine.state.pending != nil }
+
+// Expired counts the messages whose TTL has ended at a real time in Unix ms.
+func (r *Replay) Expired(at int64) (n int) {
+	now := r.machine.ClusterTime(at)
+	for _, queue := range r.machine.QueueNumbers() {
+		n += len(r.machine.ExpiredIn(queue, now, math.MaxInt))
+	}
+	return n
+}
