@@ -16,6 +16,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/archive"
+	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
 
@@ -63,8 +65,28 @@ func explainTransfer(ctx context.Context, err error) error {
 
 type createBackup struct {
 	backupTarget
-	To   string `required:"" nonempty:"" placeholder:"FILE" help:"File to write, readable only by its owner, or - for standard output. An earlier backup is replaced once the new one is verified."`
-	Rate int64  `type:"size" default:"32MiB" help:"Bytes per second to read from the cluster, which limits the effect on clients. The minimum is 1MiB; 0 is unlimited."`
+	To string `required:"" nonempty:"" placeholder:"FILE" help:"File to write, readable only by its owner, s3://BUCKET/FILE, or - for standard output. An earlier backup is replaced once the new one is verified."`
+	backupFlags
+	workDirFlag
+	s3Flags
+}
+
+// backupFlags holds the flags that backup and the archiver share.
+type backupFlags struct {
+	Rate      int64    `type:"size" default:"32MiB" help:"Bytes per second at which to read a backup from the cluster, which limits the effect on clients. The minimum is 1MiB; 0 is unlimited."`
+	EncryptTo []string `sep:"none" placeholder:"KEY" help:"Public key to encrypt for, from warren archive keygen or age-keygen. Repeat the flag for several keys, each of which can decrypt."`
+}
+
+// recipients validates the flags.
+func (f *backupFlags) recipients() (archive.Recipients, error) {
+	to, err := archive.ParseRecipients(f.EncryptTo)
+	if err != nil {
+		return to, usageErrorf("--encrypt-to: %w", err)
+	}
+	if f.Rate != 0 && f.Rate < minBackupRate {
+		return to, usageErrorf("--rate %d: must be at least 1MiB, or 0 for no limit", f.Rate)
+	}
+	return to, nil
 }
 
 // Run writes a backup and verifies it as it arrives.
@@ -72,16 +94,24 @@ func (c *createBackup) Run(ctx context.Context, command *kong.Context, std Strea
 	if err := c.checkScope(command); err != nil {
 		return err
 	}
-	if c.Rate != 0 && c.Rate < minBackupRate {
-		return usageErrorf("--rate %d: must be at least 1MiB, or 0 for no limit", c.Rate)
+	recipients, err := c.recipients()
+	if err != nil {
+		return err
 	}
 	name := streamName(c.To, "standard output")
-	out, err := c.open(std.Out)
+	out, err := c.open(ctx, std.Out)
 	if err != nil {
 		return withoutTemporaryName(name, err)
 	}
 	defer out.discard()
-	held, err := c.download(ctx, out, c.messages(std))
+	encrypted, err := recipients.Encrypt(out)
+	if err != nil {
+		return withoutTemporaryName(name, err)
+	}
+	held, err := c.download(ctx, encrypted, c.messages(std))
+	if err == nil {
+		err = encrypted.Close()
+	}
 	if err == nil {
 		err = out.commit()
 	}
@@ -120,7 +150,10 @@ type backupOutput struct {
 }
 
 // open prepares --to. It follows a symbolic link, and writes to a device or a pipe directly.
-func (c *createBackup) open(stdout io.Writer) (backupOutput, error) {
+func (c *createBackup) open(ctx context.Context, stdout io.Writer) (backupOutput, error) {
+	if objstore.IsURL(c.To) {
+		return c.openObject(ctx)
+	}
 	if c.To == standardStream {
 		return backupOutput{stdout, func() error { return syncFile(stdout) }, func() {}}, refuseTerminal(stdout)
 	}
@@ -135,7 +168,7 @@ func (c *createBackup) open(stdout io.Writer) (backupOutput, error) {
 		}
 		return backupOutput{f, f.Close, func() { _ = f.Close() }}, nil
 	} else if err == nil && info.Size() > 0 {
-		if err := checkReplaceable(path); err != nil {
+		if err := c.checkReplaceable(os.Open(path)); err != nil {
 			return backupOutput{}, err
 		}
 	}
@@ -156,22 +189,66 @@ func refuseTerminal(out io.Writer) error {
 	return nil
 }
 
-// checkReplaceable protects a file that is not a backup from a mistyped --to.
-func checkReplaceable(path string) error {
-	f, err := os.Open(path)
+// openObject writes to a local file first, so that the node does not wait for the store.
+func (c *createBackup) openObject(ctx context.Context) (backupOutput, error) {
+	store, name, err := c.locateObject(c.To)
+	if err == nil && name == "" {
+		err = usageErrorf("--to %s: add the name of the file, as in s3://BUCKET/warren.backup", c.To)
+	}
+	if err != nil {
+		return backupOutput{}, err
+	}
+	if old, err := store.Get(ctx, name); err == nil { // the keys may allow only writing
+		if err := c.checkReplaceable(old, nil); err != nil {
+			return backupOutput{}, err
+		}
+	}
+	dir, err := archive.NewWorkDir(c.WorkDir)
+	if err != nil {
+		return backupOutput{}, err
+	}
+	f, err := os.Create(filepath.Join(dir.Path, "backup"))
+	if err != nil {
+		dir.Close()
+		return backupOutput{}, err
+	}
+	upload := func() error {
+		size, err := f.Seek(0, io.SeekCurrent)
+		if err != nil {
+			return err
+		}
+		return store.Put(ctx, name, io.NewSectionReader(f, 0, size))
+	}
+	return backupOutput{f, upload, func() { _ = f.Close(); dir.Close() }}, nil
+}
+
+// checkReplaceable protects a file that is not a backup from a mistyped --to, and an encrypted one from
+// a forgotten --encrypt-to. It closes the file.
+func (c *createBackup) checkReplaceable(old io.ReadCloser, err error) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	if _, err := backupfile.NewReader(f); errors.Is(err, backupfile.ErrNotBackup) {
-		return fmt.Errorf("%s exists and is not a Warren backup: remove it, or choose another name", path)
+	defer old.Close()
+	content, err := archive.Identities{}.Decrypt(old)
+	switch {
+	case errors.Is(err, archive.ErrNoKey) && len(c.EncryptTo) > 0:
+		return nil
+	case errors.Is(err, archive.ErrNoKey):
+		return fmt.Errorf("%s exists and is encrypted: give --encrypt-to, or choose another name", c.To)
+	case err != nil:
+		return err
+	}
+	if _, err := backupfile.NewReader(content); errors.Is(err, backupfile.ErrNotBackup) {
+		return fmt.Errorf("%s exists and is not a Warren backup: remove it, or choose another name", c.To)
 	}
 	return nil
 }
 
 // withoutTemporaryName makes a file error name the file that the user asked for.
 func withoutTemporaryName(name string, err error) error {
-	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && objstore.IsURL(name) {
+		return fmt.Errorf("cannot write in --work-dir: %w", failed)
+	} else if ok {
 		return fmt.Errorf("cannot write %s: %w", name, failed.Err)
 	}
 	return err

@@ -17,14 +17,17 @@ import (
 )
 
 type verifyBackup struct {
-	File string `arg:"" help:"Backup file, or - for standard input."`
+	File string `arg:"" help:"Backup file, s3://BUCKET/FILE, or - for standard input."`
 	JSON bool   `name:"json" help:"Print what the backup holds as JSON."`
+	sourceFlags
 }
 
 // Run checks the backup and prints what it holds.
 func (c *verifyBackup) Run(ctx context.Context, std Streams) error {
-	in, err := openBackup(c.File, std.In)
-	if err != nil {
+	in, err := c.openBackup(ctx, c.File, std.In)
+	if errors.Is(err, errNotAFile) {
+		return fmt.Errorf("%w; check an archive with warren archive verify", err)
+	} else if err != nil {
 		return err
 	}
 	defer in.close()
@@ -93,7 +96,7 @@ func (c *backupContents) String() string {
 
 // checkBackup reads a backup to its end, and verifies both the file and the state in it.
 func checkBackup(in io.Reader, shown *progress) (*backupContents, error) {
-	defer shown.end()
+	defer shown.Close()
 	file, err := backupfile.NewReader(in)
 	if err != nil {
 		return nil, err
@@ -111,40 +114,6 @@ func checkBackup(in io.Reader, shown *progress) (*backupContents, error) {
 		Users: s.Users, Policies: s.Policies, Parameters: s.Parameters, Exchanges: s.Exchanges, Bindings: s.Bindings,
 		Queues: s.Queues, Messages: s.Messages, MessageBytes: s.MessageBytes,
 		MQTTSessions: s.MQTTSessions, Retained: s.RetainedMessages}, nil
-}
-
-// backupInput is a backup that the user has named.
-type backupInput struct {
-	io.Reader
-	name  string
-	close func()
-}
-
-func openBackup(file string, stdin io.Reader) (*backupInput, error) {
-	in := &backupInput{stdin, streamName(file, "standard input"), func() {}}
-	if file != standardStream {
-		f, err := os.Open(file)
-		if err != nil {
-			return nil, err
-		}
-		in.Reader, in.close = f, func() { _ = f.Close() }
-	}
-	if f, ok := in.Reader.(*os.File); ok && isInteractive(f) {
-		in.close()
-		return nil, usageErrorf("%s is a terminal: name a backup file, or redirect the input", in.name)
-	}
-	return in, nil
-}
-
-// check is checkBackup with progress on messages, and with an error that names the input.
-func (in *backupInput) check(ctx context.Context, messages io.Writer) (*backupContents, error) {
-	r := interruptible(ctx, in)
-	defer r.Close()
-	held, err := checkBackup(r, newProgress(messages, "verifying"))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", in.name, explainTransfer(ctx, err))
-	}
-	return held, nil
 }
 
 // isInteractive is stricter than isTerminal, which includes character devices such as tape drives.

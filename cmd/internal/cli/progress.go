@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/units"
+	"github.com/warrenmq/warren/cmd/internal/remote/archive"
 )
 
 // terminalProgressInterval replaces logProgressInterval on a terminal.
@@ -20,7 +21,7 @@ type progress struct {
 	terminal bool
 
 	mu          sync.Mutex // guards the fields below
-	out         io.Writer  // io.Discard after end
+	out         io.Writer  // io.Discard after Close
 	done, total uint64
 	began, next time.Time
 	width       int // of the line on the terminal
@@ -32,11 +33,24 @@ func newProgress(out io.Writer, verb string) *progress {
 
 // track returns a reader that reports the bytes read from it, of about total.
 func (p *progress) track(from io.Reader, total uint64) io.Reader {
+	p.begin(total)
+	return io.TeeReader(from, p)
+}
+
+// progressOn reports the tasks of an archive.
+func progressOn(out io.Writer) archive.Progress {
+	return func(verb string, total uint64) io.WriteCloser {
+		p := newProgress(out, verb)
+		p.begin(total)
+		return p
+	}
+}
+
+func (p *progress) begin(total uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.total, p.began = total, time.Now()
 	p.show(p.began, p.verb+" "+units.FormatSize(total))
-	return io.TeeReader(from, p)
 }
 
 // Write counts bytes as done.
@@ -62,12 +76,13 @@ func (p *progress) show(now time.Time, line string) {
 	}
 }
 
-// end stops the reports and erases the line on a terminal.
-func (p *progress) end() {
+// Close stops the reports and erases the line on a terminal.
+func (p *progress) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.width > 0 {
 		fmt.Fprintf(p.out, "\r%s\r", strings.Repeat(" ", p.width))
 	}
 	p.out = io.Discard
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 
 	"github.com/alecthomas/kong"
@@ -16,60 +17,131 @@ import (
 
 type restoreCommand struct {
 	backupTarget
-	From string `required:"" nonempty:"" placeholder:"FILE" help:"Backup file to load, or - for standard input."`
+	From           string `required:"" nonempty:"" placeholder:"LOCATION" help:"Backup file or archive to load: a path, s3://BUCKET/NAME, or - for standard input."`
+	Until          string `nonempty:"" placeholder:"TIME" help:"Point of an archive to restore: a time with its zone, such as 2027-01-31T14:05:00Z, or a log index (default: the newest)."`
+	Queue          string `nonempty:"" placeholder:"NAME" help:"Restore only the messages of this queue of --vhost, into a cluster that may be in use. Needs --into."`
+	Into           string `nonempty:"" placeholder:"NAME" help:"Queue to create for the messages of --queue."`
+	HoldLinks      bool   `help:"Keep restored shovels and federation links stopped until warren links release. Those of an archive are always held."`
+	Standby        bool   `help:"Keep replaying an archive, and restore it when --promote-file appears."`
+	PromoteFile    string `nonempty:"" placeholder:"FILE" help:"File whose creation makes --standby restore the archive."`
+	AcceptMismatch bool   `help:"Restore an archive even if the replayed state's hash differs from the cluster's."`
+	replayFlags
 }
 
-// Run loads a backup into an empty cluster.
-func (c *restoreCommand) Run(ctx context.Context, command *kong.Context, std Streams) error {
-	if err := c.checkScope(command); err != nil {
-		return err
-	}
-	in, err := openBackup(c.From, std.In)
-	if err != nil {
-		return err
-	}
-	defer in.close()
-	h, err := c.restore(ctx, in, c.messages(std))
+func (c *restoreCommand) check(command *kong.Context) error {
 	switch {
+	case (c.Queue == "") != (c.Into == ""):
+		return usageErrorf("--queue and --into must be given together")
+	case c.Standby != (c.PromoteFile != ""):
+		return usageErrorf("--standby and --promote-file must be given together")
+	case c.Standby && c.Queue+c.Until != "":
+		return usageErrorf("--standby restores the whole cluster at the newest point: omit --queue and --until")
+	case c.Queue != "" && c.HoldLinks:
+		return usageErrorf("--queue restores no shovels or federation links: omit --hold-links")
+	case c.Queue != "":
+		return nil
+	}
+	return c.checkScope(command)
+}
+
+// Run loads a backup or an archive into a cluster.
+func (c *restoreCommand) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	if err := c.check(command); err != nil {
+		return err
+	}
+	switch err := c.restore(ctx, std); {
+	case err == nil, errors.As(err, new(exitError)):
+		return err
 	case errors.Is(err, adminapi.ErrOutcomeUnknown):
 		return fmt.Errorf("%w; the cluster has loaded all of the backup or none of it; "+
 			"run the command again, which is refused if the cluster is no longer empty", err)
-	case errors.As(err, new(exitError)):
-		return err
-	case err != nil:
-		return fmt.Errorf("nothing was restored: %w", explainTransfer(ctx, err))
+	default:
+		return fmt.Errorf("nothing was restored: %w", explainArchive(ctx, c.From, err))
 	}
-	return printLine(c.messages(std), "restored %s: index %d of cluster %s, messages %d", in.name, h.Index, h.Cluster, h.Messages)
 }
 
-// restore makes the quick checks first: the header, then the target, then the whole file.
-func (c *restoreCommand) restore(ctx context.Context, in *backupInput, messages io.Writer) (h backupfile.Header, err error) {
+func (c *restoreCommand) restore(ctx context.Context, std Streams) error {
+	if c.Standby {
+		return c.runStandby(ctx, std)
+	}
+	in, err := c.openBackup(ctx, c.From, std.In)
+	if errors.Is(err, errNotAFile) {
+		return c.restoreArchive(ctx, std)
+	} else if err != nil {
+		return err
+	}
+	defer in.close()
+	if c.Until+c.Chain != "" {
+		return usageErrorf("%s is a backup of one moment: --until and --chain need an archive", in.name)
+	}
+	return c.restoreFile(ctx, in, c.messages(std))
+}
+
+// restoreFile makes the quick checks first: the header, then the target, then the whole file.
+func (c *restoreCommand) restoreFile(ctx context.Context, in *backupInput, messages io.Writer) error {
 	file, again := rereadable(in.Reader)
 	if file == nil {
-		pipe := interruptible(ctx, in)
-		defer pipe.Close()
-		file = pipe
+		file = in
 	}
+	pipe := interruptible(ctx, file)
+	defer pipe.Close()
 	var start bytes.Buffer
-	head, err := backupfile.NewReader(io.TeeReader(file, &start))
-	if err != nil {
-		return h, fmt.Errorf("%s: %w", in.name, err)
-	}
-	api, err := c.admin(ctx)
+	var head *backupfile.Reader
+	file, err := in.keys.Decrypt(pipe)
 	if err == nil {
-		err = api.CheckRestore(ctx)
+		head, err = backupfile.NewReader(io.TeeReader(file, &start))
 	}
 	if err != nil {
-		return h, err
+		return fmt.Errorf("%s: %w", in.name, err)
+	}
+	h := head.Header
+	file = io.MultiReader(&start, file)
+	api, err := c.checkTarget(ctx, c.HoldLinks)
+	if err != nil {
+		return err
+	}
+	if c.Queue != "" {
+		return c.restoreQueueOfFile(ctx, file, h.ExportBytes, messages)
 	}
 	if again != nil { // otherwise only the cluster verifies the backup, before it commits
-		if _, err := (&backupInput{Reader: again, name: in.name}).check(ctx, messages); err != nil {
-			return h, err
+		if _, err := (&backupInput{Reader: again, name: in.name, keys: in.keys}).check(ctx, messages); err != nil {
+			return err
 		}
 	}
 	shown := newProgress(messages, "restoring")
-	defer shown.end()
-	return head.Header, api.Restore(ctx, shown.track(io.MultiReader(&start, file), head.Header.ExportBytes))
+	restored, err := api.Restore(ctx, shown.track(file, h.ExportBytes), c.HoldLinks)
+	if _ = shown.Close(); err != nil {
+		return err
+	}
+	_ = printLine(messages, "restored %s: index %d of cluster %s, messages %d", in.name, h.Index, h.Cluster, h.Messages)
+	noteHeldLinks(messages, restored)
+	return nil
+}
+
+// checkTarget returns a client of the cluster, unless that would refuse the restore.
+func (c *restoreCommand) checkTarget(ctx context.Context, holdLinks bool) (*adminapi.Client, error) {
+	api, err := c.admin(ctx)
+	if err != nil {
+		return nil, err
+	} else if c.Queue == "" {
+		return api, api.CheckRestore(ctx, holdLinks)
+	}
+	if err = api.Get(ctx, adminapi.Path("vhosts", c.Vhost), nil); adminapi.Status(err) == http.StatusNotFound {
+		return nil, fmt.Errorf("the cluster has no virtual host %q", c.Vhost)
+	} else if err == nil && c.findDestination(ctx, api) == nil {
+		return nil, fmt.Errorf("queue %q exists: --into must name a new queue", c.Into)
+	}
+	return api, err
+}
+
+func (c *restoreCommand) findDestination(ctx context.Context, api *adminapi.Client) error {
+	return api.Get(ctx, adminapi.Path("queues", c.Vhost, c.Into), nil)
+}
+
+func noteHeldLinks(w io.Writer, r adminapi.Restored) {
+	if r.HeldLinks > 0 {
+		_ = printLine(w, "shovels and federation upstreams that are held: %d; start them with warren links release", r.HeldLinks)
+	}
 }
 
 // rereadable returns two independent readers of the rest of a regular file, or nil for a pipe.

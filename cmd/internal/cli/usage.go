@@ -16,7 +16,7 @@ var unknownShortFlag = regexp.MustCompile(`^unknown flag -(\w)(,|$)`)
 // flagForArgument names, by command, the flag whose value users tend to give as an argument.
 var flagForArgument = map[string]string{
 	"backup create": "to", "restore": "from", "move": "to", "publish": "body", "bind": "key", "unbind": "key",
-	"recover": "data-dir", "serve": "config", "doctor": "config",
+	"archive run": "to", "recover": "data-dir", "serve": "config", "doctor": "config",
 }
 
 // explainUsage adds the likely intention to an error from parsing the command line.

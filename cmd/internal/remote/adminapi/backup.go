@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 // A transfer may take any time while it makes progress. These are the least limits on a pause.
 const (
 	downloadStallTimeout = time.Minute
+	logStallTimeout      = 10 * time.Second
 	uploadStallTimeout   = 5 * time.Minute // includes the wait for the response
 )
 
@@ -24,16 +26,9 @@ var ErrOutcomeUnknown = errors.New("the outcome of the restore is unknown")
 // Backup returns the backup file of the first node that begins to send one. The caller must close
 // it. A node that disconnects causes io.ErrUnexpectedEOF.
 func (c *Client) Backup(ctx context.Context) (file io.ReadCloser, err error) {
-	err = c.retry(ctx, func(base *url.URL) error {
-		t := newTransfer(ctx, c.config.Timeout)
-		response, err := c.sendStream(t.ctx, http.MethodGet, base.String()+Path("backup"), nil)
-		if err != nil {
-			t.end()
-			return err
-		}
-		t.allow(0)
-		file = &download{t, response.Body, max(c.config.Timeout, downloadStallTimeout)}
-		return nil
+	err = c.retry(ctx, func(base *url.URL) (err error) {
+		file, err = c.download(ctx, base.String()+Path("backup"), downloadStallTimeout)
+		return err
 	})
 	if err != nil {
 		return nil, c.explain(err)
@@ -41,27 +36,106 @@ func (c *Client) Backup(ctx context.Context) (file io.ReadCloser, err error) {
 	return file, nil
 }
 
+// Log returns the log stream of the first node that has the entry at an index. The caller must close
+// it. The error has status 410 if a node lacks the entry, and no other sends it within RetryFor.
+func (c *Client) Log(ctx context.Context, from uint64) (stream io.ReadCloser, err error) {
+	var gone error
+	err = c.retry(ctx, func(base *url.URL) (err error) {
+		stream, err = c.download(ctx, fmt.Sprintf("%s%s?from=%d", base, Path("log"), from), logStallTimeout)
+		switch Status(err) {
+		case http.StatusGone:
+			gone = err
+			return &Error{Status: http.StatusServiceUnavailable, Reason: err.Error()}
+		case http.StatusNotFound: // as during an upgrade
+			return &Error{Status: http.StatusServiceUnavailable,
+				Reason: base.Host + " has no route for the log: upgrade every node"}
+		}
+		return err
+	})
+	switch {
+	case err == nil:
+		return stream, nil
+	case gone != nil && Temporary(err):
+		return nil, gone
+	}
+	return nil, c.explain(err)
+}
+
+func (c *Client) download(ctx context.Context, address string, stall time.Duration) (io.ReadCloser, error) {
+	t := newTransfer(ctx, c.config.Timeout)
+	response, err := c.sendStream(t.ctx, http.MethodGet, address, nil)
+	if err != nil {
+		t.end()
+		return nil, err
+	}
+	t.allow(0)
+	return &download{transfer: t, body: response.Body, limit: max(c.config.Timeout, stall), next: c.next}, nil
+}
+
 // CheckRestore returns an error unless the cluster would accept a restore.
-func (c *Client) CheckRestore(ctx context.Context) error { return c.Get(ctx, Path("restore"), nil) }
+func (c *Client) CheckRestore(ctx context.Context, holdLinks bool) error {
+	err := c.retry(ctx, func(base *url.URL) error {
+		ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
+		defer cancel()
+		response, err := c.sendStream(ctx, http.MethodGet, base.String()+restorePath(holdLinks), nil)
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		if holdLinks && response.Header.Get("Warren-Hold-Links") != "true" {
+			return errors.New("the cluster cannot hold shovels and federation links: upgrade every node")
+		}
+		return nil
+	})
+	if err != nil {
+		return c.explain(err)
+	}
+	return nil
+}
+
+func restorePath(holdLinks bool) string {
+	if holdLinks {
+		return Path("restore") + "?hold-links=true"
+	}
+	return Path("restore")
+}
+
+// Restored is a cluster's response to a restore.
+type Restored struct {
+	Messages  uint64 `json:"messages"`
+	HeldLinks int    `json:"held_links"`
+}
 
 // Restore sends a backup file, once, to the node that answered the last request. After an error the
 // cluster is unchanged, unless the error wraps ErrOutcomeUnknown. A read of file must end when ctx
 // does.
-func (c *Client) Restore(ctx context.Context, file io.Reader) error {
+func (c *Client) Restore(ctx context.Context, file io.Reader, holdLinks bool) (Restored, error) {
+	return c.upload(ctx, restorePath(holdLinks), file)
+}
+
+// RestoreQueue sends a stream of messages for a new queue, in the manner of Restore. After an error,
+// the queue may exist with some of them.
+func (c *Client) RestoreQueue(ctx context.Context, vhost, queue string, messages io.Reader) (Restored, error) {
+	return c.upload(ctx, Path("restore", vhost, queue), messages)
+}
+
+func (c *Client) upload(ctx context.Context, path string, file io.Reader) (r Restored, err error) {
 	limit := max(c.config.Timeout, uploadStallTimeout)
 	body := &upload{transfer: newTransfer(ctx, limit), file: file, limit: limit}
 	defer body.end()
 	base := c.bases[int(c.next.Load())%len(c.bases)]
-	response, err := c.sendStream(body.ctx, http.MethodPost, base.String()+Path("restore"), body)
+	response, err := c.sendStream(body.ctx, http.MethodPost, base.String()+path, body)
 	if err == nil {
-		_ = response.Body.Close() // the status says it all
-		return nil
+		defer response.Body.Close()
+		if err = json.NewDecoder(io.LimitReader(response.Body, maxErrorBytes)).Decode(&r); err == nil {
+			return r, nil
+		}
 	}
 	body.state.CompareAndSwap(uploading, abandoned)
 	if refused := Status(err)/100 == 4; !refused && body.state.Load() == uploaded {
-		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+		return r, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
-	return err
+	return r, err
 }
 
 func (c *Client) sendStream(ctx context.Context, method, address string, body io.Reader) (*http.Response, error) {
@@ -106,17 +180,25 @@ func (t *transfer) end() {
 // download is a response body with a limit on each read.
 type download struct {
 	*transfer
-	body  io.ReadCloser
-	limit time.Duration
+	body     io.ReadCloser
+	limit    time.Duration
+	next     *atomic.Uint32 // Client.next
+	complete bool
 }
 
 func (d *download) Read(b []byte) (int, error) {
 	d.allow(d.limit)
 	defer d.allow(0)
-	return d.body.Read(b)
+	n, err := d.body.Read(b)
+	d.complete = err == io.EOF
+	return n, err
 }
 
+// Close makes the next request begin at another node, unless the download is complete.
 func (d *download) Close() error {
+	if !d.complete {
+		d.next.Add(1)
+	}
 	defer d.end()
 	return d.body.Close()
 }

@@ -29,6 +29,8 @@ type host struct {
 	dir     string // working directory of scripts, as the host sees it
 	env     []string
 	profile string // runs before each script
+
+	extraTime time.Duration // added to the timeout of scripts
 }
 
 // startHost runs a script as the first process of a new host.
@@ -99,7 +101,7 @@ func newCgroup(t *testing.T) string {
 }
 
 func (h *host) command(script string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout+h.extraTime)
 	h.t.Cleanup(cancel)
 	c := exec.CommandContext(ctx, "nsenter", "--all", "--target", strconv.Itoa(h.pid),
 		"env", "--chdir", h.dir, "bash", "-euo", "pipefail", "-c", h.profile+script)

@@ -1,0 +1,144 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/archive"
+)
+
+type runArchiver struct {
+	backupTarget
+	To       string `required:"" nonempty:"" placeholder:"LOCATION" help:"Directory or s3://BUCKET/PREFIX for the archive."`
+	StateDir string `required:"" nonempty:"" placeholder:"DIR" help:"Directory for the archiver's position and for objects that await their upload. It needs space for one backup plus --spool-bytes."`
+	backupFlags
+	NoEncryption bool          `help:"Store messages and passwords unencrypted, instead of using --encrypt-to."`
+	BaseEvery    time.Duration `default:"24h" help:"Time between two full backups (bases). A restore replays the log since the last one."`
+	LogEvery     time.Duration `default:"5s" help:"Time between two uploads of the log. 0 archives only the bases."`
+	Keep         time.Duration `default:"336h" help:"How far back the archive can restore. Older objects are deleted; 0 keeps everything."`
+	ChainEvery   time.Duration `default:"10m" help:"Least time between two bases that each begin a new chain after a gap."`
+	SpoolBytes   int64         `type:"size" default:"4GiB" help:"Most log to keep in --state-dir while the store is slow or unavailable."`
+	MetricsAddr  string        `nonempty:"" placeholder:"HOST:PORT" help:"Address on which to serve Prometheus metrics at /metrics (default: none)."`
+	s3Flags
+}
+
+func (c *runArchiver) check() error {
+	switch {
+	case c.NoEncryption == (len(c.EncryptTo) > 0):
+		return usageErrorf("give either --encrypt-to KEY or --no-encryption; warren archive keygen FILE creates a key")
+	case c.BaseEvery < time.Second || c.ChainEvery < time.Second:
+		return usageErrorf("--base-every and --chain-every must be at least 1s")
+	case c.LogEvery < 0 || c.Keep < 0:
+		return usageErrorf("--log-every and --keep must not be negative")
+	case c.SpoolBytes < 1<<20:
+		return usageErrorf("--spool-bytes must be at least 1MiB")
+	case c.To == standardStream:
+		return usageErrorf("--to must be a directory or s3://BUCKET/PREFIX")
+	}
+	if _, err := c.credentials(); err != nil {
+		return err
+	}
+	if _, err := c.givenHTTP(); err != nil {
+		return err
+	}
+	return c.checkTimeout()
+}
+
+// Run archives until it is interrupted.
+func (c *runArchiver) Run(ctx context.Context, command *kong.Context, std Streams) (err error) {
+	std.Err = &logWriter{to: std.Err}
+	config := archive.Config{Cluster: &archivedCluster{target: &c.adminTarget, rate: c.Rate}, StateDir: c.StateDir,
+		Logger: c.logger(std), Progress: progressOn(c.messages(std)),
+		BaseEvery: c.BaseEvery, LogEvery: c.LogEvery, ChainEvery: c.ChainEvery, Keep: c.Keep, SpoolBytes: c.SpoolBytes}
+	if err = c.checkScope(command); err != nil {
+		return err
+	}
+	if err = c.check(); err != nil {
+		return err
+	}
+	if config.Recipients, err = c.recipients(); err != nil {
+		return err
+	}
+	if config.Store, err = c.openStore(c.To); err != nil {
+		return err
+	}
+	archiver, err := archive.NewArchiver(config)
+	if err != nil {
+		return fmt.Errorf("--state-dir: %w", err)
+	}
+	defer archiver.Close()
+	if c.MetricsAddr != "" {
+		listener, err := net.Listen("tcp", c.MetricsAddr)
+		if err != nil {
+			return fmt.Errorf("--metrics-addr: %w", err)
+		}
+		server := httpapi.NewServer(archiver.Metrics())
+		var serving sync.WaitGroup
+		defer serving.Wait()
+		defer server.Close()
+		serving.Go(func() { _ = server.Serve(listener) }) // ends with Close
+	}
+	return archiver.Run(ctx)
+}
+
+// logger returns the log of a command that runs until it is stopped. --quiet leaves its warnings.
+func (t *backupTarget) logger(std Streams) *slog.Logger {
+	level := slog.LevelInfo
+	if t.Quiet {
+		level = slog.LevelWarn
+	}
+	return slog.New(slog.NewTextHandler(std.Err, &slog.HandlerOptions{Level: level}))
+}
+
+// archivedCluster implements archive.Cluster.
+type archivedCluster struct {
+	target *adminTarget
+	rate   int64
+	known  atomic.Pointer[adminapi.Client]
+}
+
+// open tries the known nodes first, because those in --servers may be down. If that fails, it asks for
+// the current members.
+func (c *archivedCluster) open(ctx context.Context, get func(*adminapi.Client) (io.ReadCloser, error)) (body io.ReadCloser, err error) {
+	if api := c.known.Load(); api != nil {
+		if body, err = get(api); err == nil || len(c.target.HTTP) > 0 {
+			return body, err
+		}
+	}
+	api, failed := c.target.adminPreferring(ctx, followersFirst)
+	if failed != nil {
+		return nil, cmp.Or(err, failed)
+	}
+	c.known.Store(api)
+	return get(api)
+}
+
+// Backup implements archive.Cluster.
+func (c *archivedCluster) Backup(ctx context.Context) (io.ReadCloser, error) {
+	body, err := c.open(ctx, func(api *adminapi.Client) (io.ReadCloser, error) { return api.Backup(ctx) })
+	if err != nil {
+		return nil, explainTransfer(ctx, err)
+	}
+	return readCloser{&pacedReader{ctx: ctx, from: body, rate: c.rate}, body}, nil
+}
+
+// Log implements archive.Cluster.
+func (c *archivedCluster) Log(ctx context.Context, from uint64) (io.ReadCloser, error) {
+	body, err := c.open(ctx, func(api *adminapi.Client) (io.ReadCloser, error) { return api.Log(ctx, from) })
+	if adminapi.Status(err) == http.StatusGone {
+		return nil, fmt.Errorf("%w (see --log-retention-bytes)", archive.ErrLogGone)
+	}
+	return body, err
+}

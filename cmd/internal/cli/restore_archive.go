@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/cmd/internal/remote/archive"
+	"github.com/warrenmq/warren/protocol/backupfile"
+)
+
+// prepareReplay checks the target before a replay, which may take long.
+func (c *restoreCommand) prepareReplay(ctx context.Context, std Streams) (*archive.Reader, error) {
+	reader, err := c.openArchive(c.From, std.In, c.messages(std))
+	if err != nil {
+		return nil, err
+	}
+	reader.AcceptMismatch = c.AcceptMismatch
+	_, err = c.checkTarget(ctx, false)
+	return reader, err
+}
+
+func (c *restoreCommand) restoreArchive(ctx context.Context, std Streams) (err error) {
+	var target archive.Target
+	if c.Until != "" {
+		if target, err = archive.ParseTarget(c.Until); err != nil {
+			return usageErrorf("--until %s: %w", c.Until, err)
+		}
+	}
+	reader, err := c.prepareReplay(ctx, std)
+	if err != nil {
+		return err
+	}
+	state, err := reader.Restore(ctx, target)
+	if err != nil {
+		return err
+	}
+	defer state.Close()
+	return c.sendState(ctx, state, std)
+}
+
+// sendState restores a replayed state. It prints the point even with --quiet, because nothing else shows
+// that an archive's last objects are missing.
+func (c *restoreCommand) sendState(ctx context.Context, state *archive.State, std Streams) error {
+	if state.Differs {
+		warn(std.Err, fmt.Sprintf("the replayed state differs from the cluster's; the hashes last matched at index %d", state.Matched))
+	}
+	if c.Queue != "" {
+		return c.sendQueue(ctx, state, c.messages(std), std.Err)
+	}
+	api, err := c.checkTarget(ctx, state.HasLinks())
+	if err != nil {
+		return err
+	}
+	restored, err := uploadWritten(
+		func(w io.Writer) error { return state.WriteBackup(w, progressOn(c.messages(std))) },
+		func(r io.Reader) (adminapi.Restored, error) { return api.Restore(ctx, r, state.HasLinks()) })
+	if err != nil {
+		return err
+	}
+	_ = printLine(std.Err, "restored cluster %s as of %s: messages %d, of which %d expire at once; "+
+		"the state hash matched at index %d", state.Cluster, state.Point(), restored.Messages, state.Expired(), state.Matched)
+	noteHeldLinks(std.Err, restored)
+	return nil
+}
+
+func (c *restoreCommand) restoreQueueOfFile(ctx context.Context, in io.Reader, bytes uint64, messages io.Writer) error {
+	shown := newProgress(messages, "reading")
+	var state *archive.State
+	file, err := backupfile.NewReader(shown.track(in, bytes))
+	if err == nil {
+		state, err = archive.Load(file, c.WorkDir)
+	}
+	if _ = shown.Close(); err != nil {
+		return err
+	}
+	defer state.Close()
+	return c.sendQueue(ctx, state, messages, messages)
+}
+
+func (c *restoreCommand) sendQueue(ctx context.Context, state *archive.State, progress, summary io.Writer) error {
+	queue, err := state.Queue(c.Vhost, c.Queue)
+	if err != nil {
+		return err
+	}
+	api, err := c.checkTarget(ctx, false)
+	if err != nil {
+		return err
+	}
+	restored, err := uploadWritten(
+		func(w io.Writer) error { return queue.Write(w, progressOn(progress)) },
+		func(r io.Reader) (adminapi.Restored, error) { return api.RestoreQueue(ctx, c.Vhost, c.Into, r) })
+	switch status := adminapi.Status(err); {
+	case err == nil:
+		_ = printLine(summary, "restored queue %s as of %s into %s: messages %d", c.Queue, state.Point(), c.Into, restored.Messages)
+		return nil
+	case status == http.StatusUnauthorized, status/100 == 4 && adminapi.Status(c.findDestination(ctx, api)) == http.StatusNotFound:
+		return err
+	}
+	return exitError{1, fmt.Errorf("the restore failed: %w; if it has created queue %q, delete that and repeat the command",
+		explainTransfer(ctx, err), c.Into)}
+}
+
+// uploadWritten sends what write produces.
+func uploadWritten(write func(io.Writer) error, upload func(io.Reader) (adminapi.Restored, error)) (adminapi.Restored, error) {
+	r, w := io.Pipe()
+	var writing sync.WaitGroup
+	var cause error
+	writing.Go(func() {
+		cause = write(w)
+		w.CloseWithError(cause)
+	})
+	restored, err := upload(r)
+	_ = r.Close()
+	writing.Wait()
+	if cause != nil && (err == nil || !errors.Is(cause, io.ErrClosedPipe) && adminapi.Status(err) == 0) {
+		err = cause
+	}
+	return restored, err
+}

@@ -1,0 +1,69 @@
+//go:build manual && linux
+
+package manual
+
+import (
+	"flag"
+	"fmt"
+	"regexp"
+	"testing"
+	"time"
+)
+
+var chaosDuration = flag.Duration("chaos", 30*time.Second, "how long TestArchiveUnderChaos injects faults")
+
+// withS3 returns a workstation that runs SeaweedFS.
+func withS3(t *testing.T) *host {
+	h := newWorkstation(t)
+	h.write("seaweedfs", readFile(t, "testdata/seaweedfs"))
+	h.profile = ". ./seaweedfs\n"
+	h.run("s3_start")
+	return h
+}
+
+func TestRecoveryDrill(t *testing.T) {
+	t.Parallel()
+	drill := readPage(t, "docs/operate/disaster-recovery.md").section("A drill").code("bash")
+	withS3(t).run("ARCHIVE=s3://backups/drill\n"+drill,
+		"orders-restored: messages 19000\n", "the queue is back", "messages 19000, of which 0", "the cluster is back")
+}
+
+// The backlog needs a multipart upload, and the key comes from age's own program.
+func TestStandbyOutlivesTheStore(t *testing.T) {
+	t.Parallel()
+	h := withS3(t)
+	h.start("old", "warren serve --data-dir old")
+	h.start("new", "warren serve --data-dir new --bind 127.0.0.2")
+	h.await("warren health && warren health --http 127.0.0.2:15672")
+	h.run(`age-keygen -o key
+		warren declare queue orders --durable
+		head -c 1000000 /dev/urandom >body
+		warren publish '' orders --file body --count 45
+		warren backup --to - --encrypt-to $(age-keygen -y key) | age -d -i key | warren backup verify -
+		warren backup --to s3://backups/one.backup --encrypt-to $(age-keygen -y key)
+		warren restore --from s3://backups/one.backup --identity-file key --queue orders --into copy`, "copy: messages 45")
+	const archiver = "warren archive run --encrypt-to $(age-keygen -y key) --log-every 1s "
+	h.fail(archiver+"--state-dir refused --to s3://backups/a --s3-endpoint 127.0.0.1:8333", "http://")
+	h.fail("AWS_SECRET_ACCESS_KEY=wrong "+archiver+"--state-dir refused --to s3://backups/a", "signature")
+
+	h.start("archiver", archiver+"--state-dir archiver --to s3://backups/site")
+	h.await("warren archive verify s3://backups/site --identity-file key")
+	h.start("standby", "warren restore --from s3://backups/site --identity-file key --servers 127.0.0.2:5670 "+
+		"--standby --promote-file promote --work-dir work")
+	h.await("grep following standby.err")
+	h.run("s3_kill; touch promote")
+	h.await(`grep -oP 'anyway, write \K\d+' standby.err | tail -1 >promote`)
+	h.await("grep -x 0 standby.status")
+	h.run("warren get copy --servers 127.0.0.2:5670 | cmp -n 1000000 - body")
+}
+
+// The replay compares its hash with that in each heartbeat, audit and base. The test is not parallel,
+// because warren chaos has deadlines.
+func TestArchiveUnderChaos(t *testing.T) {
+	h := withS3(t)
+	h.extraTime = *chaosDuration
+	output := h.run(fmt.Sprintf("CHAOS_SECONDS=%.0f\n%s", chaosDuration.Seconds(), readFile(t, "testdata/archive-chaos")))
+	if t.Log(output); !regexp.MustCompile(`valid archive: .* hashes \d\d`).MatchString(output) {
+		t.Error("too few hashes were compared")
+	}
+}
