@@ -17,6 +17,9 @@ contents:
   - src: ${STAGE}/warren.service
     dst: /usr/lib/systemd/system/warren.service
     expand: true
+  - src: ${STAGE}/warren-archive.service
+    dst: /usr/lib/systemd/system/warren-archive.service
+    expand: true
   - src: deploy/deb/warren.toml
     dst: /etc/warren/warren.toml
     type: config|noreplace

@@ -23,3 +23,10 @@ scrape_configs:
     # scheme: https
     # tls_config:
     #   ca_file: /etc/prometheus/warren-ca.crt
+
+  # An archiver's --metrics-addr, with the cluster's name in another label:
+  # - job_name: warren-archive
+  #   static_configs:
+  #     - targets: [archiver:15694]
+  #       labels:
+  #         warren_archive: production

@@ -182,6 +182,24 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# Runs an archiver in its own pod. See docs/operate/disaster-recovery.md.
+archive:
+  to: ""  # such as s3://BUCKET/PREFIX; empty runs none
+  # Public keys from warren archive keygen. Without one, set noEncryption.
+  encryptTo: []
+  noEncryption: false
+  # A Secret with variables such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL.
+  existingSecret: ""
+  # Further flags of warren archive run, such as --keep=72h or --s3-credentials=iam.
+  flags: []
+  serviceAccountName: ""
+  # The volume for one backup and for the log that awaits its upload.
+  size: 10Gi
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  extraVolumes: []
+  extraVolumeMounts: []
+
 # Stops all pods and keeps their volumes.
 stopped: false
 # Runs warren recover on one volume of a stopped cluster.

@@ -34,6 +34,7 @@ func TestLint(t *testing.T) {
 func TestInvalidValuesAreExplained(t *testing.T) {
 	for values, want := range map[string]string{
 		`replicas: 3`:                                                    "replicas",
+		`archive: {to: "s3://a"}`:                                        "archive.encryptTo",
 		`replicaCount: 0`:                                                "replicaCount",
 		`auth: {password: 0123}`:                                         "auth.password was read as a number",
 		`image: {tag: 1.10}`:                                             "image.tag was read as a number",

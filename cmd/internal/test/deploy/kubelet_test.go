@@ -154,6 +154,9 @@ func (k *kubelet) sync() {
 var probeClient = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 
 func (p *runningPod) passes(probe probe) bool {
+	if probe.HTTPGet.Path == "" {
+		return true
+	}
 	status, _, _ := proctest.Request(probeClient, http.MethodGet, fmt.Sprintf("http://%s:%d%s", p.ip,
 		p.Spec.Containers[0].port(probe.HTTPGet.Port), probe.HTTPGet.Path), "")
 	return status == http.StatusOK

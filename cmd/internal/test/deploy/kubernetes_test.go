@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/remote/archive"
 )
 
 // defaultApplication connects to the release "warren" with what the chart has generated.
@@ -201,4 +203,31 @@ func TestBackupAndRecovery(t *testing.T) {
 	_, err := nodes[0].exec(backup, "/warren", "restore", "--from", "-")
 	check(t, err)
 	app.expectNothingLost(k.endpoints("warren", 5671)[0])
+}
+
+// The archive is a directory on the archiver's own volume, because the pods reach no S3 service.
+func TestArchiverPod(t *testing.T) {
+	t.Parallel()
+	k := newKubelet(newRelease(t, "warren", "archive"), "cluster.local")
+	const values = "replicaCount=1,tls.required=true"
+	k.helm("--set", values)
+	nodes, _ := k.rollOut()
+	nodes[0].warren(t, "declare", "queue", "orders", "--durable")
+	nodes[0].warren(t, "publish", "", "orders", "--body", "archived")
+	key, public, err := archive.NewKey()
+	check(t, err)
+	k.helm("--set", values+",archive.to=/state/archive,archive.flags={--timeout=1m},archive.encryptTo={"+public+"}")
+	eventually(t, func() error {
+		k.sync()
+		archiver := k.running["warren-archive-0"]
+		if archiver == nil {
+			return fmt.Errorf("there is no archiver; events: %s", k.warnings())
+		}
+		_, err := archiver.exec(key, "/warren", "restore", "--from=/state/archive", "--identity-file", "-", "--work-dir=/state",
+			"--queue=orders", "--into=restored")
+		return err
+	})
+	if got := nodes[0].warren(t, "get", "restored"); !strings.Contains(got, "archived") {
+		t.Errorf("got %q", got)
+	}
 }

@@ -28,12 +28,9 @@ func TestProduction(t *testing.T) {
 	admin.await(`[ $(warren cluster status --json | grep -cE '"state": "(leader|follower)"') = 3 ]`)
 	admin.await(`[ $(warren cluster status --json | grep -c '"cluster_tls": "require"') = 3 ]`)
 	admin.run("ssh root@10.0.0.1 'systemctl is-enabled warren && journalctl -u warren'", "status=9/KILL")
-	admin.run("systemctl is-active warren-backup.timer")
-	admin.run("warren backup verify $(ls /var/backups/warren/* | tail -1)", "is a valid backup")
-	// The next backup removes the oldest ones, and does not replace today's.
-	admin.run(`for day in $(seq 10 29); do touch /var/backups/warren/daily-2000-01-$day.backup; done
-		systemctl start warren-backup.service
-		echo "$(ls /var/backups/warren | wc -l) kept, $(ls /var/backups/warren | grep -vc daily-2000) new"`, "14 kept, 2 new")
+	admin.run("warren declare queue kept --durable; warren publish '' kept --body archived; sleep 1; date -Iseconds >moment")
+	admin.await("warren restore --from $ARCHIVE --identity-file archive.key --until $(<moment) --queue kept --into back")
+	admin.run("warren get back", "archived")
 	checkAccess(admin)
 	checkMonitoring(admin)
 	checkApplications(admin)
@@ -83,6 +80,7 @@ func checkAccess(admin *host) {
 func checkMonitoring(admin *host) {
 	const query = "promtool query instant http://127.0.0.1:9090 "
 	admin.await(query + `'sum(up{warren_cluster="production"})' | grep '=> 3 '`)
+	admin.await(query + `'warren_archive_age_seconds < 10' | grep 'warren_archive="production"'`)
 	admin.run(`exec 3<>/dev/tcp/127.0.0.1/9090; printf 'GET /api/v1/rules HTTP/1.0\r\n\r\n' >&3; cat <&3`, "WarrenNoLeader")
 }
 

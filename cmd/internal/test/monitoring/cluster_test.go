@@ -10,6 +10,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/cluster/loopback"
+	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
@@ -24,6 +26,18 @@ type cluster struct {
 func startCluster(t *testing.T, name string, size int) *cluster {
 	nodes := proctest.Start(t, size)
 	return &cluster{name, nodes, proctest.API(t, patience, nodes.HTTP()...)}
+}
+
+// startArchiver returns the address of the archiver's metrics.
+func (c *cluster) startArchiver(t *testing.T) string {
+	address, err := loopback.Addresses(1)
+	check(t, err)
+	archiver := &localcluster.Process{Name: "archiver", Path: proctest.Binary(t), Dir: t.TempDir(),
+		Args: []string{"archive", "run", "--to=archive", "--state-dir=state", "--no-encryption", "--timeout=1m",
+			"--servers", c.nodes.Servers()[0], "--metrics-addr", address[0]}}
+	check(t, archiver.Start())
+	t.Cleanup(func() { _ = archiver.Kill() })
+	return address[0]
 }
 
 // killLeader returns the HTTP address of the node that it killed.

@@ -46,6 +46,7 @@ func promtool(t *testing.T, input io.Reader, args ...string) {
 type prometheus string
 
 // startPrometheus runs the example configuration with shorter intervals and the clusters as targets.
+// The last cluster gets an archiver.
 func startPrometheus(t *testing.T, clusters ...*cluster) prometheus {
 	rules, err := filepath.Abs(directory + "alerts.yml")
 	check(t, err)
@@ -58,6 +59,8 @@ func startPrometheus(t *testing.T, clusters ...*cluster) prometheus {
 	for _, c := range clusters {
 		config += fmt.Sprintf("- {targets: ['%s'], labels: {warren_cluster: %s}}\n      ", strings.Join(c.nodes.HTTP(), "', '"), c.name)
 	}
+	last := clusters[len(clusters)-1]
+	config += fmt.Sprintf("- {targets: ['%s'], labels: {warren_archive: %s}}\n", last.startArchiver(t), last.name)
 	dir := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o600))
 	address, err := loopback.Addresses(1)

@@ -345,3 +345,32 @@ groups:
           summary: Stream consumers in Warren cluster {{ $labels.warren_cluster }} miss messages
           description: In the last 10 minutes, consumers skipped messages that retention had already removed.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#retention-overtakes-a-reader
+
+  # An archiver's target names its cluster in the label warren_archive, so that it does not count as a
+  # node.
+  - name: warren-archive
+    rules:
+      - alert: WarrenArchiveBehind
+        # Fires when an archiver is down, or its archive is older than 1.5 upload intervals and a minute.
+        expr: |-
+          group by (warren_cluster) (label_replace(
+            warren_archive_age_seconds > 1.5 * warren_archive_interval_seconds + 60 or up{warren_archive!=""} == 0, "warren_cluster", "$1", "warren_archive", "(.+)"
+          ))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive of Warren cluster {{ $labels.warren_cluster }} is behind
+          description: A restore would lack the changes of more than 5 minutes.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#the-archive-is-behind
+
+      - alert: WarrenArchiveGap
+        # Fires when an archiver has reported a gap in the last hour.
+        expr: |-
+          group by (warren_cluster) (label_replace(
+            increase(warren_archive_gaps_total[1h]) > 0, "warren_cluster", "$1", "warren_archive", "(.+)"
+          ))
+        labels: {severity: warning}
+        annotations:
+          summary: The archive of Warren cluster {{ $labels.warren_cluster }} has a gap
+          description: A recent period cannot be restored.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#the-archive-is-behind

@@ -18,5 +18,11 @@ spec:
         {{- end }}
       {{- with .Values.networkPolicy.clientsFrom }}
       from: {{- toYaml . | nindent 8 }}
+        {{- if ($.Values.archive).to }}
+        - podSelector:
+            matchLabels:
+              {{- include "warren.releaseLabels" $ | nindent 14 }}
+              app.kubernetes.io/component: archive
+        {{- end }}
       {{- end }}
 {{- end }}

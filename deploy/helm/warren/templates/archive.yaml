@@ -1,0 +1,134 @@
+{{- if (.Values.archive).to }}
+{{- $archive := .Values.archive }}
+{{- if eq (empty $archive.encryptTo) (not $archive.noEncryption) }}
+{{- fail "archive.to needs either archive.encryptTo or archive.noEncryption" }}
+{{- end }}
+{{- $nodes := include "warren.fullname" . }}
+{{- $name := printf "%s-archive" $nodes }}
+{{- if gt (len $name) 52 }}
+{{- $name = printf "%s-%s-archive" (trunc 37 $nodes) (sha256sum $nodes | trunc 6) }}
+{{- end }}
+{{- $selector := printf "%s\napp.kubernetes.io/component: archive" (include "warren.releaseLabels" .) }}
+{{- $servers := list }}
+{{- range until (int .Values.replicaCount) }}
+{{- $servers = append $servers (printf "%s-%d.%s:5670" $nodes . (include "warren.podDomain" $)) }}
+{{- end }}
+{{- $ownCA := and .Values.tls.enabled .Values.tls.caKey }}
+{{- $pod := include "warren.pod" . | fromYaml }}
+{{- with $archive.serviceAccountName }}{{ $_ := set $pod "serviceAccountName" . }}{{ end }}
+{{- $container := set (include "warren.container" . | fromYaml) "resources" ($archive.resources | default dict) }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "warren.metadata" (list . $name) | nindent 2 }}
+spec:
+  replicas: {{ ternary 0 1 .Values.stopped }}
+  serviceName: {{ $name }}
+  # An update also replaces a pod that fails because of a wrong setting.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- $selector | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- $selector | nindent 8 }}
+      annotations:
+        checksum/secrets: {{ derivePassword 1 "maximum" (include "warren.password" .) $name .Release.Namespace | sha256sum | quote }}
+    spec:
+      {{- toYaml $pod | nindent 6 }}
+      containers:
+        - name: archive
+          {{- toYaml $container | nindent 10 }}
+          args:
+            - archive
+            - run
+            - {{ printf "--to=%s" $archive.to | quote }}
+            - --state-dir=/state
+            - --metrics-addr=:15694
+            {{- range $archive.encryptTo }}
+            - {{ printf "--encrypt-to=%s" . | quote }}
+            {{- else }}
+            - --no-encryption
+            {{- end }}
+            {{- range $archive.flags }}
+            - {{ quote . }}
+            {{- end }}
+          {{- with $archive.existingSecret }}
+          envFrom:
+            - secretRef: {name: {{ quote . }}}
+          {{- end }}
+          env:
+            - {name: WARREN_SERVERS, value: {{ join "," $servers | quote }}}
+            - {name: WARREN_USER, value: {{ include "warren.username" . | replace "$" "$$" | toJson }}}
+            - {name: WARREN_PASSWORD_FILE, value: /etc/warren/login/password}
+            {{- if .Values.tls.enabled }}
+            - {name: WARREN_TLS_CA, value: {{ empty $ownCA | ternary "/etc/ssl/certs/ca-certificates.crt" "/etc/warren/login/ca.pem" }}}
+            {{- with .Values.tls.serverName }}
+            - {name: WARREN_TLS_SERVER_NAME, value: {{ quote . }}}
+            {{- end }}
+            {{- end }}
+          ports:
+            - {name: metrics, containerPort: 15694}
+          volumeMounts:
+            - {name: state, mountPath: /state}
+            - {name: login, mountPath: /etc/warren/login, readOnly: true}
+            {{- with $archive.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - name: login
+          projected:
+            defaultMode: 288  # 0440
+            sources:
+              - secret:
+                  name: {{ include "warren.authSecret" . | quote }}
+                  items:
+                    - {key: {{ include "warren.authSecretKey" . | quote }}, path: password}
+              {{- if $ownCA }}
+              - {{ empty .Values.tls.caConfigMap | ternary "secret" "configMap" }}:
+                  name: {{ .Values.tls.caConfigMap | default (include "warren.tlsSecret" .) | quote }}
+                  items:
+                    - {key: {{ quote .Values.tls.caKey }}, path: ca.pem}
+              {{- end }}
+        {{- with $archive.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: state
+      spec:
+        accessModes: [{{ .Values.persistence.accessMode }}]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ eq . "-" | ternary "" . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ $archive.size | default "10Gi" | quote }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "warren.metadata" (list . $name) | nindent 2 }}
+    app.kubernetes.io/component: archive
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- $selector | nindent 4 }}
+  ports:
+    - {name: metrics, port: 15694, targetPort: metrics}
+{{- if .Values.serviceMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  {{- include "warren.metadata" (list . $name) | nindent 2 }}
+    {{- with .Values.serviceMonitor.labels }}{{ include "warren.textMap" . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels: {{- $selector | nindent 6 }}
+  endpoints:
+    - port: metrics
+      interval: {{ quote .Values.serviceMonitor.interval }}
+      relabelings:
+        - targetLabel: warren_archive
+          replacement: {{ include "warren.clusterLabel" . | quote }}
+{{- end }}
+{{- end }}
