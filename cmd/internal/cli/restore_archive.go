@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -114,7 +115,9 @@ func uploadWritten(write func(io.Writer) error, upload func(io.Reader) (adminapi
 		cause = write(w)
 		w.CloseWithError(cause)
 	})
-	restored, err := upload(r)
+	body := bufio.NewReader(r)
+	_, _ = body.Peek(1) // planning an export can take longer than a node waits for data
+	restored, err := upload(body)
 	_ = r.Close()
 	writing.Wait()
 	if cause != nil && (err == nil || !errors.Is(cause, io.ErrClosedPipe) && adminapi.Status(err) == 0) {

@@ -44,7 +44,7 @@ type Config struct {
 	BaseEvery  time.Duration
 	LogEvery   time.Duration // 0 archives only bases
 	ChainEvery time.Duration // the least time between the beginnings of two chains
-	Keep       time.Duration // 0 prunes nothing
+	Keep       time.Duration // 0 keeps every point
 	SpoolBytes int64         // of waiting log objects, at which reading pauses
 }
 

@@ -99,14 +99,29 @@ func TestGapBeginsANewChain(t *testing.T) {
 
 func TestRunningArchiverNoticesAnEmptiedStore(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
+		w.config.Keep = time.Hour
 		w.start()
 		_ = w.store.do(func() { clear(w.store.objects) })
 		w.wait(checkInterval)
 		w.expectNewest()
-		w.config.Keep = time.Hour // removes the objects without a base
-		w.stop()
+		if len(w.list()[0].Problems) != 1 {
+			t.Error("the log was pruned, although a versioned bucket could bring its base back")
+		}
+	})
+}
+
+func TestLogOfAFailedFirstBaseIsPruned(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.baseDelay = time.Minute
 		w.start()
-		w.expectIntact(1)
+		w.traffic(12)
+		w.stop()
+		w.baseDelay = 0
+		w.start()
+		w.expectNewest()
+		if w.expectIntact(1); w.list()[0].logs[0].sequence == 1 {
+			t.Error("the first base did not fail")
+		}
 	})
 }
 
@@ -246,7 +261,7 @@ func TestWrongSettingsEndTheFirstRun(t *testing.T) {
 		w.store.fail(fs.ErrPermission)
 		wantError(t, a.Run(t.Context()), "permission")
 		must(t, a.Close())
-		must(t, os.WriteFile(a.spool.statePath(), []byte(`{"format":1,"chains":["../x"]}`), 0o600))
+		must(t, os.WriteFile(a.spool.statePath(), []byte(`{"format":1,"chains":[{"id":"../x"}]}`), 0o600))
 		_, err = NewArchiver(w.config)
 		wantError(t, err, "corrupt")
 	})

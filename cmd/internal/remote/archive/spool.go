@@ -26,8 +26,8 @@ const stateFormat = 1
 
 // state is the content of state.json.
 type state struct {
-	Format int       `json:"format"`
-	Chains []chainID `json:"chains"` // those that this archiver may prune
+	Format int        `json:"format"`
+	Chains []ownChain `json:"chains"` // oldest first
 	// Stored is the time up to which the store can restore the cluster. At first, it is when the
 	// archiver began.
 	Stored time.Time `json:"stored"`
@@ -36,6 +36,19 @@ type state struct {
 	Started time.Time `json:"started"` // when the last chain began, by the archiver's clock
 	Log     logState  `json:"log"`
 	Base    baseState `json:"base"`
+}
+
+// ownChain is a chain that the archiver may prune.
+type ownChain struct {
+	ID chainID `json:"id"`
+	// FirstBase is the sequence of the chain's first base, or 0 without one. Earlier log objects were read
+	// during a base that failed, and cannot be replayed.
+	FirstBase uint64 `json:"first_base"`
+}
+
+func (s *state) valid() bool {
+	return s.Format == stateFormat && (s.Chain == "" || len(s.Chains) > 0 && s.Chains[len(s.Chains)-1].ID == s.Chain) &&
+		!slices.ContainsFunc(s.Chains, func(c ownChain) bool { return !validChain.MatchString(string(c.ID)) })
 }
 
 // logState describes the current chain's last log object.
@@ -101,8 +114,7 @@ func (s *spool) load() error {
 		v.Format, v.Stored = stateFormat, time.Now()
 	case err != nil:
 		return err
-	case json.Unmarshal(data, &v.state) != nil || v.Format != stateFormat || v.Chain != "" && !slices.Contains(v.Chains, v.Chain) ||
-		slices.ContainsFunc(v.Chains, func(c chainID) bool { return !validChain.MatchString(string(c)) }):
+	case json.Unmarshal(data, &v.state) != nil || !v.valid():
 		return fmt.Errorf("%s is corrupt or from a newer release; remove it to begin a new chain", s.statePath())
 	}
 	var failed error

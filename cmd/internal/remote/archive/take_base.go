@@ -71,6 +71,9 @@ func (a *Archiver) takeBase(ctx context.Context) error {
 	}
 	return a.spool.commit(out, o, func(v *view, o object) {
 		v.Base.Taken, v.Base.Index, v.Base.Recipients = began, o.Index, a.config.Recipients.text
+		v.Chains = slices.Clone(v.Chains)
+		own := &v.Chains[len(v.Chains)-1]
+		own.FirstBase = cmp.Or(own.FirstBase, o.sequence)
 	})
 }
 
@@ -83,7 +86,7 @@ func (a *Archiver) beginChain(cluster string, at Point) (chainID, error) {
 	}
 	a.config.Logger.Info("beginning a chain", "chain", chain, "index", at.Index)
 	return chain, a.spool.update("", func(v *view) {
-		v.Chains, v.Chain, v.Started = append(slices.Clip(v.Chains), chain), chain, time.Now()
+		v.Chains, v.Chain, v.Started = append(slices.Clip(v.Chains), ownChain{ID: chain}), chain, time.Now()
 		v.Log, v.Base = logState{Point: at}, baseState{}
 	})
 }

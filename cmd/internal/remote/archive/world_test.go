@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -134,7 +135,7 @@ func (c *fakeCluster) Backup(ctx context.Context) (io.ReadCloser, error) {
 		return nil, errDown
 	}
 	end := time.Now().Add(c.baseDelay)
-	body := &chunks{next: func(*bytes.Buffer) error { poll.Sleep(ctx, time.Until(end)); return io.EOF }}
+	body := &chunks{next: func(*bytes.Buffer) error { poll.Sleep(ctx, time.Until(end)); return cmp.Or(ctx.Err(), io.EOF) }}
 	var file *backupfile.Writer
 	err := c.machine.ExportIntact(func(h fsm.ExportHead) (_ io.Writer, err error) {
 		file, err = backupfile.NewWriter(body, backupfile.Header{Created: time.Now().Add(c.skew).Truncate(time.Second),
