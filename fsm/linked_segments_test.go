@@ -271,7 +271,7 @@ func TestLostSegmentIsFoundAtStartup(t *testing.T) {
 // segments, recycles others, vacates them, compacts references and installs a snapshot. It also
 // fails each call once.
 func TestRule16LinkedSegmentsSurviveAnyFault(t *testing.T) {
-	s, leader := newScript(feature.LinkedSegments, 3), mustOpenLogged(t, vfs.NewMem())
+	s, leader := newScript(feature.SharedBodies, 3), mustOpenLogged(t, vfs.NewMem())
 	const installed = 4
 	var ends []int // of each round, in entries
 	for round := range 6 {
@@ -340,7 +340,7 @@ func TestRule16LinkedSegmentsSurviveAnyFault(t *testing.T) {
 func TestLinkedSegmentsMatchTheModel(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		s, mem := newScript(feature.LinkedSegments, 3), vfs.NewMem()
+		s, mem := newScript([]uint16{feature.LinkedSegments, feature.SharedBodies}[seed%2], 3), vfs.NewMem()
 		n := mustOpenLogged(t, mem)
 		for step := range 40 {
 			for range r.IntN(30) {

@@ -140,6 +140,7 @@ func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *sn
 	}
 	s.KeepContents = m.state.memory.Contents <= m.bodyMemory()
 	s.ShareFiles = m.state.featureLevel >= feature.SharedFiles
+	s.ShareBodies = m.state.featureLevel >= feature.SharedBodies
 	s.WithQueues = func(numbers []uint64, f func(int, *msgstore.Queue)) {
 		runtime.Gosched() // let a waiting Apply take the lock first
 		m.mu.Lock()

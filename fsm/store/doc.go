@@ -32,8 +32,8 @@
 //
 // A record of kind 3 has a reference in place of its body: the number of a linked segment (4), the
 // body's offset in it (4) and its length (4). Bit 60 of its entry marks the segment number. A linked
-// segment is a file of some node's Raft log, read here as plain bytes; the record's hash verifies
-// the body.
+// segment is a file of some node's Raft log, or a header followed by bodies. It is read as plain
+// bytes; the record's hash verifies the body.
 //
 // A shared file has queue number 0 in its header, followed by one section for each of many queues.
 // A section consists of records and their index block, which points to no previous block. Only the

@@ -76,6 +76,19 @@ func (d *Dir) WriteSegment(s Segment, from io.Reader) error {
 	return err
 }
 
+// AppendBody writes a body to a file that was created for Segments. Finish returns any error.
+func (w *Writer) AppendBody(body []byte) Reference {
+	at := Reference{w.file.Number, uint32(w.file.Length), uint32(len(body))}
+	w.file.Length += int64(len(body))
+	if len(w.buf)+len(body) > writeBuffer {
+		w.flush()
+		w.write(body)
+	} else {
+		w.buf = append(w.buf, body...)
+	}
+	return at
+}
+
 // ReadLog is like Dir.Read for a segment that is still part of the log.
 func ReadLog(f *segment.File, from, to int64) ([]byte, error) {
 	if !f.Pin() {

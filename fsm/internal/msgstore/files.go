@@ -134,6 +134,12 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) (*store.Manifest, erro
 	}
 	queues, own, small := f.plan(s, lowSpace)
 	f.removeDeletedQueues(s.Views)
+	defer f.segments.endSharing()
+	if s.ShareBodies && len(own)+len(small) > 1 {
+		if err := f.writeBodyFiles(slices.Concat(own, small)); err != nil {
+			return nil, err
+		}
+	}
 	copied := newContentCopies(s.Views, s.KeepContents)
 	commit := func(jobs []*writeJob) error {
 		for _, j := range jobs {
@@ -141,6 +147,7 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) (*store.Manifest, erro
 				j.queue.files.put(j.section)
 			}
 			j.install(s.KeepContents, copied, updates)
+			f.segments.noteUsed(j.locations)
 		}
 		updates.flush()
 		for _, j := range jobs {
@@ -171,7 +178,7 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) (*store.Manifest, erro
 		entries[i] = q.entry
 		entries[i].Files, entries[i].NextFile = slices.Clone(q.files), q.next
 	}
-	segments, more := f.segments.end(queues, lowSpace)
+	segments, more := f.segments.end(s, queues, lowSpace)
 	if more {
 		f.compactionPending.Store(true)
 	}

@@ -38,7 +38,7 @@ func (u *segmentUses) add(use segmentUse) {
 }
 
 // linkedSegments tracks the log segments that a directory of message files links. A segment stays
-// while copying its live bodies, once per queue, would take at least half of its size. Every
+// while copying its live bodies would take at least half of its size (see segmentCost). Every
 // snapshot counts them anew from the queues' indexes. The snapshot after the one that finds a
 // segment below that half vacates it, by which time a queue that drains in order has left it.
 type linkedSegments struct {
@@ -50,15 +50,28 @@ type linkedSegments struct {
 	corrupt  map[uint32]bool          // cannot be vacated
 	sparse   []candidate              // for the next snapshot to vacate
 	vacating map[uint32]bool          // by the current snapshot
+	measured map[uint32]segmentCost
+
+	shared map[uint64]sharedBody // what the current snapshot has in body files, by hash
+	unused map[uint32]bool       // its body files to which nothing refers yet
 }
 
 func newLinkedSegments(dir *store.Dir) linkedSegments {
 	return linkedSegments{dir: dir, lengths: map[uint32]int64{}, fromLog: map[*segment.File]uint32{},
-		corrupt: map[uint32]bool{}, vacating: map[uint32]bool{}}
+		corrupt: map[uint32]bool{}, vacating: map[uint32]bool{}, measured: map[uint32]segmentCost{},
+		unused: map[uint32]bool{}}
 }
 
 func (l *linkedSegments) add(s store.Segment) {
 	l.lengths[s.Number], l.last = s.Length, max(l.last, s.Number)
+}
+
+func (l *linkedSegments) remove(number uint32) {
+	delete(l.lengths, number)
+	delete(l.corrupt, number)
+	delete(l.measured, number)
+	delete(l.unused, number)
+	l.dir.Remove(store.Segments, number)
 }
 
 // begin starts a snapshot. It chooses the segments to vacate within the given disk space, and
@@ -118,7 +131,7 @@ func (l *linkedSegments) vacates(uses segmentUses) bool {
 
 // end removes the segments to which none of the queues refers, and returns the others. more is true
 // if another snapshot would free disk space.
-func (l *linkedSegments) end(queues []*queueFiles, lowSpace bool) (used []store.Segment, more bool) {
+func (l *linkedSegments) end(s *Snapshot, queues []*queueFiles, lowSpace bool) (used []store.Segment, more bool) {
 	live := make(map[uint32]int64, len(l.lengths))
 	for _, q := range queues {
 		for _, u := range q.segments {
@@ -132,19 +145,23 @@ func (l *linkedSegments) end(queues []*queueFiles, lowSpace bool) (used []store.
 			f.Unpin()
 		}
 	}
+	sparse := func(number uint32, cost int64) bool {
+		length := l.lengths[number]
+		return 2*cost < length || live[number] < l.minLive || lowSpace && !inLog[number] && length-cost > length/lowSpaceDivisor
+	}
+	costs := live
+	if s.ShareBodies {
+		costs = l.costs(s.Views, queues, live, sparse)
+	}
 	for _, number := range slices.Sorted(maps.Keys(l.lengths)) {
-		length, live := l.lengths[number], live[number]
-		if live == 0 {
-			delete(l.lengths, number)
-			delete(l.corrupt, number)
-			l.dir.Remove(store.Segments, number)
+		if live[number] == 0 {
+			l.remove(number)
 			more = true // the previous snapshot still links it
 			continue
 		}
-		used = append(used, store.Segment{Number: number, Length: length})
-		sparse := !l.worthLinking(live, length) || lowSpace && !inLog[number] && length-live > length/lowSpaceDivisor
-		if sparse && !l.corrupt[number] {
-			l.sparse = append(l.sparse, candidate{number: number, live: live})
+		used = append(used, store.Segment{Number: number, Length: l.lengths[number]})
+		if sparse(number, costs[number]) && !l.corrupt[number] {
+			l.sparse = append(l.sparse, candidate{number: number, live: costs[number]})
 		}
 	}
 	maps.DeleteFunc(l.fromLog, func(_ *segment.File, number uint32) bool { return live[number] == 0 })

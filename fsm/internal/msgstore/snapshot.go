@@ -35,6 +35,8 @@ type Snapshot struct {
 	KeepContents bool
 	// ShareFiles lets small queues share message files, which older releases cannot restore.
 	ShareFiles bool
+	// ShareBodies makes Persist and PlanBackup copy a body once for all its queues.
+	ShareBodies bool
 	// WithQueues takes exclusive access to the queues once, and calls f in order with the current
 	// messages of each numbers[i]. It must skip the queues that no longer exist.
 	WithQueues func(numbers []uint64, f func(i int, q *Queue))

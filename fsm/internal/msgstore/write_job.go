@@ -37,9 +37,8 @@ func (f *Files) writeRecords(j *writeJob, writer func() (*store.Writer, error)) 
 		return err
 	}
 	for n, c := range j.view.chunks {
-		known, cached := j.queue.spans[c.serial]
 		rewrite := j.rewrite.chunks[c.index]
-		if c.unwritten == 0 && rewrite == (slotSet{}) && (!j.vacates || cached && !f.segments.vacates(known.segments)) {
+		if rewrite == (slotSet{}) && !f.mayWrite(j, c) {
 			continue
 		}
 		if n > 0 {
@@ -52,13 +51,22 @@ func (f *Files) writeRecords(j *writeJob, writer func() (*store.Writer, error)) 
 	return nil
 }
 
+// mayWrite reports whether a chunk has unwritten messages, or may have bodies in a vacated segment.
+func (f *Files) mayWrite(j *writeJob, c *chunk) bool {
+	if c.unwritten > 0 || !j.vacates {
+		return c.unwritten > 0
+	}
+	known, cached := j.queue.spans[c.serial]
+	return !cached || f.segments.vacates(known.segments)
+}
+
 // writeChunk calls write, in order, with the records that the snapshot must write for one chunk.
 func (f *Files) writeChunk(queue uint64, c *chunk, rewrite slotSet, write func(*slot, store.Record) error) error {
 	slots, kept := c.allSlots(), c.occupied()
-	refer := func(s *slot, r store.Record) error {
+	refer := func(s *slot, r store.Record) store.Record {
 		b := &s.content.logged
 		r.Body, r.Reference = nil, store.Reference{Segment: f.segments.fromLog[b.entry.File], Offset: b.start(), Length: b.length}
-		return write(s, r)
+		return r
 	}
 	// A corrupt body stays where it is, so that it fails only its own message.
 	copyBody := func(s *slot, r store.Record, err error) error {
@@ -75,22 +83,30 @@ func (f *Files) writeChunk(queue uint64, c *chunk, rewrite slotSet, write func(*
 		if linkErr := f.segments.link(s.content.logged.entry.File); linkErr != nil {
 			return errors.Join(err, linkErr)
 		}
-		return refer(s, r)
+		return write(s, refer(s, r))
 	}
 	var whole slotSet
 	for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
-		switch s := &slots[i]; {
-		case s.file != 0 && !f.segments.vacating[s.segment] && !rewrite.has(i):
-		case s.file != 0 || s.inMemory() || f.segments.fromLog[s.content.logged.entry.File] == 0:
+		var r store.Record
+		s, refers := &slots[i], false
+		switch {
+		case f.segments.mustCopy(s):
+			r, refers = f.sharedRecord(queue, c, i, s)
+		case s.file == 0:
+			r, refers = refer(s, c.record(i, s, s.content)), true
+		case !rewrite.has(i):
+			continue
+		}
+		if !refers {
 			whole.add(i)
-		default:
-			if err := f.wholeRecords(queue, c, slots, whole, copyBody); err != nil {
-				return err
-			}
-			whole = slotSet{}
-			if err := refer(s, c.record(i, s, s.content)); err != nil {
-				return err
-			}
+			continue
+		}
+		if err := f.wholeRecords(queue, c, slots, whole, copyBody); err != nil {
+			return err
+		}
+		whole = slotSet{}
+		if err := write(s, r); err != nil {
+			return err
 		}
 	}
 	return f.wholeRecords(queue, c, slots, whole, copyBody)

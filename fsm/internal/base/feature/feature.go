@@ -119,4 +119,6 @@ const (
 
 	// LinkHold is the level from which a restore can hold shovels and federation links.
 	LinkHold = 18
+	// SharedBodies is the level from which snapshots and backups copy a body once for all its queues.
+	SharedBodies = 18
 )
