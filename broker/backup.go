@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -19,6 +20,8 @@ const (
 	maxBackups = 2
 	// backupCatchUpTimeout limits the wait until this node has applied everything confirmed so far.
 	backupCatchUpTimeout = 5 * time.Second
+	// Clients wait 10 s for the first byte of a backup, and a minute for each further one.
+	backupFirstByte, backupNextByte = 2 * time.Second, 30 * time.Second
 )
 
 // Backup writes a backup file for an administrator, and is audited. The file holds everything that
@@ -41,12 +44,14 @@ func (b *Broker) Backup(ctx context.Context, id *auth.Identity, client Client, w
 		return errorf(Overloaded, "OVERLOADED - this node is already writing %d backups; try again later", maxBackups)
 	}
 	var file *backupfile.Writer
+	early := newEarlyWriter(w)
+	defer early.stop()
 	err = b.machine.ExportIntact(func(h fsm.ExportHead) (_ io.Writer, err error) {
 		self := b.node.Self()
 		header = backupfile.Header{Created: b.Now().UTC().Truncate(time.Second), Release: self.Version,
 			Cluster: b.node.ClusterID(), Node: self.NodeID, Index: h.Index, FeatureLevel: h.FeatureLevel,
 			Messages: h.Messages, ExportBytes: h.Bytes}
-		file, err = backupfile.NewWriter(w, header)
+		file, err = backupfile.NewWriter(early, header)
 		return contextWriter{ctx, file}, err
 	})
 	if file == nil {
@@ -88,4 +93,39 @@ func (w contextWriter) Write(b []byte) (int, error) {
 		return 0, context.Cause(w.ctx)
 	}
 	return w.to.Write(b)
+}
+
+// earlyWriter keeps a client from timing out while the length of a large backup is computed. Until
+// the first Write, it sends the file's preamble byte by byte. Write then omits those bytes.
+type earlyWriter struct {
+	to   io.Writer
+	sent int    // may be used after stop
+	stop func() // ends the goroutine, and waits for it
+}
+
+func newEarlyWriter(to io.Writer) *earlyWriter {
+	ctx, cancel := context.WithCancel(context.Background())
+	var work sync.WaitGroup
+	w := &earlyWriter{to: to, stop: func() { cancel(); work.Wait() }}
+	work.Go(func() {
+		preamble := backupfile.Preamble()
+		for pause := backupFirstByte; w.sent < len(preamble); pause = backupNextByte {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(pause):
+				n, _ := to.Write(preamble[w.sent:][:1]) // Write meets the same error
+				w.sent += n
+			}
+		}
+	})
+	return w
+}
+
+func (w *earlyWriter) Write(b []byte) (int, error) {
+	w.stop()
+	skip := min(w.sent, len(b))
+	w.sent -= skip
+	n, err := w.to.Write(b[skip:])
+	return skip + n, err
 }

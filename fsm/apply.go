@@ -302,7 +302,7 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyOnce(c)
 	case *BeginRestore:
 		return s.applyBeginRestore()
-	case *RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:
+	case *RestorePart, *RestoreImage, *RestoreMessages, *RestoreShared, *FinishRestore:
 		return refuse(PreconditionFailed, "the restore was aborted")
 	case *FoundCluster:
 		if s.cluster == "" {

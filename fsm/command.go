@@ -77,6 +77,7 @@ type (
 	RestorePart           = command.RestorePart
 	RestoreImage          = command.RestoreImage
 	RestoreMessages       = command.RestoreMessages
+	RestoreShared         = command.RestoreShared
 	FinishRestore         = command.FinishRestore
 	ReleaseLinks          = command.ReleaseLinks
 	OpenSession           = command.OpenSession
@@ -179,6 +180,7 @@ const (
 	OpRestorePart           = command.OpRestorePart
 	OpRestoreImage          = command.OpRestoreImage
 	OpRestoreMessages       = command.OpRestoreMessages
+	OpRestoreShared         = command.OpRestoreShared
 	OpFinishRestore         = command.OpFinishRestore
 	OpReleaseLinks          = command.OpReleaseLinks
 	OpOpenSession           = command.OpOpenSession

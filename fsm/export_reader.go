@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
@@ -67,8 +68,9 @@ type ExportReader struct {
 	in       *bufio.Reader
 	queues   []store.Queue         // the queues that have not been read to the end
 	messages *msgstore.QueueReader // reads queues[0]; nil between two queues
+	groups   *msgstore.GroupReader // reads the other queues afterwards
 
-	annotated map[uint64][]uint64 // by queue, the sequences of messages that must exist
+	annotated map[uint64]map[uint64]bool // by queue, the sequences of messages that must still come
 
 	unsent []byte               // the rest of the current manifest or batch
 	last   func([]byte) Command // makes the command for the last part of unsent
@@ -118,9 +120,15 @@ func OpenExport(r io.Reader) (*ExportReader, error) {
 	}
 	var encoded bytes.Buffer
 	_ = outline.Write(&encoded) // writing to memory cannot fail
-	x.Summary, x.queues, x.annotated = summarize(i, m.Queues), m.Queues, map[uint64][]uint64{}
+	x.groups, x.queues = msgstore.NewGroupReader(x.in, m.Queues, exportLimits)
+	x.FileBytes += x.groups.FileBytes
+	x.groups.Visit = func(queue, sequence uint64) { delete(x.annotated[queue], sequence) }
+	x.Summary, x.annotated = summarize(i, m.Queues), map[uint64]map[uint64]bool{}
 	for _, a := range i.v14.Annotations {
-		x.annotated[a.Queue] = append(x.annotated[a.Queue], a.Sequence)
+		if x.annotated[a.Queue] == nil {
+			x.annotated[a.Queue] = map[uint64]bool{}
+		}
+		x.annotated[a.Queue][a.Sequence] = true
 	}
 	x.unsent, x.last = encoded.Bytes(), func(b []byte) Command { return RestoreImage{Bytes: b} }
 	return x, nil
@@ -177,10 +185,7 @@ func (x *ExportReader) Next() (Command, error) {
 // readBatch puts the next messages of one queue, if it has any left, into x.unsent.
 func (x *ExportReader) readBatch() (err error) {
 	if len(x.queues) == 0 {
-		if _, err := x.in.ReadByte(); err != io.EOF {
-			return x.explain(errors.New("data follows its last message"))
-		}
-		return io.EOF
+		return x.readGroups()
 	}
 	number := x.queues[0].Number
 	if x.messages == nil {
@@ -192,14 +197,30 @@ func (x *ExportReader) readBatch() (err error) {
 	}
 	switch {
 	case err == io.EOF:
-		for _, sequence := range x.annotated[number] {
-			if !x.messages.Has(sequence) {
-				return x.explain(fmt.Errorf("queue %d has no annotated message %d", number, sequence))
-			}
-		}
+		maps.DeleteFunc(x.annotated[number], func(sequence uint64, _ bool) bool { return x.messages.Has(sequence) })
 		x.queues, x.messages = x.queues[1:], nil
 	case err != nil:
 		return x.explain(fmt.Errorf("queue %d: %w", number, err))
 	}
 	return nil
+}
+
+// readGroups is readBatch for the queues that share bodies, with which an export ends.
+func (x *ExportReader) readGroups() (err error) {
+	if x.groups.More() {
+		x.last = func(b []byte) Command { return RestoreShared{Bytes: b} }
+		if x.unsent, err = x.groups.Next(restorePartBytes); err != nil {
+			return x.explain(err)
+		}
+		return nil
+	}
+	for number, missing := range x.annotated {
+		for sequence := range missing {
+			return x.explain(fmt.Errorf("queue %d has no annotated message %d", number, sequence))
+		}
+	}
+	if _, err := x.in.ReadByte(); err != io.EOF {
+		return x.explain(errors.New("data follows its last message"))
+	}
+	return io.EOF
 }

@@ -196,9 +196,11 @@ func newScript(level uint16, queues int) *script {
 	return s
 }
 
-func (s *script) add(commands ...Command) {
+func (s *script) add(commands ...Command) { s.addAt(1000, commands...) }
+
+func (s *script) addAt(clock int64, commands ...Command) {
 	var b Batch
-	b.Begin(1, 1, 1000, 0)
+	b.Begin(1, 1, clock, 0)
 	for _, c := range commands {
 		b.Append(c)
 	}

@@ -143,6 +143,8 @@ func (s *state) dispatchRestoring(c Command) Result {
 		err = s.applyRestoreImage(p.take(c.Bytes))
 	case *RestoreMessages:
 		err = s.applyRestoreMessages(c.Queue, p.take(c.Bytes))
+	case *RestoreShared:
+		err = applyRestoreShared(s, p.take(c.Bytes))
 	case *FinishRestore:
 		err = s.applyFinishRestore(c)
 	default:
@@ -221,6 +223,26 @@ func (s *state) applyRestoreMessages(number uint64, b []byte) error {
 	s.pending.sum += pendingDigest(q)
 	s.enqueuedBytes += memory
 	s.updateMemoryUsage(q)
+	return err
+}
+
+func applyRestoreShared(s *state, b []byte) error {
+	p, changed := s.pending, map[uint64]*queue{}
+	memory, err := msgstore.ImportGroups(b, exportLimits, func(number uint64) *msgstore.Queue {
+		q := changed[number]
+		if q == nil {
+			if q = s.storedQueue(p.base + number); q == nil {
+				return nil
+			}
+			changed[number], p.sum = q, p.sum-pendingDigest(q)
+		}
+		return &q.messages
+	})
+	for _, q := range changed { // sums do not depend on the order
+		p.sum += pendingDigest(q)
+		s.updateMemoryUsage(q)
+	}
+	s.enqueuedBytes += memory
 	return err
 }
 

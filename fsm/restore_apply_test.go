@@ -68,7 +68,7 @@ func TestRestoreRefusesOtherChanges(t *testing.T) {
 		switch c.(type) {
 		case *LeaderStarted, *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *Audit, *RaiseFeatureLevel,
 			*LeaderResumed, *OpenSession, *MarkLate, *Steps, *ClockOffset,
-			*RestorePart, *RestoreImage, *RestoreMessages, *FinishRestore:
+			*RestorePart, *RestoreImage, *RestoreMessages, *RestoreShared, *FinishRestore:
 		default:
 			w.wantRefusal(w.one(c), "a restore is in progress")
 		}

@@ -209,7 +209,7 @@ type ExportHead struct {
 
 // ExportIntact is like Export, for a copy that cannot be repaired: it fails if a message is corrupt
 // or a restore is in progress. It captures the state, calls open, and writes the export to the
-// writer that open returns.
+// writer that open returns. From feature level 18, it writes a body once for all its queues.
 func (m *Machine) ExportIntact(open func(ExportHead) (io.Writer, error)) error {
 	s, level, err := m.snapshotOutsideRestore()
 	if err != nil {
@@ -217,11 +217,10 @@ func (m *Machine) ExportIntact(open func(ExportHead) (io.Writer, error)) error {
 	}
 	defer s.release()
 	defer s.PinLog()()
-	manifest := s.PlanStream(false)
-	manifest.Intact = true
+	manifest := s.PlanBackup()
 	var length byteCounter
 	_ = manifest.Write(&length) // a byteCounter never fails
-	head := ExportHead{Index: s.index, FeatureLevel: level, Bytes: uint64(length)}
+	head := ExportHead{Index: s.index, FeatureLevel: level, Bytes: uint64(length) + uint64(manifest.GroupBytes)}
 	for _, q := range manifest.Queues {
 		head.Messages += q.Count
 		for _, f := range q.Files {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/fsm"
@@ -81,6 +80,38 @@ func hasStream(m *fsm.Machine) bool {
 		!slices.ContainsFunc(read.Messages, func(m fsm.Message) bool { return string(m.Body) != streamBody(int(m.Sequence)-1) })
 }
 
+// The fan-out takes several commands of a restore.
+const fanOutMessages, fanOutBytes = 8, 64 << 10
+
+var fanOutQueues = []string{"left", "right"}
+
+// addFanOutAndShovel adds queues that share their bodies, and an idle shovel.
+func (c *Cluster) addFanOutAndShovel(ctx context.Context, t *testing.T, ch *client.Channel) {
+	for _, name := range fanOutQueues {
+		_, err := ch.DeclareQueue(ctx, client.Queue{Name: name, Durable: true})
+		noError(t, err)
+		noError(t, ch.Bind(ctx, "amq.fanout", name, "", nil))
+	}
+	for range fanOutMessages {
+		_, err := ch.Publish(ctx, "amq.fanout", "", client.Message{Body: make([]byte, fanOutBytes)})
+		noError(t, err)
+	}
+	s, err := c.Server(c.Leader()).Broker().Operate(broker.Client{}, "/")
+	noError(t, err)
+	defer s.Close()
+	_, err = s.PutParameter(ctx, "shovel", "s", `{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}`)
+	noError(t, err)
+}
+
+func hasFanOut(m *fsm.Machine) bool {
+	v, _ := m.Vhost("/")
+	return !slices.ContainsFunc(fanOutQueues, func(name string) bool {
+		q, _ := m.Queue(v.Number, name)
+		out, _, err := m.Read(q.Number, 1, fanOutMessages, 1<<30, nil)
+		return err != nil || len(out) != fanOutMessages
+	})
+}
+
 // hasRestored reports whether a node has all messages of withMessages and the stream of addStream, and
 // agrees with the leader.
 func (c *Cluster) hasRestored(i int) bool {
@@ -101,11 +132,10 @@ func (c *Cluster) hasRestored(i int) bool {
 func TestRestoreUnderFaults(t *testing.T) {
 	var export bytes.Buffer
 	synctest.Test(t, func(t *testing.T) {
-		withMessagesInBubble(t, func(_ context.Context, c *Cluster, _ *client.Connection, _ *client.Channel) {
+		withMessagesInBubble(t, func(ctx context.Context, c *Cluster, _ *client.Connection, ch *client.Channel) {
 			c.addStream(t)
-			if _, err := c.Server(c.Leader()).Machine().Export(&export); err != nil {
-				t.Fatal(err)
-			}
+			c.addFanOutAndShovel(ctx, t, ch)
+			noError(t, c.Server(c.Leader()).Machine().ExportIntact(func(fsm.ExportHead) (io.Writer, error) { return &export, nil }))
 		})
 	})
 	for name, f := range map[string]restoreFault{
@@ -164,7 +194,11 @@ func restoreUnderFault(t *testing.T, seed uint64, export []byte, f restoreFault)
 		}
 	}()
 	restore := func(leader int, r io.Reader) error {
-		_, err := c.Server(leader).Broker().Restore(t.Context(), auth.Embedded(""), broker.Client{}, r)
+		b := c.Server(leader).Broker()
+		as, err := b.Inspect(t.Context())
+		if err == nil {
+			_, err = b.RestoreHoldingLinks(t.Context(), as, broker.Client{}, r)
+		}
 		return err
 	}
 	leader, random := c.awaitServing(t), rand.New(rand.NewPCG(seed, 0))
@@ -188,6 +222,11 @@ func restoreUnderFault(t *testing.T, seed uint64, export []byte, f restoreFault)
 	for _, when := range []string{"after the restore", "after a power cut"} {
 		if !await(2*time.Minute, func() bool { return c.hasRestored(0) && c.hasRestored(1) && c.hasRestored(2) }) {
 			t.Fatalf("seed %d: not all nodes have the restored state %s", seed, when)
+		}
+		for i := range Nodes {
+			if m := c.Server(i).Machine(); !hasFanOut(m) || !m.LinksHeld() {
+				t.Fatalf("seed %d: node %d lacks the fan-out or the hold %s", seed, i, when)
+			}
 		}
 		c.cutPower(t)
 	}

@@ -245,6 +245,15 @@ func Claims(frame []byte) (sequence, hash uint64, ok bool) {
 	return little.Uint64(p[10:]), little.Uint64(p[18:]), true
 }
 
+// ClaimedID is like Claims for the message ID. It returns the zero value if the frame is too short.
+func ClaimedID(frame []byte) (id [2]uint64) {
+	if len(frame) < frameHeaderSize+recordHeaderSize {
+		return id
+	}
+	p := frame[frameHeaderSize:]
+	return [2]uint64{little.Uint64(p[26:]), little.Uint64(p[34:])}
+}
+
 // Entry is a record's entry in an index block.
 type Entry struct {
 	Sequence  uint64

@@ -60,6 +60,9 @@ var (
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
+// Preamble returns the bytes with which a Writer begins every file.
+func Preamble() []byte { return preamble(formatVersion) }
+
 func preamble(version uint32) []byte {
 	b := bigEndian.AppendUint32([]byte(magic), version)
 	return bigEndian.AppendUint32(b, checksum(b))

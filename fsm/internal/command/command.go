@@ -61,6 +61,8 @@ func Size(c Command) int {
 		return Size(&c)
 	case RestorePart:
 		return fixed + len(c.Bytes)
+	case RestoreShared:
+		return fixed + len(c.Bytes)
 	case RestoreMessages:
 		return fixed + len(c.Bytes)
 	case *Settle:

@@ -46,7 +46,7 @@ func samples() []Command {
 		&PublishEvent{"queue.created", []byte{0, 0}},
 		&BeginRestore{}, &RestorePart{[]byte("part")}, &RestoreImage{[]byte("image")},
 		&RestoreMessages{9, []byte("messages")}, &FinishRestore{"guest", false},
-		&FinishRestore{"guest", true}, &ReleaseLinks{},
+		&FinishRestore{"guest", true}, &ReleaseLinks{}, &RestoreShared{[]byte("groups")},
 		&OpenSession{s, "n1"}, &MarkLate{"n1", true}, &LeaderResumed{"n1", boots},
 		&Steps{[]Step{{s, 1 << 33, 0, 300}, {Session{2, 1}, 1, 300, 1}}}, &Steps{},
 		&PutCursor{9, "c", 300, true}, &AdvanceCursor{9, "c", 10, 1 << 33}, &DeleteCursor{9, "c"},

@@ -88,6 +88,7 @@ const (
 	OpPublishOrDefer        Opcode = 116
 	OpChangeSubscriptions   Opcode = 117
 	OpReleaseLinks          Opcode = 118
+	OpRestoreShared         Opcode = 119
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -185,6 +186,7 @@ func init() {
 		OpPublishOrDefer:        {level: 16, decode: decodePublishOrDefer},
 		OpChangeSubscriptions:   {level: 17, decode: decodeChangeSubscriptions},
 		OpReleaseLinks:          {level: levelLinkHold, decode: decodeReleaseLinks},
+		OpRestoreShared:         {level: 18, decode: decodeRestoreShared},
 	}
 }
 

@@ -21,7 +21,7 @@ func decodeBeginRestore(d *Decoder) Command {
 	return &BeginRestore{}
 }
 
-// RestorePart carries leading bytes of the next RestoreImage or RestoreMessages.
+// RestorePart carries leading bytes of the next RestoreImage, RestoreMessages or RestoreShared.
 type RestorePart struct{ Bytes []byte }
 
 func (RestorePart) opcode() Opcode { return OpRestorePart }
@@ -62,6 +62,19 @@ func (c RestoreMessages) appendTo(b []byte) []byte {
 func decodeRestoreMessages(d *Decoder) Command {
 	d.ExpectArray(2)
 	return &RestoreMessages{Queue: d.Uint(), Bytes: d.Bin()}
+}
+
+// RestoreShared carries messages, each with the list of the queues that have it. It needs feature
+// level 18.
+type RestoreShared struct{ Bytes []byte }
+
+func (RestoreShared) opcode() Opcode { return OpRestoreShared }
+
+func (c RestoreShared) appendTo(b []byte) []byte { return RestorePart(c).appendTo(b) }
+
+func decodeRestoreShared(d *Decoder) Command {
+	d.ExpectArray(1)
+	return &RestoreShared{Bytes: d.Bin()}
 }
 
 // FinishRestore checks what has arrived against the export's state hash and makes it the state.

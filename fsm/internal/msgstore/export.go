@@ -75,22 +75,40 @@ func (p *portable) decode(b []byte, last uint64, limits Limits) (rest []byte, er
 		return nil, errors.New(problem)
 	}
 	p.state, p.notBefore = uint32(state)|fixedState(p.Priority, p.Transient), notBefore
-	dying := state&slotDying != 0
 	switch {
 	case p.Sequence == 0 || p.Sequence > last || last > maxSequence:
 		problem = "is outside its queue"
-	case state&slotFixed != 0, dying && state&slotClaimed != 0, !dying && state>>slotReason != 0,
-		notBefore != 0 && state&slotDeferred == 0:
+	case state&slotFixed != 0 || !validState(uint32(state), notBefore):
 		problem = "has an invalid state"
-	case len(p.Properties) > limits.Properties, len(p.Body) > limits.Body, p.Deaths > limits.Deaths,
-		limits.Name > 0 && max(len(p.Exchange), len(p.RoutingKey)) > limits.Name:
-		problem = "exceeds a size limit"
-	case contentOf(&p.Record).Digest() != p.Hash:
-		problem = "does not match its hash"
 	default:
-		return b[n+k+size:], nil
+		if problem = limits.check(&p.Record); problem == "" {
+			return b[n+k+size:], nil
+		}
 	}
 	return nil, fmt.Errorf("message %d %s", p.Sequence, problem)
+}
+
+// validState reports whether the mutable bits of a slot's state are consistent.
+func validState(state uint32, notBefore int64) bool {
+	if notBefore != 0 && state&slotDeferred == 0 {
+		return false
+	}
+	if state&slotDying != 0 {
+		return state&slotClaimed == 0
+	}
+	return (state&^slotFixed)>>slotReason == 0
+}
+
+// check returns what is wrong with a record's content, or "".
+func (l Limits) check(r *store.Record) (problem string) {
+	switch {
+	case len(r.Properties) > l.Properties, len(r.Body) > l.Body, r.Deaths > l.Deaths,
+		l.Name > 0 && max(len(r.Exchange), len(r.RoutingKey)) > l.Name:
+		return "exceeds a size limit"
+	case contentOf(r).Digest() != r.Hash:
+		return "does not match its hash"
+	}
+	return ""
 }
 
 // NewQueue returns an empty queue that has assigned the sequences up to last, for Import.

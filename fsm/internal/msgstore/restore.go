@@ -101,7 +101,7 @@ func Restore(r io.Reader, o RestoreOptions) (_ *Restored, err error) {
 	if err := out.receiveSegments(in, manifest.Segments); err != nil {
 		return nil, err
 	}
-	if err := out.receiveAll(in, manifest.Queues); err != nil {
+	if err := out.receiveMessages(in, manifest.Queues); err != nil {
 		return nil, err
 	}
 	return out, nil

@@ -20,6 +20,9 @@ type StreamPlan struct {
 	// Intact makes the first corrupt file fail the stream. Otherwise corrupt records are reported
 	// and written as such, since the receiver may have a good copy.
 	Intact bool
+	// GroupBytes is the size of the groups that follow the records.
+	GroupBytes int64
+	grouped    []int // the positions of their queues
 }
 
 // Stream writes the manifest followed by the records of all messages, each with its body.
@@ -77,6 +80,9 @@ func (s *Snapshot) WriteStream(w io.Writer, p *StreamPlan) error {
 	}
 	for i := range s.Views {
 		v := &s.Views[i]
+		if isGrouped(p.Queues[i]) {
+			continue
+		}
 		for _, f := range p.Queues[i].Files {
 			var err error
 			if f.Number == 0 {
@@ -88,6 +94,9 @@ func (s *Snapshot) WriteStream(w io.Writer, p *StreamPlan) error {
 				return fmt.Errorf("write messages of queue %d: %w", v.number, err)
 			}
 		}
+	}
+	if err := s.writeGroups(&out, p); err != nil {
+		return fmt.Errorf("write shared messages: %w", err)
 	}
 	return out.Flush()
 }

@@ -157,6 +157,7 @@ var brokerOpcodes = map[string]string{
 	"RestorePart":         "only over HTTP; see the matrix in broker/management",
 	"RestoreImage":        "only over HTTP; see the matrix in broker/management",
 	"RestoreMessages":     "only over HTTP; see the matrix in broker/management",
+	"RestoreShared":       "only over HTTP; see the matrix in broker/management",
 	"FinishRestore":       "only over HTTP; see the matrix in broker/management",
 	"ReleaseLinks":        "only over HTTP; see the matrix in broker/management",
 	"PutVhostSettings":    "only over HTTP; see the matrix in broker/management",
