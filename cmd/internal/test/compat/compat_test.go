@@ -117,6 +117,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkVhostLimits)
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
+	checkRestoredBodies(t, n, level)
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, func(s *session) { checkMQTT(s, false) })
 	}

@@ -91,8 +91,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	idle := takeCheckpoint(late, "amendments")
 	r.Checkpoints = append(r.Checkpoints, idle)
 	// A node that restarts with linked segments takes a snapshot before its first audit.
-	linksSegments := v.snapshots && v.logStore == "segments"
-	if !linksSegments {
+	if !v.snapshots {
 		await(t, "an audit entry", func() bool { return takeCheckpoint(late, "").Index > idle.Index })
 		r.Checkpoints = append(r.Checkpoints, takeCheckpoint(late, "audit"))
 	}
@@ -107,10 +106,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	}
 
 	if v.snapshots {
-		w.expectFiles("shared-*.messages", "0*.messages")
-	}
-	if linksSegments {
-		w.expectFiles("segment-*.bodies")
+		w.expectFiles("shared-*.messages", "0*.messages", "segment-*.bodies")
 	}
 
 	fixture := t.TempDir()

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -17,8 +16,8 @@ import (
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
 
-// writeRestore uses the commands of feature level 4: it restores a backup of another node, which has
-// one queue in the virtual host "/", into the new node w.
+// writeRestore uses the commands of feature levels 4 and 18: it restores a backup of another node,
+// which has queues in the virtual host "/", into the new node w, and releases its links.
 func writeRestore(t *testing.T, binary string, w *writer) {
 	source := startWriter(t, binary, variant{logStore: "segments"})
 	defer source.nodes.StopAll()
@@ -27,15 +26,27 @@ func writeRestore(t *testing.T, binary string, w *writer) {
 	large := message("large", nil)
 	large.Body = make([]byte, 600<<10) // takes several commands
 	s.publish("", "restored", large)
+	writeLinkedSegments(s)
+	const upstream = "parameters/federation-upstream/%2F/held"
+	s.request("PUT", upstream, `{"value": {"uri": "amqp://"}}`)
+	backup := s.request("GET", "backup", "")
 	s.close()
-	file := filepath.Join(t.TempDir(), "backup")
-	for _, args := range [][]string{
-		{"backup", "--to", file, "--servers", source.endpoint.native},
-		{"restore", "--from", file, "--servers", w.endpoint.native},
-	} {
-		if out, err := exec.Command(binary, args...).CombinedOutput(); err != nil {
-			t.Fatalf("warren %s: %v\n%s", args[0], err, out)
-		}
+
+	s = w.endpoint.connect(t, "/")
+	defer s.close()
+	s.request("POST", "restore?hold-links=true", backup)
+	s.request("DELETE", "link-hold", "")
+	s.request("DELETE", upstream, "")
+}
+
+const levelSharedBodies = 18
+
+// checkRestoredBodies reads the shared bodies of writeRestore.
+func checkRestoredBodies(t *testing.T, n *node, level uint16) {
+	if level >= levelSharedBodies {
+		s := n.endpoint.connect(t, "/")
+		defer s.close()
+		checkLinkedSegments(s)
 	}
 }
 
@@ -61,8 +72,11 @@ func testRestore(t *testing.T, name string, v variant) {
 	checkReplay(t, n, r)
 	level := n.Machine().FeatureLevel()
 	var export, file bytes.Buffer
-	index, err := n.Machine().Export(&export)
-	check(t, err)
+	var index uint64
+	check(t, n.Machine().ExportIntact(func(h fsm.ExportHead) (io.Writer, error) {
+		index = h.Index
+		return &export, nil
+	}))
 	n.stop()
 	w, err := backupfile.NewWriter(&file, backupfile.Header{Index: index, FeatureLevel: level, ExportBytes: uint64(export.Len())})
 	check(t, err)
@@ -85,6 +99,7 @@ func testRestore(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
+	checkRestoredBodies(t, n, level)
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, func(s *session) { checkMQTT(s, true) })
 	}
