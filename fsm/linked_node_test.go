@@ -141,14 +141,32 @@ func (n *loggedNode) snapshot() error {
 	return n.log.DeleteRange(0, n.index-1)
 }
 
-// install receives another node's newest snapshot.
-func (n *loggedNode) install(from *loggedNode) error {
-	err := from.withNewest(func(meta *raft.SnapshotMeta, r io.ReadCloser) error {
-		return n.store(meta.Index, func(sink raft.SnapshotSink) error {
-			_, err := io.CopyN(sink, r, meta.Size)
+// receive makes one attempt to store another node's newest snapshot.
+func (n *loggedNode) receive(from *loggedNode, space int64) (need int64, err error) {
+	const dir = "/snapshots/receiving.tmp"
+	defer n.fs.RemoveAll(dir)
+	var base io.Reader
+	if list, _ := n.snapshots.List(); len(list) > 0 {
+		if _, r, err := n.snapshots.Open(list[0].ID); err == nil {
+			defer r.Close()
+			base = r
+		}
+	}
+	err = from.withNewest(func(meta *raft.SnapshotMeta, r io.ReadCloser) error {
+		return n.store(meta.Index, func(sink raft.SnapshotSink) (err error) {
+			need, err = raftFSM{n.Machine}.Receive(sink, io.LimitReader(r, meta.Size), base, dir, space)
 			return err
 		})
 	})
+	return need, err
+}
+
+// install receives and restores another node's newest snapshot. Like Raft, it repeats a failed transfer.
+func (n *loggedNode) install(from *loggedNode) error {
+	_, err := n.receive(from, 1<<40)
+	if err != nil {
+		_, err = n.receive(from, 1<<40)
+	}
 	if err == nil {
 		err = n.restoreNewest()
 	}

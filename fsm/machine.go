@@ -151,6 +151,7 @@ type Machine struct {
 	root    *msgstore.Root // nil if messages are kept only in memory
 
 	progress msgstore.RestoreProgress
+	receiver msgstore.Receiver // used only by raftFSM.Receive
 
 	applying sync.Mutex   // held across a state change and its notification, to keep them in order
 	buffer   *entryBuffer // entries applied during a state transfer (see Keep); guarded by applying

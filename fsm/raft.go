@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
 	"github.com/warrenmq/warren/fsm/store/segment"
 )
@@ -63,6 +64,26 @@ func (f raftFSM) Restore(r io.ReadCloser) error {
 		f.m.mu.Unlock()
 	}
 	return err
+}
+
+// Receive stores the leader's snapshot in sink, which is a FileSink, without changing the state. It
+// reuses the messages of base, which is the newest local snapshot or nil, and writes at most space
+// bytes to the new directory dir. After an error, need is the space for another attempt, if that is
+// known. Calls must not overlap.
+func (f raftFSM) Receive(sink io.Writer, stream, base io.Reader, dir string, space int64) (need int64, err error) {
+	m := f.m
+	if m.root == nil {
+		_, err = io.Copy(sink, stream)
+		return 0, err
+	}
+	need, err = m.receiver.Receive(msgstore.Transfer{Stream: stream, Sink: sink, Base: base, FS: m.options.Files,
+		Dir: dir, Space: space, ShareFiles: allowsSharedFiles})
+	if errors.Is(err, msgstore.ErrCorruptStream) {
+		m.corruptReceived.Add(1)
+	} else if errors.Is(err, store.ErrNewerFormat) && m.options.OnFatal != nil {
+		m.options.OnFatal(err)
+	}
+	return need, err
 }
 
 // Reset returns the machine to its initial state, so that the log can be replayed from its first

@@ -237,6 +237,15 @@ func (w *Writer) sync() {
 	w.synced = w.written
 }
 
+// SyncFile fsyncs a file that was closed without an fsync.
+func SyncFile(files vfs.FS, name string) error {
+	f, err := files.OpenFile(name, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
 // Unsynced returns the number of bytes that Finish must sync, excluding the last index block.
 func (w *Writer) Unsynced() int64 { return w.file.Length - w.synced }
 

@@ -15,7 +15,7 @@
 // ten bytes per message, pages out the chunks of very long queues, and compacts mostly dead files.
 // Small queues share files. Messages that are consumed between two snapshots are never written.
 // [Restore] rebuilds the queues in a new directory, so a failed restore leaves the current one
-// intact.
+// intact. A [Receiver] first turns a snapshot from the leader into a local one.
 //
 // # Bodies in the log
 //

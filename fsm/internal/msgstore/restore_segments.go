@@ -79,6 +79,12 @@ func (s streamReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
+const bodyOutside = "body is outside the linked segments"
+
+func findSegment(segments []store.Segment, number uint32) (int, bool) {
+	return slices.BinarySearchFunc(segments, number, func(s store.Segment, n uint32) int { return cmp.Compare(s.Number, n) })
+}
+
 // bodyReader reads the bodies to which the records of a stream refer.
 type bodyReader struct {
 	segments []store.Segment
@@ -95,12 +101,10 @@ func (b bodyReader) decode(frame []byte, r *store.Record) (problem string, err e
 	if _, problem = store.DecodeStored(frame, r); problem != "" || r.Reference.Segment == 0 {
 		return problem, nil
 	}
-	i, found := slices.BinarySearchFunc(b.segments, r.Reference.Segment, func(s store.Segment, n uint32) int {
-		return cmp.Compare(s.Number, n)
-	})
+	i, found := findSegment(b.segments, r.Reference.Segment)
 	at := extentAt(r.Reference.Offset, r.Reference.Length)
 	if !found || at.To > b.segments[i].Length {
-		return "body is outside the linked segments", nil
+		return bodyOutside, nil
 	}
 	bit := (uint64(i)<<32 | uint64(at.From)) / MinLoggedBody
 	verified := b.verified[bit/chunkSlots]

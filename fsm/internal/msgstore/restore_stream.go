@@ -19,14 +19,21 @@ func (r *Restored) receiveAll(in *bufio.Reader, queues []store.Queue) error {
 			}
 			return fmt.Errorf("restore queue %d: %w", q.Number, err)
 		}
-		if w := r.sharedWriter; w != nil && (w.Length() >= sharedRollBytes || i == len(queues)-1) {
-			r.sharedWriter = nil
-			if err := r.Files.finishShared(w); err != nil {
-				return err
-			}
+		if err := r.rollShared(i == len(queues)-1); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// rollShared finishes the shared file after a queue, if the file is full or the queue is the last.
+func (r *Restored) rollShared(last bool) error {
+	w := r.sharedWriter
+	if w == nil || w.Length() < sharedRollBytes && !last {
+		return nil
+	}
+	r.sharedWriter = nil
+	return r.Files.finishShared(w)
 }
 
 // recordWriter writes the received records of one queue.
@@ -72,6 +79,13 @@ func (w *recordWriter) finish() error {
 	return nil
 }
 
+// abandon removes the queue's own unfinished file, if there is one.
+func (w *recordWriter) abandon() {
+	if w.w != nil && !w.small {
+		w.w.Abandon()
+	}
+}
+
 // receive rebuilds a queue from its records in the stream, writing them to new files or keeping
 // them in memory.
 func (r *Restored) receive(in *bufio.Reader, q *store.Queue) error {
@@ -80,11 +94,7 @@ func (r *Restored) receive(in *bufio.Reader, q *store.Queue) error {
 	if r.Files != nil {
 		w.queue, w.small = r.Files.forQueue(q.Number), r.shareFiles && r.Files.isSmall(fileList(q.Files).live())
 	}
-	defer func() {
-		if w.w != nil && !w.small {
-			w.w.Abandon()
-		}
-	}()
+	defer w.abandon()
 	var offset int64
 	var buf []byte // reused for each record, unless the message stays in memory
 	var record store.Record

@@ -83,15 +83,7 @@ func (r *Root) checkSpace(m *store.Manifest) error {
 	if err != nil {
 		return nil // free space is unknown, so try anyway
 	}
-	var need uint64
-	for _, s := range m.Segments {
-		need += uint64(s.Length)
-	}
-	for i := range m.Queues {
-		for j := range m.Queues[i].Files {
-			need += uint64(m.Queues[i].Files[j].LiveBytes())
-		}
-	}
+	need := uint64(messageBytes(m))
 	if need <= free {
 		return nil
 	}
