@@ -50,6 +50,9 @@ type Config struct {
 	LogStore      string // "segments" (default) or "bolt"
 	SegmentBytes  int64  // size of a log segment; default 64 MiB
 	SnapshotBytes int64  // log bytes that trigger a snapshot; default 64 MiB
+	// TrailingBytes is how much log the node keeps behind its newest snapshot; default SnapshotBytes.
+	// It keeps less on a filling disk, and ignores the setting with a bolt log.
+	TrailingBytes int64
 	// SnapshotAge is the age after which a snapshot is taken if the log has grown; default 1 h.
 	SnapshotAge time.Duration
 	// SnapshotRate limits the combined rate of snapshot transfers to followers, in bytes per
@@ -218,6 +221,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.SnapshotBytes <= 0 {
 		c.SnapshotBytes = DefaultSnapshotBytes
+	}
+	if c.TrailingBytes <= 0 {
+		c.TrailingBytes = c.SnapshotBytes
 	}
 	if c.SnapshotAge <= 0 {
 		c.SnapshotAge = DefaultSnapshotAge

@@ -86,6 +86,8 @@
 //   - Raft refuses its vote to a member that was added while this node was behind. The transport
 //     gives such a request the ID of a known voter; Raft must record votes by address.
 //   - DeleteRange limits log truncation, because TrailingLogs is stale by the time it is used.
+//   - The transport closes the snapshot for an absent follower. Raft must pass the store's reader.
+//   - A sink recognizes a snapshot from the leader by ReadFrom. Raft must store it with io.Copy.
 //
 // # Goroutines and locks
 //

@@ -3,7 +3,9 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,11 +15,19 @@ import (
 
 const (
 	// installCopies is how many times a received snapshot is written: as it arrives, and again as
-	// the state machine's files.
+	// the state machine's files. A receivingFSM needs less, but the messages between nodes assume this.
 	installCopies = 2
+	// refusalExpiry is how long a node relies on the space that a transfer has measured.
+	refusalExpiry = 10 * time.Minute
 	// installWarningInterval is the time between a leader's warnings about a follower without space.
 	installWarningInterval = 10 * time.Minute
 )
+
+// receivingFSM is a state machine that stores a leader's snapshot itself, and writes only what it
+// lacks. Package fsm describes the method.
+type receivingFSM interface {
+	Receive(sink io.Writer, stream, base io.Reader, dir string, space int64) (need int64, err error)
+}
 
 // installSpace keeps a snapshot from being sent to a disk that it does not fit on. Each attempt
 // would fill that disk, which blocks publishers, and Raft would repeat it forever. The follower
@@ -28,32 +38,65 @@ type installSpace struct {
 	free    func() (uint64, error) // returns the bytes that a snapshot may take; may be nil
 	applied func() uint64          // returns the index of the last applied entry
 	ask     func(ctx context.Context, server string, q request) (reply, error)
+	fsm     receivingFSM // nil for another kind of state machine
+	stored  func() int64 // returns the size of this node's newest snapshot
 
-	refused atomic.Pointer[refusedSnapshot] // nil once this node accepts a snapshot
+	offered atomic.Pointer[offeredSnapshot] // the last one that was accepted
+	refused atomic.Pointer[offeredSnapshot] // nil once this node accepts a snapshot
 
 	mu       sync.Mutex // guards warnedAt
 	warnedAt time.Time
 }
 
-type refusedSnapshot struct {
-	index uint64 // of its last entry
-	need  uint64 // free bytes
+type offeredSnapshot struct {
+	index    uint64    // of its last entry
+	size     uint64    // bytes
+	need     uint64    // free bytes; with a receivingFSM, a lower bound until a transfer has measured it
+	measured time.Time // when that happened; zero if it has not
 }
 
-// accept returns an error if this node lacks the space to install a snapshot of size bytes.
+// accept returns an error if this node is known to lack the space to install a snapshot of size bytes.
 func (s *installSpace) accept(index uint64, size int64) error {
-	need := installCopies * uint64(size)
-	free, known := s.freeBytes()
-	if !known || free >= need {
-		s.refused.Store(nil)
-		return nil
+	o := offeredSnapshot{index: index, size: uint64(size)}
+	switch r := s.refused.Load(); {
+	case s.fsm == nil:
+		o.need = installCopies * o.size
+	case r != nil && time.Since(r.measured) < refusalExpiry:
+		shrunk := r.size - min(r.size, o.size)
+		o.need, o.measured = r.need-min(r.need, shrunk), r.measured
+	case s.stored() == 0:
+		o.need = o.size
 	}
-	err := missingSpaceError(need, free)
+	if free, known := s.freeBytes(); known && free < o.need {
+		return s.refuse(o, free)
+	}
+	s.offered.Store(&o)
+	s.refused.Store(nil)
+	return nil
+}
+
+func (s *installSpace) refuse(o offeredSnapshot, free uint64) error {
+	err := missingSpaceError(o.need, free)
 	if s.needed() == 0 {
 		s.log.Error("refused the leader's snapshot", "error", err)
 	}
-	s.refused.Store(&refusedSnapshot{index, need})
+	s.refused.Store(&o)
 	return err
+}
+
+// receive implements storage.Options.Receive for the snapshot that was accepted last.
+func (s *installSpace) receive(sink io.Writer, stream, base io.Reader, dir string) error {
+	free, known := s.freeBytes()
+	if !known || free > math.MaxInt64 {
+		free = math.MaxInt64
+	}
+	need, err := s.fsm.Receive(sink, stream, base, dir, int64(free))
+	if uint64(need) <= free {
+		return err
+	}
+	o := *s.offered.Load()
+	o.need, o.measured = uint64(need), time.Now()
+	return fmt.Errorf("%w; %w", err, s.refuse(o, free))
 }
 
 // needed returns the free bytes that the refused snapshot takes. It returns 0 if there is none, or
@@ -73,24 +116,30 @@ func (s *installSpace) freeBytes() (free uint64, known bool) {
 	return free, err == nil
 }
 
-// freeAfterRefusal returns the free bytes while this node waits for space, and nil otherwise.
+// freeAfterRefusal returns replyExtension.FreeAfterRefusal.
 func (s *installSpace) freeAfterRefusal() *uint64 {
-	if s.needed() == 0 {
+	r := s.refused.Load()
+	if r == nil || s.needed() == 0 || !r.measured.IsZero() && time.Since(r.measured) >= refusalExpiry {
 		return nil
 	}
-	if free, known := s.freeBytes(); known {
-		return &free
+	free, known := s.freeBytes()
+	if !known || free >= r.need {
+		return nil
 	}
-	return nil
+	if s.fsm != nil {
+		free = installCopies * (r.size - min(r.size, r.need-free))
+	}
+	return &free
 }
 
 // err describes the missing space, or returns nil if there is enough.
 func (s *installSpace) err() error {
-	need, free := s.needed(), s.freeAfterRefusal()
-	if free == nil || *free >= need {
-		return nil
+	if need := s.needed(); need > 0 {
+		if free, known := s.freeBytes(); known && free < need {
+			return missingSpaceError(need, free)
+		}
 	}
-	return missingSpaceError(need, *free)
+	return nil
 }
 
 func missingSpaceError(need, free uint64) error {
@@ -110,7 +159,7 @@ func (s *installSpace) checkFollower(ctx context.Context, server string, size in
 	if s.warnedAt.IsZero() || time.Since(s.warnedAt) >= installWarningInterval {
 		s.warnedAt = time.Now()
 		s.log.Warn("not sending a snapshot until the follower has disk space for it",
-			"follower", r.Member.NodeID, "needed_bytes", need, "free_bytes", *free)
+			"follower", r.Member.NodeID, "snapshot_bytes", size, "problem", r.extension.StorageProblem)
 	}
 	return fmt.Errorf("the follower lacks disk space: %w", logadapter.ErrLogged)
 }

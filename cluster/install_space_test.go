@@ -32,6 +32,7 @@ func TestSnapshotWaitsForDiskSpace(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		<-time.After(2 * time.Second) // the leader learns that the other follower needs no old entries
 		term := leader.node.Leadership().Term
 		behind.diskFree.Store(3 << 20) // enough to receive the snapshot, but not to restore it
 		s.start(behind)

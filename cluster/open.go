@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"io"
 	"math"
 	"runtime/debug"
 	"time"
@@ -84,7 +85,9 @@ func (n *Node) open() error {
 		return err
 	}
 	n.snapshots = n.newSnapshotter()
-	n.installs = &installSpace{log: n.log, free: n.snapshotRoom, applied: n.machine.applied.Load, ask: n.sendRequest}
+	n.installs = &installSpace{log: n.log, free: n.snapshotRoom, applied: n.machine.applied.Load, ask: n.sendRequest,
+		stored: n.stores.SnapshotBytes}
+	n.installs.fsm, _ = c.FSM.(receivingFSM)
 	if p := c.DiskPolicy; p != nil {
 		n.space.MinFree, n.space.Free = p.MinFree, p.Free
 	}
@@ -185,6 +188,7 @@ func (n *Node) newSnapshotter() *snapshotter {
 		maxAge:      n.config.SnapshotAge,
 		logBytes:    &n.machine.logBytes,
 		report:      n.config.Report,
+		incomplete:  n.eligibility.Incomplete.Load,
 		newest:      n.stores.NewestSnapshot,
 		raftSnapshot: func(ctx context.Context) error {
 			return n.callRaft(ctx, func() raft.Future { return n.raft.Snapshot() })
@@ -198,6 +202,9 @@ func (n *Node) newSnapshotter() *snapshotter {
 	if list, _ := n.stores.Snapshots.List(); len(list) > 1 && list[1].Size > list[0].Size {
 		s.prevStateBytes = s.stateBytes + uint64(list[1].Size-list[0].Size) // the next snapshot frees this
 	}
+	if n.stores.RetainsInstall() {
+		s.replaceRetained()
+	}
 	return s
 }
 
@@ -210,7 +217,9 @@ func (n *Node) storageOptions() storage.Options {
 		Logger:         n.log,
 		LogStore:       c.LogStore,
 		SegmentBytes:   c.SegmentBytes,
-		TrailingBytes:  c.SnapshotBytes,
+		TrailingBytes:  c.TrailingBytes,
+		SnapshotBytes:  c.SnapshotBytes,
+		SpareSpace:     n.spareLogSpace,
 		DiskTimeout:    c.DiskTimeout,
 		Stable:         c.Stable,
 		Standalone:     c.BootstrapExpect <= 1 && len(c.joinPeers("")) == 0,
@@ -226,6 +235,11 @@ func (n *Node) storageOptions() storage.Options {
 	}
 	if fsm, ok := c.FSM.(interface{ Reset() error }); ok {
 		opt.Reset = fsm.Reset
+	}
+	if _, ok := c.FSM.(receivingFSM); ok {
+		opt.Receive = func(sink io.Writer, stream, base io.Reader, dir string) error {
+			return n.installs.receive(sink, stream, base, dir)
+		}
 	}
 	return opt
 }
@@ -276,6 +290,7 @@ func (n *Node) run() {
 	n.spawn(n.watchLeadership)
 	n.spawn(n.watchDisk)
 	n.spawn(n.watchSpace)
+	n.spawn(n.watchLog)
 	n.spawn(n.watchPauses)
 	n.spawn(n.watchMajority)
 	n.spawn(n.runMembership)

@@ -31,11 +31,13 @@ func (n *Node) quarantine(reason string) {
 	}
 }
 
-// checkRestoredState checks for missing messages after a snapshot from the leader was restored.
+// checkRestoredState checks for missing messages after a snapshot from the leader was restored, and
+// schedules the snapshots that free the previous state's disk space.
 func (n *Node) checkRestoredState() {
 	if lost := n.incomplete(); lost != nil {
 		n.markIncomplete(lost)
 	}
+	n.snapshots.replaceRetained()
 }
 
 // markIncomplete stops this node from serving clients until its missing messages are repaired.

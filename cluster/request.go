@@ -94,7 +94,8 @@ type replyExtension struct {
 	Warning         string  `msgpack:"warning,omitempty"`
 	Description     []byte  `msgpack:"description,omitempty"` // the answer to opDescribe
 	StorageProblem  string  `msgpack:"storage_problem,omitempty"`
-	// FreeAfterRefusal is the free disk space of a node that has refused a snapshot for lack of it.
+	// FreeAfterRefusal is set by a node that has refused a snapshot for lack of disk space. It is
+	// installCopies times the size of the largest snapshot that may fit.
 	FreeAfterRefusal *uint64 `msgpack:"free_after_refusal,omitempty"`
 
 	AwaitedSnapshot string `msgpack:"awaited_snapshot,omitempty"` // see Node.AwaitedSnapshot

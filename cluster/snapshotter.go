@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/storage"
 )
 
 const (
@@ -38,6 +40,7 @@ type snapshotter struct {
 	report       func() Report               // the state machine's status
 	raftSnapshot func(context.Context) error // makes Raft take a snapshot
 	newest       func() (uint64, error)      // the last index of the newest stored snapshot
+	incomplete   func() bool                 // messages are missing, so a snapshot would fail
 
 	outdated atomic.Bool // a snapshot is due because the feature level rose
 	lost     atomic.Bool // a snapshot is due because a corrupt one was set aside
@@ -47,6 +50,7 @@ type snapshotter struct {
 	at       time.Time     // when the last snapshot finished, or when the node started
 	took     time.Duration // how long the last snapshot took
 	taken    uint64        // snapshots taken by this process
+	owed     int           // snapshots to take even if nothing changes
 	failures uint64        // snapshots that failed in this process
 	failure  error         // why the last snapshot failed; nil if it succeeded
 	waiting  time.Time     // when the next snapshot began to wait for a burst; zero if it has not
@@ -76,7 +80,12 @@ func (s *snapshotter) run(ctx context.Context, onTick func()) {
 			s.log.Warn("failed to take a snapshot", "error", err)
 			retryAt = time.Now().Add(10 * time.Second)
 			s.logBytes.Add(bytes)
-		} else if bytes >= gcThreshold {
+			continue
+		}
+		if bytes >= 2*s.maxLogBytes { // as after catching up; the previous snapshot keeps that log
+			s.owe(1)
+		}
+		if bytes >= gcThreshold {
 			runtime.GC()
 		}
 	}
@@ -101,6 +110,8 @@ func (s *snapshotter) isDue(bytes int64) bool {
 	case bytes >= max(s.maxLogBytes, 2*int64(state.Unfinished)):
 		return !s.waitsForBurst(uint64(bytes), state)
 	case stateBytes+max(threshold, s.stateBytes/4) <= s.stateBytes:
+		return true
+	case s.owed > 0 && since >= reclaimDelay && !s.incomplete():
 		return true
 	default:
 		return (state.Reclaimable || s.stateBytes+threshold <= s.prevStateBytes) && since >= reclaimDelay
@@ -145,9 +156,21 @@ func (s *snapshotter) take(ctx context.Context) (err error) {
 	s.failure, s.waiting = nil, time.Time{}
 	s.index, s.at, s.took = index, time.Now(), time.Since(began)
 	s.taken++
+	s.owed = max(s.owed-1, 0)
 	s.stateBytes, s.prevStateBytes = stateBytes, s.stateBytes
 	return err
 }
+
+// owe makes a number of snapshots due, reclaimDelay apart, even if nothing is applied.
+func (s *snapshotter) owe(snapshots int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.owed = max(s.owed, snapshots)
+}
+
+// replaceRetained makes snapshots due until none of the retained ones is left. After an install,
+// those keep the files of the previous state, and possibly a second copy of the messages.
+func (s *snapshotter) replaceRetained() { s.owe(storage.RetainedSnapshots) }
 
 // lastIndex returns the last index of the last snapshot.
 func (s *snapshotter) lastIndex() uint64 {

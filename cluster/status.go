@@ -182,6 +182,10 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 	return out
 }
 
+// SnapshotSize returns the size in bytes of this node's newest snapshot, with the messages that it
+// refers to. It does not block.
+func (n *Node) SnapshotSize() int64 { return n.stores.SnapshotBytes() }
+
 // Stats holds a node's Raft statistics, for metrics.
 type Stats struct {
 	State                        string // leader, follower, candidate or shutdown

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -52,7 +53,26 @@ func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.tokenProblems()...)
 	list = append(list, s.ldapProblems()...)
 	list = append(list, s.shovels.problems()...)
+	list = append(list, s.catchUpSpace()...)
 	return list
+}
+
+// catchUpSpace warns if a snapshot like this node's own would not fit on its disk. That is what the
+// node needs if all queued messages are replaced while it is away.
+func (s *Server) catchUpSpace() []nodeinfo.Problem {
+	const indexBytes = 55 // for each message; a snapshot's size does not include them
+	if !s.running.Load() || s.disk.space == nil || len(s.node.Voters()) < 2 {
+		return nil
+	}
+	need := uint64(s.node.SnapshotSize()) + indexBytes*s.machine.Totals().Messages
+	free, err := s.disk.space.Free(s.disk.dir)
+	if err != nil || free >= need || free < s.disk.minFree { // a full disk has its own problem
+		return nil
+	}
+	return []nodeinfo.Problem{{Runbook: "a-node-might-not-catch-up",
+		Summary: fmt.Sprintf("node %s might not catch up after a long outage: it can need %d MiB of free disk space, but has %d MiB",
+			s.node.Self().NodeID, need>>20+1, free>>20),
+		Advice: "enlarge the disk or consume messages; until then, keep restarts short"}}
 }
 
 // majorityWait describes the follower without which this leader cannot commit, if there is one.

@@ -30,6 +30,7 @@ func TestWaitForASnapshotIsListed(t *testing.T) {
 		behind := followers[0]
 		behind.Stop()
 		s.connect(leader)
+		s.growLog(4 << 20)
 		s.publish(100)
 		disk := heldDisk{behind.Config.Cluster.Files.(unsyncedDisk), new(atomic.Bool)}
 		disk.held.Store(true)

@@ -414,6 +414,7 @@ func TestNodeSurvivesAFullDiskDuringAnInstall(t *testing.T) {
 				n := followers[0]
 				n.Stop()
 				s.connect(leader)
+				s.growLog(4 << 20)
 				s.publish(100)
 				disk := fillingDisk{n.Config.Cluster.Files.(unsyncedDisk), dir, new(atomic.Bool)}
 				n.Config.Cluster.Files = disk

@@ -167,6 +167,18 @@ func (s *Store) Size() int64 { return s.BytesSince(0) }
 func (s *Store) BytesSince(index uint64) int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	return s.bytesSince(index)
+}
+
+// BytesBetween returns the size on disk, in bytes, of the entries after index, up to and including
+// last.
+func (s *Store) BytesBetween(index, last uint64) int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return max(0, s.bytesSince(index)-s.bytesSince(last))
+}
+
+func (s *Store) bytesSince(index uint64) int64 {
 	var n int64
 	for _, seg := range s.segments {
 		switch {

@@ -46,7 +46,8 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		for _, arg := range args {
 			err, _ := arg.(error)
 			// A leader that has compacted the entries that a follower needs sends a snapshot instead.
-			if errors.Is(err, ErrLogged) || msg == "failed to get log" && errors.Is(err, raft.ErrLogNotFound) {
+			if errors.Is(err, ErrLogged) || errors.Is(err, raft.ErrNothingNewToSnapshot) ||
+				msg == "failed to get log" && errors.Is(err, raft.ErrLogNotFound) {
 				to = slog.LevelDebug
 			}
 		}

@@ -10,10 +10,11 @@
 // The log that Raft sees has these layers, from the top:
 //
 //   - leaderLog overlaps a leader's fsync with replication. A bolt log has an entry cache instead.
-//   - retainedLog limits compaction by bytes and by the retained snapshots (rule 16).
+//   - retainedLog limits compaction by bytes, by the retained snapshots (rule 16) and by the
+//     positions of the other voters.
 //   - The watchdog fails the node if an operation fails or hangs (rule 19).
 //   - The segmented log or the bolt file stores the entries.
 //
-// The watchdog has its own goroutine, and the caller runs RunSyncer on another. The package has no
-// locks of its own.
+// The watchdog has its own goroutine, and the caller runs RunSyncer on another. The package's only
+// lock guards the voters' positions.
 package storage

@@ -29,15 +29,23 @@ type Options struct {
 
 	LogStore      string           // "segments" or "bolt"
 	SegmentBytes  int64            // size of a log segment
-	TrailingBytes int64            // minimum size of the log that compaction keeps
+	TrailingBytes int64            // size of the log that compaction keeps behind the newest snapshot
+	SnapshotBytes int64            // usual size of the log between two snapshots
 	DiskTimeout   time.Duration    // longest allowed disk operation; 0 selects the watchdog's default
 	Stable        raft.StableStore // optional replacement for the stable store on disk
+
+	// SpareSpace returns the bytes by which the log may grow for TrailingBytes and for other voters.
+	// If that is negative, the log shrinks, but keeps up to SnapshotBytes behind the snapshot.
+	SpareSpace func() int64
 
 	// Standalone means that the configuration names no peers to recover lost data from.
 	Standalone bool
 
 	// Restore loads a snapshot that ends at index into the state machine.
 	Restore func(r io.ReadCloser, index uint64) error
+	// Receive, if set, stores the stream of a leader's snapshot in sink. base is the newest snapshot or
+	// nil, and dir is the path for a temporary directory.
+	Receive func(sink io.Writer, stream, base io.Reader, dir string) error
 	// Reset, if set, empties the state machine after every snapshot has failed to restore.
 	Reset func() error
 	// Unreadable reports whether an error from Restore means that the snapshot is corrupt. If it is
@@ -102,8 +110,12 @@ func (s *Stores) open() (err error) {
 		watched = s.watchdog.LogInParts
 	}
 	retained := &retainedLog{LogStore: watched(log), snapshots: s.Snapshots, segments: s.segments,
-		trailing: c.TrailingBytes}
+		trailing: c.TrailingBytes, minTrailing: min(c.TrailingBytes, c.SnapshotBytes), segmentBytes: c.SegmentBytes,
+		spareSpace: c.SpareSpace}
 	s.retained = retained
+	if list, _ := retained.listSnapshots(); len(list) > 0 {
+		retained.compactable.Store(list[len(list)-1].Index)
+	}
 	if s.segments == nil {
 		s.Log, err = raft.NewLogCache(logCacheEntries, retained)
 		return err

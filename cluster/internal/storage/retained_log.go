@@ -22,15 +22,42 @@ const fullTrailingDivisor = 32
 //     unreadable (rule 16).
 //   - The entry at that snapshot's index, whose term Raft needs to replicate to a follower that
 //     installed the snapshot.
-//   - A minimum number of trailing bytes, so that the entries written during a follower's snapshot
-//     install are still available afterwards. A disk without space keeps only a part, because they
-//     may be more than its reserve.
+//   - A number of trailing bytes behind the newest snapshot, for followers and other readers. A disk
+//     without space keeps only a part, because they may be more than its reserve.
+//   - The entries that another voter lacks, while they are smaller than the snapshot that it would
+//     receive instead.
+//
+// Beyond minTrailing, the last two take only spare disk space.
 type retainedLog struct {
 	raft.LogStore
 	snapshots   *snapshotstore.Store
 	segments    *logstore.Store
-	trailing    int64       // minimum bytes of log to retain
 	missingTail atomic.Bool // Raft's last index is beyond the stored log; cleared by the next append
+
+	trailing, minTrailing int64 // bytes
+	segmentBytes          int64
+	spareSpace            func() int64 // Options.SpareSpace
+	positions             voterPositions
+	newest                atomic.Pointer[raft.SnapshotMeta]
+	compactable           atomic.Uint64 // neither Raft nor a snapshot needs the entries before this index
+	leased                atomic.Bool   // a transfer has kept an old snapshot, and so lowered compactable
+}
+
+// listSnapshots lists the snapshots, and remembers the newest.
+func (l *retainedLog) listSnapshots() ([]*raft.SnapshotMeta, error) {
+	list, err := l.snapshots.List()
+	if len(list) > 0 {
+		l.newest.Store(list[0])
+	}
+	return list, err
+}
+
+// newestSnapshot returns the zero value if there is none.
+func (l *retainedLog) newestSnapshot() raft.SnapshotMeta {
+	if meta := l.newest.Load(); meta != nil {
+		return *meta
+	}
+	return raft.SnapshotMeta{}
 }
 
 // GetLog substitutes a term-0 no-op for an entry that Raft believes it has but that is not stored.
@@ -61,7 +88,7 @@ func (l *retainedLog) DeleteRange(lo, hi uint64) error {
 	if err != nil {
 		return err
 	}
-	list, err := l.snapshots.List()
+	list, err := l.listSnapshots()
 	if err != nil {
 		return err
 	}
@@ -75,21 +102,65 @@ func (l *retainedLog) DeleteRange(lo, hi uint64) error {
 	for _, s := range list {
 		end = min(end, s.Index)
 	}
-	if end = l.keepTrailing(lo, end); end <= lo {
-		return nil
-	}
-	return l.LogStore.DeleteRange(lo, end-1)
+	l.compactable.Store(end)
+	l.leased.Store(len(list) > RetainedSnapshots)
+	return l.compact(lo, end)
 }
 
-// keepTrailing lowers end, the exclusive bound of a compaction, until at least l.trailing bytes of
-// log would remain. For an empty log, lo is 0, and Raft may still pass a higher end.
-func (l *retainedLog) keepTrailing(lo, end uint64) uint64 {
-	if l.segments == nil || end <= lo {
-		return end
+// CompactLog removes the entries that the last snapshot left, and that are no longer retained.
+func (s *Stores) CompactLog() error {
+	if s.segments == nil {
+		return nil
 	}
-	trailing := l.trailing
+	first, err := s.segments.FirstIndex()
+	if err != nil {
+		return err
+	}
+	l := s.retained
+	if l.leased.Load() {
+		if list, _ := l.snapshots.List(); len(list) == RetainedSnapshots {
+			l.compactable.Store(list[RetainedSnapshots-1].Index)
+			l.leased.Store(false)
+		}
+	}
+	return l.compact(first, l.compactable.Load())
+}
+
+// compact removes those of the entries in [first, end) that are not retained. For an empty log, first
+// is 0, and Raft may still pass a higher end.
+func (l *retainedLog) compact(first, end uint64) error {
+	if l.segments != nil {
+		last, _ := l.segments.LastIndex() // an install empties the log itself
+		if end = min(end, last); first < end {
+			end = l.firstRetained(first, end)
+		}
+	}
+	if first == 0 || end <= first {
+		return nil
+	}
+	return l.LogStore.DeleteRange(first, end-1)
+}
+
+// firstRetained returns the first index to keep, between first and end.
+func (l *retainedLog) firstRetained(first, end uint64) uint64 {
+	snapshot := l.newestSnapshot()
+	behind := func(index uint64) int64 { return l.segments.BytesBetween(index, snapshot.Index) }
+	keeping := func(bytes int64) uint64 {
+		return first + uint64(sort.Search(int(end-first), func(i int) bool { return behind(first+uint64(i)) < bytes }))
+	}
 	if l.segments.OutOfSpace() {
-		trailing /= fullTrailingDivisor
+		return keeping(l.minTrailing / fullTrailingDivisor)
 	}
-	return lo + uint64(sort.Search(int(end-lo), func(i int) bool { return l.segments.BytesSince(lo+uint64(i)) < trailing }))
+	required, wanted := keeping(l.minTrailing), keeping(l.trailing)
+	for _, index := range l.positions.indexes() {
+		if index >= first && index < wanted && behind(index) <= snapshot.Size {
+			wanted = index
+		}
+	}
+	if wanted < required {
+		if spare := l.spareSpace(); spare < 0 { // only whole segments are freed
+			wanted = max(wanted, keeping(behind(first)+spare-l.segmentBytes))
+		}
+	}
+	return min(wanted, required)
 }

@@ -14,18 +14,18 @@ import (
 // would never catch up (hashicorp/raft issue 522).
 type servedSnapshots struct {
 	*snapshotstore.Store
-	onError func(id string, err error)
+	stores *Stores
 }
 
 // RaftSnapshots returns the snapshot store to give to Raft.
 func (s *Stores) RaftSnapshots() raft.SnapshotStore {
-	return &servedSnapshots{s.Snapshots, s.snapshotReadFailed}
+	return &servedSnapshots{s.Snapshots, s}
 }
 
 func (s *servedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := s.Store.Open(id)
 	if err != nil {
-		s.onError(id, err)
+		s.stores.snapshotReadFailed(id, err)
 		return nil, nil, err
 	}
 	return meta, &servedSnapshot{r, s, id}, nil
@@ -47,7 +47,7 @@ func (s *servedSnapshot) Lease() (release func()) { return s.store.Lease(s.id) }
 func (s *servedSnapshot) Read(b []byte) (int, error) {
 	n, err := s.ReadCloser.Read(b)
 	if err != nil && err != io.EOF {
-		s.store.onError(s.id, err)
+		s.store.stores.snapshotReadFailed(s.id, err)
 	}
 	return n, err
 }

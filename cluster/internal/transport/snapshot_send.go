@@ -27,6 +27,25 @@ type outboundSnapshot struct {
 	began, warned      bool      // used only by Read
 }
 
+// waitIfAbsent returns nil if a follower answers heartbeats. Otherwise it closes the snapshot, which
+// would retain all later entries. It then fails once the follower is back, and Raft opens the newest.
+func (t *Transport) waitIfAbsent(id raft.ServerID, term uint64, snapshot io.Reader) error {
+	answered := t.contact(id).answered.at
+	closer, ok := snapshot.(io.Closer)
+	if !ok || time.Since(answered) <= replicationTimeouts*t.opt.HeartbeatTimeout {
+		return nil
+	}
+	_ = closer.Close() // Raft's own call then does nothing
+	for t.contact(id).answered.at.Equal(answered) && t.replicatesTo(id, term) {
+		select {
+		case <-time.After(t.opt.HeartbeatTimeout / 4):
+		case <-t.streams.ctx.Done():
+			return raft.ErrTransportShutdown
+		}
+	}
+	return fmt.Errorf("the follower was unreachable: %w", logadapter.ErrLogged)
+}
+
 // sendSnapshot returns when the follower has installed the snapshot, or the transfer has failed.
 func (t *Transport) sendSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if !t.leads(args.Term) { // Raft may retry once more, and the follower would read all of it

@@ -286,6 +286,9 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 	if err := t.checkReplicate(); err != nil {
 		return err
 	}
+	if err := t.waitIfAbsent(id, args.Term, data); err != nil {
+		return err
+	}
 	if t.opt.CheckFollower != nil {
 		if err := t.opt.CheckFollower(t.streams.ctx, string(id), args.Size); err != nil {
 			return err

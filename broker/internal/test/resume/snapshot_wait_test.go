@@ -49,6 +49,8 @@ func whileSnapshotIsInstalled(t *testing.T, test func(*testing.T, *snapshotWaitT
 		s.behind.Stop()
 		ch := connect(followers[0])
 		ch.Declare(amqptest.Quorum("q"))
+		ch.Put("", "unroutable", strings.Repeat("x", 1<<20)) // makes the log larger than the snapshot
+		<-time.After(time.Second)
 		for range 30 {
 			ch.Put("", "q", strings.Repeat("x", 100<<10))
 			time.Sleep(100 * time.Millisecond)

@@ -98,6 +98,12 @@ func (s *Serve) Problems() []string {
 	if !s.SnapshotLogBytes.Auto {
 		c.size("snapshot-log-bytes", s.SnapshotLogBytes, minSnapshotBytes, 1<<50)
 	}
+	if !s.LogRetentionBytes.Auto {
+		c.size("log-retention-bytes", s.LogRetentionBytes, minSnapshotBytes, 1<<50)
+		if s.LogStore == "bolt" {
+			c.add("log-retention-bytes", "needs --log-store segments")
+		}
+	}
 	s.checkMemory(c)
 	if s.SnapshotRate.problem != "" || s.SnapshotRate.Bytes != 0 {
 		c.size("snapshot-rate", s.SnapshotRate, cluster.MinSnapshotRate, 1<<50)

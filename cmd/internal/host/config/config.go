@@ -34,7 +34,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 			NodeID: s.NodeID, DataDir: s.DataDir, Version: version,
 			RaftAddr: s.RaftAddr, RaftAdvertise: s.AdvertiseRaft, GossipAddr: s.GossipAddr, GossipAdvertise: s.AdvertiseGossip,
 			BootstrapExpect: s.BootstrapExpect.N, Join: s.Join, Timing: timing, MaxFeatureLevel: s.MaxFeatureLevel.Limit,
-			LogStore: s.LogStore, SegmentBytes: s.SegmentSize.Bytes,
+			LogStore: s.LogStore, SegmentBytes: s.SegmentSize.Bytes, TrailingBytes: s.LogRetentionBytes.Bytes,
 			SnapshotBytes: s.SnapshotLogBytes.Bytes, SnapshotAge: s.SnapshotAge.Duration, SnapshotRate: s.SnapshotRate.Bytes,
 			Logger: log,
 		},

@@ -27,7 +27,7 @@ func TestFollowerCatchesUpFromSnapshot(t *testing.T) {
 		var confirms []*client.Confirm
 		for i := range 512 {
 			queue := "kept"
-			if i%2 == 0 {
+			if i%4 != 0 {
 				queue = "churned"
 			}
 			confirm, err := ch.PublishAsync(t.Context(), "", queue, client.Message{Body: body})

@@ -72,12 +72,21 @@ func TestLeaderServesDuringSnapshotTransfer(t *testing.T) {
 // incomingSnapshot returns the path of the snapshot that the node is receiving, or "".
 func (n *node) incomingSnapshot() string {
 	found, _ := filepath.Glob(filepath.Join(n.dir, "snapshots", "*.tmp", "stream"))
+	if len(found) == 0 || n.receivedBytes() == 0 {
+		return ""
+	}
+	return found[0]
+}
+
+// receivedBytes returns the size of the files of the snapshot that the node is receiving.
+func (n *node) receivedBytes() (total int64) {
+	found, _ := filepath.Glob(filepath.Join(n.dir, "snapshots", "receiving.tmp", "*", "*"))
 	for _, f := range found {
-		if info, err := os.Stat(f); err == nil && info.Size() > 0 {
-			return f
+		if info, err := os.Stat(f); err == nil {
+			total += info.Size()
 		}
 	}
-	return ""
+	return total
 }
 
 // awaitIncomingSnapshot waits until the node has received the given number of bytes of a snapshot,
@@ -86,7 +95,7 @@ func (n *node) awaitIncomingSnapshot(bytes int64, before string) (name string) {
 	n.t.Helper()
 	n.wait(time.Minute, "an incoming snapshot", func() error {
 		name = n.incomingSnapshot()
-		if info, err := os.Stat(name); err != nil || info.Size() < bytes || name == before {
+		if name == "" || n.receivedBytes() < bytes || name == before {
 			return fmt.Errorf("fewer than %d bytes received", bytes)
 		}
 		return nil

@@ -105,7 +105,12 @@ func (u *upgrade) leaveBehind(n *node) {
 	u.t.Helper()
 	u.stop(n)
 	ch := u.Channel()
-	for range 4 { // the log is kept back to the older of two snapshots
+	// The log is kept back to the older of two snapshots, and while it is smaller than a snapshot.
+	for range 8 {
+		_, err := ch.Publish(u.t.Context(), "", "unroutable", client.Message{Body: make([]byte, 1<<20)})
+		u.check(err)
+	}
+	for range 4 {
 		applied := u.Leader().Metric("warren_raft_applied_index")
 		await(u.t, minTimeout, "a snapshot on the other nodes", func() error {
 			_, err := ch.Publish(u.t.Context(), "", "filler", client.Message{Body: make([]byte, 128<<10)})
