@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -29,8 +30,9 @@ type logNode interface {
 var _ logNode = (*cluster.Node)(nil)
 
 // StreamLog serves the management API, whose ctx carries an administrator's login. It writes the
-// committed entries from an index on, as package logstream describes, until an error occurs. That is
-// cluster.ErrNotInLog if this node lacks an entry. It is audited, and checks the login throughout.
+// committed entries from an index on, or for 0 the future ones, as package logstream describes. It ends
+// with an error, which is cluster.ErrNotInLog if this node lacks an entry. It is audited, and checks the
+// login throughout.
 func (b *Broker) StreamLog(ctx context.Context, client Client, from uint64, w io.Writer) error {
 	id, ok := auth.FromContext(ctx)
 	if !ok {
@@ -69,10 +71,11 @@ func (b *Broker) openLog(ctx context.Context, id *auth.Identity, from uint64) (*
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
-	if applied, _ := b.machine.Applied(); from > applied+1 { // the client has read another history
+	applied, _ := b.machine.Applied()
+	if from > applied+1 { // the client has read another history
 		return nil, cluster.ErrNotInLog
 	}
-	return node.ReadLog(from)
+	return node.ReadLog(cmp.Or(from, applied+1))
 }
 
 // sendLog writes everything that has been confirmed so far, and a heartbeat that says so.

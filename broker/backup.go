@@ -46,9 +46,10 @@ func (b *Broker) Backup(ctx context.Context, id *auth.Identity, client Client, w
 	var file *backupfile.Writer
 	early := newEarlyWriter(w)
 	defer early.stop()
+	created := b.Now().UTC().Truncate(time.Second)
 	err = b.machine.ExportIntact(func(h fsm.ExportHead) (_ io.Writer, err error) {
 		self := b.node.Self()
-		header = backupfile.Header{Created: b.Now().UTC().Truncate(time.Second), Release: self.Version,
+		header = backupfile.Header{Created: created, Release: self.Version,
 			Cluster: b.node.ClusterID(), Node: self.NodeID, Index: h.Index, FeatureLevel: h.FeatureLevel,
 			Messages: h.Messages, ExportBytes: h.Bytes}
 		file, err = backupfile.NewWriter(early, header)

@@ -58,8 +58,8 @@ func (c *call) backup() error {
 func (c *call) streamLog() error {
 	return c.download("warren.log", options{texts: []string{"from"}}, func(ctx context.Context, w io.Writer) error {
 		from, err := strconv.ParseUint(c.r.URL.Query().Get("from"), 10, 64)
-		if err != nil || from == 0 {
-			return badRequest("from must be the index of a log entry, which is at least 1")
+		if err != nil {
+			return badRequest("from must be the index of a log entry, or 0 for the next one")
 		}
 		err = c.Broker.StreamLog(auth.NewContext(ctx, c.identity), c.client(), from, w)
 		if errors.Is(err, cluster.ErrNotInLog) {

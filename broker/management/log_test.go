@@ -66,7 +66,7 @@ func TestLogStreamSurvivesALeaderChange(t *testing.T) {
 		if n := w.log.Count("level=INFO", "audit=log.read", "user=root"); n != 3 {
 			t.Errorf("%d audit lines, want 3", n)
 		}
-		for _, query := range []string{"", "?from=0", "?from=x", "?from=-1"} {
+		for _, query := range []string{"", "?from=x", "?from=-1"} {
 			w.root.Expect("GET", "/api/log"+query, "", http.StatusBadRequest, "from must be")
 		}
 	})

@@ -69,7 +69,7 @@ func (c *Client) download(ctx context.Context, address string, stall time.Durati
 		return nil, err
 	}
 	t.allow(0)
-	return &download{transfer: t, body: response.Body, limit: max(c.config.Timeout, stall), next: c.next}, nil
+	return &download{transfer: t, body: response.Body, limit: max(c.config.Timeout, stall), next: c.next, node: c.next.Load()}, nil
 }
 
 // CheckRestore returns an error unless the cluster would accept a restore.
@@ -180,25 +180,23 @@ func (t *transfer) end() {
 // download is a response body with a limit on each read.
 type download struct {
 	*transfer
-	body     io.ReadCloser
-	limit    time.Duration
-	next     *atomic.Uint32 // Client.next
-	complete bool
+	body  io.ReadCloser
+	limit time.Duration
+	next  *atomic.Uint32 // Client.next
+	node  uint32         // its value for this download
 }
 
 func (d *download) Read(b []byte) (int, error) {
 	d.allow(d.limit)
 	defer d.allow(0)
 	n, err := d.body.Read(b)
-	d.complete = err == io.EOF
+	if err != nil && err != io.EOF {
+		d.next.Store(d.node + 1) // the next request begins at another node
+	}
 	return n, err
 }
 
-// Close makes the next request begin at another node, unless the download is complete.
 func (d *download) Close() error {
-	if !d.complete {
-		d.next.Add(1)
-	}
 	defer d.end()
 	return d.body.Close()
 }

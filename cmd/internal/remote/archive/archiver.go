@@ -28,7 +28,8 @@ var ErrLogGone = errors.New("no node has the next log entries")
 // Cluster is what an archiver reads. It is safe for concurrent use.
 type Cluster interface {
 	Backup(ctx context.Context) (io.ReadCloser, error)
-	// Log returns a stream of package logstream, or an error that may wrap ErrLogGone.
+	// Log returns a stream of package logstream, or an error that may wrap ErrLogGone. From index 0, it
+	// begins with the next entry.
 	Log(ctx context.Context, from uint64) (io.ReadCloser, error)
 }
 

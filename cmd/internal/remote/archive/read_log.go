@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -58,6 +59,22 @@ func (a *Archiver) readLog(ctx context.Context) error {
 	a.config.Logger.Warn("the log stream has ended", "error", err)
 	poll.Sleep(ctx, firstRetry)
 	return nil
+}
+
+// findLogEnd returns the cluster's ID and its current point.
+func (a *Archiver) findLogEnd(ctx context.Context) (cluster string, end Point, err error) {
+	body, err := a.config.Cluster.Log(ctx, 0)
+	if err != nil {
+		return "", end, err
+	}
+	defer body.Close()
+	h, err := logstream.ReadHeader(body)
+	var r logstream.Record
+	for err == nil && r.Kind.IsEntry() {
+		r, err = logstream.Read(body)
+	}
+	beat, invalid := r.Heartbeat()
+	return h.Cluster, Point{beat.Index, beat.Time}, cmp.Or(err, invalid)
 }
 
 // continues reads the start of a stream, and reports whether it belongs to the archived history.

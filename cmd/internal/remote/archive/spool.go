@@ -56,7 +56,7 @@ type logState struct {
 	Point
 	Sequence uint64 `json:"sequence"`
 	Digest   string `json:"digest"`
-	Entry    string `json:"entry"` // the digest of the entry at Index; empty if that is the first base's
+	Entry    string `json:"entry"` // the digest of the entry at Index; empty if the chain begins after it
 }
 
 // baseState describes the current chain's last base.

@@ -31,12 +31,20 @@ func baseTime(h backupfile.Header) time.Time {
 	return h.Created.UTC().Truncate(time.Second).Add(time.Second)
 }
 
-// takeBase waits until a base is due, and spools it. Without a chain, it begins one as soon as the
-// base's index is known, so that the log is read meanwhile.
+// takeBase waits until a base is due, and spools it. Without a chain, it first begins one, so that the
+// log is read meanwhile: even the header of a large backup can take longer than nodes keep their log.
 func (a *Archiver) takeBase(ctx context.Context) error {
 	v, err := a.spool.wait(ctx, a.baseDue)
 	if err != nil {
 		return err
+	}
+	if v.Chain == "" && a.config.LogEvery > 0 {
+		if cluster, end, err := a.findLogEnd(ctx); err == nil { // an older release has only bases
+			if v.Chain, err = a.beginChain(cluster, end); err != nil {
+				return err
+			}
+			v.Log, v.Base = logState{Point: end}, baseState{}
+		}
 	}
 	began := time.Now()
 	out, err := a.spool.create(baseKind, a.config.Recipients)
@@ -82,7 +90,7 @@ func (a *Archiver) beginChain(cluster string, at Point) (chainID, error) {
 	rand.Read(random[:])
 	chain := chainID(fmt.Sprintf("%s/%x", cluster, random))
 	if !validChain.MatchString(string(chain)) {
-		return "", fmt.Errorf("the backup has the invalid cluster ID %.80q", cluster)
+		return "", fmt.Errorf("the cluster has the invalid ID %.80q", cluster)
 	}
 	a.config.Logger.Info("beginning a chain", "chain", chain, "index", at.Index)
 	return chain, a.spool.update("", func(v *view) {

@@ -52,7 +52,7 @@ type fakeCluster struct {
 	down      bool
 	hashError uint64        // added to the hash in heartbeats
 	skew      time.Duration // of the clock in heartbeats and backups
-	baseDelay time.Duration // between a backup's header and its end
+	baseDelay time.Duration // between a backup's moment and its first byte
 }
 
 func newFakeCluster(t *testing.T, id string) *fakeCluster {
@@ -135,7 +135,8 @@ func (c *fakeCluster) Backup(ctx context.Context) (io.ReadCloser, error) {
 		return nil, errDown
 	}
 	end := time.Now().Add(c.baseDelay)
-	body := &chunks{next: func(*bytes.Buffer) error { poll.Sleep(ctx, time.Until(end)); return cmp.Or(ctx.Err(), io.EOF) }}
+	delay := &chunks{next: func(*bytes.Buffer) error { poll.Sleep(ctx, time.Until(end)); return cmp.Or(ctx.Err(), io.EOF) }}
+	body := new(bytes.Buffer)
 	var file *backupfile.Writer
 	err := c.machine.ExportIntact(func(h fsm.ExportHead) (_ io.Writer, err error) {
 		file, err = backupfile.NewWriter(body, backupfile.Header{Created: time.Now().Add(c.skew).Truncate(time.Second),
@@ -145,10 +146,11 @@ func (c *fakeCluster) Backup(ctx context.Context) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	return body, file.Close()
+	return io.NopCloser(io.MultiReader(delay, body)), file.Close()
 }
 
 func (c *fakeCluster) Log(ctx context.Context, from uint64) (io.ReadCloser, error) {
+	c.set(func() { from = cmp.Or(from, uint64(len(c.log))+1) })
 	check := func() error {
 		if c.down {
 			return errDown
