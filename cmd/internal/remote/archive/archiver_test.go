@@ -266,3 +266,17 @@ func TestWrongSettingsEndTheFirstRun(t *testing.T) {
 		wantError(t, err, "corrupt")
 	})
 }
+
+// Users have such directories, so never regenerate the fixture.
+func TestStateOfFormat1Opens(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, os.DirFS("testdata/state-1")))
+	s, err := openSpool(dir)
+	must(t, err)
+	defer s.lock.Close()
+	before, _ := os.ReadFile(s.statePath())
+	must(t, s.update("3b88aa1b95a6a29d/7b7994d3af77", func(*view) {}))
+	if after, _ := os.ReadFile(s.statePath()); !bytes.Equal(after, before) {
+		t.Errorf("got %s, want %s", after, before)
+	}
+}

@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// archiveFixture was written in format 1, for the key beside it. Users have such archives, so never
+// regenerate it; add another for a new format or release.
+const (
+	archiveFixture = "testdata/archive-1"
+	fixtureKey     = archiveFixture + ".key"
+	// The queue orders held the messages 1 to 3 at that time. Then it was purged and got message 4.
+	beforeFixturePurge = "2027-01-01T19:14:54Z"
+)
+
+// succeedsWith runs a command, and checks what it reports on standard error.
+func succeedsWith(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if _, messages, status := try("", args...); status != 0 || !strings.Contains(messages, want) {
+		t.Fatalf("warren %v: status %d, %q; want %q", args, status, messages, want)
+	}
+}
+
+func TestRestoreFromAnArchive(t *testing.T) {
+	node := startNode(t, anyPorts(t.TempDir())...)
+	on := func(args ...string) []string { return append(args, "--servers", node.native, "--timeout", "1m") }
+	restore := func(args ...string) []string {
+		return on(append([]string{"restore", "--from", archiveFixture, "--identity-file", fixtureKey}, args...)...)
+	}
+	if out := warren(t, "", "archive", "verify", archiveFixture, "--identity-file", fixtureKey); !strings.Contains(out, "valid archive") ||
+		!strings.HasPrefix(out, warren(t, "", "archive", "list", archiveFixture)) {
+		t.Errorf("got %s", out)
+	}
+	otherKey := filepath.Join(t.TempDir(), "key")
+	warren(t, "", "archive", "keygen", otherKey)
+	failsWith(t, "exists", "archive", "keygen", otherKey)
+	failsWith(t, "another key", on("restore", "--from", archiveFixture, "--identity-file", otherKey)...)
+	failsWith(t, "--identity-file", on("restore", "--from", archiveFixture)...)
+	failsWith(t, "no archive", on("restore", "--from", t.TempDir())...)
+	failsWith(t, "nearest later point", restore("--until", "2001-01-01T00:00:00Z")...)
+	failsWith(t, "nearest earlier point", restore("--until", "99999")...)
+	failsWith(t, "no queue", restore("--queue", "other", "--into", "new")...)
+	failsWith(t, "is a stream", restore("--queue", "events", "--into", "new")...)
+
+	succeedsWith(t, "warren links release", restore("--standby", "--promote-file", fixtureKey)...)
+	failsWith(t, "not empty", restore()...)
+	failsWith(t, "must name a new queue", restore("--queue", "orders", "--into", "orders")...)
+	succeedsWith(t, "messages 3", restore("--queue", "orders", "--into", "new", "--until", beforeFixturePurge, "--quiet")...)
+	if got := warren(t, "", on("consume", "new", "--count", "3")...) + warren(t, "", on("get", "orders")...); got != "1\n2\n3\n4\n" {
+		t.Errorf("got %q", got)
+	}
+	succeedsWith(t, "released", on("links", "release")...)
+	succeedsWith(t, "no shovels", on("links", "release")...)
+}
+
+func TestEncryptedBackup(t *testing.T) {
+	first, second := startNode(t, anyPorts(t.TempDir())...), startNode(t, anyPorts(t.TempDir())...)
+	on := func(node *process, args ...string) []string {
+		return append(args, "--servers", node.native, "--timeout", "1m")
+	}
+	succeedsWith(t, "messages 5, of which 1 expire", on(first, "restore", "--from", archiveFixture, "--identity-file", fixtureKey,
+		"--until", beforeFixturePurge)...)
+	warren(t, "", on(first, "links", "release")...)
+	key, file := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "backup")
+	public := warren(t, "", "archive", "keygen", key)
+	for range 2 {
+		warren(t, "", on(first, "backup", "--to", file, "--encrypt-to", public)...)
+	}
+	content := readTestFile(t, file)
+	if strings.Contains(content, "orders") {
+		t.Error("the backup is not encrypted")
+	}
+	failsWith(t, "is encrypted", on(first, "backup", "--to", file)...)
+	failsWith(t, "--identity-file", "backup", "verify", file)
+	warren(t, content, "backup", "verify", "-", "--identity-file", fixtureKey, "--identity-file", key)
+	succeedsWith(t, "messages 3", on(first, "restore", "--from", file, "--identity-file", key, "--queue", "orders", "--into", "new")...)
+	must(t, os.WriteFile(file+".cut", []byte(content[:len(content)-1]), 0o600))
+	failsWith(t, "nothing was restored", on(second, "restore", "--from", file+".cut", "--identity-file", key)...)
+	succeedsWith(t, "that are held: 1", on(second, "restore", "--from", file, "--identity-file", key, "--hold-links")...)
+}
+
+func TestArchiveUsageErrors(t *testing.T) {
+	const run, restore = "archive run --state-dir s --to ", "restore --from " + archiveFixture
+	for command, want := range map[string]string{
+		run + "a": "--no-encryption",
+		run + "a --encrypt-to AGE-SECRET-KEY-1HIDDEN":       "public key",
+		run + "a --no-encryption --base-every 0":            "at least 1s",
+		run + "gs://a --no-encryption":                      "s3://BUCKET",
+		run + "s3://id:HID/HIDDEN@a --no-encryption":        "without a login",
+		restore + " --identity-file AGE-SECRET-KEY-1HIDDEN": "name of a file",
+		restore + " --until 2027-01-01T10:00:00":            "zone",
+		restore + " --queue a":                              "together",
+		restore + " --standby":                              "together",
+		restore + " --standby --promote-file a --until 1":   "newest point",
+		"restore --until 5 --from " + backupFixture:         "need an archive",
+	} {
+		_, failure, status := try("", strings.Fields(command+" --servers 127.0.0.1:0")...)
+		if status != 2 || !strings.Contains(failure, want) || strings.Contains(failure, "HIDDEN") {
+			t.Errorf("%s: status %d, %q; want %q", command, status, failure, want)
+		}
+	}
+}
