@@ -139,11 +139,15 @@ func (s *snapshotter) take(ctx context.Context) (err error) {
 		defer func() { s.outdated.Store(err != nil) }()
 	}
 	began, stateBytes := time.Now(), s.report().Bytes
+	before, listErr := s.newest()
 	err = s.raftSnapshot(ctx)
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}
 	if err != nil {
+		if now, _ := s.newest(); listErr == nil && now > before {
+			return nil // a snapshot from the leader has replaced the state that this one captured
+		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.failure = err
