@@ -28,7 +28,7 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	node := startNode(t, anyPorts(t.TempDir())...)
 	on := func(args ...string) []string { return append(args, "--servers", node.native, "--timeout", "1m") }
 	restore := func(args ...string) []string {
-		return on(append([]string{"restore", "--from", archiveFixture, "--identity-file", fixtureKey}, args...)...)
+		return on(append([]string{"restore", "--quiet", "--from", archiveFixture, "--identity-file", fixtureKey}, args...)...)
 	}
 	if out := warren(t, "", "archive", "verify", archiveFixture, "--identity-file", fixtureKey); !strings.Contains(out, "valid archive") ||
 		!strings.HasPrefix(out, warren(t, "", "archive", "list", archiveFixture)) {
@@ -37,8 +37,8 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	otherKey := filepath.Join(t.TempDir(), "key")
 	warren(t, "", "archive", "keygen", otherKey)
 	failsWith(t, "exists", "archive", "keygen", otherKey)
-	failsWith(t, "another key", on("restore", "--from", archiveFixture, "--identity-file", otherKey)...)
-	failsWith(t, "--identity-file", on("restore", "--from", archiveFixture)...)
+	failsWith(t, "another key", on("restore", "--quiet", "--from", archiveFixture, "--identity-file", otherKey)...)
+	failsWith(t, "--identity-file", on("restore", "--quiet", "--from", archiveFixture)...)
 	failsWith(t, "no archive", on("restore", "--from", t.TempDir())...)
 	failsWith(t, "nearest later point", restore("--until", "2001-01-01T00:00:00Z")...)
 	failsWith(t, "nearest earlier point", restore("--until", "99999")...)
@@ -48,7 +48,7 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	succeedsWith(t, "warren links release", restore("--standby", "--promote-file", fixtureKey)...)
 	failsWith(t, "not empty", restore()...)
 	failsWith(t, "must name a new queue", restore("--queue", "orders", "--into", "orders")...)
-	succeedsWith(t, "messages 3", restore("--queue", "orders", "--into", "new", "--until", beforeFixturePurge, "--quiet")...)
+	succeedsWith(t, "messages 3", restore("--queue", "orders", "--into", "new", "--until", beforeFixturePurge)...)
 	if got := warren(t, "", on("consume", "new", "--count", "3")...) + warren(t, "", on("get", "orders")...); got != "1\n2\n3\n4\n" {
 		t.Errorf("got %q", got)
 	}
