@@ -49,3 +49,17 @@ func TestBenchFailsIfANodeExits(t *testing.T) {
 		t.Errorf("got %v, want an error that reports the exit", err)
 	}
 }
+
+func TestBenchFailsIfANodeHasExitedBefore(t *testing.T) {
+	node, measured := nodeWithQueue(t), exec.CommandContext(t.Context(), "true")
+	must(t, measured.Run())
+	for _, pattern := range []loadgen.Pattern{"confirm", ""} {
+		_, err := loadgen.Run(t.Context(), loadgen.Options{
+			Load:     loadgen.Load{Pattern: pattern, Publishers: 1, Queues: 1, Size: 512, Window: 1, Prefetch: 1},
+			Protocol: &loadgen.AMQP{URLs: []string{"amqp://" + node.amqp}},
+			Servers:  []int{measured.Process.Pid}, Duration: 20 * time.Millisecond, Timeout: time.Minute})
+		if err == nil || !strings.Contains(err.Error(), "a node exited") {
+			t.Errorf("pattern %q: got %v, want an error that reports the exit", pattern, err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -107,6 +108,9 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if err := o.Check(); err != nil {
 		return Result{}, err
 	}
+	if err := checkRunning(o.Servers); err != nil {
+		return Result{}, err
+	}
 	var seed [8]byte
 	rand.Read(seed[:])
 	r := &run{o: o, id: binary.LittleEndian.Uint64(seed[:]), confirms: newHistogram(), endToEnd: newHistogram()}
@@ -138,6 +142,10 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		err = r.drain(ctx, &result)
 	default:
 		err = r.traffic(ctx, &result)
+	}
+	// A user may stop a node of their own cluster during plain traffic, to watch a failover.
+	if err == nil && ctx.Err() == nil && (o.Pattern != "" || o.Cluster != nil && !o.KillLeader && !o.Restart) {
+		err = checkRunning(o.Servers)
 	}
 	if err != nil {
 		return Result{}, err
@@ -232,6 +240,14 @@ func (r *run) sampleUsage() usage.Usage {
 		return usage.Usage{}
 	}
 	return u
+}
+
+// checkRunning keeps the result of a smaller cluster from being reported. It works only on Linux.
+func checkRunning(servers []int) error {
+	if _, err := usage.Of(servers); errors.Is(err, fs.ErrNotExist) {
+		return errors.New("a node exited before the measurement ended")
+	}
+	return nil
 }
 
 func (r *run) fail(err error) {

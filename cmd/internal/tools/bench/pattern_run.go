@@ -55,15 +55,11 @@ func (r *run) runPattern(ctx context.Context, s steps, result *Result) error {
 		p.clients = append(p.clients, &waiter{ctx: ctx, tasks: &tasks, amqp: a, index: i, fetched: fetched,
 			exchange: r.topology.Exchange, queue: r.topology.Queues[0], body: make([]byte, r.o.Size)})
 	}
-	servers := r.sampleUsage().Processes
 	if err := p.runPhases(); err != nil {
 		if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 			return fmt.Errorf("%w: %w", cause, err)
 		}
 		return err
-	}
-	if p.used.Processes < servers {
-		return errors.New("a node exited during the measurement")
 	}
 	count := p.latencies.TotalCount()
 	if count == 0 {
