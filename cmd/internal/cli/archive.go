@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime/debug"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/units"
@@ -37,6 +38,9 @@ func (f *replayFlags) openArchive(location string, stdin io.Reader, messages io.
 	store, err := f.openStore(location)
 	return &archive.Reader{Store: store, Keys: f.keys, Chain: f.Chain, WorkDir: f.WorkDir, Progress: progressOn(messages)}, err
 }
+
+// replayGCPercent keeps a replay's heap small. It is mostly bodies, which are cheap to collect.
+const replayGCPercent = 25
 
 // explainArchive adds the location to the error for a missing archive.
 func explainArchive(ctx context.Context, location string, err error) error {
@@ -106,6 +110,7 @@ func (c *verifyArchive) Run(ctx context.Context, std Streams) error {
 	if c.Quiet {
 		reader.Progress = nil
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(replayGCPercent))
 	var report archive.Report
 	list, err := archive.List(ctx, reader.Store, c.Chain)
 	if err == nil {

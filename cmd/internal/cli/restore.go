@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime/debug"
 
 	"github.com/alecthomas/kong"
 
@@ -61,6 +62,7 @@ func (c *restoreCommand) Run(ctx context.Context, command *kong.Context, std Str
 }
 
 func (c *restoreCommand) restore(ctx context.Context, std Streams) error {
+	defer debug.SetGCPercent(debug.SetGCPercent(replayGCPercent))
 	if c.Standby {
 		return c.runStandby(ctx, std)
 	}

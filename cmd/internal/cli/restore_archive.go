@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"runtime/debug"
 	"sync"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
@@ -47,6 +48,7 @@ func (c *restoreCommand) restoreArchive(ctx context.Context, std Streams) (err e
 // sendState restores a replayed state. It prints the point even with --quiet, because nothing else shows
 // that an archive's last objects are missing.
 func (c *restoreCommand) sendState(ctx context.Context, state *archive.State, std Streams) error {
+	debug.FreeOSMemory() // reading the state maps its index into memory
 	if state.Differs {
 		warn(std.Err, fmt.Sprintf("the replayed state differs from the cluster's; the hashes last matched at index %d", state.Matched))
 	}
