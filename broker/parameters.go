@@ -62,6 +62,9 @@ func (s *Session) restart(kind, name string, restart func() bool) error {
 	if _, err := s.permit.Parameter(spec.Component); err != nil {
 		return err
 	}
+	if s.machine.LinksHeld() {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - all links are held since a restore: run warren links release")
+	}
 	if !restart() {
 		return errorf(fsm.NotFound, "NOT_FOUND - no %s '%s' in vhost '%s'", kind, name, s.Vhost.Name)
 	}
