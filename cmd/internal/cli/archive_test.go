@@ -45,7 +45,7 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	failsWith(t, "no queue", restore("--queue", "other", "--into", "new")...)
 	failsWith(t, "is a stream", restore("--queue", "events", "--into", "new")...)
 
-	succeedsWith(t, "warren links release", restore("--standby", "--promote-file", fixtureKey)...)
+	succeedsWith(t, "warren links release", restore("--standby", "--promote-file", secretFile(t, ""))...)
 	failsWith(t, "not empty", restore()...)
 	failsWith(t, "must name a new queue", restore("--queue", "orders", "--into", "orders")...)
 	succeedsWith(t, "messages 3", restore("--queue", "orders", "--into", "new", "--until", beforeFixturePurge)...)
@@ -88,6 +88,8 @@ func TestArchiveUsageErrors(t *testing.T) {
 		run + "a": "--no-encryption",
 		run + "a --encrypt-to AGE-SECRET-KEY-1HIDDEN":       "public key",
 		run + "a --no-encryption --base-every 0":            "at least 1s",
+		run + "s3:/a --no-encryption":                       "s3://BUCKET",
+		restore + " --standby --promote-file no/dir":        "--promote-file",
 		run + "gs://a --no-encryption":                      "s3://BUCKET",
 		run + "s3://id:HID/HIDDEN@a --no-encryption":        "without a login",
 		restore + " --identity-file AGE-SECRET-KEY-1HIDDEN": "name of a file",

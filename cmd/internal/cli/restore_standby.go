@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/config"
@@ -22,52 +23,106 @@ const (
 	standbyLogInterval = time.Minute
 )
 
+// promotion is what the promote file asks for.
+type promotion struct {
+	requested bool
+	index     uint64 // the only one to restore, or 0 for the archive's newest
+}
+
+func readPromotion(file string) (p promotion) {
+	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
+		text, _ := config.ReadSecret(file) // one line, in any editor's encoding
+		p.requested = true
+		p.index, _ = strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+	}
+	return p
+}
+
 // runStandby replays an archive until it is promoted. Once it has a state, which may become the only
 // copy, it retries after every failure.
 func (c *restoreCommand) runStandby(ctx context.Context, std Streams) error {
+	if _, err := os.ReadDir(filepath.Dir(c.PromoteFile)); err != nil {
+		return usageErrorf("--promote-file: %w", err)
+	}
+	std.Err = &logWriter{to: std.Err}
 	reader, err := c.prepareReplay(ctx, std)
 	if err != nil {
 		return err
 	}
-	standby := archive.NewStandby(*reader)
-	defer standby.Close()
-	log := standbyLog{Logger: c.logger(std)}
-	for loaded := false; ; loaded = true {
-		_, missing := os.Stat(c.PromoteFile)
-		switch {
-		case missing == nil:
-			if err = c.promote(ctx, standby, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
+	s := &standbyRun{Standby: archive.NewStandby(*reader), file: c.PromoteFile, log: standbyLog{Logger: c.logger(std)}}
+	defer s.Close()
+	for loaded := false; ctx.Err() == nil; poll.Sleep(ctx, standbyInterval) {
+		p := readPromotion(s.file)
+		state, err := s.step(ctx, p)
+		if state != nil {
+			if err = c.sendState(ctx, state, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
+				if info, failed := os.Stat(s.file); err == nil && failed == nil && (info.Size() == 0 || p.index > 0) {
+					_ = os.Remove(s.file) // it would promote the next standby at once
+				}
 				return err
 			}
+		}
+		if loaded = loaded || s.Loaded(); !loaded && (p.requested || !errors.Is(err, archive.ErrEmpty)) {
+			return err
+		}
+		if p.requested {
 			err = fmt.Errorf("cannot promote: %w", err)
-		case errors.Is(missing, fs.ErrNotExist):
-			err = standby.Follow(ctx)
-		default:
-			err = fmt.Errorf("--promote-file: %w", missing)
 		}
-		if !loaded && !standby.Loaded() || ctx.Err() != nil {
-			return errors.Join(err, ctx.Err())
-		}
-		log.report(standby, err)
-		if !poll.Sleep(ctx, standbyInterval) {
-			return ctx.Err()
-		}
+		s.log.report(s.Standby, err)
 	}
+	return ctx.Err()
 }
 
-// promote restores the archive's newest point, or the standby's own if the promote file has its index.
-func (c *restoreCommand) promote(ctx context.Context, standby *archive.Standby, std Streams) error {
-	incomplete := standby.CatchUp(ctx)
-	state, err := standby.State()
-	if err != nil {
-		return errors.Join(incomplete, err)
+// standbyRun is a standby with its promote file.
+type standbyRun struct {
+	*archive.Standby
+	file      string
+	log       standbyLog
+	announced uint64 // the index that was last offered for the file
+}
+
+// step advances the standby, and returns the state if it is to be restored.
+func (s *standbyRun) step(ctx context.Context, p promotion) (*archive.State, error) {
+	if !p.requested {
+		return nil, s.read(ctx, s.Follow)
 	}
-	if index := strconv.FormatUint(state.Point().Index, 10); incomplete != nil {
-		if accepted, _ := config.ReadSecret(c.PromoteFile); strings.TrimSpace(accepted) != index {
-			return fmt.Errorf("%w; to promote the state of %s anyway, write %s into %s", incomplete, state.Point(), index, c.PromoteFile)
+	if p.index == 0 || !s.Loaded() {
+		if err := s.read(ctx, s.CatchUp); err != nil {
+			return nil, err
 		}
 	}
-	return c.sendState(ctx, state, std)
+	state, err := s.State()
+	if err != nil {
+		return nil, err
+	} else if p.index > 0 && p.index != state.Point().Index {
+		return nil, fmt.Errorf("%s asks for index %d, but the standby has %s: write its index, or empty the file for the "+
+			"newest point", s.file, p.index, state.Point())
+	}
+	return state, nil
+}
+
+// read calls a function that reads the archive, and interrupts it when the file names an index. A store
+// that was lost with its site may take minutes to time out.
+func (s *standbyRun) read(ctx context.Context, f func(context.Context) error) error {
+	ctx, interrupt := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer interrupt()
+	if state, err := s.State(); err == nil {
+		at := state.Point()
+		watcher.Go(func() {
+			for running := true; running; running = poll.Sleep(ctx, standbyInterval/4) {
+				if p := readPromotion(s.file); p.index > 0 {
+					interrupt()
+				} else if p.requested && s.announced != at.Index {
+					s.announced = at.Index
+					s.log.Warn("promoting once the rest of the archive is read; if that is impossible, write this index into "+
+						"the promote file", "index", at.Index, "as_of", at.Time)
+				}
+			}
+		})
+	}
+	return f(ctx)
 }
 
 // standbyLog reports a standby's condition when it changes, and at intervals.
@@ -82,7 +137,7 @@ func (l *standbyLog) report(standby *archive.Standby, err error) {
 	if err == nil {
 		err = unusable
 	}
-	if fmt.Sprint(err) == l.problem && time.Since(l.last) < standbyLogInterval {
+	if errors.Is(err, context.Canceled) || fmt.Sprint(err) == l.problem && time.Since(l.last) < standbyLogInterval {
 		return
 	}
 	l.last, l.problem = time.Now(), fmt.Sprint(err)

@@ -51,9 +51,11 @@ func TestStandbyOutlivesTheStore(t *testing.T) {
 	h.start("standby", "warren restore --from s3://backups/site --identity-file key --servers 127.0.0.2:5670 "+
 		"--standby --promote-file promote --work-dir work")
 	h.await("grep following standby.err")
-	h.run("s3_kill; touch promote")
-	h.await(`grep -oP 'anyway, write \K\d+' standby.err | tail -1 >promote`)
-	h.await("grep -x 0 standby.status")
+	h.run("kill -STOP $(<weed/pid); echo 1 >promote")
+	h.await("grep 'asks for index 1,' standby.err")
+	h.run(": >promote")
+	h.await(`grep -oP 'promote file" index=\K\d+' standby.err | tail -1 >promote`)
+	h.await("grep -x 0 standby.status && [ ! -e promote ]")
 	h.run("warren get copy --servers 127.0.0.2:5670 | cmp -n 1000000 - body")
 }
 
