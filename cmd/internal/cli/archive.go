@@ -81,6 +81,9 @@ func printRanges(out io.Writer, list archive.Catalog) error {
 	ends := map[string]archive.Point{} // by cluster
 	for _, c := range list {
 		for _, r := range c.Ranges {
+			if r.To.Time.Before(r.From.Time) { // the time of a base is rounded up
+				r.To.Time = r.From.Time
+			}
 			end, follows := ends[c.Cluster]
 			if follows && r.From.Time.After(end.Time) {
 				t.row(c.Cluster, "(gap)", show(end), show(r.From), "-", "-", "-")

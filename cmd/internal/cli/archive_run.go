@@ -90,6 +90,7 @@ func (c *runArchiver) Run(ctx context.Context, command *kong.Context, std Stream
 		defer server.Close()
 		serving.Go(func() { _ = server.Serve(listener) }) // ends with Close
 	}
+	config.Logger.Info("archiving", "to", c.To, "encrypted", !c.NoEncryption)
 	return archiver.Run(ctx)
 }
 

@@ -101,6 +101,8 @@ func (c *restoreCommand) sendQueue(ctx context.Context, state *archive.State, pr
 	case err == nil:
 		_ = printLine(summary, "restored queue %s as of %s into %s: messages %d", c.Queue, state.Point(), c.Into, restored.Messages)
 		return nil
+	case status == http.StatusNotFound && err.Error() == "Not Found":
+		return errors.New("the cluster cannot restore a single queue: upgrade every node")
 	case status == http.StatusUnauthorized, status/100 == 4 && adminapi.Status(c.findDestination(ctx, api)) == http.StatusNotFound:
 		return err
 	}

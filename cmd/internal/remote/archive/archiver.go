@@ -18,12 +18,17 @@ const (
 	maxRetry   = 3 * time.Second
 	// maxSlowRetry applies to work that burdens the cluster or the store.
 	maxSlowRetry = 5 * time.Minute
-	// drainTimeout is how long uploads continue after the archiver is told to stop.
+	// stopTimeout is how long reading continues after the archiver is told to stop.
+	stopTimeout = 5 * time.Second
+	// drainTimeout is how long uploads continue after that.
 	drainTimeout = 10 * time.Second
 )
 
 // ErrLogGone means that no node has a requested log entry.
 var ErrLogGone = errors.New("no node has the next log entries")
+
+// ErrIncomplete means that an archiver has stopped before the store had everything.
+var ErrIncomplete = errors.New("stopped before the archive was complete; the next start continues")
 
 // Cluster is what an archiver reads. It is safe for concurrent use.
 type Cluster interface {
@@ -68,7 +73,8 @@ type Archiver struct {
 
 	gaps         atomic.Uint64
 	checkDue     atomic.Bool // the store's content is to be checked and pruned
-	prunedAt     object      // the newest base at the last pruning; used only by maintain
+	stopping     atomic.Bool // each heartbeat ends a log object
+	maintenance  maintenance
 	warnedLevels sync.Once
 }
 
@@ -84,10 +90,12 @@ func NewArchiver(c Config) (*Archiver, error) {
 // Close releases the state directory.
 func (a *Archiver) Close() error { return a.spool.lock.Close() }
 
-// Run archives until ctx ends. It retries after every failure, except that an archiver which has never
-// stored anything fails if it cannot begin a chain or the store refuses it.
+// Run archives until its context ends, and then stores what the cluster has confirmed so far. It retries
+// after every failure, except that an archiver which has never stored anything fails if it cannot begin a
+// chain or the store refuses it.
 func (a *Archiver) Run(parent context.Context) error {
-	ctx, stop := context.WithCancelCause(parent)
+	a.checkAtStart(parent)
+	ctx, stop := context.WithCancelCause(context.WithoutCancel(parent))
 	defer stop(nil)
 	uploading, stopUploads := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopUploads()
@@ -118,6 +126,13 @@ func (a *Archiver) Run(parent context.Context) error {
 			})
 		})
 	}
+	var complete bool
+	select {
+	case <-parent.Done():
+		complete = a.readToEnd(ctx)
+		stop(nil)
+	case <-ctx.Done():
+	}
 	readers.Wait()
 	defer time.AfterFunc(drainTimeout, stopUploads).Stop()
 	v, _ := a.spool.wait(uploading, func(v view) bool { return v.bytes == [2]int64{} })
@@ -126,10 +141,28 @@ func (a *Archiver) Run(parent context.Context) error {
 	if parent.Err() == nil {
 		return context.Cause(ctx)
 	}
-	if bytes := v.bytes[baseKind] + v.bytes[logKind]; bytes > 0 {
-		a.config.Logger.Warn("stopped before everything was uploaded; the next start continues", "bytes", bytes)
+	if !complete || v.bytes != [2]int64{} || v.Chain == "" || v.Base.StoredSequence == 0 {
+		return ErrIncomplete
 	}
 	return nil
+}
+
+// readToEnd waits until the spool has the cluster's current point. It also returns true if the cluster
+// is down, because nothing more can be read then.
+func (a *Archiver) readToEnd(ctx context.Context) bool {
+	if a.config.LogEvery == 0 {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	_, end, err := a.findLogEnd(ctx)
+	if err != nil {
+		a.config.Logger.Warn("the cluster does not answer, so its last changes may be missing from the archive")
+		return true
+	}
+	a.stopping.Store(true)
+	v, _ := a.spool.wait(ctx, func(v view) bool { return v.Chain == "" || v.Log.Point.compare(end) >= 0 })
+	return v.Log.Index >= end.Index
 }
 
 // repeat calls step until ctx ends. While it fails, the pauses grow, and one error a minute is logged.
@@ -150,10 +183,15 @@ func (a *Archiver) repeat(ctx context.Context, failure string, maxPause time.Dur
 	}
 }
 
-// endChain records a gap, after which takeBase begins a new chain.
-func (a *Archiver) endChain(chain chainID, cause string) error {
+// endChain records a gap, after which takeBase begins a new chain, together with any other changes.
+func (a *Archiver) endChain(chain chainID, cause string, changes ...func(*view)) error {
 	var last view
-	err := a.spool.update(chain, func(v *view) { last, v.Chain = *v, "" })
+	err := a.spool.update(chain, func(v *view) {
+		for _, change := range changes {
+			change(v)
+		}
+		last, v.Chain = *v, ""
+	})
 	if err == nil {
 		a.gaps.Add(1)
 		a.config.Logger.Error("the archive has a gap until a new chain begins", "cause", cause, "chain", chain,

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -39,6 +40,35 @@ func TestOutagesLeaveNoGap(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStopStoresEverythingOrFails(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start()
+		last := w.publish("a")
+		w.stop()
+		must(t, w.result)
+		w.expect(Target{Time: last.Time}, last.Index)
+		w.start()
+		w.store.fail(errDown)
+		w.stop()
+		wantError(t, w.result, "before the archive was complete")
+	})
+}
+
+func TestLogThatOnlyALaterBaseRevealsIsMissed(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.config.BaseEvery = 15 * time.Second
+		w.start()
+		w.traffic(16)
+		w.stop()
+		for _, o := range w.list()[0].logs[1:] {
+			delete(w.store.objects, o.name())
+		}
+		if len(w.verify().Problems) == 0 {
+			t.Error("the verification passes")
+		}
+	})
 }
 
 func TestGapBeginsANewChain(t *testing.T) {
@@ -85,8 +115,9 @@ func TestGapBeginsANewChain(t *testing.T) {
 				first := w.archiver.spool.view().Chain
 				fault(w)
 				w.start()
-				if w.archiver.gaps.Load() != 1 || w.archiver.spool.view().Chain != "" {
-					t.Fatal("the gap was not noticed, or a chain began before its time")
+				waits := name == "compacted log" || strings.HasSuffix(name, "spool")
+				if w.archiver.gaps.Load() != 1 || (w.archiver.spool.view().Chain == "") != waits {
+					t.Fatal("the gap was not noticed, or the new chain does not begin at its time")
 				}
 				w.traffic(60)
 				if w.expectNewest(); w.archiver.spool.view().Chain == first {
@@ -102,7 +133,10 @@ func TestRunningArchiverNoticesAnEmptiedStore(t *testing.T) {
 		w.config.Keep = time.Hour
 		w.start()
 		_ = w.store.do(func() { clear(w.store.objects) })
-		w.wait(checkInterval)
+		if w.wait(baseCheckInterval + time.Second); w.archiver.Age() < time.Hour {
+			t.Errorf("the age is %v, although nothing can be restored", w.archiver.Age())
+		}
+		w.wait(time.Minute)
 		w.expectNewest()
 		if len(w.list()[0].Problems) != 1 {
 			t.Error("the log was pruned, although a versioned bucket could bring its base back")
@@ -219,6 +253,8 @@ func TestNewKeyGetsANewBase(t *testing.T) {
 		w.start()
 		w.expectNewest()
 		w.refuse(Target{Index: old.Index}, "another key")
+		_, w.reader.Keys = newKey(t)
+		w.refuse(Target{}, "another key")
 		w.reader.Keys = nil
 		w.refuse(Target{}, "--identity-file")
 		w.stop()

@@ -70,7 +70,7 @@ func List(ctx context.Context, store objstore.Store, selected string) (Catalog, 
 	}))
 	var list Catalog
 	for _, c := range all {
-		if slices.Contains([]string{"", c.ID, strings.ToLower(c.Cluster)}, strings.ToLower(selected)) {
+		if slices.Contains([]string{"", c.ID, strings.ToLower(c.Cluster), strings.ToLower(c.Cluster) + "/" + c.ID}, strings.ToLower(selected)) {
 			c.findRanges()
 			list = append(list, c)
 		}
@@ -146,14 +146,13 @@ func (c *Chain) consecutiveLogs(sequence uint64) []object {
 func (c *Chain) findProblems() []string {
 	problems := []string{}
 	report := func(format string, n uint64) { problems = append(problems, "chain "+c.ID+": "+fmt.Sprintf(format, n)) }
-	if len(c.logs) == 0 {
-		return problems
-	}
-	next := c.logs[0].sequence
-	if len(c.bases) == 0 || next < c.bases[0].sequence {
-		report("the base for log object %d is missing, or has not been uploaded yet", next)
-	} else {
+	var next uint64
+	if len(c.bases) > 0 {
 		next = c.bases[0].sequence
+	}
+	if len(c.logs) > 0 && (next == 0 || c.logs[0].sequence < next) {
+		next = c.logs[0].sequence
+		report("the base for log object %d is missing, or has not been uploaded yet", next)
 	}
 	for _, o := range c.logs {
 		switch {
@@ -165,6 +164,9 @@ func (c *Chain) findProblems() []string {
 			report(fmt.Sprintf("log objects %d to %%d are missing", next), o.sequence-1)
 		}
 		next = o.sequence + 1
+	}
+	if n := len(c.bases); n > 0 && c.bases[n-1].sequence > next {
+		report("log object %d is missing, or has not been uploaded yet", next)
 	}
 	return slices.Compact(problems)
 }

@@ -8,26 +8,50 @@ import (
 	"time"
 )
 
-// checkInterval is how often the archiver checks that the store still has the current chain.
-const checkInterval = 5 * time.Minute
+// How often the archiver checks that the store still has the newest base, and also all the log since.
+const (
+	baseCheckInterval = 10 * time.Second
+	checkInterval     = 5 * time.Minute
+)
+
+// maintenance is what maintain remembers.
+type maintenance struct {
+	checked time.Time
+	newest  object // the newest base at that time
+	pruned  object // the newest base at the last pruning
+}
+
+// checkAtStart lets a chain begin at once in a store that lacks the current one, as after a change of the
+// store. It precedes the uploads, which would leave a log without a base there.
+func (a *Archiver) checkAtStart(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	_, _ = a.checkStore(ctx, a.spool.view(), func(v *view) { v.Started = time.Time{} }) // maintain repeats it
+}
 
 // maintain waits until a check is due, checks the store, and prunes it once after each base.
 func (a *Archiver) maintain(ctx context.Context) error {
 	began := time.Now()
-	v, err := a.spool.wait(ctx, func(v view) bool {
-		return v.Chain != "" && v.Base.StoredSequence > 0 && (a.checkDue.Load() || time.Since(began) >= checkInterval)
+	_, err := a.spool.wait(ctx, func(v view) bool {
+		return v.Chain != "" && v.Base.StoredSequence > 0 && (a.checkDue.Load() || time.Since(began) >= baseCheckInterval)
 	})
 	if err != nil {
 		return err
 	}
-	a.checkDue.Store(false)
-	v = a.spool.view()
-	newest, err := a.checkStore(ctx, v)
-	if err == nil && newest != a.prunedAt {
+	m := &a.maintenance
+	if !a.checkDue.Swap(false) && time.Since(m.checked) < checkInterval {
+		if found, err := a.config.Store.Has(ctx, m.newest.name()); found || err != nil {
+			return err
+		}
+	}
+	v := a.spool.view()
+	newest, err := a.checkStore(ctx, v, func(*view) {})
+	m.checked, m.newest = time.Now(), newest
+	if err == nil && newest != m.pruned {
 		// Older objects that are uploaded later need another pruning.
 		late := slices.ContainsFunc(v.waiting[logKind], func(o object) bool { return o.chain != v.Chain || o.sequence < newest.sequence })
 		if err = a.prune(ctx, v, newest); err == nil && !late {
-			a.prunedAt = newest
+			m.pruned = newest
 		}
 	}
 	if err != nil {
@@ -37,8 +61,8 @@ func (a *Archiver) maintain(ctx context.Context) error {
 }
 
 // checkStore returns the chain's newest stored base. It ends the chain unless the store and the spool
-// hold that base and exactly the log since.
-func (a *Archiver) checkStore(ctx context.Context, v view) (newest object, err error) {
+// hold that base and exactly the log since. onGap then changes the state further.
+func (a *Archiver) checkStore(ctx context.Context, v view, onGap func(*view)) (newest object, err error) {
 	if v.Chain == "" || v.Base.StoredSequence == 0 {
 		return newest, errChainEnded
 	}
@@ -53,16 +77,22 @@ func (a *Archiver) checkStore(ctx context.Context, v view) (newest object, err e
 		}
 	}
 	c.findRanges()
-	cause := "objects of the chain are missing or repeated in the store"
+	cause := "objects of the chain are missing or repeated in the store, or --to has changed"
 	if len(c.logs) > 0 && c.logs[len(c.logs)-1].sequence > a.spool.view().Log.Sequence {
 		cause = "the store has objects that a copy of the state directory has written"
 	} else if len(c.bases) > 0 && from+uint64(len(c.consecutiveLogs(from))) > v.Log.Sequence {
 		return c.bases[len(c.bases)-1], nil
 	}
-	if err := a.endChain(v.Chain, cause); err != nil {
-		return newest, err
+	restorable := time.Unix(0, 0) // for all that this listing shows
+	if n := len(c.Ranges); n > 0 {
+		restorable = c.Ranges[n-1].To.Time
 	}
-	return newest, errChainEnded
+	err = a.endChain(v.Chain, cause, onGap, func(v *view) {
+		if restorable.Before(v.Stored) {
+			v.Stored = restorable
+		}
+	})
+	return newest, cmp.Or(err, errChainEnded)
 }
 
 // prune deletes what precedes the newest base that is older than Keep, in the archiver's own chains.

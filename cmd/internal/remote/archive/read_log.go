@@ -107,7 +107,8 @@ func (a *Archiver) copyLog(stream io.Reader, w *logWriter) error {
 		if w.level > fsm.MaxFeatureLevel() {
 			a.warnNewerLevel(w.level)
 		}
-		if w.bytes >= logObjectBytes || r.Kind == logstream.KindHeartbeat && time.Since(finished) >= a.config.LogEvery {
+		due := r.Kind == logstream.KindHeartbeat && (time.Since(finished) >= a.config.LogEvery || a.stopping.Load())
+		if due || w.bytes >= logObjectBytes {
 			finished = time.Now()
 			if err := w.finish(); err != nil {
 				return err

@@ -36,7 +36,9 @@ func (r *Reader) Restore(ctx context.Context, t Target) (*State, error) {
 		return nil, err
 	}
 	p, err := r.beginPlan(ctx, route, t)
-	if err != nil {
+	if errors.Is(err, ErrWrongKey) {
+		return nil, r.refuseKey(ctx, list, t, err)
+	} else if err != nil {
 		return nil, err
 	}
 	if err = p.reach(ctx, route); err == nil {
@@ -55,9 +57,12 @@ func (r *Reader) beginPlan(ctx context.Context, route *plan, t Target) (*player,
 		base := route.bases[route.base]
 		p, err := r.begin(ctx, base)
 		switch {
-		case errors.Is(err, ErrNoKey) || errors.As(err, new(workDirError)):
+		case errors.Is(err, ErrNoKey), errors.Is(err, ErrWrongKey), errors.As(err, new(workDirError)):
 			return nil, err
 		case err != nil:
+			if route.base > 0 {
+				err = fmt.Errorf("%w; if you move this base out of the archive, an earlier one is replayed instead", err)
+			}
 			return nil, &Refusal{t, err, route.beforeBase(), route.nextBase(0)}
 		case !t.byTime() || !p.changed().After(t.Time):
 			p.target = t
@@ -69,6 +74,24 @@ func (r *Reader) beginPlan(ctx context.Context, route *plan, t Target) (*player,
 			return nil, &Refusal{t, errors.New("it is outside the archive"), route.earlier, &first}
 		}
 	}
+}
+
+// refuseKey offers only the bases that the keys can decrypt.
+func (r *Reader) refuseKey(ctx context.Context, list Catalog, t Target, cause error) error {
+	refusal, quiet := &Refusal{Target: t, Cause: cause}, Reader{Store: r.Store, Keys: r.Keys}
+	for _, c := range list {
+		for _, base := range c.bases {
+			if err := quiet.readBase(ctx, base, func(*backupfile.Reader) error { return errReached }); !errors.Is(err, errReached) {
+				continue
+			}
+			if t.before(base.Point) {
+				refusal.Later = &base.Point
+				return refusal
+			}
+			refusal.Earlier = &base.Point
+		}
+	}
+	return refusal
 }
 
 // player applies a chain's log objects to a state, and checks that nothing is left out.

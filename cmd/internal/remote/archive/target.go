@@ -135,6 +135,8 @@ func (list Catalog) plan(t Target) (*plan, error) {
 	}
 	if refusal.Earlier != nil && refusal.Later != nil {
 		refusal.Cause = errors.New("it is in a gap of the archive")
+	} else if t == (Target{}) {
+		refusal.Cause = errors.New("the last log objects are out of order")
 	}
 	for _, c := range list {
 		if len(c.Problems) > 0 && !t.before(c.first) && !t.after(c.last) {

@@ -225,6 +225,11 @@ func (s *memoryStore) List(_ context.Context, prefix, after string, visit func(s
 	})
 }
 
+func (s *memoryStore) Has(_ context.Context, name string) (found bool, err error) {
+	err = s.do(func() { _, found = s.objects[name] })
+	return found, err
+}
+
 func (s *memoryStore) Delete(_ context.Context, name string) error {
 	return s.do(func() { delete(s.objects, name) })
 }
@@ -242,6 +247,7 @@ type world struct {
 	reader   Reader
 	archiver *Archiver
 	stop     func()
+	result   error // of the last run
 }
 
 func newKey(t testing.TB) (Recipients, Identities) {
@@ -277,7 +283,10 @@ func (w *world) start() {
 	go func() { result <- a.Run(ctx) }()
 	w.archiver, w.stop = a, sync.OnceFunc(func() {
 		cancel()
-		must(w.t, errors.Join(<-result, a.Close()))
+		if w.result = <-result; w.result != ErrIncomplete {
+			must(w.t, w.result)
+		}
+		must(w.t, a.Close())
 	})
 	w.t.Cleanup(w.stop)
 	w.wait(1100 * time.Millisecond)

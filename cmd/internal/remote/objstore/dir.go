@@ -96,6 +96,12 @@ func (d Dir) List(ctx context.Context, prefix, after string, visit func(string, 
 	return ctx.Err()
 }
 
+// Has implements Store.
+func (d Dir) Has(_ context.Context, name string) (bool, error) {
+	_, err := os.Stat(d.Path(name))
+	return err == nil, unlessMissing(err)
+}
+
 // Delete implements Store. It also removes the object's subdirectory if that becomes empty.
 func (d Dir) Delete(_ context.Context, name string) error {
 	err := os.Remove(d.Path(name))

@@ -17,18 +17,23 @@ type Store interface {
 	// List visits, in any order, the objects whose names begin with prefix and sort after the name
 	// after. prefix is empty or ends with a slash.
 	List(ctx context.Context, prefix, after string, visit func(name string, size int64)) error
+	// Has reports whether an object exists. It needs only the permission to list.
+	Has(ctx context.Context, name string) (bool, error)
 	// Delete removes an object, if it exists.
 	Delete(ctx context.Context, name string) error
 }
 
-// IsURL reports whether a location is not a local path.
-func IsURL(location string) bool { return strings.Contains(location, "://") }
+// IsURL reports whether a location is not meant as a local path.
+func IsURL(location string) bool {
+	lower := strings.ToLower(location)
+	return strings.Contains(lower, "://") || strings.HasPrefix(lower, "s3:") || strings.HasPrefix(lower, "s3//")
+}
 
 // Open returns the store at a directory or at s3://BUCKET/PREFIX. It does not contact the store.
 func Open(location string, config S3Config) (Store, error) {
-	scheme, rest, isURL := strings.Cut(location, "://")
+	scheme, rest, _ := strings.Cut(location, "://")
 	switch {
-	case !isURL:
+	case !IsURL(location):
 		return Dir(location), nil
 	case !strings.EqualFold(scheme, "s3") || strings.Contains(rest, "@") && strings.Contains(rest, ":"):
 		return nil, errors.New("the location must be a local path or s3://BUCKET/PREFIX, without a login; " +

@@ -55,7 +55,7 @@ func openS3(location string, c S3Config) (Store, error) {
 	if prefix = strings.Trim(prefix, "/"); prefix != "" {
 		prefix += "/"
 	}
-	if c.Endpoint = cmp.Or(strings.TrimSpace(c.Endpoint), "s3.amazonaws.com"); !IsURL(c.Endpoint) {
+	if c.Endpoint = cmp.Or(strings.TrimSpace(c.Endpoint), "s3.amazonaws.com"); !strings.Contains(c.Endpoint, "://") {
 		c.Endpoint = "https://" + c.Endpoint
 	}
 	endpoint, err := url.Parse(strings.TrimRight(c.Endpoint, "/"))
@@ -129,6 +129,11 @@ func (s *s3) List(ctx context.Context, prefix, after string, visit func(string, 
 		}
 	}
 	return ctx.Err() // a cancelled listing ends without an error
+}
+
+func (s *s3) Has(ctx context.Context, name string) (found bool, err error) {
+	err = s.List(ctx, name, "", func(listed string, _ int64) { found = found || listed == name })
+	return found, err
 }
 
 func (s *s3) Delete(ctx context.Context, name string) error {
