@@ -34,7 +34,7 @@ func TestRestoreHoldsLinksUntilTheyAreReleased(t *testing.T) {
 		down.api.Expect("POST", restoreHeld, backup, 200, `"held_links":2`)
 		down.restartLeader()
 		down.awaitLinks("warren links release")
-		down.api.Expect("DELETE", "/api/shovels/vhost/%2F//restart", "", 400, "warren links release")
+		down.api.Expect("DELETE", "/api/shovels/vhost/v/s/restart", "", 400, "warren links release")
 		advance(time.Minute)
 		down.api.Expect("GET", "/api/shovels", "", 200, "warren links release")
 		down.awaitProblem("warren links release", true)
