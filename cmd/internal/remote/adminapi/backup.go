@@ -36,15 +36,25 @@ func (c *Client) Backup(ctx context.Context) (file io.ReadCloser, err error) {
 	return file, nil
 }
 
+// goneRounds is how often every address must lack a log entry. One may lead to several nodes.
+const goneRounds = 5
+
 // Log returns the log stream of the first node that has the entry at an index. The caller must close
-// it. The error has status 410 if a node lacks the entry, and no other sends it within RetryFor.
+// it. The error has status 410 if all nodes lack the entry, or if one does and the others do not send it
+// within RetryFor.
 func (c *Client) Log(ctx context.Context, from uint64) (stream io.ReadCloser, err error) {
 	var gone error
+	refusals := 0 // consecutive responses with that status
 	err = c.retry(ctx, func(base *url.URL) (err error) {
 		stream, err = c.download(ctx, fmt.Sprintf("%s%s?from=%d", base, Path("log"), from), logStallTimeout)
+		if Status(err) != http.StatusGone {
+			refusals = 0
+		}
 		switch Status(err) {
 		case http.StatusGone:
-			gone = err
+			if gone, refusals = err, refusals+1; refusals == goneRounds*len(c.bases) {
+				return err
+			}
 			return &Error{Status: http.StatusServiceUnavailable, Reason: err.Error()}
 		case http.StatusNotFound: // as during an upgrade
 			return &Error{Status: http.StatusServiceUnavailable,

@@ -5,12 +5,12 @@ package manual
 import (
 	"flag"
 	"fmt"
-	"regexp"
+	"strings"
 	"testing"
 	"time"
 )
 
-var chaosDuration = flag.Duration("chaos", 30*time.Second, "how long TestArchiveUnderChaos injects faults")
+var chaosDuration = flag.Duration("chaos", time.Minute, "how long TestArchiveUnderChaos injects faults")
 
 // withS3 returns a workstation that runs SeaweedFS.
 func withS3(t *testing.T) *host {
@@ -65,7 +65,10 @@ func TestArchiveUnderChaos(t *testing.T) {
 	h := withS3(t)
 	h.extraTime = *chaosDuration
 	output := h.run(fmt.Sprintf("CHAOS_SECONDS=%.0f\n%s", chaosDuration.Seconds(), readFile(t, "testdata/archive-chaos")))
-	if t.Log(output); !regexp.MustCompile(`valid archive: .* hashes \d\d`).MatchString(output) {
-		t.Error("too few hashes were compared")
+	t.Log(output)
+	var bases, objects int
+	_, summary, _ := strings.Cut(output, "valid archive: ")
+	if _, err := fmt.Sscanf(summary, "bases %d, log objects %d", &bases, &objects); err != nil || objects < int(chaosDuration.Seconds()/8) {
+		t.Errorf("too little of the log was archived (%v)", err)
 	}
 }
