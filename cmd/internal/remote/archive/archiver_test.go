@@ -244,6 +244,19 @@ func TestBasesWithoutTheLog(t *testing.T) {
 	})
 }
 
+func TestOlderBaseDoesNotHideTheLossOfTheNewest(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.config.LogEvery = 0
+		w.start()
+		last := w.publish("a")
+		w.wait(w.config.BaseEvery)
+		newest := w.list()[0].bases[1].name()
+		must(t, w.store.Delete(t.Context(), newest))
+		w.wait(2 * baseCheckInterval)
+		w.expect(Target{}, last.Index)
+	})
+}
+
 func TestNewKeyGetsANewBase(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.start()

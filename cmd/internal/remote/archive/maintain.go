@@ -77,10 +77,12 @@ func (a *Archiver) checkStore(ctx context.Context, v view, onGap func(*view)) (n
 		}
 	}
 	c.findRanges()
+	// Without a log, all bases have the same sequence.
+	hasBase := len(c.bases) > 0 && (c.bases[len(c.bases)-1].Index >= v.Base.Index || len(v.waiting[baseKind]) > 0)
 	cause := "objects of the chain are missing or repeated in the store, or --to has changed"
 	if len(c.logs) > 0 && c.logs[len(c.logs)-1].sequence > a.spool.view().Log.Sequence {
 		cause = "the store has objects that a copy of the state directory has written"
-	} else if len(c.bases) > 0 && from+uint64(len(c.consecutiveLogs(from))) > v.Log.Sequence {
+	} else if hasBase && from+uint64(len(c.consecutiveLogs(from))) > v.Log.Sequence {
 		return c.bases[len(c.bases)-1], nil
 	}
 	restorable := time.Unix(0, 0) // for all that this listing shows
