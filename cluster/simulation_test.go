@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ import (
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
+// consumed begins an entry that leaves no state.
+const consumed = "consumed "
+
 // recordingFSM is a state machine that records its entries and the last index.
 type recordingFSM struct {
 	mu      sync.Mutex
@@ -37,7 +41,9 @@ type recordingFSM struct {
 func (t *recordingFSM) Apply(l *raft.Log) any {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.entries, t.index = append(t.entries, string(l.Data)), l.Index
+	if t.index = l.Index; !bytes.HasPrefix(l.Data, []byte(consumed)) {
+		t.entries = append(t.entries, string(l.Data))
+	}
 	return nil
 }
 
@@ -94,6 +100,7 @@ type machine struct {
 	voteDelay atomic.Int64                  // duration of each term or vote write, in nanoseconds
 	crashed   atomic.Bool
 	diskFree  atomic.Uint64 // the free bytes that the node sees; 0 for unknown
+	inbound   atomic.Int64  // bytes per second on each connection to this machine; 0 for no limit
 }
 
 // files returns the machine's disk with the configured delays.
@@ -129,6 +136,32 @@ func (n crashingNetwork) Dial(ctx context.Context, address string) (net.Conn, er
 	return n.Network.Dial(ctx, address)
 }
 
+// limitedNetwork applies machine.inbound.
+type limitedNetwork struct {
+	cluster.Network
+	machines []*machine
+}
+
+func (n limitedNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := n.Network.Dial(ctx, address)
+	for _, m := range n.machines {
+		if err == nil && m.inbound.Load() > 0 && strings.HasPrefix(address, m.name+":") {
+			conn = limitedConn{conn, &m.inbound}
+		}
+	}
+	return conn, err
+}
+
+type limitedConn struct {
+	net.Conn
+	rate *atomic.Int64
+}
+
+func (c limitedConn) Write(b []byte) (int, error) {
+	<-time.After(time.Duration(len(b)) * time.Second / time.Duration(c.rate.Load()))
+	return c.Conn.Write(b)
+}
+
 type simulation struct {
 	t             *testing.T
 	snapshotBytes int64 // Config.SnapshotBytes; 0 for the default
@@ -149,6 +182,8 @@ func newSimulationOf(t *testing.T, size int, snapshotBytes int64) *simulation {
 	for i := range size {
 		m := &machine{name: fmt.Sprintf("n%d", i+1), disk: vfs.NewMem(), stable: stablestore.NewMem()}
 		s.machines = append(s.machines, m)
+	}
+	for _, m := range s.machines {
 		s.start(m)
 	}
 	return s
@@ -160,7 +195,7 @@ func (s *simulation) start(m *machine) {
 	m.stable = m.stable.Reopen()
 	var err error
 	m.node, err = cluster.Open(cluster.Config{NodeID: m.name, DataDir: "/data", RaftAddr: m.name + ":0", BootstrapExpect: s.size, Files: m.files(), Stable: slowStable{m.stable, &m.voteDelay},
-		Network: crashingNetwork{s.net.Machine(m.name), &m.crashed}, Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshotBytes, SnapshotRate: simulatedRate,
+		Network: crashingNetwork{limitedNetwork{s.net.Machine(m.name), s.machines}, &m.crashed}, Discovery: s.dir.Join, FSM: m.fsm, Report: m.fsm.report, SegmentBytes: 64 << 10, SnapshotBytes: s.snapshotBytes, SnapshotRate: simulatedRate,
 		DiskFree: m.free, Logger: slog.New(&m.changes)})
 	if err != nil {
 		s.t.Fatal(err)

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"math"
 	"sort"
 	"sync/atomic"
 
@@ -124,6 +125,15 @@ func (s *Stores) CompactLog() error {
 		}
 	}
 	return l.compact(first, l.compactable.Load())
+}
+
+// LeasedLog returns the bytes of log after the index of a leased snapshot, and Options.SpareSpace. While
+// leases keep no additional log, it returns 0 and an unlimited space.
+func (s *Stores) LeasedLog(index uint64) (bytes, spare int64) {
+	if s.segments == nil || !s.retained.leased.Load() {
+		return 0, math.MaxInt64
+	}
+	return s.segments.BytesBetween(index, math.MaxUint64), s.retained.spareSpace()
 }
 
 // compact removes those of the entries in [first, end) that are not retained. For an empty log, first

@@ -22,19 +22,22 @@ type retentionLeases struct {
 type retentionLease struct {
 	term    uint64
 	last    uint64 // the last log index that the follower reported
+	lag     uint64 // the entries that it lacked after the snapshot
 	until   time.Time
 	release func() // releases the lease on the snapshot
 }
 
 // add retains the log for a follower for twice the time that its snapshot transfer took, and at
-// least minRetention. It replaces the follower's previous lease.
-func (r *retentionLeases) add(id raft.ServerID, term uint64, took time.Duration, release func()) {
+// least minRetention. It replaces the follower's previous lease. snapshot and last are the last indexes
+// of the snapshot and of the log.
+func (r *retentionLeases) add(id raft.ServerID, term, snapshot, last uint64, took time.Duration, release func()) {
 	r.mu.Lock()
 	before, ok := r.leases[id]
 	if r.leases == nil {
 		r.leases = map[raft.ServerID]retentionLease{}
 	}
-	r.leases[id] = retentionLease{term: term, until: time.Now().Add(max(minRetention, 2*took)), release: release}
+	r.leases[id] = retentionLease{term: term, last: snapshot, lag: last - min(last, snapshot),
+		until: time.Now().Add(max(minRetention, 2*took)), release: release}
 	r.mu.Unlock()
 	if ok {
 		before.release()
@@ -52,12 +55,14 @@ func (r *retentionLeases) recordProgress(id raft.ServerID, last uint64) {
 }
 
 // expire releases the leases that have timed out, that belong to another term, or whose follower
-// has reached the newest snapshot's index.
-func (r *retentionLeases) expire(term, newest uint64) {
+// has reached the newest snapshot's index. If the disk lacks space, it also releases those whose
+// follower falls further behind.
+func (r *retentionLeases) expire(term, newest uint64, lacksSpace bool) {
 	r.mu.Lock()
 	var expired []func()
 	for id, lease := range r.leases {
-		if lease.last >= newest || lease.term != term || time.Now().After(lease.until) {
+		if lease.last >= newest || lease.term != term || time.Now().After(lease.until) ||
+			lacksSpace && newest-lease.last > lease.lag {
 			expired = append(expired, lease.release)
 			delete(r.leases, id)
 		}

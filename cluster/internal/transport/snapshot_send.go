@@ -17,14 +17,23 @@ import (
 // no append no longer counts towards a commit. Raft also sends appends while it is idle.
 const replicationTimeouts = 2
 
+const spaceCheckInterval = 100 * time.Millisecond
+
 // outboundSnapshot is the data of a snapshot that is being sent. The rate limit protects clients, so
-// it applies only while this node can serve them without the receiver.
+// it applies only while this node can serve them without the receiver, and has space for the log that
+// it keeps meanwhile.
 type outboundSnapshot struct {
 	transport          *Transport
 	to                 raft.ServerID
 	request            *raft.InstallSnapshotRequest
 	limited, unlimited io.Reader // two views of the same data
-	began, warned      bool      // used only by Read
+
+	// Only Read uses the fields below.
+	began, warned bool
+	sent          int64 // bytes
+	checkedAt     time.Time
+	urgent        bool  // the disk has had less spare space than there was left to send
+	lag           int64 // the bytes of log after the snapshot, minus sent, when urgent was set
 }
 
 // waitIfAbsent returns nil if a follower answers heartbeats. Otherwise it closes the snapshot, which
@@ -60,7 +69,8 @@ func (t *Transport) sendSnapshot(id raft.ServerID, to raft.ServerAddress, args *
 	return t.replication.InstallSnapshot(id, to, args, resp, s)
 }
 
-func (s *outboundSnapshot) Read(b []byte) (int, error) {
+func (s *outboundSnapshot) Read(b []byte) (n int, err error) {
+	defer func() { s.sent += int64(n) }()
 	t := s.transport
 	log, follower := t.streams.opt.Logger, peer.NodeID(string(s.to))
 	if !s.began { // only now is the follower connected
@@ -73,13 +83,34 @@ func (s *outboundSnapshot) Read(b []byte) (int, error) {
 	switch {
 	case !t.leads(s.request.Term): // the receiver cannot vote or follow until the transfer ends
 	case !t.NeedsForCommit(s.to):
-		return s.limited.Read(b)
+		if s.fillsDisk() {
+			log.Error("restarting a snapshot transfer: the follower receives less than clients publish, "+
+				"and this disk has no space for the log that it misses", "follower", follower)
+			return 0, fmt.Errorf("the follower is too slow: %w", logadapter.ErrLogged)
+		} else if !s.urgent {
+			return s.limited.Read(b)
+		}
 	case !s.warned:
 		s.warned = true
 		log.Warn("the leader is waiting for a follower's snapshot to form a majority; sending it at full speed",
 			"follower", follower, "bytes", s.request.Size)
 	}
 	return s.unlimited.Read(b)
+}
+
+// fillsDisk updates urgent, and reports whether the log has used up the spare space and grows faster
+// than the transfer at full speed. Such a follower could not catch up even with the snapshot.
+func (s *outboundSnapshot) fillsDisk() bool {
+	if time.Since(s.checkedAt) < spaceCheckInterval {
+		return false
+	}
+	s.checkedAt = time.Now()
+	opt := &s.transport.opt
+	logBytes, spare := opt.Log.LeasedLog(s.request.LastLogIndex)
+	if !s.urgent {
+		s.urgent, s.lag = spare < s.request.Size-s.sent, logBytes-s.sent
+	}
+	return spare < 0 && logBytes-s.sent > s.lag+opt.MaxTransferLag
 }
 
 // leads reports whether this node is still the leader of a term.
