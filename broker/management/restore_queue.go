@@ -95,7 +95,7 @@ func (r *queueRestore) checkKeepsMessages(state *fsm.Machine, q fsm.QueueInfo) e
 			key == "max-length" && uint64(limit) < r.header.Messages,
 			key == "max-length-bytes" && uint64(limit) < r.header.Bytes:
 			return conflict("a policy gives queue '%s' %s, which would drop restored messages: "+
-				"choose a name that the policy does not match", r.name, key)
+				"choose a name that it does not match, or override it for this name with a policy of higher priority", r.name, key)
 		}
 	}
 	return nil
