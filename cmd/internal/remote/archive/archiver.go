@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -10,7 +11,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
+	"github.com/warrenmq/warren/cmd/internal/host/units"
 	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 const (
@@ -22,6 +25,8 @@ const (
 	stopTimeout = 5 * time.Second
 	// drainTimeout is how long uploads continue after that.
 	drainTimeout = 10 * time.Second
+	// maxReserve is the free space, in bytes, at which a node with default settings is unaffected.
+	maxReserve = 1 << 30
 )
 
 // ErrLogGone means that no node has a requested log entry.
@@ -70,6 +75,7 @@ func (p Progress) begin(verb string, bytes uint64) io.WriteCloser {
 type Archiver struct {
 	config Config
 	spool  *spool
+	free   func(dir string) (uint64, error)
 
 	gaps         atomic.Uint64
 	checkDue     atomic.Bool // the store's content is to be checked and pruned
@@ -84,7 +90,7 @@ func NewArchiver(c Config) (*Archiver, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Archiver{config: c, spool: s}, nil
+	return &Archiver{config: c, spool: s, free: vfs.Free}, nil
 }
 
 // Close releases the state directory.
@@ -126,10 +132,10 @@ func (a *Archiver) Run(parent context.Context) error {
 			})
 		})
 	}
-	var complete bool
+	var unread error
 	select {
 	case <-parent.Done():
-		complete = a.readToEnd(ctx)
+		unread = a.readToEnd(ctx)
 		stop(nil)
 	case <-ctx.Done():
 	}
@@ -141,28 +147,29 @@ func (a *Archiver) Run(parent context.Context) error {
 	if parent.Err() == nil {
 		return context.Cause(ctx)
 	}
-	if !complete || v.bytes != [2]int64{} || v.Chain == "" || v.Base.StoredSequence == 0 {
+	if v.bytes != [2]int64{} || v.Chain == "" || v.Base.StoredSequence == 0 {
 		return ErrIncomplete
 	}
-	return nil
+	return unread
 }
 
-// readToEnd waits until the spool has the cluster's current point. It also returns true if the cluster
-// is down, because nothing more can be read then.
-func (a *Archiver) readToEnd(ctx context.Context) bool {
+// readToEnd waits until the spool has the cluster's current point. Its error wraps ErrIncomplete.
+func (a *Archiver) readToEnd(ctx context.Context) error {
 	if a.config.LogEvery == 0 {
-		return true
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	_, end, err := a.findLogEnd(ctx)
 	if err != nil {
-		a.config.Logger.Warn("the cluster does not answer, so its last changes may be missing from the archive")
-		return true
+		return fmt.Errorf("%w (cannot read the cluster's last changes: %v)", ErrIncomplete, err)
 	}
 	a.stopping.Store(true)
 	v, _ := a.spool.wait(ctx, func(v view) bool { return v.Chain == "" || v.Log.Point.compare(end) >= 0 })
-	return v.Log.Index >= end.Index
+	if v.Log.Index < end.Index {
+		return ErrIncomplete
+	}
+	return nil
 }
 
 // repeat calls step until ctx ends. While it fails, the pauses grow, and one error a minute is logged.
@@ -198,6 +205,16 @@ func (a *Archiver) endChain(chain chainID, cause string, changes ...func(*view))
 			"index", last.Log.Index, "new_chain_in", max(0, a.chainPause()-time.Since(last.Started)).Round(time.Second))
 	}
 	return err
+}
+
+// checkSpace returns an error unless the spool may grow by some bytes. It leaves as much free space as
+// it takes, up to maxReserve, because a node may share the disk.
+func (a *Archiver) checkSpace(v view, bytes uint64) error {
+	need := bytes + min(bytes+uint64(v.bytes[logKind]+v.bytes[baseKind]), maxReserve)
+	if free, err := a.free(a.config.StateDir); err == nil && free < need {
+		return fmt.Errorf("--state-dir needs %s of free space, but has %s", units.FormatSize(need), units.FormatSize(free))
+	}
+	return nil
 }
 
 func (a *Archiver) chainPause() time.Duration { return min(a.config.ChainEvery, a.config.BaseEvery) }

@@ -2,7 +2,9 @@ package archive
 
 import (
 	"bytes"
+	"errors"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,6 +55,69 @@ func TestStopStoresEverythingOrFails(t *testing.T) {
 		w.store.fail(errDown)
 		w.stop()
 		wantError(t, w.result, "before the archive was complete")
+	})
+}
+
+func TestStopFailsUnlessTheClusterNamesItsEnd(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for _, cause := range []error{errDown, errors.New("login refused")} {
+			w.logError = nil
+			w.start()
+			read := w.traffic(2)[1]
+			w.set(func() { w.logError = cause })
+			w.publish("a")
+			w.stop()
+			wantError(t, w.result, ErrIncomplete.Error(), cause.Error())
+			w.expect(Target{}, read.Index)
+		}
+	})
+}
+
+func TestVerifyFailsWhileOnlyBasesContinue(t *testing.T) {
+	for name, repair := range map[string]func(*world){
+		"the log returns":       func(w *world) { w.logError = nil },
+		"a new chain begins":    func(w *world) { w.logError = nil; w.compact() },
+		"the log is turned off": func(w *world) { w.config.LogEvery = 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.config.BaseEvery = 2 * time.Minute
+				w.start()
+				w.set(func() { w.logError = errDown })
+				w.traffic(3)
+				w.wait(w.config.BaseEvery)
+				if got := w.verify().Problems; len(got) != 1 || !strings.Contains(got[0], "the log ends") {
+					t.Errorf("got the problems %q", got)
+				}
+				w.stop()
+				repair(w)
+				w.start()
+				if w.wait(w.config.BaseEvery); len(w.verify().Problems) > 0 {
+					t.Errorf("got the problems %q after the repair", w.verify().Problems)
+				}
+			})
+		})
+	}
+}
+
+// A node on the same disk would block publishers.
+func TestSpoolLeavesFreeSpace(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.diskSize, w.config.BaseEvery = 2<<20, 100*time.Second
+		w.start()
+		w.store.fail(errDown)
+		random, body := rand.NewChaCha8([32]byte{}), make([]byte, 16<<10)
+		for range 110 {
+			_, _ = random.Read(body)
+			w.publish(string(body))
+			w.wait(time.Second)
+		}
+		if free, _ := w.archiver.free(w.config.StateDir); int64(free) < w.diskSize/3 {
+			t.Errorf("only %d bytes are free", free)
+		}
+		w.store.fail(nil)
+		w.expectNewest()
+		w.expectIntact(1)
 	})
 }
 

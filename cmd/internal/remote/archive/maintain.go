@@ -26,7 +26,11 @@ type maintenance struct {
 func (a *Archiver) checkAtStart(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	_, _ = a.checkStore(ctx, a.spool.view(), func(v *view) { v.Started = time.Time{} }) // maintain repeats it
+	beginNow := func(v *view) { v.Started = time.Time{} }
+	if v := a.spool.view(); v.Chain != "" && v.Log.Sequence > 0 && a.config.LogEvery == 0 {
+		_ = a.endChain(v.Chain, "--log-every is now 0", beginNow) // otherwise Verify reports the stopped log
+	}
+	_, _ = a.checkStore(ctx, a.spool.view(), beginNow) // maintain repeats it
 }
 
 // maintain waits until a check is due, checks the store, and prunes it once after each base.

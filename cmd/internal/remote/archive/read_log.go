@@ -24,11 +24,20 @@ const (
 	zstdWindow     = 1 << 20
 )
 
-var errSpoolFull = errors.New("the spool has reached --spool-bytes; a gap follows unless the store recovers soon")
+// checkSpool returns an error while reading must wait for uploads.
+func (a *Archiver) checkSpool(v view) error {
+	switch {
+	case v.bytes[logKind] == 0:
+		return nil
+	case v.bytes[logKind] >= a.config.SpoolBytes:
+		return errors.New("the spool has reached --spool-bytes")
+	}
+	return a.checkSpace(v, 0)
+}
 
 // readLog spools the log from one node until that fails.
 func (a *Archiver) readLog(ctx context.Context) error {
-	v, err := a.spool.wait(ctx, func(v view) bool { return v.Chain != "" && v.bytes[logKind] < a.config.SpoolBytes })
+	v, err := a.spool.wait(ctx, func(v view) bool { return v.Chain != "" && a.checkSpool(v) == nil })
 	if err != nil {
 		return err
 	}
@@ -113,8 +122,8 @@ func (a *Archiver) copyLog(stream io.Reader, w *logWriter) error {
 			if err := w.finish(); err != nil {
 				return err
 			}
-			if a.spool.view().bytes[logKind] >= a.config.SpoolBytes {
-				return errSpoolFull
+			if err := a.checkSpool(a.spool.view()); err != nil {
+				return fmt.Errorf("%w; a gap follows unless the store recovers soon", err)
 			}
 		}
 	}

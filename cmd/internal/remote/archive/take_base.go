@@ -10,9 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/host/units"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
 
@@ -62,8 +60,8 @@ func (a *Archiver) takeBase(ctx context.Context) error {
 		return err
 	}
 	h := file.Header
-	if free, err := vfs.Free(a.config.StateDir); err == nil && free < h.ExportBytes {
-		return fmt.Errorf("the base needs %s in --state-dir, which has %s", units.FormatSize(h.ExportBytes), units.FormatSize(free))
+	if err := a.checkSpace(a.spool.view(), h.ExportBytes); err != nil {
+		return err
 	}
 	o := object{Point: Point{h.Index, baseTime(h)}, chain: v.Chain, sequence: v.Log.Sequence + 1}
 	if cluster, _ := v.Chain.split(); v.Chain == "" {

@@ -6,10 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
+
+// maxLogDelay is how far the stored log may be behind a base. They are uploaded independently.
+const maxLogDelay = time.Minute
 
 // Report is the result of Verify.
 type Report struct {
@@ -22,8 +26,11 @@ type Report struct {
 // the log and in the bases. It returns an error only if it could not finish.
 func (r *Reader) Verify(ctx context.Context, list Catalog) (Report, error) {
 	v := verifier{reader: r}
-	for _, c := range list {
+	for i, c := range list {
 		v.Problems = append(v.Problems, c.Problems...)
+		if !slices.ContainsFunc(list[i+1:], func(later *Chain) bool { return later.Cluster == c.Cluster }) {
+			v.checkLogContinues(c)
+		}
 		for _, period := range c.Ranges {
 			if err := v.verifyRange(ctx, period); err != nil {
 				return v.Report, err
@@ -45,6 +52,17 @@ func (v *verifier) note(ctx context.Context, err error) error {
 	}
 	v.Problems = append(v.Problems, err.Error())
 	return nil
+}
+
+// checkLogContinues records a problem if a chain has received a base long after its last log object.
+func (v *verifier) checkLogContinues(c *Chain) {
+	if len(c.logs) == 0 || len(c.bases) == 0 {
+		return
+	}
+	if log, base := c.logs[len(c.logs)-1], c.bases[len(c.bases)-1]; base.Time.Sub(log.Time) > maxLogDelay {
+		v.Problems = append(v.Problems, fmt.Sprintf("chain %s: the log ends at %s, before the base at %s; "+
+			"the rest is missing, or has not been uploaded yet", c.ID, log.Point, base.Point))
+	}
 }
 
 func (v *verifier) verifyRange(ctx context.Context, r Range) error {

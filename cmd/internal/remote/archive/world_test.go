@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
 	"github.com/warrenmq/warren/protocol/backupfile"
 	"github.com/warrenmq/warren/protocol/logstream"
 )
@@ -50,6 +51,7 @@ type fakeCluster struct {
 	term      uint64
 	compacted uint64 // the last index that is no longer served
 	down      bool
+	logError  error         // of every log stream
 	hashError uint64        // added to the hash in heartbeats
 	skew      time.Duration // of the clock in heartbeats and backups
 	baseDelay time.Duration // between a backup's moment and its first byte
@@ -157,7 +159,7 @@ func (c *fakeCluster) Log(ctx context.Context, from uint64) (io.ReadCloser, erro
 		} else if from <= c.compacted || from > uint64(len(c.log))+1 {
 			return ErrLogGone
 		}
-		return ctx.Err()
+		return cmp.Or(c.logError, ctx.Err())
 	}
 	body := &chunks{next: func(w *bytes.Buffer) error {
 		poll.Sleep(ctx, 250*time.Millisecond)
@@ -248,6 +250,7 @@ type world struct {
 	archiver *Archiver
 	stop     func()
 	result   error // of the last run
+	diskSize int64 // of the state directory; 0 for the real one
 }
 
 func newKey(t testing.TB) (Recipients, Identities) {
@@ -278,12 +281,15 @@ func (w *world) start() {
 	w.config.Cluster = w.fakeCluster
 	a, err := NewArchiver(w.config)
 	must(w.t, err)
+	if w.diskSize > 0 {
+		a.free = vfstest.NewSmall(w.config.StateDir, w.diskSize).Free
+	}
 	ctx, cancel := context.WithCancel(w.t.Context())
 	result := make(chan error)
 	go func() { result <- a.Run(ctx) }()
 	w.archiver, w.stop = a, sync.OnceFunc(func() {
 		cancel()
-		if w.result = <-result; w.result != ErrIncomplete {
+		if w.result = <-result; !errors.Is(w.result, ErrIncomplete) {
 			must(w.t, w.result)
 		}
 		must(w.t, a.Close())
