@@ -6,10 +6,14 @@ import (
 	"testing"
 )
 
-// The golden file is the export in a backup of feature level 18, with groups and held links. Later
+// Each golden file is the export in a backup of feature level 18, with groups and held links. Later
 // releases must be able to load and to restore it, so it is never written again.
 func TestSharedBackupGolden(t *testing.T) {
-	const name = "testdata/shared-backup.golden"
+	checkSharedBackup(t, "testdata/shared-backup.golden")
+	checkSharedBackup(t, "testdata/shared-backup-checksums.golden")
+}
+
+func checkSharedBackup(t *testing.T, name string) {
 	if _, err := os.Stat(name); *update && err != nil {
 		m := sharingState(t)
 		applyNextEntry(t, 1, 1000, []Command{PutUpstream{Vhost: 1, Name: "u", Value: `{"uri":"amqp://"}`}}, m)

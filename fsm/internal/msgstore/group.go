@@ -16,7 +16,7 @@ import (
 // queues that share bodies have groups instead of records: see docs/internals/formats.md.
 type group struct {
 	copies []messageCopy
-	record store.Record // only its hash, and the fields that the hash covers, are used
+	record store.Record // the content and its hash; Sequence holds headChecksum
 }
 
 // messageCopy is what a queue adds to a content.
@@ -156,7 +156,7 @@ func (r *GroupReader) Next(size int) (b []byte, err error) {
 	for len(b) < size && r.More() {
 		start := len(b)
 		if b, err = r.appendNext(b); err == nil {
-			_, err = r.group.decode(b[start:], r.limits)
+			err = verifyGroup(&r.group, b[start:], r.limits)
 		}
 		for i := 0; i < len(r.group.copies) && err == nil; i++ {
 			err = r.count(&r.group.copies[i])

@@ -87,12 +87,12 @@ func (w *groupWriter) flush() error {
 	}
 	start := 0
 	for i := range w.firsts {
-		first, c := &w.firsts[i], &w.contents[i]
-		_ = w.out.write(w.heads[start:w.ends[i]]) // the next write returns any error
-		start = w.ends[i]
+		first, c, head := &w.firsts[i], &w.contents[i], w.heads[start:w.ends[i]]
+		_ = w.out.write(head) // the next write returns any error
 		// With the optional fields of the first copy, the record has the length in its slot.
 		r := store.Record{Hash: first.slot.hash, ID: c.ID, Deaths: c.Deaths, Exchange: c.Exchange, RoutingKey: c.RoutingKey,
 			Properties: c.Properties, Body: c.Body, Priority: levelCode(first.state), Came: first.arrived, Expires: first.expires}
+		r.Sequence, start = headChecksum(head), w.ends[i]
 		if err := w.out.writeRecord(&first.slot, r, nil); err != nil {
 			return err
 		}
