@@ -175,7 +175,11 @@ func (u *upgrade) verify() {
 	u.ExpectKept("kept", published)
 	u.expectChecked(u.mixed, 1)
 	for _, n := range u.nodes {
-		if n.Logged("state", "differ") || n.Logged("damaged") || n.Logged("corrupt") {
+		log, err := os.ReadFile(n.process.Log())
+		u.check(err)
+		// A kill can interrupt a write, which the node cannot tell from a corrupt one.
+		text := strings.ReplaceAll(strings.ToLower(string(log)), "which a crash interrupted or the disk corrupted", "")
+		if n.Logged("state", "differ") || n.Logged("damaged") || strings.Contains(text, "corrupt") {
 			u.t.Errorf("%s reported a diverged or corrupt state", n.id)
 		}
 	}
