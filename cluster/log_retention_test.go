@@ -25,11 +25,14 @@ func TestReturningFollowerDoesNotFillTheLeadersDisk(t *testing.T) {
 	for name, c := range map[string]struct {
 		link    int64         // bytes per second
 		fsync   time.Duration // of the follower's log
+		stalls  bool          // the link, during the transfer
 		keepsUp bool
 	}{
-		"low snapshot rate": {100 << 20, 0, true},
-		"slow link":         {256 << 10, 0, false},
-		"slow log":          {100 << 20, 400 * time.Millisecond, false},
+		"low snapshot rate": {link: 100 << 20, keepsUp: true},
+		"slow link":         {link: 256 << 10},
+		"saturated link":    {link: entry * perSecond},
+		"stalled link":      {link: 1 << 20, stalls: true},
+		"slow log":          {link: 100 << 20, fsync: 400 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -57,9 +60,12 @@ func TestReturningFollowerDoesNotFillTheLeadersDisk(t *testing.T) {
 				behind.inbound.Store(c.link)
 				s.start(behind)
 				behind.syncDelay.Store(int64(c.fsync))
-				for range 15 * perSecond {
-					put(consumed)
+				for i := range 15 * perSecond {
+					if put(consumed); c.stalls && i == 2*perSecond {
+						behind.inbound.Store(2 << 10)
+					}
 				}
+				behind.inbound.Store(c.link)
 				caughtUp := func() bool { return behind.fsm.report().AppliedIndex+perSecond >= leader.fsm.report().AppliedIndex }
 				if caughtUp() != c.keepsUp {
 					t.Errorf("the follower has caught up under load: %v", caughtUp())

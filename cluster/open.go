@@ -95,7 +95,7 @@ func (n *Node) open() error {
 	n.transport = transport.New(n.streams, transport.Options{
 		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
 		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower, Admit: n.admitAppend,
-		HeartbeatTimeout: c.Timing.Heartbeat, Entries: &n.stores.Entries, MaxTransferLag: c.SnapshotBytes,
+		HeartbeatTimeout: c.Timing.Heartbeat, Entries: &n.stores.Entries,
 	})
 	if reason := n.identity.Get().Quarantined; reason != "" {
 		n.eligibility.Quarantined.Store(true)

@@ -111,7 +111,7 @@ func (s *Stores) open() (err error) {
 	}
 	retained := &retainedLog{LogStore: watched(log), snapshots: s.Snapshots, segments: s.segments,
 		trailing: c.TrailingBytes, minTrailing: min(c.TrailingBytes, c.SnapshotBytes), segmentBytes: c.SegmentBytes,
-		spareSpace: c.SpareSpace}
+		leaseMargin: c.SnapshotBytes, spareSpace: c.SpareSpace}
 	s.retained = retained
 	if list, _ := retained.listSnapshots(); len(list) > 0 {
 		retained.compactable.Store(list[len(list)-1].Index)

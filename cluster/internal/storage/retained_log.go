@@ -27,8 +27,9 @@ const fullTrailingDivisor = 32
 //     without space keeps only a part, because they may be more than its reserve.
 //   - The entries that another voter lacks, while they are smaller than the snapshot that it would
 //     receive instead.
+//   - All entries after a snapshot that is leased for a follower.
 //
-// Beyond minTrailing, the last two take only spare disk space.
+// Beyond minTrailing and leaseMargin, the last three take only spare disk space.
 type retainedLog struct {
 	raft.LogStore
 	snapshots   *snapshotstore.Store
@@ -37,11 +38,12 @@ type retainedLog struct {
 
 	trailing, minTrailing int64 // bytes
 	segmentBytes          int64
+	leaseMargin           int64        // bytes by which leases may exceed the spare space, so that they yield last
 	spareSpace            func() int64 // Options.SpareSpace
 	positions             voterPositions
 	newest                atomic.Pointer[raft.SnapshotMeta]
 	compactable           atomic.Uint64 // neither Raft nor a snapshot needs the entries before this index
-	leased                atomic.Bool   // a transfer has kept an old snapshot, and so lowered compactable
+	leased                atomic.Bool   // a lease keeps an old snapshot, which may lower compactable
 }
 
 // listSnapshots lists the snapshots, and remembers the newest.
@@ -99,13 +101,20 @@ func (l *retainedLog) DeleteRange(lo, hi uint64) error {
 		}
 		return l.LogStore.DeleteRange(lo, hi)
 	}
-	end := hi + 1 // an exclusive bound, so that lowering it to a snapshot's index cannot underflow
-	for _, s := range list {
-		end = min(end, s.Index)
+	return l.compact(lo, l.updateCompactable(list, lo, hi+1))
+}
+
+// updateCompactable stores and returns the first index that a snapshot needs, or end if that is lower.
+// A leased snapshot counts only while the disk has space and the log, from first, continues from it.
+func (l *retainedLog) updateCompactable(snapshots []*raft.SnapshotMeta, first, end uint64) uint64 {
+	for i, s := range snapshots {
+		if i < RetainedSnapshots || first <= s.Index+1 && l.spareSpace() >= -l.leaseMargin {
+			end = min(end, s.Index)
+		}
 	}
 	l.compactable.Store(end)
-	l.leased.Store(len(list) > RetainedSnapshots)
-	return l.compact(lo, end)
+	l.leased.Store(len(snapshots) > RetainedSnapshots)
+	return end
 }
 
 // CompactLog removes the entries that the last snapshot left, and that are no longer retained.
@@ -119,21 +128,19 @@ func (s *Stores) CompactLog() error {
 	}
 	l := s.retained
 	if l.leased.Load() {
-		if list, _ := l.snapshots.List(); len(list) == RetainedSnapshots {
-			l.compactable.Store(list[RetainedSnapshots-1].Index)
-			l.leased.Store(false)
+		if list, _ := l.snapshots.List(); len(list) > 0 {
+			l.updateCompactable(list, first, list[0].Index)
 		}
 	}
 	return l.compact(first, l.compactable.Load())
 }
 
-// LeasedLog returns the bytes of log after the index of a leased snapshot, and Options.SpareSpace. While
-// leases keep no additional log, it returns 0 and an unlimited space.
-func (s *Stores) LeasedLog(index uint64) (bytes, spare int64) {
-	if s.segments == nil || !s.retained.leased.Load() {
-		return 0, math.MaxInt64
+// SpaceForLeases returns Options.SpareSpace, or an unlimited space while no lease keeps an old snapshot.
+func (s *Stores) SpaceForLeases() int64 {
+	if !s.retained.leased.Load() {
+		return math.MaxInt64
 	}
-	return s.segments.BytesBetween(index, math.MaxUint64), s.retained.spareSpace()
+	return s.retained.spareSpace()
 }
 
 // compact removes those of the entries in [first, end) that are not retained. For an empty log, first

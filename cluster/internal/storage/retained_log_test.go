@@ -71,6 +71,37 @@ func TestEntriesAfterInstalledSnapshotAreKept(t *testing.T) {
 	}
 }
 
+// The store has no segments, as with --log-store bolt.
+func TestLeaseKeepsTheLogOnlyWhileTheDiskHasSpace(t *testing.T) {
+	l := &retainedLog{LogStore: raft.NewInmemStore(), snapshots: emptyLog(t).snapshots, leaseMargin: 10}
+	for i, c := range []struct {
+		spare int64
+		first uint64
+	}{{0, 10}, {0, 10}, {0, 10}, {-10, 10}, {-11, 40}, {0, 50}} {
+		index := uint64(i+1) * 10
+		for n := index - 9; n <= index; n++ {
+			if err := l.StoreLog(&raft.Log{Index: n, Term: 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		sink, err := l.snapshots.Create(1, index, 1, raft.Configuration{}, 1, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.spareSpace = func() int64 { return c.spare }
+		first, _ := l.FirstIndex()
+		if err := errors.Join(sink.Close(), l.DeleteRange(first, index-1)); err != nil {
+			t.Fatal(err)
+		}
+		if i == 0 {
+			t.Cleanup(l.snapshots.Lease(sink.ID()))
+		}
+		if first, _ = l.FirstIndex(); first != c.first {
+			t.Errorf("snapshot %d with %d spare bytes: the log begins at %d, want %d", index, c.spare, first, c.first)
+		}
+	}
+}
+
 // After an install, Raft counts entries that are not stored, and may take a snapshot before the
 // next append.
 func TestCompactingEmptyLogTerminates(t *testing.T) {

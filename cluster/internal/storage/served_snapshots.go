@@ -41,7 +41,7 @@ type servedSnapshot struct {
 // WrappedReadCloser gives the state machine access to the snapshot store's own reader.
 func (s *servedSnapshot) WrappedReadCloser() io.ReadCloser { return s.ReadCloser }
 
-// Lease keeps the snapshot, and therefore the log after it, until release is called.
+// Lease keeps the snapshot until release is called, and the log after it while the disk has space.
 func (s *servedSnapshot) Lease() (release func()) { return s.store.Lease(s.id) }
 
 func (s *servedSnapshot) Read(b []byte) (int, error) {

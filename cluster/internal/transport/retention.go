@@ -22,22 +22,19 @@ type retentionLeases struct {
 type retentionLease struct {
 	term    uint64
 	last    uint64 // the last log index that the follower reported
-	lag     uint64 // the entries that it lacked after the snapshot
 	until   time.Time
 	release func() // releases the lease on the snapshot
 }
 
 // add retains the log for a follower for twice the time that its snapshot transfer took, and at
-// least minRetention. It replaces the follower's previous lease. snapshot and last are the last indexes
-// of the snapshot and of the log.
-func (r *retentionLeases) add(id raft.ServerID, term, snapshot, last uint64, took time.Duration, release func()) {
+// least minRetention. It replaces the follower's previous lease.
+func (r *retentionLeases) add(id raft.ServerID, term uint64, took time.Duration, release func()) {
 	r.mu.Lock()
 	before, ok := r.leases[id]
 	if r.leases == nil {
 		r.leases = map[raft.ServerID]retentionLease{}
 	}
-	r.leases[id] = retentionLease{term: term, last: snapshot, lag: last - min(last, snapshot),
-		until: time.Now().Add(max(minRetention, 2*took)), release: release}
+	r.leases[id] = retentionLease{term: term, until: time.Now().Add(max(minRetention, 2*took)), release: release}
 	r.mu.Unlock()
 	if ok {
 		before.release()
@@ -55,14 +52,12 @@ func (r *retentionLeases) recordProgress(id raft.ServerID, last uint64) {
 }
 
 // expire releases the leases that have timed out, that belong to another term, or whose follower
-// has reached the newest snapshot's index. If the disk lacks space, it also releases those whose
-// follower falls further behind.
-func (r *retentionLeases) expire(term, newest uint64, lacksSpace bool) {
+// has reached the newest snapshot's index.
+func (r *retentionLeases) expire(term, newest uint64) {
 	r.mu.Lock()
 	var expired []func()
 	for id, lease := range r.leases {
-		if lease.last >= newest || lease.term != term || time.Now().After(lease.until) ||
-			lacksSpace && newest-lease.last > lease.lag {
+		if lease.last >= newest || lease.term != term || time.Now().After(lease.until) {
 			expired = append(expired, lease.release)
 			delete(r.leases, id)
 		}
@@ -75,6 +70,6 @@ func (r *retentionLeases) expire(term, newest uint64, lacksSpace bool) {
 
 // leaser is implemented by the snapshot readers that Raft passes to InstallSnapshot.
 type leaser interface {
-	// Lease keeps the snapshot and the log after it until release is called.
+	// Lease keeps the snapshot until release is called, and the log after it while the disk has space.
 	Lease() (release func())
 }

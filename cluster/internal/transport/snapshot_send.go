@@ -32,8 +32,7 @@ type outboundSnapshot struct {
 	began, warned bool
 	sent          int64 // bytes
 	checkedAt     time.Time
-	urgent        bool  // the disk has had less spare space than there was left to send
-	lag           int64 // the bytes of log after the snapshot, minus sent, when urgent was set
+	urgent        bool // the disk has had less spare space than there was left to send
 }
 
 // waitIfAbsent returns nil if a follower answers heartbeats. Otherwise it closes the snapshot, which
@@ -80,14 +79,15 @@ func (s *outboundSnapshot) Read(b []byte) (n int, err error) {
 		t.mu.Unlock()
 		log.Info("sending a snapshot", "follower", follower, "bytes", s.request.Size)
 	}
+	if !s.checkLog() && t.leads(s.request.Term) {
+		log.Error("restarting a snapshot transfer: this disk has no space for the log that arrives meanwhile; "+
+			"add disk space, or publish less until the follower is ready", "follower", follower)
+		return 0, fmt.Errorf("the log after the snapshot is gone: %w", logadapter.ErrLogged)
+	}
 	switch {
 	case !t.leads(s.request.Term): // the receiver cannot vote or follow until the transfer ends
 	case !t.NeedsForCommit(s.to):
-		if s.fillsDisk() {
-			log.Error("restarting a snapshot transfer: the follower receives less than clients publish, "+
-				"and this disk has no space for the log that it misses", "follower", follower)
-			return 0, fmt.Errorf("the follower is too slow: %w", logadapter.ErrLogged)
-		} else if !s.urgent {
+		if !s.urgent {
 			return s.limited.Read(b)
 		}
 	case !s.warned:
@@ -98,19 +98,17 @@ func (s *outboundSnapshot) Read(b []byte) (n int, err error) {
 	return s.unlimited.Read(b)
 }
 
-// fillsDisk updates urgent, and reports whether the log has used up the spare space and grows faster
-// than the transfer at full speed. Such a follower could not catch up even with the snapshot.
-func (s *outboundSnapshot) fillsDisk() bool {
+// checkLog updates urgent, and returns false once the log no longer continues from the snapshot. The
+// follower would then need another one.
+func (s *outboundSnapshot) checkLog() bool {
 	if time.Since(s.checkedAt) < spaceCheckInterval {
-		return false
+		return true
 	}
 	s.checkedAt = time.Now()
-	opt := &s.transport.opt
-	logBytes, spare := opt.Log.LeasedLog(s.request.LastLogIndex)
-	if !s.urgent {
-		s.urgent, s.lag = spare < s.request.Size-s.sent, logBytes-s.sent
-	}
-	return spare < 0 && logBytes-s.sent > s.lag+opt.MaxTransferLag
+	log := s.transport.opt.Log
+	s.urgent = s.urgent || log.SpaceForLeases() < s.request.Size-s.sent
+	first, err := log.FirstIndex()
+	return err != nil || first <= s.request.LastLogIndex+1
 }
 
 // leads reports whether this node is still the leader of a term.

@@ -38,7 +38,7 @@ type Log interface {
 	Synced(index uint64) uint64
 	HasDurableEntry(index, term uint64) bool
 	SetMissingTail(missing bool)
-	LeasedLog(index uint64) (bytes, spare int64)
+	SpaceForLeases() int64
 }
 
 // Options configures New.
@@ -50,9 +50,6 @@ type Options struct {
 	Entries      *entrypool.Pool // provides the buffers of received entries; may be nil
 	Eligibility  *Eligibility
 	SnapshotRate int64 // bytes per second for all snapshot transfers together; 0 for no limit
-	// MaxTransferLag is the number of bytes by which the log may outgrow a snapshot transfer at full
-	// speed, if the disk has no spare space.
-	MaxTransferLag int64
 	// AcceptSnapshot and CheckFollower, if set, may refuse to receive and to send a snapshot of the
 	// given size in bytes.
 	AcceptSnapshot func(index uint64, size int64) error
@@ -309,7 +306,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 		t.opt.Raft().Barrier(0)
 	}
 	if s, ok := data.(leaser); ok && err == nil && resp.Success {
-		t.retention.add(id, args.Term, args.LastLogIndex, t.opt.Raft().LastIndex(), time.Since(began), s.Lease())
+		t.retention.add(id, args.Term, time.Since(began), s.Lease())
 	}
 	return err
 }
@@ -322,10 +319,7 @@ func (t *Transport) SawLeader() bool { return t.leaderTerm.Load() > 0 }
 
 // ExpireLeases releases the log retained for followers that were sent a snapshot and no longer need
 // it. term is the current term, and newest the last index of the newest snapshot.
-func (t *Transport) ExpireLeases(term, newest uint64) {
-	_, spare := t.opt.Log.LeasedLog(newest)
-	t.retention.expire(term, newest, spare < 0)
-}
+func (t *Transport) ExpireLeases(term, newest uint64) { t.retention.expire(term, newest) }
 
 // StepDown makes the leader of a term a follower, and does nothing in a later term. It returns
 // false if Raft's main goroutine did not accept the request before giveUp fired.
