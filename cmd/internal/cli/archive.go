@@ -99,8 +99,9 @@ func printRanges(out io.Writer, list archive.Catalog) error {
 }
 
 type verifyArchive struct {
-	Location string `arg:"" nonempty:"" help:"Directory or s3://BUCKET/PREFIX."`
-	Quiet    bool   `help:"Print no progress."`
+	Location    string `arg:"" nonempty:"" help:"Directory or s3://BUCKET/PREFIX."`
+	Quiet       bool   `help:"Print no progress."`
+	AcceptNoLog bool   `help:"Succeed even if the newest chain has only bases, as with --log-every 0."`
 	replayFlags
 }
 
@@ -110,6 +111,7 @@ func (c *verifyArchive) Run(ctx context.Context, std Streams) error {
 	if err != nil {
 		return err
 	}
+	reader.AcceptNoLog = c.AcceptNoLog
 	if c.Quiet {
 		reader.Progress = nil
 	}

@@ -100,6 +100,20 @@ func TestVerifyFailsWhileOnlyBasesContinue(t *testing.T) {
 	}
 }
 
+func TestVerifyFailsIfTheLogNeverBegan(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.logError = errDown
+		w.start()
+		w.traffic(10)
+		if got := w.verify().Problems; len(got) != 1 || !strings.Contains(got[0], "no log") {
+			t.Errorf("got the problems %q", got)
+		}
+		w.set(func() { w.logError = nil })
+		w.wait(time.Minute)
+		w.expectIntact(1)
+	})
+}
+
 // A node on the same disk would block publishers.
 func TestSpoolLeavesFreeSpace(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

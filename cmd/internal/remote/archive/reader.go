@@ -34,6 +34,8 @@ type Reader struct {
 	Progress Progress
 	// AcceptMismatch allows a state whose hash differs from the cluster's.
 	AcceptMismatch bool
+	// AcceptNoLog makes Verify accept a cluster whose newest chain has only bases.
+	AcceptNoLog bool
 }
 
 func objectError(o object, err error) error {

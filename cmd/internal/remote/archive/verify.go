@@ -54,8 +54,12 @@ func (v *verifier) note(ctx context.Context, err error) error {
 	return nil
 }
 
-// checkLogContinues records a problem if a chain has received a base long after its last log object.
+// checkLogContinues records a problem if a chain has no log, or a base long after its last log object.
 func (v *verifier) checkLogContinues(c *Chain) {
+	if len(c.logs) == 0 && !v.reader.AcceptNoLog {
+		v.Problems = append(v.Problems, fmt.Sprintf("chain %s has no log, so only its bases can be restored; "+
+			"check the archiver, or pass --accept-no-log if it runs with --log-every 0", c.ID))
+	}
 	if len(c.logs) == 0 || len(c.bases) == 0 {
 		return
 	}

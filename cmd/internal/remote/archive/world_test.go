@@ -368,6 +368,7 @@ func (w *world) refuse(target Target, text string) *Refusal {
 
 func (w *world) verify() Report {
 	w.t.Helper()
+	w.reader.AcceptNoLog = w.config.LogEvery == 0
 	report, err := w.reader.Verify(w.t.Context(), w.list())
 	must(w.t, err)
 	return report
