@@ -18,6 +18,7 @@ type applyContext struct {
 	clock   int64 // Header.Clock
 
 	command         int    // index of the current command
+	part            int    // index of the current operation or moved message in that command
 	position        uint64 // messages published so far in this entry; the second half of a Message.ID
 	dropped         int    // messages dropped by length limits so far; see maxDropped
 	capacityChecked bool   // the current command already checked that its messages fit the limits
@@ -72,7 +73,7 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 	*d = start
 	for i := range results {
 		var err error
-		s.entry.command, s.events.command = i, i
+		s.entry.command, s.entry.part, s.events.command = i, 0, i
 		if results[i], err = s.applyNext(d, ring); err != nil {
 			return h, nil, fmt.Errorf("entry %d, command %d: %w", index, i, err)
 		}

@@ -108,7 +108,7 @@ func (e *exchange) index(b *binding) {
 			e.headers = new(route.HeadersIndex[*binding])
 		}
 		b.criteria = e.headers.Add(b, b.arguments)
-	case route.ConsistentHash, route.ModulusHash, route.LocalRandom:
+	case route.ConsistentHash, route.ModulusHash, route.LocalRandom, route.Random:
 		kind, name := b.target()
 		e.hashing.Add(b, b.key, route.Destination{Number: b.destination(), Name: name, IsQueue: kind == ToQueue})
 	}
@@ -126,7 +126,7 @@ func (e *exchange) unindex(b *binding) {
 		b.node.Remove(b)
 	case route.Headers:
 		e.headers.Remove(b, b.criteria)
-	case route.ConsistentHash, route.ModulusHash, route.LocalRandom:
+	case route.ConsistentHash, route.ModulusHash, route.LocalRandom, route.Random:
 		e.hashing.Remove(b)
 	}
 }

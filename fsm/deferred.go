@@ -61,6 +61,7 @@ func (s *state) applyPublishOrDefer(c *PublishOrDefer) Result {
 	defer func() { s.entry.deferring = false }()
 	parts, shared := make([]Result, len(c.Operations)), map[*exchange]bool{}
 	for i, o := range c.Operations {
+		s.entry.part = i
 		if i > 0 && parts[i-1].Code != OK {
 			parts[i] = parts[i-1]
 		} else if p, ok := o.(*Publish); !ok {

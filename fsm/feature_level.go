@@ -43,6 +43,7 @@ var featureLevels = []featureLevel{
 	16: {imageVersion: 18, hashVersion: 19},
 	17: {imageVersion: 19, hashVersion: 20, migrate: (*state).addQoS0Queues},
 	18: {imageVersion: 20, hashVersion: 21},
+	19: {imageVersion: 21, hashVersion: 22},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.
@@ -59,6 +60,7 @@ const (
 	LevelDeferral        = feature.Deferral
 	LevelMQTTQueues      = feature.MQTTQueues
 	LevelRequeue         = feature.Requeue
+	LevelSTOMP           = feature.STOMP
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -143,7 +143,8 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 	}
 	type need struct{ messages, bytes uint64 }
 	needs, settles := make(map[*queue]need), hasSettles(c)
-	for _, o := range c.Operations {
+	for i, o := range c.Operations {
+		s.entry.part = i
 		p, ok := o.(*Publish)
 		if !ok || s.hasTakenEffect(p) {
 			continue

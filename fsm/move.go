@@ -17,6 +17,7 @@ func (s *state) applyMove(c *Move) Result {
 		s.touch(q)
 	}
 	for i := range c.Messages {
+		s.entry.part = i
 		m := &c.Messages[i]
 		if q != nil {
 			if r.Parts[i] = s.move(q, m); r.Parts[i].Routed > 0 {

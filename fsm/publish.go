@@ -310,7 +310,8 @@ func (s *state) applyTransaction(c *Transaction) Result {
 	s.entry.capacityChecked = true
 	defer func() { s.entry.capacityChecked = false }()
 	r := Result{Parts: make([]Result, 0, len(c.Operations))}
-	for _, o := range c.Operations {
+	for i, o := range c.Operations {
+		s.entry.part = i
 		r.Parts = append(r.Parts, s.dispatch(o))
 	}
 	return r

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
@@ -11,6 +12,7 @@ import (
 // router holds the scratch space for routing one message. It is reused for the next message.
 type router struct {
 	round     uint64 // incremented per message; stamped on the queues and exchanges visited
+	place     uint64 // hash of the message's place in the log, by which x-random exchanges choose
 	key       [1]string
 	keys      []string // the routing key plus any CC and BCC keys
 	queues    []*queue
@@ -54,6 +56,12 @@ const (
 func (s *state) route(e *exchange, key string, properties []byte, from origin) []*queue {
 	r := &s.router
 	r.reset(key, properties)
+	// Unlike a count of messages, the place is the same when limits are checked and when the message
+	// is stored.
+	r.place = digest.Mix(digest.Mix(0, s.index), uint64(s.entry.command)<<32|uint64(s.entry.part))
+	if r.estimating { // the place is not known yet
+		r.place = digest.Mix(0, r.round)
+	}
 	if from == fromPublisher || from != fromDelay && e != nil && e.vhost.settings.DelayByExchange {
 		r.delay = delayOf(properties)
 	}
@@ -182,7 +190,11 @@ func (r *router) follow(e *exchange, properties []byte, now int64) (found bool) 
 		}
 	case e.hashing != nil:
 		r.matcher.Steps += len(e.from)
-		if b := e.hashing.Choose(r.key[0], properties, now); b != nil {
+		salt := now
+		if e.routes == route.Random { // the number makes the exchanges on one path independent
+			salt ^= int64(digest.Mix(r.place, e.number))
+		}
+		if b := e.hashing.Choose(r.key[0], properties, salt); b != nil {
 			found = r.take(bindingList{b})
 		}
 	case e.headers != nil:

@@ -97,7 +97,8 @@ func (s *state) growth(e *exchange, p *Publish, settles bool) msgstore.Sizes {
 func (s *state) findFullVhostForTx(c *Transaction) (*vhost, limitKind) {
 	var grown map[*vhost]msgstore.Sizes
 	settles := hasSettles(c)
-	for _, o := range c.Operations {
+	for i, o := range c.Operations {
+		s.entry.part = i
 		p, ok := o.(*Publish)
 		if !ok || !s.vhosts[p.Vhost].limitsMessages() || s.hasTakenEffect(p) {
 			continue

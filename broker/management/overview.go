@@ -24,6 +24,7 @@ var exchangeTypes = []object{
 	{"name": "x-local-random", "description": "Routes to one binding at random", "enabled": true},
 	{"name": "x-message-deduplication", "description": "Fanout exchange that drops duplicates", "enabled": true},
 	{"name": "x-modulus-hash", "description": "Routes by the hash of the key, modulo the bindings", "enabled": true},
+	{"name": "x-random", "description": "Routes to one binding at random", "enabled": true},
 }
 
 func (c *call) overview() error {

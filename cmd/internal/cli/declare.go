@@ -21,7 +21,7 @@ type declareExchange struct {
 	target
 	arguments
 	Name       string `arg:"" help:"Exchange name."`
-	Type       string `default:"direct" enum:"direct,fanout,topic,headers,x-delayed-message,x-consistent-hash,x-modulus-hash,x-local-random,x-message-deduplication" help:"Exchange type: direct, fanout, topic, headers, x-consistent-hash, x-modulus-hash, x-local-random, x-delayed-message (requires the argument x-delayed-type) or x-message-deduplication (requires x-cache-size)."`
+	Type       string `default:"direct" enum:"direct,fanout,topic,headers,x-delayed-message,x-consistent-hash,x-modulus-hash,x-random,x-local-random,x-message-deduplication" help:"Exchange type: direct, fanout, topic, headers, x-consistent-hash, x-modulus-hash, x-random, x-local-random, x-delayed-message (requires the argument x-delayed-type) or x-message-deduplication (requires x-cache-size)."`
 	Durable    bool   `help:"Keep the exchange and its bindings when a single-node broker or the whole cluster restarts. By default, that deletes them."`
 	AutoDelete bool   `help:"Delete the exchange when its last binding is removed."`
 	Internal   bool   `help:"Accept messages only from other exchanges."`

@@ -120,7 +120,7 @@ func TestWhatCannotBeServedIsNamed(t *testing.T) {
 	const file = `{"queues": [{"name": "log", "vhost": "/", "type": "rabbit_mqtt_qos0_queue"},
   {"name": "old", "vhost": "/", "durable": true}, {"name": "amq.gen-1", "vhost": "/"},
   {"name": "new", "vhost": "/", "auto-delete": true}],
-"exchanges": [{"name": "dice", "vhost": "/", "type": "x-random"}],
+"exchanges": [{"name": "dice", "vhost": "/", "type": "x-dice"}],
 "bindings": [{"source": "amq.topic", "vhost": "/", "destination": "log", "destination_type": "queue"},
   {"source": "dice", "vhost": "/", "destination": "new", "destination_type": "queue"},
   {"source": "amq.topic", "vhost": "/", "destination": "absent", "destination_type": "queue"},
@@ -138,7 +138,7 @@ func TestWhatCannotBeServedIsNamed(t *testing.T) {
 		r := w.root.Expect("POST", "/api/definitions", file, 200, `"bindings":{"created":1,"updated":0,"unchanged":0,"skipped":3}`)
 		report := decode[definitions.Report](t, r.Body)
 		expectNotes(t, report.Skipped, "no queue type", "kept as it is: inequivalent arg 'durable'", "server-named",
-			`no exchange type "x-random"`, `queue "log" was skipped`, `exchange "dice" was skipped`, "no queue 'absent'",
+			`no exchange type "x-dice"`, `queue "log" was skipped`, `exchange "dice" was skipped`, "no queue 'absent'",
 			`"schema_sync" not found`, `uses queue "log"`, "amqp10", "a later entry")
 		expectNotes(t, report.Warnings, `"auto-delete"`, "federation-upstream-set has no effect", "plugins")
 		w.root.Expect("GET", "/api/queues/%2F/old", "", 200, `"durable":false`)

@@ -121,4 +121,9 @@ const (
 	LinkHold = 18
 	// SharedBodies is the level from which snapshots and backups copy a body once for all its queues.
 	SharedBodies = 18
+
+	// RandomExchange is the level from which x-random exchanges can be declared.
+	RandomExchange = 19
+	// STOMP is the level from which nodes serve STOMP.
+	STOMP = 19
 )

@@ -27,6 +27,11 @@ func CheckExchangeType(kind string, level uint16) command.Result {
 		required = feature.AMQP10
 	case route.Federating:
 		required = feature.Federation
+	case route.Random:
+		if level >= feature.RandomExchange {
+			break
+		}
+		fallthrough // the refusal must equal that of a node that does not know the type
 	default:
 		return command.Refuse(command.CommandInvalid, "unknown exchange type '%s'", kind)
 	}

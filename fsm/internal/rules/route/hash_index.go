@@ -43,8 +43,8 @@ var hashProperties = map[string]func(properties []byte) []byte{
 
 // NewHashIndex returns nil unless the routing type routes by hash.
 func NewHashIndex[B Binding](routes string, arguments []table.Field) *HashIndex[B] {
-	if routes == ModulusHash || routes == LocalRandom {
-		return &HashIndex[B]{random: routes == LocalRandom}
+	if routes == ModulusHash || routes == LocalRandom || routes == Random {
+		return &HashIndex[B]{random: routes != ModulusHash}
 	}
 	if routes != ConsistentHash {
 		return nil
@@ -143,13 +143,14 @@ func (h *HashIndex[B]) keyOf(routingKey string, properties []byte) uint64 {
 }
 
 // Choose returns the binding that a message follows, or the zero value if there are no bindings.
-func (h *HashIndex[B]) Choose(routingKey string, properties []byte, now int64) (none B) {
+// Only the random types use salt.
+func (h *HashIndex[B]) Choose(routingKey string, properties []byte, salt int64) (none B) {
 	if len(h.candidates) == 0 {
 		return none
 	}
 	key := h.keyOf(routingKey, properties)
 	if h.random {
-		key = digest.Bytes(digest.Mix(key, uint64(now)), properties)
+		key = digest.Bytes(digest.Mix(key, uint64(salt)), properties)
 	}
 	best := &h.candidates[0]
 	nearest := distance(best.draw(key))

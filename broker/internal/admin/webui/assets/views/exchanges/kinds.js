@@ -15,6 +15,7 @@ export const TYPES = new Map([
   ],
   ['x-consistent-hash', 'Routes to one binding, chosen by hash. Binding keys are weights.'],
   ['x-modulus-hash', 'Routes to one binding, chosen by hash. Binding keys are ignored.'],
+  ['x-random', 'Routes to one binding, chosen at random. Binding keys are ignored.'],
   ['x-local-random', 'Routes to one binding, chosen at random. Binding keys are ignored.'],
   [
     'x-message-deduplication',

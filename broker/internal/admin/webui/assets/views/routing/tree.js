@@ -119,7 +119,7 @@ function exchangeNote(x, delay) {
 function skipReason(x) {
   if (x.outcome === 'duplicate' || x.outcome === 'internal') return 'not reached';
   if (x.routes_as === FEDERATION) return 'hop limit or loop';
-  return x.routes_as.endsWith('-hash') ? 'not chosen' : 'no match';
+  return /-(hash|random)$/.test(x.routes_as) ? 'not chosen' : 'no match';
 }
 
 /**
