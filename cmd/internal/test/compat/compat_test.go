@@ -118,6 +118,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
 	checkRestoredBodies(t, n, level)
+	if level >= levelRandomExchange {
+		n.inEachVhost(t, checkRandom)
+	}
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, func(s *session) { checkMQTT(s, false) })
 	}

@@ -51,6 +51,7 @@ var scenario = []struct {
 	{"ties of shovels", writeShovelTies},
 	{"federation", writeFederation},
 	{"deferred messages", writeDeferred},
+	{"random exchange", writeRandom},
 	{"streams", writeStreams},
 	{"policy for queues that matches a stream", writeStreamPolicy},
 	{"many policies and a large pattern", writeLargePolicies},
