@@ -37,10 +37,6 @@ const (
 	defaultMaxMessage    = 128 << 20
 	defaultPartialMemory = 64 << 20
 	defaultHandshake     = 10 * time.Second
-
-	// A node that has just started may take a moment to apply the cluster's feature level.
-	levelTimeout = 3 * time.Second
-	levelPoll    = 20 * time.Millisecond
 )
 
 // Server serves AMQP 1.0 connections. It is safe for concurrent use.
@@ -92,26 +88,33 @@ func (s *Server) identify(socket net.Conn) (net.Conn, preface.Protocol) {
 	case err != nil:
 		return nil, protocol
 	case protocol != preface.AMQP10 && protocol != preface.WebSocket:
-	case !s.awaitLevel():
+	case !frontend.AwaitLevel(s.context, s.config.FeatureLevel, fsm.LevelAMQP10):
 		refusal.AMQPAfterHeader(s.context, socket, protocol, amqp091.ConnectionForced, refusal.NotUpgraded)
 		return nil, protocol
 	case protocol == preface.WebSocket:
-		_ = socket.SetDeadline(deadline)
-		if c, err = websocket.Accept(c, "amqp", s.config.WebSocketOrigins); err != nil {
-			s.warning.Warn(o.Logger, "rejected WebSocket connection", "peer", socket.RemoteAddr().String(), "error", err)
-		}
-		return c, preface.AMQP10
+		return s.upgrade(c, deadline)
 	}
 	return c, protocol
 }
 
-func (s *Server) awaitLevel() bool {
-	for start := time.Now(); s.config.FeatureLevel() < fsm.LevelAMQP10; time.Sleep(levelPoll) {
-		if time.Since(start) > levelTimeout || s.context.Err() != nil {
-			return false
-		}
+// upgrade is identify for a request for a WebSocket, which can carry either version of AMQP.
+func (s *Server) upgrade(socket net.Conn, deadline time.Time) (net.Conn, preface.Protocol) {
+	o := &s.config.Frontend
+	_ = socket.SetDeadline(deadline)
+	c, err := websocket.Accept(socket, websocket.AMQP, s.config.WebSocketOrigins)
+	if err != nil {
+		s.warning.Warn(o.Logger, "rejected WebSocket connection", "peer", socket.RemoteAddr().String(), "error", err)
+		return nil, preface.Unknown
 	}
-	return true
+	protocol, read, err := preface.Read(c)
+	if err != nil {
+		_ = c.Close()
+		return nil, protocol
+	}
+	if protocol != preface.AMQP091 {
+		protocol = preface.AMQP10
+	}
+	return preface.Replay(c, read, o.HandshakeTimeout-time.Until(deadline)), protocol
 }
 
 // Close closes the connections and waits for them. If ctx ends first, it closes their sockets.

@@ -30,10 +30,6 @@ const (
 	// only QoS 2. Backpressure bounds the other publishes.
 	maxUnreleased = 4096
 	window311     = 100 // unacknowledged deliveries below version 5
-
-	// A cluster that has just started may take a moment to reach the feature level.
-	levelTimeout = 3 * time.Second
-	levelPoll    = 20 * time.Millisecond
 )
 
 // connect handles CONNECT, and answers it unless it returns an error.
@@ -58,12 +54,9 @@ func (n *connection) connect(p *mqtt.Packet) error {
 	}
 	n.channel.EnableConfirms()
 	n.channel.Qos(uint32(n.out.window), true)
-	upgraded := func() bool { return n.server.config.FeatureLevel() >= fsm.LevelMQTT }
-	for start := time.Now(); !upgraded() && time.Since(start) < levelTimeout && n.Context().Err() == nil; {
-		time.Sleep(levelPoll)
-	}
+	upgraded := frontend.AwaitLevel(n.Context(), n.server.config.FeatureLevel, fsm.LevelMQTT)
 	state, err := n.channel.ChangeMQTT(n.Context(), frontend.MQTTCommand{Connect: command})
-	if err != nil && !upgraded() {
+	if err != nil && !upgraded {
 		return mqtt.Errorf(mqtt.ServerUnavailable, "MQTT is served once every node is upgraded: %v", err)
 	}
 	if err == nil {
@@ -146,17 +139,12 @@ func (s *Server) limitExpiry(seconds uint32) uint32 {
 
 // credentials returns the client's login, and sets its vhost. The leader may split the name differently.
 func (n *connection) credentials(l *mqtt.Login) auth.Login {
-	vhost, login := "/", auth.Login{User: l.User, Secret: l.Password, Mechanism: "PLAIN"}
+	vhost, user := "/", l.User
 	if at := strings.LastIndexByte(l.User, ':'); at >= 0 {
-		vhost, login.User = cmp.Or(l.User[:at], vhost), l.User[at+1:]
-	}
-	if l.Password == "" && n.HasCertificateUser() {
-		login.Method, login.Mechanism = auth.ByCertificate, "EXTERNAL"
-	} else if login.User == "" {
-		login.User, login.Secret, login.Unnamed = auth.Guest, cmp.Or(l.Password, auth.Guest), l.Password == ""
+		vhost, user = cmp.Or(l.User[:at], vhost), l.User[at+1:]
 	}
 	n.vhost = vhost[:min(len(vhost), fsm.MaxNameBytes+1)]
-	return login
+	return n.PasswordOrCertificate(user, l.Password)
 }
 
 // open opens the connection's session and channel.
@@ -189,27 +177,7 @@ func (n *connection) disconnect(p *mqtt.Packet) error {
 	return errDisconnected
 }
 
-func (n *connection) takeTurn() (done func()) { return n.server.takeTurn(n.Context(), n.vhost) }
-
-const (
-	maxTurns    = 16                     // of one vhost on one node
-	longestTurn = 250 * time.Millisecond // after this, a stalled connection no longer delays the next
-)
-
-// takeTurn waits for a turn or the end of ctx. Turns limit how many clients of a vhost connect,
-// subscribe or close at once. Thousands do after a network failure, and would otherwise queue ahead
-// of all other work for the CPU, the link and the log.
-func (s *Server) takeTurn(ctx context.Context, vhost string) (done func()) {
-	if s.turns.Take(ctx, vhost) != nil {
-		return func() {}
-	}
-	timer := time.AfterFunc(longestTurn, func() { s.turns.Release(vhost) })
-	return func() {
-		if timer.Stop() {
-			s.turns.Release(vhost)
-		}
-	}
-}
+func (n *connection) takeTurn() (done func()) { return n.server.front.TakeTurn(n.Context(), n.vhost) }
 
 // hasLineBreak finds text that may not be part of a queue's name, which the API and definitions refuse.
 func hasLineBreak(text string) bool { return strings.ContainsAny(text, "\r\n") }

@@ -2,12 +2,12 @@ package mqtt
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
@@ -43,10 +43,9 @@ func errorOf(err error) *mqtt.Error {
 	return e
 }
 
-// openError tells a missing or forbidden vhost from a limit, which has the same code.
+// openError reports a missing or forbidden vhost as bad credentials.
 func openError(err error, vhost, user string) error {
-	if e := broker.AsError(err); e.Code == fsm.NotAllowed &&
-		(strings.HasSuffix(e.Message, " not found") || strings.HasSuffix(e.Message, fmt.Sprintf("refused for user '%s'", user))) {
+	if missing, forbidden := frontend.VhostRefusal(err, user); missing || forbidden {
 		return mqtt.Errorf(mqtt.BadCredentials, "vhost %.255q does not exist, or user %q has no access to it", vhost, user)
 	}
 	return err

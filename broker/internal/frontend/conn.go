@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
+	"github.com/warrenmq/warren/broker/internal/socket/websocket"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 )
 
@@ -232,6 +233,9 @@ func (c *Conn) Peer() string { return c.socket.RemoteAddr().String() }
 
 // UsesTLS reports whether the client connected with TLS.
 func (c *Conn) UsesTLS() bool { return netio.TLSOf(c.socket.Conn) != nil }
+
+// UsesWebSocket reports whether a [PortServer] has upgraded the connection.
+func (c *Conn) UsesWebSocket() bool { return websocket.Is(c.socket.Conn) }
 
 // HasCertificateUser reports whether the client has presented a certificate that names a user.
 func (c *Conn) HasCertificateUser() bool {

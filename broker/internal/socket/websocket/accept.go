@@ -23,13 +23,33 @@ const (
 	lingerTimeout   = time.Second // for a refused client to read the response
 )
 
-// Accept reads an HTTP request for any path from c and upgrades it. The request must offer the
+// Subprotocol describes how a protocol uses WebSocket.
+type Subprotocol struct {
+	names    []string // under which clients offer it, the preferred one first
+	optional bool     // a client may offer none at all
+	marked   bool     // input may also be text, and output has marks; see Mark
+}
+
+// The subprotocols.
+var (
+	AMQP  = &Subprotocol{names: []string{"amqp"}, optional: true}
+	MQTT  = &Subprotocol{names: []string{"mqtt", "mqttv3.1"}}
+	STOMP = &Subprotocol{names: []string{"v12.stomp", "v11.stomp", "v10.stomp", "stomp"}, optional: true, marked: true}
+)
+
+// Is reports whether Accept has returned c.
+func Is(c net.Conn) bool {
+	_, ok := c.(*conn)
+	return ok
+}
+
+// Accept reads an HTTP request for any path from c and upgrades it. The request must suit the
 // subprotocol, and the Origin of another site must be in origins, where "*" matches all. Otherwise
 // Accept explains the refusal to the client and closes c.
 //
 // The caller limits the handshake with a deadline on c. It keeps limiting reads until a read
-// deadline is set on the result. Each Write starts a message, and a failed one is final.
-func Accept(c net.Conn, subprotocol string, origins []string) (net.Conn, error) {
+// deadline is set on the result. Without marks, each Write starts a message. A failed one is final.
+func Accept(c net.Conn, subprotocol *Subprotocol, origins []string) (net.Conn, error) {
 	limited := &io.LimitedReader{R: c, N: maxRequestBytes}
 	upgraded := newConn(c)
 	w := &response{socket: &upgraded.socket, in: bufio.NewReader(limited), header: http.Header{}}
@@ -46,7 +66,7 @@ func Accept(c net.Conn, subprotocol string, origins []string) (net.Conn, error) 
 		if err = w.check(r, subprotocol, origins); err == nil {
 			// The library's own check of the origin admits the Host, which allows DNS rebinding.
 			upgraded.messages, err = websocket.Accept(w, r, &websocket.AcceptOptions{
-				Subprotocols: namesOf(subprotocol), InsecureSkipVerify: true,
+				Subprotocols: subprotocol.names, InsecureSkipVerify: true,
 				CompressionMode: websocket.CompressionDisabled, OnPingReceived: upgraded.queuePong})
 		}
 	}
@@ -58,18 +78,21 @@ func Accept(c net.Conn, subprotocol string, origins []string) (net.Conn, error) 
 		return nil, err
 	}
 	upgraded.peer = netio.RequestSource(c, r.Header)
+	if subprotocol.marked {
+		upgraded.framer = new(framer)
+	}
 	// Paho for Java sends none of these headers, and disconnects when it gets a ping or a pong.
-	upgraded.start(subprotocol != "mqtt" || mayBeBrowser(r) || hasHeader(r, "Origin", "Sec-WebSocket-Extensions"))
+	upgraded.start(subprotocol != MQTT || mayBeBrowser(r) || hasHeader(r, "Origin", "Sec-WebSocket-Extensions"))
 	return upgraded, nil
 }
 
 // check refuses a request that is no upgrade, or has the wrong origin or subprotocol.
-func (w *response) check(r *http.Request, subprotocol string, origins []string) error {
+func (w *response) check(r *http.Request, subprotocol *Subprotocol, origins []string) error {
 	if !hasToken(r.Header, "Upgrade", "websocket") || !hasToken(r.Header, "Connection", "upgrade") {
 		w.header.Set("Upgrade", "websocket")
 		return w.refuse(http.StatusUpgradeRequired, "this port accepts HTTP only as a WebSocket upgrade with the "+
 			"subprotocol %q, so a proxy must forward the Upgrade and Connection headers; "+
-			"for the console and the HTTP API, use the node's HTTP port (--http-addr)", subprotocol)
+			"for the console and the HTTP API, use the node's HTTP port (--http-addr)", subprotocol.names[0])
 	}
 	for _, origin := range r.Header.Values("Origin") {
 		want := normalize(origin)
@@ -80,19 +103,12 @@ func (w *response) check(r *http.Request, subprotocol string, origins []string) 
 		}
 	}
 	offered := func(name string) bool { return hasToken(r.Header, "Sec-WebSocket-Protocol", name) }
-	if !slices.ContainsFunc(namesOf(subprotocol), offered) {
+	if !slices.ContainsFunc(subprotocol.names, offered) &&
+		(!subprotocol.optional || r.Header.Get("Sec-WebSocket-Protocol") != "") {
 		return w.refuse(http.StatusBadRequest,
-			"the request does not offer the subprotocol %q; list it in Sec-WebSocket-Protocol", subprotocol)
+			"the request does not offer the subprotocol %q; list it in Sec-WebSocket-Protocol", subprotocol.names[0])
 	}
 	return nil
-}
-
-// namesOf returns the names under which clients offer a subprotocol, the preferred one first.
-func namesOf(subprotocol string) []string {
-	if subprotocol == "mqtt" {
-		return []string{subprotocol, "mqttv3.1"}
-	}
-	return []string{subprotocol}
 }
 
 // isOwnOrigin reports whether a normalized origin names the host that the client dialled, as those

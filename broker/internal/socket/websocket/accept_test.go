@@ -20,7 +20,7 @@ const (
 	plain   = "GET /any?path HTTP/1.1\r\nHost: broker.example\r\n"
 	upgrade = plain + "Connection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\nSec-WebSocket-Version: 13\r\n" +
 		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Extensions: permessage-deflate\r\n"
-	valid   = upgrade + "Sec-WebSocket-Protocol: binary, amqp\r\n"
+	valid   = upgrade + "Sec-WebSocket-Protocol: binaryFrame, amqp\r\n"
 	browser = "User-Agent: Mozilla/5.0\r\n"
 
 	handshakeTimeout = 10 * time.Second
@@ -78,14 +78,13 @@ func TestHandshake(t *testing.T) {
 		{from("http://a.example"), "https://a.example http://a.example:443 http://a.example:8080", 403, "http://a.example"},
 		{from("http://a.example") + "Origin: null\r\n", "http://a.example", 403, "null"},
 		{plain, "", 426, "--http-addr"},
-		{upgrade, "", 400, `"amqp"`},
 		{upgrade + "Sec-WebSocket-Protocol: mqtt\r\n", "", 400, "Sec-WebSocket-Protocol"},
 		{strings.Replace(valid, ": 13", ": 8", 1), "", 400, "13"},
 		{"GET nonsense\r\n", "", 400, "not valid HTTP"},
 		{valid + "Cookie: " + strings.Repeat("c", maxRequestBytes) + "\r\n", "", 431, "cookies"},
 	} {
 		socket := script(c.request + "\r\n")
-		conn, err := Accept(socket, "amqp", strings.Fields(c.origins))
+		conn, err := Accept(socket, AMQP, strings.Fields(c.origins))
 		r := must(http.ReadResponse(bufio.NewReader(bytes.NewReader(socket.out.Bytes())), nil))
 		if body := string(must(io.ReadAll(r.Body))); r.StatusCode != c.status || !strings.Contains(body, c.text) || (err == nil) != (c.status == 101) {
 			t.Errorf("%.400q: got %s, %q and %v", c.request, r.Status, body, err)
@@ -105,7 +104,7 @@ func TestHandshake(t *testing.T) {
 func TestSubprotocolsOfMQTT(t *testing.T) {
 	for offer, want := range map[string]string{"mqttv3.1": "mqttv3.1", "mqttv3.1, mqtt": "mqtt"} {
 		socket := script(upgrade + "Sec-WebSocket-Protocol: " + offer + "\r\n\r\n")
-		if c, err := Accept(socket, "mqtt", nil); err == nil {
+		if c, err := Accept(socket, MQTT, nil); err == nil {
 			_ = c.Close()
 		}
 		if got := socket.out.String(); !strings.Contains(got, "Protocol: "+want+"\r\n") {
@@ -119,7 +118,7 @@ func TestIncompleteRequestEndsAtTheDeadline(t *testing.T) {
 		client, server := net.Pipe()
 		_ = server.SetDeadline(time.Now().Add(handshakeTimeout))
 		go io.WriteString(client, plain)
-		if _, err := Accept(server, "amqp", nil); !errors.Is(err, os.ErrDeadlineExceeded) {
+		if _, err := Accept(server, AMQP, nil); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("got %v", err)
 		}
 		expectRest(t, client, "")
@@ -131,7 +130,7 @@ func TestLibraryClientOverTCP(t *testing.T) {
 	defer l.Close()
 	want := bytes.Repeat([]byte("0123456"), 100_000)
 	go func() {
-		c := must(Accept(must(l.Accept()), "amqp", nil))
+		c := must(Accept(must(l.Accept()), AMQP, nil))
 		defer c.Close()
 		if peer := c.RemoteAddr().String(); !strings.HasSuffix(peer, " (proxy)") {
 			t.Errorf("a forwarded client has the local address %s", peer)
@@ -157,7 +156,7 @@ func FuzzAccept(f *testing.F) {
 	f.Add(valid+"\r\n", frame(0x02, "a")+frame(ping, "p")+frame(0x80, "b")+frame(closeFrame, ""))
 	f.Fuzz(func(t *testing.T, request, frames string) {
 		socket := script(request + frames)
-		if c, err := Accept(socket, "amqp", nil); err == nil {
+		if c, err := Accept(socket, AMQP, nil); err == nil {
 			_, _ = io.Copy(io.Discard, c)
 			_ = c.Close()
 		}

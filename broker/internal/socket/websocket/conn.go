@@ -17,7 +17,7 @@ import (
 
 const (
 	readBytes    = 16 << 10              // of a message that are read at a time
-	messageBytes = 32 << 10              // in a message that is sent; client libraries limit their size
+	messageBytes = 32 << 10              // in a frame that is sent; client libraries limit their size
 	maxPongs     = 16                    // that wait for the socket; older ones are dropped
 	closeTimeout = 50 * time.Millisecond // for a close frame to fit in the socket's buffer
 	maxSilence   = 45 * time.Second      // before a heartbeat; common proxies disconnect after 60 s
@@ -57,6 +57,7 @@ type conn struct {
 	socket   socket
 	peer     net.Addr
 	messages *websocket.Conn
+	framer   *framer // nil unless the output has marks; guarded by writing
 
 	in, feed     net.Conn // the ends of the pipe from receive to Read
 	readErr      error    // set before feed is closed
@@ -103,7 +104,7 @@ func (c *conn) receive() error {
 		if err != nil {
 			return err
 		}
-		if kind != websocket.MessageBinary {
+		if kind != websocket.MessageBinary && c.framer == nil {
 			c.sendClose(websocket.StatusUnsupportedData, errText.Error())
 			return errText
 		}
@@ -137,8 +138,15 @@ func (c *conn) Write(b []byte) (n int, err error) {
 	c.writing <- struct{}{}
 	defer func() { <-c.writing }()
 	c.silence.Reset(maxSilence)
+	var frames []byte
 	for message := range slices.Chunk(b, messageBytes) {
-		if err := c.messages.Write(context.Background(), websocket.MessageBinary, message); err != nil {
+		if c.framer != nil {
+			frames = c.framer.appendFrames(slices.Grow(frames[:0], len(message)+markBytes), message)
+			_, err = c.socket.Write(frames)
+		} else {
+			err = c.messages.Write(context.Background(), websocket.MessageBinary, message)
+		}
+		if err != nil {
 			return n, err
 		}
 		n += len(message)

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	binary      = 0x82
+	binaryFrame = 0x82
 	ping        = 0x89
 	normalClose = "\x88\x02\x03\xe8"
 )
@@ -46,7 +46,7 @@ func connected(t *testing.T, test func(t *testing.T, c, client net.Conn)) {
 			must(io.WriteString(client, valid+"\r\n"))
 			must(http.ReadResponse(bufio.NewReader(client), nil))
 		}()
-		c := must(Accept(secure{server}, "amqp", nil))
+		c := must(Accept(secure{server}, AMQP, nil))
 		defer c.Close()
 		test(t, c, client)
 	})
@@ -81,8 +81,8 @@ func TestSocketDetailsAndHandshakeDeadlineRemain(t *testing.T) {
 }
 
 func TestPipelinedFramesFormOneStream(t *testing.T) {
-	c := must(Accept(script(valid+"\r\n"+frame(0x02, "a")+frame(ping, "p")+frame(0x80, "b")+frame(binary, "")+
-		frame(binary, "c")+frame(binary, "truncated")[:9]), "amqp", nil))
+	c := must(Accept(script(valid+"\r\n"+frame(0x02, "a")+frame(ping, "p")+frame(0x80, "b")+frame(binaryFrame, "")+
+		frame(binaryFrame, "c")+frame(binary, "truncated")[:9]), AMQP, nil))
 	defer c.Close()
 	expect(t, c, "abc")
 	expectReadError(t, c, io.ErrUnexpectedEOF)
@@ -91,7 +91,7 @@ func TestPipelinedFramesFormOneStream(t *testing.T) {
 func TestReadDeadlinesMayExpireInsideAFrame(t *testing.T) {
 	connected(t, func(t *testing.T, c, client net.Conn) {
 		r := netio.NewDeadlineReader(c, func() {})
-		for _, b := range []byte(frame(binary, "abc")) {
+		for _, b := range []byte(frame(binaryFrame, "abc")) {
 			time.AfterFunc(time.Second, r.Interrupt)
 			expectReadError(t, r, netio.ErrInterrupted)
 			r.Resume()
@@ -108,7 +108,7 @@ func TestReadDeadlinesMayExpireInsideAFrame(t *testing.T) {
 
 func TestHugeFrameIsStreamed(t *testing.T) {
 	connected(t, func(t *testing.T, c, client net.Conn) {
-		must(client.Write([]byte{binary, 0xff, 0x40, 13: 0})) // 2^62 bytes
+		must(client.Write([]byte{binaryFrame, 0xff, 0x40, 13: 0})) // 2^62 bytes
 		_ = client.SetWriteDeadline(time.Now().Add(time.Second))
 		if n, _ := io.WriteString(client, strings.Repeat("a", 1<<20)); n > 2*readBytes {
 			t.Errorf("%d bytes are buffered", n)
@@ -122,7 +122,7 @@ func TestPingsDuringBackpressure(t *testing.T) {
 		_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
 		go c.Write([]byte("out"))
 		synctest.Wait()
-		must(io.WriteString(client, strings.Repeat(frame(ping, "p"), 1000)+frame(ping, "z")+frame(binary, "in")))
+		must(io.WriteString(client, strings.Repeat(frame(ping, "p"), 1000)+frame(ping, "z")+frame(binaryFrame, "in")))
 		expect(t, c, "in")
 		expectReadError(t, c, os.ErrDeadlineExceeded)
 		expect(t, client, "\x82\x03out"+strings.Repeat("\x8a\x01p", maxPongs)+"\x8a\x01z")
@@ -152,7 +152,7 @@ func TestIdleClientsGetHeartbeats(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			client, server := net.Pipe()
 			go func() {
-				c := must(Accept(server, "mqtt", nil))
+				c := must(Accept(server, MQTT, nil))
 				defer c.Close()
 				for range 3 {
 					time.Sleep(30 * time.Second)
@@ -181,7 +181,7 @@ func TestLingerSendsOneCloseFrame(t *testing.T) {
 	connected(t, func(t *testing.T, c, client net.Conn) {
 		go netio.Linger(c, time.Minute)
 		expect(t, client, normalClose)
-		must(io.WriteString(client, frame(binary, "late")+frame(closeFrame, "")))
+		must(io.WriteString(client, frame(binaryFrame, "late")+frame(closeFrame, "")))
 		expectRest(t, client, "")
 	})
 }
@@ -196,7 +196,7 @@ func TestCloseDoesNotWaitForTheClient(t *testing.T) {
 		"blocked pong":       {func(_, client net.Conn) { must(io.WriteString(client, frame(ping, ""))) }, 0},
 		"blocked close echo": {func(_, client net.Conn) { must(io.WriteString(client, frame(closeFrame, ""))) }, closeTimeout},
 		"blocked read":       {func(c, _ net.Conn) { _, _ = io.ReadAll(c) }, closeTimeout},
-		"unread input":       {func(_, client net.Conn) { must(io.WriteString(client, frame(binary, "a"))) }, closeTimeout},
+		"unread input":       {func(_, client net.Conn) { must(io.WriteString(client, frame(binaryFrame, "a"))) }, closeTimeout},
 	} {
 		connected(t, func(t *testing.T, c, client net.Conn) {
 			var all sync.WaitGroup

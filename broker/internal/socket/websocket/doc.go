@@ -1,4 +1,4 @@
-// Package websocket turns a client's connection into a byte stream over binary WebSocket messages.
+// Package websocket turns a client's connection into a byte stream over WebSocket messages.
 //
 // A connection has two goroutines, and Close waits for both. One copies messages to a pipe, so that
 // a read deadline never interrupts a frame. The other answers pings, so that input is still read

@@ -1,4 +1,4 @@
-package mqtt
+package frontend
 
 import (
 	"testing"
@@ -8,15 +8,15 @@ import (
 
 func TestStalledTurnsDelayOnlyTheirVhost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s Server
+		var s PortServer
 		s.turns.PerKey = maxTurns
 		start := time.Now()
 		for range maxTurns {
-			defer s.takeTurn(t.Context(), "a")()
+			defer s.TakeTurn(t.Context(), "a")()
 		}
-		s.takeTurn(t.Context(), "b")()
+		s.TakeTurn(t.Context(), "b")()
 		other := time.Since(start)
-		s.takeTurn(t.Context(), "a")()
+		s.TakeTurn(t.Context(), "a")()
 		if own := time.Since(start); other != 0 || own != longestTurn {
 			t.Errorf("waited %v and %v", other, own)
 		}
