@@ -86,7 +86,7 @@ func (c *consumer) mayRead() bool {
 		return s.permit.MayReadTopics(link.ParentTag(c.tag))
 	}
 	queue := c.Dispatcher.Queue().Name
-	if _, subscribes := amqp091.Table(c.arguments).Lookup(link.SubscriptionArgument); subscribes && s.Client.protocol().HasLinks() {
+	if _, subscribes := amqp091.Table(c.arguments).Lookup(link.SubscriptionArgument); subscribes && s.Client.protocol().SubscribesToExchanges() {
 		bindings := s.machine.ListBindingsTo(s.Vhost.Number, fsm.ToQueue, queue)
 		for b := range bindings.Range(0, min(bindings.Len(), 2)) { // one for each reading of the address
 			if s.permit.BindingSource(b.Source, b.Key) != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqp10"
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
+	"github.com/warrenmq/warren/broker/internal/limit/spool"
 	"github.com/warrenmq/warren/broker/relay"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -24,12 +25,12 @@ type amqpFront struct {
 
 var _ relay.ResumingFront = (*amqpFront)(nil)
 
-func newAMQPFront(b *broker.Broker, h *holder.Holder, m *fsm.Machine, c *Config, node string) *amqpFront {
+func newAMQPFront(b *broker.Broker, h *holder.Holder, m *fsm.Machine, c *Config, bodies *spool.Spool, node string) *amqpFront {
 	return &amqpFront{holder: h, machine: m, amqp091: amqp.NewServer(b, c.AMQP),
 		amqp10: amqp10.NewServer(amqp10.Config{
 			Frontend:     frontend.Options{Broker: b, Holder: h, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
 			FeatureLevel: m.FeatureLevel, ClusterName: b.ClusterName, Node: node, Version: c.Cluster.Version,
-			MaxMessage: c.AMQP.MaxMessage, PartialMemory: c.Memory.InFlight, Spool: newSpool(c, "transfer-spool"),
+			MaxMessage: c.AMQP.MaxMessage, PartialMemory: c.Memory.InFlight, Spool: bodies,
 			WebSocketOrigins: c.WebSocketOrigins})}
 }
 

@@ -15,7 +15,8 @@ import (
 
 // Listener is a further address on which the node serves one of its protocols.
 type Listener struct {
-	// Protocol is amqp, mqtt, http or metrics; or amqps, mqtts, https or metrics-tls for only TLS.
+	// Protocol is amqp, mqtt, stomp, http or metrics; or, for only TLS, amqps, mqtts, stomps, https or
+	// metrics-tls.
 	Protocol string
 	Addr     string
 }
@@ -25,6 +26,7 @@ var listenerProtocols = map[string]struct {
 	onlyTLS bool
 }{
 	"amqp": {amqpPort, false}, "amqps": {amqpsPort, true}, "mqtt": {mqttPort, false}, "mqtts": {mqttsPort, true},
+	"stomp": {stompPort, false}, "stomps": {stompsPort, true},
 	"http": {httpPort, false}, "https": {httpPort, true}, "metrics": {metricsPort, false}, "metrics-tls": {metricsPort, true},
 }
 
@@ -66,7 +68,7 @@ type furtherPort struct {
 	socket *listener.Listener
 }
 
-// SetListeners replaces Config.Listeners, which must not be nil. Established AMQP and MQTT
+// SetListeners replaces Config.Listeners, which must not be nil. Established AMQP, MQTT and STOMP
 // connections stay open. After an error, the listeners are unchanged.
 func (s *Server) SetListeners(want []Listener) error {
 	return s.ports.further.replace(want, func(l Listener) (*listener.Listener, error) {

@@ -21,6 +21,8 @@ const (
 	amqpPort
 	mqttsPort
 	mqttPort
+	stompsPort
+	stompPort
 	httpPort
 	metricsPort
 	portCount
@@ -97,6 +99,21 @@ var portTable = [portCount]portSpec{
 		announced: func(a cluster.Addresses) string { return a.AMQP },
 		serve:     func(s *Server, l *listener.Listener) { s.mqtt.Serve(l) },
 		close:     func(s *Server, ctx context.Context) { s.mqtt.Close(ctx) },
+	},
+	stompsPort: {
+		name: "stomps", secureAs: nodeinfo.STOMPS, hostOnly: true,
+		tlsRemedy: "connect with TLS or wss://", refusePlain: refusal.STOMP,
+		address:   func(c *Config) string { return c.STOMP.TLSAddr },
+		announced: func(a cluster.Addresses) string { return a.AMQP },
+		serve:     func(s *Server, l *listener.Listener) { s.stomp.Serve(l) },
+	},
+	stompPort: {
+		name: "stomp", plainAs: nodeinfo.STOMP, securePort: stompsPort, title: "STOMP", hostOnly: true,
+		notTLS: refusal.STOMPError("this port does not use TLS"), refusePlain: refusal.STOMP,
+		address:   func(c *Config) string { return c.STOMP.Addr },
+		announced: func(a cluster.Addresses) string { return a.AMQP },
+		serve:     func(s *Server, l *listener.Listener) { s.stomp.Serve(l) },
+		close:     func(s *Server, ctx context.Context) { s.stomp.Close(ctx) },
 	},
 	httpPort: {
 		name: "http", plainAs: nodeinfo.HTTP, secureAs: nodeinfo.HTTPS, anonymousAs: "the HTTP port's /v1 routes",

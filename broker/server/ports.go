@@ -45,6 +45,9 @@ func (s *Server) openPorts() error {
 	if store == nil && s.config.MQTT.TLSAddr != "" {
 		return errors.New("--mqtts-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
 	}
+	if store == nil && s.config.STOMP.TLSAddr != "" {
+		return errors.New("--stomps-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
+	}
 	p.certificates = store
 	if store != nil {
 		p.secure = listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.user)

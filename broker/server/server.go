@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/ldap"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
+	"github.com/warrenmq/warren/broker/internal/frontend/stomp"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/broker/mqtt"
@@ -56,6 +57,7 @@ type Config struct {
 	WebSocketOrigins []string
 
 	MQTT        MQTT        // the ports for MQTT clients
+	STOMP       STOMP       // the ports for STOMP clients
 	Definitions Definitions // what to import at startup
 	Metrics     Metrics     // the port and the limits of the Prometheus metrics
 
@@ -97,7 +99,8 @@ type Server struct {
 	native     *native.Server
 	amqp       *amqpFront
 	mqtt       *mqtt.Server
-	holder     *holder.Holder // keeps the sessions of AMQP and MQTT connections across leader changes
+	stomp      *stomp.Server
+	holder     *holder.Holder // keeps the sessions of AMQP, MQTT and STOMP clients across leader changes
 	relay      *relay.Server  // passes clients to the AMQP server, or relays them to the leader
 	shovels    *shovels
 	web        *http.Server
@@ -233,9 +236,10 @@ func (s *Server) open() (err error) {
 	s.broker.SetHolder(s.holder)
 	s.native = native.NewServer(s.broker, c.Logger)
 	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger
-	s.amqp = newAMQPFront(s.broker, s.holder, s.machine, &c, s.node.Self().NodeID)
+	bodies := newSpool(&c, "transfer-spool")
+	s.amqp = newAMQPFront(s.broker, s.holder, s.machine, &c, bodies, s.node.Self().NodeID)
 	s.relay = relay.NewServer(s.broker, s.node, s.amqp, c.Logger)
-	s.mqtt = s.newMQTT()
+	s.mqtt, s.stomp = s.newMQTT(), s.newSTOMP(bodies)
 	s.shovels = newShovels(s.broker, &c, s.unwritten)
 	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()

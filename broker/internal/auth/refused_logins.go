@@ -8,6 +8,8 @@ func (l *Login) kind() string {
 	switch p := protocols.Named(l.Protocol); {
 	case p.IsMQTT():
 		prefix = "mqtt-"
+	case p.IsSTOMP():
+		prefix = "stomp-"
 	case p.LogsInPerRequest(), p.Label() == "": // HTTP, and logins within the process
 		return ""
 	case l.Method == Anonymously, l.Method == Malformed:

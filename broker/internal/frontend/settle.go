@@ -4,8 +4,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/fsm"
 )
+
+// ExpiryWatcher is an optional part of a Handler.
+type ExpiryWatcher = holder.ExpiryWatcher
 
 // Settle acknowledges, requeues or rejects a delivery, and with multiple all earlier ones too.
 // Outside a transaction it may overtake queued requests, so that consumers can keep draining queues;

@@ -127,7 +127,8 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	}
 	optional := ""
 	for _, port := range []struct{ name, address string }{
-		{"amqps", node.AMQPSAddr()}, {"mqtt", node.MQTTAddr()}, {"mqtts", node.MQTTSAddr()}} {
+		{"amqps", node.AMQPSAddr()}, {"mqtt", node.MQTTAddr()}, {"mqtts", node.MQTTSAddr()},
+		{"stomp", node.STOMPAddr()}, {"stomps", node.STOMPSAddr()}} {
 		if port.address != "" {
 			optional += "; " + port.name + " " + port.address
 		}

@@ -20,6 +20,9 @@ const (
 	AMQP10
 	MQTT311 // also MQTT 3.1
 	MQTT5
+	STOMP10
+	STOMP11
+	STOMP12
 
 	Count // the number of protocols
 )
@@ -48,6 +51,9 @@ var table = [Count]struct {
 	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}", hasLinks: true, namesFullQueues: true},
 	MQTT311: {name: "MQTT 3-1-1", label: "mqtt311", eventName: "{'MQTT',{3,1,1}}"},
 	MQTT5:   {name: "MQTT 5-0", label: "mqtt50", eventName: "{'MQTT',{5,0}}"},
+	STOMP10: {name: "STOMP 1.0", label: "stomp", eventName: `{'STOMP',"1.0"}`, namesFullQueues: true},
+	STOMP11: {name: "STOMP 1.1", label: "stomp", eventName: `{'STOMP',"1.1"}`, namesFullQueues: true},
+	STOMP12: {name: "STOMP 1.2", label: "stomp", eventName: `{'STOMP',"1.2"}`, namesFullQueues: true},
 }
 
 // Named returns the protocol with the given Name, or Unknown.
@@ -72,10 +78,16 @@ func (p Protocol) Label() string { return table[p].label }
 // IsMQTT reports whether p is a version of MQTT.
 func (p Protocol) IsMQTT() bool { return p == MQTT311 || p == MQTT5 }
 
+// IsSTOMP reports whether p is a version of STOMP.
+func (p Protocol) IsSTOMP() bool { return STOMP10 <= p && p <= STOMP12 }
+
 // LoginsCountAs returns the protocol whose metrics include p's logins.
 func (p Protocol) LoginsCountAs() Protocol {
-	if p.Label() == "" {
+	switch {
+	case p.Label() == "":
 		return AMQP091
+	case p.IsSTOMP():
+		return STOMP12
 	}
 	return p
 }
@@ -119,3 +131,6 @@ func (p Protocol) ShowsConsumers() bool { return table[p].showsConsumers }
 
 // HasLinks reports whether p's channels are sessions with links, which the client's node can list.
 func (p Protocol) HasLinks() bool { return table[p].hasLinks }
+
+// SubscribesToExchanges reports whether p's front end may set link.SubscriptionArgument.
+func (p Protocol) SubscribesToExchanges() bool { return p == AMQP10 || p.IsSTOMP() }

@@ -245,7 +245,8 @@ func (s *Session) handleEvent(e *link.Event) {
 	case e.Kind == link.Activity:
 		ch.reportActivity(e)
 	case e.Kind == link.Expired:
-		ch.unacked.removeLeaderTags(e.Tags)
+		w, _ := s.receiver.(ExpiryWatcher)
+		ch.unacked.removeLeaderTags(e.Tags, w)
 	case e.Kind == link.Skipped:
 		ch.consumers[e.Number].skippedTo(e.Next)
 	case e.Kind == link.Restamped && ch.consumers[e.Number] != nil:

@@ -81,6 +81,8 @@ const (
 	AMQPS      = "amqp/ssl"
 	MQTT       = "mqtt"
 	MQTTS      = "mqtt/ssl"
+	STOMP      = "stomp"
+	STOMPS     = "stomp/ssl"
 	Native     = "warren"
 	HTTP       = "http"
 	HTTPS      = "https"

@@ -72,6 +72,9 @@ func WithHTTP(c *server.Config) { c.HTTPAddr = c.Cluster.NodeID + ":15672" }
 // WithMQTT gives a node an MQTT port.
 func WithMQTT(c *server.Config) { c.MQTT.Addr = c.Cluster.NodeID + ":1883" }
 
+// WithSTOMP gives a node a STOMP port.
+func WithSTOMP(c *server.Config) { c.STOMP.Addr = c.Cluster.NodeID + ":61613" }
+
 // OnDisk keeps each node's data in a real directory below root, named after the node.
 func OnDisk(root string) func(*server.Config) {
 	return func(c *server.Config) {

@@ -21,7 +21,7 @@ type Access struct {
 	EventAccess         string `env:"WARREN_EVENT_ACCESS" values:"monitoring,permitted" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
 	RevokedShovels      string `env:"WARREN_REVOKED_SHOVELS" values:"warn,stop" default:"warn" group:"Clients" help:"What happens to a shovel when the user who set it is deleted or loses the access that it needs: warn (it keeps running and is reported) or stop. The leader's setting applies."`
 
-	RefuseLogins []string `env:"WARREN_REFUSE_LOGINS" sep:"," placeholder:"KIND" group:"Clients" help:"Comma-separated kinds of login to refuse. password (including tokens) and certificate apply to AMQP and the native protocol, and anonymous to AMQP 1.0's mechanism ANONYMOUS. For MQTT, use mqtt-password, mqtt-certificate and mqtt-anonymous. Use the same value on every node."`
+	RefuseLogins []string `env:"WARREN_REFUSE_LOGINS" sep:"," placeholder:"KIND" group:"Clients" help:"Comma-separated kinds of login to refuse. password (including tokens) and certificate apply to AMQP and the native protocol, and anonymous to AMQP 1.0's mechanism ANONYMOUS. For MQTT, use mqtt-password, mqtt-certificate and mqtt-anonymous, and for STOMP the same with the prefix stomp-. Use the same value on every node."`
 
 	filePassword string // the content of DefaultPasswordFile, once checked
 }
@@ -39,7 +39,7 @@ func (s *Serve) checkAccess(c *check) {
 	for i, kind := range s.RefuseLogins {
 		if s.RefuseLogins[i] = strings.ToLower(strings.TrimSpace(kind)); kind != "" {
 			c.oneOf("refuse-logins", s.RefuseLogins[i], "password", "certificate", "anonymous",
-				"mqtt-password", "mqtt-certificate", "mqtt-anonymous")
+				"mqtt-password", "mqtt-certificate", "mqtt-anonymous", "stomp-password", "stomp-certificate", "stomp-anonymous")
 		}
 	}
 	c.oneOf("status-access", s.StatusAccess, "open", "login")

@@ -59,6 +59,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	s.applyDefinitions(&config)
 	s.applyMetrics(&config)
 	s.applyMQTT(&config)
+	config.STOMP = server.STOMP{Addr: s.STOMPAddr, TLSAddr: s.STOMPSAddr}
 	s.applyOAuth(&config)
 	config.LDAP = s.ldapSettings()
 	s.applyNodeTLS(&config)

@@ -24,7 +24,7 @@ type Serve struct {
 	RaftAddr   string `env:"WARREN_RAFT_ADDR" default:"127.0.0.1:5680" group:"Addresses" help:"Listen address for Raft, by which nodes replicate their data."`
 	GossipAddr string `env:"WARREN_GOSSIP_ADDR" default:"127.0.0.1:5690" group:"Addresses" help:"Listen address (TCP and UDP) for gossip, by which nodes find each other and notice failures."`
 
-	Listen []string `env:"WARREN_LISTEN" sep:"," placeholder:"PROTOCOL=HOST:PORT" group:"Addresses" help:"Comma-separated further listen addresses, such as amqp=[::1]:5672 or https=:15671. The protocols are amqp, mqtt, http and metrics, and for ports that require TLS, amqps, mqtts, https and metrics-tls."`
+	Listen []string `env:"WARREN_LISTEN" sep:"," placeholder:"PROTOCOL=HOST:PORT" group:"Addresses" help:"Comma-separated further listen addresses, such as amqp=[::1]:5672 or https=:15671. The protocols are amqp, mqtt, stomp, http and metrics, and for ports that require TLS, amqps, mqtts, stomps, https and metrics-tls."`
 
 	AdvertiseNative string `env:"WARREN_ADVERTISE_NATIVE" placeholder:"HOST:PORT" group:"Addresses" help:"Native address that clients and other nodes dial. In a cluster, a wildcard --native-addr (0.0.0.0 or [::]) needs this or --advertise."`
 	AdvertiseAMQP   string `name:"advertise-amqp" env:"WARREN_ADVERTISE_AMQP" placeholder:"HOST:PORT" group:"Addresses" help:"AMQP address that clients and other nodes dial. In a cluster, a wildcard --amqp-addr needs this or --advertise."`
@@ -46,6 +46,7 @@ type Serve struct {
 	ClientTLS `embed:""`
 
 	MQTT        `embed:""`
+	STOMP       `embed:""`
 	Definitions `embed:""`
 	Metrics     `embed:""`
 
@@ -59,7 +60,7 @@ type Serve struct {
 	IndexMemoryMessages Count    `env:"WARREN_INDEX_MEMORY_MESSAGES" default:"1000000" group:"Storage" help:"Messages per queue, counted from the head, whose disk locations stay in memory (10 bytes each). Later messages are indexed on disk and use 1 byte of memory each."`
 	DiskTimeout         Duration `env:"WARREN_DISK_TIMEOUT" default:"60s" group:"Storage" help:"Exit with status 74 if an operation on the Raft log takes longer than this. Whatever the value, a leader whose disk stalls for a second steps down if another node can lead."`
 	Memory              Size     `env:"WARREN_MEMORY" default:"auto" group:"Storage" help:"Memory that the node may use. Message bodies that do not fit stay on disk. Near the limit, publishers are throttled, then blocked; consumers continue. A message can be at most a quarter of this size. auto is 60% of the machine's or container's memory; a value above that memory is rejected."`
-	MaxMessageSize      Size     `env:"WARREN_MAX_MESSAGE_SIZE" default:"128MiB" group:"Storage" help:"Largest body that this node accepts over AMQP, MQTT or HTTP, or from a shovel's remote source. At most 128MiB; --memory may allow less."`
+	MaxMessageSize      Size     `env:"WARREN_MAX_MESSAGE_SIZE" default:"128MiB" group:"Storage" help:"Largest body that this node accepts over AMQP, MQTT, STOMP or HTTP, or from a shovel's remote source. At most 128MiB; --memory may allow less."`
 	HugePages           Size     `env:"WARREN_HUGE_PAGES" default:"auto" group:"Storage" help:"Heap size to back with transparent huge pages, if the kernel's mode is madvise or always. Saves CPU, especially with large messages or in virtual machines, but increases resident memory. auto is a quarter of --memory, up to 1GiB, or none if --memory is below 256MiB; 0 disables huge pages."`
 	MinDiskFree         Size     `env:"WARREN_MIN_DISK_FREE" default:"200MiB" group:"Storage" help:"Free space below which the disk counts as full; see --disk-quorum. An additional quarter of this size is preallocated in the file named reserve, for use if the disk fills up."`
 	DiskQuorum          string   `env:"WARREN_DISK_QUORUM" values:"majority,all" default:"majority" group:"Storage" help:"How many nodes need --min-disk-free of free space for publishing to continue: majority (a full node falls behind and catches up later) or all. Consumers continue either way. Use the same value on every node."`

@@ -1,0 +1,118 @@
+package stomp
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/internal/frontend/stomp/frame"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// tokenFlags are the bits of a publish's token besides the number of its answer.
+const tokenFlags = frontend.Unconfirmed | frontend.Returned
+
+// publish handles SEND.
+func (n *connection) publish(f *frame.Frame) error {
+	d, destinationErr := n.destinationOf(f)
+	t, err := n.findTransaction(f)
+	if err = cmp.Or(n.checkSize(f.Length), destinationErr, err); err != nil {
+		return err
+	}
+	var q broker.Queue
+	if d.prefix == toQueue && !n.hasDeclared(d.key) && !broker.IsReply("", d.key) {
+		o := options{Frame: f}
+		if q = o.queue(d); o.err != nil {
+			return o.err
+		}
+	}
+	m := frontend.Message{Publication: broker.Publication{Exchange: d.exchange, RoutingKey: d.key}}
+	if err = n.prepare(&m.Publication, f); err == nil {
+		err = n.readBody(&m.Publication, f.Length)
+	}
+	if err != nil {
+		return err
+	}
+	a := answer{receipt: receiptOf(f)}
+	if q.Name != "" {
+		declare, receipt := n.declaration(q), a.receipt
+		n.channel.Do(len(q.Arguments), func() error { return attribute(declare(n.channel.Context()), receipt) })
+	}
+	if d.prefix == toQueue || d.prefix == toExisting && (t != nil || a.receipt.Name != "") {
+		a.queue = d.key
+	}
+	if t != nil {
+		if err = t.add(&m, a.queue); err == nil {
+			n.confirm(f)
+		}
+		return err
+	}
+	m.Token = n.tokenFor(a)
+	return n.channel.Publish(&m)
+}
+
+// prepare sets a message's properties, unless the message must be refused.
+func (n *connection) prepare(p *broker.Publication, f *frame.Frame) (err error) {
+	if id, found := f.Lookup("message-id"); found {
+		return invalidHeader("message-id", id, `omitted from a SEND; use "amqp-message-id"`)
+	}
+	replyTo := f.Get("reply-to")
+	if strings.HasPrefix(replyTo, toTemporary) {
+		if replyTo, err = n.replyQueue(replyTo); err != nil {
+			return err
+		}
+	}
+	if p.Properties, err = encodeProperties(f, replyTo); err != nil {
+		return err
+	}
+	if err = n.channel.Check(p); hasCode(err, fsm.PreconditionFailed) {
+		return refuse("Invalid header", "%s", broker.AsError(err).Message)
+	}
+	return err
+}
+
+// tokenFor adds the answer of a publish. One without a receipt needs it too, so that no later receipt
+// is sent if its message is abandoned.
+func (n *connection) tokenFor(a answer) uint64 {
+	token := n.answers.add(a)
+	if a.queue != "" {
+		token |= frontend.Returned
+	}
+	if a.receipt.Name == "" {
+		token |= frontend.Unconfirmed
+	} else if !n.confirms {
+		n.confirms = true
+		n.channel.EnableConfirms()
+	}
+	return token
+}
+
+// Confirm implements frontend.ChannelHandler.
+func (n *connection) Confirm(token uint64, _ fsm.Code, routed bool) {
+	var r *refusal
+	if !routed && token&frontend.Returned != 0 {
+		queue := n.answers.get(token &^ tokenFlags).queue
+		n.forgetDeclaration(queue)
+		r = missingQueue(queue)
+	} else if token&frontend.Unconfirmed == 0 {
+		n.channel.CountConfirms(1, 0)
+	}
+	n.answers.resolve(token&^tokenFlags, r)
+}
+
+// Refused implements frontend.Explainer. Without a receipt, the message is only counted.
+func (n *connection) Refused(token uint64, reason string) {
+	n.channel.CountConfirms(0, 1)
+	if token&frontend.Unconfirmed != 0 {
+		n.answers.resolve(token&^tokenFlags, nil)
+		return
+	}
+	if queue, ok := frontend.FullQueue(reason); ok {
+		reason = fmt.Sprintf("the queue %q is full", queue)
+	}
+	r := fatal("Message refused", "The message was refused: %s. Send it again later.", reason)
+	r.about = n.answers.get(token &^ tokenFlags).receipt
+	n.channel.Abort(r)
+}

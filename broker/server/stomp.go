@@ -1,0 +1,28 @@
+package server
+
+import (
+	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/internal/frontend/stomp"
+	"github.com/warrenmq/warren/broker/internal/limit/spool"
+)
+
+// STOMP configures the ports for STOMP clients. The zero value disables both.
+type STOMP struct {
+	// Addr and TLSAddr are the listen addresses without and with TLS. An empty one disables that
+	// listener. Both also serve WebSocket. TLSAddr needs Config.ClientTLS.
+	Addr, TLSAddr string
+}
+
+func (s *Server) newSTOMP(bodies *spool.Spool) *stomp.Server {
+	c := &s.config
+	return stomp.NewServer(stomp.Config{
+		Frontend:     frontend.Options{Broker: s.broker, Holder: s.holder, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
+		FeatureLevel: s.machine.FeatureLevel, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Spool: bodies,
+		WebSocketOrigins: c.WebSocketOrigins})
+}
+
+// STOMPAddr returns the address of the STOMP listener, or "" if it is disabled.
+func (s *Server) STOMPAddr() string { return s.ports.bound[stompPort] }
+
+// STOMPSAddr returns the address of the listener for STOMP over TLS, or "" if it is disabled.
+func (s *Server) STOMPSAddr() string { return s.ports.bound[stompsPort] }
