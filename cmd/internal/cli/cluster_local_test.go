@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
@@ -19,21 +20,22 @@ import (
 // localRun is a process of warren cluster local.
 type localRun struct {
 	process
-	lines *bufio.Scanner
-	pids  map[string]int
-	mqtt  string // the address of n3
+	lines       *bufio.Scanner
+	pids        map[string]int
+	mqtt, stomp string // the addresses of n3
 }
 
 // startLocal starts a cluster in dir on free ports, and waits until it is ready.
-func startLocal(t *testing.T, dir string, mqtt bool) *localRun {
+func startLocal(t *testing.T, dir string, allProtocols bool) *localRun {
 	t.Helper()
 	exe, err := os.Executable()
 	must(t, err)
 	for {
 		r := &localRun{process: process{t: t}, pids: map[string]int{}}
-		// The ports stay below the ephemeral range.
+		// The ports stay outside the ephemeral range.
 		r.cmd = exec.Command(exe, "cluster", "local", "--data-dir", dir, "--restart-delay", "100ms",
-			"--port-offset", strconv.Itoa(500+rand.IntN(3500)), fmt.Sprint("--mqtt=", mqtt))
+			"--port-offset", strconv.Itoa(500+rand.IntN(3200)), fmt.Sprint("--mqtt=", allProtocols), fmt.Sprint("--stomp=", allProtocols),
+			"--websocket-origins=http://localhost:8000,http://localhost:8001")
 		r.cmd.Env = append(os.Environ(), asProgram+"=1", "WARREN_BIND=invalid:1", "WARREN_CONFIG=missing.toml")
 		out, err := r.cmd.StdoutPipe()
 		must(t, err)
@@ -48,8 +50,9 @@ func startLocal(t *testing.T, dir string, mqtt bool) *localRun {
 			r.pids[row[1]], _ = strconv.Atoi(row[2])
 			r.http = row[4]
 		}
-		if mqtt {
+		if allProtocols {
 			r.mqtt = r.await(`mqtt://(\S+)$`)[1]
+			r.stomp = r.await(`stomp://(\S+)$`)[1]
 		}
 		r.native = r.await(`WARREN_SERVERS=(\S+)`)[1]
 		return r
@@ -100,8 +103,27 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 	c, err := net.Dial("tcp", r.mqtt)
 	must(t, err)
 	defer c.Close()
+	for origin, want := range map[string]int{"http://localhost:8000": 101, "http://localhost:9000": 403} {
+		request, err := http.NewRequest(http.MethodGet, "http://"+r.stomp, nil)
+		must(t, err)
+		request.Header = http.Header{"Origin": {origin}, "Connection": {"upgrade"}, "Upgrade": {"websocket"},
+			"Sec-Websocket-Version": {"13"}, "Sec-Websocket-Key": {"AAAAAAAAAAAAAAAAAAAAAA=="}}
+		response, err := http.DefaultClient.Do(request)
+		must(t, err)
+		must(t, response.Body.Close())
+		if response.StatusCode != want {
+			t.Errorf("a page of %s got %s, want %d", origin, response.Status, want)
+		}
+	}
 	if got := warren(t, "", "get", "q", "--servers", r.native, "--timeout", "1m"); got != "kept\n" {
 		t.Errorf("after a second start, the queue holds %q", got)
+	}
+}
+
+func TestLocalClusterLimitsTheOffsetWithSTOMP(t *testing.T) {
+	_, failure, status := try("", "cluster", "local", "--data-dir", t.TempDir(), "--stomp", "--port-offset", "3723")
+	if status != 2 || !strings.Contains(failure, "from 0 to 3722") {
+		t.Errorf("status %d: %s", status, failure)
 	}
 }
 

@@ -33,7 +33,7 @@ type Nodes struct {
 type node struct {
 	Process
 	native, amqp, http, raft string
-	mqtt                     string // "" if MQTT is off
+	mqtt, stomp              string // "" if the protocol is off
 }
 
 // New configures a cluster of size nodes in dir, on free loopback ports, without starting it. flags
@@ -96,23 +96,38 @@ func (n *Nodes) EnableTLS() error {
 
 // EnableMQTT gives each node an MQTT port, which after EnableTLS is one for TLS. It must be called
 // before the nodes start.
-func (n *Nodes) EnableMQTT() error {
+func (n *Nodes) EnableMQTT() error { return n.onFreePorts(n.setMQTT) }
+
+// EnableSTOMP is like EnableMQTT, for STOMP.
+func (n *Nodes) EnableSTOMP() error { return n.onFreePorts(n.setSTOMP) }
+
+func (n *Nodes) onFreePorts(set func(addresses []string)) error {
 	addresses, err := loopback.Addresses(len(n.all))
 	if err == nil {
-		n.setMQTT(addresses)
+		set(addresses)
 	}
 	return err
 }
 
 func (n *Nodes) setMQTT(addresses []string) {
-	flag := "--mqtt-addr"
-	if n.access.TLS != nil {
-		flag = "--mqtts-addr"
-	}
 	for i, address := range addresses {
 		m := n.all[i]
-		m.mqtt, m.Args = address, append(m.Args, flag, address)
+		m.mqtt, m.Args = address, append(m.Args, n.addressFlag("mqtt"), address)
 	}
+}
+
+func (n *Nodes) setSTOMP(addresses []string) {
+	for i, address := range addresses {
+		m := n.all[i]
+		m.stomp, m.Args = address, append(m.Args, n.addressFlag("stomp"), address)
+	}
+}
+
+func (n *Nodes) addressFlag(protocol string) string {
+	if n.access.TLS != nil {
+		protocol += "s"
+	}
+	return "--" + protocol + "-addr"
 }
 
 // EnablePermissions makes the nodes refuse anonymous clients, and makes Form create a user with
@@ -136,6 +151,9 @@ func (n *Nodes) AMQP() []string { return n.addresses(func(m *node) string { retu
 
 // MQTT returns the nodes' addresses from EnableMQTT.
 func (n *Nodes) MQTT() []string { return n.addresses(func(m *node) string { return m.mqtt }) }
+
+// STOMP returns the nodes' addresses from EnableSTOMP.
+func (n *Nodes) STOMP() []string { return n.addresses(func(m *node) string { return m.stomp }) }
 
 // HTTP returns the nodes' HTTP addresses.
 func (n *Nodes) HTTP() []string { return n.addresses(func(m *node) string { return m.http }) }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,9 +21,7 @@ const (
 	persistentSize = 3
 	portStep       = 100
 	mqttPort       = 1883
-
-	// MaxPortOffset is the largest Persistent.PortOffset at which all ports exist.
-	MaxPortOffset = 65535 - 15672 - (persistentSize-1)*portStep
+	stompPort      = 61613
 )
 
 // defaultPorts are a node's default ports, in the order that newNodes expects.
@@ -34,8 +33,19 @@ type Persistent struct {
 	Dir          string
 	PortOffset   int               // added to every port
 	MQTT         bool              // also open an MQTT port on each node
+	STOMP        bool              // also open a STOMP port on each node
+	Flags        []string          // appended to each node's serve command
 	RestartDelay time.Duration     // how long a node that has exited stays down
 	Print        func(line string) // receives the addresses and events
+}
+
+// MaxPortOffset returns the largest PortOffset at which all ports exist.
+func (p Persistent) MaxPortOffset() int {
+	highest := slices.Max(defaultPorts[:])
+	if p.STOMP {
+		highest = stompPort
+	}
+	return 65535 - highest - (persistentSize-1)*portStep
 }
 
 // Run starts the cluster, restarts nodes that exit, and stops all of them when ctx ends. It fails
@@ -50,17 +60,23 @@ func (p Persistent) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var mqtt []string
+	var mqtt, stomp []string
 	if p.MQTT {
 		if mqtt, err = p.freeAddresses(mqttPort); err != nil {
 			return err
 		}
 	}
-	nodes, err := newNodes(p.Executable, p.Dir, addresses, nil)
+	if p.STOMP {
+		if stomp, err = p.freeAddresses(stompPort); err != nil {
+			return err
+		}
+	}
+	nodes, err := newNodes(p.Executable, p.Dir, addresses, p.Flags)
 	if err != nil {
 		return err
 	}
 	nodes.setMQTT(mqtt)
+	nodes.setSTOMP(stomp)
 	s := &supervisor{nodes: nodes, delay: p.RestartDelay, print: p.Print}
 	p.Print("Starting three nodes in " + nodes.dir)
 	if err = nodes.Form(ctx); err == nil {
@@ -111,7 +127,7 @@ func (p Persistent) freeAddresses(ports ...int) (all []string, err error) {
 	}
 	if len(busy) > 0 {
 		return nil, fmt.Errorf("cannot listen on %s (%w); stop the process that uses the ports, or move the "+
-			"cluster with --port-offset %d", strings.Join(busy, ", "), err, (p.PortOffset+1000)%MaxPortOffset)
+			"cluster with --port-offset %d", strings.Join(busy, ", "), err, (p.PortOffset+1000)%p.MaxPortOffset())
 	}
 	return all, nil
 }
@@ -126,6 +142,9 @@ func (p Persistent) printAddresses(nodes *Nodes) {
 	lines = append(lines, "", "AMQP clients:  amqp://guest:guest@"+first.amqp+"/")
 	if p.MQTT {
 		lines = append(lines, "MQTT clients:  mqtt://"+strings.Join(nodes.MQTT(), ", mqtt://"))
+	}
+	if p.STOMP {
+		lines = append(lines, "STOMP clients: stomp://"+strings.Join(nodes.STOMP(), ", stomp://"))
 	}
 	for _, line := range append(lines,
 		"Web console:   http://"+first.http+"/",
