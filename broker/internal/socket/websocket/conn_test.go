@@ -82,7 +82,7 @@ func TestSocketDetailsAndHandshakeDeadlineRemain(t *testing.T) {
 
 func TestPipelinedFramesFormOneStream(t *testing.T) {
 	c := must(Accept(script(valid+"\r\n"+frame(0x02, "a")+frame(ping, "p")+frame(0x80, "b")+frame(binaryFrame, "")+
-		frame(binaryFrame, "c")+frame(binary, "truncated")[:9]), AMQP, nil))
+		frame(binaryFrame, "c")+frame(binaryFrame, "truncated")[:9]), AMQP, nil))
 	defer c.Close()
 	expect(t, c, "abc")
 	expectReadError(t, c, io.ErrUnexpectedEOF)
