@@ -1,4 +1,4 @@
-// Command ratios compares the connections, streams and MQTT of a Warren binary with those of an
+// Command ratios compares the connections, streams, MQTT and STOMP of a Warren binary with those of an
 // earlier binary and of RabbitMQ, on local three-node clusters. The systems take turns in every
 // round, because only ratios from one run are meaningful on a shared machine. ../scripts/ratios builds and
 // runs it, and docs/internals/benchmarks.md describes the measurements.
@@ -39,7 +39,7 @@ type settings struct {
 	warren, baseline string // executables
 	rabbitMQ         bool
 	mosquitto        string // executable
-	mqtt             bool   // Warren has MQTT ports
+	mqtt, stomp      bool   // Warren has these ports
 	rounds           int
 	duration         time.Duration
 	workloads        string
@@ -73,6 +73,9 @@ var measurements = map[string]measurement{
 
 	"mqtt-subscribe": {measureMQTTSubscribe, 3, 0},
 	"mqtt-stalled":   {measureMQTTStalled, 1, 0},
+
+	"stomp-load":    {measureSTOMPLoad, 3, 3 * time.Second},
+	"stomp-clients": {measureSTOMPClients, 3, 0},
 
 	"stream":           {measureStream, 3, 0},
 	"stream-isolation": {measureIsolation, 5, 2 * time.Second},
@@ -122,7 +125,7 @@ func run(ctx context.Context, args []string) error {
 		return nil
 	})
 	flags.IntVar(&s.backlog, "backlog", 200_000, "load: messages in a workload that has a backlog")
-	flags.IntVar(&s.connections, "connections", 10_000, "resume, mqtt: number of connections")
+	flags.IntVar(&s.connections, "connections", 10_000, "resume, mqtt, stomp-clients: number of connections")
 	flags.IntVar(&s.subscriptions, "subscriptions", 15_000, "mqtt-subscribe: number of subscriptions")
 	flags.BoolVar(&s.exclusive, "exclusive", false, "resume: give each connection an exclusive queue")
 	flags.IntVar(&s.messages, "messages", 0, "streams, mqtt-stalled: number of messages, instead of the measurement's own")
@@ -162,7 +165,7 @@ func (s settings) systems() ([]systems.System, error) {
 			return nil, err
 		}
 		system := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true, MQTT: s.mqtt,
-			Flags: s.serveFlags})
+			STOMP: s.stomp, Flags: s.serveFlags})
 		system.Name = w.name
 		all = append(all, system)
 	}

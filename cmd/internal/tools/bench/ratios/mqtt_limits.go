@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/tools/bench/systems"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
 	"github.com/warrenmq/warren/protocol/mqtt"
 )
@@ -27,11 +28,17 @@ func atTwoSizes(ctx context.Context, s settings, t *table, size int, unit string
 	if err != nil {
 		return err
 	}
-	for round := range s.rounds {
+	return compareSizes(ctx, all, s.rounds, startMQTT, t, size, unit, sample)
+}
+
+// compareSizes is atTwoSizes for any systems.
+func compareSizes(ctx context.Context, all []systems.System, rounds int, start func(context.Context, systems.System) (cluster, error),
+	t *table, size int, unit string, sample func(context.Context, cluster, int) ([]figure, error)) error {
+	for round := range rounds {
 		for system := range slices.Chunk(inTurn(all, round), 1) {
 			var figures [2][]figure
 			for i, n := range []int{size / 10, size} {
-				err := inRounds(ctx, system, 1, startMQTT, func(c cluster) (err error) {
+				err := inRounds(ctx, system, 1, start, func(c cluster) (err error) {
 					ctx, cancel := context.WithCancel(ctx)
 					defer cancel()
 					figures[i], err = sample(ctx, c, n)

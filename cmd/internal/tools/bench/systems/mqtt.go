@@ -18,18 +18,8 @@ func RabbitMQWithMQTT(scripts string) (System, error) {
 	installed.plugins = "rabbitmq_mqtt"
 	installed.config = fmt.Sprintf("mqtt.durable_queue_type = quorum\nmqtt.prefetch = %d\n", MQTTWindow)
 	return System{Name: "rabbitmq", start: func(ctx context.Context, delays Delays) (*Cluster, error) {
-		return installed.launch(ctx, delays, (*rabbitMQ).startWithMQTT)
+		return installed.launch(ctx, delays, func(r *rabbitMQ, ctx context.Context) error { return r.startWithPlugin(ctx, &r.MQTT) })
 	}}, err
-}
-
-func (r *rabbitMQ) startWithMQTT(ctx context.Context) (err error) {
-	if r.MQTT, err = loopback.Addresses(Size); err == nil {
-		err = r.startCluster(ctx)
-	}
-	for i := 0; i < Size && err == nil; i++ {
-		err = awaitListening(ctx, r.nodes[i], r.MQTT[i])
-	}
-	return err
 }
 
 // Mosquitto returns one Mosquitto process that keeps any number of messages, in memory. Its cluster

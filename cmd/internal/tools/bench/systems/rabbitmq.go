@@ -179,6 +179,17 @@ func (r *rabbitMQ) startCluster(ctx context.Context) error {
 	return r.form(ctx, clients)
 }
 
+// startWithPlugin is startCluster, and also chooses and awaits the addresses of a plugin's listeners.
+func (r *rabbitMQ) startWithPlugin(ctx context.Context, addresses *[]string) (err error) {
+	if *addresses, err = loopback.Addresses(Size); err == nil {
+		err = r.startCluster(ctx)
+	}
+	for i := 0; i < Size && err == nil; i++ {
+		err = awaitListening(ctx, r.nodes[i], (*addresses)[i])
+	}
+	return err
+}
+
 // configureNode prepares the files and environment of node i without starting it.
 func (r *rabbitMQ) configureNode(i int, amqp, distribution string) error {
 	name := fmt.Sprintf("rabbit%d", i+1)
@@ -186,6 +197,9 @@ func (r *rabbitMQ) configureNode(i int, amqp, distribution string) error {
 	config := "listeners.tcp.1 = " + amqp + "\n" + r.config
 	if r.MQTT != nil {
 		config += "mqtt.listeners.tcp.1 = " + r.MQTT[i] + "\n"
+	}
+	if r.STOMP != nil {
+		config += "stomp.listeners.tcp.1 = " + r.STOMP[i] + "\n"
 	}
 	// RabbitMQ 4 delays startup while listed peers are unreachable, so the first node lists none,
 	// and each other node lists only the first node and itself.

@@ -38,6 +38,7 @@ type Cluster struct {
 	AMQP     []string // each node's AMQP URL, if Protocol is AMQP
 	HTTP     []string // each node's HTTP address, for Warren
 	MQTT     []string // each node's MQTT address, if it has one
+	STOMP    []string // likewise
 	Version  string   // for RabbitMQ
 
 	delays    Delays

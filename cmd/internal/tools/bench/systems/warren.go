@@ -21,6 +21,7 @@ type WarrenOptions struct {
 	Size        int      // number of nodes
 	AMQP        bool     // clients use AMQP instead of the native protocol
 	MQTT        bool     // the nodes also have an MQTT port
+	STOMP       bool     // the nodes also have a STOMP port
 	TLS         bool     // clients and nodes use TLS
 	Permissions bool     // clients log in as a stored user with restricted permissions
 	Lasting     bool     // the nodes run with lastingFlags
@@ -77,6 +78,12 @@ func startWarren(ctx context.Context, c *Cluster, o WarrenOptions) error {
 			return err
 		}
 		c.MQTT = all.MQTT()
+	}
+	if o.STOMP {
+		if err := all.EnableSTOMP(); err != nil {
+			return err
+		}
+		c.STOMP = all.STOMP()
 	}
 	if o.Permissions {
 		all.EnablePermissions()
