@@ -42,6 +42,10 @@ tls:
 mqtt:
   enabled: false
 
+# STOMP, also over WebSocket: on port 61613 unless tls.required, and on port 61614 with tls.enabled.
+stomp:
+  enabled: false
+
 # Mutual TLS and encrypted gossip between nodes. The chart generates what is not given.
 clusterTLS:
   # A Secret with tls.crt, tls.key and ca.crt. Its CA must issue certificates to nobody else.
@@ -90,7 +94,7 @@ persistence:
 # The service for clients.
 service:
   type: ClusterIP
-  # Some of amqp, amqps, http, native, mqtt and mqtts. Empty publishes all that are open.
+  # Some of amqp, amqps, http, native, mqtt, mqtts, stomp and stomps. Empty publishes all that are open.
   ports: []
   # For NodePort and LoadBalancer: Cluster (the default), or Local to keep clients' addresses.
   externalTrafficPolicy: ""

@@ -78,6 +78,21 @@ func TestComposePublishesPorts(t *testing.T) {
 	}
 }
 
+func TestComposeSTOMPSwitchCombinesWithMQTT(t *testing.T) {
+	out, err := output(compose([]string{"N3_STOMP_PORT=2000", "WARREN_WEBSOCKET_ORIGINS=http://a"},
+		"-f", repository+"/deploy/docker/mqtt.yaml", "-f", repository+"/deploy/docker/stomp.yaml", "config", "--format", "json"))
+	check(t, err)
+	var project struct{ Services map[string]composeService }
+	check(t, json.Unmarshal([]byte(out), &project))
+	for name, port := range map[string]string{"n1": "61613", "n2": "61614", "n3": "2000"} {
+		if s := project.Services[name]; len(s.Ports) != 4 || !strings.Contains(fmt.Sprint(s.Ports), "{127.0.0.1 "+port+"}") ||
+			s.Environment["WARREN_STOMP_ADDR"] != ":61613" || s.Environment["WARREN_MQTT_ADDR"] != ":1883" ||
+			s.Environment["WARREN_WEBSOCKET_ORIGINS"] != "http://a" {
+			t.Errorf("%s has the ports %v and the variables %v", name, s.Ports, s.Environment)
+		}
+	}
+}
+
 func TestComposeMQTTSwitch(t *testing.T) {
 	out, err := output(compose([]string{"N3_MQTT_PORT=2000"}, "-f", repository+"/deploy/docker/mqtt.yaml", "config", "--format", "json"))
 	check(t, err)

@@ -71,17 +71,25 @@ amqps: 5671
 {{- end }}
 http: 15672
 native: 5670
-{{- include "warren.mqttPorts" . }}
+{{- include "warren.optionalPorts" . }}
 {{- end }}
 
-{{/* helm upgrade --reuse-values leaves mqtt unset if the installed chart lacked it. */}}
-{{- define "warren.mqttPorts" -}}
+{{/* helm upgrade --reuse-values leaves mqtt and stomp unset if the installed chart lacked them. */}}
+{{- define "warren.optionalPorts" -}}
 {{- if (.Values.mqtt).enabled }}
 {{- if not .Values.tls.required }}
 mqtt: 1883
 {{- end }}
 {{- if .Values.tls.enabled }}
 mqtts: 8883
+{{- end }}
+{{- end }}
+{{- if (.Values.stomp).enabled }}
+{{- if not .Values.tls.required }}
+stomp: 61613
+{{- end }}
+{{- if .Values.tls.enabled }}
+stomps: 61614
 {{- end }}
 {{- end }}
 {{- end }}
@@ -133,7 +141,7 @@ mqtts: 8883
 {{- $ownedBy := dict "bootstrap-expect" "replicaCount" "join" "replicaCount" "data-dir" "persistence"
   "default-user" "auth" "default-password" "auth" "default-password-file" "auth" "load-definitions" "definitions"
   "client-tls" "tls" "tls-cert" "tls" "tls-key" "tls" "tls-dir" "clusterTLS"
-  "mqtt-addr" "mqtt.enabled" "mqtts-addr" "mqtt.enabled" }}
+  "mqtt-addr" "mqtt.enabled" "mqtts-addr" "mqtt.enabled" "stomp-addr" "stomp.enabled" "stomps-addr" "stomp.enabled" }}
 {{- $settings := dict "anonymous" "none" "bind" "0.0.0.0" "cluster-tls" "require" "log-format" "json" "memory" (include "warren.memory" .) }}
 {{- range $key, $value := .Values.settings }}
 {{- $name := lower $key | replace "_" "-" }}
@@ -150,7 +158,7 @@ mqtts: 8883
 {{- $_ := set $settings $name (include "warren.setting" (list $name $value)) }}
 {{- end }}
 {{- end }}
-{{- range $port, $number := include "warren.mqttPorts" . | fromYaml }}
+{{- range $port, $number := include "warren.optionalPorts" . | fromYaml }}
 {{- $_ := set $settings (printf "%s-addr" $port) (printf ":%v" $number) }}
 {{- end }}
 {{- $_ := set $settings "default-user" (include "warren.username" .) }}
