@@ -32,7 +32,9 @@ func newRabbitSite(t *testing.T, settings string) *rabbitSite {
 	for _, name := range []string{"MNESIA_BASE", "CONFIG_FILE", "CONFIG_FILES", "CONF_ENV_FILE", "ADVANCED_CONFIG_FILE", "ENABLED_PLUGINS_FILE"} {
 		s.env = append(s.env, "RABBITMQ_"+name+"="+filepath.Join(s.dir, name))
 	}
-	s.write("CONFIG_FILE", fmt.Sprintf("%s\nlisteners.tcp.1 = %s\nmqtt.listeners.tcp.1 = %s\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = 0",
+	s.env = append(s.env, "RABBITMQ_NODENAME=rabbit@localhost")
+	s.write("CONFIG_FILE", fmt.Sprintf("%s\nlisteners.tcp.1 = %s\nmqtt.listeners.tcp.1 = %s\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = 0\n"+
+		"stomp.listeners.tcp.1 = 127.0.0.1:0",
 		settings, s.amqp, s.mqtt))
 	return s
 }
@@ -135,6 +137,11 @@ func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 	proctest.Must(t, mqtt.Close())
 	s.run("rabbitmq-plugins", "disable --all", 0, "The following plugins have been disabled:\n  rabbitmq_mqtt\n")
 	s.ctl("check_protocol_listener mqtt", 69, "No active listener")
+	s.run("rabbitmq-plugins", "enable rabbitmq_stomp rabbitmq_random_exchange", 0,
+		"The following plugins have been enabled:\n  rabbitmq_random_exchange\n  rabbitmq_stomp\n")
+	s.ctl("check_protocol_listener stomp1.2", 0, "A listener for protocol stomp1.2 is running on node rabbit@localhost.\n")
+	s.run("rabbitmq-plugins", "disable rabbitmq_stomp", 0, "The following plugins have been disabled:\n  rabbitmq_stomp\n")
+	s.ctl("check_protocol_listener stomp", 69, "No active listener")
 	s.ctl("check_protocol_listener clustering", 69, "No active listener")
 
 	s.ctl("close_all_connections maintenance", 0, "Closed 0 connections\n")

@@ -20,6 +20,7 @@ var alternatives = [][2]string{
 	{"*shovel*", "use list_parameters and clear_parameter, or warren list shovels"},
 	{"*federation*", "use warren federation"},
 	{"*mqtt*", "use list_connections, or warren mqtt"},
+	{"*stomp*", "use list_connections"},
 	{"*sync_queue restart_vhost list_unresponsive_queues", "Warren has no mirrors or queue processes; remove the command"},
 	{"encode decode *crypt*", "pass secrets in environment variables, and write $(NAME) in rabbitmq.conf"},
 	{"report memory_breakdown certificates tls_versions cipher_suites check_*", "use status, or warren doctor"},

@@ -12,12 +12,15 @@ func listenerRules() []rule {
 	return []rule{
 		{"listeners.tcp listeners.tcp.* listeners.ssl listeners.ssl.*", "`--amqp-addr`, `--amqps-addr`, `--listen`", nil},
 		{"mqtt.listeners.tcp mqtt.listeners.tcp.* mqtt.listeners.ssl mqtt.listeners.ssl.*", "`--mqtt-addr`, `--mqtts-addr`, `--listen`", nil},
+		{"stomp.listeners.tcp stomp.listeners.tcp.* stomp.listeners.ssl stomp.listeners.ssl.*", "`--stomp-addr`, `--stomps-addr`, `--listen`", nil},
 		{"management.tcp.port management.tcp.ip management.ssl.port management.ssl.ip management.listener.port " +
 			"management.listener.ip management.listener.ssl", "`--http-addr`, `--listen`", nil},
 		{"prometheus.tcp.port prometheus.tcp.ip prometheus.tcp.listener prometheus.ssl.port prometheus.ssl.ip", "`--metrics-addr`, `--listen`", nil},
 		{"web_mqtt.tcp.port web_mqtt.tcp.ip web_mqtt.tcp.listener web_mqtt.ssl.port web_mqtt.ssl.ip web_mqtt.ssl.listener",
 			"`--listen`, `--websocket-origins '*'`", nil},
-		{"proxy_protocol *mqtt.proxy_protocol", "Needs the load balancers' addresses in `WARREN_PROXY_PROTOCOL_FROM`", func(t *translator, e entry) {
+		{"web_stomp.port web_stomp.tcp.port web_stomp.tcp.ip web_stomp.tcp.listener web_stomp.ssl.port web_stomp.ssl.ip web_stomp.ssl.listener",
+			"`--listen`, `--websocket-origins '*'`", nil},
+		{"proxy_protocol *mqtt.proxy_protocol *stomp.proxy_protocol", "Needs the load balancers' addresses in `WARREN_PROXY_PROTOCOL_FROM`", func(t *translator, e entry) {
 			if t.isTrue(e.key) {
 				t.needs(e, "WARREN_PROXY_PROTOCOL_FROM", "the addresses of the load balancers")
 			}
@@ -58,15 +61,8 @@ func (t *translator) listeners() {
 	t.listen("amqp", "", t.members("listeners.tcp", amqp)...)
 	t.listen("amqps", "ssl_options.", t.members("listeners.ssl")...)
 	t.managementListeners()
-	if t.isActive("mqtt") {
-		t.listen("mqtt", "", t.members("mqtt.listeners.tcp", entry{value: "1883"})...)
-		t.listen("mqtts", "ssl_options.", t.members("mqtt.listeners.ssl")...)
-	}
-	if t.isActive("web_mqtt") {
-		t.listen("mqtt", "", t.webAddress("web_mqtt.tcp.", "15675", true)...)
-		t.listen("mqtts", "web_mqtt.ssl.", t.webAddress("web_mqtt.ssl.", "15676", false)...)
-		t.add("websocket-origins", "*", entry{})
-	}
+	t.pluginListeners("mqtt", "1883", "15675", "15676")
+	t.pluginListeners("stomp", "61613", "15674", "15673")
 	metrics := t.isActive("prometheus")
 	if metrics {
 		secure := t.webAddress("prometheus.ssl.", "15691", false)
@@ -80,6 +76,19 @@ func (t *translator) listeners() {
 		if _, open := t.Settings[name]; !open && (name != "amqps-addr" || t.tlsGroups != nil) {
 			t.set(name, "none", entry{})
 		}
+	}
+}
+
+// pluginListeners opens the ports of a protocol's plugin, and of its plugin for WebSocket.
+func (t *translator) pluginListeners(protocol, port, webPort, secureWebPort string) {
+	if t.isActive(protocol) {
+		t.listen(protocol, "", t.members(protocol+".listeners.tcp", entry{value: port})...)
+		t.listen(protocol+"s", "ssl_options.", t.members(protocol+".listeners.ssl")...)
+	}
+	if web := "web_" + protocol; t.isActive(web) {
+		t.listen(protocol, "", t.webAddress(web+".tcp.", webPort, true)...)
+		t.listen(protocol+"s", web+".ssl.", t.webAddress(web+".ssl.", secureWebPort, false)...)
+		t.Settings["websocket-origins"] = Setting{Values: []string{"*"}, IsList: true}
 	}
 }
 
@@ -131,8 +140,12 @@ func (t *translator) webAddress(prefix, port string, byDefault bool) []entry {
 	case ok:
 		return []entry{e}
 	}
-	e := cmp.Or(t.entries[prefix+"port"], cmp.Or(given...))
-	e.value = t.text(prefix+"ip", "") + ":" + t.text(prefix+"port", port)
+	number := t.entries[prefix+"port"]
+	if prefix == "web_stomp.tcp." {
+		number = cmp.Or(number, t.entries["web_stomp.port"])
+	}
+	e := cmp.Or(number, cmp.Or(given...))
+	e.value = t.text(prefix+"ip", "") + ":" + t.text(number.key, port)
 	return []entry{e}
 }
 
@@ -143,7 +156,7 @@ func (t *translator) listen(protocol, tlsPrefix string, addresses ...entry) {
 		address, ok := listenAddress(e.value)
 		own, taken := t.Settings[protocol+"-addr"]
 		// Only the ports in --listen can close while the node runs, as those of plugins must.
-		hasFlag := matches("amqp amqps http", protocol) || t.target == WarrenServe && matches("mqtt mqtts metrics", protocol)
+		hasFlag := matches("amqp amqps http", protocol) || t.target == WarrenServe && matches("mqtt mqtts stomp stomps metrics", protocol)
 		switch {
 		case !ok:
 			t.refuse(e, "must be PORT or IP:PORT")

@@ -12,11 +12,14 @@ func loginRules() []rule {
 		{firstStartKeys, "Applied at the first start of `rabbitmq-server`; for `warren serve`, use definitions", nil},
 		refused("default_users.*", "create the users with load_definitions"),
 		{"loopback_users loopback_users.*", "`--loopback-users`", nil},
-		{"auth_mechanisms.* mqtt.allow_anonymous mqtt.ssl_cert_login", "`--refuse-logins`", nil},
+		{"auth_mechanisms.* mqtt.allow_anonymous mqtt.ssl_cert_login stomp.ssl_cert_login", "`--refuse-logins`", nil},
 		only("anonymous_login_user anonymous_login_pass amqp1_0.default_user", "guest none", logIn),
-		only("mqtt.default_user mqtt.default_pass", "guest", logIn),
-		only("mqtt.vhost amqp1_0.default_vhost", "/", "let the clients name the virtual host"),
+		only("mqtt.default_user mqtt.default_pass stomp.default_user stomp.default_pass", "guest", logIn),
+		only("mqtt.vhost stomp.default_vhost amqp1_0.default_vhost", "/", "let the clients name the virtual host"),
 		only("mqtt.exchange", "amq.topic", "bind that exchange to amq.topic"),
+		only("stomp.default_topic_exchange", "amq.topic", "let the clients use /exchange/NAME/KEY in place of /topic/KEY"),
+		only("stomp.default_nack_requeue", "true", "let the clients send requeue:false with NACK"),
+		only("stomp.implicit_connect web_stomp.use_http_auth", "false", "let the clients log in with a CONNECT frame"),
 		{"ssl_cert_login_from ssl_cert_login_san_type ssl_cert_login_san_index", "`--tls-user-from`, `--tls-user-index`", nil},
 		refused("mqtt.ssl_cert_*", "restrict client IDs with permissions on their queues"),
 		{"auth_backends.* auth_cache.cached_backend*", "`internal`, and optionally `ldap`, `oauth2` and `cache`", nil},
@@ -49,6 +52,7 @@ func (t *translator) logins() {
 	refuseIf("anonymous", given != nil && !mechanisms["anonymous"] || noAnonymous || isNone("amqp1_0.default_user"))
 	refuseIf("mqtt-certificate", !t.isTrue("mqtt.ssl_cert_login"))
 	refuseIf("mqtt-anonymous", t.isFalse("mqtt.allow_anonymous") || noAnonymous)
+	refuseIf("stomp-certificate", !t.isTrue("stomp.ssl_cert_login"))
 
 	from := t.choice("ssl_cert_login_from", "distinguished_name", "common_name", "subject_alternative_name", "subject_alt_name")
 	if t.tlsGroups == nil {

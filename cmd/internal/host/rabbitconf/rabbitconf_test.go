@@ -91,8 +91,8 @@ var examples = map[string]string{
 	"loopback_users.Ops\\.1 = true\nloopback_users.guest = false":   "loopback-users=Ops.1\n",
 	"loopback_users.guest = true\nloopback_users = none":            "loopback-users=none\n",
 	"loopback_users.guest = yes":                                    "error: rabbitmq.conf:1: loopback_users.guest: must be one of",
-	"auth_mechanisms.1 = EXTERNAL":                                  "refuse-logins=password,anonymous,mqtt-certificate\n",
-	"anonymous_login_user = none":                                   "refuse-logins=certificate,anonymous,mqtt-certificate,mqtt-anonymous\n",
+	"auth_mechanisms.1 = EXTERNAL":                                  "refuse-logins=password,anonymous,mqtt-certificate,stomp-certificate\n",
+	"anonymous_login_user = none":                                   "refuse-logins=certificate,anonymous,mqtt-certificate,mqtt-anonymous,stomp-certificate\n",
 	"load_definitions = d\ndefault_user = guest":                    `"users":[]`,
 
 	withTLS: "tls-client-certs=none\n",
@@ -115,11 +115,31 @@ func TestSettingsForLoginsTLSAndClusteringAreNeverIgnored(t *testing.T) {
 	for _, line := range []string{"auth_backends.1 = http", "auth_backends.1 = ldap", "auth_backends.1 = oauth2", "auth_http.user_path = a",
 		"auth_mechanisms.1 = GSSAPI", "anonymous_login_user = app", "default_users.a.password = hunter2", "credential_validator.min_length = 9",
 		"management.disable_basic_auth = true", "management.login_session_timeout = 1", "mqtt.vhost = a", "proxy_protocol = true",
+		"stomp.default_user = app", "stomp.default_pass = hunter2", "stomp.default_vhost = a", "stomp.default_topic_exchange = a",
+		"stomp.default_nack_requeue = false", "stomp.implicit_connect = true", "stomp.ssl_cert_login = yes", "stomp.proxy_protocol = true",
+		"web_stomp.use_http_auth = true", "web_stomp.proxy_protocol = true", "web_stomp.ssl.crl_check = true",
 		"ssl_options.crl_check = true", "ssl_options.ciphers.1 = a", "ssl_options.versions.1 = tlsv1.1", "ssl_options.verfy = verify_peer",
 		"ssl_options.fail_if_no_peer_cert = true", "ssl_options.verify = peer", "definitions.https.url = https://a", "loopback_user = none",
 		"cluster_formation.peer_discovery_backend = k8s", "cluster_formation.classic_config.nodes.1 = rabbit@far.example"} {
 		expect(t, line, files{"rabbitmq.conf": withTLS + line}.translate(t, RabbitMQServer), "error: rabbitmq.conf:4: "+strings.Fields(line)[0])
 	}
+}
+
+func TestSTOMPPlugins(t *testing.T) {
+	for text, want := range map[string]string{
+		"": "listen=stomp=:61613,stomp=:15674\n",
+		"stomp.listeners.tcp = none\nweb_stomp.port = 1": "listen=stomp=:1\n",
+		"web_stomp.tcp.port = 2\nweb_stomp.port = 1":     ",stomp=:2\n",
+		"web_stomp.port = x":                             "error: rabbitmq.conf:1: web_stomp.port",
+		"web_stomp.ssl.certfile = c":                     ",stomps=:15673\n",
+		withTLS + "stomp.listeners.ssl.1 = 61614":        ",stomps=:61614,",
+		"stomp.ssl_cert_login = true":                    "refuse-logins=certificate,mqtt-certificate\n",
+		"web_stomp.ws_frame = binary":                    "note: rabbitmq.conf:1: web_stomp.ws_frame: ignored",
+	} {
+		expect(t, text, files{"rabbitmq.conf": text, "enabled_plugins": "[rabbitmq_web_stomp_examples]."}.translate(t, RabbitMQServer), want)
+	}
+	expect(t, "all plugins", files{}.translate(t, RabbitMQServer, "RABBITMQ_ENABLED_PLUGINS=ALL"), "websocket-origins=*\n")
+	expect(t, "conversion", files{"rabbitmq.conf": "stomp.default_user = guest"}.translate(t, WarrenServe), "stomp-addr=:61613\n")
 }
 
 func TestSourcesAndTheirPrecedence(t *testing.T) {
@@ -136,7 +156,7 @@ func TestSourcesAndTheirPrecedence(t *testing.T) {
 		{files{"advanced.config": "% none\n[ ]."}, "", "anonymous=none\n"},
 		{files{"advanced.config": "[{rabbit, []}]."}, "", "error: advanced.config: cannot read"},
 		{files{"rabbitmq.conf": strings.Repeat("#", maxBytes+1)}, "", "error: rabbitmq.conf is larger"},
-		{files{"enabled_plugins": "% c\r\n[ 'rabbitmq_web_mqtt',\r\n rabbitmq_stomp ].\r\n"}, "", "listen=mqtt=:1883,mqtt=:15675\n"},
+		{files{"enabled_plugins": "% c\r\n[ 'rabbitmq_web_mqtt',\r\n rabbitmq_stomp ].\r\n"}, "", "listen=mqtt=:1883,mqtt=:15675,stomp=:61613\n"},
 		{files{"enabled_plugins": "[rabbitmq_mqtt rabbitmq_stomp]."}, "", "error: enabled_plugins must be a list"},
 		{files{}, "RABBITMQ_NODE_IP_ADDRESS=10.0.0.1", "http-addr=10.0.0.1:15672\n"},
 		{files{"rabbitmq.conf": "listeners.tcp = none"}, "", "http-addr=127.0.0.1:15672\n"},

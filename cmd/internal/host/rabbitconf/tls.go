@@ -8,7 +8,8 @@ import (
 )
 
 // tlsPrefixes begin the keys of the listeners' TLS options. Warren has one set of options for all.
-var tlsPrefixes = []string{"ssl_options.", "management.ssl.", "management.listener.ssl_opts.", "prometheus.ssl.", "web_mqtt.ssl."}
+var tlsPrefixes = []string{"ssl_options.", "management.ssl.", "management.listener.ssl_opts.", "prometheus.ssl.", "web_mqtt.ssl.",
+	"web_stomp.ssl."}
 
 // tlsRules is the table for what follows a prefix.
 func tlsRules() []rule {

@@ -32,9 +32,11 @@ func tuningRules() []rule {
 		ignored("default_policies.*", "set operator policies, or load them with the definitions"),
 		ignored("management.path_prefix management.cors.* management.csp.* management.hsts.* management.headers.* prometheus.path",
 			"configure this in a reverse proxy"),
-		ignored("stomp.* web_stomp.* stream.*", "Warren does not serve this protocol"),
+		ignored("web_stomp.ws_frame", "Warren sends a frame as text if it is valid UTF-8, and otherwise as binary"),
+		ignored("stream.*", "Warren does not serve this protocol"),
 		ignored("*tcp_listen_options* *num_acceptors.* *_timeout *.compress *.backlog *.max_keepalive reverse_dns_lookups "+
-			"socket_writer.* web_mqtt.ws_* web_mqtt.cowboy_opts.* web_mqtt.use_file_handle_cache", "Warren tunes its connections itself"),
+			"socket_writer.* web_mqtt.ws_* web_mqtt.cowboy_opts.* web_mqtt.use_file_handle_cache "+
+			"web_stomp.ws_* web_stomp.cowboy_opts.* web_stomp.use_file_handle_cache", "Warren tunes its connections itself"),
 		ignored("erlang.* hipe_compile net_ticktime distribution.* cluster_keepalive_interval *delegate_count default_worker_pool_size "+
 			"background_gc_* sysmon_handler.* vm_memory_calculation_strategy vm_memory_high_watermark_paging_ratio "+
 			"memory_monitor_interval mnesia_* vhost_restart_strategy", "Warren does not run on Erlang"),
@@ -44,9 +46,9 @@ func tuningRules() []rule {
 			"management.disable_stats management.enable_queue_totals management.db_cache_multiplier "+
 			"prometheus.return_per_object_metrics prometheus.filter_*", "Warren always collects the same statistics"),
 		ignored("*_max_per_* vhost_max cluster_*_limit runtime_parameters.* management.http.max_body_size mqtt.prefetch "+
-			"mqtt.mailbox_soft_limit mqtt.max_packet_size_* mqtt.topic_alias_maximum", "Warren has its own limits"),
+			"mqtt.mailbox_soft_limit mqtt.max_packet_size_* mqtt.topic_alias_maximum stomp.max_frame_size", "Warren has its own limits"),
 		ignored("deprecated_features.* exchange_types.* *message_interceptors.* product.* motd_file cluster_tags.* node_tags.* "+
-			"amqp1_0.* shovel.* mqtt.sparkplug mqtt.disconnect_on_unauthorized management.require_auth_for_api_reference "+
+			"amqp1_0.* shovel.* stomp.hide_server_info mqtt.sparkplug mqtt.disconnect_on_unauthorized management.require_auth_for_api_reference "+
 			"management.restrictions.quorum_* federation.* event_exchange.* tracing.* aws.* credentials_obfuscation.*", "Warren has no such setting"),
 	}
 }

@@ -122,7 +122,7 @@ example_11_testcontainers_python() {
 	client receive $app:5700/tests
 }
 
-example_12_plugins_and_definitions_without_stomp() {
+example_12_plugins_and_definitions() {
 	printf '%s\n' 'management.load_definitions = /etc/rabbitmq/definitions.json' 'loopback_users.guest = false' >rabbitmq.conf
 	cat >definitions.json <<-'END'
 		{"users": [{"name": "guest", "password": "guest", "tags": "administrator"}], "vhosts": [{"name": "shop"}],
@@ -136,11 +136,13 @@ example_12_plugins_and_definitions_without_stomp() {
 	derive
 	start
 	started
-	logged 'rabbitmq_stomp: Warren does not have'
+	logged 'started STOMP TCP listener'
 	works $guest/shop
 	# An MQTT CONNECT for shop:guest, and the CONNACK that accepts it.
 	podman exec client bash -c "exec 3<>/dev/tcp/$mq/1883
 		printf '\x10\x20\0\4MQTT\4\xc2\0\0\0\1a\0\x0ashop:guest\0\5guest' >&3; od -An -N4 -tx1 <&3" | grep '20 02 00 00'
+	podman exec client bash -c "exec 3<>/dev/tcp/$mq/61613
+		printf 'CONNECT\nhost:shop\nlogin:guest\npasscode:guest\n\n\0' >&3; head -n1 <&3" | grep -x CONNECTED
 }
 
 example_13_server_in_the_background() {
