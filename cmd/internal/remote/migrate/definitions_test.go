@@ -88,21 +88,26 @@ func TestSelectedVhostsBringTheirUsers(t *testing.T) {
 var rabbitResponses = map[string]string{
 	"/api/whoami":   `{"name": "admin", "tags": "administrator"}`,
 	"/api/overview": `{"rabbitmq_version": "4.1.0", "cluster_name": "rabbit@host"}`,
-	"/api/nodes":    `[[], {"enabled_plugins": ["rabbitmq_management", "rabbitmq_amqp1_0", "rabbitmq_mqtt", "rabbitmq_stomp", "rabbitmq_prometheus"]}]`,
+	"/api/nodes": `[[], {"enabled_plugins": ["rabbitmq_management", "rabbitmq_amqp1_0", "rabbitmq_mqtt", "rabbitmq_stomp", "rabbitmq_prometheus",
+		"rabbitmq_stream"]}]`,
 	"/api/connections": `[{"vhost": "v", "protocol": "AMQP 0-9-1"}, {"vhost": "v", "protocol": "MQTT 3.1.1"},
-		{"vhost": "v", "protocol": "AMQP 1-0"}, {"vhost": "v", "protocol": "STOMP 1.0"}]`,
+		{"vhost": "v", "protocol": "AMQP 1-0"}, {"vhost": "v", "protocol": "Web STOMP 1.2"}, {"vhost": "v", "protocol": "stream"}]`,
 	"/api/vhosts": `[{"name": "v", "description": "listed", "default_queue_type": "undefined",
 		"messages": 9, "cluster_state": {"rabbit@host": "running"}}]`,
 	"/api/exchanges": `[{"vhost": "v", "name": "", "type": "direct"}, {"vhost": "v", "name": "amq.topic", "type": "topic"},
 		{"vhost": "v", "name": "brief", "type": "fanout", "durable": false, "arguments": {}}]`,
 	"/api/bindings": `[{"vhost": "v", "source": "", "destination": "transient", "destination_type": "queue"},
 		{"vhost": "v", "source": "brief", "destination": "transient", "destination_type": "queue", "routing_key": "", "arguments": {}},
+		{"vhost": "v", "source": "amq.topic", "destination": "stomp-subscription-random", "destination_type": "queue", "routing_key": "news"},
+		{"vhost": "v", "source": "amq.topic", "destination": "stomp-subscription-kept", "destination_type": "queue", "routing_key": "news"},
 		{"vhost": "v", "source": "brief", "destination": "amq.gen-1", "destination_type": "queue", "routing_key": "", "arguments": {}}]`,
 	"/api/queues": `[{"vhost": "v", "name": "transient", "type": "classic", "arguments": []},
 		{"vhost": "v", "name": "replicated", "type": "quorum", "durable": true, "exclusive": null},
 		{"vhost": "v", "name": "log", "type": "stream", "durable": true, "messages": 9},
 		{"vhost": "v", "name": "amq.gen-1", "type": "classic"},
 		{"vhost": "v", "name": "mqtt-subscription-aqos1", "type": "classic"},
+		{"vhost": "v", "name": "stomp-subscription-random", "type": "classic", "auto_delete": true},
+		{"vhost": "v", "name": "stomp-subscription-kept", "type": "classic", "durable": true},
 		{"vhost": "v", "name": "federation: x -> y", "type": "classic", "arguments": {"x-internal-purpose": "federation"}},
 		{"vhost": "v", "name": "invalid", "type": "classic", "arguments": {"x-message-ttl": "soon"}}]`,
 	"/api/definitions": `{"vhosts": [{"name": "v"}], "global_parameters": [{"name": "cluster_name", "value": "prod"}],
@@ -122,8 +127,9 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	o.DefinitionsOnly = true
 	plan, _ := migrate(t, o)
 	for text, object := range map[string]string{"amq.": "amq.gen-1",
-		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_stomp",
-		"cluster name": "prod", "x-message-ttl": `"invalid"`} {
+		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_stream",
+		"Transient STOMP": "stomp-subscription-random",
+		"cluster name":    "prod", "x-message-ttl": `"invalid"`} {
 		wantFinding(t, plan.Skipped, text, object)
 	}
 	for text, object := range map[string]string{"20 deliveries": "replicated", "counts as 4": "replicated",
@@ -132,7 +138,9 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 		wantFinding(t, plan.Differences, text, object)
 	}
 	wantFinding(t, plan.Differences, "serves AMQP 1.0", "AMQP 1-0")
-	wantFinding(t, plan.Skipped, "protocols", "STOMP 1.0")
+	wantFinding(t, plan.Skipped, "protocols", "stream")
+	wantFinding(t, plan.Differences, "--stomp-addr", "Web STOMP 1.2")
+	wantFinding(t, plan.Differences, "--stomp-addr", "rabbitmq_stomp")
 	if report := fmt.Sprint(plan.Skipped); strings.Contains(report, "AMQP 1") || strings.Contains(report, "amqp1_0") {
 		t.Errorf("AMQP 1.0 is reported as unsupported: %s", report)
 	}
@@ -152,7 +160,11 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	if _, ok, err := ch.Get("transient", true); !ok {
 		t.Errorf("the transient exchange or its binding is missing: %v", err)
 	}
-	if n := plan.Definitions["queues"]; n.Created != 3 || n.Skipped != 1 || plan.Definitions["bindings"].Skipped != 0 {
+	publish(t, ch, "amq.topic", "news", 1, nil)
+	if _, ok, err := ch.Get("stomp-subscription-kept", true); !ok {
+		t.Errorf("the durable STOMP subscription or its binding is missing: %v", err)
+	}
+	if n := plan.Definitions["queues"]; n.Created != 4 || n.Skipped != 1 || plan.Definitions["bindings"].Skipped != 0 {
 		t.Errorf("got the counts %+v", plan.Definitions)
 	}
 }

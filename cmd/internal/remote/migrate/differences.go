@@ -11,12 +11,15 @@ import (
 var servedPlugins = []string{"management", "management_agent", "web_dispatch", "shovel",
 	"shovel_management", "consistent_hash_exchange", "event_exchange", "delayed_message_exchange",
 	"message_deduplication", "amqp1_0", "federation", "federation_common", "federation_management",
-	"federation_prometheus", "exchange_federation", "queue_federation"}
+	"federation_prometheus", "exchange_federation", "queue_federation", "random_exchange"}
 
 // configuredPlugins are the plugins whose function Warren has under settings of its own, by prefix.
 var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_backend_ldap", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}
 
 const mqttDifference = "Warren serves MQTT with --mqtt-addr or --mqtts-addr, but sessions and retained messages are not migrated."
+
+const stompDifference = "Warren serves STOMP, also over WebSocket, with --stomp-addr or --stomps-addr. " +
+	"List the origins of web pages in --websocket-origins."
 
 const holdingPrefix = " (messages: "
 
@@ -36,6 +39,8 @@ func (r *remarks) noteUsage(u usage) {
 		case ok && slices.Contains(servedPlugins, name):
 		case name == "mqtt" || name == "web_mqtt":
 			r.differences.add(mqttDifference, plugin)
+		case name == "stomp" || name == "web_stomp":
+			r.differences.add(stompDifference, plugin)
 		case slices.ContainsFunc(configuredPlugins, func(p string) bool { return strings.HasPrefix(name, p) }):
 			r.differences.add("Warren replaces these plugins with settings of its own, which are not copied.", plugin)
 		default:
@@ -50,6 +55,8 @@ func (r *remarks) noteUsage(u usage) {
 				"and queued messages are moved in their AMQP 0-9-1 form.", label)
 		case strings.Contains(protocol, "MQTT"):
 			r.differences.add(mqttDifference, label)
+		case strings.Contains(protocol, "STOMP"):
+			r.differences.add(stompDifference, label)
 		case !strings.Contains(protocol, "0-9") && !strings.Contains(protocol, "0-8") && protocol != "":
 			r.skipped.add("Clients use protocols that Warren does not serve.", label)
 		}

@@ -154,6 +154,8 @@ func (q *queue) excluded() string {
 		return "Only a broker can choose a name that starts with amq.; clients declare such queues again."
 	case strings.HasPrefix(q.Name, "mqtt-subscription-") || strings.Contains(strings.ToLower(q.Type), "mqtt"):
 		return "MQTT sessions and their messages are not migrated; their clients must subscribe again."
+	case strings.HasPrefix(q.Name, "stomp-subscription-") && !q.Durable: // no client could find its random name
+		return "Transient STOMP subscriptions end with their connection; their clients subscribe again."
 	case isLinkObject(q.Arguments):
 		return linkObjects
 	}
