@@ -82,7 +82,8 @@ func (n *connection) selectVersion(f *frame.Frame) (version string, err error) {
 	if version == "" {
 		return "", fatal("Version mismatch", "accept-version is %.40q, but must include one of %s.", offered, versions)
 	}
-	oldest := n.Protocol == protocols.STOMP10
+	n.hasAckIDs = version == "1.2"
+	oldest := version == "1.0"
 	n.reader.MaxHead, n.reader.Lenient, n.reader.TrimValues = maxHeadBytes, oldest, oldest
 	if oldest {
 		for i, h := range f.Headers {

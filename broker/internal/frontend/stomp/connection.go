@@ -28,9 +28,10 @@ type connection struct {
 	leaving atomic.Bool // the client gets no more messages
 
 	// These fields are constant after CONNECT.
-	session *frontend.Session
-	channel *frontend.Channel
-	idInfix string // between the consumer's tag and the delivery's in a message-id
+	session   *frontend.Session
+	channel   *frontend.Channel
+	idInfix   string // between the consumer's tag and the delivery's in a message-id
+	hasAckIDs bool   // a MESSAGE has the header "ack", which its ACK repeats as "id"
 
 	// Only the reader uses these fields.
 	reader       *frame.Reader

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/frontend/stomp/frame"
 )
 
@@ -43,7 +42,7 @@ func (n *connection) appendMessage(b []byte, s *subscription, d *broker.Delivery
 	id := strconv.AppendUint(append(append(scratch[:0], s.tag...), n.idInfix...), d.Tag, 10)
 	b = frame.AppendHeader(b, "message-id", id)
 	b = frame.AppendHeader(b, "redelivered", strconv.FormatBool(d.Redelivered))
-	if s.mode != ackAuto && n.Protocol == protocols.STOMP12 {
+	if s.mode != ackAuto && n.hasAckIDs {
 		b = frame.AppendHeader(b, "ack", id)
 	}
 	counted := d.Quorum && (d.Redelivered || m.DeliveryCount > 0)

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/frontend/stomp/frame"
 	"github.com/warrenmq/warren/broker/internal/leader/minheap"
 	"github.com/warrenmq/warren/fsm"
@@ -56,7 +55,7 @@ func (n *connection) settle(f *frame.Frame) error {
 // has reconnected from settling another message with the same tag.
 func (n *connection) deliveryTag(f *frame.Frame) (uint64, error) {
 	name := "message-id"
-	if n.Protocol == protocols.STOMP12 {
+	if n.hasAckIDs {
 		name = "id"
 	}
 	id, found := f.Lookup(name)
