@@ -19,7 +19,7 @@ func (m *machine) logBytes() (bytes int64) {
 }
 
 // The leader keeps the log after a snapshot that it sends. If that filled its disk, one follower would
-// block all publishers.
+// block all publishers. The snapshot itself takes space too, and is useless without that log.
 func TestReturningFollowerDoesNotFillTheLeadersDisk(t *testing.T) {
 	const disk, entry, perSecond, backlog = 3 << 20, 32 << 10, 20, 192
 	for name, c := range map[string]struct {
@@ -42,6 +42,7 @@ func TestReturningFollowerDoesNotFillTheLeadersDisk(t *testing.T) {
 				if behind == leader {
 					behind = s.machines[1]
 				}
+				cleanAt := time.Now()
 				put := func(prefix string) {
 					if err := s.put(leader, prefix+strings.Repeat("x", entry)); err != nil {
 						t.Fatal(err)
@@ -52,6 +53,11 @@ func TestReturningFollowerDoesNotFillTheLeadersDisk(t *testing.T) {
 						t.Fatalf("the leader's disk is full, and the follower has %d entries", len(behind.fsm.all()))
 					}
 					leader.diskFree.Store(uint64(free))
+					if !leader.node.KeepsSnapshotWithoutLog() {
+						cleanAt = time.Now()
+					} else if time.Since(cleanAt) > time.Second {
+						t.Fatal("the leader keeps a snapshot although the log after it is gone")
+					}
 				}
 				s.crash(behind)
 				for range backlog {

@@ -3,6 +3,8 @@ package storage
 import (
 	"errors"
 	"io"
+	"io/fs"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -28,14 +30,18 @@ func (s *servedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 		s.stores.snapshotReadFailed(id, err)
 		return nil, nil, err
 	}
-	return meta, &servedSnapshot{r, s, id}, nil
+	return meta, &servedSnapshot{ReadCloser: r, store: s, id: id}, nil
 }
 
-// servedSnapshot is an open snapshot whose read errors are reported to its store.
+// servedSnapshot is an open snapshot whose read errors are reported to its store. Close may be
+// called repeatedly and from any goroutine.
 type servedSnapshot struct {
 	io.ReadCloser
 	store *servedSnapshots
 	id    string
+
+	mu     sync.Mutex // serializes Read and Close
+	closed bool
 }
 
 // WrappedReadCloser gives the state machine access to the snapshot store's own reader.
@@ -44,7 +50,19 @@ func (s *servedSnapshot) WrappedReadCloser() io.ReadCloser { return s.ReadCloser
 // Lease keeps the snapshot until release is called, and the log after it while the disk has space.
 func (s *servedSnapshot) Lease() (release func()) { return s.store.Lease(s.id) }
 
+func (s *servedSnapshot) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	return s.ReadCloser.Close()
+}
+
 func (s *servedSnapshot) Read(b []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed { // its files may be gone, which would look like corruption
+		return 0, fs.ErrClosed
+	}
 	n, err := s.ReadCloser.Read(b)
 	if err != nil && err != io.EOF {
 		s.store.stores.snapshotReadFailed(s.id, err)

@@ -21,6 +21,7 @@ type retentionLeases struct {
 
 type retentionLease struct {
 	term    uint64
+	index   uint64 // of the snapshot
 	last    uint64 // the last log index that the follower reported
 	until   time.Time
 	release func() // releases the lease on the snapshot
@@ -28,13 +29,13 @@ type retentionLease struct {
 
 // add retains the log for a follower for twice the time that its snapshot transfer took, and at
 // least minRetention. It replaces the follower's previous lease.
-func (r *retentionLeases) add(id raft.ServerID, term uint64, took time.Duration, release func()) {
+func (r *retentionLeases) add(id raft.ServerID, term, index uint64, took time.Duration, release func()) {
 	r.mu.Lock()
 	before, ok := r.leases[id]
 	if r.leases == nil {
 		r.leases = map[raft.ServerID]retentionLease{}
 	}
-	r.leases[id] = retentionLease{term: term, until: time.Now().Add(max(minRetention, 2*took)), release: release}
+	r.leases[id] = retentionLease{term: term, index: index, until: time.Now().Add(max(minRetention, 2*took)), release: release}
 	r.mu.Unlock()
 	if ok {
 		before.release()
@@ -51,13 +52,13 @@ func (r *retentionLeases) recordProgress(id raft.ServerID, last uint64) {
 	}
 }
 
-// expire releases the leases that have timed out, that belong to another term, or whose follower
-// has reached the newest snapshot's index.
-func (r *retentionLeases) expire(term, newest uint64) {
+// expire releases the leases that have timed out, that belong to another term, whose follower has
+// reached the newest snapshot's index, or whose snapshot the log, from first, no longer continues.
+func (r *retentionLeases) expire(term, newest, first uint64) {
 	r.mu.Lock()
 	var expired []func()
 	for id, lease := range r.leases {
-		if lease.last >= newest || lease.term != term || time.Now().After(lease.until) {
+		if lease.last >= newest || lease.term != term || first > lease.index+1 || time.Now().After(lease.until) {
 			expired = append(expired, lease.release)
 			delete(r.leases, id)
 		}

@@ -16,7 +16,7 @@ func TestRetentionLeaseExpiry(t *testing.T) {
 		kept := map[string]bool{}
 		keep := func(id raft.ServerID, name string) {
 			kept[name] = true
-			f.add(id, 7, time.Second, func() { kept[name] = false })
+			f.add(id, 7, 3, time.Second, func() { kept[name] = false })
 		}
 		expect := func(when string, names ...string) {
 			t.Helper()
@@ -35,17 +35,20 @@ func TestRetentionLeaseExpiry(t *testing.T) {
 		f.recordProgress("a", 10)
 		f.recordProgress("b", 5)
 		f.recordProgress("c", 99)
-		f.expire(7, 8)
+		f.expire(7, 8, 4)
 		expect("after a caught up", "second")
 		keep("b", "third")
 		expect("after a second snapshot for b", "third")
-		f.expire(7, 8)
+		f.expire(7, 8, 4)
 		expect("without progress from b", "third")
 		<-time.After(minRetention + time.Second)
-		f.expire(7, 8)
+		f.expire(7, 8, 4)
 		expect("after b timed out")
 		keep("a", "fourth")
-		f.expire(8, 1<<60)
+		f.expire(8, 1<<60, 4)
 		expect("after a term change")
+		keep("a", "fifth")
+		f.expire(7, 8, 5)
+		expect("after the log was compacted")
 	})
 }

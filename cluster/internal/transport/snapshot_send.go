@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,7 +27,8 @@ type outboundSnapshot struct {
 	transport          *Transport
 	to                 raft.ServerID
 	request            *raft.InstallSnapshotRequest
-	limited, unlimited io.Reader // two views of the same data
+	limited, unlimited io.Reader   // two views of the same data
+	abandoned          atomic.Bool // the log after the snapshot is gone
 
 	// Only Read uses the fields below.
 	began, warned bool
@@ -79,9 +81,13 @@ func (s *outboundSnapshot) Read(b []byte) (n int, err error) {
 		t.mu.Unlock()
 		log.Info("sending a snapshot", "follower", follower, "bytes", s.request.Size)
 	}
-	if !s.checkLog() && t.leads(s.request.Term) {
-		log.Error("restarting a snapshot transfer: this disk has no space for the log that arrives meanwhile; "+
-			"add disk space, or publish less until the follower is ready", "follower", follower)
+	if time.Since(s.checkedAt) >= spaceCheckInterval {
+		s.checkedAt = time.Now()
+		s.urgent = s.urgent || t.opt.Log.SpaceForLeases() < s.request.Size-s.sent
+		first, _ := t.opt.Log.FirstIndex()
+		s.checkLog(first)
+	}
+	if s.abandoned.Load() {
 		return 0, fmt.Errorf("the log after the snapshot is gone: %w", logadapter.ErrLogged)
 	}
 	switch {
@@ -98,17 +104,27 @@ func (s *outboundSnapshot) Read(b []byte) (n int, err error) {
 	return s.unlimited.Read(b)
 }
 
-// checkLog updates urgent, and returns false once the log no longer continues from the snapshot. The
-// follower would then need another one.
-func (s *outboundSnapshot) checkLog() bool {
-	if time.Since(s.checkedAt) < spaceCheckInterval {
-		return true
+// checkLog abandons the transfer if the log, from first, no longer continues from the snapshot. The
+// follower would then need another one. It also closes the snapshot, whose files a stalled transfer
+// would keep. It is safe for concurrent use.
+func (s *outboundSnapshot) checkLog(first uint64) {
+	if first <= s.request.LastLogIndex+1 || s.abandoned.Swap(true) {
+		return
 	}
-	s.checkedAt = time.Now()
-	log := s.transport.opt.Log
-	s.urgent = s.urgent || log.SpaceForLeases() < s.request.Size-s.sent
-	first, err := log.FirstIndex()
-	return err != nil || first <= s.request.LastLogIndex+1
+	if t := s.transport; t.leads(s.request.Term) {
+		t.streams.opt.Logger.Error("restarting a snapshot transfer: this disk has no space for the log that arrives meanwhile; "+
+			"add disk space, or publish less until the follower is ready", "follower", peer.NodeID(string(s.to)))
+	}
+	if closer, ok := s.unlimited.(io.Closer); ok {
+		_ = closer.Close() // Raft's own call then does nothing
+	}
+}
+
+// transfers returns the snapshots that are being sent.
+func (t *Transport) transfers() []*outboundSnapshot {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.sending))
 }
 
 // leads reports whether this node is still the leader of a term.
@@ -143,10 +159,7 @@ func (t *Transport) NeedsForCommit(server raft.ServerID) bool {
 // AwaitedSnapshot returns the node ID of a follower that must finish installing a snapshot before
 // this leader can commit, or "". Of several, it returns the smallest.
 func (t *Transport) AwaitedSnapshot() (nodeID string) {
-	t.mu.Lock()
-	sending := slices.Collect(maps.Keys(t.sending))
-	t.mu.Unlock()
-	for _, s := range sending {
+	for _, s := range t.transfers() {
 		id := peer.NodeID(string(s.to))
 		if (nodeID == "" || id < nodeID) && t.leads(s.request.Term) && t.NeedsForCommit(s.to) {
 			nodeID = id

@@ -306,7 +306,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 		t.opt.Raft().Barrier(0)
 	}
 	if s, ok := data.(leaser); ok && err == nil && resp.Success {
-		t.retention.add(id, args.Term, time.Since(began), s.Lease())
+		t.retention.add(id, args.Term, args.LastLogIndex, time.Since(began), s.Lease())
 	}
 	return err
 }
@@ -318,8 +318,15 @@ func (t *Transport) LeaderCommit() uint64 { return t.leaderCommit.Load() }
 func (t *Transport) SawLeader() bool { return t.leaderTerm.Load() > 0 }
 
 // ExpireLeases releases the log retained for followers that were sent a snapshot and no longer need
-// it. term is the current term, and newest the last index of the newest snapshot.
-func (t *Transport) ExpireLeases(term, newest uint64) { t.retention.expire(term, newest) }
+// it, and the snapshots whose following log is gone. term is the current term, and newest the last
+// index of the newest snapshot.
+func (t *Transport) ExpireLeases(term, newest uint64) {
+	first, _ := t.opt.Log.FirstIndex() // 0 releases nothing
+	t.retention.expire(term, newest, first)
+	for _, s := range t.transfers() {
+		s.checkLog(first)
+	}
+}
 
 // StepDown makes the leader of a term a follower, and does nothing in a later term. It returns
 // false if Raft's main goroutine did not accept the request before giveUp fired.
