@@ -56,6 +56,23 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	succeedsWith(t, "no shovels", on("links", "release")...)
 }
 
+func TestVerifyAnArchiveWithoutLog(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, os.DirFS(archiveFixture)))
+	logs, err := filepath.Glob(filepath.Join(dir, "*", "*", "*.log"))
+	must(t, err)
+	for _, name := range logs {
+		must(t, os.Remove(name))
+	}
+	verify := []string{"archive", "verify", dir, "--identity-file", fixtureKey}
+	if out, failure, status := try("", verify...); status != 1 || out != "" || !strings.Contains(failure, "pass --accept-no-log") {
+		t.Errorf("status %d, %q, %q; want a failure that names the flag", status, out, failure)
+	}
+	if out := warren(t, "", append(verify, "--accept-no-log")...); !strings.Contains(out, "valid archive: bases 1, log objects 0") {
+		t.Errorf("got %s", out)
+	}
+}
+
 func TestEncryptedBackup(t *testing.T) {
 	first, second := startNode(t, anyPorts(t.TempDir())...), startNode(t, anyPorts(t.TempDir())...)
 	on := func(node *process, args ...string) []string {
