@@ -3,11 +3,9 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,45 +13,23 @@ import (
 	"testing"
 
 	"github.com/go-rod/rod"
-	"github.com/go-rod/rod/lib/launcher"
 	"github.com/go-rod/rod/lib/proto"
+
+	"github.com/warrenmq/warren/cmd/internal/test/chromium"
 )
 
 // browser is the Chromium process that all tests share. Each tab has its own cookies and storage.
 var browser *rod.Browser
 
 func TestMain(m *testing.M) {
-	stop, err := startBrowser()
+	started, stop, err := chromium.Start()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "cannot start Chromium:", err)
 		os.Exit(1)
 	}
 	defer stop()
+	browser = started
 	m.Run()
-}
-
-func startBrowser() (stop func(), err error) {
-	executable, err := exec.LookPath(cmp.Or(os.Getenv("CHROMIUM"), "chromium"))
-	if err != nil {
-		return nil, err
-	}
-	// Chromium's sandbox does not run as root. The resolver rule cuts it off from other hosts.
-	process := launcher.New().Bin(executable).NoSandbox(os.Geteuid() == 0).
-		Set("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1").Set("no-proxy-server").Set("disable-gpu")
-	address, err := process.Launch()
-	if err != nil {
-		return nil, err
-	}
-	stop = func() {
-		process.Kill()
-		process.Cleanup()
-	}
-	browser = rod.New().ControlURL(address).NoDefaultDevice()
-	if err := browser.Connect(); err != nil {
-		stop()
-		return nil, err
-	}
-	return stop, nil
 }
 
 // tab is a browser tab. Its test fails if the browser logs an error that was not expected, if the

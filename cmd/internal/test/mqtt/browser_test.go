@@ -3,16 +3,14 @@
 package mqtt
 
 import (
-	"cmp"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"testing"
 
-	"github.com/go-rod/rod"
-	"github.com/go-rod/rod/lib/launcher"
 	"github.com/go-rod/rod/lib/proto"
+
+	"github.com/warrenmq/warren/cmd/internal/test/chromium"
 )
 
 // serveSite serves the test page and MQTT.js on a new origin, which it returns.
@@ -26,18 +24,10 @@ func serveSite(t *testing.T) string {
 }
 
 func (c cluster) browser() {
-	executable, err := exec.LookPath(cmp.Or(os.Getenv("CHROMIUM"), "chromium"))
+	browser, stop, err := chromium.Start()
 	c.check(err)
-	// Chromium's sandbox does not run as root. The resolver rule cuts it off from other hosts.
-	process := launcher.New().Bin(executable).NoSandbox(os.Geteuid() == 0).
-		Set("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1").Set("no-proxy-server").Set("disable-gpu")
-	address, err := process.Launch()
-	c.check(err)
-	defer process.Cleanup()
-	defer process.Kill()
-	browser := rod.New().Context(c.ctx).ControlURL(address)
-	c.check(browser.Connect())
-	page, err := browser.Page(proto.TargetCreateTarget{})
+	defer stop()
+	page, err := browser.Context(c.ctx).Page(proto.TargetCreateTarget{})
 	c.check(err)
 	echo := func(origin string, version int) string {
 		c.check(page.Navigate(origin))

@@ -16,7 +16,7 @@ type layer struct {
 
 // A package imports only from its own layer and the later ones. Tests and main packages are exempt.
 var layers = []layer{
-	{"cmd/internal/test", ""},
+	{"cmd/internal/test", "go-rod/rod"},
 	{"cmd/internal/cli cmd/warren", "alecthomas/kong x/term x/text"},
 	{"cmd/internal/tools", "HdrHistogram/hdrhistogram-go nats-io/nats.go rabbitmq/amqp091-go x/sys"},
 	{"cmd/internal/remote", "age klauspost/compress minio/minio-go prometheus/client_golang rabbitmq/amqp091-go x/sync x/text"},
