@@ -36,6 +36,25 @@ unpack_package() {
 	rm -rf "$dir"
 }
 
+# unpack_npm NAME@VERSION unpacks an npm package in $cache/npm/NAME@VERSION, without its dependencies,
+# which a bundle for browsers does not need.
+unpack_npm() {
+	[ ! -d "$cache/npm/$1" ] || return 0
+	need_node
+	local dir=$cache/npm/$1.$$
+	mkdir -p "$dir"
+	(cd "$dir" && retry npm pack --loglevel error "$1" && tar -xzf ./*.tgz && mv -T package "$cache/npm/$1")
+	rm -rf "$dir"
+}
+
+# need_stomp_py makes stomp.py importable.
+need_stomp_py() {
+	local package=python3-stomp=8.0.0-1
+	command -v python3 >/dev/null || need_packages python3
+	unpack_package "$package"
+	export PYTHONPATH=$cache/$package/usr/lib/python3/dist-packages STOMP_SKIP_HOSTNAME_SCAN=1
+}
+
 # need_pika makes pika importable.
 need_pika() {
 	command -v python3 >/dev/null || need_packages python3

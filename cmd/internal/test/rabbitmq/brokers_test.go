@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/cmd/internal/test/proctest"
@@ -27,8 +28,10 @@ const patience = 5 * time.Minute
 func TestWithRabbitMQ(t *testing.T) {
 	t.Parallel()
 	secure := newTLSListener(t)
+	stomp, err := loopback.Addresses(1)
+	must(t, err)
 	node, err := systems.StartManagedRabbitMQ(t.Context(), os.Getenv("RABBITMQ_SCRIPTS"),
-		append(secure.settings(), "tcp_listen_options.send_timeout = 3000")...)
+		append(secure.settings(), "tcp_listen_options.send_timeout = 3000", "stomp.listeners.tcp.1 = "+stomp[0])...)
 	must(t, err)
 	defer node.Stop()
 	rabbit := newBroker(t, node.AMQP, node.HTTP)
@@ -56,6 +59,7 @@ func TestWithRabbitMQ(t *testing.T) {
 		{"link with a released queue", testReleasedLinkQueue},
 		{"federation", testFederation},
 		{"migration with failures", testMigration},
+		{"STOMP subscriptions", stompPlugin{stomp[0], node.Env}.testMigration},
 		{"import of Warren's export", testExport}, // last, because it changes the cluster's name
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, rabbit) })
@@ -106,8 +110,8 @@ type warren struct {
 	nodes proctest.Cluster
 }
 
-func startWarren(t *testing.T, size int) *warren {
-	nodes := proctest.Start(t, size)
+func startWarren(t *testing.T, size int, flags ...string) *warren {
+	nodes := proctest.Start(t, size, flags...)
 	w := &warren{newBroker(t, nodes.AMQP()[0], nodes.HTTP()...), nodes}
 	await(t, "the feature level that parameters need", func() bool {
 		return w.api.Do(t.Context(), http.MethodPut, adminapi.Path("cluster-name"), []byte(`{"name":"warren"}`), nil) == nil
