@@ -120,41 +120,43 @@ func measureSTOMPClients(ctx context.Context, s settings, t *table) error {
 	return compareSizes(ctx, all, s.rounds, start, t, max(s.connections, 10), "subscribers", sampleSubscribers)
 }
 
-// sampleSubscribers lets n clients subscribe to one topic at once, and then move to another node. Each
-// step ends when all have received a message.
+// sampleSubscribers lets n clients subscribe to one topic at once, move to another node, and receive a
+// message. Memory is the growth since the start.
 func sampleSubscribers(ctx context.Context, c cluster, n int) (figures []figure, _ error) {
-	const topic, bufferBytes = "\ndestination:/topic/news\nreceipt:1", 1 << 10
-	publisher, err := dialSTOMP(ctx, c.STOMP[0], bufferBytes)
+	const topic, bufferBytes = "\ndestination:/topic/news", 1 << 10
 	clients, grown := make([]*stompClient, n), int64(0)
-	connect := func(shift int) error {
-		err := bench.InParallel(n, n, func(i int) (err error) {
-			if clients[i] != nil {
-				_ = clients[i].socket.Close()
-			}
-			if clients[i], err = dialSTOMP(ctx, c.STOMP[(i+shift)%len(c.STOMP)], bufferBytes); err != nil {
-				return err
-			}
-			return clients[i].call("SUBSCRIBE\nid:1"+topic, "RECEIPT")
-		})
-		err = cmp.Or(err, publisher.call("SEND"+topic, "RECEIPT"))
-		for i := 0; i < n && err == nil; i++ {
-			_, err = clients[i].expect("MESSAGE")
+	connect := func(i, node int) (err error) {
+		if clients[i], err = dialSTOMP(ctx, c.STOMP[node%len(c.STOMP)], bufferBytes); err != nil {
+			return err
 		}
-		return err
+		return clients[i].call("SUBSCRIBE\nid:1\nreceipt:1"+topic, "RECEIPT")
 	}
-	for shift, step := range []string{"connect", "reconnect"} {
-		if err != nil {
-			break
-		}
+	for _, step := range []struct {
+		name string
+		each func(i int) error
+	}{
+		{"connect", func(i int) error { return connect(i, i) }},
+		{"reconnect", func(i int) error { return cmp.Or(clients[i].socket.Close(), connect(i, i+1)) }},
+		{"deliver", func(i int) error {
+			if i == 0 {
+				clients[i].send("SEND"+topic, nil)
+			}
+			_, err := clients[i].expect("MESSAGE")
+			return err
+		}},
+	} {
 		var used cost
-		var worst time.Duration
-		worst, err = c.worstConfirm(ctx, func() (err error) {
-			used, err = c.costOf(func() error { return connect(shift) })
+		worst, err := c.worstConfirm(ctx, func() (err error) {
+			used, err = c.costOf(func() error { return bench.InParallel(n, n, step.each) })
 			return err
 		})
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", step.name, err)
+		}
 		grown += used.grown
-		figures = append(figures, figure{step + ", ms", milliseconds(used.elapsed)}, figure{step + ", CPU ms", milliseconds(used.cpu)},
-			figure{step + ", MiB", mebibytes(grown)}, figure{step + ", worst AMQP confirm, ms", milliseconds(worst)})
+		figures = append(figures, figure{step.name + ", ms", milliseconds(used.elapsed)},
+			figure{step.name + ", CPU ms", milliseconds(used.cpu)}, figure{step.name + ", MiB", mebibytes(grown)},
+			figure{step.name + ", worst AMQP confirm, ms", milliseconds(worst)})
 	}
-	return figures, err
+	return figures, nil
 }
