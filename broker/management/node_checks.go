@@ -53,8 +53,8 @@ var protocolAliases = map[string]string{
 	"stomp1_0": nodeinfo.STOMP, "stomp1_1": nodeinfo.STOMP, "stomp1_2": nodeinfo.STOMP,
 	"web-stomp": nodeinfo.STOMP, "web_stomp": nodeinfo.STOMP, "http/web-stomp": nodeinfo.STOMP,
 	"stomps": nodeinfo.STOMPS, "stomp+tls": nodeinfo.STOMPS, "stomp+ssl": nodeinfo.STOMPS, "stomp/tls": nodeinfo.STOMPS,
-	"https/web-stomp": nodeinfo.STOMPS,
-	"http1":           nodeinfo.HTTP, "http1.1": nodeinfo.HTTP, "http_api": nodeinfo.HTTP, "management": nodeinfo.HTTP,
+	"webstomp": nodeinfo.STOMP, "https/web-stomp": nodeinfo.STOMPS, "web-stomp/tls": nodeinfo.STOMPS, "web-stomp/ssl": nodeinfo.STOMPS,
+	"http1": nodeinfo.HTTP, "http1.1": nodeinfo.HTTP, "http_api": nodeinfo.HTTP, "management": nodeinfo.HTTP,
 	"management_ui": nodeinfo.HTTP, "ui": nodeinfo.HTTP, "prometheus": nodeinfo.Metrics,
 	"cli": nodeinfo.Clustering, "distribution": nodeinfo.Clustering, "native": nodeinfo.Native,
 }

@@ -20,22 +20,22 @@ import (
 
 // rabbitSite is a directory with RabbitMQ's files. Its path is too long for a socket's address.
 type rabbitSite struct {
-	t               *testing.T
-	dir, amqp, mqtt string
-	env             []string
+	t                      *testing.T
+	dir, amqp, mqtt, stomp string
+	env                    []string
 }
 
 func newRabbitSite(t *testing.T, settings string) *rabbitSite {
-	addresses, err := loopback.Addresses(2)
+	addresses, err := loopback.Addresses(3)
 	proctest.Must(t, err)
-	s := &rabbitSite{t: t, dir: filepath.Join(t.TempDir(), strings.Repeat("d", 110)), amqp: addresses[0], mqtt: addresses[1]}
+	s := &rabbitSite{t: t, dir: filepath.Join(t.TempDir(), strings.Repeat("d", 110)), amqp: addresses[0], mqtt: addresses[1],
+		stomp: addresses[2]}
 	for _, name := range []string{"MNESIA_BASE", "CONFIG_FILE", "CONFIG_FILES", "CONF_ENV_FILE", "ADVANCED_CONFIG_FILE", "ENABLED_PLUGINS_FILE"} {
 		s.env = append(s.env, "RABBITMQ_"+name+"="+filepath.Join(s.dir, name))
 	}
 	s.env = append(s.env, "RABBITMQ_NODENAME=rabbit@localhost")
 	s.write("CONFIG_FILE", fmt.Sprintf("%s\nlisteners.tcp.1 = %s\nmqtt.listeners.tcp.1 = %s\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = 0\n"+
-		"stomp.listeners.tcp.1 = 127.0.0.1:0",
-		settings, s.amqp, s.mqtt))
+		"stomp.listeners.tcp.1 = %s", settings, s.amqp, s.mqtt, s.stomp))
 	return s
 }
 
@@ -140,6 +140,13 @@ func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 	s.run("rabbitmq-plugins", "enable rabbitmq_stomp rabbitmq_random_exchange", 0,
 		"The following plugins have been enabled:\n  rabbitmq_random_exchange\n  rabbitmq_stomp\n")
 	s.ctl("check_protocol_listener stomp1.2", 0, "A listener for protocol stomp1.2 is running on node rabbit@localhost.\n")
+	stomp, err := net.Dial("tcp", s.stomp)
+	proctest.Must(t, err)
+	fmt.Fprint(stomp, "CONNECT\nlogin:a:b\npasscode:piped\n\n\x00")
+	_, err = stomp.Read(make([]byte, 1))
+	proctest.Must(t, err)
+	s.ctl("list_stomp_connections auth_login version", 0, "a:b\t1.0\n")
+	proctest.Must(t, stomp.Close())
 	s.run("rabbitmq-plugins", "disable rabbitmq_stomp", 0, "The following plugins have been disabled:\n  rabbitmq_stomp\n")
 	s.ctl("check_protocol_listener stomp", 69, "No active listener")
 	s.ctl("check_protocol_listener clustering", 69, "No active listener")

@@ -79,6 +79,15 @@ func listCommands() []command {
 			peer_cert_subject peer_cert_issuer peer_cert_validity channels protocol auth_mechanism vhost timeout frame_max channel_max
 			client_properties recv_oct recv_cnt send_oct send_cnt send_pend connected_at container_id`,
 			adapt: func(o object) { o["pid"] = pid(o.text("name")) }}),
+		{"list_stomp_connections [COLUMN...]", "Listing STOMP connections ...", readyNode, func(c *call) error {
+			rows, err := get[[]object](c, "connections")
+			rows = slices.DeleteFunc(rows, func(o object) bool { return !strings.HasPrefix(o.text("protocol"), "STOMP ") })
+			return listing{streamed: true, columns: "session_id conn_name=name", others: `connection connection_state=state channel
+			version implicit_connect auth_login=user auth_mechanism peer_addr=peer_host host port peer_host peer_port protocol channels
+			channel_max frame_max client_properties ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash`, adapt: func(o object) {
+				o["connection"], o["version"] = pid(o.text("name")), encode(strings.TrimPrefix(o.text("protocol"), "STOMP "))
+			}}.print(c, rows, err)
+		}},
 		list("list_channels [COLUMN...]", "Listing channels ...", listing{path: "channels", streamed: true,
 			columns: "pid user consumer_count messages_unacknowledged", others: `connection name number vhost state transactional confirm
 			messages_uncommitted acks_uncommitted messages_unconfirmed prefetch_count global_prefetch_count`,
