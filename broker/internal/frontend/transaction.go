@@ -6,6 +6,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
+// minPublishBytes is the memory that even an empty message takes in a transaction.
+const minPublishBytes = 512
+
 // Transaction buffers a channel's publishes and settlements since its last commit or rollback. Only
 // the channel's requests use it, so it needs no lock.
 type Transaction struct {
@@ -38,7 +41,7 @@ func (t *Transaction) publish(p broker.Publication, sendBack ReturnFunc, returnB
 	if err := s.limits.CheckTransactionSize(t.inline); err != nil {
 		return markOverBudget(err)
 	}
-	bytes += int64(returnBytes)
+	bytes = max(bytes+int64(returnBytes), minPublishBytes)
 	t.bytes += bytes
 	c.txBytes.Add(bytes)
 	s.backend.Unfinished(bytes)

@@ -178,3 +178,15 @@ func TestReceiptsBeyondTheirMemoryLimit(t *testing.T) {
 		k.leave()
 	})
 }
+
+func TestEmptyMessagesCountTowardsTheMemoryOfTransactions(t *testing.T) {
+	run(t, func(c *cluster) {
+		k := c.connect()
+		for i := range 5 {
+			header := fmt.Sprint(" transaction:", i)
+			k.send("BEGIN" + header).write(strings.Repeat(encode("SEND >q"+header), 53_000))
+		}
+		pass(time.Second)
+		equal(c, strings.Contains(k.expect("ERROR precondition_failed, closed")[0].body, "transaction too large"), true)
+	})
+}
