@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"strconv"
@@ -49,8 +50,9 @@ func measureSTOMPLoad(ctx context.Context, s settings, t *table) error {
 func sampleSTOMPLoad(ctx context.Context, c cluster, duration time.Duration) (_ []figure, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	nodes := len(c.STOMP)
-	queue := func(i int) string { return "stomp" + strconv.Itoa(i%nodes) }
+	// Each sample has new queues, because RabbitMQ can lose the acknowledgements before a DISCONNECT.
+	nodes, prefix := len(c.STOMP), rand.Text()[:8]
+	queue := func(i int) string { return prefix + strconv.Itoa(i%nodes) }
 	clients := make([]*stompClient, 2*nodes) // the consumers come first
 	for i := 0; i < len(clients) && err == nil; i++ {
 		if clients[i], err = dialSTOMP(ctx, c.STOMP[i%nodes], 32<<10); err == nil && i < nodes {
