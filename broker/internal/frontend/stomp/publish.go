@@ -112,7 +112,7 @@ func (n *connection) Refused(token uint64, reason string) {
 	if queue, ok := frontend.FullQueue(reason); ok {
 		reason = fmt.Sprintf("the queue %q is full", queue)
 	}
-	r := fatal("queue_full", "The message was refused: %s. Send it again later.", reason)
+	r := fatal("queue_full", "The message was refused: %s. Send it again later; other queues may then have it twice.", reason)
 	r.about = n.answers.get(token &^ tokenFlags).receipt
 	n.channel.Abort(r)
 }
