@@ -45,6 +45,7 @@ type portSpec struct {
 	tlsRemedy         string // tells a plain-text client how to use TLS
 	notTLS            []byte // answers a TLS handshake that the port does not serve
 	refusePlain       func(c net.Conn, reason string)
+	noTickets         bool // see listener.Port
 
 	readOnly    bool   // no client can make changes through the port
 	anonymousAs string // names the port in warnings, if it can serve clients without a login
@@ -102,6 +103,7 @@ var portTable = [portCount]portSpec{
 	},
 	stompsPort: {
 		name: "stomps", secureAs: nodeinfo.STOMPS, hostOnly: true,
+		noTickets: true, // stomp.py corrupts its CONNECT if its other thread reads a ticket meanwhile
 		tlsRemedy: "connect with TLS or wss://", refusePlain: refusal.STOMP,
 		address:   func(c *Config) string { return c.STOMP.TLSAddr },
 		announced: func(a cluster.Addresses) string { return a.AMQP },

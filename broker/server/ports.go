@@ -69,7 +69,7 @@ func (s *Server) openPorts() error {
 
 // rules returns how a port treats clients with and without TLS. secure is nil if TLS is off.
 func (p *clientPorts) rules(spec *portSpec, secure *listener.TLS, required bool) listener.Port {
-	port := listener.Port{Protocol: spec.name, TLS: secure, NotTLS: spec.notTLS, NoTLSReason: tlsIsOff}
+	port := listener.Port{Protocol: spec.name, TLS: secure, NotTLS: spec.notTLS, NoTLSReason: tlsIsOff, NoTickets: spec.noTickets}
 	remedy := spec.tlsRemedy
 	if secure != nil && spec.secureAs == "" {
 		other := &portTable[spec.securePort]

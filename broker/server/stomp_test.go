@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"bufio"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"testing"
@@ -31,7 +32,11 @@ func TestSTOMPPortsFollowTheTLSSettings(t *testing.T) {
 		})
 		n, plain := nodes.Leader(), route{t: t, dial: nodes.Dialer("client")}
 		secure := route{t: t, dial: plain.dial, tls: ca.Client()}
+		secure.tls.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 		expectText(t, secure.stomp(n.STOMPSAddr()), "CONNECTED\n")
+		if _, found := secure.tls.ClientSessionCache.Get(secure.tls.ServerName); found {
+			t.Error("the port has sent a session ticket")
+		}
 		for _, address := range []string{n.STOMPAddr(), n.STOMPSAddr()} {
 			expectText(t, plain.stomp(address), "ERROR\n", "requires TLS")
 			expectText(t, plain.get(address, "/ws"), "403", "wss://")

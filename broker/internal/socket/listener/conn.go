@@ -91,7 +91,7 @@ func (c *conn) open() error {
 
 func (c *conn) handshake() (err error) {
 	l := c.listener
-	if c.tls, err = l.port.TLS.handshake(c.Conn, &c.ahead, &c.closed); err == nil {
+	if c.tls, err = l.port.TLS.handshake(c.Conn, &c.ahead, &c.closed, c.listener.port.NoTickets); err == nil {
 		return nil
 	}
 	switch {

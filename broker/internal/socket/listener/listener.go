@@ -23,6 +23,7 @@ type Port struct {
 	TLS         *TLS
 	NotTLS      []byte
 	NoTLSReason string
+	NoTickets   bool // TLS sessions cannot be resumed
 
 	// RefusePlain, if not nil, sends PlainReason to each plain-text client instead of serving it.
 	// It must return in bounded time.

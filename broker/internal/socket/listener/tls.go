@@ -85,10 +85,15 @@ func (t *TLS) checkChain(state tls.ConnectionState) error {
 }
 
 // handshake runs the server's side of a handshake, under the socket's read deadline.
-func (t *TLS) handshake(socket net.Conn, ahead *lookahead, closed *atomic.Bool) (*encrypted, error) {
+func (t *TLS) handshake(socket net.Conn, ahead *lookahead, closed *atomic.Bool, noTickets bool) (*encrypted, error) {
 	r := &records{Conn: socket, ahead: ahead,
 		handshake: &handshakeIO{computing: t.computing, closed: closed, left: maxHandshakeBytes}}
-	c := tls.Server(r, t.current())
+	config := t.current()
+	if noTickets {
+		config = config.Clone()
+		config.SessionTicketsDisabled = true
+	}
+	c := tls.Server(r, config)
 	_ = socket.SetWriteDeadline(time.Now().Add(handshakeWriteTimeout))
 	t.computing <- struct{}{}
 	err := c.Handshake()
