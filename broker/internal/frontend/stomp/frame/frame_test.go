@@ -135,3 +135,13 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
+
+// Errors are logged, and a password with a line break continues in a line without a colon.
+func TestErrorsDoNotQuoteALogin(t *testing.T) {
+	for _, command := range []string{"CONNECT", "STOMP"} {
+		_, err := readAll(strings.NewReader(command + "\npasscode:top\nsecret\n\n"))
+		if text := err.Error(); strings.Contains(text, "secret") || !strings.Contains(text, "no colon") {
+			t.Error(err)
+		}
+	}
+}

@@ -124,6 +124,8 @@ func (r *Reader) parseHead(f *Frame) (err error) {
 		first := Frame{Headers: f.Headers[:min(len(f.Headers), fewHeaders)]}
 		switch {
 		case line == "", problem != "" && err != nil:
+		case problem != "" && (f.Command == "CONNECT" || f.Command == "STOMP"): // it may hold a password
+			err = errorf("a header %s", problem)
 		case problem != "":
 			err = errorf("the header %.100q %s", line, problem)
 		case first.Has(h.Name), names[h.Name]:
