@@ -27,7 +27,7 @@ const (
 	webResponseTimeout = 15 * time.Second       // longest wait for the leader's response headers; see extendHeader
 	webGrace           = 5 * time.Second        // time to tell the client that the leader did not respond
 	webIdleTimeout     = 30 * time.Second
-	webConnections     = 64 // maximum number of connections from one node to the leader
+	webConnections     = 64 // maximum number of connections from one node to the leader, without traces
 	webDials           = 8  // maximum number of concurrent dials to the leader; see maxDials
 	webHeaderTimeout   = 5 * time.Second
 	webMaxHeaderBytes  = 48 << 10 // the same as for a client
@@ -71,6 +71,10 @@ type Web struct {
 	tlsStreams *tlsDialer
 	slots      leaderSlots
 	work       sync.WaitGroup
+
+	stopping context.Context // ends the forwarded traces
+	stop     context.CancelFunc
+	watching sync.Once // see watchShutdown
 }
 
 // NewWeb returns an HTTP handler that passes requests to the local handler while this node is the
@@ -81,6 +85,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	}
 	w := &Web{broker: b, node: n, local: local, queue: newStreamListener(), dials: make(chan struct{}, webDials),
 		tlsStreams: &tlsDialer{node: n, kind: streamHTTPTLS, orPlain: streamHTTP}}
+	w.stopping, w.stop = context.WithCancel(context.Background())
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)
@@ -102,7 +107,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 		ErrorHandler: func(rw http.ResponseWriter, r *http.Request, err error) {
 			l.Debug("failed to proxy HTTP request to the leader", "error", err)
 			reason := "the leader is unreachable from this node"
-			if rw.(*waitingWriter).evicted.Load() {
+			if out, ok := rw.(*waitingWriter); ok && out.evicted.Load() {
 				rw.Header().Set("Connection", "close") // the rest of the body is not read
 				reason = fairshare.ErrEvicted.Error()
 			}
@@ -127,6 +132,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 
 // ServeHTTP handles a client's request locally or proxies it to the leader.
 func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
+	w.watchShutdown(r)
 	server, here := w.findLeader(r.Context())
 	switch {
 	case here:
@@ -165,6 +171,10 @@ func (w *Web) forward(rw http.ResponseWriter, r *http.Request, server string) {
 	}
 	// The transport pools connections by host, so the host name encodes the leader's server ID.
 	r.URL.Scheme, r.URL.Host = "http", hex.EncodeToString([]byte(server))
+	if isTrace(r) {
+		w.forwardTrace(out, r, server)
+		return
+	}
 	w.proxy.ServeHTTP(out, r)
 }
 
@@ -247,6 +257,7 @@ func forwardedTLS(r *http.Request) *netio.TLSInfo {
 // Close waits for the requests that other nodes have proxied to this node. If ctx is cancelled
 // first, it closes their connections.
 func (w *Web) Close(ctx context.Context) {
+	w.stop()
 	if w.server.Shutdown(ctx) != nil {
 		_ = w.server.Close()
 	}
