@@ -105,6 +105,9 @@ func (t *adminTarget) advertisedHTTP(ctx context.Context, order nodeOrder) (list
 		status, err = statusForChange(ctx, conn)
 		return err
 	})
+	if errors.Is(err, errNotAdministrator) && t.tag == "monitoring" {
+		return nil, errors.New("this command needs a user with the monitoring tag")
+	}
 	if errors.Is(err, errNotAdministrator) && t.tag != "" {
 		return nil, fmt.Errorf("this command needs a user with the monitoring tag, or --http and the %s tag", t.tag)
 	}

@@ -34,13 +34,14 @@ type commands struct {
 	Doctor  doctorCommand `cmd:"" group:"run" help:"Check fsync latency, file limits, clocks, peers, certificates and ports, before a start or on a running cluster."`
 	TLS     tlsCommand    `cmd:"" group:"run" name:"tls" help:"Create and rotate a cluster's certificates and gossip key."`
 
-	Publish publish `cmd:"" group:"messages" help:"Publish messages, and fail unless all are confirmed."`
-	Consume consume `cmd:"" group:"messages" destructive:"" help:"Print and acknowledge the messages of a queue or stream as they arrive."`
-	Get     get     `cmd:"" group:"messages" destructive:"" help:"Print and acknowledge one message from a queue."`
-	Peek    peek    `cmd:"" group:"messages" help:"Show a queue's messages without consuming them."`
-	Move    move    `cmd:"" group:"messages" destructive:"" help:"Move messages to another queue or an exchange."`
-	Redrive redrive `cmd:"" group:"messages" destructive:"" help:"Move the messages of a dead-letter queue back to the queues that first dead-lettered them."`
-	Purge   purge   `cmd:"" group:"messages" destructive:"" help:"Delete all messages that wait for delivery in a queue."`
+	Publish publish      `cmd:"" group:"messages" help:"Publish messages, and fail unless all are confirmed."`
+	Consume consume      `cmd:"" group:"messages" destructive:"" help:"Print and acknowledge the messages of a queue or stream as they arrive."`
+	Get     get          `cmd:"" group:"messages" destructive:"" help:"Print and acknowledge one message from a queue."`
+	Peek    peek         `cmd:"" group:"messages" help:"Show a queue's messages without consuming them."`
+	Trace   traceCommand `cmd:"" group:"messages" help:"Print what happens to messages, step by step, as it happens."`
+	Move    move         `cmd:"" group:"messages" destructive:"" help:"Move messages to another queue or an exchange."`
+	Redrive redrive      `cmd:"" group:"messages" destructive:"" help:"Move the messages of a dead-letter queue back to the queues that first dead-lettered them."`
+	Purge   purge        `cmd:"" group:"messages" destructive:"" help:"Delete all messages that wait for delivery in a queue."`
 
 	List       list              `cmd:"" group:"objects" help:"List queues, exchanges and other objects."`
 	Declare    declare           `cmd:"" group:"objects" help:"Create an exchange, queue, stream or virtual host unless an identical one exists."`

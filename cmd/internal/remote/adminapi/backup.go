@@ -71,7 +71,7 @@ func (c *Client) Log(ctx context.Context, from uint64) (stream io.ReadCloser, er
 	return nil, c.explain(err)
 }
 
-func (c *Client) download(ctx context.Context, address string, stall time.Duration) (io.ReadCloser, error) {
+func (c *Client) download(ctx context.Context, address string, stall time.Duration) (*download, error) {
 	t := newTransfer(ctx, c.config.Timeout)
 	response, err := c.sendStream(t.ctx, http.MethodGet, address, nil)
 	if err != nil {

@@ -1,0 +1,202 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/cli/printable"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+)
+
+const (
+	maxTraceLine = 64 << 20               // bytes
+	tracePause   = 250 * time.Millisecond // before each reconnection
+)
+
+var (
+	errTraceLost     = errors.New("the connection was lost")
+	errTraceDuration = errors.New("the duration has passed")
+)
+
+type traceCommand struct {
+	adminTarget
+	Exchange *string `placeholder:"NAME" help:"Select messages that were published to this exchange; '' is the default exchange."`
+	Queue    string  `nonempty:"" placeholder:"NAME" help:"Select messages that pass through this queue."`
+	filter
+	MessageID string        `name:"message-id" nonempty:"" placeholder:"ID" help:"Select messages with this message_id property."`
+	TraceID   string        `name:"trace-id" nonempty:"" placeholder:"HEX" help:"Select messages whose traceparent header has this trace ID."`
+	Body      uint32        `type:"size" placeholder:"BYTES" help:"Show each message's headers and this many bytes of its body, up to 4KiB."`
+	Count     uint64        `placeholder:"N" help:"Stop after this many steps (default: no limit)."`
+	Duration  time.Duration `default:"10m" help:"Stop after this time; 0 means no limit."`
+	JSON      bool          `name:"json" help:"Print each step or gap as one line of JSON."`
+}
+
+// Run prints steps until a limit is reached or the command is interrupted.
+func (c *traceCommand) Run(ctx context.Context, std Streams) error {
+	if c.Duration < 0 {
+		return usageErrorf("--duration %v: must not be negative", c.Duration)
+	}
+	if c.Key != nil && *c.Key == "" {
+		return usageErrorf("--key: the value is empty; give a pattern or omit the flag")
+	}
+	c.tag = "monitoring"
+	api, err := c.admin(ctx)
+	if err == nil {
+		err = (&traceRun{traceCommand: c, std: std}).follow(ctx, api)
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+func (c *traceCommand) query() url.Values {
+	query := url.Values{"header": c.Header, "body": {fmt.Sprint(c.Body)}}
+	if c.Exchange != nil {
+		query.Set("exchange", cmp.Or(*c.Exchange, "amq.default"))
+	}
+	for name, value := range map[string]string{"queue": c.Queue, "key": c.filter.filter().Key,
+		"message_id": c.MessageID, "trace_id": c.TraceID} {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	return query
+}
+
+// traceRun is the state of a trace across its connections.
+type traceRun struct {
+	*traceCommand
+	std      Streams
+	steps    uint64
+	started  bool  // the first connection became active
+	afterGap bool  // the last line was a gap
+	outage   error // why the trace is disconnected, or nil
+}
+
+// follow prints the trace, and reconnects whenever it is lost.
+func (r *traceRun) follow(ctx context.Context, api *adminapi.Client) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stream, err := api.Trace(ctx, r.Vhost, r.query())
+	if err != nil {
+		return err
+	}
+	if r.Duration > 0 {
+		defer time.AfterFunc(r.Duration, func() { cancel(errTraceDuration) }).Stop()
+	}
+	for stream != nil {
+		lost := r.read(stream)
+		if !errors.Is(lost, errTraceLost) || !r.started && ctx.Err() == nil {
+			return lost
+		}
+		if ctx.Err() != nil {
+			break
+		}
+		if err := r.reportOutage(lost); err != nil {
+			return err
+		}
+		if stream, err = r.reconnect(ctx, api); err != nil {
+			return err
+		}
+	}
+	switch {
+	case context.Cause(ctx) != errTraceDuration:
+		return ctx.Err()
+	case r.outage != nil:
+		return fmt.Errorf("the trace ended after %v while disconnected: %w", r.Duration, r.outage)
+	}
+	_ = printLine(r.std.Err, "warren: the trace ended after %v (see --duration)", r.Duration)
+	return nil
+}
+
+// reportOutage prints a gap, unless the last line was one.
+func (r *traceRun) reportOutage(cause error) error {
+	if r.outage = cause; r.afterGap {
+		return nil
+	}
+	line, _ := json.Marshal(map[string]string{"time": time.Now().UTC().Format(time.RFC3339Nano),
+		"event": "gap", "reason": cause.Error()}) // encoding strings cannot fail
+	return r.print(line)
+}
+
+// reconnect returns a new stream, or nil if ctx ends first. It waits out status 429, because the
+// leader may still count the trace that was lost.
+func (r *traceRun) reconnect(ctx context.Context, api *adminapi.Client) (io.ReadCloser, error) {
+	for poll.Sleep(ctx, tracePause) {
+		switch stream, err := api.Trace(ctx, r.Vhost, r.query()); {
+		case err == nil:
+			return stream, nil
+		case ctx.Err() != nil:
+		case adminapi.Temporary(err) || adminapi.Status(err) == http.StatusTooManyRequests:
+			if adminapi.Status(err) != adminapi.Status(r.outage) || errors.Is(r.outage, errTraceLost) {
+				warn(r.std.Err, "still reconnecting: "+err.Error())
+			}
+			r.outage = err
+		default:
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// read prints a stream and closes it. It returns nil once --count is reached.
+func (r *traceRun) read(stream io.ReadCloser) error {
+	defer stream.Close()
+	lines := bufio.NewScanner(stream)
+	lines.Buffer(make([]byte, 64<<10), maxTraceLine)
+	lines.Split(func(data []byte, _ bool) (int, []byte, error) {
+		return bufio.ScanLines(data, false) // drops a last line that was cut off
+	})
+	for lines.Scan() {
+		if err := r.print(lines.Bytes()); err != nil || r.Count > 0 && r.steps == r.Count {
+			return err
+		}
+	}
+	if err := lines.Err(); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("%w: %v", errTraceLost, err)
+	}
+	return errTraceLost
+}
+
+// print handles one line of the stream.
+func (r *traceRun) print(line []byte) (err error) {
+	var record traceRecord
+	if err := json.Unmarshal(line, &record); err != nil || record.Event == "" {
+		return fmt.Errorf("the response is not a trace: %.80q", bytes.TrimSpace(line))
+	}
+	switch r.afterGap = record.Event == "gap"; record.Event {
+	case "heartbeat":
+		return nil
+	case "start":
+		if r.started {
+			_ = printLine(r.std.Err, "warren: the trace resumed at %s", record.clock())
+		} else {
+			_ = printLine(r.std.Err, "warren: tracing messages in vhost %s; press Ctrl-C to stop", r.Vhost)
+		}
+		r.started, r.outage = true, nil
+		return nil
+	case "gap":
+	default:
+		r.steps++
+	}
+	if r.JSON {
+		_, err = r.std.Out.Write(append(printable.JSON(line), '\n'))
+	} else {
+		err = printLine(r.std.Out, "%s", record.text(r.Body > 0))
+	}
+	if err != nil {
+		return fmt.Errorf("standard output: %w", err)
+	}
+	return nil
+}
