@@ -80,8 +80,7 @@ func (s *Session) UpdateVhostSettings(ctx context.Context, vhost string, change 
 	}
 	_, err = s.submissions.Call(ctx, fsm.PutVhostSettings{Vhost: v.Number, Settings: settings})
 	if err == nil && settings.Tracing && !before.Tracing {
-		s.log.Warn("a vhost's tracing setting has no effect: Warren does not trace messages",
-			"vhost", vhost)
+		s.log.Warn("the tracing flag has no effect; follow messages with warren trace", "vhost", vhost)
 	}
 	return err
 }

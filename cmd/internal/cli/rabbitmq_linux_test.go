@@ -119,6 +119,9 @@ func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 	s.ctl("list_queues", 0, `a\x1b\tb`+"\t0\n")
 	s.ctl("clear_topic_permissions a:b ", 65, "must not be empty")
 	s.ctl("-n rabbit@far.example delete_vhost v", 69, "only the local")
+	s.ctl("trace_on -p v", 0, "warren: warning: the tracing flag has no effect; follow messages with warren trace\n")
+	s.ctl("list_vhosts name tracing", 0, "/\tfalse\nv\ttrue\n")
+	s.ctl("trace_off -p v", 0, "")
 	s.ctl("reset", 64, "delete_vhost")
 
 	conn, err := amqp.Dial("amqp://a%3Ab:piped@" + s.amqp + "/v")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
@@ -73,6 +74,9 @@ func audit(i *broker.Importer, vhost string, report *Report, err error) {
 		t := report.Total()
 		details = append(details, slog.Int("created", t.Created), slog.Int("updated", t.Updated),
 			slog.Int("unchanged", t.Unchanged), slog.Int("skipped", t.Skipped))
+		if slices.ContainsFunc(report.Warnings, func(n Note) bool { return n.Reason == tracingWarning }) {
+			details = append(details, slog.String("warning", tracingWarning))
+		}
 	}
 	i.Audit("definitions.import", err, details...)
 }

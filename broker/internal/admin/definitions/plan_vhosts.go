@@ -25,6 +25,8 @@ const (
 var vhostKeys = []string{"description", "tags", "default_queue_type", "tracing", "protected_from_deletion",
 	"delay_header", "metadata", "limits", ownLimits}
 
+const tracingWarning = "the tracing flag has no effect; follow messages with warren trace"
+
 // createVhosts plans the creation of vhosts, and returns their entries for the remaining steps.
 func (p *planner) createVhosts() (entries []*entry) {
 	granted := map[string]bool{}
@@ -73,6 +75,9 @@ func (p *planner) planVhostSettings(e *entry) {
 	metadata.warnOfUnknownKeys()
 	if p.streamDefault[e.name] {
 		e.warn("the default queue type stream is ignored: %s", p.whyNoStreams())
+	}
+	if s.Tracing && !current.Tracing {
+		e.warn(tracingWarning)
 	}
 	if !s.Equal(current) {
 		p.change(e, e.name, func(vhost uint64) fsm.Command { return fsm.PutVhostSettings{Vhost: vhost, Settings: s} })

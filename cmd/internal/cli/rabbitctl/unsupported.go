@@ -14,7 +14,6 @@ var alternatives = [][2]string{
 	{"stop_app suspend_listeners resume_listeners", "use rabbitmqctl stop, and start rabbitmq-server again"},
 	{"reset force_reset", "delete the virtual hosts with delete_vhost, or stop the node and remove the data directory that status shows"},
 	{"set_vm_memory_high_watermark set_disk_free_limit set_log_level", "change the setting in rabbitmq.conf, and restart the node"},
-	{"trace_on", "Warren has no firehose; bind a queue to the exchange, and read it with warren peek"},
 	{"environment os_env", "warren convert-config prints the settings"},
 	{"rotate_logs log_*", "Warren logs to standard output; use the logs of the container or of the service"},
 	{"*shovel*", "use list_parameters and clear_parameter, or warren list shovels"},

@@ -27,6 +27,10 @@ func vhostCommands() []command {
 		}},
 		{"enable_vhost_protection_from_deletion VHOST", `Protecting virtual host "{0}" from deletion ...`, readyNode, protect(http.MethodPost)},
 		{"disable_vhost_protection_from_deletion VHOST", `Allowing the deletion of virtual host "{0}" ...`, readyNode, protect(http.MethodDelete)},
+		{"trace_on", `Starting tracing for vhost "{vhost}" ...`, exclusiveNode, func(c *call) error {
+			c.warn("the tracing flag has no effect; follow messages with warren trace")
+			return c.changeVhost(c.vhost(), false, object{"tracing": encode(true)})
+		}},
 		{"trace_off", `Stopping tracing for vhost "{vhost}" ...`, exclusiveNode, func(c *call) error {
 			return c.changeVhost(c.vhost(), false, object{"tracing": encode(false)})
 		}},

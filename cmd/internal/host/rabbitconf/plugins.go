@@ -44,6 +44,9 @@ func PluginNote(name string) (_ Note, ok bool) {
 	if n.Fatal = name == pluginPrefix+"trust_store"; n.Fatal {
 		n.Reason += "; trust only the issuing CA, with ssl_options.cacertfile"
 	}
+	if name == pluginPrefix+"tracing" {
+		n.Reason += "; follow messages with warren trace"
+	}
 	return n, !slices.Contains(ProvidedPlugins(), name)
 }
 

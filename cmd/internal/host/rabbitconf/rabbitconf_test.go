@@ -247,3 +247,9 @@ func FuzzOtherFiles(f *testing.F) {
 		}
 	})
 }
+
+func TestTracingPluginNamesItsReplacement(t *testing.T) {
+	if note, ok := PluginNote("rabbitmq_tracing"); !ok || note.Fatal || !strings.Contains(note.Reason, "warren trace") {
+		t.Errorf("got %+v, %v", note, ok)
+	}
+}

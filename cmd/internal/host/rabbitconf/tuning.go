@@ -49,7 +49,8 @@ func tuningRules() []rule {
 			"mqtt.mailbox_soft_limit mqtt.max_packet_size_* mqtt.topic_alias_maximum stomp.max_frame_size", "Warren has its own limits"),
 		ignored("deprecated_features.* exchange_types.* *message_interceptors.* product.* motd_file cluster_tags.* node_tags.* "+
 			"amqp1_0.* shovel.* stomp.hide_server_info mqtt.sparkplug mqtt.disconnect_on_unauthorized management.require_auth_for_api_reference "+
-			"management.restrictions.quorum_* federation.* event_exchange.* tracing.* aws.* credentials_obfuscation.*", "Warren has no such setting"),
+			"management.restrictions.quorum_* federation.* event_exchange.* aws.* credentials_obfuscation.*", "Warren has no such setting"),
+		ignored("tracing.*", "Warren writes no trace files; follow messages with warren trace"),
 	}
 }
 

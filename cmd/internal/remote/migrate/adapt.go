@@ -67,6 +67,10 @@ func adapt(d definitions, from overview, queues []*queue, r *remarks) {
 			r.differences.add("In the vhosts that are created, x-delay acts only on x-delayed-message "+
 				"exchanges. To keep the source's behaviour, use warren set vhost --delay-header any-exchange.", describe("vhosts", v))
 		}
+		if string(v["tracing"]) == "true" {
+			r.differences.add("The tracing flag has no effect: Warren publishes nothing to amq.rabbitmq.trace. "+
+				"Follow messages with warren trace.", describe("vhosts", v))
+		}
 		v.setText("delay_header", delayedExchanges)
 		if from.isWarren() {
 			continue

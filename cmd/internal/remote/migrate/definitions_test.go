@@ -218,3 +218,16 @@ func TestStreamsAreComparedByTheirRetention(t *testing.T) {
 		}
 	}
 }
+
+func TestTracingFlagIsReported(t *testing.T) {
+	from, to, o := startPair(t)
+	o.DefinitionsOnly = true
+	from.put(`{"tracing": true}`, "vhosts", "/")
+	from.put(`{"tracing": true}`, "vhosts", "new")
+	plan, _ := migrate(t, o)
+	wantFinding(t, plan.Differences, "warren trace", `"/"`)
+	wantFinding(t, plan.Differences, "warren trace", `"new"`)
+	if strings.Count(fmt.Sprint(plan.Differences), "warren trace") != 1 || string(to.get("vhosts", "new")["tracing"]) != "true" {
+		t.Errorf("the flag must be copied, and reported once: %v", plan.Differences)
+	}
+}

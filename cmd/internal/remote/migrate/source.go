@@ -143,7 +143,7 @@ func (s *source) export(ctx context.Context, queues []*queue) (definitions, erro
 	return d, s.restrict(d)
 }
 
-var vhostKeys = []string{"name", "description", "tags", "default_queue_type", "protected_from_deletion"}
+var vhostKeys = []string{"name", "description", "tags", "default_queue_type", "protected_from_deletion", "tracing"}
 
 // complete adds what some versions of RabbitMQ leave out of an export: the settings of vhosts, and
 // transient queues and exchanges with their bindings.
