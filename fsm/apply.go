@@ -57,7 +57,7 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 		return h, nil, fmt.Errorf("%w: entry %d has an invalid header", ErrEntry, index)
 	}
 	s.index, s.term, s.entry = index, term, applyContext{bodies: bodies, clock: h.Clock}
-	s.events.entry = Events{}
+	s.events.entry, s.steps.batch = Events{}, h.Number
 	results := slices.Grow(buf[:0], int(h.Count))[:h.Count]
 	if h.Term != term { // the batch was built in a different term than it was logged in (rule 1)
 		for i := range results {
@@ -74,6 +74,7 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 	for i := range results {
 		var err error
 		s.entry.command, s.entry.part, s.events.command = i, 0, i
+		s.steps.command, s.steps.begun = i, false
 		if results[i], err = s.applyNext(d, ring); err != nil {
 			return h, nil, fmt.Errorf("entry %d, command %d: %w", index, i, err)
 		}
@@ -137,7 +138,11 @@ func (s *state) applyNext(d *command.Decoder, ring *hashRing) (Result, error) {
 		if s.pending != nil {
 			return s.dispatchRestoring(c), nil
 		}
-		return s.dispatch(c), nil
+		r := s.dispatch(c)
+		if s.steps.watch != nil && !s.steps.begun && (r.Code != OK || r.Duplicate) {
+			s.steps.unattempted(c, r, s.vhosts, &s.uploads)
+		}
+		return r, nil
 	}
 }
 

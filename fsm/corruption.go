@@ -280,6 +280,7 @@ func (s *state) applyDeleteCorrupt(c *DeleteCorrupt) (r Result) {
 			if q.messages.IsClaimed(at) {
 				r.Routed++
 			}
+			s.steps.one(MessageDeleted, "its stored copy is corrupt", q, at, false)
 			if !q.messages.Remove(at) {
 				q.messages.RemoveDying(at)
 			}

@@ -12,6 +12,9 @@ import (
 // exchange, the message stays until a DeadLetter command routes it; otherwise it is removed.
 func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 	s.countDeaths(q, reason, 1)
+	if s.steps.watch != nil {
+		s.steps.killing(q, sequence, reason)
+	}
 	if !q.deadLetters(reason) {
 		q.messages.Remove(sequence)
 		return
@@ -64,8 +67,12 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if stays.Code != OK {
 		return stays
 	}
+	s.steps.beginFrom(MessageDeadLettered, Reason(reason).String(), q, c.Sequence, p, body)
+	defer s.steps.end(Result{})
+	s.steps.becomes(q.rules.DeadExchange, d.Key, d.Properties)
 	if e != nil {
 		s.countPassage(len(queues))
+		s.steps.routed(&s.router)
 	}
 	s.touch(q)
 	routed := 0
@@ -111,7 +118,7 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 	routed = len(queues) + len(s.router.delays)
 	s.delayRouted(&Publish{Exchange: e.name, RoutingKey: d.Key, Properties: d.Properties}, body)
 	queues = slices.DeleteFunc(queues, func(to *queue) bool {
-		return to.window.TracksQueue() && s.checkDuplicate(to.window, d.Properties)
+		return to.window.TracksQueue() && s.checkDuplicate(to.window, to, d.Properties)
 	})
 	refused := 0
 	if len(queues) > 0 {

@@ -8,13 +8,14 @@ import (
 )
 
 // checkDuplicate reports whether w has already seen a message with these properties, and counts the
-// duplicate if so. A nil window reports no duplicates.
-func (s *state) checkDuplicate(w *dedup.Window, properties []byte) bool {
+// duplicate if so. A nil window reports no duplicates. q is nil if w belongs to an exchange.
+func (s *state) checkDuplicate(w *dedup.Window, q *queue, properties []byte) bool {
 	if !w.Has(properties, s.clock) {
 		return false
 	}
 	s.counters.deduplicated++
 	s.dedup.CountDuplicate(w)
+	s.steps.outcome(MessageDuplicate, "an earlier message had the same deduplication header", q)
 	return true
 }
 
@@ -23,7 +24,7 @@ func (s *state) checkDuplicate(w *dedup.Window, properties []byte) bool {
 func (s *state) filterDuplicates(queues []*queue, properties []byte, body uint64) (fresh []*queue, refused bool) {
 	fresh = queues[:0] // filter in place; queues is the router's scratch slice
 	for _, q := range queues {
-		if s.checkDuplicate(q.window, properties) {
+		if s.checkDuplicate(q.window, q, properties) {
 			continue
 		}
 		fresh = append(fresh, q)

@@ -94,6 +94,7 @@ func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64) {
 	s.entry.position++
 	s.entry.bodies.Complete(c)
 	q.messages.Append(c, max(s.clock, 1)+ms)
+	s.steps.delayed(q, c.ID, ms)
 	s.enqueuedBytes += c.Size()
 }
 
@@ -129,10 +130,12 @@ func (s *state) applyRelease(c *Release) Result {
 	if !s.uploads.HasBody(p) {
 		return incompleteUpload(p)
 	}
+	body := s.uploads.Body(p)
+	s.steps.beginFrom(MessageReleased, "", q, c.Sequence, p, body)
+	defer s.steps.end(Result{})
 	if q.target != nil {
 		return s.releaseDeferred(q, c)
 	}
-	body := s.uploads.Body(p)
 	if s.outlivedExchange(q, p.Exchange) {
 		s.removeDelayed(q, c.Sequence)
 		s.counters.delayedDiscarded++
@@ -142,6 +145,7 @@ func (s *state) applyRelease(c *Release) Result {
 	e := q.delayingExchange(p.Exchange)
 	if e != nil {
 		queues = s.route(e, p.RoutingKey, p.Properties, fromDelay)
+		s.steps.routed(&s.router)
 	}
 	if !q.vhost.mayCopy(len(queues)) ||
 		slices.ContainsFunc(queues, func(q *queue) bool { return q.wouldDrop(p.Properties, uint64(len(body)), s.clock) }) {

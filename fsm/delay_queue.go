@@ -71,11 +71,15 @@ func (s *state) delayQueueOf(e *exchange) *queue {
 // delayingExchange returns the exchange that routes a message of the delay queue q, or nil if it is
 // gone. published names the exchange that the message was published to.
 func (q *queue) delayingExchange(published string) *exchange {
+	return q.vhost.exchanges[q.delayingName(published)]
+}
+
+func (q *queue) delayingName(published string) string {
 	var one [1]table.Field
 	if fields, _ := table.Parse(q.arguments, one[:0]); len(fields) > 0 {
-		return q.vhost.exchanges[string(fields[0].Value)]
+		return string(fields[0].Value)
 	}
-	return q.vhost.exchanges[published]
+	return published
 }
 
 // initDelayQueue makes q the delay queue of its exchange or vhost, or the deferral queue of its target.

@@ -59,7 +59,9 @@ func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
 				if sequences != nil {
 					q.messages.SkipTo(sequences[i])
 				}
+				s.steps.begin(MessagePublished, "imported into the queue", q.vhost, p, s.uploads.Body(p))
 				s.enqueueRouted(q, p)
+				s.steps.end(Result{})
 				s.counters.published++
 				r.Messages++
 				r.Routed, r.Longest = 1, Backlog{Queue: q.number, Bytes: q.messages.Bytes(), Stored: q.messages.StoredBytes()}

@@ -44,7 +44,9 @@ func (s *state) applyPublishEvent(c *PublishEvent) Result {
 		return refuse(NotFound, "no exchange '%s' in vhost '%s'", EventExchange, EventVhost)
 	}
 	p := &Publish{Vhost: e.vhost.number, Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}
+	s.steps.begin(MessagePublished, "", e.vhost, p, nil)
 	routed, _, _ := s.routeAndEnqueue(e, p, nil)
+	s.steps.end(Result{})
 	return Result{Routed: routed}
 }
 

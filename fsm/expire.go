@@ -32,6 +32,7 @@ func (s *state) applyExpire(c *Expire) Result {
 	}
 	if kill == nil {
 		s.countDeaths(q, Expired, n)
+		s.steps.removed(MessageExpired, s.steps.deathReason(q, Expired), q, c.Runs, n)
 	}
 	s.counters.expired += n
 	return Result{Messages: n}

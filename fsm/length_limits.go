@@ -107,10 +107,13 @@ func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 	s.counters.refusedMaxLength++
 	s.entry.refusedBy = older(s.entry.refusedBy, q)
 	if q.rules.Overflow != arguments.RejectDead || !q.rules.DeadLetter {
+		s.steps.outcome(MessageRefused, s.steps.deathReason(q, MaxLength), q)
 		return
 	}
 	s.touch(q)
-	s.kill(q, q.messages.Append(c, 0), MaxLength)
+	sequence := q.messages.Append(c, 0)
+	s.steps.appended(MessageRefused, s.steps.deathReason(q, MaxLength), q, c.ID)
+	s.kill(q, sequence, MaxLength)
 	s.enqueuedBytes += c.Size()
 	s.counters.routed++
 	s.counters.droppedMaxLength++

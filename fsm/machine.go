@@ -167,6 +167,8 @@ type Machine struct {
 
 	featureLevel atomic.Uint32 // copy of state.featureLevel, written with mu held
 
+	watch atomic.Pointer[Watch]
+
 	exchangesVersion atomic.Uint64 // incremented when an exchange changes
 	corruptReceived  atomic.Uint64 // see Corruption.Received
 	ttlVersion       atomic.Uint64 // incremented when a queue's message TTL changes
@@ -213,7 +215,12 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		cacheBytes = m.bodyMemory() / entryCacheDivisor
 	}
 	m.bodies.Begin(index, entry, at)
+	if w := m.watch.Load(); w != nil && w.Term == term {
+		s.steps.watch = w
+	}
 	h, results, err := s.apply(index, term, entry, &m.bodies, &m.hashes, m.resultBuffer())
+	s.steps.flush()
+	s.steps.watch = nil
 	retained = m.bodies.End(cacheBytes) || m.buffer != nil
 	m.failed = err
 	m.featureLevel.Store(uint32(s.featureLevel))

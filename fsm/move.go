@@ -55,8 +55,11 @@ func (s *state) move(q *queue, m *Moved) Result {
 		s.countPassage(len(queues))
 	}
 	q.messages.Remove(m.Sequence)
+	s.steps.beginFrom(MessageMoved, "", q, m.Sequence, p, body)
+	defer s.steps.end(Result{})
 	routed := len(queues)
 	if m.To == 0 {
+		s.steps.routed(&s.router)
 		routed += len(s.router.delays)
 		s.delayRouted(p, body)
 	}
@@ -151,5 +154,6 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 	s.touch(q)
 	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(c.Runs))
 	s.counters.discarded += n
+	s.steps.removed(MessageDeleted, "it was selected for deletion", q, c.Runs, n)
 	return Result{Messages: n}
 }

@@ -210,7 +210,10 @@ func (s *state) enqueueRetained(parent *queue, x MQTTSubscription, matches *reta
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(m.Properties)}
 		s.entry.bodies.Complete(content)
 		s.entry.position++
+		s.steps.begin(MessagePublished, "retained, for a new subscription", parent.vhost,
+			&Publish{Exchange: mqtt.Exchange, RoutingKey: content.RoutingKey, Properties: m.Properties}, m.Body)
 		s.enqueueUntil(queues[indexOf(m):][:1], content, m.Expires)
+		s.steps.end(Result{})
 	}
 	s.entry.capacityChecked = false
 	s.counters.routed += matches.size.Count

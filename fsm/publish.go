@@ -67,7 +67,15 @@ func (s *state) checkPublish(p *Publish, highest uint64) (*exchange, Result) {
 
 // applyPublish routes one message. Its upload, if any, is dropped regardless of the result (rule
 // 7).
-func (s *state) applyPublish(p *Publish) Result { return s.publishExcept(p, nil) }
+func (s *state) applyPublish(p *Publish) Result {
+	if s.steps.watch == nil {
+		return s.publishExcept(p, nil)
+	}
+	s.steps.beginPublish(s.vhosts[p.Vhost], p, &s.uploads)
+	r := s.publishExcept(p, nil)
+	s.steps.end(r)
+	return r
+}
 
 // publishExcept is applyPublish without the queues that w withholds. w may be nil.
 func (s *state) publishExcept(p *Publish, w *withholding) Result {
@@ -95,7 +103,7 @@ func (s *state) publishExcept(p *Publish, w *withholding) Result {
 		return r
 	}
 	e.traffic.countIn(s.clock)
-	if s.checkDuplicate(e.publishWindow(), p.Properties) {
+	if s.checkDuplicate(e.publishWindow(), nil, p.Properties) {
 		if len(p.Producer) > 0 {
 			s.recordPublish(known, e.vhost, p, 1)
 		}
@@ -137,6 +145,7 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish, w *withholding) (routed
 	body := s.uploads.Body(p)
 	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
 	s.countRoute(len(queues))
+	s.steps.routed(&s.router)
 	if w != nil {
 		queues = w.filter(queues, uint64(len(body)))
 	}
@@ -215,6 +224,9 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 			q.messages.Enqueue(code, persistent, now, expires)
 		} else {
 			q.messages.Enqueue(code, c, now, expires)
+		}
+		if s.steps.routing {
+			s.steps.appended(MessageStored, "", q, c.ID)
 		}
 		s.enqueuedBytes += c.Size()
 		s.touch(q)

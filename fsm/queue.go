@@ -133,6 +133,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 // bindings. If messages still await dead-lettering, the queue remains as a draining queue,
 // invisible to other commands, until the last of them is routed.
 func (s *state) deleteQueue(q *queue) {
+	s.steps.emptying(q, nil, true)
 	s.unpair(q)
 	if q.deferral != nil {
 		s.deleteQueue(q.deferral)
@@ -224,7 +225,9 @@ func (s *state) applyPurge(c *Purge) Result {
 		return notForStreams(q)
 	}
 	s.touch(q)
-	n := q.messages.RemoveExcept(q.messages.WithClaimed(c.Held))
+	kept := q.messages.WithClaimed(c.Held)
+	s.steps.emptying(q, kept, false)
+	n := q.messages.RemoveExcept(kept)
 	s.counters.discarded += n
 	return Result{Messages: n}
 }

@@ -29,7 +29,11 @@ func (s *state) requeue(q *queue, sequence uint64, failed bool) {
 	if failed && q.rules.DeliveryLimit >= 0 && int64(failures) > q.rules.DeliveryLimit {
 		s.kill(q, sequence, DeliveryLimit)
 		s.counters.overDeliveryLimit++
-	} else if wait := q.rules.Retry.WaitAfter(failed, failures, requeues); wait > 0 {
+		return
+	}
+	wait := q.rules.Retry.WaitAfter(failed, failures, requeues)
+	s.steps.requeued(q, sequence, wait)
+	if wait > 0 {
 		q.messages.Postpone(sequence, max(s.clock, 1)+wait)
 	} else if s.featureLevel >= feature.ClaimsExempt {
 		q.claimNext(sequence)
@@ -69,12 +73,14 @@ func (s *state) applySettle(c *Settle) Result {
 	case Acknowledge:
 		n = q.messages.RemoveRuns(c.Runs)
 		s.counters.acknowledged += n
+		s.steps.removed(MessageAcknowledged, "", q, c.Runs, n)
 	case Reject:
 		if q.rules.DeadLetter {
 			n = s.rejectRuns(q, c.Runs)
 		} else {
 			n = q.messages.RemoveRuns(c.Runs)
 			s.countDeaths(q, Rejected, n)
+			s.steps.removed(MessageRejected, s.steps.deathReason(q, Rejected), q, c.Runs, n)
 		}
 		s.counters.rejected += n
 	case Return, Requeue:

@@ -74,6 +74,7 @@ type state struct {
 
 	// Scratch fields.
 	entry            applyContext
+	steps            stepRecorder
 	touched          []*queue // queues whose hash is stale; emptied by flushDirty
 	exchangesChanged bool     // an exchange changed; cleared by Machine.Apply
 	ttlChanged       bool     // a queue's message TTL changed; cleared by Machine.Apply
