@@ -121,7 +121,11 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 // PermitPublish returns an error unless the user may publish m. Publish, Submit and Commit refuse
 // all their messages if one is not permitted, so a front end calls it to refuse a single message.
 func (s *Session) PermitPublish(m *Publication) error {
-	return s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties)
+	err := s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties)
+	if err != nil {
+		s.leadership.tracing.Refused(s.traced, m.Exchange, m.RoutingKey, m.Properties, err.Error())
+	}
+	return err
 }
 
 // PermitStatus is Broker.PermitStatus for the session's user.

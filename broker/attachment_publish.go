@@ -102,8 +102,8 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 		if err = a.session.permit.Upload(); err == nil {
 			err = a.session.uploads.Admit(context.Background(), m.Upload, m.Total, largebody.InProgress)
 		}
-	} else {
-		err = a.session.checkPublish(m)
+	} else if err = a.session.checkPublish(m); err != nil {
+		a.session.leadership.tracing.Refused(a.session.traced, m.Exchange, m.RoutingKey, m.Properties, err.Error())
 	}
 	if err == nil {
 		return link.Outcome{}
@@ -170,8 +170,9 @@ func (a *attachment) check(m *link.Publication) (*link.Answer, error) {
 	if access := s.permit.Access(); access.LimitsTopics(m.Exchange) && permit.RoutesByTopic(&e) {
 		t.LimitsKeys, t.KeyPattern = true, access.KeyPattern(m.Exchange)
 	}
-	p := publicationOf(m)
-	return &link.Answer{Target: t}, s.PermitPublish(&p)
+	err := s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties)
+	a.traceCheck(m, t, err)
+	return &link.Answer{Target: t}, err
 }
 
 // endCheck ends the hold that check began. The caller holds handling.

@@ -45,7 +45,10 @@ func (a *attachment) routeReply(op uint64, m Publication) {
 		if ch != nil {
 			ch.session.droppedReplies(1, "the responder had too many incomplete messages")
 		}
+		traceReply(a.session, ch, &m, fsm.Result{})
 		a.answerReply(op, link.Outcome{})
+	case ch.session.attachment != nil && l.tracing.Active():
+		ch.session.attachment.forwardReply(ch, &tracedReplySender{a, ch, m}, replyID{a.session.ID, op}, &m)
 	case ch.session.attachment != nil:
 		ch.session.attachment.forwardReply(ch, a, replyID{a.session.ID, op}, &m)
 	default:

@@ -102,6 +102,11 @@ type Config struct {
 	// tells whether the whole cluster was down. It must not close the Importer. After an error, the
 	// leadership starts again.
 	Prepare func(ctx context.Context, i *Importer, cold bool) error
+	// ExportSpan, if not nil, receives the spans of messages that have a sampled traceparent header. It
+	// is called on one goroutine, and must not block.
+	ExportSpan func(Span)
+	// SpanRate limits the messages per second that get spans. The default is 1000.
+	SpanRate int
 	// ClockError returns an offset that is added to the wall clock, so that tests can simulate
 	// clock jumps. Nil means no offset.
 	ClockError func() time.Duration

@@ -179,6 +179,7 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 			return
 		}
 		ch.lastTag++
+		l.tracing.Delivered(s.traced, "", tracedPlace(d), m)
 		if autoAck && s.attachment == nil { // before the answer, so that it precedes what the client publishes in response
 			d.Settle(s.submissions, fsm.Acknowledge, nil, m.Sequence)
 		} else {
@@ -235,6 +236,7 @@ func (ch *Channel) Close() {
 	// Requeue the deliveries before removing the consumers. The next single active consumer then
 	// waits for the requeues, which preserves message order.
 	for _, t := range requeued.Groups {
+		ch.traceRequeue(&t, "the channel or connection closed")
 		t.Settler.Settle(ch.session.submissions, fsm.Return, nil, t.Sequences()...)
 	}
 	for _, c := range consumers {

@@ -95,6 +95,9 @@ func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
 		}
 		ch.unacked.Add(unacked.Delivery{Tag: ch.lastTag, Dispatcher: d, Consumer: &c.Consumer, Sequence: m.Sequence, Since: age})
 	}
+	if t := ch.session.leadership.tracing; t.Active() {
+		t.Delivered(ch.session.traced, c.tag, tracedPlace(d), m)
+	}
 	ch.meter.CountDelivery(c.AutoAck, m.Redelivered)
 	ch.session.stats.deliveries.Add(1)
 	if m.Redelivered {
@@ -415,6 +418,7 @@ func (ch *Channel) expire(now time.Duration) {
 	// Requeue the deliveries before removing the consumers. The next single active consumer then
 	// waits for the requeues, which preserves message order.
 	for _, t := range late.Groups {
+		ch.traceRequeue(&t, "the acknowledgement timed out")
 		t.Settler.Settle(ch.session.submissions, fsm.Return, t.Consumers(), t.Sequences()...)
 	}
 	for _, c := range gone {

@@ -28,7 +28,7 @@ func (s *Session) deleteInSteps(ctx context.Context, step deletionStep, last fsm
 	}
 	// The queue and the context outlive the client, which must not leave half an object behind.
 	ctx, queue := context.WithoutCancel(ctx), s.leadership.proposer.NewQueue()
-	queue.SetOwner(proposer.Owner{User: s.Client.User})
+	queue.SetOwner(proposer.Owner{User: s.Client.User, Client: s.traced})
 	for before := math.MaxInt; ; {
 		commands, size := step()
 		if len(commands) == 0 || size >= before {

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/events"
+	"github.com/warrenmq/warren/broker/internal/leader/follow"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/broker/internal/leader/metering"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
@@ -52,6 +53,7 @@ type leadership struct {
 	dispatchEnv *dispatch.Env
 	sweeper     *sweep.Sweeper
 	events      *events.Publisher
+	tracing     *follow.Hub
 	duties      *term.Duties
 	auditor     *term.Auditor
 	reader      *browse.Reader
@@ -151,6 +153,7 @@ func (l *leadership) afterResults(a *fsm.Applied) {
 func (l *leadership) run(prepare prepareFunc, announce func()) {
 	l.work.Go(l.proposer.Run)
 	l.work.Go(l.proposer.DeliverResults)
+	defer l.tracing.Close()
 	defer l.work.Wait()
 	if err := l.begin(l.context, prepare); err != nil {
 		if l.context.Err() == nil {
@@ -191,6 +194,7 @@ func (l *leadership) begin(ctx context.Context, prepare prepareFunc) error {
 	if err := l.duties.CleanUp(ctx, cold); err != nil {
 		return err
 	}
+	l.tracing.Start(ctx, l.start)
 	l.adopt(sessions)
 	l.duties.RenewUnused(l.leaderless)
 	if prepare == nil {

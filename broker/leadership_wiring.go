@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/events"
+	"github.com/warrenmq/warren/broker/internal/leader/follow"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/broker/internal/leader/metering"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
@@ -44,6 +45,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.links.context, l.links.cancel = context.WithCancel(context.Background())
 	l.links.resumption, l.links.outgoing = &b.resumption, b.outgoing
 	l.links.serving, l.links.members = make(chan struct{}), map[string]*member{}
+	l.tracing = b.newTracing(number)
 	l.proposer = b.newProposer(l, batch)
 	l.system = l.proposer.NewSystemQueue()
 	l.dispatchEnv = b.newDispatchEnv(l)
@@ -67,6 +69,14 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.sampler = &metering.Sampler{Machine: b.machine, Ledger: &l.ledger, Queues: l.queues, Heads: l.heads,
 		Clients: l.sampleClients}
 	return l
+}
+
+func (b *Broker) newTracing(term uint64) *follow.Hub {
+	env := follow.Env{Term: term, SetWatch: b.machine.SetWatch, SpanRate: b.config.SpanRate, Dropped: &b.stats.traceDropped}
+	if export := b.config.ExportSpan; export != nil {
+		env.ExportSpan = func(s follow.Span) { export(Span(s)) }
+	}
+	return follow.New(env)
 }
 
 func (b *Broker) newSweeper(l *leadership) *sweep.Sweeper {
@@ -105,6 +115,7 @@ func (b *Broker) newProposer(l *leadership, lastBatch uint64) *proposer.Proposer
 		BeforeResults: l.beforeResults,
 		AfterResults:  l.afterResults,
 		Events:        func(e fsm.Events, user func(int) string) { l.events.Applied(e, user) },
+		Tracing:       l.tracing,
 	})
 }
 

@@ -135,11 +135,14 @@ func (p *Publication) isReply() bool { return IsReply(p.Exchange, p.RoutingKey) 
 // reply passes a message to the channel that consumes its address, bypassing the log. Routed is 0
 // if there is no such channel or the message is an upload. reply blocks while the requester's
 // backlog is full, and fails with QueueFull if the requester has stopped reading.
-func (s *Session) reply(ctx context.Context, p *Publication) fsm.Result {
+func (s *Session) reply(ctx context.Context, p *Publication) (r fsm.Result) {
 	if p.Upload != 0 {
 		s.DropUpload(p.Upload)
 	}
 	ch := s.requester(p.RoutingKey)
+	if s.leadership.tracing.Active() {
+		defer func() { traceReply(s, ch, p, r) }()
+	}
 	if ch == nil {
 		return fsm.Result{}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/leader/follow"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/broker/internal/leader/metering"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
@@ -74,6 +75,7 @@ type Session struct {
 	admission   flow.Admission
 	exchanges   exchangeCache
 	permit      *permit.Checker
+	traced      *follow.Client // the client as traces show it
 	// resuming is set while the session, its channels and its consumers are rebuilt after a leader
 	// change. They are then neither reported nor counted as new.
 	resuming atomic.Bool

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
+	"github.com/warrenmq/warren/broker/internal/leader/follow"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
@@ -131,6 +133,7 @@ func (s *Session) bindVhost() {
 	l, c := s.leadership, &s.Client
 	s.permit = permit.New(&l.permits, permit.Client{Actor: auth.Actor{User: c.User, Peer: c.Peer, Protocol: c.Protocol},
 		Vhost: s.Vhost, MQTTID: s.mqttID, Operator: s.operator, FindExchange: s.FindExchange})
+	s.traced = follow.NewClient(s.Vhost, cmp.Or(c.Name, s.mqttID), c.User, c.Peer, c.Protocol)
 	s.admission = flow.Admission{Controller: l.flow, Account: s.submissions.Account(), Rates: &l.rates,
 		User: c.User, Vhost: s.Vhost.Number, Unlimited: s.operator, Ended: s.ended}
 }
@@ -154,7 +157,7 @@ func (l *leadership) register(s *Session) {
 	l.uploads.Register(&s.uploads, largebody.Owner{ID: s.ID, Serial: s.serial, Vhost: s.Vhost,
 		Operator: s.operator, Submissions: s.submissions, Throttled: &s.admission.Throttled, Ended: s.ended, Evict: s.evict})
 	l.sessions[s.ID] = s
-	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Routed: &s.meters.Totals.Routed}
+	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Client: s.traced, Routed: &s.meters.Totals.Routed}
 	if a := s.attachment; a != nil {
 		a.spent.Owner = &connio.Owner{Vhost: s.Vhost.Name, Evict: s.evict, MQTT: s.mqttID != ""}
 		a.context, a.cancel = context.WithCancel(l.links.context)

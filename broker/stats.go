@@ -34,6 +34,7 @@ type Stats struct {
 	// delivered.
 	RepliesDropped                        uint64
 	EventsDropped                         uint64 // events that did not fit in the leader's buffer
+	TraceDropped                          uint64 // steps and messages that traces and spans omitted because of a limit
 	ConnectionsOpened, ConnectionsRefused uint64
 	// StreamMissed counts the messages that retention removed before a stream's consumer read them,
 	// once for each consumer.
@@ -82,7 +83,7 @@ func snapshot(h *latency.Histogram) Histogram {
 type counters struct {
 	connections, channels, consumers               atomic.Int64
 	publishes, returned, repliesDropped            atomic.Uint64
-	eventsDropped, streamMissed                    atomic.Uint64
+	eventsDropped, streamMissed, traceDropped      atomic.Uint64
 	deliveries, redeliveries, acks, nacks          atomic.Uint64
 	refused, connectionsOpened, connectionsRefused atomic.Uint64
 	apply                                          latency.Histogram
@@ -117,6 +118,7 @@ func (b *Broker) Stats() Stats {
 		ConnectionsOpened: c.connectionsOpened.Load(), ConnectionsRefused: c.connectionsRefused.Load(),
 		RepliesDropped: c.repliesDropped.Load(),
 		EventsDropped:  c.eventsDropped.Load(),
+		TraceDropped:   c.traceDropped.Load(),
 		StreamMissed:   c.streamMissed.Load(),
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -32,8 +31,6 @@ var (
 	// takeBackup leaves the administrator tag to the broker, which checks it on a current state.
 	takeBackup    = requirement{role: auth.Management, text: "tag administrator", leaderless: true, timeout: transferTimeout}
 	restoreBackup = administrator.allowing(math.MaxInt64, transferTimeout)
-
-	errStopping = errors.New("the node is shutting down")
 )
 
 func backupRoutes() []route {
@@ -49,14 +46,14 @@ func backupRoutes() []route {
 
 // backup streams a backup of this node's state.
 func (c *call) backup() error {
-	return c.download("warren.backup", options{}, func(ctx context.Context, w io.Writer) error {
+	return c.download(fileResponse("warren.backup"), options{}, func(ctx context.Context, w io.Writer) error {
 		return c.Broker.Backup(ctx, c.identity, c.client(), w)
 	})
 }
 
 // streamLog streams this node's log until the client disconnects.
 func (c *call) streamLog() error {
-	return c.download("warren.log", options{texts: []string{"from"}}, func(ctx context.Context, w io.Writer) error {
+	return c.download(fileResponse("warren.log"), options{texts: []string{"from"}}, func(ctx context.Context, w io.Writer) error {
 		from, err := strconv.ParseUint(c.r.URL.Query().Get("from"), 10, 64)
 		if err != nil {
 			return badRequest("from must be the index of a log entry, or 0 for the next one")
@@ -69,57 +66,8 @@ func (c *call) streamLog() error {
 	})
 }
 
-// download responds with a file of any length, whose writing ends when the node shuts down.
-func (c *call) download(name string, query options, write func(context.Context, io.Writer) error) error {
-	if c.r.Method == http.MethodHead {
-		c.w.Header().Set("Allow", get) // net/http would discard a whole backup
-		return &httpError{http.StatusMethodNotAllowed, errorBody{"method_not_allowed", "use GET"}}
-	}
-	if err := query.checkQuery(c.r.URL.RawQuery); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancelCause(c.ctx)
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
-	defer cancel(nil)
-	watcher.Go(func() {
-		select {
-		case <-c.Stopping:
-			cancel(errStopping)
-		case <-ctx.Done():
-		}
-	})
-	response := &backupResponse{w: c.w, name: name, slot: fairshare.Connection(ctx)}
-	err := write(ctx, response)
-	if err != nil && response.begun {
-		panic(http.ErrAbortHandler) // an incomplete response makes any HTTP client report the failure
-	}
-	return err
-}
-
-// backupResponse begins a successful response at its first write.
-type backupResponse struct {
-	w     http.ResponseWriter
-	name  string
-	slot  *fairshare.Slot
-	begun bool
-}
-
-func (r *backupResponse) Write(b []byte) (int, error) {
-	connection := http.NewResponseController(r.w)
-	_ = connection.SetWriteDeadline(time.Now().Add(transferStallTimeout)) // if it fails, so does Write
-	if !r.begun {
-		r.begun = true
-		r.slot.Protect()
-		r.w.Header().Set("Content-Type", "application/octet-stream")
-		r.w.Header().Set("Content-Disposition", `attachment; filename="`+r.name+`"`)
-		r.w.Header().Set("Cache-Control", "no-store")
-	}
-	n, err := r.w.Write(b)
-	if err == nil {
-		err = connection.Flush()
-	}
-	return n, err
+func fileResponse(name string) *downloadResponse {
+	return &downloadResponse{contentType: "application/octet-stream", name: name, stall: transferStallTimeout}
 }
 
 // checkRestore responds with status 204 if the cluster would accept a restore.

@@ -6,7 +6,10 @@ import (
 )
 
 func traceRoutes() []route {
-	return []route{{post, "exchanges/{vhost}/{exchange}/route", seeContents, (*call).trace}}
+	return []route{
+		{post, "exchanges/{vhost}/{exchange}/route", seeContents, (*call).trace},
+		{get, "trace/{vhost}", followMessages, (*call).follow},
+	}
 }
 
 // traceResponse is the JSON form of fsm.Trace.

@@ -78,7 +78,7 @@ func (s *Session) check(exchange, key string, properties []byte) (*link.Answer, 
 				}
 				t.allowsKey = id.KeyFilter(s.vhost.Name, exchange, t.KeyPattern)
 			}
-			if t.Found {
+			if t.Found && !t.Internal { // so that traces show each refusal
 				s.targets.put(s.uplink, exchange, t)
 			}
 		}})

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/leader/follow"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -16,8 +17,9 @@ const (
 
 // Owner identifies the client of a submission queue. The broker's own queues have at most a Vhost.
 type Owner struct {
-	User  string
-	Vhost uint64
+	User   string
+	Vhost  uint64
+	Client *follow.Client // may be nil
 	// Routed, unless nil, counts the queues that the client's publishes reach.
 	Routed *atomic.Uint64
 	// Session and Progress are set for a resumable session. Progress is called with the number of the

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/internal/format/failure"
+	"github.com/warrenmq/warren/broker/internal/leader/follow"
 	"github.com/warrenmq/warren/broker/internal/limit/consumerlag"
 	"github.com/warrenmq/warren/broker/internal/limit/flow"
 	"github.com/warrenmq/warren/broker/internal/stats/latency"
@@ -72,6 +73,8 @@ type Options struct {
 	// the Owner.User of the queue that submitted a command, and is valid only during the call. Events
 	// must not block.
 	Events func(events fsm.Events, user func(command int) string)
+	// Tracing, unless nil, learns who submitted each command, and which publishes the proposer refuses.
+	Tracing *follow.Hub
 }
 
 // Stats holds a Proposer's metrics. Successive proposers may share one.

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/warrenmq/warren/broker/internal/leader/follow"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -192,6 +193,9 @@ func (p *Proposer) propose(pr *proposal, cut []Submission) {
 	}
 	entry := b.Finish()
 	pr.proposed, pr.submitted = time.Now(), samplePublish(cut, pr.number)
+	if t := p.options.Tracing; t.Active() {
+		t.Proposing(pr.number, len(pr.waiters), func(i int) *follow.Client { return pr.waiters[i].queue.owner.Client })
+	}
 	p.options.Stats.Wait.Observe(pr.proposed.Sub(cut[0].since))
 	p.options.Stats.Entries.Add(1)
 	p.options.Stats.Commands.Add(uint64(len(cut)))

@@ -194,6 +194,9 @@ func (p *Proposer) takeTurn(e *entry, q *Queue) turnEnd {
 			e.work += cost.Work // also if it is delayed or refused, which bounds the time spent estimating
 		}
 		if cost.Refusal.Code != fsm.OK {
+			if m := &s.Publish; s.isPublish() && q.owner.Client != nil {
+				p.options.Tracing.Refused(q.owner.Client, m.Exchange, m.RoutingKey, m.Properties, cost.Refusal.Message)
+			}
 			q.refuse(s, cost.Refusal)
 		} else if s.fanOut = fanOutOf(s, &cost); p.mustDelay(e, q, s.fanOut) {
 			return delayed

@@ -1,0 +1,221 @@
+package follow
+
+import (
+	"cmp"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// Query selects the messages that meet all its conditions that are not zero.
+type Query struct {
+	Exchange  string // any exchange on the message's route; the default one is "amq.default"
+	Queue     string // selects this queue's copy of a message, and what becomes of that
+	MessageID string
+	TraceID   [16]byte
+	Matches   func(*fsm.Message) bool
+
+	Body int // the bytes of each body that Describe needs
+	// Describe, unless nil, returns the JSON of a record's content. size is that of the whole body, or
+	// -1 if it is unknown.
+	Describe func(m *fsm.Message, size int) []byte
+}
+
+// needsContent reports whether only a message's content can tell if it matches.
+func (q *Query) needsContent() bool {
+	return q.Exchange != "" || q.MessageID != "" || q.TraceID != [16]byte{} || q.Matches != nil
+}
+
+// selects checks all conditions but Queue. m may be nil.
+func (q *Query) selects(m *fsm.Message, passed []string) bool {
+	if m == nil || q.Exchange != "" && q.Exchange != auth.ExchangeName(m.Exchange) && !slices.Contains(passed, q.Exchange) {
+		return false
+	}
+	id, _ := amqp091.PropertyBytes(m.Properties).Value(amqp091.PropertyMessageID)
+	return (q.MessageID == "" || q.MessageID == string(id)) &&
+		(q.TraceID == [16]byte{} || q.TraceID == contextOf(m.Properties).trace) && (q.Matches == nil || q.Matches(m))
+}
+
+func (q *Query) includes(p fsm.MessagePlace) bool { return q.Queue == "" || q.Queue == queueOf(p) }
+
+// Record is a line of a trace. docs/reference/management-api.md describes its fields.
+type Record struct {
+	Time          time.Time        `json:"time"`
+	Event         fsm.MessageEvent `json:"event"`
+	Message       string           `json:"message,omitempty"`
+	ID            string           `json:"id,omitempty"`
+	Count         uint64           `json:"count,omitempty"`
+	MessageID     string           `json:"message_id,omitempty"`
+	TraceID       string           `json:"trace_id,omitempty"`
+	Exchange      string           `json:"exchange,omitempty"`
+	RoutingKey    string           `json:"routing_key,omitempty"`
+	Queue         string           `json:"queue,omitempty"`
+	To            []string         `json:"to,omitempty"`
+	Client        *Client          `json:"client,omitempty"`
+	Consumer      string           `json:"consumer,omitempty"`
+	DeliveryCount uint32           `json:"delivery_count,omitempty"`
+	ElapsedMS     *float64         `json:"elapsed_ms,omitempty"`
+	Reason        string           `json:"reason,omitempty"`
+	Content       json.RawMessage  `json:"content,omitempty"`
+}
+
+// recordBuilder turns steps into the records of one trace.
+type recordBuilder struct {
+	query  Query
+	viewer *Viewer
+	env    *Env
+	emit   func(*Record)
+
+	table          table
+	reportedFanOut bool
+}
+
+func (b *recordBuilder) handle(s *step) {
+	switch {
+	case s.Event == delivered:
+		b.delivered(s)
+	case s.Message != nil:
+		b.routed(s)
+	default:
+		b.changed(s)
+	}
+}
+
+func (b *recordBuilder) gap(at time.Time, reason string) {
+	b.emit(&Record{Time: at, Event: "gap", Reason: reason})
+}
+
+// show completes and emits the record of an entry, if the user may read it.
+func (b *recordBuilder) show(s *step, place fsm.MessagePlace, e *entry, r Record) {
+	if !b.viewer.mayRead(place, e.message) {
+		return
+	}
+	r.Time, r.Message, r.MessageID, r.Reason = s.time, b.format(e.label), e.id, withoutCode(r.Reason)
+	r.Exchange, r.RoutingKey, r.Queue = auth.ExchangeName(e.exchange), e.key, queueOf(place)
+	if e.copyID[0] != 0 {
+		r.ID = b.format(e.copyID)
+	}
+	if e.context.trace != [16]byte{} {
+		r.TraceID = hex.EncodeToString(e.context.trace[:])
+	}
+	if !e.since.IsZero() {
+		r.ElapsedMS = new(float64(s.time.Sub(e.since).Microseconds()) / 1000)
+	}
+	if !e.shown && s.Message != nil && b.query.Describe != nil {
+		e.shown, r.Content = true, b.query.Describe(s.Message, s.bodyBytes)
+	}
+	b.emit(&r)
+}
+
+// format returns the text of an ID or a label, which is unique in the cluster.
+func (b *recordBuilder) format(id [2]uint64) string {
+	if id[0] == 0 {
+		return fmt.Sprintf("%d-%d", b.env.Term, id[1])
+	}
+	return fmt.Sprintf("%d.%d", id[0], id[1])
+}
+
+// withoutCode removes the name of an AMQP reply code from an error's text.
+func withoutCode(text string) string {
+	if code, rest, ok := strings.Cut(text, " - "); ok && code == strings.ToUpper(code) {
+		return rest
+	}
+	return text
+}
+
+func (b *recordBuilder) routed(s *step) {
+	b.table.noteArrivals(s)
+	source, outcomes := b.table.takeSource(s), s.Outcomes
+	whole := source != nil || b.query.includes(s.Place)
+	// This gap does not depend on the filter, or it would reveal the headers of unreadable messages.
+	if s.Omitted > 0 && whole && !b.reportedFanOut && !b.viewer.mayRead(s.Place, newMessage(s)) {
+		b.reportedFanOut = true
+		b.gap(s.time, "some messages reach more queues than a trace follows; trace one queue to see all of its messages")
+	}
+	if !whole {
+		i := slices.IndexFunc(outcomes, func(o fsm.MessageOutcome) bool { return b.query.includes(o.Place) })
+		if i < 0 {
+			return
+		}
+		outcomes = outcomes[i : i+1]
+	}
+	if source == nil && !b.query.selects(s.Message, s.Exchanges) && !b.query.selects(s.Original, nil) {
+		return
+	}
+	m := newMessage(s)
+	head, r := &entry{message: m}, Record{Event: s.Event, Client: s.client, Reason: s.Reason}
+	if source != nil {
+		m.label, m.shown, head.copyID, head.since = source.label, source.shown, source.copyID, source.since
+	}
+	for _, o := range outcomes {
+		if s.Event != fsm.MessagePublished && o.Event == fsm.MessageStored && b.viewer.mayRead(o.Place, m) {
+			r.To = append(r.To, o.Place.Name)
+		}
+	}
+	b.show(s, s.Place, head, r)
+	for _, o := range outcomes {
+		e := &entry{message: m, copyID: o.ID}
+		b.show(s, o.Place, e, Record{Event: o.Event, Reason: o.Reason})
+		e.since = s.time
+		b.table.put(s.Vhost.Number, o.Place, o.Sequence, e)
+	}
+	if s.Omitted > 0 && whole {
+		b.env.Dropped.Add(uint64(s.Omitted))
+		b.show(s, s.Place, &entry{message: m}, Record{Event: "gap",
+			Reason: fmt.Sprintf("the trace follows only %d of the message's %d copies", len(outcomes), len(outcomes)+s.Omitted)})
+	}
+}
+
+func (b *recordBuilder) delivered(s *step) {
+	m := s.Message
+	e := b.table.get(s.Place, m.Sequence)
+	if e == nil {
+		if !b.query.includes(s.Place) || !b.query.selects(m, nil) {
+			return
+		}
+		e = &entry{message: newMessage(s), copyID: m.ID}
+		b.table.put(s.Vhost.Number, s.Place, m.Sequence, e)
+	}
+	b.show(s, s.Place, e, Record{Event: delivered, Client: s.client, Consumer: s.consumer, DeliveryCount: m.DeliveryCount})
+	e.since = s.time
+}
+
+// changed handles a step that names stored messages.
+func (b *recordBuilder) changed(s *step) {
+	defer b.table.forgetDeleted(s)
+	followed := b.table.apply(s, func(e *entry) {
+		own := ""
+		if s.Event == fsm.MessageExpired && e.expiration != "" {
+			own = "expiration is " + e.expiration + " ms"
+		}
+		reasons := slices.DeleteFunc([]string{e.cause, own, s.Reason}, func(text string) bool { return text == "" })
+		b.show(s, s.Place, e, Record{Event: s.Event, Client: s.client, Reason: strings.Join(reasons, ", ")})
+	})
+	if followed >= s.Count || !b.query.includes(s.Place) || !b.viewer.mayRead(s.Place, &message{}) {
+		return
+	}
+	r := &Record{Time: s.time, Event: s.Event, Queue: queueOf(s.Place)}
+	if s.Place.Exchange {
+		r.Exchange = auth.ExchangeName(s.Place.Name)
+	}
+	if !b.query.needsContent() {
+		r.Count, r.Client, r.Reason = s.Count-followed, s.client, s.Reason
+		b.emit(r)
+		return
+	}
+	// Earlier messages are examined when they are delivered or dead-lettered, but these never will be.
+	unseen := !s.Dying && (s.Event == fsm.MessageExpired || s.Event == fsm.MessageDropped || s.Event == fsm.MessageDeleted)
+	if q := b.table.queue(s.Vhost.Number, s.Place.Queue); unseen && !q.reported && !b.table.sawArrival(s.Place, s.Runs[0].From) {
+		q.reported = true
+		r.Event, r.Reason = "gap", fmt.Sprintf("earlier messages are leaving '%s' (%s), and the filter cannot examine them",
+			cmp.Or(r.Queue, r.Exchange), s.Event)
+		b.emit(r)
+	}
+}
