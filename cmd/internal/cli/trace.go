@@ -79,9 +79,10 @@ type traceRun struct {
 	*traceCommand
 	std      Streams
 	steps    uint64
-	started  bool  // the first connection became active
-	afterGap bool  // the last line was a gap
-	outage   error // why the trace is disconnected, or nil
+	last     time.Time // of the last line
+	started  bool      // the first connection became active
+	afterGap bool      // the last line was a gap
+	outage   error     // why the trace is disconnected, or nil
 }
 
 // follow prints the trace, and reconnects whenever it is lost.
@@ -120,12 +121,12 @@ func (r *traceRun) follow(ctx context.Context, api *adminapi.Client) error {
 	return nil
 }
 
-// reportOutage prints a gap, unless the last line was one.
+// reportOutage prints a gap that begins at the last line, unless that line was a gap.
 func (r *traceRun) reportOutage(cause error) error {
 	if r.outage = cause; r.afterGap {
 		return nil
 	}
-	line, _ := json.Marshal(map[string]string{"time": time.Now().UTC().Format(time.RFC3339Nano),
+	line, _ := json.Marshal(map[string]string{"time": r.last.Format(time.RFC3339Nano),
 		"event": "gap", "reason": cause.Error()}) // encoding strings cannot fail
 	return r.print(line)
 }
@@ -175,7 +176,8 @@ func (r *traceRun) print(line []byte) (err error) {
 	if err := json.Unmarshal(line, &record); err != nil || record.Event == "" {
 		return fmt.Errorf("the response is not a trace: %.80q", bytes.TrimSpace(line))
 	}
-	switch r.afterGap = record.Event == "gap"; record.Event {
+	r.last, r.afterGap = record.Time, record.Event == "gap"
+	switch record.Event {
 	case "heartbeat":
 		return nil
 	case "start":

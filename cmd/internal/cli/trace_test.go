@@ -63,7 +63,7 @@ func TestTraceFailures(t *testing.T) {
 		step{scriptedTrace(t, "429 too many"), 1, "", "too many"},
 		step{scriptedTrace(t, "<html>\n"), 1, "", "not a trace"},
 		step{scriptedTrace(t, traceStart+`{"event":"sto`, "404 no queue q"), 1, "connection was lost", "no queue q"},
-		step{scriptedTrace(t, traceStart, "401 refused"), 1, "gap", "refused"},
+		step{scriptedTrace(t, `{"event":"start","time":"2026-01-02T12:00:01.204Z"}`+"\n", "401 refused"), 1, "01.204 gap", "refused"},
 		step{scriptedTrace(t, traceStart) + " --duration -1s", 2, "", "--duration"},
 	)
 	broken := writerFunc(func([]byte) (int, error) { return 0, io.ErrClosedPipe })
