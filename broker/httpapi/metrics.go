@@ -186,6 +186,7 @@ var (
 		counter("unroutable_total", "Messages returned to their publishers as unroutable.", func(s *broker.Stats) float64 { return float64(s.Returned) }),
 		counter("direct_replies_dropped_total", "Direct replies dropped because the requester stopped reading or closed its channel before reading them.", func(s *broker.Stats) float64 { return float64(s.RepliesDropped) }),
 		counter("events_dropped_total", "Events for amq.rabbitmq.event that were dropped because too many were waiting.", func(s *broker.Stats) float64 { return float64(s.EventsDropped) }),
+		counter("trace_dropped_total", "Steps or messages that live traces and spans omitted because of a limit.", func(s *broker.Stats) float64 { return float64(s.TraceDropped) }),
 		counter("deliveries_total", "Messages delivered by this node, including redeliveries.", func(s *broker.Stats) float64 { return float64(s.Deliveries) }),
 		counter("redeliveries_total", "Messages redelivered by this node.", func(s *broker.Stats) float64 { return float64(s.Redeliveries) }),
 		counter("acks_total", "Messages acknowledged by clients of this node.", func(s *broker.Stats) float64 { return float64(s.Acks) }),

@@ -54,6 +54,7 @@ func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.ldapProblems()...)
 	list = append(list, s.shovels.problems()...)
 	list = append(list, s.catchUpSpace()...)
+	list = append(list, s.spans.Problems()...)
 	return list
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/internal/admin/definitions"
+	"github.com/warrenmq/warren/broker/internal/admin/otlp"
 	"github.com/warrenmq/warren/broker/internal/admin/timeline"
 	"github.com/warrenmq/warren/broker/internal/auth/ldap"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
@@ -60,6 +61,7 @@ type Config struct {
 	STOMP       STOMP       // the ports for STOMP clients
 	Definitions Definitions // what to import at startup
 	Metrics     Metrics     // the port and the limits of the Prometheus metrics
+	OTLP        OTLP        // the export of OpenTelemetry spans
 
 	Memory      Memory        // memory limits; see Divide
 	CloseWithin time.Duration // timeout for a graceful stop; 10 s by default
@@ -116,6 +118,7 @@ type Server struct {
 	loader *definitions.Loader // nil without Config.Definitions
 	tokens *oauth.Verifier     // nil without Config.OAuth
 	ldap   *ldap.Client        // nil without Config.LDAP
+	spans  *otlp.Exporter      // nil without Config.OTLP
 
 	watch *vfs.Watch // detects hung file operations
 	disk  *disk
@@ -205,6 +208,9 @@ func (s *Server) open() (err error) {
 	if err = c.NodeTLS.configure(&c.Cluster); err != nil {
 		return err
 	}
+	if err = s.openOTLP(&c.Broker); err != nil {
+		return err
+	}
 	if err = s.openTokens(&c.Broker); err != nil {
 		return err
 	}
@@ -274,7 +280,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.running.Store(true)
 	serving, stop := context.WithCancel(context.Background())
 	var work sync.WaitGroup
-	work.Go(func() { s.broker.Run(serving) })
+	work.Go(func() { s.runBroker(serving) })
 	holding, stopHolder := context.WithCancel(serving)
 	work.Go(func() { s.holder.Run(holding) })
 	s.shovels.start()

@@ -82,6 +82,7 @@ func (s *Serve) Problems() []string {
 	s.checkAccess(c)
 	s.checkOAuth(c)
 	s.checkLDAP(c)
+	s.checkTracing(c)
 	s.checkNodeTLS(c)
 	s.checkClientTLS(c)
 	if problem := s.MaxFeatureLevel.problem; problem != "" {

@@ -62,6 +62,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	config.STOMP = server.STOMP{Addr: s.STOMPAddr, TLSAddr: s.STOMPSAddr}
 	s.applyOAuth(&config)
 	config.LDAP = s.ldapSettings()
+	config.OTLP, config.Broker.SpanRate = s.otlp(), s.TraceRate.N
 	s.applyNodeTLS(&config)
 	s.applyClientTLS(&config)
 	return config

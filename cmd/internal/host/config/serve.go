@@ -49,6 +49,7 @@ type Serve struct {
 	STOMP       `embed:""`
 	Definitions `embed:""`
 	Metrics     `embed:""`
+	Tracing     `embed:""`
 
 	LogStore            string   `env:"WARREN_LOG_STORE" values:"segments,bolt" default:"segments" group:"Storage" help:"Raft log storage: segments (append-only files) or bolt (raft-boltdb, slower). A data directory keeps the format it was created with."`
 	SegmentSize         Size     `env:"WARREN_SEGMENT_SIZE" default:"64MiB" group:"Storage" help:"Size of each Raft log segment file."`

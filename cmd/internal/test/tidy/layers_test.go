@@ -25,7 +25,7 @@ var layers = []layer{
 	{"broker/internal/test broker/brokertest broker/simulation broker/history broker/faults", ""},
 	{"broker/server", ""},
 	{"broker/internal/admin broker/management broker/httpapi broker/diagnosis",
-		"agnivade/levenshtein prometheus/client_golang x/text"},
+		"agnivade/levenshtein prometheus/client_golang proto/slim/otlp protobuf x/text"},
 	{"broker/internal/bridge", ""},
 	{"broker/internal/frontend broker/amqp broker/amqp10 broker/mqtt broker/native broker/relay", ""},
 	{"broker", ""},
