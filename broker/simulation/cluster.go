@@ -63,6 +63,7 @@ type Cluster struct {
 	failovers  bool
 	nativeOnly bool      // makes Run start no AMQP clients
 	mqtt       bool      // makes Run start MQTT clients beside the AMQP clients
+	traced     int       // the number of nodes on which a test runs traces: 0, 1 or Nodes
 	events     io.Writer // if not nil, receives the event log of the history of Run
 
 	corrupted bool        // Rot has been called

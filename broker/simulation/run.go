@@ -33,6 +33,7 @@ type Report struct {
 
 	amqp      amqpReport
 	mqtt      mqttReport
+	traced    int   // the clients' events that a test has compared with traces
 	annotated int64 // the last round of annotations that is known to be committed
 }
 

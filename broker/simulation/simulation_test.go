@@ -30,6 +30,14 @@ func simulate(t *testing.T, seed uint64, prepare func(*Cluster)) (r Report) {
 		if prepare != nil {
 			prepare(c)
 		}
+		if c.traced > 0 {
+			tracing := startTracing(c, c.traced == 1)
+			defer func() {
+				compared, violations := tracing.finish()
+				t.Logf("compared %d events with the trace", compared)
+				r.Violations, r.traced = append(r.Violations, violations...), compared
+			}()
+		}
 		r = Run(c, seed, faultDuration)
 		r.Violations = append(r.Violations, differ.lines...)
 	})
@@ -44,6 +52,7 @@ func TestSeeds(t *testing.T) {
 		count = testenv.Scaled(1, 4)
 	}
 	runSeeds(t, count, 8, func(seed uint64, c *Cluster) {
+		c.traced = [...]int{Nodes, 1, 0}[seed/8%3]
 		if seed%4 == 2 && !c.mqtt { // with these seeds, the feature level rises during the faults
 			holdLevelUntilRestart(c)
 		}
@@ -69,7 +78,11 @@ func TestFailovers(t *testing.T) {
 func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluster)) {
 	var mu sync.Mutex
 	total, ran, name := amqpReport{Closed: map[string]int{}}, 0, t.Name()
+	tracedSeeds, tracedEvents := 0, 0
 	t.Cleanup(func() {
+		if t.Logf("%d events of %d seeds agree with traces", tracedEvents, tracedSeeds); tracedSeeds >= 8 && tracedEvents < 100*tracedSeeds {
+			t.Error("gaps cover too much of the traces")
+		}
 		t.Logf("%d seeds, %d leader changes; AMQP connections survived one %d times, %d of them with consumers; justified closes: %v",
 			ran, total.LeaderChanges, total.Survived, total.Consuming, total.Closed)
 		if ran >= 10 && total.Consuming < minSurvived*ran {
@@ -79,10 +92,11 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, count)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			began := time.Now()
+			began, traced := time.Now(), 0
 			r := simulate(t, seed, func(c *Cluster) {
 				c.mqtt = *allMQTT || seed%8 == 1
 				prepare(seed, c)
+				traced = min(c.traced, 1)
 			})
 			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; AMQP %+v; MQTT %+v; %v",
 				seed, r.Virtual.Round(time.Millisecond),
@@ -94,6 +108,7 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 			mu.Lock()
 			defer mu.Unlock()
 			ran++
+			tracedSeeds, tracedEvents = tracedSeeds+traced, tracedEvents+r.traced
 			total.LeaderChanges += r.amqp.LeaderChanges
 			total.Survived += r.amqp.Survived
 			total.Consuming += r.amqp.Consuming
