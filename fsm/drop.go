@@ -159,6 +159,7 @@ func (s *state) dropTransientMessages(limit int) bool {
 			budget--
 			s.cursor.sequence = at + 1
 			if q.messages.IsTransient(&cache, at) {
+				s.steps.one(MessageDeleted, "it is transient, and all nodes have restarted", q, at, false)
 				q.messages.Remove(at)
 				s.counters.discarded++
 				s.touch(q)

@@ -59,7 +59,7 @@ func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
 				if sequences != nil {
 					q.messages.SkipTo(sequences[i])
 				}
-				s.steps.begin(MessagePublished, "imported into the queue", q.vhost, p, s.uploads.Body(p))
+				s.steps.beginAt(q, p, s.uploads.Body(p))
 				s.enqueueRouted(q, p)
 				s.steps.end(Result{})
 				s.counters.published++

@@ -254,7 +254,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 	snapshots := openSnapshots(t, mem, "/data/snapshots", 2)
 	options := Options{Files: mem, Dir: "/data/messages", CollectRecords: 10, IndexMemoryMessages: drawOf(drawer{t, m}, "index", 1, 10, 1<<30),
 		pageBytes: drawOf(drawer{t, m}, "page", 1, 30), BodyMemory: drawOf(drawer{t, m}, "memory", int64(1), 1000, 1<<30)}
-	second := New(options)
+	second, steps := New(options), stepLedger{}
 	for i := range rapid.IntRange(1, 40).Draw(t, "entries") {
 		d := drawer{t, m}
 		stale := false
@@ -293,6 +293,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 			}
 		}
 		entry := b.Finish()
+		first.SetWatch(steps.watch(t, m.term))
 		got, err := first.Apply(m.index, m.term, bytes.Clone(entry))
 		if err != nil || len(got) != len(results) {
 			t.Fatalf("%d results, %v", len(got), err)
@@ -307,6 +308,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 		if observed.Access != m.access.changed {
 			t.Fatalf("Applied.Access = %t, want %t", observed.Access, m.access.changed)
 		}
+		steps.check(t, first)
 		m.checkAccess(t, first)
 		m.checkSessions(t, first)
 		m.checkAnnotations(t, first)

@@ -91,6 +91,13 @@ func (r *stepRecorder) beginPublish(v *vhost, p *Publish, uploads *upload.Table)
 	r.begin(MessagePublished, "", v, p, body)
 }
 
+// beginAt is begin for a message that is stored in q without passing its exchange.
+func (r *stepRecorder) beginAt(q *queue, p *Publish, body []byte) {
+	if r.begin(MessagePublished, "directly to the queue", q.vhost, p, body); r.routing {
+		r.steps[r.at].Place = placeOf(q)
+	}
+}
+
 // beginFrom is begin for a message that leaves q.
 func (r *stepRecorder) beginFrom(event MessageEvent, reason string, q *queue, sequence uint64, p *Publish, body []byte) {
 	if r.begin(event, reason, q.vhost, p, body); r.routing {
@@ -231,10 +238,14 @@ func (r *stepRecorder) emptying(q *queue, kept []Run, deleted bool) {
 	if !r.watches(q) {
 		return
 	}
+	n := q.messages.Len() - q.messages.CountLive(kept)
+	if n == 0 && !deleted {
+		return
+	}
 	s := r.add(MessageDeleted, "the queue was purged", q.vhost, q)
 	first, _ := q.messages.Next(0)
 	s.Runs, s.Kept = []Run{{From: first, To: q.messages.Last()}}, slices.Clone(kept)
-	s.Count, s.PlaceDeleted = q.messages.Len()-q.messages.CountLive(kept), deleted
+	s.Count, s.PlaceDeleted = n, deleted
 	if s.Place.Exchange {
 		s.Reason = "the exchange was deleted"
 	} else if deleted {

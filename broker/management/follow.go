@@ -19,8 +19,11 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// traceStallTimeout is how long a client may fail to read its trace.
-const traceStallTimeout = 30 * time.Second
+const (
+	traceStallTimeout = 30 * time.Second // how long a client may fail to read its trace
+	// maxTracedProperties bounds the line that waits for such a client. Larger properties are omitted.
+	maxTracedProperties = 128 << 10
+)
 
 var (
 	followMessages = requirement{role: auth.Monitoring, onPath: (*call).permitContents, timeout: transferTimeout,
@@ -108,8 +111,12 @@ func contentJSON(m *fsm.Message, size, limit int) []byte {
 			break
 		}
 	}
+	o := object{}
+	if len(m.Properties) > maxTracedProperties {
+		o["properties_bytes"], m = len(m.Properties), &fsm.Message{Body: m.Body}
+	}
 	full := messageObject(m, shown, "auto")
-	o := object{"properties": full["properties"]}
+	o["properties"] = full["properties"]
 	if size >= 0 {
 		o["payload_bytes"] = size
 	}

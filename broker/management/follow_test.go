@@ -251,14 +251,19 @@ func TestTraceShowsOnlyWhatItsUserMayRead(t *testing.T) {
 		w.put("secret", nil)
 		w.put("mine", nil)
 		w.ch.Pass(&amqp091.QueuePurge{Queue: "secret"})
+		shovel := w.connect("shovel", "host", "/") // it stores messages that have passed no local exchange
+		defer shovel.Close()
+		_, err := shovel.Enqueue(w.t.Context(), "secret", []broker.Publication{{Exchange: "amq.topic", RoutingKey: "mine"}})
+		w.check(err)
 		trace.expect("published amq.topic")
 		ofQueue.expect("gap: access to queue 'mine'", "end")
+		w.follow("ann", "exchange=amq.direct").expect("gap: the user may not read exchange 'amq.direct'")
 
 		w.root.PutUser("ann", "management")
 		w.put("mine", nil)
 		trace.expect("gap", "end")
-		if n := w.log.Count("audit=messages.trace", "user=ann"); n != 3 {
-			w.t.Errorf("%d audit lines, want 3", n)
+		if n := w.log.Count("audit=messages.trace", "user=ann"); n != 4 {
+			w.t.Errorf("%d audit lines, want 4", n)
 		}
 	})
 }

@@ -140,3 +140,32 @@ func TestSpanNamesOmitGeneratedQueueNames(t *testing.T) {
 		}
 	}
 }
+
+func TestEndlessRetriesCountTowardsTheRate(t *testing.T) {
+	for _, event := range []fsm.MessageEvent{delivered, fsm.MessageDeadLettered} {
+		spans, m, place := 0, withParent(t, sampledParent), fsm.MessagePlace{Queue: 1}
+		b := newSpanBuilder(&Env{SpanRate: 10, Dropped: new(atomic.Uint64), ExportSpan: func(Span) { spans++ }})
+		m.Sequence = 1
+		b.handle(&step{MessageStep: stored(m, 1, 1)})
+		for i := range uint64(1000) {
+			s := &step{MessageStep: stored(m, 1, i+2)}
+			s.Event, s.Place, s.Runs = event, place, []fsm.Run{{From: i + 1, To: i + 1}}
+			b.handle(s)
+		}
+		if spans < 10 || spans > 100 {
+			t.Errorf("a message that is %s 1000 times gets %d spans", event, spans)
+		}
+	}
+}
+
+func TestDeletedQueueIsForgottenAfterItsDeadLetters(t *testing.T) {
+	b := newSpanBuilder(&Env{Dropped: new(atomic.Uint64), ExportSpan: func(Span) {}})
+	m, place, runs := withParent(t, sampledParent), fsm.MessagePlace{Queue: 1}, []fsm.Run{{From: 1, To: 1}}
+	for _, s := range []fsm.MessageStep{stored(m, 1, 1), {Place: place, Runs: runs, Dying: true},
+		{Place: place, Runs: runs, PlaceDeleted: true}, {Place: place, Runs: runs, Message: m}} {
+		b.handle(&step{MessageStep: s})
+	}
+	if len(b.table.queues) != 0 {
+		t.Errorf("the table has %v", b.table)
+	}
+}

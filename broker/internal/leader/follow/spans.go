@@ -14,7 +14,12 @@ import (
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
-const defaultSpanRate = 1000 // messages per second
+const (
+	defaultSpanRate = 1000 // messages per second
+	// freeRounds is how often a copy is delivered or routed again before each further time counts
+	// towards the rate, as a new message does.
+	freeRounds = 16
+)
 
 // generatedPrefixes start the names of queues that exist for one client each.
 var generatedPrefixes = []string{"amq.gen-", "stomp-subscription-", topic.QueuePrefix}
@@ -79,6 +84,12 @@ func (b *spanBuilder) admit(s *step) bool {
 	return true
 }
 
+// continues reports whether an entry still gets spans after the delivery or routing s.
+func (b *spanBuilder) continues(s *step, e *entry) bool {
+	e.rounds = min(e.rounds+1, freeRounds)
+	return e.rounds < freeRounds || b.admit(s)
+}
+
 func (b *spanBuilder) handle(s *step) {
 	switch {
 	case s.Event == delivered:
@@ -94,8 +105,13 @@ func (b *spanBuilder) handle(s *step) {
 func (b *spanBuilder) routed(s *step) {
 	skipped := len(s.Runs) > 0 && b.table.sawArrival(s.Place, s.Runs[0].From)
 	b.table.noteArrivals(s)
+	rounds := uint8(0)
 	if source := b.table.takeSource(s); source != nil {
 		b.finish(s, source)
+		if !b.continues(s, source) {
+			return
+		}
+		rounds = source.rounds
 	} else if skipped || !b.admit(s) {
 		return
 	}
@@ -105,7 +121,7 @@ func (b *spanBuilder) routed(s *step) {
 		if i == 0 || isFailure(o.Event) || o.Event == fsm.MessageStored && !isFailure(outcome) {
 			outcome = o.Event
 		}
-		b.table.put(s.Vhost.Number, o.Place, o.Sequence, &entry{message: m, since: s.time})
+		b.table.put(s.Vhost.Number, o.Place, o.Sequence, &entry{message: m, since: s.time, rounds: rounds})
 	}
 	m.context.parent = b.export(s, "route", fsm.MessagePlace{Name: m.exchange}, &entry{message: m, since: s.began}, outcome)
 }
@@ -117,6 +133,9 @@ func (b *spanBuilder) delivered(s *step) {
 	case e != nil:
 		e.deliveries = s.Message.DeliveryCount
 		b.finish(s, e)
+		if !b.continues(s, e) {
+			b.table.remove(b.table.queues[s.Place.Queue], sequence)
+		}
 	case b.table.sawArrival(s.Place, sequence) || !b.admit(s):
 		return
 	default:

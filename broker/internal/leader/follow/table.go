@@ -44,6 +44,7 @@ type entry struct {
 	since      time.Time // of its last step; zero if that was not seen
 	cause      string    // of its next requeue
 	deliveries uint32    // earlier failed ones
+	rounds     uint8     // its deliveries and routings, up to freeRounds
 	delivered  bool
 	dying      bool
 }
@@ -60,6 +61,7 @@ type queueEntries struct {
 	weight  int
 	// first is the sequence from which the output has seen all arrivals, or 0 if it has seen none.
 	first    uint64
+	deleted  bool // the remaining entries await dead-lettering
 	reported bool // a trace has reported the removal of earlier messages
 }
 
@@ -126,6 +128,7 @@ func (t *table) takeSource(s *step) (e *entry) {
 	if len(s.Runs) > 0 {
 		if e = t.get(s.Place, s.Runs[0].From); e != nil {
 			t.remove(t.queues[s.Place.Queue], s.Runs[0].From)
+			t.forgetDeleted(s)
 		}
 	}
 	return e
@@ -157,10 +160,12 @@ func (t *table) apply(s *step, visit func(*entry)) (n uint64) {
 	return n
 }
 
-// forgetDeleted follows apply.
+// forgetDeleted forgets the queue of s once it is deleted and has no entries. It must follow apply.
 func (t *table) forgetDeleted(s *step) {
-	if q := t.queues[s.Place.Queue]; s.PlaceDeleted && q != nil && q.entries == nil {
-		delete(t.queues, s.Place.Queue)
+	if q := t.queues[s.Place.Queue]; q != nil {
+		if q.deleted = q.deleted || s.PlaceDeleted; q.deleted && q.entries == nil {
+			delete(t.queues, s.Place.Queue)
+		}
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/broker/internal/auth"
 )
 
 const (
@@ -55,12 +55,17 @@ func (t *Trace) Run(ctx context.Context, w io.Writer) error {
 	defer t.heartbeat.Stop()
 	t.hub.encoding.Lock()
 	defer t.hub.encoding.Unlock()
+	t.emit(&Record{Time: time.Now(), Event: "start"})
+	if x := t.query.Exchange; x != "" && t.query.Queue == "" && t.viewer.Exchange(auth.Read, x) != nil {
+		t.gap(time.Now(), fmt.Sprintf("the user may not read exchange '%s', so the trace shows only steps in queues", x))
+	}
 	var end error
-	for event := fsm.MessageEvent("start"); end == nil && t.err == nil; {
-		if event != "" {
-			t.emit(&Record{Time: time.Now(), Event: event})
+	for end == nil && t.err == nil {
+		var idle bool
+		t.yield(func() { idle, end = t.wait(ctx) })
+		if idle {
+			t.emit(&Record{Time: time.Now(), Event: "heartbeat"})
 		}
-		t.yield(func() { event, end = t.wait(ctx) })
 		if err := t.process(t.hub.take(t.inbox)); err != nil {
 			end = err
 		}
@@ -88,18 +93,18 @@ func (t *Trace) yield(wait func()) {
 	}
 }
 
-// wait returns when there are steps, an event to write, or a reason to end.
-func (t *Trace) wait(ctx context.Context) (event fsm.MessageEvent, end error) {
+// wait returns when there are steps, a heartbeat is due, or the trace must end.
+func (t *Trace) wait(ctx context.Context) (idle bool, end error) {
 	select {
 	case <-t.inbox.ready:
 	case <-t.heartbeat.C:
-		event = "heartbeat"
+		idle = true
 	case <-t.hub.closed:
 		end = errLeaderChanged
 	case <-ctx.Done():
 		end = context.Cause(ctx)
 	}
-	return event, end
+	return idle, end
 }
 
 // process fails if the user may no longer have the trace.
