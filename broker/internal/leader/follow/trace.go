@@ -63,11 +63,10 @@ func (t *Trace) Run(ctx context.Context, w io.Writer) error {
 	for end == nil && t.err == nil {
 		var idle bool
 		t.yield(func() { idle, end = t.wait(ctx) })
-		if idle {
-			t.emit(&Record{Time: time.Now(), Event: "heartbeat"})
-		}
 		if err := t.process(t.hub.take(t.inbox)); err != nil {
 			end = err
+		} else if idle {
+			t.emit(&Record{Time: time.Now(), Event: "heartbeat"})
 		}
 	}
 	if end != nil {
