@@ -21,6 +21,7 @@ import (
 const (
 	maxTraceLine = 64 << 20               // bytes
 	tracePause   = 250 * time.Millisecond // before each reconnection
+	traceSilence = 6 * time.Second        // without a line, after which a heartbeat is overdue
 )
 
 var (
@@ -80,6 +81,7 @@ type traceRun struct {
 	std      Streams
 	steps    uint64
 	last     time.Time // of the last line
+	received time.Time // of the last line, on this machine's clock
 	started  bool      // the first connection became active
 	afterGap bool      // the last line was a gap
 	outage   error     // why the trace is disconnected, or nil
@@ -116,6 +118,10 @@ func (r *traceRun) follow(ctx context.Context, api *adminapi.Client) error {
 		return ctx.Err()
 	case r.outage != nil:
 		return fmt.Errorf("the trace ended after %v while disconnected: %w", r.Duration, r.outage)
+	case r.started && time.Since(r.received) > traceSilence:
+		if err := r.reportOutage(errors.New("no further lines were read")); err != nil {
+			return err
+		}
 	}
 	_ = printLine(r.std.Err, "warren: the trace ended after %v (see --duration)", r.Duration)
 	return nil
@@ -176,7 +182,7 @@ func (r *traceRun) print(line []byte) (err error) {
 	if err := json.Unmarshal(line, &record); err != nil || record.Event == "" {
 		return fmt.Errorf("the response is not a trace: %.80q", bytes.TrimSpace(line))
 	}
-	r.last, r.afterGap = record.Time, record.Event == "gap"
+	r.last, r.received, r.afterGap = record.Time, time.Now(), record.Event == "gap"
 	switch record.Event {
 	case "heartbeat":
 		return nil

@@ -98,7 +98,7 @@ func (frozen freezingNodes) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestTraceLeavesFrozenNodesUntilItsDurationEnds(t *testing.T) {
-	for gaps, duration := range []time.Duration{14 * time.Second, 16 * time.Second, time.Minute} {
+	for duration, gaps := range map[time.Duration]int{4 * time.Second: 0, 14 * time.Second: 1, 16 * time.Second: 1, time.Minute: 2} {
 		synctest.Test(t, func(t *testing.T) {
 			api, err := adminapi.New(adminapi.Config{URLs: []string{"http://a", "http://b"}, Timeout: 5 * time.Second,
 				Transport: freezingNodes{}})
