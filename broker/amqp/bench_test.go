@@ -64,7 +64,10 @@ func BenchmarkFeatures(b *testing.B) {
 			node := start(b, server.Config{})
 			arguments := table(b, feature.arguments)
 			publishers := openLoadsWith(b, node, 1, arguments)
-			publishers[0].levels = feature.levels
+			for i := range feature.levels {
+				publishers[0].cycle = append(publishers[0].cycle,
+					amqptest.Properties(b, amqp091.Properties{DeliveryMode: amqp091.Persistent, Priority: uint8(1 + i)}))
+			}
 			measureAll(b, 256, publishers, openLoadsWith(b, node, 1, arguments), 50, 100)
 		})
 	}
@@ -128,8 +131,8 @@ type benchLoad struct {
 	socket   net.Conn
 	ch       *amqptest.Channel
 	reader   *amqp091.Reader
-	finished atomic.Bool // all messages have been consumed
-	levels   int         // number of priorities that publishes cycle through; 0 for none
+	finished atomic.Bool             // all messages have been consumed
+	cycle    []amqp091.PropertyBytes // the properties of successive publishes, all of one size; may be nil
 }
 
 func openLoads(b *testing.B, n *node, count int) (all []*benchLoad) {
@@ -161,10 +164,10 @@ func (l *benchLoad) publish(count, size, batchSize int) {
 	_ = l.socket.SetDeadline(time.Time{})
 	frames := l.frames(size, persistentBytes)
 	batch := bytes.Repeat(frames, batchSize)
-	if l.levels > 0 {
+	if len(l.cycle) > 0 {
 		batch = batch[:0]
 		for i := range batchSize {
-			frames = l.frames(size, amqptest.Properties(l.b, amqp091.Properties{DeliveryMode: amqp091.Persistent, Priority: uint8(1 + i%l.levels)}))
+			frames = l.frames(size, l.cycle[i%len(l.cycle)])
 			batch = append(batch, frames...)
 		}
 	}
