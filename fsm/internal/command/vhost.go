@@ -52,7 +52,7 @@ type VhostSettings struct {
 	DelayByExchange bool
 	// Protected makes DeleteVhost fail.
 	Protected bool
-	// Tracing is stored for RabbitMQ's tools. Warren does not trace messages.
+	// Tracing is stored for RabbitMQ's tools, and has no effect.
 	Tracing bool
 }
 
