@@ -71,7 +71,7 @@ func TestExchangesAndBindings(t *testing.T) {
 	b.click("Log out")
 	b.logIn("viewer", "secret")
 	b.visit("#/" + exchange)
-	b.see("Trace a message", markup)
+	b.see("Preview routing", markup)
 	b.seeNo("Delete", "Add binding", "Unbind", "Publish message")
 
 	b.click("Log out")
@@ -106,7 +106,7 @@ func TestRoutingDiagram(t *testing.T) {
 	}
 
 	b.visit("#/exchanges/%2F/" + segment(markup))
-	b.click("Trace a message")
+	b.click("Preview routing")
 	b.see("would be dropped")
 	b.fill("Routing key", "order.new")
 	b.see("The message reaches 2 queues.", "cycle, stops here")

@@ -31,6 +31,7 @@ func (c *cluster) exampleViews() [][2]string {
 		{"queues", "#/queues"}, {"queue", "#/queues/%2F/emails"}, {"messages", "#/queues/%2F/invoices.dead/messages"},
 		{"exchanges", "#/exchanges"}, {"exchange", "#/exchanges/%2F/orders"}, {"bindings", "#/bindings"},
 		{"routing", "#/routing?vhost=%2F&exchange=orders&key=order.eu.paid"},
+		{"queue-trace", "#/queues/%2F/emails/trace"}, {"exchange-trace", "#/exchanges/%2F/orders/trace"},
 		{"connections", "#/connections"}, {"connection", "#/connections/" + first("connections")},
 		{"channels", "#/channels"}, {"channel", "#/channels/" + first("channels")}, {"consumers", "#/consumers"},
 		{"mqtt", "#/mqtt"}, {"federation", "#/federation"},

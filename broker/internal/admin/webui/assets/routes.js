@@ -20,8 +20,10 @@ export const routes = [
   { pattern: 'queues', menu: ['Messaging', 'Queues'], load: () => import('./views/queues/list.js') },
   { pattern: 'queues/*/*', load: () => import('./views/queues/queue.js') },
   { pattern: 'queues/*/*/messages', load: () => import('./views/messages/browser.js') },
+  { pattern: 'queues/*/*/trace', role: 'monitoring', load: () => import('./views/trace/trace.js') },
   { pattern: 'exchanges', menu: ['Messaging', 'Exchanges'], load: () => import('./views/exchanges/list.js') },
   { pattern: 'exchanges/*/*', load: () => import('./views/exchanges/exchange.js') },
+  { pattern: 'exchanges/*/*/trace', role: 'monitoring', load: () => import('./views/trace/trace.js') },
   { pattern: 'bindings', menu: ['Messaging', 'Bindings'], load: () => import('./views/bindings/list.js') },
   { pattern: 'routing', menu: ['Messaging', 'Routing'], load: () => import('./views/routing/routing.js') },
 

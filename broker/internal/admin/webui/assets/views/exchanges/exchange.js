@@ -7,10 +7,11 @@ import { rightsOn } from '../../lib/session.js';
 import { path, withQuery } from '../../lib/url.js';
 import { chart, historyQuery, ratePoints } from '../../ui/chart.js';
 import { confirmDialog } from '../../ui/dialog.js';
-import { badge, button, facts, grid, heading, keyValues, section } from '../../ui/layout.js';
+import { badge, button, facts, grid, keyValues, section } from '../../ui/layout.js';
 import { exchangeLink, policyLink } from '../../ui/links.js';
 import { bindingsSection } from '../bindings/section.js';
 import { publishDialog } from '../messages/publish.js';
+import { exchangeHeading } from './heading.js';
 import { alternateOf, describeType, features } from './kinds.js';
 
 /** @type {View} */
@@ -32,18 +33,14 @@ export default async function exchangeView(page) {
     h(
       'a',
       { class: 'button', href: withQuery('#/routing', { vhost, exchange: shownName }) },
-      'Trace a message',
+      'Preview routing',
     ),
     rights.configure &&
       !shownName.startsWith('amq.') &&
       button('Delete exchange', () => deleteDialog(page, latest), { kind: 'danger' }),
   ];
   return [
-    heading(shownName, {
-      parent: ['Exchanges', '#/exchanges'],
-      subtitle: `Exchange in vhost ${vhost}`,
-      actions,
-    }),
+    exchangeHeading(vhost, shownName, 'Overview', actions),
     page.live(
       async (signal) => (latest = await load(signal)),
       (x) => grid(section('Details', details(x)), rates(x)),

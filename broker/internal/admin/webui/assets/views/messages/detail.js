@@ -72,7 +72,7 @@ export function detailDialog(source, message, actions) {
 }
 
 /** @type {(title: string, content: Child) => Child} */
-const part = (title, content) =>
+export const part = (title, content) =>
   h(
     'section',
     { class: 'stack tight' },
@@ -131,7 +131,7 @@ function timeAndDistance(when) {
  * @param {Record<string, Json>} properties
  * @param {Map<string, string>} labels
  */
-function propertyFacts(properties, labels) {
+export function propertyFacts(properties, labels) {
   const present = [...labels].filter(([name]) => name in properties);
   return (
     present.length > 0 &&
@@ -155,7 +155,7 @@ function propertyValue(name, value) {
  * Quotes strings, which distinguishes "1" from 1.
  * @param {[string, Json][]} headers
  */
-function headerFacts(headers) {
+export function headerFacts(headers) {
   /** @param {[string, Json]} header */
   const pair = ([name, value]) => [
     h('dt', {}, visible(name)),

@@ -15,9 +15,10 @@ export const isFiltered = ({ key, headers, body }) =>
 
 /**
  * @param {Filter} filter
+ * @param {{withBody?: boolean}} [options]
  * @returns {Field<Filter>}
  */
-export function filterField(filter) {
+export function filterField(filter, { withBody = true } = {}) {
   const body = textField('Body contains', {
     value: filter.body,
     placeholder: 'Case-sensitive text',
@@ -26,7 +27,13 @@ export function filterField(filter) {
   /** @type {Field<string>[]} */
   const headers = [];
   const more = button('Add header', () => addHeader('').focus(), { kind: 'quiet' });
-  const element = h('div', { class: 'message-filter' }, body.element, key.element, more);
+  const element = h(
+    'div',
+    { class: 'message-filter' },
+    withBody && body.element,
+    key.element,
+    more,
+  );
 
   /** @param {string} value */
   const addHeader = (value) => {

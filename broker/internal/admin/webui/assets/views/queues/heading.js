@@ -12,8 +12,8 @@ import { button, heading, tabs } from '../../ui/layout.js';
  */
 export function queueHeading(type, vhost, name, actions) {
   const overview = path`#/queues/${vhost}/${name}`;
-  // The path has a fifth segment only on the second tab; a queue may be named "messages" too.
-  const browsing = location.hash.split('?')[0].split('/')[4] === 'messages';
+  // The path has a fifth segment only on the later tabs; a queue may be named "messages" too.
+  const tab = location.hash.split('?')[0].split('/')[4];
   const subtitle = `${type === 'stream' ? 'Stream' : 'Queue'} in vhost ${vhost}`;
   return [
     heading(name, { parent: ['Queues', '#/queues'], subtitle, actions }),
@@ -21,8 +21,9 @@ export function queueHeading(type, vhost, name, actions) {
       [
         ['Overview', overview],
         ['Messages', `${overview}/messages`],
+        ['Trace', `${overview}/trace`],
       ],
-      browsing ? 'Messages' : 'Overview',
+      { messages: 'Messages', trace: 'Trace' }[tab] ?? 'Overview',
     ),
   ];
 }
