@@ -45,7 +45,7 @@ func TestVhostSettings(t *testing.T) {
 		if w.log.Count("level=WARN", "warren trace") != 1 {
 			t.Error("turning tracing on must be logged once as having no effect")
 		}
-		w.stepsThroughFollower([]step{{"POST", "/api/definitions", `{"vhosts":[{"name":"v","tracing":true}]}`, 200, "warren trace"}})
+		w.stepsThroughFollower([]step{{"POST", "/api/definitions", `{"vhosts":[{"name":"v","tracing":true}]}`, 204, ""}})
 		if w.log.Count("definitions.import", "warren trace") != 1 {
 			t.Error("an import that turns tracing on must log that it has no effect")
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
@@ -65,7 +64,7 @@ func Import(ctx context.Context, i *broker.Importer, d *Document, o Options) (re
 		}
 	}
 	return &Report{DryRun: o.DryRun, Counts: p.counts, Skipped: p.skipped.located(),
-		Warnings: p.warnings.located()}, nil
+		Warnings: p.warnings.located(), setsTracing: p.setsTracing}, nil
 }
 
 func audit(i *broker.Importer, vhost string, report *Report, err error) {
@@ -74,8 +73,8 @@ func audit(i *broker.Importer, vhost string, report *Report, err error) {
 		t := report.Total()
 		details = append(details, slog.Int("created", t.Created), slog.Int("updated", t.Updated),
 			slog.Int("unchanged", t.Unchanged), slog.Int("skipped", t.Skipped))
-		if slices.ContainsFunc(report.Warnings, func(n Note) bool { return n.Reason == tracingWarning }) {
-			details = append(details, slog.String("warning", tracingWarning))
+		if report.setsTracing {
+			details = append(details, slog.String("warning", "the tracing flag has no effect; follow messages with warren trace"))
 		}
 	}
 	i.Audit("definitions.import", err, details...)

@@ -19,6 +19,7 @@ type planner struct {
 	draft    fsm.Draft // the state after the changes so far
 	vhost    string    // the vhost that receives all entries, or "" for a whole import
 	accounts
+	setsTracing bool
 
 	// assume makes the planner create the users and vhosts that entries refer to, so that a document
 	// can be checked without knowing the cluster.

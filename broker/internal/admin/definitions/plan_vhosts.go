@@ -25,8 +25,6 @@ const (
 var vhostKeys = []string{"description", "tags", "default_queue_type", "tracing", "protected_from_deletion",
 	"delay_header", "metadata", "limits", ownLimits}
 
-const tracingWarning = "the tracing flag has no effect; follow messages with warren trace"
-
 // createVhosts plans the creation of vhosts, and returns their entries for the remaining steps.
 func (p *planner) createVhosts() (entries []*entry) {
 	granted := map[string]bool{}
@@ -76,9 +74,7 @@ func (p *planner) planVhostSettings(e *entry) {
 	if p.streamDefault[e.name] {
 		e.warn("the default queue type stream is ignored: %s", p.whyNoStreams())
 	}
-	if s.Tracing && !current.Tracing {
-		e.warn(tracingWarning)
-	}
+	p.setsTracing = p.setsTracing || s.Tracing && !current.Tracing
 	if !s.Equal(current) {
 		p.change(e, e.name, func(vhost uint64) fsm.Command { return fsm.PutVhostSettings{Vhost: vhost, Settings: s} })
 	}

@@ -24,6 +24,8 @@ type Report struct {
 	Counts   map[string]*Counts `json:"counts"` // by section
 	Skipped  []Note             `json:"skipped"`
 	Warnings []Note             `json:"warnings"`
+
+	setsTracing bool // only logged, because a warning would change the status of the response
 }
 
 // Counts tells what became of the entries of one section.

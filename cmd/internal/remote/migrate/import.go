@@ -102,9 +102,7 @@ func (c *copier) apply(ctx context.Context, ch change, dryRun bool, r *remarks) 
 		c.skip(n, r)
 	}
 	for _, n := range report.Warnings {
-		if !strings.HasPrefix(n.Reason, "the tracing flag") { // adapt reports it, also for existing vhosts
-			r.differences.add(n.Reason, subject(n)...)
-		}
+		r.differences.add(n.Reason, subject(n)...)
 	}
 	counts := map[string]adminapi.Counts{}
 	for _, section := range adminapi.Sections {
