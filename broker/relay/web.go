@@ -72,8 +72,8 @@ type Web struct {
 	slots      leaderSlots
 	work       sync.WaitGroup
 
-	stopping context.Context // ends the forwarded traces
-	stop     context.CancelFunc
+	stopping chan struct{} // closed by stop, which ends the forwarded traces
+	stopped  sync.Once
 	watching sync.Once // see watchShutdown
 }
 
@@ -85,7 +85,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	}
 	w := &Web{broker: b, node: n, local: local, queue: newStreamListener(), dials: make(chan struct{}, webDials),
 		tlsStreams: &tlsDialer{node: n, kind: streamHTTPTLS, orPlain: streamHTTP}}
-	w.stopping, w.stop = context.WithCancel(context.Background())
+	w.stopping = make(chan struct{})
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)

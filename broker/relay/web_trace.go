@@ -20,6 +20,8 @@ func (w *Web) watchShutdown(r *http.Request) {
 	}
 }
 
+func (w *Web) stop() { w.stopped.Do(func() { close(w.stopping) }) }
+
 // forwardTrace proxies a trace. It holds its slot only until the leader accepts it. From then on,
 // the leader's limits on traces apply, which only a user who has logged in can use up.
 func (w *Web) forwardTrace(rw *waitingWriter, r *http.Request, server string) {
@@ -52,7 +54,7 @@ func (w *Web) awaitTraceEnd(ctx context.Context, server string) bool {
 		case <-changed:
 		case <-deposed:
 			return true
-		case <-w.stopping.Done():
+		case <-w.stopping:
 			return true
 		case <-ctx.Done():
 			return false
