@@ -222,7 +222,9 @@ func TestTraceShowsDirectReplies(t *testing.T) {
 		w.ch.PutWith("", "dead", "", amqp091.Properties{ReplyTo: broker.ReplyQueue})
 		address, _ := w.ch.MustGet("dead").Properties.Value(amqp091.PropertyReplyTo)
 		w.ch.PutWith("", string(address), "", amqp091.Properties{MessageID: "reply"})
-		trace.expect("published amq.default", "delivered "+broker.ReplyQueue)
+		if r := trace.expect("published amq.default", "delivered "+broker.ReplyQueue); !r[1].Untracked {
+			w.t.Error("the delivery awaits a settlement")
+		}
 		w.ch.PutWith("", broker.ReplyQueue+".gone", "", amqp091.Properties{MessageID: "reply"})
 		trace.expect("published amq.default", "unroutable "+broker.ReplyQueue+": the requester is gone")
 	})

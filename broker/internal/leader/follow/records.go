@@ -61,6 +61,7 @@ type Record struct {
 	Client        *Client          `json:"client,omitempty"`
 	Consumer      string           `json:"consumer,omitempty"`
 	DeliveryCount uint32           `json:"delivery_count,omitempty"`
+	Untracked     bool             `json:"untracked,omitempty"`
 	ElapsedMS     *float64         `json:"elapsed_ms,omitempty"`
 	Reason        string           `json:"reason,omitempty"`
 	Content       json.RawMessage  `json:"content,omitempty"`
@@ -183,7 +184,8 @@ func (b *recordBuilder) delivered(s *step) {
 		e = &entry{message: newMessage(s), copyID: m.ID}
 		b.table.put(s.Vhost.Number, s.Place, m.Sequence, e)
 	}
-	b.show(s, s.Place, e, Record{Event: delivered, Client: s.client, Consumer: s.consumer, DeliveryCount: m.DeliveryCount})
+	b.show(s, s.Place, e, Record{Event: delivered, Client: s.client, Consumer: s.consumer, DeliveryCount: m.DeliveryCount,
+		Untracked: !isTracked(s.Place, m.Sequence)})
 	e.since = s.time
 }
 

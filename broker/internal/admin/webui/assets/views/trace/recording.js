@@ -42,7 +42,8 @@ export class Recording {
     }
     if (step.content && !message.content) {
       const { properties = {}, ...body } = step.content;
-      message.propertiesDiscarded = JSON.stringify(properties).length > MAX_PROPERTIES_LENGTH;
+      message.propertiesDiscarded =
+        'properties_bytes' in body || JSON.stringify(properties).length > MAX_PROPERTIES_LENGTH;
       message.content = message.propertiesDiscarded ? body : step.content;
     }
     return this.#append(message, step);
@@ -147,13 +148,7 @@ export function lanesOf(steps) {
     lanes.set(`${isQueue} ${name}`, lane);
     const last = lane.marks.at(-1);
     if (last) last.until = step;
-    // Only a stream delivers a known message without an elapsed time. It reports no settlement.
-    const streamed =
-      step.event === 'delivered' &&
-      step.elapsed_ms === undefined &&
-      last &&
-      last.phase !== 'unknown';
-    lane.marks.push({ step, phase: streamed ? undefined : phaseAfter(step) });
+    lane.marks.push({ step, phase: step.untracked ? undefined : phaseAfter(step) });
   }
   return [...lanes.values()];
 }

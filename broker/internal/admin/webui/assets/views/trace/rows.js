@@ -126,7 +126,7 @@ function contentOf({ content, propertiesDiscarded }) {
   const { headers = {}, ...properties } = content.properties ?? {};
   return [
     propertiesDiscarded
-      ? muted('The properties and headers were discarded for their size. The command shows them.')
+      ? muted('The properties and headers were discarded for their size.')
       : grid(
           part('Properties', propertyFacts(properties, PROPERTY_LABELS)),
           part('Headers', headerFacts(Object.entries(headers))),
@@ -180,7 +180,7 @@ export function remarks({ notes, discarded, messages }) {
     ),
     box(
       'info',
-      'Messages from before the trace',
+      'Messages from before the trace or a gap',
       older.map((step) => [
         muted(clock(step)),
         ` ${plural(step.count ?? 1, 'message')} `,

@@ -22,6 +22,7 @@ export interface Step {
   client?: { name?: string; user?: string; peer?: string; protocol?: string };
   consumer?: string;
   delivery_count?: number;
+  untracked?: boolean;
   elapsed_ms?: number;
   reason?: string;
   content?: Content;
