@@ -215,6 +215,8 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		a.replyTaken(replyID{*n.Origin, n.Number}, *n.Outcome)
 	case n.Kind == link.Count && n.Counts != nil:
 		a.count(ch, n.Counts)
+	case n.Kind == link.Withheld && n.Outcome != nil:
+		k.leadership.tracing.Explain(s.traced, n.Number, n.Tags, "not sent to the client: "+n.Outcome.Message)
 	}
 	if n.Kind.IsAwaited() {
 		a.answerWhenApplied(n.Op)

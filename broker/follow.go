@@ -52,7 +52,7 @@ func tracedPlace(d *dispatch.Dispatcher) fsm.MessagePlace {
 // traceRequeue precedes a requeue that the client has not asked for.
 func (ch *Channel) traceRequeue(g *unacked.Group, reason string) {
 	if t := ch.session.leadership.tracing; t.Active() {
-		t.Requeuing(ch.session.traced, tracedPlace(g.Dispatcher), dispatch.ToRuns(g.Sequences()), reason)
+		t.Explain(ch.session.traced, g.Dispatcher.Queue().Number, dispatch.ToRuns(g.Sequences()), reason)
 	}
 }
 

@@ -142,6 +142,7 @@ func (s *state) applyNext(d *command.Decoder, ring *hashRing) (Result, error) {
 		if s.steps.watch != nil && !s.steps.begun && (r.Code != OK || r.Duplicate) {
 			s.steps.unattempted(c, r, s.vhosts, &s.uploads)
 		}
+		s.steps.refused, s.steps.full = nil, nil
 		return r, nil
 	}
 }

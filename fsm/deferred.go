@@ -67,6 +67,7 @@ func (s *state) applyPublishOrDefer(c *PublishOrDefer) Result {
 		} else if p, ok := o.(*Publish); !ok {
 			parts[i] = refuse(CommandInvalid, "only publishes can be deferred")
 		} else if full := s.findRefusingQueue(c, p, shared); full != nil {
+			s.steps.refused, s.steps.full = p, full
 			parts[i] = refuse(QueueFull, "queue '%s' in vhost '%s' is full", full.name, full.vhost.name)
 		} else {
 			parts[i] = s.applyPublish(p)

@@ -172,6 +172,7 @@ func (s *state) findFullQueueForTx(c *Transaction) *queue {
 			}
 		}
 		if full != nil {
+			s.steps.refused, s.steps.full = p, full
 			return full
 		}
 	}

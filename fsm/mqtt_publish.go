@@ -69,7 +69,9 @@ func (s *state) publishWill(m *mqttsession.Session, mayWait bool) Result {
 			}
 		}
 	}
+	s.steps.will = m.Client
 	r := s.applyPublish(p)
+	s.steps.will = ""
 	if m.Will.Retain {
 		if refusal := s.checkRetain(p); refusal.Code != OK {
 			return refusal
@@ -117,6 +119,7 @@ func isRetainable(topic string, properties []byte) bool {
 
 // putRetained replaces a topic's retained message, or deletes it if the body is empty.
 func (s *state) putRetained(p *Publish) {
+	s.steps.retained(p)
 	m := retained.Message{Vhost: p.Vhost, Topic: strings.Clone(mqtt.FromKey(p.RoutingKey)),
 		Properties: bytes.Clone(p.Properties), Body: p.Body, Stored: max(s.clock, 1)}
 	if p.Upload == 0 { // the body is a part of the log entry

@@ -20,6 +20,9 @@ type stepRecorder struct {
 	command int
 	begun   bool // begin was called for the current command
 	steps   []MessageStep
+	will    string  // the MQTT client whose will is being published
+	refused Command // the publish for which the queue full has refused the current command
+	full    *queue
 
 	// These describe the message that is being routed, if it is watched.
 	routing  bool
@@ -88,7 +91,24 @@ func (r *stepRecorder) beginPublish(v *vhost, p *Publish, uploads *upload.Table)
 	if uploads.HasBody(p) {
 		body = uploads.Body(p)
 	}
-	r.begin(MessagePublished, "", v, p, body)
+	if r.begin(MessagePublished, "", v, p, body); r.routing && r.will != "" {
+		r.steps[r.at].Reason = "the will of MQTT client '" + r.will + "'"
+	}
+}
+
+// retained corrects the outcome of the last publish, if that is p and has reached no queue.
+func (r *stepRecorder) retained(p *Publish) {
+	if len(r.steps) == 0 {
+		return
+	}
+	s := &r.steps[len(r.steps)-1]
+	if s.Command != r.command || s.Message == nil || s.Message.RoutingKey != p.RoutingKey || s.Outcomes[0].Event != MessageUnroutable {
+		return
+	}
+	s.Outcomes[0] = MessageOutcome{Event: MessageStored, Reason: "retained, without a current subscriber"}
+	if len(p.Body) == 0 {
+		s.Outcomes[0] = MessageOutcome{Event: MessageDeleted, Reason: "it clears the retained message"}
+	}
 }
 
 // beginAt is begin for a message that is stored in q without passing its exchange.
@@ -190,6 +210,9 @@ func (r *stepRecorder) unattempted(c Command, result Result, vhosts map[uint64]*
 	switch c := c.(type) {
 	case *Publish:
 		r.beginPublish(vhosts[c.Vhost], c, uploads)
+		if c == r.refused {
+			r.outcome(MessageRefused, result.Message, r.full)
+		}
 		r.end(result)
 	case *PublishMQTT:
 		r.unattempted(&c.Message, result, vhosts, uploads)

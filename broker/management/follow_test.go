@@ -164,7 +164,7 @@ func TestTraceExplainsWhyAMessageIsGone(t *testing.T) {
 				w.ch.Pass(&amqp091.TxSelect{})
 				again()
 				w.ch.Send(&amqp091.TxCommit{})
-			}, "published|refused amq.topic: queue 'q' in vhost '/' does not have capacity"},
+			}, "published|refused q: queue 'q' in vhost '/' does not have capacity"},
 			{nil, func() { w.ch.ExpectDepth("q", 1); w.ch.Put("typo", "", "") }, "published typo|refused typo: the exchange does not exist"},
 			{nil, func() {
 				w.ch.ExpectDepth("q", 1)
@@ -197,6 +197,11 @@ func TestTraceAccountsForEarlierMessages(t *testing.T) {
 		w.ch.Get("q", true)
 		all.expect("published", "stored q", "dropped q x1: max-length", "published", "stored q", "dropped q x1", "delivered q", "acknowledged q")
 		filtered.expect("gap q: earlier messages", "delivered q", "acknowledged q", "dead-lettered short > dead: expired", "stored dead")
+
+		held := w.ch.MustGet("q")
+		filtered = w.follow(webtest.Root, "key=q")
+		w.ch.Nack(held.Tag, false, false)
+		filtered.expect("gap q: earlier messages are leaving 'q' (rejected)")
 	})
 }
 

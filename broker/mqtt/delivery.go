@@ -32,6 +32,7 @@ type delivery struct {
 	expiring bool
 	packet   mqtt.Packet    // set by assign; it has no type if the message is not sent
 	outcome  fsm.SettleKind // of a delivery that needs no answer from the client
+	withheld string         // why the message is not sent
 	release  func()
 }
 
@@ -80,7 +81,14 @@ func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool)
 		return mqtt.Packet{}, false
 	case !d.isOwn() && retained: // an operator has moved it here
 		p.QoS = min(p.QoS, 1)
-	case !ok, p.QoS == 0 && o.wouldRepeat(d), !d.expires.IsZero() && time.Now().After(d.expires):
+	case !ok:
+		d.withheld = "no subscription matches, or No Local excludes the message"
+	case p.QoS == 0 && o.wouldRepeat(d):
+		d.withheld = "an earlier connection may have received the message at QoS 0"
+	case !d.expires.IsZero() && time.Now().After(d.expires):
+		d.withheld = "the message has expired"
+	}
+	if d.withheld != "" {
 		return mqtt.Packet{}, false
 	}
 	if o.version == mqtt.V5 {
@@ -95,7 +103,7 @@ func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool)
 	case o.fits(&p):
 		return p, true
 	case !d.isOwn() && d.DeliveryCount+1 < maxOffers:
-		d.outcome = fsm.Return
+		d.outcome, d.withheld = fsm.Return, "the message exceeds its maximum packet size"
 	default:
 		o.reject(d, mqtt.Errorf(mqtt.PacketTooLarge,
 			"a message on %q exceeds the client's maximum packet size of %d bytes", p.Topic, o.maxPacket))
@@ -106,6 +114,7 @@ func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool)
 // reject has a message dead-lettered, unless its x-death header names an MQTT queue: it would circle.
 func (o *outbound) reject(d *delivery, cause *mqtt.Error) {
 	o.warn("rejected a message for an MQTT client", cause)
+	d.withheld = cause.Text
 	if !diedInMQTTQueue(d.Properties) {
 		d.outcome = fsm.Reject
 	}

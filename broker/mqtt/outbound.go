@@ -96,7 +96,7 @@ func (o *outbound) offer(from *broker.Delivery, lifetime int64) (done bool) {
 	}
 	list := &a.list
 	if len(o.arrivals[0].list)+len(o.arrivals[1].list)+len(o.assigned) == 0 && !o.paused && !o.awaitsOlder(&d) && o.assign(&d) {
-		if d.packet.QoS < 2 && d.outcome == fsm.Acknowledge {
+		if d.packet.QoS < 2 && d.outcome == fsm.Acknowledge && d.withheld == "" {
 			return o.write(&d)
 		}
 		list = &o.assigned
@@ -119,7 +119,7 @@ func (o *outbound) flush() {
 		o.assigned[0], o.assigned = nil, o.assigned[1:]
 		d.release()
 		if o.write(d) {
-			o.steps.settle(d.outcome, d.tag)
+			o.steps.finish(d)
 		}
 	}
 }
@@ -146,7 +146,7 @@ func (o *outbound) inUse(id uint16) bool {
 func (o *outbound) assign(d *delivery) bool {
 	own := d.isOwn() && d.queue == mainQueue
 	if !d.isOwn() && !o.subscriptions.has(d.consumer) {
-		d.outcome = fsm.Return
+		d.outcome, d.withheld = fsm.Return, "its subscription has ended"
 		return true
 	}
 	for ; own && len(o.sent) > 0 && o.sent[0] < d.Sequence; o.sent = o.sent[1:] { // expired or dropped since the resume

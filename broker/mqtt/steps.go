@@ -15,12 +15,25 @@ const stepsTimeout = 10 * time.Second
 // waits for its step, so a batch can be repeated after a leader change.
 type steps struct {
 	fsm.AdvanceMQTT
-	settled [fsm.Return + 1][]uint64 // delivery tags, by outcome
-	settles bool
+	settled  [fsm.Return + 1][]uint64 // delivery tags, by outcome
+	settles  bool
+	withheld map[string][]uint64 // the settled tags that the client was not sent, by reason
 }
 
 func (s *steps) settle(kind fsm.SettleKind, tag uint64) {
 	s.settled[kind], s.settles = append(s.settled[kind], tag), true
+}
+
+// finish settles a delivery that needs no answer from the client.
+func (s *steps) finish(d *delivery) {
+	s.settle(d.outcome, d.tag)
+	if d.withheld == "" {
+		return
+	}
+	if s.withheld == nil {
+		s.withheld = map[string][]uint64{}
+	}
+	s.withheld[d.withheld] = append(s.withheld[d.withheld], d.tag)
 }
 
 func (s *steps) advances() bool {
@@ -42,6 +55,9 @@ func (n *connection) update(change func()) {
 
 func (n *connection) applySteps() {
 	for batch := n.nextSteps(&steps{}); batch != nil; batch = n.nextSteps(batch) {
+		for reason, tags := range batch.withheld {
+			n.channel.ReportWithheld(reason, tags)
+		}
 		for kind, tags := range batch.settled {
 			n.channel.SettleNow(fsm.SettleKind(kind), tags...)
 		}

@@ -62,6 +62,13 @@ func (c *Channel) Annotate(ctx context.Context, tag uint64, fields []byte) error
 	return holder.Annotate(ctx, b.Channel, tag, fields)
 }
 
+// ReportWithheld tells traces why the client was not sent deliveries. It precedes their settlement.
+func (c *Channel) ReportWithheld(reason string, tags []uint64) {
+	if b, ok := c.backend.(holderChannel); ok {
+		holder.ReportWithheld(b.Channel, reason, tags)
+	}
+}
+
 // MarkSubscription adds link.SubscriptionArgument to a consumer.
 func MarkSubscription(c *broker.Consumer) {
 	c.Arguments, _ = amqp091.AppendField(c.Arguments, link.SubscriptionArgument, true) // a bool cannot fail

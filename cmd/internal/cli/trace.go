@@ -31,7 +31,7 @@ var (
 
 type traceCommand struct {
 	adminTarget
-	Exchange *string `placeholder:"NAME" help:"Select messages that were published to this exchange; '' is the default exchange."`
+	Exchange *string `placeholder:"NAME" help:"Select messages that pass this exchange; amq.default is the default exchange."`
 	Queue    string  `nonempty:"" placeholder:"NAME" help:"Select messages that pass through this queue."`
 	filter
 	MessageID string        `name:"message-id" nonempty:"" placeholder:"ID" help:"Select messages with this message_id property."`

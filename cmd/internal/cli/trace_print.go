@@ -47,7 +47,7 @@ func (r *traceRecord) text(withContent bool) string {
 		place += " -> " + strings.Join(r.To, ", ")
 	}
 	add(place != "", place)
-	add(r.Queue != "" && origin != "" && r.Content != nil, "from "+origin) // the message's first step
+	add(r.Queue != "" && origin != "" && r.Content != nil, "via "+origin) // the message's first step
 	if c := r.Client; c != nil {
 		name := cmp.Or(c.Name, strings.Trim(c.User+"@"+c.Peer, "@"))
 		add(name != "" && r.Event == "delivered", "to "+name)

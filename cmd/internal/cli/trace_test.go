@@ -31,7 +31,7 @@ func TestTraceText(t *testing.T) {
 			"dead-lettered q -> a, b  after 0.3ms  (rejected)"},
 		{`"deleted","queue":"\u001b\n\u009b\u202e","count":3`, `deleted       \x1b\n\u009b\u202e  [3 messages]`},
 		{`"stored","queue":"q","exchange":"x","content":{"properties":{"headers":{"a":1}},"payload":"/0E=",` +
-			`"payload_encoding":"base64","payload_bytes":9}`, `stored        q  from x  headers {"a":1}  body (2 of 9 bytes) \xffA`},
+			`"payload_encoding":"base64","payload_bytes":9}`, `stored        q  via x  headers {"a":1}  body (2 of 9 bytes) \xffA`},
 		{`"published","exchange":"x","content":{"properties":[],"payload":"text"}`, "published     x  body text"},
 	} {
 		var out strings.Builder

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -47,6 +49,20 @@ func BatchSettlement(ch *Channel, kind fsm.SettleKind, tag uint64, multiple bool
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return ch.take(tag, multiple, func(d delivery) { ch.pushSettlement(kind, false, d) })
+}
+
+// ReportWithheld tells traces why the client was not sent deliveries. It precedes their settlement.
+func ReportWithheld(ch *Channel, reason string, tags []uint64) {
+	queues := map[uint64][]uint64{}
+	for _, tag := range tags {
+		if d, ok := ch.heldFromQueue(tag); ok {
+			queues[d.queue] = append(queues[d.queue], d.sequence)
+		}
+	}
+	for queue, sequences := range queues {
+		ch.session.notify(&link.Notice{Kind: link.Withheld, Number: queue, Tags: dispatch.ToRuns(sequences),
+			Outcome: &link.Outcome{Message: reason}})
+	}
 }
 
 // SendSettlements sends what BatchSettlement has collected.

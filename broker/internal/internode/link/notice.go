@@ -24,6 +24,7 @@ const (
 	ReplyTaken                         // Origin, Number (its operation), Outcome
 	Count                              // Channel, Counts; on lane 0 for a closed session, with Number (its vhost) and Protocol
 	SetLimit                           // Channel, Limit; it has no Op, and the leader does not retain it
+	Withheld                           // Number (a queue), Tags (sequences), Outcome (why); only for traces, and older releases ignore it
 )
 
 // IsAwaited reports whether Holder.Applied answers the notice. A client can repeat those at will, so

@@ -20,7 +20,7 @@ const (
 // The events that the state machine does not report.
 const (
 	delivered fsm.MessageEvent = "delivered"
-	requeuing fsm.MessageEvent = "requeuing" // gives the reason of the next requeue; not shown
+	explained fsm.MessageEvent = "explained" // see Hub.Explain; not shown
 )
 
 // step is immutable once it is in an inbox.
@@ -127,7 +127,7 @@ func (h *Hub) concernsSpans(s *step) bool {
 		if s.PlaceDeleted {
 			delete(h.sampled, s.Place.Queue)
 		}
-		return found && s.Event != requeuing && (s.PlaceDeleted || s.Runs[0].From <= last)
+		return found && (s.PlaceDeleted || s.Runs[0].From <= last)
 	}
 	if !isSampled(s.Message.Properties) {
 		return false

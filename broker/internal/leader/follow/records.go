@@ -198,7 +198,7 @@ func (b *recordBuilder) changed(s *step) {
 			own = "expiration is " + e.expiration + " ms"
 		}
 		reasons := slices.DeleteFunc([]string{e.cause, own, s.Reason}, func(text string) bool { return text == "" })
-		b.show(s, s.Place, e, Record{Event: s.Event, Client: s.client, Reason: strings.Join(reasons, ", ")})
+		b.show(s, s.Place, e, Record{Event: e.event(s), Client: s.client, Reason: strings.Join(reasons, ", ")})
 	})
 	if followed >= s.Count || !b.query.includes(s.Place) || !b.viewer.mayRead(s.Place, &message{}) {
 		return
@@ -213,7 +213,7 @@ func (b *recordBuilder) changed(s *step) {
 		return
 	}
 	// Earlier messages are examined when they are delivered or dead-lettered, but these never will be.
-	unseen := !s.Dying && (s.Event == fsm.MessageExpired || s.Event == fsm.MessageDropped || s.Event == fsm.MessageDeleted)
+	unseen := !s.Dying && s.Event != fsm.MessageAcknowledged && s.Event != fsm.MessageRequeued
 	if q := b.table.queue(s.Vhost.Number, s.Place.Queue); unseen && !q.reported && !b.table.sawArrival(s.Place, s.Runs[0].From) {
 		q.reported = true
 		r.Event, r.Reason = "gap", fmt.Sprintf("earlier messages are leaving '%s' (%s), and the filter cannot examine them",

@@ -96,10 +96,12 @@ func (h *Hub) Delivered(to *Client, consumer string, queue fsm.MessagePlace, m *
 	}
 }
 
-// Requeuing gives the reason for a requeue that is about to be submitted.
-func (h *Hub) Requeuing(of *Client, queue fsm.MessagePlace, runs []fsm.Run, reason string) {
-	if h.wants(of, nil) {
-		h.report([2]uint64{}, step{MessageStep: fsm.MessageStep{Event: requeuing, Reason: reason, Place: queue, Runs: runs}, client: of})
+// Explain precedes a settlement that the broker makes for a client. Unless that requeues the messages,
+// they count as dropped.
+func (h *Hub) Explain(of *Client, queue uint64, runs []fsm.Run, reason string) {
+	if h.Active() && len(runs) > 0 {
+		h.report([2]uint64{}, step{client: of,
+			MessageStep: fsm.MessageStep{Event: explained, Reason: reason, Place: fsm.MessagePlace{Queue: queue}, Runs: runs}})
 	}
 }
 

@@ -150,7 +150,7 @@ func (b *spanBuilder) delivered(s *step) {
 // finish exports the span of an entry that s ends.
 func (b *spanBuilder) finish(s *step, e *entry) {
 	if e.delivered {
-		b.export(s, "deliver", s.Place, e, s.Event)
+		b.export(s, "deliver", s.Place, e, e.event(s))
 	} else if !e.dying {
 		b.export(s, "wait", s.Place, e, s.Event)
 	}

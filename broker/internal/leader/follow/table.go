@@ -42,11 +42,19 @@ type entry struct {
 	*message
 	copyID     [2]uint64
 	since      time.Time // of its last step; zero if that was not seen
-	cause      string    // of its next requeue
+	cause      string    // of its next settlement; see Hub.Explain
 	deliveries uint32    // earlier failed ones
 	rounds     uint8     // its deliveries and routings, up to freeRounds
 	delivered  bool
 	dying      bool
+}
+
+// event returns what s means for the entry.
+func (e *entry) event(s *step) fsm.MessageEvent {
+	if e.cause != "" && (s.Event == fsm.MessageAcknowledged || s.Event == fsm.MessageRejected) {
+		return fsm.MessageDropped
+	}
+	return s.Event
 }
 
 // table holds the entries of one output, by queue number and sequence. The zero value is empty.
@@ -147,7 +155,7 @@ func (t *table) apply(s *step, visit func(*entry)) (n uint64) {
 			continue
 		}
 		n++
-		if s.Event == requeuing {
+		if s.Event == explained {
 			e.cause = s.Reason
 			continue
 		}
