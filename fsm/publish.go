@@ -67,18 +67,16 @@ func (s *state) checkPublish(p *Publish, highest uint64) (*exchange, Result) {
 
 // applyPublish routes one message. Its upload, if any, is dropped regardless of the result (rule
 // 7).
-func (s *state) applyPublish(p *Publish) Result {
-	if s.steps.watch == nil {
-		return s.publishExcept(p, nil)
-	}
-	s.steps.beginPublish(s.vhosts[p.Vhost], p, &s.uploads)
-	r := s.publishExcept(p, nil)
-	s.steps.end(r)
-	return r
-}
+func (s *state) applyPublish(p *Publish) Result { return s.publishExcept(p, nil) }
 
 // publishExcept is applyPublish without the queues that w withholds. w may be nil.
-func (s *state) publishExcept(p *Publish, w *withholding) Result {
+func (s *state) publishExcept(p *Publish, w *withholding) (result Result) {
+	if s.steps.watch != nil {
+		s.steps.beginPublish(s.vhosts[p.Vhost], p, &s.uploads)
+	}
+	if s.steps.routing {
+		defer func() { s.steps.end(result) }()
+	}
 	if p.Upload != 0 {
 		defer s.uploads.Drop(p.Session, p.Upload)
 	}
@@ -145,7 +143,9 @@ func (s *state) routeAndEnqueue(e *exchange, p *Publish, w *withholding) (routed
 	body := s.uploads.Body(p)
 	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
 	s.countRoute(len(queues))
-	s.steps.routed(&s.router)
+	if s.steps.routing {
+		s.steps.routed(&s.router)
+	}
 	if w != nil {
 		queues = w.filter(queues, uint64(len(body)))
 	}

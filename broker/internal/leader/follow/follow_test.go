@@ -23,7 +23,11 @@ func FuzzTraceparent(f *testing.F) {
 	}
 	form := regexp.MustCompile(`(?s)^([[:xdigit:]]{2})-([[:xdigit:]]{32})-([[:xdigit:]]{16})-[[:xdigit:]]([[:xdigit:]])(-.*)?$`)
 	f.Fuzz(func(t *testing.T, text string) {
-		contextOf([]byte(text))
+		isSampled([]byte(text))
+		p := amqptest.Properties(t, amqp091.Properties{Headers: amqp091.Map{"other-traceparent": sampledParent[:54] + "0", "traceparent": text}})
+		if isSampled(p) != parseTraceparent([]byte(text)).sampled {
+			t.Errorf("isSampled is wrong for %q", text)
+		}
 		got, m := parseTraceparent([]byte(text)), form.FindStringSubmatch(strings.ToLower(strings.TrimSpace(text)))
 		valid := m != nil && m[1] != "ff" && (m[1] != "00" || m[5] == "") && strings.Trim(m[2], "0") != "" && strings.Trim(m[3], "0") != ""
 		if valid != (got != traceContext{}) ||

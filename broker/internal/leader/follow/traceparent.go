@@ -7,8 +7,6 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-const traceparentHeader = "traceparent"
-
 // traceContext is a W3C trace context. The zero value stands for an absent or invalid one.
 type traceContext struct {
 	trace   [16]byte
@@ -16,17 +14,29 @@ type traceContext struct {
 	sampled bool
 }
 
-func isSampled(properties []byte) bool { return contextOf(properties).sampled }
+// isSampled runs twice for every message. It parses the headers only if they contain the name, and
+// that is not followed by the usual encoding of a context without the sampled flag.
+func isSampled(properties []byte) bool {
+	const name, start, length = "raceparent", "S\x00\x00\x00\x3700-", 5 + 0x37
+	for rest := properties; ; rest = rest[length:] {
+		at := bytes.Index(rest, []byte(name))
+		if at < 0 {
+			return false
+		}
+		rest = rest[at+len(name):]
+		if len(rest) < length || string(rest[:len(start)]) != start || rest[length-1] != '0' && rest[length-1] != '2' {
+			return contextOf(properties).sampled
+		}
+	}
+}
 
 // contextOf returns the context in a message's traceparent header. It does not allocate.
 func contextOf(properties []byte) traceContext {
-	if bytes.Contains(properties, []byte(traceparentHeader[1:])) {
-		for name, value := range amqp091.PropertyBytes(properties).Headers().All() {
-			// Carriers that are modelled on HTTP's capitalise the name.
-			if string(name) == traceparentHeader || string(name) == "Traceparent" {
-				text, _ := value.Text()
-				return parseTraceparent(text)
-			}
+	for name, value := range amqp091.PropertyBytes(properties).Headers().All() {
+		// Carriers that are modelled on HTTP's capitalise the name.
+		if string(name) == "traceparent" || string(name) == "Traceparent" {
+			text, _ := value.Text()
+			return parseTraceparent(text)
 		}
 	}
 	return traceContext{}
