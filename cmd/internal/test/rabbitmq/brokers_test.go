@@ -69,11 +69,12 @@ func TestWithRabbitMQ(t *testing.T) {
 func (b *broker) isRabbitMQ3(t *testing.T) bool {
 	var o overview
 	must(t, b.api.Get(t.Context(), adminapi.Path("overview"), &o))
-	return strings.HasPrefix(o.Version, "3.")
+	return o.Product != "Warren" && strings.HasPrefix(o.Version, "3.")
 }
 
 type overview struct {
 	Version string `json:"rabbitmq_version"`
+	Product string `json:"product_name"`
 }
 
 // broker is RabbitMQ or a Warren cluster, used as guest.

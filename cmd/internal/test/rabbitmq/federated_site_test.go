@@ -27,14 +27,13 @@ func testFederatedSite(t *testing.T, rabbit *broker) {
 	}
 	awaitLinks := func(b *broker, site string, want int) {
 		await(t, "the links of "+site, func() bool {
-			var links []struct{ Status string }
-			must(t, b.api.Get(t.Context(), adminapi.Path("federation-links", site), &links))
+			links, known := b.links(t, site)
 			for _, l := range links {
 				if l.Status != "running" {
 					return false
 				}
 			}
-			return len(links) == want
+			return known && len(links) == want
 		})
 	}
 	link := func(site, name string, upstream *broker, vhost string, links int) {

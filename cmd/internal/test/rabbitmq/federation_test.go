@@ -41,12 +41,25 @@ func (s *site) setUpstream(login string, up *site, members string) {
 		"parameters", "federation-upstream", s.vhost, "up")
 }
 
+type linkStatus struct{ ID, Status, Reason, Warning string }
+
+// links returns a vhost's federation links, unless they are not known yet: RabbitMQ 3.13 sometimes
+// answers 500 while one starts or stops. Any error of Warren fails the test.
+func (b *broker) links(t *testing.T, vhost string) (links []linkStatus, known bool) {
+	err := b.api.Get(t.Context(), adminapi.Path("federation-links", vhost), &links)
+	if adminapi.Status(err) == http.StatusInternalServerError && b.isRabbitMQ3(t) {
+		t.Log("RabbitMQ could not list its links:", err)
+		return nil, false
+	}
+	must(t, err)
+	return links, true
+}
+
 // awaitLink returns the ID of the only link, once it has a status, and a text in its reason or warning.
 func (s *site) awaitLink(status, text string) string {
-	var links []struct{ ID, Status, Reason, Warning string }
+	var links []linkStatus
 	await(s.t, "the link of "+s.vhost, func() bool {
-		links = nil
-		must(s.t, s.api.Get(s.t.Context(), adminapi.Path("federation-links", s.vhost), &links))
+		links, _ = s.links(s.t, s.vhost)
 		return len(links) == 1 && links[0].Status == status && strings.Contains(links[0].Reason+links[0].Warning, text)
 	})
 	return links[0].ID
