@@ -215,8 +215,11 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		a.replyTaken(replyID{*n.Origin, n.Number}, *n.Outcome)
 	case n.Kind == link.Count && n.Counts != nil:
 		a.count(ch, n.Counts)
+		for _, d := range n.Discards {
+			ReportDiscard(s, d.Event, d.Reason, d.Address...)
+		}
 	case n.Kind == link.Withheld && n.Outcome != nil:
-		k.leadership.tracing.Explain(s.traced, n.Number, n.Tags, "not sent to the client: "+n.Outcome.Message)
+		k.leadership.tracing.Explain(s.traced, n.Number, n.Tags, n.Outcome.Message)
 	}
 	if n.Kind.IsAwaited() {
 		a.answerWhenApplied(n.Op)

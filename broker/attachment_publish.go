@@ -61,6 +61,7 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 			}
 			if s.mqttID != "" {
 				if err := s.extendForMQTT(sub); err != nil {
+					s.leadership.tracing.Refused(s.traced, m.Exchange, m.RoutingKey, m.Properties, err.Error())
 					k.holder.Result(lane, op, link.Outcome{Code: fsm.QueueFull, Message: err.Error()})
 					*sub, subs = proposer.Submission{}, subs[:len(subs)-1]
 					if m.Upload != 0 {
@@ -95,6 +96,9 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication) link.Outcome {
 	// An earlier leader may have closed the channel of a reply that was still unanswered.
 	if ch == nil && !IsReply(m.Exchange, m.RoutingKey) || ch.discards(op) {
+		if m.Total == 0 {
+			ReportDiscard(a.session, fsm.MessageDropped, "its channel is closing", m.Exchange, m.RoutingKey)
+		}
 		return link.Outcome{Code: link.Discarded}
 	}
 	var err error

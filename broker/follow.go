@@ -32,7 +32,12 @@ func (i *Inspection) Follow(ctx context.Context, client Client, v fsm.VhostInfo,
 		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - the request has no login")
 	}
 	viewer := &follow.Viewer{Checker: permit.New(&l.permits, permit.Client{Actor: actorOf(id, client), Vhost: v}),
-		Login: id, Version: l.control.changes.Load, Resolve: l.control.verifiedPrincipal}
+		Login: id, Version: l.control.changes.Load, Resolve: l.control.verifiedPrincipal, Available: func() error {
+			if l.restoring.Load() {
+				return errRestoring()
+			}
+			return nil
+		}}
 	t, err := l.tracing.Open(viewer, follow.Query(q))
 	if auth.IsAudited(id) {
 		l.control.audit.Action("messages.trace", viewer.Actor, err, slog.String("vhost", v.Name),
@@ -42,6 +47,28 @@ func (i *Inspection) Follow(ctx context.Context, client Client, v fsm.VhostInfo,
 		return err
 	}
 	return t.Run(ctx, w)
+}
+
+// ReportDiscard tells traces of a message that a front end does not pass to the session. address has its
+// exchange and its routing key, as far as they are known. Without an address, the report is a gap for
+// any number of messages, and reason must not quote them, because no read permission applies.
+func ReportDiscard(s *Session, event fsm.MessageEvent, reason string, address ...string) {
+	if t := s.leadership.tracing; t.Active() {
+		d := link.NewDiscard(event, reason, address)
+		t.Discarded(s.traced, d.Event, d.Reason, d.Address)
+	}
+}
+
+// traceLostNode reports one gap in each vhost in which a node had connections.
+func traceLostNode(node string, attachments []*attachment) {
+	reported := map[uint64]bool{}
+	for _, a := range attachments {
+		if s := a.session; !reported[s.Vhost.Number] {
+			reported[s.Vhost.Number] = true
+			s.leadership.tracing.Discarded(follow.NewClient(s.Vhost, "", "", "", ""), fsm.MessageDropped,
+				"the leader lost node '"+node+"', and the messages that it had not passed on", nil)
+		}
+	}
 }
 
 func tracedPlace(d *dispatch.Dispatcher) fsm.MessagePlace {
@@ -62,7 +89,7 @@ func (a *attachment) traceCheck(m *link.Publication, t link.Target, err error) {
 		a.session.leadership.tracing.Refused(a.session.traced, m.Exchange, m.RoutingKey, m.Properties, reason)
 	}
 	switch {
-	case m.RoutingKey == "" && len(m.Properties) == 0: // the holder only looks up the exchange
+	case len(m.Properties) == 0: // the holder asks about an address, not about a message
 	case err != nil:
 		refused(err.Error())
 	case !t.Found:

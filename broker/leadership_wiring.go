@@ -45,7 +45,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.links.context, l.links.cancel = context.WithCancel(context.Background())
 	l.links.resumption, l.links.outgoing = &b.resumption, b.outgoing
 	l.links.serving, l.links.members = make(chan struct{}), map[string]*member{}
-	l.tracing = b.newTracing(number)
+	l.tracing = b.newTracing(number, l.verify)
 	l.proposer = b.newProposer(l, batch)
 	l.system = l.proposer.NewSystemQueue()
 	l.dispatchEnv = b.newDispatchEnv(l)
@@ -71,8 +71,9 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	return l
 }
 
-func (b *Broker) newTracing(term uint64) *follow.Hub {
-	env := follow.Env{Term: term, SetWatch: b.machine.SetWatch, SpanRate: b.config.SpanRate, Dropped: &b.stats.traceDropped}
+func (b *Broker) newTracing(term uint64, verify func(context.Context) error) *follow.Hub {
+	env := follow.Env{Term: term, SetWatch: b.machine.SetWatch, Verify: verify,
+		SpanRate: b.config.SpanRate, Dropped: &b.stats.traceDropped}
 	if export := b.config.ExportSpan; export != nil {
 		env.ExportSpan = func(s follow.Span) { export(Span(s)) }
 	}

@@ -283,6 +283,7 @@ func (k *memberLink) close(cause error) {
 		}
 		return
 	}
+	traceLostNode(m.nodeID, attachments)
 	for _, a := range attachments {
 		a.session.end(reasonUnreachable)
 	}

@@ -135,6 +135,9 @@ func (s *Session) end(reason string) {
 		close(s.ended)
 	}
 	s.mu.Unlock()
+	if first && reason != "" && reason != reasonUnreachable { // see traceLostNode
+		ReportDiscard(s, fsm.MessageDropped, "the broker closed the connection, and the rest of its input is ignored")
+	}
 	if first && forced != nil {
 		s.leadership.start(s.attachment.awaitEnd)
 	}

@@ -62,7 +62,10 @@ func (n *connection) run() {
 		n.Out.Close()
 	}
 	for _, c := range n.session.Channels() {
-		channelOf(c).discardMessage()
+		channelOf(c).dropMessage()
+	}
+	if end.exception != nil {
+		n.session.ReportUnread(end.exception.Code.String())
 	}
 	n.session.Drain(end.byClient)
 	end = n.withCause(end)

@@ -37,6 +37,8 @@ type incoming struct {
 	pooled               bool           // the body is from bodypool
 }
 
+func (m *incoming) hasBegun() bool { return m.MaxBytes != 0 }
+
 // beginMessage starts receiving the message announced by basic.publish.
 func (c *channel) beginMessage(p *amqp091.BasicPublish) {
 	n := c.connection
@@ -54,6 +56,22 @@ func (c *channel) discardMessage() {
 	}
 	c.connection.reservation.end(&c.incoming)
 	c.incoming = incoming{}
+}
+
+// dropMessage is discardMessage for a channel that is closing. It tells traces of an incomplete message.
+func (c *channel) dropMessage() {
+	if c.incoming.hasBegun() {
+		c.reportDropped(&c.incoming)
+	}
+	c.discardMessage()
+}
+
+func (c *channel) reportDropped(m *incoming) {
+	var upload uint64
+	if m.parts != nil {
+		upload = m.parts.Upload
+	}
+	c.ReportDropped(m.exchange, m.key, upload)
 }
 
 // readContent reads a content header or body frame.
@@ -93,10 +111,13 @@ func (c *channel) readContent(f amqp091.Frame) error {
 // It returns any other error, which closes the connection.
 func (c *channel) failContent(err error) error {
 	var x *amqp091.Error
-	if !errors.As(err, &x) || x.Hard() {
+	if !errors.As(err, &x) || x.Hard() && !c.incoming.hasBegun() {
 		return err
 	}
-	c.discardMessage()
+	c.connection.session.ReportDiscard(fsm.MessageRefused, x.Text, c.incoming.exchange, c.incoming.key)
+	if c.discardMessage(); x.Hard() {
+		return err
+	}
 	c.Fail(x)
 	return nil
 }
@@ -128,7 +149,7 @@ func (c *channel) sendPart() error {
 // finishMessage publishes the incoming message after its last frame.
 func (c *channel) finishMessage() error {
 	if m := &c.incoming; m.parts != nil && len(m.Body) > 0 {
-		if err := c.sendPart(); err != nil {
+		if err := c.sendPart(); err != nil || m.parts == nil { // the latter after a refusal
 			return err
 		}
 	}
@@ -136,6 +157,7 @@ func (c *channel) finishMessage() error {
 	r.largest = max(r.largest, len(m.Body))
 	c.discardMessage()
 	if !c.IsOpen() { // the channel failed meanwhile
+		c.reportDropped(&m)
 		return nil
 	}
 	return c.publish(&m)

@@ -83,7 +83,7 @@ func (n *connection) serveChannel(number uint16, id amqp091.MethodID, args []byt
 	case !id.Known():
 		return amqp091.Errorf(amqp091.CommandInvalid, id, "unknown method %s", id)
 	case c != nil && !c.IsOpen() && id != amqp091.ChannelOpenID:
-		c.serveClosing(id)
+		c.serveClosing(id, args)
 		return nil
 	case !id.FromClient() || id.Class() == classConnection:
 		e := amqp091.Errorf(amqp091.CommandInvalid, id, "unimplemented method")
@@ -112,12 +112,16 @@ const classConnection = 10
 
 // serveClosing handles a method on a closing channel. It ignores everything except channel.close
 // and close-ok.
-func (c *channel) serveClosing(id amqp091.MethodID) {
+func (c *channel) serveClosing(id amqp091.MethodID, args []byte) {
+	c.dropMessage()
 	switch id {
+	case amqp091.BasicPublishID:
+		if m := (amqp091.BasicPublish{}); m.Decode(args) == nil {
+			c.ReportDropped(string(m.Exchange), string(m.RoutingKey), 0)
+		}
 	case amqp091.ChannelCloseID:
 		c.Close(c.sendCloseOk)
 	case amqp091.ChannelCloseOkID:
-		c.discardMessage()
 		c.Remove()
 	}
 }

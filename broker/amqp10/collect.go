@@ -66,6 +66,7 @@ func (s *session) transfer(f *amqp10.Frame) error {
 		admitted = false
 	}
 	if !admitted {
+		s.conn.reportIgnoredTransfer()
 		l.discardPartial()
 		return nil
 	}
@@ -95,6 +96,11 @@ func (s *session) transfer(f *amqp10.Frame) error {
 		return l.receive(p.receipt, p.data.Tail)
 	}
 	return l.receiveSpooled(p.receipt, &p.data)
+}
+
+// reportIgnoredTransfer tells traces of a transfer whose link may have no address.
+func (n *connection) reportIgnoredTransfer() {
+	n.broker.ReportDiscard(fsm.MessageDropped, "messages are discarded because their link or session has ended")
 }
 
 // collect keeps a frame's payload.

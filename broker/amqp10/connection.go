@@ -149,6 +149,11 @@ func (n *connection) release(cause error) error {
 	if n.broker == nil {
 		return cause
 	}
+	if e, ok := errors.AsType[*amqp10.Error](cause); ok {
+		n.broker.ReportUnread(string(e.Condition))
+	} else if err := n.Failure(); err != nil {
+		n.broker.ReportUnread(string(errorOf(err).Condition))
+	}
 	n.broker.Drain(cause == nil)
 	if err := n.broker.Close(); cause == nil {
 		cause = err

@@ -1,7 +1,6 @@
 package amqp10
 
 import (
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
@@ -73,7 +72,7 @@ func (l *inbound) checkTarget() error {
 	if a.keyInSubject && a.exchange != "" {
 		return s.ExchangeExists(s.Context(), a.exchange)
 	}
-	if err := s.Check(&broker.Publication{Exchange: a.exchange, RoutingKey: a.key}); err != nil {
+	if err := s.CheckAddress(a.exchange, a.key); err != nil {
 		return err
 	}
 	if a.exchange != "" || a.keyInSubject {

@@ -2,6 +2,7 @@ package amqp10
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
@@ -108,6 +109,9 @@ func (l *inbound) refuse(r receipt, err error) error {
 	if interrupted(err) {
 		return err
 	}
+	if e, own := errors.AsType[*amqp10.Error](err); own { // Check has reported the others
+		l.reportRefusal(e)
+	}
 	if r.tx != nil {
 		r.tx.fail(err)
 	}
@@ -120,6 +124,19 @@ func (l *inbound) refuse(r receipt, err error) error {
 	l.session.conn.CountRefusal()
 	l.answer(r, rejected(err))
 	return nil
+}
+
+// reportRefusal tells traces of a message that is not published.
+func (l *inbound) reportRefusal(cause *amqp10.Error) {
+	switch b, a := l.session.conn.broker, l.address; {
+	case l.kind == anonymousTarget:
+		b.ReportDiscard(fsm.MessageRefused, "a message was refused ("+string(cause.Condition)+")")
+	case l.kind != fixedTarget:
+	case a.keyInSubject:
+		b.ReportDiscard(fsm.MessageRefused, cause.Description, a.exchange)
+	default:
+		b.ReportDiscard(fsm.MessageRefused, cause.Description, a.exchange, a.key)
+	}
 }
 
 // answer sends a delivery's outcome, and frees its credit. Any goroutine may call it.

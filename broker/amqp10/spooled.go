@@ -55,6 +55,7 @@ func (l *inbound) receiveSpooled(r receipt, data *spool.Buffer) error {
 		if s != l.session {
 			return l.refuse(r, err)
 		}
+		l.reportRefusal(errorOf(err))
 		return nil
 	}
 	return l.publish(r, &p)

@@ -86,6 +86,7 @@ func (n *connection) discard(f *amqp10.Frame) {
 	var state amqp10.Value
 	switch f.Body.Descriptor() {
 	case amqp10.TypeTransfer:
+		n.reportIgnoredTransfer()
 		state = f.Body.Field(7)
 	case amqp10.TypeDisposition:
 		state = f.Body.Field(4)

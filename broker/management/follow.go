@@ -28,7 +28,7 @@ const (
 var (
 	followMessages = requirement{role: auth.Monitoring, onPath: (*call).permitContents, timeout: transferTimeout,
 		text: "tag monitoring and vhost access; each step needs read on its queue or exchange"}
-	followOptions = options{texts: []string{"exchange", "queue", "key", "header", "message_id", "trace_id", "body"}}
+	followOptions = options{texts: []string{"exchange", "queue", "key", "header", "message_id", "trace_id", "body", "duration"}}
 )
 
 // follow streams the steps of the matching messages until the client disconnects.
@@ -50,6 +50,21 @@ func (c *call) follow() error {
 			return &httpError{http.StatusTooManyRequests, errorBody{"too_many_requests", err.Error()}}
 		}
 		return err
+	})
+}
+
+// traceRefusal tells traces of a publish that has failed before its session could.
+func (c *call) traceRefusal(err error) {
+	if c.unpublished == nil {
+		return
+	}
+	reason := asHTTPError(err).Reason
+	if err == errNotFound {
+		reason = "the exchange does not exist"
+	}
+	_ = c.withSession(c.args[0], func(s *broker.Session) error { // the response reports err instead
+		broker.ReportDiscard(s, fsm.MessageRefused, reason, c.unpublished...)
+		return nil
 	})
 }
 
@@ -89,7 +104,15 @@ func parseFollowQuery(query url.Values) (q broker.FollowQuery, err error) {
 			return q, err
 		}
 	}
-	filter := filterOf(query.Get("key"), "", query["header"])
+	if text := query.Get("duration"); text != "" {
+		if q.Duration, err = time.ParseDuration(text); err != nil || q.Duration <= 0 {
+			return q, badRequest("duration must be a positive time such as 30s, not %.60q", text)
+		}
+	}
+	if pattern := filterOf(query.Get("key"), "", nil); pattern.Key != "" {
+		q.MatchesKey = func(key string) bool { return browse.Matches(&pattern, &fsm.Message{RoutingKey: key}) }
+	}
+	filter := filterOf("", "", query["header"])
 	for _, h := range filter.Headers {
 		if h.Name == "" {
 			return q, badRequest("header must be NAME=VALUE or NAME, but has no name")

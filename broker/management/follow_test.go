@@ -164,7 +164,7 @@ func TestTraceExplainsWhyAMessageIsGone(t *testing.T) {
 				w.ch.Pass(&amqp091.TxSelect{})
 				again()
 				w.ch.Send(&amqp091.TxCommit{})
-			}, "published|refused q: queue 'q' in vhost '/' does not have capacity"},
+			}, "published|refused q: queue 'q' in vhost '/' does not have capacity|gap: a commit failed"},
 			{nil, func() { w.ch.ExpectDepth("q", 1); w.ch.Put("typo", "", "") }, "published typo|refused typo: the exchange does not exist"},
 			{nil, func() {
 				w.ch.ExpectDepth("q", 1)
@@ -201,7 +201,23 @@ func TestTraceAccountsForEarlierMessages(t *testing.T) {
 		held := w.ch.MustGet("q")
 		filtered = w.follow(webtest.Root, "key=q")
 		w.ch.Nack(held.Tag, false, false)
-		filtered.expect("gap q: earlier messages are leaving 'q' (rejected)")
+		filtered.expect("gap q: earlier messages in 'q' are being rejected")
+	})
+}
+
+func TestFilteredTraceAccountsForEarlierDeliveries(t *testing.T) {
+	inTracedWorld(t, func(w tracedWorld) {
+		for range 4 {
+			w.put("dead", nil)
+		}
+		first, second := w.ch.MustGet("dead"), w.ch.MustGet("dead")
+		trace := w.follow(webtest.Root, "key=other")
+		w.put("dead", nil)
+		w.ch.Drain("dead")
+		trace.expect()
+		w.ch.Send(&amqp091.BasicAck{DeliveryTag: first.Tag})
+		w.ch.Nack(second.Tag, false, true)
+		trace.expect("gap dead: earlier messages in 'dead' are being acknowledged", "gap dead: earlier messages in 'dead' are being requeued")
 	})
 }
 
@@ -217,6 +233,18 @@ func TestTraceOfWideAndIndirectRoutes(t *testing.T) {
 		last.expect("published amq.topic", "stored q68")
 		inner.expect(slices.Concat([]string{"published amq.topic"}, slices.Repeat([]string{"stored"}, 65),
 			[]string{"gap amq.topic: the trace follows only 65 of the message's 70 copies"})...)
+
+		copied := w.follow(webtest.Root, "key=q1")
+		w.put("none", amqp091.Map{"CC": []any{"q1"}})
+		copied.expect("published amq.topic", "stored q1")
+
+		w.declare("log", amqp091.Map{"x-queue-type": "stream"})
+		w.ch.BindExchange("amq.topic", "amq.direct", "log")
+		outer := w.follow(webtest.Root, "exchange=amq.topic")
+		for _, exchange := range []string{"amq.topic", "amq.direct", "amq.direct"} {
+			w.ch.Put(exchange, "log", "")
+		}
+		outer.expect("published", "stored log", "published", "stored log", "gap log: the filter", "published", "stored log")
 	})
 }
 
@@ -290,11 +318,35 @@ func TestTraceEndsWithAGap(t *testing.T) {
 	})
 }
 
+func TestRestoreEndsATrace(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		file, trace := w.root.Must("GET", "/api/backup", "").Body, w.follow(webtest.Root, "")
+		w.root.Must("POST", "/api/restore", file)
+		trace.expect("gap: a restore is in progress", "end")
+	})
+}
+
+func TestTraceStopsAfterItsDuration(t *testing.T) {
+	inTracedWorld(t, func(w tracedWorld) {
+		trace := w.follow(webtest.Root, "duration=1s")
+		w.put("dead", nil)
+		<-time.After(2 * time.Second)
+		w.put("dead", nil)
+		trace.expect("published", "stored dead", "stop", "end")
+
+		trace = w.follow(webtest.Root, "duration=20ms&key=none")
+		for _, n := range w.followers {
+			w.Net.Cut(w.leader.ID, n.ID)
+		}
+		trace.expect("gap: this node could not confirm its leadership", "end")
+	})
+}
+
 func TestTraceRefusesBadRequests(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for query, part := range map[string]string{"body=4097": "body must", "trace_id=12": "32 hexadecimal", "header==1": "no name",
 			"kee=a": "unknown query parameter", "queue=a&queue=b": "one value", "key=" + strings.Repeat("a", 256): "255 bytes",
-			strings.Repeat("header=a&", 65): "64 headers"} {
+			strings.Repeat("header=a&", 65): "64 headers", "duration=5": "such as 30s", "duration=0s": "positive"} {
 			w.root.Expect("GET", "/api/trace/%2F?"+query, "", 400, part)
 		}
 		for path, part := range map[string]string{"v": "no vhost 'v'", "%2F?queue=q": "no queue 'q'", "%2F?exchange=x": "no exchange 'x'"} {

@@ -81,6 +81,7 @@ type call struct {
 	held      [slotKinds]*fairshare.Slot
 	turn      listTurn
 
+	unpublished  []string      // the address of a publish, as broker.ReportDiscard takes it; see traceRefusal
 	figureWriter *figureWriter // see figures; cached on first use
 }
 
@@ -102,6 +103,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			err = errTimeout
 		}
 		c.auditRefusal(err)
+		c.traceRefusal(err)
 		a.writeError(w, err)
 	}
 }

@@ -47,6 +47,9 @@ func (c *call) publish() error {
 		c.r.Body = &checkedBody{ReadCloser: c.r.Body, check: c.checkRequestSize}
 	}
 	m, err := c.publication(x.Name)
+	if m.RoutingKey != "" {
+		c.unpublished = []string{x.Name, m.RoutingKey}
+	}
 	if err != nil {
 		return err
 	}
@@ -113,6 +116,7 @@ func (b *checkedBody) Read(p []byte) (int, error) {
 // AMQP client would be blocked.
 func (c *call) publishConfirmed(s *broker.Session, m broker.Publication) (fsm.Result, error) {
 	if err := s.PermitPublish(&m); err != nil { // before a part of the body reaches the log
+		c.unpublished = nil
 		return fsm.Result{}, err
 	}
 	if short := c.Broker.ShortOf(); short != "" {
@@ -139,6 +143,7 @@ func (c *call) publishConfirmed(s *broker.Session, m broker.Publication) (fsm.Re
 	if err != nil {
 		return fsm.Result{}, err
 	}
+	c.unpublished = nil
 	select {
 	case r := <-outcome:
 		return r, nil

@@ -55,6 +55,7 @@ var (
 		return cmp.Or(permitDestination(auth.Write, c.args[2]), s.PermitExchange(auth.Read, c.args[1]))
 	})
 	publishToExchange = inVhost("write on the exchange", func(c *call, s *broker.Session) error {
+		c.unpublished = []string{exchangeName(c.args[1])}
 		return s.PermitExchange(auth.Write, c.args[1])
 	}).allowing(maxPublishRequest, publishTimeout)
 	useAlivenessQueue = inVhost("configure and read on aliveness-test, write on amq.default", func(_ *call, s *broker.Session) error {

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"runtime"
 	"strings"
 	"sync"
@@ -132,6 +133,9 @@ func (n *connection) close(cause error) {
 	n.reader, n.BeforeRead = nil, nil // frees an incomplete packet
 	n.ReportBuffered(0)
 	if n.session != nil {
+		if e != nil && e.Reason != mqtt.KeepAliveTimeout {
+			n.session.ReportUnread(fmt.Sprintf("reason code %#x", byte(e.Reason)))
+		}
 		n.pause(true)
 		n.session.Flush()
 		n.awaitSteps()

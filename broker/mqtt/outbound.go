@@ -195,6 +195,10 @@ func (o *outbound) acknowledge(p *mqtt.Packet) (tag uint64) {
 			o.send(&mqtt.Packet{Type: mqtt.Pubrel, ID: p.ID, Reason: mqtt.PacketIDNotFound})
 		}
 	case p.Type != e.awaits: // a client may answer an earlier connection's packet
+	case p.Type == mqtt.Puback && p.Reason >= mqtt.UnspecifiedError && e.tag != 0:
+		delete(o.exchanges, p.ID)
+		o.steps.refuse(e.tag, p.Reason)
+		o.steps.settle(fsm.Acknowledge, e.tag)
 	case p.Type == mqtt.Puback:
 		delete(o.exchanges, p.ID)
 		tag = e.tag
@@ -202,6 +206,9 @@ func (o *outbound) acknowledge(p *mqtt.Packet) (tag uint64) {
 		o.exchanges[p.ID] = exchange{tag: e.tag}
 		if p.Type == mqtt.Pubrec {
 			o.steps.Received = append(o.steps.Received, e.sequence)
+			if p.Reason >= mqtt.UnspecifiedError {
+				o.steps.refuse(e.tag, p.Reason)
+			}
 		}
 		if p.Type == mqtt.Pubcomp || p.Reason >= mqtt.UnspecifiedError {
 			o.steps.Completed, o.completing = append(o.steps.Completed, e.sequence), o.completing+1

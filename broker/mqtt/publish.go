@@ -25,6 +25,9 @@ func (n *connection) publish(p *mqtt.Packet) error {
 	case p.QoS > 0:
 		n.update(func() { m.Token, err = n.in.add(p) })
 		if m.Token == 0 {
+			if err == nil {
+				n.reportDiscard(p, fsm.MessageDuplicate, "it repeats an earlier publish")
+			}
 			return err
 		}
 		if n.version == mqtt.V5 {
@@ -33,7 +36,12 @@ func (n *connection) publish(p *mqtt.Packet) error {
 	case p.Retain:
 		m.Token = frontend.Unconfirmed
 	}
-	if err = n.prepare(&m, p); err != nil {
+	if err = n.prepare(&m, p); err == nil {
+		err = n.channel.Check(&m.Publication)
+	} else if e := errorOf(err); e != nil {
+		n.reportDiscard(p, fsm.MessageRefused, e.Text)
+	}
+	if err != nil {
 		e := errorOf(err)
 		if e == errReadOnly && p.QoS == 0 { // a bridge may forward its own broker's topics
 			n.warn("refused MQTT publish", e)
@@ -52,6 +60,7 @@ func (n *connection) publish(p *mqtt.Packet) error {
 			part := make([]byte, min(left, pieceBytes))
 			n.partBytes = len(part)
 			if _, err := io.ReadFull(n.reader, part); err != nil {
+				n.channel.ReportDropped(m.Exchange, m.RoutingKey, body.Upload)
 				return err
 			}
 			body.Append(part)
@@ -59,6 +68,10 @@ func (n *connection) publish(p *mqtt.Packet) error {
 		m.Upload, n.partBytes = body.Upload, 0
 	}
 	return n.channel.Publish(&m)
+}
+
+func (n *connection) reportDiscard(p *mqtt.Packet, event fsm.MessageEvent, reason string) {
+	n.session.ReportDiscard(event, reason, topic.Exchange, topic.Key(p.Topic))
 }
 
 // resolveAlias sets or looks up the topic of an alias.
@@ -119,7 +132,7 @@ func (n *connection) prepare(m *frontend.Message, p *mqtt.Packet) error {
 	}
 	both, at := slices.Concat(properties, p.Payload), len(properties)
 	m.Exchange, m.RoutingKey, m.Properties, m.Body = topic.Exchange, topic.Key(p.Topic), both[:at:at], both[at:]
-	return n.channel.Check(&m.Publication)
+	return nil
 }
 
 // Confirm implements frontend.ChannelHandler.

@@ -1,10 +1,12 @@
 package mqtt
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/mqtt"
 )
 
 // stepsTimeout is how long a closing connection waits for its steps. Those that are lost are repeated
@@ -17,7 +19,7 @@ type steps struct {
 	fsm.AdvanceMQTT
 	settled  [fsm.Return + 1][]uint64 // delivery tags, by outcome
 	settles  bool
-	withheld map[string][]uint64 // the settled tags that the client was not sent, by reason
+	withheld map[string][]uint64 // the tags of messages that the client was not sent or has refused, by reason
 }
 
 func (s *steps) settle(kind fsm.SettleKind, tag uint64) {
@@ -27,13 +29,22 @@ func (s *steps) settle(kind fsm.SettleKind, tag uint64) {
 // finish settles a delivery that needs no answer from the client.
 func (s *steps) finish(d *delivery) {
 	s.settle(d.outcome, d.tag)
-	if d.withheld == "" {
-		return
+	if d.withheld != "" {
+		s.explain(d.tag, "not sent to the client: "+d.withheld)
 	}
+}
+
+// refuse records the error code with which the client has answered a delivery.
+func (s *steps) refuse(tag uint64, code mqtt.Reason) {
+	s.explain(tag, fmt.Sprintf("the client refused it with reason code %#x", byte(code)))
+}
+
+// explain tells traces why a message that this batch removes was not consumed.
+func (s *steps) explain(tag uint64, reason string) {
 	if s.withheld == nil {
 		s.withheld = map[string][]uint64{}
 	}
-	s.withheld[d.withheld] = append(s.withheld[d.withheld], d.tag)
+	s.withheld[reason] = append(s.withheld[reason], tag)
 }
 
 func (s *steps) advances() bool {

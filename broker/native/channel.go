@@ -108,6 +108,8 @@ func (n *connection) publish(c *channel, p *native.Publish, bytes int) {
 	err := checkPublish(p.Exchange, p.RoutingKey, p.Properties, p.Body, p.Upload)
 	if err == nil {
 		err = n.session.PermitPublish(&m)
+	} else {
+		broker.ReportDiscard(n.session, fsm.MessageRefused, err.Error(), p.Exchange, p.RoutingKey)
 	}
 	if err != nil {
 		if p.Upload != 0 {
@@ -157,21 +159,22 @@ func (n *connection) submit(c *channel, bytes int, list []broker.Publication, do
 		c.requests.Do(bytes, func() {
 			defer release()
 			c.CountPublishes(len(list), true)
-			failAll(n.session.Publish(n.Context(), list, done), list, done)
+			n.failAll(n.session.Publish(n.Context(), list, done), list, done)
 		})
 		return
 	}
 	c.CountPublishes(len(list), true)
-	failAll(n.session.Submit(n.Context(), list, done), list, done)
+	n.failAll(n.session.Submit(n.Context(), list, done), list, done)
 }
 
 // failAll completes every publish in list with err. It does nothing if err is nil.
-func failAll(err error, list []broker.Publication, done broker.Completer) {
+func (n *connection) failAll(err error, list []broker.Publication, done broker.Completer) {
 	if err == nil {
 		return
 	}
 	e := broker.AsError(err)
 	for i := range list {
+		broker.ReportDiscard(n.session, fsm.MessageRefused, e.Message, list[i].Exchange, list[i].RoutingKey)
 		done.Complete(list[i].Token, fsm.Result{Code: e.Code, Message: e.Message})
 	}
 }

@@ -139,6 +139,9 @@ func addresses(w broker.Where) []string {
 // that callers can return its result.
 func (n *connection) refuse(t native.Type, payload []byte, code native.Code, text string) bool {
 	n.server.broker.Rejected()
+	if n.session != nil {
+		broker.ReportDiscard(n.session, fsm.MessageDropped, "the connection was closed after a malformed frame")
+	}
 	head, _ := native.PeekHead(payload)
 	n.send(&native.Reply{Head: head, Code: code, Message: text, Of: t.Request()})
 	return false

@@ -279,6 +279,9 @@ func (n *connection) reply(t native.Type, head native.Head, code native.Code, te
 }
 
 func (n *connection) fail(t native.Type, head native.Head, err error) {
+	if t == native.TypeTx && n.session != nil {
+		broker.ReportDiscard(n.session, fsm.MessageRefused, "a commit failed, so its messages may not appear")
+	}
 	if n.Context().Err() != nil {
 		return // the connection is closing
 	}

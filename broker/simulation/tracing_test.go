@@ -91,6 +91,9 @@ func (t *tracing) coverages(node int) (list []*coverage, err error) {
 		if err := json.Unmarshal(line, &r); err != nil || r.Event == "start" && last != "gap" {
 			return nil, fmt.Errorf("the trace has %s after %s (%v)", line, last, err)
 		}
+		if r.Event == "gap" && r.Message != "" { // it excuses no step of another message
+			continue
+		}
 		if last = r.Event; r.Event == "gap" {
 			c.end, list = r.Time, append(list, c)
 			for _, l := range t.cluster.timeline.leaderships { // a deposed leader writes its gap late

@@ -49,6 +49,7 @@ type backendSession interface {
 	permitPublish(exchange, routingKey string, properties []byte) error
 	// LookupExchange reports whether an exchange exists and is internal. It may block.
 	LookupExchange(name string) (found, internal bool, err error)
+	reportDiscard(event fsm.MessageEvent, reason string, address ...string)
 	HeldUp() bool
 	LetIn(n int) bool
 	HoldPublish() (release func())

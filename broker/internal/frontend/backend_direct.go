@@ -35,6 +35,10 @@ func (s directSession) openChannel(id uint32) (backendChannel, error) {
 	return &directChannel{ch, s.Session}, nil
 }
 
+func (s directSession) reportDiscard(event fsm.MessageEvent, reason string, address ...string) {
+	broker.ReportDiscard(s.Session, event, reason, address...)
+}
+
 func (s directSession) permitPublish(exchange, routingKey string, properties []byte) error {
 	return s.PermitPublish(&broker.Publication{Exchange: exchange, RoutingKey: routingKey, Properties: properties})
 }

@@ -32,6 +32,10 @@ func (s holderSession) openChannel(id uint32) (backendChannel, error) {
 	return holderChannel{ch}, nil
 }
 
+func (s holderSession) reportDiscard(event fsm.MessageEvent, reason string, address ...string) {
+	holder.ReportDiscard(s.Session, event, reason, address...)
+}
+
 func (s holderSession) permitPublish(exchange, routingKey string, properties []byte) error {
 	return s.PermitPublish(&broker.Publication{Exchange: exchange, RoutingKey: routingKey, Properties: properties})
 }

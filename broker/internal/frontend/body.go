@@ -64,6 +64,7 @@ func (b *Body) Append(part []byte) {
 		}
 		switch broker.AsError(err).Code {
 		case fsm.AccessRefused, fsm.ContentTooLarge, fsm.PreconditionFailed:
+			b.reportRefused(err)
 			return c.handler.PublishError(markOverBudget(err))
 		}
 		return err
@@ -100,6 +101,7 @@ func (p partCompleter) Complete(_ uint64, r fsm.Result) {
 		p.skipped.Store(true)
 	}
 	if r.Code != fsm.OK && r.Code != link.Discarded {
+		p.reportRefused(resultError(r))
 		p.channel.Abort(p.channel.handler.PublishError(markOverBudget(resultError(r))))
 	}
 }

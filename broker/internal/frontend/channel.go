@@ -54,6 +54,7 @@ type Channel struct {
 	txBytes        atomic.Int64 // bytes buffered in open transactions
 	pendingReturns atomic.Int32 // publishes with Message.Return that await their result
 	uploads        uploads
+	refusedUpload  atomic.Uint64 // the last one that traces were told of
 	settlements    queuedSettlements
 
 	state   atomic.Uint32 // only advances
@@ -164,6 +165,11 @@ func (c *Channel) runOrEnqueue(bytes int, request func() error) error {
 		c.enqueue(bytes, request, func() {})
 		return nil
 	}
+	return c.runNow(request)
+}
+
+// runNow runs a request of an idle channel. A returned error ends the connection.
+func (c *Channel) runNow(request func() error) error {
 	if c.hasFailed() { // the last queued request has just failed
 		return nil
 	}

@@ -164,6 +164,7 @@ func (c *Channel) closeFailed() {
 // release requeues the channel's deliveries, frees its memory, and waits until its requests are
 // applied. It returns false if the connection is closing, which may have interrupted some of them.
 func (c *Channel) release() bool {
+	c.reportUncommitted()
 	c.backend.Close()
 	c.releaseTransactionBytes(c.txBytes.Load())
 	c.abandonUploads()

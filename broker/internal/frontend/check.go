@@ -14,10 +14,24 @@ const maxExpiration = 315_360_000_000
 
 // Check checks a message's permissions, exchange, expiration, CC and BCC, and fills in its direct
 // reply-to address. A refusal is a *broker.Error. Publish calls Check; a protocol calls it first to
-// refuse a message without failing the channel.
+// refuse a message without failing the channel. Traces show the refusal.
 func (c *Channel) Check(p *broker.Publication) error {
+	if len(p.Properties) == 0 {
+		return c.check(p, noProperties)
+	}
+	return c.check(p, p.Properties)
+}
+
+// CheckAddress is Check without a message, so traces show nothing.
+func (c *Channel) CheckAddress(exchange, key string) error {
+	return c.check(&broker.Publication{Exchange: exchange, RoutingKey: key}, nil)
+}
+
+var noProperties = []byte{0, 0}
+
+func (c *Channel) check(p *broker.Publication, properties []byte) error {
 	s := c.session.backend
-	if err := s.permitPublish(p.Exchange, p.RoutingKey, p.Properties); err != nil {
+	if err := s.permitPublish(p.Exchange, p.RoutingKey, properties); err != nil {
 		return err
 	}
 	found, internal, err := s.LookupExchange(p.Exchange)
@@ -28,12 +42,23 @@ func (c *Channel) Check(p *broker.Publication) error {
 	}
 	switch {
 	case err != nil:
-		return err
 	case !found:
-		return errorf(fsm.NotFound, "no exchange '%s' in vhost '%s'", p.Exchange, s.VhostName())
+		err = errorf(fsm.NotFound, "no exchange '%s' in vhost '%s'", p.Exchange, s.VhostName())
 	case internal:
-		return errorf(fsm.AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", p.Exchange, s.VhostName())
+		err = errorf(fsm.AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", p.Exchange, s.VhostName())
 	}
+	if err == nil {
+		err = c.checkProperties(p)
+	} else if _, held := s.(holderSession); held { // the leader was asked, and has told the traces
+		return err
+	}
+	if err != nil {
+		s.reportDiscard(fsm.MessageRefused, err.Error(), p.Exchange, p.RoutingKey)
+	}
+	return err
+}
+
+func (c *Channel) checkProperties(p *broker.Publication) error {
 	properties := amqp091.PropertyBytes(p.Properties)
 	if to, ok := properties.Value(amqp091.PropertyReplyTo); ok && string(to) == broker.ReplyQueue {
 		address := c.backend.ReplyAddress()

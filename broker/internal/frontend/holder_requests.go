@@ -62,7 +62,7 @@ func (c *Channel) Annotate(ctx context.Context, tag uint64, fields []byte) error
 	return holder.Annotate(ctx, b.Channel, tag, fields)
 }
 
-// ReportWithheld tells traces why the client was not sent deliveries. It precedes their settlement.
+// ReportWithheld tells traces why the client has not consumed deliveries. It precedes their settlement.
 func (c *Channel) ReportWithheld(reason string, tags []uint64) {
 	if b, ok := c.backend.(holderChannel); ok {
 		holder.ReportWithheld(b.Channel, reason, tags)

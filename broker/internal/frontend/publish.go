@@ -1,6 +1,9 @@
 package frontend
 
 import (
+	"context"
+	"errors"
+
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -78,6 +81,7 @@ func (c *Channel) Publish(m *Message) error {
 	if b.channel != c || b.confirmed != confirmed || b.buffer != nil && b.buffer != m.Buffer {
 		s.Flush()
 		if !c.IsOpen() { // the batch was refused, so no later message may be published
+			c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload)
 			return nil
 		}
 	}
@@ -108,6 +112,9 @@ func (s *Session) Flush() {
 	}
 	// Publish would block the reader if an alarm has started since the messages were admitted.
 	err := c.backend.Submit(c.context, b.list, done)
+	for i := 0; err != nil && i < len(b.list); i++ {
+		c.ReportDropped(b.list[i].Exchange, b.list[i].RoutingKey, 0)
+	}
 	clear(b.list)
 	b.list, b.buffer = b.list[:0], nil
 	if err != nil {
@@ -123,6 +130,7 @@ type singlePublish struct {
 	sendBack    ReturnFunc // may be nil
 	returnBytes int
 	admitted    bool
+	handled     bool // it was submitted, refused or added to tx
 }
 
 // publishSingly publishes one message after the channel's queued requests.
@@ -133,6 +141,7 @@ func (c *Channel) publishSingly(m *Message) error {
 	}
 	s.Flush()
 	if !c.IsOpen() { // the batch was refused, so no later message may be published
+		c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload)
 		return nil
 	}
 	p := &singlePublish{channel: c, tx: c.tx, list: [1]broker.Publication{m.Publication}, sendBack: m.Return,
@@ -146,18 +155,33 @@ func (c *Channel) publishSingly(m *Message) error {
 	if c.requests.Busy() || p.tx != nil && s.backend.HeldUp() || p.tx == nil && !s.backend.LetIn(1) {
 		s.queued.Add(1)
 		release := s.backend.HoldPublish()
-		c.enqueue(len(m.Body)+m.ReturnBytes+len(m.Properties), p.run, func() { s.queued.Add(-1); release() })
+		c.enqueue(len(m.Body)+m.ReturnBytes+len(m.Properties), p.run, func() { s.queued.Add(-1); release(); p.finish() })
 		return nil
 	}
 	p.admitted = true
-	return c.runOrEnqueue(0, p.run)
+	if c.requests.Busy() {
+		c.enqueue(0, p.run, p.finish)
+		return nil
+	}
+	defer p.finish()
+	return c.runNow(p.run)
+}
+
+// finish follows run, also if that is skipped.
+func (p *singlePublish) finish() {
+	if m := &p.list[0]; !p.handled {
+		p.channel.ReportDropped(m.Exchange, m.RoutingKey, m.Upload)
+	}
 }
 
 func (p *singlePublish) run() error {
 	c, m := p.channel, &p.list[0]
 	err := c.Check(m)
+	p.handled = !errors.Is(err, context.Canceled)
 	if err == nil && p.tx != nil {
-		err = p.tx.publish(*m, p.sendBack, p.returnBytes)
+		if err = p.tx.publish(*m, p.sendBack, p.returnBytes); err != nil {
+			c.session.ReportDiscard(fsm.MessageRefused, err.Error(), m.Exchange, m.RoutingKey)
+		}
 	}
 	if err != nil && p.tx != nil && p.tx.refused != nil {
 		c.abandonUpload(m.Upload)
@@ -178,6 +202,7 @@ func (p *singlePublish) run() error {
 		err = c.backend.Publish(c.publishing, p.list[:], done)
 	}
 	if err != nil {
+		p.handled = false
 		c.abandonUpload(m.Upload)
 	} else if m.Upload != 0 {
 		c.uploads.remove(m.Upload)

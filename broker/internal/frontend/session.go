@@ -116,6 +116,7 @@ func (s *Session) Drain(clientWaits bool) {
 	}
 	for _, c := range s.Channels() {
 		c.requests.Rest()
+		c.reportUncommitted()
 		c.tx = nil // frees it before the closing handshake
 	}
 	s.conn.cancel()

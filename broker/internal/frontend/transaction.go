@@ -87,6 +87,9 @@ func (t *Transaction) Commit() error {
 	c := t.channel
 	r, err := t.propose()
 	if err != nil {
+		if t.publishes > 0 {
+			c.session.ReportDiscard(fsm.MessageRefused, "a commit failed, so its messages may not appear")
+		}
 		for i := range t.operations {
 			c.abandonUpload(t.operations[i].Upload)
 		}
@@ -122,7 +125,9 @@ func (t *Transaction) propose() (fsm.Result, error) {
 // transaction become unacknowledged again, except for those from AddSettlement.
 func (t *Transaction) Rollback() {
 	for i, o := range t.operations {
-		if o.Settle && t.owners[i] == nil {
+		if !o.Settle {
+			t.channel.session.ReportDiscard(fsm.MessageDropped, "its transaction was rolled back", o.Exchange, o.RoutingKey)
+		} else if t.owners[i] == nil {
 			t.channel.backend.putBack(o)
 		}
 		t.channel.abandonUpload(o.Upload)

@@ -38,6 +38,7 @@ func (c *counters) send() {
 		Uncommitted: c.uncommitted.Load(), Unfinished: s.unfinished.Load(), Socket: socket}}
 	s.mu.Lock()
 	open, u, vhost, protocol := s.accepts(), s.uplink, s.vhost.Number, s.client.Protocol
+	n.Discards = s.discards.take(s.log.head, s.log.tail())
 	s.pushNotice(n)
 	s.mu.Unlock()
 	switch {

@@ -113,6 +113,9 @@ func (ch *Channel) pushPublish(p link.Publication, token uint64, done broker.Com
 	}
 	s.holder.inFlight.Add(int64(size))
 	if ch.closed { // the leader no longer knows the channel
+		if p.Total == 0 {
+			ReportDiscard(s, fsm.MessageDropped, "its channel is closed", p.Exchange, p.RoutingKey)
+		}
 		s.completePublish(s.log.tail()-1, link.Outcome{Code: link.Discarded})
 		if p.Upload != 0 {
 			s.pushNotice(&link.Notice{Kind: link.DropUpload, Number: p.Upload})

@@ -29,6 +29,7 @@ type Session struct {
 	targets    targetCache
 	gate       gate
 	counters   counters
+	discards   discards
 	socket     atomic.Pointer[socket] // nil until MeterSocket
 	unfinished atomic.Int64
 	inOutbox   atomic.Bool

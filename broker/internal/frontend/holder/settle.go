@@ -51,7 +51,7 @@ func BatchSettlement(ch *Channel, kind fsm.SettleKind, tag uint64, multiple bool
 	return ch.take(tag, multiple, func(d delivery) { ch.pushSettlement(kind, false, d) })
 }
 
-// ReportWithheld tells traces why the client was not sent deliveries. It precedes their settlement.
+// ReportWithheld tells traces why the client has not consumed deliveries. It precedes their settlement.
 func ReportWithheld(ch *Channel, reason string, tags []uint64) {
 	queues := map[uint64][]uint64{}
 	for _, tag := range tags {

@@ -175,6 +175,11 @@ func (n *connection) close(cause error, receipt frame.Header) {
 	n.ReportBuffered(0)
 	var channelErr, closeErr error
 	if n.channel != nil {
+		if r := cmp.Or(refusalOf(n.Failure()), refusalOf(cause)); r != nil {
+			n.session.ReportUnread(r.summary)
+		} else if !n.channel.IsOpen() {
+			n.session.ReportUnread("a refused frame")
+		}
 		n.session.Drain(false)
 		done := n.server.TakeTurn(context.Background(), n.session.Vhost())
 		closeErr = n.session.Close()

@@ -16,24 +16,37 @@ const tokenFlags = frontend.Unconfirmed | frontend.Returned
 
 // publish handles SEND.
 func (n *connection) publish(f *frame.Frame) error {
-	d, destinationErr := n.destinationOf(f)
-	t, err := n.findTransaction(f)
-	if err = cmp.Or(n.checkSize(f.Length), destinationErr, err); err != nil {
+	d, err := n.destinationOf(f)
+	if err != nil {
+		n.session.ReportDiscard(fsm.MessageRefused, "a message has no valid destination")
+		return cmp.Or(n.checkSize(f.Length), err)
+	}
+	refused := func(err error) error {
+		n.session.ReportDiscard(fsm.MessageRefused, err.Error(), d.exchange, d.key)
 		return err
+	}
+	t, err := n.findTransaction(f)
+	if err = cmp.Or(n.checkSize(f.Length), err); err != nil {
+		return refused(err)
 	}
 	var q broker.Queue
 	if d.prefix == toQueue && !n.hasDeclared(d.key) && !broker.IsReply("", d.key) {
 		o := options{Frame: f}
 		if q = o.queue(d); o.err != nil {
-			return o.err
+			return refused(o.err)
 		}
 	}
 	m := frontend.Message{Publication: broker.Publication{Exchange: d.exchange, RoutingKey: d.key}}
-	if err = n.prepare(&m.Publication, f); err == nil {
-		err = n.readBody(&m.Publication, f.Length)
+	if err = n.prepare(&m.Publication, f); err != nil {
+		return refused(err)
 	}
-	if err != nil {
+	if err = n.channel.Check(&m.Publication); hasCode(err, fsm.PreconditionFailed) {
+		return refuse("Invalid header", "%s", broker.AsError(err).Message)
+	} else if err != nil {
 		return err
+	}
+	if err = n.readBody(&m.Publication, f.Length); err != nil {
+		return refused(err)
 	}
 	a := answer{receipt: receiptOf(f)}
 	if q.Name != "" {
@@ -64,12 +77,7 @@ func (n *connection) prepare(p *broker.Publication, f *frame.Frame) (err error) 
 			return err
 		}
 	}
-	if p.Properties, err = encodeProperties(f, replyTo); err != nil {
-		return err
-	}
-	if err = n.channel.Check(p); hasCode(err, fsm.PreconditionFailed) {
-		return refuse("Invalid header", "%s", broker.AsError(err).Message)
-	}
+	p.Properties, err = encodeProperties(f, replyTo)
 	return err
 }
 

@@ -59,7 +59,7 @@ func (l remoteLeader) Notify(lane uint64, n *Notice) {
 		return
 	}
 	c := n.Counts
-	if n.Kind != Count || c == nil || lane == 0 { // typeCount has no Protocol
+	if n.Kind != Count || c == nil || lane == 0 || n.Discards != nil { // typeCount has neither Protocol nor Discards
 		sendMap(l.stream, lane, typeNotice, n)
 		return
 	}

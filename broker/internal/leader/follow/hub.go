@@ -31,9 +31,10 @@ var ErrTooMany = fmt.Errorf("at most %d traces can run in a vhost, and %d in all
 type Env struct {
 	Term       uint64
 	SetWatch   func(*fsm.Watch)
-	ExportSpan func(Span)     // nil for no spans
-	SpanRate   int            // messages per second; 0 for the default
-	Dropped    *atomic.Uint64 // counts the steps and messages that a limit omits
+	Verify     func(context.Context) error // confirms the leadership
+	ExportSpan func(Span)                  // nil for no spans
+	SpanRate   int                         // messages per second; 0 for the default
+	Dropped    *atomic.Uint64              // counts the steps and messages that a limit omits
 }
 
 // Hub distributes steps to the outputs. Safe for concurrent use.

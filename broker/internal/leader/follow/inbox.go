@@ -20,17 +20,19 @@ const (
 // The events that the state machine does not report.
 const (
 	delivered fsm.MessageEvent = "delivered"
+	discarded fsm.MessageEvent = "discarded" // see Hub.Discarded; shown as a publish or a gap
 	explained fsm.MessageEvent = "explained" // see Hub.Explain; not shown
 )
 
 // step is immutable once it is in an inbox.
 type step struct {
 	fsm.MessageStep
-	began, time time.Time
-	client      *Client
-	consumer    string
-	bodyBytes   int       // before the body was cut; -1 if unknown
-	label       [2]uint64 // the ID of the first copy, or else 0 and a serial number
+	began, time  time.Time
+	client       *Client
+	consumer     string
+	addressParts int       // of a discarded message: 1 if only its exchange is known, and 2 with its key
+	bodyBytes    int       // before the body was cut; -1 if unknown
+	label        [2]uint64 // the ID of the first copy, or else 0 and a serial number
 }
 
 // size estimates the memory of a clone, including what the allocator rounds up.

@@ -11,39 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/protocol/amqp091"
 )
-
-// Query selects the messages that meet all its conditions that are not zero.
-type Query struct {
-	Exchange  string // any exchange on the message's route; the default one is "amq.default"
-	Queue     string // selects this queue's copy of a message, and what becomes of that
-	MessageID string
-	TraceID   [16]byte
-	Matches   func(*fsm.Message) bool
-
-	Body int // the bytes of each body that Describe needs
-	// Describe, unless nil, returns the JSON of a record's content. size is that of the whole body, or
-	// -1 if it is unknown.
-	Describe func(m *fsm.Message, size int) []byte
-}
-
-// needsContent reports whether only a message's content can tell if it matches.
-func (q *Query) needsContent() bool {
-	return q.Exchange != "" || q.MessageID != "" || q.TraceID != [16]byte{} || q.Matches != nil
-}
-
-// selects checks all conditions but Queue. m may be nil.
-func (q *Query) selects(m *fsm.Message, passed []string) bool {
-	if m == nil || q.Exchange != "" && q.Exchange != auth.ExchangeName(m.Exchange) && !slices.Contains(passed, q.Exchange) {
-		return false
-	}
-	id, _ := amqp091.PropertyBytes(m.Properties).Value(amqp091.PropertyMessageID)
-	return (q.MessageID == "" || q.MessageID == string(id)) &&
-		(q.TraceID == [16]byte{} || q.TraceID == contextOf(m.Properties).trace) && (q.Matches == nil || q.Matches(m))
-}
-
-func (q *Query) includes(p fsm.MessagePlace) bool { return q.Queue == "" || q.Queue == queueOf(p) }
 
 // Record is a line of a trace. docs/reference/management-api.md describes its fields.
 type Record struct {
@@ -82,6 +50,8 @@ func (b *recordBuilder) handle(s *step) {
 	switch {
 	case s.Event == delivered:
 		b.delivered(s)
+	case s.Event == discarded:
+		b.discarded(s)
 	case s.Message != nil:
 		b.routed(s)
 	default:
@@ -166,6 +136,11 @@ func (b *recordBuilder) routed(s *step) {
 		b.show(s, o.Place, e, Record{Event: o.Event, Reason: o.Reason})
 		e.since = s.time
 		b.table.put(s.Vhost.Number, o.Place, o.Sequence, e)
+		if o.Place.Stream && o.Sequence != 0 && !(b.query.includes(o.Place) && b.query.selects(s.Message, nil)) &&
+			b.table.queue(s.Vhost.Number, o.Place.Queue).firstGap(delivered) {
+			b.show(s, o.Place, &entry{message: m}, Record{Event: "gap",
+				Reason: fmt.Sprintf("the filter cannot follow such messages out of stream '%s'; trace that queue", o.Place.Name)})
+		}
 	}
 	if s.Omitted > 0 && whole {
 		b.env.Dropped.Add(uint64(s.Omitted))
@@ -174,8 +149,27 @@ func (b *recordBuilder) routed(s *step) {
 	}
 }
 
+// discarded handles a message that has reached no queue, and whose properties are unknown.
+func (b *recordBuilder) discarded(s *step) {
+	q, o, e := &b.query, s.Outcomes[0], &entry{message: newMessage(s)}
+	e.shown = true
+	switch hasKey := s.addressParts > 1; {
+	case q.Queue != "":
+	case s.addressParts == 0:
+		b.emit(&Record{Time: s.time, Event: "gap", Message: b.format(s.label), Client: s.client, Reason: o.Reason})
+	case q.Exchange != "" && q.Exchange != auth.ExchangeName(e.exchange), q.MatchesKey != nil && hasKey && !q.MatchesKey(e.key):
+	case q.needsProperties(), q.MatchesKey != nil && !hasKey:
+		b.show(s, s.Place, e, Record{Event: "gap", Client: s.client,
+			Reason: fmt.Sprintf("the filter cannot examine a message (%s: %s)", o.Event, withoutCode(o.Reason))})
+	default:
+		b.show(s, s.Place, e, Record{Event: fsm.MessagePublished, Client: s.client})
+		b.show(s, s.Place, e, Record{Event: o.Event, Reason: o.Reason})
+	}
+}
+
 func (b *recordBuilder) delivered(s *step) {
 	m := s.Message
+	b.table.noteDelivery(s)
 	e := b.table.get(s.Place, m.Sequence)
 	if e == nil {
 		if !b.query.includes(s.Place) || !b.query.selects(m, nil) {
@@ -212,11 +206,9 @@ func (b *recordBuilder) changed(s *step) {
 		b.emit(r)
 		return
 	}
-	// Earlier messages are examined when they are delivered or dead-lettered, but these never will be.
-	unseen := !s.Dying && s.Event != fsm.MessageAcknowledged && s.Event != fsm.MessageRequeued
-	if q := b.table.queue(s.Vhost.Number, s.Place.Queue); unseen && !q.reported && !b.table.sawArrival(s.Place, s.Runs[0].From) {
-		q.reported = true
-		r.Event, r.Reason = "gap", fmt.Sprintf("earlier messages are leaving '%s' (%s), and the filter cannot examine them",
+	// Dying messages are examined when they are dead-lettered.
+	if q := b.table.queue(s.Vhost.Number, s.Place.Queue); !s.Dying && !q.examinedAll(s.Runs) && q.firstGap(s.Event) {
+		r.Event, r.Reason = "gap", fmt.Sprintf("earlier messages in '%s' are being %s, and the filter cannot examine them",
 			cmp.Or(r.Queue, r.Exchange), s.Event)
 		b.emit(r)
 	}

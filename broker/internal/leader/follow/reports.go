@@ -114,6 +114,17 @@ func (h *Hub) Refused(by *Client, exchange, key string, properties []byte, reaso
 	}
 }
 
+// Discarded reports a publish that is known only by address: its exchange and key, or a prefix of those.
+func (h *Hub) Discarded(by *Client, event fsm.MessageEvent, reason string, address []string) {
+	if h.wants(by, nil) {
+		var names [2]string
+		parts := copy(names[:], address)
+		h.report([2]uint64{}, step{client: by, addressParts: parts, MessageStep: fsm.MessageStep{Event: discarded,
+			Message:  &fsm.Message{Exchange: names[0], RoutingKey: names[1]},
+			Outcomes: []fsm.MessageOutcome{{Event: event, Reason: reason}}}})
+	}
+}
+
 // Replied reports a direct reply through the named pseudo-queue. to is nil if it was not delivered:
 // because of the refusal or, if that is "", because the requester is gone.
 func (h *Hub) Replied(by, to *Client, queue string, m *fsm.Message, refusal string) {

@@ -69,8 +69,9 @@ type queueEntries struct {
 	weight  int
 	// first is the sequence from which the output has seen all arrivals, or 0 if it has seen none.
 	first    uint64
-	deleted  bool // the remaining entries await dead-lettering
-	reported bool // a trace has reported the removal of earlier messages
+	deleted  bool               // the remaining entries await dead-lettering
+	examined fsm.Run            // consecutive messages whose deliveries a trace has seen
+	gaps     []fsm.MessageEvent // those for which a trace has reported a gap
 }
 
 // isTracked reports whether a copy has a step that ends it. Those in streams and direct replies do not.
@@ -101,6 +102,34 @@ func (t *table) noteArrivals(s *step) {
 func (t *table) sawArrival(p fsm.MessagePlace, sequence uint64) bool {
 	q := t.queues[p.Queue]
 	return q != nil && q.first != 0 && sequence >= q.first
+}
+
+// noteDelivery must be called for each delivery in a trace, followed or not.
+func (t *table) noteDelivery(s *step) {
+	if at := s.Message.Sequence; isTracked(s.Place, at) {
+		if r := &t.queue(s.Vhost.Number, s.Place.Queue).examined; r.From == 0 || at == r.To+1 {
+			r.From, r.To = cmp.Or(r.From, at), at
+		}
+	}
+}
+
+// examinedAll reports whether a trace has certainly seen the content of each message in runs.
+func (q *queueEntries) examinedAll(runs []fsm.Run) bool {
+	return !slices.ContainsFunc(runs, func(r fsm.Run) bool {
+		if q.first != 0 {
+			r.To = min(r.To, q.first-1)
+		}
+		return r.From <= r.To && (r.From < q.examined.From || r.To > q.examined.To)
+	})
+}
+
+// firstGap returns true once for each event.
+func (q *queueEntries) firstGap(event fsm.MessageEvent) bool {
+	if slices.Contains(q.gaps, event) {
+		return false
+	}
+	q.gaps = append(q.gaps, event)
+	return true
 }
 
 func (t *table) get(p fsm.MessagePlace, sequence uint64) *entry {

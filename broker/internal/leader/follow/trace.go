@@ -2,6 +2,7 @@ package follow
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,9 +18,14 @@ const (
 	// A trace writes, and lets other traces encode, after this many bytes or steps.
 	writeBytes = 32 << 10
 	writeSteps = 256
+	// It also does so after a message with more bytes of properties, which are slow to filter.
+	largeProperties = 4 << 10
 )
 
-var errLeaderChanged = errors.New("the leader changed")
+var (
+	errLeaderChanged = errors.New("the leader changed")
+	errDuration      = errors.New("the duration has passed")
+)
 
 // Trace is a live trace, which writes Records as JSON lines.
 type Trace struct {
@@ -48,9 +54,15 @@ func newTrace(h *Hub, v *Viewer, q Query) *Trace {
 }
 
 // Run writes the trace until ctx, the leadership or the viewer's permission ends. Its last line is
-// then a gap. It returns only errors of w.
+// then a gap. After Query.Duration it is "stop" instead. Run returns only errors of w.
 func (t *Trace) Run(ctx context.Context, w io.Writer) error {
 	defer t.hub.remove(t)
+	request := ctx
+	if t.query.Duration > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, t.query.Duration, errDuration)
+		defer cancel()
+	}
 	t.out, t.heartbeat = w, time.NewTimer(heartbeatInterval)
 	defer t.heartbeat.Stop()
 	t.hub.encoding.Lock()
@@ -69,10 +81,15 @@ func (t *Trace) Run(ctx context.Context, w io.Writer) error {
 			t.emit(&Record{Time: time.Now(), Event: "heartbeat"})
 		}
 	}
-	if end != nil {
-		t.gap(time.Now(), withoutCode(end.Error()))
-		t.yield(nil)
+	if end == errDuration { // a leader that was frozen or cut off may not know of its successor yet
+		t.yield(func() { end = cmp.Or(t.env.Verify(request), end) })
 	}
+	if end == errDuration {
+		t.emit(&Record{Time: time.Now(), Event: "stop"})
+	} else if end != nil {
+		t.gap(time.Now(), withoutCode(end.Error()))
+	}
+	t.yield(nil)
 	return t.err
 }
 
@@ -114,7 +131,7 @@ func (t *Trace) process(a arrivals) error {
 		}
 		t.handle(s)
 		t.limit(s.time, a.outputs)
-		if i%writeSteps == writeSteps-1 {
+		if i%writeSteps == writeSteps-1 || s.Message != nil && len(s.Message.Properties) > largeProperties {
 			t.yield(nil)
 		}
 	}

@@ -16,9 +16,10 @@ const recheckInterval = time.Second
 // Viewer decides what the user of one trace may see.
 type Viewer struct {
 	*permit.Checker
-	Login   *auth.Identity
-	Version func() uint64 // changes with any user or permission
-	Resolve func(*auth.Identity) (*auth.Principal, error)
+	Login     *auth.Identity
+	Version   func() uint64 // changes with any user or permission
+	Resolve   func(*auth.Identity) (*auth.Principal, error)
+	Available func() error // fails during a restore, which replaces the vhosts and the users
 
 	version uint64
 	checked time.Time
@@ -26,6 +27,9 @@ type Viewer struct {
 
 // refresh loads the user's permissions if they may have changed, and fails if the trace must end.
 func (v *Viewer) refresh() error {
+	if err := v.Available(); err != nil {
+		return err
+	}
 	version := v.Version()
 	if version == v.version && time.Since(v.checked) < recheckInterval {
 		return nil

@@ -122,7 +122,7 @@ function stepTable(rows) {
 
 /** @param {Traced} message */
 function contentOf({ content, propertiesDiscarded }) {
-  if (!content) return muted('The content came with a step that this page does not have.');
+  if (!content) return muted('None of these steps came with the content.');
   const { headers = {}, ...properties } = content.properties ?? {};
   return [
     propertiesDiscarded
