@@ -21,13 +21,9 @@ import (
 const (
 	maxTraceLine = 64 << 20               // bytes
 	tracePause   = 250 * time.Millisecond // before each reconnection
-	traceSilence = 6 * time.Second        // without a line, after which a heartbeat is overdue
 )
 
-var (
-	errTraceLost     = errors.New("the connection was lost")
-	errTraceDuration = errors.New("the duration has passed")
-)
+var errTraceLost = errors.New("the connection was lost")
 
 type traceCommand struct {
 	adminTarget
@@ -61,8 +57,11 @@ func (c *traceCommand) Run(ctx context.Context, std Streams) error {
 	return err
 }
 
-func (c *traceCommand) query() url.Values {
+func (c *traceCommand) query(remaining time.Duration) url.Values {
 	query := url.Values{"header": c.Header, "body": {fmt.Sprint(c.Body)}}
+	if c.Duration > 0 {
+		query.Set("duration", max(remaining, time.Millisecond).String())
+	}
 	if c.Exchange != nil {
 		query.Set("exchange", cmp.Or(*c.Exchange, "amq.default"))
 	}
@@ -81,50 +80,32 @@ type traceRun struct {
 	std      Streams
 	steps    uint64
 	last     time.Time // of the last line
-	received time.Time // of the last line, on this machine's clock
+	deadline time.Time // zero until the first response, and without --duration
+	stopped  bool      // the leader has sent all steps up to the deadline
 	started  bool      // the first connection became active
-	afterGap bool      // the last line was a gap
+	afterGap bool      // the last line was a gap for all messages
 	outage   error     // why the trace is disconnected, or nil
 }
 
-// follow prints the trace, and reconnects whenever it is lost.
+// follow prints the trace, and reconnects whenever it is lost. The leader ends it after --duration,
+// because only its last line shows that no step is missing.
 func (r *traceRun) follow(ctx context.Context, api *adminapi.Client) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stream, err := api.Trace(ctx, r.Vhost, r.query())
-	if err != nil {
-		return err
-	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := api.Trace(ctx, r.Vhost, r.query(r.Duration))
 	if r.Duration > 0 {
-		defer time.AfterFunc(r.Duration, func() { cancel(errTraceDuration) }).Stop()
+		r.deadline = time.Now().Add(r.Duration)
 	}
-	for stream != nil {
+	for err == nil {
 		lost := r.read(stream)
-		if !errors.Is(lost, errTraceLost) || !r.started && ctx.Err() == nil {
+		if !errors.Is(lost, errTraceLost) || !r.started || ctx.Err() != nil {
 			return lost
 		}
-		if ctx.Err() != nil {
-			break
-		}
-		if err := r.reportOutage(lost); err != nil {
-			return err
-		}
-		if stream, err = r.reconnect(ctx, api); err != nil {
-			return err
+		if err = r.reportOutage(lost); err == nil {
+			stream, err = r.reconnect(ctx, cancel, api)
 		}
 	}
-	switch {
-	case context.Cause(ctx) != errTraceDuration:
-		return ctx.Err()
-	case r.outage != nil:
-		return fmt.Errorf("the trace ended after %v while disconnected: %w", r.Duration, r.outage)
-	case r.started && time.Since(r.received) > traceSilence:
-		if err := r.reportOutage(errors.New("no further lines were read")); err != nil {
-			return err
-		}
-	}
-	_ = printLine(r.std.Err, "warren: the trace ended after %v (see --duration)", r.Duration)
-	return nil
+	return err
 }
 
 // reportOutage prints a gap that begins at the last line, unless that line was a gap.
@@ -137,11 +118,14 @@ func (r *traceRun) reportOutage(cause error) error {
 	return r.print(line)
 }
 
-// reconnect returns a new stream, or nil if ctx ends first. It waits out status 429, because the
-// leader may still count the trace that was lost.
-func (r *traceRun) reconnect(ctx context.Context, api *adminapi.Client) (io.ReadCloser, error) {
+// reconnect returns a new stream, or calls cancel and fails at the deadline. It waits out status 429,
+// because the leader may still count the trace that was lost.
+func (r *traceRun) reconnect(ctx context.Context, cancel func(), api *adminapi.Client) (io.ReadCloser, error) {
+	if r.Duration > 0 {
+		defer time.AfterFunc(time.Until(r.deadline), cancel).Stop()
+	}
 	for poll.Sleep(ctx, tracePause) {
-		switch stream, err := api.Trace(ctx, r.Vhost, r.query()); {
+		switch stream, err := api.Trace(ctx, r.Vhost, r.query(time.Until(r.deadline))); {
 		case err == nil:
 			return stream, nil
 		case ctx.Err() != nil:
@@ -154,10 +138,10 @@ func (r *traceRun) reconnect(ctx context.Context, api *adminapi.Client) (io.Read
 			return nil, err
 		}
 	}
-	return nil, nil
+	return nil, fmt.Errorf("the trace ended after %v while disconnected: %w", r.Duration, r.outage)
 }
 
-// read prints a stream and closes it. It returns nil once --count is reached.
+// read prints a stream and closes it. It returns nil once --count or --duration is reached.
 func (r *traceRun) read(stream io.ReadCloser) error {
 	defer stream.Close()
 	lines := bufio.NewScanner(stream)
@@ -166,7 +150,7 @@ func (r *traceRun) read(stream io.ReadCloser) error {
 		return bufio.ScanLines(data, false) // drops a last line that was cut off
 	})
 	for lines.Scan() {
-		if err := r.print(lines.Bytes()); err != nil || r.Count > 0 && r.steps == r.Count {
+		if err := r.print(lines.Bytes()); err != nil || r.stopped || r.Count > 0 && r.steps == r.Count {
 			return err
 		}
 	}
@@ -182,7 +166,7 @@ func (r *traceRun) print(line []byte) (err error) {
 	if err := json.Unmarshal(line, &record); err != nil || record.Event == "" {
 		return fmt.Errorf("the response is not a trace: %.80q", bytes.TrimSpace(line))
 	}
-	r.last, r.received, r.afterGap = record.Time, time.Now(), record.Event == "gap"
+	r.last, r.afterGap = record.Time, record.Event == "gap" && record.Message+record.Queue+record.Exchange == ""
 	switch record.Event {
 	case "heartbeat":
 		return nil
@@ -193,6 +177,10 @@ func (r *traceRun) print(line []byte) (err error) {
 			_ = printLine(r.std.Err, "warren: tracing messages in vhost %s; press Ctrl-C to stop", r.Vhost)
 		}
 		r.started, r.outage = true, nil
+		return nil
+	case "stop":
+		_ = printLine(r.std.Err, "warren: the trace ended after %v (see --duration)", r.Duration)
+		r.stopped = true
 		return nil
 	case "gap":
 	default:

@@ -64,6 +64,8 @@ func TestTraceFailures(t *testing.T) {
 		step{scriptedTrace(t, "<html>\n"), 1, "", "not a trace"},
 		step{scriptedTrace(t, traceStart+`{"event":"sto`, "404 no queue q"), 1, "connection was lost", "no queue q"},
 		step{scriptedTrace(t, `{"event":"start","time":"2026-01-02T12:00:01.204Z"}`+"\n", "401 refused"), 1, "01.204 gap", "refused"},
+		step{scriptedTrace(t, traceStart+traceStep+`{"event":"stop"}`+"\n", "404 again"), 0, "stored", "ended after 10m"},
+		step{scriptedTrace(t, traceStart+`{"event":"gap","message":"1-1"}`+"\n", "404 gone"), 1, "connection was lost", "gone"},
 		step{scriptedTrace(t, traceStart) + " --duration -1s", 2, "", "--duration"},
 	)
 	broken := writerFunc(func([]byte) (int, error) { return 0, io.ErrClosedPipe })
@@ -98,7 +100,8 @@ func (frozen freezingNodes) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestTraceLeavesFrozenNodesUntilItsDurationEnds(t *testing.T) {
-	for duration, gaps := range map[time.Duration]int{4 * time.Second: 0, 14 * time.Second: 1, 16 * time.Second: 1, time.Minute: 2} {
+	// Each node is given up after 15 s.
+	for duration, gaps := range map[time.Duration]int{time.Second: 1, 14 * time.Second: 1, 16 * time.Second: 2, time.Minute: 2} {
 		synctest.Test(t, func(t *testing.T) {
 			api, err := adminapi.New(adminapi.Config{URLs: []string{"http://a", "http://b"}, Timeout: 5 * time.Second,
 				Transport: freezingNodes{}})
@@ -106,7 +109,7 @@ func TestTraceLeavesFrozenNodesUntilItsDurationEnds(t *testing.T) {
 			var out strings.Builder
 			r, began := traceRun{traceCommand: &traceCommand{Duration: duration}, std: Streams{Out: &out, Err: &out}}, time.Now()
 			status := exitStatus(r.follow(t.Context(), api), &out)
-			if (status != 0) != (gaps == 2) || time.Since(began) != duration || strings.Count(out.String(), " gap ") != gaps ||
+			if status != 1 || time.Since(began) > duration+15*time.Second || strings.Count(out.String(), " gap ") != gaps ||
 				!strings.Contains(out.String(), "ended after") {
 				t.Errorf("--duration %v: status %d after %v:\n%s", duration, status, time.Since(began), &out)
 			}
