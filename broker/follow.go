@@ -34,7 +34,7 @@ func (i *Inspection) Follow(ctx context.Context, client Client, v fsm.VhostInfo,
 	viewer := &follow.Viewer{Checker: permit.New(&l.permits, permit.Client{Actor: actorOf(id, client), Vhost: v}),
 		Login: id, Version: l.control.changes.Load, Resolve: l.control.verifiedPrincipal, Available: func() error {
 			if l.restoring.Load() {
-				return errRestoring()
+				return errorf(Overloaded, "OVERLOADED - %s", restoringText)
 			}
 			return nil
 		}}

@@ -18,7 +18,7 @@ func TestTraceShowsWhatTheClientsNodeDiscards(t *testing.T) {
 		expect(func() { l.post(large(101)); l.post("next") }, "refused amq.default/q: the message exceeds", "link or session has ended")
 		expect(func() { s.sender("").send("m") }, "gap /: a message was refused (amqp:precondition-failed)")
 		expect(func() { s.sender("/exchanges/missing/key") })
-		expect(func() { c.connect().write([]byte("not a frame")) }, "closed after an error")
+		expect(func() { c.connect().write([]byte("not a frame")) }, "closed the connection")
 		expect(func() { c.connect().close() })
 
 		c.ok(c.old.ExchangeDeclare("x", "direct", true, false, false, false, nil))

@@ -34,7 +34,7 @@ func TestTraceShowsPublishesThatReachNoLogEntry(t *testing.T) {
 		expect("published", "refused typo: the exchange does not exist")
 		w.ch.Send(&amqp091.BasicPublish{Exchange: []byte("amq.topic")})
 		w.ch.Send(&amqp091.TxSelect{})
-		expect("published", "dropped amq.topic", "gap: the connection was closed after an error (UNEXPECTED_FRAME)")
+		expect("published", "dropped amq.topic", "gap: the broker closed the connection (UNEXPECTED_FRAME)")
 
 		w.ch.Pass(&amqp091.TxSelect{})
 		for range 100 {
@@ -78,9 +78,13 @@ func TestTraceOfRefusedHTTPPublishes(t *testing.T) {
 		post(webtest.Root, "amq.topic", `"payload_encoding":"string","properties":{"user_id":"other"}`)
 		all.expect("published", "refused typo: the exchange does not exist", "published", "refused amq.topic",
 			"published", "refused amq.default: payload_encoding", "published", "refused amq.topic: user_id")
-		byKey.expect("gap typo", "gap amq.topic")
+		byKey.expect("gap typo", "gap amq.topic", "gap amq.default: the filter cannot examine the CC keys")
 		byID.expect("gap amq.default: the filter cannot examine a message (refused: payload_encoding")
 		ofAnn.expect()
+
+		w.root.Permit("%2F", "ann", "", "", `^(k|amq\.default)$`)
+		post("ann", "amq.default", valid)
+		ofAnn.expect("gap amq.default: a message was refused before its key was read")
 	})
 }
 

@@ -330,11 +330,13 @@ func TestTraceStopsAfterItsDuration(t *testing.T) {
 	inTracedWorld(t, func(w tracedWorld) {
 		trace := w.follow(webtest.Root, "duration=1s")
 		w.put("dead", nil)
-		<-time.After(2 * time.Second)
+		<-time.After(990 * time.Millisecond)
+		w.put("dead", amqp091.Map{"CC": 1})
+		<-time.After(time.Second)
 		w.put("dead", nil)
-		trace.expect("published", "stored dead", "stop", "end")
+		trace.expect("published", "stored dead", "published", "refused", "stop", "end")
 
-		trace = w.follow(webtest.Root, "duration=20ms&key=none")
+		trace = w.follow(webtest.Root, "duration=20ms&queue=dead")
 		for _, n := range w.followers {
 			w.Net.Cut(w.leader.ID, n.ID)
 		}

@@ -55,7 +55,7 @@ func TestTraceShowsWhatTheClientsNodeDiscards(t *testing.T) {
 		c.expectTrace("", func() { p.send(twice).send(twice) }, "unroutable", "duplicate amq.topic/a.b")
 		c.expectTrace("", func() { p.publish("$SYS/broker/version", 0, "m") }, "refused amq.topic/")
 		c.expectTrace("", func() { p.publish("t", 1, strings.Repeat("x", 101)) }, "refused amq.topic/t: the message exceeds")
-		c.expectTrace("", func() { p.publish("t/#", 0, "m") }, "gap /: the connection was closed after an error")
+		c.expectTrace("", func() { p.publish("t/#", 0, "m") }, "gap /: the broker closed the connection")
 		c.expectTrace("", func() { c.connect("idle").drop() })
 	}, func(c *server.Config) { c.AMQP.MaxMessage = 100 })
 }

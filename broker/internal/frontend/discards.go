@@ -13,7 +13,7 @@ func (s *Session) ReportDiscard(event fsm.MessageEvent, reason string, address .
 // ReportUnread precedes the Close of a connection whose remaining input is ignored because of an error.
 // name is the protocol's name for that error, without any text of the client.
 func (s *Session) ReportUnread(name string) {
-	s.ReportDiscard(fsm.MessageDropped, "the connection was closed after an error ("+name+"), and the rest of its input is ignored")
+	s.ReportDiscard(fsm.MessageDropped, "the broker closed the connection ("+name+"), and the rest of its input is ignored")
 }
 
 // ReportDropped reports a message that is discarded because its channel is closing. upload may be 0.

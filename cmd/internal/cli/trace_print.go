@@ -60,7 +60,7 @@ func (r *traceRecord) text(withContent bool) string {
 	add(r.Reason != "", "("+r.Reason+")")
 	add(r.Count == 1, "[1 message]")
 	add(r.Count > 1, fmt.Sprintf("[%d messages]", r.Count))
-	add(r.Message != "", "["+strings.TrimSuffix(r.Message+" "+r.MessageID, " ")+"]")
+	add(r.Message != "" && place != "", "["+strings.TrimSuffix(r.Message+" "+r.MessageID, " ")+"]")
 	if withContent && r.Content != nil {
 		parts = append(parts, r.Content.parts()...)
 	}

@@ -170,14 +170,14 @@ func (n *connection) disconnect(f *frame.Frame) error {
 
 // close lets the frames so far take effect, releases the session, and then answers the last frame.
 func (n *connection) close(cause error, receipt frame.Header) {
-	n.leaving.Store(true)
+	disconnected := n.leaving.Swap(true)
 	n.reader, n.BeforeRead, n.transactions = nil, nil, nil
 	n.ReportBuffered(0)
 	var channelErr, closeErr error
 	if n.channel != nil {
 		if r := cmp.Or(refusalOf(n.Failure()), refusalOf(cause)); r != nil {
 			n.session.ReportUnread(r.summary)
-		} else if !n.channel.IsOpen() {
+		} else if !n.channel.IsOpen() && !disconnected {
 			n.session.ReportUnread("a refused frame")
 		}
 		n.session.Drain(false)

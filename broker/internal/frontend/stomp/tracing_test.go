@@ -14,8 +14,10 @@ func TestTraceShowsWhatTheClientsNodeDiscards(t *testing.T) {
 			{[]string{"SEND >/topic/t message-id:1"}, []string{"refused amq.topic/t"}},
 			{[]string{"SEND >/topic/t expiration:soon"}, []string{"refused amq.topic/t"}},
 			{[]string{"SEND >/nowhere/t"}, []string{"gap /: a message has no valid destination"}},
-			{[]string{"SEND >/exchange/missing"}, []string{"refused missing/", "closed after an error"}},
-			{[]string{"SEND >/topic/t content-length:9999999999"}, []string{"--max-message-size", "closed after an error"}},
+			{[]string{"SEND >/exchange/missing"}, []string{"refused missing/", "closed the connection"}},
+			{[]string{"SEND >/topic/t content-length:9999999999"}, []string{"--max-message-size", "closed the connection"}},
+			{[]string{"DISCONNECT"}, nil},
+			{[]string{"DISCONNECT receipt:1"}, nil},
 			{[]string{begin, send, "ABORT transaction:x"}, []string{"dropped amq.topic/t: its transaction was rolled back"}},
 			{[]string{begin, send, "DISCONNECT"}, []string{"gap /: a transaction was not committed"}},
 		} {

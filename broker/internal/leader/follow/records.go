@@ -44,6 +44,7 @@ type recordBuilder struct {
 
 	table          table
 	reportedFanOut bool
+	reportedCC     bool
 }
 
 func (b *recordBuilder) handle(s *step) {
@@ -157,7 +158,18 @@ func (b *recordBuilder) discarded(s *step) {
 	case q.Queue != "":
 	case s.addressParts == 0:
 		b.emit(&Record{Time: s.time, Event: "gap", Message: b.format(s.label), Client: s.client, Reason: o.Reason})
-	case q.Exchange != "" && q.Exchange != auth.ExchangeName(e.exchange), q.MatchesKey != nil && hasKey && !q.MatchesKey(e.key):
+	case q.Exchange != "" && q.Exchange != auth.ExchangeName(e.exchange):
+	case !b.viewer.mayRead(s.Place, e.message):
+		if name := auth.ExchangeName(e.exchange); !hasKey && b.viewer.Exchange(auth.Read, name) == nil {
+			b.emit(&Record{Time: s.time, Event: "gap", Message: b.format(s.label), Exchange: name, Client: s.client,
+				Reason: "a message was refused before its key was read"})
+		}
+	case q.MatchesKey != nil && hasKey && !q.MatchesKey(e.key):
+		if !b.reportedCC {
+			b.reportedCC = true
+			b.show(s, s.Place, e, Record{Event: "gap", Client: s.client,
+				Reason: "the filter cannot examine the CC keys of this and later messages that are discarded before routing"})
+		}
 	case q.needsProperties(), q.MatchesKey != nil && !hasKey:
 		b.show(s, s.Place, e, Record{Event: "gap", Client: s.client,
 			Reason: fmt.Sprintf("the filter cannot examine a message (%s: %s)", o.Event, withoutCode(o.Reason))})

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -15,6 +16,8 @@ import (
 
 const (
 	heartbeatInterval = 5 * time.Second
+	// reportDelay extends Query.Duration, because nodes collect their discards for 50 ms.
+	reportDelay = 150 * time.Millisecond
 	// A trace writes, and lets other traces encode, after this many bytes or steps.
 	writeBytes = 32 << 10
 	writeSteps = 256
@@ -60,7 +63,7 @@ func (t *Trace) Run(ctx context.Context, w io.Writer) error {
 	request := ctx
 	if t.query.Duration > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, t.query.Duration, errDuration)
+		ctx, cancel = context.WithTimeoutCause(ctx, min(t.query.Duration, math.MaxInt64-reportDelay)+reportDelay, errDuration)
 		defer cancel()
 	}
 	t.out, t.heartbeat = w, time.NewTimer(heartbeatInterval)
