@@ -104,8 +104,8 @@ func (s *state) restoreSectionV14(i *sectionV14) error {
 
 // restoreAnnotation adds an entry to its table, and reports whether it is valid.
 func (s *state) restoreAnnotation(q *queue, a annotation.Image) bool {
-	if n, ok := annotation.ParseCount(a.Fields); ok {
-		return n <= msgstore.MaxDeliveryCount && s.putFailures(q, a.Sequence, n) == nil
+	if n, ok := annotation.ParseCounts(a.Fields); ok {
+		return max(n.Failures, n.Unseen) <= msgstore.MaxDeliveryCount && s.putCounts(q, a.Sequence, n) == nil
 	}
 	return annotation.Valid(a.Fields) && s.putAnnotations(q, a.Sequence, a.Fields, 0) == nil
 }

@@ -207,6 +207,8 @@ func (s *state) dispatch(c Command) Result {
 		s.applyLeaderResumed(c)
 	case *OpenSession:
 		s.applyOpenSession(c)
+	case *RecordClient:
+		recordClient(s, c)
 	case *MarkLate:
 		s.records.markLate(c)
 	case *MemberBoots:

@@ -82,6 +82,7 @@ type (
 	ReleaseLinks          = command.ReleaseLinks
 	OpenSession           = command.OpenSession
 	MarkLate              = command.MarkLate
+	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
 	Steps                 = command.Steps
 	PutCursor             = command.PutCursor
@@ -109,11 +110,13 @@ type (
 // The types of the commands' fields.
 type (
 	DestinationKind = command.DestinationKind
+	KeptDelivery    = command.KeptDelivery
 	MemberBoot      = command.MemberBoot
 	Moved           = command.Moved
 	Run             = command.Run
 	Session         = command.Session
 	SettleKind      = command.SettleKind
+	Source          = command.Source
 	Step            = command.Step
 	VhostSettings   = command.VhostSettings
 )
@@ -185,6 +188,7 @@ const (
 	OpReleaseLinks          = command.OpReleaseLinks
 	OpOpenSession           = command.OpOpenSession
 	OpMarkLate              = command.OpMarkLate
+	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps
 	OpPutCursor             = command.OpPutCursor
@@ -237,6 +241,7 @@ const (
 	Return      = command.Return
 	Unclaim     = command.Unclaim
 	Requeue     = command.Requeue
+	Unseen      = command.Unseen
 )
 
 // Limits of commands.

@@ -44,6 +44,7 @@ var featureLevels = []featureLevel{
 	17: {imageVersion: 19, hashVersion: 20, migrate: (*state).addQoS0Queues},
 	18: {imageVersion: 20, hashVersion: 21},
 	19: {imageVersion: 21, hashVersion: 22},
+	20: {imageVersion: 22, hashVersion: 23},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.
@@ -61,6 +62,7 @@ const (
 	LevelMQTTQueues      = feature.MQTTQueues
 	LevelRequeue         = feature.Requeue
 	LevelSTOMP           = feature.STOMP
+	LevelClients         = feature.Clients
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/pieces"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
+	"github.com/warrenmq/warren/fsm/internal/tables/clients"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
@@ -65,6 +66,7 @@ type image struct {
 	v17 sectionV17
 	v19 sectionV19
 	v20 sectionV20
+	v22 clients.Image
 }
 
 type bootImage struct {

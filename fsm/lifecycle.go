@@ -29,7 +29,8 @@ func (s *state) applyLeaderResumed(c *LeaderResumed) { s.beginLeadership(c.Leade
 func (s *state) beginLeadership(leader string, cold bool, boots []MemberBoot) {
 	s.leader = string([]byte(leader))
 	s.cursor = dropCursor{}
-	s.uploads.DropExcept(s.records.has)
+	// A client that resumes its own session sends its uploads again.
+	s.uploads.DropExcept(func(id Session) bool { return s.records.has(id) && !s.clients.Has(id) })
 	s.resetQueues(cold)
 	if cold { // clients could not reconnect while the cluster was down
 		s.mqttSessions.Restart(s.clock)

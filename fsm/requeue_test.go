@@ -45,15 +45,37 @@ func TestRequeueKeepsAMessageWhenTheTableIsFull(t *testing.T) {
 			filler = filler[:len(filler)/2]
 		}
 	}
-	w.state.requeue(q, 1, false)
+	w.state.requeue(q, 1, Requeue)
 	w.is("counts", w.firstCounts(q.number), [2]uint32{1, 0})
 }
 
-func TestRequeueNeedsItsLevel(t *testing.T) {
-	settle := Settle{Kind: Requeue}
-	for _, c := range []Command{settle, &settle, &Transaction{Operations: []Command{&settle}}} {
-		if checkLevel(c, LevelRequeue-1).Code == OK || checkLevel(c, LevelRequeue).Code != OK {
-			t.Errorf("%T does not start at level %d", c, LevelRequeue)
+func TestUnseenDeliveriesUseNoAttemptAndNoBackoff(t *testing.T) {
+	w := newTarget(t)
+	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-delivery-limit", int32(2),
+		"x-delayed-retry-min", int32(1000))}, Publish{Vhost: 1, RoutingKey: "q"})
+	q := w.queueNumber("q")
+	waitAfter := func(kind SettleKind) int64 {
+		w.do(Settle{Queue: q, Kind: kind, Runs: []Run{{From: 1, To: 1}}})
+		w.reload()
+		kept, _, _ := w.ReadKept(q, 1, 1, 1, 1)
+		w.is("messages", len(kept), 1)
+		return max(kept[0].NotBefore-max(w.state.clock, 1), 0)
+	}
+	for range 6 {
+		w.is("wait after an unseen delivery", waitAfter(Unseen), int64(0))
+	}
+	w.is("wait after the first failure", waitAfter(Return), int64(1000))
+	w.is("wait after a release", waitAfter(Requeue), int64(2000))
+	w.is("counts", w.firstCounts(q), [2]uint32{1, 7})
+}
+
+func TestRequeuesNeedTheirLevels(t *testing.T) {
+	for kind, level := range map[SettleKind]uint16{Requeue: LevelRequeue, Unseen: LevelClients} {
+		settle := Settle{Kind: kind}
+		for _, c := range []Command{settle, &settle, &Transaction{Operations: []Command{&settle}}} {
+			if checkLevel(c, level-1).Code == OK || checkLevel(c, level).Code != OK {
+				t.Errorf("%T of kind %d does not start at level %d", c, kind, level)
+			}
 		}
 	}
 }

@@ -132,7 +132,7 @@ func (s *state) dispatchRestoring(c Command) Result {
 	case *LeaderStarted, *LeaderResumed:
 		s.abortRestore()
 		return s.dispatch(c)
-	case *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *OpenSession, *MarkLate, *ClockOffset:
+	case *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *OpenSession, *RecordClient, *MarkLate, *ClockOffset:
 		return s.dispatch(c)
 	case *RestorePart:
 		p.received += uint64(len(c.Bytes))

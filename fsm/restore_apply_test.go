@@ -67,7 +67,7 @@ func TestRestoreRefusesOtherChanges(t *testing.T) {
 	for _, c := range samples(t) {
 		switch c.(type) {
 		case *LeaderStarted, *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *Audit, *RaiseFeatureLevel,
-			*LeaderResumed, *OpenSession, *MarkLate, *Steps, *ClockOffset,
+			*LeaderResumed, *OpenSession, *RecordClient, *MarkLate, *Steps, *ClockOffset,
 			*RestorePart, *RestoreImage, *RestoreMessages, *RestoreShared, *FinishRestore:
 		default:
 			w.wantRefusal(w.one(c), "a restore is in progress")

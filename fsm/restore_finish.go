@@ -127,7 +127,7 @@ func (i *image) keepCluster(target *image) {
 	i.Index, i.Term = target.Index, target.Term
 	i.resumeClock(target)
 	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
-	i.Cursor, i.Uploads, i.v7 = [2]uint64{}, nil, sectionV7{}
+	i.Cursor, i.Uploads, i.v7, i.v22.Records = [2]uint64{}, nil, sectionV7{}, nil
 	i.v5.Parameters = append(i.v5.Parameters, target.v5.Parameters...) // at most the load record
 }
 

@@ -14,7 +14,7 @@ import (
 // restore remove all.
 type SessionRecord struct {
 	Session Session
-	Holder  string // Raft server ID of the member that accepted the connection
+	Holder  string // Raft server ID of the member that accepted the connection; "" after RecordClient
 	Late    bool   // see MarkLate
 }
 
@@ -34,6 +34,15 @@ func (m *Machine) SessionRecords() []SessionRecord {
 	m.mu.RUnlock()
 	slices.SortFunc(records, func(a, b SessionRecord) int { return compareSessions(a.Session, b.Session) })
 	return records
+}
+
+// ClientRecords returns the records that RecordClient has created, sorted by session, each as the
+// command that would create it. The caller must not modify the slices in a Source.
+func (m *Machine) ClientRecords() []RecordClient {
+	m.mu.RLock()
+	view := m.state.clients.View()
+	m.mu.RUnlock()
+	return view.Sorted()
 }
 
 // sessionRecords is the table of recorded sessions.
@@ -77,6 +86,7 @@ func (t *sessionRecords) markLate(c *MarkLate) {
 // deleteRecord removes a session's record, if it has one, without updating s.drop.
 func (s *state) deleteRecord(id Session) {
 	if s.records.remove(id) {
+		s.clients.Remove(id)
 		s.releaseMQTTSession(id)
 	}
 }
@@ -99,6 +109,13 @@ func (s *state) applyOpenSession(c *OpenSession) {
 	s.records.put(SessionRecord{Session: c.Session, Holder: strings.Clone(c.Holder)})
 	for _, q := range s.drop.owned[c.Session] {
 		s.drop.removeExclusive(q)
+	}
+}
+
+func recordClient(s *state, c *RecordClient) {
+	if s.clients.Has(c.Session) || len(c.Verifier) > 0 && !s.records.has(c.Session) {
+		s.applyOpenSession(&OpenSession{Session: c.Session})
+		s.clients.Apply(c)
 	}
 }
 

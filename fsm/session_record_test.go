@@ -192,3 +192,30 @@ func BenchmarkDeliveryCounts(b *testing.B) {
 		})
 	}
 }
+
+func TestClientRecordsLastAsLongAsTheirSessions(t *testing.T) {
+	w := newTarget(t)
+	first := Source{Queue: 9, Key: []byte("k"), Fence: 3, Order: 4, Exclusive: true, Kept: []KeptDelivery{{Sequence: 5, Requeues: 1}}}
+	second, holder := Source{Queue: 7, Key: []byte("l")}, Session{Term: 1, Number: 3}
+	w.do(RecordClient{Session: recorded, Verifier: []byte("v"), Put: []Source{{Queue: 8}, {Queue: 9}}},
+		PutQueue{Vhost: 1, Name: "private", Exclusive: true, Owner: recorded}, part(recorded, 1, 0, 6, "abc"),
+		RecordClient{Session: recorded, Verifier: []byte("ignored"), Put: []Source{first, second}, Delete: []uint64{8}},
+		RecordClient{Session: unrecorded, Put: []Source{first}},
+		OpenSession{Session: holder, Holder: "n1"}, RecordClient{Session: holder, Verifier: []byte("v")},
+		LeaderResumed{Leader: "n2"})
+	w.reload()
+	w.is("records", w.ClientRecords(), []RecordClient{{Session: recorded, Verifier: []byte("v"), Put: []Source{second, first}}})
+	w.is("owners without a record", len(w.Owners(1, 10)), 0)
+	w.is("bytes of uploads", w.state.uploads.Sum(), uint64(0))
+
+	for name, end := range map[string]Command{"ClientGone": ClientGone{Session: recorded}, "LeaderStarted": LeaderStarted{}} {
+		w.do(RecordClient{Session: recorded, Verifier: []byte("v"), Put: []Source{first}}, end)
+		w.is("records after "+name, len(w.ClientRecords()), 0)
+		w.is("hash after "+name, w.state.clients.Sum(), uint64(0))
+	}
+
+	w.do(RecordClient{Session: recorded, Verifier: []byte("v"), Put: []Source{first}})
+	target := newTarget(t)
+	target.restoreFrom(w, FinishRestore{})
+	w.is("records after a restore", len(target.ClientRecords()), 0)
+}

@@ -7,31 +7,40 @@ import (
 )
 
 // The index counts every requeue of a message, because that count identifies a delivery across leaders
-// (rule 28). From a message's first Requeue on, state.failures counts its failed deliveries separately.
+// (rule 28). From a message's first Requeue or Unseen on, state.failures counts its failed and its
+// unseen deliveries separately.
 
 // requeue makes a live message ready again, unless a failure exceeds its delivery limit.
-func (s *state) requeue(q *queue, sequence uint64, failed bool) {
-	failures, separate := annotation.ParseCount(s.failures.Get(q.annotationKey(sequence)))
-	switch {
-	case separate && failed:
-		failures = min(failures+1, msgstore.MaxDeliveryCount)
-		_ = s.putFailures(q, sequence, failures) // the entry does not grow
-	case !separate && !failed:
-		failures = q.messages.Deliveries(sequence)
-		separate = q.takesAnnotations() && s.putFailures(q, sequence, failures) == nil
+func (s *state) requeue(q *queue, sequence uint64, kind SettleKind) {
+	failed := kind == Return || s.featureLevel < LevelRequeue
+	unseen := !failed && kind == Unseen
+	counts, separate := annotation.ParseCounts(s.failures.Get(q.annotationKey(sequence)))
+	if !separate {
+		counts.Failures = q.messages.Deliveries(sequence)
+	}
+	if failed {
+		counts.Failures = min(counts.Failures+1, msgstore.MaxDeliveryCount)
+	} else if unseen {
+		counts.Unseen = min(counts.Unseen+1, msgstore.MaxDeliveryCount)
+	}
+	if separate || !failed && q.takesAnnotations() { // a change of only Failures does not grow the entry
+		separate = s.putCounts(q, sequence, counts) == nil || separate
 	}
 	q.messages.Unclaim(sequence)
 	q.messages.CountDelivery(sequence, s.featureLevel >= LevelSessions)
 	requeues := q.messages.Deliveries(sequence)
 	if !separate { // also if the table is full
-		failures = requeues
+		counts.Failures = requeues
 	}
-	if failed && q.rules.DeliveryLimit >= 0 && int64(failures) > q.rules.DeliveryLimit {
+	if failed && q.rules.DeliveryLimit >= 0 && int64(counts.Failures) > q.rules.DeliveryLimit {
 		s.kill(q, sequence, DeliveryLimit)
 		s.counters.overDeliveryLimit++
 		return
 	}
-	wait := q.rules.Retry.WaitAfter(failed, failures, requeues)
+	wait := int64(0)
+	if !unseen { // the index's count cycles, so it may be the lower one
+		wait = q.rules.Retry.WaitAfter(failed, counts.Failures, max(requeues, counts.Unseen+1)-counts.Unseen)
+	}
 	s.steps.requeued(q, sequence, wait)
 	if wait > 0 {
 		q.messages.Postpone(sequence, max(s.clock, 1)+wait)
@@ -40,9 +49,9 @@ func (s *state) requeue(q *queue, sequence uint64, failed bool) {
 	}
 }
 
-// putFailures stores the number of a message's failed deliveries until it leaves q.
-func (s *state) putFailures(q *queue, sequence uint64, n uint32) error {
-	if err := s.failures.Put(q.vhost.number, q.annotationKey(sequence), annotation.Count(n), 0); err != nil {
+// putCounts stores the counts of a message until it leaves q.
+func (s *state) putCounts(q *queue, sequence uint64, n annotation.Counts) error {
+	if err := s.failures.Put(q.vhost.number, q.annotationKey(sequence), n.Fields(), 0); err != nil {
 		return err
 	}
 	s.watchRemoval(q, sequence)
@@ -56,8 +65,8 @@ func (s *state) splitCounts(q *queue, messages []Message) {
 	}
 	for i := range messages {
 		m := &messages[i]
-		if failures, ok := annotation.ParseCount(s.failures.Get(q.annotationKey(m.Sequence))); ok {
-			m.DeliveryCount, m.Uncounted = failures, m.DeliveryCount-failures
+		if n, ok := annotation.ParseCounts(s.failures.Get(q.annotationKey(m.Sequence))); ok {
+			m.DeliveryCount, m.Uncounted = n.Failures, m.DeliveryCount-n.Failures
 		}
 	}
 }
@@ -83,10 +92,10 @@ func (s *state) applySettle(c *Settle) Result {
 			s.steps.removed(MessageRejected, s.steps.deathReason(q, Rejected), q, c.Runs, n)
 		}
 		s.counters.rejected += n
-	case Return, Requeue:
+	case Return, Requeue, Unseen:
 		for _, r := range c.Runs {
 			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
-				s.requeue(q, at, c.Kind == Return || s.featureLevel < LevelRequeue)
+				s.requeue(q, at, c.Kind)
 				n++
 			}
 		}

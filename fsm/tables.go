@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
+	"github.com/warrenmq/warren/fsm/internal/tables/clients"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
@@ -22,6 +23,7 @@ type tables struct {
 	parameters   parameters.Table
 	policies     *policy.Table
 	records      sessionRecords
+	clients      clients.Table // a part of records
 	dedup        dedup.Table
 	uploads      upload.Table
 	producers    producer.Table
@@ -53,7 +55,7 @@ func (s *state) initTables() {
 
 func (t *tables) hashSum() uint64 {
 	return t.access.Sum() + t.parameters.Sum() + t.policies.Sum() + t.records.sum + t.dedup.Sum() + t.uploads.Sum() +
-		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum()
+		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum() + t.clients.Sum()
 }
 
 // deleteVhost skips the tables whose rows belong to a session, an exchange or a queue.
@@ -74,6 +76,7 @@ type tablesView struct {
 	annotations, failures annotation.View
 	mqttSessions          keyed.View[mqttsession.Session]
 	retained              keyed.View[retained.Message]
+	clients               clients.View
 }
 
 // view copies the small tables into i, and returns the others.
@@ -83,13 +86,14 @@ func (t *tables) view(i *image) tablesView {
 	i.Policies, i.v10.Kept = t.policies.View()
 	i.v7, i.Uploads = t.records.view(), t.uploads.View()
 	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
-		t.mqttSessions.View(), t.retained.View()}
+		t.mqttSessions.View(), t.retained.View(), t.clients.View()}
 }
 
 // addTo completes a copy of the image that view has filled. It needs no lock.
 func (v *tablesView) addTo(i *image) {
 	i.v4, i.Windows = v.access.Image(), v.windows.Images()
 	i.v5.Parameters, i.v7.Records = i.v5.Parameters.Sorted(), slices.Clone(i.v7.Records)
+	i.v22 = v.clients.Image()
 	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
 	i.v14.Annotations = append(v.annotations.Images(), v.failures.Images()...)
 	i.v15 = sectionV15{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
@@ -101,6 +105,7 @@ func (v *tablesView) addTo(i *image) {
 // loadBeforeTopology loads the tables that need only the vhosts.
 func (t *tables) loadBeforeTopology(i *image) error {
 	t.records.load(&i.v7)
+	t.clients.Load(&i.v22)
 	t.parameters.HoldLinks(i.v20.LinksHeld)
 	if err := t.access.Load(&i.v4); err != nil {
 		return err

@@ -47,6 +47,8 @@ func samples() []Command {
 		&BeginRestore{}, &RestorePart{[]byte("part")}, &RestoreImage{[]byte("image")},
 		&RestoreMessages{9, []byte("messages")}, &FinishRestore{"guest", false},
 		&FinishRestore{"guest", true}, &ReleaseLinks{}, &RestoreShared{[]byte("groups")},
+		&RecordClient{s, []byte("v"), []Source{{9, []byte("k"), 300, 2, true, []KeptDelivery{{1 << 33, 300}}}}, []uint64{1, 300}},
+		&Settle{9, Unseen, runs},
 		&OpenSession{s, "n1"}, &MarkLate{"n1", true}, &LeaderResumed{"n1", boots},
 		&Steps{[]Step{{s, 1 << 33, 0, 300}, {Session{2, 1}, 1, 300, 1}}}, &Steps{},
 		&PutCursor{9, "c", 300, true}, &AdvanceCursor{9, "c", 10, 1 << 33}, &DeleteCursor{9, "c"},

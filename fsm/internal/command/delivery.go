@@ -15,14 +15,18 @@ const (
 	Return      SettleKind = 2 // requeue the message and count the delivery against the delivery limit
 	Unclaim     SettleKind = 3 // make a message that was reserved but not delivered available again
 	Requeue     SettleKind = 4 // like Return, but the delivery has not failed and is not counted
+	Unseen      SettleKind = 5 // like Requeue, but no application saw the delivery, so it has no backoff
 )
 
-// Requeues reports whether k is Return or Requeue.
-func (k SettleKind) Requeues() bool { return k == Return || k == Requeue }
+// Requeues reports whether k is Return, Requeue or Unseen.
+func (k SettleKind) Requeues() bool { return k == Return || k == Requeue || k == Unseen }
 
 func (k SettleKind) level() uint16 {
-	if k == Requeue {
+	switch k {
+	case Requeue:
 		return feature.Requeue
+	case Unseen:
+		return feature.Clients
 	}
 	return 0
 }
@@ -62,7 +66,7 @@ func (d *Decoder) Settle(s *Settle) {
 	d.ExpectArray(3)
 	s.Queue = d.Uint()
 	kind := d.Uint()
-	if kind > uint64(Requeue) {
+	if kind > uint64(Unseen) {
 		d.Fail()
 	}
 	s.Kind, s.Runs = SettleKind(kind), d.runs(s.Runs[:0])

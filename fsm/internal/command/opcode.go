@@ -89,6 +89,7 @@ const (
 	OpChangeSubscriptions   Opcode = 117
 	OpReleaseLinks          Opcode = 118
 	OpRestoreShared         Opcode = 119
+	OpRecordClient          Opcode = 120
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -187,6 +188,7 @@ func init() {
 		OpChangeSubscriptions:   {level: 17, decode: decodeChangeSubscriptions},
 		OpReleaseLinks:          {level: levelLinkHold, decode: decodeReleaseLinks},
 		OpRestoreShared:         {level: 18, decode: decodeRestoreShared},
+		OpRecordClient:          {level: 20, decode: decodeRecordClient},
 	}
 }
 

@@ -37,6 +37,7 @@ const (
 	SeedMQTTSession = 0x9159015a3070dd17
 	SeedRetained    = 0x152fecd8f70e5939
 	SeedLinkHold    = 0x67332667ffc00b31
+	SeedClient      = 0x8eb44a8768581511
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

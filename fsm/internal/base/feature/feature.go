@@ -126,4 +126,8 @@ const (
 	RandomExchange = 19
 	// STOMP is the level from which nodes serve STOMP.
 	STOMP = 19
+
+	// Clients is the level from which native clients resume their sessions, and a delivery that no
+	// application saw can be requeued without a trace in the retry rules.
+	Clients = 20
 )

@@ -2,17 +2,34 @@ package annotation
 
 import "encoding/binary"
 
-// countPrefix starts an unsigned 32-bit field with an empty name, which Merge never returns. The
+// These start an unsigned field of 32 or 64 bits with an empty name, which Merge never returns. The
 // images of a Table of counts can therefore share a list with those of a Table of headers.
-const countPrefix = "\x00i"
+const (
+	failuresPrefix = "\x00i"
+	bothPrefix     = "\x00l"
+)
 
-// Count returns the fields of an entry that holds a number instead of headers.
-func Count(n uint32) []byte { return binary.BigEndian.AppendUint32([]byte(countPrefix), n) }
+// Counts divides the requeues of a message.
+type Counts struct {
+	Failures uint32 // failed deliveries
+	Unseen   uint32 // deliveries that never reached an application
+}
 
-// ParseCount returns the number in a result of Count. ok is false for any other fields.
-func ParseCount(fields []byte) (n uint32, ok bool) {
-	if len(fields) != len(countPrefix)+4 || string(fields[:len(countPrefix)]) != countPrefix {
-		return 0, false
+// Fields returns the fields of an entry that holds the counts instead of headers.
+func (c Counts) Fields() []byte {
+	if c.Unseen == 0 {
+		return binary.BigEndian.AppendUint32([]byte(failuresPrefix), c.Failures)
 	}
-	return binary.BigEndian.Uint32(fields[len(countPrefix):]), true
+	return binary.BigEndian.AppendUint64([]byte(bothPrefix), uint64(c.Unseen)<<32|uint64(c.Failures))
+}
+
+// ParseCounts is the inverse of Counts.Fields. ok is false for any other fields.
+func ParseCounts(fields []byte) (c Counts, ok bool) {
+	switch {
+	case len(fields) == len(failuresPrefix)+4 && string(fields[:2]) == failuresPrefix:
+		return Counts{Failures: binary.BigEndian.Uint32(fields[2:])}, true
+	case len(fields) == len(bothPrefix)+8 && string(fields[:2]) == bothPrefix:
+		return Counts{Unseen: binary.BigEndian.Uint32(fields[2:]), Failures: binary.BigEndian.Uint32(fields[6:])}, true
+	}
+	return c, false
 }
