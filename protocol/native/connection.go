@@ -134,6 +134,23 @@ func (*ChannelClose) FrameType() Type { return TypeChannelClose }
 
 func (f *ChannelClose) fields(c *codec) { f.Head.headOnlyFields(c) }
 
+// SeenChannelClose is ChannelClose with the fields that newer clients append.
+type SeenChannelClose struct {
+	ChannelClose
+	// Listed says that the application saw none of the unacknowledged deliveries outside Seen, which
+	// are then requeued as by an UnseenNack.
+	Listed bool
+	Seen   []Range
+}
+
+func (f *SeenChannelClose) fields(c *codec) {
+	c.begin(4)
+	f.Head.fields(c)
+	c.bool(&f.Listed)
+	c.tagRanges(&f.Seen)
+	c.end()
+}
+
 // headOnlyFields encodes or decodes a payload that consists of just a Head.
 func (h *Head) headOnlyFields(c *codec) {
 	c.begin(2)

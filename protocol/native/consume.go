@@ -97,6 +97,23 @@ func (f *Qos) fields(c *codec) {
 	c.end()
 }
 
+// ConsumerQos is Qos with the field that newer clients append.
+type ConsumerQos struct {
+	Qos
+	// ConsumerTag, unless empty, names a running consumer. Only its limit changes, and PrefetchCount
+	// must not be 0.
+	ConsumerTag string
+}
+
+func (f *ConsumerQos) fields(c *codec) {
+	c.begin(5)
+	f.Head.fields(c)
+	c.uint32(&f.PrefetchCount)
+	c.bool(&f.PerChannel)
+	c.string(&f.ConsumerTag)
+	c.end()
+}
+
 // Delivery is a message sent to a client. If Upload is nonzero, the body was pushed earlier as
 // BodyPart frames with that number; otherwise it is in Body.
 type Delivery struct {
@@ -112,6 +129,10 @@ type Delivery struct {
 	// ID is the broker's ID for the message, the same as PeekRow.ID. It is zero if the broker is
 	// too old to send it.
 	ID [2]uint64
+	// Attempt is 1 plus the number of the message's failed deliveries, and 0 if the broker is too old.
+	Attempt uint32
+	// Ticket proves the delivery in a Resume. It is empty if the delivery cannot be resumed.
+	Ticket []byte
 }
 
 func (f *Delivery) fields(c *codec) {
@@ -123,18 +144,26 @@ func (f *Delivery) fields(c *codec) {
 	c.string(&f.Queue)
 	c.bytes(&f.Properties)
 	c.body(&f.Body, &f.Upload)
-	if !c.encoding || f.idElements() > 0 {
+	if !c.encoding || f.laterElements() > 0 {
 		c.uint64(&f.ID[0])
 		c.uint64(&f.ID[1])
 	}
+	if !c.encoding || f.laterElements() > len(f.ID) {
+		c.uint32(&f.Attempt)
+		c.bytes(&f.Ticket)
+	}
 }
 
-// idElements returns how many trailing array elements encode ID. A zero ID is omitted.
-func (f *Delivery) idElements() int {
-	if f.ID == [2]uint64{} {
-		return 0
+// laterElements returns how many array elements encode the fields from ID on. Trailing zeros are
+// omitted.
+func (f *Delivery) laterElements() int {
+	switch {
+	case f.Attempt != 0 || len(f.Ticket) > 0:
+		return len(f.ID) + 2
+	case f.ID != [2]uint64{}:
+		return len(f.ID)
 	}
-	return len(f.ID)
+	return 0
 }
 
 // Deliver pushes a message to a consumer.
@@ -147,7 +176,7 @@ type Deliver struct {
 func (*Deliver) FrameType() Type { return TypeDeliver }
 
 func (f *Deliver) fields(c *codec) {
-	c.begin(10 + f.idElements())
+	c.begin(10 + f.laterElements())
 	f.Head.fields(c)
 	f.Delivery.fields(c)
 	c.end()
@@ -198,7 +227,7 @@ type GetOK struct {
 func (*GetOK) FrameType() Type { return TypeGet.Response() }
 
 func (f *GetOK) fields(c *codec) {
-	c.begin(13 + f.idElements())
+	c.begin(13 + f.laterElements())
 	f.reply(c)
 	c.bool(&f.Found)
 	f.Delivery.fields(c)

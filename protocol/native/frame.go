@@ -56,6 +56,7 @@ const (
 
 	TypeObserve Type = 0x29
 	TypeGuard   Type = 0x2a // precedes a request; has no response
+	TypeResume  Type = 0x2b
 
 	// ResponseBit is added to a request's type to form the type of its response.
 	ResponseBit Type = 0x8000_0000
@@ -84,7 +85,7 @@ var typeNames = [...]string{
 	TypeLimitPut: "limit put", TypeUserPut: "user put", TypeUserDelete: "user delete",
 	TypePermissionPut: "permission put", TypePermissionDelete: "permission delete",
 	TypeTopicPermissionPut: "topic permission put", TypeTopicPermissionDelete: "topic permission delete",
-	TypeUpdateSecret: "update secret", TypeObserve: "observe", TypeGuard: "guard",
+	TypeUpdateSecret: "update secret", TypeObserve: "observe", TypeGuard: "guard", TypeResume: "resume",
 }
 
 // String returns the name that docs/reference/native-protocol.md uses for the type.

@@ -62,6 +62,23 @@ func AppendNack(b []byte, f *Nack) []byte {
 	return patchLength(c.b, at)
 }
 
+// UnseenNack is Nack with the field that newer clients append.
+type UnseenNack struct {
+	Nack
+	// Unseen, with Requeue, says that the application never saw the deliveries. They then count towards
+	// no delivery limit, and have no retry delay.
+	Unseen bool
+}
+
+func (f *UnseenNack) fields(c *codec) {
+	c.begin(5)
+	f.Head.fields(c)
+	c.tagRanges(&f.Ranges)
+	c.bool(&f.Requeue)
+	c.bool(&f.Unseen)
+	c.end()
+}
+
 // SettleOK is the response to Ack and Nack.
 type SettleOK struct {
 	Reply
