@@ -14,8 +14,9 @@ type Holding struct {
 }
 
 // Adopt takes over consumers and unacknowledged deliveries from an earlier leadership, and starts
-// deliveries. Call it at most once, on a new dispatcher, before clients or expiry use the queue. It
-// submits commands to Env.System and Env.Claims, and does not wait for them.
+// deliveries. Call it at most once, on a new dispatcher, before clients or expiry use the queue.
+// Between Hold and Release, it may be called any number of times, and starts nothing. It submits
+// commands to Env.System and Env.Claims, and does not wait for them.
 //
 // consumers is in joining order. The caller has added each to its Window and called UseCredit for
 // each of its deliveries. A consumer that was already removed from its window receives nothing, and
@@ -39,7 +40,7 @@ func (d *Dispatcher) Adopt(consumers []*Consumer, held []Holding) {
 		}
 	}
 	if d.groups != nil {
-		d.groups.adopt(held)
+		d.groups.adopted = append(d.groups.adopted, held...)
 	}
 	for _, c := range consumers {
 		d.consumers.add(c)
@@ -57,14 +58,26 @@ func (d *Dispatcher) Adopt(consumers []*Consumer, held []Holding) {
 			d.active = c
 		}
 	}
+	if len(consumers) > 0 {
+		d.env.Consumers.Add(int64(len(consumers)))
+		d.announce(false)
+	}
+	if !d.IsHeld() {
+		d.finishAdoption(consumers)
+	}
+}
+
+// finishAdoption starts the deliveries to consumers, which is in joining order. The caller holds mu.
+func (d *Dispatcher) finishAdoption(consumers []*Consumer) {
+	if d.groups != nil {
+		d.groups.sortAdopted()
+	}
 	if d.claims != nil {
-		d.adoptClaims(held)
+		d.adoptClaims()
 	} else {
 		d.dropClaims()
 	}
 	if len(consumers) > 0 {
-		d.env.Consumers.Add(int64(len(consumers)))
-		d.announce(false)
 		d.startDeliveries(busyFirst(consumers)...)
 	}
 }
@@ -123,9 +136,9 @@ func (d *Dispatcher) Rejoin(c *Consumer) error {
 // balance releases only those that the adopted consumers have no credit for. Releasing all of them
 // would let the length limit drop messages that a consumer is about to receive. The caller holds
 // mu.
-func (d *Dispatcher) adoptClaims(held []Holding) {
+func (d *Dispatcher) adoptClaims() {
 	machine, number := d.env.Machine, d.queue.Number
-	var claimed runSet
+	var claimed, unclaimed runSet
 	for _, r := range machine.ClaimedRuns(number) {
 		for s := r.From; s <= r.To; s++ {
 			claimed.add(s)
@@ -134,11 +147,17 @@ func (d *Dispatcher) adoptClaims(held []Holding) {
 			}
 		}
 	}
-	for batch := range slices.Chunk(d.unacked.runs(&claimed), releaseStep) {
-		d.submitClaims(d.claimCommand(&fsm.Claim{Queue: number, Runs: batch}, func(int) {}))
+	for _, r := range d.unacked.runs(&d.requeuing) {
+		for s := r.From; s <= r.To; s++ {
+			d.claims.untrackSize(s) // startClaiming may have run during a hold
+			d.claims.trackSize(s, machine.NextSize(number, d.levelOf(s), s))
+			if !claimed.has(s) {
+				unclaimed.add(s)
+			}
+		}
 	}
-	for _, h := range held {
-		d.claims.trackSize(h.Sequence, machine.NextSize(number, d.levelOf(h.Sequence), h.Sequence))
+	for batch := range slices.Chunk(unclaimed.runs(&runSet{}), releaseStep) {
+		d.submitClaims(d.claimCommand(&fsm.Claim{Queue: number, Runs: batch}, func(int) {}))
 	}
 	d.balance()
 }

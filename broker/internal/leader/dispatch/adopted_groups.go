@@ -7,10 +7,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// adopt notes deliveries of an earlier leadership. Their group keys are read before the next
-// delivery, so that a disk read delays only this queue.
-func (gs *groups) adopt(held []Holding) {
-	gs.adopted = slices.Clone(held)
+// sortAdopted prepares the deliveries of an earlier leadership for assignAdopted. Their group keys are
+// read before the next delivery, so that a disk read delays only this queue.
+func (gs *groups) sortAdopted() {
 	slices.SortFunc(gs.adopted, func(a, b Holding) int { return cmp.Compare(a.Sequence, b.Sequence) })
 }
 

@@ -109,7 +109,7 @@ func (d *Dispatcher) capacity() (bounded, unbounded int) {
 // holds mu.
 func (d *Dispatcher) balance() {
 	claims := d.claims
-	if claims == nil || d.closed || claims.purging > 0 {
+	if claims == nil || d.closed || claims.purging > 0 || d.IsHeld() {
 		return
 	}
 	bounded, unbounded := d.capacity()

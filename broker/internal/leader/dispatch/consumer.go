@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -42,6 +43,8 @@ type Consumer struct {
 	// Activity, unless nil, learns whether the consumer is its queue's single active one: when it
 	// joins, and at each change. It is called in order with Sink.Deliver, and must not block.
 	Activity func(active bool)
+	// AwaitRecord, unless nil, makes Join wait for a further command before the first delivery.
+	AwaitRecord func(context.Context) error
 	// StreamUnacked, unless nil, counts the unacknowledged deliveries from streams of all consumers
 	// that share it. Their readers pause at MaxStreamUnacked.
 	StreamUnacked *atomic.Int64
@@ -64,6 +67,17 @@ type Consumer struct {
 // Unacked returns the number of deliveries that use the consumer's credit. The caller holds the
 // window's lock.
 func (c *Consumer) Unacked() uint32 { return c.unacked }
+
+// SetPrefetch changes the limit of a consumer that has one, to another that is not 0. The caller holds
+// the window's lock, and releases it with UnlockAndClaim.
+func (c *Consumer) SetPrefetch(limit uint32) {
+	if s := c.share; s != nil {
+		s.prefetch += int64(limit) - int64(c.Prefetch)
+		c.window.updateShare(c.Dispatcher, s)
+	}
+	c.Prefetch = limit
+	c.unpark()
+}
 
 // deliver passes a message to the sink. It returns false if the consumer was cancelled, or another
 // queue has used the window's credit since the consumer was picked. The caller holds the

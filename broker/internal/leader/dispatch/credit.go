@@ -43,14 +43,15 @@ func (s *creditShare) count(c *Consumer, sign int64) {
 // the pool changed.
 func (s *creditShare) update(limit uint32, used int) bool {
 	var bounded, unbounded int64
+	prefetch := max(s.prefetch, 0) // a consumer may hold more than a lowered limit
 	switch free := int64(limit) - int64(used); {
 	case limit == 0:
-		bounded, unbounded = s.prefetch, s.unlimited+s.autoAck
+		bounded, unbounded = prefetch, s.unlimited+s.autoAck
 	case free <= 0: // the shared prefetch limit is reached, which stops auto-ack consumers too
 	case s.unlimited > 0:
 		bounded, unbounded = free, s.autoAck
 	default:
-		bounded, unbounded = min(free, s.prefetch), s.autoAck
+		bounded, unbounded = min(free, prefetch), s.autoAck
 	}
 	if bounded == s.bounded && unbounded == s.unbounded {
 		return false

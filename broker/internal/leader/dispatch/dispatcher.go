@@ -60,7 +60,8 @@ type Dispatcher struct {
 	stream *stream       // nil unless x-queue-type is stream
 	signal chan struct{} // capacity 1; wakes the delivery loop
 
-	suspended atomic.Int32 // calls of Suspend that Resume has not undone
+	suspended atomic.Int32         // calls of Suspend that Resume has not undone
+	hold      atomic.Pointer[hold] // nil unless Hold is in effect; written with mu held
 
 	mu        combiningLock
 	closed    bool

@@ -19,6 +19,11 @@ var (
 // is called before the first delivery. Join fails with ErrClosed or ErrExclusive, or with the error
 // of ctx or the submission queue.
 func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) error {
+	if h := d.hold.Load(); h != nil && (h.exclusive || c.Exclusive) { // the outcome depends on who returns
+		if err := d.AwaitRelease(ctx); err != nil {
+			return err
+		}
+	}
 	d.mu.Lock()
 	for d.deleting != nil {
 		deleting := d.deleting
@@ -39,6 +44,9 @@ func (d *Dispatcher) Join(ctx context.Context, c *Consumer, started func()) erro
 	d.mu.Unlock()
 
 	err := d.env.System.Barrier(ctx)
+	if err == nil && c.AwaitRecord != nil {
+		err = c.AwaitRecord(ctx)
+	}
 	d.mu.Lock()
 	d.joining--
 	if err == nil && d.closed {
@@ -96,6 +104,9 @@ func (d *Dispatcher) enlist(c *Consumer) {
 // startDeliveries starts or wakes the delivery loop for consumers that were just added. The caller
 // holds mu.
 func (d *Dispatcher) startDeliveries(added ...*Consumer) {
+	if d.IsHeld() {
+		return
+	}
 	d.reportActive(added...)
 	loop := d.run
 	if d.stream != nil {

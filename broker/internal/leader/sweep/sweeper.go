@@ -34,12 +34,13 @@ const (
 	unackedPerMilli     = 100     // unacknowledged messages that delay the next check of an overdue queue by 1 ms
 	expireBytes         = 4096    // estimated size of an Expire command
 
-	minPause        = 5 * time.Millisecond  // pause after a round of a task, per message handled
-	maxPause        = 20 * time.Millisecond // the longest such pause
-	maxSleep        = time.Hour             // longest wait for a deadline; keeps durations in range
-	overdueInterval = time.Second           // interval between commands for a queue that stays overdue
-	corruptionRetry = 5 * time.Second       // interval between reads of a corrupt queue
-	reconnectTime   = time.Second           // see reconnectGrace
+	minPause        = 5 * time.Millisecond   // pause after a round of a task, per message handled
+	maxPause        = 20 * time.Millisecond  // the longest such pause
+	maxSleep        = time.Hour              // longest wait for a deadline; keeps durations in range
+	overdueInterval = time.Second            // interval between commands for a queue that stays overdue
+	corruptionRetry = 5 * time.Second        // interval between reads of a corrupt queue
+	heldInterval    = 100 * time.Millisecond // interval between checks of an unused queue that is held
+	reconnectTime   = time.Second            // see reconnectGrace
 )
 
 // Env holds the dependencies of a Sweeper.

@@ -21,6 +21,9 @@ func (s *Sweeper) deleteUnused(ctx context.Context, now int64, due []uint64) (r 
 		if d.Unused != 0 && number <= s.grace.lastQueue {
 			d.Unused = max(d.Unused, s.grace.until)
 		}
+		if q := s.env.Dispatcher(number); d.Unused != 0 && q != nil && q.IsHeld() { // its consumers may return
+			d.Unused = max(d.Unused, now+heldInterval.Milliseconds())
+		}
 		if d.Unused != 0 && d.Unused <= now {
 			s.env.System.Post(fsm.DeleteUnused{Queue: number, Since: d.UnusedSince})
 			d.Unused = 0 // if the queue survives, the use that saved it schedules it again
