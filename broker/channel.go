@@ -25,6 +25,7 @@ type Delivery struct {
 	Message     *fsm.Message
 
 	queue, consumer uint64 // the queue's number and consumer.id
+	ticket          *ticket
 }
 
 // Receiver is the broker's interface for writing to a client connection. Its methods are called
@@ -91,6 +92,8 @@ type Channel struct {
 	prefetch    uint32        // prefetch count for new consumers
 	minTimeout  time.Duration // shortest ack timeout of any consumer so far; 0 if none
 	mode        Mode
+	ticket      *ticket  // nil until a delivery has one
+	seen        *[]Range // nil unless ListSeen was called
 }
 
 func newChannel(id uint32, s *Session) *Channel {
@@ -111,6 +114,21 @@ func (ch *Channel) Qos(count uint32, perChannel bool) {
 		return
 	}
 	ch.window.SetLimit(count)
+}
+
+// SetPrefetch changes the prefetch count of a running consumer that has one, to another that is not 0.
+func (ch *Channel) SetPrefetch(tag string, count uint32) error {
+	ch.mu.Lock()
+	defer ch.window.UnlockAndClaim()
+	c := ch.consumers[tag]
+	switch {
+	case c == nil:
+		return errorf(fsm.NotFound, "NOT_FOUND - no consumer '%s' on channel %d", tag, ch.ID)
+	case count == 0 || c.Prefetch == 0 || c.AutoAck:
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a consumer's prefetch count cannot change from or to 0")
+	}
+	c.SetPrefetch(count)
+	return nil
 }
 
 // Get takes the first ready message of a queue and reports whether there was one. It calls answer
@@ -143,6 +161,17 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 	}
 	if err := s.leadership.verify(ctx); err != nil {
 		return false, err
+	}
+	source, awaitRecord := useSource(s, d, false, false)
+	if source != nil {
+		if err := awaitRecord(ctx); err != nil {
+			return false, err
+		}
+		plain := answer
+		answer = func(d *Delivery, ready uint64) {
+			d.ticket = ch.ticketFor(source, d.Message)
+			plain(d, ready)
+		}
 	}
 	if err := d.BeginGet(ctx); err != nil {
 		return false, err
@@ -199,6 +228,14 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 	return r, err
 }
 
+// ListSeen says that the application has seen only the deliveries in the given ranges. Close requeues
+// the others without counting a failed delivery.
+func (ch *Channel) ListSeen(seen []Range) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.seen = &seen
+}
+
 // Close cancels the channel's consumers and requeues its unacknowledged deliveries. It does not
 // wait until that is applied; use Session.Settled to wait.
 func (ch *Channel) Close() {
@@ -213,14 +250,22 @@ func (ch *Channel) Close() {
 		ch.window.Remove(&c.Consumer)
 		c.report(fsm.EventConsumerDeleted)
 		ch.session.countObject(c.object, -1)
+		c.source.CountConsumers(-1)
 	}
 	ch.session.consumers.Add(-int64(len(consumers)))
 	// A concurrent Consume sees that the channel is closed and removes its own consumer.
 	ch.consumers = map[string]*consumer{}
 	ch.endReplies()
-	var requeued unacked.Set
+	var requeued, unseen unacked.Set
+	rest := &requeued
+	if ch.seen != nil {
+		for _, r := range *ch.seen {
+			ch.unacked.Take(r.From, r.To, requeued.Add)
+		}
+		rest = &unseen
+	}
 	for e := range ch.unacked.All {
-		requeued.Add(e)
+		rest.Add(e)
 	}
 	for h := range ch.uncommitted { // also requeue deliveries settled in an uncommitted transaction
 		h.owner = nil
@@ -238,6 +283,10 @@ func (ch *Channel) Close() {
 	for _, t := range requeued.Groups {
 		ch.traceRequeue(&t, "the channel or connection closed")
 		t.Settler.Settle(ch.session.submissions, fsm.Return, nil, t.Sequences()...)
+	}
+	for _, t := range unseen.Groups {
+		ch.traceRequeue(&t, "the channel closed before the application saw the message")
+		t.Settler.Settle(ch.session.submissions, ch.allowedKind(fsm.Unseen), nil, t.Sequences()...)
 	}
 	for _, c := range consumers {
 		ch.session.leave(c)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/clientsession"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/unacked"
 	"github.com/warrenmq/warren/broker/internal/limit/quota"
@@ -66,9 +67,11 @@ type consumer struct {
 	channel   *Channel
 	timeout   time.Duration // acknowledgement timeout; 0 for none
 	arguments []byte
-	object    quota.Object // counted while the consumer is registered
-	joined    bool         // the dispatcher has accepted the consumer; guarded by the channel's mu
-	stopDrain func()       // nil unless a drain may be running; guarded by the channel's mu
+	object    quota.Object          // counted while the consumer is registered
+	joined    bool                  // the dispatcher has accepted the consumer; guarded by the channel's mu
+	source    *clientsession.Source // nil unless the client can resume the consumer itself
+	adopted   link.Stamp            // when it joined under an earlier leader; zero if it joined under this one
+	stopDrain func()                // nil unless a drain may be running; guarded by the channel's mu
 }
 
 // consumerOf returns the consumer that c is part of, or nil if c is nil.
@@ -105,7 +108,7 @@ func (c *consumer) Deliver(m *fsm.Message, age time.Duration) {
 	}
 	ch.session.receiver.Deliver(Delivery{Channel: ch.ID, ConsumerTag: c.tag, Tag: ch.lastTag,
 		Queue: d.Queue().Name, Quorum: d.Quorum(), Redelivered: m.Redelivered, Message: m,
-		queue: d.Queue().Number, consumer: c.id})
+		queue: d.Queue().Number, consumer: c.id, ticket: ch.ticketFor(c.source, m)})
 }
 
 // QueueDeleted implements dispatch.Sink.
@@ -151,7 +154,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if ch.readsQoS0(&want) {
 		_, name = ch.session.machine.MQTTQueues(ch.session.Vhost.Number, name)
 	}
-	_, d, err := ch.session.findQueue(ctx, name)
+	_, d, err := findDispatcher(ctx, ch.session, name)
 	if err != nil {
 		return err
 	}
@@ -177,6 +180,9 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	}
 	if ch.session.mqttID == "" { // MQTT redelivers only after a reconnect
 		c.timeout = ch.session.leadership.ackTimeout(d.Queue().Number, want.Timeout)
+	}
+	if !d.IsStream() || options.Cursor != "" { // without a cursor, the client only needs its position
+		c.source, c.AwaitRecord = useSource(ch.session, d, true, c.Exclusive)
 	}
 	ch.mu.Lock()
 	if err = ch.checkNewConsumer(want.Tag); err == nil {
@@ -273,6 +279,7 @@ func (ch *Channel) addConsumer(c *consumer) {
 	ch.consumers[c.tag] = c
 	ch.window.Add(&c.Consumer)
 	ch.session.consumers.Add(1)
+	c.source.CountConsumers(1)
 	ch.noteTimeout(c.timeout)
 }
 
@@ -285,6 +292,7 @@ func (ch *Channel) removeConsumer(c *consumer) {
 		delete(ch.consumers, c.tag)
 		c.report(fsm.EventConsumerDeleted)
 		ch.session.consumers.Add(-1)
+		c.source.CountConsumers(-1)
 		ch.session.countObject(c.object, -1)
 	}
 }

@@ -57,7 +57,7 @@ func (s *Session) deleteExclusiveQueues() {
 		return // the session may resume, or forcedEnd has done it
 	}
 	wait := s.attachment == nil // otherwise the caller serves all sessions of a member
-	for step := range slices.Chunk(s.machine.ExclusiveDeletions(s.ID), term.DropStep) {
+	for step := range slices.Chunk(s.machine.ExclusiveDeletions(ownerOf(s)), term.DropStep) {
 		if s.submissions.Submit(context.Background(), false, submissionsOf(step)...) != nil ||
 			wait && len(step) == term.DropStep && s.submissions.Wait(s.leadership.context) != nil {
 			return // the next leader cleans up

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -317,7 +318,7 @@ func (i *Inspection) OwnerClient(q fsm.QueueInfo) (c Client, ok bool) {
 	l := i.leadership
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s := l.sessions[q.Owner]; s != nil && i.seesClient(&s.Client) {
+	if s := cmp.Or(l.sessions[q.Owner], l.clients.byOwner[q.Owner]); s != nil && i.seesClient(&s.Client) {
 		return s.Client, true
 	}
 	return c, false

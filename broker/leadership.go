@@ -90,6 +90,7 @@ type leadership struct {
 	sessionShares *fairshare.Counter // divides maxSessions among tenants
 
 	links       links
+	clients     clientSessions
 	replies     replies
 	uploads     *largebody.Gate
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
@@ -195,7 +196,9 @@ func (l *leadership) begin(ctx context.Context, prepare prepareFunc) error {
 		return err
 	}
 	l.tracing.Start(ctx, l.start)
+	l.awaitClients()
 	l.adopt(sessions)
+	l.start(func() { l.clients.absent.Run(ctx) })
 	l.duties.RenewUnused(l.leaderless)
 	if prepare == nil {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
+	"github.com/warrenmq/warren/broker/internal/leader/clientsession"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/events"
 	"github.com/warrenmq/warren/broker/internal/leader/follow"
@@ -45,6 +46,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.links.context, l.links.cancel = context.WithCancel(context.Background())
 	l.links.resumption, l.links.outgoing = &b.resumption, b.outgoing
 	l.links.serving, l.links.members = make(chan struct{}), map[string]*member{}
+	l.clients.byDigest, l.clients.byOwner = map[clientsession.Digest]*Session{}, map[fsm.Session]*Session{}
 	l.tracing = b.newTracing(number, l.verify)
 	l.proposer = b.newProposer(l, batch)
 	l.system = l.proposer.NewSystemQueue()

@@ -36,6 +36,11 @@ func (l *leadership) maintain(ctx context.Context) {
 			for _, d := range l.allDispatchers() {
 				d.ReleaseIfIdle()
 			}
+			for _, s := range l.listSessions() {
+				if r := s.record.Load(); r != nil {
+					r.Trim()
+				}
+			}
 		}
 		sessions := l.listSessions()
 		l.uploads.EvictStalled(func(yield func(*largebody.Account) bool) {
@@ -48,6 +53,9 @@ func (l *leadership) maintain(ctx context.Context) {
 		for _, s := range sessions {
 			s.submissions.Trim()
 			s.checkExpiry()
+			if r := s.record.Load(); r != nil {
+				r.CatchUp()
+			}
 		}
 		l.auditor.Tick()
 	}

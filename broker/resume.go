@@ -39,7 +39,9 @@ type resumed struct {
 func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionRecord) ([]resumed, error) {
 	byHolder := map[string][]fsm.SessionRecord{}
 	for _, r := range records {
-		byHolder[r.Holder] = append(byHolder[r.Holder], r)
+		if r.Holder != "" { // see awaitClients for the others
+			byHolder[r.Holder] = append(byHolder[r.Holder], r)
+		}
 	}
 	l.links.mu.Lock()
 	members := maps.Clone(l.links.members)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/clientsession"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/unacked"
 	"github.com/warrenmq/warren/broker/internal/limit/quota"
@@ -17,8 +18,9 @@ import (
 // adoption collects the consumers and deliveries of resumed sessions by queue.
 type adoption struct {
 	leadership *leadership
-	queues     map[uint64]*adoptedQueue // by number
-	consumers  []adoptedConsumer        // those that were not retired
+	queues     map[uint64]*adoptedQueue         // by number
+	consumers  []adoptedConsumer                // those that were not retired
+	sources    map[uint64]*clientsession.Source // by queue; only for a client that resumes its own session
 }
 
 type adoptedQueue struct {
@@ -53,7 +55,14 @@ func (l *leadership) adopt(sessions []resumed) {
 	for _, number := range l.machine.ClaimedQueues() {
 		t.queue(number)
 	}
+	t.transfer()
+	t.finish(sessions)
+}
+
+// transfer gives the dispatchers their consumers and deliveries.
+func (t *adoption) transfer() {
 	for _, c := range t.consumers {
+		c.adopted = c.stamp
 		c.queue.consumers = append(c.queue.consumers, &c.Consumer)
 	}
 	for _, number := range sortedKeys(t.queues) {
@@ -61,7 +70,6 @@ func (l *leadership) adopt(sessions []resumed) {
 			q.dispatcher.Adopt(q.consumers, q.holdings)
 		}
 	}
-	t.finish(sessions)
 }
 
 // rejoin is adopt for sessions without deliveries, while the leadership is serving. Their consumers
@@ -91,8 +99,10 @@ func (l *leadership) rebuild(sessions []resumed) *adoption {
 	for _, s := range sessions {
 		s.handling.Lock()
 		for i := range s.state.Channels {
-			if !s.released {
-				t.addChannel(s.attachment, &s.state.Channels[i])
+			if state := &s.state.Channels[i]; !s.released {
+				ch, expired := t.addChannel(s.session, state)
+				s.channels[ch.ID] = &attachedChannel{Channel: ch, refused: state.Refused}
+				s.expired(ch.ID, expired)
 			}
 		}
 	}
@@ -107,7 +117,9 @@ func (t *adoption) finish(sessions []resumed) {
 	for _, c := range t.consumers {
 		ch := c.channel
 		ch.mu.Lock()
-		c.joined = true
+		if c.joined = true; ch.session.attachment == nil { // a client has resumed it on a new connection
+			c.reportJoined()
+		}
 		ch.mu.Unlock()
 		if c.suspendIfRestricted(); c.unchecked { // a change of permissions has skipped it until now
 			vhost := ch.session.Vhost.Number
@@ -142,14 +154,14 @@ func (t *adoption) queue(number uint64) *adoptedQueue {
 	return q
 }
 
-// addChannel opens a channel as a report describes it. The caller holds the attachment's handling.
-func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
-	s, l := a.session, t.leadership
+// addChannel opens a channel as a report describes it. expired lists the tags of the deliveries that
+// have been requeued.
+func (t *adoption) addChannel(s *Session, state *link.ChannelState) (ch *Channel, expired []uint64) {
+	l := t.leadership
 	s.countObject(quota.Channel(), 1)
 	s.mu.Lock()
-	ch := s.addChannel(state.Number)
+	ch = s.addChannel(state.Number)
 	s.mu.Unlock()
-	a.channels[ch.ID] = &attachedChannel{Channel: ch, refused: state.Refused}
 	ch.configure(&state.Settings)
 	resumed := t.resumeConsumers(ch, state)
 	counts := t.deliveryCounts(state.Holdings)
@@ -166,7 +178,6 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 		consumers[resumed[i].id] = &resumed[i].Consumer
 		resumed[i].addTo(ch, &state.Consumers[i])
 	}
-	var expired []uint64
 	timedOut := map[uint64]bool{}
 	now, since := l.age(), time.Duration(-1<<63)
 	for i, h := range state.Holdings {
@@ -192,7 +203,6 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 			q.holdings = append(q.holdings, holding)
 		}
 	}
-	a.expired(ch.ID, expired)
 	for i, c := range resumed {
 		if c.timedOut = timedOut[c.id]; c.timedOut {
 			ch.window.Remove(&c.Consumer)
@@ -202,6 +212,7 @@ func (t *adoption) addChannel(a *attachment, state *link.ChannelState) {
 			t.consumers = append(t.consumers, c)
 		}
 	}
+	return ch, expired
 }
 
 // addTo adds the consumer to its channel. One that is leaving, retired or gone receives nothing. The

@@ -35,6 +35,7 @@ func (t *adoption) resumeConsumers(ch *Channel, state *link.ChannelState) []adop
 	for i, sub := range state.Consumers {
 		q := t.queue(sub.Number)
 		c := ch.newConsumer(q.dispatcher, Consumer(sub.Consumer), sub.ID)
+		c.source = t.sources[sub.Number]
 		list[i] = adoptedConsumer{consumer: c, queue: q, stamp: sub.Stamp}
 		if !q.dispatcher.IsStream() {
 			continue

@@ -69,7 +69,8 @@ type Session struct {
 	serial      uint64 // unique within the leadership
 	mqttID      string // "" unless the client speaks MQTT
 	receiver    Receiver
-	attachment  *attachment // nil unless the session is resumable
+	attachment  *attachment                  // nil unless a holder can resume the session
+	record      atomic.Pointer[clientRecord] // nil unless the client can resume the session; see Resume
 	submissions *proposer.Queue
 	ended       chan struct{} // closed when the session ends
 	admission   flow.Admission
@@ -160,11 +161,16 @@ func (s *Session) ownsObjects() bool {
 // deletes the session's exclusive queues and uploads. It waits for the log only if the session has
 // at least term.DropStep exclusive queues.
 func (s *Session) Close() {
+	record := s.record.Load()
+	recorded := record != nil && record.Close()
 	s.closeChannels()
 	s.submissions.Seal() // stop running requests from creating anything after the cleanup below
 	owns := s.ownsObjects()
-	if owns {
+	if owns || recorded {
 		s.deleteExclusiveQueues()
+	}
+	if recorded && (!owns || record.ID != s.ID) {
+		s.submissions.Post(fsm.ClientGone{Session: record.ID})
 	}
 	if owns || s.attachment != nil {
 		gone := proposer.NewSubmission(fsm.ClientGone{Session: s.ID}, nil)
@@ -180,6 +186,7 @@ func (s *Session) Close() {
 	l.mu.Lock()
 	if l.sessions[s.ID] == s {
 		delete(l.sessions, s.ID)
+		l.removeClient(s)
 		l.sessionShares.Add(s.tenant(), -1)
 		s.countObject(s.asObject(), -1)
 		s.reportConnection(fsm.EventConnectionClosed)
@@ -317,7 +324,7 @@ func (s *Session) queue(name string) (fsm.QueueInfo, error) {
 	if !ok {
 		return q, s.noQueue(name)
 	}
-	if q.Exclusive && q.Owner != s.ID {
+	if q.Exclusive && q.Owner != ownerOf(s) {
 		return q, errorf(fsm.ResourceLocked,
 			"RESOURCE_LOCKED - cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.",
 			name, s.Vhost.Name)
@@ -325,9 +332,21 @@ func (s *Session) queue(name string) (fsm.QueueInfo, error) {
 	return q, nil
 }
 
-// findQueue is like queue, but also returns the queue's dispatcher. It verifies leadership before
-// it reports NotFound.
+// findQueue is like findDispatcher, but waits while absent clients may hold the queue's messages.
 func (s *Session) findQueue(ctx context.Context, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error) {
+	q, d, err := findDispatcher(ctx, s, name)
+	if err != nil || !d.IsHeld() {
+		return q, d, err
+	}
+	if err := d.AwaitRelease(ctx); err != nil {
+		return q, nil, err
+	}
+	return findDispatcher(ctx, s, name)
+}
+
+// findDispatcher is like Session.queue, but also returns the queue's dispatcher. It verifies leadership
+// before it reports NotFound.
+func findDispatcher(ctx context.Context, s *Session, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error) {
 	q, err := s.queue(name)
 	if err == nil {
 		if d := s.leadership.dispatcher(q.Number); d != nil {

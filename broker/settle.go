@@ -77,6 +77,17 @@ func (ch *Channel) takeRanges(ranges []Range, into *unacked.Set) (unknown []Rang
 // ones.
 func releasesCreditEarly(kind fsm.SettleKind) bool { return !kind.Requeues() }
 
+// allowedKind returns kind, or the most similar one that the feature level allows.
+func (ch *Channel) allowedKind(kind fsm.SettleKind) fsm.SettleKind {
+	switch level := ch.session.machine.FeatureLevel; {
+	case kind != fsm.Unseen || level() >= fsm.LevelClients:
+		return kind
+	case level() >= fsm.LevelRequeue:
+		return fsm.Requeue
+	}
+	return fsm.Return
+}
+
 // creditedLater returns the consumers whose credit is released only when the settlement is applied.
 func creditedLater(kind fsm.SettleKind, g *unacked.Group) []*dispatch.Consumer {
 	if releasesCreditEarly(kind) {
@@ -176,6 +187,7 @@ func (ch *Channel) Recover(ctx context.Context) error {
 // is a PreconditionFailed, but the other ranges are still settled. done also receives the tags that
 // were not outstanding, unless there are too many.
 func (ch *Channel) Settle(kind fsm.SettleKind, ranges []Range, done func(r fsm.Result, unknown []Range)) {
+	kind = ch.allowedKind(kind)
 	var t unacked.Set
 	ch.mu.Lock()
 	unknown, err := ch.takeRanges(ranges, &t)

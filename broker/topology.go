@@ -186,7 +186,7 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 		return QueueState{}, err
 	}
 	c := fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
-		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: s.ID}
+		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: ownerOf(s)}
 	var ignored error
 	if len(q.Arguments) > 0 {
 		ignored = resultError(s.machine.CheckIgnoredArguments(&c))
@@ -196,6 +196,9 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	}
 	if q.Exclusive {
 		s.markOwner()
+		if r := s.record.Load(); r != nil {
+			r.Create()
+		}
 	}
 	state, err := s.declareTopology(ctx, c, permitted)
 	if err != nil {
@@ -310,7 +313,7 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 		}
 		return 0, err
 	}
-	c := fsm.DeleteQueue{Vhost: s.Vhost.Number, Name: name, Number: info.Number, IfEmpty: ifEmpty, Session: s.ID}
+	c := fsm.DeleteQueue{Vhost: s.Vhost.Number, Name: name, Number: info.Number, IfEmpty: ifEmpty, Session: ownerOf(s)}
 	if ifUnused {
 		unblock, unused := d.BlockJoins()
 		if !unused {
@@ -376,7 +379,7 @@ func (s *Session) Bind(ctx context.Context, b Binding) error {
 		return err
 	}
 	_, err := s.declareTopology(ctx, fsm.PutBinding{Vhost: s.Vhost.Number, Source: b.Source,
-		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID}, permitted)
+		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: ownerOf(s)}, permitted)
 	return err
 }
 
@@ -401,7 +404,7 @@ func (s *Session) Unbind(ctx context.Context, b Binding) error {
 		return err
 	}
 	_, err := s.submissions.Call(ctx, fsm.DeleteBinding{Vhost: s.Vhost.Number, Source: b.Source,
-		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: s.ID})
+		Kind: b.Kind, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Session: ownerOf(s)})
 	return err
 }
 

@@ -33,6 +33,8 @@ func check(f native.Frame) error {
 		return cmp.Or(checkNames(f.Queue), checkString("consumer tag", f.ConsumerTag), checkArguments(f.Arguments))
 	case *native.Cancel:
 		return checkString("consumer tag", f.ConsumerTag)
+	case *native.ConsumerQos:
+		return checkString("consumer tag", f.ConsumerTag)
 	case *native.Get:
 		return checkNames(f.Queue)
 	case *native.Peek:

@@ -59,7 +59,7 @@ func (n *connection) run() {
 	}
 	n.Cancel()
 	if n.session != nil {
-		n.session.Close()
+		n.closeSession()
 	}
 	n.Out.Close()
 	n.Wait()
@@ -112,9 +112,10 @@ func (n *connection) handshake() bool {
 	self, cluster := n.server.broker.Self()
 	where := n.server.broker.Where()
 	n.members = addresses(where)
-	n.send(&native.LevelHelloOK{FeatureLevel: n.server.broker.FeatureLevel(), HelloOK: native.HelloOK{
+	level := native.LevelHelloOK{FeatureLevel: n.server.broker.FeatureLevel(), HelloOK: native.HelloOK{
 		Reply: native.Reply{Head: h.Head, Of: native.TypeHello}, NodeID: self.NodeID, ClusterID: cluster,
-		Leader: where.Leader.Native, Members: n.members, FrameMax: frameMax, Heartbeat: heartbeat}})
+		Leader: where.Leader.Native, Members: n.members, FrameMax: frameMax, Heartbeat: heartbeat}}
+	n.send(&native.ResumeHelloOK{LevelHelloOK: level, Resumes: true})
 	// Report an alarm before the client can open a channel and resend unconfirmed publishes.
 	n.sendFlow()
 	interval := time.Duration(heartbeat) * time.Second

@@ -24,7 +24,7 @@ func (n *connection) Deliver(d broker.Delivery) {
 func delivery(d *broker.Delivery) native.Delivery {
 	return native.Delivery{ConsumerTag: d.ConsumerTag, DeliveryTag: d.Tag, Redelivered: d.Redelivered, Exchange: d.Message.Exchange,
 		RoutingKey: d.Message.RoutingKey, Queue: d.Queue, Properties: reserved.Strip(d.Message.Properties),
-		Body: d.Message.Body, ID: d.Message.ID}
+		Body: d.Message.Body, ID: d.Message.ID, Attempt: d.Message.DeliveryCount + 1, Ticket: d.Ticket()}
 }
 
 // deliver writes a delivery frame, preceded by the body in parts if it does not fit in that frame.

@@ -1,6 +1,7 @@
 // Package native is the front end for Warren's native protocol. It validates requests, translates
 // between frames and calls to package broker, and redirects the clients of a follower to the leader.
-// It takes its sockets from package frontend, but needs no holder, because its clients reconnect.
+// It takes its sockets from package frontend, but needs no holder, because its clients resume
+// their own sessions.
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.
 //

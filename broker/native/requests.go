@@ -66,9 +66,14 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 	case *native.Ack:
 		c.settle(len(payload), func() { c.Settle(fsm.Acknowledge, ranges(f.Ranges), c.settleCallback(t, f.RID)) })
 		return true
-	case *native.Nack:
+	case *native.Resume:
+		n.resume(f)
+		return true
+	case *native.UnseenNack:
 		kind := fsm.Reject
-		if f.Requeue {
+		if f.Requeue && f.Unseen {
+			kind = fsm.Unseen
+		} else if f.Requeue {
 			kind = fsm.Return
 		}
 		c.settle(len(payload), func() { c.Settle(kind, ranges(f.Ranges), c.settleCallback(t, f.RID)) })
@@ -82,7 +87,10 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 			}
 		})
 		return true
-	case *native.ChannelClose:
+	case *native.SeenChannelClose:
+		if f.Listed && !(c.reopened && c.requests.Busy()) { // at once, in case the connection closes first
+			c.counted.Load().ListSeen(ranges(f.Seen))
+		}
 		delete(n.channels, head.Channel)
 		n.trackClosing(c)
 	}
@@ -119,7 +127,7 @@ func newRequest(t native.Type) native.Frame {
 	case native.TypeChannelOpen:
 		return &native.ChannelOpen{}
 	case native.TypeChannelClose:
-		return &native.ChannelClose{}
+		return &native.SeenChannelClose{}
 	case native.TypeExchangeDeclare:
 		return &native.ExchangeDeclare{}
 	case native.TypeExchangeDelete:
@@ -139,11 +147,11 @@ func newRequest(t native.Type) native.Frame {
 	case native.TypeCancel:
 		return &native.Cancel{}
 	case native.TypeNack:
-		return &native.Nack{}
+		return &native.UnseenNack{}
 	case native.TypeGet:
 		return &native.Get{}
 	case native.TypeQos:
-		return &native.Qos{}
+		return &native.ConsumerQos{}
 	case native.TypePurge:
 		return &native.Purge{}
 	case native.TypeTx:
@@ -172,6 +180,8 @@ func newRequest(t native.Type) native.Frame {
 		return &native.Observe{}
 	case native.TypeGuard:
 		return &native.Guard{}
+	case native.TypeResume:
+		return &native.Resume{}
 	}
 	return newAccessRequest(t)
 }
@@ -339,7 +349,10 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 	s := n.session
 	reply := native.Reply{Head: head, Of: f.FrameType()}
 	switch f := f.(type) {
-	case *native.ChannelClose:
+	case *native.SeenChannelClose:
+		if f.Listed {
+			c.ListSeen(ranges(f.Seen))
+		}
 		c.Close()
 		return nil, s.Settled(ctx)
 	case *native.ExchangeDeclare:
@@ -367,7 +380,10 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 	case *native.Purge:
 		count, err := s.Purge(ctx, f.Name)
 		return &native.PurgeOK{Reply: reply, Messages: count}, err
-	case *native.Qos:
+	case *native.ConsumerQos:
+		if f.ConsumerTag != "" {
+			return nil, c.SetPrefetch(f.ConsumerTag, f.PrefetchCount)
+		}
 		c.Qos(f.PrefetchCount, f.PerChannel)
 		return nil, nil
 	case *native.Cancel:

@@ -1,0 +1,103 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/clientsession"
+	"github.com/warrenmq/warren/broker/internal/limit/quota"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// The reasons for which a client's report is refused.
+const (
+	reasonNoRecord = "the cluster does not know the session: its connection broke under the same leader, " +
+		"the client was away for over 15 s, its login has changed, or all nodes have restarted"
+	reasonClientLate = "the client reached the new leader too late to keep its deliveries"
+)
+
+// Resume lets the client of a new session resume it under the next leader, and continues what the client
+// reports of its session under an earlier one (rule 33). Only the channel of the request may be open, and
+// neither Session.Close nor Session.Channel may run concurrently.
+//
+// Unless Resume fails, it calls answer before any delivery, with the response and the reported channels
+// if they are open.
+func Resume(ctx context.Context, s *Session, f *native.Resume, answer func(*native.ResumeOK, []*Channel)) error {
+	if s.record.Load() != nil {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a connection may send resume only once")
+	}
+	if err := clientsession.CheckReport(f, maxChannels-1, maxConsumers); err != nil {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid report: %v", err)
+	}
+	l, digest := s.leadership, clientsession.DigestOf(f.Secret, s.permit.Identity(), s.Vhost.Number)
+	l.replaceClient(ctx, digest)
+	former, late, found := l.clients.absent.Claim(digest)
+	if !found {
+		l.addClient(s, s.ID, digest)
+		answer(&native.ResumeOK{Reason: reasonNoRecord}, nil)
+		return nil
+	}
+	record := l.addClient(s, former.Session, digest)
+	sources := record.Continue(former.Put)
+	if late { // the removal of its sources must precede new ones
+		if err := l.system.Wait(ctx); err != nil {
+			return err
+		}
+	}
+	review := clientsession.Review(f, former.Put, reviewEnv(s))
+	response := &native.ResumeOK{Resumed: true, Consumers: review.Consumers, Deliveries: review.Deliveries}
+	var channels []*Channel
+	if err := admitReport(s, review.Channels); err != nil {
+		response, review.Kept = &native.ResumeOK{Reason: err.Error()}, nil
+	} else if channels = l.adoptClient(s, review.Channels, sources); late {
+		response.Reason = reasonClientLate
+	}
+	answer(response, channels)
+	record.Renew(review.Kept, func() { l.start(func() { l.clients.absent.Returned(former.Put) }) })
+	return nil
+}
+
+func reviewEnv(s *Session) clientsession.ReviewEnv {
+	l := s.leadership
+	return clientsession.ReviewEnv{Machine: l.machine, Dispatcher: l.existingDispatcher,
+		MayRead: func(queue string) bool { return s.permitConsuming(queue) == nil },
+		Complete: func(queue uint64, c *link.Consumer) bool {
+			want := Consumer(*c)
+			err := want.ReadArguments(s.Vhost.Name)
+			c.Priority, c.Timeout = want.Priority, l.ackTimeout(queue, want.Timeout)
+			return err == nil
+		}}
+}
+
+// admitReport returns an error if the limits do not allow the reported channels and consumers. Unlike a
+// holder, a client could report more than it had.
+func admitReport(s *Session, channels []link.ChannelState) error {
+	var objects []quota.Object
+	for _, ch := range channels {
+		objects = append(objects, quota.Channel())
+		for _, c := range ch.Consumers {
+			objects = append(objects, quota.Consumer(c.Consumer.Arguments, false, true))
+		}
+	}
+	for _, o := range objects {
+		if err := s.admitObject(o); err != nil {
+			return err
+		}
+		defer s.countObject(o, -1) // the adoption counts it again
+	}
+	return nil
+}
+
+// adoptClient is adopt for one client's session, whose queues are held.
+func (l *leadership) adoptClient(s *Session, states []link.ChannelState,
+	sources map[uint64]*clientsession.Source) (channels []*Channel) {
+	t := &adoption{leadership: l, queues: map[uint64]*adoptedQueue{}, sources: sources}
+	for i := range states {
+		ch, _ := t.addChannel(s, &states[i])
+		channels = append(channels, ch)
+	}
+	t.transfer()
+	t.finish(nil)
+	return channels
+}
