@@ -19,7 +19,7 @@ type Policy struct {
 // PutPolicy creates or replaces a policy in the connection's virtual host. It takes effect
 // immediately, including on existing queues and exchanges.
 func (c *Connection) PutPolicy(ctx context.Context, p Policy) error {
-	definition, err := native.EncodeTable(nil, p.Definition)
+	definition, err := encodeSettings(p.Definition)
 	if err != nil {
 		return err
 	}

@@ -9,8 +9,16 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// A Message is a body with its AMQP properties. Properties with a zero value are not sent. See
-// [native.Table] for the types that header values may have.
+// A Message is a body with its AMQP properties. Properties with a zero value are not sent.
+//
+// A header value may have a type that [native.Table] lists, or be a named boolean, number or string,
+// a slice, an array, a map with string keys, or a pointer to one of these. Consumers receive the
+// types of [native.Table], so a []string arrives as a []any. A [time.Duration] is sent as
+// milliseconds, rounded up. The header x-delay also takes text for [time.ParseDuration], such as
+// "30s"; text with another unit fails with [ErrPreconditionFailed].
+//
+// Arguments and policy definitions take the same types. There, a duration is converted to the unit
+// of its setting, and refused if the setting is not a time.
 type Message struct {
 	ContentType     string         // MIME type of the body
 	ContentEncoding string         // encoding of the body, such as gzip
@@ -18,7 +26,7 @@ type Message struct {
 	Priority        uint8          // higher values are delivered first by a priority queue
 	CorrelationID   string         // relates a reply to its request
 	ReplyTo         string         // address for replies
-	Expiration      string         // TTL in milliseconds, as a decimal string
+	Expiration      string         // TTL, such as "5s" or "5000"; consumers receive milliseconds
 	MessageID       string         // if empty, a Delivery has an ID assigned by the broker
 	Timestamp       time.Time      // truncated to whole seconds
 	Type            string         // application-defined message type
@@ -40,7 +48,7 @@ func (m *Message) properties(b []byte) ([]byte, error) {
 	if m.Transient {
 		p.DeliveryMode = native.Transient
 	}
-	return native.AppendProperties(b, &p)
+	return encodeProperties(b, &p)
 }
 
 // Confirmation is the broker's confirm of a publish.

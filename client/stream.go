@@ -119,7 +119,8 @@ func (o *ConsumeOptions) arguments() (all map[string]any, needsStream bool, err 
 	}
 	needsStream = len(all) > 0
 	maps.Copy(all, o.Arguments)
-	return all, needsStream, nil
+	all, err = convertTable(all, convertSetting)
+	return all, needsStream, err
 }
 
 // Offset returns the message's position in its stream. Offsets start at 0 and never change. ok is

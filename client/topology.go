@@ -123,7 +123,7 @@ type QueueState struct {
 //
 // Unless e.Passive is set, the exchange is declared again after each reconnection.
 func (ch *Channel) DeclareExchange(ctx context.Context, e Exchange) error {
-	args, err := native.EncodeTable(nil, e.Arguments)
+	args, err := encodeSettings(e.Arguments)
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (ch *Channel) DeclareExchange(ctx context.Context, e Exchange) error {
 // empty. It is not recreated if this connection deleted it, or had a consumer that was cancelled by
 // the deletion.
 func (ch *Channel) DeclareQueue(ctx context.Context, q Queue) (QueueState, error) {
-	args, err := native.EncodeTable(nil, q.Arguments)
+	args, err := encodeSettings(q.Arguments)
 	if err != nil {
 		return QueueState{}, err
 	}
@@ -216,7 +216,7 @@ func (ch *Channel) BindExchange(ctx context.Context, source, destination, key st
 }
 
 func (ch *Channel) bind(ctx context.Context, kind uint8, source, destination, key string, arguments map[string]any) error {
-	args, err := native.EncodeTable(nil, arguments)
+	args, err := encodeBindingArguments(arguments)
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func (ch *Channel) UnbindExchange(ctx context.Context, source, destination, key 
 }
 
 func (ch *Channel) unbind(ctx context.Context, kind uint8, source, destination, key string, arguments map[string]any) error {
-	args, err := native.EncodeTable(nil, arguments)
+	args, err := encodeBindingArguments(arguments)
 	if err != nil {
 		return err
 	}
