@@ -108,6 +108,10 @@ type Queue struct {
 	AutoDelete bool           // deleted when its last consumer ends
 	Arguments  map[string]any // optional settings, such as x-message-ttl
 	Passive    bool           // only check that the queue exists
+
+	// These fields stand for arguments, which Arguments must not set too.
+	Retry      Retry      // backoff and delivery limit
+	DeadLetter DeadLetter // destination of rejected, expired and dropped messages
 }
 
 // QueueState is the state of a queue as reported by [Channel.DeclareQueue].
@@ -140,14 +144,14 @@ func (ch *Channel) DeclareExchange(ctx context.Context, e Exchange) error {
 // DeclareQueue creates a queue unless an equivalent one exists, and returns its state. It returns
 // [ErrPreconditionFailed] if the queue exists with different settings, [ErrResourceLocked] if it is
 // exclusive to another connection, and [ErrNotFound] if q.Passive is set and the queue does not
-// exist.
+// exist, or if the destination in q.DeadLetter does not.
 //
 // Unless q.Passive is set, the queue and the bindings made through this connection are declared
 // again after each reconnection. A queue that another client has deleted is therefore recreated,
 // empty. It is not recreated if this connection deleted it, or had a consumer that was cancelled by
 // the deletion.
 func (ch *Channel) DeclareQueue(ctx context.Context, q Queue) (QueueState, error) {
-	args, err := encodeSettings(q.Arguments)
+	args, err := ch.prepareQueue(ctx, &q)
 	if err != nil {
 		return QueueState{}, err
 	}
