@@ -19,11 +19,10 @@ const (
 	httpGreeting native.Type = 'H'<<24 | 'T'<<16 | 'T'<<8 | 'P'
 )
 
-// dialTCP is the default dialer. It rejects URLs without quoting them, since they may contain a
-// password.
+// dialTCP is the default dialer. A URL that reaches it belongs to another protocol.
 func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
-	if scheme, _, isURL := strings.Cut(addr, "://"); isURL {
-		return nil, fmt.Errorf("%s:// URLs are not accepted; %w", scheme, errNotNative)
+	if strings.Contains(addr, "://") {
+		return nil, notAnAddress(addr)
 	}
 	var d net.Dialer
 	return d.DialContext(ctx, "tcp", addr)
@@ -31,6 +30,9 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 
 // connect opens a network connection to addr, with TLS if it is configured.
 func (o *options) connect(ctx context.Context, addr string) (net.Conn, error) {
+	if hasPassword(addr) { // errors and logs quote the address, whatever the dialer
+		return nil, notAnAddress(addr)
+	}
 	conn, err := o.dial(ctx, addr)
 	switch {
 	case errors.Is(err, errNotNative):

@@ -21,11 +21,31 @@ func (c *Connection) ClusterStatus(ctx context.Context) (native.ClusterStatus, e
 // StatusOf returns one node's view of its cluster, even if there is no leader. server is the node's
 // native address as host:port. StatusOf makes a single attempt on a network connection of its own,
 // which it closes before returning.
+//
+// server may also be a URL, as for [Dial]. Its hosts are tried in order, and the first that answers
+// gives the result. Each host but the last has [DefaultConnectTimeout] to answer.
 func StatusOf(ctx context.Context, server string, opts ...Option) (native.ClusterStatus, error) {
+	hosts, opts, err := expandURL([]string{server}, opts)
+	if err != nil {
+		return native.ClusterStatus{}, err
+	}
 	o := defaults()
 	for _, opt := range opts {
 		opt(&o)
 	}
+	last := len(hosts) - 1
+	for _, host := range hosts[:last] {
+		limited, cancel := context.WithTimeout(ctx, o.connectTimeout)
+		status, err := o.statusOf(limited, host)
+		cancel()
+		if err == nil || has[*Error](err) {
+			return status, err
+		}
+	}
+	return o.statusOf(ctx, hosts[last])
+}
+
+func (o *options) statusOf(ctx context.Context, server string) (native.ClusterStatus, error) {
 	hello, err := o.hello(ctx, o.login)
 	if err != nil {
 		return native.ClusterStatus{}, err

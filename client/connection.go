@@ -81,6 +81,10 @@ func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, e
 	if len(servers) == 0 {
 		return nil, errors.New("dial: no servers given")
 	}
+	servers, opts, err := expandURL(servers, opts)
+	if err != nil {
+		return nil, err
+	}
 	c := &Connection{o: defaults(), calls: map[uint64]*call{}, settling: map[uint64]*settlement{},
 		channels: map[uint32]*Channel{}, servers: slices.Clone(servers), numConfigured: len(servers), changed: make(chan struct{}), lastRID: 16}
 	for _, opt := range opts {
