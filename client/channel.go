@@ -115,6 +115,7 @@ func (ch *Channel) Close(ctx context.Context) error {
 		consumer.detach()
 	}
 	ch.releasePublishers()
+	c.requests.channelClosed(ch)
 	c.mu.Unlock()
 	for _, consumer := range consumers {
 		consumer.end(ErrClosed)

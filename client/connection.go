@@ -39,6 +39,7 @@ type Connection struct {
 	ctx       context.Context // cancelled by Close
 	cancel    context.CancelCauseFunc
 	wg        sync.WaitGroup // counts the goroutines of Connection.run, Consumer.release and Consumer.resumed
+	requests  requests       // see Channel.Request; its goroutine also counts in wg
 
 	mu            sync.Mutex // guards the fields below
 	closing       bool       // once set, new publishes are rejected
