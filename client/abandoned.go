@@ -8,7 +8,7 @@ type consumerName struct {
 
 // abandonedConsumer is a consumer that has ended in the client while its cancel request is still in
 // flight. Its deliveries are requeued only once the broker has answered that request. Otherwise the
-// broker would deliver them again at once, until they exceed the queue's delivery limit.
+// broker would deliver them again at once.
 type abandonedConsumer struct {
 	consumerName
 	cancels    int      // unanswered requests; more than one if the tag was reused
@@ -40,7 +40,7 @@ func (l *link) requeueUnwanted(ch *Channel, consumerTag string, deliveryTag uint
 	if a := l.abandoned.byName[consumerName{ch, consumerTag}]; a != nil {
 		a.deliveries = append(a.deliveries, deliveryTag)
 	} else if !ch.closed { // the broker itself requeues the deliveries of a closed channel
-		_, _ = (&Delivery{DeliveryTag: deliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleRequeue)
+		_, _ = (&Delivery{DeliveryTag: deliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleUnseen)
 	}
 }
 

@@ -16,7 +16,10 @@ type call struct {
 	publishes bool // the call is a transaction that publishes, so flow control applies to it
 	outbound
 	noRetry   bool
-	onlyEpoch uint64       // number of the only network connection that may carry the call; 0 means any
+	onlyEpoch uint64 // number of the only network connection that may carry the call; 0 means any
+	// settles holds the tags of a transaction's deliveries, if they can prove that an attempt had no
+	// effect. The transaction is then resent despite noRetry.
+	settles   []uint64
 	detached  bool         // the call is sent even if the caller's context has ended
 	restoring bool         // the call recreates state after a reconnection, and is never resent
 	sentEpoch uint64       // number of the network connection that the call was last sent on; 0 if unsent
@@ -131,7 +134,7 @@ func (c *Connection) doBytes(ctx context.Context, k *call, build func(b []byte, 
 		switch {
 		case k.detached:
 		case k.next > 0: // the request is partly sent: send the rest, but not after a reconnection
-			k.response, k.onlyEpoch = nil, c.epoch
+			k.response, k.onlyEpoch, k.settles = nil, c.epoch, nil
 		default:
 			delete(c.calls, k.rid)
 			c.outcomeUnknown(k)
@@ -167,6 +170,12 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 			return err
 		}
 		return c.handleSettleReply(&r)
+	case native.TypeResume.Response():
+		var ok native.ResumeOK
+		if err := native.Decode(payload, &ok); err != nil {
+			return err
+		}
+		return c.handleResumeReply(l, &ok)
 	case native.TypeBodyPart:
 		var p native.BodyPart
 		if err := native.Decode(payload, &p); err != nil {
@@ -252,7 +261,8 @@ func (c *Connection) handleOrphanReply(l *link, t native.Type, r *native.Reply, 
 	// The caller of this get has stopped waiting. Requeue the message so that other consumers can
 	// receive it.
 	if ch := c.channels[r.Channel]; ch != nil && !ch.closed && get.DeliveryTag != 0 {
-		_, _ = (&Delivery{DeliveryTag: get.DeliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleRequeue)
+		ch.lastTag = get.DeliveryTag
+		_, _ = (&Delivery{DeliveryTag: get.DeliveryTag, ch: ch, epoch: l.epoch}).enqueueLocked(settleUnseen)
 	}
 	return nil
 }
@@ -271,7 +281,7 @@ func (c *Connection) handleReply(l *link, t native.Type, payload []byte) error {
 		}
 		return c.handleOrphanReply(l, t, &r, payload)
 	}
-	if retryable(r.Code) && (!k.noRetry || r.Code != native.LeadershipLost) {
+	if retryable(r.Code) && (!k.noRetry || len(k.settles) > 0 || r.Code != native.LeadershipLost) {
 		return replyError(&r) // forces a reconnection, after which the call is resent
 	}
 	delete(c.calls, r.RID)
@@ -290,6 +300,10 @@ func (c *Connection) handleReply(l *link, t native.Type, payload []byte) error {
 		err = native.Decode(payload, k.response)
 		if get, ok := k.response.(*native.GetOK); ok {
 			k.body = l.body(&get.Delivery)
+			if ch := c.channels[r.Channel]; ch != nil && get.DeliveryTag != 0 {
+				ch.lastTag = get.DeliveryTag
+				ch.held.add(&get.Delivery, nil)
+			}
 		}
 	}
 	if err == nil && k.onSuccess != nil {

@@ -21,9 +21,15 @@ type Channel struct {
 	opened          bool // the broker has confirmed opening the channel
 	consumers       map[string]*Consumer
 	prefetch        uint32 // prefetch limit for consumers started from now on
+	hasQos          bool   // the application has set prefetch
 	channelPrefetch uint32 // prefetch limit shared by all consumers of the channel; 0 means none
-	batches         [3]*settlement
+	batches         [settleKinds]*settlement
 	isDirty         bool
+
+	held      heldList
+	lastTag   uint64 // the highest delivery tag received
+	since     uint64 // epoch of the first network connection whose delivery tags are still valid
+	resumedOn uint64 // epoch of the last network connection on which the channel was resumed
 }
 
 // Channel opens a channel with a prefetch of [DefaultPrefetch] and waits for the broker to confirm
@@ -50,7 +56,9 @@ func (c *Connection) Channel(ctx context.Context) (*Channel, error) {
 	c.mu.Unlock()
 	err := ch.do(ctx, &call{detached: true, onSuccess: func(*call) { ch.opened = true }}, func(rid uint64) native.Frame { return &native.ChannelOpen{Head: ch.head(rid)} })
 	if err == nil {
-		err = ch.Qos(ctx, DefaultPrefetch, false)
+		err = ch.do(ctx, &call{}, func(rid uint64) native.Frame {
+			return &native.Qos{Head: ch.head(rid), PrefetchCount: DefaultPrefetch}
+		})
 	}
 	if err != nil {
 		_ = ch.Close(ctx)
@@ -75,8 +83,8 @@ func (ch *Channel) do(ctx context.Context, k *call, frame func(rid uint64) nativ
 }
 
 // Qos sets the prefetch, which is the maximum number of unacknowledged deliveries. If perChannel is
-// false, the limit applies to each consumer started afterwards, in place of [DefaultPrefetch]. If
-// it is true, all consumers of the channel share the limit, and deliveries buffered for an AutoAck
+// false, the limit applies to each consumer started afterwards, in place of [DefaultPrefetch] or
+// the prefetch that [Channel.Handle] chooses. If it is true, all consumers of the channel share the limit, and deliveries buffered for an AutoAck
 // consumer count towards it.
 //
 // Qos returns [ErrPreconditionFailed] unless prefetch is between 1 and [MaxPrefetch].
@@ -88,7 +96,7 @@ func (ch *Channel) Qos(ctx context.Context, prefetch uint32, perChannel bool) er
 		if perChannel {
 			ch.channelPrefetch = prefetch
 		} else {
-			ch.prefetch = prefetch
+			ch.prefetch, ch.hasQos = prefetch, true
 		}
 	}}, func(rid uint64) native.Frame {
 		return &native.Qos{Head: ch.head(rid), PrefetchCount: prefetch, PerChannel: perChannel}
@@ -96,8 +104,8 @@ func (ch *Channel) Qos(ctx context.Context, prefetch uint32, perChannel bool) er
 }
 
 // Close closes the channel and waits for the broker to confirm. The channel's consumers end with
-// [ErrClosed], and the broker requeues its unacknowledged deliveries. Publishes that
-// [Channel.PublishAsync] has already accepted are still sent and confirmed.
+// [ErrClosed], and the broker requeues its unacknowledged deliveries. Those that the application
+// has not received use no attempt. Publishes that [Channel.PublishAsync] has already accepted are still sent and confirmed.
 //
 // If ctx ends first, Close returns the context's error, but the channel is closed anyway. Closing a
 // closed channel returns [ErrClosed].
@@ -120,5 +128,6 @@ func (ch *Channel) Close(ctx context.Context) error {
 	for _, consumer := range consumers {
 		consumer.end(ErrClosed)
 	}
-	return c.do(ctx, &call{detached: true}, func(rid uint64) native.Frame { return &native.ChannelClose{Head: ch.head(rid)} })
+	ch.dropUnseen()
+	return c.do(ctx, &call{detached: true}, ch.closeFrame)
 }

@@ -41,31 +41,35 @@ type Connection struct {
 	wg        sync.WaitGroup // counts the goroutines of Connection.run, Consumer.release and Consumer.resumed
 	requests  requests       // see Channel.Request; its goroutine also counts in wg
 
-	mu            sync.Mutex // guards the fields below
-	closing       bool       // once set, new publishes are rejected
-	closed        bool       // once set, all new requests are rejected
-	endErr        error      // why the connection ended without Close; wraps ErrClosed
-	login         login      // starts as o.login; UpdateSecret changes it
-	link          *link      // the current network connection, ready or not; nil while reconnecting
-	ready         *link      // equals link once channels and consumers are restored on it; otherwise nil
-	epoch         uint64
-	guards        bool   // the cluster has reached native.GuardLevel
-	lastRID       uint64 // last request ID given to a call; these are even, and those of publishes odd
-	calls         map[uint64]*call
-	settling      map[uint64]*settlement
-	pub           window
-	channels      map[uint32]*Channel
-	dirty         []*Channel // channels with unsent acks or nacks
-	topology      topology
-	cluster       string
-	servers       []string // node addresses: those passed to Dial, then discovered ones, oldest first
-	numConfigured int      // number of leading entries in servers that were passed to Dial
-	members       []string // the members' addresses as the leader last reported them
-	leaderHint    string   // leader address from the last redirect
-	lastErr       error
-	lockedSince   time.Time     // when the broker first refused to restore an object still in use; zero once ready
-	blocked       string        // why the broker blocks publishes; "" if it does not
-	changed       chan struct{} // closed and replaced when a new network connection is ready for requests
+	mu             sync.Mutex // guards the fields below
+	closing        bool       // once set, new publishes are rejected
+	closed         bool       // once set, all new requests are rejected
+	endErr         error      // why the connection ended without Close; wraps ErrClosed
+	login          login      // starts as o.login; UpdateSecret changes it
+	link           *link      // the current network connection, ready or not; nil while reconnecting
+	ready          *link      // equals link once channels and consumers are restored on it; otherwise nil
+	epoch          uint64
+	guards         bool   // the cluster has reached native.GuardLevel
+	lastRID        uint64 // last request ID given to a call; these are even, and those of publishes odd
+	calls          map[uint64]*call
+	settling       map[uint64]*settlement
+	pub            window
+	channels       map[uint32]*Channel
+	dirty          []*Channel    // channels with unsent acks or nacks
+	unsent         []*settlement // batches that take no more deliveries, and are not on a network connection
+	session        session
+	lostQueues     map[string]bool // see reportLoss
+	lostDeliveries int
+	topology       topology
+	cluster        string
+	servers        []string // node addresses: those passed to Dial, then discovered ones, oldest first
+	numConfigured  int      // number of leading entries in servers that were passed to Dial
+	members        []string // the members' addresses as the leader last reported them
+	leaderHint     string   // leader address from the last redirect
+	lastErr        error
+	lockedSince    time.Time     // when the broker first refused to restore an object still in use; zero once ready
+	blocked        string        // why the broker blocks publishes; "" if it does not
+	changed        chan struct{} // closed and replaced when a new network connection is ready for requests
 }
 
 // Dial connects to the leader of a cluster. servers holds the native addresses (host:port, port
@@ -93,6 +97,7 @@ func Dial(ctx context.Context, servers []string, opts ...Option) (*Connection, e
 	}
 	c.login, c.requester = c.o.login, make([]byte, 16)
 	rand.Read(c.requester)
+	c.session.secret, c.session.resolved = []byte(rand.Text()), make(chan struct{})
 	if c.o.deduplicate {
 		c.producer = make([]byte, 16)
 		rand.Read(c.producer)
@@ -146,6 +151,7 @@ func (c *Connection) noLeaderError(ctx context.Context) error {
 // to the leader again.
 func (c *Connection) run(l *link) {
 	defer c.wg.Done()
+	defer c.endSettlements()
 	shortLinks := 0 // number of consecutive network connections that lasted at most a second
 	for {
 		start := time.Now()
@@ -184,7 +190,11 @@ func (c *Connection) serve(l *link) {
 	c.link = l
 	c.guards = c.guards || l.hello.FeatureLevel >= native.GuardLevel
 	c.blocked = l.blocked
+	lost := c.beginResume(l)
 	c.mu.Unlock()
+	if lost {
+		c.resolve(l, nil, nil)
+	}
 	l.wg.Add(2)
 	go c.read(l)
 	go c.write(l)
@@ -207,6 +217,7 @@ func (c *Connection) serve(l *link) {
 				l.fail(err)
 				break
 			}
+			c.reportLoss(l)
 			c.markReady(l)
 		case <-tick.C:
 			if since := l.silentSince.Load(); since != 0 && l.age()-since > int64(2*interval) {
@@ -253,6 +264,7 @@ func (c *Connection) linkLost(l *link) {
 	for rid, k := range c.calls {
 		k.next = 0
 		switch {
+		case len(k.settles) > 0: // see resolveTransactions
 		case k.onlyEpoch != 0 && k.sentEpoch == 0:
 			delete(c.calls, rid)
 			k.finish(nil, ErrStaleDelivery)
@@ -265,14 +277,7 @@ func (c *Connection) linkLost(l *link) {
 			k.finish(nil, errDisconnects)
 		}
 	}
-	for rid, s := range c.settling {
-		delete(c.settling, rid)
-		s.done(fmt.Errorf("%w: %w", ErrOutcomeUnknown, l.cause))
-	}
-	for _, ch := range c.dirty {
-		ch.dropSettlements()
-	}
-	c.dirty = nil
+	c.suspend()
 	c.pub.wakeWaiters()
 	consumers := c.consumers()
 	c.pub.failSent(fmt.Errorf("%w: %w", ErrOutcomeUnknown, l.cause), c.o.deduplicate)
@@ -280,6 +285,9 @@ func (c *Connection) linkLost(l *link) {
 	c.mu.Unlock()
 	for _, consumer := range consumers {
 		consumer.disconnected()
+	}
+	if !l.hello.Resumes {
+		c.resolve(nil, nil, nil)
 	}
 }
 
@@ -293,12 +301,13 @@ func (c *Connection) consumers() (all []*Consumer) {
 
 // Close shuts the connection down gracefully. It rejects new publishes, cancels all consumers, and
 // waits until pending publishes are confirmed and pending acknowledgements are answered. Deliveries
-// that have already arrived can still be acknowledged during that wait. Close then closes the
-// network connection and waits for the connection's goroutines to exit.
+// that have already arrived can still be acknowledged during that wait. Close then returns the
+// unacknowledged messages to their queues, closes the network connection and waits for the
+// connection's goroutines to exit. A message that the application has not received uses no attempt.
 //
 // While no leader is reachable, the wait for confirms lasts until ctx ends, so pass a context with
-// a deadline. If ctx ends first, Close still closes the connection and returns an error that wraps
-// the context's. Unconfirmed publishes then fail with [ErrClosed], although they may have taken
+// a deadline. If ctx ends first, Close still closes the connection, within a second, and returns an
+// error that wraps the context's. Unconfirmed publishes then fail with [ErrClosed], although they may have taken
 // effect. Calling Close again returns nil.
 func (c *Connection) Close(ctx context.Context) error {
 	c.mu.Lock()
@@ -313,6 +322,7 @@ func (c *Connection) Close(ctx context.Context) error {
 		}
 	}
 	err := c.pub.drain(ctx, c)
+	c.closeChannels(consumers)
 	c.shutdown(ErrClosed)
 	for _, s := range consumers {
 		s.end(ErrClosed)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"iter"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -35,7 +37,7 @@ const autoAckBuffer = 4_096
 // A Delivery is a message received from a queue. Unless it was acknowledged automatically, the
 // application must settle it once, with [Delivery.Ack], [Delivery.Nack] or [Delivery.Reject] or in
 // a [Tx]. These methods may be called from any goroutine. The broker requeues an unsettled delivery
-// when its channel closes or the network connection is lost.
+// when its channel closes or the connection loses it; see [Loss].
 //
 // If the publisher set no MessageID, it holds an ID assigned by the broker, which is unique in the
 // cluster and stable across redelivery, failover and restart. Copies of one publish in several
@@ -43,11 +45,14 @@ const autoAckBuffer = 4_096
 type Delivery struct {
 	Message
 	ConsumerTag string // empty if the message was fetched with Get
-	DeliveryTag uint64 // unique per channel, until the next reconnection
+	DeliveryTag uint64 // unique per channel, until a reconnection loses the session
 	Redelivered bool   // the message may have been delivered before
-	Exchange    string // exchange that the message was published to
-	RoutingKey  string // routing key that it was published with
-	Queue       string // queue that it was delivered from
+	// Attempt is 1 plus the number of the message's failed deliveries, which x-delivery-limit limits. It
+	// is always 1 in a stream, and 0 if the node is too old to tell.
+	Attempt    int
+	Exchange   string // exchange that the message was published to
+	RoutingKey string // routing key that it was published with
+	Queue      string // queue that it was delivered from
 
 	ch    *Channel
 	epoch uint64
@@ -65,7 +70,7 @@ type Delivery struct {
 
 func newDelivery(ch *Channel, epoch uint64, d *native.Delivery, body []byte) (*Delivery, error) {
 	out := &Delivery{ConsumerTag: d.ConsumerTag, DeliveryTag: d.DeliveryTag, Redelivered: d.Redelivered, Exchange: d.Exchange,
-		RoutingKey: d.RoutingKey, Queue: d.Queue, ch: ch, epoch: epoch}
+		RoutingKey: d.RoutingKey, Queue: d.Queue, Attempt: int(d.Attempt), ch: ch, epoch: epoch}
 	var err error
 	if out.Message, err = decodeMessage(d.Properties, body); err != nil {
 		return nil, err
@@ -98,11 +103,18 @@ func decodeMessage(properties, body []byte) (Message, error) {
 //
 // A Consumer is safe for concurrent use. Each delivery goes to only one receiving goroutine.
 type Consumer struct {
-	ch        *Channel
-	request   native.Consume
-	autoAck   bool
-	confirmed bool // guarded by conn.mu
-	stream    streamState
+	ch      *Channel
+	request native.Consume
+	autoAck bool
+	tuned   bool // Handle sets the prefetch
+	stream  streamState
+	pushed  atomic.Uint64 // tag of the last delivery that entered buffer
+
+	// These fields are guarded by conn.mu.
+	confirmed bool
+	started   uint64 // orders the connection's consumers by age
+	prefetch  uint32 // at most the capacity of buffer
+	resumedOn uint64 // epoch of the last network connection on which the consumer was resumed
 
 	mu         sync.Mutex     // held while sending to or closing buffer
 	buffer     chan *Delivery // received deliveries, up to the prefetch; closed when the consumer ends
@@ -126,7 +138,10 @@ func (ch *Channel) Consume(ctx context.Context, queue string, o ConsumeOptions) 
 	return ch.consume(ctx, queue, o, 0)
 }
 
-func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, minPrefetch uint32) (*Consumer, error) {
+func compareStarts(a, b *Consumer) int { return cmp.Compare(a.started, b.started) }
+
+// consume starts a consumer. concurrency is that of Handle, and 0 for Consume.
+func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, concurrency uint32) (*Consumer, error) {
 	if o.Tag == "" {
 		o.Tag = "ctag-" + rand.Text()
 	}
@@ -149,8 +164,12 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 		s.buffer = make(chan *Delivery, autoAckBuffer)
 		s.startForwarding()
 	} else {
-		s.buffer = make(chan *Delivery, max(ch.prefetch, minPrefetch))
+		s.buffer = make(chan *Delivery, max(ch.prefetch, concurrency))
 		s.deliveries = s.buffer
+	}
+	s.started, s.prefetch = ch.conn.nextRID(), uint32(cap(s.buffer))
+	if s.tuned = concurrency > 0 && !ch.hasQos; s.tuned && ch.conn.session.resumes {
+		s.prefetch = concurrency
 	}
 	ch.consumers[o.Tag] = s // register first: deliveries may follow the response immediately
 	ch.conn.topology.countConsumers(queue, 1)
@@ -162,8 +181,7 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 			k.err = ErrClosed
 			return nil
 		}
-		// The prefetch must match the capacity of the consumer's buffer.
-		b = native.Append(b, &native.Qos{Head: ch.head(ch.conn.nextRID()), PrefetchCount: uint32(cap(s.buffer))})
+		b = native.Append(b, &native.Qos{Head: ch.head(ch.conn.nextRID()), PrefetchCount: s.prefetch})
 		f := s.request
 		f.RID = rid
 		qos := len(b)
@@ -180,7 +198,7 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 		s.abandon()
 		s.end(err)
 		for d := range s.deliveries { // the application will never receive these
-			_, _ = d.enqueue(settleRequeue)
+			d.release()
 		}
 		return nil, err
 	}
@@ -191,11 +209,11 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 func (s *Consumer) Tag() string { return s.request.ConsumerTag }
 
 // Deliveries returns the Go channel on which messages arrive. It is closed when the consumer ends,
-// and [Consumer.Err] then reports the cause. Buffered deliveries are discarded on a reconnection,
-// because the broker delivers them again.
+// and [Consumer.Err] then reports the cause. Buffered deliveries outlast a leader change. They are
+// discarded if a reconnection loses them, because the broker delivers them again.
 //
 // With AutoAck, a delivery is acknowledged when it is received from this channel, so the message is
-// lost if the application then fails to process it. If the network connection is lost at that
+// lost if the application then fails to process it. If the connection loses its session at that
 // moment, the message may arrive again with Redelivered set. Buffered deliveries remain
 // unacknowledged, and the broker's consumer timeout (--consumer-timeout) applies to them.
 func (s *Consumer) Deliveries() <-chan *Delivery { return s.deliveries }
@@ -244,7 +262,8 @@ func (s *Consumer) All(ctx context.Context) iter.Seq2[*Delivery, error] {
 //
 // Deliveries that have already arrived, including those still buffered in the closed channel, stay
 // unacknowledged until they are settled or the [Channel] is closed. With AutoAck, or on a stream
-// without a cursor, buffered deliveries are requeued instead.
+// without a cursor, buffered deliveries are requeued instead. A requeued message that the application
+// has not received uses no attempt.
 func (s *Consumer) Cancel(ctx context.Context) error {
 	// Remove the consumer from its channel as soon as the response is read. If the removal waited
 	// for this goroutine to resume, a reconnection in between would restore the consumer.
@@ -259,7 +278,7 @@ func (s *Consumer) Cancel(ctx context.Context) error {
 }
 
 // release cancels the consumer and requeues its buffered deliveries. The returned channel is closed
-// when the broker has confirmed both or the network connection has ended.
+// when the broker has confirmed both, or they have failed.
 func (s *Consumer) release() <-chan struct{} {
 	c, done := s.ch.conn, make(chan struct{})
 	c.mu.Lock()
@@ -273,7 +292,7 @@ func (s *Consumer) release() <-chan struct{} {
 		s.unsubscribe()
 		var requeues []*settlement
 		for d := range s.deliveries {
-			if r, err := d.enqueue(settleRequeue); err == nil { // on an error, the broker requeues the message itself
+			if r := d.release(); r != nil {
 				requeues = append(requeues, r)
 			}
 		}
@@ -284,8 +303,8 @@ func (s *Consumer) release() <-chan struct{} {
 	return done
 }
 
-// unsubscribe is like Cancel but does not wait for a reconnection, since the broker drops a
-// consumer when its network connection ends.
+// unsubscribe is like Cancel but does not wait for a reconnection, since the next leader drops a
+// consumer that the client does not report.
 func (s *Consumer) unsubscribe() {
 	c := s.ch.conn
 	k := &call{noRetry: true, onSuccess: func(*call) { s.detach() }}
@@ -350,7 +369,7 @@ func (s *Consumer) end(err error) {
 		// Discard the buffered deliveries of a closed channel, since they cannot be acknowledged.
 		// The forward goroutine, if there is one, requeues them instead.
 		if errors.Is(err, ErrClosed) && !s.forwards() {
-			s.dropStale()
+			s.dropAll()
 		}
 		close(s.buffer)
 		s.mu.Unlock()
@@ -364,10 +383,11 @@ func (s *Consumer) push(d *Delivery) error {
 	defer s.mu.Unlock()
 	select {
 	case <-s.ended: // the consumer ended after the caller looked it up
-		_, _ = d.enqueue(settleRequeue)
+		d.release()
 		return nil
 	default:
 	}
+	s.pushed.Store(d.DeliveryTag)
 	select {
 	case s.buffer <- d:
 		return nil
@@ -376,17 +396,51 @@ func (s *Consumer) push(d *Delivery) error {
 	}
 }
 
-// dropStale discards the buffered deliveries after the network connection or the channel has ended.
-// The broker requeues those messages.
-func (s *Consumer) dropStale() {
+// takeBuffered empties the buffer.
+func (s *Consumer) takeBuffered() (list []*Delivery) {
 	for {
 		select {
-		case _, ok := <-s.buffer:
-			if !ok {
-				return
+		case d, ok := <-s.buffer:
+			if ok {
+				list = append(list, d)
+				continue
 			}
 		default:
-			return
+		}
+		return list
+	}
+}
+
+// dropAll discards the buffered deliveries, which the broker requeues.
+func (s *Consumer) dropAll() {
+	list := s.takeBuffered()
+	s.ch.conn.mu.Lock()
+	defer s.ch.conn.mu.Unlock()
+	for _, d := range list {
+		if d.epoch >= s.ch.since {
+			s.ch.held.remove(d.DeliveryTag)
+		}
+	}
+}
+
+// dropLost discards the buffered deliveries that a reconnection has lost. A cancelled consumer keeps
+// them, because its buffer is closed.
+func (s *Consumer) dropLost() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-s.ended:
+		return
+	default:
+	}
+	list := s.takeBuffered()
+	s.ch.conn.mu.Lock()
+	defer s.ch.conn.mu.Unlock()
+	for _, d := range list {
+		if e := s.ch.held.find(d.DeliveryTag); e != nil && e.fate == native.HeldKept {
+			s.buffer <- d
+		} else {
+			s.ch.held.remove(d.DeliveryTag)
 		}
 	}
 }
@@ -411,8 +465,12 @@ func (c *Connection) deliver(l *link, f *native.Deliver) error {
 	body := l.body(&f.Delivery)
 	c.mu.Lock()
 	ch, s := c.lookupConsumer(f.Channel, f.ConsumerTag)
-	if ch != nil && s == nil {
-		l.requeueUnwanted(ch, f.ConsumerTag, f.DeliveryTag)
+	if ch != nil {
+		if ch.lastTag = f.DeliveryTag; s == nil {
+			l.requeueUnwanted(ch, f.ConsumerTag, f.DeliveryTag)
+		} else if !s.stream.tracked() {
+			ch.held.add(&f.Delivery, s)
+		}
 	}
 	c.mu.Unlock()
 	if s == nil {
@@ -428,7 +486,9 @@ func (c *Connection) deliver(l *link, f *native.Deliver) error {
 		_, _ = (&Delivery{DeliveryTag: f.DeliveryTag, ch: ch, epoch: l.epoch}).enqueue(settleRequeue)
 		return nil
 	}
-	d.lost = l.dead
+	if d.lost = l.dead; d.fromStream && !d.once {
+		s.noteReceived(d)
+	}
 	return s.push(d)
 }
 
@@ -436,8 +496,8 @@ func (c *Connection) deliver(l *link, f *native.Deliver) error {
 // if none is ready, it returns a nil delivery and a nil error. It returns [ErrNotFound] if the
 // queue does not exist, and [ErrNotImplemented] if it is a stream.
 //
-// If autoAck is true, the message is acknowledged as Get returns it. If the network connection is
-// lost at that moment, the message may be delivered again with Redelivered set.
+// If autoAck is true, the message is acknowledged as Get returns it. If the connection loses
+// its session at that moment, the message may be delivered again with Redelivered set.
 func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool) (*Delivery, error) {
 	var ok native.GetOK
 	k := &call{response: &ok}

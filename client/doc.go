@@ -19,17 +19,20 @@
 // # Reconnection
 //
 // A [Connection] finds the cluster's leader. When the network connection fails or the leader
-// changes, it reconnects and restores its channels, declared topology and consumers.
+// changes, it reconnects.
 //
+//   - After a leader change, the connection resumes its session. It keeps its exclusive queues, its
+//     consumers and its unacknowledged deliveries, and no message is repeated.
+//   - If it cannot, it restores its channels, declared topology and consumers, and reports a [Loss].
+//     Unacknowledged messages are then delivered again, so delivery is at least once. Settling the
+//     earlier delivery fails with [ErrStaleDelivery].
 //   - Unconfirmed publishes are resent in order. Each carries a producer ID and a sequence number,
 //     so the broker applies it only once.
-//   - Unacknowledged messages are delivered again, so delivery is at least once. Settling the
-//     earlier delivery fails with [ErrStaleDelivery].
 //   - The consumer of a stream continues at its cursor or, if it has none, behind the last message
 //     that the application has received. See [StreamOptions].
 //   - A resent purge, move, deletion or change of a setting takes effect once, and leaves newer
 //     messages, objects and values alone. If that is not possible, as below feature level 8, it
-//     fails with [ErrOutcomeUnknown]. So does [Tx.Commit], which is never resent.
+//     fails with [ErrOutcomeUnknown]. So can [Tx.Commit].
 //   - Other pending requests are resent.
 //
 // A connection ends for good if its user loses access; see [Connection.Err]. For TLS and logins,

@@ -1,5 +1,7 @@
 package client
 
+import "context"
+
 // A consumer must know which deliveries the application has received if it acknowledges them
 // automatically, or if it keeps its position in a stream. Such a consumer passes them on through an
 // unbuffered channel. It has a goroutine for that, so that reading from the network never waits for
@@ -25,17 +27,36 @@ func (s *Consumer) forward() {
 		case received && s.autoAck:
 			own.acknowledgeTaken()
 		case ended:
-			_, _ = own.enqueue(settleRequeue)
+			own.release()
 			for d := range s.buffer {
-				_, _ = d.enqueue(settleRequeue)
+				d.release()
 			}
 		}
 	}
 }
 
-// offer waits until the application receives a delivery, the consumer ends, or the delivery's network
-// connection is lost. In the last case the broker sends the message again.
+// offer waits until the application receives a delivery, the consumer ends, or the delivery is lost. In
+// the last case the broker sends the message again.
 func (s *Consumer) offer(d *Delivery) (received, ended bool) {
+	for c := s.ch.conn; ; {
+		if received, ended = s.offerOnLink(d); received || ended || s.stream.tracked() {
+			return received, ended
+		}
+		l := c.awaitLive(context.Background(), s.ended)
+		if l == nil {
+			return false, true
+		}
+		c.mu.Lock()
+		valid := d.isValid()
+		c.mu.Unlock()
+		if d.lost = l.dead; !valid {
+			return false, false
+		}
+	}
+}
+
+// offerOnLink is like offer, but gives up when d.lost is closed.
+func (s *Consumer) offerOnLink(d *Delivery) (received, ended bool) {
 	s.stream.offering.Lock()
 	defer s.stream.offering.Unlock()
 	select {
@@ -55,10 +76,13 @@ func (s *Consumer) offer(d *Delivery) (received, ended bool) {
 	}
 }
 
-// disconnected discards the deliveries of a lost network connection. Once it returns, the position in
-// a stream includes every delivery of that connection which the application receives.
+// disconnected discards the deliveries of a stream without a cursor, after their network connection was
+// lost. Once it returns, the position includes every one of them that the application receives.
 func (s *Consumer) disconnected() {
+	if !s.stream.tracked() {
+		return
+	}
 	s.stream.offering.Lock()
 	defer s.stream.offering.Unlock()
-	s.dropStale()
+	s.dropAll()
 }

@@ -20,6 +20,9 @@ type HandleOptions struct {
 	// Concurrency is the maximum number of handlers running at once, up to [MaxPrefetch]; 0 means
 	// 1. Above 1, deliveries are handled in no particular order, even within a message group.
 	Concurrency int
+	// StopTimeout is how long running handlers may continue after the context of Handle has ended,
+	// before their own context is cancelled. The default is 0.
+	StopTimeout time.Duration
 
 	Tag       string         // consumer tag; generated when empty
 	Exclusive bool           // require that the queue has no other consumer
@@ -45,28 +48,34 @@ const (
 // connection is closed. If the consumer cannot start, Handle returns the same error as
 // [Channel.Consume].
 //
-// Before it returns, Handle cancels the handlers' context, requeues the deliveries that no handler
-// has seen, and waits for the running handlers and for the broker to confirm their results. Close
-// the connection only afterwards, or their messages are delivered again.
+// To stop, Handle cancels its consumer and requeues the deliveries that no handler has seen. It cancels
+// the handlers' context, at once or after [HandleOptions.StopTimeout], and waits for the running
+// handlers and for the broker to confirm their results. A message that no handler has seen uses no
+// attempt. Close the connection only afterwards.
 //
 // A delivery whose handler fails or panics is requeued after a short delay, during which others are
 // handled. Retries are unlimited unless the queue has x-delivery-limit. Errors and panics go to the
 // logger of [WithLogger]; without one, panics go to [slog.Default].
 //
-// Handle continues across reconnections and leader changes. Messages that were unacknowledged at
-// that moment are delivered again, possibly while their first handler is still running.
+// Handle continues across reconnections, and starts no handler during one. A leader change repeats no
+// message. If a reconnection loses deliveries, they are delivered again, possibly while their first
+// handler is still running; see [Loss].
 //
 // A stream without a cursor delivers each message once. Handle itself therefore repeats a failed
 // call, with Redelivered set, until the handler succeeds or settles the delivery. The message counts
 // towards the concurrency meanwhile.
 //
-// The prefetch is that of [Channel.Qos], raised to the concurrency if it is lower.
+// The prefetch starts at the concurrency. While handlers take less than 20 ms, it rises to at most
+// [DefaultPrefetch]. After [Channel.Qos], it is that value or the concurrency, whichever is higher.
 func (ch *Channel) Handle(ctx context.Context, queue string, o HandleOptions, handler Handler) error {
 	if handler == nil {
 		return fmt.Errorf("%w: the handler is nil", ErrPreconditionFailed)
 	}
 	if o.Concurrency < 0 || o.Concurrency > MaxPrefetch {
 		return fmt.Errorf("%w: concurrency %d is not between 0 and %d", ErrPreconditionFailed, o.Concurrency, MaxPrefetch)
+	}
+	if o.StopTimeout < 0 {
+		return fmt.Errorf("%w: the stop timeout %v is negative", ErrPreconditionFailed, o.StopTimeout)
 	}
 	concurrency := max(o.Concurrency, 1)
 	consumer, err := ch.consume(ctx, queue, ConsumeOptions{Tag: o.Tag, Exclusive: o.Exclusive, Arguments: o.Arguments,
@@ -78,11 +87,16 @@ func (ch *Channel) Handle(ctx context.Context, queue string, o HandleOptions, ha
 		consumer:     consumer,
 		handler:      handler,
 		log:          ch.conn.o.log,
+		began:        time.Now(),
 		running:      make(chan struct{}, concurrency),
 		inFlight:     make(chan struct{}, cap(consumer.buffer)+maxUnconfirmed),
 		unsubscribed: make(chan struct{}),
 	}
-	return p.run(ctx)
+	if consumer.tuned && concurrency < cap(consumer.buffer) {
+		p.tuner = &prefetchTuner{lowest: concurrency, current: concurrency, highest: cap(consumer.buffer),
+			apply: consumer.setPrefetch}
+	}
+	return p.run(ctx, o.StopTimeout)
 }
 
 // handlerPool is the state of one Handle call. Each delivery has a goroutine until it is settled.
@@ -90,23 +104,34 @@ type handlerPool struct {
 	consumer *Consumer
 	handler  Handler
 	log      *slog.Logger
+	tuner    *prefetchTuner // nil if the prefetch is fixed
+	began    time.Time      // durations since then need only the monotonic clock
 
 	running      chan struct{} // semaphore that limits concurrent handler calls
 	inFlight     chan struct{} // semaphore that limits the per-delivery goroutines
 	unsubscribed chan struct{} // closed once the consumer is cancelled, or after releaseTimeout
 }
 
-func (p *handlerPool) run(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
+func (p *handlerPool) run(ctx context.Context, stopTimeout time.Duration) error {
+	stopping, stop := context.WithCancelCause(ctx)
+	handlers, abort := stopping, stop
+	if stopTimeout > 0 {
+		handlers, abort = context.WithCancelCause(context.WithoutCancel(ctx))
+		defer abort(nil)
+	}
 	var work sync.WaitGroup
-	for d := p.next(ctx); d != nil; d = p.next(ctx) {
-		work.Go(func() { p.handle(ctx, d) })
+	for d := p.next(stopping); d != nil; d = p.next(stopping) {
+		work.Go(func() { p.handle(handlers, stopping, d) })
 	}
 	err := p.consumer.Err()
 	if ctx.Err() != nil {
 		err = nil
 	}
-	cancel(err)
+	if stop(err); err != nil {
+		abort(err)
+	} else if stopTimeout > 0 {
+		defer time.AfterFunc(stopTimeout, func() { abort(context.Cause(ctx)) }).Stop()
+	}
 	select {
 	case <-p.consumer.release():
 	case <-time.After(releaseTimeout):
@@ -118,7 +143,7 @@ func (p *handlerPool) run(ctx context.Context) error {
 
 // next waits until another handler may run, and returns the next delivery, or nil once ctx or the
 // consumer has ended. During the wait, deliveries stay in the consumer's buffer, where a
-// reconnection discards stale ones.
+// reconnection discards lost ones.
 func (p *handlerPool) next(ctx context.Context) *Delivery {
 	for _, semaphore := range [...]chan struct{}{p.inFlight, p.running} {
 		select {
@@ -128,6 +153,13 @@ func (p *handlerPool) next(ctx context.Context) *Delivery {
 		case <-p.consumer.ended:
 			return nil
 		}
+	}
+	if p.consumer.ch.conn.awaitLive(ctx, p.consumer.ended) == nil { // the deliveries may go to another consumer
+		select { // a closed connection is about to end the consumer
+		case <-p.consumer.ended:
+		case <-ctx.Done():
+		}
+		return nil
 	}
 	if ctx.Err() != nil || p.consumer.Err() != nil { // check again: select picks at random among ready cases
 		return nil
@@ -140,17 +172,18 @@ func (p *handlerPool) next(ctx context.Context) *Delivery {
 	}
 }
 
-// handle calls the handler and settles the delivery, also after a panic or runtime.Goexit.
-func (p *handlerPool) handle(ctx context.Context, d *Delivery) {
+// handle calls the handler with ctx and settles the delivery, also after a panic or runtime.Goexit.
+// stopping ends when Handle begins to stop.
+func (p *handlerPool) handle(ctx, stopping context.Context, d *Delivery) {
 	d.handled = true
 	how := settleRequeue
 	defer func() {
 		<-p.running
-		p.settle(ctx, d, how)
+		p.settle(stopping, d, how)
 		<-p.inFlight
 	}()
 	for !p.call(ctx, d) {
-		if !d.once || !awaitRetry(ctx, d) {
+		if !d.once || !awaitRetry(stopping, d) {
 			return
 		}
 		d.Redelivered = true
@@ -162,14 +195,15 @@ func (p *handlerPool) handle(ctx context.Context, d *Delivery) {
 func (p *handlerPool) call(ctx context.Context, d *Delivery) (ok bool) {
 	defer func() {
 		if value := recover(); value != nil {
-			log := p.log
-			if log == noLogger {
-				log = slog.Default()
-			}
-			log.Error("handler panicked", "queue", d.Queue, "message_id", d.MessageID, "panic", value, "stack", string(debug.Stack()))
+			p.consumer.ch.conn.o.alertLog().Error("handler panicked", "queue", d.Queue, "message_id", d.MessageID,
+				"panic", value, "stack", string(debug.Stack()))
 		}
 	}()
+	start := time.Since(p.began)
 	err := p.handler(ctx, d)
+	if p.tuner != nil {
+		p.tuner.observe(time.Since(p.began) - start)
+	}
 	if err != nil {
 		p.log.Warn("handler failed", "queue", d.Queue, "message_id", d.MessageID, "error", err)
 	}
@@ -201,7 +235,7 @@ func (p *handlerPool) settle(ctx context.Context, d *Delivery, how int) {
 	}
 	if ctx.Err() != nil {
 		// Wait until the consumer is cancelled. An earlier ack or requeue would make the broker
-		// send another message, and requeueing that one would count as a failed delivery.
+		// send another message, which an older node counts as a failed delivery.
 		<-p.unsubscribed
 	}
 	// Do not log ErrPreconditionFailed. It means that a transaction already settled the delivery,

@@ -163,7 +163,7 @@ func TestHandleSettlesEverythingBeforeItReturns(t *testing.T) {
 		s.cluster.Crash(s.cluster.Leader(), 0)
 		s.expectReady("q", "aborted", "prefetched", "untouched")
 		for i, m := range s.peek("q", client.Peek{Limit: 3}) {
-			if want := []uint32{1, 1, 0}[i]; m.Deliveries != want {
+			if want := []uint32{1, 0, 0}[i]; m.Deliveries != want {
 				s.Errorf("%s was requeued %d times, want %d", m.Body, m.Deliveries, want)
 			}
 		}
@@ -184,8 +184,8 @@ func TestHandleContinuesAfterFailover(t *testing.T) {
 		close(release)
 		time.Sleep(time.Second)
 		stop()
-		if handled != "aabc" {
-			s.Errorf("handled %q, want only the message in flight twice", handled)
+		if handled != "abc" {
+			s.Errorf("handled %q, want each message once", handled)
 		}
 		s.expectReady("q")
 	})
@@ -215,6 +215,7 @@ func TestHandleStopsWithoutABroker(t *testing.T) {
 func TestHandleStopsWhilePublishesAreBlocked(t *testing.T) {
 	simulate(t, func(s *simulated) {
 		s.send("q", "a", "b")
+		s.check(s.ch.Qos(s.ctx, 2, false))
 		stop := s.handle("q", 1, func(ctx context.Context, _ *client.Delivery) error {
 			<-ctx.Done()
 			return nil
@@ -232,8 +233,8 @@ func TestHandleStopsWhilePublishesAreBlocked(t *testing.T) {
 		s.check(err)
 		time.Sleep(5 * time.Second)
 		s.expectReady("q", "b")
-		if n := s.peek("q", client.Peek{})[0].Deliveries; n != 1 {
-			s.Errorf("b was requeued %d times, want once", n)
+		if n := s.peek("q", client.Peek{})[0].Deliveries; n != 0 {
+			s.Errorf("b has %d failed deliveries, want none", n)
 		}
 	})
 }

@@ -20,7 +20,7 @@ type link struct {
 	frames   *native.Reader
 	addr     string
 	epoch    uint64 // ordinal number of this network connection within its Connection, from 1
-	hello    native.LevelHelloOK
+	hello    native.ResumeHelloOK
 	blocked  string // why the broker blocks publishes, if it said so during the handshake
 	began    time.Time
 	lastSent atomic.Int64 // time of the last write, in nanoseconds since the network connection was opened
@@ -34,7 +34,9 @@ type link struct {
 	uploads     map[uint64][]byte
 	uploadBytes int // total size of the partly received bodies; accessed only by the reader goroutine
 
-	abandoned abandonedConsumers // guarded by the Connection's mu
+	abandoned  abandonedConsumers // guarded by the Connection's mu
+	lossReason string             // why the session was not resumed in full; guarded by the Connection's mu
+	report     *report            // nil unless the session waits for its response; accessed only by the reader goroutine
 
 	once  sync.Once
 	dead  chan struct{} // closed when the network connection fails or is closed
@@ -54,6 +56,15 @@ func (l *link) fail(err error) {
 		close(l.dead)
 		l.conn.Close()
 	})
+}
+
+func (l *link) isDead() bool {
+	select {
+	case <-l.dead:
+		return true
+	default:
+		return false
+	}
 }
 
 // age returns the link's age in nanoseconds on the monotonic clock. The result is at least 1.

@@ -17,6 +17,7 @@ type options struct {
 	heartbeat      time.Duration
 	dial           func(ctx context.Context, addr string) (net.Conn, error)
 	log            *slog.Logger
+	onLoss         func(Loss) // nil without WithLossHandler
 	windowCount    int
 	windowBytes    int
 	backoffMin     time.Duration
@@ -72,7 +73,7 @@ func WithDialer(dial func(ctx context.Context, addr string) (net.Conn, error)) O
 }
 
 // WithLogger sets the logger for reconnections, alarms, topology that could not be restored, and
-// handler failures. By default only handler panics are logged, to [slog.Default].
+// handler failures. By default only handler panics and each [Loss] are logged, to [slog.Default].
 func WithLogger(log *slog.Logger) Option { return func(o *options) { o.log = log } }
 
 // WithName sets the client name that the broker shows in connection listings.

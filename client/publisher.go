@@ -181,7 +181,7 @@ func (w *window) drain(ctx context.Context, c *Connection) error {
 			c.mu.Unlock()
 			return fmt.Errorf("%d publishes unconfirmed: %w", unconfirmed, err)
 		}
-		if w.count == 0 && len(c.settling) == 0 && len(c.dirty) == 0 || c.closed {
+		if w.count == 0 && (len(c.settling)+len(c.dirty)+len(c.unsent) == 0 || c.session.overdue) || c.closed {
 			c.mu.Unlock()
 			return nil
 		}

@@ -1,88 +1,173 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// restore recreates the channels, topology, prefetch limits and consumers on a new network
-// connection. The returned channel receives one value: nil when restoring is complete, or an error
-// if the client should reconnect and try again.
+// restore recreates what the session has lost of its channels, topology, prefetch limits and consumers
+// on a new network connection. The returned channel receives one value: nil when restoring is complete,
+// or an error if the client should reconnect and try again.
 func (c *Connection) restore(l *link) <-chan error {
+	restored := make(chan error, 1)
+	l.wg.Go(func() {
+		if c.awaitLive(context.Background(), l.dead) != l {
+			restored <- ErrClosed // or l has failed, and keeps its own cause
+			return
+		}
+		r := &restoration{conn: c, link: l}
+		restored <- r.run()
+	})
+	return restored
+}
+
+// restoration is the state of one call of Connection.restore.
+type restoration struct {
+	conn  *Connection
+	link  *link
+	steps []restoreStep // requests whose responses have not been checked
+}
+
+func (r *restoration) run() error {
+	recorded, queues := r.openChannelsAndFindQueues()
+	if _, err := r.await(); err != nil {
+		return err
+	}
+	r.declareQueues(recorded, queues)
+	if _, err := r.await(); err != nil {
+		return err
+	}
+	r.conn.mu.Lock()
+	consumers := r.conn.consumers()
+	r.conn.mu.Unlock()
+	slices.SortFunc(consumers, compareStarts)
+	for len(consumers) > 0 {
+		r.startConsumers(consumers)
+		var err error
+		if consumers, err = r.await(); err != nil {
+			return err
+		}
+		if len(consumers) > 0 {
+			select {
+			case <-time.After(fastRetry):
+			case <-r.link.dead:
+			}
+		}
+	}
+	return nil
+}
+
+// send queues a request, whose Head is head. The caller holds the connection's mu.
+func (r *restoration) send(f native.Frame, head *native.Head) *call {
+	c, l := r.conn, r.link
+	k := &call{rid: c.nextRID(), restoring: true, sentEpoch: l.epoch, done: make(chan struct{})}
+	head.RID = k.rid
+	c.calls[k.rid] = k
+	l.out = native.Append(l.out, f)
+	l.signal()
+	return k
+}
+
+// step is like send, but await checks the response.
+func (r *restoration) step(what string, f native.Frame, head *native.Head, consumer *Consumer) *call {
+	k := r.send(f, head)
+	r.steps = append(r.steps, restoreStep{k, what, consumer})
+	return k
+}
+
+func (r *restoration) qos(ch *Channel, prefetch uint32, perChannel bool) {
+	f := &native.Qos{Head: ch.head(0), PrefetchCount: prefetch, PerChannel: perChannel}
+	r.step("qos", f, &f.Head, nil)
+}
+
+func (r *restoration) await() (retry []*Consumer, err error) {
+	steps := r.steps
+	r.steps = nil
+	if retry, err = r.conn.awaitSteps(r.link, steps); err == nil && r.link.isDead() {
+		err = r.link.cause
+	}
+	return retry, err
+}
+
+// openChannelsAndFindQueues also declares the exchanges. It returns the topology to restore, and the
+// passive declaration of each queue.
+func (r *restoration) openChannelsAndFindQueues() (recorded *topology, queues map[string]*call) {
+	c := r.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var steps []restoreStep
-	send := func(what string, f native.Frame, head *native.Head, consumer *Consumer) *call {
-		k := &call{rid: c.nextRID(), restoring: true, sentEpoch: l.epoch, done: make(chan struct{})}
-		head.RID = k.rid
-		c.calls[k.rid] = k
-		l.out = native.Append(l.out, f)
-		steps = append(steps, restoreStep{k, what, consumer})
-		return k
-	}
-	qos := func(ch *Channel, prefetch uint32, perChannel bool) {
-		f := &native.Qos{Head: ch.head(0), PrefetchCount: prefetch, PerChannel: perChannel}
-		send("qos", f, &f.Head, nil)
-	}
 	for _, ch := range c.channels {
-		if !ch.opened {
+		if !ch.opened || ch.resumedOn == r.link.epoch {
 			continue
 		}
 		f := &native.ChannelOpen{Head: ch.head(0)}
-		send("channel", f, &f.Head, nil)
+		r.step("channel", f, &f.Head, nil)
 		if ch.channelPrefetch > 0 {
-			qos(ch, ch.channelPrefetch, true)
+			r.qos(ch, ch.channelPrefetch, true)
 		}
 	}
-	recorded := c.topologyToRestore()
+	recorded, queues = c.topologyToRestore(), map[string]*call{}
 	for _, f := range recorded.exchanges {
 		f.Channel = controlChannel
-		send("exchange "+f.Name, &f, &f.Head, nil)
+		r.step("exchange "+f.Name, &f, &f.Head, nil)
 	}
-	for _, f := range recorded.queues {
+	for name := range recorded.queues {
+		f := &native.QueueDeclare{Head: controlHead(0), Name: name, Passive: true}
+		queues[name] = r.send(f, &f.Head)
+	}
+	return recorded, queues
+}
+
+// declareQueues declares the queues that were not found, and all bindings. A loss is noted before the
+// queue is declared again, after which it could no longer be seen.
+func (r *restoration) declareQueues(recorded *topology, found map[string]*call) {
+	for _, k := range found {
+		select {
+		case <-k.done:
+		case <-r.link.dead:
+			return
+		}
+	}
+	c := r.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, f := range recorded.queues {
+		k := found[name]
+		if k != nil && k.err == nil {
+			continue
+		}
+		if k != nil && (errors.Is(k.err, ErrNotFound) || errors.Is(k.err, ErrResourceLocked)) {
+			c.noteLostQueue(name)
+		}
 		f.Channel = controlChannel
-		send("queue "+f.Name, &f, &f.Head, nil)
+		r.step("queue "+name, &f, &f.Head, nil)
 	}
 	for _, b := range recorded.bindings {
-		f := &native.Bind{Head: native.Head{Channel: controlChannel}, Binding: b}
-		send("binding of "+b.Destination+" to "+b.Exchange, f, &f.Head, nil)
+		f := &native.Bind{Head: controlHead(0), Binding: b}
+		r.step("binding of "+b.Destination+" to "+b.Exchange, f, &f.Head, nil)
 	}
-	restored := make(chan error, 1)
-	l.wg.Add(1)
-	go func() {
-		defer l.wg.Done()
-		_, err := c.awaitSteps(l, steps)
-		c.mu.Lock()
-		consumers := c.consumers()
-		c.mu.Unlock()
-		for err == nil && len(consumers) > 0 {
-			c.mu.Lock()
-			steps = steps[:0]
-			for _, consumer := range consumers {
-				if ch := consumer.ch; ch.opened && consumer.confirmed && ch.consumers[consumer.Tag()] == consumer {
-					// Use the consumer's original prefetch, which is the capacity of its buffer.
-					qos(ch, uint32(cap(consumer.buffer)), false)
-					f, ok := consumer.resumption(), new(native.StreamConsumeOK)
-					k := send("consumer "+f.ConsumerTag, &f, &f.Head, consumer)
-					k.response, k.onSuccess = ok, func(*call) { consumer.resumed(ok) }
-				}
-			}
-			c.mu.Unlock()
-			l.signal()
-			if consumers, err = c.awaitSteps(l, steps); len(consumers) > 0 {
-				select {
-				case <-time.After(fastRetry):
-				case <-l.dead:
-				}
-			}
+}
+
+// startConsumers starts those of the consumers that are running in the client, but not in the broker.
+func (r *restoration) startConsumers(consumers []*Consumer) {
+	r.conn.mu.Lock()
+	defer r.conn.mu.Unlock()
+	for _, s := range consumers {
+		if ch := s.ch; !ch.opened || !s.confirmed || ch.consumers[s.Tag()] != s || s.resumedOn == r.link.epoch {
+			continue
 		}
-		restored <- err
-	}()
-	l.signal()
-	return restored
+		if !r.link.hello.Resumes { // the prefetch could not rise later
+			s.prefetch = uint32(cap(s.buffer))
+		}
+		r.qos(s.ch, s.prefetch, false)
+		f, ok := s.resumption(), new(native.StreamConsumeOK)
+		k := r.step("consumer "+f.ConsumerTag, &f, &f.Head, s)
+		k.response, k.onSuccess = ok, func(*call) { s.resumed(ok) }
+	}
 }
 
 type restoreStep struct {

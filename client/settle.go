@@ -14,16 +14,24 @@ const (
 	settleAck = iota
 	settleRequeue
 	settleReject
+	settleUnseen // a requeue that uses no attempt
+	settleKinds
 )
 
-// settlement is a batch of acks, of requeues or of rejects that accumulates while the writer
-// goroutine is busy. The deliveries in a batch are sent in the same frames and share one outcome.
+// settlement is a batch of settlements of one kind that accumulates while the writer goroutine is busy
+// or the session is suspended. The deliveries in a batch are sent in the same frames.
 type settlement struct {
-	tags     []uint64
-	frames   int // frames awaiting a response
-	err      error
-	unknown  []native.Range // delivery tags that the broker no longer knew; all others were settled
-	settled  chan struct{}  // closed once the batch has been answered or has failed
+	ch     *Channel
+	how    int
+	tags   []uint64
+	sent   bool // the batch has been on a network connection
+	frames int  // frames awaiting a response
+
+	// Once settled is closed, these fields are constant and need no lock.
+	err      error            // applies to all deliveries
+	lost     map[uint64]error // by tag; the deliveries that a reconnection has lost
+	unknown  []native.Range   // delivery tags that the broker no longer knew; all others were settled
+	settled  chan struct{}    // closed once the batch has been answered or has failed
 	finished bool
 }
 
@@ -41,14 +49,26 @@ func (s *settlement) done(err error) {
 	}
 }
 
+// fail records that a reconnection has lost one of the batch's deliveries.
+func (s *settlement) fail(tag uint64) {
+	if s.lost == nil {
+		s.lost = map[uint64]error{}
+	}
+	if s.lost[tag] = ErrStaleDelivery; s.sent {
+		s.lost[tag] = errInterrupted
+	}
+}
+
+var errInterrupted = fmt.Errorf("%w: the connection was lost before the broker's response", ErrOutcomeUnknown)
+
 // Ack acknowledges the delivery and waits until the cluster has committed the acknowledgement.
 // After a nil error, the message will not be delivered again.
 //
-// Ack does not wait for a reconnection. It returns [ErrStaleDelivery] if the network connection
-// that carried the delivery is gone, and [ErrOutcomeUnknown] if it is lost before the response
-// arrives. It returns [ErrPreconditionFailed] if the delivery was already settled or its consumer
-// timeout expired. If ctx ends first, Ack returns the context's error, but the acknowledgement is
-// still sent.
+// During a leader change, Ack waits for the new leader. It returns [ErrStaleDelivery] if the connection
+// has lost the delivery; see [Loss]. It returns [ErrOutcomeUnknown] if that happened after the
+// acknowledgement was sent, or if the connection has had no leader for 10 s. It returns
+// [ErrPreconditionFailed] if the delivery was already settled or its consumer timeout expired. If ctx
+// ends first, Ack returns the context's error, but the acknowledgement is still sent.
 //
 // For a delivery that was acknowledged automatically, Ack and the other settling methods do nothing
 // and return nil. For one from a stream without a cursor, a lost network connection is not an error,
@@ -69,10 +89,13 @@ func (d *Delivery) Nack(ctx context.Context, requeue bool) error {
 func (d *Delivery) Reject(ctx context.Context) error { return d.settle(ctx, settleReject) }
 
 // AckAsync acknowledges the delivery without waiting for the broker. The only errors are
-// [ErrStaleDelivery] and [ErrClosed]. If the network connection is lost before the acknowledgement
+// [ErrStaleDelivery] and [ErrClosed]. If the connection loses the delivery before the acknowledgement
 // is committed, the message is delivered again.
 func (d *Delivery) AckAsync() error {
 	_, err := d.enqueue(settleAck)
+	if errors.Is(err, ErrOutcomeUnknown) { // it waits for the reconnection
+		return nil
+	}
 	return d.relevant(err)
 }
 
@@ -94,8 +117,8 @@ func (d *Delivery) settle(ctx context.Context, how int) error {
 }
 
 // settleOnce acks or requeues a delivery on behalf of Channel.Handle, unless the handler has
-// already requested an ack or nack. Either way it waits until the broker answers or the network
-// connection ends.
+// already requested an ack or nack. Either way it waits until the broker answers or the settlement
+// fails.
 func (d *Delivery) settleOnce(how int) error {
 	d.ch.conn.mu.Lock()
 	s := d.settlement
@@ -109,6 +132,9 @@ func (d *Delivery) settleOnce(how int) error {
 func (d *Delivery) await(ctx context.Context, s *settlement) error {
 	select {
 	case <-s.settled:
+		if err := s.lost[d.DeliveryTag]; err != nil {
+			return d.relevant(err)
+		}
 		if s.err == nil && slices.ContainsFunc(s.unknown, func(r native.Range) bool { return r.From <= d.DeliveryTag && d.DeliveryTag <= r.To }) {
 			return fmt.Errorf("%w: delivery %d was already settled, or its consumer timed out", ErrPreconditionFailed, d.DeliveryTag)
 		}
@@ -130,6 +156,31 @@ func (d *Delivery) enqueue(how int) (*settlement, error) {
 	return d.enqueueLocked(how)
 }
 
+// release returns a delivery that the application has not received. The result is nil if the broker
+// requeues the message anyway.
+func (d *Delivery) release() *settlement {
+	ch := d.ch
+	ch.conn.mu.Lock()
+	defer ch.conn.mu.Unlock()
+	if !ch.closed {
+		s, _ := d.enqueueLocked(settleUnseen)
+		return s
+	}
+	if d.epoch >= ch.since { // so that closeFrame does not list it
+		ch.held.remove(d.DeliveryTag)
+	}
+	return nil
+}
+
+// isValid reports whether the delivery can be settled, now or once the session has resumed. The caller
+// holds the connection's mu.
+func (d *Delivery) isValid() bool {
+	if l := d.ch.conn.link; l != nil && l.epoch == d.epoch {
+		return true
+	}
+	return d.epoch >= d.ch.since && d.ch.held.find(d.DeliveryTag) != nil
+}
+
 // acknowledgeTaken acknowledges a delivery that the application has received from an AutoAck
 // consumer. It also works while the channel is closing, because the close frame is sent only after
 // the consumers have ended.
@@ -147,54 +198,72 @@ func (d *Delivery) enqueueLocked(how int) (*settlement, error) {
 	if c.closed {
 		return nil, c.closedError()
 	}
-	l := c.link // use c.link even if it is not ready: deliveries can arrive while state is being restored
-	if l == nil || l.epoch != d.epoch {
+	if !d.isValid() {
 		return nil, ErrStaleDelivery
 	}
 	s := d.ch.batches[how]
 	if s == nil {
-		s = &settlement{settled: make(chan struct{})}
+		s = &settlement{ch: d.ch, how: how, settled: make(chan struct{})}
 		d.ch.batches[how] = s
 	}
 	s.tags = append(s.tags, d.DeliveryTag)
-	if d.handled {
-		d.settlement = s
+	if how == settleRequeue || how == settleUnseen {
+		d.ch.noteStreamRequeue(d.DeliveryTag)
 	}
 	if !d.ch.isDirty {
 		d.ch.isDirty = true
 		c.dirty = append(c.dirty, d.ch)
-		l.signal()
+		if l := c.liveLink(); l != nil { // even if it is not ready: deliveries arrive while state is being restored
+			l.signal()
+		}
+	}
+	if c.session.overdue {
+		return nil, c.overdueError()
+	}
+	if d.handled {
+		d.settlement = s
 	}
 	return s, nil
+}
+
+// collectSettlements moves the channels' batches to c.unsent. The caller holds mu.
+func (c *Connection) collectSettlements() {
+	for _, ch := range c.dirty {
+		ch.isDirty = false
+		for how, s := range ch.batches {
+			if s != nil {
+				ch.batches[how], c.unsent = nil, append(c.unsent, s)
+			}
+		}
+	}
+	c.dirty = c.dirty[:0]
 }
 
 // takeAcks appends the frames of all pending acks and nacks to b. The writer goroutine calls it
 // with mu held.
 func (c *Connection) takeAcks(l *link, b []byte) []byte {
-	if c.link != l {
+	if c.liveLink() != l {
 		return b
 	}
-	for _, ch := range c.dirty {
-		ch.isDirty = false
-		for how, s := range ch.batches {
-			if s == nil {
-				continue
-			}
-			ch.batches[how] = nil
-			ranges := rangesOf(s.tags)
-			for part := range slices.Chunk(ranges, native.MaxRanges) {
-				head := ch.head(c.nextRID())
-				c.settling[head.RID] = s
-				s.frames++
-				if how == settleAck {
-					b = native.AppendAck(b, &native.Ack{Head: head, Ranges: part})
-				} else {
-					b = native.AppendNack(b, &native.Nack{Head: head, Ranges: part, Requeue: how == settleRequeue})
-				}
+	c.collectSettlements()
+	for _, s := range c.unsent {
+		s.sent = true
+		for part := range slices.Chunk(rangesOf(s.tags), native.MaxRanges) {
+			head := s.ch.head(c.nextRID())
+			c.settling[head.RID] = s
+			s.frames++
+			switch nack := (native.Nack{Head: head, Ranges: part, Requeue: s.how != settleReject}); s.how {
+			case settleAck:
+				b = native.AppendAck(b, &native.Ack{Head: head, Ranges: part})
+			case settleUnseen:
+				b = native.Append(b, &native.UnseenNack{Nack: nack, Unseen: true})
+			default:
+				b = native.AppendNack(b, &nack)
 			}
 		}
 	}
-	c.dirty = c.dirty[:0]
+	clear(c.unsent)
+	c.unsent = c.unsent[:0]
 	return b
 }
 
@@ -218,30 +287,40 @@ func (c *Connection) handleSettleReply(r *native.SettleOK) error {
 	if s == nil {
 		return nil
 	}
+	err := replyError(&r.Reply)
+	if retryable(r.Code) && r.Code != native.Overloaded {
+		return err // forces a reconnection, after which the batch is resent
+	}
 	delete(c.settling, r.RID)
 	c.pub.wakeWaiters()
-	err := replyError(&r.Reply)
 	if len(r.Unknown) > 0 && r.Code == native.PreconditionFailed { // the error applies only to the unknown tags
 		err = nil
 	}
-	if !s.finished { // once the batch has finished, other goroutines read it without the lock
-		s.unknown = append(s.unknown, r.Unknown...)
+	if s.finished { // other goroutines read it without the lock
+		return nil
 	}
-	s.done(err)
-	if retryable(r.Code) && r.Code != native.Overloaded {
-		return replyError(&r.Reply)
+	s.unknown = append(s.unknown, r.Unknown...)
+	if s.done(err); s.finished {
+		s.ch.held.remove(s.tags...)
 	}
 	return nil
 }
 
-// dropSettlements fails the acks and nacks that were unsent when the network connection ended. The
-// caller holds the connection's mu.
-func (ch *Channel) dropSettlements() {
-	ch.isDirty = false
-	for how, s := range ch.batches {
-		if s != nil {
-			ch.batches[how] = nil
-			s.done(ErrStaleDelivery)
-		}
+// failSettlements makes the callers stop waiting for the settlements of a suspended session, which are
+// still sent if it resumes. The caller holds mu.
+func (c *Connection) failSettlements(err error) {
+	c.collectSettlements()
+	for i, s := range c.unsent {
+		c.unsent[i] = &settlement{ch: s.ch, how: s.how, tags: s.tags, sent: s.sent, settled: make(chan struct{})}
+		s.done(err)
 	}
+	c.pub.wakeWaiters()
+}
+
+// endSettlements fails the settlements of a connection that will not reconnect.
+func (c *Connection) endSettlements() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.endOutage()
+	c.failSettlements(fmt.Errorf("%w: %w", ErrOutcomeUnknown, c.closedError()))
 }

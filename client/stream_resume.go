@@ -24,6 +24,10 @@ type streamState struct {
 	// holds offering from before it offers a delivery until it has updated next.
 	next     atomic.Uint64
 	offering sync.Mutex
+
+	// These fields are for a cursor, and are guarded by the connection's mu. See native.HeldConsumer.
+	received uint64
+	requeued map[uint64]bool
 }
 
 // prepare takes the state from a consumer's options, and returns its encoded arguments.
@@ -58,6 +62,34 @@ func (t *streamState) label(d *Delivery) error {
 	return nil
 }
 
+// noteReceived records the offset of a delivery from a cursor.
+func (s *Consumer) noteReceived(d *Delivery) {
+	s.ch.conn.mu.Lock()
+	defer s.ch.conn.mu.Unlock()
+	if e := s.ch.held.find(d.DeliveryTag); e != nil {
+		e.offset = d.offset
+	}
+	s.stream.received = max(s.stream.received, d.offset+1)
+	delete(s.stream.requeued, d.offset)
+}
+
+// noteStreamRequeue makes the next leader deliver a message from a cursor again, because the log does
+// not record a stream's requeues. It returns the delivery's entry, which it has removed, or false for
+// another kind of delivery. The caller holds the connection's mu.
+func (ch *Channel) noteStreamRequeue(tag uint64) (removed held, ok bool) {
+	e := ch.held.find(tag)
+	if e == nil || e.consumer == nil || e.consumer.stream.id == 0 {
+		return removed, false
+	}
+	removed, t := *e, &e.consumer.stream
+	if t.requeued == nil {
+		t.requeued = map[uint64]bool{}
+	}
+	t.requeued[e.offset] = true
+	ch.held.remove(tag)
+	return removed, true
+}
+
 // confirm handles the broker's first confirmation of the consumer. The caller holds the connection's
 // mu.
 func (s *Consumer) confirm(ok *native.StreamConsumeOK) {
@@ -72,9 +104,11 @@ func (s *Consumer) confirm(ok *native.StreamConsumeOK) {
 	}
 }
 
-// resumption returns the request that restores the consumer after a reconnection. The caller holds
-// the connection's mu.
+// resumption returns the request that starts the consumer again, after a reconnection that has lost it.
+// The caller holds the connection's mu.
 func (s *Consumer) resumption() native.Consume {
+	s.pushed.Store(0)
+	s.stream.received, s.stream.requeued = 0, nil
 	f := s.request
 	if t := &s.stream; t.tracked() {
 		// An int64 cannot fail to encode.

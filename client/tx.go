@@ -12,14 +12,11 @@ import (
 //
 // A Tx is not safe for concurrent use.
 type Tx struct {
-	ch    *Channel
-	ops   []native.Operation
-	epoch uint64 // number of the network connection that carried the deliveries to settle; 0 if there are none
-	err   error
+	ch  *Channel
+	ops []native.Operation
+	err error
 
-	// once holds, by index in ops, the deliveries from streams without a cursor. Their settlements only
-	// return credit, so they do not bind the transaction to a network connection.
-	once map[int]*Delivery
+	settled map[int]*Delivery // the deliveries that the transaction settles, by index in ops
 }
 
 // Tx starts a transaction on the channel. Nothing is sent before [Tx.Commit].
@@ -51,36 +48,60 @@ func (t *Tx) settle(d *Delivery, op native.Operation) {
 	if t.err == nil && d.ch != t.ch {
 		t.err = fmt.Errorf("%w: delivery %d belongs to another channel", ErrPreconditionFailed, d.DeliveryTag)
 	}
-	switch {
-	case d.once && t.once == nil:
-		t.once = map[int]*Delivery{len(t.ops): d}
-	case d.once:
-		t.once[len(t.ops)] = d
-	case t.epoch != 0 && t.epoch != d.epoch && t.err == nil:
-		t.err = ErrStaleDelivery
-	default:
-		t.epoch = d.epoch
+	if t.settled == nil {
+		t.settled = map[int]*Delivery{}
 	}
+	t.settled[len(t.ops)] = d
 	op.Ranges = []native.Range{{From: d.DeliveryTag, To: d.DeliveryTag}}
 	t.ops = append(t.ops, op)
 }
 
-// current returns the operations without the settlements in t.once that belong to an earlier network
-// connection than l, which may be nil. epoch is the only connection that may carry them, or 0.
-func (t *Tx) current(l *link) (ops []native.Operation, epoch uint64) {
-	if epoch = t.epoch; t.once == nil {
-		return t.ops, epoch
-	}
-	for i, op := range t.ops {
-		if d := t.once[i]; d != nil {
-			if l == nil || d.epoch != l.epoch {
-				continue
-			}
-			epoch = l.epoch
+// check returns ErrStaleDelivery if the connection has lost one of the transaction's deliveries. Those
+// from a stream without a cursor do not count, because settling them only returns credit. binding tells
+// whether there are others. The caller holds the connection's mu.
+func (t *Tx) check() (binding bool, err error) {
+	for _, d := range t.settled {
+		if binding = binding || !d.once; !d.once && !d.isValid() {
+			return true, ErrStaleDelivery
 		}
-		ops = append(ops, op)
 	}
-	return ops, epoch
+	return binding, nil
+}
+
+// prepare returns the operations to send, and decides what becomes of k if its network connection ends.
+// The caller holds the connection's mu.
+func (t *Tx) prepare(k *call) (ops []native.Operation) {
+	var tags []uint64
+	var acknowledged []held // from cursors
+	fromStream := false
+	for i, op := range t.ops {
+		d := t.settled[i]
+		if d != nil && !d.isValid() {
+			continue
+		}
+		if ops = append(ops, op); d == nil {
+			continue
+		}
+		tags, fromStream = append(tags, d.DeliveryTag), fromStream || d.fromStream
+		if e, ok := t.ch.noteStreamRequeue(d.DeliveryTag); ok && !op.Requeue { // until the outcome is known
+			acknowledged = append(acknowledged, e)
+		}
+	}
+	if fromStream { // its messages stay, so they do not show whether the transaction took effect
+		k.onlyEpoch = t.ch.conn.epoch
+	} else {
+		k.settles = tags
+	}
+	k.onSuccess = func(*call) {
+		t.ch.held.remove(tags...)
+		for _, e := range acknowledged {
+			delete(e.consumer.stream.requeued, e.offset)
+		}
+		for _, d := range t.settled {
+			d.decided = true
+		}
+	}
+	return ops
 }
 
 // maxTxInline limits the total size of the bodies in a transaction's frame. Further bodies are sent
@@ -91,11 +112,12 @@ const maxTxInline = 8 << 20
 // queues that each publish was routed to, in order. An unroutable mandatory message shows as a
 // count of 0, not as an error. A transaction that publishes waits while an alarm blocks publishing.
 //
-// The client never resends a transaction: Commit returns [ErrOutcomeUnknown] if the network
-// connection is lost before the response arrives, and the outcome is also unknown if ctx ends
-// first. It returns [ErrStaleDelivery] if a delivery arrived before the last reconnection, unless that
-// is from a stream without a cursor, and [ErrPreconditionFailed] if one belongs to another channel or
-// there are more than [native.MaxTxOperations] operations.
+// If the network connection is lost before the response arrives, the client resends the transaction
+// only if that has certainly had no effect, because the next leader still has all deliveries that it
+// settles. Otherwise, and always for deliveries from a stream, Commit returns [ErrOutcomeUnknown]. The
+// outcome is also unknown if ctx ends first. Commit returns [ErrStaleDelivery] if the connection has
+// lost a delivery, unless that is from a stream without a cursor, and [ErrPreconditionFailed] if one
+// belongs to another channel or there are more than [native.MaxTxOperations] operations.
 //
 // Commit does not reset the Tx, so a second call submits the same operations again.
 func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
@@ -106,21 +128,23 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 		return nil, fmt.Errorf("%w: transaction of %d operations exceeds the limit of %d", ErrPreconditionFailed, len(t.ops), native.MaxTxOperations)
 	}
 	c := t.ch.conn
+	c.mu.Lock()
+	binding, err := t.check()
+	c.mu.Unlock()
+	if binding && err == nil {
+		c.awaitLive(ctx, nil) // doBytes reports why it has failed
+	}
 	var ok native.TxOK
 	k := &call{response: &ok, noRetry: true}
-	err := c.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
+	err = c.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
 		if t.ch.closed {
 			k.err = ErrClosed
 			return nil
 		}
-		// Compare with c.link rather than c.ready, because deliveries can arrive while state is
-		// still being restored after a reconnection.
-		if t.epoch != 0 && (c.link == nil || c.link.epoch != t.epoch) {
-			k.err = ErrStaleDelivery
+		if _, k.err = t.check(); k.err != nil {
 			return nil
 		}
-		ops, epoch := t.current(c.link)
-		k.onlyEpoch = epoch
+		ops := t.prepare(k)
 		inline := 0
 		for i := range ops {
 			op := &ops[i]
@@ -138,12 +162,5 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 		}
 		return b
 	})
-	if err == nil && t.once != nil {
-		c.mu.Lock()
-		for _, d := range t.once {
-			d.decided = true
-		}
-		c.mu.Unlock()
-	}
 	return ok.Routed, err
 }

@@ -76,6 +76,7 @@ func TestEveryNativeFrameTypeHasAnEntry(t *testing.T) {
 	covered := []native.Type{
 		native.TypeHello, native.TypeChannelOpen, native.TypeChannelClose, // sent around the requests
 		native.TypeObserve, native.TypeGuard, // they only precede other requests; see client/repeat_test.go
+		native.TypeResume, // see TestOnlyItsOwnClientResumesASession in broker/internal/test/resume
 	}
 	covered = append(covered, brokerFrames...)
 	for _, r := range requests() {

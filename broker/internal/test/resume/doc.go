@@ -1,5 +1,5 @@
-// Package resume tests that AMQP connections survive a leader change, as clients see it, on three
-// nodes in virtual time.
+// Package resume tests that AMQP connections and native sessions survive a leader change, as clients
+// see it, on three nodes in virtual time.
 //
 // Most tests run once for each entry of failovers (cluster_test.go): the leader crashes or transfers
 // its leadership, and the client is connected to the old leader, the new leader or the third node.

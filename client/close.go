@@ -1,0 +1,88 @@
+package client
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// closeTimeout limits how long Connection.Close waits for the broker to close its channels.
+const closeTimeout = time.Second
+
+// dropUnseen discards the buffered deliveries of a closed channel's cancelled consumers, so that they
+// do not count as seen. Consumer.end has done so for the others.
+func (ch *Channel) dropUnseen() {
+	consumers := map[*Consumer]bool{}
+	ch.conn.mu.Lock()
+	for e := range ch.held.all {
+		if e.consumer != nil {
+			consumers[e.consumer] = true
+		}
+	}
+	ch.conn.mu.Unlock()
+	for s := range consumers {
+		s.end(ErrClosed)
+		s.dropAll()
+	}
+}
+
+// closeFrame returns the request that closes the channel. The caller holds the connection's mu.
+func (ch *Channel) closeFrame(rid uint64) native.Frame {
+	var tags []uint64
+	for e := range ch.held.all {
+		if e.consumer == nil || e.tag <= e.consumer.pushed.Load() { // otherwise it has just arrived
+			tags = append(tags, e.tag)
+		}
+	}
+	seen := rangesOf(tags)
+	if n := len(seen); n > native.MaxRanges {
+		seen[native.MaxRanges-1].To, seen = seen[n-1].To, seen[:native.MaxRanges]
+	}
+	return &native.SeenChannelClose{ChannelClose: native.ChannelClose{Head: ch.head(rid)}, Listed: true, Seen: seen}
+}
+
+// closeChannels closes the channels that had the given consumers or still have deliveries. If only the
+// network connection closed, the broker would count every unacknowledged delivery as failed. It does not
+// wait for a reconnection.
+func (c *Connection) closeChannels(consumers []*Consumer) {
+	consumed := map[*Channel]bool{}
+	for _, s := range consumers {
+		consumed[s.ch] = true
+	}
+	var channels []*Channel
+	c.mu.Lock()
+	l := c.liveLink()
+	for _, ch := range c.channels {
+		if l != nil && l.hello.Resumes && !ch.closed && (consumed[ch] || ch.lastTag > 0) {
+			ch.closed, channels = true, append(channels, ch)
+		}
+	}
+	c.mu.Unlock()
+	if len(channels) == 0 {
+		return
+	}
+	for _, s := range consumers {
+		s.end(ErrClosed)
+	}
+	var calls []*call
+	for _, ch := range channels {
+		ch.dropUnseen()
+		c.mu.Lock()
+		k := &call{rid: c.nextRID(), restoring: true, sentEpoch: l.epoch, done: make(chan struct{})}
+		c.calls[k.rid], calls = k, append(calls, k)
+		l.out = native.Append(l.out, ch.closeFrame(k.rid))
+		c.mu.Unlock()
+	}
+	l.signal()
+	timeout := time.NewTimer(closeTimeout)
+	defer timeout.Stop()
+	for _, k := range calls {
+		select {
+		case <-k.done:
+		case <-l.dead:
+			return
+		case <-timeout.C:
+			return
+		}
+	}
+}
