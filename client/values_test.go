@@ -91,8 +91,10 @@ func TestDelayHeader(t *testing.T) {
 		for _, delay := range []any{3 * time.Second, "3s", " 0.05m ", colour("3s"), []byte("3s"), "3000", 3000,
 			3000.0, level(3000), new("3s")} {
 			s.sendWith("", "q", "m", table{"x-delay": delay})
-			time.Sleep(2500 * time.Millisecond)
+			s.advance()
+			s.advance()
 			s.expectReady("q")
+			s.advance()
 			s.advance()
 			s.first("q")
 		}
@@ -176,7 +178,9 @@ func TestDurationsAsConsumerArguments(t *testing.T) {
 	simulate(t, func(s *simulated) {
 		s.declare("log", table{"x-queue-type": "stream"})
 		s.sendWith("", "log", "old", table{client.FilterValueHeader: "a"})
-		time.Sleep(10 * time.Second)
+		for range 10 {
+			s.advance()
+		}
 		s.sendWith("", "log", "new", table{client.FilterValueHeader: "a"})
 		reader, err := s.ch.Consume(s.ctx, "log", client.ConsumeOptions{
 			Arguments: table{"x-stream-offset": 5 * time.Second, "x-stream-filter": []string{"a"}}})
