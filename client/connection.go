@@ -75,10 +75,13 @@ type Connection struct {
 // Dial connects to the leader of a cluster. servers holds the native addresses (host:port, port
 // 5670 by default) of one or more nodes; the other members are discovered from them.
 //
+// servers may instead hold one URL, such as warren://user:password@n1,n2:5671/vhost. The scheme
+// warrens selects TLS. Options override what the URL says.
+//
 // Dial retries until it reaches the leader or ctx ends, in which case the error matches both
 // [ErrNoLeader] and the context's error. It fails at once with an [*Error] if the broker rejects
-// the credentials or the virtual host. It also fails at once if every address is a URL, an AMQP
-// port or an HTTP port, or if a certificate or the use of TLS does not match.
+// the credentials or the virtual host. It also fails at once if every address is another
+// protocol's URL, an AMQP port or an HTTP port, or if a certificate or the use of TLS does not match.
 //
 // ctx only limits Dial itself. The connection reconnects on its own until [Connection.Close], or
 // until its user loses access; see [Connection.Err].

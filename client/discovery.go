@@ -16,8 +16,12 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 	start, wait := time.Now(), c.o.backoffMin
 	var previous failedProbes
 	var grace tokenGrace
-	for logged := false; ; {
-		l, failed := c.probeServers(ctx, max(minProbeWait, time.Since(start)/probeWaitDivisor))
+	for round, logged := 1, false; ; round++ {
+		probeWait, resuming := max(minProbeWait, time.Since(start)/probeWaitDivisor), c.hasDeliveriesToResume()
+		if resuming && round%longProbeRounds != 0 {
+			probeWait = min(probeWait, resumeProbeWait)
+		}
+		l, failed := c.probeServers(ctx, probeWait)
 		if l != nil {
 			return l, nil
 		}
@@ -43,7 +47,9 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 		c.mu.Unlock()
 		pause, fastPeriod := wait, time.Second
 		if _, responding := failed.followers(); responding {
-			fastPeriod = electionWindow
+			if fastPeriod = electionWindow; resuming {
+				pause = min(pause, resumeRetry)
+			}
 		}
 		if time.Since(start) < fastPeriod {
 			pause = min(pause, fastRetry)
@@ -82,6 +88,15 @@ const (
 const (
 	minProbeWait     = 150 * time.Millisecond
 	probeWaitDivisor = 4
+)
+
+// A new leader waits less than two seconds for a client's consumers and deliveries, however long the
+// election took. Such a client therefore keeps its rounds short while any node responds, except for every
+// longProbeRounds-th, which finds a distant leader.
+const (
+	resumeRetry     = 250 * time.Millisecond
+	resumeProbeWait = time.Second
+	longProbeRounds = 8
 )
 
 // probeServers dials all known servers concurrently, and any leader they redirect to, and returns a

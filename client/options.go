@@ -95,7 +95,8 @@ func WithPublishWindow(count, bytes int) Option {
 // are [DefaultBackoffMin], [DefaultBackoffMax] and 0.3.
 //
 // The first attempt is immediate. To keep failover fast, the delay is capped at 100 ms for the
-// first second, and for the first ten seconds while nodes respond but none is the leader.
+// first second, and for the first ten seconds while nodes respond but none is the leader. After
+// that it is capped at 250 ms while nodes respond, if the connection has consumers or deliveries.
 func WithReconnect(first, limit time.Duration, jitter float64) Option {
 	return func(o *options) { o.backoffMin, o.backoffMax, o.jitter = first, limit, jitter }
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 	"sync"
 )
@@ -69,9 +70,9 @@ func uniqueCorrelationID(own string) string {
 	return own + "." + suffix
 }
 
-// Reply publishes m to the queue or direct reply-to address in d.ReplyTo, with the CorrelationID of
-// d, and waits for the broker's confirm. It does not acknowledge d. The user needs the write
-// permission for the default exchange.
+// Reply publishes m to the queue, direct reply-to address or AMQP 1.0 exchange address in d.ReplyTo,
+// with the CorrelationID of d, and waits for the broker's confirm. It does not acknowledge d. For a
+// queue, the user needs the write permission for the default exchange.
 //
 // If the requester is gone, the reply is dropped and Reply returns nil, because processing the
 // request again would not help. Reply returns [ErrPreconditionFailed] if d has no ReplyTo, and
@@ -87,8 +88,22 @@ func (d *Delivery) Reply(ctx context.Context, m Message) error {
 		m.CorrelationID = d.CorrelationID
 	}
 	m.Mandatory = false
-	_, err := d.ch.Publish(ctx, "", d.ReplyTo, m)
+	exchange, key := replyTarget(d.ReplyTo)
+	_, err := d.ch.Publish(ctx, exchange, key, m)
 	return err
+}
+
+// replyTarget returns where to publish a reply. ReplyTo names a queue, unless an AMQP 1.0 client has set
+// it to the address of an exchange.
+func replyTarget(replyTo string) (exchange, key string) {
+	address, ok := strings.CutPrefix(replyTo, "/exchanges/")
+	exchange, key, _ = strings.Cut(address, "/")
+	exchange, exchangeErr := url.PathUnescape(exchange)
+	key, keyErr := url.PathUnescape(key)
+	if !ok || exchangeErr != nil || keyErr != nil {
+		return "", replyTo
+	}
+	return exchange, key
 }
 
 // requests matches the replies of a connection with the calls of Channel.Request. The zero value is

@@ -100,6 +100,18 @@ func (c *Connection) endOutage() {
 	c.session.outage, c.session.overdue = nil, false
 }
 
+// hasDeliveriesToResume reports whether the session has consumers or deliveries that a leader may wait for.
+func (c *Connection) hasDeliveriesToResume() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, ch := range c.channels {
+		if len(ch.consumers)+ch.held.n > 0 {
+			return c.session.resumes
+		}
+	}
+	return false
+}
+
 // report is what the client has told a leader of its session.
 type report struct {
 	native.Resume

@@ -14,7 +14,7 @@ import (
 
 // A ticket consists of three unsigned varints, which are the queue, the sequence and the count of
 // requeues, and an AES-GCM tag for an empty message. The sequence and the count form the nonce, so a
-// nonce recurs only with the same tag. An HMAC would cost several times as much.
+// nonce recurs only with the same tag.
 const (
 	keyBytes   = 16
 	nonceBytes = 12

@@ -3,9 +3,12 @@ package resume
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -38,6 +41,9 @@ type goClient struct {
 	c    *testCluster
 	ctx  context.Context
 	host string
+
+	sockets sync.Map    // of net.Conn
+	absent  atomic.Bool // dials fail
 }
 
 // dial connects a Go client from its own host. The caller closes it.
@@ -45,11 +51,44 @@ func (c *testCluster) dial(host string, options ...client.Option) *goClient {
 	c.t.Helper()
 	g := &goClient{c: c, ctx: c.t.Context(), host: host}
 	var err error
-	g.conn, err = client.Dial(g.ctx, c.Addresses(), append(options, client.WithDialer(c.Net.Attach(host).Dial))...)
+	options = append(options, client.WithDialer(g.connect), client.WithReconnect(20*time.Millisecond, 100*time.Millisecond, 0))
+	g.conn, err = client.Dial(g.ctx, c.Addresses(), options...)
 	c.check(err)
 	g.Channel, err = g.conn.Channel(g.ctx)
 	c.check(err)
 	return g
+}
+
+func (g *goClient) connect(ctx context.Context, address string) (net.Conn, error) {
+	if g.absent.Load() {
+		return nil, syscall.ENETDOWN
+	}
+	conn, err := g.c.Net.Attach(g.host).Dial(ctx, address)
+	if err == nil {
+		g.sockets.Store(conn, nil)
+	}
+	return conn, err
+}
+
+// reset closes the client's sockets, as if its process had died.
+func (g *goClient) reset() {
+	for conn := range g.sockets.Range {
+		_ = conn.(net.Conn).Close()
+	}
+}
+
+// disappear breaks the client's connection with change, and then keeps it from reconnecting for the given
+// time. It calls meanwhile at the start of that time.
+func (g *goClient) disappear(change func(), absence time.Duration, meanwhile func()) {
+	g.absent.Store(true)
+	change()
+	over := make(chan struct{})
+	time.AfterFunc(absence, func() {
+		g.absent.Store(false)
+		close(over)
+	})
+	meanwhile()
+	<-over
 }
 
 func (g *goClient) close() {
