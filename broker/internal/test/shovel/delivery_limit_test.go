@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -19,6 +20,11 @@ func (r *route) limitSource(limit int, timeout time.Duration) {
 	r.from.Call(&amqp091.QueueDelete{Queue: "in"})
 	declare(r.t, r.from, "in", amqp091.Map{"x-queue-type": "quorum", "x-delivery-limit": limit,
 		"x-consumer-timeout": timeout.Milliseconds()})
+}
+
+// countEveryRequeue makes a site count a shovel's requeues as failures, as RabbitMQ does.
+func countEveryRequeue(c *server.Config) {
+	c.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelRequeue - 1))
 }
 
 // padded returns numbered bodies of about the given size.
@@ -61,7 +67,7 @@ func TestInterruptionsAtAFullDestinationStayWithinTheDeliveryLimit(t *testing.T)
 		"broken connection": {[]string{pull, migration}, time.Hour, func(r *route) { r.home.cutLinks() }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onRoutes(t, c.routes, func(t *testing.T, r *route) {
+			onRoutesWith(t, countEveryRequeue, c.routes, func(t *testing.T, r *route) {
 				r.limitSource(1, c.timeout)
 				declare(t, r.to, "out", rejectAbove(2))
 				r.from.Fill("in", numbers(0, 20)...)
@@ -77,7 +83,7 @@ func TestInterruptionsAtAFullDestinationStayWithinTheDeliveryLimit(t *testing.T)
 }
 
 func TestRestartingOrSilentDestinationRequeuesNothing(t *testing.T) {
-	onRoutes(t, []string{push}, func(t *testing.T, r *route) {
+	onRoutesWith(t, countEveryRequeue, []string{push}, func(t *testing.T, r *route) {
 		r.limitSource(0, time.Hour)
 		r.start(`"reconnect-delay":0.1`)
 		r.home.awaitStatus(status{State: "running"})
@@ -91,7 +97,7 @@ func TestRestartingOrSilentDestinationRequeuesNothing(t *testing.T) {
 }
 
 func TestShovelStopsWhenItsDeliveriesKeepReturning(t *testing.T) {
-	onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
+	onRoutesWith(t, countEveryRequeue, []string{local, pull}, func(t *testing.T, r *route) {
 		r.limitSource(20, time.Second)
 		declare(t, r.to, "out", rejectAbove(1))
 		r.to.Fill("out", "other")

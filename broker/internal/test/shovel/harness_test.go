@@ -209,6 +209,12 @@ var everyRoute = []string{local, localPoll, pull, migration, push}
 
 // onRoutes runs a test for each kind of route, in virtual time. With -short, it uses the last two.
 func onRoutes(t *testing.T, kinds []string, test func(*testing.T, *route), atHome ...func(*server.Config)) {
+	onRoutesWith(t, nil, kinds, test, atHome...)
+}
+
+// onRoutesWith is onRoutes with settings for both sites. everywhere may be nil.
+func onRoutesWith(t *testing.T, everywhere func(*server.Config), kinds []string, test func(*testing.T, *route),
+	atHome ...func(*server.Config)) {
 	if testing.Short() {
 		kinds = kinds[max(len(kinds)-2, 0):]
 	}
@@ -218,9 +224,9 @@ func onRoutes(t *testing.T, kinds []string, test func(*testing.T, *route), atHom
 			synctest.Test(t, func(t *testing.T) {
 				var other *site
 				if kind != local && kind != localPoll {
-					other = newSite(t) // first, so that it outlives the shovel
+					other = newSite(t, everywhere) // first, so that it outlives the shovel
 				}
-				home := newSite(t, atHome...)
+				home := newSite(t, append(slices.Clip(atHome), everywhere)...)
 				r := &route{t: t, home: home, source: home, destination: home, from: home.channel(), to: home.channel(),
 					fromURI: "amqp://", toURI: "amqp://"}
 				switch kind {
