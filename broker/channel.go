@@ -282,7 +282,7 @@ func (ch *Channel) Close() {
 	// waits for the requeues, which preserves message order.
 	for _, t := range requeued.Groups {
 		ch.traceRequeue(&t, "the channel or connection closed")
-		t.Settler.Settle(ch.session.submissions, fsm.Return, nil, t.Sequences()...)
+		t.Settler.Settle(ch.session.submissions, ch.abandonedKind(), nil, t.Sequences()...)
 	}
 	for _, t := range unseen.Groups {
 		ch.traceRequeue(&t, "the channel closed before the application saw the message")

@@ -68,8 +68,13 @@ func (n *connection) deliveryProperties(d *broker.Delivery) amqp091.PropertyByte
 	if !d.Quorum || m.DeliveryCount == 0 && !d.Redelivered {
 		return properties
 	}
-	field, err := amqp091.AppendField(nil, deliveryCount, int64(max(m.DeliveryCount+m.Uncounted, 1))) // a leader's crash is not counted
-	if err != nil {                                                                                   // unreachable: a short name and an integer always encode
+	count := m.DeliveryCount
+	if !n.peer.unseenDeliveries { // a shovel stops if the count keeps rising towards the delivery limit
+		count += m.Uncounted
+	}
+	count = max(count, 1) // a leader's crash is not counted
+	field, err := amqp091.AppendField(nil, deliveryCount, int64(count))
+	if err != nil { // unreachable: a short name and an integer always encode
 		return properties
 	}
 	if counted := amqp091.PropertyBytes(properties).AppendWithField(nil, field); len(counted) <= maxPropertyBytes {

@@ -28,6 +28,7 @@ type clientInfo struct {
 	blockedNotify      bool   // the client accepts connection.blocked
 	loginFailureNotify bool   // the client accepts connection.close after a failed login
 	reservedHeaders    bool   // the client forwards messages, and needs their reserved headers
+	unseenDeliveries   bool   // the client announced reserved.UnseenCapability
 }
 
 // handshake runs the AMQP handshake up to connection.open-ok. It returns nil if the connection is
@@ -204,5 +205,5 @@ func (c *clientInfo) parseProperties(properties amqp091.Table) {
 	}
 	c.cancelNotify, c.blockedNotify = supports("consumer_cancel_notify"), supports("connection.blocked")
 	c.loginFailureNotify = supports("authentication_failure_close")
-	c.reservedHeaders = supports(reserved.Capability)
+	c.reservedHeaders, c.unseenDeliveries = supports(reserved.Capability), supports(reserved.UnseenCapability)
 }

@@ -41,12 +41,13 @@ var table = [Count]struct {
 	hasLinks                bool
 	namesFullQueues         bool
 	alwaysConfirms          bool
+	onlyForwards            bool
 }{
 	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
 	Native: {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true,
 		alwaysConfirms: true},
 	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true, alwaysConfirms: true},
-	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true},
+	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true, onlyForwards: true},
 	Unknown: {auditsDeletions: true},
 	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}", hasLinks: true, namesFullQueues: true},
 	MQTT311: {name: "MQTT 3-1-1", label: "mqtt311", eventName: "{'MQTT',{3,1,1}}"},
@@ -134,3 +135,6 @@ func (p Protocol) HasLinks() bool { return table[p].hasLinks }
 
 // SubscribesToExchanges reports whether p's front end may set link.SubscriptionArgument.
 func (p Protocol) SubscribesToExchanges() bool { return p == AMQP10 || p.IsSTOMP() }
+
+// OnlyForwards reports whether the protocol's clients show their deliveries to no application.
+func (p Protocol) OnlyForwards() bool { return table[p].onlyForwards }

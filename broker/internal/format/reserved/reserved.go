@@ -28,6 +28,10 @@ var names = [...]string{AMQP10, AMQP10Modified, MQTT}
 // receive the reserved headers.
 const Capability = "warren.reserved_headers"
 
+// UnseenCapability is announced by an AMQP 0-9-1 client that shows its deliveries to no application,
+// such as a shovel. Those that it leaves unacknowledged have not failed: see fsm.Unseen.
+const UnseenCapability = "warren.unseen_deliveries"
+
 // Is reports whether a header name is reserved.
 func Is(name []byte) bool {
 	for _, n := range &names {

@@ -114,3 +114,27 @@ func TestQueueLinkRequestsNoMoreThanADroppingQueueHolds(t *testing.T) {
 		up.api.Expect("GET", "/api/consumers/other", "", 200, `"prefetch_count":10,`)
 	})
 }
+
+func TestInterruptedQueueLinkUsesNoAttemptAndNoBackoff(t *testing.T) {
+	inPairs(t, func(t *testing.T, up, down *site) {
+		const deliveryLimit = 2
+		up.ch.Declare(&amqp091.QueueDeclare{Queue: "fed", Durable: true, Arguments: amqptest.Table(t,
+			amqp091.Map{"x-delivery-limit": deliveryLimit, "x-delayed-retry-min": time.Hour.Milliseconds()})})
+		up.publish("", "fed", numbers(0, 5)...)
+		down.ch.Qos(10, false)
+		down.ch.Consume(down.ch.Queue("fed"), "")
+		down.api.Must("PUT", "/api/vhost-limits/v/max-bytes", `{"value": 1}`) // the link waits after one message
+		for range deliveryLimit + 1 {
+			down.federate(up)
+			advance(2 * time.Second)
+			if ready := up.ch.Look("fed").MessageCount; ready >= 4 {
+				t.Fatalf("%d messages are ready, so the link has prefetched none", ready)
+			}
+			down.api.Must("DELETE", down.upstreamPath(up.name), "")
+			up.expectReady(4)
+		}
+		down.api.Must("DELETE", "/api/vhost-limits/v/max-bytes", "")
+		down.federate(up)
+		down.ch.ExpectBodies(numbers(0, 5)...)
+	})
+}

@@ -137,7 +137,7 @@ func (d Dialer) login(start *amqp091.ConnectionStart, u spec.URI) (*amqp091.Conn
 	properties, err := amqp091.AppendMap(nil, amqp091.Map{"product": "Warren", "version": d.Version,
 		"connection_name": d.Name, "capabilities": amqp091.Map{"publisher_confirms": true, "basic.nack": true,
 			"consumer_cancel_notify": true, "connection.blocked": true, "authentication_failure_close": true,
-			reserved.Capability: true}})
+			reserved.Capability: true, reserved.UnseenCapability: true}})
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,28 @@
+package broker
+
+import (
+	"github.com/warrenmq/warren/broker/internal/format/reserved"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+// isForwarder reports whether the client is a shovel or a federation link, of this cluster or another.
+func (c *Client) isForwarder() bool {
+	v, _ := amqp091.Table(c.Properties).Lookup("capabilities")
+	capabilities, _ := v.Table()
+	v, _ = capabilities.Lookup(reserved.UnseenCapability)
+	announced, _ := v.Bool()
+	return announced || c.protocol().OnlyForwards()
+}
+
+// abandonedKind returns how to requeue deliveries that the client has not settled. No application has
+// seen those of a forwarder, so they use no attempt and no backoff, as far as the feature level allows.
+func (ch *Channel) abandonedKind() fsm.SettleKind {
+	switch level := ch.session.machine.FeatureLevel(); {
+	case !ch.session.Client.isForwarder() || level < fsm.LevelRequeue:
+		return fsm.Return
+	case level < fsm.LevelClients:
+		return fsm.Requeue
+	}
+	return fsm.Unseen
+}
