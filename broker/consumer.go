@@ -427,7 +427,7 @@ func (ch *Channel) expire(now time.Duration) {
 	// waits for the requeues, which preserves message order.
 	for _, t := range late.Groups {
 		ch.traceRequeue(&t, "the acknowledgement timed out")
-		t.Settler.Settle(ch.session.submissions, fsm.Return, t.Consumers(), t.Sequences()...)
+		t.Settler.Settle(ch.session.submissions, ch.abandonedKind(), t.Consumers(), t.Sequences()...)
 	}
 	for _, c := range gone {
 		ch.session.leave(c)

@@ -61,6 +61,17 @@ func TestInterruptionsUseNoAttemptAndNoBackoff(t *testing.T) {
 	}
 }
 
+func TestConsumerTimeoutUsesNoAttempt(t *testing.T) {
+	onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
+		r.source.AwaitFeatureLevel()
+		r.limitSource(0, time.Second)
+		declare(t, r.to, "out", rejectAbove(2))
+		r.from.Fill("in", numbers(0, 20)...)
+		r.start(`"reconnect-delay":0.1`)
+		r.expectEach(numbers(0, 20), interruptions, func() { advance(4 * time.Second) })
+	})
+}
+
 func TestUnacceptableMessageStaysInTheSource(t *testing.T) {
 	onRoutes(t, []string{pull}, func(t *testing.T, r *route) {
 		r.retrySource()
