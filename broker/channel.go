@@ -222,7 +222,7 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 			Redelivered: m.Redelivered, Message: m, queue: d.Queue().Number}, ready)
 	})
 	if closed {
-		d.Settle(s.submissions, ch.abandonedKind(), nil, r.Sequence)
+		d.Settle(s.submissions, ch.allowedKind(fsm.Unseen), nil, r.Sequence)
 		r.Found = false
 	}
 	return r, err

@@ -10,7 +10,8 @@
 //
 // A resumable session has its front end in package holder, on any node. An attachment runs its
 // operations on a Session here, and the next leader rebuilds that Session from the holder's report
-// (rules 26 to 28). The unacknowledged deliveries of other sessions are redelivered.
+// (rules 26 to 28). A native client reports its own session to Resume (rule 33). The unacknowledged
+// deliveries of other sessions are redelivered.
 //
 // This package owns sessions, channels, delivery tags, transactions, topology requests and the
 // leadership's lifecycle. Its internal packages do the rest:
@@ -23,6 +24,7 @@
 //   - repair replaces a diverged or corrupt state with another node's.
 //   - connio bounds the memory of client connections.
 //   - link carries the messages between holders and the leader, and receipt the outcomes to return.
+//   - clientsession records the sessions of native clients, and checks their reports.
 //   - term submits the leader's own commands: a term's first ones, feature levels and audits.
 //   - unacked holds a channel's unacknowledged deliveries.
 //   - largebody limits message sizes and admits uploads, and quota limits connections and channels.

@@ -18,11 +18,8 @@ func (c *Client) isForwarder() bool {
 // abandonedKind returns how to requeue deliveries that the client has not settled. No application has
 // seen those of a forwarder, so they use no attempt and no backoff, as far as the feature level allows.
 func (ch *Channel) abandonedKind() fsm.SettleKind {
-	switch level := ch.session.machine.FeatureLevel(); {
-	case !ch.session.Client.isForwarder() || level < fsm.LevelRequeue:
-		return fsm.Return
-	case level < fsm.LevelClients:
-		return fsm.Requeue
+	if ch.session.Client.isForwarder() {
+		return ch.allowedKind(fsm.Unseen)
 	}
-	return fsm.Unseen
+	return fsm.Return
 }

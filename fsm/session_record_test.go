@@ -219,3 +219,22 @@ func TestClientRecordsLastAsLongAsTheirSessions(t *testing.T) {
 	target.restoreFrom(w, FinishRestore{})
 	w.is("records after a restore", len(target.ClientRecords()), 0)
 }
+
+// The golden file is a snapshot stream with the record of a client that has resumed its session.
+func TestClientRecordsGolden(t *testing.T) {
+	const name = "testdata/client-records.golden"
+	record := RecordClient{Session: recorded, Verifier: []byte("v"), Put: []Source{
+		{Queue: 9, Key: []byte("k"), Fence: 3, Order: 4, Exclusive: true, Kept: []KeptDelivery{{Sequence: 5, Requeues: 1}}}}}
+	if _, err := os.Stat(name); *update && err != nil {
+		w := newHarness(t)
+		w.do(append(raiseTo(LevelClients), record)...)
+		w.is("write", os.WriteFile(name, exportOf(t, w.Machine), 0o644), nil)
+	}
+	stream, err := os.ReadFile(name)
+	w := newHarness(t)
+	if err == nil {
+		err = w.Replace(bytes.NewReader(stream))
+	}
+	w.is("error", err, nil)
+	w.is("records", w.ClientRecords(), []RecordClient{record})
+}

@@ -70,7 +70,7 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 }
 
 // limitDeliveries keeps acknowledgements from fetching more than the remaining messages. Others would
-// be requeued unseen, which counts towards their delivery limit.
+// be marked as redelivered, and older nodes would count them towards the delivery limit.
 func (c *consume) limitDeliveries(ctx context.Context, ch *client.Channel, consumer *client.Consumer, remaining int) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Timeout)
 	defer cancel()

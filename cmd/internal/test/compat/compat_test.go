@@ -73,6 +73,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	level := n.Machine().FeatureLevel() // the level at which the fixture was written, as the state hashes confirm
 	checkStateAtCrash(t, n.Machine())
 	checkResumableAtCrash(t, n.Machine())
+	checkClientsAtCrash(t, n.Machine())
 	n.serve()
 	await(t, "the newest feature level", func() bool { return n.Machine().FeatureLevel() == fsm.MaxFeatureLevel() })
 	observe(t, n.endpoint).expect(t, "after opening", r.Objects)
@@ -117,6 +118,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkVhostLimits)
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
+	checkUnseen(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)

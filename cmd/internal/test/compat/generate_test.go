@@ -61,6 +61,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeRestore(t, binary, w)
 	writeAnnotations(t, w, v)
 	writeRequeues(t, w, v)
+	writeClients(t, w, v)
 	writeResumable(t, binary, w, "n2")
 	early := w.connect(earlyVhost)
 	for _, step := range scenario {

@@ -99,6 +99,7 @@ func testRestore(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
+	checkUnseen(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)

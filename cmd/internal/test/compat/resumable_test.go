@@ -86,7 +86,9 @@ func checkResumableAtCrash(t *testing.T, m *fsm.Machine) {
 	q, _ := m.Queue(vhost.Number, resumedQueue)
 	late, _ := m.Vhost(lateVhost)
 	connected, _ := m.MQTTSession(late.Number, willClient)
-	records := slices.DeleteFunc(m.SessionRecords(), func(r fsm.SessionRecord) bool { return r.Session == connected.Owner })
+	records := slices.DeleteFunc(m.SessionRecords(), func(r fsm.SessionRecord) bool {
+		return r.Session == connected.Owner || r.Holder == ""
+	})
 	if len(records) != 1 || records[0].Session != q.Owner || q.Messages != 3 {
 		t.Errorf("after replay the records are %+v, want only the owner of a queue with 3 messages: %+v", records, q)
 	}
