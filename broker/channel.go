@@ -116,7 +116,8 @@ func (ch *Channel) Qos(count uint32, perChannel bool) {
 	ch.window.SetLimit(count)
 }
 
-// SetPrefetch changes the prefetch count of a running consumer that has one, to another that is not 0.
+// SetPrefetch changes the prefetch count of a running consumer that has one, to another that is not
+// 0.
 func (ch *Channel) SetPrefetch(tag string, count uint32) error {
 	ch.mu.Lock()
 	defer ch.window.UnlockAndClaim()
@@ -228,8 +229,8 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 	return r, err
 }
 
-// ListSeen says that the application has seen only the deliveries in the given ranges. Close requeues
-// the others without counting a failed delivery.
+// ListSeen says that the application has seen only the deliveries in the given ranges. Close
+// requeues the others without counting a failed delivery.
 func (ch *Channel) ListSeen(seen []Range) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()

@@ -17,12 +17,12 @@ const (
 	reasonClientLate = "the client reached the new leader too late to keep its deliveries"
 )
 
-// Resume lets the client of a new session resume it under the next leader, and continues what the client
-// reports of its session under an earlier one (rule 33). Only the channel of the request may be open, and
-// neither Session.Close nor Session.Channel may run concurrently.
+// Resume lets the client of a new session resume it under the next leader, and continues what the
+// client reports of its session under an earlier one (rule 33). Only the channel of the request may
+// be open, and neither Session.Close nor Session.Channel may run concurrently.
 //
-// Unless Resume fails, it calls answer before any delivery, with the response and the reported channels
-// if they are open.
+// Unless Resume fails, it calls answer before any delivery, with the response and the reported
+// channels if they are open.
 func Resume(ctx context.Context, s *Session, f *native.Resume, answer func(*native.ResumeOK, []*Channel)) error {
 	if s.record.Load() != nil {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a connection may send resume only once")
@@ -70,8 +70,8 @@ func reviewEnv(s *Session) clientsession.ReviewEnv {
 		}}
 }
 
-// admitReport returns an error if the limits do not allow the reported channels and consumers. Unlike a
-// holder, a client could report more than it had.
+// admitReport returns an error if the limits do not allow the reported channels and consumers.
+// Unlike a holder, a client could report more than it had.
 func admitReport(s *Session, channels []link.ChannelState) error {
 	var objects []quota.Object
 	for _, ch := range channels {

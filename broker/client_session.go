@@ -28,7 +28,8 @@ type clientSessions struct {
 	byOwner  map[fsm.Session]*Session
 }
 
-// awaitClients holds the queues of the clients that may resume their sessions. It must precede adopt.
+// awaitClients holds the queues of the clients that may resume their sessions. It must precede
+// adopt.
 func (l *leadership) awaitClients() {
 	joined := func(c *dispatch.Consumer) link.Stamp {
 		if stamp := consumerOf(c).adopted; stamp != (link.Stamp{}) {
@@ -66,8 +67,8 @@ func (l *leadership) removeClient(s *Session) {
 	}
 }
 
-// replaceClient ends the session that a client still has on this leader, because the client has given
-// up that connection. It then waits until the session's queues and consumers are gone.
+// replaceClient ends the session that a client still has on this leader, because the client has
+// given up that connection. It then waits until the session's queues and consumers are gone.
 func (l *leadership) replaceClient(ctx context.Context, digest clientsession.Digest) {
 	l.mu.Lock()
 	former := l.clients.byDigest[digest]
@@ -103,7 +104,8 @@ func useSource(s *Session, d *dispatch.Dispatcher, consumer, exclusive bool) (*c
 	return r.Use(d.Queue(), consumer, exclusive), r.Await
 }
 
-// ticketFor returns the value of Delivery.ticket for a message. source may be nil. The caller holds mu.
+// ticketFor returns the value of Delivery.ticket for a message. source may be nil. The caller holds
+// mu.
 func (ch *Channel) ticketFor(source *clientsession.Source, m *fsm.Message) *ticket {
 	if source == nil {
 		return nil
@@ -146,8 +148,8 @@ func unackedQueues(channels []*Channel) map[uint64]bool {
 	return queues
 }
 
-// Suspend is Session.Close for a node that is shutting down. If the client can resume the session, it
-// leaves the session's queues and deliveries to the next leader.
+// Suspend is Session.Close for a node that is shutting down. If the client can resume the session,
+// it leaves the session's queues and deliveries to the next leader.
 func Suspend(s *Session) {
 	l := s.leadership
 	if s.record.Load() == nil || l.isClosed() {

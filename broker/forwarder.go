@@ -6,7 +6,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// isForwarder reports whether the client is a shovel or a federation link, of this cluster or another.
+// isForwarder reports whether the client is a shovel or a federation link, of this cluster or
+// another.
 func (c *Client) isForwarder() bool {
 	v, _ := amqp091.Table(c.Properties).Lookup("capabilities")
 	capabilities, _ := v.Table()
@@ -15,8 +16,9 @@ func (c *Client) isForwarder() bool {
 	return announced || c.protocol().OnlyForwards()
 }
 
-// abandonedKind returns how to requeue deliveries that the client has not settled. No application has
-// seen those of a forwarder, so they use no attempt and no backoff, as far as the feature level allows.
+// abandonedKind returns how to requeue deliveries that the client has not settled. No application
+// has seen those of a forwarder, so they use no attempt and no backoff, as far as the feature level
+// allows.
 func (ch *Channel) abandonedKind() fsm.SettleKind {
 	if ch.session.Client.isForwarder() {
 		return ch.allowedKind(fsm.Unseen)

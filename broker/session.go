@@ -344,8 +344,8 @@ func (s *Session) findQueue(ctx context.Context, name string) (fsm.QueueInfo, *d
 	return findDispatcher(ctx, s, name)
 }
 
-// findDispatcher is like Session.queue, but also returns the queue's dispatcher. It verifies leadership
-// before it reports NotFound.
+// findDispatcher is like Session.queue, but also returns the queue's dispatcher. It verifies
+// leadership before it reports NotFound.
 func findDispatcher(ctx context.Context, s *Session, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error) {
 	q, err := s.queue(name)
 	if err == nil {

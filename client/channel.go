@@ -84,8 +84,8 @@ func (ch *Channel) do(ctx context.Context, k *call, frame func(rid uint64) nativ
 
 // Qos sets the prefetch, which is the maximum number of unacknowledged deliveries. If perChannel is
 // false, the limit applies to each consumer started afterwards, in place of [DefaultPrefetch] or
-// the prefetch that [Channel.Handle] chooses. If it is true, all consumers of the channel share the limit, and deliveries buffered for an AutoAck
-// consumer count towards it.
+// the prefetch that [Channel.Handle] chooses. If it is true, all consumers of the channel share the
+// limit, and deliveries buffered for an AutoAck consumer count towards it.
 //
 // Qos returns [ErrPreconditionFailed] unless prefetch is between 1 and [MaxPrefetch].
 func (ch *Channel) Qos(ctx context.Context, prefetch uint32, perChannel bool) error {
@@ -105,7 +105,8 @@ func (ch *Channel) Qos(ctx context.Context, prefetch uint32, perChannel bool) er
 
 // Close closes the channel and waits for the broker to confirm. The channel's consumers end with
 // [ErrClosed], and the broker requeues its unacknowledged deliveries. Those that the application
-// has not received use no attempt. Publishes that [Channel.PublishAsync] has already accepted are still sent and confirmed.
+// has not received use no attempt. Publishes that [Channel.PublishAsync] has already accepted are
+// still sent and confirmed.
 //
 // If ctx ends first, Close returns the context's error, but the channel is closed anyway. Closing a
 // closed channel returns [ErrClosed].

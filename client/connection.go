@@ -80,8 +80,8 @@ type Connection struct {
 //
 // Dial retries until it reaches the leader or ctx ends, in which case the error matches both
 // [ErrNoLeader] and the context's error. It fails at once with an [*Error] if the broker rejects
-// the credentials or the virtual host. It also fails at once if every address is another
-// protocol's URL, an AMQP port or an HTTP port, or if a certificate or the use of TLS does not match.
+// the credentials or the virtual host. It also fails at once if every address is another protocol's
+// URL, an AMQP port or an HTTP port, or if a certificate or the use of TLS does not match.
 //
 // ctx only limits Dial itself. The connection reconnects on its own until [Connection.Close], or
 // until its user loses access; see [Connection.Err].
@@ -310,8 +310,8 @@ func (c *Connection) consumers() (all []*Consumer) {
 //
 // While no leader is reachable, the wait for confirms lasts until ctx ends, so pass a context with
 // a deadline. If ctx ends first, Close still closes the connection, within a second, and returns an
-// error that wraps the context's. Unconfirmed publishes then fail with [ErrClosed], although they may have taken
-// effect. Calling Close again returns nil.
+// error that wraps the context's. Unconfirmed publishes then fail with [ErrClosed], although they
+// may have taken effect. Calling Close again returns nil.
 func (c *Connection) Close(ctx context.Context) error {
 	c.mu.Lock()
 	c.closing = true

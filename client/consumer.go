@@ -47,8 +47,8 @@ type Delivery struct {
 	ConsumerTag string // empty if the message was fetched with Get
 	DeliveryTag uint64 // unique per channel, until a reconnection loses the session
 	Redelivered bool   // the message may have been delivered before
-	// Attempt is 1 plus the number of the message's failed deliveries, which x-delivery-limit limits. It
-	// is always 1 in a stream, and 0 if the node is too old to tell.
+	// Attempt is 1 plus the number of the message's failed deliveries, which x-delivery-limit
+	// limits. It is always 1 in a stream, and 0 if the node is too old to tell.
 	Attempt    int
 	Exchange   string // exchange that the message was published to
 	RoutingKey string // routing key that it was published with
@@ -262,8 +262,8 @@ func (s *Consumer) All(ctx context.Context) iter.Seq2[*Delivery, error] {
 //
 // Deliveries that have already arrived, including those still buffered in the closed channel, stay
 // unacknowledged until they are settled or the [Channel] is closed. With AutoAck, or on a stream
-// without a cursor, buffered deliveries are requeued instead. A requeued message that the application
-// has not received uses no attempt.
+// without a cursor, buffered deliveries are requeued instead. A requeued message that the
+// application has not received uses no attempt.
 func (s *Consumer) Cancel(ctx context.Context) error {
 	// Remove the consumer from its channel as soon as the response is read. If the removal waited
 	// for this goroutine to resume, a reconnection in between would restore the consumer.
@@ -375,74 +375,6 @@ func (s *Consumer) end(err error) {
 		s.mu.Unlock()
 		s.forwarder.Wait()
 	})
-}
-
-// push buffers a delivery without blocking. The goroutine that reads from the network calls it.
-func (s *Consumer) push(d *Delivery) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	select {
-	case <-s.ended: // the consumer ended after the caller looked it up
-		d.release()
-		return nil
-	default:
-	}
-	s.pushed.Store(d.DeliveryTag)
-	select {
-	case s.buffer <- d:
-		return nil
-	default:
-		return fmt.Errorf("%w: deliveries to consumer %s exceed its prefetch", ErrProtocol, s.Tag())
-	}
-}
-
-// takeBuffered empties the buffer.
-func (s *Consumer) takeBuffered() (list []*Delivery) {
-	for {
-		select {
-		case d, ok := <-s.buffer:
-			if ok {
-				list = append(list, d)
-				continue
-			}
-		default:
-		}
-		return list
-	}
-}
-
-// dropAll discards the buffered deliveries, which the broker requeues.
-func (s *Consumer) dropAll() {
-	list := s.takeBuffered()
-	s.ch.conn.mu.Lock()
-	defer s.ch.conn.mu.Unlock()
-	for _, d := range list {
-		if d.epoch >= s.ch.since {
-			s.ch.held.remove(d.DeliveryTag)
-		}
-	}
-}
-
-// dropLost discards the buffered deliveries that a reconnection has lost. A cancelled consumer keeps
-// them, because its buffer is closed.
-func (s *Consumer) dropLost() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	select {
-	case <-s.ended:
-		return
-	default:
-	}
-	list := s.takeBuffered()
-	s.ch.conn.mu.Lock()
-	defer s.ch.conn.mu.Unlock()
-	for _, d := range list {
-		if e := s.ch.held.find(d.DeliveryTag); e != nil && e.fate == native.HeldKept {
-			s.buffer <- d
-		} else {
-			s.ch.held.remove(d.DeliveryTag)
-		}
-	}
 }
 
 // lookupConsumer returns the channel and the consumer that a frame is addressed to, or nil for

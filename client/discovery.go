@@ -90,9 +90,9 @@ const (
 	probeWaitDivisor = 4
 )
 
-// A new leader waits less than two seconds for a client's consumers and deliveries, however long the
-// election took. Such a client therefore keeps its rounds short while any node responds, except for every
-// longProbeRounds-th, which finds a distant leader.
+// A new leader waits less than two seconds for a client's consumers and deliveries, however long
+// the election took. Such a client therefore keeps its rounds short while any node responds, except
+// for every longProbeRounds-th, which finds a distant leader.
 const (
 	resumeRetry     = 250 * time.Millisecond
 	resumeProbeWait = time.Second

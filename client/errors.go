@@ -47,8 +47,8 @@ var (
 	// response arrived. The request may or may not have taken effect, and the client does not
 	// resend it.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrStaleDelivery means that a delivery cannot be settled because a reconnection has
-	// lost it; see [Loss]. The broker delivers the message again, unless it is from a stream without a
+	// ErrStaleDelivery means that a delivery cannot be settled because a reconnection has lost it;
+	// see [Loss]. The broker delivers the message again, unless it is from a stream without a
 	// cursor.
 	ErrStaleDelivery = errors.New("stale delivery")
 	// ErrReturned means that a mandatory message was not routed to any queue. See [ReturnError].

@@ -35,8 +35,8 @@ func (s *Consumer) forward() {
 	}
 }
 
-// offer waits until the application receives a delivery, the consumer ends, or the delivery is lost. In
-// the last case the broker sends the message again.
+// offer waits until the application receives a delivery, the consumer ends, or the delivery is
+// lost. In the last case the broker sends the message again.
 func (s *Consumer) offer(d *Delivery) (received, ended bool) {
 	for c := s.ch.conn; ; {
 		if received, ended = s.offerOnLink(d); received || ended || s.stream.tracked() {
@@ -76,8 +76,8 @@ func (s *Consumer) offerOnLink(d *Delivery) (received, ended bool) {
 	}
 }
 
-// disconnected discards the deliveries of a stream without a cursor, after their network connection was
-// lost. Once it returns, the position includes every one of them that the application receives.
+// disconnected discards the deliveries of a stream without a cursor, after their network connection
+// was lost. Once it returns, the position includes every one of them that the application receives.
 func (s *Consumer) disconnected() {
 	if !s.stream.tracked() {
 		return

@@ -48,18 +48,18 @@ const (
 // connection is closed. If the consumer cannot start, Handle returns the same error as
 // [Channel.Consume].
 //
-// To stop, Handle cancels its consumer and requeues the deliveries that no handler has seen. It cancels
-// the handlers' context, at once or after [HandleOptions.StopTimeout], and waits for the running
-// handlers and for the broker to confirm their results. A message that no handler has seen uses no
-// attempt. Close the connection only afterwards.
+// To stop, Handle cancels its consumer and requeues the deliveries that no handler has seen. It
+// cancels the handlers' context, at once or after [HandleOptions.StopTimeout], and waits for the
+// running handlers and for the broker to confirm their results. A message that no handler has seen
+// uses no attempt. Close the connection only afterwards.
 //
 // A delivery whose handler fails or panics is requeued after a short delay, during which others are
 // handled. Retries are unlimited unless the queue has x-delivery-limit. Errors and panics go to the
 // logger of [WithLogger]; without one, panics go to [slog.Default].
 //
-// Handle continues across reconnections, and starts no handler during one. A leader change repeats no
-// message. If a reconnection loses deliveries, they are delivered again, possibly while their first
-// handler is still running; see [Loss].
+// Handle continues across reconnections, and starts no handler during one. A leader change repeats
+// no message. If a reconnection loses deliveries, they are delivered again, possibly while their
+// first handler is still running; see [Loss].
 //
 // A stream without a cursor delivers each message once. Handle itself therefore repeats a failed
 // call, with Redelivered set, until the handler succeeds or settles the delivery. The message counts

@@ -17,8 +17,8 @@ type held struct {
 	fate     byte // native.HeldKept, except while Connection.resolve runs
 }
 
-// heldList holds a channel's deliveries in tag order, except those from a stream without a cursor. It
-// is guarded by the connection's mu. The zero value is empty.
+// heldList holds a channel's deliveries in tag order, except those from a stream without a cursor.
+// It is guarded by the connection's mu. The zero value is empty.
 type heldList struct {
 	list []held // includes removed entries until they are the majority
 	n    int

@@ -8,19 +8,20 @@ import (
 
 // A Loss describes what a connection could not keep when it reconnected. See [WithLossHandler].
 type Loss struct {
-	// Queues names the queues that this connection had declared and that were deleted meanwhile, with
-	// their messages. They are usually exclusive or auto-delete, and have been declared again.
+	// Queues names the queues that this connection had declared and that were deleted meanwhile,
+	// with their messages. They are usually exclusive or auto-delete, and have been declared again.
 	Queues []string
-	// Deliveries is the number of messages that the application had received, but whose acknowledgement
-	// the broker had not confirmed. They may be delivered again, also to another consumer.
+	// Deliveries is the number of messages that the application had received, but whose
+	// acknowledgement the broker had not confirmed. They may be delivered again, also to another
+	// consumer.
 	Deliveries int
 	// Reason explains the loss to a person.
 	Reason string
 }
 
 // WithLossHandler sets a function that is called after each reconnection that has lost queues or
-// deliveries. It runs in its own goroutine, and may use or close the connection. Without it, the loss
-// is logged as a warning: to the logger of [WithLogger], or else to [slog.Default].
+// deliveries. It runs in its own goroutine, and may use or close the connection. Without it, the
+// loss is logged as a warning: to the logger of [WithLogger], or else to [slog.Default].
 func WithLossHandler(handler func(Loss)) Option { return func(o *options) { o.onLoss = handler } }
 
 // noteLostQueue records that a queue must be declared again. The caller holds mu.

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// prefetchHorizon is how much waiting work Handle prefetches for each handler. It covers the round trip
-// to the leader, so handlers that take longer gain little from a prefetch.
+// prefetchHorizon is how much waiting work Handle prefetches for each handler. It covers the round
+// trip to the leader, so handlers that take longer gain little from a prefetch.
 const prefetchHorizon = 20 * time.Millisecond
 
 // prefetchTuner sets the prefetch of a Handle call from the time that its handlers take. Safe for
@@ -40,8 +40,8 @@ func (t *prefetchTuner) observe(took time.Duration) {
 	}
 }
 
-// setPrefetch changes the prefetch of a running consumer, without waiting for the response. It returns
-// false while the connection is not ready.
+// setPrefetch changes the prefetch of a running consumer, without waiting for the response. It
+// returns false while the connection is not ready.
 func (s *Consumer) setPrefetch(prefetch uint32) bool {
 	c := s.ch.conn
 	c.mu.Lock()

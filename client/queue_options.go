@@ -17,8 +17,8 @@ type Retry struct {
 	MaxDeliveries int
 	// Delay is the wait before the first retry (x-delayed-retry-min).
 	Delay time.Duration
-	// Multiplier, from 1 to 1,000, makes each wait this many times the previous one. Without it, each
-	// wait is longer by Delay (x-delayed-retry-multiplier).
+	// Multiplier, from 1 to 1,000, makes each wait this many times the previous one. Without it,
+	// each wait is longer by Delay (x-delayed-retry-multiplier).
 	Multiplier int
 	// MaxDelay is the longest wait (x-delayed-retry-max).
 	MaxDelay time.Duration

@@ -101,7 +101,8 @@ var harmlessRepetitions = slices.Concat(
 	[]native.Type{native.TypeHello, native.TypeHeartbeat, native.TypeChannelOpen, native.TypeChannelClose, native.TypeQos,
 		native.TypeConsume, native.TypeCancel, native.TypeList, native.TypeClusterStatus, native.TypePeek,
 		native.TypeBodyPart, native.TypeUpdateSecret, native.TypeObserve, native.TypeGuard, native.TypeResume},
-	// They are resent only for deliveries that the next leader still has, or only the broker sends them.
+	// They are resent only for deliveries that the next leader still has, or only the broker sends
+	// them.
 	[]native.Type{native.TypeAck, native.TypeNack, native.TypeDeliver, native.TypeRedirect, native.TypeReturn, native.TypeFlow})
 
 // rowsOf returns the text of the rows that describe finds.

@@ -93,8 +93,8 @@ func (d *Delivery) Reply(ctx context.Context, m Message) error {
 	return err
 }
 
-// replyTarget returns where to publish a reply. ReplyTo names a queue, unless an AMQP 1.0 client has set
-// it to the address of an exchange.
+// replyTarget returns where to publish a reply. ReplyTo names a queue, unless an AMQP 1.0 client
+// has set it to the address of an exchange.
 func replyTarget(replyTo string) (exchange, key string) {
 	address, ok := strings.CutPrefix(replyTo, "/exchanges/")
 	exchange, key, _ = strings.Cut(address, "/")

@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// restore recreates what the session has lost of its channels, topology, prefetch limits and consumers
-// on a new network connection. The returned channel receives one value: nil when restoring is complete,
-// or an error if the client should reconnect and try again.
+// restore recreates what the session has lost of its channels, topology, prefetch limits and
+// consumers on a new network connection. The returned channel receives one value: nil when
+// restoring is complete, or an error if the client should reconnect and try again.
 func (c *Connection) restore(l *link) <-chan error {
 	restored := make(chan error, 1)
 	l.wg.Go(func() {
@@ -122,8 +122,8 @@ func (r *restoration) openChannelsAndFindQueues() (recorded *topology, queues ma
 	return recorded, queues
 }
 
-// declareQueues declares the queues that were not found, and all bindings. A loss is noted before the
-// queue is declared again, after which it could no longer be seen.
+// declareQueues declares the queues that were not found, and all bindings. A loss is noted before
+// the queue is declared again, after which it could no longer be seen.
 func (r *restoration) declareQueues(recorded *topology, found map[string]*call) {
 	for _, k := range found {
 		select {
@@ -152,7 +152,8 @@ func (r *restoration) declareQueues(recorded *topology, found map[string]*call) 
 	}
 }
 
-// startConsumers starts those of the consumers that are running in the client, but not in the broker.
+// startConsumers starts those of the consumers that are running in the client, but not in the
+// broker.
 func (r *restoration) startConsumers(consumers []*Consumer) {
 	r.conn.mu.Lock()
 	defer r.conn.mu.Unlock()

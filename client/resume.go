@@ -12,11 +12,11 @@ import (
 )
 
 // When a network connection ends, the session is suspended: its deliveries stay valid, and their
-// settlements wait. The next leader's response to a report resolves what is kept. Only then does the new
-// network connection carry settlements.
+// settlements wait. The next leader's response to a report resolves what is kept. Only then does
+// the new network connection carry settlements.
 
-// settleTimeout is how long a settlement waits for a suspended session before it fails. It is still sent
-// if the session resumes later.
+// settleTimeout is how long a settlement waits for a suspended session before it fails. It is still
+// sent if the session resumes later.
 const settleTimeout = 10 * time.Second
 
 // session is the state with which a Connection continues under the next leader. The connection's mu
@@ -40,8 +40,8 @@ func (c *Connection) liveLink() *link {
 	return nil
 }
 
-// awaitLive waits while the session is suspended. It returns nil if ctx or the connection ends, or stop
-// is closed, first.
+// awaitLive waits while the session is suspended. It returns nil if ctx or the connection ends, or
+// stop is closed, first.
 func (c *Connection) awaitLive(ctx context.Context, stop <-chan struct{}) *link {
 	if l := c.session.live.Load(); l != nil && !l.isDead() {
 		return l
@@ -64,8 +64,8 @@ func (c *Connection) awaitLive(ctx context.Context, stop <-chan struct{}) *link 
 	}
 }
 
-// suspend keeps the settlements that an ended network connection has left unanswered. The caller holds
-// mu.
+// suspend keeps the settlements that an ended network connection has left unanswered. The caller
+// holds mu.
 func (c *Connection) suspend() {
 	for _, rid := range slices.Sorted(maps.Keys(c.settling)) {
 		if s := c.settling[rid]; s.frames > 0 && !s.finished {
@@ -100,7 +100,8 @@ func (c *Connection) endOutage() {
 	c.session.outage, c.session.overdue = nil, false
 }
 
-// hasDeliveriesToResume reports whether the session has consumers or deliveries that a leader may wait for.
+// hasDeliveriesToResume reports whether the session has consumers or deliveries that a leader may
+// wait for.
 func (c *Connection) hasDeliveriesToResume() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -186,8 +187,8 @@ func (c *Connection) beginResume(l *link) (lost bool) {
 	return l.report == nil
 }
 
-// handleResumeReply handles the response to the report. The goroutine that reads from the network calls
-// it, so no delivery arrives meanwhile.
+// handleResumeReply handles the response to the report. The goroutine that reads from the network
+// calls it, so no delivery arrives meanwhile.
 func (c *Connection) handleResumeReply(l *link, ok *native.ResumeOK) error {
 	r := l.report
 	switch l.report = nil; {
@@ -211,8 +212,8 @@ func (c *Connection) handleResumeReply(l *link, ok *native.ResumeOK) error {
 	return nil
 }
 
-// resolve ends a suspension. The session keeps what the response ok to the report r says, or nothing if
-// both are nil. l, unless nil, becomes the live network connection.
+// resolve ends a suspension. The session keeps what the response ok to the report r says, or
+// nothing if both are nil. l, unless nil, becomes the live network connection.
 func (c *Connection) resolve(l *link, r *report, ok *native.ResumeOK) {
 	c.mu.Lock()
 	affected := c.markFates(l, r, ok)
@@ -282,8 +283,8 @@ func (c *Connection) markFates(l *link, r *report, ok *native.ResumeOK) (affecte
 	return affected
 }
 
-// resolveSettlements takes the deliveries that the session has not kept out of the waiting settlements.
-// The caller holds mu.
+// resolveSettlements takes the deliveries that the session has not kept out of the waiting
+// settlements. The caller holds mu.
 func (c *Connection) resolveSettlements(resumed bool) {
 	c.collectSettlements()
 	c.unsent = slices.DeleteFunc(c.unsent, func(s *settlement) bool {
@@ -310,8 +311,9 @@ func (c *Connection) resolveSettlements(resumed bool) {
 	})
 }
 
-// resolveTransactions fails the waiting transactions, unless all their deliveries are kept. That proves
-// that an earlier attempt had no effect, because a transaction is atomic. The caller holds mu.
+// resolveTransactions fails the waiting transactions, unless all their deliveries are kept. That
+// proves that an earlier attempt had no effect, because a transaction is atomic. The caller holds
+// mu.
 func (c *Connection) resolveTransactions() {
 	for rid, k := range c.calls {
 		if len(k.settles) == 0 {

@@ -18,8 +18,8 @@ const (
 	settleKinds
 )
 
-// settlement is a batch of settlements of one kind that accumulates while the writer goroutine is busy
-// or the session is suspended. The deliveries in a batch are sent in the same frames.
+// settlement is a batch of settlements of one kind that accumulates while the writer goroutine is
+// busy or the session is suspended. The deliveries in a batch are sent in the same frames.
 type settlement struct {
 	ch     *Channel
 	how    int
@@ -64,11 +64,11 @@ var errInterrupted = fmt.Errorf("%w: the connection was lost before the broker's
 // Ack acknowledges the delivery and waits until the cluster has committed the acknowledgement.
 // After a nil error, the message will not be delivered again.
 //
-// During a leader change, Ack waits for the new leader. It returns [ErrStaleDelivery] if the connection
-// has lost the delivery; see [Loss]. It returns [ErrOutcomeUnknown] if that happened after the
-// acknowledgement was sent, or if the connection has had no leader for 10 s. It returns
-// [ErrPreconditionFailed] if the delivery was already settled or its consumer timeout expired. If ctx
-// ends first, Ack returns the context's error, but the acknowledgement is still sent.
+// During a leader change, Ack waits for the new leader. It returns [ErrStaleDelivery] if the
+// connection has lost the delivery; see [Loss]. It returns [ErrOutcomeUnknown] if that happened
+// after the acknowledgement was sent, or if the connection has had no leader for 10 s. It returns
+// [ErrPreconditionFailed] if the delivery was already settled or its consumer timeout expired. If
+// ctx ends first, Ack returns the context's error, but the acknowledgement is still sent.
 //
 // For a delivery that was acknowledged automatically, Ack and the other settling methods do nothing
 // and return nil. For one from a stream without a cursor, a lost network connection is not an error,
@@ -89,8 +89,8 @@ func (d *Delivery) Nack(ctx context.Context, requeue bool) error {
 func (d *Delivery) Reject(ctx context.Context) error { return d.settle(ctx, settleReject) }
 
 // AckAsync acknowledges the delivery without waiting for the broker. The only errors are
-// [ErrStaleDelivery] and [ErrClosed]. If the connection loses the delivery before the acknowledgement
-// is committed, the message is delivered again.
+// [ErrStaleDelivery] and [ErrClosed]. If the connection loses the delivery before the
+// acknowledgement is committed, the message is delivered again.
 func (d *Delivery) AckAsync() error {
 	_, err := d.enqueue(settleAck)
 	if errors.Is(err, ErrOutcomeUnknown) { // it waits for the reconnection
@@ -172,8 +172,8 @@ func (d *Delivery) release() *settlement {
 	return nil
 }
 
-// isValid reports whether the delivery can be settled, now or once the session has resumed. The caller
-// holds the connection's mu.
+// isValid reports whether the delivery can be settled, now or once the session has resumed. The
+// caller holds the connection's mu.
 func (d *Delivery) isValid() bool {
 	if l := d.ch.conn.link; l != nil && l.epoch == d.epoch {
 		return true
@@ -306,8 +306,8 @@ func (c *Connection) handleSettleReply(r *native.SettleOK) error {
 	return nil
 }
 
-// failSettlements makes the callers stop waiting for the settlements of a suspended session, which are
-// still sent if it resumes. The caller holds mu.
+// failSettlements makes the callers stop waiting for the settlements of a suspended session, which
+// are still sent if it resumes. The caller holds mu.
 func (c *Connection) failSettlements(err error) {
 	c.collectSettlements()
 	for i, s := range c.unsent {

@@ -25,7 +25,8 @@ type streamState struct {
 	next     atomic.Uint64
 	offering sync.Mutex
 
-	// These fields are for a cursor, and are guarded by the connection's mu. See native.HeldConsumer.
+	// These fields are for a cursor, and are guarded by the connection's mu. See
+	// native.HeldConsumer.
 	received uint64
 	requeued map[uint64]bool
 }
@@ -73,9 +74,9 @@ func (s *Consumer) noteReceived(d *Delivery) {
 	delete(s.stream.requeued, d.offset)
 }
 
-// noteStreamRequeue makes the next leader deliver a message from a cursor again, because the log does
-// not record a stream's requeues. It returns the delivery's entry, which it has removed, or false for
-// another kind of delivery. The caller holds the connection's mu.
+// noteStreamRequeue makes the next leader deliver a message from a cursor again, because the log
+// does not record a stream's requeues. It returns the delivery's entry, which it has removed, or
+// false for another kind of delivery. The caller holds the connection's mu.
 func (ch *Channel) noteStreamRequeue(tag uint64) (removed held, ok bool) {
 	e := ch.held.find(tag)
 	if e == nil || e.consumer == nil || e.consumer.stream.id == 0 {
@@ -104,8 +105,8 @@ func (s *Consumer) confirm(ok *native.StreamConsumeOK) {
 	}
 }
 
-// resumption returns the request that starts the consumer again, after a reconnection that has lost it.
-// The caller holds the connection's mu.
+// resumption returns the request that starts the consumer again, after a reconnection that has lost
+// it. The caller holds the connection's mu.
 func (s *Consumer) resumption() native.Consume {
 	s.pushed.Store(0)
 	s.stream.received, s.stream.requeued = 0, nil

@@ -56,9 +56,9 @@ func (t *Tx) settle(d *Delivery, op native.Operation) {
 	t.ops = append(t.ops, op)
 }
 
-// check returns ErrStaleDelivery if the connection has lost one of the transaction's deliveries. Those
-// from a stream without a cursor do not count, because settling them only returns credit. binding tells
-// whether there are others. The caller holds the connection's mu.
+// check returns ErrStaleDelivery if the connection has lost one of the transaction's deliveries.
+// Those from a stream without a cursor do not count, because settling them only returns credit.
+// binding tells whether there are others. The caller holds the connection's mu.
 func (t *Tx) check() (binding bool, err error) {
 	for _, d := range t.settled {
 		if binding = binding || !d.once; !d.once && !d.isValid() {
@@ -68,8 +68,8 @@ func (t *Tx) check() (binding bool, err error) {
 	return binding, nil
 }
 
-// prepare returns the operations to send, and decides what becomes of k if its network connection ends.
-// The caller holds the connection's mu.
+// prepare returns the operations to send, and decides what becomes of k if its network connection
+// ends. The caller holds the connection's mu.
 func (t *Tx) prepare(k *call) (ops []native.Operation) {
 	var tags []uint64
 	var acknowledged []held // from cursors
@@ -113,11 +113,12 @@ const maxTxInline = 8 << 20
 // count of 0, not as an error. A transaction that publishes waits while an alarm blocks publishing.
 //
 // If the network connection is lost before the response arrives, the client resends the transaction
-// only if that has certainly had no effect, because the next leader still has all deliveries that it
-// settles. Otherwise, and always for deliveries from a stream, Commit returns [ErrOutcomeUnknown]. The
-// outcome is also unknown if ctx ends first. Commit returns [ErrStaleDelivery] if the connection has
-// lost a delivery, unless that is from a stream without a cursor, and [ErrPreconditionFailed] if one
-// belongs to another channel or there are more than [native.MaxTxOperations] operations.
+// only if that has certainly had no effect, because the next leader still has all deliveries that
+// it settles. Otherwise, and always for deliveries from a stream, Commit returns
+// [ErrOutcomeUnknown]. The outcome is also unknown if ctx ends first. Commit returns
+// [ErrStaleDelivery] if the connection has lost a delivery, unless that is from a stream without a
+// cursor, and [ErrPreconditionFailed] if one belongs to another channel or there are more than
+// [native.MaxTxOperations] operations.
 //
 // Commit does not reset the Tx, so a second call submits the same operations again.
 func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {

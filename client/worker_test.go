@@ -83,7 +83,7 @@ func TestHandlePrefetchFollowsTheHandlers(t *testing.T) {
 		var duration atomic.Int64
 		duration.Store(int64(100 * time.Millisecond))
 		defer s.handle("q", 4, func(context.Context, *client.Delivery) error {
-			time.Sleep(time.Duration(duration.Load()))
+			<-time.After(time.Duration(duration.Load()))
 			return nil
 		})()
 		expect := func(when string, want uint32) {

@@ -45,8 +45,8 @@ func releaseAddresses(c *server.Config) {
 }
 
 // findAddress returns a free address that is not reserved. It prefers those of package loopback,
-// which neither the kernel nor another test process assigns while a node is stopped. They suffice for
-// about 100 nodes at a time. The caller holds the lock.
+// which neither the kernel nor another test process assigns while a node is stopped. They suffice
+// for about 100 nodes at a time. The caller holds the lock.
 func findAddress() (string, error) {
 	for range len(ports.reserved) + 1 {
 		found, err := loopback.Addresses(1)

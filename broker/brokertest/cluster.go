@@ -30,8 +30,8 @@ type Cluster struct {
 }
 
 // StartCluster returns a cluster that has a leader, three voters and all features of this release.
-// It closes the cluster when the test and its subtests have finished. The test fails if a node cannot
-// start or stops with an error.
+// It closes the cluster when the test and its subtests have finished. The test fails if a node
+// cannot start or stops with an error.
 func StartCluster(t testing.TB) *Cluster {
 	t.Helper()
 	return startForTest(t, clusterSize)

@@ -5,8 +5,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// resume handles a resume request. It runs on the goroutine that reads frames, so the reported channels
-// are open for the next request.
+// resume handles a resume request. It runs on the goroutine that reads frames, so the reported
+// channels are open for the next request.
 func (n *connection) resume(f *native.Resume) {
 	if len(n.channels) != 1 || len(n.closing) > 0 {
 		n.reply(native.TypeResume, f.Head, native.PreconditionFailed,
@@ -25,7 +25,8 @@ func (n *connection) resume(f *native.Resume) {
 	}
 }
 
-// closeSession ends the connection's session. A node that is shutting down leaves it to the next leader.
+// closeSession ends the connection's session. A node that is shutting down leaves it to the next
+// leader.
 func (n *connection) closeSession() {
 	select {
 	case <-n.server.front.Closing():

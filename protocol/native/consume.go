@@ -129,7 +129,8 @@ type Delivery struct {
 	// ID is the broker's ID for the message, the same as PeekRow.ID. It is zero if the broker is
 	// too old to send it.
 	ID [2]uint64
-	// Attempt is 1 plus the number of the message's failed deliveries, and 0 if the broker is too old.
+	// Attempt is 1 plus the number of the message's failed deliveries, and 0 if the broker is too
+	// old.
 	Attempt uint32
 	// Ticket proves the delivery in a Resume. It is empty if the delivery cannot be resumed.
 	Ticket []byte

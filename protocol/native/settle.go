@@ -65,8 +65,8 @@ func AppendNack(b []byte, f *Nack) []byte {
 // UnseenNack is Nack with the field that newer clients append.
 type UnseenNack struct {
 	Nack
-	// Unseen, with Requeue, says that the application never saw the deliveries. They then count towards
-	// no delivery limit, and have no retry delay.
+	// Unseen, with Requeue, says that the application never saw the deliveries. They then count
+	// towards no delivery limit, and have no retry delay.
 	Unseen bool
 }
 

@@ -13,8 +13,8 @@ import (
 
 // How long a new leader waits for a client.
 const (
-	// DeliveryWait applies to the client's deliveries. With the write that ends it, a queue is delayed
-	// by at most two seconds.
+	// DeliveryWait applies to the client's deliveries. With the write that ends it, a queue is
+	// delayed by at most two seconds.
 	DeliveryWait = 1900 * time.Millisecond
 	// SessionWait applies to the client's exclusive queues.
 	SessionWait = 15 * time.Second
@@ -32,8 +32,8 @@ type AbsentEnv struct {
 	End func(fsm.Session)
 }
 
-// Absent holds the sessions of earlier leaderships whose clients have not returned, and their queues.
-// Safe for concurrent use.
+// Absent holds the sessions of earlier leaderships whose clients have not returned, and their
+// queues. Safe for concurrent use.
 type Absent struct {
 	env AbsentEnv
 
@@ -80,7 +80,8 @@ func NewAbsent(env AbsentEnv, records []fsm.RecordClient) *Absent {
 }
 
 // Claim returns a client's record, at most once. Its queues stay held until the caller passes its
-// sources to Returned. A late client's record has no sources, but their removal may still be in System.
+// sources to Returned. A late client's record has no sources, but their removal may still be in
+// System.
 func (a *Absent) Claim(client Digest) (r fsm.RecordClient, late, found bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -108,8 +109,8 @@ func (a *Absent) Returned(sources []fsm.Source) {
 	}
 }
 
-// Run stops waiting for the absent clients' deliveries, and later for their sessions. It returns then,
-// or when ctx ends.
+// Run stops waiting for the absent clients' deliveries, and later for their sessions. It returns
+// then, or when ctx ends.
 func (a *Absent) Run(ctx context.Context) {
 	began := time.Now()
 	sleepUntil := func(elapsed time.Duration) bool {
@@ -126,7 +127,8 @@ func (a *Absent) Run(ctx context.Context) {
 	sources, clients := a.markLate()
 	if clients > 0 {
 		a.env.Logger.Warn("delivering without native clients that have not returned", "clients", clients)
-		// The next leader must not adopt a delivery that this one gives to another consumer (rule 28).
+		// The next leader must not adopt a delivery that this one gives to another consumer (rule
+		// 28).
 		if a.env.System.Wait(ctx) != nil {
 			return
 		}
@@ -143,8 +145,8 @@ func (a *Absent) Run(ctx context.Context) {
 	a.records = nil
 }
 
-// markLate submits the removal of the absent clients' sources. It returns those, and how many clients
-// had any.
+// markLate submits the removal of the absent clients' sources. It returns those, and how many
+// clients had any.
 func (a *Absent) markLate() (sources []fsm.Source, clients int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -6,9 +6,9 @@
 // which it issues a ticket for every delivery. Deliveries themselves are never logged.
 //
 // A new leader creates an Absent from the records. It holds each source's queue until all its
-// clients have returned or are late, and then removes the sources of the late ones before it delivers
-// again. A client that returns in time keeps the deliveries whose tickets are valid. Its sources then
-// get new keys, so that a ticket that it did not present is worthless afterwards.
+// clients have returned or are late, and then removes the sources of the late ones before it
+// delivers again. A client that returns in time keeps the deliveries whose tickets are valid. Its
+// sources then get new keys, so that a ticket that it did not present is worthless afterwards.
 //
 // Only Absent.Run blocks. No lock of this package is held during a call into a dispatcher.
 package clientsession

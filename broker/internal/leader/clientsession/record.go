@@ -16,8 +16,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// spareSources is how many sources a session may gain, beyond doubling their number, before the unused
-// ones are removed without delay.
+// spareSources is how many sources a session may gain, beyond doubling their number, before the
+// unused ones are removed without delay.
 const spareSources = 1024
 
 // Digest identifies a client by its secret, its login and its vhost.
@@ -33,13 +33,13 @@ type Env struct {
 	Submissions *proposer.Queue // of the session, so that the record precedes its queues and its end
 	Machine     *fsm.Machine
 	NextStamp   func() link.Stamp
-	// Unacked returns the queues from which the session has unacknowledged deliveries. It is called with
-	// the Record's lock held.
+	// Unacked returns the queues from which the session has unacknowledged deliveries. It is called
+	// with the Record's lock held.
 	Unacked func() map[uint64]bool
 }
 
-// Record submits the commands for one session's replicated record. There is no record until the session
-// needs one, and none below fsm.LevelClients. Safe for concurrent use.
+// Record submits the commands for one session's replicated record. There is no record until the
+// session needs one, and none below fsm.LevelClients. Safe for concurrent use.
 type Record struct {
 	ID     fsm.Session // of the record, which owns the session's exclusive queues; fixed
 	Digest Digest      // fixed
@@ -155,8 +155,8 @@ func (r *Record) Await(ctx context.Context) error {
 	return r.env.Submissions.WaitFor(ctx, position)
 }
 
-// Continue takes over an earlier leadership's record, and returns its sources by queue, each with a new
-// key. The caller must call Renew.
+// Continue takes over an earlier leadership's record, and returns its sources by queue, each with a
+// new key. The caller must call Renew.
 func (r *Record) Continue(former []fsm.Source) map[uint64]*Source {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -216,8 +216,9 @@ func (r *Record) delete(queues []uint64) {
 	}
 }
 
-// Close removes all sources, so that no delivery can be resumed once the session's requeues have begun.
-// It reports whether the session has a record, which the caller must then remove with ClientGone.
+// Close removes all sources, so that no delivery can be resumed once the session's requeues have
+// begun. It reports whether the session has a record, which the caller must then remove with
+// ClientGone.
 func (r *Record) Close() (recorded bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

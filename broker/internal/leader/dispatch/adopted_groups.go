@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// sortAdopted prepares the deliveries of an earlier leadership for assignAdopted. Their group keys are
-// read before the next delivery, so that a disk read delays only this queue.
+// sortAdopted prepares the deliveries of an earlier leadership for assignAdopted. Their group keys
+// are read before the next delivery, so that a disk read delays only this queue.
 func (gs *groups) sortAdopted() {
 	slices.SortFunc(gs.adopted, func(a, b Holding) int { return cmp.Compare(a.Sequence, b.Sequence) })
 }

@@ -68,8 +68,8 @@ type Consumer struct {
 // window's lock.
 func (c *Consumer) Unacked() uint32 { return c.unacked }
 
-// SetPrefetch changes the limit of a consumer that has one, to another that is not 0. The caller holds
-// the window's lock, and releases it with UnlockAndClaim.
+// SetPrefetch changes the limit of a consumer that has one, to another that is not 0. The caller
+// holds the window's lock, and releases it with UnlockAndClaim.
 func (c *Consumer) SetPrefetch(limit uint32) {
 	if s := c.share; s != nil {
 		s.prefetch += int64(limit) - int64(c.Prefetch)

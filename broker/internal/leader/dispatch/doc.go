@@ -23,7 +23,8 @@
 // Readers that are behind share replayLimits.
 //
 // When connections survive a leader change, Adopt gives the new leader's Dispatcher their consumers
-// and unacknowledged deliveries. Hold keeps the queue as it is until their clients have reported them.
+// and unacknowledged deliveries. Hold keeps the queue as it is until their clients have reported
+// them.
 //
 // Each Dispatcher runs one goroutine while it has consumers. Locks are taken in this order: the
 // dispatcher's, a stream reader's, a window's, the proposer's. A dispatcher may hold its lock during

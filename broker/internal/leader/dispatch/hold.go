@@ -13,10 +13,10 @@ type hold struct {
 	released  chan struct{} // closed by Release
 }
 
-// Hold keeps a new dispatcher's queue as the previous leader left it, because absent clients may hold
-// any of its messages. Until Release, no message is delivered or expired, and the queue counts as in
-// use. Consumers may join, but wait if they are exclusive or the argument says that an absent one may
-// be. Callers that read or remove ready messages must call AwaitRelease first.
+// Hold keeps a new dispatcher's queue as the previous leader left it, because absent clients may
+// hold any of its messages. Until Release, no message is delivered or expired, and the queue counts
+// as in use. Consumers may join, but wait if they are exclusive or the argument says that an absent
+// one may be. Callers that read or remove ready messages must call AwaitRelease first.
 func (d *Dispatcher) Hold(exclusive bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

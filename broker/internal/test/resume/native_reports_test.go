@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// rawClient speaks the native protocol as its reference describes it, and reports what a test tells it to.
+// rawClient speaks the native protocol as its reference describes it, and reports what a test tells
+// it to.
 type rawClient struct {
 	c      *testCluster
 	conn   net.Conn
@@ -67,8 +68,8 @@ func (r *rawClient) call(request, response native.Frame) {
 	}
 }
 
-// holdRaw creates the users alice and bob. alice declares the exclusive queue "private" and gets message
-// "0" of the queue "q". The result is her honest report.
+// holdRaw creates the users alice and bob. alice declares the exclusive queue "private" and gets
+// message "0" of the queue "q". The result is her honest report.
 func (c *testCluster) holdRaw(admin *goClient) (*rawClient, native.Resume) {
 	c.t.Helper()
 	for _, user := range []string{"alice", "bob"} {

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// onEachLeaderChange runs a test of native clients for each way in which a leader goes. change returns
-// once the next leader serves.
+// onEachLeaderChange runs a test of native clients for each way in which a leader goes. change
+// returns once the next leader serves.
 func onEachLeaderChange(t *testing.T, test func(t *testing.T, c *testCluster, change func())) {
 	for name, change := range map[string]func(c *testCluster){
 		"transfer": func(c *testCluster) { c.transferTo(newLeader) },
@@ -77,8 +77,8 @@ func (g *goClient) reset() {
 	}
 }
 
-// disappear breaks the client's connection with change, and then keeps it from reconnecting for the given
-// time. It calls meanwhile at the start of that time.
+// disappear breaks the client's connection with change, and then keeps it from reconnecting for the
+// given time. It calls meanwhile at the start of that time.
 func (g *goClient) disappear(change func(), absence time.Duration, meanwhile func()) {
 	g.absent.Store(true)
 	change()
@@ -143,7 +143,7 @@ func (g *goClient) work(queue string, o client.HandleOptions, jobs *jobLog, dura
 			jobs.mu.Lock()
 			jobs.bodies = append(jobs.bodies, string(d.Body))
 			jobs.mu.Unlock()
-			time.Sleep(duration)
+			g.c.pass(duration)
 			return nil
 		})
 	}()

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// This file writes and checks what feature level 20 adds. The scenario's own connections have records,
-// both in the snapshots and at the crashes.
+// This file writes and checks what feature level 20 adds. The scenario's own connections have
+// records, both in the snapshots and at the crashes.
 
 func writeClients(t *testing.T, w *writer, v variant) {
 	s := w.endpoint.connect(t, "/")
