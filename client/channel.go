@@ -22,6 +22,7 @@ type Channel struct {
 	consumers       map[string]*Consumer
 	prefetch        uint32 // prefetch limit for consumers started from now on
 	hasQos          bool   // the application has set prefetch
+	receives        bool   // Consume or Get was called, so deliveries may be in flight
 	channelPrefetch uint32 // prefetch limit shared by all consumers of the channel; 0 means none
 	batches         [settleKinds]*settlement
 	isDirty         bool

@@ -9,8 +9,8 @@ import (
 // closeTimeout limits how long Connection.Close waits for the broker to close its channels.
 const closeTimeout = time.Second
 
-// dropUnseen discards the buffered deliveries of a closed channel's cancelled consumers, so that
-// they do not count as seen. Consumer.end has done so for the others.
+// dropUnseen discards the buffered deliveries of a closed channel's cancelled consumers, so that they
+// do not count as seen. Consumer.end has done so for the others.
 func (ch *Channel) dropUnseen() {
 	consumers := map[*Consumer]bool{}
 	ch.conn.mu.Lock()
@@ -41,19 +41,15 @@ func (ch *Channel) closeFrame(rid uint64) native.Frame {
 	return &native.SeenChannelClose{ChannelClose: native.ChannelClose{Head: ch.head(rid)}, Listed: true, Seen: seen}
 }
 
-// closeChannels closes the channels that had the given consumers or still have deliveries. If only
-// the network connection closed, the broker would count every unacknowledged delivery as failed. It
-// does not wait for a reconnection.
+// closeChannels ends the consumers, and closes the channels that may have deliveries. If only the
+// network connection closed, the broker would count every unacknowledged delivery as failed. It does
+// not wait for a reconnection.
 func (c *Connection) closeChannels(consumers []*Consumer) {
-	consumed := map[*Channel]bool{}
-	for _, s := range consumers {
-		consumed[s.ch] = true
-	}
 	var channels []*Channel
 	c.mu.Lock()
 	l := c.liveLink()
 	for _, ch := range c.channels {
-		if l != nil && l.hello.Resumes && !ch.closed && (consumed[ch] || ch.lastTag > 0) {
+		if l != nil && l.hello.Resumes && !ch.closed && ch.receives {
 			ch.closed, channels = true, append(channels, ch)
 		}
 	}

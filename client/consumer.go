@@ -172,6 +172,7 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 		s.prefetch = concurrency
 	}
 	ch.consumers[o.Tag] = s // register first: deliveries may follow the response immediately
+	ch.receives = true
 	ch.conn.topology.countConsumers(queue, 1)
 	ch.conn.mu.Unlock()
 	var ok native.StreamConsumeOK
@@ -434,6 +435,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool) (*Delive
 	var ok native.GetOK
 	k := &call{response: &ok}
 	err := ch.do(ctx, k, func(rid uint64) native.Frame {
+		ch.receives = true
 		// Do not use the broker's AutoAck, which would lose the message if the response were lost.
 		return &native.Get{Head: ch.head(rid), Queue: queue}
 	})

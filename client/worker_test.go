@@ -77,6 +77,42 @@ func TestOnlyReceivedMessagesUseAnAttempt(t *testing.T) {
 	}
 }
 
+// A worker may be stopped at any moment of its first request, before a delivery has reached it.
+func TestInterruptedStartUsesNoAttempt(t *testing.T) {
+	for name, start := range map[string]func(context.Context, *client.Channel) error{
+		"Consume": func(ctx context.Context, ch *client.Channel) error {
+			_, err := ch.Consume(ctx, "q", client.ConsumeOptions{})
+			return err
+		},
+		"Get": func(ctx context.Context, ch *client.Channel) error {
+			_, err := ch.Get(ctx, "q", false)
+			return err
+		},
+		"Consume and Cancel": func(ctx context.Context, ch *client.Channel) error {
+			consumer, err := ch.Consume(ctx, "q", client.ConsumeOptions{})
+			if err == nil {
+				err = consumer.Cancel(ctx)
+			}
+			return err
+		},
+	} {
+		simulate(t, func(s *simulated) {
+			s.send("q", "a", "b")
+			for timeout, finished := time.Duration(0), false; !finished; timeout += 250 * time.Microsecond {
+				conn, ch := s.connect()
+				ctx, cancel := context.WithTimeout(s.ctx, timeout)
+				finished = start(ctx, ch) == nil
+				cancel()
+				s.check(conn.Close(s.ctx))
+				s.advance()
+				if got := s.failures(); !finished && !slices.Equal(got, []uint32{0, 0}) {
+					s.Fatalf("%s with a timeout of %v: got failures %v, want none", name, timeout, got)
+				}
+			}
+		})
+	}
+}
+
 func TestHandlePrefetchFollowsTheHandlers(t *testing.T) {
 	simulate(t, func(s *simulated) {
 		s.send("q", make([]string, 3000)...)
