@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/native"
@@ -43,8 +44,16 @@ func (ch *Channel) closeFrame(rid uint64) native.Frame {
 
 // closeChannels ends the consumers, and closes the channels that may have deliveries. If only the
 // network connection closed, the broker would count every unacknowledged delivery as failed. It does
-// not wait for a reconnection.
+// not wait for a new network connection.
 func (c *Connection) closeChannels(consumers []*Consumer) {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	c.mu.Lock()
+	current := c.link
+	c.mu.Unlock()
+	if current != nil { // the leader may be adopting the deliveries of a report
+		c.awaitLive(ctx, current.dead)
+	}
 	var channels []*Channel
 	c.mu.Lock()
 	l := c.liveLink()
@@ -70,14 +79,12 @@ func (c *Connection) closeChannels(consumers []*Consumer) {
 		c.mu.Unlock()
 	}
 	l.signal()
-	timeout := time.NewTimer(closeTimeout)
-	defer timeout.Stop()
 	for _, k := range calls {
 		select {
 		case <-k.done:
 		case <-l.dead:
 			return
-		case <-timeout.C:
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -1,8 +1,10 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -111,6 +113,43 @@ func TestInterruptedStartUsesNoAttempt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// reconnectionLog is a log output that signals each reconnection.
+type reconnectionLog chan struct{}
+
+func (l reconnectionLog) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("connected to the leader")) {
+		select {
+		case l <- struct{}{}:
+		default:
+		}
+	}
+	return len(line), nil
+}
+
+func TestCloseWhileResumingUsesNoAttempt(t *testing.T) {
+	simulate(t, func(s *simulated) {
+		s.send("q", "a", "b")
+		reconnected := make(reconnectionLog, 1)
+		conn, err := client.Dial(s.ctx, s.cluster.Addresses(), client.WithDialer(s.cluster.Net.Attach("worker").Dial),
+			client.WithLogger(slog.New(slog.NewTextHandler(reconnected, nil))))
+		s.check(err)
+		defer conn.Close(s.ctx)
+		ch, err := conn.Channel(s.ctx)
+		s.check(err)
+		_, err = ch.Consume(s.ctx, "q", client.ConsumeOptions{})
+		s.check(err)
+		s.advance()
+		s.cluster.Crash(s.cluster.Leader(), 0)
+		<-reconnected
+		time.Sleep(time.Microsecond) // the report is now in flight
+		s.check(conn.Close(s.ctx))
+		s.advance()
+		if got := s.failures(); !slices.Equal(got, []uint32{0, 0}) {
+			s.Errorf("got failures %v, want none", got)
+		}
+	})
 }
 
 func TestHandlePrefetchFollowsTheHandlers(t *testing.T) {
