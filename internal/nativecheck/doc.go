@@ -1,0 +1,21 @@
+// Package nativecheck runs clients of package client under faults, and checks what an application
+// may rely on while its session resumes:
+//
+//   - A subscriber gets every message from its exclusive queue once and in order. A gap needs a
+//     [client.Loss] that names the queue.
+//   - A message that a subscriber or a worker holds or has acknowledged is not delivered to an
+//     application again, unless the holder requeues it or a Loss counts it.
+//   - The workers of a shared queue acknowledge every confirmed message.
+//   - A message uses an attempt only if an application has received it, or a fault has ended a
+//     worker's session.
+//
+// Each Loss and each failed settlement needs a [Cause] in the run's [Timeline]. A transfer, a stop
+// or a kill of the leader is not a cause. A run in which the leader changed fails if no subscriber
+// resumed its session, unless each attempt has a cause.
+//
+// The simulation and the chaos runs both use the package, which is therefore outside broker and
+// cmd. The cluster must have reached fsm.LevelClients.
+//
+// The clients' goroutines block only on channels, timers and sockets, so they also run in virtual
+// time. The ledger has the only lock, which is taken before that of the history.
+package nativecheck
