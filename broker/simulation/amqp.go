@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // The AMQP clients are slow, to keep a run cheap, except in a burst around the start of a fault.
@@ -87,13 +88,16 @@ func (a *amqpClients) watchStreams() {
 	}
 }
 
-// beforeFault lets the next fault find operations in flight, if a burst is due.
-func (a *amqpClients) beforeFault(ctx context.Context) {
+// beforeFault lets the next fault find operations in flight, if a burst is due. native may be nil.
+func (a *amqpClients) beforeFault(ctx context.Context, native *nativecheck.Workload) {
 	a.watchStreams()
 	if a.faults++; a.cluster.failovers || a.faults%burstEvery == 1 {
 		a.Burst(burstLength)
 		if a.mqtt != nil {
 			a.mqtt.Burst(burstLength)
+		}
+		if native != nil {
+			native.Burst(burstLength)
 		}
 		pause(ctx, burstLead)
 	}
@@ -148,7 +152,9 @@ func (a *amqpClients) compareRecords() {
 		for _, i := range a.cluster.Up() {
 			got := map[string]int{}
 			for _, r := range a.cluster.Server(i).Machine().SessionRecords() {
-				got[r.Holder]++
+				if r.Holder != "" { // otherwise it is a native client's
+					got[r.Holder]++
+				}
 			}
 			if !maps.Equal(got, want) {
 				state = fmt.Sprintf("node %s has %v, want %v", a.cluster.machines[i].name, got, want)

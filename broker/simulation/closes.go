@@ -69,7 +69,9 @@ func (t *timeline) lostReceipts(c amqpcheck.Connection) bool {
 
 // disturbed reports whether any node was impaired, or no single leader served, from start to end.
 func (t *timeline) disturbed(start, end time.Time) bool {
-	return slices.ContainsFunc(t.troubles, func(tr trouble) bool { return tr.overlaps(start.Add(-catchUpTime), end) }) ||
+	return slices.ContainsFunc(t.troubles, func(tr trouble) bool {
+		return tr.kind != wasReset && tr.overlaps(start.Add(-catchUpTime), end)
+	}) ||
 		!slices.ContainsFunc(t.leaderships, func(l *leadership) bool { return l.servedOrEnded(end).Before(start) && l.overlaps(end, end) })
 }
 
@@ -157,7 +159,8 @@ func (t *timeline) describe(origin, start, end time.Time) string {
 			lines = append(lines, fmt.Sprintf("%s led term %d from %s to %s and served from %s", l.node, l.term, at(l.start), at(l.end), at(l.serving)))
 		}
 	}
-	kinds := [...]string{down: "down", cut: "cut off from ", slow: "slow", stalled: "stalled", restored: "restored"}
+	kinds := [...]string{down: "down", cut: "cut off from ", slow: "slow", stalled: "stalled", restored: "restored",
+		wasReset: "reset"}
 	for _, tr := range t.troubles {
 		if tr.overlaps(start, end) {
 			lines = append(lines, fmt.Sprintf("%s was %s%s from %s to %s", tr.node, kinds[tr.kind], tr.peer, at(tr.start), at(tr.end)))

@@ -59,7 +59,8 @@ type Cluster struct {
 	// restarts any node that is down.
 	Harm func(context.Context, *Nemesis)
 
-	// failovers makes Run use only AMQP clients, and faults that mostly change the leader.
+	// failovers makes Run use only the clients whose sessions must survive leader changes, and faults
+	// that mostly change the leader.
 	failovers  bool
 	nativeOnly bool      // makes Run start no AMQP clients
 	mqtt       bool      // makes Run start MQTT clients beside the AMQP clients

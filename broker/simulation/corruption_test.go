@@ -35,7 +35,7 @@ func withMessagesInBubble(t *testing.T, do func(context.Context, *Cluster, *clie
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
+	conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial), client.WithLogger(c.Log))
 	noError(t, err)
 	ch, err := conn.Channel(ctx)
 	noError(t, err)

@@ -18,9 +18,10 @@
 //
 // Every node has five clients of package amqpcheck, which work in bursts as faults begin. The
 // broker may close them only for the reasons in docs/use/reliability.md, and every replica must end with
-// one session record per open connection. TestFailovers runs only these clients, with faults that
-// mostly change the leader. A run of ten seeds or more fails if the connections survived too few
-// leader changes; -v prints the number.
+// one session record per open connection. The clients of package nativecheck work beside them, and
+// may lose their sessions only for a cause in the same timeline. TestFailovers runs only these two
+// kinds of client, with faults that mostly change the leader. A run of ten seeds or more fails if
+// either kind survived too few leader changes; -v prints the numbers.
 //
 // Every eighth seed of TestSeeds and TestFailovers adds the clients of package mqttcheck, whose closes
 // are judged in the same way. With -mqtt, every seed does.

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// failoverFaults replace the usual faults in runs that have only AMQP clients. Most of them change
-// the leader.
+// failoverFaults replace the usual faults if Cluster.failovers is set. Most of them change the
+// leader.
 var failoverFaults = []fault{
 	{"crash", 12, (*Nemesis).crash},
 	{"transfer", 12, (*Nemesis).transfer},

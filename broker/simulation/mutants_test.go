@@ -14,7 +14,7 @@ import (
 // mutant is a deliberate bug. It replaces the text original in file with mutated.
 type mutant struct{ name, file, original, mutated string }
 
-// sessionMutants break AMQP connections, mostly their resumption. TestFailovers must detect them.
+// sessionMutants break client sessions, mostly their resumption. TestFailovers must detect them.
 var sessionMutants = []mutant{
 	{"publish is resent despite a receipt", "broker/internal/frontend/holder/resume.go",
 		"s.completePublish(number, r.Outcome)", ""},
@@ -36,6 +36,10 @@ var sessionMutants = []mutant{
 		"r.pending.firstExcept(settled); ok {", "r.pending.firstExcept(settled); ok && false {"},
 	{"transaction does not move the cursor", "broker/transaction.go",
 		"	t.advanceCursors()\n", ""},
+	{"new leader does not wait for native clients", "broker/internal/leader/clientsession/absent.go",
+		"DeliveryWait = 1900 * time.Millisecond", "DeliveryWait = time.Millisecond"},
+	{"buffered message uses an attempt", "client/close.go",
+		"Listed: true, Seen: seen", "Listed: false, Seen: seen"},
 }
 
 // mqttMutants must be detected by TestFailovers with -mqtt.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // Nemesis injects seeded random faults into a cluster. At most one node at a time is down,
@@ -15,8 +16,10 @@ type Nemesis struct {
 	cluster   *Cluster
 	history   *history.History
 	rand      *rand.Rand
-	clients   []string       // hosts whose connections may be reset
-	amqp      *amqpClients   // may be nil
+	clients   []string              // hosts whose connections may be reset
+	amqp      *amqpClients          // may be nil
+	native    *nativecheck.Workload // nil until startNative starts it
+	seed      uint64
 	lossyNode int            // only this node ever loses data, since earlier corruption can stay undetected
 	Did       map[string]int // number of injected faults, by name
 	annotator annotator
@@ -67,7 +70,8 @@ func (n *Nemesis) Run(ctx context.Context) {
 	for {
 		pause(ctx, n.between(50*time.Millisecond, 1500*time.Millisecond))
 		if n.amqp != nil {
-			n.amqp.beforeFault(ctx)
+			n.startNative()
+			n.amqp.beforeFault(ctx, n.native)
 		}
 		if ctx.Err() != nil {
 			break
@@ -269,6 +273,8 @@ func (n *Nemesis) snapshot(_ context.Context, i int) {
 
 func (n *Nemesis) reset(context.Context, int) {
 	if len(n.clients) > 0 {
-		n.cluster.Net.Reset(n.clients[n.rand.IntN(len(n.clients))])
+		host := n.clients[n.rand.IntN(len(n.clients))]
+		n.cluster.timeline.lasts(wasReset, host, 0)
+		n.cluster.Net.Reset(host)
 	}
 }

@@ -114,7 +114,7 @@ func TestChecksWaitForAFollowerThatNeedsASnapshot(t *testing.T) {
 func (c *Cluster) publishLarge(t *testing.T, count int) {
 	t.Helper()
 	ctx := t.Context()
-	conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
+	conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial), client.WithLogger(c.Log))
 	noError(t, err)
 	defer conn.Close(ctx)
 	ch, err := conn.Channel(ctx)

@@ -142,7 +142,7 @@ func TestRestoreUnderFaults(t *testing.T) {
 		"client connects": {survives: true, run: func(t *testing.T, c *Cluster, _ int) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 			defer cancel()
-			_, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial))
+			_, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial), client.WithLogger(c.Log))
 			if !strings.Contains(fmt.Sprint(err), "a restore is in progress") {
 				t.Errorf("dial: %v", err)
 			}

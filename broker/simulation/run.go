@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
+	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // Timeouts of a run's phases and the polling interval, in virtual time.
@@ -33,6 +34,7 @@ type Report struct {
 
 	amqp      amqpReport
 	mqtt      mqttReport
+	native    nativecheck.Result
 	traced    int   // the clients' events that a test has compared with traces
 	annotated int64 // the last round of annotations that is known to be committed
 }
@@ -59,7 +61,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	w.consuming, stopConsuming = context.WithCancel(context.Background())
 	w.faultPhase, endFaultPhase = context.WithCancel(context.Background())
 	w.waiting, stopWaiting = context.WithCancel(context.Background())
-	n := &Nemesis{cluster: c, history: h, rand: rand.New(rand.NewPCG(seed, 3)), Did: map[string]int{}}
+	n := &Nemesis{cluster: c, history: h, seed: seed, rand: rand.New(rand.NewPCG(seed, 3)), Did: map[string]int{}}
 	n.lossyNode = n.rand.IntN(Nodes)
 
 	forming, cancel := context.WithTimeout(context.Background(), formTimeout)
@@ -105,6 +107,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		if !c.nativeOnly {
 			n.amqp = startAMQP(c, h, start, seed)
 		}
+		n.startNative()
 		faultCtx, cancel := context.WithTimeout(context.Background(), duration)
 		if c.Harm == nil {
 			n.Run(faultCtx)
@@ -117,6 +120,9 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	r.Did, r.annotated = n.Did, n.annotator.committed
 
 	stopProducing()
+	if n.native != nil {
+		n.native.Finish()
+	}
 	var amqpResult amqpcheck.Result
 	var mqttResult mqttcheck.Result
 	if n.amqp != nil {
@@ -147,6 +153,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		r.Imports, r.Shovelled = len(imports.imports), len(imports.messages)
 	}
 	if duration > 0 {
+		n.awaitClientRecordsDeleted()
 		n.compareStates()
 	}
 	if admin != nil {
@@ -166,6 +173,9 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	if n.amqp != nil {
 		r.amqp = n.amqp.judge(amqpResult)
 		r.mqtt = mqttReport{mqttResult.Counts, n.amqp.judge(amqpcheck.Result{Connections: mqttResult.Connections}).Survived}
+	}
+	if n.native != nil {
+		r.native = n.native.Check(c.timeline.forNative(c.Names(), start))
 	}
 	r.Violations, r.Counts = h.Finish(enqueued)
 	return r

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // faultDuration is the virtual time for which the nemesis injects faults in one run.
@@ -59,7 +60,8 @@ func TestSeeds(t *testing.T) {
 	})
 }
 
-// TestFailovers is like TestSeeds, without native clients and with more leader changes.
+// TestFailovers is like TestSeeds, with more leader changes and only the clients whose sessions must
+// survive them.
 func TestFailovers(t *testing.T) {
 	count := testenv.Scaled(1, 10)
 	if testing.Short() {
@@ -79,6 +81,7 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 	var mu sync.Mutex
 	total, ran, name := amqpReport{Closed: map[string]int{}}, 0, t.Name()
 	tracedSeeds, tracedEvents := 0, 0
+	resumed, losses := 0, map[nativecheck.Cause]int{}
 	t.Cleanup(func() {
 		if t.Logf("%d events of %d seeds agree with traces", tracedEvents, tracedSeeds); tracedSeeds >= 8 && tracedEvents < 100*tracedSeeds {
 			t.Error("gaps cover too much of the traces")
@@ -87,6 +90,10 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 			ran, total.LeaderChanges, total.Survived, total.Consuming, total.Closed)
 		if ran >= 10 && total.Consuming < minSurvived*ran {
 			t.Errorf("too few AMQP connections survived a leader change; want %d with consumers per seed", minSurvived)
+		}
+		t.Logf("native subscribers resumed %d times; justified losses: %v", resumed, losses)
+		if ran >= 10 && resumed < total.LeaderChanges {
+			t.Error("too few native sessions resumed; want one of the two subscribers per leader change")
 		}
 	})
 	for seed := *first; seed < *first+uint64(cmp.Or(*seeds, count)); seed++ {
@@ -98,9 +105,9 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 				prepare(seed, c)
 				traced = min(c.traced, 1)
 			})
-			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; AMQP %+v; MQTT %+v; %v",
+			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; AMQP %+v; MQTT %+v; native %+v; %v",
 				seed, r.Virtual.Round(time.Millisecond),
-				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.amqp, r.mqtt, r.Did)
+				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.amqp, r.mqtt, r.native, r.Did)
 			if len(r.Violations) > 0 {
 				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run '%s$' -seeds 1 -seed %d -mqtt=%t -count 10",
 					seed, strings.Join(r.Violations, "\n"), name, seed, *allMQTT)
@@ -112,6 +119,10 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 			total.LeaderChanges += r.amqp.LeaderChanges
 			total.Survived += r.amqp.Survived
 			total.Consuming += r.amqp.Consuming
+			resumed += r.native.Resumed
+			for cause, n := range r.native.Losses {
+				losses[cause] += n
+			}
 			for why, n := range r.amqp.Closed {
 				total.Closed[why] += n
 			}

@@ -36,6 +36,7 @@ const (
 	slow                        // everything that the node sends is delayed
 	stalled                     // its fsyncs block
 	restored                    // it replaced its state with a snapshot or a peer's state
+	wasReset                    // node is a client's host, whose connections were reset
 )
 
 type trouble struct {
