@@ -184,6 +184,13 @@ func printSurvival(std Streams, s *runner.Survival) error {
 	}
 	fmt.Fprintf(std.Out, "leader changes: %d; connections survived one %d times (at most %d by one connection)\n",
 		s.LeaderChanges, s.Survived, s.MostSurvived)
+	if n := s.Native; n != nil {
+		fmt.Fprintf(std.Out, "native clients checked %d deliveries of %d messages; subscribers resumed their sessions %d times\n",
+			n.Delivered, n.Published, n.Resumed)
+		for _, cause := range slices.Sorted(maps.Keys(n.Losses)) {
+			fmt.Fprintf(std.Out, "a native client reported a loss %d times because %s\n", n.Losses[cause], cause)
+		}
+	}
 	if len(s.Closed) == 0 {
 		return nil
 	}

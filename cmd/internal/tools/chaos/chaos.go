@@ -61,6 +61,15 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 		defer r.mqtt.Stop()
 		r.injector.burst = func(d time.Duration) { r.resumable.Burst(d); r.mqtt.Burst(d) }
 	}
+	if r.resuming, err = r.startNative(ctx); err != nil {
+		return report, err
+	}
+	if r.resuming != nil {
+		defer r.resuming.Stop()
+		defer context.AfterFunc(ctx, r.resuming.Stop)()
+		others := r.injector.burst
+		r.injector.burst = func(d time.Duration) { others(d); r.resuming.Burst(d) }
+	}
 	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error { _, err := r.cluster.awaitHealthy(ctx, drainTimeout); return err }); err != nil {
 		return report, err
 	}
@@ -118,10 +127,16 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 		r.history.Violation("some publishes were still unanswered %v after healing", drainTimeout)
 	}
 	if r.resumable != nil { // only now, because the other publishers may saturate the cluster
+		if r.resuming != nil {
+			r.resuming.Finish()
+		}
 		mqtt := r.finishMQTT()
 		var err error
 		if r.survival, err = r.judgeConnections(r.resumable.Finish()); err != nil {
 			return err
+		}
+		if ctx.Err() == nil { // an interrupted run has not drained its queues
+			r.judgeNative()
 		}
 		r.judgeOthers("MQTT", mqtt)
 		if r.Driver != nil {

@@ -81,6 +81,8 @@ func (inj *injector) hangDisk(ctx context.Context, node int) error {
 	if m.disk != nil {
 		return inj.awaitDiskExit(ctx, node, hung)
 	}
+	inj.cluster.faults.begin(node, closes.Stalled)
+	defer inj.cluster.faults.end(node, closes.Stalled)
 	if err := m.setConditions(hung); err != nil {
 		return err
 	}
@@ -100,6 +102,11 @@ func (inj *injector) stallDisk(ctx context.Context, node int) error {
 		for i, m := range nodes {
 			if m.disk == nil && (all || i == node) {
 				err = errors.Join(err, m.setConditions(conditions.Conditions{Stall: stall}))
+				if stall {
+					inj.cluster.faults.begin(i, closes.Stalled)
+				} else {
+					inj.cluster.faults.end(i, closes.Stalled)
+				}
 			}
 		}
 		return err

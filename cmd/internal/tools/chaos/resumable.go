@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/closes"
+	"github.com/warrenmq/warren/internal/nativecheck"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -39,7 +40,7 @@ func (inj *injector) startBurst(ctx context.Context) {
 	}
 }
 
-// Survival reports on the AMQP connections that must survive leader changes.
+// Survival reports on the connections that must survive leader changes.
 type Survival struct {
 	Counts        amqpcheck.Counts `json:"counts"`
 	Connections   int              `json:"connections"`
@@ -49,6 +50,8 @@ type Survival struct {
 	Survived     int      `json:"survived"`
 	MostSurvived int      `json:"most_survived"`
 	Closed       []Closed `json:"closed"`
+	// Native is nil if the cluster's feature level does not let native clients resume their sessions.
+	Native *nativecheck.Result `json:"native,omitempty"`
 }
 
 // Closed describes a connection that its client did not close.

@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 	"github.com/warrenmq/warren/cmd/internal/tools/driver"
+	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // Options configures a run.
@@ -44,11 +45,12 @@ type run struct {
 	*workload
 	cluster     *cluster
 	injector    *injector
-	native      *clients.Native     // also an element of protocols
-	resumable   *amqpcheck.Workload // nil unless connections must survive leader changes
-	mqtt        *mqttcheck.Workload // nil unless the cluster serves MQTT
-	survival    *Survival           // the result of resumable
-	temporary   bool                // Dir is removed at the end, unless the run failed
+	native      *clients.Native       // also an element of protocols
+	resumable   *amqpcheck.Workload   // nil unless connections must survive leader changes
+	mqtt        *mqttcheck.Workload   // nil unless the cluster serves MQTT
+	resuming    *nativecheck.Workload // nil unless native sessions must survive leader changes
+	survival    *Survival             // the result of resumable
+	temporary   bool                  // Dir is removed at the end, unless the run failed
 	historyFile *historyFile
 	begin       time.Time
 	logMu       sync.Mutex // serializes writes to Log
@@ -146,7 +148,8 @@ func (r *run) makeDir() (err error) {
 func (r *run) setUpClients(heartbeat time.Duration) {
 	dial, access := r.cluster.net.Dial, r.cluster.access
 	r.native = &clients.Native{Dial: dial, Servers: r.cluster.servers(),
-		Options: append(access.Options(), client.WithPublishWindow(maxUnconfirmed, 32<<20), client.WithHeartbeat(heartbeat)),
+		Options: append(access.Options(), client.WithPublishWindow(maxUnconfirmed, 32<<20), client.WithHeartbeat(heartbeat),
+			ignoreLosses),
 		Refused: func(name string, err error) { r.history.Violation("%s: a valid login was refused: %v", name, err) }}
 	r.protocols = []clients.Protocol{r.native, &clients.AMQP{Dial: dial, URLs: r.cluster.urls(), TLS: access.TLS, Heartbeat: heartbeat}}
 }

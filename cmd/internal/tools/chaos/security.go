@@ -31,12 +31,16 @@ func (c *cluster) secure(dir string) (err error) {
 	return nil
 }
 
+// ignoreLosses keeps a native client from logging a loss. Package nativecheck judges losses, and the
+// other clients' histories tolerate them.
+var ignoreLosses = client.WithLossHandler(func(client.Loss) {})
+
 // dial opens a native connection with the given access.
 func (c *cluster) dial(ctx context.Context, access localcluster.Access) (*client.Connection, error) {
 	dialer := client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 		return c.net.Dial(ctx, "tcp", address)
 	})
-	return client.Dial(ctx, c.servers(), append(access.Options(), dialer)...)
+	return client.Dial(ctx, c.servers(), append(access.Options(), dialer, ignoreLosses)...)
 }
 
 // createUser stores the user that the workload logs in as.

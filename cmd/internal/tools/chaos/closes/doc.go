@@ -9,5 +9,7 @@
 //   - A fault separated a new leader from the node, and the connection consumes.
 //   - The node had no serving leader for about 10 s.
 //
+// Native clients are judged by package nativecheck, which gets the same timeline.
+//
 // The package starts no goroutines.
 package closes

@@ -13,12 +13,13 @@ const (
 	Down    State = iota // the process is stopping or has exited
 	Network              // its traffic is cut, slowed or dropped
 	Frozen               // the process does not run
+	Stalled              // its disk blocks, which justifies no close
 )
 
 // The states that only a node's log shows.
 const (
-	replaced = iota + Frozen + 1 // it installs a snapshot or a repair
-	elected                      // it leads, and does not serve clients yet
+	replaced = iota + Stalled + 1 // it installs a snapshot or a repair
+	elected                       // it leads, and does not serve clients yet
 	serving
 )
 
