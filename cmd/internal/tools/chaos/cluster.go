@@ -145,6 +145,8 @@ func (c *cluster) start(i int) error {
 
 // kill terminates a node with SIGKILL.
 func (c *cluster) kill(i int) error {
+	// A leader that saw its relays close would still end its native clients' sessions.
+	_ = c.nodes[i].Signal(localcluster.PauseSignal) // Kill reports a node that has exited
 	c.net.Down(i)
 	c.faults.end(i, closes.Frozen)
 	c.nodes[i].paused = false
