@@ -25,7 +25,7 @@ var sessionMutants = []mutant{
 	{"delivery is not adopted", "broker/resume_adopt.go",
 		"q.holdings = append(q.holdings, holding)", ""},
 	{"message groups are not adopted", "broker/internal/leader/dispatch/adopt.go",
-		"d.groups.adopt(held)", ""},
+		"d.groups.adopted = append(d.groups.adopted, held...)", ""},
 	{"late node keeps its deliveries", "broker/resume.go",
 		"late && holdsAnything(state)", "false"},
 	{"new leader does not wait for other nodes", "broker/resume.go",
