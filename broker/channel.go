@@ -165,6 +165,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 	}
 	source, awaitRecord := useSource(s, d, false, false)
 	if source != nil {
+		defer source.CountUsers(-1)
 		if err := awaitRecord(ctx); err != nil {
 			return false, err
 		}
@@ -251,7 +252,7 @@ func (ch *Channel) Close() {
 		ch.window.Remove(&c.Consumer)
 		c.report(fsm.EventConsumerDeleted)
 		ch.session.countObject(c.object, -1)
-		c.source.CountConsumers(-1)
+		c.source.CountUsers(-1)
 	}
 	ch.session.consumers.Add(-int64(len(consumers)))
 	// A concurrent Consume sees that the channel is closed and removes its own consumer.

@@ -34,6 +34,11 @@ func Resume(ctx context.Context, s *Session, f *native.Resume, answer func(*nati
 	l.replaceClient(ctx, digest)
 	former, late, found := l.clients.absent.Claim(digest)
 	if !found {
+		if len(f.Channels) > 0 { // a later leader may still have the session (rule 10)
+			if err := l.verify(ctx); err != nil {
+				return err
+			}
+		}
 		l.addClient(s, s.ID, digest)
 		answer(&native.ResumeOK{Reason: reasonNoRecord}, nil)
 		return nil
@@ -77,7 +82,7 @@ func admitReport(s *Session, channels []link.ChannelState) error {
 	for _, ch := range channels {
 		objects = append(objects, quota.Channel())
 		for _, c := range ch.Consumers {
-			objects = append(objects, quota.Consumer(c.Consumer.Arguments, false, true))
+			objects = append(objects, consumerObject(s, c.Consumer.Arguments, false, true))
 		}
 	}
 	for _, o := range objects {

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/leader/clientsession"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
+	"github.com/warrenmq/warren/broker/internal/limit/quota"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -92,6 +93,15 @@ func ownerOf(s *Session) fsm.Session {
 		return r.ID
 	}
 	return s.ID
+}
+
+// consumerObject is quota.Consumer for a consumer of the session.
+func consumerObject(s *Session, arguments []byte, first, counted bool) quota.Object {
+	o := quota.Consumer(arguments, first, counted)
+	if s.record.Load() != nil {
+		return quota.WithSource(o)
+	}
+	return o
 }
 
 // useSource returns what issues the tickets for a get or a new consumer, and the function that must

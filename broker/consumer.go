@@ -174,7 +174,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	}
 	c := ch.newConsumer(d, want, id)
 	_, others := d.Counts()
-	c.object = quota.Consumer(want.Arguments, others == 0, !c.Unlimited)
+	c.object = consumerObject(ch.session, want.Arguments, others == 0, !c.Unlimited)
 	if err := ch.session.admitObject(c.object); err != nil {
 		return err
 	}
@@ -183,6 +183,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	}
 	if !d.IsStream() || options.Cursor != "" { // without a cursor, the client only needs its position
 		c.source, c.AwaitRecord = useSource(ch.session, d, true, c.Exclusive)
+		defer c.source.CountUsers(-1)
 	}
 	ch.mu.Lock()
 	if err = ch.checkNewConsumer(want.Tag); err == nil {
@@ -279,7 +280,7 @@ func (ch *Channel) addConsumer(c *consumer) {
 	ch.consumers[c.tag] = c
 	ch.window.Add(&c.Consumer)
 	ch.session.consumers.Add(1)
-	c.source.CountConsumers(1)
+	c.source.CountUsers(1)
 	ch.noteTimeout(c.timeout)
 }
 
@@ -292,7 +293,7 @@ func (ch *Channel) removeConsumer(c *consumer) {
 		delete(ch.consumers, c.tag)
 		c.report(fsm.EventConsumerDeleted)
 		ch.session.consumers.Add(-1)
-		c.source.CountConsumers(-1)
+		c.source.CountUsers(-1)
 		ch.session.countObject(c.object, -1)
 	}
 }

@@ -18,10 +18,11 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 	var grace tokenGrace
 	for round, logged := 1, false; ; round++ {
 		probeWait, resuming := max(minProbeWait, time.Since(start)/probeWaitDivisor), c.hasDeliveriesToResume()
+		leaderlessWait := probeWait
 		if resuming && round%longProbeRounds != 0 {
-			probeWait = min(probeWait, resumeProbeWait)
+			leaderlessWait = min(probeWait, resumeProbeWait)
 		}
-		l, failed := c.probeServers(ctx, probeWait)
+		l, failed := c.probeServers(ctx, probeWait, leaderlessWait)
 		if l != nil {
 			return l, nil
 		}
@@ -91,7 +92,7 @@ const (
 )
 
 // A new leader waits less than two seconds for a client's consumers and deliveries, however long
-// the election took. Such a client therefore keeps its rounds short while any node responds, except
+// the election took. Such a client therefore keeps its rounds short while the nodes know no leader, except
 // for every longProbeRounds-th, which finds a distant leader.
 const (
 	resumeRetry     = 250 * time.Millisecond
@@ -101,8 +102,8 @@ const (
 
 // probeServers dials all known servers concurrently, and any leader they redirect to, and returns a
 // network connection to the leader. It gives up when wait has passed since the first reply from a
-// non-leader.
-func (c *Connection) probeServers(ctx context.Context, wait time.Duration) (*link, failedProbes) {
+// non-leader, or leaderlessWait if that node knows no leader.
+func (c *Connection) probeServers(ctx context.Context, wait, leaderlessWait time.Duration) (*link, failedProbes) {
 	c.mu.Lock()
 	known, as := append([]string{c.leaderHint}, c.servers...), c.login
 	c.mu.Unlock()
@@ -153,7 +154,9 @@ func (c *Connection) probeServers(ctx context.Context, wait time.Duration) (*lin
 			case found == nil && errors.As(a.err, &f):
 				c.recordRedirect(f)
 				ask(f.leader)
-				if timeout == nil {
+				if timeout == nil && f.leader == "" {
+					timeout = time.After(leaderlessWait)
+				} else if timeout == nil {
 					timeout = time.After(wait)
 				}
 			}

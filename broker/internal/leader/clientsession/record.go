@@ -18,7 +18,7 @@ import (
 
 // spareSources is how many sources a session may gain, beyond doubling their number, before the
 // unused ones are removed without delay.
-const spareSources = 1024
+const spareSources = 256
 
 // Digest identifies a client by its secret, its login and its vhost.
 type Digest [sha256.Size]byte
@@ -58,16 +58,17 @@ type Record struct {
 // Source issues the tickets for the deliveries from one queue.
 type Source struct {
 	signer
-	consumers atomic.Int32
+	users atomic.Int32 // consumers, and calls of Use in progress
 
 	state fsm.Source // guarded by the Record's mu
 	used  bool       // since the last Trim; guarded by the Record's mu
 }
 
-// CountConsumers adds n to the number of the source's consumers. It does nothing if s is nil.
-func (s *Source) CountConsumers(n int32) {
+// CountUsers adds n to the number of consumers and requests that use the source. It does nothing if s
+// is nil.
+func (s *Source) CountUsers(n int32) {
 	if s != nil {
-		s.consumers.Add(n)
+		s.users.Add(n)
 	}
 }
 
@@ -118,7 +119,8 @@ func (r *Record) put(verifier []byte, done proposer.Completer, sources ...*Sourc
 	r.position = r.env.Submissions.Position()
 }
 
-// Use returns the source for a get or a new consumer. Its first delivery must follow Await.
+// Use returns the source for a get or a new consumer, and counts the caller as a user. The first
+// delivery must follow Await.
 func (r *Record) Use(q *fsm.QueueInfo, consumer, exclusive bool) *Source {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,7 +134,7 @@ func (r *Record) Use(q *fsm.QueueInfo, consumer, exclusive bool) *Source {
 	}
 	s.used, r.needed = true, true
 	// The order of the consumers matters only if one of them is the active one.
-	joins := consumer && s.consumers.Load() == 0 && (q.SingleActiveConsumer() || q.Stream())
+	joins := s.users.Add(1) == 1 && consumer && (q.SingleActiveConsumer() || q.Stream())
 	if !known || joins {
 		stamp := r.env.NextStamp()
 		s.state.Fence, s.state.Order = stamp.Fence, stamp.Number
@@ -194,7 +196,7 @@ func (r *Record) Trim() {
 func (r *Record) trim(spareUsed bool) {
 	var idle []uint64
 	for queue, s := range r.sources {
-		busy := s.consumers.Load() > 0
+		busy := s.users.Load() > 0
 		if !busy && !(s.used && spareUsed) {
 			idle = append(idle, queue)
 		}

@@ -20,6 +20,7 @@ const (
 	channelBytes    = 2304
 	consumerBytes   = 1 << 10
 	dispatcherBytes = 1536
+	sourceBytes     = 1 << 10 // more for a consumer whose deliveries have tickets
 	deliveringBytes = 4 << 10 // more for a dispatcher that has consumers
 )
 
@@ -63,6 +64,12 @@ func Consumer(arguments []byte, first, counted bool) Object {
 		o.memory += deliveringBytes
 	}
 	o.uncounted = !counted
+	return o
+}
+
+// WithSource adds the memory for a consumer that its client can resume.
+func WithSource(o Object) Object {
+	o.memory += sourceBytes
 	return o
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -184,5 +185,41 @@ func TestDeliveriesCostNoCommand(t *testing.T) {
 		}
 		g.close()
 		c.await("the removal of the record", func() bool { return len(c.leader().Machine().SessionRecords()) == 0 })
+	})
+}
+
+// The client's connection breaks just as its leader is cut off, so it first reaches that leader again.
+func TestIsolatedLeaderCannotEndASession(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		g := c.dial("worker", c.failOnLoss())
+		defer g.close()
+		g.fill(client.Queue{Name: "q", Exclusive: true}, 1)
+		d := c.next(g.consume("q", client.ConsumeOptions{}), "0")
+		c.isolate(oldLeader)
+		g.reset()
+		c.pass(5 * time.Second)
+		c.check(d.Ack(g.ctx))
+	})
+}
+
+func TestGetsFromManyQueuesLeaveFewSources(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		g := c.dial("worker", c.failOnLoss())
+		defer g.close()
+		g.fill(client.Queue{Name: "held", Durable: true}, 1)
+		held, err := g.Get(g.ctx, "held", false)
+		c.check(err)
+		const queues = 300
+		for n := range queues {
+			name := strconv.Itoa(n)
+			g.fill(client.Queue{Name: name}, 0)
+			_, err := g.Get(g.ctx, name, false)
+			c.check(err)
+		}
+		if n := len(c.leader().Machine().ClientRecords()[0].Put); n >= queues {
+			t.Errorf("the record has %d sources, want fewer than %d", n, queues)
+		}
+		c.failOver()
+		c.check(held.Ack(g.ctx))
 	})
 }
