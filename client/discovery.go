@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	mathrand "math/rand/v2"
 	"slices"
 	"time"
@@ -16,13 +15,10 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 	start, wait := time.Now(), c.o.backoffMin
 	var previous failedProbes
 	var grace tokenGrace
-	for round, logged := 1, false; ; round++ {
-		probeWait, resuming := max(minProbeWait, time.Since(start)/probeWaitDivisor), c.hasDeliveriesToResume()
-		leaderlessWait := probeWait
-		if resuming && round%longProbeRounds != 0 {
-			leaderlessWait = min(probeWait, resumeProbeWait)
-		}
-		l, failed := c.probeServers(ctx, probeWait, leaderlessWait)
+	search := c.newSearch(ctx, last)
+	defer search.close()
+	for logged := false; ; {
+		l, failed := search.round()
 		if l != nil {
 			return l, nil
 		}
@@ -48,7 +44,7 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 		c.mu.Unlock()
 		pause, fastPeriod := wait, time.Second
 		if _, responding := failed.followers(); responding {
-			if fastPeriod = electionWindow; resuming {
+			if fastPeriod = electionWindow; c.hasDeliveriesToResume() {
 				pause = min(pause, resumeRetry)
 			}
 		}
@@ -56,9 +52,10 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 			pause = min(pause, fastRetry)
 		}
 		pause += time.Duration(float64(pause) * c.o.jitter * (2*mathrand.Float64() - 1))
-		select {
-		case <-time.After(max(pause, minPause)):
-		case <-ctx.Done():
+		if l := search.pause(max(pause, minPause)); l != nil {
+			return l, nil
+		}
+		if ctx.Err() != nil {
 			return nil, c.noLeaderError(ctx)
 		}
 		wait = min(2*wait, c.o.backoffMax)
@@ -82,91 +79,9 @@ const (
 	fastRetry      = 100 * time.Millisecond
 )
 
-// After a node replies that it is not the leader, the search for the leader waits at least
-// minProbeWait for the other nodes. The wait is limited because a failed leader may never reply. It
-// grows to 1/probeWaitDivisor of the time spent searching, so that a distant leader is eventually
-// found.
-const (
-	minProbeWait     = 150 * time.Millisecond
-	probeWaitDivisor = 4
-)
-
-// A new leader waits less than two seconds for a client's consumers and deliveries, however long
-// the election took. Such a client therefore keeps its rounds short while the nodes know no leader, except
-// for every longProbeRounds-th, which finds a distant leader.
-const (
-	resumeRetry     = 250 * time.Millisecond
-	resumeProbeWait = time.Second
-	longProbeRounds = 8
-)
-
-// probeServers dials all known servers concurrently, and any leader they redirect to, and returns a
-// network connection to the leader. It gives up when wait has passed since the first reply from a
-// non-leader, or leaderlessWait if that node knows no leader.
-func (c *Connection) probeServers(ctx context.Context, wait, leaderlessWait time.Duration) (*link, failedProbes) {
-	c.mu.Lock()
-	known, as := append([]string{c.leaderHint}, c.servers...), c.login
-	c.mu.Unlock()
-	hello, err := c.o.hello(ctx, as)
-	if err != nil {
-		return nil, failedProbes{{err: err}}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type answer struct {
-		addr string
-		l    *link
-		err  error
-	}
-	answers := make(chan answer)
-	asked := map[string]bool{}
-	ask := func(addr string) {
-		if addr == "" || asked[addr] || len(asked) >= maxServers {
-			return
-		}
-		asked[addr] = true
-		go func() {
-			l, err := open(ctx, &c.o, addr, hello)
-			answers <- answer{addr, l, err}
-		}()
-	}
-	for _, addr := range known {
-		ask(addr)
-	}
-	var found *link
-	var failed failedProbes
-	var timeout <-chan time.Time
-	for got := 0; got < len(asked); {
-		select {
-		case <-timeout:
-			cancel()
-			timeout = nil
-		case a := <-answers:
-			got++
-			var f *notLeaderError
-			switch {
-			case a.l != nil && (found != nil || !c.accept(a.l)):
-				a.l.conn.Close()
-				a.err = fmt.Errorf("%s belongs to another cluster", a.addr)
-			case a.l != nil:
-				found = a.l
-				cancel()
-			case found == nil && errors.As(a.err, &f):
-				c.recordRedirect(f)
-				ask(f.leader)
-				if timeout == nil && f.leader == "" {
-					timeout = time.After(leaderlessWait)
-				} else if timeout == nil {
-					timeout = time.After(wait)
-				}
-			}
-			if a.err != nil {
-				failed = append(failed, failedProbe{a.addr, a.err, ctx.Err() != nil})
-			}
-		}
-	}
-	return found, failed
-}
+// resumeRetry replaces fastRetry afterwards for a client with consumers or deliveries, because a new
+// leader waits for those for less than two seconds, however long the election took.
+const resumeRetry = 250 * time.Millisecond
 
 // accept records the cluster ID and members from a leader's hello response. It returns false if the
 // leader belongs to a different cluster than the one that the client first connected to.

@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,5 +47,32 @@ func TestDistantLeaderIsFound(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.shutdown(ErrClosed)
+	})
+}
+
+// A client that abandoned its handshakes would keep a busy leader busy.
+func TestReconnectionWaitsForABusyLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFake(t, 0)
+		var busy atomic.Bool
+		var handshakes atomic.Int32
+		c, err := Dial(t.Context(), []string{"0", "1"}, WithDialer(func(ctx context.Context, node string) (net.Conn, error) {
+			conn, err := f.pipe(ctx, node)
+			if node != "0" || err != nil || !busy.Load() {
+				return conn, err
+			}
+			handshakes.Add(1)
+			return &distantConn{Conn: conn, trip: 8 * time.Second}, nil
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.shutdown(ErrClosed)
+		busy.Store(true)
+		c.session.live.Load().fail(io.EOF)
+		<-time.After(9 * time.Second)
+		if leader, n := c.Leader(), handshakes.Load(); leader != "0" || n != 1 {
+			t.Errorf("the leader is %q after %d handshakes, want node 0 after one", leader, n)
+		}
 	})
 }

@@ -37,7 +37,7 @@ const (
 	MaxPrefetch           = 65_535                // largest prefetch that Channel.Qos accepts
 	DefaultBackoffMin     = 20 * time.Millisecond // see WithReconnect
 	DefaultBackoffMax     = 2 * time.Second       // see WithReconnect
-	DefaultConnectTimeout = 2 * time.Second       // for dialing one node and the handshake
+	DefaultConnectTimeout = 2 * time.Second       // for dialing one node and the handshake, in Dial
 )
 
 // noLogger is the logger of a connection without WithLogger.

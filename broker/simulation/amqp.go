@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
+	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // The AMQP clients are slow, to keep a run cheap, except in a burst around the start of a fault.

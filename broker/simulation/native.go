@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // nativePace is the mean pause between the messages of package nativecheck, outside bursts.

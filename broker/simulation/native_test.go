@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // The checks of package nativecheck must find what is planted in a real cluster, and nothing in

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
-	"github.com/warrenmq/warren/internal/nativecheck"
+	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
 )
 
 // Nemesis injects seeded random faults into a cluster. At most one node at a time is down,

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
-	"github.com/warrenmq/warren/internal/nativecheck"
+	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
 )
 
 // Timeouts of a run's phases and the polling interval, in virtual time.

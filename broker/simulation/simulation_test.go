@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
 	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/broker/server"
-	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // faultDuration is the virtual time for which the nemesis injects faults in one run.

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // How long a new leader waits for a client.
@@ -16,7 +17,8 @@ const (
 	// DeliveryWait applies to the client's deliveries. With the write that ends it, a queue is
 	// delayed by at most two seconds.
 	DeliveryWait = 1900 * time.Millisecond
-	// SessionWait applies to the client's exclusive queues.
+	// SessionWait applies to the client's exclusive queues, and to their deliveries unless that would
+	// delay dead letters.
 	SessionWait = 15 * time.Second
 )
 
@@ -40,7 +42,7 @@ type Absent struct {
 	mu      sync.Mutex
 	records map[Digest]fsm.RecordClient
 	held    map[uint64]*heldQueue
-	late    bool // DeliveryWait is over, and the records have no sources
+	late    bool // DeliveryWait is over, and the records have only private sources
 }
 
 type heldQueue struct {
@@ -80,7 +82,7 @@ func NewAbsent(env AbsentEnv, records []fsm.RecordClient) *Absent {
 }
 
 // Claim returns a client's record, at most once. Its queues stay held until the caller passes its
-// sources to Returned. A late client's record has no sources, but their removal may still be in
+// sources to Returned. A late client's record lacks the shared sources, whose removal may still be in
 // System.
 func (a *Absent) Claim(client Digest) (r fsm.RecordClient, late, found bool) {
 	a.mu.Lock()
@@ -137,31 +139,51 @@ func (a *Absent) Run(ctx context.Context) {
 	if !sleepUntil(SessionWait) {
 		return
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, r := range a.records {
-		a.env.End(r.Session)
+	sources = a.endAll()
+	if a.env.System.Wait(ctx) == nil {
+		a.Returned(sources)
 	}
-	a.records = nil
 }
 
-// markLate submits the removal of the absent clients' sources. It returns those, and how many
+// markLate submits the removal of the absent clients' shared sources. It returns those, and how many
 // clients had any.
 func (a *Absent) markLate() (sources []fsm.Source, clients int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.late = true
 	for digest, r := range a.records {
-		if len(r.Put) == 0 {
-			continue
+		late, all := fsm.RecordClient{Session: r.Session}, r.Put
+		r.Put = nil
+		for _, s := range all {
+			if d := a.held[s.Queue].dispatcher; d != nil && isPrivate(d.Queue()) {
+				r.Put = append(r.Put, s)
+			} else {
+				late.Delete, sources = append(late.Delete, s.Queue), append(sources, s)
+			}
 		}
-		late := fsm.RecordClient{Session: r.Session}
-		for _, s := range r.Put {
-			late.Delete = append(late.Delete, s.Queue)
+		if len(late.Delete) > 0 {
+			a.env.System.Post(late)
+			a.records[digest], clients = r, clients+1
 		}
-		a.env.System.Post(late)
-		sources, clients, r.Put = append(sources, r.Put...), clients+1, nil
-		a.records[digest] = r
 	}
 	return sources, clients
+}
+
+// isPrivate reports whether holding a queue delays nobody but its absent owner.
+func isPrivate(q *fsm.QueueInfo) bool {
+	_, byArgument := amqp091.Table(q.Arguments).Lookup("x-dead-letter-exchange")
+	_, byPolicy := amqp091.Table(q.Definition).Lookup("dead-letter-exchange")
+	return q.Exclusive && !byArgument && !byPolicy
+}
+
+// endAll submits the end of the absent clients' sessions, and returns their remaining sources.
+func (a *Absent) endAll() (sources []fsm.Source) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, r := range a.records {
+		a.env.End(r.Session)
+		sources = append(sources, r.Put...)
+	}
+	a.records = nil
+	return sources
 }

@@ -89,6 +89,8 @@ func TestLateClientKeepsOnlyItsExclusiveQueues(t *testing.T) {
 		defer other.close()
 		late.fill(client.Queue{Name: "private", Exclusive: true}, 2)
 		other.fill(client.Queue{Name: "shared", Durable: true}, 1)
+		private := late.consume("private", client.ConsumeOptions{})
+		kept := c.next(private, "0")
 		first := late.consume("shared", client.ConsumeOptions{})
 		stale, second := c.next(first, "0"), other.consume("shared", client.ConsumeOptions{})
 		var current *client.Delivery
@@ -102,10 +104,9 @@ func TestLateClientKeepsOnlyItsExclusiveQueues(t *testing.T) {
 			t.Errorf("requeuing the lost delivery: got %v, want ErrStaleDelivery", err)
 		}
 		c.check(current.Ack(other.ctx))
-		c.expectNothing(first, second)
-		if n := c.messages("private"); n != 2 {
-			t.Errorf("the exclusive queue has %d messages, want 2", n)
-		}
+		c.check(kept.Ack(late.ctx))
+		c.next(private, "1")
+		c.expectNothing(first, second, private)
 	})
 }
 
@@ -221,5 +222,23 @@ func TestGetsFromManyQueuesLeaveFewSources(t *testing.T) {
 		}
 		c.failOver()
 		c.check(held.Ack(g.ctx))
+	})
+}
+
+func TestAbsentClientDelaysNoDeadLetterForLong(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		absent, other := c.dial("absent", client.WithLossHandler(func(client.Loss) {})), c.dial("other")
+		defer absent.close()
+		defer other.close()
+		other.fill(client.Queue{Name: "expired", Durable: true}, 0)
+		absent.fill(client.Queue{Name: "private", Exclusive: true, DeadLetter: client.DeadLetter{Queue: "expired"},
+			Arguments: map[string]any{"x-message-ttl": time.Second}}, 0)
+		absent.consume("private", client.ConsumeOptions{})
+		absent.disappear(c.failOver, 5*time.Second, func() {
+			other.send("private", "m", nil)
+			if c.pass(3 * time.Second); c.messages("expired") != 1 {
+				t.Error("the message was not dead-lettered after 3 s")
+			}
+		})
 	})
 }

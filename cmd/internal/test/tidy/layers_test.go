@@ -22,7 +22,7 @@ var layers = []layer{
 	{"cmd/internal/remote", "age klauspost/compress minio/minio-go prometheus/client_golang rabbitmq/amqp091-go x/sync x/text"},
 	{"cmd/internal/host", "BurntSushi/toml agnivade/levenshtein alecthomas/kong dustin/go-humanize " +
 		"xhit/go-str2duration yaml/v3 x/sys x/text"},
-	{"broker/internal/test broker/brokertest broker/simulation broker/history broker/faults internal/nativecheck", ""},
+	{"broker/internal/test broker/brokertest broker/simulation broker/history broker/faults", ""},
 	{"broker/server", ""},
 	{"broker/internal/admin broker/management broker/httpapi broker/diagnosis",
 		"agnivade/levenshtein prometheus/client_golang proto/slim/otlp protobuf x/text"},

@@ -5,18 +5,18 @@ import (
 	"net"
 	"time"
 
+	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // startNative starts the native clients whose sessions must survive leader changes. It returns nil
 // if the cluster cannot reach their feature level. Otherwise the caller must stop the workload.
-func (r *run) startNative(ctx context.Context) (*nativecheck.Workload, error) {
+func (r *run) startNative(ctx context.Context) (*amqpcheck.NativeWorkload, error) {
 	if ok, err := r.cluster.awaitFeatureLevel(ctx, fsm.LevelClients); err != nil || !ok {
 		return nil, err
 	}
 	pace := min(max(20/r.Rate, 0.005), 0.2) // seconds; 20 ms at the default rate
-	return nativecheck.Start(nativecheck.Config{Servers: r.cluster.servers(), Options: r.cluster.access.Options(),
+	return amqpcheck.StartNative(amqpcheck.NativeConfig{Servers: r.cluster.servers(), Options: r.cluster.access.Options(),
 		Seed: r.Seed, History: r.history, Pace: time.Duration(pace * float64(time.Second)), Patience: answerTimeout,
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return r.cluster.net.Dial(ctx, "tcp", address)

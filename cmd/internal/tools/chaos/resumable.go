@@ -14,7 +14,6 @@ import (
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/closes"
-	"github.com/warrenmq/warren/internal/nativecheck"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -51,7 +50,7 @@ type Survival struct {
 	MostSurvived int      `json:"most_survived"`
 	Closed       []Closed `json:"closed"`
 	// Native is nil if the cluster's feature level does not let native clients resume their sessions.
-	Native *nativecheck.Result `json:"native,omitempty"`
+	Native *amqpcheck.NativeResult `json:"native,omitempty"`
 }
 
 // Closed describes a connection that its client did not close.

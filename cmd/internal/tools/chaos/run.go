@@ -18,7 +18,6 @@ import (
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 	"github.com/warrenmq/warren/cmd/internal/tools/driver"
-	"github.com/warrenmq/warren/internal/nativecheck"
 )
 
 // Options configures a run.
@@ -45,12 +44,12 @@ type run struct {
 	*workload
 	cluster     *cluster
 	injector    *injector
-	native      *clients.Native       // also an element of protocols
-	resumable   *amqpcheck.Workload   // nil unless connections must survive leader changes
-	mqtt        *mqttcheck.Workload   // nil unless the cluster serves MQTT
-	resuming    *nativecheck.Workload // nil unless native sessions must survive leader changes
-	survival    *Survival             // the result of resumable
-	temporary   bool                  // Dir is removed at the end, unless the run failed
+	native      *clients.Native           // also an element of protocols
+	resumable   *amqpcheck.Workload       // nil unless connections must survive leader changes
+	mqtt        *mqttcheck.Workload       // nil unless the cluster serves MQTT
+	resuming    *amqpcheck.NativeWorkload // nil unless native sessions must survive leader changes
+	survival    *Survival                 // the result of resumable
+	temporary   bool                      // Dir is removed at the end, unless the run failed
 	historyFile *historyFile
 	begin       time.Time
 	logMu       sync.Mutex // serializes writes to Log

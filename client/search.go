@@ -1,0 +1,160 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+)
+
+// minProbeWait is how long a round waits for the other nodes after one has replied that it is not
+// the leader. The wait is limited because a failed leader may never reply.
+const minProbeWait = 150 * time.Millisecond
+
+// Limits of a reconnection's probe. A new leader is busy with all its clients at once, and every attempt
+// that is abandoned and repeated adds to that. A dial has less time, because TCP retries it ever more
+// slowly.
+const (
+	rejoinTimeout     = 15 * time.Second
+	rejoinDialTimeout = 8 * time.Second
+)
+
+// search is the state of one call of Connection.findLeader. It has at most one probe running for each
+// address. A probe outlasts the round that started it, so that a slow or distant leader is found.
+type search struct {
+	conn   *Connection
+	last   string          // as in findLeader
+	o      options         // of the probes
+	ctx    context.Context // of the probes
+	cancel context.CancelFunc
+
+	answers chan probeResult
+	running map[string]bool // by address
+	failed  failedProbes    // the latest failure of each address since the last round
+}
+
+type probeResult struct {
+	addr string
+	link *link
+	err  error
+}
+
+func (c *Connection) newSearch(ctx context.Context, last string) *search {
+	s := &search{conn: c, last: last, answers: make(chan probeResult), running: map[string]bool{}, o: c.o}
+	if last != "" {
+		s.o.connectTimeout = rejoinTimeout
+		s.o.dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, rejoinDialTimeout)
+			defer cancel()
+			return c.o.dial(ctx, addr)
+		}
+	}
+	s.ctx, s.cancel = context.WithCancel(ctx)
+	return s
+}
+
+// close ends the running probes.
+func (s *search) close() {
+	s.cancel()
+	for range s.running {
+		if a := <-s.answers; a.link != nil {
+			a.link.conn.Close()
+		}
+	}
+}
+
+// round probes all known servers concurrently, and any leader that they name. It returns a network
+// connection to the leader, or else what each address has answered.
+func (s *search) round() (*link, failedProbes) {
+	c := s.conn
+	c.mu.Lock()
+	known, as := append([]string{c.leaderHint}, c.servers...), c.login
+	c.mu.Unlock()
+	hello, err := c.o.hello(s.ctx, as)
+	if err != nil {
+		return nil, failedProbes{{err: err}}
+	}
+	var timeout <-chan time.Time
+	if s.last != "" {
+		timeout = time.After(c.o.connectTimeout)
+	}
+	asked := map[string]bool{}
+	ask := func(addr string) {
+		if addr == "" || asked[addr] || s.running[addr] || len(asked) >= maxServers {
+			return
+		}
+		asked[addr], s.running[addr] = true, true
+		go func() {
+			l, err := open(s.ctx, &s.o, addr, hello)
+			s.answers <- probeResult{addr, l, err}
+		}()
+	}
+	for _, addr := range known {
+		ask(addr)
+	}
+	for redirected := false; len(s.running) > 0; {
+		select {
+		case <-timeout:
+			return nil, s.takeFailures()
+		case a := <-s.answers:
+			if l := s.receive(a); l != nil {
+				return l, nil
+			}
+			if f, ok := errors.AsType[*notLeaderError](a.err); ok {
+				ask(f.leader)
+				// While another leader is probably answering, the followers need not be asked again soon.
+				if !redirected && (s.last == "" || f.leader == s.last || !s.running[f.leader]) {
+					redirected, timeout = true, time.After(minProbeWait)
+				}
+			}
+		}
+	}
+	return nil, s.takeFailures()
+}
+
+// pause waits between two rounds. It returns early if a probe reaches the leader or the search ends.
+func (s *search) pause(d time.Duration) *link {
+	for timeout := time.After(d); ; {
+		select {
+		case a := <-s.answers:
+			if l := s.receive(a); l != nil {
+				return l
+			}
+		case <-timeout:
+			return nil
+		case <-s.ctx.Done():
+			return nil
+		}
+	}
+}
+
+// receive records the result of a probe. It returns the network connection if that is to the leader.
+func (s *search) receive(a probeResult) *link {
+	delete(s.running, a.addr)
+	if a.link != nil {
+		if s.conn.accept(a.link) {
+			return a.link
+		}
+		a.link.conn.Close()
+		a.err = fmt.Errorf("%s belongs to another cluster", a.addr)
+	}
+	if f, ok := errors.AsType[*notLeaderError](a.err); ok {
+		s.conn.recordRedirect(f)
+	}
+	s.failed = slices.DeleteFunc(s.failed, func(p failedProbe) bool { return p.addr == a.addr })
+	s.failed = append(s.failed, failedProbe{a.addr, a.err, s.ctx.Err() != nil})
+	return nil
+}
+
+// takeFailures ends a round. A silent address counts as failed.
+func (s *search) takeFailures() (failed failedProbes) {
+	failed, s.failed = s.failed, nil
+	for addr := range s.running {
+		if !slices.ContainsFunc(failed, func(p failedProbe) bool { return p.addr == addr }) {
+			failed = append(failed, failedProbe{addr, fmt.Errorf("%s has not answered", addr), true})
+		}
+	}
+	return failed
+}
