@@ -95,7 +95,7 @@ func (r *restoration) await() (retry []*Consumer, err error) {
 }
 
 // openChannelsAndFindQueues also declares the exchanges. It returns the topology to restore, and the
-// passive declaration of each queue.
+// passive declaration of each queue that no resumed consumer shows to exist.
 func (r *restoration) openChannelsAndFindQueues() (recorded *topology, queues map[string]*call) {
 	c := r.conn
 	c.mu.Lock()
@@ -115,7 +115,16 @@ func (r *restoration) openChannelsAndFindQueues() (recorded *topology, queues ma
 		f.Channel = controlChannel
 		r.step("exchange "+f.Name, &f, &f.Head, nil)
 	}
+	consumed := map[string]bool{}
+	for _, s := range c.consumers() {
+		if s.resumedOn == r.link.epoch {
+			consumed[s.request.Queue] = true
+		}
+	}
 	for name := range recorded.queues {
+		if consumed[name] {
+			continue
+		}
 		f := &native.QueueDeclare{Head: controlHead(0), Name: name, Passive: true}
 		queues[name] = r.send(f, &f.Head)
 	}
@@ -137,10 +146,10 @@ func (r *restoration) declareQueues(recorded *topology, found map[string]*call) 
 	defer c.mu.Unlock()
 	for name, f := range recorded.queues {
 		k := found[name]
-		if k != nil && k.err == nil {
+		if k == nil || k.err == nil {
 			continue
 		}
-		if k != nil && (errors.Is(k.err, ErrNotFound) || errors.Is(k.err, ErrResourceLocked)) {
+		if errors.Is(k.err, ErrNotFound) || errors.Is(k.err, ErrResourceLocked) {
 			c.noteLostQueue(name)
 		}
 		f.Channel = controlChannel

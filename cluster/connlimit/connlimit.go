@@ -1,8 +1,8 @@
 package connlimit
 
 import (
+	"container/list"
 	"net"
-	"slices"
 	"sync"
 )
 
@@ -11,11 +11,12 @@ type Set struct {
 	limit int
 
 	mu    sync.Mutex
-	conns []net.Conn // oldest first; guarded by mu
+	order list.List                  // of net.Conn, oldest first; guarded by mu
+	conns map[net.Conn]*list.Element // guarded by mu
 }
 
 // New returns an empty set that holds at most limit connections.
-func New(limit int) *Set { return &Set{limit: limit} }
+func New(limit int) *Set { return &Set{limit: limit, conns: map[net.Conn]*list.Element{}} }
 
 // Add adds a connection, and reports whether it closed the oldest one to stay within the limit.
 // The goroutine that serves the closed connection sees its reads fail.
@@ -23,7 +24,7 @@ func (s *Set) Add(c net.Conn) (closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	closed = len(s.conns) >= s.limit && s.closeOldestLocked()
-	s.conns = append(s.conns, c)
+	s.conns[c] = s.order.PushBack(c)
 	return closed
 }
 
@@ -38,8 +39,9 @@ func (s *Set) closeOldestLocked() bool {
 	if len(s.conns) == 0 {
 		return false
 	}
-	_ = s.conns[0].Close()
-	s.conns = slices.Delete(s.conns, 0, 1)
+	oldest := s.order.Remove(s.order.Front()).(net.Conn)
+	delete(s.conns, oldest)
+	_ = oldest.Close()
 	return true
 }
 
@@ -48,7 +50,8 @@ func (s *Set) closeOldestLocked() bool {
 func (s *Set) Remove(c net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.Index(s.conns, c); i >= 0 {
-		s.conns = slices.Delete(s.conns, i, i+1)
+	if e := s.conns[c]; e != nil {
+		s.order.Remove(e)
+		delete(s.conns, c)
 	}
 }
