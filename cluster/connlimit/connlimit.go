@@ -16,7 +16,7 @@ type Set struct {
 }
 
 // New returns an empty set that holds at most limit connections.
-func New(limit int) *Set { return &Set{limit: limit, conns: map[net.Conn]*list.Element{}} }
+func New(limit int) *Set { return &Set{limit: limit} }
 
 // Add adds a connection, and reports whether it closed the oldest one to stay within the limit.
 // The goroutine that serves the closed connection sees its reads fail.
@@ -24,6 +24,9 @@ func (s *Set) Add(c net.Conn) (closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	closed = len(s.conns) >= s.limit && s.closeOldestLocked()
+	if s.conns == nil {
+		s.conns = map[net.Conn]*list.Element{}
+	}
 	s.conns[c] = s.order.PushBack(c)
 	return closed
 }

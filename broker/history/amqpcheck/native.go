@@ -11,6 +11,9 @@ type (
 	NativePeriod   = nativecheck.Period
 	NativeTerm     = nativecheck.Term
 	NativeTrouble  = nativecheck.Trouble
+
+	NativeTroubleKind = nativecheck.TroubleKind
+	NativeCause       = nativecheck.Cause
 )
 
 // The kinds of a NativeTrouble that chaos runs record.
