@@ -143,7 +143,7 @@ func TestCloseWhileResumingUsesNoAttempt(t *testing.T) {
 		s.advance()
 		s.cluster.Crash(s.cluster.Leader(), 0)
 		<-reconnected
-		time.Sleep(time.Microsecond) // the report is now in flight
+		<-time.After(time.Microsecond) // in virtual time; the report is now in flight
 		s.check(conn.Close(s.ctx))
 		s.advance()
 		if got := s.failures(); !slices.Equal(got, []uint32{0, 0}) {
