@@ -58,7 +58,8 @@ func (c *Connection) closeChannels(consumers []*Consumer) {
 	c.mu.Lock()
 	l := c.liveLink()
 	for _, ch := range c.channels {
-		if l != nil && l.hello.Resumes && !ch.closed && ch.receives {
+		// This includes a channel whose Close is unanswered: its request may not have been written.
+		if l != nil && l.hello.Resumes && ch.receives {
 			ch.closed, channels = true, append(channels, ch)
 		}
 	}

@@ -44,6 +44,10 @@ func TestOnlyReceivedMessagesUseAnAttempt(t *testing.T) {
 		"Channel.Close":               func(ctx context.Context, w worker) { _ = w.ch.Close(ctx) },
 		"Connection.Close":            func(ctx context.Context, w worker) { _ = w.conn.Close(ctx) },
 		"Close with an ended context": func(_ context.Context, w worker) { _ = w.conn.Close(ended) },
+		"Both with an ended context": func(_ context.Context, w worker) {
+			_ = w.ch.Close(ended)
+			_ = w.conn.Close(ended)
+		},
 		"Cancel and Close": func(ctx context.Context, w worker) {
 			_ = w.consumer.Cancel(ctx)
 			_ = w.conn.Close(ctx)
