@@ -24,6 +24,14 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	if strings.Contains(addr, "://") {
 		return nil, notAnAddress(addr)
 	}
+	addr = strings.TrimSpace(addr)
+	_, port, err := net.SplitHostPort(addr)
+	if err == nil {
+		_, err = net.DefaultResolver.LookupPort(ctx, "tcp", port)
+	}
+	if _, malformed := errors.AsType[*net.AddrError](err); malformed {
+		return nil, fmt.Errorf("%w; %w", err, errNotNative)
+	}
 	var d net.Dialer
 	return d.DialContext(ctx, "tcp", addr)
 }

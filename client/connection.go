@@ -80,8 +80,8 @@ type Connection struct {
 //
 // Dial retries until it reaches the leader or ctx ends, in which case the error matches both
 // [ErrNoLeader] and the context's error. It fails at once with an [*Error] if the broker rejects
-// the credentials or the virtual host. It also fails at once if every address is another protocol's
-// URL, an AMQP port or an HTTP port, or if a certificate or the use of TLS does not match.
+// the credentials or the virtual host. It also fails at once if every address is malformed, another
+// protocol's URL, an AMQP port or an HTTP port, or if a certificate or the use of TLS does not match.
 //
 // ctx only limits Dial itself. The connection reconnects on its own until [Connection.Close], or
 // until its user loses access; see [Connection.Err].
