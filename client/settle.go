@@ -84,6 +84,11 @@ func (d *Delivery) Nack(ctx context.Context, requeue bool) error {
 	return d.settle(ctx, settleReject)
 }
 
+// Release returns a message that the application has not begun to process. Unlike [Delivery.Nack],
+// it uses no attempt and starts no retry delay. Cancel the consumer first, or it receives the message
+// again. Release blocks and fails like [Delivery.Ack].
+func (d *Delivery) Release(ctx context.Context) error { return d.settle(ctx, settleUnseen) }
+
 // Reject removes the message from its queue. The message is dead-lettered if the queue has a
 // dead-letter exchange, and discarded otherwise. Reject blocks and fails like [Delivery.Ack].
 func (d *Delivery) Reject(ctx context.Context) error { return d.settle(ctx, settleReject) }

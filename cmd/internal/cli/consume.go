@@ -14,7 +14,7 @@ type consume struct {
 	Queue   string        `arg:"" help:"Queue or stream name."`
 	Count   int           `placeholder:"N" help:"Stop after N messages (default: run until interrupted)."`
 	NoAck   bool          `xor:"settle" help:"Acknowledge messages before printing them, unless --count is given; messages in flight may be lost."`
-	Requeue bool          `xor:"settle" help:"Requeue all messages on exit instead of acknowledging them."`
+	Requeue bool          `xor:"settle" help:"Requeue all messages on exit instead of acknowledging them. Each uses an attempt, unlike with peek."`
 	Wait    time.Duration `help:"Stop after this long without a message, and fail if --count was not reached."`
 	streamFlags
 }
@@ -62,7 +62,7 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 		if failed := out.flush(); err == nil {
 			err = failed
 		}
-		if failed := c.closeChannel(ctx, ch); err == nil {
+		if failed := c.closeChannel(ctx, ch, consumer, out); err == nil {
 			err = failed
 		}
 		return err
@@ -84,9 +84,13 @@ func (c *consume) limitDeliveries(ctx context.Context, ch *client.Channel, consu
 
 // closeChannel closes the channel and waits for the response, so that unacknowledged messages are
 // back in their queue before the command exits.
-func (c *consume) closeChannel(ctx context.Context, ch *client.Channel) error {
+func (c *consume) closeChannel(ctx context.Context, ch *client.Channel, consumer *client.Consumer, out *messagePrinter) error {
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Timeout)
 	defer cancel()
+	if len(out.pending) > 0 {
+		_ = consumer.Cancel(closing) // if it fails, so does Close
+		out.release(closing)
+	}
 	return c.explain(ch.Close(closing))
 }
 
@@ -157,7 +161,7 @@ type get struct {
 	target
 	outputFlags
 	Queue   string `arg:"" help:"Queue name."`
-	Requeue bool   `help:"Requeue the message instead of acknowledging it."`
+	Requeue bool   `help:"Requeue the message instead of acknowledging it. It uses an attempt, unlike with peek."`
 }
 
 // Run prints one message. It fails if the queue is empty.
@@ -171,15 +175,16 @@ func (g *get) Run(ctx context.Context, std Streams) error {
 			return fmt.Errorf("queue %s is empty", g.Queue)
 		}
 		out := &messagePrinter{outputFlags: g.outputFlags, w: newDurableWriter(std.Out), terminal: isTerminal(std.Out)}
-		if err := out.print(d); err != nil {
-			return err
-		}
-		if err := out.flush(); err != nil {
-			return err
+		if err = out.print(d); err == nil {
+			err = out.flush()
 		}
 		// A slow output may have used up the time for the request.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)
 		defer cancel()
+		if err != nil {
+			out.release(ctx)
+			return err
+		}
 		if g.Requeue {
 			return d.Nack(ctx, true)
 		}

@@ -103,6 +103,9 @@ func MainWith(d *driver.Driver, args []string, std Streams) (status int) {
 		std.Err = &logWriter{to: std.Err}
 		signal.Ignore(syscall.SIGPIPE) // keep running if the log reader exits
 	}
+	if len(args) > 0 && (args[0] == "consume" || args[0] == "get") {
+		signal.Ignore(syscall.SIGPIPE) // return the unprinted messages before exiting
+	}
 	parser, err := parserFor(args, std)
 	if err != nil {
 		fmt.Fprintln(std.Err, "warren:", err)
@@ -135,12 +138,17 @@ func MainWith(d *driver.Driver, args []string, std Streams) (status int) {
 	return exitStatus(runCommand(command, std), std.Err)
 }
 
+// exitPipeClosed is the status that shells report for a process that SIGPIPE has ended.
+const exitPipeClosed = 141
+
 // exitStatus prints the error of a command, if any, and returns its exit status.
 func exitStatus(err error, stderr io.Writer) int {
 	var code exitError
 	switch {
 	case err == nil:
 		return 0
+	case errors.Is(err, errPipeClosed):
+		return exitPipeClosed
 	case errors.As(err, &code):
 		fmt.Fprintln(stderr, "warren:", printable.Text(code.err.Error(), "\n"))
 		return code.status

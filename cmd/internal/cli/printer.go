@@ -2,8 +2,11 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"syscall"
 	"time"
 	"unicode/utf8"
 
@@ -27,8 +30,8 @@ type messagePrinter struct {
 	w        *bufio.Writer
 	terminal bool // w is a terminal, so control characters in bodies are escaped
 	ack      bool
-	offsets  bool // a message's offset precedes its body
-	pending  []*client.Delivery
+	offsets  bool               // a message's offset precedes its body
+	pending  []*client.Delivery // printed, but not flushed
 }
 
 func (p *messagePrinter) print(d *client.Delivery) error {
@@ -50,11 +53,9 @@ func (p *messagePrinter) print(d *client.Delivery) error {
 	} else {
 		p.w.Write(d.Body)
 	}
+	p.pending = append(p.pending, d)
 	if err := p.w.WriteByte('\n'); err != nil {
-		return fmt.Errorf("standard output: %w", err)
-	}
-	if p.ack {
-		p.pending = append(p.pending, d)
+		return outputError(err)
 	}
 	if len(p.pending) >= ackBatch {
 		return p.flush()
@@ -64,14 +65,33 @@ func (p *messagePrinter) print(d *client.Delivery) error {
 
 func (p *messagePrinter) flush() error {
 	if err := p.w.Flush(); err != nil {
-		return fmt.Errorf("standard output: %w", err)
+		return outputError(err)
 	}
-	for _, d := range p.pending {
-		_ = d.AckAsync() // if the connection is lost, the message is redelivered
+	if p.ack {
+		for _, d := range p.pending {
+			_ = d.AckAsync() // if the connection is lost, the message is redelivered
+		}
 	}
 	clear(p.pending)
 	p.pending = p.pending[:0]
 	return nil
+}
+
+// release returns the messages that a failed output has not taken, so that they use no attempt.
+func (p *messagePrinter) release(ctx context.Context) {
+	for _, d := range p.pending {
+		_ = d.Release(ctx) // otherwise it is requeued with the channel
+	}
+}
+
+// errPipeClosed means that the reader of the standard output has exited, as head does.
+var errPipeClosed = errors.New("standard output: broken pipe")
+
+func outputError(err error) error {
+	if errors.Is(err, syscall.EPIPE) {
+		return errPipeClosed
+	}
+	return fmt.Errorf("standard output: %w", err)
 }
 
 // messageJSON is a message as printed by --json. A body that is not valid UTF-8 is base64-encoded.

@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// failingOutput fails every write.
+type failingOutput struct{ err error }
+
+func (f failingOutput) Write([]byte) (int, error) { return 0, f.err }
+
+// The queue drops a message at its first failed delivery.
+func TestUnprintedMessagesUseNoAttempt(t *testing.T) {
+	t.Setenv("WARREN_SERVERS", startNode(t, anyPorts(t.TempDir())...).native)
+	warren(t, "", words("declare queue q --durable --argument x-delivery-limit=0")...)
+	const total = 100
+	bodies := strings.Repeat(strings.Repeat("x", 100)+"\n", total)
+	warren(t, bodies, words("publish '' q")...)
+	for _, line := range []string{"consume q --wait 10s", "consume q --count 5 --wait 10s",
+		"consume q --requeue --wait 10s", "get q"} {
+		for failure, want := range map[syscall.Errno]int{syscall.ENOSPC: 1, syscall.EPIPE: exitPipeClosed} {
+			var message strings.Builder
+			status := Main(words(line), Streams{Out: failingOutput{failure}, Err: &message})
+			if status != want || (message.Len() == 0) != (failure == syscall.EPIPE) {
+				t.Errorf("%s, %v: got status %d and message %q", line, failure, status, &message)
+			}
+		}
+	}
+	if got := warren(t, "", words("consume q --count 100 --wait 10s")...); got != bodies {
+		t.Errorf("got %d messages, want %d", strings.Count(got, "\n"), total)
+	}
+}
