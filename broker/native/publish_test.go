@@ -11,7 +11,7 @@ import (
 func TestInvalidExpirationsAreRejected(t *testing.T) {
 	_, ch := dial(t, start(t))
 	for expiration, right := range map[string]bool{"": true, "0": true, "60000": true, "315360000000": true,
-		"5s": false, "-1": false, "1.5": false, " 1": false, "315360000001": false, "99999999999999999999": false} {
+		"5s": true, "5x": false, "-1": false, "1.5": false, " 1": false, "315360000001": false, "99999999999999999999": false} {
 		_, err := ch.Publish(testContext(t), "amq.fanout", "", client.Message{Expiration: expiration})
 		if right && err != nil || !right && !errors.Is(err, client.ErrPreconditionFailed) {
 			t.Errorf("expiration %q: got unexpected result %v", expiration, err)

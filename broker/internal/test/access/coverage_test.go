@@ -135,6 +135,7 @@ var brokerOpcodes = map[string]string{
 	"LeaderResumed":       "a leadership begins",
 	"MarkLate":            "a node has not reported its sessions to a new leader",
 	"OpenSession":         "records a connection that was admitted",
+	"RecordClient":        "records what a session was permitted to consume, for the next leader",
 	"Once":                "identifies a command that was already permitted",
 	"Matched":             "carries a command that was already permitted",
 	"Steps":               "numbers commands that were already permitted",
