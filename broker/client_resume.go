@@ -13,7 +13,8 @@ import (
 // The reasons for which a client's report is refused.
 const (
 	reasonNoRecord = "the cluster does not know the session: its connection broke under the same leader, " +
-		"the client was away for over 15 s, its login has changed, or all nodes have restarted"
+		"the client was away for over 15 s, its login has changed, all nodes have restarted, " +
+		"or the previous leader was not yet upgraded"
 	reasonClientLate = "the client reached the new leader too late to keep its deliveries"
 )
 
