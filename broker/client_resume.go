@@ -47,7 +47,7 @@ func Resume(ctx context.Context, s *Session, f *native.Resume, answer func(*nati
 	record := l.addClient(s, former.Session, digest)
 	sources := record.Continue(former.Put)
 	if late { // the removal of its shared sources must precede new ones
-		_ = l.system.Wait(l.context) // after a failure, no command takes effect any more
+		_ = l.system.Wait(ctx) // it fails only if the connection or the leadership is ending
 	}
 	review := clientsession.Review(f, former.Put, reviewEnv(s))
 	response := &native.ResumeOK{Resumed: true, Consumers: review.Consumers, Deliveries: review.Deliveries}

@@ -2,11 +2,16 @@ package resume
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -24,17 +29,24 @@ var rawSecret = []byte("0123456789abcdef")
 // connectRaw logs in to the leader, opens channel 1 and sends the report.
 func (c *testCluster) connectRaw(user string, report native.Resume) (*rawClient, native.ResumeOK) {
 	c.t.Helper()
+	r := c.sendReport(user, report)
+	var ok native.ResumeOK
+	r.expect(native.TypeResume.Response(), &ok)
+	return r, ok
+}
+
+// sendReport is connectRaw without waiting for the response.
+func (c *testCluster) sendReport(user string, report native.Resume) *rawClient {
+	c.t.Helper()
 	conn, err := c.Net.Attach("raw").Dial(c.t.Context(), c.Addresses()[c.Leader()])
 	c.check(err)
 	c.t.Cleanup(func() { _ = conn.Close() })
 	r := &rawClient{c, conn, native.NewReader(conn, native.DefaultFrameMax)}
 	r.call(&native.Hello{Version: 1, Vhost: "/", Mechanism: "PLAIN", Response: []byte("\x00" + user + "\x00secret")}, nil)
 	r.call(&native.ChannelOpen{Head: native.Head{Channel: 1}}, nil)
-	var ok native.ResumeOK
 	report.Channel = 1
 	r.send(&report)
-	r.expect(native.TypeResume.Response(), &ok)
-	return r, ok
+	return r
 }
 
 func (r *rawClient) send(f native.Frame) {
@@ -205,5 +217,37 @@ func TestReportIsSubjectToLimits(t *testing.T) {
 			t.Errorf("got %+v, want a refusal of the third channel", ok)
 		}
 		r.call(&native.Get{Head: native.Head{Channel: 1}, Queue: "private"}, nil)
+	})
+}
+
+// stalledNode commits nothing once stalled is set, but keeps its leadership.
+type stalledNode struct {
+	broker.Node
+	stalled *atomic.Bool
+}
+
+func (n stalledNode) Propose(entry []byte, done func(error)) {
+	if !n.stalled.Load() {
+		n.Node.Propose(entry, done)
+	}
+}
+
+func (n stalledNode) TransferLeadership(context.Context) error { return errors.New("stalled") }
+
+func TestLateReportDoesNotKeepAStalledLeaderFromStopping(t *testing.T) {
+	var stalled atomic.Bool
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		admin := c.asAdministrator()
+		_, report := c.holdRaw(admin)
+		admin.close()
+		c.failOver()
+		c.awaitServing()
+		stalled.Store(true)
+		c.pass(3 * time.Second)
+		c.sendReport("alice", report)
+		c.pass(100 * time.Millisecond)
+		c.check(c.Stop(c.Leader()))
+	}, func(config *server.Config) {
+		config.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node { return stalledNode{n, &stalled} }
 	})
 }
