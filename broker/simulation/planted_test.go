@@ -105,6 +105,8 @@ func TestPlantedStaleLeader(t *testing.T) {
 	expectDetected(t, "was known", func(c *Cluster) {
 		c.Harm = deposeLeaders // random faults take dozens of seeds to expose this bug
 		c.Configure = func(s *server.Config) {
+			// A resumable consumer needs a commit before its first delivery, which would hide the bug.
+			s.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelClients - 1))
 			s.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node { return &staleLeader{Node: n} }
 		}
 	})
