@@ -11,6 +11,7 @@
 //   - Raft identifies servers by ID only, so a node's address may change between starts (rule 4).
 //   - A node that has lost log entries or its vote is quarantined, and takes no part in elections
 //     until it has caught up (rule 18).
+//   - A node fails instead of replacing entries that it has applied (rule 34).
 //   - A node whose disk stalls is not ready until the disk responds. A stalled leader gives way if
 //     another node can lead (rule 19).
 //   - A node whose disk fails, or hangs for Config.DiskTimeout, disconnects from its peers and
@@ -24,6 +25,7 @@
 //   - peer: the node's identity and the address book.
 //   - gossip: discovery of other nodes.
 //   - storage: the log, the stable store and the snapshots.
+//   - committed: which entries the node has applied.
 //   - space: whether the cluster can do without a node whose disk is filling.
 //   - transport: connections and RPCs on the Raft port.
 //   - logadapter: log output of the hashicorp libraries.
@@ -87,6 +89,7 @@
 //     gives such a request the ID of a known voter; Raft must record votes by address.
 //   - DeleteRange limits log truncation, because TrailingLogs is stale by the time it is used.
 //   - The transport closes the snapshot for an absent follower. Raft must pass the store's reader.
+//   - The transport sends marks of committed entries in the field Leader, which Raft must ignore.
 //   - A sink recognizes a snapshot from the leader by ReadFrom. Raft must store it with io.Copy.
 //
 // # Goroutines and locks

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/committed"
 	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/fsm/store/segment"
 )
@@ -18,11 +20,10 @@ import (
 // for it. Raft's own applied index runs ahead, because it counts entries when they are queued for
 // the state machine.
 type machine struct {
-	fsm            raft.FSM
-	observe        func(time.Duration) // may be nil
-	report         func() Report
-	fatal          func(error)
-	newestSnapshot func() uint64 // returns the index of the newest snapshot
+	fsm     raft.FSM
+	observe func(time.Duration) // may be nil
+	report  func() Report
+	fatal   func(error)
 
 	progress func() Progress // returns the progress of a restore; may be nil
 	log      *slog.Logger
@@ -32,8 +33,9 @@ type machine struct {
 	waitSynced func(index uint64) bool
 	halted     bool // waitSynced has failed; used only on Raft's FSM goroutine
 
-	stores   *storage.Stores // set before Raft starts
-	isLeader func() bool
+	stores    *storage.Stores   // set before Raft starts
+	committed *committed.Record // likewise
+	isLeader  func() bool
 
 	onInstall func() // called after restoring a snapshot sent by the leader
 	// recordLevel stores the state's feature level in the identity file.
@@ -60,6 +62,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	if m.halted = m.halted || !m.waitSynced(l.Index); m.halted {
 		return errHalted
 	}
+	m.committed.Applied(l)
 	began := time.Now()
 	result := m.apply(l)
 	if m.observe != nil {
@@ -129,7 +132,12 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 // Restore is called by Raft to install a snapshot from the leader.
 func (m *machine) Restore(r io.ReadCloser) error {
 	m.installs.Add(1)
-	err := m.restore(r, m.newestSnapshot())
+	snapshot, err := m.stores.NewestSnapshotMeta()
+	if err != nil {
+		snapshot.Term = math.MaxUint64 // unknown, so the next command is not marked as the first of its term
+	}
+	m.committed.Restored(snapshot.Term)
+	err = m.restore(r, snapshot.Index)
 	if err == nil {
 		m.onInstall()
 	}

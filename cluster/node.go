@@ -120,9 +120,10 @@ type Node struct {
 	closeErr     error
 
 	// Failure.
-	failOnce sync.Once
-	failed   chan struct{} // closed by fail
-	err      error         // written before failed is closed
+	conflictOnce sync.Once
+	failOnce     sync.Once
+	failed       chan struct{} // closed by fail
+	err          error         // written before failed is closed
 
 	description atomic.Pointer[func() []byte] // see SetDescription
 }
@@ -189,8 +190,8 @@ func (n *Node) fail(err error) {
 }
 
 // Failed returns a channel that is closed when the node cannot continue, because its disk hangs or
-// fails (rule 19) or the state machine cannot apply an entry. Err then returns the cause, and the
-// process should exit.
+// fails (rule 19), the state machine cannot apply an entry, or the leader lacks committed entries
+// (rule 34). Err then returns the cause, and the process should exit.
 func (n *Node) Failed() <-chan struct{} { return n.failed }
 
 // Err returns the reason why the node failed, or nil if it has not.

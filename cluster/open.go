@@ -96,6 +96,7 @@ func (n *Node) open() error {
 		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
 		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower, Admit: n.admitAppend,
 		HeartbeatTimeout: c.Timing.Heartbeat, Entries: &n.stores.Entries,
+		Committed: n.machine.committed, OnConflict: n.stopForConflict,
 	})
 	if reason := n.identity.Get().Quarantined; reason != "" {
 		n.eligibility.Quarantined.Store(true)
@@ -147,9 +148,8 @@ func (n *Node) openDataDir() error {
 	n.machine = &machine{
 		fsm: c.FSM, observe: c.ObserveApply, report: c.Report, progress: c.Restoring, log: n.log,
 		fatal: n.fail, onInstall: n.checkRestoredState, recordLevel: n.recordFeatureLevel, isLeader: n.isLeader,
-		// n.stores is set below, before Raft can call these two functions.
-		waitSynced:     func(index uint64) bool { return n.stores.WaitSynced(index) },
-		newestSnapshot: func() uint64 { i, _ := n.stores.NewestSnapshot(); return i },
+		// n.stores is set below, before Raft can call this function.
+		waitSynced: func(index uint64) bool { return n.stores.WaitSynced(index) },
 	}
 	if id.Log != "" && id.Log != c.LogStore { // switching the type would start with an empty log
 		n.log.Warn("keeping the existing log store type; changing it requires an empty data directory",
@@ -160,6 +160,9 @@ func (n *Node) openDataDir() error {
 		return err
 	}
 	n.machine.stores = n.stores
+	if err := n.loadCommitted(); err != nil {
+		return fmt.Errorf("read the raft state: %w", err)
+	}
 	if id.Log == "" {
 		if err := n.identity.Update(func(v *peer.Record) { v.Log = n.config.LogStore }); err != nil {
 			return err
@@ -300,6 +303,7 @@ func (n *Node) run() {
 	n.spawn(n.watchRemoval)
 	n.spawn(n.submitProposals)
 	n.spawn(func() { n.stores.RunSyncer(n.ctx.Done()) })
+	n.spawn(func() { n.machine.committed.Persist(n.config.Files, n.config.DataDir, n.ClusterID, n.raftStopped) })
 	go n.reportOutcomes()
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/committed"
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -43,6 +44,7 @@ type Survivor struct {
 	Quarantined   string // why the node may not vote; "" if it may
 	SupersededBy  string // the ID of a cluster that was already recovered from another member, or ""
 	Interrupted   bool   // an earlier recovery of this directory has not finished
+	RefusedLeader bool   // it has committed entries that its last leader lacked (rule 34)
 	SnapshotError error  // why a newer snapshot is unreadable, or nil
 	LogError      error  // why the entries after the snapshot are lost, or nil
 	Warning       string // from CheckSnapshot
@@ -74,6 +76,7 @@ func InspectSurvivor(c SurvivorConfig) (*Survivor, error) {
 	}
 	s := &Survivor{NodeID: v.NodeID, ClusterID: v.ClusterID, Server: v.NodeID + "@" + v.Incarnation,
 		Quarantined: v.Quarantined, SupersededBy: v.SupersededBy, Interrupted: v.Recovering, config: c, record: v}
+	s.RefusedLeader = committed.Load(c.Files, c.DataDir, v.ClusterID).Refused()
 	found, err := storage.NewSurvey(storage.SurveyOptions{Files: c.Files, DataDir: c.DataDir, Identity: v,
 		Unreadable: c.Unreadable, Stable: c.Stable, Check: func(r io.Reader) (err error) {
 			s.Warning, err = c.CheckSnapshot(r)

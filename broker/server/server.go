@@ -355,6 +355,9 @@ func (s *Server) wait(ctx context.Context) error {
 		if len(s.fatal) > 0 { // a state machine error also fails the Raft node, so report that root cause
 			return s.stateFailure(<-s.fatal)
 		}
+		if err := s.node.Err(); errors.Is(err, cluster.ErrConflictingHistory) {
+			return &exitError{exitSettings, err} // systemd must not restart the node
+		}
 		return &exitError{ExitDisk, s.explainFullDisk(s.node.Err())}
 	case <-s.watch.Hung():
 		return &exitError{ExitDisk, s.watch.Err()}

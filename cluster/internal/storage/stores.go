@@ -76,11 +76,17 @@ func (s *Stores) SetMissingTail(missing bool) { s.retained.missingTail.Store(mis
 
 // NewestSnapshot returns the last index of the newest snapshot, or 0 if there is none.
 func (s *Stores) NewestSnapshot() (uint64, error) {
+	meta, err := s.NewestSnapshotMeta()
+	return meta.Index, err
+}
+
+// NewestSnapshotMeta describes the newest snapshot. It returns the zero value if there is none.
+func (s *Stores) NewestSnapshotMeta() (raft.SnapshotMeta, error) {
 	list, err := s.Snapshots.List()
 	if err != nil || len(list) == 0 {
-		return 0, err
+		return raft.SnapshotMeta{}, err
 	}
-	return list[0].Index, nil
+	return *list[0], nil
 }
 
 // Synced returns the highest index, up to the given one, that is fsynced locally.

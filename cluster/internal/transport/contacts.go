@@ -19,6 +19,8 @@ type contact struct {
 	replicatedAt    time.Time
 	replicatedIndex uint64
 	storedIndex     uint64
+
+	refused bool // see HasRefused
 }
 
 // recordAnswer records a follower's response to an append that was sent at the given time.
@@ -40,7 +42,7 @@ func (t *Transport) recordAnswer(id raft.ServerID, sent time.Time, args *raft.Ap
 	if c.answered = now; isHeartbeat(args) {
 		c.roundTrip = now.at.Sub(sent)
 	} else if resp.Success {
-		c.replicatedAt, c.replicatedIndex = sent, resp.LastLog
+		c.replicatedAt, c.replicatedIndex, c.refused = sent, resp.LastLog, false
 		c.storedIndex = args.PrevLogEntry + uint64(len(args.Entries))
 	}
 	t.contacts[id] = c

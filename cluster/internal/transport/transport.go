@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/committed"
 	"github.com/warrenmq/warren/cluster/internal/entrypool"
 	"github.com/warrenmq/warren/cluster/internal/logadapter"
 	"github.com/warrenmq/warren/cluster/internal/space"
@@ -58,6 +59,10 @@ type Options struct {
 	Admit func(space.Append) bool
 	// HeartbeatTimeout is how long a leader must be silent before this node grants a pre-vote.
 	HeartbeatTimeout time.Duration
+	// Committed, if set, holds the entries that no leader may replace. OnConflict is called for each
+	// RPC of a leader that lacks them, and must not block.
+	Committed  *committed.Record
+	OnConflict func(leader string, err error)
 }
 
 // Transport wraps Raft's network transport. It keeps a quarantined node out of elections (rule 18),
@@ -188,10 +193,17 @@ func (t *Transport) guardFastPath(answer func(raft.RPC)) func(raft.RPC) {
 func (t *Transport) filter(rpc *raft.RPC) bool {
 	switch r := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
+		claim := committed.Claim{Marks: r.Leader, Index: r.PrevLogEntry, Term: r.PrevLogTerm, Entries: r.Entries}
+		if t.refuseConflict(rpc, r.ID, r.Term, claim) {
+			return false
+		}
 		t.observeLeader(r.Term, r.LeaderCommitIndex)
 		t.refuseWithoutSpace(rpc, r)
 		t.trimAppend(r)
 	case *raft.InstallSnapshotRequest:
+		if t.refuseConflict(rpc, r.ID, r.Term, committed.Claim{Marks: r.Leader, Index: r.LastLogIndex, Term: r.LastLogTerm}) {
+			return false
+		}
 		t.observeLeader(r.Term, r.LastLogIndex)
 		if t.skipInstall(rpc, r) {
 			return false
@@ -248,8 +260,11 @@ func (t *Transport) sendAppend(id raft.ServerID, to raft.ServerAddress, args *ra
 	pool := t.replication
 	if isHeartbeat(args) {
 		pool = t.NetworkTransport
+	} else {
+		args.Leader = t.marks()
 	}
 	if err := t.retryDeadConns(func() error { return pool.AppendEntries(id, to, args, resp) }); err != nil {
+		t.recordRefusal(id, err)
 		return err
 	}
 	t.retention.recordProgress(id, resp.LastLog)
@@ -296,6 +311,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, arg
 		}
 	}
 	began := time.Now()
+	args.Leader = t.marks()
 	err := t.sendSnapshot(id, to, args, resp, data)
 	if err == nil && resp.Term > args.Term {
 		t.terms.observe(TermSource{resp.Term, string(id), SignResponse})

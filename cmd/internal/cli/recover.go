@@ -150,7 +150,7 @@ func printSurvivor(out io.Writer, dir string, s *server.Survivor) error {
 	return err
 }
 
-// survivorWarnings returns the reasons why this directory may be a worse choice than another.
+// survivorWarnings returns what matters for the choice between this directory and another.
 func survivorWarnings(s *server.Survivor, voter bool) (warnings []string) {
 	add := func(applies bool, format string, args ...any) {
 		if applies {
@@ -160,7 +160,11 @@ func survivorWarnings(s *server.Survivor, voter bool) (warnings []string) {
 	add(s.Interrupted, "an earlier recovery of this directory was interrupted; the node cannot start until it is finished")
 	add(s.SupersededBy != "", "the cluster was already recovered from another node, as %s. A second recovery makes a separate "+
 		"cluster without anything published since. To rejoin instead, empty this directory", s.SupersededBy)
-	add(s.Quarantined != "" && s.SupersededBy == "", "this node is quarantined, so it may lack entries that it once had")
+	add(s.Quarantined != "" && s.SupersededBy == "", "this node is quarantined, so it may lack entries that it once had. "+
+		"Prefer a survivor that is not, even if its term is lower")
+	add(s.RefusedLeader && s.SupersededBy == "", "this node stopped because it has committed entries that the leader lacked. "+
+		"Recover from this node to keep them, even if another has a higher term. Keep the other nodes' directories too: "+
+		"they hold what was confirmed without this node")
 	add(!voter, "this node was not a voter, so it may be far behind")
 	add(s.SnapshotError != nil, "a corrupt snapshot is not used: %v", s.SnapshotError)
 	add(s.LogError != nil, "the log is unusable and will be moved aside, so ALL changes after index %d are lost: %v",
@@ -182,8 +186,9 @@ func describeRisks(s *server.Survivor) string {
   - Entries that were never committed take effect, so unconfirmed messages may appear.
   - Transient messages and non-durable queues are deleted, as after any restart of all nodes.
   - The other members cannot rejoin with their data, and stop serving when they reach %[1]s.
-If a majority can still be started with its data, do that instead. Of several survivors, choose
-the one with the highest term, and then the highest index.
+If a majority can still be started with its data, do that instead. Among several survivors, avoid
+those that are quarantined or were started from a volume snapshot or another old copy, and those
+that have run with such a node since. Then choose the highest term, and then the highest index.
 
 `, s.NodeID, s.LastIndex)
 }

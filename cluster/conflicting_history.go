@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/committed"
+	"github.com/warrenmq/warren/cluster/internal/peer"
+)
+
+// ErrConflictingHistory is wrapped by the error of a node that has stopped because the leader lacks
+// entries that the node knows to be committed (rule 34). Starting it again does not help.
+var ErrConflictingHistory = committed.ErrConflict
+
+// loadCommitted reads the record of committed entries, after the stores have been opened.
+func (n *Node) loadCommitted() error {
+	last, err := n.stores.Log.LastIndex()
+	if err != nil {
+		return err
+	}
+	snapshot, err := n.stores.NewestSnapshotMeta()
+	if err != nil {
+		return err
+	}
+	record := committed.Load(n.config.Files, n.config.DataDir, n.ClusterID())
+	record.Forget(max(last, snapshot.Index))
+	record.Restored(snapshot.Term)
+	n.machine.committed = record
+	return nil
+}
+
+// stopForConflict fails the node once its refusal has had time to reach the leader, which reports it.
+func (n *Node) stopForConflict(leader string, conflict error) {
+	n.conflictOnce.Do(func() {
+		n.spawn(func() {
+			select {
+			case <-time.After(n.config.Timing.Heartbeat):
+			case <-n.ctx.Done():
+			}
+			n.fail(fmt.Errorf("cannot follow node %s: %w. Another node was probably started from an old copy of its "+
+				"data, so %s may hold the only copy of confirmed messages. It is unchanged: do not delete it. Stop all "+
+				"nodes, and run 'warren recover --data-dir %[3]s' on this one", peer.NodeID(leader), conflict, n.config.DataDir))
+		})
+	})
+}

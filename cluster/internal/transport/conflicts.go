@@ -1,0 +1,50 @@
+package transport
+
+import (
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/committed"
+)
+
+// A leader sends its marks of committed entries in the field Leader of snapshots and of appends that
+// are not pipelined. Replication to a follower always begins with one of those. Raft ignores that field
+// if the header names the sender, so older releases are not affected.
+
+// refuseConflict answers an RPC of a leader that lacks entries which this node has applied (rule 34).
+// It returns false if there is no such conflict.
+func (t *Transport) refuseConflict(rpc *raft.RPC, leader []byte, term uint64, c committed.Claim) bool {
+	if t.opt.Committed == nil {
+		return false
+	}
+	err := t.opt.Committed.Check(c, func() bool { return term >= t.opt.Raft().CurrentTerm() })
+	if err == nil {
+		return false
+	}
+	rpc.Respond(nil, committed.ErrConflict)
+	t.opt.OnConflict(string(leader), err)
+	return true
+}
+
+// marks returns the value of the field Leader.
+func (t *Transport) marks() []byte {
+	if t.opt.Committed == nil {
+		return nil
+	}
+	return t.opt.Committed.Encode()
+}
+
+// recordRefusal remembers a follower that has answered with a conflict.
+func (t *Transport) recordRefusal(id raft.ServerID, err error) {
+	if err.Error() != committed.ErrConflict.Error() {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.contacts[id]
+	c.refused = true
+	t.contacts[id] = c
+}
+
+// HasRefused reports whether a server has committed entries that this node lacked as the leader, and
+// has accepted no append since.
+func (t *Transport) HasRefused(id raft.ServerID) bool { return t.contact(id).refused }
