@@ -158,6 +158,11 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if err != nil {
 		return err
 	}
+	if l := ch.session.leadership; !l.node.LeaseValid() { // rule 10
+		if err := l.verify(ctx); err != nil {
+			return err
+		}
+	}
 	options, err := ch.streamOptions(d, &want)
 	if err != nil {
 		return err

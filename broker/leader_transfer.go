@@ -15,6 +15,7 @@ import (
 // handOverNode is a Node that can choose its successor.
 type handOverNode interface {
 	HandOverTo(ctx context.Context, nodeID string, pause func() (resume func())) (cluster.Leadership, error)
+	HandOverIfSlow(ctx context.Context, pause func(context.Context) (resume func()))
 }
 
 var _ handOverNode = (*cluster.Node)(nil)

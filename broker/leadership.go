@@ -154,6 +154,7 @@ func (l *leadership) afterResults(a *fsm.Applied) {
 func (l *leadership) run(prepare prepareFunc, announce func()) {
 	l.work.Go(l.proposer.Run)
 	l.work.Go(l.proposer.DeliverResults)
+	l.work.Go(l.dispatchEnv.Verifier(func() error { return l.verify(l.context) }))
 	defer l.tracing.Close()
 	defer l.work.Wait()
 	if err := l.begin(l.context, prepare); err != nil {
@@ -175,6 +176,9 @@ func (l *leadership) run(prepare prepareFunc, announce func()) {
 	l.start(func() { l.events.Run(l.context) })
 	l.start(func() { l.duties.WatchFeatureLevel(l.context) })
 	l.start(func() { l.duties.WatchClocks(l.context) })
+	if node, ok := l.node.(handOverNode); ok {
+		l.start(func() { node.HandOverIfSlow(l.context, l.pause) })
+	}
 	l.maintain(l.context)
 }
 

@@ -43,3 +43,14 @@ func (n *Node) stopForConflict(leader string, conflict error) {
 		})
 	})
 }
+
+// ConflictingNodes returns the IDs of the members that have refused this node as their leader, because
+// it lacks their committed entries.
+func (n *Node) ConflictingNodes() (nodeIDs []string) {
+	for _, s := range n.raft.servers() {
+		if n.transport.HasRefused(s.ID) {
+			nodeIDs = append(nodeIDs, peer.NodeID(string(s.ID)))
+		}
+	}
+	return nodeIDs
+}

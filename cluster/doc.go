@@ -26,6 +26,7 @@
 //   - gossip: discovery of other nodes.
 //   - storage: the log, the stable store and the snapshots.
 //   - committed: which entries the node has applied.
+//   - latency: whether the leader is much slower than another node would be.
 //   - space: whether the cluster can do without a node whose disk is filling.
 //   - transport: connections and RPCs on the Raft port.
 //   - logadapter: log output of the hashicorp libraries.

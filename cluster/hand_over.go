@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/peer"
 )
 
-// successorCheckTimeout limits how long HandOverTo waits for the candidates' reports.
+// successorCheckTimeout limits how long HandOverTo waits for the candidates' reports, beyond the
+// time for their round trips.
 const successorCheckTimeout = 2 * time.Second
 
 // HandOverTo transfers leadership to the voter with the given node ID, or to the most up-to-date
@@ -79,15 +80,14 @@ func (n *Node) candidates(nodeID string) ([]string, error) {
 
 // ableToLead returns those of the servers that can lead now. If none can, the error says why not.
 func (n *Node) ableToLead(ctx context.Context, term uint64, servers []string) (able []raft.ServerID, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, successorCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, successorCheckTimeout+n.transferAllowance(term))
 	defer cancel()
 	var obstacles, reachable []string
 	refuse := func(server, obstacle string) {
 		obstacles = append(obstacles, "node "+peer.NodeID(server)+" "+obstacle)
 	}
-	since := time.Now().Add(-stepDownTimeouts * n.config.Timing.Heartbeat)
 	for _, s := range servers {
-		if n.transport.Contacted(raft.ServerID(s), term, since) {
+		if n.transport.Responds(raft.ServerID(s), term, stepDownTimeouts*n.config.Timing.Heartbeat) {
 			reachable = append(reachable, s)
 		} else {
 			refuse(s, "is unreachable")

@@ -41,9 +41,10 @@ type machine struct {
 	// recordLevel stores the state's feature level in the identity file.
 	recordLevel func() error
 
-	logBytes atomic.Int64  // log bytes applied since the last snapshot began
-	applied  atomic.Uint64 // index of the last applied command
-	waiting  atomic.Int32
+	logBytes   atomic.Int64  // log bytes applied since the last snapshot began
+	totalBytes atomic.Int64  // log bytes applied since the start
+	applied    atomic.Uint64 // index of the last applied command
+	waiting    atomic.Int32
 
 	installs atomic.Uint64 // snapshots from the leader that have begun to replace the state
 
@@ -72,6 +73,7 @@ func (m *machine) Apply(l *raft.Log) any {
 		m.fatal(err)
 	}
 	m.logBytes.Add(int64(len(l.Data)))
+	m.totalBytes.Add(int64(len(l.Data)))
 	m.advance(l.Index)
 	return result
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/latency"
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/internal/space"
 	"github.com/warrenmq/warren/cluster/internal/storage"
@@ -78,6 +79,7 @@ type Node struct {
 	reasons       changeReasons
 	transfers     transferAttempts
 	handingOver   atomic.Bool // HandOverTo is running
+	latency       latency.Judge
 
 	// Membership.
 	membershipChanged chan struct{}           // wakes runMembership; capacity 1

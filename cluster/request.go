@@ -12,6 +12,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/warrenmq/warren/cluster/internal/latency"
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/internal/space"
 	"github.com/warrenmq/warren/cluster/internal/transport"
@@ -39,6 +40,10 @@ const (
 	opProbeMajority requestOp = 6
 	// opReportSpace tells the leader about the sender's disk, and asks whether the sender is spare.
 	opReportSpace requestOp = 7
+	// opMeasureLatency asks a voter to time its disk and its links to the other followers (rule 35).
+	opMeasureLatency requestOp = 8
+	// opEcho asks a node to send back all that it receives after its reply, within requestTimeout.
+	opEcho requestOp = 9
 )
 
 const (
@@ -106,7 +111,8 @@ type replyExtension struct {
 	DiskFull    bool          `msgpack:"disk_full,omitempty"`
 	LeftBehind  bool          `msgpack:"left_behind,omitempty"` // see Node.leftBehind
 
-	Space *space.Verdict `msgpack:"space,omitempty"` // the answer to opReportSpace
+	Space   *space.Verdict  `msgpack:"space,omitempty"`   // the answer to opReportSpace
+	Latency latency.Figures `msgpack:"latency,omitempty"` // the answer to opMeasureLatency
 }
 
 type wireResources struct {
@@ -156,12 +162,26 @@ func readMessage(r io.Reader, v any, optional ...any) error {
 }
 
 // sendRequest sends one request to a server and returns its reply.
-func (n *Node) sendRequest(ctx context.Context, server string, q request) (r reply, err error) {
-	c, err := n.DialStream(ctx, server, StreamKind(transport.KindRequest))
-	if err != nil {
-		return r, err
+func (n *Node) sendRequest(ctx context.Context, server string, q request) (reply, error) {
+	c, r, err := n.openRequest(ctx, server, q)
+	if err == nil {
+		_ = c.Close()
 	}
-	defer c.Close()
+	return r, err
+}
+
+// openRequest is like sendRequest, but leaves the connection open if it succeeds.
+func (n *Node) openRequest(ctx context.Context, server string, q request) (c net.Conn, r reply, err error) {
+	if c, err = n.DialStream(ctx, server, StreamKind(transport.KindRequest)); err != nil {
+		return nil, r, err
+	}
+	if r, err = exchange(ctx, c, q); err != nil {
+		_ = c.Close()
+	}
+	return c, r, err
+}
+
+func exchange(ctx context.Context, c net.Conn, q request) (r reply, err error) {
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
 	_ = c.SetDeadline(time.Now().Add(requestTimeout))
 	if ctx.Err() != nil {
@@ -211,6 +231,10 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 		r.extension.ReachesMajority = n.reachesMajorityWithout(from.Server)
 	case opReportSpace:
 		r = n.spaceReply(from.Server, q.extension.Space)
+	case opMeasureLatency:
+		r = n.latencyReply(ctx, from.Server)
+	case opEcho:
+		defer latency.Echo(c)
 	case opDescribe:
 		r = n.describeReply()
 	default:

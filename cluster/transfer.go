@@ -34,12 +34,12 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	return n.transferToAny(ctx, targets)
 }
 
-// respondingVoters returns the other voters that have answered within the heartbeat timeout.
+// respondingVoters returns the other voters that answer within the heartbeat timeout.
 func (n *Node) respondingVoters() []raft.ServerID {
 	var reachable []raft.ServerID
-	term, since := n.raft.CurrentTerm(), time.Now().Add(-n.config.Timing.Heartbeat)
+	term := n.raft.CurrentTerm()
 	for _, s := range n.Voters() {
-		if s != n.server && n.transport.Contacted(raft.ServerID(s), term, since) {
+		if s != n.server && n.transport.Responds(raft.ServerID(s), term, n.config.Timing.Heartbeat) {
 			reachable = append(reachable, raft.ServerID(s))
 		}
 	}

@@ -24,7 +24,10 @@ func (c Cluster) Problems(now time.Time, notReady error) []httpapi.Problem {
 	list = append(list, c.delayProblems()...)
 	for _, d := range c.Diagnostics {
 		for _, p := range d.Problems {
-			p.Nodes = []string{d.NodeID}
+			p.Nodes = slices.Clone(p.Nodes)
+			if len(p.Nodes) == 0 {
+				p.Nodes = []string{d.NodeID}
+			}
 			list = merge(list, p)
 		}
 	}

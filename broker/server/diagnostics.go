@@ -80,7 +80,7 @@ func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
 			severity = httpapi.Critical
 		}
 		d.Problems = append(d.Problems, httpapi.Problem{Severity: severity, Summary: p.Summary, Advice: p.Advice,
-			Nodes: []string{id}, Runbook: p.Runbook})
+			Nodes: []string{cmp.Or(p.Node, id)}, Runbook: p.Runbook})
 	}
 	return d
 }

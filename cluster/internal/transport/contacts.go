@@ -4,15 +4,18 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/latency"
 )
 
 // contact records what this node, as leader, last heard from a follower.
 type contact struct {
-	term      uint64
-	sent      time.Time // when the latest RPC that the follower answered was sent
-	last      uint64    // the follower's last log index in that answer
-	answered  Instant   // when the latest answer arrived
-	roundTrip time.Duration
+	term       uint64
+	sent       time.Time // when the latest RPC that the follower answered was sent
+	last       uint64    // the follower's last log index in that answer
+	answered   Instant   // when the latest answer arrived
+	roundTrip  time.Duration
+	heartbeats latency.Meter // their round trips since TakeRoundTrips
 
 	// The latest append, other than a heartbeat, that the follower accepted: when it was sent, and
 	// the follower's last log index before and after it.
@@ -41,6 +44,7 @@ func (t *Transport) recordAnswer(id raft.ServerID, sent time.Time, args *raft.Ap
 	}
 	if c.answered = now; isHeartbeat(args) {
 		c.roundTrip = now.at.Sub(sent)
+		c.heartbeats.Add(c.roundTrip)
 	} else if resp.Success {
 		c.replicatedAt, c.replicatedIndex, c.refused = sent, resp.LastLog, false
 		c.storedIndex = args.PrevLogEntry + uint64(len(args.Entries))
@@ -93,4 +97,31 @@ func (t *Transport) RoundTrip(term uint64) (longest time.Duration) {
 		}
 	}
 	return longest
+}
+
+// TakeRoundTrips returns the average round trip of the heartbeats that each server has answered since
+// the previous call.
+func (t *Transport) TakeRoundTrips() map[string]time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	averages := map[string]time.Duration{}
+	for id, c := range t.contacts {
+		if d, ok := c.heartbeats.Average(); ok {
+			averages[string(id)], c.heartbeats = d, latency.Meter{}
+			t.contacts[id] = c
+		}
+	}
+	return averages
+}
+
+// Responds reports whether a server has answered an RPC of the given term within the given time, plus
+// the round trip that its next answer needs.
+func (t *Transport) Responds(id raft.ServerID, term uint64, within time.Duration) bool {
+	c := t.contact(id)
+	return c.term == term && time.Since(c.answered.at) <= within+t.roundTrip(id)
+}
+
+// roundTrip returns the time of a server's latest heartbeat, up to the longest that a leader survives.
+func (t *Transport) roundTrip(id raft.ServerID) time.Duration {
+	return min(t.contact(id).roundTrip, 2*t.opt.HeartbeatTimeout)
 }

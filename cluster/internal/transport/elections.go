@@ -133,7 +133,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *ra
 	// and Dial would keep retrying a server that has just crashed.
 	var unreachable error
 	err := t.retryDeadConns(func() error {
-		if unreachable = t.streams.Probe(string(to)); unreachable != nil {
+		if unreachable = t.streams.probe(string(to), t.roundTrip(id)); unreachable != nil {
 			return nil // the probe used a new connection, so there is nothing to retry
 		}
 		return t.NetworkTransport.TimeoutNow(id, to, args, resp)

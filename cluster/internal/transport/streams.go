@@ -265,8 +265,11 @@ func (s *Streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 }
 
 // Probe returns nil if the server completes a handshake within ProbeTimeout, without retrying.
-func (s *Streams) Probe(server string) error {
-	ctx, cancel := context.WithTimeout(s.ctx, s.opt.ProbeTimeout)
+func (s *Streams) Probe(server string) error { return s.probe(server, 0) }
+
+// probe extends the timeout by the three round trips of a connection with TLS.
+func (s *Streams) probe(server string, roundTrip time.Duration) error {
+	ctx, cancel := context.WithTimeout(s.ctx, s.opt.ProbeTimeout+3*roundTrip)
 	defer cancel()
 	c, err := s.Open(ctx, server, KindRaft)
 	if err != nil {

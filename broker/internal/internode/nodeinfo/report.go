@@ -50,6 +50,7 @@ type Problem struct {
 	Summary string `json:"summary"`
 	Advice  string `json:"advice"`
 	Runbook string `json:"runbook,omitempty"` // an anchor in docs/runbook.md
+	Node    string `json:"node,omitempty"`    // the ID of the affected node; "" for the reporting one
 
 	Critical bool `json:"critical,omitempty"` // it stops all clients; otherwise it is a warning
 }

@@ -13,7 +13,7 @@ func (d *Dispatcher) run() {
 	retry := time.NewTimer(time.Hour)
 	defer retry.Stop()
 	for {
-		if d.env.LeaseValid() {
+		if d.env.mayDeliver() {
 			if !d.deliverAll() {
 				return
 			}
@@ -148,7 +148,7 @@ func (d *Dispatcher) Flush(ctx context.Context) error {
 	}
 	for range maxFlushBatches {
 		d.mu.Lock()
-		if d.closed || !d.env.LeaseValid() {
+		if d.closed || !d.env.mayDeliver() {
 			d.mu.Unlock()
 			return nil
 		}
@@ -259,6 +259,8 @@ func (d *Dispatcher) retryDelay() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
+	case d.drainWaits:
+		return leaseRetry
 	case d.readErr != nil:
 		return max(time.Until(d.retryAt), corruptionRetry/10)
 	case d.overBudget:

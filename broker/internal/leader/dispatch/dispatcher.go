@@ -28,7 +28,7 @@ type Env struct {
 	Term  uint64          // of the leadership
 	Began time.Time       // start of the leadership
 	Ended <-chan struct{} // closed when the leadership ends
-	// LeaseValid reports whether the leader may deliver to consumers now (rule 10).
+	// LeaseValid reports whether the leader may deliver without a verification (rule 10).
 	LeaseValid func() bool
 	// Go runs a function on a goroutine that the leadership waits for.
 	Go func(func())
@@ -36,6 +36,7 @@ type Env struct {
 	ReportCorruption func()
 	Unrepairable     Unrepairable
 
+	verified    verification
 	unacked     unackedTotals
 	keptBatches atomic.Int64 // bytes; see streamBatch.keep
 	replays     replayLimits
@@ -90,8 +91,9 @@ type Dispatcher struct {
 	ttlVersion  uint64 // Machine.LifetimesVersion when the buffered messages were read
 	skipped     skippedExpired
 
-	draining map[*Consumer]struct{} // see Consumer.Drain
-	atEnd    bool                   // the last read of this batch found no message, not even one that must wait
+	draining   map[*Consumer]struct{} // see Consumer.Drain
+	drainWaits bool                   // one of them waits for a verification of the leadership
+	atEnd      bool                   // the last read of this batch found no message, not even one that must wait
 
 	claims *claimState // nil unless the queue has a length limit
 	marks  markState

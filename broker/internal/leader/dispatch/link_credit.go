@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 )
 
 // LinkCredit limits the total number of deliveries to a consumer. Unlike a prefetch count, it is
@@ -21,6 +22,7 @@ type LinkCredit struct {
 type pendingDrain struct {
 	context context.Context
 	done    func()
+	began   time.Time
 	end     uint64 // a stream's next sequence when its reader first saw the drain
 }
 
@@ -102,7 +104,7 @@ func (c *Consumer) Drain(ctx context.Context, done func()) {
 	if c.cancelled || ctx.Err() != nil {
 		return
 	}
-	c.Link.drain.Store(&pendingDrain{context: ctx, done: done})
+	c.Link.drain.Store(&pendingDrain{context: ctx, done: done, began: time.Now()})
 	if c.finishDrain(standby) {
 		return
 	}
@@ -140,14 +142,15 @@ func (c *Consumer) finishDrain(empty bool) bool {
 // finishDrains completes the drains that have nothing to wait for after a batch. starved says that
 // the batch ended because a ready consumer got no message. The caller holds mu.
 func (d *Dispatcher) finishDrains(starved bool) {
-	if !d.env.LeaseValid() { // another leader may have confirmed messages
-		d.Wake()
-		return
-	}
+	d.drainWaits = false
 	gs := d.groups
 	empty := starved && d.readErr == nil && !d.marks.waiting && (d.atEnd || gs != nil && gs.aside >= MaxAside) &&
 		!d.env.superseded()
 	for c := range d.draining {
+		if p := c.Link.drain.Load(); p != nil && !d.env.ledSince(p.began) {
+			d.drainWaits = true // another leader may have confirmed messages
+			continue
+		}
 		standby := d.single && d.nextActive() != c
 		c.window.mu.Lock()
 		if c.finishDrain(standby || empty && (gs == nil || gs.waiting[c] == nil)) {
@@ -165,7 +168,7 @@ func (d *Dispatcher) finishDrains(starved bool) {
 func (r *StreamReader) finishDrain() bool {
 	c, d := r.consumer, r.dispatcher
 	p := c.Link.drain.Load()
-	if p == nil || !d.env.LeaseValid() {
+	if p == nil || !d.env.ledSince(p.began) {
 		return p == nil
 	}
 	if p.end == 0 {

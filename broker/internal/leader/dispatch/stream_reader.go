@@ -142,7 +142,7 @@ func (r *StreamReader) run() {
 func (r *StreamReader) step() (more bool, wait readerWait, err error) {
 	env := r.dispatcher.env
 	switch {
-	case !env.LeaseValid():
+	case !env.mayDeliver():
 		return false, readerWait{timeout: leaseRetry}, nil
 	case !r.consumer.ready():
 		return false, readerWait{timeout: r.batch.keep(env)}, nil
@@ -189,7 +189,7 @@ func (r *StreamReader) readAndDeliverNow(plan readPlan) (more bool, wait readerW
 	if read.Behind == 0 {
 		r.pace.count(&env.replays, false)
 	}
-	if !env.LeaseValid() { // the wait and the read can be long
+	if !env.mayDeliver() { // the wait and the read can be long
 		r.batch.drop(env)
 		return false, readerWait{timeout: leaseRetry}, nil
 	}
