@@ -19,12 +19,13 @@ type History struct {
 	mu           sync.Mutex // guards the fields below
 	rules        map[string]Rules
 	messages     map[string]*message
-	clockSet     time.Time           // time of the last ClockSet call, or zero
-	order        map[orderKey]int    // publish number of the message most recently delivered for the first time
-	marked       map[markedKey]int   // see Rules.MaxMarked
-	transactions map[string][]string // message IDs by transaction name
-	record       io.Writer           // event log; may be nil
-	onViolation  func(string)        // called for the first few violations of each kind; may be nil
+	clockSet     time.Time             // time of the last ClockSet call, or zero
+	order        map[orderKey]int      // publish number of the message most recently delivered for the first time
+	marked       map[markedKey]int     // see Rules.MaxMarked
+	starved      map[string]starvation // by queue; see Rules.Awaited
+	transactions map[string][]string   // message IDs by transaction name
+	record       io.Writer             // event log; may be nil
+	onViolation  func(string)          // called for the first few violations of each kind; may be nil
 	violations   []string
 	perKind      map[string]int // violation count by format string
 	counts       Counts
@@ -50,6 +51,7 @@ type Rules struct {
 	Unordered bool   // first deliveries need not be in publish order
 	Once      bool   // the queue deduplicates messages, and is consumed only at the end of the run
 	Refuses   bool   // the queue may reject publishes
+	Awaited   bool   // a consumer is always waiting, so deliveries must continue while confirms do
 
 	// Life, if not zero, is the message TTL of a queue that dead-letters only on expiry. No message
 	// may be dead-lettered earlier.
@@ -103,7 +105,8 @@ type queued struct {
 // New returns an empty history. Event times are relative to this call.
 func New() *History {
 	return &History{start: time.Now(), rules: map[string]Rules{}, messages: map[string]*message{}, order: map[orderKey]int{},
-		transactions: map[string][]string{}, perKind: map[string]int{}, marked: map[markedKey]int{}}
+		transactions: map[string][]string{}, perKind: map[string]int{}, marked: map[markedKey]int{},
+		starved: map[string]starvation{}}
 }
 
 // Record writes every event to w, one per line, to help find the cause of a violation. It must be
@@ -182,6 +185,7 @@ func (h *History) Confirmed(id string) {
 	if m := h.messages[id]; !m.confirmed {
 		m.confirmed = true
 		h.counts.Confirmed++
+		h.checkProgress(m)
 	}
 }
 
@@ -325,6 +329,7 @@ func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened
 	c := m.inQueue(queue)
 	c.deliveries++
 	h.counts.Delivered++
+	delete(h.starved, queue)
 	if m.refused {
 		h.violation("message %s, which was refused, was delivered from queue %s", id, queue)
 	}

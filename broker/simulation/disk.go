@@ -22,6 +22,7 @@ type gate struct {
 	trip    atomic.Int64  // file operations left until disk access is cut off; 0 means never
 	failing atomic.Bool   // makes the next fsync of the log fail
 	resumes atomic.Int64  // fsyncs block until this time, in Unix nanoseconds
+	latency atomic.Int64  // added to each fsync, in nanoseconds
 }
 
 func newGate() *gate { return &gate{off: make(chan struct{})} }
@@ -44,9 +45,9 @@ func (g *gate) tripAfter(calls int64) { g.trip.Store(calls) }
 // stallFor blocks all fsyncs from now on for the given time.
 func (g *gate) stallFor(length time.Duration) { g.resumes.Store(time.Now().Add(length).UnixNano()) }
 
-// sync is pass for an fsync, which first waits for the end of a stall.
+// sync is pass for an fsync, which first waits for its latency or the end of a stall.
 func (g *gate) sync(call func() error) error {
-	if left := time.Until(time.Unix(0, g.resumes.Load())); left > 0 {
+	if left := max(time.Until(time.Unix(0, g.resumes.Load())), time.Duration(g.latency.Load())); left > 0 {
 		select {
 		case <-time.After(left):
 		case <-g.off:

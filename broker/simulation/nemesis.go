@@ -10,8 +10,8 @@ import (
 )
 
 // Nemesis injects seeded random faults into a cluster. At most one node at a time is down,
-// partitioned or delayed, except in a power failure or a disk stall, which can affect all nodes
-// (rule 25).
+// partitioned or delayed, except in a power failure, a disk stall or a slow period, which can affect
+// all nodes (rule 25).
 type Nemesis struct {
 	cluster   *Cluster
 	history   *history.History
@@ -53,6 +53,7 @@ var usualFaults = []fault{
 	{"clock", 3, (*Nemesis).skewClock},
 	{"disk", 1, (*Nemesis).failDisk},
 	{"stall", 2, (*Nemesis).stallDisks},
+	{"slow", 1, (*Nemesis).slowDown},
 	{"wipe", 1, (*Nemesis).wipe},
 	{"old data", 1, (*Nemesis).restoreOldData},
 	{"rot", 1, (*Nemesis).corrupt},

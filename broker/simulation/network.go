@@ -20,6 +20,9 @@ const (
 	maxDelay = 1500 * time.Microsecond
 )
 
+// retransmitTimeout is how long TCP waits before it first resends a lost packet.
+const retransmitTimeout = 200 * time.Millisecond
+
 // windowBytes is how much one direction of a connection buffers before writes block.
 const windowBytes = 256 << 10
 
@@ -34,6 +37,7 @@ type Net struct {
 	listeners map[string]*listener     // by address
 	cut       map[[2]string]bool       // keyed by sending and receiving host
 	latency   map[string]time.Duration // extra latency by sending host
+	impaired  map[[2]string]slowness   // keyed like cut
 	conns     map[*conn]struct{}       // both ends of every connection
 	changed   chan struct{}            // closed and replaced when a path is cut or healed
 	ports     int
@@ -42,7 +46,7 @@ type Net struct {
 // NewNet returns a network whose packet delays are drawn from seed.
 func NewNet(seed uint64) *Net {
 	return &Net{timeline: newTimeline(), rand: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*listener{}, cut: map[[2]string]bool{}, latency: map[string]time.Duration{},
-		conns: map[*conn]struct{}{}, changed: make(chan struct{})}
+		impaired: map[[2]string]slowness{}, conns: map[*conn]struct{}{}, changed: make(chan struct{})}
 }
 
 // Cut blocks traffic from one host to another, in that direction only.
@@ -62,12 +66,20 @@ func (n *Net) Late(from string, by time.Duration) {
 	n.timeline.begin(slow, from, "")
 }
 
+// impair delays and loses packets from one host to another until the next Heal.
+func (n *Net) impair(from, to string, s slowness) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.impaired[[2]string{from, to}] = s
+}
+
 // Heal undoes all calls of [Net.Cut] and [Net.Late].
 func (n *Net) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cut)
 	clear(n.latency)
+	clear(n.impaired)
 	n.timeline.end(func(t trouble) bool { return t.kind == cut || t.kind == slow })
 	n.wake()
 }
@@ -85,10 +97,14 @@ func (n *Net) path(from, to string) (open bool, changed <-chan struct{}) {
 	return !n.cut[[2]string{from, to}], n.changed
 }
 
-func (n *Net) delay(from string) time.Duration {
+func (n *Net) delay(from, to string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.latency[from] + minDelay + time.Duration(n.rand.Int64N(int64(maxDelay-minDelay)))
+	s := n.impaired[[2]string{from, to}]
+	for timeout := retransmitTimeout; s.loss > 0 && n.rand.IntN(100) < s.loss; timeout *= 2 {
+		s.delay += timeout
+	}
+	return s.delay + n.latency[from] + minDelay + time.Duration(n.rand.Int64N(int64(maxDelay-minDelay)))
 }
 
 // Reset breaks all connections of a host, as the exit of its process would. A peer behind a cut
@@ -184,7 +200,7 @@ func (a *Attachment) Dial(ctx context.Context, address string) (net.Conn, error)
 		}
 	}
 	select {
-	case <-time.After(a.net.delay(a.host)):
+	case <-time.After(a.net.delay(a.host, host)):
 	case <-ctx.Done():
 		return fail(ctx.Err())
 	}
@@ -425,7 +441,7 @@ func (s *stream) write(b []byte) (total int, err error) {
 			return total, nil
 		case s.bytes < windowBytes:
 			n := min(len(b), windowBytes-s.bytes)
-			at := time.Now().Add(s.net.delay(s.from))
+			at := time.Now().Add(s.net.delay(s.from, s.to))
 			if last := len(s.chunks) - 1; last >= 0 && at.Before(s.chunks[last].at) {
 				at = s.chunks[last].at
 			}

@@ -33,7 +33,7 @@ type troubleKind int
 const (
 	down     troubleKind = iota // from the start of a stop or crash until the next start
 	cut                         // nothing that the node sends reaches peer
-	slow                        // everything that the node sends is delayed
+	slow                        // its packets or fsyncs are delayed
 	stalled                     // its fsyncs block
 	restored                    // it replaced its state with a snapshot or a peer's state
 	wasReset                    // node is a client's host, whose connections were reset

@@ -65,7 +65,8 @@ func choosePlans(r *rand.Rand) (plans []plan) {
 	for _, q := range plainQueues {
 		plans = append(plans, plan{name: q, consumed: true, polled: true})
 	}
-	plans = append(plans, plan{name: deadQueue, consumed: true, Rules: history.Rules{Unordered: true}}, plan{name: visitedQueue}, plan{name: steady, consumed: true})
+	plans = append(plans, plan{name: deadQueue, consumed: true, Rules: history.Rules{Unordered: true}}, plan{name: visitedQueue},
+		plan{name: steady, consumed: true, Rules: history.Rules{Awaited: true}})
 	plans = append(plans, plan{name: backlogQueue, polled: true},
 		plan{name: jobQueue, consumed: true, Rules: history.Rules{MaxMarked: maxMarkedJobs}})
 	for _, i := range r.Perm(len(featureQueues))[:3] {
