@@ -108,6 +108,9 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 	}
 	r.start(&r.publishers, "prober", 1, (*agent).probe)
 	if !r.external {
+		for i := range r.protocols {
+			r.start(&r.consumers, "waiter", i, func(a *agent) { a.consumeSteadily(awaitedQueue, new(gapMeter)) })
+		}
 		r.start(&r.publishers, "piler", int(r.Seed%2), func(a *agent) { a.cyclePiles(r.Backlog, min(r.Duration, maxPileHold)) })
 	}
 	r.startStreamClients()

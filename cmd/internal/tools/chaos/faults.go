@@ -66,6 +66,7 @@ func (inj *injector) faults() []fault {
 	if inj.cluster.net.CanLose() {
 		faults = append(faults, fault{"packet loss", 3, inj.dropPackets, 0})
 	}
+	faults = append(faults, inj.slowFaults()...)
 	for i, f := range faults {
 		faults[i].inject = func(ctx context.Context, node int) error {
 			inj.cluster.faults.current = f.name

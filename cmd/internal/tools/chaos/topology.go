@@ -32,9 +32,10 @@ const (
 	// messages could exceed its limit.
 	rejectingQueue = "full"
 
-	ttlQueue      = "short"  // has a message TTL
-	priorityQueue = "ranked" // has priorities
-	probeQueue    = "probed" // is reserved for timing the first delivery to a new consumer
+	ttlQueue      = "short"   // has a message TTL
+	priorityQueue = "ranked"  // has priorities
+	awaitedQueue  = "awaited" // has a consumer that never pauses
+	probeQueue    = "probed"  // is reserved for timing the first delivery to a new consumer
 )
 
 // The arguments of the queues that have a length limit, priorities or a message TTL.
@@ -66,6 +67,7 @@ var queueSpecs = []queueSpec{
 	{name: priorityQueue, consumed: true, polled: true, arguments: map[string]any{"x-max-priority": maxPriority}},
 	{name: delayedQueue, consumed: true, warrenOnly: true, Rules: history.Rules{Unordered: true}},
 	{name: dedupQueue, warrenOnly: true, Rules: history.Rules{Once: true, Unordered: true}, arguments: map[string]any{"x-deduplication-header": "id"}},
+	{name: awaitedQueue, warrenOnly: true, Rules: history.Rules{Awaited: true}},
 	{name: pileRoutes[1], warrenOnly: true},
 	{name: pileRoutes[2], warrenOnly: true},
 	// This queue must be last, so that it is never picked as a random destination. Other publishes

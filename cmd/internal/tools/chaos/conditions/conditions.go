@@ -21,6 +21,8 @@ type Conditions struct {
 	In    string        `json:"in,omitempty"`    // if set, only paths that contain this text fail or hang
 	Slow  time.Duration `json:"slow,omitempty"`  // extra latency of each write and fsync
 	Clock time.Duration `json:"clock,omitempty"` // how far the wall clock is ahead
+
+	SlowSync time.Duration `json:"slow_sync,omitempty"` // extra latency of each fsync
 }
 
 // File is the path of a file that holds Conditions as JSON. A missing file means no faults.
@@ -71,6 +73,9 @@ func (f File) intercept(op vfs.Op, name string, size int, call func(int) error) 
 	c := f.get()
 	if op == vfs.OpWrite || op == vfs.OpSync {
 		time.Sleep(c.Slow)
+	}
+	if op == vfs.OpSync || op == vfs.OpSyncDir {
+		time.Sleep(c.SlowSync)
 	}
 	for (c.Hangs || c.Stall && (op == vfs.OpSync || op == vfs.OpSyncDir)) && strings.Contains(name, c.In) {
 		time.Sleep(pollInterval)

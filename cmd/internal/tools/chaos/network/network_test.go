@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -131,6 +132,18 @@ func testNetwork(t *testing.T, n Network, p sockets) {
 		t.Errorf("50 kB took %v at 100 kB/s", took)
 	}
 	check(n.Heal())
+
+	if n.CanDelay() {
+		check(n.Slow(0, Impairment{Delay: 100 * time.Millisecond}))
+		began = time.Now()
+		if !roundTrip(t, conns[Route{0, 1}], strings.Repeat("in order ", 10_000), arrivalTimeout) {
+			t.Error("no data passed the delayed link")
+		}
+		if took := time.Since(began); took < 100*time.Millisecond {
+			t.Errorf("a round trip took %v with a delay of 100 ms", took)
+		}
+		check(n.Heal())
+	}
 
 	for node := range 3 {
 		n.Down(node)

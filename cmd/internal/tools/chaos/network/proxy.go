@@ -1,6 +1,7 @@
 package network
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -130,11 +131,18 @@ func (p *proxy) relay(c net.Conn) {
 // copy forwards one direction of a connection, including its EOF.
 func (p *proxy) copy(to, from net.Conn, route Route) {
 	b := make([]byte, 32<<10)
+	out := delayedWriter{to: to, ended: p.ended, slots: make(chan struct{}, maxDelayed)}
+	defer out.writes.Wait()
 	for {
 		n, err := from.Read(b)
 		if !p.relays.pass(route, n, p.ended) {
 			return
 		}
+		if delay := p.relays.latency(route); delay > 0 && err == nil {
+			out.writeAfter(delay, bytes.Clone(b[:n]))
+			continue
+		}
+		out.writes.Wait()
 		if _, e := to.Write(b[:n]); e != nil {
 			_ = from.Close()
 			return
@@ -148,6 +156,36 @@ func (p *proxy) copy(to, from net.Conn, route Route) {
 			return
 		}
 	}
+}
+
+// maxDelayed is the number of writes that one direction of a connection delays at once.
+const maxDelayed = 256
+
+// delayedWriter keeps the order of writes, and lets their delays overlap.
+type delayedWriter struct {
+	to       net.Conn
+	ended    <-chan struct{}
+	slots    chan struct{}
+	previous chan struct{} // closed when the latest write is done; nil before the first
+	writes   sync.WaitGroup
+}
+
+func (w *delayedWriter) writeAfter(delay time.Duration, data []byte) {
+	due, previous, done := time.After(delay), w.previous, make(chan struct{})
+	w.previous = done
+	w.slots <- struct{}{}
+	w.writes.Go(func() {
+		if previous != nil {
+			<-previous
+		}
+		select {
+		case <-due:
+			_, _ = w.to.Write(data) // after a failure, the other direction ends the connection
+		case <-w.ended:
+		}
+		close(done)
+		<-w.slots
+	})
 }
 
 // forward relays UDP packets to the node and drops those whose route is cut.

@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"time"
@@ -104,9 +105,22 @@ func (r *relays) Slow(node int, l Impairment) error {
 	return nil
 }
 
-// CanLose returns false, because a proxy relays TCP streams and cannot drop single packets from
-// them.
-func (r *relays) CanLose() bool { return false }
+// CanLose returns true. A proxy cannot drop packets from a TCP stream, so it delays them as their
+// retransmission would.
+func (r *relays) CanLose() bool { return true }
+
+// retransmitTimeout is how long TCP waits before it resends a lost packet.
+const retransmitTimeout = 200 * time.Millisecond
+
+// latency returns the delay of the next data on a route.
+func (r *relays) latency(route Route) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if rand.IntN(100) < r.slow[route.To].Loss {
+		return r.slow[route.From].Delay + retransmitTimeout
+	}
+	return r.slow[route.From].Delay
+}
 
 func (r *relays) Heal() error {
 	r.mu.Lock()
@@ -130,9 +144,9 @@ func (r *relays) state(route Route) (lost bool, l Impairment, healed <-chan stru
 func (r *relays) pass(route Route, bytes int, ended <-chan struct{}) bool {
 	for {
 		lost, link, healed := r.state(route)
-		wait := link.Delay
+		var wait time.Duration
 		if link.Rate > 0 {
-			wait += time.Duration(bytes) * time.Second / time.Duration(link.Rate)
+			wait = time.Duration(bytes) * time.Second / time.Duration(link.Rate)
 		}
 		var passed <-chan time.Time
 		switch {
