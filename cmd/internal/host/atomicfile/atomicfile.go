@@ -13,6 +13,9 @@ import (
 // node on the same disk.
 const syncBytes = 4 << 20
 
+// createdMode is the mode of a temporary file.
+const createdMode = 0o600
+
 // Replace writes a file atomically: a reader sees either the old or the new content.
 func Replace(path string, data []byte, mode fs.FileMode) error {
 	f, err := Create(path, mode)
@@ -47,7 +50,7 @@ func Create(path string, mode fs.FileMode) (*File, error) {
 // file behind.
 func CreateAs(name, path string, mode fs.FileMode) (*File, error) {
 	_ = os.Remove(name) // if it fails, so does OpenFile
-	temporary, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	temporary, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, createdMode)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +74,11 @@ func (f *File) Write(b []byte) (int, error) {
 
 // Commit fsyncs the content and gives it its name.
 func (f *File) Commit() error {
-	err := errors.Join(f.temporary.Chmod(f.mode), f.temporary.Sync(), f.temporary.Close())
+	var err error
+	if f.mode != createdMode { // many network file systems refuse chmod
+		err = f.temporary.Chmod(f.mode)
+	}
+	err = errors.Join(err, f.temporary.Sync(), f.temporary.Close())
 	if err == nil {
 		err = os.Rename(f.temporary.Name(), f.path)
 	}
