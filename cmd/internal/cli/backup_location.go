@@ -144,7 +144,7 @@ func (f *sourceFlags) openFile(ctx context.Context, location string) (io.ReadClo
 func hasObjects(ctx context.Context, store objstore.Store, prefix string) (found bool) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	_ = store.List(ctx, prefix, "", func(string, int64) { found = true; stop() })
+	_ = store.List(ctx, prefix, "", func(objstore.Entry) { found = true; stop() })
 	return found
 }
 

@@ -82,8 +82,8 @@ func List(ctx context.Context, store objstore.Store, selected string) (Catalog, 
 }
 
 func visitObjects(ctx context.Context, store objstore.Store, prefix, after string, visit func(object)) error {
-	return store.List(ctx, prefix, after, func(name string, size int64) {
-		if o, ok := parseName(name, size); ok {
+	return store.List(ctx, prefix, after, func(e objstore.Entry) {
+		if o, ok := parseName(e.Name, e.Size); ok {
 			visit(o)
 		}
 	})

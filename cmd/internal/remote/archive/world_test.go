@@ -217,11 +217,11 @@ func (s *memoryStore) Get(_ context.Context, name string) (body io.ReadCloser, e
 	return body, err
 }
 
-func (s *memoryStore) List(_ context.Context, prefix, after string, visit func(string, int64)) error {
+func (s *memoryStore) List(_ context.Context, prefix, after string, visit func(objstore.Entry)) error {
 	return s.do(func() {
 		for name, data := range s.objects {
 			if strings.HasPrefix(name, prefix) && name > after {
-				visit(name, int64(len(data)))
+				visit(objstore.Entry{Name: name, Size: int64(len(data))})
 			}
 		}
 	})

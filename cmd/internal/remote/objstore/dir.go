@@ -64,7 +64,7 @@ func (d Dir) Put(ctx context.Context, name string, content *io.SectionReader) er
 func (d Dir) Get(_ context.Context, name string) (io.ReadCloser, error) { return os.Open(d.Path(name)) }
 
 // List implements Store. A missing directory has no objects.
-func (d Dir) List(ctx context.Context, prefix, after string, visit func(string, int64)) error {
+func (d Dir) List(ctx context.Context, prefix, after string, visit func(Entry)) error {
 	dir, err := os.Open(d.Path(prefix))
 	if err != nil {
 		return unlessMissing(err)
@@ -84,7 +84,7 @@ func (d Dir) List(ctx context.Context, prefix, after string, visit func(string, 
 			}
 			info, err := os.Stat(d.Path(name))
 			if err == nil && !info.IsDir() && name > after {
-				visit(name, info.Size())
+				visit(Entry{Name: name, Size: info.Size()})
 			} else if err == nil && info.IsDir() && strings.Count(prefix, "/") < maxDepth {
 				err = d.List(ctx, name+"/", after, visit)
 			}

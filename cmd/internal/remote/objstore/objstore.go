@@ -8,6 +8,18 @@ import (
 	"strings"
 )
 
+// ErrCold means that an object is intact, but cannot be read until the service has retrieved it.
+var ErrCold = errors.New("cold storage cannot be read: retrieve the object first, as with aws s3api restore-object, " +
+	"and exempt it from the bucket's lifecycle rules")
+
+// Entry is what a listing tells about an object.
+type Entry struct {
+	Name string
+	Size int64
+	// ColdClass is the storage class, if objects of that class must be retrieved before they are read.
+	ColdClass string
+}
+
 // Store holds objects, whose names are relative paths with slashes. It is safe for concurrent use.
 type Store interface {
 	// Put stores an object durably. Readers see all of it or none.
@@ -16,7 +28,7 @@ type Store interface {
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
 	// List visits, in any order, the objects whose names begin with prefix and sort after the name
 	// after. prefix is empty or ends with a slash.
-	List(ctx context.Context, prefix, after string, visit func(name string, size int64)) error
+	List(ctx context.Context, prefix, after string, visit func(Entry)) error
 	// Has reports whether an object exists. It needs only the permission to list.
 	Has(ctx context.Context, name string) (bool, error)
 	// Delete removes an object, if it exists.

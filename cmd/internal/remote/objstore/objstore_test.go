@@ -37,7 +37,7 @@ func TestDir(t *testing.T) {
 	expect := func(prefix, after string, want ...string) {
 		t.Helper()
 		var got []string
-		must(t, d.List(ctx, prefix, after, func(name string, _ int64) { got = append(got, name) }))
+		must(t, d.List(ctx, prefix, after, func(e Entry) { got = append(got, e.Name) }))
 		if slices.Sort(got); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -14,11 +14,13 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
@@ -40,11 +42,24 @@ type S3Config struct {
 	RootCAs  *x509.CertPool // nil trusts the system's
 	// IAM takes the keys from the machine's or the pod's role. Nothing else contacts a metadata service.
 	IAM bool
+	// SSE is the server-side encryption that uploads ask for: "", "AES256", or "aws:kms" with an
+	// optional KMSKey.
+	SSE, KMSKey string
+
+	// RetryFor is how long a download or a listing is retried while it makes no progress.
+	RetryFor time.Duration
+	// Retrying is called with the cause of a retry, at most every 30 seconds. It may be nil.
+	Retrying func(error)
 }
 
 type s3 struct {
 	client         *minio.Client
 	bucket, prefix string // prefix is empty or ends with a slash
+	config         S3Config
+	encryption     encrypt.ServerSide
+
+	reached atomic.Bool               // a connection has been accepted
+	noticed atomic.Pointer[time.Time] // the last call of Retrying
 }
 
 func openS3(location string, c S3Config) (Store, error) {
@@ -66,21 +81,53 @@ func openS3(location string, c S3Config) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial, DisableCompression: true,
+	s := &s3{bucket: bucket, prefix: prefix, config: c}
+	if s.encryption, err = c.encryption(); err != nil {
+		return nil, err
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: s.dial, DisableCompression: true,
 		TLSClientConfig: &tls.Config{RootCAs: c.RootCAs}, MaxIdleConnsPerHost: 16, IdleConnTimeout: stallTimeout / 2}
-	client, err := minio.New(endpoint.Host, &minio.Options{Creds: keys, Secure: endpoint.Scheme == "https",
+	s.client, err = minio.New(endpoint.Host, &minio.Options{Creds: keys, Secure: endpoint.Scheme == "https",
 		Region: c.Region, Transport: transport, MaxRetries: attempts})
 	if err != nil {
 		return nil, fmt.Errorf("--s3-endpoint: %w", err)
 	}
-	return &s3{client, bucket, prefix}, nil
+	// The library's default replaces Amazon's endpoints with names that private DNS does not have.
+	s.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack.") ||
+		strings.EqualFold(variable("AWS_USE_DUALSTACK_ENDPOINT"), "true"))
+	return s, nil
+}
+
+func variable(name string) string { return strings.TrimSpace(os.Getenv(name)) }
+
+func (c S3Config) encryption() (encrypt.ServerSide, error) {
+	switch {
+	case strings.EqualFold(c.SSE, "aws:kms"):
+		return encrypt.NewSSEKMS(c.KMSKey, nil)
+	case c.KMSKey != "":
+		return nil, errors.New("--s3-sse-kms-key needs --s3-sse aws:kms")
+	case strings.EqualFold(c.SSE, "AES256"):
+		return encrypt.NewSSE(), nil
+	case c.SSE != "":
+		return nil, errors.New("--s3-sse must be AES256 or aws:kms")
+	}
+	return nil, nil
+}
+
+// role returns the source of a role's keys. A web identity gets them from the public token service.
+// All others ask a local metadata service, whose responses must not pass through a proxy.
+func (c S3Config) role() *credentials.IAM {
+	transport := &http.Transport{DisableKeepAlives: true}
+	if os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "" {
+		transport.Proxy = http.ProxyFromEnvironment
+	}
+	return &credentials.IAM{Endpoint: variable("AWS_EC2_METADATA_SERVICE_ENDPOINT"), Region: c.Region,
+		Client: &http.Client{Timeout: dialTimeout, Transport: transport}}
 }
 
 func (c S3Config) credentials() (*credentials.Credentials, error) {
-	variable := func(name string) string { return strings.TrimSpace(os.Getenv(name)) }
-	if c.IAM { // the role's keys must not pass through a proxy
-		return credentials.New(&credentials.IAM{Endpoint: variable("AWS_EC2_METADATA_SERVICE_ENDPOINT"), Region: c.Region,
-			Client: &http.Client{Timeout: dialTimeout, Transport: &http.Transport{DisableKeepAlives: true}}}), nil
+	if c.IAM {
+		return credentials.New(c.role()), nil
 	}
 	id, secret := variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")
 	if id == "" || secret == "" {
@@ -100,39 +147,45 @@ func (s *s3) Put(ctx context.Context, name string, content *io.SectionReader) er
 	}
 	abort(ctx)
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+name, content, content.Size(), minio.PutObjectOptions{
-		PartSize: uint64(max(minPartBytes, content.Size()/maxParts)), NumThreads: 1, SendContentMd5: true})
+		PartSize: uint64(max(minPartBytes, content.Size()/maxParts)), NumThreads: 1, SendContentMd5: true,
+		ServerSideEncryption: s.encryption})
 	if err != nil {
 		abort(context.WithoutCancel(ctx))
 	}
 	return s.describe("write", name, err)
 }
 
-func (s *s3) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.prefix+name, minio.GetObjectOptions{})
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
-		err = fs.ErrNotExist
-	}
-	return body, s.describe("read", name, err)
-}
-
-func (s *s3) List(ctx context.Context, prefix, after string, visit func(string, int64)) error {
+func (s *s3) List(ctx context.Context, prefix, after string, visit func(Entry)) error {
 	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
 	if after != "" {
 		options.StartAfter = s.prefix + after
 	}
-	for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
-		if o.Err != nil {
-			return s.describe("list", prefix, o.Err)
+	var stalled outage
+	for {
+		var err error
+		for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
+			if err = s.describe("list", prefix, o.Err); err != nil {
+				break
+			}
+			if o.Key > options.StartAfter {
+				options.StartAfter, stalled = o.Key, outage{}
+			}
+			e := Entry{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size}
+			if o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE" {
+				e.ColdClass = o.StorageClass
+			}
+			if e.Name > after {
+				visit(e)
+			}
 		}
-		if name := strings.TrimPrefix(o.Key, s.prefix); name > after {
-			visit(name, o.Size)
+		if err == nil || !s.retry(ctx, &stalled, err) {
+			return cmp.Or(err, ctx.Err()) // a cancelled listing ends without an error
 		}
 	}
-	return ctx.Err() // a cancelled listing ends without an error
 }
 
 func (s *s3) Has(ctx context.Context, name string) (found bool, err error) {
-	err = s.List(ctx, name, "", func(listed string, _ int64) { found = found || listed == name })
+	err = s.List(ctx, name, "", func(e Entry) { found = found || e.Name == name })
 	return found, err
 }
 
@@ -158,17 +211,18 @@ func (s *s3) describe(verb, name string, err error) error {
 // Misconfigured reports whether an error of a store points to a wrong setting rather than an outage.
 func Misconfigured(err error) bool {
 	if r, ok := errors.AsType[minio.ErrorResponse](err); ok {
-		return r.StatusCode < http.StatusRequestTimeout
+		return r.StatusCode < http.StatusRequestTimeout && r.Code != "RequestTimeout"
 	}
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.EROFS) ||
 		errors.Is(err, http.ErrSchemeMismatch) || errors.As(err, new(*tls.CertificateVerificationError))
 }
 
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (s *s3) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
+	s.reached.Store(true)
 	return stallConn{conn}, nil
 }
 
