@@ -16,12 +16,12 @@ import (
 type archiveCommand struct {
 	Archiver runArchiver   `cmd:"" name:"run" help:"Copy a running cluster's backups and log to a directory or S3, until interrupted."`
 	List     listArchive   `cmd:"" help:"Show the periods that an archive can restore, and its gaps. This needs neither a cluster nor a key."`
-	Verify   verifyArchive `cmd:"" help:"Replay an archive without a cluster, and compare the result with the cluster's state hashes."`
+	Verify   verifyArchive `cmd:"" help:"Replay an archive without a cluster, and compare the result with the cluster's state hashes. It fails unless the newest point can be restored."`
 	Keygen   createKey     `cmd:"" help:"Write a new private key for --identity-file, and print its public key for --encrypt-to."`
 }
 
 type chainFlag struct {
-	Chain string `nonempty:"" placeholder:"ID" help:"Use only this chain of the archive, or only the chains of the cluster with this ID."`
+	Chain string `nonempty:"" placeholder:"ID" help:"Use only this chain of the archive, or only the cluster with this ID and those recovered from it. A standby also follows later chains."`
 }
 
 // replayFlags holds the flags for replaying an archive.
@@ -35,7 +35,8 @@ func (f *replayFlags) openArchive(location string, stdin io.Reader, messages io.
 	if err := f.readKeys(stdin); err != nil {
 		return nil, err
 	}
-	store, err := f.openStore(location)
+	f.retryReads(messages)
+	store, err := f.openStore(location, sseFlags{})
 	return &archive.Reader{Store: store, Keys: f.keys, Chain: f.Chain, WorkDir: f.WorkDir, Progress: progressOn(messages)}, err
 }
 
@@ -59,7 +60,8 @@ type listArchive struct {
 
 // Run prints the archive's ranges.
 func (c *listArchive) Run(ctx context.Context, std Streams) error {
-	store, err := c.openStore(c.Location)
+	c.retryReads(std.Err)
+	store, err := c.openStore(c.Location, sseFlags{})
 	if err != nil {
 		return err
 	}
@@ -71,6 +73,9 @@ func (c *listArchive) Run(ctx context.Context, std Streams) error {
 	}
 	for _, chain := range list {
 		warnAll(std.Err, chain.Problems)
+		if chain.Cold != "" {
+			warn(std.Err, chain.Cold)
+		}
 	}
 	return printRanges(std.Out, list)
 }
@@ -102,10 +107,11 @@ type verifyArchive struct {
 	Location    string `arg:"" nonempty:"" help:"Directory or s3://BUCKET/PREFIX."`
 	Quiet       bool   `help:"Print no progress."`
 	AcceptNoLog bool   `help:"Succeed even if the newest chain has only bases, as with --log-every 0."`
+	Strict      bool   `help:"Fail for a problem of any object, even if the newest point can be restored."`
 	replayFlags
 }
 
-// Run replays the archive, and fails if it finds a problem.
+// Run replays the archive, and fails unless its newest point can be restored.
 func (c *verifyArchive) Run(ctx context.Context, std Streams) error {
 	reader, err := c.openArchive(c.Location, std.In, std.Err)
 	if err != nil {
@@ -122,16 +128,22 @@ func (c *verifyArchive) Run(ctx context.Context, std Streams) error {
 		report, err = reader.Verify(ctx, list)
 	}
 	if err != nil {
-		return explainArchive(ctx, c.Location, err)
+		return fmt.Errorf("could not verify %s: %w", c.Location, explainArchive(ctx, c.Location, err))
 	}
 	for _, problem := range report.Problems {
 		_ = printLine(std.Err, "%s", problem)
 	}
-	if len(report.Problems) > 0 {
+	if report.Failure != nil {
+		_ = printLine(std.Err, "%v", report.Failure)
+	}
+	if report.Failure != nil || c.Strict && len(report.Problems) > 0 {
 		return fmt.Errorf("%s failed verification", c.Location)
 	}
 	if err := printRanges(std.Out, list); err != nil {
 		return err
+	}
+	if len(report.Problems) > 0 {
+		return printLine(std.Out, "%s can restore its newest point; problems of other objects: %d", c.Location, len(report.Problems))
 	}
 	return printLine(std.Out, "%s is a valid archive: bases %d, log objects %d, matching state hashes %d", c.Location,
 		report.Bases, report.LogObjects, report.Hashes)

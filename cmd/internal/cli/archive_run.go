@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/httpapi"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/cmd/internal/remote/archive"
+	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
 )
 
 type runArchiver struct {
@@ -30,8 +33,9 @@ type runArchiver struct {
 	Keep         time.Duration `default:"336h" help:"How far back the archive can restore. Older objects are deleted; 0 keeps everything."`
 	ChainEvery   time.Duration `default:"10m" help:"Least time between two bases that each begin a new chain after a gap."`
 	SpoolBytes   int64         `type:"size" default:"4GiB" help:"Most log to keep in --state-dir while the store is slow or unavailable."`
-	MetricsAddr  string        `nonempty:"" placeholder:"HOST:PORT" help:"Address on which to serve Prometheus metrics at /metrics (default: none)."`
+	MetricsAddr  string        `nonempty:"" placeholder:"HOST:PORT" help:"Address on which to serve Prometheus metrics at /metrics, and readiness at /healthz/ready (default: none)."`
 	s3Flags
+	sseFlags
 }
 
 func (c *runArchiver) check() error {
@@ -71,7 +75,10 @@ func (c *runArchiver) Run(ctx context.Context, command *kong.Context, std Stream
 	if config.Recipients, err = c.recipients(); err != nil {
 		return err
 	}
-	if config.Store, err = c.openStore(c.To); err != nil {
+	if config.Store, err = c.openStore(c.To, c.sseFlags); err != nil {
+		return err
+	}
+	if config.Location, err = c.location(); err != nil {
 		return err
 	}
 	archiver, err := archive.NewArchiver(config)
@@ -79,19 +86,40 @@ func (c *runArchiver) Run(ctx context.Context, command *kong.Context, std Stream
 		return fmt.Errorf("--state-dir: %w", err)
 	}
 	defer archiver.Close()
-	if c.MetricsAddr != "" {
-		listener, err := net.Listen("tcp", c.MetricsAddr)
-		if err != nil {
-			return fmt.Errorf("--metrics-addr: %w", err)
-		}
-		server := httpapi.NewServer(archiver.Metrics())
-		var serving sync.WaitGroup
-		defer serving.Wait()
-		defer server.Close()
-		serving.Go(func() { _ = server.Serve(listener) }) // ends with Close
+	stop, err := serveMetricsAt(c.MetricsAddr, archiver.Metrics())
+	if err != nil {
+		return err
 	}
+	defer stop()
 	config.Logger.Info("archiving", "to", c.To, "encrypted", !c.NoEncryption)
 	return archiver.Run(ctx)
+}
+
+// location returns a name of the store that does not depend on the spelling of --to.
+func (c *runArchiver) location() (string, error) {
+	if !objstore.IsURL(c.To) {
+		return filepath.Abs(c.To)
+	}
+	_, path, _ := strings.Cut(c.To, "://")
+	return strings.TrimRight(cmp.Or(c.S3Endpoint, "s3:"), "/") + "//" + strings.Trim(path, "/"), nil
+}
+
+// serveMetricsAt serves --metrics-addr, unless that is empty, until stop is called.
+func serveMetricsAt(address string, metrics http.Handler) (stop func(), err error) {
+	if address == "" {
+		return func() {}, nil
+	}
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("--metrics-addr: %w", err)
+	}
+	server := httpapi.NewServer(metrics)
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(listener) }) // ends with Close
+	return func() {
+		_ = server.Close()
+		serving.Wait()
+	}, nil
 }
 
 // logger returns the log of a command that runs until it is stopped. --quiet leaves its warnings.

@@ -41,7 +41,7 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	failsWith(t, "--identity-file", on("restore", "--quiet", "--from", archiveFixture)...)
 	failsWith(t, "no archive", on("restore", "--from", t.TempDir())...)
 	failsWith(t, "nearest later point", restore("--until", "2001-01-01T00:00:00Z")...)
-	failsWith(t, "nearest earlier point", restore("--until", "99999")...)
+	failsWith(t, "a number is a log index", restore("--until", "99999")...)
 	failsWith(t, "no queue", restore("--queue", "other", "--into", "new")...)
 	failsWith(t, "is a stream", restore("--queue", "events", "--into", "new")...)
 

@@ -69,6 +69,7 @@ type createBackup struct {
 	backupFlags
 	workDirFlag
 	s3Flags
+	sseFlags
 }
 
 // backupFlags holds the flags that backup and the archiver share.
@@ -191,7 +192,7 @@ func refuseTerminal(out io.Writer) error {
 
 // openObject writes to a local file first, so that the node does not wait for the store.
 func (c *createBackup) openObject(ctx context.Context) (backupOutput, error) {
-	store, name, err := c.locateObject(c.To)
+	store, name, err := c.locateObject(c.To, c.sseFlags)
 	if err == nil && name == "" {
 		err = usageErrorf("--to %s: add the name of the file, as in s3://BUCKET/warren.backup", c.To)
 	}

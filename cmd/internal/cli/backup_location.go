@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/archive"
 	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
@@ -20,10 +21,30 @@ type s3Flags struct {
 	S3Region      string `name:"s3-region" env:"AWS_REGION,AWS_DEFAULT_REGION" placeholder:"REGION" help:"Region of the bucket (default: ask the service)."`
 	S3CA          string `name:"s3-ca" env:"AWS_CA_BUNDLE" placeholder:"FILE" help:"PEM file with the CA of the S3 service (default: the system's CAs)."`
 	S3Credentials string `name:"s3-credentials" enum:"env,iam" default:"env" help:"Source of the S3 keys: env for AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or iam for the role of the machine or pod."`
+
+	retrying func(error) // nil if reads are not retried
 }
 
-func (f *s3Flags) openStore(location string) (_ objstore.Store, err error) {
-	config := objstore.S3Config{Endpoint: f.S3Endpoint, Region: f.S3Region, IAM: f.S3Credentials == "iam"}
+// readRetryTime is how long a read from S3 may make no progress.
+const readRetryTime = 3 * time.Minute
+
+// retryReads makes the stores that are opened afterwards outlast an outage, and report it.
+func (f *s3Flags) retryReads(messages io.Writer) {
+	f.retrying = func(err error) { warn(messages, fmt.Sprintf("%v; retrying for up to %v", err, readRetryTime)) }
+}
+
+// sseFlags holds the flags for writing to S3.
+type sseFlags struct {
+	S3SSE       string `name:"s3-sse" placeholder:"METHOD" help:"Server-side encryption to request for uploads to S3: AES256 or aws:kms (default: the bucket's)."`
+	S3SSEKMSKey string `name:"s3-sse-kms-key" placeholder:"ID" help:"KMS key for --s3-sse aws:kms (default: the account's)."`
+}
+
+func (f *s3Flags) openStore(location string, sse sseFlags) (_ objstore.Store, err error) {
+	config := objstore.S3Config{Endpoint: f.S3Endpoint, Region: f.S3Region, IAM: f.S3Credentials == "iam",
+		SSE: sse.S3SSE, KMSKey: sse.S3SSEKMSKey}
+	if f.retrying != nil {
+		config.RetryFor, config.Retrying = readRetryTime, f.retrying
+	}
 	if f.S3CA != "" && objstore.IsURL(location) {
 		if config.RootCAs, _, err = readCAs("--s3-ca", f.S3CA); err != nil {
 			return nil, err
@@ -37,12 +58,12 @@ func (f *s3Flags) openStore(location string) (_ objstore.Store, err error) {
 }
 
 // locateObject splits a URL into a store and a name, which is empty for a bucket or after a slash.
-func (f *s3Flags) locateObject(url string) (store objstore.Store, name string, err error) {
-	if store, err = f.openStore(url); err != nil || strings.Count(url, "/") < 3 {
+func (f *s3Flags) locateObject(url string, sse sseFlags) (store objstore.Store, name string, err error) {
+	if store, err = f.openStore(url, sse); err != nil || strings.Count(url, "/") < 3 {
 		return store, "", err
 	}
 	prefix, name := path.Split(url)
-	store, err = f.openStore(prefix)
+	store, err = f.openStore(prefix, sse)
 	return store, name, err
 }
 
@@ -121,7 +142,7 @@ func (f *sourceFlags) openFile(ctx context.Context, location string) (io.ReadClo
 		}
 		return os.Open(location)
 	}
-	store, name, err := f.locateObject(location)
+	store, name, err := f.locateObject(location, sseFlags{})
 	if err != nil {
 		return nil, err
 	} else if name == "" {

@@ -24,6 +24,7 @@ type verifyBackup struct {
 
 // Run checks the backup and prints what it holds.
 func (c *verifyBackup) Run(ctx context.Context, std Streams) error {
+	c.retryReads(std.Err)
 	in, err := c.openBackup(ctx, c.File, std.In)
 	if errors.Is(err, errNotAFile) {
 		return fmt.Errorf("%w; check an archive with warren archive verify", err)

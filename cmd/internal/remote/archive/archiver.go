@@ -47,6 +47,7 @@ type Cluster interface {
 type Config struct {
 	Cluster    Cluster
 	Store      objstore.Store
+	Location   string // identifies the store between runs
 	StateDir   string
 	Recipients Recipients
 	Logger     *slog.Logger
@@ -54,7 +55,7 @@ type Config struct {
 
 	BaseEvery  time.Duration
 	LogEvery   time.Duration // 0 archives only bases
-	ChainEvery time.Duration // the least time between the beginnings of two chains
+	ChainEvery time.Duration // the least time between two chains that each follow a gap
 	Keep       time.Duration // 0 keeps every point
 	SpoolBytes int64         // of waiting log objects, at which reading pauses
 }
@@ -78,9 +79,10 @@ type Archiver struct {
 	free   func(dir string) (uint64, error)
 
 	gaps         atomic.Uint64
-	checkDue     atomic.Bool // the store's content is to be checked and pruned
-	stopping     atomic.Bool // each heartbeat ends a log object
-	maintenance  maintenance
+	checkDue     atomic.Bool // the store's content is to be checked
+	checked      atomic.Pointer[storeCheck]
+	witness      atomic.Pointer[string] // the name of an object that was recently in the store
+	pruned       object                 // the newest base at the last pruning
 	warnedLevels sync.Once
 }
 
@@ -90,7 +92,10 @@ func NewArchiver(c Config) (*Archiver, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Archiver{config: c, spool: s, free: vfs.Free}, nil
+	s.initialize(c.Location)
+	a := &Archiver{config: c, spool: s, free: vfs.Free}
+	a.checked.Store(&storeCheck{err: errUnchecked})
+	return a, nil
 }
 
 // Close releases the state directory.
@@ -105,7 +110,9 @@ func (a *Archiver) Run(parent context.Context) error {
 	defer stop(nil)
 	uploading, stopUploads := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopUploads()
-	var readers, uploaders sync.WaitGroup
+	following, stopFollowing := context.WithCancel(ctx)
+	defer stopFollowing()
+	var follower, readers, uploaders sync.WaitGroup
 	a.checkDue.Store(true)
 	readers.Go(func() {
 		a.repeat(ctx, "cannot take a base", maxSlowRetry, func(ctx context.Context) error {
@@ -117,9 +124,14 @@ func (a *Archiver) Run(parent context.Context) error {
 		})
 	})
 	if a.config.LogEvery > 0 {
-		readers.Go(func() { a.repeat(ctx, "cannot read the log", maxRetry, a.readLog) })
+		follower.Go(func() {
+			a.repeat(following, "cannot read the log", maxRetry, func(ctx context.Context) error { return a.readLog(ctx, false) })
+		})
 	}
-	readers.Go(func() { a.repeat(ctx, "cannot check or prune the archive", maxSlowRetry, a.maintain) })
+	readers.Go(func() { a.repeat(ctx, "cannot check the archive", baseCheckInterval, a.watchStore) })
+	readers.Go(func() {
+		a.repeat(ctx, "cannot prune the archive", min(maxSlowRetry, a.config.BaseEvery), a.pruneAfterBase)
+	})
 	for k, pause := range map[kind]time.Duration{baseKind: 10 * maxRetry, logKind: maxRetry} {
 		uploaders.Go(func() {
 			a.repeat(uploading, "cannot upload", pause, func(ctx context.Context) error {
@@ -135,10 +147,13 @@ func (a *Archiver) Run(parent context.Context) error {
 	var unread error
 	select {
 	case <-parent.Done():
+		stopFollowing()
+		follower.Wait()
 		unread = a.readToEnd(ctx)
 		stop(nil)
 	case <-ctx.Done():
 	}
+	follower.Wait()
 	readers.Wait()
 	defer time.AfterFunc(drainTimeout, stopUploads).Stop()
 	v, _ := a.spool.wait(uploading, func(v view) bool { return v.bytes == [2]int64{} })
@@ -153,21 +168,16 @@ func (a *Archiver) Run(parent context.Context) error {
 	return unread
 }
 
-// readToEnd waits until the spool has the cluster's current point. Its error wraps ErrIncomplete.
+// readToEnd spools the log up to the cluster's current point, which the first heartbeat of a new stream
+// marks. The previous stream must be closed, because a node allows few. The error wraps ErrIncomplete.
 func (a *Archiver) readToEnd(ctx context.Context) error {
 	if a.config.LogEvery == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	_, end, err := a.findLogEnd(ctx)
-	if err != nil {
+	if err := poll.Until(ctx, firstRetry, func() error { return a.readLog(ctx, true) }); err != nil {
 		return fmt.Errorf("%w (cannot read the cluster's last changes: %v)", ErrIncomplete, err)
-	}
-	a.stopping.Store(true)
-	v, _ := a.spool.wait(ctx, func(v view) bool { return v.Chain == "" || v.Log.Point.compare(end) >= 0 })
-	if v.Log.Index < end.Index {
-		return ErrIncomplete
 	}
 	return nil
 }
@@ -202,7 +212,7 @@ func (a *Archiver) endChain(chain chainID, cause string, changes ...func(*view))
 	if err == nil {
 		a.gaps.Add(1)
 		a.config.Logger.Error("the archive has a gap until a new chain begins", "cause", cause, "chain", chain,
-			"index", last.Log.Index, "new_chain_in", max(0, a.chainPause()-time.Since(last.Started)).Round(time.Second))
+			"index", last.Log.Index)
 	}
 	return err
 }
@@ -216,8 +226,6 @@ func (a *Archiver) checkSpace(v view, bytes uint64) error {
 	}
 	return nil
 }
-
-func (a *Archiver) chainPause() time.Duration { return min(a.config.ChainEvery, a.config.BaseEvery) }
 
 func (a *Archiver) warnNewerLevel(level uint16) {
 	a.warnedLevels.Do(func() {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
@@ -86,15 +85,12 @@ func TestVerifyFailsWhileOnlyBasesContinue(t *testing.T) {
 				w.set(func() { w.logError = errDown })
 				w.traffic(3)
 				w.wait(w.config.BaseEvery)
-				if got := w.verify().Problems; len(got) != 1 || !strings.Contains(got[0], "the log ends") {
-					t.Errorf("got the problems %q", got)
-				}
+				wantError(t, w.verify().Failure, "the log ends")
 				w.stop()
 				repair(w)
 				w.start()
-				if w.wait(w.config.BaseEvery); len(w.verify().Problems) > 0 {
-					t.Errorf("got the problems %q after the repair", w.verify().Problems)
-				}
+				w.wait(w.config.BaseEvery)
+				w.expectIntact(len(w.list()))
 			})
 		})
 	}
@@ -105,9 +101,7 @@ func TestVerifyFailsIfTheLogNeverBegan(t *testing.T) {
 		w.logError = errDown
 		w.start()
 		w.traffic(10)
-		if got := w.verify().Problems; len(got) != 1 || !strings.Contains(got[0], "no log") {
-			t.Errorf("got the problems %q", got)
-		}
+		wantError(t, w.verify().Failure, "no log")
 		w.set(func() { w.logError = nil })
 		w.wait(time.Minute)
 		w.expectIntact(1)
@@ -178,7 +172,7 @@ func TestGapBeginsANewChain(t *testing.T) {
 		"lost spool file": func(w *world) { must(w.t, os.Remove(spooled(w))) },
 		"object lost":     func(w *world) { w.stop(); delete(w.store.objects, w.list()[0].logs[1].name()) },
 		"base lost":       func(w *world) { w.stop(); delete(w.store.objects, w.list()[0].bases[0].name()) },
-		"store emptied":   func(w *world) { w.stop(); clear(w.store.objects) },
+		"another store":   func(w *world) { w.stop(); clear(w.store.objects); w.config.Location = "other" },
 		"old state directory": func(w *world) {
 			old := filepath.Join(w.t.TempDir(), "copy")
 			must(w.t, os.CopyFS(old, os.DirFS(w.config.StateDir)))
@@ -194,9 +188,8 @@ func TestGapBeginsANewChain(t *testing.T) {
 				first := w.archiver.spool.view().Chain
 				fault(w)
 				w.start()
-				waits := name == "compacted log" || strings.HasSuffix(name, "spool")
-				if w.archiver.gaps.Load() != 1 || (w.archiver.spool.view().Chain == "") != waits {
-					t.Fatal("the gap was not noticed, or the new chain does not begin at its time")
+				if w.archiver.gaps.Load() != 1 || w.archiver.spool.view().Chain == "" {
+					t.Fatal("the gap was not noticed, or the new chain has not begun")
 				}
 				w.traffic(60)
 				if w.expectNewest(); w.archiver.spool.view().Chain == first {
@@ -207,11 +200,12 @@ func TestGapBeginsANewChain(t *testing.T) {
 	}
 }
 
-func TestRunningArchiverNoticesAnEmptiedStore(t *testing.T) {
+func TestRunningArchiverNoticesALostBase(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.config.Keep = time.Hour
 		w.start()
-		_ = w.store.do(func() { clear(w.store.objects) })
+		w.set(func() { w.baseDelay = 30 * time.Second })
+		must(t, w.store.Delete(t.Context(), w.list()[0].bases[0].name()))
 		if w.wait(baseCheckInterval + time.Second); w.archiver.Age() < time.Hour {
 			t.Errorf("the age is %v, although nothing can be restored", w.archiver.Age())
 		}
@@ -253,9 +247,7 @@ func TestAnotherHistoryGetsItsOwnChain(t *testing.T) {
 				w.traffic(other.messages)
 				w.start()
 				w.expectIntact(2)
-				if other.messages != 7 { // otherwise the names look like one history
-					w.refuse(Target{}, "--chain")
-				}
+				w.expectNewest()
 				w.reader.Chain = w.list()[1].ID
 				w.expectNewest()
 				w.fakeCluster, w.reader.Chain = old, w.list()[0].ID
@@ -280,12 +272,13 @@ func TestLogIsReadDuringASlowBase(t *testing.T) {
 	})
 }
 
-func TestPruningKeepsThePeriodAndOtherArchivers(t *testing.T) {
+func TestPruningKeepsThePeriodAndOtherClusters(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.start()
 		w.stop()
 		w.store.objects["notes.txt"] = nil
 		foreign := w.store.names()
+		w.id = "c2"
 		w.config.StateDir, w.config.BaseEvery, w.config.Keep = t.TempDir(), 20*time.Second, 50*time.Second
 		w.start()
 		w.stop()
@@ -303,7 +296,7 @@ func TestPruningKeepsThePeriodAndOtherArchivers(t *testing.T) {
 		w.wait(time.Hour) // without a new base, nothing goes
 		w.expect(Target{Time: points[75].Time}, points[75].Index)
 		if slices.ContainsFunc(foreign, func(name string) bool { return !slices.Contains(w.store.names(), name) }) {
-			t.Error("another archiver's object was deleted")
+			t.Error("another cluster's object was deleted")
 		}
 	})
 }
@@ -395,16 +388,22 @@ func TestWrongSettingsEndTheFirstRun(t *testing.T) {
 	})
 }
 
-// Users have such directories, so never regenerate the fixture.
+// Users have such directories, so never regenerate the fixtures.
 func TestStateOfFormat1Opens(t *testing.T) {
-	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS("testdata/state-1")))
-	s, err := openSpool(dir)
-	must(t, err)
-	defer s.lock.Close()
-	before, _ := os.ReadFile(s.statePath())
-	must(t, s.update("3b88aa1b95a6a29d/7b7994d3af77", func(*view) {}))
-	if after, _ := os.ReadFile(s.statePath()); !bytes.Equal(after, before) {
-		t.Errorf("got %s, want %s", after, before)
+	for fixture, location := range map[string]string{"state-1": "/given", "state-1-location": "/mnt/archive"} {
+		dir := t.TempDir()
+		must(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata", fixture))))
+		s, err := openSpool(dir)
+		must(t, err)
+		defer s.lock.Close()
+		before, _ := os.ReadFile(s.statePath())
+		must(t, s.update(s.view().Chain, func(*view) {}))
+		if after, _ := os.ReadFile(s.statePath()); !bytes.Equal(after, before) {
+			t.Errorf("got %s, want %s", after, before)
+		}
+		s.initialize("/given")
+		if v := s.view(); v.Location != location || v.BaseStored.Sub(v.Base.Taken).Abs() > time.Minute {
+			t.Errorf("%s: got %+v, want the location %s and the time of its base", fixture, v.state, location)
+		}
 	}
 }

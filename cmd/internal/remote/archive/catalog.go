@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
 )
@@ -23,9 +22,11 @@ type Chain struct {
 	Ranges  []Range `json:"ranges"`
 	// Problems describes the objects that are missing or repeated.
 	Problems []string `json:"problems"`
+	// Cold describes the objects in cold storage, if there are any.
+	Cold string `json:"cold,omitempty"`
 
 	bases, logs []object // in order
-	first, last Point    // of all objects
+	span                 // of all objects
 }
 
 // Range is a period in which every point can be restored, if its objects are intact.
@@ -51,7 +52,8 @@ func findSequence(objects []object, sequence uint64) int {
 // Catalog lists chains, oldest first.
 type Catalog []*Chain
 
-// List returns the chains in a store. selected is empty, or the ID of a chain or a cluster.
+// List returns the chains in a store. selected is empty, or the ID of a chain or a cluster. A cluster
+// includes those that were recovered from it.
 func List(ctx context.Context, store objstore.Store, selected string) (Catalog, error) {
 	chains := map[chainID]*Chain{}
 	err := visitObjects(ctx, store, "", "", func(o object) {
@@ -68,37 +70,29 @@ func List(ctx context.Context, store objstore.Store, selected string) (Catalog, 
 	all := Catalog(slices.SortedFunc(maps.Values(chains), func(a, b *Chain) int {
 		return cmp.Or(a.first.Time.Compare(b.first.Time), a.first.compare(b.first), cmp.Compare(a.ID, b.ID))
 	}))
-	var list Catalog
 	for _, c := range all {
-		if slices.Contains([]string{"", c.ID, strings.ToLower(c.Cluster), strings.ToLower(c.Cluster) + "/" + c.ID}, strings.ToLower(selected)) {
-			c.findRanges()
-			list = append(list, c)
-		}
+		c.findRanges()
 	}
-	if len(list) == 0 {
-		return nil, fmt.Errorf("the archive has no chain or cluster %q, but has %s", selected, all)
-	}
-	return list, nil
+	return all.only(selection(selected))
 }
 
 func visitObjects(ctx context.Context, store objstore.Store, prefix, after string, visit func(object)) error {
 	return store.List(ctx, prefix, after, func(e objstore.Entry) {
 		if o, ok := parseName(e.Name, e.Size); ok {
+			o.coldClass = e.ColdClass
 			visit(o)
 		}
 	})
 }
 
+func (c *Chain) id() chainID { return chainID(c.Cluster + "/" + c.ID) }
+
 func (c *Chain) add(o object) {
 	if c.ID == "" {
 		c.Cluster, c.ID = o.chain.split()
-		c.first, c.last = o.Point, o.Point
+		c.span = span{o.Point, o.Point}
 	}
-	if o.Point.compare(c.first) < 0 {
-		c.first = o.Point
-	} else if o.Point.compare(c.last) > 0 {
-		c.last = o.Point
-	}
+	c.include(o.Point)
 	if o.kind == baseKind {
 		c.bases = append(c.bases, o)
 	} else {
@@ -110,7 +104,11 @@ func (c *Chain) add(o object) {
 func (c *Chain) findRanges() {
 	slices.SortFunc(c.bases, compareObjects)
 	slices.SortFunc(c.logs, compareObjects)
-	c.bases, c.logs = slices.Compact(c.bases), slices.Compact(c.logs)
+	same := func(a, b object) bool { return compareObjects(a, b) == 0 && a.digest == b.digest && a.size == b.size }
+	c.bases, c.logs = slices.CompactFunc(c.bases, same), slices.CompactFunc(c.logs, same)
+	if err := checkCold(c.bases, c.logs); err != nil {
+		c.Cold = err.Error()
+	}
 	c.Ranges, c.Problems = []Range{}, c.findProblems()
 	for _, base := range c.bases {
 		if n := len(c.Ranges); n == 0 || !reaches(c.Ranges[n-1].logsFrom(base.sequence), base) {
@@ -126,6 +124,23 @@ func (c *Chain) findRanges() {
 		r := &c.Ranges[len(c.Ranges)-1]
 		r.bases, r.Bases, r.Bytes = append(r.bases, base), r.Bases+1, r.Bytes+base.size
 	}
+}
+
+// checkCold returns an error if any of some objects is in cold storage.
+func checkCold(lists ...[]object) error {
+	var first object
+	count := 0
+	for _, list := range lists {
+		for _, o := range list {
+			if o.coldClass != "" {
+				first, count = cmp.Or(first, o), count+1
+			}
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	return fmt.Errorf("objects in the storage class %s: %d, beginning with %s; %w", first.coldClass, count, first.name(), objstore.ErrCold)
 }
 
 func reaches(logs []object, base object) bool {
@@ -177,17 +192,4 @@ func (list Catalog) String() string {
 		texts = append(texts, fmt.Sprintf("chain %s of cluster %s from %s to %s", c.ID, c.Cluster, c.first, c.last))
 	}
 	return strings.Join(texts, "; ")
-}
-
-// history returns the ranges in order. It fails unless the chains follow each other in one history.
-func (list Catalog) history() (ranges []Range, err error) {
-	for i, c := range list {
-		// The time of a base is rounded up to a second.
-		if before := list[max(i-1, 0)]; i > 0 && (c.Cluster != before.Cluster || c.first.Index < before.last.Index ||
-			c.first.Time.Add(time.Second).Before(before.last.Time)) {
-			return nil, fmt.Errorf("the archive has several clusters or overlapping chains; choose one with --chain: %s", list)
-		}
-		ranges = append(ranges, c.Ranges...)
-	}
-	return ranges, nil
 }

@@ -20,6 +20,12 @@
 // Entries and heartbeats follow. INDEX and TIME are those of the chain's last command and last
 // heartbeat so far. No other kind of entry follows an object's last command.
 //
+// # Histories
+//
+// The chains of one cluster form a history, unless their names show that the index went back. A restore
+// uses any chain that has its target, and needs a choice only between histories. A recovered cluster is
+// a new history, whose ID names its origin.
+//
 // # State directory
 //
 // The archiver's directory holds a lock, state.json, and in spool/ the objects that await their upload.

@@ -15,6 +15,8 @@ import (
 const (
 	nameTime  = "20060102T150405.000Z"
 	shownTime = "2006-01-02T15:04:05.999Z07:00"
+	// baseRounding is the unit to which the time of a base is rounded up.
+	baseRounding = time.Second
 )
 
 // Point is a moment in a cluster's history.
@@ -31,6 +33,22 @@ func (p Point) compare(q Point) int {
 	return cmp.Or(cmp.Compare(p.Index, q.Index), p.Time.Compare(q.Time))
 }
 
+// span is the extent of some points.
+type span struct{ first, last Point }
+
+func (s *span) include(p Point) {
+	if p.compare(s.first) < 0 {
+		s.first = p
+	} else if p.compare(s.last) > 0 {
+		s.last = p
+	}
+}
+
+func (s span) covers(t Target) bool { return !t.before(s.first) && !t.after(s.last) }
+
+// follows reports whether the span begins after another has ended.
+func (s span) follows(other span) bool { return other.last.Time.Sub(s.first.Time) <= baseRounding }
+
 // chainID is CLUSTER/CHAIN.
 type chainID string
 
@@ -39,6 +57,11 @@ var validChain = regexp.MustCompile(`^[0-9A-Za-z_-]{1,64}/[0-9a-f]{12}$`)
 func (c chainID) split() (cluster, chain string) {
 	cluster, chain, _ = strings.Cut(string(c), "/")
 	return cluster, chain
+}
+
+func (c chainID) cluster() string {
+	cluster, _ := c.split()
+	return cluster
 }
 
 func (c chainID) prefix() string { return string(c) + "/" }
@@ -58,11 +81,12 @@ var extensions = [...]string{baseKind: ".backup", logKind: ".log"}
 // object is what a listing tells about an object.
 type object struct {
 	Point
-	chain    chainID
-	kind     kind
-	sequence uint64
-	digest   [sha256.Size]byte
-	size     int64
+	chain     chainID
+	kind      kind
+	sequence  uint64
+	digest    [sha256.Size]byte
+	size      int64
+	coldClass string // see objstore.Entry
 }
 
 func (o object) name() string {

@@ -35,8 +35,9 @@ func (a *Archiver) checkSpool(v view) error {
 	return a.checkSpace(v, 0)
 }
 
-// readLog spools the log from one node until that fails.
-func (a *Archiver) readLog(ctx context.Context) error {
+// readLog spools the log from one node until that fails. If final is set, it returns nil only once it
+// has spooled the first heartbeat.
+func (a *Archiver) readLog(ctx context.Context, final bool) error {
 	v, err := a.spool.wait(ctx, func(v view) bool { return v.Chain != "" && a.checkSpool(v) == nil })
 	if err != nil {
 		return err
@@ -47,7 +48,7 @@ func (a *Archiver) readLog(ctx context.Context) error {
 	}
 	body, err := a.config.Cluster.Log(ctx, from)
 	if errors.Is(err, ErrLogGone) {
-		return a.endChain(v.Chain, err.Error())
+		return cmp.Or(a.endChain(v.Chain, err.Error()), errChainEnded)
 	} else if err != nil {
 		return err
 	}
@@ -56,13 +57,13 @@ func (a *Archiver) readLog(ctx context.Context) error {
 	if same, err := continues(stream, v.state); err != nil {
 		return err
 	} else if !same {
-		return a.endChain(v.Chain, "the cluster's ID or history differs from the archived one")
+		return cmp.Or(a.endChain(v.Chain, "the cluster's ID or history differs from the archived one"), errChainEnded)
 	}
 	a.config.Logger.Info("reading the log", "chain", v.Chain, "index", v.Log.Index)
 	w := &logWriter{spool: a.spool, recipients: a.config.Recipients, chain: v.Chain, end: v.Log}
 	defer w.discard()
-	err = a.copyLog(stream, w)
-	if failed := w.finish(); failed != nil || w.end.Sequence == v.Log.Sequence || ctx.Err() != nil {
+	err = a.copyLog(stream, w, final)
+	if failed := w.finish(); failed != nil || final || w.end.Sequence == v.Log.Sequence || ctx.Err() != nil {
 		return errors.Join(err, failed)
 	}
 	a.config.Logger.Warn("the log stream has ended", "error", err)
@@ -102,8 +103,8 @@ func entryDigest(r logstream.Record) string {
 	return hex.EncodeToString(digest.Sum(nil))
 }
 
-// copyLog returns only after an error.
-func (a *Archiver) copyLog(stream io.Reader, w *logWriter) error {
+// copyLog returns after an error or, if final is set, a heartbeat.
+func (a *Archiver) copyLog(stream io.Reader, w *logWriter, final bool) error {
 	var finished time.Time
 	for {
 		r, err := logstream.Read(stream)
@@ -116,7 +117,10 @@ func (a *Archiver) copyLog(stream io.Reader, w *logWriter) error {
 		if w.level > fsm.MaxFeatureLevel() {
 			a.warnNewerLevel(w.level)
 		}
-		due := r.Kind == logstream.KindHeartbeat && (time.Since(finished) >= a.config.LogEvery || a.stopping.Load())
+		if r.Kind == logstream.KindHeartbeat && final {
+			return nil
+		}
+		due := r.Kind == logstream.KindHeartbeat && time.Since(finished) >= a.config.LogEvery
 		if due || w.bytes >= logObjectBytes {
 			finished = time.Now()
 			if err := w.finish(); err != nil {

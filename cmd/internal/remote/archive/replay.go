@@ -27,18 +27,57 @@ var (
 // Restore returns the state at a target, or an error if it cannot reach exactly that. The caller must
 // close the state.
 func (r *Reader) Restore(ctx context.Context, t Target) (*State, error) {
-	list, err := List(ctx, r.Store, r.Chain)
+	all, err := List(ctx, r.Store, "")
 	if err != nil {
 		return nil, err
 	}
-	route, err := list.plan(t)
+	s, _, err := r.restore(ctx, all, t)
+	return s, err
+}
+
+// restore chooses among all chains of the store.
+func (r *Reader) restore(ctx context.Context, all Catalog, t Target) (*State, *plan, error) {
+	list, err := all.only(selection(r.Chain))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	s, route, err := r.restoreFrom(ctx, list, t)
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
+		refusal.among = list
+	}
+	if err != nil || t != (Target{}) {
+		return s, route, err
+	}
+	if err := list.checkSuccession(route, s); err != nil {
+		s.Close()
+		return nil, nil, err
+	}
+	if c := all.newer(route); c != nil {
+		s.Note = describeNewer(c)
+	}
+	return s, route, nil
+}
+
+// restoreFrom tries each chain that has the target.
+func (r *Reader) restoreFrom(ctx context.Context, list Catalog, t Target) (*State, *plan, error) {
+	plans, failure := list.plans(t, selection(r.Chain))
+	for _, route := range plans {
+		s, err := r.replayPlan(ctx, route, t)
+		if err == nil {
+			return s, route, nil
+		} else if failure == nil || inconclusive(err) {
+			failure = err
+		}
+	}
+	return nil, nil, failure
+}
+
+func (r *Reader) replayPlan(ctx context.Context, route *plan, t Target) (*State, error) {
+	if route.short != nil {
+		return nil, route.short
 	}
 	p, err := r.beginPlan(ctx, route, t)
-	if errors.Is(err, ErrWrongKey) {
-		return nil, r.refuseKey(ctx, list, t, err)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if err = p.reach(ctx, route); err == nil {
@@ -57,13 +96,13 @@ func (r *Reader) beginPlan(ctx context.Context, route *plan, t Target) (*player,
 		base := route.bases[route.base]
 		p, err := r.begin(ctx, base)
 		switch {
-		case errors.Is(err, ErrNoKey), errors.Is(err, ErrWrongKey), errors.As(err, new(workDirError)):
+		case inconclusive(err):
 			return nil, err
 		case err != nil:
 			if route.base > 0 {
 				err = fmt.Errorf("%w; if you move this base out of the archive, an earlier one is replayed instead", err)
 			}
-			return nil, &Refusal{t, err, route.beforeBase(), route.nextBase(0)}
+			return nil, &Refusal{Target: t, Cause: err, Earlier: route.beforeBase(), Later: route.nextBase(0)}
 		case !t.byTime() || !p.changed().After(t.Time):
 			p.target = t
 			return p, nil
@@ -71,27 +110,9 @@ func (r *Reader) beginPlan(ctx context.Context, route *plan, t Target) (*player,
 		first := p.Point()
 		p.Close()
 		if route.base == 0 {
-			return nil, &Refusal{t, errors.New("it is outside the archive"), route.earlier, &first}
+			return nil, &Refusal{Target: t, Cause: errors.New("it is outside the archive"), Earlier: route.earlier, Later: &first}
 		}
 	}
-}
-
-// refuseKey offers only the bases that the keys can decrypt.
-func (r *Reader) refuseKey(ctx context.Context, list Catalog, t Target, cause error) error {
-	refusal, quiet := &Refusal{Target: t, Cause: cause}, Reader{Store: r.Store, Keys: r.Keys}
-	for _, c := range list {
-		for _, base := range c.bases {
-			if err := quiet.readBase(ctx, base, func(*backupfile.Reader) error { return errReached }); !errors.Is(err, errReached) {
-				continue
-			}
-			if t.before(base.Point) {
-				refusal.Later = &base.Point
-				return refusal
-			}
-			refusal.Earlier = &base.Point
-		}
-	}
-	return refusal
 }
 
 // player applies a chain's log objects to a state, and checks that nothing is left out.
@@ -144,13 +165,13 @@ func (p *player) reach(ctx context.Context, route *plan) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.As(err, new(workDirError)):
+	case inconclusive(err) && (!p.covered || p.broken != nil || p.overrun || p.replay.InRestore()):
 		return err
 	case p.broken != nil:
 	case p.replay.InRestore() && (err == nil || p.overrun):
 		err = errInRestore
 	case p.overrun:
-		return &Refusal{t, errInRestore, &p.valid, new(p.Point())}
+		return &Refusal{Target: t, Cause: errInRestore, Earlier: &p.valid, Later: new(p.Point())}
 	case p.replay.InRestore():
 	case err == errReached, p.covered, err == nil && t == (Target{}):
 		if t.byTime() {
@@ -160,7 +181,7 @@ func (p *player) reach(ctx context.Context, route *plan) error {
 	case err == nil:
 		err = errors.New("the archived log ends before it")
 	}
-	return &Refusal{t, err, &p.valid, route.nextBase(p.sequence)}
+	return &Refusal{Target: t, Cause: err, Earlier: route.lastIntact(p.valid), Later: route.nextBase(p.sequence)}
 }
 
 func (p *player) checkHash() error {

@@ -34,7 +34,7 @@ func TestEveryPointIsRestored(t *testing.T) {
 		w.expect(Target{Index: points[14].Index + 1}, points[14].Index) // Raft's own entry
 		w.expect(Target{Time: points[29].Time.Add(4 * time.Second)}, points[29].Index)
 		for _, outside := range []Target{{Index: 2}, {Index: 999}, {Time: time.Now().Add(time.Second)}, {Time: time.Unix(9, 0)}} {
-			if r := w.refuse(outside, "outside the archive"); (r.Earlier == nil) == (r.Later == nil) {
+			if r := w.refuse(outside, "outside the archive"); outside.byTime() == ((r.Earlier == nil) == (r.Later == nil)) {
 				t.Error(r)
 			}
 		}
@@ -187,7 +187,7 @@ func TestEveryChangeOfAnObjectIsDetected(t *testing.T) {
 				t.Log(name, o.name())
 				w.store.objects = maps.Clone(intact)
 				change(w.store.objects)
-				if r := w.refuse(Target{}, "object"); i > 0 && r.Earlier == nil || len(w.verify().Problems) == 0 {
+				if r := w.refuse(Target{}, "object"); i > 0 && r.Earlier == nil || w.verify().Failure == nil {
 					t.Fatalf("no earlier point is offered, or the verification passes: %v", r)
 				}
 			}
@@ -220,7 +220,7 @@ func TestInvalidEntriesAreRefused(t *testing.T) {
 			w.store.objects = maps.Clone(intact)
 			delete(w.store.objects, last.name())
 			w.put(last, out.EncodeAll(changed.Bytes(), nil))
-			if r := w.refuse(Target{}, want); r.Earlier.Index != middle.Index-1 {
+			if r := w.refuse(Target{}, want); (r == nil) != (want == "this release") || r != nil && r.Earlier.Index != middle.Index-1 {
 				t.Error(r)
 			}
 		}

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -31,9 +32,14 @@ type state struct {
 	// Stored is the time up to which the store can restore the cluster. At first, it is when the
 	// archiver began.
 	Stored time.Time `json:"stored"`
+	// Location is that of the store which has last held a base.
+	Location string `json:"location,omitempty"`
+	// When a base was last stored, and the store last pruned. At first, both are when the archiver began.
+	BaseStored time.Time `json:"base_stored,omitzero"`
+	Pruned     time.Time `json:"pruned,omitzero"`
 
 	Chain   chainID   `json:"chain"`   // the current one; empty after a gap
-	Started time.Time `json:"started"` // when the last chain began, by the archiver's clock
+	Started time.Time `json:"started"` // of the last chain if it followed a gap, by the archiver's clock
 	Log     logState  `json:"log"`
 	Base    baseState `json:"base"`
 }
@@ -44,6 +50,11 @@ type ownChain struct {
 	// FirstBase is the sequence of the chain's first base, or 0 without one. Earlier log objects were read
 	// during a base that failed, and cannot be replayed.
 	FirstBase uint64 `json:"first_base"`
+}
+
+// hasArchived reports whether one of the archiver's chains is of a cluster.
+func (s *state) hasArchived(cluster string) bool {
+	return slices.ContainsFunc(s.Chains, func(c ownChain) bool { return c.ID.cluster() == cluster })
 }
 
 func (s *state) valid() bool {
@@ -103,6 +114,20 @@ func openSpool(dir string) (*spool, error) {
 		return nil, errors.Join(err, s.lock.Close())
 	}
 	return s, nil
+}
+
+// initialize sets the fields that a new state or one of an older release lacks.
+func (s *spool) initialize(location string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v := &s.current
+	if v.Location == "" && v.Base.StoredSequence > 0 {
+		v.Location = location
+	}
+	if v.BaseStored.IsZero() {
+		v.BaseStored = cmp.Or(v.Base.Taken, time.Now())
+		v.Pruned = v.BaseStored
+	}
 }
 
 func (s *spool) statePath() string { return filepath.Join(s.dir, "state.json") }

@@ -32,7 +32,7 @@ type WorkDir struct {
 func NewWorkDir(parent string) (w WorkDir, err error) {
 	parent = cmp.Or(parent, os.TempDir())
 	if err := os.MkdirAll(parent, 0o700); err != nil {
-		return w, fmt.Errorf("--work-dir: %w", err)
+		return w, workDirError{err}
 	}
 	entries, _ := os.ReadDir(parent)
 	for _, e := range entries {
@@ -49,7 +49,7 @@ func NewWorkDir(parent string) (w WorkDir, err error) {
 		}
 	}
 	if w.Path, err = os.MkdirTemp(parent, workDirPrefix); err != nil {
-		return w, fmt.Errorf("--work-dir: %w", err)
+		return w, workDirError{err}
 	}
 	w.lock, err = vfs.OS{}.Lock(filepath.Join(w.Path, "lock"))
 	return w, err
@@ -85,6 +85,8 @@ type State struct {
 	// later comparison failed.
 	Matched uint64
 	Differs bool
+	// Note warns that the archive has another point which the operator may have meant. It may be empty.
+	Note string
 
 	replay  *fsm.Replay
 	dir     WorkDir
@@ -121,6 +123,12 @@ func (s *State) Close() {
 
 // Hash returns the state's index and hash.
 func (s *State) Hash() (index, hash uint64) { return s.replay.Machine().Hash() }
+
+// unused reports whether the cluster has never held a message.
+func (s *State) unused() bool {
+	t := s.replay.Machine().Totals()
+	return t.Routed+t.Messages+t.Waiting == 0
+}
 
 // changed returns the time of the last entry.
 func (s *State) changed() time.Time {

@@ -10,23 +10,27 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
+
+// newClusterInterval is how often the archiver asks for the cluster's ID between two chains.
+const newClusterInterval = 5 * time.Second
 
 func (a *Archiver) baseDue(v view) bool {
 	switch {
 	case len(v.waiting[baseKind]) > 0: // the spool holds one base at most
 		return false
 	case v.Chain == "":
-		return elapsed(v.Started, a.chainPause())
+		return true
 	}
 	return elapsed(v.Base.Taken, a.config.BaseEvery) || v.Base.Recipients != a.config.Recipients.text
 }
 
 // baseTime returns a time that is not before any change in a backup.
 func baseTime(h backupfile.Header) time.Time {
-	return h.Created.UTC().Truncate(time.Second).Add(time.Second)
+	return h.Created.UTC().Truncate(baseRounding).Add(baseRounding)
 }
 
 // takeBase waits until a base is due, and spools it. Without a chain, it first begins one, so that the
@@ -35,6 +39,9 @@ func (a *Archiver) takeBase(ctx context.Context) error {
 	v, err := a.spool.wait(ctx, a.baseDue)
 	if err != nil {
 		return err
+	}
+	if v.Chain == "" && !a.pauseAfterGap(ctx, v) {
+		return ctx.Err()
 	}
 	if v.Chain == "" && a.config.LogEvery > 0 {
 		if cluster, end, err := a.findLogEnd(ctx); err == nil { // an older release has only bases
@@ -83,6 +90,23 @@ func (a *Archiver) takeBase(ctx context.Context) error {
 	})
 }
 
+// pauseAfterGap protects a cluster from a series of bases when gaps repeat. A new or recovered cluster
+// ends the pause. It returns false if ctx ends first.
+func (a *Archiver) pauseAfterGap(ctx context.Context, v view) bool {
+	pause := min(a.config.ChainEvery, a.config.BaseEvery)
+	for first := true; ctx.Err() == nil && !elapsed(v.Started, pause); first = false {
+		if cluster, _, err := a.findLogEnd(ctx); err == nil && !v.hasArchived(cluster) {
+			break
+		}
+		left := pause - time.Since(v.Started)
+		if first {
+			a.config.Logger.Warn("delaying the next chain after repeated gaps", "new_chain_in", left.Round(time.Second))
+		}
+		poll.Sleep(ctx, min(left, newClusterInterval))
+	}
+	return ctx.Err() == nil
+}
+
 func (a *Archiver) beginChain(cluster string, at Point) (chainID, error) {
 	var random [6]byte
 	rand.Read(random[:])
@@ -92,7 +116,11 @@ func (a *Archiver) beginChain(cluster string, at Point) (chainID, error) {
 	}
 	a.config.Logger.Info("beginning a chain", "chain", chain, "index", at.Index)
 	return chain, a.spool.update("", func(v *view) {
-		v.Chains, v.Chain, v.Started = append(slices.Clip(v.Chains), ownChain{ID: chain}), chain, time.Now()
+		v.Started = time.Time{}
+		if v.hasArchived(cluster) {
+			v.Started = time.Now()
+		}
+		v.Chains, v.Chain = append(slices.Clip(v.Chains), ownChain{ID: chain}), chain
 		v.Log, v.Base = logState{Point: at}, baseState{}
 	})
 }

@@ -3,7 +3,7 @@ package archive
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -12,28 +12,70 @@ import (
 // Target is the point to restore, by either its index or its time. The zero value is the newest.
 type Target Point
 
-var targetLayouts = []string{
-	"2006-01-02T15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07",
-	"2006-01-02T15:04Z07:00", "2006-01-02T15:04Z0700", "20060102T150405Z0700",
-}
+var (
+	unixTime = regexp.MustCompile(`^@[0-9]{1,10}(\.[0-9]+)?$`)
+	ageTerm  = regexp.MustCompile(`^([0-9]{1,5}(?:\.[0-9]+)?) ?(SECONDS?|SECS?|MINUTES?|MINS?|HOURS?|DAYS?|[SMHD]) ?`)
+	ageUnits = map[byte]time.Duration{'S': time.Second, 'M': time.Minute, 'H': time.Hour, 'D': 24 * time.Hour}
+	// zonedTime matches the text before a zone, the zone's offset, and a year after it. Of the names of
+	// zones, only those of UTC are unambiguous; others may follow an offset.
+	zonedTime = regexp.MustCompile(`^(?:(?:MON|TUE|WED|THU|FRI|SAT|SUN),? )?(.*?) ?` +
+		`(?:Z|UTC|GMT|(?:UTC|GMT)? ?([+-])([01]?[0-9]|2[0-3])(?::?([0-5][0-9]))?(?: [A-Z]{3,5})?)( [0-9]{4})?$`)
+	// dateLayouts have a place for one of the clockLayouts.
+	dateLayouts = []string{"2006-01-02T%s", "2006-01-02 %s", "2006/01/02 %s", "20060102T%s",
+		"Jan 2 %s 2006", "2 Jan %s 2006", "2 Jan 2006 %s", "Jan 2 2006 %s"}
+	clockLayouts = []string{"15:04:05", "15:04", "150405", "3:04:05 PM", "3:04 PM"}
+)
 
-// ParseTarget parses an index, or a time with its zone.
+// ParseTarget parses an index, a time with its zone, Unix seconds after an @, or a period before "ago".
 func ParseTarget(text string) (Target, error) {
-	text = strings.ToUpper(strings.TrimSpace(text))
+	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
 	if index, err := strconv.ParseUint(text, 10, 63); err == nil && index > 0 {
 		return Target{Index: index}, nil
 	}
-	if date := len(time.DateOnly); len(text) > date && text[date] == ' ' {
-		text = text[:date] + "T" + text[date+1:]
+	at := parseZonedTime(text)
+	if unixTime.MatchString(text) {
+		sinceEpoch, _ := time.ParseDuration(text[1:] + "s") // 0 if it is too large
+		at = time.Unix(0, 0).Add(sinceEpoch)
+	} else if age, ok := strings.CutSuffix(text, " AGO"); ok {
+		at = parseAge(age)
 	}
-	text = strings.NewReplacer(" ", "", "UTC", "Z").Replace(text)
-	for _, layout := range targetLayouts {
-		if at, err := time.Parse(layout, text); err == nil && at.Unix() > 0 {
-			return Target{Time: at.UTC().Truncate(time.Millisecond)}, nil
+	if at.Unix() <= 0 {
+		return Target{}, errors.New("expected a log index, or a time with its zone, such as 2027-01-31T14:05:00Z, " +
+			`2027-01-31T15:05:00+01:00, @1801404300 or "10 minutes ago"`)
+	}
+	return Target{Time: at.UTC().Truncate(time.Millisecond)}, nil
+}
+
+// parseAge returns the time that lies a period back, or the zero time.
+func parseAge(text string) time.Time {
+	at := time.Now()
+	for text != "" {
+		term := ageTerm.FindStringSubmatch(text)
+		if term == nil {
+			return time.Time{}
+		}
+		count, _ := strconv.ParseFloat(term[1], 64)
+		at, text = at.Add(-time.Duration(count*float64(ageUnits[term[2][0]]))), text[len(term[0]):]
+	}
+	return at
+}
+
+// parseZonedTime returns the zero time for an invalid text.
+func parseZonedTime(text string) time.Time {
+	m := zonedTime.FindStringSubmatch(text)
+	if m == nil {
+		return time.Time{}
+	}
+	local, sign, hours, minutes := m[1]+m[5], m[2], m[3], m[4]
+	offset, _ := time.ParseDuration(fmt.Sprintf("%s0%sh0%sm", sign, hours, minutes))
+	for _, date := range dateLayouts {
+		for _, clock := range clockLayouts {
+			if at, err := time.Parse(fmt.Sprintf(date, clock), local); err == nil {
+				return at.Add(-offset)
+			}
 		}
 	}
-	return Target{}, errors.New("expected a log index, or a time with its zone, such as 2027-01-31T14:05:00Z or " +
-		"2027-01-31T15:05:00+01:00")
+	return time.Time{}
 }
 
 func (t Target) String() string {
@@ -55,98 +97,3 @@ func (t Target) before(p Point) bool {
 
 // after reports whether the target follows a point.
 func (t Target) after(p Point) bool { return t.Index > p.Index || t.Time.After(p.Time) }
-
-// Refusal explains why a target cannot be restored.
-type Refusal struct {
-	Target Target
-	Cause  error
-	// The nearest points that can be restored instead, or nil.
-	Earlier, Later *Point
-}
-
-func (r *Refusal) Unwrap() error { return r.Cause }
-
-func (r *Refusal) Error() string {
-	text := fmt.Sprintf("cannot restore %s: %v", r.Target, r.Cause)
-	if r.Earlier != nil {
-		text += fmt.Sprintf("; the nearest earlier point is %s: use --until %d", r.Earlier, r.Earlier.Index)
-	}
-	if r.Later != nil {
-		text += fmt.Sprintf("; the nearest later point is %s: use --until %d", r.Later, r.Later.Index)
-	}
-	return text
-}
-
-// plan is how to reach a target.
-type plan struct {
-	Range
-	base    int     // the position in bases at which to begin
-	earlier *Point  // the end of the previous range
-	later   []Range // the following ranges
-}
-
-// nextBase returns the first point that does not depend on the plan's base or on a log object.
-func (p *plan) nextBase(sequence uint64) *Point {
-	for _, base := range p.bases[p.base+1:] {
-		if base.sequence > sequence {
-			return &base.Point
-		}
-	}
-	if len(p.later) > 0 {
-		return &p.later[0].From
-	}
-	return nil
-}
-
-// beforeBase returns the last point that is replayed from an earlier base than the plan's.
-func (p *plan) beforeBase() *Point {
-	base := p.bases[p.base]
-	for _, o := range slices.Backward(p.logs) {
-		if o.Index < base.Index && o.Index >= p.From.Index {
-			return &o.Point
-		}
-	}
-	return p.earlier
-}
-
-func (list Catalog) plan(t Target) (*plan, error) {
-	ranges, err := list.history()
-	if err != nil {
-		return nil, err
-	}
-	refusal := &Refusal{Target: t, Cause: errors.New("it is outside the archive")}
-	for i, r := range slices.Backward(ranges) {
-		if t.before(r.From) {
-			refusal.Later = &r.From
-			continue
-		}
-		if t.after(r.To) || t == (Target{}) && !list[len(list)-1].endsWith(r) {
-			refusal.Earlier = &r.To
-			break
-		}
-		p := &plan{Range: r, later: ranges[i+1:]}
-		for p.base+1 < len(r.bases) && !t.before(r.bases[p.base+1].Point) {
-			p.base++
-		}
-		if i > 0 {
-			p.earlier = &ranges[i-1].To
-		}
-		return p, nil
-	}
-	if refusal.Earlier != nil && refusal.Later != nil {
-		refusal.Cause = errors.New("it is in a gap of the archive")
-	} else if t == (Target{}) {
-		refusal.Cause = errors.New("the last log objects are out of order")
-	}
-	for _, c := range list {
-		if len(c.Problems) > 0 && !t.before(c.first) && !t.after(c.last) {
-			refusal.Cause = errors.New(strings.Join(c.Problems[max(0, len(c.Problems)-3):], "; "))
-		}
-	}
-	return nil, refusal
-}
-
-// endsWith reports whether no log object of the chain lies beyond a range.
-func (c *Chain) endsWith(r Range) bool {
-	return len(c.logs) == 0 || c.logs[len(c.logs)-1].Point.compare(r.To) <= 0 && c.last.Index <= r.To.Index
-}

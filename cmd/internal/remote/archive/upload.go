@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"time"
 )
 
 // upload waits for an object of one kind, and moves it from the spool to the store.
@@ -19,6 +20,12 @@ func (a *Archiver) upload(ctx context.Context, k kind) error {
 	o := v.waiting[k][0]
 	intact, err := a.put(ctx, o)
 	switch {
+	case err != nil && a.replaceable(o):
+		a.config.Logger.Warn("replacing a base that cannot be uploaded with a new one", "index", o.Index, "error", err)
+		if err := a.spool.update(o.chain, func(v *view) { v.Base.Index = 0 }); err != nil {
+			return err
+		}
+		return a.spool.remove(o, false)
 	case err != nil:
 		a.checkDue.Store(true) // a store may lose objects when it fails
 	case !intact:
@@ -29,7 +36,7 @@ func (a *Archiver) upload(ctx context.Context, k kind) error {
 			if v.Base.StoredSequence == 0 || a.config.LogEvery == 0 || o.Time.After(v.Stored) {
 				v.Stored = o.Time
 			}
-			v.Base.StoredSequence = o.sequence
+			v.Base.StoredSequence, v.BaseStored, v.Location = o.sequence, time.Now(), a.config.Location
 		})
 		a.checkDue.Store(true)
 	}
@@ -37,6 +44,14 @@ func (a *Archiver) upload(ctx context.Context, k kind) error {
 		return err
 	}
 	return a.spool.remove(o, intact)
+}
+
+// replaceable reports whether an object is a base that blocks the next one, although the store has an
+// earlier base and the log up to it.
+func (a *Archiver) replaceable(o object) bool {
+	v := a.spool.view()
+	return o.kind == baseKind && o.chain == v.Chain && v.Base.StoredSequence > 0 && v.Log.Index >= o.Index &&
+		v.Stored.After(o.Time) && elapsed(v.Base.Taken, a.config.BaseEvery)
 }
 
 // put uploads a spooled object, if it is intact.
@@ -52,7 +67,13 @@ func (a *Archiver) put(ctx context.Context, o object) (intact bool, err error) {
 	if _, err := io.Copy(digest, contextReader{ctx, f}); err != nil || !bytes.Equal(digest.Sum(nil), o.digest[:]) {
 		return false, err
 	}
-	return true, a.config.Store.Put(ctx, o.name(), io.NewSectionReader(f, 0, o.size))
+	if err := a.checkPresent(ctx); errors.Is(err, errAbsent) { // a store that cannot list may still write
+		return true, err
+	}
+	if err = a.config.Store.Put(ctx, o.name(), io.NewSectionReader(f, 0, o.size)); err == nil {
+		a.witness.Store(new(o.name()))
+	}
+	return true, err
 }
 
 // contextReader fails once its context has ended.

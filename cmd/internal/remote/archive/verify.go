@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
@@ -15,29 +16,38 @@ import (
 // maxLogDelay is how far the stored log may be behind a base. They are uploaded independently.
 const maxLogDelay = time.Minute
 
+// maxListings is how often Verify looks for the newest point while pruning removes its objects.
+const maxListings = 5
+
 // Report is the result of Verify.
 type Report struct {
 	Bases, LogObjects int
 	Hashes            int // of the cluster that the replay has reproduced
-	Problems          []string
+	// Failure is why the newest point cannot be restored, or has no log. It is nil for a healthy archive.
+	Failure error
+	// Problems describes every fault, also one that affects only earlier points.
+	Problems []string
 }
 
 // Verify reads every object of the chains, replays the log, and compares the state's hash with those in
-// the log and in the bases. It returns an error only if it could not finish.
+// the log and in the bases. It then restores the newest point. It returns an error only if it could not
+// finish, which says nothing about the archive.
 func (r *Reader) Verify(ctx context.Context, list Catalog) (Report, error) {
 	v := verifier{reader: r}
-	for i, c := range list {
-		v.Problems = append(v.Problems, c.Problems...)
-		if !slices.ContainsFunc(list[i+1:], func(later *Chain) bool { return later.Cluster == c.Cluster }) {
-			v.checkLogContinues(c)
-		}
+	var listed []string
+	for _, c := range list {
+		listed = append(listed, c.Problems...)
 		for _, period := range c.Ranges {
 			if err := v.verifyRange(ctx, period); err != nil {
 				return v.Report, err
 			}
 		}
 	}
-	return v.Report, nil
+	list, err := v.restoreNewest(ctx)
+	for _, c := range list { // uploads and pruning cause problems that do not last
+		v.Problems = append(v.Problems, filter(c.Problems, func(p string) bool { return slices.Contains(listed, p) })...)
+	}
+	return v.Report, err
 }
 
 type verifier struct {
@@ -45,28 +55,55 @@ type verifier struct {
 	reader *Reader
 }
 
-// note records a problem of the archive, and returns any other error.
-func (v *verifier) note(ctx context.Context, err error) error {
-	if err == nil || ctx.Err() != nil || errors.Is(err, ErrNoKey) || errors.As(err, new(workDirError)) {
-		return err
+// restoreNewest sets Failure, and returns the chains as they are now.
+func (v *verifier) restoreNewest(ctx context.Context) (Catalog, error) {
+	for attempt := 1; ; attempt++ {
+		all, err := List(ctx, v.reader.Store, "")
+		if err != nil {
+			return nil, err
+		}
+		switch s, route, err := v.reader.restore(ctx, all, Target{}); {
+		case errors.Is(err, errRemoved) && attempt < maxListings:
+			continue
+		case inconclusive(err), err != nil && ctx.Err() != nil:
+			return nil, err
+		case err != nil:
+			v.Failure = err
+		default:
+			s.Close()
+			v.Failure = v.checkLogContinues(route.chain)
+		}
+		return all, nil
 	}
-	v.Problems = append(v.Problems, err.Error())
+}
+
+// note records a problem of an object, and returns any error that would affect the others too.
+func (v *verifier) note(ctx context.Context, err error) error {
+	switch {
+	case err == nil, errors.Is(err, errRemoved): // by pruning
+	case errors.Is(err, ErrWrongKey), errors.Is(err, objstore.ErrCold):
+		v.Problems = append(v.Problems, "could not verify "+err.Error())
+	case ctx.Err() != nil, inconclusive(err):
+		return err
+	default:
+		v.Problems = append(v.Problems, err.Error())
+	}
 	return nil
 }
 
-// checkLogContinues records a problem if a chain has no log, or a base long after its last log object.
-func (v *verifier) checkLogContinues(c *Chain) {
-	if len(c.logs) == 0 && !v.reader.AcceptNoLog {
-		v.Problems = append(v.Problems, fmt.Sprintf("chain %s has no log, so only its bases can be restored; "+
-			"check the archiver, or pass --accept-no-log if it runs with --log-every 0", c.ID))
-	}
-	if len(c.logs) == 0 || len(c.bases) == 0 {
-		return
+// checkLogContinues returns an error if a chain has no log, or a base long after its last log object.
+func (v *verifier) checkLogContinues(c *Chain) error {
+	if len(c.logs) == 0 && v.reader.AcceptNoLog {
+		return nil
+	} else if len(c.logs) == 0 {
+		return fmt.Errorf("chain %s has no log, so only its bases can be restored; "+
+			"check the archiver, or pass --accept-no-log if it runs with --log-every 0", c.ID)
 	}
 	if log, base := c.logs[len(c.logs)-1], c.bases[len(c.bases)-1]; base.Time.Sub(log.Time) > maxLogDelay {
-		v.Problems = append(v.Problems, fmt.Sprintf("chain %s: the log ends at %s, before the base at %s; "+
-			"the rest is missing, or has not been uploaded yet", c.ID, log.Point, base.Point))
+		return fmt.Errorf("chain %s: the log ends at %s, before the base at %s; "+
+			"the rest is missing, or has not been uploaded yet", c.ID, log.Point, base.Point)
 	}
+	return nil
 }
 
 func (v *verifier) verifyRange(ctx context.Context, r Range) error {

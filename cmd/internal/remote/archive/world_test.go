@@ -6,12 +6,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -51,6 +53,7 @@ type fakeCluster struct {
 	term      uint64
 	compacted uint64 // the last index that is no longer served
 	down      bool
+	streams   int           // that are open; a node allows two
 	logError  error         // of every log stream
 	hashError uint64        // added to the hash in heartbeats
 	skew      time.Duration // of the clock in heartbeats and backups
@@ -116,10 +119,14 @@ var errDown = errors.New("connection refused")
 // chunks is a body that calls next whenever it is empty.
 type chunks struct {
 	bytes.Buffer
-	next func(*bytes.Buffer) error
+	next   func(*bytes.Buffer) error
+	closed func()
 }
 
-func (c *chunks) Close() error { return nil }
+func (c *chunks) Close() error {
+	c.closed()
+	return nil
+}
 
 func (c *chunks) Read(b []byte) (int, error) {
 	if c.Len() == 0 {
@@ -176,7 +183,14 @@ func (c *fakeCluster) Log(ctx context.Context, from uint64) (io.ReadCloser, erro
 	}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return body, errors.Join(check(), logstream.WriteHeader(body, logstream.Header{Cluster: c.id}))
+	if err := check(); err != nil {
+		return nil, err
+	} else if c.streams == 2 {
+		return nil, errors.New("too many log streams")
+	}
+	c.streams++
+	body.closed = func() { c.set(func() { c.streams-- }) }
+	return body, logstream.WriteHeader(body, logstream.Header{Cluster: c.id})
 }
 
 // memoryStore fails the test if an object changes.
@@ -187,6 +201,9 @@ type memoryStore struct {
 	err     error // of every call; Put stores the object nevertheless if lying is set
 	lying   bool
 	gets    int
+	cold    map[string]string // storage classes by name
+	// before may refuse a "put", "get" or "delete", or cut a "read" halfway. It runs under the lock.
+	before func(verb, name string) error
 }
 
 var _ objstore.Store = (*memoryStore)(nil)
@@ -200,7 +217,33 @@ func (s *memoryStore) do(f func()) error {
 
 func (s *memoryStore) fail(err error) { _ = s.do(func() { s.err = err }) }
 
+func (s *memoryStore) intercept(before func(verb, name string) error) {
+	_ = s.do(func() { s.before = before })
+}
+
+// refuse fails one kind of call for the names with a suffix.
+func (s *memoryStore) refuse(verb, suffix string, err error) {
+	s.intercept(func(called, name string) error {
+		if called == verb && strings.HasSuffix(name, suffix) {
+			return err
+		}
+		return nil
+	})
+}
+
+func (s *memoryStore) refusal(verb, name string) (err error) {
+	_ = s.do(func() {
+		if s.before != nil {
+			err = s.before(verb, name)
+		}
+	})
+	return err
+}
+
 func (s *memoryStore) Put(_ context.Context, name string, content *io.SectionReader) error {
+	if err := s.refusal("put", name); err != nil {
+		return err
+	}
 	data, err := io.ReadAll(content)
 	return errors.Join(err, s.do(func() {
 		if old, ok := s.objects[name]; ok && !bytes.Equal(old, data) {
@@ -212,16 +255,25 @@ func (s *memoryStore) Put(_ context.Context, name string, content *io.SectionRea
 	}))
 }
 
-func (s *memoryStore) Get(_ context.Context, name string) (body io.ReadCloser, err error) {
-	err = s.do(func() { body, s.gets = io.NopCloser(bytes.NewReader(s.objects[name])), s.gets+1 })
-	return body, err
+func (s *memoryStore) Get(_ context.Context, name string) (io.ReadCloser, error) {
+	var data []byte
+	var found bool
+	if err := cmp.Or(s.refusal("get", name), s.do(func() { data, found = s.objects[name]; s.gets++ })); err != nil {
+		return nil, err
+	} else if !found {
+		return nil, fs.ErrNotExist
+	}
+	if err := s.refusal("read", name); err != nil {
+		return io.NopCloser(io.MultiReader(bytes.NewReader(data[:len(data)/2]), iotest.ErrReader(err))), nil
+	}
+	return io.NopCloser(bytes.NewReader(data)), nil
 }
 
 func (s *memoryStore) List(_ context.Context, prefix, after string, visit func(objstore.Entry)) error {
 	return s.do(func() {
 		for name, data := range s.objects {
 			if strings.HasPrefix(name, prefix) && name > after {
-				visit(objstore.Entry{Name: name, Size: int64(len(data))})
+				visit(objstore.Entry{Name: name, Size: int64(len(data)), ColdClass: s.cold[name]})
 			}
 		}
 	})
@@ -233,6 +285,9 @@ func (s *memoryStore) Has(_ context.Context, name string) (found bool, err error
 }
 
 func (s *memoryStore) Delete(_ context.Context, name string) error {
+	if err := s.refusal("delete", name); err != nil {
+		return err
+	}
 	return s.do(func() { delete(s.objects, name) })
 }
 
@@ -268,7 +323,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{fakeCluster: newFakeCluster(t, "c1"), store: &memoryStore{t: t, objects: map[string][]byte{}}}
 		to, keys := newKey(t)
-		w.config = Config{Store: w.store, StateDir: t.TempDir(), Recipients: to, SpoolBytes: 1 << 30,
+		w.config = Config{Store: w.store, Location: "memory", StateDir: t.TempDir(), Recipients: to, SpoolBytes: 1 << 30,
 			Logger:    slog.New(slog.NewTextHandler(t.Output(), nil)),
 			BaseEvery: time.Hour, LogEvery: 5 * time.Second, ChainEvery: time.Minute}
 		w.reader = Reader{Store: w.store, Keys: keys, WorkDir: t.TempDir()}
@@ -376,7 +431,7 @@ func (w *world) verify() Report {
 
 func (w *world) expectIntact(chains int) {
 	w.t.Helper()
-	if report, list := w.verify(), w.list(); len(report.Problems) > 0 || len(list) != chains {
-		w.t.Fatalf("want %d intact chains, got %s with %q", chains, list, report.Problems)
+	if report, list := w.verify(), w.list(); report.Failure != nil || len(report.Problems) > 0 || len(list) != chains {
+		w.t.Fatalf("want %d intact chains, got %s with %+v", chains, list, report)
 	}
 }
