@@ -1,10 +1,17 @@
 package cli
 
 import (
+	"bufio"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // archiveFixture was written in format 1, for the key beside it. Users have such archives, so never
@@ -45,7 +52,7 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	failsWith(t, "no queue", restore("--queue", "other", "--into", "new")...)
 	failsWith(t, "is a stream", restore("--queue", "events", "--into", "new")...)
 
-	succeedsWith(t, "warren links release", restore("--standby", "--promote-file", secretFile(t, ""))...)
+	succeedsWith(t, "warren links release", restore()...)
 	failsWith(t, "not empty", restore()...)
 	failsWith(t, "must name a new queue", restore("--queue", "orders", "--into", "orders")...)
 	succeedsWith(t, "messages 3", restore("--queue", "orders", "--into", "new", "--until", beforeFixturePurge)...)
@@ -70,6 +77,91 @@ func TestVerifyAnArchiveWithoutLog(t *testing.T) {
 	}
 	if out := warren(t, "", append(verify, "--accept-no-log")...); !strings.Contains(out, "valid archive: bases 1, log objects 0") {
 		t.Errorf("got %s", out)
+	}
+}
+
+func TestVerifySaysWhatIsAffected(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, os.DirFS(archiveFixture)))
+	verify := []string{"archive", "verify", dir, "--quiet", "--identity-file", fixtureKey}
+	failsWith(t, "could not verify", append(verify, "--work-dir", secretFile(t, ""))...)
+
+	earlier := filepath.Join(dir, "3b88aa1b95a6a29d", "000000000000")
+	must(t, os.Mkdir(earlier, 0o700))
+	must(t, os.WriteFile(filepath.Join(earlier, "000000000001-9-20270101T000000.000Z-"+strings.Repeat("0", 64)+".backup"), nil, 0o600))
+	if out, failure, status := try("", verify...); status != 0 || strings.Contains(out, "valid") || !strings.Contains(failure, "corrupt") {
+		t.Errorf("status %d, %q, %q; want a success that names the corrupt base", status, out, failure)
+	}
+	if _, failure, status := try("", append(verify, "--strict")...); status != 1 || !strings.Contains(failure, "failed verification") {
+		t.Errorf("with --strict: status %d, %q", status, failure)
+	}
+}
+
+func TestStandbyPromotesNeitherByAccidentNorOldData(t *testing.T) {
+	node, dir, promote := startNode(t, anyPorts(t.TempDir())...), t.TempDir(), secretFile(t, "")
+	must(t, os.Chtimes(promote, time.Time{}, time.Now().Add(-time.Hour)))
+	must(t, os.CopyFS(dir, os.DirFS(archiveFixture)))
+	late, err := filepath.Glob(filepath.Join(dir, "*", "*", "*-23-*.log"))
+	must(t, err)
+	for _, name := range late {
+		must(t, os.Rename(name, name+".hidden"))
+	}
+	r, w := io.Pipe()
+	status := make(chan int, 1)
+	go func() {
+		defer w.Close()
+		status <- Main([]string{"restore", "--from", dir, "--identity-file", fixtureKey, "--standby", "--promote-file", promote,
+			"--servers", node.native, "--timeout", "1m"}, Streams{strings.NewReader(""), io.Discard, w})
+	}()
+	lines := bufio.NewScanner(r)
+	await := func(want string) {
+		t.Helper()
+		for lines.Scan() {
+			if strings.Contains(lines.Text(), want) {
+				return
+			}
+			t.Log(lines.Text())
+		}
+		t.Fatalf("the standby exited with %d before it logged %q", <-status, want)
+	}
+	await(`following the archive" index=21`)
+	for _, name := range late {
+		must(t, os.Rename(name+".hidden", name))
+	}
+	must(t, os.Rename(secretFile(t, "21"), promote))
+	await("asks for index 21")
+	must(t, os.Truncate(promote, 0))
+	_, _ = io.Copy(io.Discard, r)
+	if got := <-status; got != 0 {
+		t.Fatalf("the promotion exited with %d", got)
+	}
+	if got := warren(t, "", "get", "orders", "--servers", node.native, "--timeout", "1m"); got != "4\n" {
+		t.Errorf("got %q, want the newest message", got)
+	}
+}
+
+func TestCutDownloadOfABackupResumes(t *testing.T) {
+	var cuts atomic.Int32
+	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		whole := httptest.NewRecorder()
+		http.ServeFile(whole, r, backupFixture)
+		if r.Header.Get("Range") == "" {
+			cuts.Add(1)
+			whole.Body.Truncate(whole.Body.Len() / 2)
+		}
+		maps.Copy(w.Header(), whole.Header())
+		w.WriteHeader(whole.Code)
+		_, _ = whole.Body.WriteTo(w)
+	}))
+	defer store.Close()
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	node := startNode(t, anyPorts(t.TempDir())...)
+	for _, command := range [][]string{{"backup", "verify"}, {"restore", "--quiet", "--servers", node.native, "--timeout", "1m", "--from"}} {
+		warren(t, "", append(command, "s3://bucket/file", "--s3-endpoint", store.URL, "--s3-region", "here")...)
+	}
+	if cuts.Load() != 2 {
+		t.Errorf("%d downloads were cut, want one for each command", cuts.Load())
 	}
 }
 
@@ -112,6 +204,7 @@ func TestArchiveUsageErrors(t *testing.T) {
 		restore + " --identity-file AGE-SECRET-KEY-1HIDDEN": "name of a file",
 		restore + " --until 2027-01-01T10:00:00":            "zone",
 		restore + " --queue a":                              "together",
+		restore + " --metrics-addr :1":                      "needs --standby",
 		restore + " --standby":                              "together",
 		restore + " --standby --promote-file a --until 1":   "newest point",
 		"restore --until 5 --from " + backupFixture:         "need an archive",

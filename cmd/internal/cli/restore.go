@@ -19,7 +19,7 @@ import (
 type restoreCommand struct {
 	backupTarget
 	From           string `required:"" nonempty:"" placeholder:"LOCATION" help:"Backup file or archive to load: a path, s3://BUCKET/NAME, or - for standard input."`
-	Until          string `nonempty:"" placeholder:"TIME" help:"Point of an archive to restore: a time with its zone, such as 2027-01-31T14:05:00Z, or a log index (default: the newest)."`
+	Until          string `nonempty:"" placeholder:"TIME" help:"Point of an archive to restore: a time with its zone, such as 2027-01-31T14:05:00Z, @UNIX_SECONDS, '10 minutes ago', or a log index (default: the newest)."`
 	Queue          string `nonempty:"" placeholder:"NAME" help:"Restore only the messages of this queue of --vhost, into a cluster that may be in use. Needs --into."`
 	Into           string `nonempty:"" placeholder:"NAME" help:"Queue to create for the messages of --queue."`
 	HoldLinks      bool   `help:"Keep restored shovels and federation links stopped until warren links release. Those of an archive are always held."`
@@ -27,6 +27,7 @@ type restoreCommand struct {
 	PromoteFile    string `nonempty:"" placeholder:"FILE" help:"File whose creation makes --standby restore the archive."`
 	AcceptMismatch bool   `help:"Restore an archive even if the replayed state's hash differs from the cluster's."`
 	replayFlags
+	standbyFlags
 }
 
 func (c *restoreCommand) check(command *kong.Context) error {
@@ -35,6 +36,8 @@ func (c *restoreCommand) check(command *kong.Context) error {
 		return usageErrorf("--queue and --into must be given together")
 	case c.Standby != (c.PromoteFile != ""):
 		return usageErrorf("--standby and --promote-file must be given together")
+	case !c.Standby && c.MetricsAddr != "":
+		return usageErrorf("--metrics-addr needs --standby")
 	case c.Standby && c.Queue+c.Until != "":
 		return usageErrorf("--standby restores the whole cluster at the newest point: omit --queue and --until")
 	case c.Queue != "" && c.HoldLinks:
@@ -66,6 +69,7 @@ func (c *restoreCommand) restore(ctx context.Context, std Streams) error {
 	if c.Standby {
 		return c.runStandby(ctx, std)
 	}
+	c.retryReads(c.messages(std))
 	in, err := c.openBackup(ctx, c.From, std.In)
 	if errors.Is(err, errNotAFile) {
 		return c.restoreArchive(ctx, std)

@@ -49,6 +49,9 @@ func (c *restoreCommand) restoreArchive(ctx context.Context, std Streams) (err e
 // that an archive's last objects are missing.
 func (c *restoreCommand) sendState(ctx context.Context, state *archive.State, std Streams) error {
 	debug.FreeOSMemory() // reading the state maps its index into memory
+	if state.Note != "" {
+		warn(std.Err, state.Note)
+	}
 	if state.Differs {
 		warn(std.Err, fmt.Sprintf("the replayed state differs from the cluster's; the hashes last matched at index %d", state.Matched))
 	}

@@ -23,19 +23,14 @@ const (
 	standbyLogInterval = time.Minute
 )
 
+type standbyFlags struct {
+	MetricsAddr string `nonempty:"" placeholder:"HOST:PORT" help:"Address on which --standby serves Prometheus metrics at /metrics (default: none)."`
+}
+
 // promotion is what the promote file asks for.
 type promotion struct {
 	requested bool
 	index     uint64 // the only one to restore, or 0 for the archive's newest
-}
-
-func readPromotion(file string) (p promotion) {
-	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
-		text, _ := config.ReadSecret(file) // one line, in any editor's encoding
-		p.requested = true
-		p.index, _ = strconv.ParseUint(strings.TrimSpace(text), 10, 64)
-	}
-	return p
 }
 
 // runStandby replays an archive until it is promoted. Once it has a state, which may become the only
@@ -44,25 +39,36 @@ func (c *restoreCommand) runStandby(ctx context.Context, std Streams) error {
 	if _, err := os.ReadDir(filepath.Dir(c.PromoteFile)); err != nil {
 		return usageErrorf("--promote-file: %w", err)
 	}
+	leftover, _ := os.Stat(c.PromoteFile)
 	std.Err = &logWriter{to: std.Err}
 	reader, err := c.prepareReplay(ctx, std)
 	if err != nil {
 		return err
 	}
-	s := &standbyRun{Standby: archive.NewStandby(*reader), file: c.PromoteFile, log: standbyLog{Logger: c.logger(std)}}
+	s := &standbyRun{Standby: archive.NewStandby(*reader), file: c.PromoteFile, leftover: leftover,
+		log: standbyLog{Logger: c.logger(std)}}
 	defer s.Close()
+	if leftover != nil {
+		s.log.Warn("ignoring the promote file because it is older than this standby; touch it to promote", "file", s.file)
+	}
+	stop, err := serveMetricsAt(c.MetricsAddr, s.Metrics())
+	if err != nil {
+		return err
+	}
+	defer stop()
 	for loaded := false; ctx.Err() == nil; poll.Sleep(ctx, standbyInterval) {
-		p := readPromotion(s.file)
+		p := s.readPromotion()
 		state, err := s.step(ctx, p)
 		if state != nil {
 			if err = c.sendState(ctx, state, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
 				if info, failed := os.Stat(s.file); err == nil && failed == nil && (info.Size() == 0 || p.index > 0) {
-					_ = os.Remove(s.file) // it would promote the next standby at once
+					_ = os.Remove(s.file) // the next standby would warn of it
 				}
 				return err
 			}
 		}
-		if loaded = loaded || s.Loaded(); !loaded && (p.requested || !errors.Is(err, archive.ErrEmpty)) {
+		awaitsBase := errors.Is(err, archive.ErrEmpty) || errors.As(err, new(*archive.Refusal))
+		if loaded = loaded || s.Loaded(); !loaded && (p.requested || !awaitsBase) {
 			return err
 		}
 		if p.requested {
@@ -77,8 +83,20 @@ func (c *restoreCommand) runStandby(ctx context.Context, std Streams) error {
 type standbyRun struct {
 	*archive.Standby
 	file      string
+	leftover  os.FileInfo // the file at the start, or nil
 	log       standbyLog
 	announced uint64 // the index that was last offered for the file
+}
+
+// readPromotion ignores a leftover file until it is touched or written.
+func (s *standbyRun) readPromotion() promotion {
+	info, err := os.Stat(s.file)
+	if err != nil || !info.Mode().IsRegular() || s.leftover != nil && info.ModTime().Equal(s.leftover.ModTime()) {
+		return promotion{}
+	}
+	text, _ := config.ReadSecret(s.file) // one line, in any editor's encoding
+	index, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+	return promotion{requested: true, index: index}
 }
 
 // step advances the standby, and returns the state if it is to be restored.
@@ -90,6 +108,10 @@ func (s *standbyRun) step(ctx context.Context, p promotion) (*archive.State, err
 		if err := s.read(ctx, s.CatchUp); err != nil {
 			return nil, err
 		}
+	} else if !s.Reachable(ctx) {
+		s.log.Warn("the store does not answer, and may have a newer point than the promote file names")
+	} else if err := s.CatchUp(ctx); err != nil { // the index must not discard what the store can still deliver
+		s.log.Warn("the archive's newest point cannot be reached", "error", err)
 	}
 	state, err := s.State()
 	if err != nil {
@@ -112,7 +134,7 @@ func (s *standbyRun) read(ctx context.Context, f func(context.Context) error) er
 		at := state.Point()
 		watcher.Go(func() {
 			for running := true; running; running = poll.Sleep(ctx, standbyInterval/4) {
-				if p := readPromotion(s.file); p.index > 0 {
+				if p := s.readPromotion(); p.index > 0 {
 					interrupt()
 				} else if p.requested && s.announced != at.Index {
 					s.announced = at.Index
@@ -144,6 +166,7 @@ func (l *standbyLog) report(standby *archive.Standby, err error) {
 	if err != nil {
 		l.Warn("the standby has a problem; retrying", "error", err)
 	} else {
-		l.Info("the standby is following the archive", "index", state.Point().Index, "as_of", state.Point().Time)
+		l.Info("the standby is following the archive", "index", state.Point().Index, "as_of", state.Point().Time,
+			"cluster", state.Cluster)
 	}
 }
