@@ -30,3 +30,7 @@ scrape_configs:
   #     - targets: [archiver:15694]
   #       labels:
   #         warren_archive: production
+  # The same for a standby:
+  #     - targets: [standby:15695]
+  #       labels:
+  #         warren_standby: production

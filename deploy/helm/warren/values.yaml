@@ -186,7 +186,8 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# Runs an archiver in its own pod. See docs/operate/disaster-recovery.md.
+# Runs an archiver in its own pod. See docs/operate/disaster-recovery.md. The default of
+# settings.log-retention-bytes is then a tenth of persistence.size.
 archive:
   to: ""  # such as s3://BUCKET/PREFIX; empty runs none
   # Public keys from warren archive keygen. Without one, set noEncryption.

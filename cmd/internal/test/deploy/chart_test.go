@@ -118,6 +118,30 @@ func TestOptionalFields(t *testing.T) {
 	}
 }
 
+func TestArchiveValues(t *testing.T) {
+	const retention = "WARREN_LOG_RETENTION_BYTES"
+	for _, c := range []struct {
+		values, text string
+		count        int
+	}{
+		{`{}`, "readinessProbe: httpGet: {path: /healthz/ready, port: metrics}", 1},
+		{`{}`, retention + ` value: "1024MiB"`, 1},
+		{`persistence: {size: 1.5T}`, retention + ` value: "143051MiB"`, 1},
+		{`settings: {LOG_RETENTION_BYTES: auto}`, retention + ` value: "auto"`, 1},
+		{`extraEnv: [{name: ` + retention + `, value: auto}]`, retention, 1},
+		{`settings: {log-store: bolt}`, retention, 0},
+		{`archive: {to: ""}`, retention, 0},
+		{`{}`, "mountPath: /tmp", 2},
+		{`extraVolumeMounts: [{name: own, mountPath: /tmp/}]`, "mountPath: /tmp", 2},
+	} {
+		out, err := template(slices.Concat(valuesFile(t, `archive: {to: /a, noEncryption: true}`), valuesFile(t, c.values), quick)...)
+		check(t, err)
+		if got := strings.Count(strings.Join(strings.Fields(out), " "), c.text); got != c.count {
+			t.Errorf("with %s, %q appears %d times, want %d", c.values, c.text, got, c.count)
+		}
+	}
+}
+
 func TestProtocolSwitches(t *testing.T) {
 	for values, open := range map[string][]string{
 		"mqtt=null,stomp=null":                                                       nil,

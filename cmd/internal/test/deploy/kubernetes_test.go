@@ -209,7 +209,8 @@ func TestBackupAndRecovery(t *testing.T) {
 func TestArchiverPod(t *testing.T) {
 	t.Parallel()
 	k := newKubelet(newRelease(t, "warren", "archive"), "cluster.local")
-	const values = "replicaCount=1,tls.required=true"
+	// Without the setting, adding the archiver would restart the node.
+	const values = "replicaCount=1,tls.required=true,settings.log-retention-bytes=auto"
 	k.helm("--set", values)
 	nodes, _ := k.rollOut()
 	nodes[0].warren(t, "declare", "queue", "orders", "--durable")
@@ -222,8 +223,10 @@ func TestArchiverPod(t *testing.T) {
 		archiver := k.running["warren-archive-0"]
 		if archiver == nil {
 			return fmt.Errorf("there is no archiver; events: %s", k.warnings())
+		} else if !archiver.ready {
+			return fmt.Errorf("the archiver is not ready; events: %s", k.warnings())
 		}
-		_, err := archiver.exec(key, "/warren", "restore", "--from=/state/archive", "--identity-file", "-", "--work-dir=/state",
+		_, err := archiver.exec(key, "/warren", "restore", "--from=/state/archive", "--identity-file", "-",
 			"--queue=orders", "--into=restored")
 		return err
 	})

@@ -28,15 +28,14 @@ func startCluster(t *testing.T, name string, size int) *cluster {
 	return &cluster{name, nodes, proctest.API(t, patience, nodes.HTTP()...)}
 }
 
-// startArchiver returns the address of the archiver's metrics.
-func (c *cluster) startArchiver(t *testing.T) string {
+// startWithMetrics runs a command against the cluster, and returns the address of its metrics.
+func (c *cluster) startWithMetrics(t *testing.T, args ...string) string {
 	address, err := loopback.Addresses(1)
 	check(t, err)
-	archiver := &localcluster.Process{Name: "archiver", Path: proctest.Binary(t), Dir: t.TempDir(),
-		Args: []string{"archive", "run", "--to=archive", "--state-dir=state", "--no-encryption", "--timeout=1m",
-			"--servers", c.nodes.Servers()[0], "--metrics-addr", address[0]}}
-	check(t, archiver.Start())
-	t.Cleanup(func() { _ = archiver.Kill() })
+	command := &localcluster.Process{Name: args[0], Path: proctest.Binary(t), Dir: t.TempDir(),
+		Args: append(args, "--timeout=1m", "--servers", c.nodes.Servers()[0], "--metrics-addr", address[0])}
+	check(t, command.Start())
+	t.Cleanup(func() { _ = command.Kill() })
 	return address[0]
 }
 

@@ -46,7 +46,7 @@ func promtool(t *testing.T, input io.Reader, args ...string) {
 type prometheus string
 
 // startPrometheus runs the example configuration with shorter intervals and the clusters as targets.
-// The last cluster gets an archiver.
+// The last cluster gets an archiver and a standby.
 func startPrometheus(t *testing.T, clusters ...*cluster) prometheus {
 	rules, err := filepath.Abs(directory + "alerts.yml")
 	check(t, err)
@@ -59,8 +59,11 @@ func startPrometheus(t *testing.T, clusters ...*cluster) prometheus {
 	for _, c := range clusters {
 		config += fmt.Sprintf("- {targets: ['%s'], labels: {warren_cluster: %s}}\n      ", strings.Join(c.nodes.HTTP(), "', '"), c.name)
 	}
-	last := clusters[len(clusters)-1]
-	config += fmt.Sprintf("- {targets: ['%s'], labels: {warren_archive: %s}}\n", last.startArchiver(t), last.name)
+	last, store := clusters[len(clusters)-1], t.TempDir()
+	archiver := last.startWithMetrics(t, "archive", "run", "--to", store, "--state-dir=state", "--no-encryption")
+	standby := startCluster(t, "empty", 1).startWithMetrics(t, "restore", "--from", store, "--standby", "--promote-file=promote", "--work-dir=.")
+	config += fmt.Sprintf("- {targets: ['%s'], labels: {warren_archive: %s}}\n", archiver, last.name)
+	config += fmt.Sprintf("      - {targets: ['%s'], labels: {warren_standby: %s}}\n", standby, last.name)
 	dir := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o600))
 	address, err := loopback.Addresses(1)

@@ -351,10 +351,11 @@ groups:
   - name: warren-archive
     rules:
       - alert: WarrenArchiveBehind
-        # Fires when an archiver is down, or its archive is older than 1.5 upload intervals and a minute.
+        # Fires when an archiver is down or not ready, or its archive is older than 1.5 upload intervals and a minute.
         expr: |-
           group by (warren_cluster) (label_replace(
-            warren_archive_age_seconds > 1.5 * warren_archive_interval_seconds + 60 or up{warren_archive!=""} == 0, "warren_cluster", "$1", "warren_archive", "(.+)"
+            warren_archive_age_seconds > 1.5 * warren_archive_interval_seconds + 60 or warren_archive_ready == 0
+              or up{warren_archive!=""} == 0, "warren_cluster", "$1", "warren_archive", "(.+)"
           ))
         for: 5m
         labels: {severity: warning}
@@ -373,4 +374,44 @@ groups:
         annotations:
           summary: The archive of Warren cluster {{ $labels.warren_cluster }} has a gap
           description: A recent period cannot be restored.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#the-archive-is-behind
+
+      - alert: WarrenArchiveBaseOverdue
+        # Fires when an archiver has stored no base for 1.5 base intervals and a minute.
+        expr: |-
+          group by (warren_cluster) (label_replace(
+            warren_archive_base_age_seconds > 1.5 * warren_archive_base_interval_seconds + 60, "warren_cluster", "$1", "warren_archive", "(.+)"
+          ))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive of Warren cluster {{ $labels.warren_cluster }} gets no new base
+          description: The archive and the time of a restore keep growing.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#the-archive-is-behind
+
+      - alert: WarrenArchiveNotPruned
+        # Fires when an archiver stores bases, but has not pruned for 1.5 base intervals and a minute.
+        expr: |-
+          group by (warren_cluster) (label_replace(
+            warren_archive_prune_age_seconds > 1.5 * warren_archive_base_interval_seconds + 60
+              and warren_archive_prune_age_seconds > warren_archive_base_age_seconds, "warren_cluster", "$1", "warren_archive", "(.+)"
+          ))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive of Warren cluster {{ $labels.warren_cluster }} is not pruned
+          description: The archive keeps growing.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#the-archive-is-behind
+
+      - alert: WarrenStandbyBehind
+        # Fires when a standby is down, or its state is older than 5 minutes.
+        expr: |-
+          group by (warren_cluster) (label_replace(
+            warren_standby_age_seconds > 300 or up{warren_standby!=""} == 0, "warren_cluster", "$1", "warren_standby", "(.+)"
+          ))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The standby of Warren cluster {{ $labels.warren_cluster }} is behind
+          description: A promotion would be slow or refused, or would lack recent changes.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#the-archive-is-behind

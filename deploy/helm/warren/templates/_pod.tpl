@@ -43,6 +43,15 @@ resources: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
+{{/* Mounts the temporary directory. Takes the user's mounts, which may already have one. */}}
+{{- define "warren.tmpMount" -}}
+{{- $paths := list }}
+{{- range . }}{{ $paths = append $paths (clean .mountPath) }}{{ end }}
+{{- if not (has "/tmp" $paths) -}}
+- {name: warren-tmp, mountPath: /tmp}
+{{- end }}
+{{- end }}
+
 {{- define "warren.affinity" -}}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "warren.selector" . | fromYaml)) }}
 {{- $zone := set (deepCopy $term) "topologyKey" "topology.kubernetes.io/zone" }}
@@ -156,6 +165,15 @@ stomps: 61614
 {{- $_ := set $settings $name "off" }}
 {{- else if not (kindIs "invalid" $value) }}
 {{- $_ := set $settings $name (include "warren.setting" (list $name $value)) }}
+{{- end }}
+{{- end }}
+{{- /* The archiver catches up from the log that the nodes keep. bolt has no such setting. */}}
+{{- $extraEnv := toJson .Values.extraEnv }}
+{{- if and (.Values.archive).to (not (hasKey $settings "log-retention-bytes")) (ne (get $settings "log-store" | lower) "bolt")
+  (not (regexMatch "WARREN_LOG_(STORE|RETENTION_BYTES)" $extraEnv)) }}
+{{- $tenth := divf (include "warren.bytes" .Values.persistence.size) 10 1048576 | floor | int64 }}
+{{- if gt $tenth 64 }}
+{{- $_ := set $settings "log-retention-bytes" (printf "%dMiB" $tenth) }}
 {{- end }}
 {{- end }}
 {{- range $port, $number := include "warren.optionalPorts" . | fromYaml }}

@@ -41,18 +41,25 @@ but a number in a file may have been written as 012 or 1.10.
 {{- with .Values.definitions.inline }}{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toPrettyJson . }}{{ end }}{{ end }}
 {{- end }}
 
+{{/* Prints a Kubernetes quantity as a number, or nothing if it is invalid. */}}
+{{- define "warren.bytes" -}}
+{{- $quantity := include "warren.text" . }}
+{{- $number := regexFind "^[0-9]*\\.?[0-9]+([eE]\\+?[0-9]+)?" $quantity }}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := get $units (trimPrefix $number $quantity) }}
+{{- if and $number $unit }}{{ mulf $number $unit }}{{ end }}
+{{- end }}
+
 {{/* The value of --memory. */}}
 {{- define "warren.memory" -}}
 {{- $resources := .Values.resources | default dict }}
 {{- with ($resources.limits).memory | default ($resources.requests).memory }}
 {{- $quantity := include "warren.text" . }}
-{{- $number := regexFind "^[0-9]*\\.?[0-9]+([eE]\\+?[0-9]+)?" $quantity }}
-{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
-{{- $unit := get $units (trimPrefix $number $quantity) }}
-{{- if not (and $number $unit) }}
+{{- $bytes := include "warren.bytes" . }}
+{{- if not $bytes }}
 {{- fail (printf "resources: the memory %q is not a quantity such as 512Mi or 2Gi" $quantity) }}
 {{- end }}
-{{- $mebibytes := divf (mulf $number $unit $.Values.memoryPercent) 100 1048576 | floor | int64 }}
+{{- $mebibytes := divf (mulf $bytes $.Values.memoryPercent) 100 1048576 | floor | int64 }}
 {{- if lt $mebibytes 64 }}
 {{- fail (printf "resources: %v%% of the memory %s is less than the 64Mi that a node needs" $.Values.memoryPercent $quantity) }}
 {{- end }}

@@ -69,11 +69,18 @@ spec:
             {{- end }}
           ports:
             - {name: metrics, containerPort: 15694}
+          # A restart does not repair a store, so there is no liveness probe.
+          readinessProbe:
+            httpGet: {path: /healthz/ready, port: metrics}
+            periodSeconds: 5
+            timeoutSeconds: 5
           volumeMounts:
+            {{- include "warren.tmpMount" $archive.extraVolumeMounts | nindent 12 }}
             - {name: state, mountPath: /state}
             - {name: login, mountPath: /etc/warren/login, readOnly: true}
             {{- with $archive.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
+        - {name: warren-tmp, emptyDir: {}}
         - name: login
           projected:
             defaultMode: 288  # 0440

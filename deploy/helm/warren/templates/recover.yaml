@@ -21,8 +21,10 @@ spec:
           {{- include "warren.container" $ | nindent 10 }}
           args: [recover, --data-dir, /data, {{ ternary "--yes" "--dry-run" $confirm }}]
           volumeMounts:
+            {{- include "warren.tmpMount" list | nindent 12 }}
             - {name: data, mountPath: /data}
       volumes:
+        - {name: warren-tmp, emptyDir: {}}
         - name: data
           persistentVolumeClaim:
             claimName: {{ quote . }}

@@ -98,6 +98,7 @@ spec:
             {{- with get $.Values $probe }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- end }}
           volumeMounts:
+            {{- include "warren.tmpMount" .Values.extraVolumeMounts | nindent 12 }}
             - {name: data, mountPath: /data}
             - {name: auth, mountPath: /etc/warren/auth, readOnly: true}
             - {name: cluster, mountPath: /etc/warren/cluster, readOnly: true}
@@ -115,6 +116,7 @@ spec:
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
+        - {name: warren-tmp, emptyDir: {}}
         - name: auth
           secret:
             secretName: {{ include "warren.authSecret" . | quote }}
