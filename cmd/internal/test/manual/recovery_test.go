@@ -59,6 +59,69 @@ func TestStandbyOutlivesTheStore(t *testing.T) {
 	h.run("warren get copy --servers 127.0.0.2:5670 | cmp -n 1000000 - body")
 }
 
+// A cluster loses its majority and is recovered. Its archiver moves to another host, and then the site
+// is lost. One standby follows all of that, through a proxy that cuts connections. Finally the second
+// site is rebuilt from the same store.
+func TestDisastersInARow(t *testing.T) {
+	t.Parallel()
+	h := withS3(t)
+	h.write("proxy.py", readFile(t, "testdata/cutting_proxy.py"))
+	h.write("disasters", readFile(t, "testdata/disasters"))
+	h.start("proxy", "python3 -u proxy.py 8334 8333")
+	h.await("grep listening proxy.out")
+	h.run("warren archive keygen key >key.pub")
+	h.profile += ". ./disasters\n"
+	start := func(name, command string) {
+		t.Helper()
+		h.start(name, fmt.Sprintf("%s & echo $! >%s.pid; wait $!", command, name))
+	}
+	archiver := func(name, host string) {
+		t.Helper()
+		start(name, "run_archiver "+name+" "+host)
+		h.await("grep 'stored a base' " + name + ".err")
+	}
+
+	for _, n := range []string{"1", "2", "3"} {
+		start("n"+n, "run_node "+n+" --bootstrap-expect 3 --join 127.0.0.1,127.0.0.2,127.0.0.3")
+	}
+	start("n4", "run_node 4")
+	h.await("ready 1 2 3 4")
+	h.run("warren declare queue orders --durable; publish 1 1 2000")
+	archiver("first", "1")
+	start("standby", "run_standby 4")
+	h.await("grep following standby.err")
+	h.run("publish 1 2001 4000; consume 1 500")
+	h.await("archived")
+
+	t.Log("two of three nodes are lost")
+	h.run("stop KILL n1 n2 n3; rm -r data2 data3; warren recover --data-dir data1 --yes")
+	start("recovered", "run_node 1")
+	h.await("ready 1")
+	h.run("publish 1 4001 6000; consume 1 500")
+	h.await("archived")
+
+	t.Log("the archiver moves, with an overlap")
+	archiver("second", "1")
+	h.run("publish 1 6001 7000; stop TERM first; grep -x 0 first.status; publish 1 7001 9000")
+	h.await("archived")
+
+	t.Log("the site is lost")
+	h.run("stop KILL second recovered; rm -r data1 first second; verify; touch promote", "valid archive")
+	h.await("[ -s standby.status ]")
+	h.run("grep -x 0 standby.status; cat standby.err", "messages 8000,")
+	archiver("third", "4")
+	h.run("consume 4 4000; publish 4 9001 10000")
+	h.await("archived")
+
+	t.Log("the second site is lost")
+	h.run("stop KILL third n4; rm -r data4 third; verify", "valid archive")
+	start("n5", "run_node 5")
+	h.await("ready 5")
+	h.run("warren restore --from $ARCHIVE --identity-file key --servers 127.0.0.5:5670", "messages 5000,", "several histories")
+	h.run("consume 5 5000; cmp confirmed consumed; wc -l <consumed", "10000")
+	t.Log(h.run("sort proxy.out | uniq -c", "cut a request", "cut a response"))
+}
+
 // The replay compares its hash with that in each heartbeat, audit and base. The test is not parallel,
 // because warren chaos has deadlines.
 func TestArchiveUnderChaos(t *testing.T) {
