@@ -119,6 +119,17 @@ func TestOverlappingChainsAreOneHistory(t *testing.T) {
 	})
 }
 
+func TestStandbyLeavesAnEndedChainOfAnIdleCluster(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start()
+		s := w.standby()
+		stopFirst := w.startSecond()
+		stopFirst()
+		w.wait(relistAfter)
+		w.expectCaughtUp(s)
+	})
+}
+
 func TestClustersThatRanAtTheSameTimeNeedAChoice(t *testing.T) {
 	for name, id := range map[string]string{"another cluster": rebuiltID, "copied data directories": "c1"} {
 		t.Run(name, func(t *testing.T) {

@@ -132,7 +132,8 @@ func (s *Standby) reachNewest(ctx context.Context, all Catalog) error {
 		return err
 	}
 	plans, err := list.plans(Target{}, chosen)
-	if own := slices.IndexFunc(plans, func(p *plan) bool { return s.player != nil && p.chain.id() == s.player.base.chain }); own > 0 {
+	own := slices.IndexFunc(plans, func(p *plan) bool { return s.player != nil && p.chain.id() == s.player.base.chain })
+	if own > 0 && plans[0].To.Time.Sub(plans[own].To.Time) < relistAfter { // avoids loading a base
 		plans[0], plans[own] = plans[own], plans[0]
 	}
 	for _, route := range plans {
