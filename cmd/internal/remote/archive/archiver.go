@@ -168,8 +168,9 @@ func (a *Archiver) Run(parent context.Context) error {
 	return unread
 }
 
-// readToEnd spools the log up to the cluster's current point, which the first heartbeat of a new stream
-// marks. The previous stream must be closed, because a node allows few. The error wraps ErrIncomplete.
+// readToEnd spools the log up to the cluster's current point, which the first heartbeat of a new
+// stream marks. The previous stream must be closed, because a node allows few. The error wraps
+// ErrIncomplete.
 func (a *Archiver) readToEnd(ctx context.Context) error {
 	if a.config.LogEvery == 0 {
 		return nil

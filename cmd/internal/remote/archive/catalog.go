@@ -52,8 +52,8 @@ func findSequence(objects []object, sequence uint64) int {
 // Catalog lists chains, oldest first.
 type Catalog []*Chain
 
-// List returns the chains in a store. selected is empty, or the ID of a chain or a cluster. A cluster
-// includes those that were recovered from it.
+// List returns the chains in a store. selected is empty, or the ID of a chain or a cluster. A
+// cluster includes those that were recovered from it.
 func List(ctx context.Context, store objstore.Store, selected string) (Catalog, error) {
 	chains := map[chainID]*Chain{}
 	err := visitObjects(ctx, store, "", "", func(o object) {
@@ -140,7 +140,8 @@ func checkCold(lists ...[]object) error {
 	if count == 0 {
 		return nil
 	}
-	return fmt.Errorf("objects in the storage class %s: %d, beginning with %s; %w", first.coldClass, count, first.name(), objstore.ErrCold)
+	return fmt.Errorf("objects in the storage class %s: %d, beginning with %s; %w",
+		first.coldClass, count, first.name(), objstore.ErrCold)
 }
 
 func reaches(logs []object, base object) bool {

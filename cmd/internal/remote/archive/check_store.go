@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// How often the archiver checks that the store still has the newest base, and also all the log since.
+// How often the archiver checks that the store still has the newest base, and also all the log
+// since.
 const (
 	baseCheckInterval = 10 * time.Second
 	checkInterval     = 5 * time.Minute
@@ -26,8 +27,8 @@ type storeCheck struct {
 	err    error
 }
 
-// checkPresent returns errAbsent if the store has held a base, and now has no object at all. An unused
-// mount point looks like that, so nothing must be written there.
+// checkPresent returns errAbsent if the store has held a base, and now has no object at all. An
+// unused mount point looks like that, so nothing must be written there.
 func (a *Archiver) checkPresent(ctx context.Context) error {
 	if a.spool.view().Location != a.config.Location {
 		return nil
@@ -50,8 +51,8 @@ func (a *Archiver) checkPresent(ctx context.Context) error {
 	return cmp.Or(err, errAbsent)
 }
 
-// checkAtStart lets a chain begin at once in a store that lacks the current one, as after a change of the
-// store. It precedes the uploads, which would leave a log without a base there.
+// checkAtStart lets a chain begin at once in a store that lacks the current one, as after a change
+// of the store. It precedes the uploads, which would leave a log without a base there.
 func (a *Archiver) checkAtStart(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
@@ -84,8 +85,8 @@ func (a *Archiver) watchStore(ctx context.Context) error {
 	return err
 }
 
-// checkStore returns the chain's newest stored base. It ends the chain unless the store and the spool
-// hold that base and exactly the log since. onGap then changes the state further.
+// checkStore returns the chain's newest stored base. It ends the chain unless the store and the
+// spool hold that base and exactly the log since. onGap then changes the state further.
 func (a *Archiver) checkStore(ctx context.Context, v view, onGap func(*view)) (newest object, err error) {
 	if v.Chain == "" || v.Base.StoredSequence == 0 {
 		return newest, errChainEnded

@@ -22,9 +22,9 @@
 //
 // # Histories
 //
-// The chains of one cluster form a history, unless their names show that the index went back. A restore
-// uses any chain that has its target, and needs a choice only between histories. A recovered cluster is
-// a new history, whose ID names its origin.
+// The chains of one cluster form a history, unless their names show that the index went back. A
+// restore uses any chain that has its target, and needs a choice only between histories. A
+// recovered cluster is a new history, whose ID names its origin.
 //
 // # State directory
 //

@@ -30,7 +30,8 @@ func descends(cluster, ancestor string) bool {
 type selection string
 
 func (s selection) names(c *Chain) bool {
-	return slices.ContainsFunc([]string{c.Cluster, c.ID, string(c.id())}, func(id string) bool { return strings.EqualFold(id, string(s)) })
+	ids := []string{c.Cluster, c.ID, string(c.id())}
+	return slices.ContainsFunc(ids, func(id string) bool { return strings.EqualFold(id, string(s)) })
 }
 
 // only returns a selected chain, or the chains of a selected cluster and its descendants.
@@ -46,8 +47,8 @@ func filter[S ~[]E, E any](all S, keep func(E) bool) S {
 	return slices.DeleteFunc(slices.Clone(all), func(e E) bool { return !keep(e) })
 }
 
-// history is the chains of one cluster in which an index always means the same state. They may overlap,
-// or have gaps between them.
+// history is the chains of one cluster in which an index always means the same state. They may
+// overlap, or have gaps between them.
 type history struct {
 	chains  Catalog
 	cluster string
@@ -57,7 +58,9 @@ type history struct {
 // histories groups the chains, and sorts the groups by the time of their ends.
 func (list Catalog) histories() (all []*history) {
 	for _, c := range list {
-		at := slices.IndexFunc(all, func(h *history) bool { return h.cluster == c.Cluster && !slices.ContainsFunc(h.chains, c.contradicts) })
+		at := slices.IndexFunc(all, func(h *history) bool {
+			return h.cluster == c.Cluster && !slices.ContainsFunc(h.chains, c.contradicts)
+		})
 		if at < 0 { // later chains try the newest history first
 			at, all = 0, slices.Insert(all, 0, &history{cluster: c.Cluster, span: c.span})
 		}
@@ -78,8 +81,8 @@ func (c *Chain) contradicts(other *Chain) bool {
 		other.hadPassed(c.first) || other.hadPassed(c.last) || c.hadPassed(other.last)
 }
 
-// hadPassed reports whether the chain was beyond a point's index well before the point's time. Only a
-// later heartbeat shows by when an object's index was reached.
+// hadPassed reports whether the chain was beyond a point's index well before the point's time. Only
+// a later heartbeat shows by when an object's index was reached.
 func (c *Chain) hadPassed(p Point) bool {
 	for i := 1; i < len(c.logs); i++ {
 		if before, o := c.logs[i-1], c.logs[i]; before.Index > p.Index && o.Time.After(before.Time) {
@@ -135,7 +138,8 @@ func (list Catalog) newer(route *plan) *Chain {
 		if c.Cluster == own.Cluster {
 			continues = c.last.Index > route.To.Index && !c.contradicts(own) && !own.contradicts(c)
 		}
-		if !slices.Contains(route.history.chains, c) && (continues || c.follows(route.history.span) && c.first.Time.After(own.first.Time)) {
+		later := c.follows(route.history.span) && c.first.Time.After(own.first.Time)
+		if !slices.Contains(route.history.chains, c) && (continues || later) {
 			return c
 		}
 	}

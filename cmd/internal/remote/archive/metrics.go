@@ -16,8 +16,8 @@ func (a *Archiver) Age() time.Duration { return time.Since(a.spool.view().Stored
 
 func (a *Archiver) interval() time.Duration { return cmp.Or(a.config.LogEvery, a.config.BaseEvery) }
 
-// checkReady returns an error unless the store has what a restore of a recent point needs. The limit
-// of the age is that of the alert WarrenArchiveBehind.
+// checkReady returns an error unless the store has what a restore of a recent point needs. The
+// limit of the age is that of the alert WarrenArchiveBehind.
 func (a *Archiver) checkReady() error {
 	switch v, check := a.spool.view(), a.checked.Load(); {
 	case v.Chain == "" && len(v.Chains) > 0:

@@ -46,7 +46,8 @@ type plan struct {
 	base    int // the position in bases at which to begin
 	// The nearest points of the history's other ranges, or nil.
 	earlier, later *Point
-	// short is set if the target is the newest point, and objects beyond the range cannot be replayed.
+	// short is set if the target is the newest point, and objects beyond the range cannot be
+	// replayed.
 	short error
 }
 

@@ -27,9 +27,9 @@ func (a *Archiver) pruneAfterBase(ctx context.Context) error {
 	return err
 }
 
-// prune deletes what precedes the archiver's newest base that is older than Keep. The age must hold by
-// both the cluster's and the archiver's clock. Earlier chains, and those of other archivers of the same
-// clusters, are deleted once all their objects have that age.
+// prune deletes what precedes the archiver's newest base that is older than Keep. The age must hold
+// by both the cluster's and the archiver's clock. Earlier chains, and those of other archivers of
+// the same clusters, are deleted once all their objects have that age.
 func (a *Archiver) prune(ctx context.Context, v view, newest object) error {
 	list, err := List(ctx, a.config.Store, "")
 	if err != nil {

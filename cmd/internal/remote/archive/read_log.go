@@ -35,8 +35,8 @@ func (a *Archiver) checkSpool(v view) error {
 	return a.checkSpace(v, 0)
 }
 
-// readLog spools the log from one node until that fails. If final is set, it returns nil only once it
-// has spooled the first heartbeat.
+// readLog spools the log from one node until that fails. If final is set, it returns nil only once
+// it has spooled the first heartbeat.
 func (a *Archiver) readLog(ctx context.Context, final bool) error {
 	v, err := a.spool.wait(ctx, func(v view) bool { return v.Chain != "" && a.checkSpool(v) == nil })
 	if err != nil {

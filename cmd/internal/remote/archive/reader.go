@@ -105,7 +105,8 @@ func (c *content) Read(b []byte) (n int, err error) {
 	return n, c.err
 }
 
-// check reads the rest, and returns an error unless the object has arrived whole and matches its name.
+// check reads the rest, and returns an error unless the object has arrived whole and matches its
+// name.
 func (c *content) check() error {
 	switch _, err := io.Copy(io.Discard, c); {
 	case errors.Is(err, fs.ErrNotExist):

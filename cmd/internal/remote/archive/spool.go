@@ -34,7 +34,8 @@ type state struct {
 	Stored time.Time `json:"stored"`
 	// Location is that of the store which has last held a base.
 	Location string `json:"location,omitempty"`
-	// When a base was last stored, and the store last pruned. At first, both are when the archiver began.
+	// When a base was last stored, and the store last pruned. At first, both are when the archiver
+	// began.
 	BaseStored time.Time `json:"base_stored,omitzero"`
 	Pruned     time.Time `json:"pruned,omitzero"`
 

@@ -16,8 +16,8 @@ const relistAfter = 30 * time.Second
 // probeTimeout is how long Reachable waits for the store.
 const probeTimeout = 10 * time.Second
 
-// Standby keeps a state at the end of a growing archive. It follows the reader's chain or cluster through
-// gaps and recoveries. Only its metrics are safe for concurrent use.
+// Standby keeps a state at the end of a growing archive. It follows the reader's chain or cluster
+// through gaps and recoveries. Only its metrics are safe for concurrent use.
 type Standby struct {
 	reader   Reader
 	player   *player   // nil until a base is loaded
@@ -102,8 +102,8 @@ func (s *Standby) extend(ctx context.Context) error {
 	return err
 }
 
-// CatchUp returns nil only if the state has reached the archive's newest point. Otherwise it gets as far
-// as it can. It keeps its state until it has loaded a newer one, which it does after a gap.
+// CatchUp returns nil only if the state has reached the archive's newest point. Otherwise it gets
+// as far as it can. It keeps its state until it has loaded a newer one, which it does after a gap.
 func (s *Standby) CatchUp(ctx context.Context) error {
 	defer s.recordAge()
 	all, err := List(ctx, s.reader.Store, "")

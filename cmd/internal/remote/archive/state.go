@@ -85,7 +85,8 @@ type State struct {
 	// later comparison failed.
 	Matched uint64
 	Differs bool
-	// Note warns that the archive has another point which the operator may have meant. It may be empty.
+	// Note warns that the archive has another point which the operator may have meant. It may be
+	// empty.
 	Note string
 
 	replay  *fsm.Replay

@@ -90,8 +90,8 @@ func (a *Archiver) takeBase(ctx context.Context) error {
 	})
 }
 
-// pauseAfterGap protects a cluster from a series of bases when gaps repeat. A new or recovered cluster
-// ends the pause. It returns false if ctx ends first.
+// pauseAfterGap protects a cluster from a series of bases when gaps repeat. A new or recovered
+// cluster ends the pause. It returns false if ctx ends first.
 func (a *Archiver) pauseAfterGap(ctx context.Context, v view) bool {
 	pause := min(a.config.ChainEvery, a.config.BaseEvery)
 	for first := true; ctx.Err() == nil && !elapsed(v.Started, pause); first = false {

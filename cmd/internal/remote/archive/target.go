@@ -16,8 +16,8 @@ var (
 	unixTime = regexp.MustCompile(`^@[0-9]{1,10}(\.[0-9]+)?$`)
 	ageTerm  = regexp.MustCompile(`^([0-9]{1,5}(?:\.[0-9]+)?) ?(SECONDS?|SECS?|MINUTES?|MINS?|HOURS?|DAYS?|[SMHD]) ?`)
 	ageUnits = map[byte]time.Duration{'S': time.Second, 'M': time.Minute, 'H': time.Hour, 'D': 24 * time.Hour}
-	// zonedTime matches the text before a zone, the zone's offset, and a year after it. Of the names of
-	// zones, only those of UTC are unambiguous; others may follow an offset.
+	// zonedTime matches the text before a zone, the zone's offset, and a year after it. Of the
+	// names of zones, only those of UTC are unambiguous; others may follow an offset.
 	zonedTime = regexp.MustCompile(`^(?:(?:MON|TUE|WED|THU|FRI|SAT|SUN),? )?(.*?) ?` +
 		`(?:Z|UTC|GMT|(?:UTC|GMT)? ?([+-])([01]?[0-9]|2[0-3])(?::?([0-5][0-9]))?(?: [A-Z]{3,5})?)( [0-9]{4})?$`)
 	// dateLayouts have a place for one of the clockLayouts.
@@ -26,7 +26,8 @@ var (
 	clockLayouts = []string{"15:04:05", "15:04", "150405", "3:04:05 PM", "3:04 PM"}
 )
 
-// ParseTarget parses an index, a time with its zone, Unix seconds after an @, or a period before "ago".
+// ParseTarget parses an index, a time with its zone, Unix seconds after an @, or a period before
+// "ago".
 func ParseTarget(text string) (Target, error) {
 	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
 	if index, err := strconv.ParseUint(text, 10, 63); err == nil && index > 0 {

@@ -46,8 +46,8 @@ func (a *Archiver) upload(ctx context.Context, k kind) error {
 	return a.spool.remove(o, intact)
 }
 
-// replaceable reports whether an object is a base that blocks the next one, although the store has an
-// earlier base and the log up to it.
+// replaceable reports whether an object is a base that blocks the next one, although the store has
+// an earlier base and the log up to it.
 func (a *Archiver) replaceable(o object) bool {
 	v := a.spool.view()
 	return o.kind == baseKind && o.chain == v.Chain && v.Base.StoredSequence > 0 && v.Log.Index >= o.Index &&

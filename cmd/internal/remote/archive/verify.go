@@ -23,15 +23,16 @@ const maxListings = 5
 type Report struct {
 	Bases, LogObjects int
 	Hashes            int // of the cluster that the replay has reproduced
-	// Failure is why the newest point cannot be restored, or has no log. It is nil for a healthy archive.
+	// Failure is why the newest point cannot be restored, or has no log. It is nil for a healthy
+	// archive.
 	Failure error
 	// Problems describes every fault, also one that affects only earlier points.
 	Problems []string
 }
 
-// Verify reads every object of the chains, replays the log, and compares the state's hash with those in
-// the log and in the bases. It then restores the newest point. It returns an error only if it could not
-// finish, which says nothing about the archive.
+// Verify reads every object of the chains, replays the log, and compares the state's hash with
+// those in the log and in the bases. It then restores the newest point. It returns an error only if
+// it could not finish, which says nothing about the archive.
 func (r *Reader) Verify(ctx context.Context, list Catalog) (Report, error) {
 	v := verifier{reader: r}
 	var listed []string
@@ -91,7 +92,8 @@ func (v *verifier) note(ctx context.Context, err error) error {
 	return nil
 }
 
-// checkLogContinues returns an error if a chain has no log, or a base long after its last log object.
+// checkLogContinues returns an error if a chain has no log, or a base long after its last log
+// object.
 func (v *verifier) checkLogContinues(c *Chain) error {
 	if len(c.logs) == 0 && v.reader.AcceptNoLog {
 		return nil

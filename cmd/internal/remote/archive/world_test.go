@@ -202,7 +202,8 @@ type memoryStore struct {
 	lying   bool
 	gets    int
 	cold    map[string]string // storage classes by name
-	// before may refuse a "put", "get" or "delete", or cut a "read" halfway. It runs under the lock.
+	// before may refuse a "put", "get" or "delete", or cut a "read" halfway. It runs under the
+	// lock.
 	before func(verb, name string) error
 }
 

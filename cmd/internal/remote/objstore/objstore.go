@@ -16,7 +16,8 @@ var ErrCold = errors.New("cold storage cannot be read: retrieve the object first
 type Entry struct {
 	Name string
 	Size int64
-	// ColdClass is the storage class, if objects of that class must be retrieved before they are read.
+	// ColdClass is the storage class, if objects of that class must be retrieved before they are
+	// read.
 	ColdClass string
 }
 

@@ -59,9 +59,9 @@ func TestStandbyOutlivesTheStore(t *testing.T) {
 	h.run("warren get copy --servers 127.0.0.2:5670 | cmp -n 1000000 - body")
 }
 
-// A cluster loses its majority and is recovered. Its archiver moves to another host, and then the site
-// is lost. One standby follows all of that, through a proxy that cuts connections. Finally the second
-// site is rebuilt from the same store.
+// A cluster loses its majority and is recovered. Its archiver moves to another host, and then the
+// site is lost. One standby follows all of that, through a proxy that cuts connections. Finally the
+// second site is rebuilt from the same store.
 func TestDisastersInARow(t *testing.T) {
 	t.Parallel()
 	h := withS3(t)
