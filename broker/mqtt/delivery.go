@@ -102,8 +102,8 @@ func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool)
 			"--mqtt-text strict refuses such publishes", name))
 	case o.fits(&p):
 		return p, true
-	case !d.isOwn() && d.DeliveryCount+1 < maxOffers:
-		d.outcome, d.withheld = fsm.Return, "the message exceeds its maximum packet size"
+	case !d.isOwn() && d.DeliveryCount+d.Uncounted+1 < maxOffers:
+		d.outcome, d.withheld = fsm.Unseen, "the message exceeds its maximum packet size"
 	default:
 		o.reject(d, mqtt.Errorf(mqtt.PacketTooLarge,
 			"a message on %q exceeds the client's maximum packet size of %d bytes", p.Topic, o.maxPacket))

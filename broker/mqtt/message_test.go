@@ -137,3 +137,18 @@ func TestUndeliverableMessageGoesToAnotherMemberOrIsDeadLettered(t *testing.T) {
 		c.equal(c.Leader().Machine().Totals().Messages, 0)
 	})
 }
+
+// The message has text that is given up after two attempts.
+func TestWithheldMessageUsesNoAttempt(t *testing.T) {
+	run(t, func(c *cluster) {
+		for _, name := range []string{"a", "b", "c"} {
+			c.connect(name, with(mqtt.MaximumPacketSize, 100)).subscribe("$share/g/t", 1)
+		}
+		large, p := c.connect("large").subscribe("$share/g/t", 0), c.connect("p")
+		for range 2 {
+			p.post(mqtt.Message{Topic: "t", QoS: 1, Payload: []byte(strings.Repeat("m", 100)),
+				Properties: mqtt.Properties{}.WithUser("k", "\x01")})
+			large.expect("t=mmmmmmmm")
+		}
+	})
+}

@@ -146,7 +146,7 @@ func (o *outbound) inUse(id uint16) bool {
 func (o *outbound) assign(d *delivery) bool {
 	own := d.isOwn() && d.queue == mainQueue
 	if !d.isOwn() && !o.subscriptions.has(d.consumer) {
-		d.outcome, d.withheld = fsm.Return, "its subscription has ended"
+		d.outcome, d.withheld = fsm.Unseen, "its subscription has ended"
 		return true
 	}
 	for ; own && len(o.sent) > 0 && o.sent[0] < d.Sequence; o.sent = o.sent[1:] { // expired or dropped since the resume

@@ -17,7 +17,7 @@ const stepsTimeout = 10 * time.Second
 // waits for its step, so a batch can be repeated after a leader change.
 type steps struct {
 	fsm.AdvanceMQTT
-	settled  [fsm.Return + 1][]uint64 // delivery tags, by outcome
+	settled  [fsm.Unseen + 1][]uint64 // delivery tags, by outcome
 	settles  bool
 	withheld map[string][]uint64 // the tags of messages that the client was not sent or has refused, by reason
 }
@@ -70,7 +70,9 @@ func (n *connection) applySteps() {
 			n.channel.ReportWithheld(reason, tags)
 		}
 		for kind, tags := range batch.settled {
-			n.channel.SettleNow(fsm.SettleKind(kind), tags...)
+			if len(tags) > 0 {
+				n.channel.SettleNow(n.server.allowedKind(fsm.SettleKind(kind)), tags...)
+			}
 		}
 		n.Drained()
 		if !batch.advances() {
@@ -81,6 +83,17 @@ func (n *connection) applySteps() {
 			return
 		}
 	}
+}
+
+// allowedKind returns kind, or the most similar one that every possible leader can decode.
+func (s *Server) allowedKind(kind fsm.SettleKind) fsm.SettleKind {
+	switch level := s.config.FeatureLevel(); {
+	case kind != fsm.Unseen || level >= fsm.LevelClients:
+		return kind
+	case level >= fsm.LevelRequeue:
+		return fsm.Requeue
+	}
+	return fsm.Return
 }
 
 // nextSteps continues the exchanges that waited for a batch, and returns the next one, or nil.
