@@ -111,32 +111,24 @@ func parseDuration(text string) (time.Duration, bool) {
 	return d, err == nil
 }
 
-// isPlainDelay reports whether a value of x-delay is sent unchanged. Besides numbers, that applies
-// to values that cannot mean a time, which a forwarded message may have and the broker ignores.
+// isPlainDelay reports whether a value of x-delay is sent unchanged. That applies to numbers, also
+// as text, and to the empty and boolean values that a forwarded message may have.
 func isPlainDelay(value any) bool {
 	switch v := value.(type) {
 	case nil, bool, int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64, float32, float64:
 		return true
 	case string:
-		return !hasUnit(v)
+		return isPlainText(v)
 	case []byte:
-		return !hasUnit(v)
+		return isPlainText(string(v))
 	}
 	return false
 }
 
-// hasUnit reports whether text contains both a digit and something that is not part of a number.
-func hasUnit[T string | []byte](text T) bool {
-	var digit, other bool
-	for i := range len(text) {
-		switch c := text[i]; {
-		case '0' <= c && c <= '9':
-			digit = true
-		case c != '.' && c != '-' && c != '+':
-			other = true
-		}
-	}
-	return digit && other
+// isPlainText reports whether text is empty or a decimal number.
+func isPlainText(text string) bool {
+	_, err := strconv.ParseFloat(text, 64)
+	return text == "" || err == nil && strings.Trim(text, "+-.0123456789") == ""
 }
 
 // convertSetting converts an argument or a policy key. A duration gets the unit of its setting.

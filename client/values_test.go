@@ -104,14 +104,14 @@ func TestDelayHeader(t *testing.T) {
 func TestDelaysThatTheBrokerWouldIgnoreAreRefused(t *testing.T) {
 	simulate(t, func(s *simulated) {
 		for _, delay := range []any{"30 seconds", "1d", "PT30S", "00:30", "30000 ", "100000h", 100_000 * time.Hour,
-			timeout(time.Second), time.Now(), []string{"30s"}} {
+			timeout(time.Second), time.Now(), []string{"30s"}, "soon", []byte("soon"), "-", "1.2.3", "2027-01-02"} {
 			_, err := s.ch.Publish(s.ctx, "", "q", client.Message{Headers: table{"x-delay": delay}})
 			if !errors.Is(err, client.ErrPreconditionFailed) || !strings.Contains(err.Error(), "x-delay") {
 				s.Errorf("x-delay %#v: got %v, want a refusal that names the header", delay, err)
 			}
 		}
 		s.expectReady("q")
-		for _, delay := range []any{time.Duration(0), -time.Second, "-5s", int32(-30_000), "soon"} {
+		for _, delay := range []any{time.Duration(0), -time.Second, "-5s", int32(-30_000), "-30000", ""} {
 			s.sendWith("", "q", "m", table{"x-delay": delay})
 			s.first("q")
 		}
