@@ -310,7 +310,9 @@ func (s *state) dispatch(c Command) Result {
 	case *Once:
 		return s.applyOnce(c)
 	case *BeginRestore:
-		return s.applyBeginRestore()
+		return s.applyBeginRestore(c)
+	case *RecordRecovery:
+		return applyRecordRecovery(s, c)
 	case *RestorePart, *RestoreImage, *RestoreMessages, *RestoreShared, *FinishRestore:
 		return refuse(PreconditionFailed, "the restore was aborted")
 	case *FoundCluster:

@@ -53,3 +53,12 @@ func (i *image) resumeClock(target *image) {
 	i.Clock = max(i.Clock, target.Clock+target.v17.RealTime.Min-i.v17.RealTime.Max)
 	i.v17.RealTime.Stopped = i.Clock < target.Clock
 }
+
+// continueClock records the time since a backup as an offset of real time, so that no timer counts
+// it.
+func (i *image) continueClock(target *image) {
+	i.Clock++ // the backup's last timestamps keep their offset
+	t, behind := &target.v17.RealTime, target.Clock-i.Clock
+	i.v17.RealTime.Set(i.Clock, t.Offset(target.Clock)+behind, t.Min+behind, t.Max+behind, true)
+	i.v17.RealTime.Stopped = behind > 0
+}

@@ -82,6 +82,7 @@ type (
 	ReleaseLinks          = command.ReleaseLinks
 	OpenSession           = command.OpenSession
 	MarkLate              = command.MarkLate
+	RecordRecovery        = command.RecordRecovery
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
 	Steps                 = command.Steps
@@ -188,6 +189,7 @@ const (
 	OpReleaseLinks          = command.OpReleaseLinks
 	OpOpenSession           = command.OpOpenSession
 	OpMarkLate              = command.OpMarkLate
+	OpRecordRecovery        = command.OpRecordRecovery
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps

@@ -27,10 +27,13 @@ func (q *queue) deadlines() (d Deadlines, ok bool) {
 		d.Expiry = q.messages.NextExpiry()
 	}
 	if q.rules.Expires > 0 && !q.inUse {
-		d.Unused, d.UnusedSince = q.unusedSince+q.rules.Expires, q.unusedSince
+		d.Unused, d.UnusedSince = q.unusedDeadline(), q.unusedSince
 	}
 	return d, d.Expiry != 0 || d.Unused != 0
 }
+
+// unusedDeadline returns when x-expires deletes a queue that stays unused.
+func (q *queue) unusedDeadline() int64 { return max(q.unusedSince+q.rules.Expires, q.hold.End()) }
 
 // reportDeadlines adds the deadlines of a modified queue to the entry's effects, and updates the
 // indexes that the leader's background tasks read.

@@ -45,6 +45,7 @@ var featureLevels = []featureLevel{
 	18: {imageVersion: 20, hashVersion: 21},
 	19: {imageVersion: 21, hashVersion: 22},
 	20: {imageVersion: 22, hashVersion: 23},
+	21: {imageVersion: 23, hashVersion: 24},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.
@@ -63,6 +64,7 @@ const (
 	LevelRequeue         = feature.Requeue
 	LevelSTOMP           = feature.STOMP
 	LevelClients         = feature.Clients
+	LevelHold            = feature.Hold
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -55,7 +55,7 @@ func (q *queue) digestWithoutMessages() uint64 {
 	if q.pendingClaims != 0 {
 		h = digest.Mix(h, q.pendingClaims)
 	}
-	return q.mqtt.Mix(q.marks.Mix(h))
+	return q.hold.Mix(q.mqtt.Mix(q.marks.Mix(h)))
 }
 
 // hash returns the state hash: a hash of the global fields plus the sum of all objects' hashes.
@@ -86,6 +86,9 @@ func (s *state) hash() uint64 {
 	}
 	if s.featureLevel >= LevelStreams {
 		h = digest.Mix(h, s.trimmed)
+	}
+	if s.recovery != "" {
+		h = digest.String(h, s.recovery)
 	}
 	return h + s.realTime.Sum() + s.objectSum()
 }

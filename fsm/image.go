@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/clients"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
+	"github.com/warrenmq/warren/fsm/internal/tables/hold"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
@@ -67,6 +68,7 @@ type image struct {
 	v19 sectionV19
 	v20 sectionV20
 	v22 clients.Image
+	v23 hold.Image
 }
 
 type bootImage struct {
@@ -181,6 +183,7 @@ func (s *state) viewWithoutQueues() *stateView {
 	i.v11.Matches = s.matchesImages()
 	i.v11.Limits = s.limitImages()
 	i.v17.RealTime = s.realTime
+	i.v23.Recovery = s.recovery
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}
@@ -221,6 +224,9 @@ func (v *stateView) complete() *image {
 		i.Queues[n] = v.queues[n].image()
 		if record := v.queues[n].mqtt; record != nil {
 			i.v19.Queues = append(i.v19.Queues, *record)
+		}
+		if h := v.queues[n].hold; h != nil {
+			i.v23.Queues = append(i.v23.Queues, *h)
 		}
 		if set := v.queues[n].marks; set != nil {
 			i.v17.Marks = append(i.v17.Marks, set.Image(i.Queues[n].Number))
@@ -282,12 +288,13 @@ type queueView struct {
 	arrivals                            msgstore.Arrivals
 	marks                               *marks.Set
 	mqtt                                *mqttsession.Queue
+	hold                                *hold.Queue
 }
 
 func (q *queue) view() queueView {
 	return queueView{fixed: q, mark: q.mark, redeliveryMark: q.redeliveryMark, pendingClaims: q.pendingClaims,
 		unusedSince: q.unusedSince, hadConsumer: q.hadConsumer, inUse: q.inUse, draining: q.draining,
-		arrivals: q.messages.Arrivals(), marks: q.marks, mqtt: q.mqtt.Clone()}
+		arrivals: q.messages.Arrivals(), marks: q.marks, mqtt: q.mqtt.Clone(), hold: q.hold}
 }
 
 func (v *queueView) image() queueImage {

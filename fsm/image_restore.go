@@ -23,6 +23,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	s.index, s.term, s.clock, s.cluster, s.leader = i.Index, i.Term, i.Clock, i.Cluster, i.Leader
 	s.featureLevel, s.strategyExempt = i.v3.FeatureLevel, i.v3.StrategyExempt
 	s.lastNumber, s.producers.LastStamp = i.LastNumber, i.LastStamp
+	s.recovery = i.v23.Recovery
 	s.cursor = dropCursor{i.Cursor[0], i.Cursor[1]}
 	if s.realTime = i.v17.RealTime; !s.realTime.Load(s.clock) {
 		return fmt.Errorf("%w: the clock offsets are invalid", store.ErrManifest)
@@ -74,7 +75,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err != nil {
 		return err
 	}
-	ofMQTT := i.v19.queues()
+	ofMQTT, holds := i.v19.queues(), i.v23.ByNumber()
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]
 		if v == nil {
@@ -89,7 +90,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable,
 			exclusive: q.Exclusive, autoDelete: q.AutoDelete,
 			arguments: q.Arguments, owner: Session{Term: q.OwnerTerm, Number: q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
-			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince,
+			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince, hold: holds[q.Number],
 			pendingClaims: q.Awaited, draining: q.Lingers, marks: marks[q.Number], mqtt: ofMQTT[q.Number], messages: *m})
 	}
 	if err := s.pairQueues(&i.v19); err != nil {

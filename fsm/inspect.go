@@ -275,7 +275,7 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	defer m.mu.RUnlock()
 	var unused []UnusedQueue
 	for _, q := range m.state.expiring {
-		if !q.inUse && q.unusedSince+q.rules.Expires <= now {
+		if !q.inUse && q.unusedDeadline() <= now {
 			unused = append(unused, UnusedQueue{q.number, q.unusedSince})
 		}
 	}
@@ -301,13 +301,14 @@ func (m *Machine) Owners(term uint64, limit int) []Session {
 }
 
 // AbandonedQueues returns, in ascending order, the numbers of up to limit auto-delete queues that
-// lost their last consumer no later than the time before, in Unix ms (rule 12).
+// lost their last consumer no later than the time before, in Unix ms (rule 12). The end of a hold
+// counts as such a loss.
 func (m *Machine) AbandonedQueues(before int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var numbers []uint64
 	for n, q := range m.state.abandoned {
-		if q.unusedSince <= before {
+		if max(q.unusedSince, q.hold.End()) <= before {
 			numbers = append(numbers, n)
 		}
 	}

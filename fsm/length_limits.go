@@ -31,6 +31,9 @@ func (q *queue) ready() (count, bytes uint64) {
 	return count - min(copies, count), bytes - min(copyBytes, bytes)
 }
 
+// mustDrop reports whether a drop-head queue exceeds its limits by more than a hold allows.
+func (q *queue) mustDrop() bool { return q.rules.Exceeded(q.hold.Discount(q.ready())) }
+
 // hasCapacity reports whether the queue would accept that many more messages with that many body
 // bytes.
 func (q *queue) hasCapacity(messages, bytes uint64) bool {
@@ -65,7 +68,7 @@ func (s *state) trim(q *queue, limit int) (dropped uint64) {
 	if !q.rules.Limited() || q.rules.Overflow != arguments.DropHead {
 		return 0
 	}
-	for q.rules.Exceeded(q.ready()) {
+	for q.mustDrop() {
 		if limit == 0 {
 			if s.overfull[q.number] == nil {
 				s.overfull[q.number] = q
@@ -95,7 +98,7 @@ func (s *state) limitsChanged(q *queue) {
 		s.refusing[q.number] = q
 	}
 	delete(s.overfull, q.number)
-	if q.rules.Overflow == arguments.DropHead && q.rules.Exceeded(q.ready()) {
+	if q.rules.Overflow == arguments.DropHead && q.mustDrop() {
 		s.overfull[q.number] = q
 		s.entry.overfull = true
 	}

@@ -87,6 +87,9 @@ func (s *state) applyConsumerPresence(c *ConsumerPresence) Result {
 	s.touch(q)
 	if c.Present {
 		q.hadConsumer, q.inUse, q.unusedSince = true, true, 0
+		if q.stream == nil {
+			q.hold = q.hold.Consumed()
+		}
 		return Result{}
 	}
 	if q.inUse {
@@ -115,7 +118,7 @@ func (s *state) renewLease(q *queue) {
 
 func (s *state) applyDeleteUnused(c *DeleteUnused) Result {
 	q := s.queues[c.Queue]
-	if q == nil || q.inUse || q.unusedSince > c.Since {
+	if q == nil || q.inUse || q.unusedSince > c.Since || s.clock < q.hold.End() {
 		return Result{}
 	}
 	if q.mqtt != nil && q.mqtt.Filter != "" && s.mqttSessions.Members(q.vhost.number, q.mqtt.Filter) > 0 {

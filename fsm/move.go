@@ -16,11 +16,12 @@ func (s *state) applyMove(c *Move) Result {
 	} else {
 		s.touch(q)
 	}
+	limits := moveLimits{source: q, all: c.WithinLimits}
 	for i := range c.Messages {
 		s.entry.part = i
 		m := &c.Messages[i]
 		if q != nil {
-			if r.Parts[i] = s.move(q, m); r.Parts[i].Routed > 0 {
+			if r.Parts[i] = s.move(q, m, &limits); r.Parts[i].Routed > 0 {
 				r.Messages++
 			}
 		}
@@ -32,7 +33,7 @@ func (s *state) applyMove(c *Move) Result {
 }
 
 // move moves one message out of q and returns its entry for Result.Parts.
-func (s *state) move(q *queue, m *Moved) Result {
+func (s *state) move(q *queue, m *Moved, limits *moveLimits) Result {
 	p := &m.Message
 	if expired, live := q.messages.IsExpired(m.Sequence, s.clock); !live || expired || q.messages.IsClaimed(m.Sequence) {
 		return Result{}
@@ -45,8 +46,8 @@ func (s *state) move(q *queue, m *Moved) Result {
 	if r.Code != OK {
 		return r
 	}
-	if full := findFullQueue(queues, uint64(len(body)), q); full != nil {
-		return refuse(QueueFull, "queue '%s' in vhost '%s' is full", full.name, full.vhost.name)
+	if r := limits.check(queues, s.sizeOf(p, 1)); r.Code != OK {
+		return r
 	}
 	if m.To == 0 {
 		if !q.vhost.mayCopy(len(queues) + len(s.router.delays)) {
@@ -71,6 +72,11 @@ func (s *state) move(q *queue, m *Moved) Result {
 	s.entry.capacityChecked = true
 	s.enqueue(queues, c)
 	s.entry.capacityChecked = false
+	for _, to := range queues {
+		if limits.all && to.rules.Expires > 0 { // its period may be about to end
+			s.renewLease(to)
+		}
+	}
 	s.counters.moved++
 	s.counters.routed += uint64(len(queues))
 	return Result{Routed: uint32(routed)}

@@ -57,3 +57,19 @@ func TestCheckMoveRouteWithUnusualMessages(t *testing.T) {
 		Properties: properties(encodeTable("h", string(make([]byte, maxPropertyBytes))), 2)}
 	w.is("large properties", w.checkPrediction("large properties", large), OK)
 }
+
+func TestMoveWithinLimitsDropsNothing(t *testing.T) {
+	for withinLimits, want := range map[bool][2]uint64{true: {1, 0}, false: {3, 2}} {
+		w := newTarget(t)
+		c := Move{Queue: w.queue("from"), WithinLimits: withinLimits}
+		to := w.one(PutQueue{Vhost: 1, Name: "to", Arguments: encodeTable("x-max-length-bytes", int32(3), "x-expires", int32(50))}).Queue
+		for n, body := range []string{"a", "bbb", "c"} {
+			w.publish("from", body)
+			c.Messages = append(c.Messages, Moved{Sequence: uint64(n + 1), Message: Publish{RoutingKey: "to", Body: []byte(body)}})
+		}
+		w.now += 49
+		w.is("moved", w.one(c).Messages, want[0])
+		w.is("dropped", w.state.counters.droppedMaxLength, want[1])
+		w.is("x-expires starts again", w.Deadlines(to).Unused == w.now+50, withinLimits)
+	}
+}

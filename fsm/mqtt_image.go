@@ -19,10 +19,13 @@ type sectionV15 struct {
 }
 
 // restoreSectionV15 adds the section to a state that has its queues.
-func (s *state) restoreSectionV15(i *sectionV15, former []mqttsession.Former) error {
+func (s *state) restoreSectionV15(i *sectionV15, former []mqttsession.Former, held []int64) error {
 	for n, m := range i.Sessions {
 		if n < len(former) {
 			m.SetFormer(former[n])
+		}
+		if n < len(held) {
+			m.Hold(held[n])
 		}
 		v, q := s.vhosts[m.Vhost], s.queues[m.Queue]
 		if v == nil || !m.Valid() || m.Queue > s.lastNumber || s.mqttSessions.Get(m.Vhost, m.Client) != nil ||

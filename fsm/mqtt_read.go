@@ -113,6 +113,9 @@ func listKeyed[T, Row any](m *Machine, table func() *keyed.Table[T], vhost uint6
 func (m *Machine) DueMQTT(vhost uint64, now int64, limit int) (commands []Command, next int64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	if m.state.pending != nil { // the commands would be refused, and a new leadership follows the restore
+		return nil, 0
+	}
 	for r := range m.state.mqttSessions.Due(vhost, now, limit) {
 		commands = append(commands, DeleteMQTTSession{Vhost: vhost, Client: r.Name, IfDue: true})
 	}

@@ -229,6 +229,9 @@ func (s *state) leaveShared(m *mqttsession.Session, filter string, seconds uint3
 	if q := s.sharedQueue(m.Vhost, filter); q != nil && q.mqtt != nil {
 		if q.hasMQTTMessages() {
 			period = max(q.mqtt.Limit, min(uint64(seconds)*1000, table.MaxExpiration))
+			if s.clock < q.hold.End() { // any period lasts until the hold ends
+				period = max(period, 1)
+			}
 		}
 		s.awaitMember(q, period)
 		if period > 0 && seconds > 0 {

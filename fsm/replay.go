@@ -3,6 +3,7 @@ package fsm
 import (
 	"io"
 	"math"
+	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -78,10 +79,31 @@ func (r *Replay) TimeOf(term uint64, entry []byte) int64 {
 func (r *Replay) InRestore() bool { return r.machine.state.pending != nil }
 
 // Expired counts the messages whose TTL has ended at a real time in Unix ms.
-func (r *Replay) Expired(at int64) (n int) {
-	now := r.machine.ClusterTime(at)
-	for _, queue := range r.machine.QueueNumbers() {
-		n += len(r.machine.ExpiredIn(queue, now, math.MaxInt))
+func (r *Replay) Expired(at int64) int { return r.machine.CountExpired(r.machine.ClusterTime(at)) }
+
+// Delayed counts the delayed and deferred messages that the current bindings route to a queue.
+func (r *Replay) Delayed(number uint64) (n uint64, _ error) {
+	s := r.machine.state
+	to := s.queues[number]
+	if to == nil {
+		return 0, nil
 	}
-	return n
+	for q := range to.vhost.allDelayQueues {
+		if q.target == to {
+			n += q.messages.Len()
+		}
+		for from := uint64(1); from != 0 && q.target == nil; {
+			batch, next, err := r.machine.ReadKept(q.number, from, math.MaxInt64, 1024, 1<<20)
+			if err != nil {
+				return 0, err
+			}
+			for _, m := range batch {
+				if slices.Contains(s.route(q.delayingExchange(m.Exchange), m.RoutingKey, m.Properties, fromDelay), to) {
+					n++
+				}
+			}
+			from = next
+		}
+	}
+	return n, nil
 }

@@ -57,26 +57,36 @@ func (s *state) pendingQueues() []*queue {
 
 // storedQueue is like anyQueue, but also finds the queues of a restore in progress.
 func (s *state) storedQueue(number uint64) *queue {
-	list := s.pendingQueues()
-	if at, ok := slices.BinarySearchFunc(list, number, func(q *queue, n uint64) int { return cmp.Compare(q.number, n) }); ok {
-		return list[at]
+	if s.pending != nil && number > s.pending.base {
+		return s.pending.queue(number)
 	}
 	return s.anyQueue(number)
+}
+
+// queue returns the restored queue with a number, or nil.
+func (p *pendingRestore) queue(number uint64) *queue {
+	if at, ok := slices.BinarySearchFunc(p.queues, number, func(q *queue, n uint64) int { return cmp.Compare(q.number, n) }); ok {
+		return p.queues[at]
+	}
+	return nil
 }
 
 // CheckRestore returns the refusal that BeginRestore would get now. A state is empty if it has no
 // queues, bindings, policies, parameters or MQTT state, and only the built-in vhost and exchanges. It
 // may have users and permissions.
-func (m *Machine) CheckRestore() Result {
+func (m *Machine) CheckRestore() Result { return m.CheckBeginRestore(BeginRestore{}) }
+
+// CheckBeginRestore returns the refusal that c would get now.
+func (m *Machine) CheckBeginRestore(c BeginRestore) Result {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if r := checkLevel(BeginRestore{}, m.state.featureLevel); r.Code != OK {
+	if r := checkLevel(c, m.state.featureLevel); r.Code != OK {
 		return r
 	}
-	return m.state.checkEmpty()
+	return m.state.checkEmpty(c.Replace)
 }
 
-func (s *state) checkEmpty() Result {
+func (s *state) checkEmpty(replace bool) Result {
 	if s.pending != nil {
 		return restoreInProgress()
 	}
@@ -107,8 +117,20 @@ func (s *state) checkEmpty() Result {
 			found = append(found, fmt.Sprintf("%s: %d", c.kind, c.count))
 		}
 	}
-	if len(found) == 0 {
+	messages := s.retained.Total()[keyed.Count]
+	for e := s.byNumber.Front(); e != nil; e = e.Next() { // the totals lack the current entry's messages
+		q := e.Value.(*queue)
+		messages += q.messages.Len() + q.messages.DyingLen()
+	}
+	switch {
+	case len(found) == 0, replace && messages == 0:
 		return Result{}
+	case replace:
+		return refuse(PreconditionFailed, "the cluster is not empty (messages: %d), and a restore replaces only a cluster "+
+			"without messages: consume them, or restore into a new cluster", messages)
+	case messages == 0 && s.featureLevel >= feature.Hold:
+		return refuse(PreconditionFailed, "the cluster is not empty (%s), but holds no messages: add --replace to "+
+			"replace these objects with those of the backup", strings.Join(found, ", "))
 	}
 	return refuse(PreconditionFailed, "the cluster is not empty (%s): restore into a new cluster, before clients "+
 		"or --load-definitions declare anything", strings.Join(found, ", "))
@@ -116,8 +138,8 @@ func (s *state) checkEmpty() Result {
 
 func restoreInProgress() Result { return refuse(PreconditionFailed, "a restore is in progress") }
 
-func (s *state) applyBeginRestore() Result {
-	r := s.checkEmpty()
+func (s *state) applyBeginRestore(c *BeginRestore) Result {
+	r := s.checkEmpty(c.Replace)
 	if r.Code == OK {
 		s.pending = &pendingRestore{base: s.lastNumber, buffer: upload.New()}
 	}
@@ -210,7 +232,7 @@ var exportLimits = msgstore.Limits{Properties: 16 * maxPropertyBytes, Body: MaxB
 	Deaths: death.MaxDeaths}
 
 func (s *state) applyRestoreMessages(number uint64, b []byte) error {
-	q := s.storedQueue(s.pending.base + number) // the state itself has no queues
+	q := s.pending.queue(s.pending.base + number)
 	if q == nil {
 		return fmt.Errorf("it has messages for the unknown queue %d", number)
 	}
@@ -231,7 +253,7 @@ func applyRestoreShared(s *state, b []byte) error {
 	memory, err := msgstore.ImportGroups(b, exportLimits, func(number uint64) *msgstore.Queue {
 		q := changed[number]
 		if q == nil {
-			if q = s.storedQueue(p.base + number); q == nil {
+			if q = p.queue(p.base + number); q == nil {
 				return nil
 			}
 			changed[number], p.sum = q, p.sum-pendingDigest(q)

@@ -211,3 +211,46 @@ func TestRestoreInProgressGolden(t *testing.T) {
 	w.is("finish", w.one(FinishRestore{}).Message, "")
 	w.is("messages and delayed messages", [2]uint64{w.Totals().Messages, w.Totals().Waiting}, [2]uint64{4, 1})
 }
+
+func TestRestoreReplacesOnlyAStateWithoutMessages(t *testing.T) {
+	for name, commands := range map[string][]Command{
+		"queued":   {Publish{Vhost: 1, RoutingKey: "q"}},
+		"delayed":  {Publish{Vhost: 1, RoutingKey: "q", Properties: properties(encodeTable("x-delay", int32(5000)), 2)}},
+		"retained": append(connectMQTT(firstOwner, 1, "c"), retainMQTT(firstOwner, 1, "t", "m")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newTarget(t)
+			w.queue("q")
+			w.wantRefusal(w.CheckRestore(), "--replace")
+			w.wantRefusal(w.do(append(commands, BeginRestore{Replace: true})...)[len(commands)], "(messages: 1)")
+		})
+	}
+}
+
+func TestReplacedStateRemainsUntilTheRestoreFinishes(t *testing.T) {
+	source, w := newTarget(t), newTarget(t)
+	source.do(PutVhost{Name: "both"})
+	source.queue("q")
+	source.publish("q", "a")
+	own := w.queue("own")
+	w.do(PutUser{Name: "app"}, PutParameter{Name: "cluster_name", Value: `"c"`})
+	for _, name := range []string{"own", "both"} {
+		w.do(PutVhost{Name: name})
+		v, _ := w.Vhost(name)
+		w.do(PutPermission{Vhost: v.Number, User: "app", Read: name})
+	}
+	before, commands := describe(t, w.Machine), restoreCommands(t, exportOf(t, source.Machine))
+	commands[0] = BeginRestore{Replace: true}
+	w.do(commands[:2]...)
+	w.wantRefusal(w.one(Publish{Vhost: 1, RoutingKey: "own"}), "in progress")
+	w.wantRefusal(w.one(RestoreMessages{Queue: own - w.state.pending.base}), "unknown queue")
+	w.is("state after the failure", describe(t, w.Machine), before)
+
+	for _, c := range commands {
+		w.is("restore", w.one(c).Message, "")
+		w.reload()
+	}
+	v, _ := source.Vhost("both")
+	source.do(PutUser{Name: "app"}, PutPermission{Vhost: v.Number, User: "app", Read: "both"})
+	w.is("restored state", describe(t, w.Machine), describe(t, source.Machine))
+}

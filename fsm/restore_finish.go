@@ -36,6 +36,13 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	if s.featureLevel >= feature.RestoredClusterName {
 		i.keepClusterName()
 	}
+	if c.ContinueClock {
+		i.continueClock(&target.image)
+	} else {
+		i.resumeClock(&target.image)
+	}
+	// The next leader may add time that the target's wall clocks have not confirmed yet.
+	now := max(i.Clock, s.realNow()-i.v17.RealTime.Max)
 	i.keepCluster(&target.image)
 	i.keepUsers(&target.image, c.DefaultUser)
 
@@ -50,6 +57,9 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	s.parameters.HoldLinks((c.HoldLinks || i.v20.LinksHeld) && i.v5.Parameters.Links() > 0)
 	s.resetQueues(true)
 	s.restartRestoredMQTT()
+	if s.featureLevel >= feature.Hold {
+		beginHold(s, now)
+	}
 	s.unclaimAll()
 	for _, q := range sortedQueues(s.queues) {
 		if q.exclusive {
@@ -125,18 +135,25 @@ func (i *image) keepCluster(target *image) {
 	lastID := max(i.Index+i.v6.IDOffset, target.Index+target.v6.IDOffset)
 	i.v6.IDOffset = lastID + 1 - target.Index
 	i.Index, i.Term = target.Index, target.Term
-	i.resumeClock(target)
+	i.v23.Recovery = target.v23.Recovery
 	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
 	i.Cursor, i.Uploads, i.v7, i.v22.Records = [2]uint64{}, nil, sectionV7{}, nil
-	i.v5.Parameters = append(i.v5.Parameters, target.v5.Parameters...) // at most the load record
+	for _, p := range target.v5.Parameters {
+		if p.Vhost == 0 && p.Name == LoadRecordParameter {
+			i.v5.Parameters = append(i.v5.Parameters, p)
+		}
+	}
 }
 
 // keepUsers adds the target's users, permissions and user limits. The export's limits win.
 func (i *image) keepUsers(target *image, defaultUser string) {
-	var root uint64
-	if at := slices.IndexFunc(i.Vhosts, func(v vhostImage) bool { return v.Name == "/" }); at >= 0 {
-		root = i.Vhosts[at].Number
+	named, vhosts := map[string]uint64{}, map[uint64]uint64{}
+	for _, v := range i.Vhosts {
+		named[v.Name] = v.Number
 	}
-	i.v4.Keep(&target.v4, root, defaultUser)
+	for _, v := range target.Vhosts {
+		vhosts[v.Number] = named[v.Name]
+	}
+	i.v4.Keep(&target.v4, vhosts, defaultUser)
 	i.Users = slices.Concat(target.Users, i.Users)
 }

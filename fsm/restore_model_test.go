@@ -131,7 +131,7 @@ func splitCommands(t *rapid.T, commands []Command) (out []Command) {
 
 // TestRestoreEqualsItsSource restores random states, at any feature level, after aborted attempts
 // and with snapshots, restarts and installs at random points. The result must equal the source
-// after an upgrade and a change of leader.
+// after an upgrade and a recovery.
 func TestRestoreEqualsItsSource(t *testing.T) {
 	draws := []func(drawer) Command{drawer.command, drawer.sessionCommand, drawer.pluginCommand}
 	for _, draw := range draws[:scaled(2, 3)] {
@@ -173,7 +173,8 @@ func restoreRandomState(t *rapid.T, source *Machine) {
 	}
 
 	_, term := source.Applied()
-	applyNextEntry(t, term+9, clock, append(raiseTo(MaxFeatureLevel()), LeaderStarted{Cold: true}, DropExclusive{Limit: 1000}), source)
+	applyNextEntry(t, term+9, clock, append(raiseTo(MaxFeatureLevel()), RecordRecovery{ID: "r"}, LeaderStarted{Cold: true},
+		DropExclusive{Limit: 1000}), source)
 	for range 2 { // each entry evicts some expired producers and values
 		applyNextEntry(t, term+9, clock, nil, source)
 		apply()

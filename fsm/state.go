@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
+	"github.com/warrenmq/warren/fsm/internal/tables/hold"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
@@ -37,6 +38,7 @@ type state struct {
 
 	pending  *pendingRestore // nil unless a restore is in progress
 	idOffset uint64          // added to the index in message IDs, which keeps them above restored ones
+	recovery string          // the ID of the last RecordRecovery
 
 	tables
 
@@ -198,6 +200,7 @@ type queue struct {
 	messages       msgstore.Queue
 	stream         *streamState       // nil unless the queue is a stream
 	mqtt           *mqttsession.Queue // nil unless the queue belongs to MQTT, and below LevelMQTTQueues
+	hold           *hold.Queue        // nil unless a restore or a recovery has held the queue
 
 	// Derived fields.
 	policyDefinition []byte // the policy settings that act on this queue
@@ -307,6 +310,9 @@ func (s *state) flushDirty() {
 		if !q.gone {
 			if q.stream != nil {
 				s.retain(q)
+			}
+			if q.hold != nil {
+				q.hold = q.hold.Shrunk(&q.rules.Limits, q.messages.Len(), q.messages.Bytes())
 			}
 			s.dedup.Prune(q.window, s.clock)
 			s.updateTotals(q)

@@ -16,6 +16,7 @@ type streamState struct {
 func (s *state) initStream(q *queue) {
 	q.stream = &streamState{cursors: map[string]cursor{}}
 	q.messages.MarkStream()
+	q.messages.PostponeTTL(q.hold.End())
 	s.streams[q.number] = q
 }
 

@@ -99,6 +99,7 @@ func (v *tablesView) addTo(i *image) {
 	i.v15 = sectionV15{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
 	for n := range i.v15.Sessions {
 		i.v19.Former = append(i.v19.Former, i.v15.Sessions[n].Former())
+		i.v23.Sessions = append(i.v23.Sessions, i.v15.Sessions[n].HeldUntil())
 	}
 }
 
@@ -130,7 +131,7 @@ func (s *state) loadAfterTopology(i *image) error {
 	if err := s.restoreSectionV14(&i.v14); err != nil {
 		return err
 	}
-	return s.restoreSectionV15(&i.v15, i.v19.Former)
+	return s.restoreSectionV15(&i.v15, i.v19.Former, i.v23.Sessions)
 }
 
 // checkTables validates what loading the tables of a backup would not.
@@ -160,4 +161,5 @@ func (i *image) renumberTables(base, userBase uint64) {
 	}
 	i.v15.renumber(base)
 	i.v19.renumber(base)
+	i.v23.Renumber(base)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -242,7 +243,8 @@ func TestRestoreCountsOnlyTheBackupsAge(t *testing.T) {
 			if _, err := target.Leader().Broker().Restore(t.Context(), auth.Embedded(""), broker.Client{}, &export); err != nil {
 				t.Fatal(err)
 			}
-			target.awaitTimers(timers, timerSlack)
+			isHeld := func(x timer) bool { return x.name == "retention" }
+			target.awaitTimers(slices.DeleteFunc(timers, isHeld), timerSlack)
 		})
 	}
 }

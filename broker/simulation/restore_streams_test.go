@@ -149,8 +149,8 @@ func TestRestoreKeepsStreams(t *testing.T) {
 		ch.Fill("sized", "3")
 		target.read("sized", first, 2, 3).Close()
 		time.Sleep(time.Until(older.Add(45 * time.Second)))
-		target.read("aged", cursor, 3, 4).Ack(2, true)
-		target.read("aged", first, 3, 4)
+		target.read("aged", cursor, 2, 3, 4).Ack(3, true)
+		target.read("aged", first, 0, 1, 2, 3, 4) // the restore holds them beyond x-max-age
 		if got := target.describe(target.Leader())["aged"].cursors; got[0].Lag != 0 {
 			t.Errorf("got the cursors %+v, want no lag", got)
 		}

@@ -88,12 +88,20 @@ type Moved struct {
 type Move struct {
 	Queue    uint64
 	Messages []Moved // at most MaxMoved
+	// WithinLimits refuses a message with QueueFull if a destination would drop any message for it, or
+	// has refused an earlier one of this command. It needs feature level 21.
+	WithinLimits bool
 }
 
 func (Move) opcode() Opcode { return OpMove }
 
 func (c Move) appendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), uint64(len(c.Messages)))
+	if c.WithinLimits {
+		b = wire.AppendBool(wire.AppendArray(b, 3), true)
+	} else {
+		b = wire.AppendArray(b, 2)
+	}
+	b = wire.AppendUint(wire.AppendUint(b, c.Queue), uint64(len(c.Messages)))
 	for i := range c.Messages {
 		m := &c.Messages[i]
 		b = m.Message.encode(wire.AppendUint(wire.AppendUint(b, m.Sequence), m.To))
@@ -110,8 +118,12 @@ func (c *Move) size() int {
 }
 
 func decodeMove(d *Decoder) Command {
-	d.ExpectArray(2)
-	c := &Move{Queue: d.Uint()}
+	fields := d.Array()
+	c := &Move{WithinLimits: fields == 3 && d.Bool()}
+	if fields != 2 && !c.WithinLimits {
+		d.Fail()
+	}
+	c.Queue = d.Uint()
 	n := d.Uint()
 	if n > MaxMoved || n*3 > uint64(d.Len()) {
 		d.Fail()

@@ -1,5 +1,7 @@
 package command
 
+import "github.com/warrenmq/warren/fsm/internal/base/feature"
+
 // Opcode identifies a command in a log entry. Opcodes are assigned explicitly and never reused.
 type Opcode uint8
 
@@ -90,6 +92,7 @@ const (
 	OpReleaseLinks          Opcode = 118
 	OpRestoreShared         Opcode = 119
 	OpRecordClient          Opcode = 120
+	OpRecordRecovery        Opcode = 121
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -189,6 +192,7 @@ func init() {
 		OpReleaseLinks:          {level: levelLinkHold, decode: decodeReleaseLinks},
 		OpRestoreShared:         {level: 18, decode: decodeRestoreShared},
 		OpRecordClient:          {level: 20, decode: decodeRecordClient},
+		OpRecordRecovery:        {level: feature.Hold, decode: decodeRecordRecovery},
 	}
 }
 
@@ -205,7 +209,22 @@ func RequiredLevel(c Command) uint16 {
 		}
 	case *Once:
 		return RequiredLevel(*c)
+	case Move:
+		if c.WithinLimits {
+			return feature.MoveLimits
+		}
+	case *Move:
+		return RequiredLevel(*c)
+	case BeginRestore:
+		if c.Replace {
+			return feature.Hold
+		}
+	case *BeginRestore:
+		return RequiredLevel(*c)
 	case FinishRestore:
+		if c.ContinueClock {
+			return feature.Hold
+		}
 		if c.HoldLinks {
 			return levelLinkHold
 		}

@@ -10,15 +10,28 @@ import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // BeginRestore starts a restore. It fails with PreconditionFailed unless the state is empty; see
 // Machine.CheckRestore.
-type BeginRestore struct{}
+type BeginRestore struct {
+	// Replace also accepts any state without messages, which FinishRestore then replaces. It needs
+	// feature level 21.
+	Replace bool
+}
 
 func (BeginRestore) opcode() Opcode { return OpBeginRestore }
 
-func (BeginRestore) appendTo(b []byte) []byte { return wire.AppendArray(b, 0) }
+func (c BeginRestore) appendTo(b []byte) []byte {
+	if c.Replace {
+		return wire.AppendBool(wire.AppendArray(b, 1), true)
+	}
+	return wire.AppendArray(b, 0)
+}
 
 func decodeBeginRestore(d *Decoder) Command {
-	d.ExpectArray(0)
-	return &BeginRestore{}
+	fields := d.Array()
+	c := &BeginRestore{Replace: fields == 1 && d.Bool()}
+	if fields != 0 && !c.Replace {
+		d.Fail()
+	}
+	return c
 }
 
 // RestorePart carries leading bytes of the next RestoreImage, RestoreMessages or RestoreShared.
@@ -85,6 +98,9 @@ type FinishRestore struct {
 	// HoldLinks keeps all shovels and federation links from running until ReleaseLinks, if the export
 	// has a shovel or an upstream. It needs feature level 18.
 	HoldLinks bool
+	// ContinueClock keeps the time since the export from counting towards TTLs, delays and retention.
+	// It needs feature level 21.
+	ContinueClock bool
 }
 
 const levelLinkHold = 18
@@ -92,6 +108,9 @@ const levelLinkHold = 18
 func (FinishRestore) opcode() Opcode { return OpFinishRestore }
 
 func (c FinishRestore) appendTo(b []byte) []byte {
+	if c.ContinueClock {
+		return wire.AppendBool(wire.AppendBool(wire.AppendString(wire.AppendArray(b, 3), c.DefaultUser), c.HoldLinks), true)
+	}
 	if c.HoldLinks {
 		return wire.AppendBool(wire.AppendString(wire.AppendArray(b, 2), c.DefaultUser), true)
 	}
@@ -101,7 +120,9 @@ func (c FinishRestore) appendTo(b []byte) []byte {
 func decodeFinishRestore(d *Decoder) Command {
 	fields := d.Array()
 	c := &FinishRestore{DefaultUser: d.Str()}
-	if c.HoldLinks = fields == 2 && d.Bool(); fields != 1 && !c.HoldLinks {
+	c.HoldLinks = fields >= 2 && d.Bool()
+	c.ContinueClock = fields == 3 && d.Bool()
+	if valid := fields == 1 || fields == 2 && c.HoldLinks || c.ContinueClock; !valid {
 		d.Fail()
 	}
 	return c
@@ -117,4 +138,20 @@ func (ReleaseLinks) appendTo(b []byte) []byte { return wire.AppendArray(b, 0) }
 func decodeReleaseLinks(d *Decoder) Command {
 	d.ExpectArray(0)
 	return &ReleaseLinks{}
+}
+
+// RecordRecovery holds the messages of a recovered cluster for their consumers, as FinishRestore
+// does. ID is the ID that the recovery gave the Raft cluster. The command has no effect if it
+// repeats the last ID, and otherwise sets Result.Created.
+type RecordRecovery struct{ ID string }
+
+func (RecordRecovery) opcode() Opcode { return OpRecordRecovery }
+
+func (c RecordRecovery) appendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendArray(b, 1), c.ID)
+}
+
+func decodeRecordRecovery(d *Decoder) Command {
+	d.ExpectArray(1)
+	return &RecordRecovery{ID: d.Str()}
 }

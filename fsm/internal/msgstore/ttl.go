@@ -3,8 +3,9 @@ package msgstore
 // queueTTL is a queue's message TTL. It may change at any time and applies to existing messages, so
 // each message stores only its arrival time and its own expiry. The zero value means no TTL.
 type queueTTL struct {
-	limited bool
-	ms      int64
+	limited   bool
+	ms        int64
+	notBefore int64 // see PostponeTTL
 }
 
 func newQueueTTL(ttl int64) queueTTL { return queueTTL{limited: ttl >= 0, ms: max(ttl, 0)} }
@@ -14,8 +15,12 @@ func newQueueTTL(ttl int64) queueTTL { return queueTTL{limited: ttl >= 0, ms: ma
 func (q *Queue) SetTTL(ttl int64) (changed bool) {
 	previous := q.ttl
 	q.ttl = newQueueTTL(ttl)
+	q.ttl.notBefore = previous.notBefore
 	return q.ttl != previous
 }
+
+// PostponeTTL keeps a stream's TTL from ending any message before a time.
+func (q *Queue) PostponeTTL(until int64) { q.ttl.notBefore = until }
 
 // ExemptFromTTL keeps the queue's TTL from applying to one run of messages, in place of any earlier run.
 func (q *Queue) ExemptFromTTL(r Run) { q.exempt = r }
@@ -75,7 +80,7 @@ func (q *Queue) expiryByQueueTTL(c *chunk, i int) int64 {
 	case arrived < 0 && q.ttl.ms == 0:
 		return arrived
 	}
-	return max(arrived, -arrived) + q.ttl.ms
+	return max(max(arrived, -arrived)+q.ttl.ms, q.ttl.notBefore)
 }
 
 // expiry returns when the message at position i of c expires (see Message.Expires), considering

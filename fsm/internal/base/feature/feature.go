@@ -130,4 +130,10 @@ const (
 	// Clients is the level from which native clients resume their sessions, and a delivery that no
 	// application saw can be requeued without a trace in the retry rules.
 	Clients = 20
+
+	// Hold is the level from which a restore or a recovery holds messages for their consumers, and a
+	// restore can continue the backup's clock or replace a cluster without messages.
+	Hold = 21
+	// MoveLimits is the level from which a move can stop at every length limit.
+	MoveLimits = 21
 )

@@ -133,11 +133,11 @@ func (i *Image) Renumber(base, userBase uint64) {
 
 // Keep adds to a backup the users and permissions of the cluster that restores it. Where both have
 // one, the backup's wins, except that the cluster's own administrators and adoptions stay as they
-// are. Anonymous access stays restricted if either restricted it. root is the number of the
-// backup's vhost "/", or 0. See FinishRestore for defaultUser.
+// are. Anonymous access stays restricted if either restricted it. vhosts maps the numbers of the
+// cluster's vhosts to those of the backup's with the same names. See FinishRestore for defaultUser.
 //
 // It relies on Load, in which a later item replaces an earlier one with the same key.
-func (i *Image) Keep(own *Image, root uint64, defaultUser string) {
+func (i *Image) Keep(own *Image, vhosts map[uint64]uint64, defaultUser string) {
 	i.NewCluster, i.UsersCreated = i.NewCluster || own.NewCluster, i.UsersCreated || own.UsersCreated
 	i.Users = slices.Concat(own.Users, i.Users)
 	for _, u := range own.Users {
@@ -147,10 +147,11 @@ func (i *Image) Keep(own *Image, root uint64, defaultUser string) {
 	}
 	i.Adoptions = slices.DeleteFunc(i.Adoptions, func(x AdoptionImage) bool { return x.Name == defaultUser })
 	i.Adoptions = append(i.Adoptions, own.Adoptions...)
-	if root != 0 { // an empty cluster has no other vhost
-		for n := range own.Permissions {
-			own.Permissions[n].Vhost = root
+	var kept []PermissionImage
+	for _, p := range own.Permissions {
+		if p.Vhost = vhosts[p.Vhost]; p.Vhost != 0 {
+			kept = append(kept, p)
 		}
-		i.Permissions = slices.Concat(own.Permissions, i.Permissions)
 	}
+	i.Permissions = append(kept, i.Permissions...)
 }

@@ -64,7 +64,9 @@ type Session struct {
 	Subscriptions Subscriptions
 	former        Former // snapshots encode it separately
 
-	hash, memory uint64 // of the three; 0 if unknown
+	heldUntil int64 // see Hold; snapshots encode it separately
+
+	hash, memory uint64 // of Will, Subscriptions and former; 0 if unknown
 	totals       totals // of Subscriptions; zero if unknown
 }
 
@@ -111,7 +113,16 @@ func (s *Session) Owner() command.Session {
 // SetOwner records that a connection begins or, with the zero value, ends.
 func (s *Session) SetOwner(owner command.Session, now int64) {
 	s.OwnerTerm, s.OwnerNumber, s.Since = owner.Term, owner.Number, max(now, 1)
+	if owner != (command.Session{}) {
+		s.heldUntil = 0
+	}
 }
+
+// Hold keeps the session from expiring before a time, unless its client connects first.
+func (s *Session) Hold(until int64) { s.heldUntil = until }
+
+// HeldUntil returns the time given to Hold, or 0.
+func (s *Session) HeldUntil() int64 { return s.heldUntil }
 
 // SetWill replaces the will with a copy of w.
 func (s *Session) SetWill(w command.MQTTWill) {
@@ -124,7 +135,7 @@ func (s *Session) Ends() int64 {
 	if s.Owner() != (command.Session{}) {
 		return 0
 	}
-	return s.Since + int64(s.Expiry)*1000
+	return max(s.Since+int64(s.Expiry)*1000, s.heldUntil)
 }
 
 // Due is like Ends, but returns the time of the will if that is earlier.
@@ -210,6 +221,9 @@ func (s Session) Row() *keyed.Row[Session] {
 	h := digest.Bools(digest.String(digest.String(s.hash, s.Client), s.User), s.Resumed)
 	for _, n := range [...]uint64{s.Vhost, s.OwnerTerm, s.OwnerNumber, uint64(s.Since), uint64(s.Expiry), s.Queue} {
 		h = digest.Mix(h, n)
+	}
+	if s.heldUntil != 0 {
+		h = digest.Mix(h, uint64(s.heldUntil))
 	}
 	for _, set := range [...]Set{s.Inbound, s.Outbound} {
 		h = digest.Mix(h, uint64(len(set)))

@@ -113,3 +113,14 @@ func (t *Table) Restart(now int64) {
 		t.Put(s.Row())
 	}
 }
+
+// Hold holds every session that its client can resume. It does not postpone their wills.
+func (t *Table) Hold(until int64) {
+	for _, s := range t.View().Values() {
+		if s.Expiry > 0 && s.Queue != s.Vhost { // see PostponeWill
+			s.Will.Delay, s.hash = min(s.Will.Delay, s.Expiry), 0
+			s.Hold(until)
+			t.Put(s.Row())
+		}
+	}
+}

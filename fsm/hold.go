@@ -1,0 +1,85 @@
+package fsm
+
+import (
+	"math"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/tables/hold"
+)
+
+// beginHold holds all queues, streams and MQTT sessions. It must precede the requeuing of claimed
+// messages.
+func beginHold(s *state, now int64) {
+	until := now + hold.Period
+	for _, q := range sortedQueues(s.queues) {
+		if q.isDelayQueue() || q.stream != nil && q.messages.Len() == 0 {
+			continue
+		}
+		claimed, claimedBytes := q.messages.Claimed()
+		q.hold = q.hold.Renewed(q.number, until, claimed, claimedBytes)
+		if q.stream != nil { // newer messages wait too, because a stream is trimmed only from its head
+			q.messages.PostponeTTL(until)
+		}
+		s.touch(q)
+	}
+	s.mqttSessions.Hold(until)
+	s.ttlChanged = true
+}
+
+func applyRecordRecovery(s *state, c *RecordRecovery) Result {
+	if c.ID == s.recovery {
+		return Result{}
+	}
+	s.recovery = strings.Clone(c.ID)
+	beginHold(s, s.clock)
+	return Result{Created: true}
+}
+
+// Removal is a queue or an MQTT session that the end of a hold deletes unless its client returns,
+// or a stream that it trims.
+type Removal struct {
+	Kind        string // "queue", "stream" or "mqtt-session"
+	Vhost, Name string
+	Messages    uint64 // that are removed
+}
+
+// Removals returns, in no order, what the end of the hold after a restore or a recovery would
+// remove, and that time in Unix ms. The time is 0 if there is nothing. It visits every queue and
+// session.
+func (m *Machine) Removals() (list []Removal, at int64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s := m.state
+	add := func(until int64, r Removal) {
+		if until > s.clock {
+			list, at = append(list, r), until+s.realTime.Offset(until)
+		}
+	}
+	listed := map[uint64]bool{} // the queues of listed sessions
+	for _, session := range s.mqttSessions.View().Values() {
+		if until := session.HeldUntil(); until != 0 && until == session.Ends() {
+			listed[session.Queue] = true
+			add(until, Removal{"mqtt-session", s.vhosts[session.Vhost].name, session.Client, s.mqttSessionInfo(&session).Messages})
+		}
+	}
+	for _, q := range s.queues {
+		switch until := q.hold.End(); {
+		case listed[q.number]:
+		case q.stream != nil && q.rules.TTL >= 0:
+			if aged := q.messages.SeekTime(until-q.rules.TTL+1) - q.firstRetained(); aged > 0 {
+				add(until, Removal{"stream", q.vhost.name, q.name, min(aged, q.messages.Len())})
+			}
+		case q.autoDelete && q.hadConsumer, q.rules.Expires > 0 && q.unusedDeadline() == until:
+			add(until, Removal{"queue", q.vhost.name, q.name, q.messages.Len()})
+		}
+	}
+	return list, at
+}
+
+// CountExpired returns the number of messages that have expired at a time on the cluster clock.
+func (m *Machine) CountExpired(now int64) (n int) {
+	for _, queue := range m.Due(now, math.MaxInt) {
+		n += len(m.ExpiredIn(queue, now, math.MaxInt))
+	}
+	return n
+}
