@@ -34,7 +34,7 @@ const (
 // Each message leaves its queue and enters its destination in the same log entry, so it is never
 // lost or duplicated and a step can safely be repeated. Unacknowledged messages and those that
 // would reach no queue stay where they are. Messages keep their order, but their delivery count and
-// TTL start afresh.
+// TTL start afresh. Unless Move.Evict is set, the move stops at any length limit of a destination.
 func (s *Session) Move(ctx context.Context, m Move) (*Moved, error) {
 	step := redrive.Step{Move: m, Session: s.ID, Machine: s.machine, Reader: s.leadership.reader,
 		Submissions: s.submissions, Permit: s.permit, Admission: &s.admission, Barrier: s.readBarrier,

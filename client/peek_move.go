@@ -149,6 +149,9 @@ type Move struct {
 	// the move starts.
 	Limit  uint64
 	DryRun bool // only count the messages that would be moved
+	// Evict lets a full destination drop its oldest messages, as it does for a publish. Otherwise the
+	// move stops at any length limit, and [Tally.Reason] begins with QUEUE_FULL.
+	Evict bool
 }
 
 // Tally counts the results of [Connection.Move]. Matched messages that are not counted as Moved,
@@ -157,7 +160,7 @@ type Tally struct {
 	Matched uint64 // selected by the filter
 	Moved   uint64 // messages moved or deleted; in a dry run, messages that would have been
 	Held    uint64 // not moved, because they are delivered and unacknowledged
-	Kept    uint64 // not moved, because they would have reached no queue, or are corrupt
+	Kept    uint64 // not moved, because they would have reached no queue or a full one, or are corrupt
 	Reason  string // a full destination, or else why the first of the Kept messages was not moved
 	// Incomplete is true if a response was lost, so that the counts may omit a batch.
 	Incomplete bool
@@ -175,7 +178,10 @@ type Tally struct {
 func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Tally, error) {
 	var sum Tally
 	f := native.Move{Head: controlHead(0), Queue: m.Queue, Target: m.Target, To: m.To, RoutingKey: m.Key,
-		Restore: m.Restore, Filter: m.Filter, DryRun: m.DryRun}
+		Restore: m.Restore, Filter: m.Filter, DryRun: m.DryRun, Evict: m.Evict}
+	if err := c.refuseEviction(ctx, f); err != nil {
+		return sum, err
+	}
 	var seen *native.Observation
 	guarded := m.Target != native.MoveCorruptToNowhere // repeating that affects no intact message
 	if guarded {

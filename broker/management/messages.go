@@ -382,7 +382,7 @@ func (b body) move(m *broker.Move) (err error) {
 		return badRequest("headers must be a list of strings of the form NAME=VALUE or NAME")
 	}
 	m.Filter = filterOf(key, inBody, headers)
-	for name, to := range map[string]*bool{"restore": &m.Restore, "dry_run": &m.DryRun} {
+	for name, to := range map[string]*bool{"restore": &m.Restore, "dry_run": &m.DryRun, "evict": &m.Evict} {
 		if b[name] == "" {
 			return badRequest("%s must be true or false, not an empty string", name)
 		}

@@ -82,7 +82,7 @@ var (
 		redundant: []string{"queue", "payload_file"},
 	}
 	moveOptions = options{
-		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto", "body"},
+		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto", "body", "evict"},
 		redundant: []string{"matched", "moved", "held", "kept", "reason"}, // clients may echo these from the previous response
 	}
 )

@@ -67,10 +67,10 @@ func peekRow(m *broker.PeekedMessage) *native.PeekRow {
 // so the response tells the client where to continue.
 func (n *connection) move(ctx context.Context, f *native.Move, reply native.Reply) (native.Frame, error) {
 	got, err := n.session.Move(ctx, broker.Move{Queue: f.Queue, Filter: filter(f.Filter), Target: broker.Target(f.Target), To: f.To, Key: f.RoutingKey,
-		Restore: f.Restore, From: f.From, Upto: f.Upto, Limit: f.Limit, DryRun: f.DryRun})
+		Restore: f.Restore, From: f.From, Upto: f.Upto, Limit: f.Limit, DryRun: f.DryRun, Evict: f.Evict})
 	if err != nil {
 		return nil, err
 	}
 	return &native.MoveOK{Reply: reply, Matched: got.Matched, Moved: got.Moved, Occupied: got.Held, Kept: got.Kept, Reason: clipTo(got.Reason, maxText),
-		Next: got.Next, Upto: got.Upto}, nil
+		Next: got.Next, Upto: got.Upto, KnowsEvict: true}, nil
 }

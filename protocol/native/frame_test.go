@@ -80,7 +80,7 @@ var golden = []struct {
 	{&UnseenNack{Nack{head, []Range{{1, 1}}, true}, true}, "95 07 01 91 920101 c3 c3"},
 	{&SeenChannelClose{ChannelClose{head}, true, []Range{{1, 2}}}, "94 07 01 c3 91 920102"},
 	{&ConsumerQos{Qos{head, 8, false}, "t"}, "95 07 01 08 c2 a174"},
-	{&Move{head, "q", MoveToExchange, "x", "k", true, Filter{Key: "a"}, 3, 4, 5, true}, "9d 07 01 a171 01 a178 a16b c3 a161 90 03 04 05 c3"},
+	{&Move{head, "q", MoveToExchange, "x", "k", true, Filter{Key: "a"}, 3, 4, 5, true, true}, "9e 07 01 a171 01 a178 a16b c3 a161 90 03 04 05 c3 c3"},
 
 	{&Reply{Head: head, Code: 404, Message: "NF", Of: TypeBind}, "94 07 01 cd0194 a24e46"},
 	{&HelloOK{Reply: Reply{Head: head}, NodeID: "n", ClusterID: "c", Leader: "l", Members: []string{"m"}, FrameMax: 1,
@@ -107,7 +107,7 @@ var golden = []struct {
 		Exchange: "x", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b"), BodyBytes: 10, Cut: true,
 		AMQP10Properties: []byte("{}")})}},
 		"97 07 01 00 a0 02 09 91 dc0017 01 02 03 01 a172 a163 a16e a170 04 a174 05 06 c3 07 08 09 a178 a16b c4020000 c40162 0a c3 c4027b7d"},
-	{&MoveOK{Reply{Head: head}, 5, 4, 1, 2, "r", 8, 9}, "9b 07 01 00 a0 05 04 01 02 a172 08 09"},
+	{&MoveOK{Reply{Head: head}, 5, 4, 1, 2, "r", 8, 9, true}, "9c 07 01 00 a0 05 04 01 02 a172 08 09 c3"},
 	{&ClusterStatusOK{Reply{Head: head}, ClusterStatus{"c", "n", "l", 2, []MemberStatus{{ID: "n", State: "leader",
 		Native: "a", AMQP: "b", HTTP: "h", Raft: "r", Gossip: "g", AppliedIndex: 3, CommitIndex: 4, StateHash: "ff",
 		StateHashIndex: 3, Version: "v", Alarm: "x", Short: "y", DiskFree: 5, MinDiskFree: 6,

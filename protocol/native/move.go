@@ -28,13 +28,14 @@ type Move struct {
 	Upto   uint64 // last sequence number to consider; 0 means the queue's newest message
 	Limit  uint64 // maximum number of messages to move; 0 means no limit
 	DryRun bool   // only count the matching messages
+	Evict  bool   // let a full destination drop messages, instead of stopping at its limit
 }
 
 // FrameType returns TypeMove.
 func (*Move) FrameType() Type { return TypeMove }
 
 func (f *Move) fields(c *codec) {
-	c.begin(13)
+	c.begin(14)
 	f.Head.fields(c)
 	c.string(&f.Queue)
 	c.uint8(&f.Target)
@@ -46,6 +47,7 @@ func (f *Move) fields(c *codec) {
 	c.uint64(&f.Upto)
 	c.uint64(&f.Limit)
 	c.bool(&f.DryRun)
+	c.bool(&f.Evict)
 	c.end()
 }
 
@@ -60,13 +62,15 @@ type MoveOK struct {
 	Reason   string // a full destination, or else why the first message in Kept was not moved
 	Next     uint64 // value of Move.From for the next request; 0 when the move is complete
 	Upto     uint64 // value of Move.Upto for the next request
+	// KnowsEvict is false from older nodes, which act as if Move.Evict were always set.
+	KnowsEvict bool
 }
 
 // FrameType returns the response type for TypeMove.
 func (*MoveOK) FrameType() Type { return TypeMove.Response() }
 
 func (f *MoveOK) fields(c *codec) {
-	c.begin(11)
+	c.begin(12)
 	f.reply(c)
 	c.uint64(&f.Matched)
 	c.uint64(&f.Moved)
@@ -75,5 +79,6 @@ func (f *MoveOK) fields(c *codec) {
 	c.string(&f.Reason)
 	c.uint64(&f.Next)
 	c.uint64(&f.Upto)
+	c.bool(&f.KnowsEvict)
 	c.end()
 }

@@ -56,7 +56,11 @@ func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb
 			return err
 		}
 		if strings.HasPrefix(sum.Reason, "QUEUE_FULL") { // as for publish, a refusal is a failure
-			return fmt.Errorf("a destination is full, so messages remain in queue %s; repeat the command when it has capacity", want.Queue)
+			remedy := "repeat the command when it has capacity"
+			if strings.HasSuffix(sum.Reason, "would drop messages") {
+				remedy += ", or add --evict to let it drop messages"
+			}
+			return fmt.Errorf("a destination is full, so messages remain in queue %s; %s", want.Queue, remedy)
 		}
 		if !m.DryRun || sum.Matched == 0 || want.Target == native.MoveCorruptToNowhere { // there is no content to show
 			return nil
@@ -92,8 +96,14 @@ func printTally(std Streams, t client.Tally, action, route string) error {
 	return printLine(std.Out, "%s", line)
 }
 
+// evictFlag is shared by move and redrive.
+type evictFlag struct {
+	Evict bool `help:"Let a full destination drop its oldest messages, instead of stopping at its length limit."`
+}
+
 type move struct {
 	moveFlags
+	evictFlag
 	filter
 	Queue      string  `arg:"" help:"Source queue name."`
 	To         string  `xor:"to" placeholder:"QUEUE" help:"Move the messages to this queue."`
@@ -103,7 +113,7 @@ type move struct {
 
 // Run moves messages.
 func (m *move) Run(ctx context.Context, std Streams) error {
-	want := client.Move{Queue: m.Queue, Target: native.MoveToQueue, To: m.To, Key: m.ToKey, Filter: m.filter.filter()}
+	want := client.Move{Queue: m.Queue, Target: native.MoveToQueue, To: m.To, Key: m.ToKey, Filter: m.filter.filter(), Evict: m.Evict}
 	to := "queue " + m.To
 	switch {
 	case m.ToExchange != nil:
@@ -119,6 +129,7 @@ func (m *move) Run(ctx context.Context, std Streams) error {
 
 type redrive struct {
 	moveFlags
+	evictFlag
 	filter
 	Queue    string `arg:"" help:"Dead-letter queue name."`
 	To       string `xor:"to" nonempty:"" placeholder:"QUEUE" help:"Move the dead letters to this queue instead of their original queues."`
@@ -128,7 +139,7 @@ type redrive struct {
 // Run moves dead letters back. The messages regain their original exchange and routing key, and
 // keep their x-death headers.
 func (r *redrive) Run(ctx context.Context, std Streams) error {
-	want := client.Move{Queue: r.Queue, Target: native.MoveToFirstQueue, Restore: true, Filter: r.filter.filter()}
+	want := client.Move{Queue: r.Queue, Target: native.MoveToFirstQueue, Restore: true, Filter: r.filter.filter(), Evict: r.Evict}
 	to := "their original queues"
 	switch {
 	case r.To != "":

@@ -33,6 +33,7 @@ type Move struct {
 	Upto    uint64 // last sequence to consider; 0 for the last message
 	Limit   uint64 // maximum number of messages to move; 0 for no limit
 	DryRun  bool   // count the messages without moving them
+	Evict   bool   // let a full destination drop messages, instead of stopping at its limit
 }
 
 // Moved is the result of one step of a Move. Matched messages that are not counted in Moved, Held
@@ -41,7 +42,7 @@ type Moved struct {
 	Matched uint64 // messages that matched the filter
 	Moved   uint64 // messages moved, or that a dry run would move
 	Held    uint64 // messages skipped because they are unacknowledged
-	Kept    uint64 // messages skipped because they would reach no queue, or are corrupt
+	Kept    uint64 // messages skipped because they would reach no queue or a full one, or are corrupt
 	Reason  string // a full destination, or else why the first message in Kept was skipped
 	Next    uint64 // Move.From for the next step; 0 when the move is complete
 	Upto    uint64 // Move.Upto for the next step

@@ -48,6 +48,7 @@ type Step struct {
 	dispatcher *dispatch.Dispatcher
 	number     uint64
 	targets    map[string]uint64 // queue numbers by name; 0 if the queue is unavailable
+	full       map[route]string  // the refusals of full destinations
 	tracer     tracer
 	deadline   time.Time
 	out        Moved
@@ -85,6 +86,7 @@ func (m *Step) perform(ctx context.Context) (*Moved, error) {
 	}
 	m.dispatcher, m.number, m.targets = d, info.Number, map[string]uint64{}
 	m.tracer = tracer{machine: m.Machine, vhost: m.Permit.Vhost.Number, boundKeys: map[string][]string{}}
+	m.full = map[route]string{}
 	m.deadline = time.Now().Add(maxStepTime)
 	if err := m.resolveTarget(info); err != nil {
 		return nil, err
@@ -96,7 +98,11 @@ func (m *Step) perform(ctx context.Context) (*Moved, error) {
 	if m.Upto == 0 {
 		m.out.Upto = info.Next - 1
 	}
-	return &m.out, m.scan(ctx)
+	err = m.scan(ctx)
+	if len(m.full) > 0 && (m.Target == TargetQueue || m.Target == TargetExchange) { // all messages have that route
+		m.out.Next = 0
+	}
+	return &m.out, err
 }
 
 // resolveTarget looks up the target and fails if it cannot receive the messages.
@@ -181,46 +187,60 @@ func (m *Step) moveMatched(ctx context.Context, matched []fsm.Kept) error {
 		return m.remove(ctx, sequencesOf(matched), false)
 	}
 	outcomes := make(chan outcome, len(matched))
-	inFlight := 0
-	for len(matched) > 0 {
-		n, size, work := 0, 0, int64(0)
-		c := &fsm.Move{Queue: m.number}
-		for ; n < len(matched) && work < maxMoveWork &&
-			(len(c.Messages) == 0 || size < maxMoveBytes && len(matched[n].Body) < maxMoveBytes); n++ {
-			moved, reason := m.destination(&matched[n])
-			if reason != "" {
-				m.keep(1, reason)
-				continue
-			}
-			cost := m.cost(moved)
-			if cost.Refusal.Code != fsm.OK {
-				m.keep(1, cost.Refusal.Message)
-				continue
-			}
-			c.Messages = append(c.Messages, moved)
-			size += sweep.MessageOverhead + fsm.Size(&moved.Message)
-			work += cost.Work
-		}
+	for inFlight := 0; len(matched) > 0; {
+		c, n, limited := m.nextCommand(matched)
 		matched = matched[n:]
-		if len(c.Messages) == 0 {
-			continue
-		}
-		if err := m.submit(ctx, c, func(o outcome) { outcomes <- o }); err != nil {
-			return err
-		}
-		inFlight++
-	}
-	for ; inFlight > 0; inFlight-- {
-		select {
-		case o := <-outcomes:
-			if err := m.tally(o); err != nil {
+		if len(c.Messages) > 0 {
+			if err := m.submit(ctx, c, func(o outcome) { outcomes <- o }); err != nil {
 				return err
 			}
-		case <-ctx.Done():
-			return ctx.Err()
+			inFlight++
+		}
+		// The next command depends on whether this one has reached a limit.
+		for ; inFlight > 0 && (limited || len(matched) == 0); inFlight-- {
+			select {
+			case o := <-outcomes:
+				if err := m.tally(o); err != nil {
+					return err
+				}
+			case <-ctx.Done():
+				return ctx.Err()
+			}
 		}
 	}
 	return nil
+}
+
+// nextCommand builds a command from the first n messages, and reports whether a limit may stop it.
+// Below the feature level at which apply checks all limits, only the check here prevents eviction,
+// so the command ends with its first message for a limited destination.
+func (m *Step) nextCommand(matched []fsm.Kept) (c *fsm.Move, n int, limited bool) {
+	c = &fsm.Move{Queue: m.number, WithinLimits: !m.Evict}
+	if m.Machine.CheckFeatureLevel(c).Code != fsm.OK {
+		c.WithinLimits = false
+	}
+	for size, work := 0, int64(0); n < len(matched) && work < maxMoveWork && (c.WithinLimits || !limited) &&
+		(len(c.Messages) == 0 || size < maxMoveBytes && len(matched[n].Body) < maxMoveBytes); n++ {
+		moved, reason := m.destination(&matched[n])
+		if reason != "" {
+			m.keep(1, reason)
+			continue
+		}
+		cost := m.cost(moved)
+		if cost.Refusal.Code != fsm.OK {
+			m.keep(1, cost.Refusal.Message)
+			continue
+		}
+		hasLimit, reason := m.checkLimits(&moved)
+		if reason != "" {
+			m.keep(1, reason)
+			continue
+		}
+		c.Messages, limited = append(c.Messages, moved), limited || hasLimit
+		size += sweep.MessageOverhead + fsm.Size(&moved.Message)
+		work += cost.Work
+	}
+	return c, n, limited
 }
 
 func (m *Step) cost(moved fsm.Moved) fsm.Cost {
@@ -234,6 +254,7 @@ func (m *Step) cost(moved fsm.Moved) fsm.Cost {
 type outcome struct {
 	unacked int
 	result  fsm.Result
+	moved   []fsm.Moved // one for each of result.Parts
 }
 
 func (m *Step) tally(o outcome) error {
@@ -242,9 +263,10 @@ func (m *Step) tally(o outcome) error {
 		return err
 	}
 	m.out.Moved += o.result.Messages
-	for _, part := range o.result.Parts {
+	for i, part := range o.result.Parts {
 		if part.Code != fsm.OK {
 			m.keep(1, part.Message)
+			m.noteFull(&o.moved[i], part)
 		}
 	}
 	return nil
@@ -368,7 +390,7 @@ func (m *Step) submit(ctx context.Context, c *fsm.Move, done func(outcome)) erro
 			return &fsm.DropUpload{Session: m.Session, Upload: upload}
 		}
 		return c
-	}, func(r fsm.Result) { done(outcome{unacked, r}) })
+	}, func(r fsm.Result) { done(outcome{unacked, r, c.Messages}) })
 }
 
 // remove deletes the messages that are not unacknowledged. corrupt selects fsm.DeleteCorrupt.
@@ -384,7 +406,7 @@ func (m *Step) remove(ctx context.Context, sequences []uint64, corrupt bool) err
 		return &fsm.DeleteMessages{Queue: m.number, Runs: dispatch.ToRuns(free)}
 	}, func(r fsm.Result) {
 		m.dispatcher.DropClaims(int(r.Routed))
-		done <- outcome{unacked, r}
+		done <- outcome{unacked: unacked, result: r}
 	}); err != nil {
 		return err
 	}

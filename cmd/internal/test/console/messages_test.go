@@ -276,3 +276,25 @@ func TestPublishAndMoveMessages(t *testing.T) {
 	b.eval(`() => document.querySelector('dialog .filled').click()`)
 	b.see("Failed with at least 0 of")
 }
+
+func TestMoveStopsAtALengthLimit(t *testing.T) {
+	c := startCluster(t, 1)
+	ch := c.channel("worker")
+	c.api("PUT", "queues/%2F/from", `{"durable":true}`)
+	c.api("PUT", "queues/%2F/to", `{"durable":true,"arguments":{"x-max-length":1}}`)
+	enqueueMessages(t, ch, "from", make([]amqp.Publishing, 3)...)
+	b := c.open(0)
+	b.visit(messagesView("from"))
+	b.click("Move messages")
+	b.fill("Destination queue", "to")
+	b.click("Count messages")
+	b.click("Move 3 messages")
+	b.see("1 of 3 messages moved.", "A destination is full")
+	expectReadyMessages(t, ch, "from", 2)
+
+	b.click("Let a full queue drop its oldest messages")
+	b.click("Count messages")
+	b.click("Move 2 messages")
+	b.see("2 messages moved.")
+	expectReadyMessages(t, ch, "from", 0)
+}

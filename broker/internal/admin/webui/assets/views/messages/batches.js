@@ -8,6 +8,14 @@ import { path } from '../../lib/url.js';
 export const NOTHING_MOVED = { matched: 0, moved: 0, held: 0, kept: 0, next: 0, upto: 0 };
 
 /**
+ * Reports whether messages stayed because a destination is full.
+ * @param {{reason?: string}} tally
+ */
+export function isFull({ reason = '' }) {
+  return reason.startsWith('QUEUE_FULL');
+}
+
+/**
  * Yields the totals after each batch. A caller that leaves its loop sends no further batch. The
  * batch in flight is never aborted, since its count would be lost.
  * @param {string} vhost
@@ -31,7 +39,7 @@ export async function* batches(vhost, queue, request) {
       moved: total.moved + batch.moved,
       held: total.held + batch.held,
       kept: total.kept + batch.kept,
-      reason: total.reason ?? batch.reason,
+      reason: isFull(batch) ? batch.reason : (total.reason ?? batch.reason),
     };
     yield total;
   } while (total.next !== 0);

@@ -5,6 +5,7 @@
 import { h } from '../../lib/dom.js';
 import { count, errorText, plural } from '../../lib/format.js';
 import { facts, notice } from '../../ui/layout.js';
+import { isFull } from './batches.js';
 
 export const VERBS = {
   redrive: { verb: 'Redrive', done: 'redriven' },
@@ -78,6 +79,10 @@ export function outcomeReport(mode, outcome) {
     );
   }
   if (total.moved === counted) return report('good', summary);
+  if (isFull(total)) {
+    const cause = 'A destination is full, so the others are still in the queue.';
+    return report('danger', summary, h('p', {}, cause), facts(skipped(total)));
+  }
   const rest =
     total.next === 0
       ? 'Since the count, the others have left the queue or were skipped.'
@@ -92,7 +97,7 @@ export function outcomeReport(mode, outcome) {
 function skipped({ held, kept, reason = '' }) {
   return [
     ['Skipped, held by consumers', held > 0 && count(held)],
-    ['Skipped, unroutable', kept > 0 && count(kept)],
+    [isFull({ reason }) ? 'Skipped' : 'Skipped, unroutable', kept > 0 && count(kept)],
     ['First reason', errorText(reason.replace(/^[A-Z_]+ - /, ''))],
   ];
 }

@@ -6,7 +6,7 @@
 import { h, update } from '../../lib/dom.js';
 import { count, plural } from '../../lib/format.js';
 import { formDialog } from '../../ui/dialog.js';
-import { numberField } from '../../ui/fields.js';
+import { checkField, numberField } from '../../ui/fields.js';
 import { button } from '../../ui/layout.js';
 import { toast } from '../../ui/toast.js';
 import { NOTHING_MOVED, batches } from './batches.js';
@@ -40,6 +40,7 @@ class MoveDialog {
   #destination;
   #filter;
   #limit = numberField('Limit', { min: 1, placeholder: 'All that match' });
+  #evict = checkField('Let a full queue drop its oldest messages');
   #inputs = h('fieldset', { class: 'field move-inputs' });
   #report = h('div', { class: 'live-status' });
   #stopButton = button('Stop', () => this.#task.abort());
@@ -58,6 +59,7 @@ class MoveDialog {
     update(
       this.#inputs,
       this.#destination.element,
+      mode !== 'delete' && this.#evict.element,
       !sequence && [h('h3', {}, 'Which messages'), this.#filter.element, this.#limit.element],
     );
     this.#form = formDialog({
@@ -103,6 +105,7 @@ class MoveDialog {
     const request = {
       ...this.#destination.value(),
       ...this.#filter.value(),
+      ...(this.#evict.value() && { evict: true }),
       limit: this.#limit.value() ?? 0,
       next: sequence,
       upto: sequence,

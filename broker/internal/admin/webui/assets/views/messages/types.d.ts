@@ -80,6 +80,7 @@ export type MoveRequest = Destination & {
   next: number;
   upto: number;
   dry_run?: boolean;
+  evict?: boolean;
 };
 
 /** The response to one batch of a move, or the sum of several. */
