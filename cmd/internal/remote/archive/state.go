@@ -197,6 +197,10 @@ func (s *State) Queue(vhost, name string) (*Queue, error) {
 	}))
 }
 
+// Delayed counts the messages that have not reached a queue yet, and that Write therefore leaves
+// out.
+func (s *State) Delayed(q *Queue) (uint64, error) { return s.replay.Delayed(q.number) }
+
 func (q *Queue) visit(f func(*fsm.Message) error) error {
 	for from := uint64(1); from != 0; {
 		batch, next, err := q.machine.ReadKept(q.number, from, math.MaxInt64, 1024, 1<<20)
