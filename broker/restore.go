@@ -29,20 +29,37 @@ func errRestoring() error {
 	return errorf(Overloaded, "OVERLOADED - %s; try again when it has finished", restoringText)
 }
 
-// CheckRestore returns the error that Restore would give before it reads anything.
-func (b *Broker) CheckRestore(id *auth.Identity, client Client) error {
-	return b.checkRestore(id, client, false)
+// RestoreOptions modifies a restore.
+type RestoreOptions struct {
+	HoldLinks     bool // see RestoreHoldingLinks
+	Replace       bool // see fsm.BeginRestore
+	ContinueClock bool // see fsm.FinishRestore
 }
 
-func (b *Broker) checkRestore(id *auth.Identity, client Client, holdLinks bool) error {
-	_, err := b.permitRestore(context.Background(), id, holdLinks)
+// Restored describes a finished restore.
+type Restored struct {
+	Summary fsm.ExportSummary
+	Expired int  // messages whose TTL had ended
+	Held    bool // false if the feature level is too low to hold messages for their consumers
+	// Removals lists what the end of the hold removes at RemovalTime, in Unix ms.
+	Removals    []fsm.Removal
+	RemovalTime int64
+}
+
+// CheckRestore returns the error that Restore would give before it reads anything.
+func (b *Broker) CheckRestore(id *auth.Identity, client Client) error {
+	return b.checkRestore(id, client, RestoreOptions{})
+}
+
+func (b *Broker) checkRestore(id *auth.Identity, client Client, o RestoreOptions) error {
+	_, err := b.permitRestore(context.Background(), id, o)
 	if err != nil {
 		b.control.audit.Action("cluster.restore", actorOf(id, client), err)
 	}
 	return err
 }
 
-func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity, holdLinks bool) (*leadership, error) {
+func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity, o RestoreOptions) (*leadership, error) {
 	l, _, err := b.authorizeOnLeader(ctx, id, auth.Administrator)
 	if err != nil {
 		return nil, err
@@ -52,10 +69,13 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity, holdLinks
 			return nil, err
 		}
 	}
-	if r := b.machine.CheckFeatureLevel(fsm.FinishRestore{HoldLinks: true}); holdLinks && r.Code != fsm.OK {
+	if r := b.machine.CheckFeatureLevel(fsm.FinishRestore{HoldLinks: true}); o.HoldLinks && r.Code != fsm.OK {
 		return nil, errorf(r.Code, "%s, or restore without holding shovels and federation links", r.Message)
 	}
-	return l, resultError(b.machine.CheckRestore())
+	if err := resultError(b.machine.CheckFeatureLevel(fsm.FinishRestore{ContinueClock: o.ContinueClock})); err != nil {
+		return nil, err
+	}
+	return l, resultError(b.machine.CheckBeginRestore(fsm.BeginRestore{Replace: o.Replace}))
 }
 
 // Restore loads the output of another cluster's fsm.Machine.Export into this cluster, which must be
@@ -66,16 +86,18 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity, holdLinks
 // is returned wrapped. If ctx ends or export blocks for a minute, the restore is aborted at once,
 // but Restore returns only when the pending Read does.
 func (b *Broker) Restore(ctx context.Context, id *auth.Identity, client Client, export io.Reader) (fsm.ExportSummary, error) {
-	return b.restore(ctx, id, client, export, false)
+	r, err := b.restore(ctx, id, client, export, RestoreOptions{})
+	return r.Summary, err
 }
 
 func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, export io.Reader,
-	holdLinks bool) (s fsm.ExportSummary, err error) {
+	o RestoreOptions) (s Restored, err error) {
 	defer func() {
 		b.control.audit.Action("cluster.restore", actorOf(id, client), err,
-			slog.String("from_cluster", s.Cluster), slog.Uint64("index", s.Index), slog.Bool("hold_links", holdLinks))
+			slog.String("from_cluster", s.Summary.Cluster), slog.Uint64("index", s.Summary.Index),
+			slog.Bool("hold_links", o.HoldLinks), slog.Bool("replace", o.Replace), slog.Bool("continue_clock", o.ContinueClock))
 	}()
-	l, err := b.permitRestore(ctx, id, holdLinks)
+	l, err := b.permitRestore(ctx, id, o)
 	if err != nil {
 		return s, err
 	}
@@ -85,15 +107,16 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 	if err != nil {
 		return s, exportError(err)
 	}
+	s.Summary = x.Summary
 	if err := b.checkRestoreSpace(x.FileBytes); err != nil {
-		return x.Summary, err
+		return s, err
 	}
 	if ctx.Err() != nil {
-		return x.Summary, context.Cause(ctx)
+		return s, context.Cause(ctx)
 	}
 	r := restore{ended: l.context.Done(), flow: b.flow, submissions: l.proposer.NewQueue(), abort: abort}
-	if _, err := r.submissions.Call(context.Background(), fsm.BeginRestore{}); err != nil {
-		return x.Summary, abortedByLeader(err)
+	if _, err := r.submissions.Call(context.Background(), fsm.BeginRestore{Replace: o.Replace}); err != nil {
+		return s, abortedByLeader(err)
 	}
 	l.restoring.Store(true)
 	l.endSessions(restoringText, func(*Session) bool { return true })
@@ -109,22 +132,42 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 	if running := stop(); err != nil || !running {
 		err = explainAbort(ctx, err)
 	} else {
-		err = r.finish(fsm.FinishRestore{DefaultUser: b.defaultUserOf(id), HoldLinks: holdLinks})
+		err = r.finish(fsm.FinishRestore{DefaultUser: b.defaultUserOf(id), HoldLinks: o.HoldLinks, ContinueClock: o.ContinueClock})
 	}
-	b.logRestore(x.Summary, err)
-	return x.Summary, err
+	if err != nil {
+		b.log.Warn("restore failed", "error", err)
+		return s, err
+	}
+	// Only the next leadership removes the expired messages.
+	s.Expired, s.Held = b.machine.CountExpired(b.machine.Clock()), b.machine.FeatureLevel() >= fsm.LevelHold
+	s.Removals, s.RemovalTime = l.duties.ReportHold()
+	b.log.Info("restore finished", "queues", x.Summary.Queues, "messages", x.Summary.Messages, "users", x.Summary.Users,
+		"expired", s.Expired)
+	return s, nil
+}
+
+// CheckRestoreWith is CheckRestore for RestoreWith.
+func (b *Broker) CheckRestoreWith(as *Inspection, client Client, o RestoreOptions) error {
+	return b.checkRestore(as.identity, client, o)
+}
+
+// RestoreWith is Restore with options, for the user of an Inspection.
+func (b *Broker) RestoreWith(ctx context.Context, as *Inspection, client Client, export io.Reader,
+	o RestoreOptions) (Restored, error) {
+	return b.restore(ctx, as.identity, client, export, o)
 }
 
 // CheckRestoreHoldingLinks is CheckRestore for RestoreHoldingLinks.
 func (b *Broker) CheckRestoreHoldingLinks(as *Inspection, client Client) error {
-	return b.checkRestore(as.identity, client, true)
+	return b.checkRestore(as.identity, client, RestoreOptions{HoldLinks: true})
 }
 
 // RestoreHoldingLinks is Restore for the user of an Inspection. If the export has shovels or federation
 // upstreams, no link runs until ReleaseLinks.
 func (b *Broker) RestoreHoldingLinks(ctx context.Context, as *Inspection, client Client,
 	export io.Reader) (fsm.ExportSummary, error) {
-	return b.restore(ctx, as.identity, client, export, true)
+	r, err := b.RestoreWith(ctx, as, client, export, RestoreOptions{HoldLinks: true})
+	return r.Summary, err
 }
 
 // ReleaseLinks starts the shovels and federation links that a restore has held, if the user of the
@@ -148,14 +191,6 @@ func (b *Broker) defaultUserOf(id *auth.Identity) string {
 		return ""
 	}
 	return id.Name
-}
-
-func (b *Broker) logRestore(s fsm.ExportSummary, err error) {
-	if err != nil {
-		b.log.Warn("restore failed", "error", err)
-		return
-	}
-	b.log.Info("restore finished", "queues", s.Queues, "messages", s.Messages, "users", s.Users)
 }
 
 // checkRestoreSpace refuses messages that would raise this node's disk alarm.

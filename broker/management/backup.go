@@ -72,29 +72,27 @@ func fileResponse(name string) *downloadResponse {
 
 // checkRestore responds with status 204 if the cluster would accept a restore.
 func (c *call) checkRestore() error {
-	hold, err := c.permitRestore()
+	o, err := c.permitRestore()
 	if err != nil {
 		return err
 	}
-	if hold { // earlier releases ignore the query
+	if o.HoldLinks { // earlier releases ignore the query
 		c.w.Header().Set("Warren-Hold-Links", "true")
 	}
 	return c.done(http.StatusNoContent)
 }
 
-const holdLinksFlag = "hold-links"
+var restoreOptions = options{flags: []string{"hold-links", "replace", "continue-clock"}}
 
-// permitRestore fails if the cluster would refuse the restore, and reports whether it holds links.
-func (c *call) permitRestore() (hold bool, err error) {
-	if hold = queryFlag(c.r.URL.Query(), holdLinksFlag); hold {
-		err = c.Broker.CheckRestoreHoldingLinks(c.inspection, c.client())
-	} else {
-		err = c.Broker.CheckRestore(c.identity, c.client())
+// permitRestore returns the options of the restore, or fails if the cluster would refuse it.
+func (c *call) permitRestore() (broker.RestoreOptions, error) {
+	query := c.r.URL.Query()
+	o := broker.RestoreOptions{HoldLinks: queryFlag(query, "hold-links"), Replace: queryFlag(query, "replace"),
+		ContinueClock: queryFlag(query, "continue-clock")}
+	if err := c.Broker.CheckRestoreWith(c.inspection, c.client(), o); err != nil {
+		return o, restoreError(err)
 	}
-	if err != nil {
-		return false, restoreError(err)
-	}
-	return hold, nil
+	return o, nil
 }
 
 func (c *call) releaseLinks() error {
@@ -106,10 +104,50 @@ func (c *call) releaseLinks() error {
 
 // restored is the body of the response to a restore.
 type restored struct {
-	Index     uint64 `json:"index"`
-	Queues    int    `json:"queues"`
-	Messages  uint64 `json:"messages"`
-	HeldLinks int    `json:"held_links"` // shovels and federation upstreams
+	Index     uint64       `json:"index"`
+	Queues    int          `json:"queues"`
+	Messages  uint64       `json:"messages"`
+	HeldLinks int          `json:"held_links"` // shovels and federation upstreams
+	Expired   int          `json:"expired"`
+	Hold      *restoreHold `json:"hold,omitempty"`
+}
+
+// restoreHold describes what the end of the hold removes.
+type restoreHold struct {
+	Until    time.Time `json:"until,omitzero"`
+	Objects  int       `json:"objects"`
+	Messages uint64    `json:"messages"`
+	Removals []removal `json:"removals"` // at most maxRemovals
+}
+
+const maxRemovals = 100
+
+type removal struct {
+	Kind     string `json:"kind"`
+	Vhost    string `json:"vhost"`
+	Name     string `json:"name"`
+	Messages uint64 `json:"messages"`
+}
+
+func describeRestore(r broker.Restored, o broker.RestoreOptions) restored {
+	response := restored{Index: r.Summary.Index, Queues: r.Summary.Queues, Messages: r.Summary.Messages, Expired: r.Expired}
+	if o.HoldLinks || r.Summary.LinksHeld {
+		response.HeldLinks = r.Summary.Links
+	}
+	hold := restoreHold{Objects: len(r.Removals), Removals: []removal{}}
+	if r.RemovalTime != 0 {
+		hold.Until = time.UnixMilli(r.RemovalTime).UTC()
+	}
+	for n, x := range r.Removals {
+		hold.Messages += x.Messages
+		if n < maxRemovals {
+			hold.Removals = append(hold.Removals, removal(x))
+		}
+	}
+	if r.Held {
+		response.Hold = &hold
+	}
+	return response
 }
 
 // restore loads the backup file in the request body.
@@ -127,10 +165,10 @@ func (c *call) receive(load func(io.Reader) error) error {
 }
 
 func (c *call) load(upload io.Reader) error {
-	if err := (options{flags: []string{holdLinksFlag}}).checkQuery(c.r.URL.RawQuery); err != nil {
+	if err := restoreOptions.checkQuery(c.r.URL.RawQuery); err != nil {
 		return err
 	}
-	hold, err := c.permitRestore()
+	o, err := c.permitRestore()
 	if err != nil {
 		return err
 	}
@@ -139,19 +177,10 @@ func (c *call) load(upload io.Reader) error {
 	if err != nil {
 		return badRequest("%v", err)
 	}
-	var summary fsm.ExportSummary
-	if hold {
-		summary, err = c.Broker.RestoreHoldingLinks(c.ctx, c.inspection, c.client(), file)
-	} else {
-		summary, err = c.Broker.Restore(c.ctx, c.identity, c.client(), file)
-	}
+	result, err := c.Broker.RestoreWith(c.ctx, c.inspection, c.client(), file, o)
 	switch {
 	case err == nil:
-		response := restored{Index: summary.Index, Queues: summary.Queues, Messages: summary.Messages}
-		if hold || summary.LinksHeld {
-			response.HeldLinks = summary.Links
-		}
-		return c.ok(response)
+		return c.ok(describeRestore(result, o))
 	case file.Err() != nil:
 		return badRequest("%v", file.Err())
 	}

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"runtime/debug"
+	"strings"
+	"time"
 
 	"github.com/alecthomas/kong"
 
@@ -23,6 +25,8 @@ type restoreCommand struct {
 	Queue          string `nonempty:"" placeholder:"NAME" help:"Restore only the messages of this queue of --vhost, into a cluster that may be in use. Needs --into."`
 	Into           string `nonempty:"" placeholder:"NAME" help:"Queue to create for the messages of --queue."`
 	HoldLinks      bool   `help:"Keep restored shovels and federation links stopped until warren links release. Those of an archive are always held."`
+	Replace        bool   `help:"Replace the queues and other definitions of a cluster that is not empty, provided that it holds no messages."`
+	ContinueClock  bool   `help:"Continue TTLs, delays and stream retention from the restored point, instead of counting the time since then."`
 	Standby        bool   `help:"Keep replaying an archive, and restore it when --promote-file appears."`
 	PromoteFile    string `nonempty:"" placeholder:"FILE" help:"File whose creation makes --standby restore the archive."`
 	AcceptMismatch bool   `help:"Restore an archive even if the replayed state's hash differs from the cluster's."`
@@ -39,6 +43,8 @@ func (c *restoreCommand) check(command *kong.Context) error {
 		return usageErrorf("--standby restores the whole cluster at the newest point: omit --queue and --until")
 	case c.Queue != "" && c.HoldLinks:
 		return usageErrorf("--queue restores no shovels or federation links: omit --hold-links")
+	case c.Queue != "" && (c.Replace || c.ContinueClock):
+		return usageErrorf("--queue creates a new queue, whose messages do not expire: omit --replace and --continue-clock")
 	case c.Queue != "":
 		return nil
 	}
@@ -76,11 +82,12 @@ func (c *restoreCommand) restore(ctx context.Context, std Streams) error {
 	if c.Until+c.Chain != "" {
 		return usageErrorf("%s is a backup of one moment: --until and --chain need an archive", in.name)
 	}
-	return c.restoreFile(ctx, in, c.messages(std))
+	return c.restoreFile(ctx, in, std)
 }
 
 // restoreFile makes the quick checks first: the header, then the target, then the whole file.
-func (c *restoreCommand) restoreFile(ctx context.Context, in *backupInput, messages io.Writer) error {
+func (c *restoreCommand) restoreFile(ctx context.Context, in *backupInput, std Streams) error {
+	messages := c.messages(std)
 	file, again := rereadable(in.Reader)
 	if file == nil {
 		file = in
@@ -103,7 +110,7 @@ func (c *restoreCommand) restoreFile(ctx context.Context, in *backupInput, messa
 		return err
 	}
 	if c.Queue != "" {
-		return c.restoreQueueOfFile(ctx, file, h.ExportBytes, messages)
+		return c.restoreQueueOfFile(ctx, file, h.ExportBytes, std)
 	}
 	if again != nil { // otherwise only the cluster verifies the backup, before it commits
 		if _, err := (&backupInput{Reader: again, name: in.name, keys: in.keys}).check(ctx, messages); err != nil {
@@ -111,13 +118,18 @@ func (c *restoreCommand) restoreFile(ctx context.Context, in *backupInput, messa
 		}
 	}
 	shown := newProgress(messages, "restoring")
-	restored, err := api.Restore(ctx, shown.track(file, h.ExportBytes), c.HoldLinks)
+	restored, err := api.Restore(ctx, shown.track(file, h.ExportBytes), c.options(c.HoldLinks))
 	if _ = shown.Close(); err != nil {
 		return err
 	}
 	_ = printLine(messages, "restored %s: index %d of cluster %s, messages %d", in.name, h.Index, h.Cluster, h.Messages)
 	noteHeldLinks(messages, restored)
+	noteRemovals(std.Err, restored)
 	return nil
+}
+
+func (c *restoreCommand) options(holdLinks bool) adminapi.RestoreOptions {
+	return adminapi.RestoreOptions{HoldLinks: holdLinks, Replace: c.Replace, ContinueClock: c.ContinueClock}
 }
 
 // checkTarget returns a client of the cluster, unless that would refuse the restore.
@@ -126,7 +138,10 @@ func (c *restoreCommand) checkTarget(ctx context.Context, holdLinks bool) (*admi
 	if err != nil {
 		return nil, err
 	} else if c.Queue == "" {
-		return api, api.CheckRestore(ctx, holdLinks)
+		if err = api.CheckRestore(ctx, c.options(holdLinks)); err != nil && c.Standby && strings.Contains(err.Error(), "--replace") {
+			err = fmt.Errorf("%w; to promote a running standby, write --replace into its promote file", err)
+		}
+		return api, err
 	}
 	if err = api.Get(ctx, adminapi.Path("vhosts", c.Vhost), nil); adminapi.Status(err) == http.StatusNotFound {
 		return nil, fmt.Errorf("the cluster has no virtual host %q", c.Vhost)
@@ -143,6 +158,31 @@ func (c *restoreCommand) findDestination(ctx context.Context, api *adminapi.Clie
 func noteHeldLinks(w io.Writer, r adminapi.Restored) {
 	if r.HeldLinks > 0 {
 		_ = printLine(w, "shovels and federation upstreams that are held: %d; start them with warren links release", r.HeldLinks)
+	}
+}
+
+// noteRemovals says which restored messages the cluster removes, and when. --quiet does not hide
+// it.
+func noteRemovals(w io.Writer, r adminapi.Restored) {
+	if r.Expired != nil && *r.Expired > 0 {
+		warn(w, fmt.Sprintf("%d messages expire at once, because their TTL has ended since the restored point; "+
+			"to keep them, restore into a new cluster with --continue-clock", *r.Expired))
+	}
+	h := r.Hold
+	if h == nil {
+		warn(w, "below feature level 21, the cluster deletes unused queues and trims streams without waiting for "+
+			"applications to return: start the consumers now, or restore into an upgraded cluster")
+		return
+	}
+	if h.Objects > 0 {
+		_ = printLine(w, "held for 24 hours, until %s; then queues and sessions without a consumer are deleted, and streams "+
+			"are trimmed by age, which removes up to %d messages:", h.Until.Format(time.RFC3339), h.Messages)
+	}
+	for _, x := range h.Removals {
+		_ = printLine(w, "  %s %s in vhost %s: messages %d", x.Kind, x.Name, x.Vhost, x.Messages)
+	}
+	if more := h.Objects - len(h.Removals); more > 0 {
+		_ = printLine(w, "  and %d more", more)
 	}
 }
 

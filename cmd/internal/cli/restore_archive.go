@@ -53,7 +53,7 @@ func (c *restoreCommand) sendState(ctx context.Context, state *archive.State, st
 		warn(std.Err, fmt.Sprintf("the replayed state differs from the cluster's; the hashes last matched at index %d", state.Matched))
 	}
 	if c.Queue != "" {
-		return c.sendQueue(ctx, state, c.messages(std), std.Err)
+		return c.sendQueue(ctx, state, std, std.Err)
 	}
 	api, err := c.checkTarget(ctx, state.HasLinks())
 	if err != nil {
@@ -61,17 +61,22 @@ func (c *restoreCommand) sendState(ctx context.Context, state *archive.State, st
 	}
 	restored, err := uploadWritten(
 		func(w io.Writer) error { return state.WriteBackup(w, progressOn(c.messages(std))) },
-		func(r io.Reader) (adminapi.Restored, error) { return api.Restore(ctx, r, state.HasLinks()) })
+		func(r io.Reader) (adminapi.Restored, error) { return api.Restore(ctx, r, c.options(state.HasLinks())) })
 	if err != nil {
 		return err
 	}
+	if restored.Expired == nil {
+		restored.Expired = new(state.Expired())
+	}
 	_ = printLine(std.Err, "restored cluster %s as of %s: messages %d, of which %d expire at once; "+
-		"the state hash matched at index %d", state.Cluster, state.Point(), restored.Messages, state.Expired(), state.Matched)
+		"the state hash matched at index %d", state.Cluster, state.Point(), restored.Messages, *restored.Expired, state.Matched)
 	noteHeldLinks(std.Err, restored)
+	noteRemovals(std.Err, restored)
 	return nil
 }
 
-func (c *restoreCommand) restoreQueueOfFile(ctx context.Context, in io.Reader, bytes uint64, messages io.Writer) error {
+func (c *restoreCommand) restoreQueueOfFile(ctx context.Context, in io.Reader, bytes uint64, std Streams) error {
+	messages := c.messages(std)
 	shown := newProgress(messages, "reading")
 	var state *archive.State
 	file, err := backupfile.NewReader(shown.track(in, bytes))
@@ -82,11 +87,15 @@ func (c *restoreCommand) restoreQueueOfFile(ctx context.Context, in io.Reader, b
 		return err
 	}
 	defer state.Close()
-	return c.sendQueue(ctx, state, messages, messages)
+	return c.sendQueue(ctx, state, std, messages)
 }
 
-func (c *restoreCommand) sendQueue(ctx context.Context, state *archive.State, progress, summary io.Writer) error {
+func (c *restoreCommand) sendQueue(ctx context.Context, state *archive.State, std Streams, summary io.Writer) error {
 	queue, err := state.Queue(c.Vhost, c.Queue)
+	if err != nil {
+		return err
+	}
+	delayed, err := state.Delayed(queue)
 	if err != nil {
 		return err
 	}
@@ -95,11 +104,15 @@ func (c *restoreCommand) sendQueue(ctx context.Context, state *archive.State, pr
 		return err
 	}
 	restored, err := uploadWritten(
-		func(w io.Writer) error { return queue.Write(w, progressOn(progress)) },
+		func(w io.Writer) error { return queue.Write(w, progressOn(c.messages(std))) },
 		func(r io.Reader) (adminapi.Restored, error) { return api.RestoreQueue(ctx, c.Vhost, c.Into, r) })
 	switch status := adminapi.Status(err); {
 	case err == nil:
 		_ = printLine(summary, "restored queue %s as of %s into %s: messages %d", c.Queue, state.Point(), c.Into, restored.Messages)
+		if delayed > 0 {
+			warn(std.Err, fmt.Sprintf("%d delayed messages were left out, because they had not reached queue %s yet; "+
+				"only a restore of the whole cluster includes them", delayed, c.Queue))
+		}
 		return nil
 	case status == http.StatusNotFound && err.Error() == "Not Found":
 		return errors.New("the cluster cannot restore a single queue: upgrade every node")

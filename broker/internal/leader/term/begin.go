@@ -50,6 +50,10 @@ func (d *Duties) Begin(ctx context.Context) (records []fsm.SessionRecord, cold b
 			return nil, false, fmt.Errorf("write the cluster id: %w", err)
 		}
 	}
+	recovered, err := d.recordRecovery(ctx, cold)
+	if err != nil {
+		return nil, false, fmt.Errorf("record the recovery: %w", err)
+	}
 	var first fsm.Command = fsm.LeaderStarted{Leader: d.Node.Self().Server, Cold: cold, Boots: boots}
 	if !cold {
 		records = d.Machine.SessionRecords()
@@ -59,6 +63,9 @@ func (d *Duties) Begin(ctx context.Context) (records []fsm.SessionRecord, cold b
 	}
 	if _, err := d.System.Call(ctx, first); err != nil {
 		return nil, false, fmt.Errorf("begin the term: %w", err)
+	}
+	if recovered {
+		d.ReportHold()
 	}
 	return records, cold, nil
 }

@@ -83,16 +83,16 @@ func (c *Client) download(ctx context.Context, address string, stall time.Durati
 }
 
 // CheckRestore returns an error unless the cluster would accept a restore.
-func (c *Client) CheckRestore(ctx context.Context, holdLinks bool) error {
+func (c *Client) CheckRestore(ctx context.Context, o RestoreOptions) error {
 	err := c.retry(ctx, func(base *url.URL) error {
 		ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
 		defer cancel()
-		response, err := c.sendStream(ctx, http.MethodGet, base.String()+restorePath(holdLinks), nil)
+		response, err := c.sendStream(ctx, http.MethodGet, base.String()+o.path(), nil)
 		if err != nil {
 			return err
 		}
 		defer response.Body.Close()
-		if holdLinks && response.Header.Get("Warren-Hold-Links") != "true" {
+		if o.HoldLinks && response.Header.Get("Warren-Hold-Links") != "true" {
 			return errors.New("the cluster cannot hold shovels and federation links: upgrade every node")
 		}
 		return nil
@@ -103,24 +103,44 @@ func (c *Client) CheckRestore(ctx context.Context, holdLinks bool) error {
 	return nil
 }
 
-func restorePath(holdLinks bool) string {
-	if holdLinks {
-		return Path("restore") + "?hold-links=true"
+// RestoreOptions holds the query parameters of a restore.
+type RestoreOptions struct{ HoldLinks, Replace, ContinueClock bool }
+
+func (o RestoreOptions) path() string {
+	query := url.Values{}
+	for name, set := range map[string]bool{"hold-links": o.HoldLinks, "replace": o.Replace, "continue-clock": o.ContinueClock} {
+		if set { // earlier releases refuse the parameters that they do not know
+			query.Set(name, "true")
+		}
 	}
-	return Path("restore")
+	return (&url.URL{Path: Path("restore"), RawQuery: query.Encode()}).String()
 }
 
 // Restored is a cluster's response to a restore.
 type Restored struct {
 	Messages  uint64 `json:"messages"`
 	HeldLinks int    `json:"held_links"`
+	Expired   *int   `json:"expired"` // nil from earlier releases
+	Hold      *Hold  `json:"hold"`    // nil if the cluster cannot hold messages for their consumers
+}
+
+// Hold describes what the end of a restore's hold removes. Removals lists the largest of the
+// Objects.
+type Hold struct {
+	Until    time.Time
+	Objects  int
+	Messages uint64
+	Removals []struct {
+		Kind, Vhost, Name string
+		Messages          uint64
+	}
 }
 
 // Restore sends a backup file, once, to the node that answered the last request. After an error the
 // cluster is unchanged, unless the error wraps ErrOutcomeUnknown. A read of file must end when ctx
 // does.
-func (c *Client) Restore(ctx context.Context, file io.Reader, holdLinks bool) (Restored, error) {
-	return c.upload(ctx, restorePath(holdLinks), file)
+func (c *Client) Restore(ctx context.Context, file io.Reader, o RestoreOptions) (Restored, error) {
+	return c.upload(ctx, o.path(), file)
 }
 
 // RestoreQueue sends a stream of messages for a new queue, in the manner of Restore. After an error,
