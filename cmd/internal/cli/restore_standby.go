@@ -27,12 +27,16 @@ const (
 type promotion struct {
 	requested bool
 	index     uint64 // the only one to restore, or 0 for the archive's newest
+
+	replace, continueClock bool // the file adds these flags; a restart would lose the state
 }
 
 func readPromotion(file string) (p promotion) {
 	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
 		text, _ := config.ReadSecret(file) // one line, in any editor's encoding
 		p.requested = true
+		p.replace, p.continueClock = strings.Contains(text, "--replace"), strings.Contains(text, "--continue-clock")
+		text = strings.NewReplacer("--replace", "", "--continue-clock", "").Replace(text)
 		p.index, _ = strconv.ParseUint(strings.TrimSpace(text), 10, 64)
 	}
 	return p
@@ -55,8 +59,10 @@ func (c *restoreCommand) runStandby(ctx context.Context, std Streams) error {
 		p := readPromotion(s.file)
 		state, err := s.step(ctx, p)
 		if state != nil {
-			if err = c.sendState(ctx, state, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
-				if info, failed := os.Stat(s.file); err == nil && failed == nil && (info.Size() == 0 || p.index > 0) {
+			asked := *c
+			asked.Replace, asked.ContinueClock = c.Replace || p.replace, c.ContinueClock || p.continueClock
+			if err = asked.sendState(ctx, state, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
+				if info, failed := os.Stat(s.file); err == nil && failed == nil && (info.Size() == 0 || p != promotion{requested: true}) {
 					_ = os.Remove(s.file) // it would promote the next standby at once
 				}
 				return err

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
+)
+
+func TestRestoreSaysWhatItReplacesRemovesAndLeavesOut(t *testing.T) {
+	node, path := startNode(t, anyPorts(t.TempDir())...), filepath.Join(t.TempDir(), "backup")
+	on := func(command string, more ...string) []string {
+		return append(append(strings.Fields(command), more...), "--servers", node.native, "--timeout", "1m")
+	}
+	restore := func(flags ...string) []string { return append(on("restore --quiet --from", path), flags...) }
+	warren(t, "", on("declare queue q --durable --argument x-expires=3600000")...)
+	warren(t, "", on("publish --body a --count 2", "", "q")...)
+	warren(t, "", on("backup --to", path)...)
+	failsWith(t, "not empty (messages: 2)", restore("--replace")...)
+	warren(t, "", on("purge q")...)
+	failsWith(t, "holds no messages: add --replace", restore()...)
+	succeedsWith(t, "queue q in vhost /: messages 2", restore("--replace", "--continue-clock")...)
+
+	warren(t, "", on("publish --body a --count 3 --header x-delay=1h", "", "q")...)
+	warren(t, "", on("publish --body a --header x-delay=1h", "", "other")...)
+	warren(t, "", on("backup --to", path)...)
+	failsWith(t, "omit --replace", restore("--queue", "q", "--into", "new", "--replace")...)
+	succeedsWith(t, "3 delayed messages were left out", restore("--queue", "q", "--into", "new")...)
+}
+
+func TestPromotionReplacesAClusterWithoutMessages(t *testing.T) {
+	node := startNode(t, anyPorts(t.TempDir())...)
+	on := func(args ...string) []string { return append(args, "--servers", node.native, "--timeout", "1m") }
+	work, promote, done := t.TempDir(), filepath.Join(t.TempDir(), "promote"), make(chan string, 1)
+	go func() {
+		_, messages, _ := try("", on("restore", "--from", archiveFixture, "--identity-file", fixtureKey,
+			"--standby", "--promote-file", promote, "--work-dir", work)...)
+		done <- messages
+	}()
+	must(t, poll.Until(t.Context(), 10*time.Millisecond, func() error {
+		if files, _ := os.ReadDir(work); len(files)+len(done) == 0 {
+			return errors.New("the standby has not begun to load the archive")
+		}
+		return nil
+	}))
+	warren(t, "", on("declare", "queue", "early")...)
+	must(t, os.WriteFile(promote, []byte("--replace\n"), 0o600))
+	if messages := <-done; !strings.Contains(messages, "restored cluster") {
+		t.Fatalf("the promotion failed: %s", messages)
+	}
+	if out := warren(t, "", on("list", "queues")...); strings.Contains(out, "early") || !strings.Contains(out, "orders") {
+		t.Errorf("want only the archive's queues, got:\n%s", out)
+	}
+}
