@@ -173,5 +173,8 @@ func checkTimersFired(s *session) {
 	publishSameKey(s, "b")
 	s.expectIDs("dedup-queue", "a b")
 	s.expectIDs("dedup-exchange", "a b")
+}
+
+func checkAbandoned(s *session) {
 	await(s.t, "the abandoned auto-delete queue to be deleted", func() bool { return !s.hasQueue("auto-delete") })
 }

@@ -119,6 +119,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
 	checkUnseen(t, n, level)
+	checkHeld(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)
@@ -133,7 +134,7 @@ func testFixture(t *testing.T, name string, v variant) {
 
 	n = openAt(61 * time.Minute)
 	n.serve()
-	n.inEachVhost(t, checkTimersFired)
+	n.inEachVhost(t, checkTimersFired, checkAbandoned)
 	n.inEachImported(t, level, checkImportedDelays)
 	n.inEachWithStreams(t, level, checkStreamsAged)
 	if level >= fsm.LevelMQTT {

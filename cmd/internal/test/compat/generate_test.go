@@ -59,6 +59,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	var r record
 
 	writeRestore(t, binary, w)
+	writeRecovery(t, w, v)
 	writeAnnotations(t, w, v)
 	writeRequeues(t, w, v)
 	writeClients(t, w, v)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,8 +17,8 @@ import (
 	"github.com/warrenmq/warren/protocol/backupfile"
 )
 
-// writeRestore uses the commands of feature levels 4 and 18: it restores a backup of another node,
-// which has queues in the virtual host "/", into the new node w, and releases its links.
+// writeRestore uses the commands of feature levels 4, 18 and 21: it restores a backup of another
+// node, which has queues in the virtual host "/", into the new node w, and releases its links.
 func writeRestore(t *testing.T, binary string, w *writer) {
 	source := startWriter(t, binary, variant{logStore: "segments"})
 	defer source.nodes.StopAll()
@@ -29,12 +30,14 @@ func writeRestore(t *testing.T, binary string, w *writer) {
 	writeLinkedSegments(s)
 	const upstream = "parameters/federation-upstream/%2F/held"
 	s.request("PUT", upstream, `{"value": {"uri": "amqp://"}}`)
+	writeHeld(s)
 	backup := s.request("GET", "backup", "")
 	s.close()
 
 	s = w.endpoint.connect(t, "/")
 	defer s.close()
-	s.request("POST", "restore?hold-links=true", backup)
+	s.request("PUT", "queues/%2F/replaced", "{}")
+	s.request("POST", "restore?hold-links=true&replace=true&continue-clock=true", backup)
 	s.request("DELETE", "link-hold", "")
 	s.request("DELETE", upstream, "")
 }
@@ -94,6 +97,11 @@ func testRestore(t *testing.T, name string, v variant) {
 	time.Sleep(time.Until(r.Written.Add(50 * time.Minute)))
 	n = open(t, dir, v)
 	n.serve()
+	for name, fields := range r.Objects {
+		if strings.Contains(name, "/aging ") || strings.Contains(name, "/held-stream ") { // the hold postpones their end
+			delete(fields, "expires")
+		}
+	}
 	observe(t, n.endpoint).expect(t, "after a restore", r.Objects)
 	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
@@ -122,6 +130,13 @@ func testRestore(t *testing.T, name string, v variant) {
 	n.serve()
 	n.inEachVhost(t, checkTimersFired)
 	n.inEachImported(t, level, checkImportedDelays)
+	n.inEachWithStreams(t, level, func(s *session) { s.expectIDs("aging", "0 1") })
+	n.stop()
+
+	time.Sleep(time.Until(r.Written.Add(25 * time.Hour))) // the restore's hold has ended
+	n = open(t, dir, v)
+	n.serve()
+	n.inEachVhost(t, checkAbandoned)
 	n.inEachWithStreams(t, level, checkStreamsAged)
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, checkMQTTTimersFired)
