@@ -107,11 +107,10 @@ type verifyArchive struct {
 	Location    string `arg:"" nonempty:"" help:"Directory or s3://BUCKET/PREFIX."`
 	Quiet       bool   `help:"Print no progress."`
 	AcceptNoLog bool   `help:"Succeed even if the newest chain has only bases, as with --log-every 0."`
-	Strict      bool   `help:"Fail for a problem of any object, even if the newest point can be restored."`
 	replayFlags
 }
 
-// Run replays the archive, and fails unless its newest point can be restored.
+// Run replays the archive, and fails unless it is intact and its newest point can be restored.
 func (c *verifyArchive) Run(ctx context.Context, std Streams) error {
 	reader, err := c.openArchive(c.Location, std.In, std.Err)
 	if err != nil {
@@ -135,15 +134,13 @@ func (c *verifyArchive) Run(ctx context.Context, std Streams) error {
 	}
 	if report.Failure != nil {
 		_ = printLine(std.Err, "%v", report.Failure)
-	}
-	if report.Failure != nil || c.Strict && len(report.Problems) > 0 {
 		return fmt.Errorf("%s failed verification", c.Location)
+	}
+	if len(report.Problems) > 0 {
+		return fmt.Errorf("%s failed verification, but its newest point can be restored", c.Location)
 	}
 	if err := printRanges(std.Out, list); err != nil {
 		return err
-	}
-	if len(report.Problems) > 0 {
-		return printLine(std.Out, "%s can restore its newest point; problems of other objects: %d", c.Location, len(report.Problems))
 	}
 	return printLine(std.Out, "%s is a valid archive: bases %d, log objects %d, matching state hashes %d", c.Location,
 		report.Bases, report.LogObjects, report.Hashes)

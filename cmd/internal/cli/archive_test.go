@@ -52,7 +52,7 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	failsWith(t, "no queue", restore("--queue", "other", "--into", "new")...)
 	failsWith(t, "is a stream", restore("--queue", "events", "--into", "new")...)
 
-	succeedsWith(t, "warren links release", restore()...)
+	succeedsWith(t, "warren links release", restore("--standby", "--promote-file", secretFile(t, ""))...)
 	failsWith(t, "not empty", restore()...)
 	failsWith(t, "must name a new queue", restore("--queue", "orders", "--into", "orders")...)
 	succeedsWith(t, "messages 3", restore("--queue", "orders", "--into", "new", "--until", beforeFixturePurge)...)
@@ -89,17 +89,12 @@ func TestVerifySaysWhatIsAffected(t *testing.T) {
 	earlier := filepath.Join(dir, "3b88aa1b95a6a29d", "000000000000")
 	must(t, os.Mkdir(earlier, 0o700))
 	must(t, os.WriteFile(filepath.Join(earlier, "000000000001-9-20270101T000000.000Z-"+strings.Repeat("0", 64)+".backup"), nil, 0o600))
-	if out, failure, status := try("", verify...); status != 0 || strings.Contains(out, "valid") || !strings.Contains(failure, "corrupt") {
-		t.Errorf("status %d, %q, %q; want a success that names the corrupt base", status, out, failure)
-	}
-	if _, failure, status := try("", append(verify, "--strict")...); status != 1 || !strings.Contains(failure, "failed verification") {
-		t.Errorf("with --strict: status %d, %q", status, failure)
-	}
+	failsWith(t, "corrupt", verify...)
+	failsWith(t, "its newest point can be restored", verify...)
 }
 
-func TestStandbyPromotesNeitherByAccidentNorOldData(t *testing.T) {
-	node, dir, promote := startNode(t, anyPorts(t.TempDir())...), t.TempDir(), secretFile(t, "")
-	must(t, os.Chtimes(promote, time.Time{}, time.Now().Add(-time.Hour)))
+func TestStandbyDoesNotPromoteOldData(t *testing.T) {
+	node, dir, promote := startNode(t, anyPorts(t.TempDir())...), t.TempDir(), filepath.Join(t.TempDir(), "promote")
 	must(t, os.CopyFS(dir, os.DirFS(archiveFixture)))
 	late, err := filepath.Glob(filepath.Join(dir, "*", "*", "*-23-*.log"))
 	must(t, err)

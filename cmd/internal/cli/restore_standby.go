@@ -31,6 +31,19 @@ type standbyFlags struct {
 type promotion struct {
 	requested bool
 	index     uint64 // the only one to restore, or 0 for the archive's newest
+
+	replace, continueClock bool // the file adds these flags; a restart would lose the state
+}
+
+func readPromotion(file string) (p promotion) {
+	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
+		text, _ := config.ReadSecret(file) // one line, in any editor's encoding
+		p.requested = true
+		p.replace, p.continueClock = strings.Contains(text, "--replace"), strings.Contains(text, "--continue-clock")
+		text = strings.NewReplacer("--replace", "", "--continue-clock", "").Replace(text)
+		p.index, _ = strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+	}
+	return p
 }
 
 // runStandby replays an archive until it is promoted. Once it has a state, which may become the only
@@ -39,30 +52,27 @@ func (c *restoreCommand) runStandby(ctx context.Context, std Streams) error {
 	if _, err := os.ReadDir(filepath.Dir(c.PromoteFile)); err != nil {
 		return usageErrorf("--promote-file: %w", err)
 	}
-	leftover, _ := os.Stat(c.PromoteFile)
 	std.Err = &logWriter{to: std.Err}
 	reader, err := c.prepareReplay(ctx, std)
 	if err != nil {
 		return err
 	}
-	s := &standbyRun{Standby: archive.NewStandby(*reader), file: c.PromoteFile, leftover: leftover,
-		log: standbyLog{Logger: c.logger(std)}}
+	s := &standbyRun{Standby: archive.NewStandby(*reader), file: c.PromoteFile, log: standbyLog{Logger: c.logger(std)}}
 	defer s.Close()
-	if leftover != nil {
-		s.log.Warn("ignoring the promote file because it is older than this standby; touch it to promote", "file", s.file)
-	}
 	stop, err := serveMetricsAt(c.MetricsAddr, s.Metrics())
 	if err != nil {
 		return err
 	}
 	defer stop()
 	for loaded := false; ctx.Err() == nil; poll.Sleep(ctx, standbyInterval) {
-		p := s.readPromotion()
+		p := readPromotion(s.file)
 		state, err := s.step(ctx, p)
 		if state != nil {
-			if err = c.sendState(ctx, state, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
-				if info, failed := os.Stat(s.file); err == nil && failed == nil && (info.Size() == 0 || p.index > 0) {
-					_ = os.Remove(s.file) // the next standby would warn of it
+			asked := *c
+			asked.Replace, asked.ContinueClock = c.Replace || p.replace, c.ContinueClock || p.continueClock
+			if err = asked.sendState(ctx, state, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
+				if info, failed := os.Stat(s.file); err == nil && failed == nil && (info.Size() == 0 || p != promotion{requested: true}) {
+					_ = os.Remove(s.file) // it would promote the next standby at once
 				}
 				return err
 			}
@@ -83,20 +93,8 @@ func (c *restoreCommand) runStandby(ctx context.Context, std Streams) error {
 type standbyRun struct {
 	*archive.Standby
 	file      string
-	leftover  os.FileInfo // the file at the start, or nil
 	log       standbyLog
 	announced uint64 // the index that was last offered for the file
-}
-
-// readPromotion ignores a leftover file until it is touched or written.
-func (s *standbyRun) readPromotion() promotion {
-	info, err := os.Stat(s.file)
-	if err != nil || !info.Mode().IsRegular() || s.leftover != nil && info.ModTime().Equal(s.leftover.ModTime()) {
-		return promotion{}
-	}
-	text, _ := config.ReadSecret(s.file) // one line, in any editor's encoding
-	index, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
-	return promotion{requested: true, index: index}
 }
 
 // step advances the standby, and returns the state if it is to be restored.
@@ -134,7 +132,7 @@ func (s *standbyRun) read(ctx context.Context, f func(context.Context) error) er
 		at := state.Point()
 		watcher.Go(func() {
 			for running := true; running; running = poll.Sleep(ctx, standbyInterval/4) {
-				if p := s.readPromotion(); p.index > 0 {
+				if p := readPromotion(s.file); p.index > 0 {
 					interrupt()
 				} else if p.requested && s.announced != at.Index {
 					s.announced = at.Index

@@ -4,6 +4,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -132,4 +133,48 @@ func TestUpgradeByRecoveryStopsFormerMembersOfTheReleasedVersion(t *testing.T) {
 		logged = "old copy"
 	}
 	expectFormerMembersToStop(t, *released, logged)
+}
+
+// A node returns from a copy while the only other node that could notice is down.
+func TestVolumeSnapshotErasesNoMessage(t *testing.T) {
+	overlap(t)
+	c := startCluster(t, 3)
+	c.Declare("q")
+	c.AwaitConverged()
+	good, others := c.Leader(), c.Followers()
+	copied := others[0]
+	others[1].Stop()
+	copied.Stop()
+	c.check(os.CopyFS(copied.dir+".copy", os.DirFS(copied.dir)))
+	copied.Start()
+	c.Ready()
+	load := c.startLoad("", "q", 1, 500, 1)
+	load.AwaitConfirms(600, minTimeout)
+	published := load.Stop()
+	good.Ready() // it has applied the messages
+	term := good.Metric("warren_raft_term")
+	good.Kill()
+	copied.Kill()
+	c.check(errors.Join(os.RemoveAll(copied.dir), os.Rename(copied.dir+".copy", copied.dir)))
+	c.Start(others...)
+	c.Ready()
+	for c.Leader().Metric("warren_raft_term") < term { // otherwise the good node may lead, and the others stop
+		leader := c.Leader()
+		leader.Stop()
+		leader.Start()
+		c.Ready()
+	}
+
+	good.Start()
+	if status, err := good.process.Await(minTimeout); status != 78 || !good.Logged("warren recover") {
+		t.Fatalf("got exit status %d (%v), want 78 and the advice to recover", status, err)
+	}
+	for _, n := range others {
+		n.Kill()
+		c.check(os.RemoveAll(n.dir))
+	}
+	good.Recover()
+	c.Start(c.nodes...)
+	c.Ready()
+	c.ExpectKept("q", published)
 }
