@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 // archiveFixture was written in format 1, for the key beside it. Users have such archives, so never

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 )
 
@@ -68,7 +69,7 @@ func measureSlowLeader(b *testing.B, s slowness) {
 				b.Fatalf("a publish was not confirmed: %v", err)
 			}
 			confirms.add(time.Since(began))
-			time.Sleep(5 * time.Millisecond)
+			poll.Sleep(ctx, 5*time.Millisecond)
 		}
 		return confirms.summary()
 	}
