@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -32,7 +31,7 @@ type timedDisk interface {
 type diskMonitor struct {
 	disk    timedDisk
 	log     *slog.Logger
-	probing atomic.Bool
+	probing chan struct{} // semaphore; capacity 1
 
 	mu       sync.Mutex // guards the fields below
 	op       string     // the latest long operation; "" if there is no stall
@@ -89,12 +88,17 @@ func (m *diskMonitor) fillStats(stats *Stats) {
 var errDiskBusy = errors.New("the disk is stalled or has not finished the previous probe")
 
 // probe measures the disk's latency: the time of one fsync, or the age of a running operation if
-// that is longer. One probe runs at a time, so a stall blocks at most one caller.
+// that is longer. One probe runs at a time, so a stall blocks at most one caller for long.
 func (m *diskMonitor) probe() (time.Duration, error) {
-	if m.stall() != "" || m.probing.Swap(true) {
+	if m.stall() != "" {
 		return 0, errDiskBusy
 	}
-	defer m.probing.Store(false)
+	select {
+	case m.probing <- struct{}{}:
+		defer func() { <-m.probing }()
+	case <-time.After(stallThreshold):
+		return 0, errDiskBusy
+	}
 	began := time.Now()
 	err := m.disk.ProbeDisk()
 	_, running := m.disk.OldestOperation()

@@ -89,7 +89,8 @@ func (n *Node) LeftBehindBy() (leader string) {
 
 // admitAppend implements transport.Options.Admit.
 func (n *Node) admitAppend(a space.Append) bool {
-	return !n.watchesSpace.Load() || n.config.DiskPolicy.NeedAll || n.space.Admit(a)
+	return n.lag.Admit(a, n.snapshots.freesMemorySoon) &&
+		(!n.watchesSpace.Load() || n.config.DiskPolicy.NeedAll || n.space.Admit(a))
 }
 
 // snapshotRoom returns the bytes that a received snapshot may take.

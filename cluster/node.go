@@ -80,6 +80,7 @@ type Node struct {
 	transfers     transferAttempts
 	handingOver   atomic.Bool // HandOverTo is running
 	latency       latency.Judge
+	lag           latency.Lag
 
 	// Membership.
 	membershipChanged chan struct{}           // wakes runMembership; capacity 1

@@ -91,7 +91,7 @@ func (n *Node) open() error {
 	if p := c.DiskPolicy; p != nil {
 		n.space.MinFree, n.space.Free = p.MinFree, p.Free
 	}
-	n.disk = &diskMonitor{disk: n.stores, log: n.log}
+	n.disk = &diskMonitor{disk: n.stores, log: n.log, probing: make(chan struct{}, 1)}
 	n.transport = transport.New(n.streams, transport.Options{
 		Raft: n.raftState, Log: n.stores, Eligibility: &n.eligibility, SnapshotRate: c.SnapshotRate,
 		AcceptSnapshot: n.installs.accept, CheckFollower: n.installs.checkFollower, Admit: n.admitAppend,
@@ -293,6 +293,7 @@ func (n *Node) run() {
 	n.spawn(n.watchLeadership)
 	n.spawn(n.watchDisk)
 	n.spawn(n.watchSpace)
+	n.spawn(n.watchLag)
 	n.spawn(n.watchLog)
 	n.spawn(n.watchPauses)
 	n.spawn(n.watchMajority)

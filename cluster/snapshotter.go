@@ -42,8 +42,9 @@ type snapshotter struct {
 	newest       func() (uint64, error)      // the last index of the newest stored snapshot
 	incomplete   func() bool                 // messages are missing, so a snapshot would fail
 
-	outdated atomic.Bool // a snapshot is due because the feature level rose
-	lost     atomic.Bool // a snapshot is due because a corrupt one was set aside
+	outdated atomic.Bool  // a snapshot is due because the feature level rose
+	lost     atomic.Bool  // a snapshot is due because a corrupt one was set aside
+	running  atomic.Int32 // calls of take
 
 	mu       sync.Mutex    // guards the fields below
 	index    uint64        // last index of the last snapshot
@@ -135,6 +136,8 @@ func (s *snapshotter) waitsForBurst(logBytes uint64, state Report) bool {
 
 // take takes a snapshot now. It is not an error if nothing was applied since the last one.
 func (s *snapshotter) take(ctx context.Context) (err error) {
+	s.running.Add(1)
+	defer s.running.Add(-1)
 	if s.outdated.Load() {
 		defer func() { s.outdated.Store(err != nil) }()
 	}
@@ -163,6 +166,12 @@ func (s *snapshotter) take(ctx context.Context) (err error) {
 	s.owed = max(s.owed-1, 0)
 	s.stateBytes, s.prevStateBytes = stateBytes, s.stateBytes
 	return err
+}
+
+// freesMemorySoon reports whether the state needs a snapshot that is running, or will start without
+// further entries.
+func (s *snapshotter) freesMemorySoon() bool {
+	return (s.logBytes.Load() > 0 || s.running.Load() > 0) && s.err() == nil && s.report().SnapshotDue
 }
 
 // owe makes a number of snapshots due, reclaimDelay apart, even if nothing is applied.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/httpapi"
+	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
 )
 
@@ -55,15 +56,7 @@ func withEachSlowness(t *testing.T, test func(*testing.T, *Cluster, slowness)) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				c := NewCluster(*first, logger())
-				for i := range Nodes {
-					noError(t, c.Start(i))
-				}
-				defer func() {
-					for i := range Nodes {
-						noError(t, c.Stop(i))
-					}
-					c.Wait()
-				}()
+				defer runNodes(t, c)()
 				defer publishContinuously(t, c)()
 				time.Sleep(3 * time.Second)
 				test(t, c, s)
@@ -72,14 +65,33 @@ func withEachSlowness(t *testing.T, test func(*testing.T, *Cluster, slowness)) {
 	}
 }
 
-func publishContinuously(t *testing.T, c *Cluster) (stop func()) {
-	ctx, cancel := context.WithCancel(t.Context())
+func runNodes(t *testing.T, c *Cluster) (stop func()) {
+	for i := range Nodes {
+		noError(t, c.Start(i))
+	}
+	return func() {
+		for i := range Nodes {
+			noError(t, c.Stop(i))
+		}
+		c.Wait()
+	}
+}
+
+// connectToQueue declares the queue "q".
+func connectToQueue(t *testing.T, c *Cluster) (*client.Connection, *client.Channel) {
+	ctx := t.Context()
 	conn, err := client.Dial(ctx, c.Addresses(), client.WithDialer(c.Net.Attach("c1").Dial), client.WithLogger(c.Log))
 	noError(t, err)
 	ch, err := conn.Channel(ctx)
 	noError(t, err)
 	_, err = ch.DeclareQueue(ctx, client.Queue{Name: "q", Durable: true})
 	noError(t, err)
+	return conn, ch
+}
+
+func publishContinuously(t *testing.T, c *Cluster) (stop func()) {
+	conn, ch := connectToQueue(t, c)
+	ctx, cancel := context.WithCancel(t.Context())
 	var publisher sync.WaitGroup
 	publisher.Go(func() {
 		for ; ctx.Err() == nil; pause(ctx, 200*time.Millisecond) {
@@ -187,6 +199,42 @@ func TestSlownessThatFollowsTheLeaderDoesNotFlap(t *testing.T) {
 		}
 		if transfers > Nodes-1 {
 			t.Errorf("got %d transfers, want at most %d", transfers, Nodes-1)
+		}
+	})
+}
+
+func TestSlowFollowerFallsBehindInsteadOfBlockingPublishers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewCluster(1, logger())
+		const maxUnwritten = 256 << 10
+		c.Configure = func(s *server.Config) { s.Memory.Unwritten, s.Cluster.SegmentBytes = maxUnwritten, 8<<20 }
+		defer runNodes(t, c)()
+		conn, ch := connectToQueue(t, c)
+		defer conn.Close(t.Context())
+		leader := c.Leader()
+		slowed, other, published := (leader+1)%Nodes, (leader+2)%Nodes, uint64(0)
+		publish := func(count int) time.Duration {
+			began := time.Now()
+			for range count {
+				_, err := ch.Publish(t.Context(), "", "q", client.Message{Body: make([]byte, 900)})
+				noError(t, err)
+				published++
+			}
+			return time.Since(began)
+		}
+		healthy := publish(2000)
+		defer c.slow(slowness{fsync: 400 * time.Millisecond}, slowed)()
+		publish(500)
+		if took := publish(2000); took > healthy*3/2 {
+			t.Errorf("publishing took %v with a slow follower, and %v without", took, healthy)
+		}
+		if _, unwritten := c.Server(slowed).Machine().Bodies(); unwritten > 2*maxUnwritten {
+			t.Errorf("the slow follower has %d unwritten bytes, with a limit of %d", unwritten, maxUnwritten)
+		}
+		noError(t, c.Stop(other))
+		publish(1) // needs the slow follower
+		if !await(time.Minute, func() bool { return c.Server(slowed).Machine().Totals().Messages == published }) {
+			t.Error("the slow follower has not caught up")
 		}
 	})
 }

@@ -1,4 +1,4 @@
-// Package latency decides whether a leader is much slower than another node would be (rule 35).
+// Package latency decides whether a node is much slower than the others (rule 35).
 //
 // A commit waits for the leader's fsync, and for a round trip and an fsync on enough followers to form
 // a majority. The leader measures its own Figures in rounds, from its log and its heartbeats. Only if

@@ -18,6 +18,8 @@ const (
 	busyRate = 16 << 20
 )
 
+func muchSlower(d, than time.Duration) bool { return d > factor*than+margin }
+
 // Figures is what one node has measured in a Round. Nodes exchange it.
 type Figures struct {
 	Fsync time.Duration `msgpack:"fsync,omitempty"`
@@ -82,7 +84,7 @@ func (s Survey) successor() (server string, best time.Duration) {
 			_, knowsFsync := s.Followers[peer]
 			return !knowsFsync
 		})
-		if d, ok := s.commitTime(f); ok && !f.Declines && own > factor*d+margin && (server == "" || d < best) {
+		if d, ok := s.commitTime(f); ok && !f.Declines && muchSlower(own, d) && (server == "" || d < best) {
 			server, best = candidate, d
 		}
 	}

@@ -85,6 +85,9 @@ func (d *Disk) state() State {
 	return s
 }
 
+// SmallAppend is the size in bytes to which a leader limits its appends after a refusal.
+const SmallAppend = 4 << 20
+
 // Append describes the entries of one request, in bytes.
 type Append struct {
 	Total uint64

@@ -32,19 +32,3 @@ func (t *Transport) marks() []byte {
 	}
 	return t.opt.Committed.Encode()
 }
-
-// recordRefusal remembers a follower that has answered with a conflict.
-func (t *Transport) recordRefusal(id raft.ServerID, err error) {
-	if err.Error() != committed.ErrConflict.Error() {
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	c := t.contacts[id]
-	c.refused = true
-	t.contacts[id] = c
-}
-
-// HasRefused reports whether a server has committed entries that this node lacked as the leader, and
-// has accepted no append since.
-func (t *Transport) HasRefused(id raft.ServerID) bool { return t.contact(id).refused }

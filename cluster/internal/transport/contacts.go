@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/committed"
 	"github.com/warrenmq/warren/cluster/internal/latency"
 )
 
@@ -23,7 +24,8 @@ type contact struct {
 	replicatedIndex uint64
 	storedIndex     uint64
 
-	refused bool // see HasRefused
+	refused     bool      // see HasRefused
+	lackedSpace time.Time // when it last answered with errNoSpace
 }
 
 // recordAnswer records a follower's response to an append that was sent at the given time.
@@ -125,3 +127,23 @@ func (t *Transport) Responds(id raft.ServerID, term uint64, within time.Duration
 func (t *Transport) roundTrip(id raft.ServerID) time.Duration {
 	return min(t.contact(id).roundTrip, 2*t.opt.HeartbeatTimeout)
 }
+
+// recordRefusal remembers a follower that has answered with a conflict, or lacks space.
+func (t *Transport) recordRefusal(id raft.ServerID, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.contacts[id]
+	switch {
+	case isNoSpace(err):
+		c.lackedSpace = time.Now()
+	case err.Error() == committed.ErrConflict.Error():
+		c.refused = true
+	default:
+		return
+	}
+	t.contacts[id] = c
+}
+
+// HasRefused reports whether a server has committed entries that this node lacked as the leader, and
+// has accepted no append since.
+func (t *Transport) HasRefused(id raft.ServerID) bool { return t.contact(id).refused }

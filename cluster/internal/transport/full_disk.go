@@ -15,6 +15,8 @@ var errNoSpace = errors.New("this node's disk is full")
 const (
 	// spaceProbeInterval is the time between the empty appends to a follower that refuses entries.
 	spaceProbeInterval = 100 * time.Millisecond
+	// smallAppendsFor is how long a follower gets small appends after it has refused one.
+	smallAppendsFor = 10 * time.Second
 	// entryOverhead is roughly the bytes that an entry takes in the log besides its data.
 	entryOverhead = 64
 )
@@ -50,9 +52,12 @@ func (t *Transport) refuseWithoutSpace(rpc *raft.RPC, r *raft.AppendEntriesReque
 //
 // It may shorten args.Entries, from which Raft takes the follower's progress.
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if time.Since(t.contact(id).lackedSpace) < smallAppendsFor {
+		args.Entries = smallPrefix(args.Entries)
+	}
 	err := t.sendAppend(id, to, args, resp)
 	for isNoSpace(err) && len(args.Entries) > 0 {
-		half := args.Entries[:len(args.Entries)/2]
+		half := smallPrefix(args.Entries[:len(args.Entries)/2])
 		args.Entries = nil
 		if err = t.sendAppend(id, to, args, resp); err == nil && len(half) > 0 { // fewer entries fit
 			args.Entries = half
@@ -68,6 +73,18 @@ func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 		}
 	}
 	return err
+}
+
+// smallPrefix returns the entries that fit in space.SmallAppend, but at least the first.
+func smallPrefix(entries []*raft.Log) []*raft.Log {
+	size := 0
+	for i, e := range entries {
+		size += len(e.Data) + entryOverhead
+		if i > 0 && size > space.SmallAppend {
+			return entries[:i]
+		}
+	}
+	return entries
 }
 
 // replicatesTo reports whether this node still leads in the term, and the server is a member.

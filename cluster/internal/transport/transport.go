@@ -55,7 +55,7 @@ type Options struct {
 	// given size in bytes.
 	AcceptSnapshot func(index uint64, size int64) error
 	CheckFollower  func(ctx context.Context, server string, size int64) error
-	// Admit, if set, reports whether the disk has space for an append.
+	// Admit, if set, reports whether the disk and the memory have space for an append.
 	Admit func(space.Append) bool
 	// HeartbeatTimeout is how long a leader must be silent before this node grants a pre-vote.
 	HeartbeatTimeout time.Duration

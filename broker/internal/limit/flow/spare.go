@@ -7,11 +7,17 @@ type diskJudge interface {
 	DiskSpace() (_ cluster.DiskSpace, ok bool)
 }
 
+// lagJudge is a Node that can fall behind if its disk is slow.
+type lagJudge interface{ MayLag() bool }
+
 // measureLocal returns this node's pressure, without the parts that publishers need not wait for:
-// the disk of a spare node, and everything on one that also receives no entries. A full disk that
-// blocks no publisher stays in low, but has no reason.
+// the disk of a spare node, everything on one that also receives no entries, and the unwritten messages
+// of one that may lag. A full disk that blocks no publisher stays in low, but has no reason.
 func (c *Controller) measureLocal(rates *usageRates) pressure {
-	w, was := &c.watermarks, c.alarms.localPressure().low
+	w, was := c.watermarks, c.alarms.localPressure().low
+	if judge, ok := c.node.(lagJudge); ok && judge.MayLag() {
+		w.MaxUnwritten, w.Backlog = 0, func() uint64 { return 0 }
+	}
 	var disk cluster.DiskSpace
 	if judge, ok := c.node.(diskJudge); ok {
 		if disk, ok = judge.DiskSpace(); disk.Full {
