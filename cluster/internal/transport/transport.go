@@ -193,6 +193,7 @@ func (t *Transport) guardFastPath(answer func(raft.RPC)) func(raft.RPC) {
 func (t *Transport) filter(rpc *raft.RPC) bool {
 	switch r := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
+		//lint:ignore SA1019 the field carries the marks
 		claim := committed.Claim{Marks: r.Leader, Index: r.PrevLogEntry, Term: r.PrevLogTerm, Entries: r.Entries}
 		if t.refuseConflict(rpc, r.ID, r.Term, claim) {
 			return false
@@ -261,6 +262,7 @@ func (t *Transport) sendAppend(id raft.ServerID, to raft.ServerAddress, args *ra
 	if isHeartbeat(args) {
 		pool = t.NetworkTransport
 	} else {
+		//lint:ignore SA1019 the field carries the marks
 		args.Leader = t.marks()
 	}
 	if err := t.retryDeadConns(func() error { return pool.AppendEntries(id, to, args, resp) }); err != nil {

@@ -64,13 +64,13 @@ func (c *restoreCommand) runStandby(ctx context.Context, std Streams) error {
 		return err
 	}
 	defer stop()
+	replace, continueClock := c.Replace, c.ContinueClock
 	for loaded := false; ctx.Err() == nil; poll.Sleep(ctx, standbyInterval) {
 		p := readPromotion(s.file)
 		state, err := s.step(ctx, p)
 		if state != nil {
-			asked := *c
-			asked.Replace, asked.ContinueClock = c.Replace || p.replace, c.ContinueClock || p.continueClock
-			if err = asked.sendState(ctx, state, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
+			c.Replace, c.ContinueClock = replace || p.replace, continueClock || p.continueClock
+			if err = c.sendState(ctx, state, std); err == nil || errors.Is(err, adminapi.ErrOutcomeUnknown) {
 				if info, failed := os.Stat(s.file); err == nil && failed == nil && (info.Size() == 0 || p != promotion{requested: true}) {
 					_ = os.Remove(s.file) // it would promote the next standby at once
 				}
