@@ -37,9 +37,10 @@ func (n *Node) stopForConflict(leader string, conflict error) {
 			case <-time.After(n.config.Timing.Heartbeat):
 			case <-n.ctx.Done():
 			}
-			n.fail(fmt.Errorf("cannot follow node %s: %w. Another node was probably started from an old copy of its "+
-				"data, so %s may hold the only copy of confirmed messages. It is unchanged: do not delete it. Stop all "+
-				"nodes, and run 'warren recover --data-dir %[3]s' on this one", peer.NodeID(leader), conflict, n.config.DataDir))
+			n.fail(fmt.Errorf("cannot follow node %s: %w. A node was probably started from an old copy of its data, "+
+				"so each of these two may have confirmed messages that the other lacks. %s is unchanged. Keep the data "+
+				"directories of all nodes, and save both sides with 'warren recover' as the runbook describes under "+
+				"'A node has entries that the leader lacks'", peer.NodeID(leader), conflict, n.config.DataDir))
 		})
 	})
 }

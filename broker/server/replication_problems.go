@@ -7,7 +7,8 @@ func (s *Server) replicationProblems() (list []nodeinfo.Problem) {
 	for _, id := range s.node.ConflictingNodes() {
 		list = append(list, nodeinfo.Problem{Critical: true, Node: id, Runbook: "a-node-has-entries-that-the-leader-lacks",
 			Summary: "node " + id + " has stopped because it has committed entries that the running nodes lack",
-			Advice:  "keep its data directory, which may hold the only copy of confirmed messages, and run warren recover on it"})
+			Advice: "each side may have the only copy of confirmed messages: keep the data directories of all nodes, " +
+				"and save both sides with warren recover as the runbook describes"})
 	}
 	for id, summary := range s.node.SlowNodes {
 		list = append(list, nodeinfo.Problem{Node: id, Summary: summary, Runbook: "slow-confirms",

@@ -105,7 +105,8 @@ func (s *ClusterStatus) Advice() string {
 		return strings.Join(stalled, "; ") + "; check the storage: a node resumes when its disk responds"
 	case s.Leader == "" && len(missing)+len(quarantined) > tolerated:
 		return fmt.Sprintf("no leader is elected, and too few nodes are healthy (quarantined: %s): start any stopped "+
-			"nodes and wait a minute; if that does not help, stop the node with the newest data and run warren recover on it",
+			"nodes and wait a minute; if that does not help, stop all nodes, keep their data directories, and "+
+			"compare them with warren recover --dry-run",
 			strings.Join(quarantined, ", "))
 	case s.Leader == "":
 		return "there is currently no leader: wait a few seconds for an election; if none succeeds, " +

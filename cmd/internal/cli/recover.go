@@ -161,10 +161,10 @@ func survivorWarnings(s *server.Survivor, voter bool) (warnings []string) {
 	add(s.SupersededBy != "", "the cluster was already recovered from another node, as %s. A second recovery makes a separate "+
 		"cluster without anything published since. To rejoin instead, empty this directory", s.SupersededBy)
 	add(s.Quarantined != "" && s.SupersededBy == "", "this node is quarantined, so it may lack entries that it once had. "+
-		"Prefer a survivor that is not, even if its term is lower")
+		"Prefer a survivor that is not, even if its term is lower, and keep this directory")
 	add(s.RefusedLeader && s.SupersededBy == "", "this node stopped because it has committed entries that the leader lacked. "+
-		"Recover from this node to keep them, even if another has a higher term. Keep the other nodes' directories too: "+
-		"they hold what was confirmed without this node")
+		"That leader may have confirmed other messages, so no single node has all, whatever its term. Copy the data "+
+		"directories of all nodes, and follow the runbook's section 'A node has entries that the leader lacks'")
 	add(!voter, "this node was not a voter, so it may be far behind")
 	add(s.SnapshotError != nil, "a corrupt snapshot is not used: %v", s.SnapshotError)
 	add(s.LogError != nil, "the log is unusable and will be moved aside, so ALL changes after index %d are lost: %v",

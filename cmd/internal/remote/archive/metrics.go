@@ -27,7 +27,7 @@ func (a *Archiver) checkReady() error {
 	case check.err != nil:
 		return check.err
 	case a.Age() > a.interval()*3/2+time.Minute:
-		return fmt.Errorf("the newest point in the store is %v old", a.Age().Round(time.Second))
+		return fmt.Errorf("the newest point in the store is %v old; the archiver's log says why", a.Age().Round(time.Second))
 	}
 	return nil
 }
