@@ -88,8 +88,10 @@ func TestVerifySaysWhatIsAffected(t *testing.T) {
 	earlier := filepath.Join(dir, "3b88aa1b95a6a29d", "000000000000")
 	must(t, os.Mkdir(earlier, 0o700))
 	must(t, os.WriteFile(filepath.Join(earlier, "000000000001-9-20270101T000000.000Z-"+strings.Repeat("0", 64)+".backup"), nil, 0o600))
-	failsWith(t, "corrupt", verify...)
-	failsWith(t, "its newest point can be restored", verify...)
+	_, failure, status := try("", verify...)
+	if status != 1 || !strings.Contains(failure, "corrupt") || !strings.Contains(failure, "newest point can be restored") {
+		t.Errorf("status %d, %q; want a failure that concerns only the earlier base", status, failure)
+	}
 }
 
 func TestStandbyDoesNotPromoteOldData(t *testing.T) {

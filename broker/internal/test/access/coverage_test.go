@@ -133,6 +133,7 @@ var brokerOpcodes = map[string]string{
 	"ClientGone":          "a connection ends",
 	"LeaderStarted":       "a leadership begins",
 	"LeaderResumed":       "a leadership begins",
+	"RecordRecovery":      "the first leadership after a recovery begins",
 	"MarkLate":            "a node has not reported its sessions to a new leader",
 	"OpenSession":         "records a connection that was admitted",
 	"RecordClient":        "records what a session was permitted to consume, for the next leader",
