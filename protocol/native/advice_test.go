@@ -31,7 +31,7 @@ func TestAdvice(t *testing.T) {
 		"one of two":        {"", []MemberStatus{follower, gone2}, "start at least 1 of n2, or check"},
 		"joining ones":      {"", []MemberStatus{follower, gone2, gone3, joining}, "start at least 1 of n2, n3, or check"},
 		"lost majority":     {"", []MemberStatus{follower, gone2, gone3}, "run warren recover"},
-		"two quarantined":   {"", []MemberStatus{follower, held2, held3}, "run warren recover"},
+		"two quarantined":   {"", []MemberStatus{follower, held2, held3}, "warren recover --dry-run"},
 		"former member":     {"", []MemberStatus{former, gone2, gone3}, "move its data directory aside"},
 		"election":          {"", []MemberStatus{follower, n2, gone3}, "wait a few seconds for an election"},
 		"one is missing":    {"n1", []MemberStatus{n1, n2, gone3}, "n1 is the leader, but there is no answer from n3: start"},
