@@ -46,6 +46,7 @@ var featureLevels = []featureLevel{
 	19: {imageVersion: 21, hashVersion: 22},
 	20: {imageVersion: 22, hashVersion: 23},
 	21: {imageVersion: 23, hashVersion: 24},
+	22: {imageVersion: 24, hashVersion: 25},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.

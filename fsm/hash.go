@@ -55,7 +55,7 @@ func (q *queue) digestWithoutMessages() uint64 {
 	if q.pendingClaims != 0 {
 		h = digest.Mix(h, q.pendingClaims)
 	}
-	return q.hold.Mix(q.mqtt.Mix(q.marks.Mix(h)))
+	return q.messages.EarlierTTLs().Mix(q.hold.Mix(q.mqtt.Mix(q.marks.Mix(h))))
 }
 
 // hash returns the state hash: a hash of the global fields plus the sum of all objects' hashes.

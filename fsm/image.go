@@ -69,6 +69,8 @@ type image struct {
 	v20 sectionV20
 	v22 clients.Image
 	v23 hold.Image
+
+	earlierTTLs []msgstore.EarlierTTLImage // version 24
 }
 
 type bootImage struct {
@@ -228,6 +230,9 @@ func (v *stateView) complete() *image {
 		if h := v.queues[n].hold; h != nil {
 			i.v23.Queues = append(i.v23.Queues, *h)
 		}
+		if l := v.queues[n].earlierTTLs; l != nil {
+			i.earlierTTLs = append(i.earlierTTLs, msgstore.EarlierTTLImage{Queue: i.Queues[n].Number, TTLs: l})
+		}
 		if set := v.queues[n].marks; set != nil {
 			i.v17.Marks = append(i.v17.Marks, set.Image(i.Queues[n].Number))
 		}
@@ -289,12 +294,14 @@ type queueView struct {
 	marks                               *marks.Set
 	mqtt                                *mqttsession.Queue
 	hold                                *hold.Queue
+	earlierTTLs                         msgstore.EarlierTTLs
 }
 
 func (q *queue) view() queueView {
 	return queueView{fixed: q, mark: q.mark, redeliveryMark: q.redeliveryMark, pendingClaims: q.pendingClaims,
 		unusedSince: q.unusedSince, hadConsumer: q.hadConsumer, inUse: q.inUse, draining: q.draining,
-		arrivals: q.messages.Arrivals(), marks: q.marks, mqtt: q.mqtt.Clone(), hold: q.hold}
+		arrivals: q.messages.Arrivals(), marks: q.marks, mqtt: q.mqtt.Clone(), hold: q.hold,
+		earlierTTLs: q.messages.EarlierTTLs()}
 }
 
 func (v *queueView) image() queueImage {

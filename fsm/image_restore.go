@@ -75,6 +75,11 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	if err != nil {
 		return err
 	}
+	for _, e := range i.earlierTTLs {
+		if m := queues[e.Queue]; m == nil || !m.RestoreEarlierTTLs(e.TTLs) {
+			return fmt.Errorf("%w: queue %d has invalid earlier TTLs", store.ErrManifest, e.Queue)
+		}
+	}
 	ofMQTT, holds := i.v19.queues(), i.v23.ByNumber()
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]

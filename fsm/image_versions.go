@@ -78,7 +78,8 @@ type sectionV20 struct {
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
 	for added, section := range [...]any{0: i, 3: &i.v3, 4: &i.v4, 5: &i.v5, 6: &i.v6, 7: &i.v7, 9: &i.v9, 10: &i.v10,
-		11: &i.v11, 14: &i.v14, 15: &i.v15, 16: &i.v16, 17: &i.v17, 19: &i.v19, 20: &i.v20, 22: &i.v22, 23: &i.v23} {
+		11: &i.v11, 14: &i.v14, 15: &i.v15, 16: &i.v16, 17: &i.v17, 19: &i.v19, 20: &i.v20, 22: &i.v22, 23: &i.v23,
+		24: &i.earlierTTLs} {
 		if section != nil && added <= int(version) {
 			if err := code(section); err != nil {
 				return err

@@ -12,6 +12,7 @@ type modelStep struct {
 
 // arrive records the arrival time of a message that is about to be enqueued.
 func (q *modelQueue) arrive(x *modelMessage, now int64) {
+	x.ttl = q.ttl
 	switch {
 	case q.ttl == 0:
 		x.arrived = -now
@@ -32,14 +33,13 @@ func (q *modelQueue) arrive(x *modelMessage, now int64) {
 	}
 }
 
-// expiry returns the Message.Expires value of a live message under its own TTL and the queue's
-// current one.
+// expiry returns the Message.Expires value of a live message under its own TTL and the queue's.
 func (q *modelQueue) expiry(x *modelMessage) int64 {
-	byQueue := max(x.arrived, -x.arrived) + q.ttl
+	byQueue := max(x.arrived, -x.arrived) + max(x.ttl, q.ttl)
 	switch own := max(x.Expires, -x.Expires); {
-	case q.ttl < 0 || x.Expires != 0 && own <= byQueue:
+	case x.ttl < 0 || q.ttl < 0 || x.Expires != 0 && own <= byQueue:
 		return x.Expires
-	case q.ttl == 0 && x.arrived < 0:
+	case q.ttl == 0 && x.ttl == 0 && x.arrived < 0:
 		return x.arrived
 	}
 	return byQueue

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
@@ -147,6 +149,11 @@ func (m *model) configureQueue(q *modelQueue) {
 				q.ttl, q.limit, q.expires = smaller(q.ttl, d.ttl), smaller(q.limit, d.limit), smaller(q.expires, d.expires)
 				q.dead = q.dead || d.dead != ""
 			}
+		}
+	}
+	for i := range q.live {
+		if m.featureLevel < feature.EarlierTTL {
+			q.live[i].ttl = q.ttl
 		}
 	}
 	q.window.configure(q.arguments, m.matchPolicy(q.vhost, false, q.name, "all", "queues", kind))

@@ -91,6 +91,7 @@ type modelMessage struct {
 	orphaned  bool         // the message is delayed, and its exchange was deleted
 	history   []modelDeath // newest first
 	arrived   int64        // arrival time; negated if the queue's TTL was 0 on arrival
+	ttl       int64        // the queue's TTL on arrival; -1 if none
 	step      int          // number of the modelStep in which the message arrived; 0 if the queue had a TTL
 
 	annotations map[string]string // also merged into Properties

@@ -85,6 +85,9 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 		s.renewLease(q)
 	}
 	q.window = s.dedup.Configure(q.window, q.vhost.windowOwner(q.number, &q.messages), r.deduplication)
+	if existed && q.stream == nil && s.featureLevel >= feature.EarlierTTL {
+		q.messages.KeepLongerTTL(q.rules.TTL)
+	}
 	if q.messages.SetTTL(q.rules.TTL) && existed { // no expiry times of a new queue have been read
 		s.ttlChanged = true
 		s.touch(q)

@@ -162,4 +162,7 @@ func (i *image) renumberTables(base, userBase uint64) {
 	i.v15.renumber(base)
 	i.v19.renumber(base)
 	i.v23.Renumber(base)
+	for n := range i.earlierTTLs {
+		i.earlierTTLs[n].Queue += base
+	}
 }

@@ -27,12 +27,11 @@ func (q *Queue) NextExpiryAfter(now int64) (next int64) {
 			}
 		}
 	}
-	if !q.ttl.limited {
-		return next
-	}
-	for c, i := range q.underTTL {
-		if consider(q.expiryByQueueTTL(c, i)) {
-			break
+	for r := range q.ttlRuns {
+		for _, at := range q.underTTL(r) {
+			if consider(at) {
+				break
+			}
 		}
 	}
 	return next

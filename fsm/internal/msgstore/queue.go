@@ -31,6 +31,7 @@ type Queue struct {
 	claims     claims        // messages reserved for or delivered to consumers
 	expiring   expiryHeap    // chunks, ordered by their earliest per-message expiry
 	ttl        queueTTL      // the queue's message TTL
+	earlier    EarlierTTLs   // see KeepLongerTTL
 	exempt     Run           // see ExemptFromTTL
 	arrivals   Arrivals      // approximate arrival times, in case a TTL is set later
 	schedule   *schedule     // due times of a delay queue's messages, used instead of expiring; else nil

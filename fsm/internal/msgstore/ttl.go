@@ -1,5 +1,7 @@
 package msgstore
 
+import "iter"
+
 // queueTTL is a queue's message TTL. It may change at any time and applies to existing messages, so
 // each message stores only its arrival time and its own expiry. The zero value means no TTL.
 type queueTTL struct {
@@ -11,7 +13,7 @@ type queueTTL struct {
 func newQueueTTL(ttl int64) queueTTL { return queueTTL{limited: ttl >= 0, ms: max(ttl, 0)} }
 
 // SetTTL sets the queue's message TTL in ms, or removes it if ttl is negative. It applies to the
-// existing messages too. SetTTL reports whether the TTL changed.
+// existing messages too, except after KeepLongerTTL. SetTTL reports whether the TTL changed.
 func (q *Queue) SetTTL(ttl int64) (changed bool) {
 	previous := q.ttl
 	q.ttl = newQueueTTL(ttl)
@@ -29,16 +31,30 @@ func (q *Queue) isExempt(sequence uint64) bool {
 	return sequence <= q.exempt.To && sequence >= q.exempt.From
 }
 
-// underTTL yields the chunk and position of each live message that the queue's TTL applies to.
-func (q *Queue) underTTL(yield func(*chunk, int) bool) {
-	for _, c := range q.chunks {
-		for i := c.live.from(0); i >= 0; i = c.after(i) {
-			if !q.isExempt(c.first() + uint64(i)) {
-				if !yield(c, i) {
-					return
-				}
-			} else if q.isExempt(c.first() + chunkSlots - 1) {
-				break
+// ttlRuns yields the runs of messages that have the same queue TTL, and so expire in order.
+func (q *Queue) ttlRuns(yield func(Run) bool) {
+	if !q.ttl.limited {
+		return
+	}
+	from := uint64(1)
+	for _, e := range q.earlier {
+		if e.TTL >= 0 && !yield(Run{From: from, To: e.Upto}) {
+			return
+		}
+		from = e.Upto + 1
+	}
+	yield(Run{From: from, To: q.last})
+}
+
+// underTTL yields the sequence and the expiry under the queue's TTL of each live message in one of
+// the ttlRuns, unless the message is exempt.
+func (q *Queue) underTTL(r Run) iter.Seq2[uint64, int64] {
+	return func(yield func(uint64, int64) bool) {
+		for sequence, ok := q.Next(r.From); ok && sequence <= r.To; sequence, ok = q.Next(sequence + 1) {
+			if q.isExempt(sequence) {
+				sequence = q.exempt.To
+			} else if where, i, _ := q.at(sequence); !yield(sequence, q.expiryByQueueTTL(q.chunks[where], i)) {
+				return
 			}
 		}
 	}
@@ -71,16 +87,24 @@ func sooner(a, b int64) int64 {
 }
 
 // expiryByQueueTTL returns when the message at position i of c expires under the queue's TTL, which
-// must be set.
+// must be set. The result is 0 if the message arrived without a TTL, and keeps that.
 func (q *Queue) expiryByQueueTTL(c *chunk, i int) int64 {
-	arrived := c.arrivedAt(i)
+	arrived, ttl := c.arrivedAt(i), q.ttl.ms
+	for _, e := range q.earlier {
+		if c.first()+uint64(i) <= e.Upto {
+			ttl = longerTTL(ttl, e.TTL)
+			break
+		}
+	}
 	switch {
+	case ttl < 0:
+		return 0
 	case arrived == 0:
 		arrived = q.arrivals.timeOf(c.first() + uint64(i))
-	case arrived < 0 && q.ttl.ms == 0:
+	case arrived < 0 && ttl == 0:
 		return arrived
 	}
-	return max(max(arrived, -arrived)+q.ttl.ms, q.ttl.notBefore)
+	return max(max(arrived, -arrived)+ttl, q.ttl.notBefore)
 }
 
 // expiry returns when the message at position i of c expires (see Message.Expires), considering
@@ -129,14 +153,10 @@ func (q *Queue) NextExpiry() (at int64) {
 	if len(q.expiring) > 0 {
 		at = q.expiring[0].at
 	}
-	if q.ttl.limited {
-		first, ok := q.First()
-		if ok && q.isExempt(first) {
-			first, ok = q.Next(q.exempt.To + 1)
-		}
-		if ok {
-			where, position, _ := q.at(first)
-			at = sooner(at, q.expiryByQueueTTL(q.chunks[where], position))
+	for r := range q.ttlRuns {
+		for _, first := range q.underTTL(r) {
+			at = sooner(at, first)
+			break
 		}
 	}
 	return max(at, -at)
@@ -145,11 +165,13 @@ func (q *Queue) NextExpiry() (at int64) {
 // expiredByQueueTTL returns up to limit of the first live messages that have expired at now under
 // the queue's TTL.
 func (q *Queue) expiredByQueueTTL(now int64, limit int) (sequences []uint64) {
-	for c, i := range q.underTTL {
-		if at := q.expiryByQueueTTL(c, i); max(at, -at) > now || len(sequences) >= limit {
-			break
+	for r := range q.ttlRuns {
+		for sequence, at := range q.underTTL(r) {
+			if max(at, -at) > now || len(sequences) >= limit {
+				break
+			}
+			sequences = append(sequences, sequence)
 		}
-		sequences = append(sequences, c.first()+uint64(i))
 	}
 	return sequences
 }

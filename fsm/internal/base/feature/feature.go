@@ -136,4 +136,7 @@ const (
 	Hold = 21
 	// MoveLimits is the level from which a move can stop at every length limit.
 	MoveLimits = 21
+
+	// EarlierTTL is the level from which a policy does not shorten the TTL of queued messages.
+	EarlierTTL = 22
 )
