@@ -75,6 +75,7 @@ type Config struct {
 	// consumer is cancelled. The x-consumer-timeout of the consumer or queue takes precedence. Zero
 	// means no timeout.
 	ConsumerTimeout time.Duration
+	Defaults        Defaults
 	// DefaultUser and DefaultPassword define an administrator with full access to every vhost, until
 	// that user is changed or deleted through the API. Both default to "guest".
 	DefaultUser, DefaultPassword string
@@ -83,7 +84,8 @@ type Config struct {
 	LoopbackUsers []string
 	// RefusedLogins lists kinds of login to refuse: "password", "certificate" and "anonymous" for AMQP
 	// and the native protocol, and the same with the prefix "mqtt-". Passwords include tokens, and an
-	// anonymous login is one that would otherwise count as guest's.
+	// anonymous login is one that would otherwise count as guest's. "guest-password" is the
+	// password guest over HTTP and the native protocol.
 	RefusedLogins []string
 	// Anonymous is where clients may connect from without a login: "any", "loopback" or "none". If
 	// it is "", a cluster that was formed with access control and has a DefaultPassword uses
@@ -177,6 +179,9 @@ func New(c Config) *Broker {
 	}
 	if c.DefaultUser == "" && c.DefaultPassword == "" {
 		c.DefaultUser, c.DefaultPassword = auth.Guest, auth.Guest
+	}
+	if c.Defaults.NewVhost == nil {
+		c.Defaults.NewVhost = func(string) []Change { return nil }
 	}
 	if c.LoopbackUsers == nil {
 		c.LoopbackUsers = []string{auth.Guest}

@@ -43,6 +43,7 @@ type leadership struct {
 	lastNumbers     *lastNumbers
 	replyBacklog    *connio.Budget
 	consumerTimeout time.Duration // see Config
+	defaults        Defaults
 
 	term        uint64
 	began       time.Time

@@ -31,7 +31,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 		control: &b.control, lastNumbers: &b.lastNumbers, replyBacklog: b.replyBacklog,
 		permits: permit.Env{Machine: b.machine, Users: b.control.users, Audit: b.control.audit,
 			LoopbackUsers: b.control.settings.LoopbackUsers, EventsWithoutTag: b.config.EventsWithoutTag},
-		consumerTimeout: b.config.ConsumerTimeout,
+		consumerTimeout: b.config.ConsumerTimeout, defaults: b.config.Defaults,
 
 		term:        number,
 		began:       time.Now(),

@@ -187,6 +187,7 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	}
 	c := fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
 		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: ownerOf(s)}
+	s.machine.ApplyQueueDefaults(&c, s.leadership.defaults.QueueType, s.leadership.defaults.RelaxedRedeclare)
 	var ignored error
 	if len(q.Arguments) > 0 {
 		ignored = resultError(s.machine.CheckIgnoredArguments(&c))
@@ -446,6 +447,11 @@ func (s *Session) PutVhost(ctx context.Context, name string) (err error) {
 	_, existed := s.machine.Vhost(name)
 	if _, err := s.submissions.Call(ctx, fsm.PutVhost{Name: name}); err != nil {
 		return err
+	}
+	if changes := s.leadership.defaults.NewVhost(name); !existed && changes != nil {
+		if err := s.leadership.newImporter(s.submissions).Apply(context.WithoutCancel(ctx), changes); err != nil {
+			return err
+		}
 	}
 	v, _ := s.machine.Vhost(name)
 	if user := s.permit.Access(); !existed && user.IsStored() {

@@ -14,7 +14,7 @@ import (
 // holds the status report.
 func (a *api) console(w http.ResponseWriter, r *http.Request) {
 	var report strings.Builder
-	if !fromBrowser(r) {
+	if !a.OpenConsole && !fromBrowser(r) {
 		_ = statusTemplate.ExecuteTemplate(&report, "report", a.statusPage(r)) // cannot fail
 	}
 	webui.WritePage(w, template.HTML(report.String()))
@@ -22,7 +22,7 @@ func (a *api) console(w http.ResponseWriter, r *http.Request) {
 
 // consoleLogin admits every browser, whose page holds no data and shows the login form.
 func (a *api) consoleLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
-	if fromBrowser(r) {
+	if a.OpenConsole || fromBrowser(r) {
 		return nil, nil
 	}
 	return a.statusLogin(r)

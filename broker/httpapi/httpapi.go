@@ -54,6 +54,8 @@ type Config struct {
 	// Access checks logins, and removes members in place of Remove. If it is nil, no endpoint needs
 	// a login.
 	Access Access
+	// OpenConsole serves the console's page to all clients, and never with the status report.
+	OpenConsole bool
 
 	// Broker, Node, Machine and Applied are the sources of the metrics.
 	Broker  func() broker.Stats

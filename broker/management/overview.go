@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"runtime"
@@ -39,7 +40,8 @@ func (c *call) overview() error {
 		"management_version": compatibleVersion, "rabbitmq_version": compatibleVersion,
 		"product_name": "Warren", "product_version": c.Version,
 		"erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(),
-		"cluster_name": c.Broker.ClusterName(), "node": c.askedNode(), "default_queue_type": "classic",
+		"cluster_name": c.Broker.ClusterName(), "node": c.askedNode(),
+		"default_queue_type": cmp.Or(c.inspection.DefaultQueueType(), "classic"),
 		"object_totals": object{"consumers": s.Consumers, "queues": queues, "exchanges": exchanges,
 			"connections": s.Connections, "channels": s.Channels},
 		"listeners": []object{}, "contexts": []object{}, "exchange_types": exchangeTypes, "rates_mode": "basic",

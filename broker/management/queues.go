@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"sync"
@@ -130,7 +131,8 @@ func (c *call) putQueue() error {
 			}
 			return err
 		}
-		c.warn(c.declared(v, q.Arguments).QueueWarnings(c.inspection.VhostSettings(v).DefaultQueueType)...)
+		defaultType := cmp.Or(c.inspection.VhostSettings(v).DefaultQueueType, c.inspection.DefaultQueueType())
+		c.warn(c.declared(v, q.Arguments).QueueWarnings(defaultType)...)
 		return c.put(existed)
 	})
 }

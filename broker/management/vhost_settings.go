@@ -15,9 +15,9 @@ const (
 )
 
 // settingsObject returns the keys of a vhost's JSON that describe its settings. Like RabbitMQ, it
-// shows the default type as classic if none is set.
-func settingsObject(s fsm.VhostSettings) object {
-	tags, queueType := tagList(s.Tags), cmp.Or(s.DefaultQueueType, "classic")
+// shows the node's default type, or else classic, if the vhost has none.
+func settingsObject(s fsm.VhostSettings, nodeType string) object {
+	tags, queueType := tagList(s.Tags), cmp.Or(s.DefaultQueueType, nodeType, "classic")
 	metadata := object{"description": s.Description, "tags": tags, "default_queue_type": queueType}
 	if s.Protected {
 		metadata["protected_from_deletion"] = true
@@ -54,7 +54,7 @@ func (c *call) vhostBody() (body, error) {
 
 // applyTo changes s as the body says. As in RabbitMQ, an absent description, tags or default type is
 // reset, and any other absent setting is kept.
-func (b body) applyTo(s *fsm.VhostSettings) (err error) {
+func (b body) applyTo(s *fsm.VhostSettings, nodeType string) (err error) {
 	if s.Description, err = b.text("description", ""); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (b body) applyTo(s *fsm.VhostSettings) (err error) {
 			return err
 		}
 	}
-	if s.DefaultQueueType, err = b.defaultQueueType(s.DefaultQueueType); err != nil {
+	if s.DefaultQueueType, err = b.defaultQueueType(s.DefaultQueueType, cmp.Or(nodeType, "classic")); err != nil {
 		return err
 	}
 	if s.DelayByExchange, err = b.delayByExchange(s.DelayByExchange); err != nil {
@@ -83,13 +83,15 @@ func (b body) flagOr(name string, fallback bool) (bool, error) {
 	return b.flag(name)
 }
 
-func (b body) defaultQueueType(current string) (string, error) {
-	if _, given := b["default_queue_type"]; !given && current != "" {
-		return "classic", nil
+func (b body) defaultQueueType(current, fallback string) (string, error) {
+	if _, given := b["default_queue_type"]; !given && (current == "" || current == "classic") {
+		return current, nil
+	} else if !given {
+		return fallback, nil
 	}
 	kind, err := b.keyword("default_queue_type", "")
-	// GET shows a missing default as classic, so sending its answer back must not set one.
-	echoed := kind == "classic" && current == "" && b["cluster_state"] != nil
+	// GET shows a missing default as the fallback, so sending its answer back must not set one.
+	echoed := kind == fallback && current == "" && b["cluster_state"] != nil
 	if kind == "undefined" || echoed {
 		kind = ""
 	}

@@ -17,7 +17,7 @@ func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
 
 // vhostObject returns the fields of a vhost that need no statistics.
 func (c *call) vhostObject(v *fsm.VhostInfo) object {
-	o := settingsObject(c.inspection.VhostSettings(*v))
+	o := settingsObject(c.inspection.VhostSettings(*v), c.inspection.DefaultQueueType())
 	o["name"], o["cluster_state"] = v.Name, object{c.nodeName(): "running"}
 	size := c.inspection.VhostSize(*v)
 	o["stored_bytes"], o["topology_bytes"] = size.StoredBytes, size.TopologyBytes
@@ -48,10 +48,11 @@ func (c *call) putVhost() error {
 	if err != nil {
 		return err
 	}
-	if err := b.applyTo(&fsm.VhostSettings{}); err != nil {
+	nodeType := c.inspection.DefaultQueueType()
+	if err := b.applyTo(&fsm.VhostSettings{}, nodeType); err != nil {
 		return err
 	}
-	change := func(s *fsm.VhostSettings) { _ = b.applyTo(s) } // an error depends only on the body
+	change := func(s *fsm.VhostSettings) { _ = b.applyTo(s, nodeType) } // an error depends only on the body
 	_, existed := c.inspection.Vhost(c.args[0])
 	return c.withSession("", func(s *broker.Session) error {
 		if err := s.DeclareVhost(c.ctx, c.args[0], change); err != nil {

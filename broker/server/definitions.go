@@ -25,11 +25,21 @@ type Definitions struct {
 	Seed string
 	// SkipUnchanged skips the import of Path at a restart, unless its contents have changed.
 	SkipUnchanged bool
+	// VhostDefaults is a JSON list of the limits and operator policies of new vhosts, or "". See
+	// docs/operate/shared-clusters.md.
+	VhostDefaults string
 }
 
 // openDefinitions reads the definitions, and has the broker import them before it serves clients.
 func (s *Server) openDefinitions() (err error) {
 	d := s.config.Definitions
+	if d.VhostDefaults != "" {
+		defaults, err := definitions.ParseVhostDefaults(d.VhostDefaults)
+		if err != nil {
+			return &exitError{exitSettings, fmt.Errorf("--vhost-defaults: %w", err)}
+		}
+		s.config.Broker.Defaults.NewVhost = defaults.Changes
+	}
 	if d.Path == "" && d.Seed == "" {
 		return nil
 	}

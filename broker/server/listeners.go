@@ -16,7 +16,8 @@ import (
 // Listener is a further address on which the node serves one of its protocols.
 type Listener struct {
 	// Protocol is amqp, mqtt, stomp, http or metrics; or, for only TLS, amqps, mqtts, stomps, https or
-	// metrics-tls.
+	// metrics-tls. With the prefix web-, a port for MQTT or STOMP admits the pages of all origins, unless
+	// Config.WebSocketOrigins lists some.
 	Protocol string
 	Addr     string
 }
@@ -27,6 +28,7 @@ var listenerProtocols = map[string]struct {
 }{
 	"amqp": {amqpPort, false}, "amqps": {amqpsPort, true}, "mqtt": {mqttPort, false}, "mqtts": {mqttsPort, true},
 	"stomp": {stompPort, false}, "stomps": {stompsPort, true},
+	"web-mqtt": {mqttPort, false}, "web-mqtts": {mqttsPort, true}, "web-stomp": {stompPort, false}, "web-stomps": {stompsPort, true},
 	"http": {httpPort, false}, "https": {httpPort, true}, "metrics": {metricsPort, false}, "metrics-tls": {metricsPort, true},
 }
 
@@ -76,6 +78,7 @@ func (s *Server) SetListeners(want []Listener) error {
 			return nil, err
 		}
 		rules := s.ports.rules(new(l.spec()), s.ports.secure, s.config.ClientTLS.mode() == ClientTLSRequire)
+		rules.AnyOrigin = strings.HasPrefix(l.Protocol, "web-") && len(s.config.WebSocketOrigins) == 0
 		return s.listen(l.Addr, rules, "address")
 	})
 }
@@ -86,34 +89,48 @@ func (f *furtherPorts) replace(want []Listener, listen func(Listener) (*listener
 	if f.stopped {
 		return errors.New("the node is stopping")
 	}
-	var next []furtherPort
+	// A port that moves to another address must close first.
+	var removed []Listener
+	f.open = slices.DeleteFunc(f.open, func(p furtherPort) bool {
+		unwanted := !slices.Contains(want, p.Listener)
+		if unwanted {
+			removed = append(removed, p.Listener)
+			_ = p.socket.Close()
+		}
+		return unwanted
+	})
+	if err := f.add(want, listen); err != nil {
+		return errors.Join(err, f.add(removed, listen))
+	}
+	return nil
+}
+
+// add opens all of the listeners that are not open, or none.
+func (f *furtherPorts) add(want []Listener, listen func(Listener) (*listener.Listener, error)) error {
+	var added []furtherPort
 	for _, l := range want {
-		if i := slices.IndexFunc(f.open, func(p furtherPort) bool { return p.Listener == l }); i >= 0 {
-			next = append(next, f.open[i])
+		if slices.ContainsFunc(f.open, func(p furtherPort) bool { return p.Listener == l }) {
 			continue
 		}
 		socket, err := listen(l)
 		if err != nil {
-			closePortsExcept(next, f.open)
+			closePorts(added)
 			return err
 		}
-		next = append(next, furtherPort{l, socket})
+		added = append(added, furtherPort{l, socket})
 	}
-	closePortsExcept(f.open, next)
-	for _, p := range next {
-		if f.serve != nil && !slices.Contains(f.open, p) {
+	for _, p := range added {
+		if f.serve != nil {
 			f.serve(p)
 		}
 	}
-	f.open = next
+	f.open = append(f.open, added...)
 	return nil
 }
 
-func closePortsExcept(ports, kept []furtherPort) {
+func closePorts(ports []furtherPort) {
 	for _, p := range ports {
-		if !slices.Contains(kept, p) {
-			_ = p.socket.Close()
-		}
+		_ = p.socket.Close()
 	}
 }
 
@@ -131,7 +148,7 @@ func (f *furtherPorts) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.stopped = true
-	closePortsExcept(f.open, nil)
+	closePorts(f.open)
 }
 
 // bound returns the open listeners, with the addresses that they got.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/admin/metrics"
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/bridge/federation"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/socket/listener"
@@ -19,6 +20,11 @@ type Metrics struct {
 	// MaxQueues limits the queues that get series of their own, and separately the connections and
 	// the channels. With zero, the metrics hold only totals.
 	MaxQueues int
+
+	// The following fields apply only to the additional ports.
+	Path      string // also serves what /metrics does; may be ""
+	PerObject bool   // /metrics serves what /metrics/per-object does
+	Open      bool   // no login is needed despite broker.Config.StatusLogin, nor for the console's page
 }
 
 const scrapeReadyTimeout = 500 * time.Millisecond // for the readiness check of a scrape
@@ -43,10 +49,27 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 	return metrics.Config{Node: node, Census: s.broker.Census, Links: links, MaxObjects: max(s.config.Metrics.MaxQueues, 0)}
 }
 
+// route returns the route that answers a path of a metrics port.
+func (m Metrics) route(path string) string {
+	rest, found := strings.CutPrefix(strings.TrimSuffix(path, "/"), strings.TrimSuffix("/"+strings.Trim(m.Path, "/"), "/"))
+	if m.Path != "" && found && metrics.IsPath(metrics.Path+rest) {
+		path = metrics.Path + rest
+	}
+	if m.PerObject && path == metrics.Path {
+		return metrics.PerObjectPath
+	}
+	return path
+}
+
 // serveMetrics serves the metrics port until it is closed.
 func (s *Server) serveMetrics(l *listener.Listener) {
 	serveHTTP(l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if metrics.IsPath(r.URL.EscapedPath()) {
+		if path := s.config.Metrics.route(r.URL.EscapedPath()); metrics.IsPath(path) {
+			r = r.Clone(r.Context())
+			r.URL.Path, r.URL.RawPath = path, ""
+			if s.config.Metrics.Open {
+				r = httpauth.AsLocalAdministrator(r, "metrics")
+			}
 			s.routes.ServeHTTP(w, r)
 		} else {
 			http.Error(w, "this port serves only "+metrics.Path+", "+metrics.PerObjectPath+" and "+metrics.DetailedPath,

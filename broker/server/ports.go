@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/socket/listener"
@@ -93,6 +94,12 @@ func (s *Server) listen(address string, p listener.Port, setting string) (*liste
 	listen := func(a string) (net.Listener, error) { return net.Listen("tcp", a) }
 	if n := s.config.Cluster.Network; n != nil {
 		listen = n.Listen
+	}
+	if s.config.StrictIPv4 && strings.HasPrefix(address, "0.0.0.0:") {
+		listen = func(a string) (net.Listener, error) { return net.Listen("tcp4", a) }
+	}
+	if strings.HasPrefix(p.Protocol, "amqp") {
+		p.MaxConnections = s.config.MaxAMQPConnections
 	}
 	l, err := listen(address)
 	if err != nil {

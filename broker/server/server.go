@@ -47,6 +47,12 @@ type Config struct {
 	NativeAdvertise, AMQPAdvertise, HTTPAdvertise string
 	// Listeners are further listen addresses. They are not announced to other nodes.
 	Listeners []Listener
+	// StrictIPv4 makes a port for clients on 0.0.0.0 accept only IPv4, instead of IPv6 too.
+	StrictIPv4 bool
+	// MaxAMQPConnections limits the sockets of each AMQP port. Zero means no such limit.
+	MaxAMQPConnections int
+
+	HTTP HTTP // how the HTTP ports appear to browsers and proxies
 
 	ClientTLS ClientTLS // TLS and the PROXY protocol for clients
 	NodeTLS   NodeTLS   // TLS and gossip encryption between nodes

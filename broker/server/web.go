@@ -16,6 +16,14 @@ import (
 	"github.com/warrenmq/warren/broker/relay"
 )
 
+// HTTP configures the HTTP ports for browsers and proxies.
+type HTTP struct {
+	PathPrefix  string        // all routes are also served below this path
+	Headers     http.Header   // added to all responses
+	CORSOrigins []string      // their pages may use the management API; "*" allows all
+	CORSMaxAge  time.Duration // how long a browser may remember that
+}
+
 // newWeb returns the HTTP server and the relay that forwards management requests to the leader.
 // Health, status and metrics are always served locally.
 func (s *Server) newWeb() (*http.Server, *relay.Web) {
@@ -24,7 +32,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	own := httpapi.New(httpapi.Config{
 		Live: s.node.Err, Ready: s.ready, Status: s.broker.Status, Barrier: s.node.Barrier, Access: s.broker,
 		Broker: s.broker.Stats, Node: s.node.Stats, Machine: s.machine.Totals, Applied: s.machine.Applied,
-		Metrics: s.metricSources(node.Report),
+		Metrics: s.metricSources(node.Report), OpenConsole: s.config.Metrics.Open,
 		Version: s.config.Cluster.Version, Diagnostics: figures, Problems: s.problems(figures), Events: s.timeline.Events,
 	})
 	stopping, stop := context.WithCancel(context.Background())
@@ -51,7 +59,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		}
 	})
 	sessions := websession.Config{Access: s.broker, NodeID: s.node.Self().NodeID, Version: s.config.Cluster.Version}
-	web := httpapi.NewServer(websession.Wrap(sessions, routes))
+	web := httpapi.NewServer(websession.Site(s.config.HTTP).Wrap(websession.Wrap(sessions, routes)))
 	web.RegisterOnShutdown(stop)
 	return web, leader
 }

@@ -142,6 +142,8 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 	switch kind := l.kind(); {
 	case kind != "" && slices.Contains(a.directory.settings.RefusedLogins, kind):
 		err = explain(Refused, "this node does not accept "+kind+" logins")
+	case l.administersAsGuest() && slices.Contains(a.directory.settings.RefusedLogins, "guest-password"):
+		err = explain(Refused, "this port does not accept the password guest")
 	case l.Method == Anonymously:
 		id = &Identity{kind: anonymousClient, local: isLoopback(l.Peer)}
 		if refusal := a.directory.admitAnonymous(id.local); refusal != nil {
@@ -240,6 +242,8 @@ func (a *Authenticator) checkToken(ctx context.Context, l Login) (*Identity, *Lo
 			failure.reason, failure.authentic = failure.reason+" ("+r.Claims+")", r.Authentic
 		}
 		return nil, failure
+	case !isLoopback(l.Peer) && slices.Contains(a.directory.settings.LoopbackUsers, token.User):
+		return nil, &LoginError{reason: onlyLoopback, authentic: true}
 	case !oauth.IsLoginOnly(token):
 		return &Identity{Name: token.User, kind: tokenUser, token: token}, nil
 	}

@@ -23,3 +23,9 @@ func (l *Login) kind() string {
 	}
 	return prefix + "password"
 }
+
+// administersAsGuest reports whether a login has the well-known password, on a port for administration.
+func (l *Login) administersAsGuest() bool {
+	p := protocols.Named(l.Protocol)
+	return l.Method == ByPassword && l.Secret == Guest && (p == protocols.HTTP || p == protocols.Native)
+}

@@ -72,7 +72,11 @@ func (s *PortServer) stream(socket net.Conn) (net.Conn, error) {
 	_, err := io.ReadFull(socket, first)
 	c := preface.Replay(socket, first, time.Since(began))
 	if err == nil && first[0] == 'G' {
-		if c, err = websocket.Accept(c, s.subprotocol, s.origins); err != nil {
+		origins := s.origins
+		if port, ok := socket.(interface{ AnyOrigin() bool }); ok && port.AnyOrigin() {
+			origins = []string{"*"}
+		}
+		if c, err = websocket.Accept(c, s.subprotocol, origins); err != nil {
 			s.warning.Warn(o.Logger, "rejected WebSocket connection", "peer", socket.RemoteAddr().String(), "error", err)
 		}
 	}

@@ -48,6 +48,7 @@ func Import(ctx context.Context, i *broker.Importer, d *Document, o Options) (re
 	}
 	p := newPlanner(ctx, d, draft, o.Vhost)
 	p.importer, p.defaultUser, p.retireDefault = i.User(), i.DefaultLogin(), o.retireDefault
+	p.defaults = i.Defaults()
 	p.adoption = func() (*fsm.AdoptDefaultUser, error) { return i.Adoption(ctx) }
 	if err := p.plan(); err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ type planner struct {
 	vhost    string    // the vhost that receives all entries, or "" for a whole import
 	accounts
 	setsTracing bool
+	defaults    broker.Defaults // zero without a cluster
 
 	// assume makes the planner create the users and vhosts that entries refer to, so that a document
 	// can be checked without knowing the cluster.

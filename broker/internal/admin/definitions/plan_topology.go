@@ -90,6 +90,7 @@ func (p *planner) planQueue(e *entry) {
 		p.skipObject(e, "an exclusive or server-named queue belongs to the client that declared it")
 	default:
 		c.Vhost = v.Number
+		p.draft.ApplyQueueDefaults(&c, p.defaults.QueueType, false)
 		ignored := p.draft.CheckIgnoredArguments(&c)
 		switch r, changed := p.try(e.vhost, func(vhost uint64) fsm.Command { c.Vhost = vhost; return c }); {
 		case exists && r.Code != fsm.OK:
@@ -115,7 +116,7 @@ func (p *planner) resolveQueueType(e *entry, v fsm.VhostInfo, arguments map[stri
 		delete(arguments, queueTypeArgument)
 	}
 	kind := e.keyword("type", "")
-	defaultKind := cmp.Or(p.draft.VhostSettings(v.Number).DefaultQueueType, "classic")
+	defaultKind := cmp.Or(p.draft.VhostSettings(v.Number).DefaultQueueType, p.defaults.QueueType, "classic")
 	// Under any other default, a new queue cannot be without a type, so it takes the exported one.
 	if _, exists := p.draft.Queue(v.Number, e.name); e.flag(ownUntyped, false) && (exists || defaultKind == "classic") {
 		delete(arguments, queueTypeArgument)

@@ -34,6 +34,11 @@ func (p *planner) createVhosts() (entries []*entry) {
 	p.eachOrLater(vhosts, &entries, func(e *entry) (done bool) {
 		e.name = e.label("name")
 		p.change(e, "", always(fsm.PutVhost{Name: e.name}))
+		if e.outcome == created && p.defaults.NewVhost != nil {
+			for _, c := range p.defaults.NewVhost(e.name) {
+				p.change(e, e.name, c.Command)
+			}
+		}
 		// As in RabbitMQ, a user who creates a vhost gets full access to it.
 		if user := p.importer; e.outcome == created && user != "" && !p.isDefault(user) &&
 			!granted[e.name+"\x00"+user] {

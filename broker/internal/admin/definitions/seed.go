@@ -24,6 +24,11 @@ func importSeed(ctx context.Context, state *fsm.Machine, i *broker.Importer, see
 	if err != nil {
 		return err
 	}
+	if _, exists := state.Vhost("/"); exists { // no import creates it
+		if err := i.Apply(ctx, i.Defaults().NewVhost("/")); err != nil {
+			return err
+		}
+	}
 	if _, err := Import(ctx, i, seed, Options{}); err != nil {
 		return err
 	}

@@ -32,10 +32,13 @@ func WritePage(w http.ResponseWriter, fallback template.HTML) {
 	_ = page.Execute(w, pageData{version(), fallback}) // fails only if the client has disconnected
 }
 
-// restrict sets the headers that limit what a browser does with a response.
+// restrict sets the headers that limit what a browser does with a response, unless the node's
+// settings have.
 func restrict(h http.Header) {
-	h.Set("Content-Security-Policy", contentSecurityPolicy)
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("X-Frame-Options", "DENY")
-	h.Set("Referrer-Policy", "same-origin")
+	for name, value := range map[string]string{"Content-Security-Policy": contentSecurityPolicy,
+		"X-Content-Type-Options": "nosniff", "X-Frame-Options": "DENY", "Referrer-Policy": "same-origin"} {
+		if h.Get(name) == "" {
+			h.Set(name, value)
+		}
+	}
 }

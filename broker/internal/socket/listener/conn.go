@@ -135,8 +135,11 @@ func (c *conn) CloseWrite() error {
 
 // Close closes the connection without waiting for the client.
 func (c *conn) Close() error {
-	if !c.closed.Swap(true) && c.opened.Load() && c.tls != nil {
-		c.tls.notifyClose()
+	if !c.closed.Swap(true) {
+		c.listener.open.Add(-1)
+		if c.opened.Load() && c.tls != nil {
+			c.tls.notifyClose()
+		}
 	}
 	return c.Conn.Close()
 }
@@ -147,6 +150,9 @@ func (c *conn) RemoteAddr() net.Addr { return c.endpoints.Load().remote }
 
 // LocalAddr returns the address that the client connected to, which may belong to a proxy.
 func (c *conn) LocalAddr() net.Addr { return c.endpoints.Load().local }
+
+// AnyOrigin returns the setting of the connection's port.
+func (c *conn) AnyOrigin() bool { return c.listener.port.AnyOrigin }
 
 // TLSInfo returns the details of the completed TLS handshake, or nil.
 func (c *conn) TLSInfo() *netio.TLSInfo {

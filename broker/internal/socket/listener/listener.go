@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/cluster/ratelog"
@@ -17,6 +18,9 @@ type Port struct {
 	Protocol    string         // names the port in log messages
 	Proxies     []netip.Prefix // the sources whose PROXY headers are honoured
 	HTTPProxies []netip.Prefix // the sources whose X-Forwarded-For headers are honoured
+
+	AnyOrigin      bool // the pages of all origins may connect over WebSocket
+	MaxConnections int  // further sockets are closed; 0 means no limit
 
 	// TLS configures handshakes. If it is nil, a client that starts one is sent NotTLS, which makes
 	// its TLS library fail at once, and NoTLSReason is logged.
@@ -38,8 +42,9 @@ type Port struct {
 type Listener struct {
 	net.Listener
 	port Port
+	open atomic.Int64 // connections that are not closed
 	// Each kind of refusal has its own limiter, so that a frequent one does not hide the others.
-	plainLog, tlsLog, proxyLog ratelog.Limiter
+	plainLog, tlsLog, proxyLog, limitLog ratelog.Limiter
 }
 
 // New returns a listener that applies p to the connections of l.
@@ -51,9 +56,15 @@ func New(l net.Listener, p Port) *Listener {
 // Accept returns the next connection without reading from it.
 func (l *Listener) Accept() (net.Conn, error) {
 	socket, err := l.Listener.Accept()
+	for err == nil && l.port.MaxConnections > 0 && l.open.Load() >= int64(l.port.MaxConnections) {
+		l.logRefusal(&l.limitLog, "refused a connection", socket.RemoteAddr(), "the port has reached its limit of connections")
+		_ = socket.Close()
+		socket, err = l.Listener.Accept()
+	}
 	if err != nil {
 		return nil, err
 	}
+	l.open.Add(1)
 	c := &conn{Conn: socket, listener: l}
 	at := &endpoints{remote: socket.RemoteAddr(), local: socket.LocalAddr()}
 	if source, listed := findProxy(l.port.Proxies, at.remote); listed {

@@ -17,11 +17,11 @@ type Access struct {
 	DefaultPasswordFile string `env:"WARREN_DEFAULT_PASSWORD_FILE" placeholder:"FILE" group:"Clients" help:"File that holds the default user's password, in place of --default-password. It is read at startup."`
 	Anonymous           string `env:"WARREN_ANONYMOUS" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Which hosts get full access without a login: any, loopback (this host) or none. It applies to the Go client, the command line and the /v1 routes that make changes. If unset, a new cluster whose default user was given a password uses loopback, and none once it has another user. A cluster without that password, or upgraded from a release without users, uses any."`
 	AnonymousDefault    string `env:"WARREN_ANONYMOUS_DEFAULT" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Value to use if --anonymous is unset. A systemd unit sets this to choose a default that the settings file can still override."`
-	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone) or login (users with the monitoring tag). Health checks are always open."`
+	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login,metrics-port" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone), login (users with the monitoring tag) or metrics-port (as login, but anyone may use --metrics-addr). Health checks are always open."`
 	EventAccess         string `env:"WARREN_EVENT_ACCESS" values:"monitoring,permitted" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
 	RevokedShovels      string `env:"WARREN_REVOKED_SHOVELS" values:"warn,stop" default:"warn" group:"Clients" help:"What happens to a shovel when the user who set it is deleted or loses the access that it needs: warn (it keeps running and is reported) or stop. The leader's setting applies."`
 
-	RefuseLogins []string `env:"WARREN_REFUSE_LOGINS" sep:"," placeholder:"KIND" group:"Clients" help:"Comma-separated kinds of login to refuse. password (including tokens) and certificate apply to AMQP and the native protocol, and anonymous to AMQP 1.0's mechanism ANONYMOUS. For MQTT, use mqtt-password, mqtt-certificate and mqtt-anonymous, and for STOMP the same with the prefix stomp-. Use the same value on every node."`
+	RefuseLogins []string `env:"WARREN_REFUSE_LOGINS" sep:"," placeholder:"KIND" group:"Clients" help:"Comma-separated kinds of login to refuse. password (including tokens) and certificate apply to AMQP and the native protocol, and anonymous to AMQP 1.0's mechanism ANONYMOUS. For MQTT, use mqtt-password, mqtt-certificate and mqtt-anonymous, and for STOMP the same with the prefix stomp-. guest-password is the password guest over HTTP and the native protocol. Use the same value on every node."`
 
 	filePassword string // the content of DefaultPasswordFile, once checked
 }
@@ -38,11 +38,11 @@ func (s *Serve) checkAccess(c *check) {
 	}
 	for i, kind := range s.RefuseLogins {
 		if s.RefuseLogins[i] = strings.ToLower(strings.TrimSpace(kind)); kind != "" {
-			c.oneOf("refuse-logins", s.RefuseLogins[i], "password", "certificate", "anonymous",
+			c.oneOf("refuse-logins", s.RefuseLogins[i], "password", "certificate", "anonymous", "guest-password",
 				"mqtt-password", "mqtt-certificate", "mqtt-anonymous", "stomp-password", "stomp-certificate", "stomp-anonymous")
 		}
 	}
-	c.oneOf("status-access", s.StatusAccess, "open", "login")
+	c.oneOf("status-access", s.StatusAccess, "open", "login", "metrics-port")
 	c.oneOf("event-access", s.EventAccess, "monitoring", "permitted")
 	c.oneOf("revoked-shovels", cmp.Or(s.RevokedShovels, "warn"), "warn", "stop")
 	if s.DefaultPasswordFile == "" || s.filePassword != "" { // a pipe can be read only once
@@ -74,7 +74,7 @@ func (s *Serve) applyAccess(config *server.Config) {
 		config.Broker.Anonymous = cmp.Or(config.Broker.Anonymous, "loopback")
 	}
 	config.Broker.RefusedLogins = s.RefuseLogins
-	config.Broker.StatusLogin = s.StatusAccess == "login"
+	config.Broker.StatusLogin = s.StatusAccess == "login" || s.StatusAccess == "metrics-port"
 	config.Broker.EventsWithoutTag = s.EventAccess == "permitted"
 	config.Broker.StopRevokedShovels = s.RevokedShovels == "stop"
 	if s.filePassword != "" {

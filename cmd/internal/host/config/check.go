@@ -42,14 +42,14 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	}
 	s.applied = true
 	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat, &s.MQTTText,
-		&s.TLSMinVersion,
+		&s.TLSMinVersion, &s.DefaultQueueType,
 		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom, &s.OAuthPermissions, &s.LDAPStartTLS, &s.LDAPGroups} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
 	if s.LogLevel == "warning" {
 		s.LogLevel = "warn"
 	}
-	for _, items := range [][]string{s.Join, s.LoopbackUsers, s.ProxyProtocolFrom, s.ForwardedForFrom, s.WebSocketOrigins} {
+	for _, items := range [][]string{s.Join, s.LoopbackUsers, s.ProxyProtocolFrom, s.ForwardedForFrom, s.WebSocketOrigins, s.CORSOrigins} {
 		for i := range items {
 			items[i] = strings.TrimSpace(items[i])
 		}
@@ -76,6 +76,10 @@ func (s *Serve) Problems() []string {
 
 	s.checkAddresses(c)
 	s.checkListeners(c)
+	s.checkHTTP(c)
+	if s.DefaultQueueType != "" {
+		c.oneOf("default-queue-type", s.DefaultQueueType, "classic", "quorum", "stream")
+	}
 	s.checkBootstrap(c)
 	s.checkClients(c)
 	s.checkOrigins(c)

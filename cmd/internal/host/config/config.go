@@ -63,6 +63,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	s.applyOAuth(&config)
 	config.LDAP = s.ldapSettings()
 	config.OTLP, config.Broker.SpanRate = s.otlp(), s.TraceRate.N
+	config.HTTP, config.StrictIPv4, config.MaxAMQPConnections = s.httpSettings(), s.StrictIPv4, s.AMQPMaxConnections.N
 	s.applyNodeTLS(&config)
 	s.applyClientTLS(&config)
 	return config

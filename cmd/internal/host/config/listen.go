@@ -30,6 +30,7 @@ func ParseListeners(items []string) (list []server.Listener) {
 }
 
 func (s *Serve) checkListeners(c *check) {
+	c.count("amqp-max-connections", s.AMQPMaxConnections, 0, 1<<30)
 	for _, l := range ParseListeners(s.Listen) {
 		if err := l.Check(s.clientTLS()); err != nil {
 			c.add("listen", "%v", err)

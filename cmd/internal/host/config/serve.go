@@ -24,7 +24,10 @@ type Serve struct {
 	RaftAddr   string `env:"WARREN_RAFT_ADDR" default:"127.0.0.1:5680" group:"Addresses" help:"Listen address for Raft, by which nodes replicate their data."`
 	GossipAddr string `env:"WARREN_GOSSIP_ADDR" default:"127.0.0.1:5690" group:"Addresses" help:"Listen address (TCP and UDP) for gossip, by which nodes find each other and notice failures."`
 
-	Listen []string `env:"WARREN_LISTEN" sep:"," placeholder:"PROTOCOL=HOST:PORT" group:"Addresses" help:"Comma-separated further listen addresses, such as amqp=[::1]:5672 or https=:15671. The protocols are amqp, mqtt, stomp, http and metrics, and for ports that require TLS, amqps, mqtts, stomps, https and metrics-tls."`
+	Listen []string `env:"WARREN_LISTEN" sep:"," placeholder:"PROTOCOL=HOST:PORT" group:"Addresses" help:"Comma-separated further listen addresses, such as amqp=[::1]:5672 or https=:15671. The protocols are amqp, mqtt, stomp, http and metrics, and for ports that require TLS, amqps, mqtts, stomps, https and metrics-tls. With the prefix web-, a port for MQTT or STOMP admits the pages of all origins unless --websocket-origins is set."`
+
+	StrictIPv4         bool  `name:"strict-ipv4" env:"WARREN_STRICT_IPV4" group:"Addresses" help:"Make the ports for clients that listen on 0.0.0.0 accept only IPv4. Otherwise they accept IPv6 too."`
+	AMQPMaxConnections Count `name:"amqp-max-connections" env:"WARREN_AMQP_MAX_CONNECTIONS" default:"0" group:"Clients" help:"Number of connections that each AMQP port of this node accepts, including those that have not logged in; 0 sets no such limit."`
 
 	AdvertiseNative string `env:"WARREN_ADVERTISE_NATIVE" placeholder:"HOST:PORT" group:"Addresses" help:"Native address that clients and other nodes dial. In a cluster, a wildcard --native-addr (0.0.0.0 or [::]) needs this or --advertise."`
 	AdvertiseAMQP   string `name:"advertise-amqp" env:"WARREN_ADVERTISE_AMQP" placeholder:"HOST:PORT" group:"Addresses" help:"AMQP address that clients and other nodes dial. In a cluster, a wildcard --amqp-addr needs this or --advertise."`
@@ -50,6 +53,7 @@ type Serve struct {
 	Definitions `embed:""`
 	Metrics     `embed:""`
 	Tracing     `embed:""`
+	Web         `embed:""`
 
 	LogStore            string   `env:"WARREN_LOG_STORE" values:"segments,bolt" default:"segments" group:"Storage" help:"Raft log storage: segments (append-only files) or bolt (raft-boltdb, slower). A data directory keeps the format it was created with."`
 	SegmentSize         Size     `env:"WARREN_SEGMENT_SIZE" default:"64MiB" group:"Storage" help:"Size of each Raft log segment file."`

@@ -73,6 +73,9 @@ func adapt(d definitions, from overview, queues []*queue, r *remarks) {
 		}
 		v.setText("delay_header", delayedExchanges)
 		if from.isWarren() {
+			if kind := from.DefaultQueueType; defaultQueueType(v) == "" && (kind == "quorum" || kind == "stream") {
+				v.setText("default_queue_type", kind)
+			}
 			continue
 		}
 		kind := cmp.Or(defaultQueueType(v), from.DefaultQueueType, "classic")

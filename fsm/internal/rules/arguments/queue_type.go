@@ -85,3 +85,26 @@ func (c *Queue) Resolve() (arguments []byte, defaulted string) {
 	}
 	return arguments, defaulted
 }
+
+// comparedWhenRelaxed lists the arguments in which a relaxed redeclaration must not differ.
+var comparedWhenRelaxed = []string{"x-dead-letter-exchange", "x-dead-letter-routing-key", "x-expires", "x-max-length",
+	"x-max-length-bytes", "x-single-active-consumer", "x-message-ttl"}
+
+// StateType adds the default type to the declaration itself. With relaxed, it turns the declaration
+// of a classic queue into one of the quorum queue that exists. Apply does not use it.
+func (c *Queue) StateType(relaxed bool) {
+	fields, valid := table.Parse(c.Arguments, nil)
+	current, _ := table.Parse(c.Current, nil)
+	switch resolved, defaulted := c.Resolve(); {
+	case !valid: // Apply refuses it
+	case relaxed && DeclaredTypes(current) == Quorum && isClassic(table.Find(fields, "x-queue-type")):
+		compared := func(f table.Field) bool { return slices.Contains(comparedWhenRelaxed, f.Name) }
+		fields = slices.DeleteFunc(fields, func(f table.Field) bool { return !compared(f) })
+		c.Durable, c.AutoDelete, c.Arguments = true, false, nil
+		for _, f := range append(fields, slices.DeleteFunc(current, compared)...) {
+			c.Arguments = f.Append(c.Arguments)
+		}
+	case defaulted != "":
+		c.Arguments = resolved
+	}
+}
