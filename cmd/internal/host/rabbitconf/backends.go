@@ -68,7 +68,7 @@ func ldapRules() []rule {
 }
 
 // backendSet tells which services check logins besides the stored users.
-type backendSet struct{ ldap, oauth bool }
+type backendSet struct{ ldap, cachedLDAP, oauth bool }
 
 // backend returns the short names of what authenticates and what authorizes for a key.
 func (t *translator) backend(key string) (authn, authz string) {
@@ -88,14 +88,16 @@ func (t *translator) backends() (set backendSet) {
 		}
 		done[key] = true
 		authn, authz := t.backend(key)
-		if authn == "cache" && authz == authn {
+		cached := authn == "cache" && authz == authn
+		if cached {
 			authn, authz = t.backend("auth_cache.cached_backend")
 		}
 		switch stored := authz == "internal"; {
 		case authn == "internal" && stored:
 			internal = true
 		case authn == "ldap" && (stored || authz == authn) && !set.ldap:
-			set.ldap = true
+			set.ldap, set.cachedLDAP = true, cached
+			t.set("ldap-cache-time", map[bool]string{false: "0s", true: "15s"}[cached], e)
 			t.ldap(e, stored)
 		case authn == "oauth" && (stored || authz == authn) && !set.oauth:
 			if set.oauth = true; stored {

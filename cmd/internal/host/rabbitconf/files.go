@@ -64,21 +64,24 @@ type Config struct {
 	bytes   int
 }
 
-// ReadConfig reads rabbitmq.conf and then conf.d. A later line overrides an earlier one.
+// ReadConfig reads rabbitmq.conf or rabbitmq.config, conf.d, advanced.config and the variables. A later
+// setting overrides an earlier one.
 func (s Site) ReadConfig() (*Config, error) {
 	c := &Config{site: s, entries: map[string]entry{}}
 	main := s.path("CONFIG_FILE", "rabbitmq")
-	for _, erlang := range []string{main + ".config", strings.TrimSuffix(s.path("ADVANCED_CONFIG_FILE", "advanced"), ".config") + ".config"} {
-		if text, err := readOptional(erlang); err != nil {
-			return nil, err
-		} else if term := erlangTerm(text); term != "" && term != "[]." {
-			c.notes = append(c.notes, Note{Where: erlang, Reason: errErlang.Error(), Fatal: true})
-		}
+	classic := strings.TrimSuffix(main, ".config") + ".config"
+	classicText, err := readOptional(classic)
+	if err != nil {
+		return nil, err
 	}
 	if (!exists(main) || isDir(main)) && filepath.Ext(main) != ".conf" {
 		main += ".conf"
 	}
-	if exists(main) {
+	if term := erlangTerm(classicText); term != "" && term != "[]." || main == classic {
+		if main != classic && exists(main) {
+			c.notes = append(c.notes, Note{Where: main, Reason: "ignored, as by RabbitMQ, because " + classic + " exists"})
+		}
+	} else if exists(main) {
 		if err := c.read(main); err != nil {
 			return nil, err
 		}
@@ -92,7 +95,23 @@ func (s Site) ReadConfig() (*Config, error) {
 	if err := c.readMatches(others); err != nil {
 		return nil, err
 	}
-	return c, c.expand()
+	if err := c.expand(); err != nil {
+		return nil, err
+	}
+	for _, path := range []string{classic, strings.TrimSuffix(s.path("ADVANCED_CONFIG_FILE", "advanced"), ".config") + ".config"} {
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		text, err := c.counted(path)
+		if err == nil {
+			err = c.readErlang(path, text)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	c.readVariables()
+	return c, nil
 }
 
 func (c *Config) readMatches(pattern string) error {
@@ -163,7 +182,7 @@ func (c *Config) put(e entry) {
 	c.entries[e.key] = e
 }
 
-// expand resolves references, and then applies the variables that override keys.
+// expand resolves references.
 func (c *Config) expand() (err error) {
 	x, expanded := expander{entries: c.entries, env: c.site.env}, map[string]entry{}
 	for _, key := range c.keys {
@@ -174,11 +193,15 @@ func (c *Config) expand() (err error) {
 		expanded[key] = e
 	}
 	c.entries = expanded
+	return nil
+}
+
+// readVariables applies the variables that override keys.
+func (c *Config) readVariables() {
 	c.readErlangArguments()
 	for _, name := range []string{"DEFAULT_USER", "DEFAULT_PASS", "DEFAULT_VHOST"} {
 		if value := c.site.variable(name); value != "" {
 			c.put(entry{strings.ToLower(name), value, variablePrefix + name})
 		}
 	}
-	return nil
 }

@@ -17,15 +17,20 @@ func listenerRules() []rule {
 			"management.listener.ip management.listener.ssl", "`--http-addr`, `--listen`", nil},
 		{"prometheus.tcp.port prometheus.tcp.ip prometheus.tcp.listener prometheus.ssl.port prometheus.ssl.ip", "`--metrics-addr`, `--listen`", nil},
 		{"web_mqtt.tcp.port web_mqtt.tcp.ip web_mqtt.tcp.listener web_mqtt.ssl.port web_mqtt.ssl.ip web_mqtt.ssl.listener",
-			"`--listen`, `--websocket-origins '*'`", nil},
+			"`--listen`, for pages of all origins", nil},
 		{"web_stomp.port web_stomp.tcp.port web_stomp.tcp.ip web_stomp.tcp.listener web_stomp.ssl.port web_stomp.ssl.ip web_stomp.ssl.listener",
-			"`--listen`, `--websocket-origins '*'`", nil},
+			"`--listen`, for pages of all origins", nil},
 		{"proxy_protocol *mqtt.proxy_protocol *stomp.proxy_protocol", "Needs the load balancers' addresses in `WARREN_PROXY_PROTOCOL_FROM`", func(t *translator, e entry) {
 			if t.isTrue(e.key) {
 				t.needs(e, "WARREN_PROXY_PROTOCOL_FROM", "the addresses of the load balancers")
 			}
 		}},
 		{strings.Join(tlsPrefixes, "* ") + "*", "See [TLS](#tls)", (*translator).checkTLSOption},
+		optional(rule{"connection_max ranch_connection_max", "`--amqp-max-connections`", func(t *translator, e entry) {
+			if e == cmp.Or(t.entries["connection_max"], e) && !strings.EqualFold(e.value, "infinity") {
+				t.set("amqp-max-connections", strconv.FormatUint(min(max(t.number(e), 1), 1<<30), 10), e)
+			}
+		}}),
 		only("ssl_options", "none", "remove the line"),
 		only("ssl_allow_poodle_attack", "false", "remove the line"),
 	}
@@ -63,13 +68,14 @@ func (t *translator) listeners() {
 	t.managementListeners()
 	t.pluginListeners("mqtt", "1883", "15675", "15676")
 	t.pluginListeners("stomp", "61613", "15674", "15673")
-	metrics := t.isActive("prometheus")
-	if metrics {
+	if t.isActive("prometheus") {
 		secure := t.webAddress("prometheus.ssl.", "15691", false)
 		t.listen("metrics", "", t.webAddress("prometheus.tcp.", "15692", secure == nil)...)
 		t.listen("metrics-tls", "prometheus.ssl.", secure...)
 	}
-	if t.isTrue("prometheus.authentication.enabled") || !metrics {
+	t.set("strict-ipv4", "true", entry{})
+	t.set("status-access", "metrics-port", entry{})
+	if t.isTrue("prometheus.authentication.enabled") {
 		t.set("status-access", "login", entry{})
 	}
 	for _, name := range []string{"amqp-addr", "amqps-addr", "http-addr"} {
@@ -86,17 +92,24 @@ func (t *translator) pluginListeners(protocol, port, webPort, secureWebPort stri
 		t.listen(protocol+"s", "ssl_options.", t.members(protocol+".listeners.ssl")...)
 	}
 	if web := "web_" + protocol; t.isActive(web) {
-		t.listen(protocol, "", t.webAddress(web+".tcp.", webPort, true)...)
-		t.listen(protocol+"s", web+".ssl.", t.webAddress(web+".ssl.", secureWebPort, false)...)
-		t.Settings["websocket-origins"] = Setting{Values: []string{"*"}, IsList: true}
+		t.listen("web-"+protocol, "", t.webAddress(web+".tcp.", webPort, true)...)
+		t.listen("web-"+protocol+"s", web+".ssl.", t.webAddress(web+".ssl.", secureWebPort, false)...)
 	}
+}
+
+// hasManagement reports whether RabbitMQ would serve its management API.
+func (t *translator) hasManagement() bool {
+	return slices.Contains(t.plugins, pluginPrefix+"management") ||
+		t.target == WarrenServe && !exists(t.site.PluginsFile()) && t.all("management.*") != nil
 }
 
 func (t *translator) managementListeners() {
 	secure, legacy := t.webAddress("management.ssl.", "15671", false), t.webAddress("management.listener.", "15672", false)
 	plain := t.webAddress("management.tcp.", "15672", secure == nil && legacy == nil)
-	if plain != nil && t.all("management.tcp.ip") == nil && !slices.Contains(t.plugins, pluginPrefix+"management") {
-		plain[0].value = t.passwordHost() + plain[0].value // RabbitMQ would not open this port
+	if !t.hasManagement() {
+		t.keepLocal(plain, "management.tcp.ip")
+		t.keepLocal(secure, "management.ssl.ip")
+		t.keepLocal(legacy, "management.listener.ip")
 	}
 	t.listen("http", "", plain...)
 	t.listen("https", "management.ssl.", secure...)
@@ -107,15 +120,36 @@ func (t *translator) managementListeners() {
 	}
 }
 
-// passwordHost returns the host on which AMQP accepts passwords without TLS, or else loopback.
-func (t *translator) passwordHost() string {
-	mechanisms := t.all("auth_mechanisms.*")
-	isPlain := func(e entry) bool { return strings.HasSuffix(strings.ToLower(e.value), "plain") }
-	host, _, err := net.SplitHostPort(cmp.Or(t.Settings["amqp-addr"].Values...))
-	if err != nil || mechanisms != nil && !slices.ContainsFunc(mechanisms, isPlain) {
-		return "127.0.0.1"
+// keepLocal moves a port that RabbitMQ would not open to loopback, unless the site names its address.
+func (t *translator) keepLocal(address []entry, ipKey string) {
+	if e, named := t.entries[ipKey]; named {
+		t.note(e, "opens the management API, although the plugin rabbitmq_management is not enabled")
+	} else if address != nil {
+		address[0].value = "127.0.0.1:" + address[0].value[strings.LastIndexByte(address[0].value, ':')+1:]
+		if t.target == WarrenServe {
+			t.note(entry{key: "http-addr"}, "is on loopback, because the plugin rabbitmq_management is not enabled")
+		}
 	}
-	return host
+}
+
+// confineGuest closes the ports that RabbitMQ would not open to the password guest, unless a messaging
+// port accepts it from any local account.
+func (t *translator) confineGuest() {
+	local := t.Settings["loopback-users"].Values
+	onlyLoopback := local == nil || slices.Contains(local, guest)
+	accepts := func(p port) bool {
+		host, _, _ := net.SplitHostPort(p.address)
+		switch ip := net.ParseIP(host); {
+		case matches("http* metrics*", p.protocol),
+			p.secure && slices.Contains(t.Settings["tls-client-certs"].Values, "required"),
+			onlyLoopback && ip != nil && !ip.IsLoopback() && !ip.IsUnspecified():
+			return false
+		}
+		return !matches("amqp*", p.protocol) || !slices.Contains(t.Settings["refuse-logins"].Values, "password")
+	}
+	if !t.hasManagement() && !slices.ContainsFunc(t.ports, accepts) {
+		t.add("refuse-logins", "guest-password", entry{})
+	}
 }
 
 // members returns the entries KEY.NAME, or else the defaults. KEY = none overrides both.
@@ -145,18 +179,33 @@ func (t *translator) webAddress(prefix, port string, byDefault bool) []entry {
 		number = cmp.Or(number, t.entries["web_stomp.port"])
 	}
 	e := cmp.Or(number, cmp.Or(given...))
-	e.value = t.text(prefix+"ip", "") + ":" + t.text(number.key, port)
+	e.value = t.text(prefix+"ip", "0.0.0.0") + ":" + t.text(number.key, port) // unlike its other ports, these lack IPv6
 	return []entry{e}
+}
+
+// port is a translated listener.
+type port struct {
+	protocol, address string
+	secure            bool
 }
 
 // listen adds listeners. tlsPrefix begins the keys of their TLS options, if they use TLS.
 func (t *translator) listen(protocol, tlsPrefix string, addresses ...entry) {
-	seen := map[string]bool{}
+	seen, given := map[string]bool{}, map[string]bool{}
+	for _, e := range addresses {
+		address, _ := listenAddress(e.value)
+		given[address] = true
+	}
 	for _, e := range addresses {
 		address, ok := listenAddress(e.value)
+		if both := strings.TrimPrefix(address, "0.0.0.0"); given[both] {
+			address = both
+		}
+		t.ports = append(t.ports, port{protocol, address, tlsPrefix != ""})
 		own, taken := t.Settings[protocol+"-addr"]
 		// Only the ports in --listen can close while the node runs, as those of plugins must.
-		hasFlag := matches("amqp amqps http", protocol) || t.target == WarrenServe && matches("mqtt mqtts stomp stomps metrics", protocol)
+		hasFlag := matches("amqp amqps", protocol) || protocol == "http" && t.hasManagement() ||
+			t.target == WarrenServe && matches("http mqtt mqtts stomp stomps metrics", protocol)
 		switch {
 		case !ok:
 			t.refuse(e, "must be PORT or IP:PORT")
@@ -176,13 +225,13 @@ func (t *translator) listen(protocol, tlsPrefix string, addresses ...entry) {
 	}
 }
 
-// listenAddress converts PORT or IP:PORT. RabbitMQ writes IPv6 addresses without brackets. Both
-// wildcards give the same result, because one listener serves IPv4 and IPv6.
+// listenAddress converts PORT or IP:PORT. RabbitMQ writes IPv6 addresses without brackets. A result
+// without a host serves IPv4 and IPv6.
 func listenAddress(text string) (address string, ok bool) {
 	at := strings.LastIndexByte(text, ':')
 	host := strings.Trim(text[:max(at, 0)], "[]")
 	ip := net.ParseIP(host)
-	if ip.IsUnspecified() {
+	if ip.Equal(net.IPv6unspecified) {
 		host = ""
 	}
 	port, err := strconv.ParseUint(text[at+1:], 10, 16)

@@ -22,7 +22,17 @@ func list(keys, name string) rule {
 	return rule{keys, "`--" + name + "`", func(t *translator, e entry) { t.add(name, e.value, e) }}
 }
 
-// ignored is for tuning without an equivalent.
+// toggle copies true or false.
+func toggle(key, name string) rule {
+	return optional(rule{key, "`--" + name + "`", func(t *translator, e entry) { t.set(name, t.choice(e.key, "false", "true"), e) }})
+}
+
+// optional makes an invalid value a warning. It is for keys that released versions ignore.
+func optional(r rule) rule {
+	return rule{r.keys, r.doc, func(t *translator, e entry) { t.try(func(t *translator) { r.apply(t, e) }) }}
+}
+
+// ignored is for a setting without an equivalent. reason says what Warren does instead.
 func ignored(keys, reason string) rule {
 	return rule{keys, "Ignored: " + reason, func(t *translator, e entry) { t.note(e, "ignored: "+reason) }}
 }
@@ -59,7 +69,15 @@ func rules() []rule {
 		}},
 		refused("cluster_partition_handling.*", "remove the line"),
 		only("prevent_startup_if_node_was_reset", "false", "remove the line"),
-	}, tuningRules())
+	}, vhostRules(), webRules(), tuningRules())
+}
+
+// findRule returns the first row that matches a key, or nil.
+func findRule(table []rule, key string) *rule {
+	if i := slices.IndexFunc(table, func(r rule) bool { return matches(r.keys, key) }); i >= 0 {
+		return &table[i]
+	}
+	return nil
 }
 
 const useLocalDefinitions = "download the definitions, and name the file in load_definitions"

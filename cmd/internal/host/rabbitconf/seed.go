@@ -7,7 +7,7 @@ import (
 
 // firstStartKeys describe objects for which warren serve has no flags.
 const firstStartKeys = "default_vhost default_user_tags.* default_permissions.configure default_permissions.write " +
-	"default_permissions.read default_queue_type cluster_name"
+	"default_permissions.read cluster_name"
 
 const guest = "guest"
 
@@ -28,6 +28,9 @@ func (t *translator) defaultUser() {
 	}
 	if password != guest {
 		t.Secrets["default-password-file"] = password
+		if _, loads := t.Settings["load-definitions"]; loads {
+			t.note(t.entries["default_pass"], "unlike RabbitMQ, warren serve has the administrator "+user+" besides the definitions' users")
+		}
 	} else if definitions, loads := t.Settings["load-definitions"]; loads {
 		t.Secrets["default-password-file"] = ""
 		t.note(entry{where: definitions.Origin}, "unlike RabbitMQ, warren serve has a default administrator "+
@@ -51,10 +54,6 @@ func (t *translator) seed(user, password string) {
 	}
 	vhost := t.text("default_vhost", "/")
 	document["vhosts"] = []object{{"name": vhost}}
-	if e, ok := t.entries["default_queue_type"]; ok {
-		document["vhosts"][0][e.key] = t.choice(e.key, "classic", "quorum", "stream")
-		t.note(e, "applies only to the default virtual host; give others their type with --default-queue-type")
-	}
 	var tags []string
 	given := t.all("default_user_tags.*")
 	for _, e := range given {
@@ -66,7 +65,13 @@ func (t *translator) seed(user, password string) {
 		tags = []string{"administrator"}
 	}
 	// RabbitMQ creates no user if it loads definitions, so the well-known password must not work then.
-	if _, loads := t.Settings["load-definitions"]; password != guest || !loads && t.site.env["WARREN_LOAD_DEFINITIONS"] == "" {
+	_, loads := t.Settings["load-definitions"]
+	loads = loads || t.site.env["WARREN_LOAD_DEFINITIONS"] != ""
+	if loads && password != guest {
+		t.note(t.entries["default_pass"], "unlike RabbitMQ, a new node creates the user "+user+" although it loads definitions; "+
+			"if that user must not log in, delete it and remove this setting")
+	}
+	if password != guest || !loads {
 		permission := object{"user": user, "vhost": vhost}
 		for _, kind := range []string{"configure", "write", "read"} {
 			permission[kind] = t.text("default_permissions."+kind, ".*")

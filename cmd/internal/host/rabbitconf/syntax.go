@@ -34,8 +34,7 @@ func parse(file, text string) (list []entry, err error) {
 	return list, nil
 }
 
-var errErlang = errors.New("cannot read settings in Erlang syntax; write them as KEY = VALUE in rabbitmq.conf, " +
-	"or as WARREN_ variables")
+var errErlang = errors.New("cannot read settings in Erlang syntax here; write them as KEY = VALUE, or move them to advanced.config")
 
 // parseLine parses the first line of text, and the further lines of a quoted value. The entry is zero
 // for a blank line or a comment.

@@ -30,9 +30,9 @@ func tlsRules() []rule {
 
 func (t *translator) checkTLSOption(e entry) {
 	prefix := tlsPrefixes[slices.IndexFunc(tlsPrefixes, func(p string) bool { return strings.HasPrefix(e.key, p) })]
-	table := tlsRules()
-	r := table[slices.IndexFunc(table, func(r rule) bool { return matches(r.keys, e.key[len(prefix):]) })]
-	if r.apply != nil {
+	if r := findRule(tlsRules(), e.key[len(prefix):]); r == nil {
+		t.refuse(e, "unknown setting; correct or remove it")
+	} else if r.apply != nil {
 		r.apply(t, e)
 	} else if !slices.Contains(t.tlsGroups, prefix) {
 		t.note(e, "has no effect, because no listener uses these TLS options")

@@ -3,6 +3,7 @@ package rabbitconf
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -54,6 +55,7 @@ type translator struct {
 	plugins   []string // the active ones
 	memory    uint64   // of the machine or container, in bytes
 	tlsGroups []string // the prefixes of the options of the TLS listeners
+	ports     []port
 }
 
 // Translate converts the configuration with the given enabled plugins, for a host with that many bytes
@@ -73,23 +75,51 @@ func (c *Config) Translate(target Target, plugins []string, memory uint64) Trans
 	for _, key := range c.keys {
 		e := c.entries[key]
 		group, _, _ := strings.Cut(key, ".")
-		switch i := slices.IndexFunc(table, func(r rule) bool { return matches(r.keys, key) }); {
-		case i < 0:
+		switch r := findRule(table, key); {
+		case r == nil:
 			t.refuse(e, "unknown setting; correct or remove it")
 		case strings.HasPrefix(e.value, "encrypted:"):
 			t.refuse(e, "Warren cannot decrypt this value; pass it in an environment variable, and write $(NAME) here")
-		case group == "auth_oauth2" && !backends.oauth, (group == "auth_ldap" || group == "auth_cache") && !backends.ldap:
+		case group == "auth_oauth2" && !backends.oauth, group == "auth_ldap" && !backends.ldap, group == "auth_cache" && !backends.cachedLDAP:
 			t.note(e, "has no effect, because auth_backends does not name its backend")
-		case table[i].apply != nil:
-			table[i].apply(t, e)
+		case r.apply != nil && t.isOptionalArgument(e.where):
+			optional(*r).apply(t, e)
+		case r.apply != nil:
+			r.apply(t, e)
 		}
 	}
 	t.tls()
 	t.logins()
+	t.confineGuest()
 	t.defaultUser()
+	t.vhostDefaults()
 	t.cluster()
 	t.watermarks()
+	for i, n := range t.Notes {
+		t.Notes[i].Fatal = n.Fatal && !t.isOptionalArgument(n.Where)
+	}
 	return t.Translation
+}
+
+// isOptionalArgument reports whether a place is a variable with Erlang arguments that released
+// versions start with. It must therefore not stop a node.
+func (t *translator) isOptionalArgument(where string) bool {
+	known := strings.NewReplacer("load_definitions", "", "loopback_users []", "")
+	return matches("RABBITMQ_SERVER_*_ARGS", where) && !essential.MatchString(known.Replace(t.site.env[where]))
+}
+
+// try runs a step. If the step refuses an entry, its settings are dropped, and the refusal is a warning.
+func (t *translator) try(step func(*translator)) (valid bool) {
+	settings, before := maps.Clone(t.Settings), len(t.Notes)
+	step(t)
+	valid = true
+	for i := before; i < len(t.Notes); i++ {
+		if n := &t.Notes[i]; n.Fatal {
+			n.Reason, n.Fatal = n.Reason+"; the node runs without this setting", false
+			t.Settings, valid = settings, false
+		}
+	}
+	return valid
 }
 
 // matches reports whether one of the space-separated patterns matches key. A * also matches dots.
