@@ -46,7 +46,7 @@ func TestSilentClientIsDisconnected(t *testing.T) {
 		c := connect()
 		c.Open(amqptest.Options{Heartbeat: 1})
 		c.ExpectClosed(amqptest.Patience)
-		if d := time.Since(began); d < 1500*time.Millisecond {
+		if d := time.Since(began); d < 3*time.Second {
 			t.Fatalf("the connection closed too early, after %v", d)
 		}
 	})
@@ -55,7 +55,7 @@ func TestSilentClientIsDisconnected(t *testing.T) {
 func TestAnyFrameCountsAsHeartbeat(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, connect func() *amqptest.Conn) {
 		c := connect()
-		c.Open(amqptest.Options{Heartbeat: 3}) // the connection times out after 6 s of silence
+		c.Open(amqptest.Options{Heartbeat: 3}) // the connection times out after 9 s of silence
 		ch := c.Channel(1)
 		for range 16 {
 			ch.Nothing(500 * time.Millisecond)

@@ -2,11 +2,13 @@ package amqp
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/reserved"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -55,7 +57,7 @@ func (n *connection) handshake() *closure {
 			return e
 		}
 	}
-	n.FinishHandshake(2 * n.heartbeat)
+	n.FinishHandshake(frontend.SilentPeriods * n.heartbeat)
 	return nil
 }
 
@@ -130,6 +132,9 @@ func (n *connection) tune(id amqp091.MethodID, args []byte) *closure {
 		return n.closureFor(err)
 	}
 	c := &n.server.config
+	if m.ChannelMax == 0 && c.ChannelMax == math.MaxUint16 { // both mean no limit
+		m.ChannelMax = c.ChannelMax
+	}
 	problem := checkNegotiated("frame_max", uint64(m.FrameMax), minFrameMax, uint64(c.FrameMax))
 	if problem == "" {
 		problem = checkNegotiated("channel_max", uint64(m.ChannelMax), 1, uint64(c.ChannelMax))

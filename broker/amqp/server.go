@@ -21,6 +21,8 @@ type Config struct {
 	ChannelMax uint16
 	// Heartbeat is the heartbeat timeout offered to clients, in seconds. The default is 60.
 	Heartbeat uint16
+	// NoHeartbeat offers 0 in place of Heartbeat. A client can still ask for heartbeats.
+	NoHeartbeat bool
 	// MaxMessage is the largest message body, in bytes. The default is 128 MiB, and values above
 	// 512 MiB are reduced to that.
 	MaxMessage uint64
@@ -78,7 +80,9 @@ func NewServer(b *broker.Broker, c Config) *Server {
 	if c.ChannelMax == 0 {
 		c.ChannelMax = defaultChannelMax
 	}
-	if c.Heartbeat == 0 {
+	if c.NoHeartbeat {
+		c.Heartbeat = 0
+	} else if c.Heartbeat == 0 {
 		c.Heartbeat = defaultHeartbeat
 	}
 	if c.MaxMessage == 0 {

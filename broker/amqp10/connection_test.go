@@ -68,7 +68,7 @@ func TestHandshake(t *testing.T) {
 func TestIdleTimeoutAndShutdown(t *testing.T) {
 	run(t, func(c *cluster, silent *session) {
 		live := c.connect()
-		time.Sleep(50 * time.Second)
+		time.Sleep(170 * time.Second)
 		live.write([]byte(wire.EmptyFrame))
 		c.equal(silent.await(&silent.closed), wire.ResourceLimitExceeded)
 		live.begin().fill("q", "a")

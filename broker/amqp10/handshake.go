@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/convert"
+	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
@@ -22,7 +23,7 @@ const (
 	loginFrameSize = 64 << 10
 	maxFrameSize   = 128 << 10
 	maxSessions    = 64
-	idleTimeout    = 30 * time.Second // as announced; the standard advises waiting twice as long
+	maxIdleTimeout = 30 * time.Second // replaces a longer or missing one of the client
 	minIdleTimeout = 100 * time.Millisecond
 )
 
@@ -133,7 +134,7 @@ func (n *connection) open(id *auth.Identity, mechanism string) error {
 		return err
 	}
 	client := broker.Client{Name: amqp091.ShortText(string(o.Properties.Lookup("connection_name").Bytes())),
-		Mechanism: mechanism, ChannelMax: maxSessions, FrameMax: uint32(n.frameSize), Heartbeat: idleTimeout}
+		Mechanism: mechanism, ChannelMax: maxSessions, FrameMax: uint32(n.frameSize), Heartbeat: n.server.config.Heartbeat / 2}
 	client.Properties = convert.AppendField(nil, "container_id", convert.Text(amqp091.ShortText(o.ContainerID)))
 	client.Properties = convert.AppendTable(client.Properties, o.Properties)
 	if err := amqp091.Table(client.Properties).Check(); err != nil {
@@ -144,9 +145,9 @@ func (n *connection) open(id *auth.Identity, mechanism string) error {
 	}
 	n.reader.MaxFrameSize = maxFrameSize
 	// Only a write detects a lost client while backpressure stops the reader.
-	idle = min(cmp.Or(idle, idleTimeout), idleTimeout)
+	idle = min(cmp.Or(idle, maxIdleTimeout), maxIdleTimeout)
 	n.Out.Beat(idle/2, func() { n.Out.Append(func(b []byte) []byte { return append(b, amqp10.EmptyFrame...) }) })
-	n.FinishHandshake(2 * idleTimeout)
+	n.FinishHandshake(frontend.SilentPeriods * n.server.config.Heartbeat)
 	return nil
 }
 
@@ -154,7 +155,7 @@ func (n *connection) sendOpen() {
 	c, key := &n.server.config, amqp10.Symbol.Text
 	text := func(s string) amqp10.Value { return convert.Text(s[:min(len(s), 64)]) } // the frame has 512 bytes
 	n.sendValue(0, amqp10.Append(nil, &amqp10.Open{ContainerID: c.Node, MaxFrameSize: amqp10.Some(maxFrameSize),
-		ChannelMax: amqp10.Some(maxSessions - 1), IdleTimeout: amqp10.Some(uint32(idleTimeout.Milliseconds())),
+		ChannelMax: amqp10.Some(maxSessions - 1), IdleTimeout: amqp10.Some(uint32(c.Heartbeat.Milliseconds() / 2)),
 		OfferedCapabilities: symbols("ANONYMOUS-RELAY", "LINK_PAIR_V1_0", "DELAYED_DELIVERY"),
 		Properties: amqp10.Map.Of(key("product"), text(compatibleProduct), key("version"), text(compatibleVersion),
 			key("platform"), text("Warren "+c.Version), key("node"), text(c.Node), key("cluster_name"), text(c.ClusterName()))}))

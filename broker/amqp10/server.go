@@ -31,11 +31,14 @@ type Config struct {
 	PartialMemory    int64        // bytes for the messages whose frames are being collected; 0 selects the default
 	Spool            *spool.Spool // for those that are large, or exceed PartialMemory
 	WebSocketOrigins []string
+
+	Heartbeat time.Duration // twice the announced idle time-out; 0 selects the default, and less means none
 }
 
 const (
 	defaultMaxMessage    = 128 << 20
 	defaultPartialMemory = 64 << 20
+	defaultHeartbeat     = time.Minute
 	defaultHandshake     = 10 * time.Second
 )
 
@@ -54,6 +57,7 @@ type Server struct {
 // NewServer returns a server, which the caller must close.
 func NewServer(c Config) *Server {
 	c.MaxMessage = min(cmp.Or(c.MaxMessage, defaultMaxMessage), fsm.MaxBody)
+	c.Heartbeat = max(cmp.Or(c.Heartbeat, defaultHeartbeat), 0)
 	c.PartialMemory = cmp.Or(c.PartialMemory, defaultPartialMemory)
 	c.Frontend.Protocol, c.Frontend.HandshakeTimeout = protocols.AMQP10, cmp.Or(c.Frontend.HandshakeTimeout, defaultHandshake)
 	s := &Server{config: c, seed: maphash.MakeSeed(), warning: ratelog.Limiter{Burst: 10}}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
@@ -26,11 +27,15 @@ type amqpFront struct {
 var _ relay.ResumingFront = (*amqpFront)(nil)
 
 func newAMQPFront(b *broker.Broker, h *holder.Holder, m *fsm.Machine, c *Config, bodies *spool.Spool, node string) *amqpFront {
+	heartbeat := time.Duration(c.AMQP.Heartbeat) * time.Second
+	if c.AMQP.NoHeartbeat {
+		heartbeat = -1
+	}
 	return &amqpFront{holder: h, machine: m, amqp091: amqp.NewServer(b, c.AMQP),
 		amqp10: amqp10.NewServer(amqp10.Config{
 			Frontend:     frontend.Options{Broker: b, Holder: h, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
 			FeatureLevel: m.FeatureLevel, ClusterName: b.ClusterName, Node: node, Version: c.Cluster.Version,
-			MaxMessage: c.AMQP.MaxMessage, PartialMemory: c.Memory.InFlight, Spool: bodies,
+			MaxMessage: c.AMQP.MaxMessage, PartialMemory: c.Memory.InFlight, Spool: bodies, Heartbeat: heartbeat,
 			WebSocketOrigins: c.WebSocketOrigins})}
 }
 

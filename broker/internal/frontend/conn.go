@@ -22,6 +22,10 @@ import (
 // session and writing its last frames.
 const cleanupTimeout = 10 * time.Second
 
+// SilentPeriods is the number of heartbeat periods without input after which a connection is closed.
+// RabbitMQ allows up to three, and a blocking client sends nothing while it works on a message.
+const SilentPeriods = 3
+
 // Conn is a client's socket, with its write buffer and its goroutines.
 type Conn struct {
 	// Out is the write buffer. Any goroutine may append to it.

@@ -21,7 +21,6 @@ const (
 	versions        = "1.0,1.1,1.2"
 	maxConnectBytes = 64 << 10
 	maxHeadBytes    = 128 << 10
-	silentPeriods   = 3 // without a heartbeat, after which a connection is closed
 )
 
 // connect reads the first frame into f, and answers it unless it returns an error.
@@ -67,7 +66,7 @@ func (n *connection) connect(f *frame.Frame) error {
 			n.server.config.Version, session, send.Milliseconds(), receive.Milliseconds(), version)
 	}, nil)
 	n.Out.Beat(send/2, n.sendHeartbeat)
-	n.FinishHandshake(silentPeriods * receive)
+	n.FinishHandshake(frontend.SilentPeriods * receive)
 	return nil
 }
 

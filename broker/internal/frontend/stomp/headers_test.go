@@ -22,7 +22,7 @@ func FuzzHeaders(f *testing.F) {
 		if frame.NewReader(strings.NewReader("SEND\n"+headers+"\n\n"), maxHeadBytes).Next(&in) != nil {
 			return
 		}
-		if receive, send, _ := parseHeartbeat(in.Get("heart-beat")); silentPeriods*receive < 0 || send < 0 {
+		if receive, send, _ := parseHeartbeat(in.Get("heart-beat")); frontend.SilentPeriods*receive < 0 || send < 0 {
 			t.Errorf("got the periods %v and %v", receive, send)
 		}
 		d, _ := parseDestination(in.Get("destination"))

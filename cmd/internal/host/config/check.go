@@ -80,6 +80,7 @@ func (s *Serve) Problems() []string {
 	s.checkClients(c)
 	s.checkOrigins(c)
 	s.checkAccess(c)
+	s.checkAMQP(c)
 	s.checkOAuth(c)
 	s.checkLDAP(c)
 	s.checkTracing(c)

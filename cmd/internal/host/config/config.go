@@ -58,6 +58,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	s.applyAccess(&config)
 	s.applyDefinitions(&config)
 	s.applyMetrics(&config)
+	s.applyAMQP(&config)
 	s.applyMQTT(&config)
 	config.STOMP = server.STOMP{Addr: s.STOMPAddr, TLSAddr: s.STOMPSAddr}
 	s.applyOAuth(&config)

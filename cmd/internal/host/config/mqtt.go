@@ -30,10 +30,7 @@ func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {
 	c.oneOf("mqtt-text", s.MQTTText, "lenient", "strict")
 	c.count("mqtt-max-subscriptions", s.MQTTMaxSubscriptions, 1, 1<<20)
 	c.size("mqtt-max-qos0-bytes", s.MQTTMaxQoS0Bytes, 1<<10, 1<<40)
-	c.duration("mqtt-max-keep-alive", s.MQTTMaxKeepAlive, 0)
-	if d := s.MQTTMaxKeepAlive.Duration; d%time.Second != 0 || d > math.MaxUint16*time.Second {
-		c.add("mqtt-max-keep-alive", "%v is not a whole number of seconds up to %d", d, math.MaxUint16)
-	}
+	c.seconds("mqtt-max-keep-alive", s.MQTTMaxKeepAlive)
 	c.duration("mqtt-max-session-expiry", s.MQTTMaxSessionExpiry, time.Second)
 	if d := s.MQTTMaxSessionExpiry.Duration; d > maxSessionExpiry {
 		c.add("mqtt-max-session-expiry", "%v is above the maximum of %v", d, maxSessionExpiry)

@@ -45,6 +45,7 @@ type Serve struct {
 	NodeTLS   `embed:""`
 	ClientTLS `embed:""`
 
+	AMQP        `embed:""`
 	MQTT        `embed:""`
 	STOMP       `embed:""`
 	Definitions `embed:""`
