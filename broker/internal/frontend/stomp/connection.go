@@ -131,7 +131,7 @@ func (n *connection) serve(f *frame.Frame) error {
 
 // do queues a frame's request, which must not use f. If the client wants a receipt, the request starts
 // once the earlier frames are applied. It may send that receipt before it returns, by calling done.
-// Its error closes the connection.
+// Its error closes the connection, unless that comes from refuse.
 func (n *connection) do(f *frame.Frame, request func(ctx context.Context, done func()) error) {
 	receipt := receiptOf(f)
 	number := n.answers.add(answer{receipt: receipt})
@@ -145,6 +145,10 @@ func (n *connection) do(f *frame.Frame, request func(ctx context.Context, done f
 		}
 		if err = request(n.channel.Context(), done); err == nil {
 			done()
+		} else if r, ok := err.(*refusal); ok && !r.closes {
+			n.warn("refused STOMP frame", r)
+			n.answers.resolve(number, r)
+			return nil
 		}
 		return attribute(err, receipt)
 	})

@@ -6,41 +6,67 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // Limits per connection.
 const (
-	maxDeclarations    = 256
-	maxTemporaryQueues = 256
+	maxDeclarationBytes = 512 << 10 // beyond this, it forgets its declarations
+	maxTemporaryQueues  = 256
 )
+
+// declaration is a connection's first declaration of a /queue/ destination.
+type declaration struct {
+	broker.Queue
+	missing bool // a SEND or a subscription has found the queue deleted
+}
 
 // declarations remembers the /queue/ destinations that a connection has declared.
 type declarations struct {
-	names      map[string]bool // false if the queue has been missing since
+	byName     map[string]declaration
+	bytes      int
 	overflowed bool
 }
 
-// add records a declaration, and reports whether the connection may have made an earlier one.
-func (d *declarations) add(name string) (repeated bool) {
-	_, known := d.names[name]
-	if d.names == nil || !known && len(d.names) == maxDeclarations {
-		d.names, d.overflowed = map[string]bool{}, d.names != nil
+// add returns the first declaration of a queue, and whether the connection may have made an earlier one.
+func (d *declarations) add(q broker.Queue) (first broker.Queue, repeated bool) {
+	const overhead = 128
+	earlier, known := d.byName[q.Name]
+	switch size := overhead + len(q.Name) + len(q.Arguments); {
+	case known:
+		q = earlier.Queue
+	case d.byName == nil || d.bytes+size > maxDeclarationBytes:
+		*d = declarations{map[string]declaration{}, size, d.byName != nil}
+	default:
+		d.bytes += size
 	}
-	d.names[name] = true
-	return known || d.overflowed
+	d.byName[q.Name] = declaration{Queue: q}
+	return q, known || d.overflowed
 }
 
-func (n *connection) hasDeclared(queue string) bool {
+// needsDeclaration reports whether a SEND declares its queue. It does not bring back an auto-delete
+// queue, which would stay for ever without another consumer.
+func (n *connection) needsDeclaration(queue string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.declared.names[queue]
+	d, known := n.declared.byName[queue]
+	return !known || d.missing && !d.AutoDelete
 }
 
-func (n *connection) forgetDeclaration(queue string) {
+// isPermanent reports whether the connection has declared a queue that does not delete itself.
+func (n *connection) isPermanent(queue string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.declared.names[queue] {
-		n.declared.names[queue] = false
+	d, known := n.declared.byName[queue]
+	_, expires := amqp091.Table(d.Arguments).Lookup("x-expires")
+	return known && !d.AutoDelete && !expires
+}
+
+func (n *connection) markMissing(queue string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if d, known := n.declared.byName[queue]; known {
+		n.declared.byName[d.Name] = declaration{d.Queue, true}
 	}
 }
 
@@ -49,16 +75,28 @@ func (n *connection) forgetDeclaration(queue string) {
 func (n *connection) declaration(q broker.Queue) func(context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	repeated := n.declared.add(q.Name)
-	return func(ctx context.Context) error {
-		_, err := n.channel.DeclareQueue(ctx, q)
-		if repeated && (hasCode(err, fsm.PreconditionFailed) || hasCode(err, fsm.ResourceLocked)) {
-			if _, missing := n.channel.QueueExists(ctx, q.Name); missing == nil {
-				return nil
-			}
+	q, repeated := n.declared.add(q)
+	return func(ctx context.Context) error { return n.declare(ctx, q, repeated) }
+}
+
+// declare declares a queue. An existing one may differ in the optional arguments, or in anything if the
+// declaration is repeated.
+func (n *connection) declare(ctx context.Context, q broker.Queue, repeated bool) error {
+	_, err := n.channel.DeclareQueue(ctx, q)
+	differs := hasCode(err, fsm.PreconditionFailed)
+	if repeated && (differs || hasCode(err, fsm.ResourceLocked)) || differs && isOptional(refusedArgument(err)) {
+		if _, missing := n.channel.QueueExists(ctx, q.Name); missing == nil {
+			return nil
 		}
-		return err
 	}
+	return err
+}
+
+// refusedArgument returns the argument that a refusal calls invalid or inequivalent, or "".
+func refusedArgument(err error) string {
+	_, rest, _ := strings.Cut(err.Error(), " arg '")
+	name, _, _ := strings.Cut(rest, "'")
+	return name
 }
 
 // replyQueue returns the real name of a temporary queue. On its first use, the reader declares and

@@ -44,7 +44,7 @@ func invalidHeader(name, value, want string) error {
 
 func missingQueue(name string) *refusal {
 	return refuse("not_found", "The queue %q does not exist, so the message was not stored. "+
-		"The next SEND to a /queue/ destination declares its queue again.", name)
+		"The next SEND to a /queue/ destination declares its queue again, unless that is auto-delete.", name)
 }
 
 // refusalOf returns what to tell the client about an error, or nil if that is none or the socket's.

@@ -29,6 +29,16 @@ var (
 		"x-group-key", "x-deduplication-header"}
 )
 
+// comparedArguments are the queue arguments that RabbitMQ reads from headers.
+var comparedArguments = []string{"x-queue-type", "x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key",
+	"x-max-length", "x-max-length-bytes", "x-max-priority", "x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes"}
+
+// isOptional reports whether RabbitMQ ignores the header of a queue argument. Working programs disagree
+// about such a header, so it matters only for a new queue.
+func isOptional(name string) bool {
+	return slices.Contains(queueArguments, name) && !slices.Contains(comparedArguments, name)
+}
+
 // options converts the headers that configure queues and consumers. It keeps the first error.
 type options struct {
 	*frame.Frame
@@ -70,7 +80,7 @@ func (o *options) durable(otherwise bool) bool {
 // queue returns the declaration for a destination that has one.
 func (o *options) queue(d destination) broker.Queue {
 	q := broker.Queue{Name: strings.Clone(o.Get("x-queue-name")), Durable: o.durable(d.prefix == toQueue),
-		Exclusive: d.prefix == toExchange, AutoDelete: true, Arguments: o.queueArguments()}
+		Exclusive: d.prefix == toExchange, AutoDelete: true, Arguments: o.queueArguments(d)}
 	switch {
 	case d.prefix == toQueue:
 		q.Name, q.Exclusive, q.AutoDelete = d.key, !q.Durable, !q.Durable
@@ -101,11 +111,13 @@ func durableName(key, id string) string {
 	return subscriptionPrefix + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-func (o *options) queueArguments() []byte {
+func (o *options) queueArguments(d destination) []byte {
 	arguments := amqp091.Map{}
 	for _, h := range o.Headers {
+		earlier := o.err
 		switch {
 		case !slices.Contains(queueArguments, h.Name):
+		case h.Name == "x-overflow" && d.exchange != "": // a full subscription would disconnect the publishers
 		case h.Name == "x-deduplication-header" && o.Command == "SEND" && !o.Has("x-deduplication-window") &&
 			!o.Has("x-deduplication-size"): // the message's key, as RabbitMQ's deduplication plugin calls it
 		case slices.Contains(textArguments, h.Name):
@@ -114,6 +126,9 @@ func (o *options) queueArguments() []byte {
 			arguments[h.Name] = o.boolean(h.Name, false)
 		default:
 			arguments[h.Name] = o.integer(h.Name)
+		}
+		if o.err != earlier && isOptional(h.Name) { // the leader refuses the value if the queue is new
+			arguments[h.Name], o.err = o.text(h.Name), earlier
 		}
 	}
 	return o.encode(arguments)

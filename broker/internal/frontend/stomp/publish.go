@@ -30,7 +30,7 @@ func (n *connection) publish(f *frame.Frame) error {
 		return refused(err)
 	}
 	var q broker.Queue
-	if d.prefix == toQueue && !n.hasDeclared(d.key) && !broker.IsReply("", d.key) {
+	if d.prefix == toQueue && n.needsDeclaration(d.key) && !broker.IsReply("", d.key) {
 		o := options{Frame: f}
 		if q = o.queue(d); o.err != nil {
 			return refused(o.err)
@@ -57,7 +57,8 @@ func (n *connection) publish(f *frame.Frame) error {
 		a.queue = d.key
 	}
 	if t != nil {
-		if err = t.add(&m, a.queue); err == nil {
+		required := a.receipt.Name != "" || d.prefix != toQueue || n.isPermanent(d.key)
+		if err = t.add(&m, a.queue, required); err == nil {
 			n.confirm(f)
 		}
 		return err
@@ -102,8 +103,10 @@ func (n *connection) Confirm(token uint64, _ fsm.Code, routed bool) {
 	var r *refusal
 	if !routed && token&frontend.Returned != 0 {
 		queue := n.answers.get(token &^ tokenFlags).queue
-		n.forgetDeclaration(queue)
-		r = missingQueue(queue)
+		n.markMissing(queue)
+		if token&frontend.Unconfirmed == 0 || n.isPermanent(queue) {
+			r = missingQueue(queue)
+		}
 	} else if token&frontend.Unconfirmed == 0 {
 		n.channel.CountConfirms(1, 0)
 	}

@@ -30,10 +30,10 @@ var ackModes = map[string]ackMode{"": ackAuto, "auto": ackAuto, "client": ackCum
 
 // subscription is a consumer. Only unsettled changes after its start.
 type subscription struct {
-	tag, queue   string
-	mode         ackMode
-	durableTopic bool
-	unsettled    []uint64 // a heap of delivery tags; see cumulativeDeliveries
+	tag, queue string
+	mode       ackMode
+	topic      string   // the key of a /topic/ destination, or ""
+	unsettled  []uint64 // a heap of delivery tags; see cumulativeDeliveries
 }
 
 // consumerTag returns the tag of the subscription that a frame names.
@@ -84,7 +84,10 @@ func parseSubscribe(f *frame.Frame, d destination) (*subscribeRequest, error) {
 	if r.queue.Name == broker.ReplyQueue && mode != ackAuto {
 		o.invalid("ack", "auto for direct replies")
 	}
-	r.subscription = &subscription{tag: tag, queue: r.queue.Name, mode: mode, durableTopic: d.prefix == toTopic && r.queue.Durable}
+	r.subscription = &subscription{tag: tag, queue: r.queue.Name, mode: mode}
+	if d.prefix == toTopic {
+		r.subscription.topic = d.key
+	}
 	r.consumer = broker.Consumer{Queue: r.queue.Name, Tag: tag, AutoAck: mode == ackAuto, Priority: o.integer("x-priority"),
 		Arguments: o.consumerArguments()}
 	if d.exchange != "" && f.Get("x-queue-name") == "" { // a named queue may also have other users' bindings
@@ -134,7 +137,7 @@ func (n *connection) consumeExchange(ctx context.Context, r *subscribeRequest, d
 		_, err = n.channel.QueueExists(ctx, r.queue.Name)
 	}
 	isNew := hasCode(err, fsm.NotFound)
-	if _, err = n.channel.DeclareQueue(ctx, r.queue); err != nil {
+	if err = n.declare(ctx, r.queue, false); err != nil {
 		return err
 	}
 	binding := broker.Binding{Kind: fsm.ToQueue, Destination: r.queue.Name, Source: r.destination.exchange, Key: r.destination.key}
@@ -163,24 +166,32 @@ func (n *connection) consume(ctx context.Context, r *subscribeRequest, done func
 	return n.channel.Consume(ctx, r.consumer, started)
 }
 
-// unsubscribe handles UNSUBSCRIBE. An unknown subscription is no error, because Spring's relay also
-// forwards the frames for those that the application serves.
+// unsubscribe handles UNSUBSCRIBE. An unknown subscription is an error only if its queue is to be
+// deleted, because Spring's relay also forwards the frames for those that the application serves.
 func (n *connection) unsubscribe(f *frame.Frame) error {
 	o := options{Frame: f}
-	deletes := o.durable(false)
+	deletes, name := o.durable(false), strings.Clone(f.Get("x-queue-name"))
 	tag, err := o.consumerTag()
 	if err = cmp.Or(err, o.err); err != nil {
 		return err
 	}
 	n.do(f, func(ctx context.Context, _ func()) error {
 		s := n.find(tag)
+		if s == nil && deletes {
+			return refuse("No subscription found", "This connection has no subscription %q, so no queue was deleted. "+
+				"Subscribe first.", tag[len(idTagPrefix):])
+		}
 		if s == nil {
 			return nil
 		}
 		err := n.channel.Cancel(ctx, tag)
 		n.unregister(tag)
-		if err == nil && deletes && s.durableTopic {
+		switch {
+		case err != nil || !deletes || s.topic == "":
+		case s.queue == cmp.Or(name, durableName(s.topic, tag[len(idTagPrefix):])):
 			_, err = n.channel.DeleteQueue(ctx, s.queue, false, false)
+		case name != "":
+			err = invalidHeader("x-queue-name", name, "the name of the subscription's queue; no queue was deleted")
 		}
 		return err
 	})
@@ -201,7 +212,7 @@ func (n *connection) Cancelled(c broker.Cancellation) {
 	case broker.ReadRevoked:
 		r = fatal("access_refused", "The user may no longer read the queue %q or its topic.", s.queue)
 	default:
-		n.forgetDeclaration(s.queue)
+		n.markMissing(s.queue)
 		r = refuse("Server cancelled subscription", "The queue %q was deleted. Subscribe again.", s.queue)
 	}
 	r.about = frame.Header{Name: "subscription", Value: s.tag[len(idTagPrefix):]}

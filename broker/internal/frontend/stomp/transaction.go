@@ -17,7 +17,7 @@ const maxTransactions = 64
 type transaction struct {
 	*frontend.Transaction
 	settled []settlement
-	queues  map[string]bool // that its messages must reach
+	queues  map[string]bool // that its messages are for; true if the commit needs the queue
 	failure string          // why one of its frames was refused, or ""
 	missed  string          // a queue that was deleted just before the commit, or ""
 }
@@ -54,11 +54,16 @@ func (n *connection) begin(f *frame.Frame) error {
 	return nil
 }
 
-// add buffers a message, which must reach the queue unless that is "".
-func (t *transaction) add(m *frontend.Message, queue string) error {
+// add buffers a message, which is for the queue unless that is "". A queue that is not required may be
+// missing, unless the COMMIT asks for a receipt.
+func (t *transaction) add(m *frontend.Message, queue string, required bool) error {
 	if queue != "" {
-		t.queues[queue] = true
-		m.Return = func([]byte, bool) { t.missed = queue }
+		t.queues[queue] = t.queues[queue] || required
+		m.Return = func([]byte, bool) {
+			if t.queues[queue] {
+				t.missed = queue
+			}
+		}
 	}
 	return t.AddPublish(m)
 }
@@ -78,6 +83,11 @@ func (n *connection) finish(f *frame.Frame) error {
 		n.abort(t)
 		return refuse("Bad transaction", "The transaction was aborted, because one of its frames was refused: %s", t.failure)
 	default:
+		if f.Has("receipt") {
+			for queue := range t.queues {
+				t.queues[queue] = true
+			}
+		}
 		n.do(f, func(ctx context.Context, _ func()) error { return t.commit(ctx, n.channel) })
 	}
 	return nil
@@ -100,7 +110,10 @@ func (n *connection) abort(t *transaction) {
 }
 
 func (t *transaction) commit(ctx context.Context, topology frontend.Topology) error {
-	for queue := range t.queues {
+	for queue, required := range t.queues {
+		if !required {
+			continue
+		}
 		// Other refusals, such as for an exclusive queue, do not apply to a publisher.
 		if _, err := topology.QueueExists(ctx, queue); hasCode(err, fsm.NotFound) {
 			return fatal("not_found", "The transaction was aborted, because the queue %q does not exist.", queue)
