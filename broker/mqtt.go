@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -27,27 +26,6 @@ func (c *Client) mqttID() string {
 	}
 	v, _ := amqp091.Table(c.Properties).Lookup(link.ClientIDProperty)
 	return string(v.Raw)
-}
-
-// splitMQTTUser returns the vhost of a name like VHOST:USER, and sets the user of its login. Both may
-// contain colons. It returns "" if the front end's split stands, because there is no colon or no user.
-func splitMQTTUser(machine *fsm.Machine, name string, login *auth.Login) string {
-	if !strings.Contains(name, ":") || strings.HasSuffix(name, ":") {
-		return ""
-	}
-	vhost, user := "/", strings.TrimPrefix(name, ":")
-	for at := range min(len(name), fsm.MaxNameBytes+1) {
-		if name[at] != ':' {
-			continue
-		}
-		if _, found := machine.Vhost(name[:at]); found {
-			vhost, user = name[:at], name[at+1:]
-		}
-	}
-	if login.Method != auth.ByCertificate {
-		login.User = user
-	}
-	return vhost
 }
 
 // runMQTT answers link.ChangeMQTT and link.SubscribeMQTT.

@@ -86,7 +86,7 @@ func (n *connection) readCredentials() (l auth.Login, err error) {
 	case l.Mechanism == "PLAIN" && len(parts) == 3 && (parts[0] == "" || parts[0] == parts[1]):
 		l.User, l.Secret = parts[1], parts[2]
 	case l.Mechanism == "ANONYMOUS":
-		l.User, l.Secret, l.Unnamed = auth.Guest, auth.Guest, true
+		l = n.Defaults().Login(l.Mechanism)
 	case l.Mechanism == "EXTERNAL" && n.UsesTLS():
 		l.Method = auth.ByCertificate
 	default:
@@ -128,7 +128,7 @@ func (n *connection) open(id *auth.Identity, mechanism string) error {
 	}
 	vhost, named := strings.CutPrefix(o.Hostname, "vhost:")
 	if !named {
-		vhost = "/"
+		vhost = n.Defaults().VhostName()
 	}
 	if err := checkNames(vhost); err != nil {
 		return err

@@ -137,14 +137,18 @@ func (s *Server) limitExpiry(seconds uint32) uint32 {
 	return uint32(min(time.Duration(seconds), s.config.MaxSessionExpiry/time.Second))
 }
 
-// credentials returns the client's login, and sets its vhost. The leader may split the name differently.
+// credentials returns the client's login, and sets its vhost. The leader may select another one.
 func (n *connection) credentials(l *mqtt.Login) auth.Login {
-	vhost, user := "/", l.User
+	defaults := n.Defaults()
+	vhost, user := defaults.VhostName(), l.User
 	if at := strings.LastIndexByte(l.User, ':'); at >= 0 {
 		vhost, user = cmp.Or(l.User[:at], vhost), l.User[at+1:]
 	}
 	n.vhost = vhost[:min(len(vhost), fsm.MaxNameBytes+1)]
-	return n.PasswordOrCertificate(user, l.Password)
+	if l.User != "" || l.Password != "" { // RabbitMQ does not complete partial credentials
+		defaults = frontend.Defaults{}
+	}
+	return n.PasswordOrCertificate(user, l.Password, defaults)
 }
 
 // open opens the connection's session and channel.

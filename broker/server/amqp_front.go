@@ -9,7 +9,6 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/amqp10"
-	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/broker/internal/limit/spool"
 	"github.com/warrenmq/warren/broker/relay"
@@ -33,7 +32,7 @@ func newAMQPFront(b *broker.Broker, h *holder.Holder, m *fsm.Machine, c *Config,
 	}
 	return &amqpFront{holder: h, machine: m, amqp091: amqp.NewServer(b, c.AMQP),
 		amqp10: amqp10.NewServer(amqp10.Config{
-			Frontend:     frontend.Options{Broker: b, Holder: h, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
+			Frontend:     c.frontendOptions(b, h, c.AMQP10Defaults, "certificate"),
 			FeatureLevel: m.FeatureLevel, ClusterName: b.ClusterName, Node: node, Version: c.Cluster.Version,
 			MaxMessage: c.AMQP.MaxMessage, PartialMemory: c.Memory.InFlight, Spool: bodies, Heartbeat: heartbeat,
 			WebSocketOrigins: c.WebSocketOrigins})}

@@ -3,7 +3,6 @@ package server
 import (
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/mqtt"
 )
 
@@ -12,6 +11,8 @@ type MQTT struct {
 	// Addr and TLSAddr are the listen addresses without and with TLS. An empty one disables that
 	// listener. Both also serve WebSocket. TLSAddr needs Config.ClientTLS.
 	Addr, TLSAddr string
+	// Defaults apply to clients without a login or a vhost.
+	Defaults ClientDefaults
 	// MaxSessionExpiry limits how long a session outlives its connection; one day by default.
 	MaxSessionExpiry time.Duration
 	// MaxKeepAlive, unless 0, replaces a longer or missing keep-alive period of an MQTT 5 client.
@@ -27,7 +28,7 @@ type MQTT struct {
 func (s *Server) newMQTT() *mqtt.Server {
 	c := &s.config
 	return mqtt.NewServer(mqtt.Config{
-		Frontend:     frontend.Options{Broker: s.broker, Holder: s.holder, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
+		Frontend:     c.frontendOptions(s.broker, s.holder, c.MQTT.Defaults, "mqtt-certificate"),
 		FeatureLevel: s.machine.FeatureLevel, MaxMessage: c.AMQP.MaxMessage, Clients: s.machine.MQTTClients, Version: c.Cluster.Version,
 		MaxSubscriptions: c.MQTT.MaxSubscriptions, MaxQoS0Bytes: c.MQTT.MaxQoS0Bytes, StrictText: c.MQTT.StrictText,
 		MaxSessionExpiry: c.MQTT.MaxSessionExpiry, MaxKeepAlive: c.MQTT.MaxKeepAlive, WebSocketOrigins: c.WebSocketOrigins})

@@ -63,6 +63,8 @@ type Config struct {
 	Metrics     Metrics     // the port and the limits of the Prometheus metrics
 	OTLP        OTLP        // the export of OpenTelemetry spans
 
+	AMQP10Defaults ClientDefaults // for the mechanism ANONYMOUS, and for clients that name no vhost
+
 	Memory      Memory        // memory limits; see Divide
 	CloseWithin time.Duration // timeout for a graceful stop; 10 s by default
 

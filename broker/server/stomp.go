@@ -1,7 +1,6 @@
 package server
 
 import (
-	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/frontend/stomp"
 	"github.com/warrenmq/warren/broker/internal/limit/spool"
 )
@@ -11,12 +10,14 @@ type STOMP struct {
 	// Addr and TLSAddr are the listen addresses without and with TLS. An empty one disables that
 	// listener. Both also serve WebSocket. TLSAddr needs Config.ClientTLS.
 	Addr, TLSAddr string
+	// Defaults apply to clients without a login or a vhost.
+	Defaults ClientDefaults
 }
 
 func (s *Server) newSTOMP(bodies *spool.Spool) *stomp.Server {
 	c := &s.config
 	return stomp.NewServer(stomp.Config{
-		Frontend:     frontend.Options{Broker: s.broker, Holder: s.holder, Logger: c.Logger, HandshakeTimeout: c.AMQP.HandshakeTimeout},
+		Frontend:     c.frontendOptions(s.broker, s.holder, c.STOMP.Defaults, "stomp-certificate"),
 		FeatureLevel: s.machine.FeatureLevel, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Spool: bodies,
 		WebSocketOrigins: c.WebSocketOrigins})
 }

@@ -1,11 +1,13 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -57,7 +59,12 @@ func (c *Channel) ChangeSubscriptions(ctx context.Context, change fsm.ChangeSubs
 
 // LoginMQTT is Login with holder.AuthenticateMQTT. It needs Options.Holder.
 func (c *Conn) LoginMQTT(l auth.Login, name string) (_ *auth.Identity, vhost string, _ *auth.LoginError) {
-	return holder.AuthenticateMQTT(c.context, c.options.Holder, c.describeLogin(l), name)
+	var certificate []string
+	if c.HasCertificateUser() {
+		secure := netio.TLSOf(c.socket.Conn)
+		certificate = []string{secure.User, cmp.Or(secure.OtherUser, secure.User)}
+	}
+	return holder.AuthenticateMQTT(c.context, c.options.Holder, c.describeLogin(l), name, c.options.DefaultVhost, certificate)
 }
 
 // QoS0Tag is link.QoS0Tag.

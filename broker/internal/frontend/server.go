@@ -19,6 +19,9 @@ type Options struct {
 	Protocol protocols.Protocol
 	// Holder, which may be nil, replaces a nil argument of Serve and ServeConn.
 	Holder *holder.Holder
+	// These fields are those of [Conn.Defaults].
+	DefaultUser, DefaultPassword, DefaultVhost string
+	DefaultIgnoresCertificate                  bool
 	// HandshakeTimeout limits all reads until [Conn.FinishHandshake].
 	HandshakeTimeout time.Duration
 	// EndsWithOutput is for a protocol that ends a connection by closing Conn.Out: the socket closes

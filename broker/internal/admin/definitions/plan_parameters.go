@@ -25,6 +25,11 @@ func (p *planner) planGlobalParameter(e *entry) {
 	}
 	if e.find("value") == nil { // null is a valid value
 		e.require("value")
+	} else if e.name == parameter.MQTTPortVhosts || e.name == parameter.MQTTCertificateVhosts {
+		// RabbitMQ exports an empty object as a list.
+		if value := e.get("value").raw(); string(value) != "[]" && json.Unmarshal(value, new(map[string]any)) != nil {
+			e.warn("the value is not a JSON object, so it selects no vhost for MQTT clients")
+		}
 	}
 	p.storeParameter(e, "")
 }

@@ -97,16 +97,18 @@ func (h *Holder) newSession(ctx context.Context, r broker.Receiver) *Session {
 
 // Authenticate has the leader check a login, as broker.Broker.Authenticate does.
 func (h *Holder) Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError) {
-	id, _, err := AuthenticateMQTT(ctx, h, l, "")
+	id, _, err := AuthenticateMQTT(ctx, h, l, "", "", nil)
 	return id, err
 }
 
 // AuthenticateMQTT is Authenticate for a name that may start with a vhost, which only the leader can
 // tell for certain. If that returns no vhost, it has used l unchanged.
-func AuthenticateMQTT(ctx context.Context, h *Holder, l auth.Login, name string) (_ *auth.Identity, vhost string, _ *auth.LoginError) {
+func AuthenticateMQTT(ctx context.Context, h *Holder, l auth.Login, name, defaultVhost string,
+	certificate []string) (_ *auth.Identity, vhost string, _ *auth.LoginError) {
 	s := h.newSession(ctx, nil)
 	defer s.end("")
-	a, err := s.call(ctx, &call{request: link.Request{Kind: link.Login, Login: &l, Name: name}})
+	a, err := s.call(ctx, &call{request: link.Request{Kind: link.Login, Login: &l, Name: name,
+		DefaultVhost: defaultVhost, Certificate: certificate}})
 	if err == nil && a.LoginError != nil {
 		return nil, "", a.LoginError
 	}

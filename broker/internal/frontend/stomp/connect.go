@@ -43,7 +43,11 @@ func (n *connection) connect(f *frame.Frame) error {
 	if err != nil {
 		return err
 	}
-	login := n.PasswordOrCertificate(strings.Clone(f.Get("login")), strings.Clone(f.Get("passcode")))
+	var defaults frontend.Defaults
+	if !f.Has("login") {
+		defaults = n.Defaults()
+	}
+	login := n.PasswordOrCertificate(strings.Clone(f.Get("login")), strings.Clone(f.Get("passcode")), defaults)
 	id, refused := n.Login(login)
 	switch {
 	case refused == nil:
@@ -111,7 +115,7 @@ func parseHeartbeat(text string) (receive, send time.Duration, err error) {
 
 // open opens the connection's session and channel.
 func (n *connection) open(id *auth.Identity, client broker.Client, host string) (err error) {
-	vhost := strings.Clone(cmp.Or(host[:min(len(host), fsm.MaxNameBytes+1)], "/"))
+	vhost := strings.Clone(cmp.Or(host[:min(len(host), fsm.MaxNameBytes+1)], n.Defaults().VhostName()))
 	done := n.server.TakeTurn(n.Context(), vhost)
 	if n.session, err = n.Open(id, client, vhost, n); err == nil {
 		n.channel, err = n.session.OpenChannel(1, n)
@@ -121,7 +125,7 @@ func (n *connection) open(id *auth.Identity, client broker.Client, host string) 
 	isAddress := strings.EqualFold(host, "localhost") || net.ParseIP(strings.Trim(host, "[]")) != nil
 	switch missing, forbidden := frontend.VhostRefusal(err, id.Name); {
 	case missing && isAddress:
-		return n.open(id, client, "/")
+		return n.open(id, client, "")
 	case missing || forbidden:
 		return fatal("Bad CONNECT", "The virtual host %q does not exist, or user %q has no access to it. "+
 			`The header "host" must name a virtual host, such as "/".`, vhost, id.Name)

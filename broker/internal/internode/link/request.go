@@ -78,6 +78,10 @@ type Request struct {
 	Operations  []Operation
 	Annotation  *Annotation
 	MQTT        *MQTTCommand
+
+	// These fields help to select the vhost of an MQTT login. Older nodes send neither.
+	DefaultVhost string   // of the client's node
+	Certificate  []string // the spellings of the user in the client's certificate, if it has one
 }
 
 // Annotation mirrors fsm.Annotate. It identifies a delivery as a Holding does, so it stays valid

@@ -81,6 +81,7 @@ func (s *Serve) Problems() []string {
 	s.checkOrigins(c)
 	s.checkAccess(c)
 	s.checkAMQP(c)
+	s.checkDefaults(c)
 	s.checkOAuth(c)
 	s.checkLDAP(c)
 	s.checkTracing(c)

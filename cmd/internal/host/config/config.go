@@ -61,6 +61,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	s.applyAMQP(&config)
 	s.applyMQTT(&config)
 	config.STOMP = server.STOMP{Addr: s.STOMPAddr, TLSAddr: s.STOMPSAddr}
+	s.applyDefaults(&config)
 	s.applyOAuth(&config)
 	config.LDAP = s.ldapSettings()
 	config.OTLP, config.Broker.SpanRate = s.otlp(), s.TraceRate.N

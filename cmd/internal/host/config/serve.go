@@ -48,6 +48,7 @@ type Serve struct {
 	AMQP        `embed:""`
 	MQTT        `embed:""`
 	STOMP       `embed:""`
+	Defaults    `embed:""`
 	Definitions `embed:""`
 	Metrics     `embed:""`
 	Tracing     `embed:""`
