@@ -89,9 +89,9 @@ func parseEncoded(text string) (a address, err error) {
 	case n == 2 && (kind == "queues" || kind == "queue"), n == 3 && kind == "amq" && parts[1] == "queue":
 		a.key = parts[n-1]
 	case n == 2 && kind == "topic":
-		a.exchange, a.key = "amq.topic", parts[1]
+		a = address{"amq.topic", parts[1], parts[1] == ""}
 	case (n == 2 || n == 3) && (kind == "exchanges" || kind == "exchange"):
-		a = address{parts[1], strings.Join(parts[2:], ""), n == 2 && kind == "exchange"}
+		a = address{parts[1], strings.Join(parts[2:], ""), kind == "exchange" && (n == 2 || parts[2] == "")}
 		if a.exchange == "" || a.exchange == "amq.default" {
 			return a, amqp10.Errorf(amqp10.InvalidField, "address '%s' names the default exchange; use /queues/NAME", text)
 		}

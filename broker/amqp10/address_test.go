@@ -107,3 +107,14 @@ func TestOnlyHonouredCapabilitiesAreRepeated(t *testing.T) {
 		}
 	})
 }
+
+func TestEmptyKeyOfAnOlderAddressIsAbsent(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		c.ok(c.old.QueueBind("q", "k", "amq.topic", false, nil))
+		for address, want := range map[string]string{"/exchange/amq.topic/": "accepted", "/topic/": "accepted", "/exchanges/amq.topic/": "released"} {
+			m := amqp.Message{Properties: &amqp.MessageProperties{Subject: new("k"), To: &address}}
+			c.equal(s.sender(address).send(m), want, address)
+			c.equal(s.sender("").send(m), want, "to ", address)
+		}
+	})
+}
