@@ -102,6 +102,9 @@ type Config struct {
 	// tells whether the whole cluster was down. It must not close the Importer. After an error, the
 	// leadership starts again.
 	Prepare func(ctx context.Context, i *Importer, cold bool) error
+	// Timestamps adds the time of arrival to published messages: "missing" keeps the publisher's own
+	// values, and "overwrite" replaces them. Any other value adds nothing. See [AddTimestamps].
+	Timestamps string
 	// ExportSpan, if not nil, receives the spans of messages that have a sampled traceparent header. It
 	// is called on one goroutine, and must not block.
 	ExportSpan func(Span)

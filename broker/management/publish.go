@@ -53,6 +53,7 @@ func (c *call) publish() error {
 	if err != nil {
 		return err
 	}
+	m.Properties = broker.AddTimestamps(c.Broker, m.Properties)
 	c.parsed = nil // the publish may wait
 	c.held[valuesSlot].Release()
 	return c.withSession(v.Name, func(s *broker.Session) error {

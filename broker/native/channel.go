@@ -107,6 +107,7 @@ func (n *connection) publish(c *channel, p *native.Publish, bytes int) {
 		Producer: p.Producer, Sequence: p.Sequence, Token: p.RID}
 	err := checkPublish(p.Exchange, p.RoutingKey, p.Properties, p.Body, p.Upload)
 	if err == nil {
+		m.Properties = broker.AddTimestamps(n.server.broker, m.Properties)
 		err = n.session.PermitPublish(&m)
 	} else {
 		broker.ReportDiscard(n.session, fsm.MessageRefused, err.Error(), p.Exchange, p.RoutingKey)

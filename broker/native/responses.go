@@ -39,6 +39,7 @@ func (n *connection) commit(ctx context.Context, c *channel, f *native.Tx, reply
 		switch o.Kind {
 		case native.TypePublish:
 			to.Publication = broker.Publication{Exchange: o.Exchange, RoutingKey: o.RoutingKey, Properties: o.Properties, Body: o.Body, Upload: o.Upload}
+			to.Publication.Properties = broker.AddTimestamps(n.server.broker, o.Properties)
 		case native.TypeAck:
 			to.Settle, to.Kind, to.Ranges = true, fsm.Acknowledge, ranges(o.Ranges)
 		default:

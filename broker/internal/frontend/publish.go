@@ -61,6 +61,7 @@ func (c *Channel) CountConfirms(accepted, refused int) { c.backend.CountConfirms
 // continues. m itself is not retained. A returned error ends the connection.
 func (c *Channel) Publish(m *Message) error {
 	s := c.session
+	m.Properties = broker.AddTimestamps(s.conn.options.Broker, m.Properties)
 	if c.needsParts(&m.Publication) {
 		c.uploadBody(m)
 	}

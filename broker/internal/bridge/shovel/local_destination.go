@@ -58,6 +58,9 @@ func (d *localDestination) send(ctx context.Context, batch []*message) error {
 		if !direct && d.to.Key != nil && hasCC(m) { // dest-exchange-key replaces all of the message's keys
 			list[i].Properties = withoutHeader(withoutHeader(m.properties, "CC"), "BCC")
 		}
+		if !d.to.KeepRoute && d.to.StreamCursor == "" { // a migrated message keeps its times
+			list[i].Properties = broker.AddTimestamps(d.broker, list[i].Properties)
+		}
 		if err := d.check(&list[i]); err != nil {
 			return err
 		}

@@ -70,6 +70,8 @@ func appendAnnotations(b []byte, stored *fsm.Message, s *amqp10.Message, origina
 			m.add(deathsAnnotation, deaths(v.Raw))
 		case string(name) == "CC" && !original:
 			m.add(ccAnnotation, appendLoaded(nil, v))
+		case string(name) == arrivalHeader && v.Tag == 'l':
+			m.add(arrivalAnnotation, amqp10.Timestamp.Number(be.Uint64(v.Raw)))
 		case becomesHeader(name):
 			if sources == nil {
 				sources = headerSources(p.Headers(), s, original)
