@@ -45,9 +45,11 @@ type recordBuilder struct {
 	table          table
 	reportedFanOut bool
 	reportedCC     bool
+	mayReadContent bool // of the current step
 }
 
 func (b *recordBuilder) handle(s *step) {
+	b.mayReadContent = s.Message != nil && b.viewer.mayReadContent(s)
 	switch {
 	case s.Event == delivered:
 		b.delivered(s)
@@ -58,6 +60,11 @@ func (b *recordBuilder) handle(s *step) {
 	default:
 		b.changed(s)
 	}
+}
+
+// selects is Query.selects, but does not let a filter reveal private headers.
+func (b *recordBuilder) selects(m *fsm.Message, passed []string) bool {
+	return (b.mayReadContent || b.query.Matches == nil) && b.query.selects(m, passed)
 }
 
 func (b *recordBuilder) gap(at time.Time, reason string) {
@@ -80,7 +87,7 @@ func (b *recordBuilder) show(s *step, place fsm.MessagePlace, e *entry, r Record
 	if !e.since.IsZero() {
 		r.ElapsedMS = new(float64(s.time.Sub(e.since).Microseconds()) / 1000)
 	}
-	if !e.shown && s.Message != nil && b.query.Describe != nil {
+	if !e.shown && s.Message != nil && b.query.Describe != nil && b.mayReadContent {
 		e.shown, r.Content = true, b.query.Describe(s.Message, s.bodyBytes)
 	}
 	b.emit(&r)
@@ -118,7 +125,7 @@ func (b *recordBuilder) routed(s *step) {
 		}
 		outcomes = outcomes[i : i+1]
 	}
-	if source == nil && !b.query.selects(s.Message, s.Exchanges) && !b.query.selects(s.Original, nil) {
+	if source == nil && !b.selects(s.Message, s.Exchanges) && !b.selects(s.Original, nil) {
 		return
 	}
 	m := newMessage(s)
@@ -184,7 +191,7 @@ func (b *recordBuilder) delivered(s *step) {
 	b.table.noteDelivery(s)
 	e := b.table.get(s.Place, m.Sequence)
 	if e == nil {
-		if !b.query.includes(s.Place) || !b.query.selects(m, nil) {
+		if !b.query.includes(s.Place) || !b.selects(m, nil) {
 			return
 		}
 		e = &entry{message: newMessage(s), copyID: m.ID}

@@ -2,6 +2,7 @@ package follow
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -12,6 +13,9 @@ import (
 
 // recheckInterval bounds how long a trace outlasts a login that ends without a log entry, such as a token.
 const recheckInterval = time.Second
+
+// replyPrefix starts the routing key of a direct reply.
+const replyPrefix = "amq.rabbitmq.reply-to"
 
 // Viewer decides what the user of one trace may see.
 type Viewer struct {
@@ -64,6 +68,21 @@ func (v *Viewer) mayRead(p fsm.MessagePlace, m *message) bool {
 	// No client can bind to the default exchange, so reading it does not extend to other users' queues.
 	exchange := cmp.Or(p.Name, m.exchange)
 	return v.BindingSource(exchange, m.key) == nil && (exchange != "" || v.Access().Allows(auth.Read, m.key))
+}
+
+// mayReadContent reports whether the user may see the properties and the body of a step's message. Only
+// administrators may for a direct reply, or if no readable queue shares it with an exclusive one. A
+// delayed message counts as private until its release, because its queues are not known before.
+func (v *Viewer) mayReadContent(s *step) bool {
+	private := s.Place.Exclusive || s.Omitted > 0 || s.Message.Exchange == "" && strings.HasPrefix(s.Message.RoutingKey, replyPrefix)
+	for _, o := range s.Outcomes {
+		if o.Place.Exclusive || o.Event == fsm.MessageDelayed {
+			private = true
+		} else if queue := queueOf(o.Place); queue != "" && o.Place.Queue != 0 && v.Access().Allows(auth.Read, queue) {
+			return true
+		}
+	}
+	return !private || v.Require(auth.Administrator) == nil
 }
 
 // queueOf returns the name of a place that is a queue, and otherwise "".
