@@ -67,6 +67,9 @@ func (n *connection) connect(p *mqtt.Packet) error {
 		return err
 	}
 	maxPacket := uint32(min(max(n.server.config.MaxMessage, minPacket)+fsm.MaxInlineBody, largestPacket))
+	if limit := n.server.config.MaxPacket; limit > 0 {
+		maxPacket = uint32(min(int(maxPacket), limit))
+	}
 	properties := mqtt.Properties(nil).WithUint(mqtt.SessionExpiry, n.expiry).WithUint(mqtt.ReceiveMaximum, maxUnreleased).
 		WithUint(mqtt.MaximumPacketSize, maxPacket).WithUint(mqtt.TopicAliasMaximum, maxAliases)
 	if keepAlive != p.Login.KeepAlive {
@@ -104,9 +107,10 @@ func (n *connection) negotiate(p *mqtt.Packet) (c *fsm.ConnectMQTT, err error) {
 	n.bridge = l.Bridge
 	n.client = cmp.Or(l.ClientID, "warren-"+rand.Text()[:16])
 	n.maxPacket, n.explains = int(min(get(mqtt.MaximumPacketSize, largestPacket), largestPacket)), get(mqtt.RequestProblemInfo, 1) == 1
-	n.out.client, n.out.window = n.client, window311
+	prefetch := min(max(n.server.config.Prefetch, 0), receiveMaximum)
+	n.out.client, n.out.window = n.client, cmp.Or(prefetch, window311)
 	if n.version == mqtt.V5 {
-		n.Protocol, n.out.window = protocols.MQTT5, int(min(get(mqtt.ReceiveMaximum, receiveMaximum), receiveMaximum))
+		n.Protocol, n.out.window = protocols.MQTT5, min(int(get(mqtt.ReceiveMaximum, receiveMaximum)), cmp.Or(prefetch, receiveMaximum))
 		n.expiry = n.server.limitExpiry(get(mqtt.SessionExpiry, 0))
 	} else if !l.CleanStart {
 		n.expiry = n.server.limitExpiry(math.MaxUint32)

@@ -43,11 +43,12 @@ func (n *connection) publish(p *mqtt.Packet) error {
 	}
 	if err != nil {
 		e := errorOf(err)
-		if e == errReadOnly && p.QoS == 0 { // a bridge may forward its own broker's topics
+		drops := n.server.config.DropUnauthorized && e != nil && e.Reason == mqtt.NotAuthorized
+		if (drops || e == errReadOnly) && p.QoS == 0 { // a bridge may forward its own broker's topics
 			n.warn("refused MQTT publish", e)
 			return nil
 		}
-		if e == nil || p.QoS == 0 || n.version != mqtt.V5 || e.Reason == mqtt.UnspecifiedError {
+		if e == nil || p.QoS == 0 || n.version != mqtt.V5 && !drops || e.Reason == mqtt.UnspecifiedError {
 			return err
 		}
 		n.warn("refused MQTT publish", e)

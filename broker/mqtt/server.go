@@ -26,6 +26,9 @@ type Config struct {
 	MaxSubscriptions int           // of a session; 0 selects 65,536
 	MaxQoS0Bytes     uint64        // 0 selects fsm.DefaultMQTTQoS0Bytes
 	StrictText       bool          // refuses text for which a client may disconnect
+	Prefetch         int           // unacknowledged deliveries; 0 selects a default for each version
+	MaxPacket        int           // bytes, after CONNECT; 0 derives it from MaxMessage
+	DropUnauthorized bool          // a forbidden publish never closes the connection
 	WebSocketOrigins []string
 }
 

@@ -77,3 +77,52 @@ func TestConnectionsContinueWhenTheLevelRises(t *testing.T) {
 		c.dial("offline", persistent).expectBodies("a b c d")
 	}, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelMQTTQueues - 1)) })
 }
+
+func TestPrefetch(t *testing.T) {
+	run(t, func(c *cluster) {
+		clients := map[*client]int{c.connect("old", v311): 2, c.connect("new"): 2, c.connect("small", with(mqtt.ReceiveMaximum, 1)): 1}
+		for k := range clients {
+			k.subscribe("t", 1)
+		}
+		c.connect("p").publish("t", 1, numbers(5)).drain()
+		for k, want := range clients {
+			c.equal(len(k.receive()), want)
+		}
+	}, func(c *server.Config) { c.MQTT.Prefetch = 2 })
+}
+
+func TestMaxPacketSize(t *testing.T) {
+	run(t, func(c *cluster) {
+		k := c.connect("p")
+		announced, _ := k.got[0].Properties.Uint(mqtt.MaximumPacketSize)
+		c.equal(announced, 2000)
+		k.publishLarge("t", 0, "m", 1900).expect("")
+		k.publishLarge("t", 0, "m", 2000).expect("DISCONNECT 0x95, closed")
+	}, func(c *server.Config) { c.MQTT.MaxPacket = 2000 })
+}
+
+func TestUnauthorizedPublishesCanBeDropped(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.api().PutUser("u", "")
+		c.api().Permit("%2F", "u", "", "", "")
+		s := c.connect("s").subscribe("t", 0)
+		c.connect("new", as("u")).publish("t", 0, "m").publish("t", 1, "m").expect("PUBACK 1 0x87")
+		c.connect("old", as("u"), v311).publish("t", 0, "m").publish("t", 1, "m").publish("t", 2, "m").
+			expect("PUBACK 1, PUBREC 2").answer(mqtt.Pubrel, 2).expect("PUBCOMP 2")
+		s.expect("")
+	}, func(c *server.Config) { c.MQTT.DropUnauthorized = true })
+}
+
+func TestTimestampsKeepMQTTFeatures(t *testing.T) {
+	run(t, func(c *cluster) {
+		ch := c.amqp()
+		_, err := ch.QueueDeclare("q", true, false, false, false, nil)
+		c.equal(err, nil)
+		c.equal(ch.QueueBind("q", "t", "amq.topic", false, nil), nil)
+		c.connect("p").retain("t", "m").drain()
+		c.connect("s").request(mqtt.Filter{Text: "t"}).expectBodies("m")
+		m, _, err := ch.Get("q", true)
+		c.equal(err, nil)
+		c.equal(m.Headers["timestamp_in_ms"] != nil, true)
+	}, func(c *server.Config) { c.Broker.Timestamps = "missing" })
+}

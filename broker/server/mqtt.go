@@ -23,6 +23,12 @@ type MQTT struct {
 	MaxQoS0Bytes uint64
 	// StrictText refuses messages with text for which a subscriber may close its connection.
 	StrictText bool
+	// Prefetch, unless 0, limits the unacknowledged deliveries of a client. At most 1,024 take effect.
+	Prefetch int
+	// MaxPacket, unless 0, limits the bytes of a connected client's packets.
+	MaxPacket int
+	// DropUnauthorized discards a forbidden publish that would otherwise close its connection.
+	DropUnauthorized bool
 }
 
 func (s *Server) newMQTT() *mqtt.Server {
@@ -31,6 +37,7 @@ func (s *Server) newMQTT() *mqtt.Server {
 		Frontend:     c.frontendOptions(s.broker, s.holder, c.MQTT.Defaults, "mqtt-certificate"),
 		FeatureLevel: s.machine.FeatureLevel, MaxMessage: c.AMQP.MaxMessage, Clients: s.machine.MQTTClients, Version: c.Cluster.Version,
 		MaxSubscriptions: c.MQTT.MaxSubscriptions, MaxQoS0Bytes: c.MQTT.MaxQoS0Bytes, StrictText: c.MQTT.StrictText,
+		Prefetch: c.MQTT.Prefetch, MaxPacket: c.MQTT.MaxPacket, DropUnauthorized: c.MQTT.DropUnauthorized,
 		MaxSessionExpiry: c.MQTT.MaxSessionExpiry, MaxKeepAlive: c.MQTT.MaxKeepAlive, WebSocketOrigins: c.WebSocketOrigins})
 }
 

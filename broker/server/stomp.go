@@ -12,6 +12,10 @@ type STOMP struct {
 	Addr, TLSAddr string
 	// Defaults apply to clients without a login or a vhost.
 	Defaults ClientDefaults
+	// MaxFrame, unless 0, limits the bytes of a SEND. As in RabbitMQ, it does not apply to WebSocket.
+	MaxFrame int
+	// BinaryWebSocket sends even valid text in binary WebSocket messages.
+	BinaryWebSocket bool
 }
 
 func (s *Server) newSTOMP(bodies *spool.Spool) *stomp.Server {
@@ -19,6 +23,7 @@ func (s *Server) newSTOMP(bodies *spool.Spool) *stomp.Server {
 	return stomp.NewServer(stomp.Config{
 		Frontend:     c.frontendOptions(s.broker, s.holder, c.STOMP.Defaults, "stomp-certificate"),
 		FeatureLevel: s.machine.FeatureLevel, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Spool: bodies,
+		MaxFrame: c.STOMP.MaxFrame, BinaryWebSocket: c.STOMP.BinaryWebSocket,
 		WebSocketOrigins: c.WebSocketOrigins})
 }
 

@@ -16,6 +16,9 @@ func (n *connection) checkSize(size int64) error {
 	if limit := n.server.config.MaxMessage; size > int64(limit) {
 		return fatal("Message too large", "The message exceeds the maximum of %d bytes (--max-message-size).", limit)
 	}
+	if limit := n.server.config.MaxFrame; limit > 0 && !n.webSocket && size > int64(limit-n.reader.HeadBytes()) {
+		return fatal("Message too large", "The frame exceeds the maximum of %d bytes (--stomp-max-frame-size).", limit)
+	}
 	if size <= fsm.MaxInlineBody {
 		return nil
 	}

@@ -56,7 +56,7 @@ var (
 )
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
-	w := writer{c.Out, c.UsesWebSocket()}
+	w := writer{c.Out, c.UsesWebSocket(), s.config.BinaryWebSocket}
 	n := &connection{Conn: c, writer: w, server: s, answers: answers{writer: w}, reader: frame.NewReader(c, maxConnectBytes),
 		transactions: map[string]*transaction{}, subscriptions: map[string]*subscription{}, cumulative: cumulativeDeliveries{}}
 	c.BeforeRead = func() { c.ReportBuffered(n.reader.HeadBytes() + n.bodyBytes) }

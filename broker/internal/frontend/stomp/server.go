@@ -19,6 +19,8 @@ type Config struct {
 	Version      string
 
 	MaxMessage       uint64       // bytes of a body; 0 selects 128 MiB
+	MaxFrame         int          // bytes of a SEND without WebSocket; 0 for no limit
+	BinaryWebSocket  bool         // no WebSocket message is text
 	Spool            *spool.Spool // for large bodies without content-length
 	WebSocketOrigins []string
 }

@@ -14,6 +14,7 @@ import (
 type writer struct {
 	out       *connio.Outgoing
 	webSocket bool
+	binary    bool // no WebSocket message is text
 }
 
 // send writes the frame whose command and headers head appends. It retains only a body above
@@ -31,7 +32,7 @@ func (w writer) appendHead(b []byte, head func([]byte) []byte, body []byte) []by
 	start := len(b)
 	b = append(head(b), '\n')
 	if w.webSocket {
-		b = websocket.Mark(b, start, len(body)+len(frame.End), utf8.Valid(b[start:]) && utf8.Valid(body))
+		b = websocket.Mark(b, start, len(body)+len(frame.End), !w.binary && utf8.Valid(b[start:]) && utf8.Valid(body))
 	}
 	return b
 }
@@ -39,7 +40,7 @@ func (w writer) appendHead(b []byte, head func([]byte) []byte, body []byte) []by
 func (w writer) sendHeartbeat() {
 	w.out.Append(func(b []byte) []byte {
 		if w.webSocket {
-			b = websocket.Mark(b, len(b), 1, true)
+			b = websocket.Mark(b, len(b), 1, !w.binary)
 		}
 		return append(b, '\n')
 	})

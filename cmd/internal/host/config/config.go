@@ -60,7 +60,8 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	s.applyMetrics(&config)
 	s.applyAMQP(&config)
 	s.applyMQTT(&config)
-	config.STOMP = server.STOMP{Addr: s.STOMPAddr, TLSAddr: s.STOMPSAddr}
+	config.STOMP = server.STOMP{Addr: s.STOMPAddr, TLSAddr: s.STOMPSAddr, MaxFrame: int(s.STOMPMaxFrameSize.Bytes),
+		BinaryWebSocket: s.STOMPWebSocketFrames == "binary"}
 	s.applyDefaults(&config)
 	s.applyOAuth(&config)
 	config.LDAP = s.ldapSettings()
