@@ -189,13 +189,13 @@ func TestRabbitMQServerExplainsWhyItDoesNotStart(t *testing.T) {
 }
 
 func TestConvertedSettingsAreValid(t *testing.T) {
-	s := newRabbitSite(t, "consumer_timeout = 86400000\nmax_message_size = 536870912\nvm_memory_high_watermark.relative = 0.6\nheartbeat = 9\n"+
+	s := newRabbitSite(t, "consumer_timeout = 86400000\nmax_message_size = 536870912\nvm_memory_high_watermark.relative = 0.6\nnet_ticktime = 9\n"+
 		"default_user = a\"\\b\ncluster_formation.classic_config.nodes.1 = r@a\ncluster_formation.classic_config.nodes.2 = r@b")
 	out := warren(t, "", "convert-config", s.dir+"/CONFIG_FILE")
 	s.write("warren.toml", out)
 	got, err := parseServe([]string{"--config", s.dir + "/warren.toml"})
 	proctest.Must(t, err)
-	if got.Problems() != nil || got.DefaultUser != `a"\b` || got.MQTTAddr != s.mqtt || len(got.Join) != 2 || !strings.Contains(out, "CONFIG_FILE:4: heartbeat") {
+	if got.Problems() != nil || got.DefaultUser != `a"\b` || got.MQTTAddr != s.mqtt || len(got.Join) != 2 || !strings.Contains(out, "CONFIG_FILE:4: net_ticktime") {
 		t.Errorf("got the problems %v with:\n%s", got.Problems(), out)
 	}
 	s.write("conf.d/a.conf", "default_pass = hunter2\nauth_backends.1 = http")

@@ -6,16 +6,12 @@ import (
 )
 
 func loginRules() []rule {
-	const logIn = "let the clients log in as that user"
 	return []rule{
 		{"default_user default_pass", "The first user, or `--default-user` and `--default-password-file`", nil},
 		{firstStartKeys, "Applied at the first start of `rabbitmq-server`; for `warren serve`, use definitions", nil},
 		refused("default_users.*", "create the users with load_definitions"),
 		{"loopback_users loopback_users.*", "`--loopback-users`", nil},
 		{"auth_mechanisms.* mqtt.allow_anonymous mqtt.ssl_cert_login stomp.ssl_cert_login", "`--refuse-logins`", nil},
-		only("anonymous_login_user anonymous_login_pass amqp1_0.default_user", "guest none", logIn),
-		only("mqtt.default_user mqtt.default_pass stomp.default_user stomp.default_pass", "guest", logIn),
-		only("mqtt.vhost stomp.default_vhost amqp1_0.default_vhost", "/", "let the clients name the virtual host"),
 		only("mqtt.exchange", "amq.topic", "bind that exchange to amq.topic"),
 		only("stomp.default_topic_exchange", "amq.topic", "let the clients use /exchange/NAME/KEY in place of /topic/KEY"),
 		only("stomp.default_nack_requeue", "true", "let the clients send requeue:false with NACK"),
@@ -36,6 +32,7 @@ func loginRules() []rule {
 func (t *translator) logins() {
 	t.set("anonymous", "none", entry{})
 	t.loopbackUsers()
+	t.clientDefaults()
 	mechanisms, given := map[string]bool{}, t.all("auth_mechanisms.*")
 	for _, e := range given {
 		mechanisms[t.choice(e.key, "plain", "amqplain", "external", "anonymous")] = true
@@ -53,6 +50,10 @@ func (t *translator) logins() {
 	refuseIf("mqtt-certificate", !t.isTrue("mqtt.ssl_cert_login"))
 	refuseIf("mqtt-anonymous", t.isFalse("mqtt.allow_anonymous") || noAnonymous)
 	refuseIf("stomp-certificate", !t.isTrue("stomp.ssl_cert_login"))
+	if half := t.all("stomp.default_user stomp.default_pass"); len(half) == 1 { // it replaces both of RabbitMQ's defaults
+		refuseIf("stomp-anonymous", true)
+		t.note(half[0], "STOMP clients without credentials are refused; set both stomp.default_user and stomp.default_pass")
+	}
 
 	from := t.choice("ssl_cert_login_from", "distinguished_name", "common_name", "subject_alternative_name", "subject_alt_name")
 	if t.tlsGroups == nil {

@@ -47,6 +47,9 @@ func PluginNote(name string) (_ Note, ok bool) {
 	if name == pluginPrefix+"tracing" {
 		n.Reason += "; follow messages with warren trace"
 	}
+	if name == timestampPlugin {
+		n.Reason = "takes effect only when the node starts, as --message-timestamps"
+	}
 	return n, !slices.Contains(ProvidedPlugins(), name)
 }
 

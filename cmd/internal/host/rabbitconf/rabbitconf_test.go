@@ -84,7 +84,6 @@ var examples = map[string]string{
 	"vm_memory_high_watermark.relative = 0.5":                       "memory=5120MiB\n",
 	"vm_memory_high_watermark.absolute = 1TB":                       "memory=10240MiB\n",
 	"disk_free_limit.absolute = 2G\ndisk_free_limit.relative = 1.0": "min-disk-free=2000000000\n",
-	"heartbeat = 5":                                                 "note: rabbitmq.conf:1: heartbeat: ignored",
 	"listeners.tcp.1 = 127.0.0.1:1\nlisteners.tcp.2 = ::1:1":        "listen=amqp=[::1]:1\n",
 	"listeners.tcp.1 = 1\nlisteners.tcp = none":                     "amqp-addr=none\n",
 	"management.ssl.port = 1\nmanagement.ssl.certfile = c":          "http-addr=none\n",
@@ -113,9 +112,9 @@ func TestTranslation(t *testing.T) {
 
 func TestSettingsForLoginsTLSAndClusteringAreNeverIgnored(t *testing.T) {
 	for _, line := range []string{"auth_backends.1 = http", "auth_backends.1 = ldap", "auth_backends.1 = oauth2", "auth_http.user_path = a",
-		"auth_mechanisms.1 = GSSAPI", "anonymous_login_user = app", "default_users.a.password = hunter2", "credential_validator.min_length = 9",
-		"management.disable_basic_auth = true", "management.login_session_timeout = 1", "mqtt.vhost = a", "proxy_protocol = true",
-		"stomp.default_user = app", "stomp.default_pass = hunter2", "stomp.default_vhost = a", "stomp.default_topic_exchange = a",
+		"auth_mechanisms.1 = GSSAPI", "default_users.a.password = hunter2", "credential_validator.min_length = 9",
+		"management.disable_basic_auth = true", "management.login_session_timeout = 1", "proxy_protocol = true",
+		"stomp.default_topic_exchange = a",
 		"stomp.default_nack_requeue = false", "stomp.implicit_connect = true", "stomp.ssl_cert_login = yes", "stomp.proxy_protocol = true",
 		"web_stomp.use_http_auth = true", "web_stomp.proxy_protocol = true", "web_stomp.ssl.crl_check = true",
 		"ssl_options.crl_check = true", "ssl_options.ciphers.1 = a", "ssl_options.versions.1 = tlsv1.1", "ssl_options.verfy = verify_peer",
@@ -134,7 +133,6 @@ func TestSTOMPPlugins(t *testing.T) {
 		"web_stomp.ssl.certfile = c":                     ",stomps=:15673\n",
 		withTLS + "stomp.listeners.ssl.1 = 61614":        ",stomps=:61614,",
 		"stomp.ssl_cert_login = true":                    "refuse-logins=certificate,mqtt-certificate\n",
-		"web_stomp.ws_frame = binary":                    "note: rabbitmq.conf:1: web_stomp.ws_frame: ignored",
 	} {
 		expect(t, text, files{"rabbitmq.conf": text, "enabled_plugins": "[rabbitmq_web_stomp_examples]."}.translate(t, RabbitMQServer), want)
 	}

@@ -86,6 +86,7 @@ func (c *Config) Translate(target Target, plugins []string, memory uint64) Trans
 	}
 	t.tls()
 	t.logins()
+	t.timestamps(plugins)
 	t.defaultUser()
 	t.cluster()
 	t.watermarks()
