@@ -231,3 +231,18 @@ func TestTracingFlagIsReported(t *testing.T) {
 		t.Errorf("the flag must be copied, and reported once: %v", plan.Differences)
 	}
 }
+
+func TestSelectedVhostsKeepTheirMQTTMappings(t *testing.T) {
+	parameter := func(name, value string) object {
+		return object{"name": []byte(`"` + name + `"`), "value": []byte(value)}
+	}
+	ports := parameter("mqtt_port_to_vhost_mapping", `{"1884":"plant","1885":"other"}`)
+	d := definitions{"vhosts": {objectOf(map[string]string{"name": "plant"})},
+		"global_parameters": {ports, parameter("mqtt_default_vhosts", `{"CN=a":"other"}`), parameter("own", `{"a":"plant"}`)}}
+	if err := (&source{only: []string{"plant"}}).restrict(d); err != nil {
+		t.Fatal(err)
+	}
+	if got := d["global_parameters"]; len(got) != 1 || !reflect.DeepEqual(got[0], ports) {
+		t.Errorf("got %s, want only %s", got, ports)
+	}
+}

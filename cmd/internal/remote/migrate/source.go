@@ -208,7 +208,9 @@ func (s *source) restrict(d definitions) error {
 	users := map[string]bool{}
 	for section := range d {
 		if section != "vhosts" && section != "users" {
-			d.remove(section, func(e object) bool { return !s.selects(e.text("vhost")) })
+			d.remove(section, func(e object) bool {
+				return !s.selects(e.text("vhost")) && !(section == "global_parameters" && s.needsMapping(e))
+			})
 		}
 	}
 	for _, p := range slices.Concat(d["permissions"], d["topic_permissions"]) {
@@ -216,6 +218,21 @@ func (s *source) restrict(d definitions) error {
 	}
 	d.remove("users", func(u object) bool { return !users[u.text("name")] })
 	return nil
+}
+
+// needsMapping reports whether a global parameter sends MQTT clients to a selected vhost. It is copied
+// whole, so that the clients of other vhosts are refused instead of reaching the default one.
+func (s *source) needsMapping(parameter object) bool {
+	if name := parameter.text("name"); name != "mqtt_port_to_vhost_mapping" && name != "mqtt_default_vhosts" {
+		return false
+	}
+	vhosts := parameter.child("value")
+	for key := range vhosts {
+		if s.selects(vhosts.text(key)) {
+			return true
+		}
+	}
+	return false
 }
 
 // unknownVhost names the vhost that differs only in slashes, case or URL encoding, or else lists them.
