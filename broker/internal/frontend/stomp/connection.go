@@ -56,7 +56,7 @@ var (
 )
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
-	w := writer{c.Out, c.UsesWebSocket()}
+	w := writer{c.Out, c.UsesWebSocket(), s.config.BinaryWebSocket}
 	n := &connection{Conn: c, writer: w, server: s, answers: answers{writer: w}, reader: frame.NewReader(c, maxConnectBytes),
 		transactions: map[string]*transaction{}, subscriptions: map[string]*subscription{}, cumulative: cumulativeDeliveries{}}
 	c.BeforeRead = func() { c.ReportBuffered(n.reader.HeadBytes() + n.bodyBytes) }
@@ -131,7 +131,7 @@ func (n *connection) serve(f *frame.Frame) error {
 
 // do queues a frame's request, which must not use f. If the client wants a receipt, the request starts
 // once the earlier frames are applied. It may send that receipt before it returns, by calling done.
-// Its error closes the connection.
+// Its error closes the connection, unless that comes from refuse.
 func (n *connection) do(f *frame.Frame, request func(ctx context.Context, done func()) error) {
 	receipt := receiptOf(f)
 	number := n.answers.add(answer{receipt: receipt})
@@ -145,6 +145,10 @@ func (n *connection) do(f *frame.Frame, request func(ctx context.Context, done f
 		}
 		if err = request(n.channel.Context(), done); err == nil {
 			done()
+		} else if r, ok := err.(*refusal); ok && !r.closes {
+			n.warn("refused STOMP frame", r)
+			n.answers.resolve(number, r)
+			return nil
 		}
 		return attribute(err, receipt)
 	})

@@ -43,6 +43,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	s.applied = true
 	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat, &s.MQTTText,
 		&s.TLSMinVersion, &s.DefaultQueueType,
+		&s.MessageTimestamps, &s.MQTTUnauthorized, &s.STOMPWebSocketFrames,
 		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom, &s.OAuthPermissions, &s.LDAPStartTLS, &s.LDAPGroups} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
@@ -84,6 +85,8 @@ func (s *Serve) Problems() []string {
 	s.checkClients(c)
 	s.checkOrigins(c)
 	s.checkAccess(c)
+	s.checkAMQP(c)
+	s.checkDefaults(c)
 	s.checkOAuth(c)
 	s.checkLDAP(c)
 	s.checkTracing(c)

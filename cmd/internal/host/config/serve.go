@@ -48,8 +48,10 @@ type Serve struct {
 	NodeTLS   `embed:""`
 	ClientTLS `embed:""`
 
+	AMQP        `embed:""`
 	MQTT        `embed:""`
 	STOMP       `embed:""`
+	Defaults    `embed:""`
 	Definitions `embed:""`
 	Metrics     `embed:""`
 	Tracing     `embed:""`

@@ -91,6 +91,7 @@ func (c *Config) Translate(target Target, plugins []string, memory uint64) Trans
 	t.tls()
 	t.logins()
 	t.confineGuest()
+	t.timestamps(plugins)
 	t.defaultUser()
 	t.vhostDefaults()
 	t.cluster()
