@@ -85,6 +85,7 @@ func (n *connection) run() {
 	err := n.reader.Next(&p)
 	n.version = n.reader.Version
 	if err == nil {
+		n.server.config.adapt(&p)
 		err = n.connect(&p)
 	}
 	for packets := 1; err == nil; packets++ {
@@ -92,6 +93,7 @@ func (n *connection) run() {
 			runtime.Gosched()
 		}
 		if err = n.reader.Next(&p); err == nil {
+			n.server.config.adapt(&p)
 			err = n.serve(&p)
 		}
 		if n.Context().Err() != nil { // nothing may be published after a refusal that closes the connection

@@ -42,7 +42,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	}
 	s.applied = true
 	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat, &s.MQTTText,
-		&s.TLSMinVersion, &s.DefaultQueueType,
+		&s.TLSMinVersion, &s.DefaultQueueType, &s.MQTTDots,
 		&s.MessageTimestamps, &s.MQTTUnauthorized, &s.STOMPWebSocketFrames,
 		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom, &s.OAuthPermissions, &s.LDAPStartTLS, &s.LDAPGroups} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
