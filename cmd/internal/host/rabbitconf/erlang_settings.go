@@ -158,6 +158,8 @@ func (s *erlangSettings) convert(key string, v term) bool {
 		return second.isScalar() && s.put(key+".authn", first, v) && s.put(key+".authz", second.text, v)
 	case isPair && matches("auth_ldap.*_bind", key):
 		return s.put(key+".user_dn", first, v) && s.convert(key+".password", second)
+	case strings.HasSuffix(key, ".ip") && len(v.items) == 4:
+		return s.put(key, v.items[0].text+"."+v.items[1].text+"."+v.items[2].text+"."+v.items[3].text, v)
 	case v.kind == tupleTerm:
 		return key == erlangNames["cluster_nodes"] && len(v.items) == 2 && s.convert(key, v.items[0])
 	}

@@ -9,8 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// maxNesting limits the lists, tuples and maps within each other.
-const maxNesting = 32
+// Limits on one file.
+const (
+	maxNesting = 32 // lists, tuples and maps within each other
+	maxTerms   = 20_000
+)
 
 type termKind uint8
 
@@ -41,13 +44,13 @@ func (v term) pair() (name string, value term, ok bool) {
 
 // termReader parses terms. Its errors never quote the input, which may hold passwords.
 type termReader struct {
-	rest string
-	line int
+	rest        string
+	line, terms int
 }
 
 // parseTerm reads a file that has one term and a dot. A blank file is an empty list.
 func parseTerm(file, text string) (term, error) {
-	r := &termReader{text, 1}
+	r := &termReader{rest: text, line: 1}
 	if r.atEnd() {
 		return term{kind: listTerm}, nil
 	}
@@ -93,7 +96,10 @@ func (r *termReader) term(depth int) (v term, err error) {
 	if r.atEnd() {
 		return v, errors.New("a value is missing at the end of the file")
 	}
+	r.terms++
 	switch v.line = r.line; {
+	case r.terms > maxTerms:
+		err = fmt.Errorf("the file has more than %d values", maxTerms)
 	case depth > maxNesting:
 		err = fmt.Errorf("values are nested more than %d levels deep", maxNesting)
 	case r.accept("["):

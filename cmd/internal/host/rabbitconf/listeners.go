@@ -73,6 +73,7 @@ func (t *translator) listeners() {
 		t.listen("metrics", "", t.webAddress("prometheus.tcp.", "15692", secure == nil)...)
 		t.listen("metrics-tls", "prometheus.ssl.", secure...)
 	}
+	t.set("mqtt-dots", "separator", entry{})
 	t.set("strict-ipv4", "true", entry{})
 	t.set("status-access", "metrics-port", entry{})
 	if t.isTrue("prometheus.authentication.enabled") {

@@ -23,6 +23,9 @@ func protocolRules() []rule {
 		bounded("stomp.max_frame_size", "stomp-max-frame-size", 1, 1<<30, ""),
 		either("web_stomp.ws_frame", "stomp-websocket-frames", "binary=binary", "text=auto"),
 		either("message_interceptors.incoming.set_header_timestamp.overwrite", "message-timestamps", "true=overwrite", "false=missing"),
+		{"mqtt.retained_message_store", "`--mqtt-no-retained`; otherwise retained messages are stored on disk", func(t *translator, e entry) {
+			t.set("mqtt-no-retained", fmt.Sprint(strings.HasSuffix(strings.ToLower(e.value), "_noop")), e)
+		}},
 		{"mqtt.disconnect_on_unauthorized", "`--mqtt-unauthorized`", func(t *translator, e entry) {
 			if strings.EqualFold(e.value, "false") {
 				t.set("mqtt-unauthorized", "drop", e)

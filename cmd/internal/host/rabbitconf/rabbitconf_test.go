@@ -84,13 +84,13 @@ var examples = map[string]string{
 	"vm_memory_high_watermark.relative = 0.5":                       "memory=5120MiB\n",
 	"vm_memory_high_watermark.absolute = 1TB":                       "memory=10240MiB\n",
 	"disk_free_limit.absolute = 2G\ndisk_free_limit.relative = 1.0": "min-disk-free=2000000000\n",
-	"listeners.tcp.1 = 127.0.0.1:1\nlisteners.tcp.2 = ::1:1":        "listen=amqp=[::1]:1\n",
+	"listeners.tcp.1 = 127.0.0.1:1\nlisteners.tcp.2 = ::1:1":        "listen=amqp=[::1]:1,",
 	"listeners.tcp.1 = 1\nlisteners.tcp = none":                     "amqp-addr=none\n",
 	"management.ssl.port = 1\nmanagement.ssl.certfile = c":          "http-addr=none\n",
 	"loopback_users.Ops\\.1 = true\nloopback_users.guest = false":   "loopback-users=Ops.1\n",
 	"loopback_users.guest = true\nloopback_users = none":            "loopback-users=none\n",
 	"loopback_users.guest = yes":                                    "error: rabbitmq.conf:1: loopback_users.guest: must be one of",
-	"auth_mechanisms.1 = EXTERNAL":                                  "refuse-logins=password,anonymous,mqtt-certificate,stomp-certificate\n",
+	"auth_mechanisms.1 = EXTERNAL":                                  "refuse-logins=password,anonymous,mqtt-certificate,stomp-certificate,guest-password\n",
 	"anonymous_login_user = none":                                   "refuse-logins=certificate,anonymous,mqtt-certificate,mqtt-anonymous,stomp-certificate\n",
 	"load_definitions = d\ndefault_user = guest":                    `"users":[]`,
 
@@ -126,17 +126,17 @@ func TestSettingsForLoginsTLSAndClusteringAreNeverIgnored(t *testing.T) {
 
 func TestSTOMPPlugins(t *testing.T) {
 	for text, want := range map[string]string{
-		"": "listen=stomp=:61613,stomp=:15674\n",
-		"stomp.listeners.tcp = none\nweb_stomp.port = 1": "listen=stomp=:1\n",
-		"web_stomp.tcp.port = 2\nweb_stomp.port = 1":     ",stomp=:2\n",
+		"": ",stomp=:61613,web-stomp=0.0.0.0:15674\n",
+		"stomp.listeners.tcp = none\nweb_stomp.port = 1": ":15672,web-stomp=0.0.0.0:1\n",
+		"web_stomp.tcp.port = 2\nweb_stomp.port = 1":     ",web-stomp=0.0.0.0:2\n",
 		"web_stomp.port = x":                             "error: rabbitmq.conf:1: web_stomp.port",
-		"web_stomp.ssl.certfile = c":                     ",stomps=:15673\n",
+		"web_stomp.ssl.certfile = c":                     ",web-stomps=0.0.0.0:15673\n",
 		withTLS + "stomp.listeners.ssl.1 = 61614":        ",stomps=:61614,",
 		"stomp.ssl_cert_login = true":                    "refuse-logins=certificate,mqtt-certificate\n",
 	} {
 		expect(t, text, files{"rabbitmq.conf": text, "enabled_plugins": "[rabbitmq_web_stomp_examples]."}.translate(t, RabbitMQServer), want)
 	}
-	expect(t, "all plugins", files{}.translate(t, RabbitMQServer, "RABBITMQ_ENABLED_PLUGINS=ALL"), "websocket-origins=*\n")
+	expect(t, "all plugins", files{}.translate(t, RabbitMQServer, "RABBITMQ_ENABLED_PLUGINS=ALL"), ",web-stomp=")
 	expect(t, "conversion", files{"rabbitmq.conf": "stomp.default_user = guest"}.translate(t, WarrenServe), "stomp-addr=:61613\n")
 }
 
@@ -152,14 +152,13 @@ func TestSourcesAndTheirPrecedence(t *testing.T) {
 		{files{"rabbitmq-env.conf": "P=1\r\nexport NODE_PORT=\"${P}2\"'3' # c\nNODE_IP_ADDRESS=::2"}, "RABBITMQ_NODE_IP_ADDRESS=::1", "amqp-addr=[::1]:123\n"},
 		{files{"rabbitmq-env.conf": "\nNODE_PORT=$(cat port)"}, "", "error: rabbitmq-env.conf:2"},
 		{files{"advanced.config": "% none\n[ ]."}, "", "anonymous=none\n"},
-		{files{"advanced.config": "[{rabbit, []}]."}, "", "error: advanced.config: cannot read"},
 		{files{"rabbitmq.conf": strings.Repeat("#", maxBytes+1)}, "", "error: rabbitmq.conf is larger"},
-		{files{"enabled_plugins": "% c\r\n[ 'rabbitmq_web_mqtt',\r\n rabbitmq_stomp ].\r\n"}, "", "listen=mqtt=:1883,mqtt=:15675,stomp=:61613\n"},
+		{files{"enabled_plugins": "% c\r\n[ 'rabbitmq_web_mqtt',\r\n rabbitmq_stomp ].\r\n"}, "", ",mqtt=:1883,web-mqtt=0.0.0.0:15675,stomp=:61613\n"},
 		{files{"enabled_plugins": "[rabbitmq_mqtt rabbitmq_stomp]."}, "", "error: enabled_plugins must be a list"},
-		{files{}, "RABBITMQ_NODE_IP_ADDRESS=10.0.0.1", "http-addr=10.0.0.1:15672\n"},
-		{files{"rabbitmq.conf": "listeners.tcp = none"}, "", "http-addr=127.0.0.1:15672\n"},
-		{files{"rabbitmq.conf": "auth_mechanisms.1 = EXTERNAL"}, "", "http-addr=127.0.0.1:15672\n"},
-		{files{"rabbitmq.conf": "listeners.tcp = none"}, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management", "http-addr=:15672\n"},
+		{files{}, "RABBITMQ_NODE_IP_ADDRESS=10.0.0.1", "listen=http=127.0.0.1:15672\n"},
+		{files{"rabbitmq.conf": "listeners.tcp = none"}, "", "listen=http=127.0.0.1:15672\n"},
+		{files{"rabbitmq.conf": "auth_mechanisms.1 = EXTERNAL"}, "", "listen=http=127.0.0.1:15672\n"},
+		{files{"rabbitmq.conf": "listeners.tcp = none"}, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management", "http-addr=0.0.0.0:15672\n"},
 		{files{"rabbitmq.conf": "cluster_partition_handling = autoheal"}, "", "note: rabbitmq.conf:1"},
 		{files{}, `RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+S 1 -rabbitmq_management load_definitions "/d.json"`, "load-definitions=/d.json\n"},
 		{files{}, "RABBITMQ_SERVER_START_ARGS=-rabbit loopback_users [] -rabbit consumer_timeout 1000", "loopback-users=none\n"},

@@ -27,12 +27,14 @@ func tuningRules() []rule {
 			t.set("log-format", strings.TrimPrefix(t.choice(e.key, "plaintext", "json"), "plain"), e)
 		}},
 		ignored("log.* management.http_log_dir", "Warren has one log, which it writes to the console"),
-		ignored("heartbeat *frame_max channel_max", "clients negotiate this within Warren's fixed limits"),
-		ignored("*connection_max *.max_connections channel_max_per_node default_limits.*", "set limits on virtual hosts or users"),
-		ignored("default_policies.*", "set operator policies, or load them with the definitions"),
-		ignored("management.path_prefix management.cors.* management.csp.* management.hsts.* management.headers.* prometheus.path",
-			"configure this in a reverse proxy"),
-		ignored("web_stomp.ws_frame", "Warren sends a frame as text if it is valid UTF-8, and otherwise as binary"),
+		ignored("*connection_max *.max_connections", "the port accepts more connections; set max-connections on virtual hosts or users"),
+		ignored("vhost_max cluster_*_limit runtime_parameters.*", "clients can create more objects; set limits on virtual hosts"),
+		ignored("management.http.max_body_size", "the management API accepts larger requests, up to its own limits"),
+		ignored("deprecated_features.*", "clients can always use transient queues and a global prefetch count"),
+		ignored("queue_types.* exchange_types.*", "clients can declare every type that Warren has"),
+		ignored("event_exchange.*", "events are published in the virtual host /, with headers as for AMQP 0-9-1"),
+		ignored("shovel.topology.*", "a shovel declares its missing queues, unless it has src-predeclared or dest-predeclared"),
+		ignored("product.* motd_file cluster_tags.* node_tags.*", "clients and monitors see Warren's name and version, and no tags"),
 		ignored("stream.*", "Warren does not serve this protocol"),
 		ignored("*tcp_listen_options* *num_acceptors.* *_timeout *.compress *.backlog *.max_keepalive reverse_dns_lookups "+
 			"socket_writer.* web_mqtt.ws_* web_mqtt.cowboy_opts.* web_mqtt.use_file_handle_cache "+
@@ -44,12 +46,11 @@ func tuningRules() []rule {
 			"Warren stores and replicates all queues in the same way"),
 		ignored("collect_statistics* management_agent.* management.rates_mode management.sample_retention_policies.* "+
 			"management.disable_stats management.enable_queue_totals management.db_cache_multiplier "+
-			"prometheus.return_per_object_metrics prometheus.filter_*", "Warren always collects the same statistics"),
-		ignored("*_max_per_* vhost_max cluster_*_limit runtime_parameters.* management.http.max_body_size mqtt.prefetch "+
-			"mqtt.mailbox_soft_limit mqtt.max_packet_size_* mqtt.topic_alias_maximum stomp.max_frame_size", "Warren has its own limits"),
-		ignored("deprecated_features.* exchange_types.* *message_interceptors.* product.* motd_file cluster_tags.* node_tags.* "+
-			"amqp1_0.* shovel.* stomp.hide_server_info mqtt.sparkplug mqtt.disconnect_on_unauthorized management.require_auth_for_api_reference "+
-			"management.restrictions.quorum_* federation.* event_exchange.* aws.* credentials_obfuscation.*", "Warren has no such setting"),
+			"prometheus.filter_*", "Warren always collects and reports the statistics of all queues"),
+		ignored("*frame_max *_max_per_*", "Warren's own limits apply"),
+		ignored("shovel.* federation.*", "Warren tunes its shovels and links itself"),
+		ignored("management.require_auth_for_api_reference management.restrictions.quorum_* aws.* credentials_obfuscation.*",
+			"Warren does not have the feature that this configures"),
 		ignored("tracing.*", "Warren writes no trace files; follow messages with warren trace"),
 	}
 }
@@ -58,7 +59,9 @@ func tuningRules() []rule {
 func duration(keys, name string, unit, least, most time.Duration) rule {
 	return rule{keys, "`--" + name + "`", func(t *translator, e entry) {
 		d := most
-		if !matches("infinity undefined", strings.ToLower(e.value)) {
+		if name == "consumer-timeout" && strings.EqualFold(e.value, "undefined") {
+			d = 0
+		} else if !matches("infinity undefined", strings.ToLower(e.value)) {
 			n := t.number(e)
 			if d = max(least, time.Duration(min(n, uint64(most/unit)))*unit); uint64(d/unit) != n {
 				t.note(e, fmt.Sprintf("changed to Warren's limit of %v", d))

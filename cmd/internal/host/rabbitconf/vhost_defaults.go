@@ -40,7 +40,10 @@ type vhostDefault struct {
 // vhostDefaults translates what virtual hosts get unless they have their own settings.
 func (t *translator) vhostDefaults() {
 	kind := t.choice("default_queue_type", "classic", "quorum", "stream", "rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue")
-	t.set("default-queue-type", strings.TrimSuffix(strings.TrimPrefix(kind, "rabbit_"), "_queue"), t.entries["default_queue_type"])
+	if kind = strings.TrimSuffix(strings.TrimPrefix(kind, "rabbit_"), "_queue"); !matches("quorum stream", kind) {
+		kind = "classic"
+	}
+	t.set("default-queue-type", kind, t.entries["default_queue_type"])
 
 	given, groups := t.all(vhostDefaultKeys), map[string][]entry{}
 	for _, e := range given {
@@ -79,6 +82,7 @@ func (t *translator) vhostDefault(group string, entries []entry) (d vhostDefault
 		case isPolicy && matches("expires message-ttl", name):
 			numbers[name] = t.milliseconds(e)
 		case isPolicy && name == "max-length-bytes":
+			e.value = strings.NewReplacer("KB", "KiB", "MB", "MiB", "GB", "GiB").Replace(strings.ToUpper(e.value)) // unlike the watermarks
 			numbers[name] = min(t.size(e), 1<<50)
 		case isPolicy && matches("max-length delivery-limit", name), !isPolicy && matches("max-connections max-queues", name):
 			numbers[name] = min(t.number(e), 1<<31-1)

@@ -1,0 +1,87 @@
+package rabbitconf
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func inRabbit(settings string) string { return "[{rabbit, [\n" + settings + "]}]." }
+
+var erlangExamples = []struct{ text, want string }{
+	{inRabbit("{consumer_timeout, undefined}"), "consumer-timeout=0s\n"},
+	{"\ufeff%% é\r\n[ {'Rabbit' , [{HEARTBEAT, 1_0}]} % c\r\n].\r\n", "amqp-heartbeat=10s\n"},
+	{inRabbit("{channel_max, 16#ff}"), "amqp-channel-max=255\n"},
+	{inRabbit(`{default_pass, <<"a%b\"" "$(C)"/utf8>>}`), `"password":"a%b\"$(C)"`},
+	{inRabbit(`{default_permissions, [<<"a">>, <<>>, <<"c">>]}`), `"read":"c","user":"guest","vhost":"/","write":""`},
+	{inRabbit("{default_user_tags, []}"), `"tags":""`},
+	{inRabbit("{tcp_listeners, []}"), "amqp-addr=none\n"},
+	{inRabbit(`{tcp_listeners, [1, {"::1", 2}]}`), "listen=amqp=[::1]:2,"},
+	{inRabbit(`{loopback_users, [<<"Ops">>]}`), "loopback-users=Ops\n"},
+	{inRabbit(`{vm_memory_high_watermark, {absolute, "1GiB"}}`), "memory=1024MiB\n"},
+	{inRabbit("{disk_free_limit, {mem_relative, 0.5}}"), "min-disk-free=5120MiB\n"},
+	{inRabbit("{default_queue_type, rabbit_quorum_queue}"), "default-queue-type=quorum\n"},
+	{inRabbit("{cluster_nodes, {[], disc}}, {auth_backends, [rabbit_auth_backend_internal]}"), "amqp-addr=:5672\n"},
+	{inRabbit(`{ssl_listeners, [1]}, {ssl_options, [{certfile, "c"}, {versions, ['tlsv1.3']}]}`), "tls-min-version=tls1.3\n"},
+	{inRabbit("{credit_flow_default_credit, {400, 200}}"), "note: advanced.config:2: credit_flow_default_credit: ignored"},
+	{inRabbit("{permit_deprecated_features, #{a => true}}"), "note: advanced.config:2: permit_deprecated_features: ignored"},
+	{"[{kernel, [{inet_dist_listen_min, 1}]}].", "note: advanced.config:1: kernel.inet_dist_listen_min: ignored"},
+	{`[{rabbitmq_stomp, [{default_user, [{login, "u"}, {passcode, "hunter2"}]}]}].`, "stomp-default-user=u\n"},
+
+	{inRabbit("{auth_mechanisms, []}"), "error: advanced.config:2: auth_mechanisms"},
+	{inRabbit("{auth_backends, [rabbit_auth_backend_http]}"), "error: advanced.config:2: auth_backends.1"},
+	{inRabbit("{ssl_options, [{verify_fun, {m, f}}]}"), "error: advanced.config:2: ssl_options"},
+	{inRabbit("{cluster_nodes, {['rabbit@a', rabbit@b], disc}}"), "error: advanced.config:2: cluster_formation"},
+	{inRabbit(`{default_pass, {encrypted, <<"hunter2">>}}`), "error: advanced.config:2: default_pass: Warren cannot decrypt"},
+	{"[{rabbitmq_management, [{tcp_config, [{ip, {127,0,0,1}}]}]}].", "http=127.0.0.1:15672"},
+	{"[{rabbitmq_shovel, [{shovels, [{a, []}]}]}].", "error: advanced.config:1: shovel.shovels"},
+
+	{inRabbit("{a, 1},\n"), "error: advanced.config:3: a value is missing"},
+	{inRabbit("{a, 1}\n{b, 2}"), "error: advanced.config:3: a comma is missing"},
+	{inRabbit("{default_pass, \"hunter2}\n"), "error: advanced.config:2: a closing quote"},
+	{inRabbit("heartbeat"), "error: advanced.config:2: the file must have the form"},
+	{"[\n]\n\n", "error: advanced.config:2: the settings must end with a dot"},
+	{"[].\n[].", "error: advanced.config:2: text follows"},
+	{"\n" + strings.Repeat("[", 100_000), "error: advanced.config:2: values are nested"},
+	{inRabbit("{a, [" + strings.Repeat("1,", 100_000) + "1]}"), "error: advanced.config:2: the file has more than"},
+}
+
+func TestAdvancedConfig(t *testing.T) {
+	for _, c := range erlangExamples {
+		expect(t, c.text, files{"advanced.config": c.text}.translate(t, RabbitMQServer), c.want)
+	}
+}
+
+func TestPrecedenceOfErlangSettings(t *testing.T) {
+	const arguments = "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="
+	for _, c := range []struct {
+		files     files
+		env, want string
+	}{
+		{files{"rabbitmq.conf": "listeners.tcp.a = 1", "advanced.config": inRabbit("{tcp_listeners, [2]}")}, "", "amqp-addr=:2\n"},
+		{files{"rabbitmq.conf": "listeners.tcp.a = 1", "rabbitmq.config": inRabbit("{heartbeat, 2}")}, "", "amqp-addr=:5672\n"},
+		{files{"advanced.config": inRabbit("{heartbeat, 2}")}, arguments + "+S 2 -rabbit heartbeat 3", "amqp-heartbeat=3s\n"},
+		{files{}, arguments + "-rabbit log_levels [{default,error}] disk_free_limit 2147483648 +P 9", "min-disk-free=2048MiB\n"},
+		{files{}, arguments + `-rabbitmq_management path_prefix "/mq"`, "http-path-prefix=/mq\n"},
+		{files{}, arguments + `-rabbitmq_mqtt exchange <<"x">>`, "note: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: mqtt.exchange"},
+		{files{}, arguments + "-rabbit default_queue_type odd", "default-queue-type=classic\n"},
+	} {
+		expect(t, c.env, c.files.translate(t, RabbitMQServer, c.env), c.want)
+	}
+}
+
+// FuzzErlang checks that errors have a line, and that nothing panics.
+func FuzzErlang(f *testing.F) {
+	for _, c := range erlangExamples {
+		f.Add(c.text[:min(len(c.text), 200)])
+	}
+	located := regexp.MustCompile(`^f:[1-9]\d*: `)
+	f.Fuzz(func(t *testing.T, text string) {
+		c := &Config{entries: map[string]entry{}, site: Site{env: map[string]string{"RABBITMQ_SERVER_START_ARGS": "-rabbit " + text}}}
+		if err := c.readErlang("f", text); err != nil && !located.MatchString(err.Error()) {
+			t.Fatalf("the error has no line: %v", err)
+		}
+		c.readVariables()
+		c.Translate(RabbitMQServer, ProvidedPlugins(), 1<<30)
+	})
+}
