@@ -44,7 +44,7 @@ func (f *Failure) SetHeaders(h http.Header) {
 	case f.bearer:
 		h.Set("WWW-Authenticate", `Bearer realm="Warren", error="invalid_token"`)
 	default:
-		h.Set("WWW-Authenticate", `Basic realm="Warren"`)
+		h.Set("WWW-Authenticate", `Basic realm="RabbitMQ Management"`) // some monitors answer no other realm
 	}
 }
 

@@ -66,7 +66,7 @@ func TestFailures(t *testing.T) {
 		status                int
 		reason, header, value string
 	}{
-		{basic, auth.LoginError{}, 401, "Login failed", "WWW-Authenticate", `Basic realm="Warren"`},
+		{basic, auth.LoginError{}, 401, "Login failed", "WWW-Authenticate", `Basic realm="RabbitMQ Management"`},
 		{bearer, auth.LoginError{Detail: "expired"}, 401, "Login failed: expired", "WWW-Authenticate",
 			`Bearer realm="Warren", error="invalid_token"`},
 		{basic, auth.LoginError{Outcome: auth.Throttled, Detail: "later", RetryAfter: 2001 * time.Millisecond},
