@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/internode/repair"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
@@ -50,6 +51,9 @@ var _ proposer.TrackingNode = (*cluster.Node)(nil)
 // Config configures a Broker. Zero values select the defaults.
 type Config struct {
 	Logger *slog.Logger
+	// NodeName replaces the name under which this node reports itself; see Broker.NodeName. Other
+	// nodes do not learn it, so it suits only a single node.
+	NodeName string
 	// AuditEvery is how often the leader writes its state hash to the log. The default is 10 s.
 	AuditEvery time.Duration
 	// AbandonedAfter is how long an auto-delete queue that lost its consumers in a leader change
@@ -377,6 +381,15 @@ func (b *Broker) Remove(ctx context.Context, nodeID string) error {
 // Self returns this node's member record and the cluster ID that clients see, which a recovery does
 // not change.
 func (b *Broker) Self() (cluster.Member, string) { return b.node.Self(), b.originalClusterID() }
+
+// NodeName returns the name of the node with an ID in the management API, events and metrics. By
+// default, that is "warren@" and the ID.
+func (b *Broker) NodeName(id string) string {
+	if b.config.NodeName != "" && id == b.node.Self().NodeID {
+		return b.config.NodeName
+	}
+	return nodeinfo.NamePrefix + id
+}
 
 // FeatureLevel returns the cluster's feature level as far as this node has applied the log.
 func (b *Broker) FeatureLevel() uint16 { return b.machine.FeatureLevel() }

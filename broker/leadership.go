@@ -42,6 +42,7 @@ type leadership struct {
 	permits         permit.Env
 	lastNumbers     *lastNumbers
 	replyBacklog    *connio.Budget
+	nodeName        func(id string) string
 	consumerTimeout time.Duration // see Config
 
 	term        uint64

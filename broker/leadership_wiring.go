@@ -32,6 +32,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 		permits: permit.Env{Machine: b.machine, Users: b.control.users, Audit: b.control.audit,
 			LoopbackUsers: b.control.settings.LoopbackUsers, EventsWithoutTag: b.config.EventsWithoutTag},
 		consumerTimeout: b.config.ConsumerTimeout,
+		nodeName:        b.NodeName,
 
 		term:        number,
 		began:       time.Now(),
@@ -57,7 +58,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.usage = quota.New(b.machine, b.flow)
 	l.sweeper = b.newSweeper(l)
 	l.events = events.New(events.Env{Logger: b.log, Flow: b.flow, Queue: l.proposer.NewSystemQueue(),
-		NodeID: b.node.Self().NodeID, Dropped: &b.stats.eventsDropped})
+		NodeID: b.node.Self().NodeID, NodeName: b.NodeName, Dropped: &b.stats.eventsDropped})
 	l.reader = &browse.Reader{Machine: b.machine, Repairer: b.repairer, Outgoing: b.outgoing, Leadership: l.context}
 	l.duties = &term.Duties{Node: b.node, Machine: b.machine, Clock: &b.clock, WallClocks: &b.wallClocks, Logger: b.log,
 		Users: b.control.users, System: l.system, Levels: l.proposer.NewPriorityQueue(), Term: number, Began: l.began,

@@ -12,7 +12,6 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
-	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/fsm"
@@ -283,14 +282,14 @@ func (s *Session) describeQueue(ctx context.Context, name string) (*link.Answer,
 		return nil, err
 	}
 	node := s.leadership.node
-	d := &link.QueueDetails{Type: "classic", Leader: nodeinfo.NamePrefix + node.Self().NodeID,
+	d := &link.QueueDetails{Type: "classic", Leader: s.leadership.nodeName(node.Self().NodeID),
 		Queue: link.Queue{Name: name, Durable: q.Durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete,
 			Arguments: q.Arguments}}
 	if types := permit.TextArguments(q.Arguments, "x-queue-type"); len(types) > 0 && types[0] != "" {
 		d.Type = types[0]
 	}
 	for _, m := range node.Members() {
-		d.Replicas = append(d.Replicas, nodeinfo.NamePrefix+m.NodeID)
+		d.Replicas = append(d.Replicas, s.leadership.nodeName(m.NodeID))
 	}
 	answer.Details = d
 	return answer, nil

@@ -18,7 +18,7 @@ const closedByOperator = "Closed via management plugin"
 
 // nodeOf returns the name of the node that holds a resumable connection, or else the leader's.
 func (c *call) nodeOf(client *broker.Client) string {
-	return nodePrefix + cmp.Or(client.Node, c.nodeID())
+	return c.Broker.NodeName(cmp.Or(client.Node, c.nodeID()))
 }
 
 func connection(r *broker.ConnectionRow, node string) object {

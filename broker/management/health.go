@@ -53,7 +53,7 @@ func (c *call) alarms() error {
 	}
 	list, reasons := []object{}, []string{}
 	for _, m := range status.Members {
-		list = append(list, alarmsOf(nodePrefix+m.ID, m.Short)...)
+		list = append(list, alarmsOf(c.Broker.NodeName(m.ID), m.Short)...)
 		if m.Alarm != "" || m.LeftBehind() {
 			reasons = append(reasons, m.ID+": "+cmp.Or(c.visibleAlarm(m.Alarm), leftBehind))
 		}

@@ -132,12 +132,12 @@ func (c *call) hasFreeSockets() error {
 // failure with status 200.
 func (c *call) legacyNodeCheck() error {
 	problem, _ := c.Broker.Alarm()
-	if len(c.args) > 0 && c.args[0] != c.nodeName() {
+	if len(c.args) > 0 && !c.isNameOf(c.nodeID(), c.args[0]) {
 		status, err := c.Status(c.ctx)
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(status.Members, func(m native.MemberStatus) bool { return nodePrefix+m.ID == c.args[0] })
+		i := slices.IndexFunc(status.Members, func(m native.MemberStatus) bool { return c.isNameOf(m.ID, c.args[0]) })
 		if i < 0 {
 			return errNotFound
 		}

@@ -16,8 +16,6 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-const nodePrefix = nodeinfo.NamePrefix
-
 // Times that other nodes get to send their reports. The overview is polled often, and takes only
 // the listeners from them.
 const (
@@ -61,11 +59,16 @@ func (a *api) nodeID() string {
 }
 
 // nodeName returns this node's name in RabbitMQ's format.
-func (a *api) nodeName() string { return nodePrefix + a.nodeID() }
+func (a *api) nodeName() string { return a.Broker.NodeName(a.nodeID()) }
+
+// isNameOf reports whether a name in a route refers to a node. A node's default name always does.
+func (a *api) isNameOf(id, name string) bool {
+	return name == a.Broker.NodeName(id) || name == nodeinfo.NamePrefix+id
+}
 
 // askedNode returns the name of the node that the client sent the request to.
 func (c *call) askedNode() string {
-	return nodePrefix + cmp.Or(netio.RelayFrom(c.r.Context()), c.nodeID())
+	return c.Broker.NodeName(cmp.Or(netio.RelayFrom(c.r.Context()), c.nodeID()))
 }
 
 // reports returns the reports of this node and of those that answer within timeout, by node ID.
@@ -82,23 +85,24 @@ func (c *call) endpoints() (listeners, contexts []object) {
 	listeners, contexts = []object{}, []object{}
 	reports := c.reports(overviewReportTimeout)
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		name := c.Broker.NodeName(id)
 		for _, l := range reports[id].Listeners {
 			host, port := splitHostPort(l.Address)
-			listeners = append(listeners, object{"node": nodePrefix + id, "protocol": l.Protocol, "ip_address": host,
+			listeners = append(listeners, object{"node": name, "protocol": l.Protocol, "ip_address": host,
 				"port": port, "socket_opts": object{}, "tls": l.TLS})
 		}
-		contexts = append(contexts, contextsOf(id, reports[id].Listeners)...)
+		contexts = append(contexts, contextsOf(name, reports[id].Listeners)...)
 	}
 	return listeners, contexts
 }
 
 // contextsOf describes the HTTP applications of a node. RabbitMQ gives their ports as strings.
-func contextsOf(id string, listeners []nodeinfo.Listener) []object {
+func contextsOf(name string, listeners []nodeinfo.Listener) []object {
 	contexts := []object{}
 	for _, l := range listeners {
 		if l.Protocol == nodeinfo.HTTP || l.Protocol == nodeinfo.HTTPS {
 			host, port := splitHostPort(l.Address)
-			contexts = append(contexts, object{"node": nodePrefix + id, "description": "Warren Management", "path": "/",
+			contexts = append(contexts, object{"node": name, "description": "Warren Management", "path": "/",
 				"ip": host, "port": strconv.Itoa(port), "ssl": l.TLS})
 		}
 	}
@@ -109,6 +113,7 @@ func contextsOf(id string, listeners []nodeinfo.Listener) []object {
 // one of an older release.
 type member struct {
 	native.MemberStatus
+	name   string
 	report nodeinfo.Report
 }
 
@@ -122,7 +127,7 @@ func (c *call) members() ([]member, error) {
 	work.Wait()
 	members := make([]member, len(status.Members))
 	for i, m := range status.Members {
-		members[i] = member{m, reports[m.ID]}
+		members[i] = member{m, c.Broker.NodeName(m.ID), reports[m.ID]}
 	}
 	return members, err
 }
@@ -133,7 +138,7 @@ func (c *call) lookupMember(name string) (*member, error) {
 	members, err := c.members()
 	var found *member
 	for i := range members {
-		if m := &members[i]; nodePrefix+m.ID == name && (found == nil || m.running()) {
+		if m := &members[i]; c.isNameOf(m.ID, name) && (found == nil || m.running()) {
 			found = m
 		}
 	}
@@ -149,18 +154,18 @@ var authMechanisms = []object{
 }
 
 func (m *member) object() object {
-	o := object{"name": nodePrefix + m.ID, "type": "disc", "running": m.running()}
+	o := object{"name": m.name, "type": "disc", "running": m.running()}
 	if !m.running() {
 		return o
 	}
 	maps.Copy(o, object{
 		"partitions":   []string{}, // Raft never lets the sides of a network partition diverge
 		"applications": []object{{"name": "warren", "description": "Warren", "version": m.Version}},
-		"contexts":     contextsOf(m.ID, m.report.Listeners), "enabled_plugins": []string{}, "cluster_links": []object{},
+		"contexts":     contextsOf(m.name, m.report.Listeners), "enabled_plugins": []string{}, "cluster_links": []object{},
 		"rates_mode": "basic", "exchange_types": exchangeTypes, "auth_mechanisms": authMechanisms, "being_drained": false,
 		"rabbitmq_version": compatibleVersion, "erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(),
 		"mem_alarm": lowMemory(m.Short), "disk_free_alarm": lowDisk(m.Short),
-		"disk_free": m.DiskFree, "disk_free_limit": m.MinDiskFree,
+		"node_id": m.ID, "disk_free": m.DiskFree, "disk_free_limit": m.MinDiskFree,
 	})
 	if m.report.Figures == nil {
 		return o

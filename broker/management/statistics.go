@@ -67,7 +67,7 @@ func (c *call) replicas() (r replicas) {
 	r.members, r.online = c.inspection.Members(c.ctx)
 	for _, names := range [][]string{r.members, r.online} {
 		for i := range names {
-			names[i] = nodePrefix + names[i]
+			names[i] = c.Broker.NodeName(names[i])
 		}
 	}
 	return r

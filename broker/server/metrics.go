@@ -33,7 +33,7 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 		applied, _ := s.machine.Applied()
 		_, short := s.broker.Alarm()
 		exported, dropped := s.spans.Counts()
-		return metrics.Node{ID: self.NodeID, Version: s.config.Cluster.Version, ClusterName: s.broker.ClusterName(),
+		return metrics.Node{Name: s.broker.NodeName(self.NodeID), Version: s.config.Cluster.Version, ClusterName: s.broker.ClusterName(),
 			ClusterID: clusterID, Ready: ready, LDAPFailures: s.ldapFailures(), SpansExported: exported, SpansDropped: dropped,
 			Report: report(), Raft: s.node.Stats(), Presence: s.node.Presence(), AppliedIndex: applied,
 			MemoryAlarm: strings.Contains(short, "memory"), DiskAlarm: strings.Contains(short, "disk"),

@@ -143,6 +143,7 @@ func (s *serve) runLocalNode(ctx context.Context, local *localNode, out io.Write
 		c.Definitions.Seed, c.Definitions.SkipUnchanged = local.initial.Seed, local.initial.SkipUnchanged
 		c.Listeners = append([]server.Listener{}, c.Listeners...) // plugins can add some
 		c.AMQPAdvertise, c.HTTPAdvertise = "", ""                 // the API then shows the interfaces, as in RabbitMQ
+		c.Broker.NodeName = local.info.Name
 		config.Isolate(&c.Cluster)
 	})
 	if failed, ok := errors.AsType[exitError](err); ok {

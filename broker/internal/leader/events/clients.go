@@ -60,15 +60,12 @@ func channelID(s fsm.Session, number uint32) string {
 	return fmt.Sprintf("<%d.%d.%d>", s.Term, s.Number, number)
 }
 
-// nodeName returns a node's name in the management API.
-func nodeName(id string) string { return "warren@" + id }
-
 // Connection reports that a connection was created or closed.
 func (p *Publisher) Connection(kind fsm.EventKind, c Connection) {
 	p.add(kind, len(c.Properties)+len(c.ProvidedName), func() amqp091.Map {
 		h := c.headers()
 		h["name"], h["pid"], h["type"] = c.label(), connectionID(c.ID), "network"
-		h["node"] = nodeName(cmp.Or(c.Node, p.env.NodeID))
+		h["node"] = p.env.NodeName(cmp.Or(c.Node, p.env.NodeID))
 		h["user"], h[actorHeader], h["vhost"] = c.User, c.User, c.Vhost
 		h["ssl_protocol"], h["ssl_cipher"] = c.TLSVersion, c.Cipher
 		h["channel_max"], h["frame_max"] = int64(c.ChannelMax), int64(c.FrameMax)

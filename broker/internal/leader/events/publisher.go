@@ -33,11 +33,12 @@ type Flow interface {
 
 // Env holds the dependencies of a Publisher.
 type Env struct {
-	Logger  *slog.Logger
-	Flow    Flow
-	Queue   *proposer.Queue // receives the Publisher's commands, and no others
-	NodeID  string
-	Dropped *atomic.Uint64 // counts the events that were dropped
+	Logger   *slog.Logger
+	Flow     Flow
+	Queue    *proposer.Queue // receives the Publisher's commands, and no others
+	NodeID   string
+	NodeName func(id string) string
+	Dropped  *atomic.Uint64 // counts the events that were dropped
 }
 
 // event is an event that waits to be published.
@@ -163,7 +164,7 @@ func (p *Publisher) alarmEvents(kind fsm.EventKind, alarms, except []flow.Alarm)
 		if slices.Contains(except, a) {
 			continue
 		}
-		headers := amqp091.Map{"node": nodeName(a.Node), "source": "memory"}
+		headers := amqp091.Map{"node": p.env.NodeName(a.Node), "source": "memory"}
 		if a.Resource == flow.Disk {
 			headers["source"] = "disk"
 		}

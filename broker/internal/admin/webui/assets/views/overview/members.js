@@ -14,7 +14,7 @@ import { table } from '../../ui/table.js';
 export const NODE_PREFIX = 'warren@';
 
 const PROCESS_COLUMNS =
-  'name,mem_used,mem_limit,uptime,os_pid,processors,proc_used,sockets_used,sockets_total';
+  'name,node_id,mem_used,mem_limit,uptime,os_pid,processors,proc_used,sockets_used,sockets_total';
 
 /** @type {Record<Member['state'], Tone>} */
 const ROLE_TONES = {
@@ -33,7 +33,7 @@ export async function loadProcesses(signal) {
   /** @type {Process[]} */
   const nodes = await get('api/nodes', { query: { columns: PROCESS_COLUMNS }, signal });
   const running = nodes.filter((node) => node.uptime !== undefined);
-  return new Map(running.map((node) => [node.name.slice(NODE_PREFIX.length), node]));
+  return new Map(running.map((n) => [n.node_id ?? n.name.slice(NODE_PREFIX.length), n]));
 }
 
 /** @param {Member} member */

@@ -69,6 +69,8 @@ export interface Diagnostics {
 /** An element of /api/nodes. A stopped node has only a name. */
 export interface Process {
   name: string;
+  /** Absent if the leader runs an earlier release. */
+  node_id?: string;
   mem_used?: number;
   mem_limit?: number;
   uptime?: number;
