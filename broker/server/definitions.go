@@ -21,7 +21,8 @@ type Definitions struct {
 	// removes that user if the definitions have users and do not name it.
 	KeepGuest bool
 	// Seed is the text of a definitions file that only a new cluster imports, before Path. Its users
-	// replace the default user.
+	// replace the default user. They also do so in a used cluster whose default user is still guest
+	// with the password guest.
 	Seed string
 	// SkipUnchanged skips the import of Path at a restart, unless its contents have changed.
 	SkipUnchanged bool

@@ -71,8 +71,14 @@ func (l *Loader) Failed() <-chan error { return l.failed }
 // Prepare does the work of broker.Config.Prepare for the cluster with the given state.
 func (l *Loader) Prepare(ctx context.Context, state *fsm.Machine, i *broker.Importer, cold bool) error {
 	l.first.Store(l.isUnused(state))
-	if !l.first.Load() && l.seed != nil && len(l.document.roots) == 0 {
-		return nil
+	if !l.first.Load() && l.seed != nil {
+		err := l.replaceGuest(ctx, state, i)
+		if _, invalid := errors.AsType[*Invalid](err); invalid {
+			return l.stopNode(ctx, err)
+		}
+		if err != nil || len(l.document.roots) == 0 {
+			return err
+		}
 	}
 	if l.first.Load() {
 		if err := awaitRecordLevel(ctx, state, i); err != nil {
@@ -94,16 +100,21 @@ func (l *Loader) Prepare(ctx context.Context, state *fsm.Machine, i *broker.Impo
 	case state.FeatureLevel() < recordLevel:
 		l.postpone(state)
 	case l.first.Load():
-		select {
-		case l.failed <- err:
-		default:
-		}
-		<-ctx.Done()
-		return ctx.Err()
+		return l.stopNode(ctx, err)
 	default:
 		l.logFailure(err)
 	}
 	return nil
+}
+
+// stopNode reports err to Failed, and keeps clients out until the leadership ends.
+func (l *Loader) stopNode(ctx context.Context, err error) error {
+	select {
+	case l.failed <- err:
+	default:
+	}
+	<-ctx.Done()
+	return ctx.Err()
 }
 
 // isUnused reports whether no client can depend on the cluster yet. Users may be left from a
