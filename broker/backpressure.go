@@ -1,5 +1,7 @@
 package broker
 
+import "context"
+
 // Watermarks are the memory and disk limits at which a node blocks publishes. Consumers are never
 // blocked. Near a watermark, publishers that make queues grow are throttled first. A nil function
 // or a zero limit disables the respective watermark.
@@ -27,6 +29,15 @@ type Watermarks struct {
 	// Backlog returns the bytes of large bodies that the next snapshot moves out of memory. Unwritten
 	// does not count them: they delay further large messages, but block no other publish.
 	Backlog func() uint64
+}
+
+// AlarmLimits returns the values of Watermarks.MaxMemory and Watermarks.MinDiskFree that are in effect.
+func (b *Broker) AlarmLimits() (maxMemory, minDiskFree uint64) { return b.flow.Limits() }
+
+// SetAlarmLimits changes the AlarmLimits of a running broker, and waits until this node's alarms
+// follow them or ctx ends. Caches, reserves and the limits on messages keep their configured sizes.
+func (b *Broker) SetAlarmLimits(ctx context.Context, maxMemory, minDiskFree uint64) error {
+	return b.flow.SetLimits(ctx, maxMemory, minDiskFree)
 }
 
 // Flow returns the reason why publishes are blocked, or "" if they are not, and a channel that is

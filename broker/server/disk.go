@@ -180,7 +180,8 @@ func (s *Server) reclaim() error {
 
 // resources returns this node's alarm and disk space for the cluster status.
 func (s *Server) resources() cluster.Resources {
-	r := cluster.Resources{MinDiskFree: s.disk.minFree}
+	var r cluster.Resources
+	_, r.MinDiskFree = s.alarmLimits()
 	r.Alarm, r.Short = s.broker.Alarm()
 	if s.disk.space != nil {
 		r.DiskFree, _ = s.disk.space.Free(s.disk.dir)

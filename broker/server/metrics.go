@@ -33,11 +33,12 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 		applied, _ := s.machine.Applied()
 		_, short := s.broker.Alarm()
 		exported, dropped := s.spans.Counts()
+		maxLiveHeap, minDiskFree := s.alarmLimits()
 		return metrics.Node{Name: s.broker.NodeName(self.NodeID), Version: s.config.Cluster.Version, ClusterName: s.broker.ClusterName(),
 			ClusterID: clusterID, Ready: ready, LDAPFailures: s.ldapFailures(), SpansExported: exported, SpansDropped: dropped,
 			Report: report(), Raft: s.node.Stats(), Presence: s.node.Presence(), AppliedIndex: applied,
 			MemoryAlarm: strings.Contains(short, "memory"), DiskAlarm: strings.Contains(short, "disk"),
-			LiveHeap: liveHeap(), MaxLiveHeap: s.config.Memory.Live, MinDiskFree: s.disk.minFree}
+			LiveHeap: liveHeap(), MaxLiveHeap: maxLiveHeap, MinDiskFree: minDiskFree}
 	}
 	links := func() []federation.Status { return federation.Current(s.shovels.runner) }
 	return metrics.Config{Node: node, Census: s.broker.Census, Links: links, MaxObjects: max(s.config.Metrics.MaxQueues, 0)}

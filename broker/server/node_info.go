@@ -51,7 +51,7 @@ func (s *Server) figures() nodeinfo.Figures {
 	if limit := vfs.OpenFiles(); limit > 0 {
 		f["fd_total"] = min(limit, 1<<53) // "unlimited" must fit the integers of JSON clients
 	}
-	if live := s.config.Memory.Live; live > 0 {
+	if live, _ := s.alarmLimits(); live > 0 {
 		f["mem_limit"] = live / 3 * 4 // the budget that Divide was given
 	}
 	return f

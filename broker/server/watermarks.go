@@ -14,6 +14,14 @@ func (s *Server) watermarks() broker.Watermarks {
 		DiskFree: s.disk.free, MinDiskFree: s.disk.minFree, Relieve: s.freeMemory, Reclaim: s.reclaim, Budget: m.Budget, Backlog: s.backlog}
 }
 
+// alarmLimits returns the limits on the live heap and on the free disk space that this node reports.
+func (s *Server) alarmLimits() (maxLiveHeap, minDiskFree uint64) {
+	if s.config.Broker.Watermarks.MemoryUsed != nil { // the caller's watermarks measure other things
+		return s.config.Memory.Live, s.disk.minFree
+	}
+	return s.broker.AlarmLimits()
+}
+
 // liveHeap returns the bytes that were reachable at the last garbage collection.
 func liveHeap() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}

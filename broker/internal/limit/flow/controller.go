@@ -38,12 +38,15 @@ type Node interface {
 // while one is near. Safe for concurrent use.
 type Controller struct {
 	log        *slog.Logger
-	watermarks Watermarks
+	watermarks Watermarks // as configured; see currentWatermarks
 	node       Node
 	leading    func() bool
 	alarms     *alarms
 	pacer      *Pacer
 	largest    largestHolding
+
+	limits  atomic.Pointer[limits] // nil until SetLimits is called
+	recheck chan struct{}          // WatchWatermarks receives from it between two checks
 
 	featureLevel  func() uint16
 	smallest      atomic.Pointer[budget] // nil until the watermarks are first checked
@@ -61,7 +64,7 @@ type Controller struct {
 // New returns a Controller that does not block or throttle until WatchWatermarks runs. leading
 // reports whether this node is the leader.
 func New(log *slog.Logger, w Watermarks, leading func() bool) *Controller {
-	return &Controller{log: log, watermarks: w, leading: leading,
+	return &Controller{log: log, watermarks: w, leading: leading, recheck: make(chan struct{}),
 		alarms: newAlarms(), pacer: NewPacer(), changed: make(chan struct{})}
 }
 

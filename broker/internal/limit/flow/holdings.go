@@ -52,7 +52,7 @@ func WithoutHolding(reason string) string {
 // nameHolding adds the largest holding to this node's new pressure, and logs it if it has changed.
 func (c *Controller) nameHolding(own *pressure) {
 	before := c.largest
-	own.holding = c.largest.describe(own.cause, own.missing, &c.watermarks)
+	own.holding = c.largest.describe(own.cause, own.missing, new(c.currentWatermarks()))
 	h := c.largest.named
 	before.named.Bytes = h.Bytes // a new size alone is not logged
 	if own.holding != "" && !c.largest.tooFew && (h != before.named || before.tooFew) {

@@ -14,7 +14,7 @@ type lagJudge interface{ MayLag() bool }
 // the disk of a spare node, everything on one that also receives no entries, and the unwritten messages
 // of one that may lag. A full disk that blocks no publisher stays in low, but has no reason.
 func (c *Controller) measureLocal(rates *usageRates) pressure {
-	w, was := c.watermarks, c.alarms.localPressure().low
+	w, was := c.currentWatermarks(), c.alarms.localPressure().low
 	if judge, ok := c.node.(lagJudge); ok && judge.MayLag() {
 		w.MaxUnwritten, w.Backlog = 0, func() uint64 { return 0 }
 	}

@@ -127,6 +127,7 @@ func (c *Controller) WatchWatermarks(ctx context.Context) {
 		tick.Reset(cmp.Or(own.interval, CheckInterval))
 		select {
 		case <-tick.C:
+		case <-c.recheck:
 		case <-ctx.Done():
 			c.set("", 0)
 			c.pacer.set(false, 0)
