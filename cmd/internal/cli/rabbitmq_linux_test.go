@@ -122,7 +122,7 @@ func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 	s.ctl("trace_on -p v", 0, "warren: warning: the tracing flag has no effect; follow messages with warren trace\n")
 	s.ctl("list_vhosts name tracing", 0, "/\tfalse\nv\ttrue\n")
 	s.ctl("trace_off -p v", 0, "")
-	s.ctl("reset", 64, "delete_vhost")
+	s.ctl("reset", 64, "stop_app")
 
 	conn, err := amqp.Dial("amqp://a%3Ab:piped@" + s.amqp + "/v")
 	proctest.Must(t, err)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,16 +22,20 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 )
 
-// localNode answers the administration socket of rabbitmq-server.
+// localNode answers the administration socket of rabbitmq-server for one node.
 type localNode struct {
 	config  *rabbitconf.Config
 	initial rabbitconf.Translation
-	stop    context.CancelCauseFunc
+
+	logLevel slog.LevelVar
+	running  context.Context // ends when the node is told to stop; set before node
 
 	mu   sync.Mutex // guards the fields below
 	info adminsocket.Node
-	node *server.Server // nil while the data directory is loaded
+	node *server.Server // nil while the data directory is loaded, and if info.Stopped
 	log  *slog.Logger   // set with node
+
+	alarms alarmSettings // set before node
 }
 
 // socketPeer is the loopback address under which the socket's failed logins count, apart from those of
@@ -90,7 +95,7 @@ func (l *localNode) current() (*server.Server, adminsocket.Node) {
 func (l *localNode) describe(ctx context.Context) adminsocket.Node {
 	node, info := l.current()
 	if node == nil {
-		info.NotReady = stillLoading
+		info.NotReady = cmp.Or(info.NotReady, stillLoading)
 	} else if err := node.Ready(ctx); err != nil {
 		info.NotReady = err.Error()
 	}
@@ -100,18 +105,13 @@ func (l *localNode) describe(ctx context.Context) adminsocket.Node {
 func (l *localNode) serveHTTP(w http.ResponseWriter, r *http.Request, account string) {
 	in := json.NewDecoder(io.LimitReader(r.Body, 1<<20))
 	out := json.NewEncoder(w) // its errors mean that the client has left
-	fail := func(status int, reason string) {
-		w.WriteHeader(status)
-		_ = out.Encode(map[string]string{"reason": reason})
-	}
+	fail := func(status int, reason string) { refuseRequest(w, status, reason) }
 	node, _ := l.current()
 	switch route := r.Method + " " + r.URL.Path; {
 	case route == "GET "+adminsocket.NodePath:
 		_ = out.Encode(l.describe(r.Context()))
-	case route == "POST "+adminsocket.StopPath:
-		l.stop(errors.New("requested by " + account))
 	case node == nil:
-		fail(http.StatusServiceUnavailable, stillLoading)
+		fail(http.StatusServiceUnavailable, l.describe(r.Context()).NotReady)
 	case route == "POST "+adminsocket.LoginPath:
 		var login adminsocket.Login
 		if err := in.Decode(&login); err != nil {
@@ -128,9 +128,35 @@ func (l *localNode) serveHTTP(w http.ResponseWriter, r *http.Request, account st
 		} else {
 			_ = out.Encode(warnings)
 		}
+	case route == "POST "+adminsocket.AlarmPath:
+		var alarm adminsocket.Alarm
+		if err := in.Decode(&alarm); err != nil {
+			fail(http.StatusBadRequest, err.Error())
+		} else if warnings, err := l.setAlarm(r.Context(), alarm, account); err != nil {
+			fail(http.StatusServiceUnavailable, err.Error())
+		} else {
+			_ = out.Encode(warnings)
+		}
+	case route == "POST "+adminsocket.LogLevelPath:
+		if err := in.Decode(&l.logLevel); err != nil {
+			fail(http.StatusBadRequest, err.Error())
+		} else {
+			auditLocal(l.log, "log_level.set", account, slog.String("log_level", l.logLevel.Level().String()))
+		}
 	default:
 		node.Administer(w, r, account)
 	}
+}
+
+func refuseRequest(w http.ResponseWriter, status int, reason string) {
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]string{"reason": reason}) // fails if the client has left
+}
+
+// auditLocal records a change that did not pass through the management API.
+func auditLocal(log *slog.Logger, action, account string, details ...slog.Attr) {
+	attrs := []slog.Attr{slog.String("audit", action), slog.String("user", account), slog.String("peer", "local")}
+	log.LogAttrs(context.Background(), slog.LevelInfo, "administrative action", append(attrs, details...)...)
 }
 
 // setPlugins opens and closes the ports of plugins. No other setting can change while the node runs.
@@ -159,6 +185,6 @@ func (l *localNode) setPlugins(plugins []string, account string) (warnings []str
 		return nil, err
 	}
 	l.info.Plugins = plugins
-	l.log.Info("administrative action", "audit", "plugins.set", "user", account, "peer", "local", "plugins", strings.Join(plugins, ","))
+	auditLocal(l.log, "plugins.set", account, slog.String("plugins", strings.Join(plugins, ",")))
 	return warnings, nil
 }

@@ -29,7 +29,7 @@ import (
 
 const rabbitMQServer = "rabbitmq-server"
 
-const rabbitMQServerHelp = `Usage: rabbitmq-server [-detached]
+const rabbitMQServerHelp = `Usage: rabbitmq-server [start] [-detached]
 
 Runs a single node of Warren %s with RabbitMQ's variables, rabbitmq.conf and enabled_plugins.
 With -detached, it returns when the node is ready. See docs/start/replacing-rabbitmq.md.
@@ -37,6 +37,7 @@ With -detached, it returns when the node is ready. See docs/start/replacing-rabb
 
 // serveAsRabbitMQ runs a single node with RabbitMQ's configuration.
 func serveAsRabbitMQ(ctx context.Context, args []string, std Streams) error {
+	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "start" })
 	switch strings.TrimLeft(strings.Join(args, " "), "-") {
 	case "", "detached":
 	case "h", "help", "version":
@@ -62,9 +63,11 @@ func serveAsRabbitMQ(ctx context.Context, args []string, std Streams) error {
 	if len(args) > 0 {
 		return detach(ctx, site)
 	}
-	ctx, local.stop = context.WithCancelCause(ctx)
-	defer local.stop(nil)
-	closeSocket, err := adminsocket.Serve(site.DataDir(), local.serveHTTP)
+	app := &appRunner{site: site, dataDir: site.DataDir(), out: std.Out, requests: make(chan appRequest), state: serveState{expect: 1}}
+	app.local.Store(local)
+	ctx, app.exit = context.WithCancelCause(ctx)
+	defer app.exit(nil)
+	closeSocket, err := adminsocket.Serve(app.dataDir, app.serveHTTP)
 	if err != nil {
 		return err
 	}
@@ -76,20 +79,12 @@ func serveAsRabbitMQ(ctx context.Context, args []string, std Streams) error {
 		}
 		defer os.Remove(file)
 	}
-	s, err := settingsOf(local.initial, site.DataDir())
-	if err != nil {
-		return exitError{exitConfig, err}
+	if err := app.configure(local); err != nil {
+		return err
 	}
-	log := config.WithAudit(s.Logger(std.Out))
-	for _, note := range local.initial.Notes {
-		log.Warn("setting differs from RabbitMQ", "detail", note.String())
-	}
-	for _, warning := range s.Warnings() {
-		if !strings.Contains(warning, " RABBITMQ_") {
-			log.Warn("ignored configuration", "detail", warning)
-		}
-	}
-	return logStop(ctx, log, func(ctx context.Context) error { return s.runLocalNode(ctx, local, std.Out, log) })
+	app.state.opening.Store(true)
+	defer app.state.notify(ctx, systemd.TakeSocket(), app.settings.CloseWithin.Duration, app.log)()
+	return logStop(ctx, app.log, app.run)
 }
 
 func variableOf(flag string) string {
@@ -135,26 +130,27 @@ func settingsOf(t rabbitconf.Translation, dataDir string) (*serve, error) {
 	return s, invalidSettings(problems)
 }
 
-func (s *serve) runLocalNode(ctx context.Context, local *localNode, out io.Writer, log *slog.Logger) error {
-	state := &serveState{expect: 1}
-	state.opening.Store(true)
-	defer state.notify(ctx, systemd.TakeSocket(), s.CloseWithin.Duration, log)()
+func (s *serve) openLocalNode(local *localNode, log *slog.Logger) (*server.Server, error) {
 	node, err := s.open(Streams{Out: io.Discard}, log, func(c *server.Config) {
 		c.Definitions.Seed, c.Definitions.SkipUnchanged = local.initial.Seed, local.initial.SkipUnchanged
 		c.Listeners = append([]server.Listener{}, c.Listeners...) // plugins can add some
 		c.AMQPAdvertise, c.HTTPAdvertise = "", ""                 // the API then shows the interfaces, as in RabbitMQ
 		c.Broker.NodeName = local.info.Name
 		config.Isolate(&c.Cluster)
+		local.alarms = alarmSettings{budget: c.Memory.Budget,
+			memory: alarmSetting{limit: c.Memory.Budget}, disk: alarmSetting{limit: c.MinDiskFree}}
 	})
 	if failed, ok := errors.AsType[exitError](err); ok {
 		keys := strings.NewReplacer("--amqp-addr", "port in listeners.tcp", "--amqps-addr", "port in listeners.ssl",
 			"--http-addr", "management.tcp.port", "--native-addr", "WARREN_NATIVE_ADDR", "--load-definitions", "load_definitions")
-		return exitError{failed.status, errors.New(keys.Replace(err.Error()))}
-	} else if err != nil {
-		return err
+		return nil, exitError{failed.status, errors.New(keys.Replace(err.Error()))}
 	}
-	local.attach(node, log)
-	state.node.Store(node)
+	return node, err
+}
+
+// runLocalNode runs the attached node, and announces when it is ready.
+func (s *serve) runLocalNode(ctx context.Context, local *localNode, out io.Writer) error {
+	node, _ := local.current()
 	waiting, stop := context.WithCancel(ctx)
 	var announcing sync.WaitGroup
 	defer announcing.Wait()

@@ -15,10 +15,11 @@ const stopMargin = 10 * time.Second
 
 // serveState describes the node of warren serve to systemd.
 type serveState struct {
-	expect  int                           // --bootstrap-expect
-	opening atomic.Bool                   // the node is opening its data directory
-	node    atomic.Pointer[server.Server] // nil until that has ended
-	applied uint64                        // the applied index at the previous call of get
+	expect     int                           // --bootstrap-expect
+	opening    atomic.Bool                   // the node is opening its data directory
+	node       atomic.Pointer[server.Server] // nil until that has ended
+	appStopped atomic.Bool                   // a nil node is due to rabbitmqctl stop_app
+	applied    uint64                        // the applied index at the previous call of get
 }
 
 // notify reports to systemd, if it has asked for that, until stop is called.
@@ -32,6 +33,8 @@ func (s *serveState) notify(ctx context.Context, socket systemd.Socket, closeWit
 func (s *serveState) get(ctx context.Context) systemd.State {
 	node := s.node.Load()
 	switch {
+	case node == nil && s.appStopped.Load():
+		return systemd.State{Status: "not ready: " + appStopped}
 	case node == nil && s.opening.Load(): // the disk timeout ends this phase if it hangs
 		return systemd.State{Status: "loading the data directory", Loading: true}
 	case node == nil:

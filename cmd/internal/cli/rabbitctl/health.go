@@ -12,13 +12,18 @@ import (
 const (
 	running  = "RabbitMQ on node {node} is fully booted and running" // scripts search for these words
 	noAlarms = "Node {node} reported no alarms, local or clusterwide"
+	alone    = "Node {node} is a single node, so no other node depends on it"
 )
 
 func healthCommands() []command {
 	const banner = "Checking the Warren node {node} ..."
-	// ready succeeds because every such command first checks that the node is ready.
 	ready := func(usage, result string) command {
-		return command{usage, banner, readyNode, func(c *call) error { return c.passed(result) }}
+		return command{usage, banner, settledNode, func(c *call) error {
+			if c.node.Stopped {
+				return c.notReady()
+			}
+			return c.passed(result)
+		}}
 	}
 	check := func(usage, name, result string) command {
 		return command{usage, banner, readyNode, func(c *call) error { return c.checkHealth(result, append([]string{name}, c.args...)...) }}
@@ -26,8 +31,10 @@ func healthCommands() []command {
 	state := func(usage string, ifReady bool) command {
 		return command{usage, banner, anyNode, func(c *call) error {
 			if c.isJSON() {
-				c.printJSON(object{"result": encode(ifReady == (c.node.NotReady == ""))})
+				c.printJSON(object{"result": encode(!c.node.Stopped && ifReady == (c.node.NotReady == ""))})
 				return nil
+			} else if c.node.Stopped {
+				return c.report("The Warren node {node} is stopped")
 			} else if c.node.NotReady != "" {
 				return c.report("The Warren node {node} is booting: " + clean(c.node.NotReady))
 			}
@@ -38,9 +45,13 @@ func healthCommands() []command {
 		}}
 	}
 	return []command{
-		ready("ping", "Ping succeeded"),
+		{"ping", banner, settledNode, func(c *call) error { return c.passed("Ping succeeded") }},
 		ready("check_running", running),
 		ready("node_health_check", "Health check passed"),
+		check("check_if_node_is_quorum_critical", "node-is-quorum-critical", alone),
+		check("check_if_node_is_mirror_sync_critical", "node-is-quorum-critical", alone),
+		check("await_online_quorum_plus_one", "node-is-quorum-critical", alone),
+		check("await_online_synchronized_mirror", "node-is-quorum-critical", alone),
 		state("is_running", true),
 		state("is_booting", false),
 		check("check_alarms", "alarms", noAlarms),
@@ -58,9 +69,9 @@ func healthCommands() []command {
 	}
 }
 
-// passed reports the success of a check. As in RabbitMQ, -s omits that there are no alarms.
+// passed reports the success of a check. As in RabbitMQ, -s omits that there are no alarms or peers.
 func (c *call) passed(result string) error {
-	if c.has("silent") && !c.isJSON() && strings.HasSuffix(c.command, "alarms") {
+	if c.has("silent") && !c.isJSON() && (strings.HasSuffix(c.command, "alarms") || result == alone) {
 		return nil
 	}
 	return c.report(result)

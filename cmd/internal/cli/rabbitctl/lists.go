@@ -69,6 +69,14 @@ func listCommands() []command {
 			message_bytes_ready message_bytes_unacknowledged message_bytes_ram message_bytes_persistent head_message_timestamp
 			disk_reads disk_writes consumers consumer_utilisation consumer_capacity memory state type leader members online
 			slave_pids synchronised_slave_pids mirror_pids synchronised_mirror_pids`}),
+		{"list_unresponsive_queues [COLUMN...] [--local] [--queue-timeout=SECONDS]", "Listing unresponsive queues for vhost {vhost} ...",
+			readyNode, func(c *call) error {
+				c.printRows(nil, nil) // queues have no processes, so all respond if the node does
+				return nil
+			}},
+		list("shovel_status", "Shovel status on node {node}", listing{path: "shovels", streamed: true, columns: `name vhost type state
+			source=src_uri source_queue=src_queue destination=dest_uri destination_queue=dest_queue termination_reason=reason
+			last_changed=timestamp`}),
 		list("list_exchanges [COLUMN...]", "Listing exchanges for vhost {vhost} ...",
 			listing{path: "exchanges/{vhost}", streamed: true, columns: "name type", others: "durable auto_delete internal arguments policy"}),
 		list("list_bindings [COLUMN...]", "Listing bindings for vhost {vhost}...", listing{path: "bindings/{vhost}", streamed: true,

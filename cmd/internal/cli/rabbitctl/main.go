@@ -1,7 +1,6 @@
-// Package rabbitctl implements rabbitmqctl, rabbitmq-diagnostics and rabbitmq-plugins for a node that
-// runs as rabbitmq-server. Each command is a row of a table, and sends requests to the management API
-// over the administration socket. Exit statuses, and the output that scripts parse, are those of
-// RabbitMQ 4.2.
+// Package rabbitctl implements rabbitmqctl and RabbitMQ's other local programs for a node that runs as
+// rabbitmq-server. Each command is a row of a table, and sends requests to the management API over the
+// administration socket. Exit statuses, and the output that scripts parse, are those of RabbitMQ 4.2.
 package rabbitctl
 
 import (
@@ -52,6 +51,7 @@ type need int
 const (
 	readyNode     need = iota
 	exclusiveNode      // and no other such command runs
+	settledNode        // which is ready, or stopped by stop_app
 	anyNode            // which may be starting
 	noNode
 )
@@ -72,7 +72,7 @@ const pluginsProgram = "rabbitmq-plugins"
 
 // IsProgram reports whether Main implements the named program.
 func IsProgram(name string) bool {
-	return name == "rabbitmqctl" || name == "rabbitmq-diagnostics" || name == pluginsProgram
+	return slices.Contains([]string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-upgrade", pluginsProgram}, name)
 }
 
 func commandsOf(program string) []command {
@@ -80,7 +80,7 @@ func commandsOf(program string) []command {
 		return pluginCommands()
 	}
 	return slices.Concat(nodeCommands(), healthCommands(), userCommands(), vhostCommands(), parameterCommands(),
-		objectCommands(), listCommands())
+		objectCommands(), listCommands(), controlCommands())
 }
 
 // Main runs a command line of a program, and returns the exit status.
@@ -146,7 +146,11 @@ func (c *call) execute(command command) (err error) {
 			return err
 		}
 	}
-	if c.node.NotReady != "" && command.needs != anyNode {
+	switch {
+	case command.needs == anyNode, command.needs == settledNode && c.node.Stopped:
+	case c.node.Stopped:
+		return failure{exitUsage, c.notReady().Error()}
+	case c.node.NotReady != "":
 		return c.notReady()
 	}
 	c.announce(command.banner)

@@ -3,7 +3,6 @@ package rabbitctl
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
@@ -34,7 +33,6 @@ func nodeCommands() []command {
 			}
 			return c.await()
 		}},
-		{"start_app", "Starting node {node} ...", anyNode, (*call).await},
 		{"stop [PIDFILE] [--idempotent]", "Stopping and halting node {node} ...", noNode, (*call).stop},
 		{"shutdown [--wait] [--no-wait]", "Shutting down the Warren node {node} ...", noNode, (*call).stop},
 	}
@@ -75,7 +73,7 @@ func (c *call) stop() error {
 	} else if err != nil {
 		return err
 	}
-	if err := c.api.Do(c.ctx, http.MethodPost, adminsocket.StopPath, nil, nil); err != nil || c.has("no-wait") {
+	if err := c.post(adminsocket.StopPath); err != nil || c.has("no-wait") {
 		return err
 	}
 	for pid := c.node.PID; poll.Sleep(c.ctx, pollInterval); {

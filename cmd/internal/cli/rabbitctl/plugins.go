@@ -43,7 +43,7 @@ func withPlugins(run func(c *call, enabled []string) error) func(*call) error {
 			return read()
 		}
 		err := c.reach()
-		if err == nil && c.command != "list" {
+		if err == nil && c.command != "list" && !c.node.Stopped {
 			err = c.await()
 		}
 		switch file, _ := filepath.Abs(c.site.PluginsFile()); {
@@ -58,7 +58,7 @@ func withPlugins(run func(c *call, enabled []string) error) func(*call) error {
 	}
 }
 
-func (c *call) isOnline() bool { return c.node.PID != 0 }
+func (c *call) isOnline() bool { return c.node.PID != 0 && !c.node.Stopped }
 
 func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
@@ -166,7 +166,7 @@ func (c *call) listPlugins(enabled []string) error {
 		} else if slices.Contains(rabbitconf.ActivePlugins(enabled), name) {
 			mark, state = "e", "implicit"
 		}
-		if slices.Contains(rabbitconf.ActivePlugins(c.node.Plugins), name) {
+		if c.isOnline() && slices.Contains(rabbitconf.ActivePlugins(c.node.Plugins), name) {
 			star = "*"
 		}
 		switch {

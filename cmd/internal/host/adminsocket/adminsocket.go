@@ -28,7 +28,22 @@ const (
 	StopPath    = "/stop"    // POST stops the node; the socket closes last
 	PluginsPath = "/plugins" // PUT takes the names of the enabled plugins, and returns warnings
 	LoginPath   = "/login"   // POST checks a Login, and answers 401 if it is refused
+
+	// These take a POST, and answer when they have taken effect.
+	StopAppPath  = "/app/stop"  // closes the ports and the data directory; the process and the socket remain
+	StartAppPath = "/app/start" // reads the settings, and opens them again
+	ResetPath    = "/app/reset" // deletes the data, between those two
+	AlarmPath    = "/alarm"     // takes an Alarm, and returns warnings
+	LogLevelPath = "/log-level" // takes a slog.Level
 )
+
+// Alarm changes the memory alarm or the disk alarm until the node stops. One of its pointers is set.
+type Alarm struct {
+	Disk   bool
+	Bytes  *uint64  // the new limit
+	Share  *float64 // the new limit, as a multiple of the host's memory
+	Raised *bool    // whether the alarm is raised whatever the limit
+}
 
 // Login holds the credentials of a client on loopback.
 type Login struct{ User, Password string }
@@ -37,6 +52,7 @@ type Login struct{ User, Password string }
 type Node struct {
 	Name        string // as RabbitMQ's commands call it
 	NotReady    string // why it cannot serve clients; "" if it can
+	Stopped     bool   // by StopAppPath
 	PID         int
 	PluginsFile string
 	Plugins     []string // the enabled ones

@@ -11,8 +11,10 @@ import (
 )
 
 // Logger returns a logger with the configured level and format.
-func (s *Serve) Logger(w io.Writer) *slog.Logger {
-	var level slog.Level
+func (s *Serve) Logger(w io.Writer) *slog.Logger { return s.AdjustableLogger(w, new(slog.LevelVar)) }
+
+// AdjustableLogger is like Logger, but stores the configured level in level and follows its changes.
+func (s *Serve) AdjustableLogger(w io.Writer, level *slog.LevelVar) *slog.Logger {
 	_ = level.UnmarshalText([]byte(s.LogLevel)) // an invalid level is reported during validation
 	options := &slog.HandlerOptions{Level: level}
 	w = escapingWriter{w}

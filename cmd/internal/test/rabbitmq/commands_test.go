@@ -4,6 +4,7 @@ package rabbitmq
 
 import (
 	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,9 +23,9 @@ import (
 
 // installation is a node of either broker, with RabbitMQ's commands.
 type installation struct {
-	amqp string
-	env  []string
-	stop func()
+	amqp, http string
+	env        []string
+	stop       func()
 }
 
 // sharedSettings use the syntax of rabbitmq.conf in ways that list_permissions reveals. The last two
@@ -36,32 +37,37 @@ func installRabbitMQ(t testing.TB) installation {
 	scripts := os.Getenv("RABBITMQ_SCRIPTS")
 	node, err := systems.StartManagedRabbitMQ(t.Context(), scripts, sharedSettings...)
 	must(t, err)
-	return installation{node.AMQP, append(node.Env, "PATH="+scripts+":"+os.Getenv("PATH")), node.Stop}
+	return installation{node.AMQP, node.HTTP, append(node.Env, "PATH="+scripts+":"+os.Getenv("PATH")), node.Stop}
 }
 
-func installWarren(t testing.TB) installation {
+func installWarren(t testing.TB) installation { return installWarrenAs(t, "rabbit1@localhost") }
+
+func installWarrenAs(t testing.TB, nodeName string) installation {
 	dir := t.TempDir()
-	for _, name := range []string{"rabbitmq-server", "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-plugins"} {
+	for _, name := range []string{"rabbitmq-server", "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-plugins", "rabbitmq-queues",
+		"rabbitmq-upgrade", "rabbitmqadmin"} {
 		must(t, os.Symlink(proctest.Binary(t), filepath.Join(dir, name)))
 	}
-	addresses, err := loopback.Addresses(1)
+	addresses, err := loopback.Addresses(2)
 	must(t, err)
-	settings := append([]string{"listeners.tcp.1 = " + addresses[0], "management.tcp.ip = 127.0.0.1", "management.tcp.port = 0"}, sharedSettings...)
+	_, port, _ := net.SplitHostPort(addresses[1])
+	settings := append([]string{"listeners.tcp.1 = " + addresses[0], "management.tcp.ip = 127.0.0.1", "management.tcp.port = " + port}, sharedSettings...)
 	must(t, os.WriteFile(dir+"/rabbitmq.conf", []byte(strings.Join(settings, "\n")), 0o600))
 	must(t, os.WriteFile(dir+"/plugins", []byte("[rabbitmq_management,rabbitmq_shovel,rabbitmq_federation_management]."), 0o600))
-	env := []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "RABBITMQ_NODENAME=rabbit1@localhost", "RABBITMQ_MNESIA_BASE=" + dir,
+	env := []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "RABBITMQ_NODENAME=" + nodeName, "RABBITMQ_MNESIA_BASE=" + dir,
 		"RABBITMQ_CONFIG_FILE=" + dir + "/rabbitmq", "RABBITMQ_ENABLED_PLUGINS_FILE=" + dir + "/plugins", "RABBITMQ_PID_FILE=" + dir + "/pid",
 		"RABBITMQ_CONF_ENV_FILE=" + dir + "/none", "RABBITMQ_CONFIG_FILES=" + dir + "/none"}
 	server := exec.CommandContext(t.Context(), dir+"/rabbitmq-server")
 	server.Env, server.Stderr = append(os.Environ(), env...), os.Stderr
 	must(t, server.Start())
-	return installation{addresses[0], env, func() { _, _ = server.Process.Kill(), server.Wait() }}
+	return installation{addresses[0], addresses[1], env, func() { _, _ = server.Process.Kill(), server.Wait() }}
 }
 
 // run returns the standard output and the exit status of a line of shell.
 func (i installation) run(line string) (string, int) {
 	shell := exec.Command("bash", "-o", "pipefail", "-c", line)
-	shell.Env = append(os.Environ(), i.env...)
+	_, port, _ := net.SplitHostPort(i.http)
+	shell.Env = slices.Concat(os.Environ(), i.env, []string{"HTTP_PORT=" + port})
 	out, _ := shell.Output()
 	return string(out), shell.ProcessState.ExitCode()
 }
@@ -94,7 +100,11 @@ func TestCommands(t *testing.T) {
 	defer warren.stop()
 	rabbit.confirmOne(t)
 	warren.confirmOne(t)
-	script, err := os.ReadFile("testdata/commands.txt")
+	compareLines(t, "testdata/commands.txt", rabbit, warren)
+}
+
+func compareLines(t *testing.T, file string, rabbit, warren installation) {
+	script, err := os.ReadFile(file)
 	must(t, err)
 	rows := func(text string) []string {
 		return slices.Sorted(strings.Lines(strings.ReplaceAll(text, "\n,{", "\n{")))
