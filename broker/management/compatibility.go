@@ -131,8 +131,8 @@ const adminScriptPath = "/cli/rabbitmqadmin"
 // adminScript is a Python program, because installers run what they download from adminScriptPath.
 const adminScript = `#!/usr/bin/env python3
 raise SystemExit("""\
-Warren does not include rabbitmqadmin, but works with it. Install it from the RabbitMQ project or
-from your distribution, or use the warren command.""")
+Warren does not include this script, but works with it. Install it from the RabbitMQ project or
+from your distribution, or make a link named rabbitmqadmin to the warren binary.""")
 `
 
 func serveAdminScript(w http.ResponseWriter) {

@@ -23,7 +23,7 @@ RUN groupadd --system --non-unique --gid 999 rabbitmq \
  && chown -R rabbitmq:rabbitmq /etc/rabbitmq \
  && mkdir -p /opt/rabbitmq/sbin /opt/rabbitmq/plugins \
  && ln -s /opt/rabbitmq/plugins /plugins \
- && for name in rabbitmq-server rabbitmqctl rabbitmq-diagnostics rabbitmq-plugins; do \
+ && for name in rabbitmq-server rabbitmqctl rabbitmq-diagnostics rabbitmq-plugins rabbitmq-queues rabbitmq-upgrade rabbitmqadmin; do \
       ln -s warren /usr/local/bin/$name && ln -s /usr/local/bin/warren /opt/rabbitmq/sbin/$name || exit; \
     done
 ENV HOME=/var/lib/rabbitmq RABBITMQ_HOME=/opt/rabbitmq LANG=C.UTF-8 \

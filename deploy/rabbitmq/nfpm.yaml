@@ -12,6 +12,7 @@ description: |-
 depends: [passwd]
 provides: [rabbitmq-server]
 conflicts: [rabbitmq-server, warren]
+replaces: [rabbitmqadmin] # dpkg would otherwise refuse to install the link
 umask: 0o022
 contents:
   - src: ${STAGE}/warren
@@ -21,6 +22,9 @@ contents:
   - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmqctl}
   - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-diagnostics}
   - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-plugins}
+  - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-queues}
+  - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-upgrade}
+  - {type: symlink, src: warren, dst: /usr/bin/rabbitmqadmin}
   - {type: dir, dst: /etc/rabbitmq/conf.d}
   - src: deploy/rabbitmq/rabbitmq-server.service
     dst: /usr/lib/systemd/system/rabbitmq-server.service

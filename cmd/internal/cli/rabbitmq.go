@@ -10,12 +10,15 @@ import (
 	"syscall"
 
 	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/cmd/internal/cli/rabbitadmin"
 	"github.com/warrenmq/warren/cmd/internal/cli/rabbitctl"
 )
 
 // MainAs is like Main, but behaves as one of RabbitMQ's programs if path has its name.
 func MainAs(path string, args []string, std Streams) int {
 	switch program := filepath.Base(path); {
+	case program == rabbitadmin.Program:
+		return rabbitadmin.Main(args, rabbitadmin.Env{Getenv: os.Getenv, Version: server.Version(), In: std.In, Out: std.Out, Err: std.Err})
 	case program != rabbitMQServer && !rabbitctl.IsProgram(program):
 		return Main(args, std)
 	case runtime.GOOS != "linux":
