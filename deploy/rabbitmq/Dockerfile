@@ -18,6 +18,7 @@ COPY deploy/rabbitmq/docker-entrypoint.sh /usr/local/bin/
 RUN groupadd --system --non-unique --gid 999 rabbitmq \
  && useradd --system --non-unique --uid 999 --gid rabbitmq --home-dir /var/lib/rabbitmq rabbitmq \
  && install -d -o rabbitmq -g rabbitmq -m 1777 /var/lib/rabbitmq /var/log/rabbitmq /etc/rabbitmq /etc/rabbitmq/conf.d \
+      /bitnami /bitnami/rabbitmq /bitnami/rabbitmq/mnesia \
  && echo 'loopback_users.guest = false' >/etc/rabbitmq/conf.d/10-defaults.conf \
  && echo '[rabbitmq_management,rabbitmq_prometheus].' >/etc/rabbitmq/enabled_plugins \
  && chown -R rabbitmq:rabbitmq /etc/rabbitmq \
@@ -28,6 +29,8 @@ RUN groupadd --system --non-unique --gid 999 rabbitmq \
     done
 ENV HOME=/var/lib/rabbitmq RABBITMQ_HOME=/opt/rabbitmq LANG=C.UTF-8 \
     PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+# As in RabbitMQ's image, only the entry point changes the user.
+ENV RABBITMQ_KEEP_USER=true
 VOLUME /var/lib/rabbitmq
 EXPOSE 5671 5672 15671 15672 15691 15692
 ENTRYPOINT ["docker-entrypoint.sh"]

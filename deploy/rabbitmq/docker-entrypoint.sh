@@ -1,14 +1,26 @@
 #!/bin/sh
-# rabbitmq-server runs as the owner of its data directory. The engine creates a missing mount point for
-# root, so this script gives such directories to rabbitmq. It changes none of RabbitMQ's files.
+# Without RABBITMQ_KEEP_USER, rabbitmq-server runs as the owner of its data directory. The engine creates
+# a missing mount point for root, and a node that a script of root has started leaves root's files. This
+# script gives both away. It changes none of RabbitMQ's files.
 set -eu
 
+# reown DIRECTORY gives root's files in a data directory to the owner of that directory, or of its parent.
+reown() {
+	[ -d "$1" ] || return 0
+	model=$1
+	[ ! -O "$1" ] || model=$1/..
+	chown -hR --from=0 --reference="$model" "$1/" || true
+}
+
 if [ "${1-}" = rabbitmq-server ] && [ "$(id -u)" = 0 ]; then
+	unset RABBITMQ_KEEP_USER
 	base=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}
-	for dir in /var/lib/rabbitmq "$base" "$base"/*@* "${RABBITMQ_MNESIA_DIR-}"; do
-		[ -d "$dir" ] && [ -O "$dir" ] || continue
-		# A directory without files has no data. Some file systems have no owners.
-		[ -n "$(find "$dir" -type f -print -quit)" ] || chown rabbitmq:rabbitmq "$dir" || true
+	for dir in /var/lib/rabbitmq "$base" "$base"/*@* "${RABBITMQ_MNESIA_DIR-}" \
+		/bitnami /bitnami/rabbitmq /bitnami/rabbitmq/mnesia /bitnami/rabbitmq/mnesia/*@*; do
+		[ -d "$dir" ] || continue
+		[ ! -O "$dir" ] || chown rabbitmq:rabbitmq "$dir" || true # some file systems have no owners
+		reown "$dir/warren"
 	done
+	reown "${WARREN_DATA_DIR-}"
 fi
 exec "$@"

@@ -50,7 +50,7 @@ func serveAsRabbitMQ(ctx context.Context, args []string, std Streams) error {
 	if err == nil {
 		err = cmp.Or(site.ExportWarrenVariables(), site.CheckData())
 	}
-	if err == nil {
+	if err == nil && !site.KeepsUser() {
 		err = restartAsOwnerOf(site.DataDir())
 	}
 	if err != nil {

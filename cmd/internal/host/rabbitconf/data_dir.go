@@ -16,8 +16,13 @@ func (s Site) dataParents() []string {
 	}
 	base := cmp.Or(s.variable("MNESIA_BASE"), filepath.Join(s.home, "mnesia"))
 	list := []string{filepath.Join(base, s.NodeName()), base}
-	if s.variable("MNESIA_BASE") == "" {
-		list = append(list, s.home)
+	if s.variable("MNESIA_BASE") != "" {
+		return list
+	}
+	list = append(list, s.home)
+	isUsed := func(parent string) bool { return exists(filepath.Join(parent, "warren")) }
+	if s.bitnami.data != "" && !slices.ContainsFunc(list, isUsed) {
+		return []string{s.bitnami.data}
 	}
 	return list
 }
@@ -40,10 +45,13 @@ func (s Site) DataDir() string {
 		return dir
 	}
 	dirs := s.dataDirs()
-	if i := slices.IndexFunc(dirs, holdsWarren); i >= 0 {
-		return dirs[i]
+	wasReset := func(dir string) bool { return exists(filepath.Join(dir, "lock")) }
+	for _, isChosen := range []func(string) bool{holdsWarren, wasReset, exists} {
+		if i := slices.IndexFunc(dirs, isChosen); i >= 0 {
+			return dirs[i]
+		}
 	}
-	return dirs[max(0, slices.IndexFunc(dirs, exists))]
+	return dirs[0]
 }
 
 func holdsWarren(dir string) bool { return exists(filepath.Join(dir, "identity")) }

@@ -180,5 +180,5 @@ func (c *Config) expand() (err error) {
 			c.put(entry{strings.ToLower(name), value, variablePrefix + name})
 		}
 	}
-	return nil
+	return c.readBitnami()
 }

@@ -15,10 +15,16 @@ const variablePrefix = "RABBITMQ_"
 type Site struct {
 	env       map[string]string
 	etc, home string // the default directories for settings and for data
+	bitnami   bitnami
 }
 
 // Locate reads the NAME=VALUE entries of environ, and then rabbitmq-env.conf.
-func Locate(environ []string) (Site, error) { return locate(environ, "/etc/rabbitmq") }
+func Locate(environ []string) (Site, error) {
+	s, err := locate(environ, "/etc/rabbitmq")
+	mounts, _ := os.ReadFile("/proc/self/mountinfo") // other systems run no such containers
+	s.bitnami = findBitnami("/bitnami", string(mounts))
+	return s, err
+}
 
 // Beside is like Locate, for a given rabbitmq.conf whose directory has the site's other files.
 func Beside(file string, environ []string) (Site, error) {
@@ -67,6 +73,9 @@ func (s Site) variable(name string) string { return s.env[variablePrefix+name] }
 func (s Site) path(variable, file string) string {
 	return cmp.Or(s.variable(variable), filepath.Join(s.etc, file))
 }
+
+// KeepsUser reports whether a node that root starts stays root, even if another user owns its data.
+func (s Site) KeepsUser() bool { return s.variable("KEEP_USER") == "true" }
 
 // PIDFile returns the file that should hold the node's process ID, or "".
 func (s Site) PIDFile() string { return s.variable("PID_FILE") }

@@ -19,7 +19,7 @@ func (t *translator) checkVariables() {
 			t.refuse(e, "RabbitMQ no longer reads this variable; set ssl_options in rabbitmq.conf")
 		case name == "VM_MEMORY_HIGH_WATERMARK":
 			t.note(e, "RabbitMQ no longer reads this variable; set vm_memory_high_watermark in rabbitmq.conf")
-		case matches("USERNAME PASSWORD", name) && t.entries["default_pass"].key == "":
+		case matches("USERNAME PASSWORD", name) && !t.site.bitnami.mounted && t.entries["default_pass"].key == "":
 			t.note(e, "creates no user; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS")
 		}
 	}

@@ -103,11 +103,13 @@ example_08_testcontainers_go() {
 	fails refused client send $app
 }
 
-example_09_testcontainers_java_without_rabbitmqadmin() {
+example_09_testcontainers_java() {
 	start -e RABBITMQ_DEFAULT_USER=guest -e RABBITMQ_DEFAULT_PASS=guest
 	started
 	works $guest
 	[ "$(logged 'Server startup complete' | wc -l)" = 1 ]
+	inside rabbitmqadmin declare queue name=jobs durable=true
+	inside rabbitmqctl list_queues | grep ^jobs
 }
 
 example_10_testcontainers_dotnet() {
@@ -187,4 +189,59 @@ example_16_puppet_without_eval() {
 	[ "$(inside rabbitmqctl list_users -q --no-table-headers)" = $'app\t[administrator]' ]
 	fails authenticate_user inside rabbitmqctl eval 'ok.'
 	works $app
+}
+
+example_17_bitnami() {
+	mkdir inner outer
+	for volume in seventeen:/bitnami/rabbitmq/mnesia "$PWD/inner:/bitnami/rabbitmq/mnesia" "$PWD/outer:/bitnami"; do
+		start -e RABBITMQ_USERNAME=app -e RABBITMQ_PASSWORD=secret -v "$volume"
+		started
+		fails 403 client send $guest
+		survives $app
+		inside grep -P '^Uid:\t999\t' /proc/1/status
+		inside rabbitmqctl ping
+		remove
+	done
+	start -e RABBITMQ_USERNAME=app -e RABBITMQ_PASSWORD=secret
+	started
+	logged 'creates no user'
+}
+
+example_18_root_without_the_entry_point() {
+	echo 'rabbitmq-server & wait' >init
+	start -v eighteen:/var/lib/rabbitmq -v "$PWD/init:/init" --entrypoint '["sh", "/init"]' -e RABBITMQ_PID_FILE=/tmp/pid
+	started
+	inside sh -c 'readlink /proc/$(cat /tmp/pid)/fd/1'
+	client send $guest
+	remove
+	start -v eighteen:/var/lib/rabbitmq
+	started
+	inside grep -P '^Uid:\t999\t' /proc/1/status
+	client receive $guest
+}
+
+example_19_directory_of_root_with_files() {
+	mkdir -m 700 data
+	touch data/.gitkeep data/.erlang.cookie
+	start -v "$PWD/data:/var/lib/rabbitmq"
+	started
+	inside grep -P '^Uid:\t999\t' /proc/1/status
+	[ -O data/.erlang.cookie ]
+	client send $guest
+	remove
+	chown -R 0:0 data # as a node that ran as root leaves it
+	start "${options[@]}"
+	started
+	inside grep -P '^Uid:\t999\t' /proc/1/status
+	client receive $guest
+}
+
+example_20_hooks_and_resets() {
+	start
+	started
+	client send $guest
+	inside sh -ec 'rabbitmq-queues check_if_node_is_quorum_critical; rabbitmq-upgrade await_online_quorum_plus_one
+		rabbitmqctl stop_app; rabbitmqctl reset; rabbitmqctl start_app'
+	fails 404 client receive $guest
+	works $guest
 }
