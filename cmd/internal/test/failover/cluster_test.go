@@ -31,8 +31,8 @@ var (
 // TestMain runs the warren command if the test binary has that name. The binary thus contains all the
 // code under test, and go test cannot reuse a result after a change to it.
 func TestMain(m *testing.M) {
-	if filepath.Base(os.Args[0]) == commandName() {
-		os.Exit(cli.Main(os.Args[1:], cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
+	if name := filepath.Base(os.Args[0]); name == commandName() || name == "rabbitmq-server" || name == "rabbitmqctl" {
+		os.Exit(cli.MainAs(name, os.Args[1:], cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
 	}
 	flag.Parse()
 	os.Exit(run(m))
