@@ -40,7 +40,7 @@ func FuzzNamesAndQuery(f *testing.F) {
 		}
 		c.Queues = slices.Values(queues)
 		h := NewHandler(Config{MaxObjects: len(seen), Census: func() *census.Broker { return c },
-			Node: func(context.Context) Node { return Node{Name: a, ClusterName: b, Version: vhost} }})
+			Node: func(context.Context) Node { return Node{ID: a, ClusterName: b, Version: vhost} }})
 		for path, series := range map[string]string{Path: "\nwarren_per_queue_consumers{", PerObjectPath: "\nrabbitmq_queue_messages{"} {
 			if w := get(h, path, query); w.Code != http.StatusOK || strings.Count(w.Body.String(), series) != len(seen) {
 				t.Errorf("%s: got status %d, want 200 and %d queues in %s", path, w.Code, len(seen), w.Body)

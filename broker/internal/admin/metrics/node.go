@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"runtime"
 
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
@@ -9,7 +10,8 @@ import (
 
 // Node describes this node. None of it needs a leader.
 type Node struct {
-	Name, Version          string
+	Name                   string // replaces the name that is derived from ID, unless it is ""
+	ID, Version            string
 	ClusterName, ClusterID string
 	Ready                  bool
 
@@ -94,7 +96,7 @@ var nodeFigures = []figure[Node]{
 func (s *scrape) node(n *Node) {
 	identity, _ := s.metric(definition{"rabbitmq_identity_info", everyFamily, "Always 1. The labels name the node and its cluster."},
 		"rabbitmq_node", "rabbitmq_cluster", "rabbitmq_cluster_permanent_id", "rabbitmq_endpoint")
-	identity(1, labelValue(n.Name), labelValue(n.ClusterName), labelValue(n.ClusterID), string(s.endpoint))
+	identity(1, labelValue(cmp.Or(n.Name, nodeinfo.NamePrefix+n.ID)), labelValue(n.ClusterName), labelValue(n.ClusterID), string(s.endpoint))
 	build, _ := s.metric(definition{"rabbitmq_build_info", everyFamily,
 		"Always 1. The labels hold the compatible RabbitMQ version, Warren's version (twice) and Go's."},
 		"rabbitmq_version", "prometheus_plugin_version", "prometheus_client_version", "erlang_version")
