@@ -111,7 +111,7 @@ func (s Site) ReadConfig() (*Config, error) {
 		}
 	}
 	c.readVariables()
-	return c, nil
+	return c, c.readBitnami()
 }
 
 func (c *Config) readMatches(pattern string) error {
