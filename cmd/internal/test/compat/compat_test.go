@@ -120,6 +120,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkRequeues(t, n, level)
 	checkUnseen(t, n, level)
 	checkHeld(t, n, level)
+	checkEarlierTTL(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)

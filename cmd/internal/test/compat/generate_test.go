@@ -60,6 +60,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 
 	writeRestore(t, binary, w)
 	writeRecovery(t, w, v)
+	writeEarlierTTL(t, w)
 	writeAnnotations(t, w, v)
 	writeRequeues(t, w, v)
 	writeClients(t, w, v)

@@ -240,7 +240,7 @@ func publishSameKey(s *session, id string) {
 }
 
 func writePolicies(s *session) {
-	s.queue("governed", nil, "a", "b", "c", "d")
+	s.queue("governed", table{"x-message-ttl": hour}, "a", "b", "c", "d")
 	for _, p := range []client.Policy{
 		{Name: "queues", Pattern: "^governed$", ApplyTo: "queues", Priority: 2, Definition: table{"max-length": 3, "message-ttl": hour}},
 		{Name: "outranked", Pattern: "^governed$", Priority: 1, Definition: table{"max-length": 1}},
