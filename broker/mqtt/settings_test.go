@@ -126,3 +126,18 @@ func TestTimestampsKeepMQTTFeatures(t *testing.T) {
 		c.equal(m.Headers["timestamp_in_ms"] != nil, true)
 	}, func(c *server.Config) { c.Broker.Timestamps = "missing" })
 }
+
+func TestDotsCanSeparateLevels(t *testing.T) {
+	run(t, func(c *cluster) {
+		clients := map[*client]int{}
+		for filter, want := range map[string]int{"a/b/c": 1, "a.b/+": 1, "a/+": 0, "$share/x.y/a.b.c": 1, "+/g": 1} {
+			k := c.connect(filter)
+			k.subscribe(filter, 1)
+			clients[k] = want
+		}
+		c.connect("p").publish("a/b.c", 1, "m").publish("spBv1.0/g", 1, "m").drain()
+		for k, want := range clients {
+			c.equal(len(k.receive()), want)
+		}
+	}, func(c *server.Config) { c.MQTT.DotsSeparate = true })
+}

@@ -161,6 +161,16 @@ func (f *furtherPorts) bound() (list []Listener) {
 	return list
 }
 
+// addressOf returns the address of a protocol's first listener, or "".
+func (f *furtherPorts) addressOf(protocol string) string {
+	for _, l := range f.bound() {
+		if l.Protocol == protocol {
+			return l.Addr
+		}
+	}
+	return ""
+}
+
 // describe returns the listeners for the node's report.
 func (f *furtherPorts) describe() (list []nodeinfo.Listener) {
 	for _, l := range f.bound() {

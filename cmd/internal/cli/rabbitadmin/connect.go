@@ -65,7 +65,7 @@ func (c *call) readSettings(text string) error {
 	wanted := cmp.Or(c.options["node"], "default")
 	known := parameters(version1().options + " " + version2().options)
 	section, found := "", wanted == "default"
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, "["); ok {
 			name, _, _ = strings.Cut(name, "]")

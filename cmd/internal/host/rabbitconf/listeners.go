@@ -205,7 +205,7 @@ func (t *translator) listen(protocol, tlsPrefix string, addresses ...entry) {
 		t.ports = append(t.ports, port{protocol, address, tlsPrefix != ""})
 		own, taken := t.Settings[protocol+"-addr"]
 		// Only the ports in --listen can close while the node runs, as those of plugins must.
-		hasFlag := matches("amqp amqps", protocol) || protocol == "http" && t.hasManagement() ||
+		hasFlag := matches("amqp amqps", protocol) || protocol == "http" && (t.hasManagement() || t.site.env["WARREN_HTTP_ADDR"] != "") ||
 			t.target == WarrenServe && matches("http mqtt mqtts stomp stomps metrics", protocol)
 		switch {
 		case !ok:

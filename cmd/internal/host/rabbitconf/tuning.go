@@ -73,8 +73,8 @@ func duration(keys, name string, unit, least, most time.Duration) rule {
 
 // size returns a value in bytes. As in RabbitMQ, and unlike in Warren's flags, K and M are powers of 1000.
 func (t *translator) size(e entry) uint64 {
-	n, err := humanize.ParseBytes(e.value)
-	if err != nil || strings.Contains(e.value, ",") {
+	n, ok := ParseSize(e.value)
+	if !ok {
 		t.refuse(e, "must be a size, such as 1048576, 500MB or 2GiB")
 	}
 	return n

@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/cluster/loopback"
+	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
+)
+
+// withPorts gives the management API and the metrics fixed ports, and returns their addresses.
+func (s *rabbitSite) withPorts() (management, metrics string) {
+	addresses, err := loopback.Addresses(2)
+	proctest.Must(s.t, err)
+	port := func(i int) string { _, p, _ := net.SplitHostPort(addresses[i]); return p }
+	s.write("CONFIG_FILES/ports.conf", "management.tcp.port = "+port(0)+"\nprometheus.tcp.ip = 127.0.0.1\nprometheus.tcp.port = "+port(1))
+	return addresses[0], addresses[1]
+}
+
+// fromPage sends a request as a page of another site, and requires a status and a part of the response.
+func (s *rabbitSite) fromPage(origin, method, url, body string, status int, want string) {
+	s.t.Helper()
+	request, err := http.NewRequest(method, "http://"+url, strings.NewReader(body))
+	proctest.Must(s.t, err)
+	request.Header.Set("Origin", origin)
+	request.Close = true
+	r, err := http.DefaultClient.Do(request)
+	proctest.Must(s.t, err)
+	defer r.Body.Close()
+	var got strings.Builder
+	proctest.Must(s.t, r.Header.Write(&got))
+	if _, err := io.Copy(&got, r.Body); err != nil || r.StatusCode != status || !strings.Contains(got.String(), want) {
+		s.t.Errorf("%s %s: got %d, %v and %.600q, want %d and %q", method, url, r.StatusCode, err, &got, status, want)
+	}
+}
+
+func TestRabbitMQSettingsReachEveryVhost(t *testing.T) {
+	t.Parallel()
+	s := newRabbitSite(t, "default_queue_type = quorum\nquorum_queue.property_equivalence.relaxed_checks_on_redeclaration = true\n"+
+		"default_limits.vhosts.1.max_queues = 1\ndefault_policies.operator.cap.max_length = 5")
+	address, _ := s.withPorts()
+	defer s.start()()
+	api := "guest:guest@" + address + "/api/"
+	s.fromPage("", "PUT", api+"vhosts/added", "{}", 201, "")
+	s.fromPage("", "POST", api+"definitions", `{"vhosts": [{"name": "imported"}, {"name": "own", "default_queue_type": "classic"}]}`, 204, "")
+	for vhost, kind := range map[string]string{"%2F": "quorum", "added": "quorum", "imported": "quorum", "own": "classic"} {
+		s.fromPage("", "PUT", api+"vhosts/"+vhost, `{"description": "changed"}`, 204, "")
+		queue := api + "queues/" + vhost + "/q"
+		s.fromPage("", "PUT", queue, `{"durable": true}`, 201, "")
+		s.fromPage("", "PUT", queue, `{"durable": true, "arguments": {"x-queue-type": "classic"}}`, 204, "")
+		s.fromPage("", "GET", queue, "", 200, `"type":"`+kind+`"`)
+		s.fromPage("", "GET", queue, "", 200, `"max-length":5`)
+		s.fromPage("", "PUT", queue+"2", `{"durable": true}`, 400, "limit")
+	}
+}
+
+func TestRabbitMQSettingsForTheWeb(t *testing.T) {
+	t.Parallel()
+	const origin = "https://ops.example"
+	s := newRabbitSite(t, "management.path_prefix = /api\nmanagement.cors.allow_origins.1 = "+origin+
+		"\nmanagement.csp.policy = a, b\nprometheus.path = /own")
+	address, metrics := s.withPorts()
+	defer s.start("RABBITMQ_ENABLED_PLUGINS=rabbitmq_management,rabbitmq_prometheus")()
+	api := "guest:guest@" + address + "/api"
+	s.fromPage(origin, "GET", api+"/api/vhosts/%2F", "", 200, "Allow-Origin: "+origin)
+	s.fromPage(origin, "OPTIONS", address+"/api/vhosts/a", "", 200, "Max-Age: 1800")
+	s.fromPage(origin, "PUT", api+"/vhosts/a", "{}", 201, "")
+	s.fromPage("https://other.example", "PUT", api+"/vhosts/b", "{}", 403, "")
+	s.fromPage("", "GET", address+"/api/", "", 200, "Content-Security-Policy: a, b\r\n")
+	s.fromPage("", "GET", address+"/metrics", "", 401, "")
+	s.fromPage("", "GET", metrics+"/own", "", 200, "rabbitmq_identity_info")
+	s.fromPage("", "GET", metrics+"/own/../api/users", "", 404, "")
+}
+
+func TestManagementPluginChangesOnARunningNode(t *testing.T) {
+	t.Parallel()
+	s := newRabbitSite(t, "auth_mechanisms.1 = EXTERNAL")
+	address, _ := s.withPorts()
+	stop := s.start()
+	s.fromPage("", "GET", "guest:guest@"+address+"/api/backup", "", 401, "password guest")
+	s.ctl("add_user ops secret", 0, "")
+	s.ctl("set_user_tags ops monitoring", 0, "")
+	s.fromPage("", "GET", "ops:secret@"+address+"/v1/cluster", "", 200, address) // the command line finds the port there
+	for _, line := range []string{"enable", "disable"} {
+		plugins := s.server()
+		plugins.Args = []string{"rabbitmq-plugins", line, "rabbitmq_management"}
+		if out, err := plugins.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", line, err, out)
+		}
+		s.fromPage("", "GET", "ops:secret@"+address+"/api/whoami", "", 200, "ops")
+		stop()
+		stop = s.start()
+	}
+	stop()
+	s.start("WARREN_HTTP_ADDR=" + address)()
+}
+
+func TestOnlyNewNodesGetRabbitMQsDefaults(t *testing.T) {
+	t.Parallel()
+	s := newRabbitSite(t, "")
+	address, _ := s.withPorts()
+	declare := func(queue, arguments string) (log string) {
+		stop := s.start("RABBITMQ_ENABLED_PLUGINS=rabbitmq_mqtt")
+		url := "guest:guest@" + address + "/api/queues/%2F/" + queue
+		s.fromPage("", "PUT", url, `{"durable": true}`, 201, "")
+		s.fromPage("", "GET", url, "", 200, `"arguments":`+arguments)
+		return stop()
+	}
+	declare("first", `{"x-queue-type":"classic"}`)
+	declare("restarted", `{"x-queue-type":"classic"}`)
+	proctest.Must(t, os.Remove(filepath.Join(adminsocket.Dir(filepath.Join(s.dir, "MNESIA_BASE", "warren")), "rabbitmq-defaults")))
+	if log := declare("upgraded", "{}"); !strings.Contains(log, "WARREN_MQTT_DOTS=separator") {
+		t.Errorf("the log does not name the setting:\n%s", log)
+	}
+}
+
+func TestConvertedSettingsKeepTheirMeaning(t *testing.T) {
+	s := newRabbitSite(t, "default_queue_type = quorum\nmanagement.csp.policy = a, b\nprometheus.return_per_object_metrics = true\n"+
+		`default_limits.vhosts.1.pattern = ^\d,"`+"\ndefault_limits.vhosts.1.max_queues = 1")
+	s.write("warren.toml", warren(t, "", "convert-config", s.dir+"/CONFIG_FILE"))
+	got, err := parseServe([]string{"--config", s.dir + "/warren.toml"})
+	proctest.Must(t, err)
+	if got.Problems() != nil || got.DefaultQueueType != "quorum" || !got.MetricsPerObject || len(got.HTTPHeaders) != 1 ||
+		got.VhostDefaults != `[{"vhosts":"^\\d,\"","limits":{"max-queues":1}}]` {
+		t.Errorf("got the problems %v with %+v, %+v and %+v", got.Problems(), got.Definitions, got.Metrics, got.Web)
+	}
+}
