@@ -161,10 +161,10 @@ func (f *furtherPorts) bound() (list []Listener) {
 	return list
 }
 
-// addressOf returns the address of a protocol's first listener, or "".
-func (f *furtherPorts) addressOf(protocol string) string {
+// addressOf returns the address of a port's first listener without TLS, or "".
+func (f *furtherPorts) addressOf(port portID) string {
 	for _, l := range f.bound() {
-		if l.Protocol == protocol {
+		if p := listenerProtocols[l.Protocol]; p.port == port && !p.onlyTLS {
 			return l.Addr
 		}
 	}

@@ -238,7 +238,7 @@ func (s *Server) open() (err error) {
 	c.Cluster.Clients = cluster.Addresses{Native: cmp.Or(c.NativeAdvertise, s.NativeAddr()),
 		AMQP: cmp.Or(c.AMQPAdvertise, s.AMQPAddr()), HTTP: cmp.Or(c.HTTPAdvertise, s.HTTPAddr())}
 	if c.Cluster.BootstrapExpect <= 1 && len(c.Cluster.Join) == 0 { // the command line finds the API by this address
-		c.Cluster.Clients.HTTP = cmp.Or(c.Cluster.Clients.HTTP, s.ports.further.addressOf("http"))
+		c.Cluster.Clients.HTTP = cmp.Or(c.Cluster.Clients.HTTP, s.ports.further.addressOf(httpPort))
 	}
 	if s.node, err = cluster.Open(c.Cluster); err != nil {
 		return err

@@ -26,6 +26,5 @@ func (l *Login) kind() string {
 
 // administersAsGuest reports whether a login has the well-known password, on a port for administration.
 func (l *Login) administersAsGuest() bool {
-	p := protocols.Named(l.Protocol)
-	return l.Method == ByPassword && l.Secret == Guest && (p == protocols.HTTP || p == protocols.Native)
+	return l.Method == ByPassword && l.Secret == Guest && protocols.Named(l.Protocol).Administers()
 }

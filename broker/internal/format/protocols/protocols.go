@@ -42,11 +42,12 @@ var table = [Count]struct {
 	namesFullQueues         bool
 	alwaysConfirms          bool
 	onlyForwards            bool
+	administers             bool
 }{
 	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
 	Native: {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true,
-		alwaysConfirms: true},
-	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true, alwaysConfirms: true},
+		alwaysConfirms: true, administers: true},
+	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true, alwaysConfirms: true, administers: true},
 	Direct:  {name: "Direct 0-9-1", auditsDeletions: true, showsConsumers: true, onlyForwards: true},
 	Unknown: {auditsDeletions: true},
 	AMQP10:  {name: "AMQP 1-0", label: "amqp10", eventName: "{1,0}", hasLinks: true, namesFullQueues: true},
@@ -138,3 +139,6 @@ func (p Protocol) SubscribesToExchanges() bool { return p == AMQP10 || p.IsSTOMP
 
 // OnlyForwards reports whether the protocol's clients show their deliveries to no application.
 func (p Protocol) OnlyForwards() bool { return table[p].onlyForwards }
+
+// Administers reports whether clients can manage users and the cluster with the protocol.
+func (p Protocol) Administers() bool { return table[p].administers }

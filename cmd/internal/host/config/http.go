@@ -2,9 +2,8 @@ package config
 
 import (
 	"net/http"
+	"regexp"
 	"strings"
-
-	"golang.org/x/net/http/httpguts"
 
 	"github.com/warrenmq/warren/broker/server"
 )
@@ -17,6 +16,8 @@ type Web struct {
 	CORSMaxAge     Duration `name:"cors-max-age" env:"WARREN_CORS_MAX_AGE" default:"30m" group:"Clients" help:"How long a browser may remember that --cors-origins allows a request."`
 }
 
+var headerName = regexp.MustCompile(`^[\w-]+$`)
+
 func cutHeader(item string) (name, value string) {
 	name, value, _ = strings.Cut(item, ":")
 	return strings.TrimSpace(name), strings.TrimSpace(value)
@@ -25,7 +26,7 @@ func cutHeader(item string) (name, value string) {
 func (s *Serve) checkHTTP(c *check) {
 	c.duration("cors-max-age", s.CORSMaxAge, 0)
 	for _, item := range s.HTTPHeaders {
-		if name, value := cutHeader(item); value == "" || !httpguts.ValidHeaderFieldName(name) {
+		if name, value := cutHeader(item); value == "" || !headerName.MatchString(name) {
 			c.add("http-headers", `%q must be NAME:VALUE; write a comma in a value as \,`, item)
 		}
 	}
