@@ -168,9 +168,11 @@ func TestDurationsAsArguments(t *testing.T) {
 
 		s.check(s.conn.PutPolicy(s.ctx, client.Policy{Name: "p", Pattern: "^q$",
 			Definition: table{"message-ttl": time.Second, "max-age": time.Hour}}))
+		_, err := s.ch.Publish(s.ctx, "", "q", client.Message{Body: []byte("expires")})
+		s.check(err)
 		s.advance()
 		s.advance()
-		s.expectReady("q")
+		s.expectReady("q", "") // the message from before the policy
 	})
 }
 

@@ -143,9 +143,8 @@ func TestPolicyLimitAppliesToExistingMessages(t *testing.T) {
 	})
 }
 
-// A TTL that a policy adds or changes applies to existing messages, counted from when they were
-// enqueued. An unacknowledged message expires only when it is requeued.
-func TestPolicyTTLAppliesToExistingMessages(t *testing.T) {
+// A TTL that a policy adds or shortens applies only to later messages, which expire behind the others.
+func TestPolicyTTLSparesExistingMessages(t *testing.T) {
 	withChannel(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
 		p := operator(t)
 		for suffix, arguments := range map[string]amqp091.Map{"K": {}, "Q": {"x-queue-type": "quorum"}, "limited": {"x-max-length": int64(1000)}} {
@@ -162,13 +161,13 @@ func TestPolicyTTLAppliesToExistingMessages(t *testing.T) {
 			p.set(suffix, fsm.PutPolicy{}, amqp091.Map{"message-ttl": int64(time.Hour / time.Millisecond)})
 			ch.ExpectDepth(q, 298)
 			p.set(suffix, fsm.PutPolicy{Operator: true}, amqp091.Map{"message-ttl": int64(0)})
-			other.Ack(held[0].Tag, false) // the consumer gets nothing more: messages already loaded for it have expired too
-			other.Quiet()
-			ch.ExpectDepth(dead, 298)
-			other.Nack(held[1].Tag, true, true)
-			ch.ExpectDepth(dead, 299)
-			other.Quiet()
+			ch.Put("", q, "later")
+			ch.ExpectDepth(dead, 1)
+			other.Ack(held[0].Tag, false)
+			other.ExpectBodies("2")
 			other.Leave()
+			ch.ExpectDepth(q, 299)
+			ch.ExpectDepth(dead, 1)
 		}
 	})
 }

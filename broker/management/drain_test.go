@@ -344,9 +344,9 @@ func TestDrainOfRetryQueues(t *testing.T) {
 		ch.Nack(ch.MustGet("argument").Tag, false, true) // as a tool does to look at it
 		o.drain("argument", "waiting ttl_pending")
 
-		o.backlog(ch, "policy", 1, nil)
 		o.api.Must(http.MethodPut, "/api/policies/%2F/p",
 			`{"pattern":"^policy$","definition":{"message-ttl":600000,"dead-letter-exchange":""}}`)
+		o.backlog(ch, "policy", 1, nil)
 		o.drain("policy", "waiting ttl_pending")
 
 		o.backlog(ch, "message", 0, amqp091.Map{"x-dead-letter-exchange": "amq.fanout"})

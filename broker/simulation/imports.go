@@ -21,7 +21,8 @@ const importedVhost = "imported"
 // definitionsTemplate takes the number of the import. A message published to the exchange "later"
 // is delayed and hashed to one of two queues, from which shovels move it to the queue "out". One of
 // them does so through a federation link, into whose queue it puts the message. The link also feeds
-// the queue "small", which is often full, and whose messages expire into "late".
+// the queue "small", which is often full, and whose messages expire into "late". Each import gives
+// "out" another TTL of over a month, which its messages keep.
 const definitionsTemplate = `{
 "global_parameters": [{"name": "import-%[1]d", "value": %[1]d}, {"name": "cluster_name", "value": "simulated"}],
 "vhosts": [{"name": "imported", "description": "import %[1]d", "default_queue_type": "quorum",
@@ -35,7 +36,8 @@ const definitionsTemplate = `{
 	{"vhost": "imported", "name": "small", "durable": true, "arguments": {"x-max-length": 1, "x-overflow": "reject-publish",
 		"x-message-ttl": 500, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "late"}},
 	{"vhost": "imported", "name": "out", "durable": true}],
-"policies": [{"vhost": "imported", "name": "f", "pattern": "^amq.fanout", "definition": {"federation-upstream": "u"}}],
+"policies": [{"vhost": "imported", "name": "f", "pattern": "^amq.fanout", "definition": {"federation-upstream": "u"}},
+	{"vhost": "imported", "name": "ttl", "pattern": "^out$", "definition": {"message-ttl": 3000000%03[1]d}}],
 "bindings": [
 	{"vhost": "imported", "source": "amq.fanout", "destination": "small", "destination_type": "queue", "routing_key": ""},
 	{"vhost": "imported", "source": "amq.fanout", "destination": "out", "destination_type": "queue", "routing_key": ""},

@@ -89,6 +89,11 @@ func TestOverviewChartsAndReducedPage(t *testing.T) {
 
 func expectRetryQueueToWait(c *cluster, b *tab) {
 	c.api("PUT", "policies/%2F/retry", `{"pattern":"img","definition":{"message-ttl":3600000,"dead-letter-exchange":""}}`)
+	c.api("DELETE", "queues/%2F/"+segment(markup)+"/contents", "") // only later messages get the TTL
+	for range 7 {
+		c.api("POST", "exchanges/%2F/amq.default/publish",
+			`{"routing_key":`+quote(markup)+`,"payload":"x","payload_encoding":"string","properties":{}}`)
+	}
 	b.visit("#/")
 	b.see("Ready 7 messages")
 	b.seeNo("not draining")

@@ -108,7 +108,7 @@ function risks({ counts }) {
     counts.users?.updated > 0 &&
       'Replaced users get the passwords and tags in the file. If you are one of them, that can lock you out.',
     (changes('policies') || changes('parameters')) &&
-      'A policy with a TTL or a length limit drops messages that are already queued.',
+      'A policy with a length limit drops messages that are already queued.',
     changes('parameters') && 'Shovels start at once, with the URIs in the file.',
   ].filter(Boolean);
   return [

@@ -103,7 +103,7 @@ function losses(definition) {
   const removed = 'are dropped or dead-lettered';
   const unless = 'unless the queue’s overflow mode rejects publishes instead';
   const effects = {
-    'message-ttl': () => `Messages older than ${duration(number('message-ttl'))} ${removed}.`,
+    'message-ttl': () => `New messages ${removed} after ${duration(number('message-ttl'))}.`,
     'max-length': () =>
       `Beyond ${plural(number('max-length'), 'message')}, the oldest ${removed}, ${unless}.`,
     'max-length-bytes': () =>

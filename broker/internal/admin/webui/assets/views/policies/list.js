@@ -130,7 +130,7 @@ function deletePolicy(page, kind, { vhost, name, definition }) {
       h(
         'p',
         {},
-        `The next matching ${kind.noun} takes its place. If that has a TTL or a length limit, it can drop messages that are already queued.`,
+        `The next matching ${kind.noun} takes its place. If that has a length limit, it can drop messages that are already queued.`,
       ),
     ],
     submit: 'Delete',
