@@ -65,7 +65,7 @@ func (c *call) readSettings(text string) error {
 	wanted := cmp.Or(c.options["node"], "default")
 	known := parameters(version1().options + " " + version2().options)
 	section, found := "", wanted == "default"
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+	for i, line := range strings.Split(strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text), "\n") {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, "["); ok {
 			name, _, _ = strings.Cut(name, "]")
@@ -80,6 +80,10 @@ func (c *call) readSettings(text string) error {
 		key, value := strings.TrimSpace(line[:max(at, 0)]), strings.TrimSpace(line[at+1:])
 		if fileKeys[key] == "" && !slices.ContainsFunc(known, func(p parameter) bool { return p.key == key }) {
 			return fmt.Errorf("line %d: unknown setting %q; correct or remove it", i+1, key)
+		}
+		if key != "password" && unquote(value) == value { // a comment may follow
+			value, _, _ = strings.Cut(value, " #")
+			value = strings.TrimSpace(value)
 		}
 		c.setDefault(cmp.Or(fileKeys[key], key), unquote(value))
 	}
