@@ -48,7 +48,7 @@ func (k *memberLink) login(lane uint64, r *link.Request) {
 	var id *auth.Identity
 	var err error
 	login := *r.Login
-	answer.Name = selectMQTTVhost(l.machine, r, &login)
+	answer.Name, answer.RabbitMQDefaults = selectMQTTVhost(l.machine, r, &login), l.machine.HasRabbitMQDefaults()
 	if id, answer.LoginError = l.control.authenticate(l.links.context, login); id != nil {
 		answer.Identity, err = id.MarshalBinary()
 	}

@@ -11,8 +11,17 @@ type Defaults struct {
 	NewVhost func(name string) []Change
 }
 
+// currentDefaults adds what the state implies to the configured defaults.
+func (l *leadership) currentDefaults() Defaults {
+	d := l.defaults
+	if d.QueueType == "" && l.machine.HasRabbitMQDefaults() {
+		d.QueueType = "classic"
+	}
+	return d
+}
+
 // Defaults returns the leader's settings. NewVhost is not nil.
-func (i *Importer) Defaults() Defaults { return i.leadership.defaults }
+func (i *Importer) Defaults() Defaults { return i.leadership.currentDefaults() }
 
 // DefaultQueueType returns the leader's [Defaults.QueueType].
-func (i *Inspection) DefaultQueueType() string { return i.leadership.defaults.QueueType }
+func (i *Inspection) DefaultQueueType() string { return i.leadership.currentDefaults().QueueType }

@@ -186,7 +186,8 @@ func (s *Session) DeclareQueue(ctx context.Context, q Queue) (QueueState, error)
 	}
 	c := fsm.PutQueue{Vhost: s.Vhost.Number, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
 		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Owner: ownerOf(s)}
-	s.machine.ApplyQueueDefaults(&c, s.leadership.defaults.QueueType, s.leadership.defaults.RelaxedRedeclare)
+	defaults := s.leadership.currentDefaults()
+	s.machine.ApplyQueueDefaults(&c, defaults.QueueType, defaults.RelaxedRedeclare)
 	var ignored error
 	if len(q.Arguments) > 0 {
 		ignored = resultError(s.machine.CheckIgnoredArguments(&c))

@@ -105,6 +105,9 @@ func (s *state) checkEmpty(replace bool) Result {
 	if _, ok := s.parameters.Get(0, "", LoadRecordParameter); ok {
 		parameters--
 	}
+	if _, ok := s.parameters.Get(0, "", RabbitMQDefaultsParameter); ok && s.featureLevel >= feature.RabbitMQDefaults {
+		parameters--
+	}
 	var found []string
 	for _, c := range []struct {
 		kind  string

@@ -50,6 +50,9 @@ func (n *connection) openChannel(number uint16) error {
 		return exceptionOf(err, amqp091.ChannelOpenID)
 	}
 	n.send(number, &amqp091.ChannelOpenOk{})
+	if count := n.server.config.Prefetch; count > 0 {
+		return c.DoQuick(0, func() error { c.Qos(uint32(count), false); return nil })
+	}
 	return nil
 }
 

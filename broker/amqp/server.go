@@ -23,6 +23,8 @@ type Config struct {
 	Heartbeat uint16
 	// NoHeartbeat offers 0 in place of Heartbeat. A client can still ask for heartbeats.
 	NoHeartbeat bool
+	// Prefetch is the prefetch count of consumers until their channel sets another. Zero is unlimited.
+	Prefetch uint16
 	// MaxMessage is the largest message body, in bytes. The default is 128 MiB, and values above
 	// 512 MiB are reduced to that.
 	MaxMessage uint64

@@ -39,11 +39,18 @@ func (n *connection) connect(p *mqtt.Packet) error {
 		return err
 	}
 	login := n.credentials(p.Login)
-	id, vhost, refused := n.LoginMQTT(login, p.Login.User)
+	id, decided, refused := n.LoginMQTT(login, p.Login.User)
 	if refused != nil {
 		return refused
 	}
-	n.vhost = cmp.Or(vhost, n.vhost)
+	n.vhost = cmp.Or(decided.Vhost, n.vhost)
+	n.dotsSeparate = n.server.config.Dots == "separator" || n.server.config.Dots == "" && decided.RabbitMQDefaults
+	if p.Login.Will != nil && (n.dotsSeparate || n.server.config.NoRetained) {
+		n.adapt(p)
+		if command, err = n.negotiate(p); err != nil {
+			return err
+		}
+	}
 	keepAlive := p.Login.KeepAlive
 	if limit := uint16(min(n.server.config.MaxKeepAlive/time.Second, math.MaxUint16)); limit > 0 && n.version == mqtt.V5 {
 		keepAlive = min(cmp.Or(keepAlive, limit), limit)

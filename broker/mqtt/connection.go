@@ -34,6 +34,7 @@ type connection struct {
 	vhost, client      string
 	expiry             uint32 // seconds
 	hasWill, connected bool
+	dotsSeparate       bool
 	bridge             bool // its subscriptions have No Local and Retain As Published
 
 	// Only the reader uses these fields.
@@ -85,7 +86,6 @@ func (n *connection) run() {
 	err := n.reader.Next(&p)
 	n.version = n.reader.Version
 	if err == nil {
-		n.server.config.adapt(&p)
 		err = n.connect(&p)
 	}
 	for packets := 1; err == nil; packets++ {
@@ -93,7 +93,7 @@ func (n *connection) run() {
 			runtime.Gosched()
 		}
 		if err = n.reader.Next(&p); err == nil {
-			n.server.config.adapt(&p)
+			n.adapt(&p)
 			err = n.serve(&p)
 		}
 		if n.Context().Err() != nil { // nothing may be published after a refusal that closes the connection

@@ -29,7 +29,7 @@ type Config struct {
 	Prefetch         int           // unacknowledged deliveries; 0 selects a default for each version
 	MaxPacket        int           // bytes, after CONNECT; 0 derives it from MaxMessage
 	DropUnauthorized bool          // a forbidden publish never closes the connection
-	DotsSeparate     bool          // a dot in a topic or a filter means a slash
+	Dots             string        // see server.MQTT
 	NoRetained       bool          // the retain flag is ignored
 	WebSocketOrigins []string
 }

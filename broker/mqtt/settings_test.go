@@ -139,5 +139,5 @@ func TestDotsCanSeparateLevels(t *testing.T) {
 		for k, want := range clients {
 			c.equal(len(k.receive()), want)
 		}
-	}, func(c *server.Config) { c.MQTT.DotsSeparate = true })
+	}, func(c *server.Config) { c.MQTT.Dots = "separator" })
 }

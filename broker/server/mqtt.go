@@ -29,8 +29,9 @@ type MQTT struct {
 	MaxPacket int
 	// DropUnauthorized discards a forbidden publish that would otherwise close its connection.
 	DropUnauthorized bool
-	// DotsSeparate reads a dot in a topic or a filter as a slash, as RabbitMQ does.
-	DotsSeparate bool
+	// Dots is "literal", or "separator" to read a dot in a topic or a filter as a slash. If it is "",
+	// fsm.RabbitMQDefaultsParameter decides.
+	Dots string
 	// NoRetained delivers messages with the retain flag, but does not retain them.
 	NoRetained bool
 }
@@ -42,7 +43,7 @@ func (s *Server) newMQTT() *mqtt.Server {
 		FeatureLevel: s.machine.FeatureLevel, MaxMessage: c.AMQP.MaxMessage, Clients: s.machine.MQTTClients, Version: c.Cluster.Version,
 		MaxSubscriptions: c.MQTT.MaxSubscriptions, MaxQoS0Bytes: c.MQTT.MaxQoS0Bytes, StrictText: c.MQTT.StrictText,
 		Prefetch: c.MQTT.Prefetch, MaxPacket: c.MQTT.MaxPacket, DropUnauthorized: c.MQTT.DropUnauthorized,
-		DotsSeparate: c.MQTT.DotsSeparate, NoRetained: c.MQTT.NoRetained,
+		Dots: c.MQTT.Dots, NoRetained: c.MQTT.NoRetained,
 		MaxSessionExpiry: c.MQTT.MaxSessionExpiry, MaxKeepAlive: c.MQTT.MaxKeepAlive, WebSocketOrigins: c.WebSocketOrigins})
 }
 

@@ -143,7 +143,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 	case kind != "" && slices.Contains(a.directory.settings.RefusedLogins, kind):
 		err = explain(Refused, "this node does not accept "+kind+" logins")
 	case l.administersAsGuest() && slices.Contains(a.directory.settings.RefusedLogins, "guest-password"):
-		err = explain(Refused, "this port does not accept the password guest")
+		err = explain(Refused, "this port does not accept the password guest; change it, or log in as another user")
 	case l.Method == Anonymously:
 		id = &Identity{kind: anonymousClient, local: isLoopback(l.Peer)}
 		if refusal := a.directory.admitAnonymous(id.local); refusal != nil {

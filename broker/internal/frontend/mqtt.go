@@ -58,7 +58,7 @@ func (c *Channel) ChangeSubscriptions(ctx context.Context, change fsm.ChangeSubs
 }
 
 // LoginMQTT is Login with holder.AuthenticateMQTT. It needs Options.Holder.
-func (c *Conn) LoginMQTT(l auth.Login, name string) (_ *auth.Identity, vhost string, _ *auth.LoginError) {
+func (c *Conn) LoginMQTT(l auth.Login, name string) (*auth.Identity, holder.MQTTLogin, *auth.LoginError) {
 	var certificate []string
 	if c.HasCertificateUser() {
 		secure := netio.TLSOf(c.socket.Conn)

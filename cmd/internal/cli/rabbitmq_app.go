@@ -65,9 +65,6 @@ func (a *appRunner) serveHTTP(w http.ResponseWriter, r *http.Request, account st
 
 // configure validates the settings of the next node, and logs their warnings.
 func (a *appRunner) configure(local *localNode) error {
-	if err := local.keepStoredDefaults(a.dataDir); err != nil {
-		return err
-	}
 	s, err := settingsOf(local.initial, a.dataDir)
 	if err != nil {
 		return exitError{exitConfig, err}

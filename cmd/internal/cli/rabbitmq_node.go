@@ -165,7 +165,6 @@ func (l *localNode) setPlugins(plugins []string, account string) (warnings []str
 	if err != nil {
 		return nil, err
 	}
-	listeners := config.ParseListeners(t.Settings["listen"].Values)
 	flags := slices.Concat(slices.Collect(maps.Keys(t.Settings)), slices.Collect(maps.Keys(l.initial.Settings)))
 	for _, flag := range slices.Compact(slices.Sorted(slices.Values(flags))) {
 		switch now := t.Settings[flag].Values; {
@@ -174,16 +173,11 @@ func (l *localNode) setPlugins(plugins []string, account string) (warnings []str
 			return nil, errors.New("these plugins change the node's TLS settings; repeat the command with --offline, and restart the node")
 		case flag == "refuse-logins":
 			warnings = append(warnings, "whether the management API accepts the password guest changes only when the node restarts")
-		case flag == "http-addr" && l.initial.Settings[flag].Values[0] == "none":
-			listeners = append(listeners, server.Listener{Protocol: "http", Addr: now[0]})
-		case flag == "http-addr":
-			listeners = slices.DeleteFunc(listeners, func(l server.Listener) bool { return l.Protocol == "http" })
-			warnings = append(warnings, "the address of the management API changes only when the node restarts")
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.node.SetListeners(listeners); err != nil {
+	if err := l.node.SetListeners(config.ParseListeners(t.Settings["listen"].Values)); err != nil {
 		return nil, err
 	}
 	l.info.Plugins = plugins

@@ -25,6 +25,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 	"github.com/warrenmq/warren/cmd/internal/host/systemd"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const rabbitMQServer = "rabbitmq-server"
@@ -142,7 +143,8 @@ func (s *serve) openLocalNode(local *localNode, log *slog.Logger) (*server.Serve
 	})
 	if failed, ok := errors.AsType[exitError](err); ok {
 		keys := strings.NewReplacer("--amqp-addr", "port in listeners.tcp", "--amqps-addr", "port in listeners.ssl",
-			"--http-addr", "management.tcp.port", "--native-addr", "WARREN_NATIVE_ADDR", "--load-definitions", "load_definitions")
+			"--http-addr", "management.tcp.port", "listen for http clients", "listen for http clients (management.tcp.port)",
+			"--native-addr", "WARREN_NATIVE_ADDR", "--load-definitions", "load_definitions")
 		return nil, exitError{failed.status, errors.New(keys.Replace(err.Error()))}
 	}
 	return node, err
@@ -173,6 +175,10 @@ func (s *serve) announce(node *server.Server, out io.Writer, plugins int) {
 		if host, port, err := net.SplitHostPort(l.Addr); err == nil {
 			log.Info("started " + kind + " listener on " + net.JoinHostPort(cmp.Or(strings.TrimPrefix(host, "0.0.0.0"), "::"), port))
 		}
+	}
+	if _, chosen := node.Machine().Parameter(0, "", fsm.RabbitMQDefaultsParameter); !chosen {
+		log.Warn("this node's data keeps Warren's defaults: the MQTT topic a/b.c has the key a.b/c, and delivery-limit applies " +
+			"to queues without a type; to choose, run rabbitmqctl set_global_parameter " + fsm.RabbitMQDefaultsParameter + " true or false")
 	}
 	if node.Broker().GuestExposed() {
 		log.Warn("guest can log in from other hosts with the password guest; run rabbitmqctl change_password guest, " +

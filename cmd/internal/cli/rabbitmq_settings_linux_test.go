@@ -1,16 +1,14 @@
 package cli
 
 import (
+	"errors"
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/cluster/loopback"
-	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
 	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
@@ -101,23 +99,41 @@ func TestManagementPluginChangesOnARunningNode(t *testing.T) {
 	s.start("WARREN_HTTP_ADDR=" + address)()
 }
 
-func TestOnlyNewNodesGetRabbitMQsDefaults(t *testing.T) {
+func TestRabbitMQsDefaultsBelongToTheData(t *testing.T) {
 	t.Parallel()
 	s := newRabbitSite(t, "")
 	address, _ := s.withPorts()
-	declare := func(queue, arguments string) (log string) {
-		stop := s.start("RABBITMQ_ENABLED_PLUGINS=rabbitmq_mqtt")
-		url := "guest:guest@" + address + "/api/queues/%2F/" + queue
-		s.fromPage("", "PUT", url, `{"durable": true}`, 201, "")
-		s.fromPage("", "GET", url, "", 200, `"arguments":`+arguments)
-		return stop()
+	defer s.start("RABBITMQ_ENABLED_PLUGINS=rabbitmq_mqtt")()
+	api := "guest:guest@" + address + "/api/"
+	check := func(queue, arguments, key string) {
+		t.Helper()
+		s.fromPage("", "PUT", api+"queues/%2F/"+queue, `{"durable": true}`, 201, "")
+		s.fromPage("", "GET", api+"queues/%2F/"+queue, "", 200, `"arguments":`+arguments)
+		s.fromPage("", "POST", api+"bindings/%2F/e/amq.topic/q/"+queue, `{"routing_key": "#"}`, 201, "")
+		device, err := net.Dial("tcp", s.mqtt)
+		proctest.Must(t, err)
+		defer device.Close()
+		_, err = io.WriteString(device, "\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00"+"\x32\x09\x00\x05a/b.c\x00\x01")
+		proctest.Must(t, err)
+		_, err = io.ReadFull(device, make([]byte, 8)) // CONNACK and PUBACK
+		proctest.Must(t, err)
+		s.fromPage("", "POST", api+"queues/%2F/"+queue+"/get", `{"count": 1, "ackmode": "ack_requeue_false", "encoding": "auto"}`, 200, key)
 	}
-	declare("first", `{"x-queue-type":"classic"}`)
-	declare("restarted", `{"x-queue-type":"classic"}`)
-	proctest.Must(t, os.Remove(filepath.Join(adminsocket.Dir(filepath.Join(s.dir, "MNESIA_BASE", "warren")), "rabbitmq-defaults")))
-	if log := declare("upgraded", "{}"); !strings.Contains(log, "WARREN_MQTT_DOTS=separator") {
-		t.Errorf("the log does not name the setting:\n%s", log)
+	check("new", `{"x-queue-type":"classic"}`, "a.b.c")
+	s.ctl("clear_global_parameter warren_rabbitmq_defaults", 0, "") // as in the data of an earlier release
+	s.fromPage("", "POST", api+"definitions?report=true", `{"global_parameters": [{"name": "warren_rabbitmq_defaults", "value": true}]}`, 200, "--mqtt-dots")
+	check("old", "{}", "a.b/c")
+
+	r, err := http.Get("http://" + api + "backup")
+	proctest.Must(t, err)
+	backup, err := io.ReadAll(r.Body)
+	proctest.Must(t, errors.Join(err, r.Body.Close()))
+	for _, line := range []string{"stop_app", "reset", "start_app"} {
+		s.ctl(line, 0, "")
 	}
+	s.fromPage("", "POST", api+"restore", string(backup), 200, "")
+	s.ctl("await_startup", 0, "")
+	check("restored", "{}", "a.b/c")
 }
 
 func TestConvertedSettingsKeepTheirMeaning(t *testing.T) {

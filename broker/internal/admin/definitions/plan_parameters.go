@@ -23,6 +23,11 @@ func (p *planner) planGlobalParameter(e *entry) {
 		e.outcome = passedOver
 		return
 	}
+	if e.name == fsm.RabbitMQDefaultsParameter && e.find("value") != nil && p.draft.Totals().Queues > 0 &&
+		p.draft.HasRabbitMQDefaults() != (string(e.get("value").raw()) == "true") {
+		e.skip("it would change what dots mean in this cluster's MQTT topics; see --mqtt-dots")
+		return
+	}
 	if e.find("value") == nil { // null is a valid value
 		e.require("value")
 	} else if e.name == parameter.MQTTPortVhosts || e.name == parameter.MQTTCertificateVhosts {

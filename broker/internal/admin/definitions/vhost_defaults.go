@@ -18,8 +18,8 @@ import (
 type VhostDefaults []vhostDefault
 
 type vhostDefault struct {
-	Vhosts string           `json:"vhosts"` // a pattern
-	Limits map[string]int64 `json:"limits"`
+	Vhosts string            `json:"vhosts"` // a pattern
+	Limits map[string]*int64 `json:"limits"`
 	Policy *struct {
 		Name       string         `json:"name"`
 		Pattern    string         `json:"pattern"`
@@ -36,7 +36,10 @@ func ParseVhostDefaults(text string) (list VhostDefaults, err error) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.DisallowUnknownFields()
 	decoder.UseNumber()
-	if err := decoder.Decode(&list); err != nil || decoder.More() {
+	err = decoder.Decode(&list)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field != "" {
+		return nil, fmt.Errorf("%s cannot have the %s that ends at byte %d", wrong.Field, wrong.Value, wrong.Offset)
+	} else if err != nil || decoder.More() {
 		return nil, fmt.Errorf("must be one JSON list: %w", cmp.Or(err, errors.New("text follows it")))
 	}
 	draft, err := blankDraft()
@@ -49,6 +52,7 @@ func ParseVhostDefaults(text string) (list VhostDefaults, err error) {
 }
 
 func (d *vhostDefault) compile(blank fsm.Draft) (err error) {
+	maps.DeleteFunc(d.Limits, func(_ string, value *int64) bool { return value == nil })
 	if d.selects, err = fsm.CompilePattern(d.Vhosts); err == nil && d.Policy != nil {
 		d.definition, err = jsontable.Encode(d.Policy.Definition)
 	}
@@ -73,7 +77,7 @@ func (d *vhostDefault) changes(name string) (list []broker.Change) {
 	}
 	for _, limit := range slices.Sorted(maps.Keys(d.Limits)) {
 		list = append(list, broker.Change{Vhost: name, Command: func(vhost uint64) fsm.Command {
-			return fsm.PutLimit{Vhost: vhost, Name: limit, Value: d.Limits[limit]}
+			return fsm.PutLimit{Vhost: vhost, Name: limit, Value: *d.Limits[limit]}
 		}})
 	}
 	return list

@@ -6,7 +6,7 @@ import (
 )
 
 func TestVhostGetsAllPoliciesButOnlyTheFirstLimits(t *testing.T) {
-	list, err := ParseVhostDefaults(`[{"vhosts": "^a", "limits": {"max-queues": 1}},
+	list, err := ParseVhostDefaults(`[{"vhosts": "^a", "limits": {"max-queues": 1, "max-connections": null}},
 		{"vhosts": "b", "limits": {"max-queues": 2, "max-connections": 2}, "operator_policy": {"name": "p", "definition": {"max-length": 1}}}]`)
 	if err != nil {
 		t.Fatal(err)
@@ -20,10 +20,11 @@ func TestVhostGetsAllPoliciesButOnlyTheFirstLimits(t *testing.T) {
 
 func TestInvalidVhostDefaults(t *testing.T) {
 	for text, want := range map[string]string{
-		`[] []`:                          "text follows",
-		`[{"vhost": "a"}]`:               `unknown field "vhost"`,
-		`[{}, {"vhosts": "("}]`:          "entry 2",
-		`[{"limits": {"max-queue": 1}}]`: "max-queue",
+		`[{"limits": {"max-queues": "1"}}]`: "cannot have the string",
+		`[] []`:                             "text follows",
+		`[{"vhost": "a"}]`:                  `unknown field "vhost"`,
+		`[{}, {"vhosts": "("}]`:             "entry 2",
+		`[{"limits": {"max-queue": 1}}]`:    "max-queue",
 		`[{"operator_policy": {"name": "p", "definition": {"dead-letter-exchange": "x"}}}]`: "operator policy",
 	} {
 		if _, err := ParseVhostDefaults(text); err == nil || !strings.Contains(err.Error(), want) {

@@ -101,22 +101,28 @@ func (h *Holder) Authenticate(ctx context.Context, l auth.Login) (*auth.Identity
 	return id, err
 }
 
+// MQTTLogin is what the leader's state decides for an MQTT client.
+type MQTTLogin struct {
+	Vhost            string
+	RabbitMQDefaults bool
+}
+
 // AuthenticateMQTT is Authenticate for a name that may start with a vhost, which only the leader can
 // tell for certain. If that returns no vhost, it has used l unchanged.
 func AuthenticateMQTT(ctx context.Context, h *Holder, l auth.Login, name, defaultVhost string,
-	certificate []string) (_ *auth.Identity, vhost string, _ *auth.LoginError) {
+	certificate []string) (*auth.Identity, MQTTLogin, *auth.LoginError) {
 	s := h.newSession(ctx, nil)
 	defer s.end("")
 	a, err := s.call(ctx, &call{request: link.Request{Kind: link.Login, Login: &l, Name: name,
 		DefaultVhost: defaultVhost, Certificate: certificate}})
 	if err == nil && a.LoginError != nil {
-		return nil, "", a.LoginError
+		return nil, MQTTLogin{}, a.LoginError
 	}
 	id := new(auth.Identity)
 	if err != nil || id.UnmarshalBinary(a.Identity) != nil {
-		return nil, "", &auth.LoginError{Outcome: auth.Unavailable, Detail: reasonNoLeader}
+		return nil, MQTTLogin{}, &auth.LoginError{Outcome: auth.Unavailable, Detail: reasonNoLeader}
 	}
-	return id, a.Name, nil
+	return id, MQTTLogin{a.Name, a.RabbitMQDefaults}, nil
 }
 
 // Open starts a session, as broker.Broker.OpenAs does. ctx is the context of the connection.

@@ -112,6 +112,8 @@ type Answer struct {
 	Vhost      fsm.VhostInfo
 	Connected  time.Time
 
+	RabbitMQDefaults bool // for a login; see fsm.RabbitMQDefaultsParameter
+
 	Target       Target
 	Subscription *Subscription
 	Details      *QueueDetails

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -19,7 +20,7 @@ type MQTT struct {
 	MQTTMaxSubscriptions Count    `name:"mqtt-max-subscriptions" env:"WARREN_MQTT_MAX_SUBSCRIPTIONS" default:"65536" group:"MQTT" help:"Maximum number of subscriptions of one MQTT session."`
 	MQTTMaxQoS0Bytes     Size     `name:"mqtt-max-qos0-bytes" env:"WARREN_MQTT_MAX_QOS0_BYTES" default:"32MiB" group:"MQTT" help:"Size of the messages that may wait for delivery at QoS 0 to one MQTT session or shared subscription. Beyond it, the oldest are dropped. Use the same value on all nodes."`
 	MQTTText             string   `name:"mqtt-text" env:"WARREN_MQTT_TEXT" default:"lenient" group:"MQTT" help:"How to treat MQTT messages with control characters in their topic or properties: lenient accepts them, and strict refuses them. Some subscribers disconnect when they receive one."`
-	MQTTDots             string   `name:"mqtt-dots" env:"WARREN_MQTT_DOTS" values:"literal,separator" default:"literal" group:"MQTT" help:"Meaning of a dot in an MQTT topic or filter: literal (a/b.c has the routing key a.b/c) or separator (it is the topic a/b/c with the key a.b.c, as in RabbitMQ). Use the same value on all nodes."`
+	MQTTDots             string   `name:"mqtt-dots" env:"WARREN_MQTT_DOTS" values:"literal,separator" placeholder:"MODE" group:"MQTT" help:"Meaning of a dot in an MQTT topic or filter: literal (a/b.c has the routing key a.b/c) or separator (it is the topic a/b/c with the key a.b.c, as in RabbitMQ). If unset, it is separator if the global parameter warren_rabbitmq_defaults is true. Use the same value on all nodes."`
 	MQTTNoRetained       bool     `name:"mqtt-no-retained" env:"WARREN_MQTT_NO_RETAINED" group:"MQTT" help:"Deliver MQTT messages that have the retain flag, but do not retain them."`
 	MQTTPrefetch         Count    `name:"mqtt-prefetch" env:"WARREN_MQTT_PREFETCH" default:"0" group:"MQTT" help:"Maximum number of unacknowledged deliveries to one MQTT client, up to 1024. With 0, it is 100 for MQTT 3.1.1 and 1024 for MQTT 5, whose clients may ask for fewer."`
 	MQTTMaxPacketSize    Size     `name:"mqtt-max-packet-size" env:"WARREN_MQTT_MAX_PACKET_SIZE" default:"0" group:"MQTT" help:"Size of the largest packet that a connected MQTT client may send. With 0, only --max-message-size applies."`
@@ -32,7 +33,7 @@ func (s *Serve) checkMQTT(c *check, usedBy map[string]string) {
 	if s.MQTTSAddr != "" && !s.clientTLS().Enabled() {
 		c.add("mqtts-addr", "needs TLS for clients, which is off; see --tls-cert and --client-tls, or use --mqtt-addr")
 	}
-	c.oneOf("mqtt-dots", s.MQTTDots, "literal", "separator")
+	c.oneOf("mqtt-dots", cmp.Or(s.MQTTDots, "literal"), "literal", "separator")
 	c.oneOf("mqtt-text", s.MQTTText, "lenient", "strict")
 	c.oneOf("mqtt-unauthorized", s.MQTTUnauthorized, "disconnect", "drop")
 	c.count("mqtt-prefetch", s.MQTTPrefetch, 0, 1024)
@@ -51,5 +52,5 @@ func (s *Serve) applyMQTT(config *server.Config) {
 		MaxKeepAlive: s.MQTTMaxKeepAlive.Duration, MaxSubscriptions: s.MQTTMaxSubscriptions.N,
 		MaxQoS0Bytes: uint64(s.MQTTMaxQoS0Bytes.Bytes), StrictText: s.MQTTText == "strict",
 		Prefetch: s.MQTTPrefetch.N, MaxPacket: int(s.MQTTMaxPacketSize.Bytes), DropUnauthorized: s.MQTTUnauthorized == "drop",
-		DotsSeparate: s.MQTTDots == "separator", NoRetained: s.MQTTNoRetained}
+		Dots: s.MQTTDots, NoRetained: s.MQTTNoRetained}
 }

@@ -109,6 +109,8 @@ func (s *erlangSettings) add(application, name string, v term) {
 	switch {
 	case changesMessages.MatchString(key) && len(v.items) > 0:
 		n.Reason = "not supported in Erlang's syntax; use rabbitmq.conf, or definitions for shovels"
+	case key == "ssl.versions":
+		n.Reason, n.Fatal = "ignored: the ports use TLS 1.2 and 1.3, unless ssl_options names versions", false
 	case s.convert(key, v) && !slices.ContainsFunc(s.entries[before:], unknown):
 		s.replaced[key] = true
 		return
@@ -137,7 +139,7 @@ func (s *erlangSettings) convert(key string, v term) bool {
 		return s.put(strings.Replace(key, ".", ".queries.", 1), "", v)
 	case empty && matches("*listeners.tcp *listeners.ssl loopback_users", key):
 		return s.put(key, "none", v)
-	case empty && key == "prometheus.tcp", empty && matches("web_*.tcp", key):
+	case empty && matches("web_*.tcp", key):
 		return s.put(key+".listener", "none", v)
 	case empty && key == "default_user_tags":
 		return s.put(key+".administrator", "false", v)
@@ -150,6 +152,11 @@ func (s *erlangSettings) convert(key string, v term) bool {
 	case v.isScalar():
 		return s.put(strings.NewReplacer("default_user.login", "default_user", "default_user.passcode", "default_pass",
 			".cowboy_opts.", ".").Replace(key), v.text, v)
+	case isPair && key == "default_consumer_prefetch":
+		if first != "false" {
+			s.notes = append(s.notes, Note{Where: s.where(v.line), Key: key, Reason: "applies to each consumer, not to its channel"})
+		}
+		return s.convert(key, second)
 	case isPair && matches("vm_memory_high_watermark disk_free_limit", key):
 		return s.convert(key+"."+strings.TrimPrefix(first, "mem_"), second)
 	case isPair && matches("*listeners.tcp.* *listeners.ssl.*", key):
@@ -184,8 +191,10 @@ func (s *erlangSettings) convertItem(key string, n int, item term) bool {
 	return s.convert(key+"."+strconv.Itoa(n+1), item)
 }
 
-// erlangArgument matches the start of the settings of one of RabbitMQ's applications.
-var erlangArgument = regexp.MustCompile(`(?:^|\s)-(rabbit\w*)\s`)
+// erlangArgument matches the start of the settings of one of the node's applications.
+var erlangArgument = regexp.MustCompile(`(?:^|\s)-(rabbit\w*|kernel)\s`)
+
+var erlangFlag = regexp.MustCompile(`(?:^|\s)[+-][a-zA-Z]\w*`)
 
 // readErlangArguments reads the arguments of the form -APPLICATION KEY VALUE..., and reports the others.
 func (c *Config) readErlangArguments() {
@@ -194,11 +203,16 @@ func (c *Config) readErlangArguments() {
 		text, others := c.site.variable(name), ""
 		for at := erlangArgument.FindStringSubmatchIndex(text); at != nil; at = erlangArgument.FindStringSubmatchIndex(text) {
 			others += text[:at[0]] + " "
-			text = s.addArguments(text[at[2]:at[3]], text[at[1]:])
+			application := text[at[2]:at[3]]
+			text = s.addArguments(application, text[at[1]:])
+			if rest := strings.TrimSpace(text); rest != "" && rest[0] != '-' && rest[0] != '+' {
+				others += "-" + application + " "
+			}
 		}
 		c.override(s)
 		if others = strings.TrimSpace(others + text); others != "" {
-			c.notes = append(c.notes, Note{Where: variablePrefix + name, Fatal: essential.MatchString(others),
+			flags := strings.Fields(strings.Join(erlangFlag.FindAllString(others, 20), " ")) // values may be passwords
+			c.notes = append(c.notes, Note{Where: variablePrefix + name, Key: strings.Join(flags, " "), Fatal: essential.MatchString(others),
 				Reason: "Warren cannot use these Erlang arguments; write any settings as KEY = VALUE in rabbitmq.conf"})
 		}
 	}
@@ -210,7 +224,9 @@ func (s *erlangSettings) addArguments(application, text string) string {
 		r := &termReader{rest: text}
 		key, keyErr := r.term(0)
 		value, err := r.term(0)
-		if keyErr != nil || err != nil || !isWord(key.text, "") {
+		read := text[:len(text)-len(r.rest)]
+		whole := r.rest == "" || r.rest[0] <= ' ' || strings.TrimRight(read, " \t\n") != read // unlike the 1 of 1GB
+		if keyErr != nil || err != nil || !isWord(key.text, "") || !whole {
 			return text
 		}
 		if matches("management.load_definitions management.consumer_timeout management.loopback_users",

@@ -11,6 +11,9 @@ func inRabbit(settings string) string { return "[{rabbit, [\n" + settings + "]}]
 var erlangExamples = []struct{ text, want string }{
 	{inRabbit("{consumer_timeout, undefined}"), "consumer-timeout=0s\n"},
 	{"\ufeff%% é\r\n[ {'Rabbit' , [{HEARTBEAT, 1_0}]} % c\r\n].\r\n", "amqp-heartbeat=10s\n"},
+	{inRabbit("{consumer_timeout, false}"), "consumer-timeout=0s\n"},
+	{inRabbit("{default_consumer_prefetch, {false, 5}}"), "amqp-prefetch=5\n"},
+	{"[{ssl, [{versions, ['tlsv1.2']}]}].", "note: advanced.config:1: ssl.versions"},
 	{inRabbit("{channel_max, 16#ff}"), "amqp-channel-max=255\n"},
 	{inRabbit(`{default_pass, <<"a%b\"" "$(C)"/utf8>>}`), `"password":"a%b\"$(C)"`},
 	{inRabbit(`{default_permissions, [<<"a">>, <<>>, <<"c">>]}`), `"read":"c","user":"guest","vhost":"/","write":""`},
@@ -64,6 +67,8 @@ func TestPrecedenceOfErlangSettings(t *testing.T) {
 		{files{}, arguments + "-rabbit log_levels [{default,error}] disk_free_limit 2147483648 +P 9", "min-disk-free=2048MiB\n"},
 		{files{}, arguments + `-rabbitmq_management path_prefix "/mq"`, "http-path-prefix=/mq\n"},
 		{files{}, arguments + `-rabbitmq_mqtt exchange <<"x">>`, "note: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: mqtt.exchange"},
+		{files{}, arguments + "-kernel inet_dist_listen_min 1 -setcookie hunter2 +S 2:2", "ARGS: -setcookie +S: Warren cannot"},
+		{files{"rabbitmq.conf": "disk_free_limit.absolute = 9"}, arguments + "-rabbit disk_free_limit 1GB", "min-disk-free=9\n"},
 		{files{}, arguments + "-rabbit default_queue_type odd", "default-queue-type=classic\n"},
 	} {
 		expect(t, c.env, c.files.translate(t, RabbitMQServer, c.env), c.want)

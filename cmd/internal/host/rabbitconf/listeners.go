@@ -73,7 +73,6 @@ func (t *translator) listeners() {
 		t.listen("metrics", "", t.webAddress("prometheus.tcp.", "15692", secure == nil)...)
 		t.listen("metrics-tls", "prometheus.ssl.", secure...)
 	}
-	t.set("mqtt-dots", "separator", entry{})
 	t.set("strict-ipv4", "true", entry{})
 	t.set("status-access", "metrics-port", entry{})
 	if t.isTrue("prometheus.authentication.enabled") {
@@ -205,7 +204,7 @@ func (t *translator) listen(protocol, tlsPrefix string, addresses ...entry) {
 		t.ports = append(t.ports, port{protocol, address, tlsPrefix != ""})
 		own, taken := t.Settings[protocol+"-addr"]
 		// Only the ports in --listen can close while the node runs, as those of plugins must.
-		hasFlag := matches("amqp amqps", protocol) || protocol == "http" && (t.hasManagement() || t.site.env["WARREN_HTTP_ADDR"] != "") ||
+		hasFlag := matches("amqp amqps", protocol) || protocol == "http" && t.site.env["WARREN_HTTP_ADDR"] != "" ||
 			t.target == WarrenServe && matches("http mqtt mqtts stomp stomps metrics", protocol)
 		switch {
 		case !ok:

@@ -10,7 +10,6 @@ func TestBothTargetsKeepTheMeaningOfKeys(t *testing.T) {
 	cached := "auth_backends.1 = internal\nauth_backends.2 = cache\nauth_cache.cached_backend.authn = ldap\n" +
 		"auth_cache.cached_backend.authz = internal\nauth_ldap.servers.1 = dc\n"
 	for _, c := range [][2]string{
-		{"", "default-queue-type=classic\n"},
 		{"default_queue_type = Quorum", "default-queue-type=quorum\n"},
 		{policy + "expires = 1d1s\n" + policy + "max_length_bytes = 1MB", `{"expires":86401000,"max-length-bytes":1048576}`},
 		{"default_limits.vhosts.a.pattern = ^t\ndefault_limits.vhosts.a.max_queues = 2", `[{"vhosts":"^t","limits":{"max-queues":2}}]`},

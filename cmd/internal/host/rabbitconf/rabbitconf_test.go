@@ -158,7 +158,7 @@ func TestSourcesAndTheirPrecedence(t *testing.T) {
 		{files{}, "RABBITMQ_NODE_IP_ADDRESS=10.0.0.1", "listen=http=127.0.0.1:15672\n"},
 		{files{"rabbitmq.conf": "listeners.tcp = none"}, "", "listen=http=127.0.0.1:15672\n"},
 		{files{"rabbitmq.conf": "auth_mechanisms.1 = EXTERNAL"}, "", "listen=http=127.0.0.1:15672\n"},
-		{files{"rabbitmq.conf": "listeners.tcp = none"}, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management", "http-addr=0.0.0.0:15672\n"},
+		{files{"rabbitmq.conf": "listeners.tcp = none"}, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management", "listen=http=0.0.0.0:15672\n"},
 		{files{"rabbitmq.conf": "cluster_partition_handling = autoheal"}, "", "note: rabbitmq.conf:1"},
 		{files{}, `RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+S 1 -rabbitmq_management load_definitions "/d.json"`, "load-definitions=/d.json\n"},
 		{files{}, "RABBITMQ_SERVER_START_ARGS=-rabbit loopback_users [] -rabbit consumer_timeout 1000", "loopback-users=none\n"},

@@ -3,6 +3,8 @@ package rabbitconf
 import (
 	"encoding/json"
 	"strings"
+
+	"github.com/warrenmq/warren/fsm"
 )
 
 // firstStartKeys describe objects for which warren serve has no flags.
@@ -23,6 +25,8 @@ func (t *translator) defaultUser() {
 		t.seed(user, password)
 		return
 	}
+	t.set("mqtt-dots", "separator", entry{})
+	t.note(entry{key: "mqtt-dots"}, "is as in RabbitMQ; remove it if the data comes from Warren, which records its own choice")
 	if user != guest {
 		t.set("default-user", user, t.entries["default_user"])
 	}
@@ -48,12 +52,23 @@ func (t *translator) defaultUser() {
 
 func (t *translator) seed(user, password string) {
 	type object = map[string]string
-	document := map[string][]object{"users": {}}
+	type parameter struct {
+		Name  string          `json:"name"`
+		Value json.RawMessage `json:"value"`
+	}
+	var document struct {
+		Parameters  []parameter `json:"global_parameters"`
+		Users       []object    `json:"users"`
+		Vhosts      []object    `json:"vhosts"`
+		Permissions []object    `json:"permissions,omitempty"`
+	}
+	document.Users, document.Parameters = []object{}, []parameter{{fsm.RabbitMQDefaultsParameter, []byte("true")}}
 	if e, ok := t.entries["cluster_name"]; ok {
-		document["global_parameters"] = []object{{"name": e.key, "value": e.value}}
+		name, _ := json.Marshal(e.value) // strings cannot fail
+		document.Parameters = append(document.Parameters, parameter{e.key, name})
 	}
 	vhost := t.text("default_vhost", "/")
-	document["vhosts"] = []object{{"name": vhost}}
+	document.Vhosts = []object{{"name": vhost}}
 	var tags []string
 	given := t.all("default_user_tags.*")
 	for _, e := range given {
@@ -76,8 +91,8 @@ func (t *translator) seed(user, password string) {
 		for _, kind := range []string{"configure", "write", "read"} {
 			permission[kind] = t.text("default_permissions."+kind, ".*")
 		}
-		document["users"] = []object{{"name": user, "password": password, "tags": strings.Join(tags, ",")}}
-		document["permissions"] = []object{permission}
+		document.Users = []object{{"name": user, "password": password, "tags": strings.Join(tags, ",")}}
+		document.Permissions = []object{permission}
 	} else if e, ok := t.entries["default_user"]; ok {
 		t.note(e, "is not created with the password guest, because definitions are loaded")
 	}

@@ -167,7 +167,7 @@ func (t *translator) isFalse(key string) bool { return t.choice(key, "true", "fa
 func (t *translator) number(e entry) uint64 {
 	n, err := strconv.ParseUint(e.value, 10, 63)
 	if err != nil {
-		t.refuse(e, "must be a whole number")
+		t.refuse(e, "must be a whole number, 0 or more")
 	}
 	return n
 }

@@ -59,7 +59,7 @@ func tuningRules() []rule {
 func duration(keys, name string, unit, least, most time.Duration) rule {
 	return rule{keys, "`--" + name + "`", func(t *translator, e entry) {
 		d := most
-		if name == "consumer-timeout" && strings.EqualFold(e.value, "undefined") {
+		if name == "consumer-timeout" && matches("undefined false", strings.ToLower(e.value)) {
 			d = 0
 		} else if !matches("infinity undefined", strings.ToLower(e.value)) {
 			n := t.number(e)

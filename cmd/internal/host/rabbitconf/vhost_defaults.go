@@ -43,7 +43,9 @@ func (t *translator) vhostDefaults() {
 	if kind = strings.TrimSuffix(strings.TrimPrefix(kind, "rabbit_"), "_queue"); !matches("quorum stream", kind) {
 		kind = "classic"
 	}
-	t.set("default-queue-type", kind, t.entries["default_queue_type"])
+	if e, given := t.entries["default_queue_type"]; given || t.target == WarrenServe { // see also the seed
+		t.set("default-queue-type", kind, e)
+	}
 
 	given, groups := t.all(vhostDefaultKeys), map[string][]entry{}
 	for _, e := range given {

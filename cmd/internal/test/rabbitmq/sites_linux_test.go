@@ -21,6 +21,7 @@ var sites = []setup{
 	{name: "tokens", plugins: "rabbitmq_auth_backend_oauth2,rabbitmq_prometheus", rows: tokenRows},
 	{name: "advanced", plugins: "rabbitmq_management", rows: advancedRows, files: map[string]string{"advanced.config": `
 		[{rabbit, [{consumer_timeout, undefined}, % no timeout
+		           {default_consumer_prefetch, {false, 5}},
 		           {tcp_listeners, [{"0.0.0.0", 5673}]}, {loopback_users, []}, {default_pass, <<"secret">>},
 		           {credit_flow_default_credit, {400, 200}}, {tcp_listen_options, [binary, {linger, {true, 0}}]}]},
 		 {rabbitmq_management, [{tcp_config, [{port, 15673}, {ip, "127.0.0.1"}]}]}].`}},
@@ -205,6 +206,17 @@ var advancedRows = []row{
 	{"logins", "default_pass = other", func(n *siteNode) string {
 		return n.login("guest:secret@"+remote+":5673") + n.login("guest:other@"+local+":5673")
 	}, "ok refused"},
+	{"default prefetch", "", func(n *siteNode) (got string) {
+		const url = "guest:secret@" + local
+		n.declare(url+":5673", "q", nil)
+		_, err := n.channel(url+":5673").Consume("q", "", false, false, false, false, nil)
+		must(n.t, err)
+		await(n.t, "the consumer", func() bool {
+			got = n.get("http://" + url + ":15673/api/consumers").fields("prefetch_count")
+			return got != " "
+		})
+		return got
+	}, "5"},
 	{"HTTPS", "management.ssl.port = 15671\nmanagement.ssl.certfile = $NODE/cert.pem\nmanagement.ssl.keyfile = $NODE/key.pem",
 		func(n *siteNode) string {
 			return n.get("https://guest:secret@" + local + ":15671/api/overview").outcome()

@@ -139,4 +139,6 @@ const (
 
 	// EarlierTTL is the level from which a policy does not shorten the TTL of queued messages.
 	EarlierTTL = 22
+	// RabbitMQDefaults is the level from which the parameter for them does not prevent a restore.
+	RabbitMQDefaults = 22
 )
