@@ -117,7 +117,8 @@ func (o *options) queueArguments(d destination) []byte {
 		earlier := o.err
 		switch {
 		case !slices.Contains(queueArguments, h.Name):
-		case h.Name == "x-overflow" && d.exchange != "": // a full subscription would disconnect the publishers
+		case h.Name == "x-overflow" && (d.exchange != "" || strings.HasPrefix(d.key, subscriptionPrefix)):
+			// A full subscription would disconnect the publishers.
 		case h.Name == "x-deduplication-header" && o.Command == "SEND" && !o.Has("x-deduplication-window") &&
 			!o.Has("x-deduplication-size"): // the message's key, as RabbitMQ's deduplication plugin calls it
 		case slices.Contains(textArguments, h.Name):

@@ -85,5 +85,8 @@ func TestSubscriberCannotRefuseAnExchangesMessages(t *testing.T) {
 			c.connect().send("SUBSCRIBE id:s durable:true auto-delete:false exclusive:false x-max-length:1 x-overflow:reject-publish " + to).leave()
 			c.connect().send("SEND receipt:1 "+to, "SEND receipt:2 "+to).expect("RECEIPT 1, RECEIPT 2")
 		}
+		c.connect().send("SEND >stomp-subscription-own x-max-length:1 x-overflow:reject-publish",
+			"SUBSCRIBE >/topic/u id:s durable:true auto-delete:false x-max-length:1 x-queue-name:stomp-subscription-own").leave()
+		c.connect().send("SEND receipt:1 >/topic/u", "SEND receipt:2 >/topic/u").expect("RECEIPT 1, RECEIPT 2")
 	})
 }
