@@ -69,6 +69,7 @@ func TestPrecedenceOfErlangSettings(t *testing.T) {
 		{files{}, arguments + `-rabbitmq_mqtt exchange <<"x">>`, "note: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: mqtt.exchange"},
 		{files{}, arguments + "-kernel inet_dist_listen_min 1 -setcookie hunter2 +S 2:2", "ARGS: -setcookie +S: Warren cannot"},
 		{files{"rabbitmq.conf": "disk_free_limit.absolute = 9"}, arguments + "-rabbit disk_free_limit 1GB", "min-disk-free=9\n"},
+		{files{}, arguments + `-rabbit load_definitions "/definitions.json" -rabbitmq_mqtt exchange x`, "load-definitions=/definitions.json\n"},
 		{files{}, arguments + "-rabbit default_queue_type odd", "default-queue-type=classic\n"},
 	} {
 		expect(t, c.env, c.files.translate(t, RabbitMQServer, c.env), c.want)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,11 +103,12 @@ func (c *Config) Translate(target Target, plugins []string, memory uint64) Trans
 	return t.Translation
 }
 
+var releasedArguments = regexp.MustCompile(`load_definitions +"[^"]+"|loopback_users +\[\]`)
+
 // isOptionalArgument reports whether a place is a variable with Erlang arguments that released
 // versions start with. It must therefore not stop a node.
 func (t *translator) isOptionalArgument(where string) bool {
-	known := strings.NewReplacer("load_definitions", "", "loopback_users []", "")
-	return matches("RABBITMQ_SERVER_*_ARGS", where) && !essential.MatchString(known.Replace(t.site.env[where]))
+	return matches("RABBITMQ_SERVER_*_ARGS", where) && !essential.MatchString(releasedArguments.ReplaceAllString(t.site.env[where], ""))
 }
 
 // try runs a step. If the step refuses an entry, its settings are dropped, and the refusal is a warning.
