@@ -26,7 +26,8 @@ const local, remote = "127.0.0.1", "192.0.2.1"
 type setup struct {
 	name, plugins string
 	files         map[string]string // besides rabbitmq.conf
-	rows          []row             // run in order
+	env           []string
+	rows          []row // run in order
 }
 
 // row is some lines of rabbitmq.conf, and their effect on both brokers.
@@ -98,6 +99,7 @@ func (s setup) compare(t *testing.T) {
 				"RABBITMQ_LOGS=-", "RABBITMQ_CONFIG_FILE=" + etc + "/rabbitmq.conf", "RABBITMQ_ADVANCED_CONFIG_FILE=" + etc + "/advanced.config",
 				"RABBITMQ_ENABLED_PLUGINS_FILE=" + etc + "/enabled_plugins", "RABBITMQ_CONF_ENV_FILE=" + etc + "/none",
 				"RABBITMQ_CONFIG_FILES=" + etc + "/none"}}
+			p.Env = append(p.Env, s.env...)
 			t.Cleanup(func() { _ = p.Kill() })
 			(&siteNode{t: t, process: p}).start()
 			for _, r := range s.rows {

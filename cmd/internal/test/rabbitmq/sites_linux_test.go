@@ -19,6 +19,8 @@ var sites = []setup{
 		files: map[string]string{"definitions.json": protocolDefinitions}},
 	{name: "certificates", plugins: "rabbitmq_auth_mechanism_ssl,rabbitmq_mqtt,rabbitmq_stomp", rows: certificateRows},
 	{name: "tokens", plugins: "rabbitmq_auth_backend_oauth2,rabbitmq_prometheus", rows: tokenRows},
+	{name: "directory", plugins: "rabbitmq_auth_backend_ldap,rabbitmq_web_mqtt,rabbitmq_stomp", rows: directoryRows,
+		env: []string{"WARREN_LDAP_GRANTS=* => configure:*/* write:*/* read:*/*", "WARREN_PROXY_PROTOCOL_FROM=" + remote}},
 	{name: "advanced", plugins: "rabbitmq_management", rows: advancedRows, files: map[string]string{"advanced.config": `
 		[{rabbit, [{consumer_timeout, undefined}, % no timeout
 		           {default_consumer_prefetch, {false, 5}},
@@ -239,7 +241,7 @@ const protocolDefinitions = `{"vhosts": [{"name": "home"}, {"name": "other"}],
 	{"vhost": "other", "source": "amq.topic", "destination": "q", "destination_type": "queue", "routing_key": "#", "arguments": {}}]}`
 
 var protocolRows = []row{
-	{"definitions", "load_definitions = $ETC/definitions.json", func(n *siteNode) string {
+	{"definitions", "definitions.import_backend = local_filesystem\ndefinitions.local.path = $ETC/definitions.json", func(n *siteNode) string {
 		return n.login(appHome) + n.login(guestAt+local)
 	}, "ok refused"},
 	{"negotiated limits", "heartbeat = 600\nframe_max = 16384\nchannel_max = 7", func(n *siteNode) string {
@@ -291,4 +293,9 @@ var protocolRows = []row{
 		must(n.t, err)
 		return fmt.Sprintf("%v %.9s", kind, text)
 	}, "MessageBinary CONNECTED"},
+	{"unchanged definitions", "definitions.skip_if_unchanged = true", func(n *siteNode) string {
+		got := n.http("DELETE", appAPI+"queues/other/q", "").outcome()
+		n.restart()
+		return got + n.get(appAPI+"queues/other/q").outcome()
+	}, "ok refused"},
 }
