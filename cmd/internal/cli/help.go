@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -22,19 +23,7 @@ var commonServeFlags = []string{"config", "node-id", "data-dir", "bind", "advert
 
 // Help returns the text that precedes the flags.
 func (*serve) Help() string {
-	return `Examples:
-
-  # One node, for clients on this host. The console is at 127.0.0.1:15672.
-  warren serve
-
-  # The first of three nodes. Change --node-id and --bind for the other two.
-  warren serve --node-id n1 --bind 10.0.0.1 --bootstrap-expect 3 \
-    --join 10.0.0.1,10.0.0.2,10.0.0.3
-
-  # A node with its settings in a file, whose keys are the names of the flags.
-  warren serve --config warren.toml
-
-Before other hosts can reach a node, set up TLS and a password as docs/start/production.md describes.`
+	return "Before other hosts can reach a node, set up TLS and a password as docs/start/production.md describes."
 }
 
 // expandHelp turns "help COMMAND" into "COMMAND --help". It drops all flags, which could take
@@ -59,15 +48,50 @@ func beforeFlags(args []string) (words []string) {
 
 // printHelp rearranges the parser's model for reading, and prints the help of the selected command.
 func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
-	if selected := ctx.Selected(); selected != nil {
+	selected := cmp.Or(ctx.Selected(), ctx.Model.Node)
+	if selected.Parent != nil {
 		for _, command := range ctx.Model.Children {
 			command.Group = nil // Kong would list subcommands under the title of their parent's group
 		}
-		if selected.Name == "serve" {
-			selected.Flags = commonFirst(selected.Flags, commonServeFlags)
+	}
+	if selected.Name == "serve" {
+		selected.Flags = commonFirst(selected.Flags, commonServeFlags)
+	}
+	selected.Flags = connectionLast(selected.Flags)
+	selected.Detail = formatExamples(selected) + selected.Detail
+	return kong.DefaultHelpPrinter(options, ctx)
+}
+
+// formatExamples returns a command's examples as an indented block, which Kong does not wrap.
+func formatExamples(command *kong.Node) string {
+	text, title := examples[command.Path()], "Example:"
+	switch {
+	case text == "" && len(command.Children) > 0:
+		return formatExamples(command.Children[0])
+	case text == "": // a hidden command
+		return ""
+	case strings.Contains(text, "\n\n"):
+		title = "Examples:"
+	}
+	return title + strings.ReplaceAll("\n\n"+text, "\n", "\n  ") + "\n\n"
+}
+
+// connectionLast moves the shared connection flags into a group of their own, after the others. They
+// cannot have a group tag, because config takes every flag with a group for a node's setting.
+func connectionLast(flags []*kong.Flag) []*kong.Flag {
+	group := &kong.Group{Key: "connection", Title: "Connection flags:"}
+	shared := kong.Must(new(adminTarget), kong.NoDefaultHelp()).Model.Flags
+	var own, last []*kong.Flag
+	for _, f := range flags {
+		// The name is not enough: chaos has its own --tls, and health its own --timeout.
+		if slices.ContainsFunc(shared, func(s *kong.Flag) bool { return s.Help == f.Help }) {
+			f.Group = group
+			last = append(last, f)
+		} else {
+			own = append(own, f)
 		}
 	}
-	return kong.DefaultHelpPrinter(options, ctx)
+	return append(own, last...)
 }
 
 // commonFirst moves the named flags into a group of their own, ahead of the others.
