@@ -14,6 +14,9 @@ contents:
   - src: ${STAGE}/warren
     dst: /usr/bin/warren
     expand: true
+  - src: ${STAGE}/THIRD-PARTY-LICENSES.txt
+    dst: /usr/share/warren/THIRD-PARTY-LICENSES.txt # minimal systems exclude /usr/share/doc
+    expand: true
   - src: ${STAGE}/warren.service
     dst: /usr/lib/systemd/system/warren.service
     expand: true

@@ -1,4 +1,4 @@
-# An image that contains only the static binary and the public CAs. Build it from the repository root:
+# An image with only the static binary, licence texts and public CAs. Build it from the repository root:
 #   docker build -f deploy/docker/Dockerfile -t warren .
 # See docs/operate/containers.md for how to run it.
 FROM golang:1.26 AS build
@@ -6,11 +6,13 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
+RUN deploy/licenses >/THIRD-PARTY-LICENSES.txt
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /warren ./cmd/warren \
  && mkdir /data && chown 65532:65532 /data
 
 FROM scratch
 COPY --from=build /warren /warren
+COPY --from=build /THIRD-PARTY-LICENSES.txt /usr/share/warren/
 # To verify OAuth issuers and the remote brokers of shovels.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # A new named volume inherits the owner of this directory.

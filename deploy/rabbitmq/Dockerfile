@@ -8,10 +8,12 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
+RUN deploy/licenses >/THIRD-PARTY-LICENSES.txt
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /warren ./cmd/warren
 
 FROM ${BASE}
 COPY --from=build /warren /usr/local/bin/warren
+COPY --from=build /THIRD-PARTY-LICENSES.txt /usr/share/warren/
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY deploy/rabbitmq/docker-entrypoint.sh /usr/local/bin/
 # The directories are writable for all, because a container may run as any user.

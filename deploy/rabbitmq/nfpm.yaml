@@ -18,6 +18,9 @@ contents:
   - src: ${STAGE}/warren
     dst: /usr/bin/warren
     expand: true
+  - src: ${STAGE}/THIRD-PARTY-LICENSES.txt
+    dst: /usr/share/warren/THIRD-PARTY-LICENSES.txt # minimal systems exclude /usr/share/doc
+    expand: true
   - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-server}
   - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmqctl}
   - {type: symlink, src: ../bin/warren, dst: /usr/sbin/rabbitmq-diagnostics}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -93,12 +94,20 @@ func startEngine(t *testing.T) {
 }
 
 // buildImage builds a Dockerfile's final stage. A directory replaces the first stage, whose base
-// image would need a registry.
+// image would need a registry. It checks that the image has the licence texts.
 func buildImage(t *testing.T, directory, tag string) {
 	stage := t.TempDir()
 	run(t, "install", "-d", stage+"/data")
 	run(t, "install", os.Getenv("WARREN_BINARY"), stage+"/warren")
 	run(t, "install", "-D", "-m", "0644", os.DevNull, stage+"/etc/ssl/certs/ca-certificates.crt")
+	dockerfile := repository + "/deploy/" + directory + "/Dockerfile"
+	// This line of the first stage runs here, and writes to that directory.
+	collect := run(t, "sed", "-n", `s|^RUN \(deploy/licenses\) >|\1 >"$1"|p`, dockerfile)
+	run(t, "sh", "-ec", `cd "$0"; `+collect, repository, stage)
 	run(t, "podman", "build", "--pull=never", "--format=docker", "--layers=false", "--build-context", "build="+stage,
-		"--isolation=chroot", "--build-arg", "BASE="+baseImage, "--file", repository+"/deploy/"+directory+"/Dockerfile", "--tag", tag, repository)
+		"--isolation=chroot", "--build-arg", "BASE="+baseImage, "--file", dockerfile, "--tag", tag, repository)
+
+	root := strings.TrimSpace(run(t, "podman", "image", "mount", tag))
+	defer run(t, "podman", "image", "unmount", tag)
+	run(t, "grep", "-q", "^======== github.com/hashicorp/raft@v", root+"/usr/share/warren/THIRD-PARTY-LICENSES.txt")
 }
