@@ -72,7 +72,7 @@ func checkExamples(t *testing.T, command *kong.Node, help string) {
 	}
 }
 
-// checkFlagOrder checks that the help lists every flag, with exactly the connection flags in its last section.
+// checkFlagOrder checks that the help lists every flag once, and the connection flags last.
 func checkFlagOrder(t *testing.T, command *kong.Node, help string) {
 	shared := strings.Fields("tls tls-ca tls-client-cert tls-client-key tls-server-name tls-client-key-password-file")
 	if slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == "servers" }) {
