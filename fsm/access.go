@@ -47,41 +47,41 @@ func (s *state) accessChanged(c access.Change) {
 }
 
 // accessView lets a long list be read without delaying Apply.
-func (m *Machine) accessView() access.View {
+func accessView(m *Machine) access.View {
 	m.mu.Lock() // taking a view modifies the lists
 	defer m.mu.Unlock()
-	return m.state.access.View()
+	return stateOf(m).access.View()
 }
 
 // User looks up a stored user by name.
 func (m *Machine) User(name string) (UserInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.access.User(name)
+	return stateOf(m).access.User(name)
 }
 
 // Users returns all stored users, sorted by name.
-func (m *Machine) Users() []UserInfo { return m.accessView().Users() }
+func (m *Machine) Users() []UserInfo { return accessView(m).Users() }
 
 // Adoption returns the record of the last adoption of a default user with this name.
 func (m *Machine) Adoption(name string) (Adoption, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.access.Adoption(name)
+	return stateOf(m).access.Adoption(name)
 }
 
 // AccessDefaults returns the facts that decide the default for anonymous access.
 func (m *Machine) AccessDefaults() AccessDefaults {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.access.Defaults()
+	return stateOf(m).access.Defaults()
 }
 
 // Permission looks up the permission of a user for a vhost.
 func (m *Machine) Permission(vhost uint64, user string) (PermissionInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.access.Permission(vhost, user)
+	return stateOf(m).access.Permission(vhost, user)
 }
 
 // Permissions returns all permissions, sorted by vhost name and user.
@@ -93,13 +93,13 @@ type GrantFilter func(vhost, user string) bool
 
 // PermissionsWhere returns the part of Permissions that keep selects.
 func (m *Machine) PermissionsWhere(keep GrantFilter) []PermissionInfo {
-	return m.accessView().Permissions(keep)
+	return accessView(m).Permissions(keep)
 }
 
 // UserTopicPermissions returns the topic permissions of a user in a vhost, sorted by exchange.
 func (m *Machine) UserTopicPermissions(vhost uint64, user string) (list []TopicPermissionInfo) {
 	m.mu.RLock()
-	list = m.state.access.TopicPermissions(vhost, user)
+	list = stateOf(m).access.TopicPermissions(vhost, user)
 	m.mu.RUnlock()
 	slices.SortFunc(list, func(a, b TopicPermissionInfo) int { return strings.Compare(a.Exchange, b.Exchange) })
 	return list
@@ -110,5 +110,5 @@ func (m *Machine) TopicPermissions() []TopicPermissionInfo { return m.TopicPermi
 
 // TopicPermissionsWhere returns the part of TopicPermissions that keep selects.
 func (m *Machine) TopicPermissionsWhere(keep GrantFilter) []TopicPermissionInfo {
-	return m.accessView().TopicPermissions(keep)
+	return accessView(m).TopicPermissions(keep)
 }

@@ -240,7 +240,7 @@ func TestUnroutablePublishAndUnknownDeliveryMode(t *testing.T) {
 	q := w.queue("q")
 	w.is("unroutable", w.one(&Publish{Vhost: 1, RoutingKey: "none"}), Result{})
 	w.is("mode 3", w.one(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 3)}), Result{Routed: 1})
-	w.is("transient", w.state.queues[q].messages.IsTransient(new(msgstore.SlotCache), 1), true)
+	w.is("transient", stateOf(w.Machine).queues[q].messages.IsTransient(new(msgstore.SlotCache), 1), true)
 }
 
 func TestDirectAndFanoutRouting(t *testing.T) {
@@ -305,7 +305,7 @@ func TestHeadersBindingErrors(t *testing.T) {
 		outcomeCase{bindQueue("amq.headers", "q", "", "x-match", int32(1)), fmt.Sprintf(kind, "signedint", "1")},
 		outcomeCase{bindQueue("amq.headers", "q", "", "x-match", true), fmt.Sprintf(kind, "bool", "true")},
 		outcomeCase{bindQueue("amq.headers", "none", "", "x-match", "foo"), "404 NOT_FOUND - no queue 'none' in vhost '/'"},
-		outcomeCase{bindQueue("amq.headers", "x", "", "x-match", "foo"), "405 " + locked(w.state.vhosts[1], "x").Message},
+		outcomeCase{bindQueue("amq.headers", "x", "", "x-match", "foo"), "405 " + locked(stateOf(w.Machine).vhosts[1], "x").Message},
 		outcomeCase{bindQueue("amq.topic", "q", "", "x-match", "foo"), ""}, outcomeCase{DeleteBinding(bindQueue("amq.headers", "q", "", "x-match", "foo")), ""})
 	w.is("bindings", len(w.Bindings(1)), 1)
 }

@@ -35,11 +35,11 @@ func TestAnnotationsBelongToOneQueueAndSurviveRestores(t *testing.T) {
 		w.do(PutBinding{Vhost: 1, Source: "amq.direct", Destination: name})
 	}
 	w.do(Publish{Vhost: 1, Exchange: "amq.direct", Properties: properties(encodeTable("x-a", "0", "h", "0"), 2)})
-	before := w.state.hash()
+	before := stateOf(w.Machine).hash()
 	w.annotate(s, 1, "x-a", "1")
 	w.annotate(a, 1, "x-b", "1", "x-a", "1")
 	w.annotate(a, 1, "x-b", "2")
-	w.is("the hash changed", w.state.hash() != before, true)
+	w.is("the hash changed", stateOf(w.Machine).hash() != before, true)
 	w.reload()
 	const want = "h=0 x-a=1 x-b=2"
 	w.is("annotated", w.firstHeaders(a), want)
@@ -52,15 +52,15 @@ func TestAnnotationsBelongToOneQueueAndSurviveRestores(t *testing.T) {
 	a = target.DyingQueues()[0]
 	w.is("restored dead letter of a deleted queue", target.firstHeaders(a), want)
 	target.do(DeleteVhost{Name: "/"})
-	w.is("bytes", target.state.annotations.Bytes(), uint64(0))
+	w.is("bytes", stateOf(target.Machine).annotations.Bytes(), uint64(0))
 }
 
 func TestRestoreRefusesAnnotationsWithoutAMessage(t *testing.T) {
 	w, target := newTarget(t), newTarget(t)
 	q := w.queue("q")
 	commands := restoreCommands(w, exportOf(w, w.Machine)) // the reader would refuse a later export
-	w.is("put", w.state.putAnnotations(w.state.queues[q], 1, encodeTable("x-a", "1"), 0), nil)
-	commands[1] = RestoreImage{Bytes: withState(w, commands[1].(RestoreImage).Bytes, w.state.view().encode())}
+	w.is("put", stateOf(w.Machine).putAnnotations(stateOf(w.Machine).queues[q], 1, encodeTable("x-a", "1"), 0), nil)
+	commands[1] = RestoreImage{Bytes: withState(w, commands[1].(RestoreImage).Bytes, stateOf(w.Machine).view().encode())}
 	results := target.do(commands...)
 	w.wantRefusal(results[len(results)-1], "no annotated message")
 }
@@ -87,10 +87,10 @@ func TestAnnotationsEndWithTheirMessages(t *testing.T) {
 			w.annotate(q, sequence, "x-a", "1")
 		}
 		w.reload()
-		w.is("before "+name, len(w.state.annotations.View().Images()), 4)
+		w.is("before "+name, len(stateOf(w.Machine).annotations.View().Images()), 4)
 		w.now += 10
 		w.do(c)
-		w.is("after "+name, w.state.annotations.Bytes(), uint64(0))
+		w.is("after "+name, stateOf(w.Machine).annotations.Bytes(), uint64(0))
 	}
 }
 

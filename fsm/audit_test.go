@@ -14,9 +14,9 @@ func TestRule15AuditDetectsDivergence(t *testing.T) {
 	both(PutQueue{Vhost: 1, Name: "q", Durable: true})
 	q, _ := bad.Queue(1, "q")
 	both(&Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2), Body: []byte("a")})
-	flipped := bad.state.queues[q.Number]
+	flipped := stateOf(bad.Machine).queues[q.Number]
 	flipped.mark = 77 // simulate memory corruption
-	bad.state.touch(flipped)
+	stateOf(bad.Machine).touch(flipped)
 	both()
 	index, hash := good.Hash()
 	both(Audit{Index: index, Version: HashVersion + 1, Hash: hash})

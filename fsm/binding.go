@@ -231,8 +231,8 @@ func (s *state) applyDeleteBinding(c *DeleteBinding) Result {
 func (m *Machine) BindingVersion(c DeleteBinding) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if b, r := m.state.resolveBinding((*PutBinding)(&c)); r.Code == OK {
-		if b = m.state.findBinding(b); b != nil {
+	if b, r := stateOf(m).resolveBinding((*PutBinding)(&c)); r.Code == OK {
+		if b = stateOf(m).findBinding(b); b != nil {
 			return b.hash
 		}
 	}

@@ -23,16 +23,16 @@ func TestDeletingAQueueWithMostBindingsKeepsTheOthers(t *testing.T) {
 				all = append(all, bindQueue("x", "q", key, "n", i), bindQueue("temporary", "q", key))
 			}
 			w.do(append(all, bindQueue("amq.direct", "q", "k"))...)
-			w.is("exchanges to index again", len(w.state.vhosts[1].queues["q"].bulkSources()), 2)
+			w.is("exchanges to index again", len(stateOf(w.Machine).vhosts[1].queues["q"].bulkSources()), 2)
 
 			w.do(DeleteQueue{Vhost: 1, Name: "q"})
-			checkRoutingIndexes(t, w.state)
+			checkRoutingIndexes(t, stateOf(w.Machine))
 			var left []string
 			for _, b := range w.Bindings(1) {
 				left = append(left, b.Source+">"+b.Destination)
 			}
 			w.is("bindings", left, []string{"x>a", "x>q", "x>z"})
-			w.is("auto-delete exchange is gone", w.state.vhosts[1].exchanges["temporary"] == nil, true)
+			w.is("auto-delete exchange is gone", stateOf(w.Machine).vhosts[1].exchanges["temporary"] == nil, true)
 
 			w.do(DeleteExchange{Vhost: 1, Name: "q"})
 			want := uint32(2)

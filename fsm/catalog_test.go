@@ -21,7 +21,7 @@ func checkCatalogs(t *rapid.T, m *Machine) {
 			t.Fatalf("%s:\n got %+v\nwant %+v", what, got, want)
 		}
 	}
-	for number, v := range m.state.vhosts {
+	for number, v := range stateOf(m).vhosts {
 		var queues []QueueInfo
 		var exchanges, declared []ExchangeInfo
 		totals, overLength := VhostTotals{Queues: len(v.queues), Exchanges: len(v.exchanges)}, 0
@@ -68,7 +68,7 @@ func checkBindingListings(m *Machine, v *vhost, same func(what string, got, want
 	if len(all) == 0 {
 		return
 	}
-	b := all[m.state.index%uint64(len(all))]
+	b := all[stateOf(m).index%uint64(len(all))]
 	var from, to, between, withKey []BindingInfo
 	for _, other := range all {
 		if other.Source == b.Source {

@@ -10,8 +10,8 @@ const UnknownOffset = realtime.Unknown
 func (m *Machine) ClockOffset() ClockOffset {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	t := &m.state.realTime
-	return ClockOffset{Offset: t.Offset(m.state.clock), Min: t.Min, Max: t.Max}
+	t := &stateOf(m).realTime
+	return ClockOffset{Offset: t.Offset(stateOf(m).clock), Min: t.Min, Max: t.Max}
 }
 
 // RealTime converts a time on the cluster clock, which all times in the state are, to Unix ms. It
@@ -21,9 +21,9 @@ func (m *Machine) RealTime(at int64) int64 {
 	defer m.mu.RUnlock()
 	switch {
 	case at > 0:
-		return at + m.state.realTime.Offset(at)
+		return at + stateOf(m).realTime.Offset(at)
 	case at < 0:
-		return at - m.state.realTime.Offset(-at)
+		return at - stateOf(m).realTime.Offset(-at)
 	}
 	return 0
 }
@@ -32,7 +32,7 @@ func (m *Machine) RealTime(at int64) int64 {
 func (m *Machine) ClusterTime(real int64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.realTime.ClusterTime(real)
+	return stateOf(m).realTime.ClusterTime(real)
 }
 
 // realNow returns the current entry's time in Unix ms.

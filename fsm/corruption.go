@@ -42,7 +42,7 @@ func sameFrameHead(a, b []byte) bool {
 func (m *Machine) sequenceOf(queue, hash uint64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.storedQueue(queue)
+	q := stateOf(m).storedQueue(queue)
 	if q == nil {
 		return 0
 	}
@@ -52,7 +52,7 @@ func (m *Machine) sequenceOf(queue, hash uint64) uint64 {
 // frame returns the encoded record and the hash of a stored message, or nil if it is unavailable.
 func (m *Machine) frame(queue, sequence uint64) (frame []byte, hash uint64) {
 	m.mu.RLock()
-	q, files := m.state.storedQueue(queue), m.files
+	q, files := stateOf(m).storedQueue(queue), m.files
 	if q == nil {
 		m.mu.RUnlock()
 		return nil, 0
@@ -100,7 +100,7 @@ func (m *Machine) Damaged() (corrupt []store.Damage, missing bool) {
 	if m.files == nil {
 		return nil, false
 	}
-	m.files.ForgetRemoved(m.state.storedMessages)
+	m.files.ForgetRemoved(stateOf(m).storedMessages)
 	return m.files.Corruptions()
 }
 
@@ -161,7 +161,7 @@ func (q *queue) asStored() StoredQueue {
 func (m *Machine) StoredQueues(vhost uint64) (list []StoredQueue) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
+	for e := stateOf(m).byNumber.Front(); e != nil; e = e.Next() {
 		if q := e.Value.(*queue); q.vhost.number == vhost && q.messages.Len()+q.messages.DyingLen() > 0 {
 			list = append(list, q.asStored())
 		}
@@ -198,10 +198,10 @@ func (m *Machine) Corruption(limit int) (c Corruption) {
 	if c.Received = m.corruptReceived.Load(); m.files == nil {
 		return c
 	}
-	m.files.ForgetRemoved(m.state.storedMessages)
+	m.files.ForgetRemoved(stateOf(m).storedMessages)
 	c.Found = m.root.Corruptions()
 	c.Messages = m.files.CorruptMessages(limit, func(queue, sequence uint64) {
-		if q := m.state.storedQueue(queue); q != nil {
+		if q := stateOf(m).storedQueue(queue); q != nil {
 			c.First = append(c.First, CorruptMessage{q.asStored(), sequence})
 		}
 	})
@@ -212,7 +212,7 @@ func (m *Machine) Corruption(limit int) (c Corruption) {
 func (m *Machine) IsCorrupt(queue, sequence uint64) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.storedMessages(queue)
+	q := stateOf(m).storedMessages(queue)
 	if q == nil {
 		return false
 	}
@@ -232,7 +232,7 @@ func (m *Machine) VerifyMessages(ctx context.Context, forget bool) (failed error
 	reports, _ := m.Damaged()
 	m.mu.RLock()
 	files := m.files
-	numbers := slices.AppendSeq(slices.Collect(maps.Keys(m.state.queues)), maps.Keys(m.state.dying))
+	numbers := slices.AppendSeq(slices.Collect(maps.Keys(stateOf(m).queues)), maps.Keys(stateOf(m).dying))
 	m.mu.RUnlock()
 	slices.Sort(numbers)
 	for _, number := range slices.Compact(numbers) {
@@ -255,7 +255,7 @@ func (m *Machine) VerifyMessages(ctx context.Context, forget bool) (failed error
 func (m *Machine) verifyFrom(number, from uint64, count int) (next uint64, err error) {
 	for range readAttempts {
 		m.mu.RLock()
-		q, files := m.state.storedMessages(number), m.files
+		q, files := stateOf(m).storedMessages(number), m.files
 		if q == nil || files == nil {
 			m.mu.RUnlock()
 			return 0, nil

@@ -41,21 +41,24 @@ type Estimator struct {
 	locked    bool
 	// rerouted holds, for each vhost whose routes the commands so far may change, the further work
 	// that this may cause for each routing key.
-	rerouted map[*vhost]int
+	rerouted map[uint64]int
 }
+
+// estimator has the methods of an Estimator that importers must not reach; see stateOf.
+type estimator Estimator
 
 // Estimator returns an Estimator that refuses transactions of more than maxCopies, unless that is 0.
 func (m *Machine) Estimator(maxCopies int64) Estimator {
 	return Estimator{machine: m, maxCopies: maxCopies}
 }
 
-func (e *Estimator) state() *state {
+func (e *estimator) state() *state {
 	if !e.locked {
 		e.machine.estimating.Lock()
 		e.machine.mu.RLock()
 		e.locked = true
 	}
-	return e.machine.state
+	return stateOf(e.machine)
 }
 
 // Close releases the lock. It reports whether the commands may change the costs of later ones.
@@ -71,7 +74,7 @@ func (e *Estimator) Close() (rerouted bool) {
 // Unwritten returns the bytes of the copies that are not in a message file yet, in all vhosts and in
 // one. It leaves out bodies above 4 MiB, which take turns.
 func (e *Estimator) Unwritten(vhost uint64) (all, own uint64) {
-	s := e.state()
+	s := (*estimator)(e).state()
 	if v := s.vhosts[vhost]; v != nil {
 		own = v.usage.memory.Unwritten - v.usage.memory.Large
 	}
@@ -80,7 +83,11 @@ func (e *Estimator) Unwritten(vhost uint64) (all, own uint64) {
 
 // Of returns the cost of the next command, which must be a pointer or a value as the broker submits
 // it. Other commands cost nothing.
-func (e *Estimator) Of(c Command) (cost Cost) {
+//
+//go:noinline
+func (e *Estimator) Of(c Command) Cost { return (*estimator)(e).estimate(c) }
+
+func (e *estimator) estimate(c Command) (cost Cost) {
 	switch c := c.(type) {
 	case *Publish:
 		e.addPublish(&cost, c)
@@ -119,7 +126,7 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 	case ConnectMQTT, SubscribeMQTT, UnsubscribeMQTT, ChangeSubscriptions, AdvanceMQTT, DeleteMQTTSession:
 		e.addMQTT(&cost, c)
 	case *Matched:
-		cost = e.Of(c.Command)
+		cost = e.estimate(c.Command)
 		if v := e.state().vhosts[c.Vhost]; c.Upto == 0 && v != nil && v.policies.Digest(e.state().featureLevel) == c.Policies {
 			cost.Work = int64(v.policies.Len() / patternStepsPerCopy)
 		}
@@ -130,7 +137,7 @@ func (e *Estimator) Of(c Command) (cost Cost) {
 }
 
 // addPublish returns the work of routing p as the state is now.
-func (e *Estimator) addPublish(cost *Cost, p *Publish) (work int64) {
+func (e *estimator) addPublish(cost *Cost, p *Publish) (work int64) {
 	if p.Exchange == "" && !table.MayHaveCC(p.Properties) { // the common case needs no lock
 		cost.Work++
 		return 1
@@ -153,7 +160,7 @@ func (r *router) withinLimit(v *vhost, route func()) (refusal Result) {
 	return refusal
 }
 
-func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (work int64) {
+func (e *estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (work int64) {
 	if v == nil {
 		return 0
 	}
@@ -166,7 +173,7 @@ func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (wor
 	copies := int64(len(s.router.queues) + len(s.router.delays))
 	work = max(copies, int64(s.router.matcher.Steps/routeStepsPerCopy))
 	cost.Work += work
-	if more, ok := e.rerouted[v]; ok {
+	if more, ok := e.rerouted[v.number]; ok {
 		mayDivert := first == nil
 		for _, x := range s.router.exchanges {
 			mayDivert = mayDivert || x.alternate != ""
@@ -192,7 +199,7 @@ func (e *Estimator) addRoute(cost *Cost, v *vhost, p *Publish, from origin) (wor
 
 // addTransaction stops at a limit. A single publish is refused only if it would be outside a
 // transaction.
-func (e *Estimator) addTransaction(cost *Cost, c *Transaction) {
+func (e *estimator) addTransaction(cost *Cost, c *Transaction) {
 	var publishes, work int64
 	for _, o := range c.Operations {
 		p, ok := o.(*Publish)
@@ -217,7 +224,7 @@ func (e *Estimator) addTransaction(cost *Cost, c *Transaction) {
 }
 
 // topologyWork returns the work of a command that routes no message, and notes its effect on routes.
-func (e *Estimator) topologyWork(c Command) (work int) {
+func (e *estimator) topologyWork(c Command) (work int) {
 	switch c := c.(type) {
 	case PutQueue:
 		if v := e.state().vhosts[c.Vhost]; v != nil {
@@ -267,7 +274,7 @@ func (e *Estimator) topologyWork(c Command) (work int) {
 	return work
 }
 
-func (e *Estimator) policyWork(vhost uint64) int {
+func (e *estimator) policyWork(vhost uint64) int {
 	v := e.state().vhosts[vhost]
 	if v == nil {
 		return 0
@@ -276,7 +283,7 @@ func (e *Estimator) policyWork(vhost uint64) int {
 	return len(v.queues) + len(v.exchanges) + v.policies.Len()/policiesPerCopy
 }
 
-func (e *Estimator) deletionWork(q *queue) int {
+func (e *estimator) deletionWork(q *queue) int {
 	if q == nil {
 		return 0
 	}
@@ -285,11 +292,10 @@ func (e *Estimator) deletionWork(q *queue) int {
 }
 
 // reroute notes that the routes of a vhost change, and returns it, or nil if it does not exist.
-func (e *Estimator) reroute(number uint64, moreWork int) *vhost {
-	v := e.state().vhosts[number]
+func (e *estimator) reroute(number uint64, moreWork int) *vhost {
 	if e.rerouted == nil {
-		e.rerouted = map[*vhost]int{}
+		e.rerouted = map[uint64]int{}
 	}
-	e.rerouted[v] += moreWork
-	return v
+	e.rerouted[number] += moreWork
+	return e.state().vhosts[number]
 }

@@ -40,7 +40,7 @@ func TestCostlyRouteIsRefusedWithoutFollowingIt(t *testing.T) {
 	w.is("a route that is unknown yet is costly", e.Of(&Publish{Vhost: 1, Exchange: "amq.direct"}).Work > minRouteWork, true)
 	e.Close()
 	w.is("an ordinary publish", w.cost(&Publish{Vhost: 1, Exchange: "amq.fanout"}).Refusal.Code, OK)
-	w.is("Apply has no limit", w.state.router.matcher.MaxSteps, 0)
+	w.is("Apply has no limit", stateOf(w.Machine).router.matcher.MaxSteps, 0)
 }
 
 func TestEstimateDoesNotRelyOnDeduplication(t *testing.T) {

@@ -126,7 +126,7 @@ func (c cursor) info(q *queue) CursorInfo {
 func (m *Machine) Cursor(stream uint64, name string) (CursorInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.stream(stream); q != nil {
+	if q := stateOf(m).streams[stream]; q != nil {
 		if c, ok := q.stream.cursors[name]; ok {
 			return c.info(q), true
 		}
@@ -137,7 +137,7 @@ func (m *Machine) Cursor(stream uint64, name string) (CursorInfo, bool) {
 // Cursors returns the cursors of a stream, sorted by name.
 func (m *Machine) Cursors(stream uint64) (list []CursorInfo) {
 	m.mu.RLock()
-	if q := m.stream(stream); q != nil {
+	if q := stateOf(m).streams[stream]; q != nil {
 		for _, c := range q.stream.cursors {
 			list = append(list, c.info(q))
 		}

@@ -186,7 +186,7 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 	}
 	m.mu.Lock() // routing writes to the objects it visits
 	defer m.mu.Unlock()
-	s := m.state
+	s := stateOf(m)
 	q := s.dying[number]
 	if q == nil || !q.mayRetainDeadLetters() {
 		return Result{}
@@ -211,7 +211,7 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 func (m *Machine) DyingLen(number uint64) (n uint64, retained bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.dying[number]; q != nil {
+	if q := stateOf(m).dying[number]; q != nil {
 		return q.messages.DyingLen(), q.mayRetainDeadLetters()
 	}
 	return 0, false
@@ -222,7 +222,7 @@ func (m *Machine) DyingLen(number uint64) (n uint64, retained bool) {
 func (m *Machine) DyingQueues() (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for number := range m.state.dying {
+	for number := range stateOf(m).dying {
 		numbers = append(numbers, number)
 	}
 	slices.Sort(numbers)
@@ -234,7 +234,7 @@ func (m *Machine) DyingByVhost() map[uint64][]uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	queues := map[uint64][]uint64{}
-	for number, q := range m.state.dying {
+	for number, q := range stateOf(m).dying {
 		queues[q.vhost.number] = append(queues[q.vhost.number], number)
 	}
 	return queues
@@ -246,7 +246,7 @@ func (m *Machine) DyingByVhost() map[uint64][]uint64 {
 // their bodies. Properties include BCC. Errors are the same as for Read.
 func (m *Machine) ReadDying(number, from uint64, without DyingSet, count, bytes int) (out []Message, err error) {
 	var listed []Message
-	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
+	err = listAndLoad(m, number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
 		listed, loads = q.messages.ListDying(from, without.set, count, max(bytes, 1))
 		return loads
 	})

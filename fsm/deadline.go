@@ -56,7 +56,7 @@ func (s *state) reportDeadlines(q *queue) {
 func (m *Machine) Deadlines(queue uint64) (d Deadlines) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		d, _ = q.deadlines()
 	}
 	return d
@@ -67,13 +67,13 @@ func (m *Machine) Deadlines(queue uint64) (d Deadlines) {
 func (m *Machine) AllDeadlines() (list []Deadlines) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for _, q := range m.state.queues {
+	for _, q := range stateOf(m).queues {
 		if d, ok := q.deadlines(); ok {
 			list = append(list, d)
 		}
 	}
-	for number := range m.state.vhosts {
-		if due := m.state.mqttDue(number); due != 0 {
+	for number := range stateOf(m).vhosts {
+		if due := stateOf(m).mqttDue(number); due != 0 {
 			list = append(list, Deadlines{Vhost: number, MQTT: due})
 		}
 	}
@@ -85,7 +85,7 @@ func (m *Machine) AllDeadlines() (list []Deadlines) {
 func (m *Machine) ExpiryAfter(queue uint64, now int64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		return q.messages.NextExpiryAfter(now)
 	}
 	return 0

@@ -76,7 +76,7 @@ func (e *exchange) publishWindow() *dedup.Window {
 func (m *Machine) DeduplicatesQueued(queue uint64) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.queues[queue]
+	q := stateOf(m).queues[queue]
 	return q != nil && q.window.TracksQueue()
 }
 

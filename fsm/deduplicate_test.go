@@ -102,8 +102,8 @@ func TestExchangeAndQueueDeduplication(t *testing.T) {
 	}
 	expect(1, 2, 3, 2)
 	l.apply(DeleteExchange{Vhost: 1, Name: "e"}, DeleteQueue{Vhost: 1, Name: "a"})
-	if m.state.dedup.Len() != 0 || m.state.dedup.Values() != 0 {
-		t.Fatalf("got %d windows with %d values, want none", m.state.dedup.Len(), m.state.dedup.Values())
+	if stateOf(m).dedup.Len() != 0 || stateOf(m).dedup.Values() != 0 {
+		t.Fatalf("got %d windows with %d values, want none", stateOf(m).dedup.Len(), stateOf(m).dedup.Values())
 	}
 }
 
@@ -138,7 +138,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	}
 	l.addRestored()
 	for _, m := range l.machines {
-		if n := m.state.dedup.Values(); n != 3000 {
+		if n := stateOf(m).dedup.Values(); n != 3000 {
 			t.Fatalf("got %d recorded values, want 3000", n)
 		}
 	}
@@ -149,7 +149,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	l.apply()
 	l.apply()
 	for _, m := range l.machines {
-		if n := m.state.dedup.Values(); n > 1001 {
+		if n := stateOf(m).dedup.Values(); n > 1001 {
 			t.Fatalf("got %d recorded values, want at most 1001", n)
 		}
 		checkHash(t, m)
@@ -158,7 +158,7 @@ func TestDeduplicationWindow(t *testing.T) {
 	l.apply()
 	l.apply()
 	for _, m := range l.machines {
-		if n := m.state.dedup.Values(); n != 0 {
+		if n := stateOf(m).dedup.Values(); n != 0 {
 			t.Fatalf("got %d recorded values, want 0", n)
 		}
 	}
@@ -174,11 +174,11 @@ func TestDeduplicationEvictionIsDeterministic(t *testing.T) {
 		PutBinding{Vhost: 1, Source: "e", Destination: "b"}, PutBinding{Vhost: 1, Source: "e", Destination: "a"})
 	l.addRestored()
 	for _, m := range l.machines {
-		m.state.dedup.Limit = 3000 // the queue that a message reaches first takes the total over this limit
+		stateOf(m).dedup.Limit = 3000 // the queue that a message reaches first takes the total over this limit
 	}
 	for id := range 1100 {
 		l.apply(publishWithHeaders("e", "", "id", fmt.Sprint(id)))
-		if n := m.state.dedup.Values(); n > 3000 {
+		if n := stateOf(m).dedup.Values(); n > 3000 {
 			t.Fatalf("got %d recorded values, want at most 3000", n)
 		}
 	}

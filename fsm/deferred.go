@@ -176,6 +176,8 @@ type Deferred struct {
 }
 
 // Deferred examines an exchange of the given vhost, in time proportional to the number of such queues.
+//
+//go:noinline
 func (m *Machine) Deferred(number uint64, exchange string) Deferred {
 	return readVhost(m, number, func(v *vhost) (d Deferred) {
 		for q := range v.deferrals.byExchange[exchange] {

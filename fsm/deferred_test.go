@@ -33,10 +33,10 @@ func (w deferralFixture) send(limit uint64, bodies ...string) Result {
 	return w.one(c)
 }
 
-func (w deferralFixture) vhost() uint64 { return w.state.vhostNames["/"].number }
+func (w deferralFixture) vhost() uint64 { return stateOf(w.Machine).vhostNames["/"].number }
 
 func (w deferralFixture) number(queue string) uint64 {
-	return w.state.vhostNames["/"].queues[queue].number
+	return stateOf(w.Machine).vhostNames["/"].queues[queue].number
 }
 
 func (w deferralFixture) due() (releases []Command) {
@@ -81,7 +81,7 @@ func TestDeferredCopiesArriveInOrderAsTheyFit(t *testing.T) {
 			for _, want := range []string{"long", "b c", "d", ""} {
 				w.is("small queue", w.refill(), want)
 			}
-			w.is("deferral queues", w.state.countDelayQueues(), 0)
+			w.is("deferral queues", stateOf(w.Machine).countDelayQueues(), 0)
 		})
 	}
 }

@@ -36,17 +36,16 @@ type VhostDefinitions struct {
 	Limits                     Limits
 	Policies, OperatorPolicies []PolicyInfo // in order of precedence
 
-	queues    ordered.View[queue]
-	exchanges ordered.View[exchange]
-	bindings  ordered.View[binding]
-	ofMQTT    func() map[string]bool // names of the queues of MQTT sessions
+	queues    iter.Seq[QueueInfo]
+	exchanges iter.Seq[ExchangeInfo]
+	bindings  iter.Seq[BindingInfo]
 }
 
 // Definitions returns the definitions of the named vhost, or of the whole cluster for "". Unlike
 // Draft, it copies no queue, exchange or binding, and reads no user or permission under the lock.
 func (m *Machine) Definitions(name string) *Definitions {
 	m.mu.Lock() // taking a view modifies the lists
-	s := m.state
+	s := stateOf(m)
 	d := &Definitions{ClusterID: s.cluster, Parameters: s.listParameters()}
 	var users access.View
 	if name == "" {
@@ -68,9 +67,22 @@ func (m *Machine) Definitions(name string) *Definitions {
 }
 
 func (s *state) definitionsOf(v *vhost) VhostDefinitions {
-	return VhostDefinitions{VhostInfo: VhostInfo{v.number, v.name}, Settings: v.settings, Limits: v.limits.toLimits(),
-		queues: v.catalog.queues.View(), exchanges: v.declaredExchanges(), bindings: v.catalog.bindings.View(),
-		ofMQTT: s.mqttSessions.QueueNames(v.number), Policies: v.policies.Infos(false), OperatorPolicies: v.policies.Infos(true)}
+	ofMQTT := s.mqttSessions.QueueNames(v.number)
+	includes := func(q *queue) bool {
+		return !q.exclusive && !q.forQoS0 && !ofMQTT()[q.name] && !mqttsession.IsSharedQueue(q.name)
+	}
+	d := VhostDefinitions{VhostInfo: VhostInfo{v.number, v.name}, Settings: v.settings, Limits: v.limits.toLimits(),
+		Policies: v.policies.Infos(false), OperatorPolicies: v.policies.Infos(true)}
+	d.queues = describeEach(v.catalog.queues.View(), func(q *queue) (QueueInfo, bool) {
+		return q.declaration(), includes(q)
+	})
+	d.exchanges = describeEach(v.declaredExchanges(), func(e *exchange) (ExchangeInfo, bool) {
+		return e.declaration(), true
+	})
+	d.bindings = describeEach(v.catalog.bindings.View(), func(b *binding) (BindingInfo, bool) {
+		return b.info(), b.queue == nil || includes(b.queue)
+	})
+	return d
 }
 
 // Adoption is like Machine.Adoption.
@@ -87,25 +99,20 @@ func (d *Definitions) UserLimits(user string) Limits {
 
 // Queues yields the queues by name, without those of connections and MQTT sessions. Only their
 // declarations are set.
-func (d *VhostDefinitions) Queues() iter.Seq[QueueInfo] {
-	return describeEach(d.queues, func(q *queue) (QueueInfo, bool) { return q.declaration(), d.includes(q) })
-}
-
-func (d *VhostDefinitions) includes(q *queue) bool {
-	return !q.exclusive && !q.forQoS0 && !d.ofMQTT()[q.name] && !mqttsession.IsSharedQueue(q.name)
-}
+func (d *VhostDefinitions) Queues() iter.Seq[QueueInfo] { return orEmpty(d.queues) }
 
 // Exchanges yields the exchanges by name, without built-in ones. Only their declarations are set.
-func (d *VhostDefinitions) Exchanges() iter.Seq[ExchangeInfo] {
-	return describeEach(d.exchanges, func(e *exchange) (ExchangeInfo, bool) { return e.declaration(), true })
-}
+func (d *VhostDefinitions) Exchanges() iter.Seq[ExchangeInfo] { return orEmpty(d.exchanges) }
 
 // Bindings yields the bindings in the order of Machine.ListBindings, without those to omitted
 // queues.
-func (d *VhostDefinitions) Bindings() iter.Seq[BindingInfo] {
-	return describeEach(d.bindings, func(b *binding) (BindingInfo, bool) {
-		return b.info(), b.queue == nil || d.includes(b.queue)
-	})
+func (d *VhostDefinitions) Bindings() iter.Seq[BindingInfo] { return orEmpty(d.bindings) }
+
+func orEmpty[Row any](rows iter.Seq[Row]) iter.Seq[Row] {
+	if rows == nil {
+		return func(func(Row) bool) {}
+	}
+	return rows
 }
 
 func describeEach[Object, Row any](v ordered.View[Object], describe func(*Object) (row Row, wanted bool)) iter.Seq[Row] {
@@ -126,7 +133,7 @@ type Draft struct{ *Machine }
 // Draft returns a copy of the current state. It blocks Apply no longer than a snapshot does.
 func (m *Machine) Draft() (Draft, error) {
 	m.mu.Lock() // taking a view modifies the lists
-	full := m.state.view()
+	full := stateOf(m).view()
 	m.mu.Unlock()
 	v := stateView{image: full.image, exchanges: full.exchanges, bindings: full.bindings}
 	v.access = full.access
@@ -143,7 +150,7 @@ func (m *Machine) Draft() (Draft, error) {
 	if err != nil {
 		return Draft{}, err
 	}
-	copied := &Machine{state: s}
+	copied := &Machine{opaqueState: s}
 	copied.featureLevel.Store(uint32(s.featureLevel))
 	return Draft{copied}, nil
 }
@@ -153,7 +160,7 @@ func (m *Machine) Draft() (Draft, error) {
 func (d Draft) Try(c Command) (r Result, changed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	s := d.state
+	s := stateOf(d.Machine)
 	s.entry, s.events.entry = applyContext{bodies: &d.bodies}, Events{}
 	before := s.objectSum()
 	encoded := command.NewDecoder(command.Append(nil, c))

@@ -13,10 +13,10 @@ import (
 func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if m.state.delayedMessages == 0 {
+	if stateOf(m).delayedMessages == 0 {
 		return nil
 	}
-	for _, v := range m.state.vhosts {
+	for _, v := range stateOf(m).vhosts {
 		for q := range v.allDelayQueues {
 			if q.target == nil && q.messages.HasDue(now) {
 				numbers = append(numbers, q.number)
@@ -36,7 +36,7 @@ func (m *Machine) ReadDelayed(number uint64, now int64, count, bytes int) (out [
 }
 
 func (m *Machine) readDelayed(number uint64, now int64, count, bytes int, without map[uint64]bool) (listed []Message, err error) {
-	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
+	err = listAndLoad(m, number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
 		listed, loads = q.messages.ListDue(now, count, bytes, without)
 		return loads
 	})
@@ -80,7 +80,7 @@ func (m *Machine) ReadDueWithout(vhost uint64, now int64, count, bytes int,
 func (m *Machine) countDue(vhost uint64, now int64, count, bytes int, without map[uint64]map[uint64]bool) map[uint64]int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := m.state.vhosts[vhost]
+	v := stateOf(m).vhosts[vhost]
 	if v == nil || count <= 0 {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int, without ma
 func (m *Machine) NextRelease(vhost uint64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil && len(v.delayOrder.heads) > 0 {
+	if v := stateOf(m).vhosts[vhost]; v != nil && len(v.delayOrder.heads) > 0 {
 		return v.delayOrder.heads[0].at
 	}
 	return 0
@@ -127,7 +127,7 @@ func (m *Machine) NextRelease(vhost uint64) int64 {
 func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := m.state.vhosts[vhost]
+	v := stateOf(m).vhosts[vhost]
 	if v == nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ const (
 func (m *Machine) VhostDeletionStep(vhost uint64) (commands []Command, objects int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := m.state.vhosts[vhost]
+	v := stateOf(m).vhosts[vhost]
 	if v == nil || v.settings.Protected {
 		return nil, 0
 	}
@@ -49,7 +49,7 @@ func (m *Machine) VhostDeletionStep(vhost uint64) (commands []Command, objects i
 func (m *Machine) ExchangeDeletionStep(c DeleteExchange) (commands []Command, objects int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	e, _ := m.state.checkDeleteExchange(&c)
+	e, _ := stateOf(m).checkDeleteExchange(&c)
 	if e == nil || c.IfUnused {
 		return nil, 0
 	}
@@ -84,7 +84,7 @@ const maxDeletedWithSession = 4
 func (m *Machine) ExclusiveDeletions(id Session) (commands []Command) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if owned := m.state.drop.owned[id]; len(owned) > maxDeletedWithSession {
+	if owned := stateOf(m).drop.owned[id]; len(owned) > maxDeletedWithSession {
 		commands = make([]Command, 0, len(owned))
 		for _, q := range owned {
 			commands = append(commands, q.deletion())

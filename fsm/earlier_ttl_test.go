@@ -57,7 +57,7 @@ func TestEarlierTTLsAreBoundedAndNeverShorter(t *testing.T) {
 		w.publish("q", "m")
 	}
 	w.reload()
-	w.is("earlier TTLs", len(w.state.queues[q].messages.EarlierTTLs()), 16)
+	w.is("earlier TTLs", len(stateOf(w.Machine).queues[q].messages.EarlierTTLs()), 16)
 	w.is("expired first", w.CountExpired(w.now+step), 1)
 	w.is("expired before the oldest", w.CountExpired(w.now+(count-1)*step), count-1)
 	w.is("expired in the end", w.CountExpired(w.now+count*step), count)

@@ -13,7 +13,7 @@ import (
 func (w *harness) changes(commands ...Command) (list []string) {
 	w.Helper()
 	w.do(commands...)
-	for _, c := range w.state.events.recorded().Changes {
+	for _, c := range stateOf(w.Machine).events.recorded().Changes {
 		list = append(list, strings.TrimSpace(c.Kind.String()+" "+c.Name))
 	}
 	return list
@@ -25,7 +25,7 @@ func eventBinding(key string) PutBinding {
 
 func TestEventExchangeExistsFromLevel3(t *testing.T) {
 	w := newHarness(t)
-	exists := func() bool { return w.state.eventExchange() != nil }
+	exists := func() bool { return stateOf(w.Machine).eventExchange() != nil }
 	w.do(raiseTo(feature.Events - 1)...)
 	w.do(DeleteVhost{Name: "/"}, PutVhost{Name: "/"})
 	w.is("below the level", exists(), false)
@@ -33,7 +33,7 @@ func TestEventExchangeExistsFromLevel3(t *testing.T) {
 	w.is("at the level", exists(), true)
 	w.do(DeleteVhost{Name: "/"}, PutVhost{Name: "v"})
 	w.is("publish without the vhost", w.one(PublishEvent{RoutingKey: "k"}).Code, NotFound)
-	w.is("in another vhost", w.state.vhostNames["v"].exchanges[EventExchange] != nil, false)
+	w.is("in another vhost", stateOf(w.Machine).vhostNames["v"].exchanges[EventExchange] != nil, false)
 	w.do(PutVhost{Name: "/"})
 	w.is("in the new vhost", exists(), true)
 }
@@ -45,18 +45,18 @@ func TestOnlyBoundKindsAreRecorded(t *testing.T) {
 	w.do(eventBinding("*.created"), eventBinding("queue.#"), eventBinding("other"))
 	w.reload()
 	w.do(DeleteBinding(eventBinding("*.created")))
-	w.is("wanted", w.state.events.recorded().Wanted, EventSet(1<<EventQueueCreated|1<<EventQueueDeleted))
+	w.is("wanted", stateOf(w.Machine).events.recorded().Wanted, EventSet(1<<EventQueueCreated|1<<EventQueueDeleted))
 	w.is("changes", w.changes(PutExchange{Vhost: 1, Name: "x", Type: route.Direct}, PutQueue{Vhost: 1, Name: "q"}),
 		[]string{"queue.created q"})
 	w.do(DeleteQueue{Vhost: 1, Name: "events"})
-	w.is("wanted without the queue", w.state.events.recorded().Wanted, EventSet(0))
+	w.is("wanted without the queue", stateOf(w.Machine).events.recorded().Wanted, EventSet(0))
 }
 
 // Field report 16: a repeated command records nothing, and deleting a vhost records its contents.
 func TestChangesFollowEffects(t *testing.T) {
 	w := newHarness(t)
 	w.do(append(raiseTo(feature.Events), PutVhost{Name: "v"}, PutQueue{Vhost: 1, Name: "events"}, eventBinding("#"))...)
-	v := w.state.vhostNames["v"].number
+	v := stateOf(w.Machine).vhostNames["v"].number
 	definition := []byte("\x0amax-lengthb\x05")
 	for _, step := range []struct {
 		command Command

@@ -43,7 +43,7 @@ func (s *state) applyExpire(c *Expire) Result {
 func (m *Machine) Due(now int64, limit int) (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for number, q := range m.state.timed {
+	for number, q := range stateOf(m).timed {
 		if q.messages.NextExpiry() <= now {
 			numbers = append(numbers, number)
 		}
@@ -60,7 +60,7 @@ func (m *Machine) LifetimesVersion() uint64 { return m.ttlVersion.Load() }
 func (m *Machine) ExpiryOf(queue, sequence uint64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		at, _ := q.messages.ExpiryOf(sequence)
 		return at
 	}
@@ -71,7 +71,7 @@ func (m *Machine) ExpiryOf(queue, sequence uint64) int64 {
 func (m *Machine) LastSequence(queue uint64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.anyQueue(queue); q != nil {
+	if q := stateOf(m).anyQueue(queue); q != nil {
 		return q.messages.Last()
 	}
 	return 0
@@ -82,7 +82,7 @@ func (m *Machine) LastSequence(queue uint64) uint64 {
 func (m *Machine) ExpiredIn(queue uint64, now int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		return q.messages.ListExpired(now, limit)
 	}
 	return nil

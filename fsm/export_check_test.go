@@ -52,7 +52,7 @@ func richState(t failer) *Machine {
 func TestVerifyExportSummarizes(t *testing.T) {
 	m := richState(t)
 	got, err := VerifyExport(bytes.NewReader(exportOf(t, m)))
-	want := ExportSummary{Index: 1, Term: 1, Clock: 1000, FeatureLevel: MaxFeatureLevel(), Hash: m.state.hash(), Vhosts: 2, Exchanges: 17,
+	want := ExportSummary{Index: 1, Term: 1, Clock: 1000, FeatureLevel: MaxFeatureLevel(), Hash: stateOf(m).hash(), Vhosts: 2, Exchanges: 17,
 		Queues: 5, Bindings: 4, Policies: 1, Users: 1, Parameters: 1, Messages: 8, MessageBytes: 21,
 		MQTTSessions: 1, RetainedMessages: 1}
 	if err != nil || got != want {
@@ -149,7 +149,7 @@ func TestInconsistentExportsAreRefused(t *testing.T) {
 		{"cursor", func(i *image) { i.v9.Cursors = append(i.v9.Cursors, i.v9.Cursors[0]) }},
 		{"invalid permission", func(i *image) { i.v4.Permissions[0].Read = "(" }},
 	} {
-		i, err := decodeImage(m.state.view().encode())
+		i, err := decodeImage(stateOf(m).view().encode())
 		must(t, err)
 		c.change(i)
 		if _, err := forgeExport(t, export, i.encode()); !strings.Contains(fmt.Sprint(err), c.text) {
@@ -162,7 +162,7 @@ func TestInconsistentExportsAreRefused(t *testing.T) {
 // refuses. Any other state must work: it is used, saved, loaded and deleted.
 func FuzzRestore(f *testing.F) {
 	m := richState(f)
-	export, state := exportOf(f, m), m.state.view().encode()
+	export, state := exportOf(f, m), stateOf(m).view().encode()
 	valid := restoreCommands(f, export)
 	f.Add(state, uint16(0), state[0])
 	f.Add(append(bytes.Clone(state[:bytes.Index(state, []byte{0xa0, 0xa0})+2]), 0xdd, 0xff, 0xff, 0xff, 0xff), uint16(0), state[0])

@@ -17,7 +17,7 @@ func checkSharedBackup(t *testing.T, name string) {
 	if _, err := os.Stat(name); *update && err != nil {
 		m := sharingState(t)
 		applyNextEntry(t, 1, 1000, []Command{PutUpstream{Vhost: 1, Name: "u", Value: `{"uri":"amqp://"}`}}, m)
-		m.state.parameters.HoldLinks(true)
+		stateOf(m).parameters.HoldLinks(true)
 		must(t, os.WriteFile(name, backupOf(t, m), 0o644))
 	}
 	backup, err := os.ReadFile(name)

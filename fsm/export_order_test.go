@@ -19,7 +19,7 @@ func TestExportsThatASnapshotWouldChangeAreRefused(t *testing.T) {
 		"out of order": func(i *image) { slices.Reverse(i.Exchanges) }, // the order of DropTransient
 		"never used":   func(i *image) { i.Windows = []dedup.Image{{Number: i.Queues[1].Number, Duplicates: 1}} },
 	} {
-		i, err := decodeImage(m.state.view().encode())
+		i, err := decodeImage(stateOf(m).view().encode())
 		must(t, err)
 		change(i)
 		var state strings.Builder

@@ -43,7 +43,7 @@ func restoreLogged(t *testing.T, backup []byte) *loggedNode {
 }
 
 func messagesOf(t *testing.T, m *Machine) (all []any) {
-	for _, q := range sortedQueues(m.state.queues) {
+	for _, q := range sortedQueues(stateOf(m).queues) {
 		list, _, err := m.Read(q.number, 1, 1<<20, 1<<30, nil)
 		must(t, err)
 		all = append(all, q.messages.Totals())
@@ -81,7 +81,7 @@ func TestBackupAndRestoreKeepBodiesShared(t *testing.T) {
 			s.add(PutExchange{Vhost: 1, Name: "later", Type: route.DelayedMessage, Durable: true,
 				Arguments: encodeTable("x-delayed-type", route.Fanout)},
 				PutBinding{Vhost: 1, Source: "later", Kind: ToExchange, Destination: "amq.fanout"}, p, p)
-			s.addAt(2000, Release{Queue: s.model.state.lastNumber, Sequence: 1, Message: p})
+			s.addAt(2000, Release{Queue: stateOf(s.model).lastNumber, Sequence: 1, Message: p})
 			return 64 << 10
 		}},
 		"partly consumed": {feature.LinkedSegments, true, func(s *script) int64 {

@@ -13,6 +13,8 @@ import (
 // the next level, so different releases can share a cluster and old entries replay unchanged.
 
 // MaxFeatureLevel returns the highest feature level that this release supports.
+//
+//go:noinline
 func MaxFeatureLevel() uint16 { return uint16(len(featureLevels) - 1) }
 
 // featureLevel describes what one level introduces besides commands, whose levels are in
@@ -89,6 +91,8 @@ func checkLevel(c Command, level uint16) Result {
 func (m *Machine) FeatureLevel() uint16 { return uint16(m.featureLevel.Load()) }
 
 // HashVersion returns the version of the state hash at the current feature level.
+//
+//go:noinline
 func (m *Machine) HashVersion() uint16 { return featureLevels[m.FeatureLevel()].hashVersion }
 
 func (s *state) hashVersion() uint16 { return featureLevels[s.featureLevel].hashVersion }

@@ -25,7 +25,7 @@ func TestUpstreamAndShovelOfOneNameHaveSeparateTies(t *testing.T) {
 	w.is("deleted", fmt.Sprint(u.DeletedVhosts, u.DeletedUsers, u.SetterDeleted), "[a] [ops] true")
 	w.do(DeleteParameter{Vhost: u.Vhost.Number, Component: u.Component, Name: "s"})
 	w.reload()
-	_, shovels, upstreams := w.state.parameters.View()
+	_, shovels, upstreams := stateOf(w.Machine).parameters.View()
 	w.is("records", len(shovels)+len(upstreams), 1)
 }
 
@@ -71,10 +71,10 @@ func TestLinkHoldIsInSnapshotsAndTheHash(t *testing.T) {
 	source.do(PutUpstream{Vhost: 1, Name: "u", Value: `{"uri":"amqp://"}`})
 	w.restoreFrom(source, FinishRestore{HoldLinks: true})
 	w.reload()
-	held := w.state.hash()
+	held := stateOf(w.Machine).hash()
 	w.is("held", w.LinksHeld(), true)
 	w.is("release", w.one(ReleaseLinks{}).Code, OK)
-	w.is("the hash has changed", w.state.hash() != held, true)
+	w.is("the hash has changed", stateOf(w.Machine).hash() != held, true)
 	w.reload()
 	w.is("second release", w.one(ReleaseLinks{}).Code, NotFound)
 }

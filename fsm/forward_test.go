@@ -19,7 +19,7 @@ func (w *harness) forward(c Forward, bodies ...string) string {
 	for _, part := range w.one(&c).Parts {
 		var names []string
 		for _, withheld := range part.Parts {
-			names = append(names, w.state.queues[withheld.Queue].name)
+			names = append(names, stateOf(w.Machine).queues[withheld.Queue].name)
 		}
 		all = append(all, names)
 	}

@@ -49,7 +49,7 @@ type Removal struct {
 func (m *Machine) Removals() (list []Removal, at int64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.state
+	s := stateOf(m)
 	add := func(until int64, r Removal) {
 		if until > s.clock {
 			list, at = append(list, r), until+s.realTime.Offset(until)

@@ -72,7 +72,7 @@ func benchmarkIndex(b *testing.B, count, size, memory int, properties []byte) {
 	per := func(name string, messages int, began time.Time) {
 		b.ReportMetric(float64(time.Since(began).Nanoseconds())/float64(messages), name)
 	}
-	messages := &m.state.queues[q].messages
+	messages := &stateOf(m).queues[q].messages
 	began := time.Now()
 	for at := uint64(1); at < uint64(count); {
 		_, at, _ = messages.List(at, 1000, 1<<30, nil)

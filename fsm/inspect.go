@@ -17,21 +17,21 @@ import (
 func (m *Machine) Applied() (index, term uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.index, m.state.term
+	return stateOf(m).index, stateOf(m).term
 }
 
 // Clock returns the replicated time as of the last applied entry, in Unix ms.
 func (m *Machine) Clock() int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.clock
+	return stateOf(m).clock
 }
 
 // Hash returns the last applied index and the state hash at that index. See also HashVersion.
 func (m *Machine) Hash() (index, hash uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.index, m.state.hash()
+	return stateOf(m).index, stateOf(m).hash()
 }
 
 // HashAt returns the state hash after the entry at index. ok is true only for the last 1,024
@@ -46,14 +46,14 @@ func (m *Machine) HashAt(index uint64) (hash uint64, ok bool) {
 func (m *Machine) ClusterID() string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.cluster
+	return stateOf(m).cluster
 }
 
 // Boots returns the recorded boot IDs, sorted by server.
 func (m *Machine) Boots() []MemberBoot {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	boots := slices.Clone(m.state.boots)
+	boots := slices.Clone(stateOf(m).boots)
 	slices.SortFunc(boots, func(a, b MemberBoot) int { return strings.Compare(a.Server, b.Server) })
 	return boots
 }
@@ -63,7 +63,7 @@ func (m *Machine) Boots() []MemberBoot {
 func (m *Machine) Totals() Totals {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.state
+	s := stateOf(m)
 	var paged int64
 	if m.root != nil {
 		paged = m.root.PagedBytes()
@@ -89,14 +89,14 @@ func (m *Machine) Totals() Totals {
 func (m *Machine) UploadBytes(id Session) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.uploads.SessionBytes(id)
+	return stateOf(m).uploads.SessionBytes(id)
 }
 
 // Vhost looks up a vhost by name.
 func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := m.state.vhostNames[name]
+	v := stateOf(m).vhostNames[name]
 	if v == nil {
 		return VhostInfo{}, false
 	}
@@ -106,7 +106,7 @@ func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 // Vhosts returns all vhosts, sorted by name.
 func (m *Machine) Vhosts() []VhostInfo {
 	m.mu.RLock()
-	vhosts := slices.AppendSeq(make([]*vhost, 0, len(m.state.vhosts)), maps.Values(m.state.vhosts))
+	vhosts := slices.AppendSeq(make([]*vhost, 0, len(stateOf(m).vhosts)), maps.Values(stateOf(m).vhosts))
 	m.mu.RUnlock()
 	list := slices.Grow([]VhostInfo(nil), len(vhosts))
 	for _, v := range vhosts {
@@ -135,7 +135,7 @@ func (m *Machine) ExchangesVersion() uint64 { return m.exchangesVersion.Load() }
 func (m *Machine) Exchange(vhost uint64, name string) (ExchangeInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil && v.exchanges[name] != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil && v.exchanges[name] != nil {
 		return v.exchanges[name].info(), true
 	}
 	return ExchangeInfo{}, false
@@ -145,7 +145,7 @@ func (m *Machine) Exchange(vhost uint64, name string) (ExchangeInfo, bool) {
 func (m *Machine) Queue(vhost uint64, name string) (QueueInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil && v.queues[name] != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil && v.queues[name] != nil {
 		return v.queues[name].info(), true
 	}
 	return QueueInfo{}, false
@@ -155,7 +155,7 @@ func (m *Machine) Queue(vhost uint64, name string) (QueueInfo, bool) {
 func (m *Machine) QueueByNumber(number uint64) (QueueInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[number]; q != nil {
+	if q := stateOf(m).queues[number]; q != nil {
 		return q.info(), true
 	}
 	return QueueInfo{}, false
@@ -165,7 +165,7 @@ func (m *Machine) QueueByNumber(number uint64) (QueueInfo, bool) {
 func (m *Machine) QueueNumbers() []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return slices.Sorted(maps.Keys(m.state.queues))
+	return slices.Sorted(maps.Keys(stateOf(m).queues))
 }
 
 // Check returns the refusal that a PutExchange, PutQueue, DeleteExchange, PutPolicy, PutUser,
@@ -178,24 +178,24 @@ func (m *Machine) Check(c Command) (r Result) {
 	defer m.mu.RUnlock()
 	switch c := c.(type) {
 	case PutExchange:
-		_, _, r = m.state.checkPutExchange(&c)
+		_, _, r = stateOf(m).checkPutExchange(&c)
 	case *PutExchange:
-		_, _, r = m.state.checkPutExchange(c)
+		_, _, r = stateOf(m).checkPutExchange(c)
 	case PutQueue:
-		_, _, r = m.state.checkPutQueue(&c)
+		_, _, r = stateOf(m).checkPutQueue(&c)
 	case *PutQueue:
-		_, _, r = m.state.checkPutQueue(c)
+		_, _, r = stateOf(m).checkPutQueue(c)
 	case DeleteExchange:
-		_, r = m.state.checkDeleteExchange(&c)
+		_, r = stateOf(m).checkDeleteExchange(&c)
 	case *DeleteExchange:
-		_, r = m.state.checkDeleteExchange(c)
+		_, r = stateOf(m).checkDeleteExchange(c)
 	case PutPolicy:
-		_, _, r = m.state.checkPutPolicy(&c)
+		_, _, r = stateOf(m).checkPutPolicy(&c)
 	case *PutPolicy:
-		_, _, r = m.state.checkPutPolicy(c)
+		_, _, r = stateOf(m).checkPutPolicy(c)
 	default:
-		if r = checkLevel(c, m.state.featureLevel); r.Code == OK {
-			r = m.state.access.Check(c, m.state.featureLevel)
+		if r = checkLevel(c, stateOf(m).featureLevel); r.Code == OK {
+			r = stateOf(m).access.Check(c, stateOf(m).featureLevel)
 		}
 	}
 	return r
@@ -206,7 +206,7 @@ func (m *Machine) Check(c Command) (r Result) {
 func (m *Machine) Live(queue uint64, runs []Run) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		return q.messages.CountLive(runs)
 	}
 	return 0
@@ -219,7 +219,7 @@ func (m *Machine) DeliveryCounts(queue uint64, sequences []uint64) []int64 {
 	counts := slices.Repeat([]int64{-1}, len(sequences))
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		q.messages.DeliveryCounts(sequences, counts)
 	}
 	return counts
@@ -274,7 +274,7 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var unused []UnusedQueue
-	for _, q := range m.state.expiring {
+	for _, q := range stateOf(m).expiring {
 		if !q.inUse && q.unusedDeadline() <= now {
 			unused = append(unused, UnusedQueue{q.number, q.unusedSince})
 		}
@@ -288,7 +288,7 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 func (m *Machine) Owners(term uint64, limit int) []Session {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	queues := m.state.drop.exclusive[term]
+	queues := stateOf(m).drop.exclusive[term]
 	if queues == nil {
 		return nil
 	}
@@ -307,7 +307,7 @@ func (m *Machine) AbandonedQueues(before int64, limit int) []uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var numbers []uint64
-	for n, q := range m.state.abandoned {
+	for n, q := range stateOf(m).abandoned {
 		if max(q.unusedSince, q.hold.End()) <= before {
 			numbers = append(numbers, n)
 		}
@@ -345,7 +345,7 @@ func (q *QueueInfo) SingleActiveConsumer() bool {
 func (m *Machine) Expires(queue uint64) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.queues[queue]
+	q := stateOf(m).queues[queue]
 	return q != nil && q.rules.Expires > 0
 }
 
@@ -354,7 +354,7 @@ func (m *Machine) Expires(queue uint64) bool {
 func (m *Machine) ConsumerTimeout(queue uint64) (ms int64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.queues[queue]
+	q := stateOf(m).queues[queue]
 	if q == nil {
 		return 0, false
 	}
@@ -369,7 +369,7 @@ func (m *Machine) ConsumerTimeout(queue uint64) (ms int64, ok bool) {
 func (m *Machine) Bodies() (memory, unwritten uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.memory.Contents, m.state.memory.Unwritten
+	return stateOf(m).memory.Contents, stateOf(m).memory.Unwritten
 }
 
 // Taken returns the total bytes of message contents enqueued since the process started or the state
@@ -377,7 +377,7 @@ func (m *Machine) Bodies() (memory, unwritten uint64) {
 func (m *Machine) Taken() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.enqueuedBytes
+	return stateOf(m).enqueuedBytes
 }
 
 // LargeUnwritten returns the bytes of message contents that are not in a file yet, as Bodies does,
@@ -385,7 +385,7 @@ func (m *Machine) Taken() uint64 {
 func (m *Machine) LargeUnwritten() (all, large uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.memory.Unwritten, m.state.memory.Large
+	return stateOf(m).memory.Unwritten, stateOf(m).memory.Large
 }
 
 // GroupByRoutingKey is the x-group-key value that groups messages by routing key. Any other value

@@ -185,7 +185,7 @@ func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 	uploaded := func() {
 		t.Helper()
 		w.do(part(s, 1, 0, 6, "abc"), part(s, 1, 3, 6, "def"))
-		w.is("uploads", w.state.uploads.Len(), 1)
+		w.is("uploads", stateOf(w.Machine).uploads.Len(), 1)
 	}
 	publish := &Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2), Upload: 1, Session: s}
 	refused := &Publish{Vhost: 1, Exchange: "none", Properties: properties(nil, 2), Upload: 1, Session: s}
@@ -194,7 +194,7 @@ func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 		uploaded()
 		w.reload()
 		w.do(c)
-		if w.state.uploads.Len() != 0 || w.state.uploads.Bytes() != 0 || len(w.state.drop.owned) != 0 {
+		if stateOf(w.Machine).uploads.Len() != 0 || stateOf(w.Machine).uploads.Bytes() != 0 || len(stateOf(w.Machine).drop.owned) != 0 {
 			t.Errorf("%s did not drop the upload", name)
 		}
 	}
@@ -203,7 +203,7 @@ func TestRule7UploadsEndWithTheirPublishClientOrTerm(t *testing.T) {
 	w.is("publish of another session's upload", w.one(&Publish{Vhost: 1, RoutingKey: "q", Upload: 1, Session: Session{Term: 1, Number: 5}}).Code, PreconditionFailed)
 	w.do(part(s, 2, 0, 6, "abc"))
 	w.is("unfinished", w.one(&Publish{Vhost: 1, RoutingKey: "q", Upload: 2, Session: s}).Code, PreconditionFailed)
-	w.is("uploads after publishing an unfinished one", w.state.uploads.Len(), 1)
+	w.is("uploads after publishing an unfinished one", stateOf(w.Machine).uploads.Len(), 1)
 	w.is("too large", w.one(part(s, 3, 0, MaxBody+1, "x")).Code, ContentTooLarge)
 }
 

@@ -49,7 +49,7 @@ func TestOnePolicyForEachQueue(t *testing.T) {
 	}
 	restored := newHarnessAt(t, feature.LargePolicies)
 	restored.restoreFrom(w, FinishRestore{})
-	w.is("policy after a restore", restored.state.vhostNames["/"].queues["orders.99"].info().Policy, "orders.99")
+	w.is("policy after a restore", stateOf(restored.Machine).vhostNames["/"].queues["orders.99"].info().Policy, "orders.99")
 }
 
 func TestLargePatternsNeedTheirLevel(t *testing.T) {

@@ -199,7 +199,7 @@ func (s *state) applyTrim(c *Trim) Result {
 func (m *Machine) Overfull() (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for number := range m.state.overfull {
+	for number := range stateOf(m).overfull {
 		numbers = append(numbers, number)
 	}
 	slices.Sort(numbers)
@@ -218,7 +218,7 @@ type Occupancy struct {
 func (m *Machine) Occupancy(queue uint64) Occupancy {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		return Occupancy{Messages: q.messages.Len(), Bytes: q.messages.Bytes(), Awaited: q.pendingClaims, MaxLength: q.rules.Length}
 	}
 	return Occupancy{}
@@ -229,7 +229,7 @@ func (m *Machine) Occupancy(queue uint64) Occupancy {
 func (m *Machine) DropsBeyond(queue uint64, bodyBytes int) (count int64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.queues[queue]
+	q := stateOf(m).queues[queue]
 	if q == nil || !q.rules.Limited() || q.rules.Refuses() {
 		return 0, false
 	}
@@ -244,7 +244,7 @@ func (m *Machine) DropsBeyond(queue uint64, bodyBytes int) (count int64, ok bool
 func (m *Machine) ClaimedRuns(queue uint64) []Run {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		return q.messages.ClaimedRuns()
 	}
 	return nil
@@ -254,7 +254,7 @@ func (m *Machine) ClaimedRuns(queue uint64) []Run {
 func (m *Machine) Claimed(queue uint64, sequences []uint64) (claimed []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		for _, sequence := range sequences {
 			if q.messages.IsClaimed(sequence) {
 				claimed = append(claimed, sequence)
@@ -317,7 +317,7 @@ func (s *state) claimedQueues() (queues []*queue) {
 func (m *Machine) ClaimedQueues() (numbers []uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for _, q := range m.state.claimedQueues() {
+	for _, q := range stateOf(m).claimedQueues() {
 		numbers = append(numbers, q.number)
 	}
 	return numbers

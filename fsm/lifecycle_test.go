@@ -36,7 +36,7 @@ func TestRule12QueueLifecycleAcrossLeaderChange(t *testing.T) {
 	w.do(ConsumerPresence{Queue: never, Present: true}, ConsumerPresence{Queue: never})
 	w.do(ClientGone{Session: Session{Term: 2, Number: 1}})
 	w.is("queues at the end", w.Totals().Queues, 0)
-	w.is("sessions", len(w.state.drop.owned), 0)
+	w.is("sessions", len(stateOf(w.Machine).drop.owned), 0)
 }
 
 func TestExpiresPolicyStartsWhenSet(t *testing.T) {

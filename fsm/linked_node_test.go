@@ -208,7 +208,7 @@ func newScript(level uint16, queues int) *script {
 		commands = append(commands, q, PutBinding{Vhost: 1, Source: "amq.fanout", Destination: q.Name})
 	}
 	s.add(commands...)
-	for _, q := range sortedQueues(s.model.state.queues) {
+	for _, q := range sortedQueues(stateOf(s.model).queues) {
 		s.queues = append(s.queues, q.number)
 	}
 	return s
@@ -247,7 +247,7 @@ func (s *script) publish(key string, sizes ...int) {
 // drain acknowledges a queue's messages, except every nth.
 func (s *script) drain(queue int, nth uint64) {
 	c := &Settle{Queue: s.queues[queue]}
-	for from := uint64(1); from <= s.model.state.queues[c.Queue].messages.Last(); from += nth {
+	for from := uint64(1); from <= stateOf(s.model).queues[c.Queue].messages.Last(); from += nth {
 		c.Runs = append(c.Runs, Run{From: from, To: from + nth - 2})
 	}
 	s.add(c)
@@ -261,7 +261,7 @@ func (s *script) check(m *Machine) error {
 	for _, q := range s.queues {
 		want, _, _ := s.model.Read(q, 1, 1<<20, 1<<30, nil)
 		got, _, err := m.Read(q, 1, 1<<20, 1<<30, nil)
-		stored, model := &m.state.queues[q].messages, &s.model.state.queues[q].messages
+		stored, model := &stateOf(m).queues[q].messages, &stateOf(s.model).queues[q].messages
 		if err = errors.Join(err, stored.VerifyMemory()); err != nil {
 			return err
 		}

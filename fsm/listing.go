@@ -58,7 +58,7 @@ func allRows[Row any](l Listing[Row]) []Row { return slices.Collect(l.Range(0, l
 func readVhost[T any](m *Machine, number uint64, read func(*vhost) T) (found T) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[number]; v != nil {
+	if v := stateOf(m).vhosts[number]; v != nil {
 		return read(v)
 	}
 	return found
@@ -68,7 +68,7 @@ func readVhost[T any](m *Machine, number uint64, read func(*vhost) T) (found T) 
 // NameFilter selects all objects at no cost.
 type NameFilter func(name string) bool
 
-func (m *Machine) queueView(number uint64, keep NameFilter) ordered.View[queue] {
+func viewQueues(m *Machine, number uint64, keep NameFilter) ordered.View[queue] {
 	view := readVhost(m, number, func(v *vhost) ordered.View[queue] { return v.catalog.queues.View() })
 	if keep == nil {
 		return view
@@ -79,8 +79,8 @@ func (m *Machine) queueView(number uint64, keep NameFilter) ordered.View[queue] 
 // ListQueues lists the queues of a vhost by name. A queue that is deleted before its row is read
 // appears empty.
 func (m *Machine) ListQueues(vhost uint64, keep NameFilter) Listing[QueueInfo] {
-	return viewListing[queue, QueueInfo]{m.queueView(vhost, keep), func(q *queue) QueueInfo {
-		if current := m.state.queues[q.number]; current != nil { // the state may have been replaced
+	return viewListing[queue, QueueInfo]{viewQueues(m, vhost, keep), func(q *queue) QueueInfo {
+		if current := stateOf(m).queues[q.number]; current != nil { // the state may have been replaced
 			return current.info()
 		}
 		return q.declaration()
@@ -97,6 +97,8 @@ func (m *Machine) ListExchanges(number uint64, keep NameFilter) Listing[Exchange
 }
 
 // ListDeclaredExchanges is ListExchanges without the default exchange and those named amq.*.
+//
+//go:noinline
 func (m *Machine) ListDeclaredExchanges(number uint64) Listing[ExchangeInfo] {
 	view := readVhost(m, number, (*vhost).declaredExchanges)
 	return viewListing[exchange, ExchangeInfo]{view, (*exchange).info, m}
@@ -122,12 +124,12 @@ func outside(before, after bool) int {
 
 // ListImplicitBindings lists the default exchange's binding to each queue of a vhost, by name.
 func (m *Machine) ListImplicitBindings(vhost uint64) Listing[BindingInfo] {
-	return viewListing[queue, BindingInfo]{View: m.queueView(vhost, nil), describe: func(q *queue) BindingInfo {
+	return viewListing[queue, BindingInfo]{View: viewQueues(m, vhost, nil), describe: func(q *queue) BindingInfo {
 		return BindingInfo{Vhost: q.vhost.name, Kind: ToQueue, Destination: q.name, Key: q.name}
 	}}
 }
 
-func (m *Machine) bindingView(number uint64, probes ...ordered.Probe[binding]) ordered.View[binding] {
+func viewBindings(m *Machine, number uint64, probes ...ordered.Probe[binding]) ordered.View[binding] {
 	return readVhost(m, number, func(v *vhost) ordered.View[binding] { return v.catalog.bindings.View(probes...) })
 }
 
@@ -138,7 +140,7 @@ func bindingListing(view ordered.View[binding]) Listing[BindingInfo] {
 // ListBindings lists the bindings of a vhost by source, destination, kind, key and arguments. It
 // omits those of the default exchange. keep is like a NameFilter.
 func (m *Machine) ListBindings(vhost uint64, keep func(source, destination, key string) bool) Listing[BindingInfo] {
-	view := m.bindingView(vhost)
+	view := viewBindings(m, vhost)
 	if keep != nil {
 		view = view.Where(func(b *binding) bool {
 			_, destination := b.target()
@@ -150,14 +152,14 @@ func (m *Machine) ListBindings(vhost uint64, keep func(source, destination, key 
 
 // ListBindingsFrom is ListBindings for one source.
 func (m *Machine) ListBindingsFrom(vhost uint64, source string) Listing[BindingInfo] {
-	return bindingListing(m.bindingView(vhost, func(b *binding) int { return strings.Compare(b.source.name, source) }))
+	return bindingListing(viewBindings(m, vhost, func(b *binding) int { return strings.Compare(b.source.name, source) }))
 }
 
 // ListBindingsBetween is ListBindings for one source and destination. If key is not nil, it lists
 // only the bindings with that key.
 func (m *Machine) ListBindingsBetween(vhost uint64, source string, kind DestinationKind, destination string,
 	key *string) Listing[BindingInfo] {
-	return bindingListing(m.bindingView(vhost, func(b *binding) int {
+	return bindingListing(viewBindings(m, vhost, func(b *binding) int {
 		order := cmp.Or(strings.Compare(b.source.name, source), b.compareDestination(kind, destination))
 		if order == 0 && key != nil {
 			return strings.Compare(b.key, *key)
@@ -189,6 +191,8 @@ type VhostTotals struct {
 }
 
 // VhostTotals returns the totals of a vhost, without visiting its queues.
+//
+//go:noinline
 func (m *Machine) VhostTotals(number uint64) VhostTotals {
 	return readVhost(m, number, func(v *vhost) VhostTotals {
 		t := VhostTotals{len(v.queues), len(v.exchanges), v.catalog.messages, v.catalog.delayed, v.catalog.retained}
@@ -200,6 +204,8 @@ func (m *Machine) VhostTotals(number uint64) VhostTotals {
 }
 
 // DelayedBy returns one element of the result of Delayed.
+//
+//go:noinline
 func (m *Machine) DelayedBy(number uint64, exchange string) uint64 {
 	return readVhost(m, number, func(v *vhost) uint64 {
 		n := v.delayedByExchange[exchange]
@@ -240,7 +246,7 @@ func (m *Machine) VisitBindings(number uint64, visit func(BindingInfo)) {
 func (m *Machine) ObjectCounts(vhost uint64) (queues, exchanges int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil {
 		return len(v.queues), len(v.exchanges)
 	}
 	return 0, 0
@@ -250,7 +256,7 @@ func (m *Machine) ObjectCounts(vhost uint64) (queues, exchanges int) {
 func (m *Machine) QueueCreated(number uint64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[number]; q != nil {
+	if q := stateOf(m).queues[number]; q != nil {
 		return q.created
 	}
 	return 0

@@ -153,14 +153,15 @@ type Machine struct {
 	progress msgstore.RestoreProgress
 	receiver msgstore.Receiver // used only by raftFSM.Receive
 
-	applying sync.Mutex   // held across a state change and its notification, to keep them in order
-	buffer   *entryBuffer // entries applied during a state transfer (see Keep); guarded by applying
-	mu       sync.RWMutex // guards state, files, bodies, hashes and failed
-	state    *state
-	files    *msgstore.Files // message files in use; replaced together with state
+	applying sync.Mutex      // held across a state change and its notification, to keep them in order
+	buffer   *entryBuffer    // entries applied during a state transfer (see Keep); guarded by applying
+	mu       sync.RWMutex    // guards opaqueState, files, bodies, hashes and failed
+	files    *msgstore.Files // message files in use; replaced together with the state
 	bodies   msgstore.Entries
 	hashes   hashRing
 	failed   error // the error that stopped Apply
+
+	opaqueState any // a *state; see stateOf
 
 	// estimating, with mu held for reading, allows routing. No other reader uses what routing writes.
 	estimating sync.Mutex
@@ -175,9 +176,17 @@ type Machine struct {
 	results          sync.Pool     // holds *[]Result; see Recycle
 }
 
+// stateOf returns the machine's state.
+//
+// Go compiles a generic type again in each package that can reach it through an imported type, even
+// through private fields and the signatures of private methods. For the state's containers, that takes
+// seconds. No field or method of an exported type may therefore mention the state or its objects.
+// Short exported functions that use them are marked go:noinline for the same reason.
+func stateOf(m *Machine) *state { return m.opaqueState.(*state) }
+
 // New returns a machine that contains only the vhost "/" with its default and amq.* exchanges.
 func New(o Options) *Machine {
-	m := &Machine{options: o, root: msgstore.NewRoot(o.storeOptions()), state: genesis()}
+	m := &Machine{options: o, root: msgstore.NewRoot(o.storeOptions()), opaqueState: genesis()}
 	if m.root != nil {
 		spool.RemoveFiles(o.Files, path.Join(o.Dir, spoolDir))
 		m.files, m.failed = m.root.NewFiles()
@@ -201,7 +210,7 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		m.buffer.entries.Add(spool.Entry{Index: index, Term: term, Data: entry})
 	}
 	m.mu.Lock()
-	s := m.state
+	s := stateOf(m)
 	if m.failed != nil || index <= s.index {
 		defer m.mu.Unlock()
 		return nil, true, m.failed
@@ -333,8 +342,8 @@ func (m *Machine) bodyMemory() uint64 {
 	if m.options.Memory <= 0 {
 		return maxBytes
 	}
-	index := m.state.memory.Index + m.state.topologyMemory() + m.state.annotations.Bytes() +
-		m.state.failures.Bytes() // none can be evicted
+	index := stateOf(m).memory.Index + stateOf(m).topologyMemory() + stateOf(m).annotations.Bytes() +
+		stateOf(m).failures.Bytes() // none can be evicted
 	minBytes := maxBytes / minBodyDivisor
 	if total := uint64(m.options.Memory); index+minBytes < total {
 		return min(maxBytes, total-index)

@@ -58,7 +58,7 @@ func (l *entryLog) addRestored() *Machine {
 // the incrementally maintained values.
 func checkHash(t fataler, m *Machine) {
 	t.Helper()
-	s := m.state
+	s := stateOf(m)
 	var sum, count, bytes, waiting uint64
 	for _, v := range s.vhosts {
 		sum += v.digest()

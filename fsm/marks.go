@@ -34,7 +34,7 @@ func (q *queue) flagRedelivered(list []Message) {
 func (m *Machine) Upcoming(number uint64, from func(code uint8) uint64, limit int) (runs []Run, n int, last uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.queues[number]
+	q := stateOf(m).queues[number]
 	if q == nil {
 		return nil, 0, 0
 	}

@@ -19,8 +19,8 @@ func (m *Machine) verifyMemory() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var total msgstore.MemoryUsage
-	queues := slices.Clone(m.state.pendingQueues())
-	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
+	queues := slices.Clone(stateOf(m).pendingQueues())
+	for e := stateOf(m).byNumber.Front(); e != nil; e = e.Next() {
 		queues = append(queues, e.Value.(*queue))
 	}
 	for _, q := range queues {
@@ -33,8 +33,8 @@ func (m *Machine) verifyMemory() error {
 		}
 		total.Add(usage)
 	}
-	if total != m.state.memory {
-		return fmt.Errorf("state tracks %+v, want %+v", m.state.memory, total)
+	if total != stateOf(m).memory {
+		return fmt.Errorf("state tracks %+v, want %+v", stateOf(m).memory, total)
 	}
 	return nil
 }

@@ -236,7 +236,7 @@ func (a *modelAccess) describe() string {
 
 func describeAccess(m *Machine) string {
 	return fmt.Sprintf("%+v %+v %+v %+v %+v",
-		m.AccessDefaults(), m.Users(), m.accessView().Adoptions, m.Permissions(), m.TopicPermissions())
+		m.AccessDefaults(), m.Users(), accessView(m).Adoptions, m.Permissions(), m.TopicPermissions())
 }
 
 // checkAccess compares a machine's lists and lookups with the model.
@@ -273,7 +273,7 @@ func TestAccessViewIsUnaffectedByLaterCommands(t *testing.T) {
 			c := drawer{t, m}.access()
 			applyTo(t, index+2, []Command{c}, machine)
 			if (drawer{t, m}).bool("view") {
-				v := machine.state.view()
+				v := stateOf(machine).view()
 				views[v] = v.encode()
 			}
 		}

@@ -59,7 +59,7 @@ func (m *model) checkAnnotations(t *rapid.T, machine *Machine) {
 			want += min(len(x.annotations), 1)
 		}
 	}
-	if got := len(machine.state.annotations.View().Images()); got != want {
+	if got := len(stateOf(machine).annotations.View().Images()); got != want {
 		t.Fatalf("after entry %d, %d messages have annotations, want %d", m.index, got, want)
 	}
 }

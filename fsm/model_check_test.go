@@ -26,11 +26,11 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		t.Helper()
 		t.Fatalf("after entry %d: %s\n got %+v\nwant %+v", m.index, what, got, want)
 	}
-	if machine.Clock() != m.clock || machine.ClusterID() != m.cluster || machine.state.leader != m.leader {
-		bad("clock, cluster, leader", []any{machine.Clock(), machine.ClusterID(), machine.state.leader}, []any{m.clock, m.cluster, m.leader})
+	if machine.Clock() != m.clock || machine.ClusterID() != m.cluster || stateOf(machine).leader != m.leader {
+		bad("clock, cluster, leader", []any{machine.Clock(), machine.ClusterID(), stateOf(machine).leader}, []any{m.clock, m.cluster, m.leader})
 	}
-	if !reflect.DeepEqual(machine.state.boots, m.boots) && len(m.boots)+len(machine.state.boots) > 0 {
-		bad("boots", machine.state.boots, m.boots)
+	if !reflect.DeepEqual(stateOf(machine).boots, m.boots) && len(m.boots)+len(stateOf(machine).boots) > 0 {
+		bad("boots", stateOf(machine).boots, m.boots)
 	}
 	checkCatalogs(t, machine)
 	var messages, size uint64
@@ -114,7 +114,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		} else {
 			id.destination = b.exchange.number
 		}
-		if machine.state.vhosts[b.source.vhost.number].bindings[id] == nil {
+		if stateOf(machine).vhosts[b.source.vhost.number].bindings[id] == nil {
 			bad("binding", nil, b)
 		}
 	}
@@ -126,12 +126,12 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		Moved: m.counters.moved, Deduplicated: m.counters.deduplicated, Waiting: waiting, WaitingBytes: waitingBytes, Delayed: m.counters.delayed, Released: m.counters.released,
 		ReleasedUnrouted: m.counters.releasedUnrouted, DelayedDiscarded: m.counters.delayedDiscarded,
 		DroppedMaxLength: m.counters.droppedMaxLength, RefusedMaxLength: m.counters.refusedMaxLength, RefusedMaxBytes: m.counters.refusedMaxBytes}
-	totals.Remembered, totals.UploadBytes = machine.state.dedup.Values(), machine.state.uploads.Bytes() // checkDerived verifies these
+	totals.Remembered, totals.UploadBytes = stateOf(machine).dedup.Values(), stateOf(machine).uploads.Bytes() // checkDerived verifies these
 	if machine.Totals().replicated() != totals || bindings != totals.Bindings {
 		bad("totals", machine.Totals(), totals)
 	}
-	if machine.state.uploads.Len() != len(m.uploads) {
-		bad("uploads", machine.state.uploads.Len(), len(m.uploads))
+	if stateOf(machine).uploads.Len() != len(m.uploads) {
+		bad("uploads", stateOf(machine).uploads.Len(), len(m.uploads))
 	}
 }
 
@@ -324,23 +324,23 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 		}
 		checkHash(t, first)
 		checkHash(t, second)
-		checkDerived(t, first.state)
-		checkConservation(t, first.state)
+		checkDerived(t, stateOf(first))
+		checkConservation(t, stateOf(first))
 	}
-	checkDerived(t, second.state)
+	checkDerived(t, stateOf(second))
 	m.check(t, first)
 	m.check(t, second)
 	m.checkAccess(t, second)
 	m.checkSessions(t, second)
 	m.checkAnnotations(t, second)
-	if a, b := first.state.view().encode(), second.state.view().encode(); len(m.uploads) == 0 && !bytes.Equal(a, b) {
+	if a, b := stateOf(first).view().encode(), stateOf(second).view().encode(); len(m.uploads) == 0 && !bytes.Equal(a, b) {
 		t.Fatalf("equal states are encoded as %x and %x", a, b)
 	}
 	if _, err := VerifyExport(bytes.NewReader(exportOf(t, second))); err != nil {
 		t.Fatalf("a reachable state could not be restored: %v", err)
 	}
 	for i, n := range reached.all() {
-		*n += *first.state.counters.all()[i]
+		*n += *stateOf(first).counters.all()[i]
 	}
 	return second
 }

@@ -129,7 +129,7 @@ func (m *Machine) CheckMoveRoute(p *Publish) Result {
 	t := newTracer(p)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := m.state.vhosts[p.Vhost]
+	v := stateOf(m).vhosts[p.Vhost]
 	if v == nil {
 		return command.NoVhost(p.Vhost)
 	}

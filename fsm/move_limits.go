@@ -57,7 +57,7 @@ func (q *queue) discardsAtOnce() bool { return q.rules.TTL == 0 && !q.rules.Dead
 // MoveLimits reports whether a destination of a message of the queue source has a limit that
 // Move.WithinLimits respects, and returns the refusal that the message would get from it now.
 func (e *Estimator) MoveLimits(source uint64, m *Moved) (limited bool, refusal Result) {
-	s := e.state()
+	s := (*estimator)(e).state()
 	limits := moveLimits{source: s.queues[source], all: true}
 	if limits.source == nil {
 		return false, Result{}

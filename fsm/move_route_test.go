@@ -13,7 +13,7 @@ import (
 func (w *harness) checkPrediction(what string, p *Publish) Code {
 	w.Helper()
 	got := w.CheckMoveRoute(p)
-	_, want := w.state.moveDestinations(w.state.vhosts[1].queues["q0"], &Moved{Message: *p})
+	_, want := stateOf(w.Machine).moveDestinations(stateOf(w.Machine).vhosts[1].queues["q0"], &Moved{Message: *p})
 	if got.Code != want.Code || got.Message != want.Message {
 		w.Errorf("%s: the prediction is %q, but a move gets %q", what, got.Message, want.Message)
 	}
@@ -69,7 +69,7 @@ func TestMoveWithinLimitsDropsNothing(t *testing.T) {
 		}
 		w.now += 49
 		w.is("moved", w.one(c).Messages, want[0])
-		w.is("dropped", w.state.counters.droppedMaxLength, want[1])
+		w.is("dropped", stateOf(w.Machine).counters.droppedMaxLength, want[1])
 		w.is("x-expires starts again", w.Deadlines(to).Unused == w.now+50, withinLimits)
 	}
 }

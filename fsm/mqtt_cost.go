@@ -24,7 +24,7 @@ func subscriptionWork(filter string) int {
 }
 
 // addMQTT adds the cost of a command on MQTT sessions.
-func (e *Estimator) addMQTT(cost *Cost, c Command) {
+func (e *estimator) addMQTT(cost *Cost, c Command) {
 	s := e.state()
 	cost.Work += mqttSessionWork
 	switch c := c.(type) {
@@ -45,7 +45,7 @@ func (e *Estimator) addMQTT(cost *Cost, c Command) {
 	}
 }
 
-func (e *Estimator) addChange(cost *Cost, c *ChangeSubscriptions) {
+func (e *estimator) addChange(cost *Cost, c *ChangeSubscriptions) {
 	s, work := e.state(), 0
 	m, _ := s.mqttSessions.OwnedBy(c.Owner)
 	e.reroute(m.Vhost, 1)

@@ -57,13 +57,13 @@ func (s *state) mqttSessionInfo(m *mqttsession.Session) MQTTSessionInfo {
 func (m *Machine) MQTTSession(vhost uint64, client string) (info MQTTSessionInfo, found bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	session := m.state.mqttSessions.Get(vhost, client)
+	session := stateOf(m).mqttSessions.Get(vhost, client)
 	if session == nil {
 		return info, false
 	}
-	info = m.state.mqttSessionInfo(session)
+	info = stateOf(m).mqttSessionInfo(session)
 	info.Inbound = session.Inbound.List()
-	if q := m.state.queues[session.Queue]; q != nil {
+	if q := stateOf(m).queues[session.Queue]; q != nil {
 		for _, n := range session.Outbound.List() {
 			if next, ok := q.messages.Next(n); ok && next == n {
 				info.Sent = append(info.Sent, n)
@@ -79,7 +79,7 @@ func (m *Machine) MQTTSession(vhost uint64, client string) (info MQTTSessionInfo
 func (m *Machine) RetainedMessage(vhost uint64, topic string) (_ RetainedMessage, found bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if message := m.state.retained.Get(vhost, topic); message != nil {
+	if message := stateOf(m).retained.Get(vhost, topic); message != nil {
 		return *message, true
 	}
 	return RetainedMessage{}, false
@@ -87,13 +87,13 @@ func (m *Machine) RetainedMessage(vhost uint64, topic string) (_ RetainedMessage
 
 // MQTTSessions lists the sessions of a vhost by client ID.
 func (m *Machine) MQTTSessions(vhost uint64, keep NameFilter) Listing[MQTTSessionInfo] {
-	return listKeyed(m, func() *keyed.Table[mqttsession.Session] { return &m.state.mqttSessions.Table }, vhost, keep,
-		func(r *keyed.Row[mqttsession.Session]) MQTTSessionInfo { return m.state.mqttSessionInfo(&r.Value) })
+	return listKeyed(m, func() *keyed.Table[mqttsession.Session] { return &stateOf(m).mqttSessions.Table }, vhost, keep,
+		func(r *keyed.Row[mqttsession.Session]) MQTTSessionInfo { return stateOf(m).mqttSessionInfo(&r.Value) })
 }
 
 // RetainedMessages lists the retained messages of a vhost by topic.
 func (m *Machine) RetainedMessages(vhost uint64, keep NameFilter) Listing[RetainedMessage] {
-	return listKeyed(m, func() *keyed.Table[RetainedMessage] { return &m.state.retained.Table }, vhost, keep,
+	return listKeyed(m, func() *keyed.Table[RetainedMessage] { return &stateOf(m).retained.Table }, vhost, keep,
 		func(r *keyed.Row[RetainedMessage]) RetainedMessage { return r.Value })
 }
 
@@ -113,23 +113,23 @@ func listKeyed[T, Row any](m *Machine, table func() *keyed.Table[T], vhost uint6
 func (m *Machine) DueMQTT(vhost uint64, now int64, limit int) (commands []Command, next int64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if m.state.pending != nil { // the commands would be refused, and a new leadership follows the restore
+	if stateOf(m).pending != nil { // the commands would be refused, and a new leadership follows the restore
 		return nil, 0
 	}
-	for r := range m.state.mqttSessions.Due(vhost, now, limit) {
+	for r := range stateOf(m).mqttSessions.Due(vhost, now, limit) {
 		commands = append(commands, DeleteMQTTSession{Vhost: vhost, Client: r.Name, IfDue: true})
 	}
-	for r := range m.state.retained.Due(vhost, now, limit) {
+	for r := range stateOf(m).retained.Due(vhost, now, limit) {
 		commands = append(commands, DeleteRetained{Vhost: vhost, Topic: r.Name, IfDue: true})
 	}
-	return commands, m.state.mqttDue(vhost)
+	return commands, stateOf(m).mqttDue(vhost)
 }
 
 // SendsRetained reports whether c would enqueue a message now.
 func (m *Machine) SendsRetained(vhost uint64, c SubscribeMQTT) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return len(m.state.retainedFor(vhost, &changeOf(c).Filters[0]).list) > 0
+	return len(stateOf(m).retainedFor(vhost, &changeOf(c).Filters[0]).list) > 0
 }
 
 // MQTTQueues returns the names of an MQTT queue and of its second one for QoS 0, given either of them.
@@ -140,9 +140,9 @@ func (m *Machine) MQTTQueues(vhost uint64, name string) (parent, qos0 string) {
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil && v.queues[name] != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil && v.queues[name] != nil {
 		if q := v.queues[name]; q.forQoS0 {
-			return m.state.queues[q.mqtt.Parent].name, name
+			return stateOf(m).queues[q.mqtt.Parent].name, name
 		} else if q.qos0 != nil {
 			return name, q.qos0.name
 		}
@@ -167,8 +167,8 @@ func (s *state) lastInOtherQueue(q *queue) uint64 {
 func (m *Machine) MQTTClients(vhost string) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhostNames[vhost]; v != nil {
-		return m.state.mqttSessions.Connected(v.number)
+	if v := stateOf(m).vhostNames[vhost]; v != nil {
+		return stateOf(m).mqttSessions.Connected(v.number)
 	}
 	return 0
 }

@@ -57,25 +57,25 @@ func TestRandomMQTTCommands(t *testing.T) {
 			if step%5 == 0 {
 				reloaded.reload()
 			}
-			w.is("hash", reloaded.state.hash(), w.state.hash())
-			if w.state.records.has(next) {
+			w.is("hash", stateOf(reloaded.Machine).hash(), stateOf(w.Machine).hash())
+			if stateOf(w.Machine).records.has(next) {
 				last++
 			}
 			got, want := map[string]bool{}, map[string]bool{}
 			for _, m := range allRows(w.MQTTSessions(1, nil)) {
-				w.is("owner is recorded", w.state.records.has(m.Owner), m.Ends == 0)
+				w.is("owner is recorded", stateOf(w.Machine).records.has(m.Owner), m.Ends == 0)
 				want[m.Queue] = true
 				for _, x := range m.Subscriptions {
 					queue := mqtt.Queue(m.Client, x.Filter)
 					want[queue], want[queue+mqtt.BindingKey(x.Filter)] = true, true
 				}
 			}
-			for name, q := range w.state.vhosts[1].queues {
+			for name, q := range stateOf(w.Machine).vhosts[1].queues {
 				if q.forQoS0 {
-					w.is("parent", w.state.queues[q.mqtt.Parent].qos0 == q, true)
+					w.is("parent", stateOf(w.Machine).queues[q.mqtt.Parent].qos0 == q, true)
 					continue
 				}
-				if q.mqtt != nil && q.mqtt.Limit > 0 && w.state.mqttSessions.Members(1, q.mqtt.Filter) == 0 {
+				if q.mqtt != nil && q.mqtt.Limit > 0 && stateOf(w.Machine).mqttSessions.Members(1, q.mqtt.Filter) == 0 {
 					w.is("bindings", len(q.into), 0)
 					w.is("expiry", q.rules.Expires, int64(q.mqtt.Limit))
 					continue
@@ -91,7 +91,7 @@ func TestRandomMQTTCommands(t *testing.T) {
 			}
 		}
 		w.do(DeleteVhost{Name: "/"})
-		w.is("memory and hash", w.state.topologyMemory()+w.state.mqttSessions.Sum()+w.state.retained.Sum(), uint64(0))
+		w.is("memory and hash", stateOf(w.Machine).topologyMemory()+stateOf(w.Machine).mqttSessions.Sum()+stateOf(w.Machine).retained.Sum(), uint64(0))
 	}
 }
 
@@ -137,7 +137,7 @@ func TestWillWaitsAnHourInAFullVhost(t *testing.T) {
 		due, _ := w.DueMQTT(1, w.now, 9)
 		w.is("attempts", len(w.do(due...)), 1)
 		w.reload()
-		w.is("resumable", w.state.connected(&ConnectMQTT{Vhost: 1, Client: "a"}).Resumed, i == 0)
+		w.is("resumable", stateOf(w.Machine).connected(&ConnectMQTT{Vhost: 1, Client: "a"}).Resumed, i == 0)
 	}
 	w.is("sessions", w.MQTTSessions(1, nil).Len(), 1)
 }
@@ -150,8 +150,8 @@ func TestRestoreRestartsMQTTTimers(t *testing.T) {
 	w.do(subscribeMQTT(secondOwner, "#"), DisconnectMQTT{Owner: secondOwner, Expiry: 10}, ClientGone{Session: secondOwner})
 	target.now += 1 << 30
 	target.restoreFrom(w, FinishRestore{})
-	v := target.state.vhostNames["/"]
-	w.is("deadlines", target.AllDeadlines(), []Deadlines{{Vhost: v.number, MQTT: target.state.clock + 1000}})
+	v := stateOf(target.Machine).vhostNames["/"]
+	w.is("deadlines", target.AllDeadlines(), []Deadlines{{Vhost: v.number, MQTT: stateOf(target.Machine).clock + 1000}})
 	target.now += 1000
 	due, _ := target.DueMQTT(v.number, target.now, 9)
 	target.do(slices.Concat(due, due, connectMQTT(firstOwner, v.number, "b"), []Command{subscribeMQTT(firstOwner, "t")})...)
@@ -182,7 +182,7 @@ func BenchmarkSubscribeMQTT(b *testing.B) {
 			}
 			applyNextEntry(b, 1, 1000, commands, m)
 			for b.Loop() {
-				r := applyNextEntry(b, 1, 1000, []Command{Purge{Queue: m.state.lastNumber}, subscribeMQTT(firstOwner, "+/+/state")}, m)
+				r := applyNextEntry(b, 1, 1000, []Command{Purge{Queue: stateOf(m).lastNumber}, subscribeMQTT(firstOwner, "+/+/state")}, m)
 				if r[1].Messages != uint64(matches) {
 					b.Fatal(r[1])
 				}

@@ -81,7 +81,7 @@ func (p *pagedMachine) restarted() *pagedMachine {
 // chunks returns how many chunks of the queue's index are on the heap, how many are paged to disk,
 // and the number of pages.
 func (p *pagedMachine) chunks() (heap, paged, pages int) {
-	return p.state.queues[p.queue].messages.IndexLayout()
+	return stateOf(p.Machine).queues[p.queue].messages.IndexLayout()
 }
 
 // The index of a long queue is paged to disk, also right after a restart, and consumed messages

@@ -23,14 +23,14 @@ type ParameterInfo struct {
 func (m *Machine) Parameter(vhost uint64, component, name string) (value string, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.parameters.Get(vhost, component, name)
+	return stateOf(m).parameters.Get(vhost, component, name)
 }
 
 // Parameters lists the global parameters, then those of each vhost in the order of creation. Within
 // a vhost they are sorted by component and name.
 func (m *Machine) Parameters() []ParameterInfo {
 	m.mu.RLock()
-	list := m.state.listParameters()
+	list := stateOf(m).listParameters()
 	m.mu.RUnlock()
 	sortParameters(list)
 	return list
@@ -92,7 +92,7 @@ func (s *state) describeShovel(key parameters.Key) (info ShovelInfo, ok bool) {
 func (m *Machine) Shovel(vhost uint64, name string) (ShovelInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.describeShovel(parameters.Key{Vhost: vhost, Component: parameters.Shovel, Name: name})
+	return stateOf(m).describeShovel(parameters.Key{Vhost: vhost, Component: parameters.Shovel, Name: name})
 }
 
 // Shovels lists the shovels that a user has set or that run as the user without a password, or all
@@ -102,13 +102,13 @@ func (m *Machine) Shovels(user string) []ShovelInfo { return m.listTied(paramete
 func (m *Machine) listTied(component, user string) (list []ShovelInfo) {
 	m.mu.RLock()
 	if user == "" && component == parameters.Shovel {
-		list = slices.Grow(list, m.state.parameters.Len())
+		list = slices.Grow(list, stateOf(m).parameters.Len())
 	}
-	for key := range m.state.parameters.All {
-		if key.Component != component || user != "" && !m.state.parameters.Record(key).Has(parameters.Users, user) {
+	for key := range stateOf(m).parameters.All {
+		if key.Component != component || user != "" && !stateOf(m).parameters.Record(key).Has(parameters.Users, user) {
 			continue
 		}
-		if info, ok := m.state.describeShovel(key); ok {
+		if info, ok := stateOf(m).describeShovel(key); ok {
 			list = append(list, info)
 		}
 	}
@@ -127,7 +127,7 @@ func (s *state) tieStoredShovels() {
 func (m *Machine) Upstream(vhost uint64, name string) (ShovelInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.describeShovel(parameters.Key{Vhost: vhost, Component: parameters.Upstream, Name: name})
+	return stateOf(m).describeShovel(parameters.Key{Vhost: vhost, Component: parameters.Upstream, Name: name})
 }
 
 // Upstreams is like Shovels for federation upstreams.
@@ -137,5 +137,5 @@ func (m *Machine) Upstreams(user string) []ShovelInfo { return m.listTied(parame
 func (m *Machine) LinksHeld() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.parameters.LinksHeld()
+	return stateOf(m).parameters.LinksHeld()
 }

@@ -121,6 +121,8 @@ func (s *state) setExchangeRules(e *exchange) {
 
 // Policies returns a vhost's user or operator policies in order of precedence: highest priority
 // first, then by name.
+//
+//go:noinline
 func (m *Machine) Policies(number uint64, operator bool) []PolicyInfo {
 	return readVhost(m, number, func(v *vhost) []PolicyInfo { return v.policies.Infos(operator) })
 }
@@ -129,7 +131,7 @@ func (m *Machine) Policies(number uint64, operator bool) []PolicyInfo {
 func (m *Machine) Policy(vhost uint64, operator bool, name string) (PolicyInfo, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil {
 		if p := v.policies.Find(operator, name); p != nil {
 			return p.Info(), true
 		}
@@ -145,11 +147,11 @@ func (m *Machine) MayLimit(vhost uint64, c Command) func(queue string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var all []*policy.Policy
-	if v := m.state.vhosts[vhost]; v != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil {
 		all = v.policies.All()
 	}
 	if put, ok := c.(PutPolicy); ok {
-		if _, after, r := m.state.checkPutPolicy(&put); r.Code == OK {
+		if _, after, r := stateOf(m).checkPutPolicy(&put); r.Code == OK {
 			all = append(all, after)
 		}
 	}
@@ -163,13 +165,13 @@ func (m *Machine) PolicyWarnings(vhost string, definition []byte) []string {
 	key, value, _ := FederationKey(definition)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := m.state.vhostNames[vhost]
+	v := stateOf(m).vhostNames[vhost]
 	if key == "" || v == nil {
 		return warnings
 	}
-	_, exists := m.state.parameters.Get(v.number, key, value)
+	_, exists := stateOf(m).parameters.Get(v.number, key, value)
 	unnamed := key == parameters.Upstream+"-pattern" || key != parameters.Upstream && value == "all"
-	if !exists && !unnamed || m.state.parameters.Upstreams(v.number) == 0 {
+	if !exists && !unnamed || stateOf(m).parameters.Upstreams(v.number) == 0 {
 		warnings = append(warnings, fmt.Sprintf("%s has no effect: %.60q selects no upstream, so nothing is federated", key, value))
 	}
 	return warnings
@@ -198,11 +200,15 @@ func (s *state) replacePolicy(v *vhost, current **policy.Effective, next *policy
 
 // FederationVersion returns a number that changes when a queue or an exchange of a vhost gains, changes
 // or loses a policy with a federation key, also by being created or deleted. Nodes count differently.
+//
+//go:noinline
 func (m *Machine) FederationVersion(number uint64) uint64 {
 	return readVhost(m, number, func(v *vhost) uint64 { return v.catalog.federation })
 }
 
 // BindingsVersion is like FederationVersion for the bindings from an exchange that has such a policy.
+//
+//go:noinline
 func (m *Machine) BindingsVersion(number uint64, exchange string) uint64 {
 	return readVhost(m, number, func(v *vhost) uint64 {
 		if e := v.exchanges[exchange]; e != nil {

@@ -23,7 +23,7 @@ func (m *Machine) MatchPolicies(ctx context.Context, c Command) (Command, error)
 func (m *Machine) MatchPoliciesPaced(c Command, pace func(steps int) error) (Command, error) {
 	m.precompile(c)
 	m.mu.RLock()
-	job := m.state.planMatches(c)
+	job := stateOf(m).planMatches(c)
 	m.mu.RUnlock()
 	if job == nil {
 		return c, nil
@@ -51,7 +51,7 @@ func (m *Machine) precompile(c Command) {
 		return
 	}
 	m.mu.RLock()
-	cache := m.state.patterns
+	cache := stateOf(m).patterns
 	m.mu.RUnlock()
 	for _, text := range texts {
 		_, _ = cache.Compile(text) // the cache keeps the error too

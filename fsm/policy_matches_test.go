@@ -28,8 +28,8 @@ func (w *harness) matched(c Command) Command {
 }
 
 func (w *harness) policiesByObject() map[uint64][2]string {
-	all, v := map[uint64][2]string{}, w.state.vhosts[1]
-	for o := range w.state.governed(v).All {
+	all, v := map[uint64][2]string{}, stateOf(w.Machine).vhosts[1]
+	for o := range stateOf(w.Machine).governed(v).All {
 		user, operator := o.Policies.Names()
 		all[o.Number] = [2]string{user, operator}
 	}
@@ -69,7 +69,7 @@ func TestMatchedHasTheEffectOfItsCommand(t *testing.T) {
 				fast.reload()
 			}
 			if got, want := fast.policiesByObject(), plain.policiesByObject(); !maps.Equal(got, want) ||
-				fast.state.hash() != plain.state.hash() {
+				stateOf(fast.Machine).hash() != stateOf(plain.Machine).hash() {
 				t.Fatalf("seed %d, step %d: got %v, want %v", seed, step, got, want)
 			}
 		}

@@ -48,8 +48,8 @@ func TestClassicQueueIgnoresOnlyQuorumPolicyKeys(t *testing.T) {
 	w.reload()
 	info, _ := w.QueueByNumber(q)
 	w.is("effective policy", info.Definition, encodeTable("consumer-timeout", int32(7), "max-length", int32(9)))
-	w.is("retry", w.state.queues[q].rules.Retry, arguments.Retry{})
-	w.is("max length", w.state.queues[q].rules.Length, int64(9))
+	w.is("retry", stateOf(w.Machine).queues[q].rules.Retry, arguments.Retry{})
+	w.is("max length", stateOf(w.Machine).queues[q].rules.Length, int64(9))
 }
 
 func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
@@ -62,8 +62,8 @@ func TestRaisingTheLevelKeepsRetainedDeadLetters(t *testing.T) {
 	for range 2 {
 		w.do(&DeadLetter{Queue: retaining, Sequence: 1,
 			Message: Publish{RoutingKey: "retaining", Properties: properties(nil, 2), Body: []byte("m")}})
-		w.is("retained dead letters", w.state.queues[retaining].messages.DyingLen(), uint64(1))
-		w.is("the other queue retains", w.state.queues[empty].rules.RetainDeadLetters, false)
+		w.is("retained dead letters", stateOf(w.Machine).queues[retaining].messages.DyingLen(), uint64(1))
+		w.is("the other queue retains", stateOf(w.Machine).queues[empty].rules.RetainDeadLetters, false)
 		w.reload()
 	}
 }

@@ -83,6 +83,6 @@ func (m *Machine) Outcome(client []byte, number uint64) (messages uint64, ok boo
 func (m *Machine) OutcomeIn(vhost uint64, client []byte, number uint64) (messages uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	n, ok := m.state.findProducer(vhost, client).Outcome(number)
+	n, ok := stateOf(m).findProducer(vhost, client).Outcome(number)
 	return uint64(n), ok
 }

@@ -288,10 +288,10 @@ func (v *vhost) queueDeclaration(c *PutQueue, q *queue, level uint16) *arguments
 func (m *Machine) CheckIgnoredArguments(c *PutQueue) Result {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := m.state.vhosts[c.Vhost]
-	if v == nil || m.state.featureLevel < feature.LenientDeclare {
+	v := stateOf(m).vhosts[c.Vhost]
+	if v == nil || stateOf(m).featureLevel < feature.LenientDeclare {
 		return Result{}
 	}
 	q := v.queues[c.Name]
-	return v.queueDeclaration(c, q, m.state.featureLevel).CheckIgnored()
+	return v.queueDeclaration(c, q, stateOf(m).featureLevel).CheckIgnored()
 }

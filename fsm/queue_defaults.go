@@ -22,8 +22,8 @@ func (m *Machine) ApplyQueueDefaults(c *PutQueue, kind string, relaxed bool) {
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[c.Vhost]; v != nil {
-		d := v.queueDeclaration(c, v.queues[c.Name], m.state.featureLevel)
+	if v := stateOf(m).vhosts[c.Vhost]; v != nil {
+		d := v.queueDeclaration(c, v.queues[c.Name], stateOf(m).featureLevel)
 		d.DefaultType = cmp.Or(d.DefaultType, kind)
 		d.StateType(relaxed)
 	}

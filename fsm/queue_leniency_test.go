@@ -47,7 +47,7 @@ func TestInvalidRetryArgumentsAreRefused(t *testing.T) {
 func TestLongPolicyPeriodsActAsTheLongestOne(t *testing.T) {
 	w := newHarness(t)
 	w.do(append(raiseTo(3), catchAll(encodeTable("message-ttl", int64(math.MaxInt64), "expires", int64(math.MaxInt64))))...)
-	rules := w.state.queues[w.typedQueue("q", "")].rules
+	rules := stateOf(w.Machine).queues[w.typedQueue("q", "")].rules
 	w.is("periods", []int64{rules.TTL, rules.Expires}, []int64{table.MaxExpiration, table.MaxExpiration})
 }
 

@@ -33,7 +33,7 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 	var census msgstore.Census
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q, measured := m.state.queues[number], uint64(0)
+	q, measured := stateOf(m).queues[number], uint64(0)
 	for _, r := range unacked {
 		for ; q != nil && r.From <= r.To; r.From += measureStep {
 			step := Run{From: r.From, To: min(r.To, r.From+measureStep-1)}
@@ -41,7 +41,7 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 			if measured += step.To - step.From + 1; measured >= measureStep {
 				m.mu.RUnlock() // lets a waiting Apply run
 				m.mu.RLock()
-				q, measured = m.state.queues[number], 0
+				q, measured = stateOf(m).queues[number], 0
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 func (m *Machine) QueueWithHeld(number uint64, unacked []Run) (info QueueInfo, count uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.queues[number]
+	q := stateOf(m).queues[number]
 	if q == nil {
 		return info, 0, false
 	}

@@ -94,7 +94,7 @@ func (f raftFSM) Reset() error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	old := f.m.files
-	f.m.state, f.m.files, f.m.hashes, f.m.failed = genesis(), nil, hashRing{}, nil
+	f.m.opaqueState, f.m.files, f.m.hashes, f.m.failed = genesis(), nil, hashRing{}, nil
 	f.m.featureLevel.Store(0)
 	f.m.exchangesVersion.Add(1)
 	if f.m.root != nil {

@@ -21,7 +21,7 @@ const readAttempts = 5
 // messages yield a *CorruptError that names the file and offset; the other results are then valid,
 // and leave those messages out. The BCC header is removed from the properties.
 func (m *Machine) Read(number, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
-	return m.read(number, from, into, func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
+	return readMessages(m, number, from, into, func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
 		return q.messages.List(from, count, max(bytes, 1), into)
 	})
 }
@@ -29,12 +29,12 @@ func (m *Machine) Read(number, from uint64, count, bytes int, into []Message) (o
 // listFunc appends messages of q to into, in the manner of msgstore.Queue.List.
 type listFunc func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead)
 
-// read implements Read and ReadLevel.
-func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out []Message, next uint64, err error) {
+// readMessages implements Read and ReadLevel.
+func readMessages(m *Machine, number, from uint64, into []Message, list listFunc) (out []Message, next uint64, err error) {
 	listed, next, forMQTT, otherLast := into, from, false, uint64(0)
-	err = m.listAndLoad(number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
+	err = listAndLoad(m, number, &listed, func(q *queue) (loads []msgstore.PendingRead) {
 		listed, next, loads = list(q, into)
-		forMQTT, otherLast = strings.HasPrefix(q.name, mqtt.QueuePrefix), m.state.lastInOtherQueue(q)
+		forMQTT, otherLast = strings.HasPrefix(q.name, mqtt.QueuePrefix), stateOf(m).lastInOtherQueue(q)
 		q.flagRedelivered(listed[len(into):])
 		return loads
 	})
@@ -56,19 +56,19 @@ func (m *Machine) read(number, from uint64, into []Message, list listFunc) (out 
 // message contents that are only on disk. It retries if compaction removed a file in between. If
 // the queue does not exist, or is deleted before a retry, out keeps its original length.
 // It merges the messages' annotations into their headers.
-func (m *Machine) listAndLoad(number uint64, out *[]Message, list func(*queue) []msgstore.PendingRead) (err error) {
+func listAndLoad(m *Machine, number uint64, out *[]Message, list func(*queue) []msgstore.PendingRead) (err error) {
 	original, missing := len(*out), ""
 	for range readAttempts {
 		m.mu.RLock()
-		q, files := m.state.anyQueue(number), m.files
+		q, files := stateOf(m).anyQueue(number), m.files
 		if q == nil {
 			m.mu.RUnlock()
 			*out = (*out)[:original]
 			return nil
 		}
 		loads := list(q)
-		m.state.splitCounts(q, (*out)[original:])
-		annotations := m.state.annotationsOf(q, (*out)[original:])
+		stateOf(m).splitCounts(q, (*out)[original:])
+		annotations := stateOf(m).annotationsOf(q, (*out)[original:])
 		m.mu.RUnlock()
 		if err = nil; len(loads) > 0 {
 			err = files.Load(number, *out, loads)
@@ -109,27 +109,33 @@ func (m *Machine) Get(queue, sequence uint64) (msg Message, ok bool, err error) 
 
 // NextSize returns the body size of the first message that ReadLevel would return, or 0 if there is
 // none.
+//
+//go:noinline
 func (m *Machine) NextSize(number uint64, code uint8, from uint64) int {
-	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.NextInLevel(code, from) })
+	return bodySizeOf(m, number, func(q *queue) (uint64, bool) { return q.messages.NextInLevel(code, from) })
 }
 
 // NextKeptSize returns the body size of the first message that ReadKept would return, or 0 if there
 // is none.
+//
+//go:noinline
 func (m *Machine) NextKeptSize(number, from uint64) int {
-	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.NextStored(from) })
+	return bodySizeOf(m, number, func(q *queue) (uint64, bool) { return q.messages.NextStored(from) })
 }
 
 // NextDyingSize returns the body size of the first message that ReadDying would return, or 0 if
 // there is none.
+//
+//go:noinline
 func (m *Machine) NextDyingSize(number, from uint64, without DyingSet) int {
-	return m.sizeOf(number, func(q *queue) (uint64, bool) { return q.messages.NextDying(from, without.set) })
+	return bodySizeOf(m, number, func(q *queue) (uint64, bool) { return q.messages.NextDying(from, without.set) })
 }
 
-// sizeOf returns the body size of the message that find selects in a queue, or 0 if there is none.
-func (m *Machine) sizeOf(number uint64, find func(*queue) (uint64, bool)) int {
+// bodySizeOf returns the body size of the message that find selects in a queue, or 0 if there is none.
+func bodySizeOf(m *Machine, number uint64, find func(*queue) (uint64, bool)) int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.anyQueue(number)
+	q := stateOf(m).anyQueue(number)
 	if q == nil {
 		return 0
 	}
@@ -159,7 +165,7 @@ func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kep
 	var statuses []msgstore.Status
 	var sequences []uint64 // of statuses
 	var levels arguments.Priorities
-	err = m.listAndLoad(number, &messages, func(q *queue) (loads []msgstore.PendingRead) {
+	err = listAndLoad(m, number, &messages, func(q *queue) (loads []msgstore.PendingRead) {
 		levels = q.rules.Priorities
 		messages, statuses, next, loads = q.messages.ListStored(from, to, count, max(bytes, 1))
 		q.flagRedelivered(messages)
@@ -188,7 +194,7 @@ func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kep
 func (m *Machine) SkipKept(number, from, n uint64) (next, skipped uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[number]; q != nil {
+	if q := stateOf(m).queues[number]; q != nil {
 		return q.messages.SkipStored(from, n)
 	}
 	return from, 0
@@ -201,7 +207,7 @@ func (m *Machine) SkipKept(number, from, n uint64) (next, skipped uint64) {
 func (m *Machine) Span(number uint64, code uint8, from uint64, limit int, skip func(uint64) bool) (first uint64, n int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.queues[number]
+	q := stateOf(m).queues[number]
 	if q == nil {
 		return from, 0
 	}
@@ -222,7 +228,7 @@ func (m *Machine) Span(number uint64, code uint8, from uint64, limit int, skip f
 func (m *Machine) HasMessageFrom(queue, sequence uint64) (found bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[queue]; q != nil {
+	if q := stateOf(m).queues[queue]; q != nil {
 		_, found = q.messages.Next(sequence)
 	}
 	return found
@@ -239,7 +245,7 @@ type Level struct {
 func (m *Machine) Levels(number uint64, into []Level) []Level {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.state.queues[number]
+	q := stateOf(m).queues[number]
 	if q == nil {
 		return into
 	}
@@ -255,7 +261,7 @@ func (m *Machine) Levels(number uint64, into []Level) []Level {
 func (m *Machine) LevelOf(number, sequence uint64) uint8 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.state.queues[number]; q != nil {
+	if q := stateOf(m).queues[number]; q != nil {
 		return q.messages.LevelOf(sequence)
 	}
 	return 0
@@ -263,7 +269,7 @@ func (m *Machine) LevelOf(number, sequence uint64) uint8 {
 
 // ReadLevel is like Read, but returns only the messages of one priority level.
 func (m *Machine) ReadLevel(number uint64, code uint8, from uint64, count, bytes int, into []Message) (out []Message, next uint64, err error) {
-	return m.read(number, from, into, func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
+	return readMessages(m, number, from, into, func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
 		return q.messages.ListLevel(code, from, count, max(bytes, 1), into)
 	})
 }

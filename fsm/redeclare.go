@@ -8,7 +8,7 @@ package fsm
 func (m *Machine) Redeclaration(c Command) (r Result, unchanged bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.state
+	s := stateOf(m)
 	if m.failed != nil || s.pending != nil || checkLevel(c, s.featureLevel).Code != OK {
 		return Result{}, false
 	}

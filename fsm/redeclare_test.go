@@ -43,12 +43,12 @@ func TestRedeclarationAgreesWithApply(t *testing.T) {
 		for range 1000 {
 			w.now++
 			w.one(MemberBoots{}) // advances the clock, so that a renewal changes the hash
-			c, before := randomTopologyCommand(r), w.state.hash()
+			c, before := randomTopologyCommand(r), stateOf(w.Machine).hash()
 			read, unchanged := w.Redeclaration(c)
 			if applied := w.one(c); unchanged {
 				answered[OpcodeOf(c)]++
 				w.is("result", applied, read)
-				w.is("hash", w.state.hash(), before)
+				w.is("hash", stateOf(w.Machine).hash(), before)
 			}
 			if t.Failed() {
 				t.Fatalf("seed %d: %#v", seed, c)

@@ -46,9 +46,9 @@ func (r *Replay) Apply(index, term uint64, entry []byte) (c Comparison, err erro
 	}
 	m.Recycle(results)
 	if n := m.hashes.audits; n > audits {
-		c = Comparison{Index: m.hashes.audited[(n-1)%auditedHashes].index, Equal: m.state.entry.suspect == nil}
+		c = Comparison{Index: m.hashes.audited[(n-1)%auditedHashes].index, Equal: stateOf(m).entry.suspect == nil}
 	}
-	if r.unwritten += len(entry); r.unwritten >= replayFlushBytes || m.state.memory.Unwritten >= replayFlushBytes {
+	if r.unwritten += len(entry); r.unwritten >= replayFlushBytes || stateOf(m).memory.Unwritten >= replayFlushBytes {
 		err = r.flush()
 	}
 	return c, err
@@ -57,7 +57,7 @@ func (r *Replay) Apply(index, term uint64, entry []byte) (c Comparison, err erro
 // TimeOf returns the real time of the next entry in Unix ms. It returns 0 for an entry without a
 // time, such as the first of a leadership.
 func (r *Replay) TimeOf(term uint64, entry []byte) int64 {
-	s, d := r.machine.state, command.NewDecoder(entry)
+	s, d := stateOf(r.machine), command.NewDecoder(entry)
 	h := d.Header()
 	if d.Failed() || h.Term != term || h.Clock == 0 || h.Clock < s.clock || s.realTime.Stopped {
 		return 0
@@ -76,14 +76,16 @@ func (r *Replay) TimeOf(term uint64, entry []byte) int64 {
 }
 
 // InRestore reports whether the cluster was loading a backup, so that its state cannot be exported.
-func (r *Replay) InRestore() bool { return r.machine.state.pending != nil }
+//
+//go:noinline
+func (r *Replay) InRestore() bool { return stateOf(r.machine).pending != nil }
 
 // Expired counts the messages whose TTL has ended at a real time in Unix ms.
 func (r *Replay) Expired(at int64) int { return r.machine.CountExpired(r.machine.ClusterTime(at)) }
 
 // Delayed counts the delayed and deferred messages that the current bindings route to a queue.
 func (r *Replay) Delayed(number uint64) (n uint64, _ error) {
-	s := r.machine.state
+	s := stateOf(r.machine)
 	to := s.queues[number]
 	if to == nil {
 		return 0, nil

@@ -31,21 +31,21 @@ func TestUncountedRequeuesSurviveRestores(t *testing.T) {
 	w.is("restored counts", target.firstCounts(restored.Number), [2]uint32{2, 3})
 	w.is("restored headers", target.firstHeaders(restored.Number), "x-a=1")
 	target.do(Settle{Queue: restored.Number, Kind: Return, Runs: first})
-	w.is("bytes after the third failure", target.state.failures.Bytes(), uint64(0))
+	w.is("bytes after the third failure", stateOf(target.Machine).failures.Bytes(), uint64(0))
 }
 
 func TestRequeueKeepsAMessageWhenTheTableIsFull(t *testing.T) {
 	w := newTarget(t)
 	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-delivery-limit", int32(0))},
 		Publish{Vhost: 1, RoutingKey: "q"})
-	q := w.state.queues[w.queueNumber("q")]
+	q := stateOf(w.Machine).queues[w.queueNumber("q")]
 	filler := make([]byte, MaxAnnotationBytes)
 	for sequence := uint64(2); len(filler) > 0; sequence++ {
-		if w.state.failures.Put(1, q.annotationKey(sequence), filler, 0) != nil {
+		if stateOf(w.Machine).failures.Put(1, q.annotationKey(sequence), filler, 0) != nil {
 			filler = filler[:len(filler)/2]
 		}
 	}
-	w.state.requeue(q, 1, Requeue)
+	stateOf(w.Machine).requeue(q, 1, Requeue)
 	w.is("counts", w.firstCounts(q.number), [2]uint32{1, 0})
 }
 
@@ -59,7 +59,7 @@ func TestUnseenDeliveriesUseNoAttemptAndNoBackoff(t *testing.T) {
 		w.reload()
 		kept, _, _ := w.ReadKept(q, 1, 1, 1, 1)
 		w.is("messages", len(kept), 1)
-		return max(kept[0].NotBefore-max(w.state.clock, 1), 0)
+		return max(kept[0].NotBefore-max(stateOf(w.Machine).clock, 1), 0)
 	}
 	for range 6 {
 		w.is("wait after an unseen delivery", waitAfter(Unseen), int64(0))

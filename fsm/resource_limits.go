@@ -215,7 +215,7 @@ func (l Limits) All(yield func(name string, value int64) bool) {
 func (m *Machine) VhostLimits(vhost uint64) Limits {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil {
 		return v.limits.toLimits()
 	}
 	return (&resourceLimits{}).toLimits()
@@ -225,7 +225,7 @@ func (m *Machine) VhostLimits(vhost uint64) Limits {
 func (m *Machine) UserLimits(user string) Limits {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	limits := m.state.userLimits[user]
+	limits := stateOf(m).userLimits[user]
 	return limits.toLimits()
 }
 
@@ -234,12 +234,12 @@ func (m *Machine) PublishRates() (vhosts map[uint64]int64, users map[string]int6
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	vhosts, users = make(map[uint64]int64), make(map[string]int64)
-	for number, v := range m.state.vhosts {
+	for number, v := range stateOf(m).vhosts {
 		if v.limits[limitRate] > 0 {
 			vhosts[number] = v.limits.value(limitRate)
 		}
 	}
-	for user, limits := range m.state.userLimits {
+	for user, limits := range stateOf(m).userLimits {
 		if limits[limitRate] > 0 {
 			users[user] = limits.value(limitRate)
 		}
@@ -250,7 +250,7 @@ func (m *Machine) PublishRates() (vhosts map[uint64]int64, users map[string]int6
 // LimitedUsers returns the sorted names of the users that have limits.
 func (m *Machine) LimitedUsers() []string {
 	m.mu.RLock()
-	users := slices.Collect(maps.Keys(m.state.userLimits))
+	users := slices.Collect(maps.Keys(stateOf(m).userLimits))
 	m.mu.RUnlock()
 	slices.Sort(users)
 	return users

@@ -30,7 +30,7 @@ func (m *Machine) restore(r io.Reader, repair bool) (err error) {
 		err = restored.Corruptions[0]
 	}
 	if err == nil {
-		err = m.swap(next, restored, repair)
+		err = swapState(m, next, restored, repair)
 	}
 	if err != nil {
 		restored.Discard()
@@ -57,8 +57,8 @@ func buildState(r *msgstore.Restored) (*state, error) {
 	return s, nil
 }
 
-// swap replaces the current state and message files with restored ones, and notifies the observer.
-func (m *Machine) swap(next *state, restored *msgstore.Restored, repair bool) error {
+// swapState replaces the current state and message files with restored ones, and notifies the observer.
+func swapState(m *Machine, next *state, restored *msgstore.Restored, repair bool) error {
 	replay := newReplayer(m.options, m.root, next, restored.Files)
 	if repair {
 		if err := replay.approach(m.currentBuffer()); err != nil {
@@ -68,10 +68,10 @@ func (m *Machine) swap(next *state, restored *msgstore.Restored, repair bool) er
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	if repair {
-		if err := replay.finish(m.buffer, m.state.index); err != nil {
+		if err := replay.finish(m.buffer, stateOf(m).index); err != nil {
 			return err
 		}
-		next = replay.machine.state
+		next = stateOf(replay.machine)
 	}
 	m.buffer = nil // the entries buffered so far belong to the replaced state
 	m.mu.Lock()
@@ -80,7 +80,7 @@ func (m *Machine) swap(next *state, restored *msgstore.Restored, repair bool) er
 		return err
 	}
 	old := m.files
-	m.state, m.files, m.hashes, m.failed = next, restored.Files, hashRing{}, nil
+	m.opaqueState, m.files, m.hashes, m.failed = next, restored.Files, hashRing{}, nil
 	m.featureLevel.Store(uint32(next.featureLevel))
 	m.exchangesVersion.Add(1)
 	m.hashes.put(next.index, next.hash())

@@ -80,10 +80,10 @@ func (m *Machine) CheckRestore() Result { return m.CheckBeginRestore(BeginRestor
 func (m *Machine) CheckBeginRestore(c BeginRestore) Result {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if r := checkLevel(c, m.state.featureLevel); r.Code != OK {
+	if r := checkLevel(c, stateOf(m).featureLevel); r.Code != OK {
 		return r
 	}
-	return m.state.checkEmpty(c.Replace)
+	return stateOf(m).checkEmpty(c.Replace)
 }
 
 func (s *state) checkEmpty(replace bool) Result {

@@ -53,17 +53,17 @@ func TestRestoreNeedsAnEmptyStateAtItsLevel(t *testing.T) {
 	} {
 		w := newTarget(t)
 		w.is(text, w.one(c).Code, OK)
-		before := w.state.hash()
+		before := stateOf(w.Machine).hash()
 		w.wantRefusal(w.CheckRestore(), text)
 		w.wantRefusal(w.one(BeginRestore{}), text)
-		w.is("hash after the refusal", w.state.hash(), before)
+		w.is("hash after the refusal", stateOf(w.Machine).hash(), before)
 	}
 }
 
 func TestRestoreRefusesOtherChanges(t *testing.T) {
 	w := newTarget(t)
 	w.do(BeginRestore{})
-	before := w.state.hash()
+	before := stateOf(w.Machine).hash()
 	for _, c := range samples(t) {
 		switch c.(type) {
 		case *LeaderStarted, *MemberBoots, *FoundCluster, *MarkNewCluster, *ClientGone, *Audit, *RaiseFeatureLevel,
@@ -73,7 +73,7 @@ func TestRestoreRefusesOtherChanges(t *testing.T) {
 			w.wantRefusal(w.one(c), "a restore is in progress")
 		}
 	}
-	w.is("hash", w.state.hash(), before)
+	w.is("hash", stateOf(w.Machine).hash(), before)
 	if _, err := VerifyExport(bytes.NewReader(exportOf(t, w.Machine))); !strings.Contains(fmt.Sprint(err), "in progress") {
 		t.Errorf("verifying an export of an unfinished restore: %v", err)
 	}
@@ -118,7 +118,7 @@ func TestRestoreKeepsNumbersAndMessageIDsUnique(t *testing.T) {
 	for range 2 { // the second round restores a state that was itself restored
 		w := newTarget(t)
 		w.do(FoundCluster{ID: "target"})
-		used := w.state.lastNumber
+		used := stateOf(w.Machine).lastNumber
 		w.restoreFrom(source, FinishRestore{})
 		w.reload()
 		v, _ := w.Vhost("/")
@@ -206,8 +206,8 @@ func TestRestoreInProgressGolden(t *testing.T) {
 		t.Fatalf("cannot load %s: %v", name, err)
 	}
 	w.index, _ = w.Applied()
-	queues := w.state.pendingQueues()
-	w.do(RestoreMessages{Queue: queues[len(queues)-1].number - w.state.pending.base})
+	queues := stateOf(w.Machine).pendingQueues()
+	w.do(RestoreMessages{Queue: queues[len(queues)-1].number - stateOf(w.Machine).pending.base})
 	w.is("finish", w.one(FinishRestore{}).Message, "")
 	w.is("messages and delayed messages", [2]uint64{w.Totals().Messages, w.Totals().Waiting}, [2]uint64{4, 1})
 }
@@ -243,7 +243,7 @@ func TestReplacedStateRemainsUntilTheRestoreFinishes(t *testing.T) {
 	commands[0] = BeginRestore{Replace: true}
 	w.do(commands[:2]...)
 	w.wantRefusal(w.one(Publish{Vhost: 1, RoutingKey: "own"}), "in progress")
-	w.wantRefusal(w.one(RestoreMessages{Queue: own - w.state.pending.base}), "unknown queue")
+	w.wantRefusal(w.one(RestoreMessages{Queue: own - stateOf(w.Machine).pending.base}), "unknown queue")
 	w.is("state after the failure", describe(t, w.Machine), before)
 
 	for _, c := range commands {

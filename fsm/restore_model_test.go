@@ -60,7 +60,7 @@ func applyNextEntry(t failer, term uint64, clock int64, commands []Command, mach
 	entry := b.Finish()
 	for n, m := range machines {
 		got, err := m.Apply(index+1, term, bytes.Clone(entry))
-		if err != nil || n > 0 && (fmt.Sprint(got) != fmt.Sprint(results) || m.state.hash() != machines[0].state.hash()) {
+		if err != nil || n > 0 && (fmt.Sprint(got) != fmt.Sprint(results) || stateOf(m).hash() != stateOf(machines[0]).hash()) {
 			t.Fatalf("machine %d: results %v, want %v and the same hash; error %v", n, got, results, err)
 		}
 		results = got
@@ -73,7 +73,7 @@ func describe(t failer, m *Machine) string {
 	t.Helper()
 	var lines []string
 	add := func(values ...any) { lines = append(lines, fmt.Sprintf("%+v", values)) }
-	add(m.Totals().replicated(), m.AccessDefaults(), m.FeatureLevel(), m.LimitedUsers(), m.accessView().Adoptions, m.Users())
+	add(m.Totals().replicated(), m.AccessDefaults(), m.FeatureLevel(), m.LimitedUsers(), accessView(m).Adoptions, m.Users())
 	add(m.Permissions(), m.TopicPermissions(), m.Parameters(), m.SessionRecords())
 	for _, v := range m.Vhosts() {
 		add(v.Name, m.VhostLimits(v.Number), m.VhostSize(v.Number), m.VhostSettings(v.Number), m.Delayed(v.Number), m.Bindings(v.Number),
@@ -83,18 +83,18 @@ func describe(t failer, m *Machine) string {
 			add(e)
 		}
 	}
-	producers, vhosts := m.state.producers.View().Images()
+	producers, vhosts := stateOf(m).producers.View().Images()
 	for n, p := range producers {
-		if v := m.state.vhosts[vhosts[n]]; v != nil {
+		if v := stateOf(m).vhosts[vhosts[n]]; v != nil {
 			add(v.name, p)
 		} else {
 			add(vhosts[n], p)
 		}
 	}
-	for _, w := range m.state.dedup.View().Images() {
+	for _, w := range stateOf(m).dedup.View().Images() {
 		add(w.Duplicates, w.First, w.Values)
 	}
-	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
+	for e := stateOf(m).byNumber.Front(); e != nil; e = e.Next() {
 		q := e.Value.(*queue)
 		info, _ := m.QueueByNumber(q.number)
 		info.Number = 0
@@ -183,8 +183,8 @@ func restoreRandomState(t *rapid.T, source *Machine) {
 		t.Fatalf("restored:\n%s\n\nsource:\n%s", got, want)
 	}
 	checkHash(t, m)
-	checkDerived(t, m.state)
-	checkDerived(t, straight.state)
+	checkDerived(t, stateOf(m))
+	checkDerived(t, stateOf(straight))
 	if _, err := VerifyExport(bytes.NewReader(exportOf(t, m))); err != nil {
 		t.Fatalf("the export of a restored state: %v", err)
 	}

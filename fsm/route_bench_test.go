@@ -36,11 +36,11 @@ func BenchmarkRoute(b *testing.B) {
 		for i := range messages {
 			messages[i] = s.publish(i * 97 % n)
 		}
-		e := m.state.vhosts[1].exchanges["x"]
+		e := stateOf(m).vhosts[1].exchanges["x"]
 		b.ReportAllocs()
 		for i := 0; b.Loop(); i++ {
 			p := messages[i%len(messages)]
-			if found := m.state.route(e, p.RoutingKey, p.Properties, fromPublisher); len(found) != 1 {
+			if found := stateOf(m).route(e, p.RoutingKey, p.Properties, fromPublisher); len(found) != 1 {
 				b.Fatal(len(found))
 			}
 		}
@@ -84,9 +84,9 @@ func BenchmarkRouteToOneQueue(b *testing.B) {
 				s := routeShape{kind: kind, binding: func(i int) (string, []any) { return "k", []any{"x-n", int32(i)} }}
 				m := New(Options{})
 				mustApply(b, m, 1, append(s.queues(), s.bindings(n, 1)...)...)
-				e := m.state.vhosts[1].exchanges["x"]
+				e := stateOf(m).vhosts[1].exchanges["x"]
 				for b.Loop() {
-					if found := m.state.route(e, "k", nil, fromPublisher); len(found) != 1 {
+					if found := stateOf(m).route(e, "k", nil, fromPublisher); len(found) != 1 {
 						b.Fatal(len(found))
 					}
 				}

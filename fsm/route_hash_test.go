@@ -28,7 +28,7 @@ func hashExchange(weights ...int64) []Command {
 // shards returns the queue that the exchange "x" chooses for each of n keys.
 func (w *harness) shards(n int) (queues []string) {
 	for key := range n {
-		queues = append(queues, w.state.route(w.state.vhosts[1].exchanges["x"], strconv.Itoa(key), nil, fromPublisher)[0].name)
+		queues = append(queues, stateOf(w.Machine).route(stateOf(w.Machine).vhosts[1].exchanges["x"], strconv.Itoa(key), nil, fromPublisher)[0].name)
 	}
 	return queues
 }
@@ -91,7 +91,7 @@ func TestLocalRandomSpreadsOneKey(t *testing.T) {
 	w.reload()
 	counts := map[string]int{}
 	for now := range int64(1000) {
-		counts[w.state.vhosts[1].exchanges["x"].hashing.Choose("key", nil, now).queue.name]++
+		counts[stateOf(w.Machine).vhosts[1].exchanges["x"].hashing.Choose("key", nil, now).queue.name]++
 	}
 	// The choice is replicated behaviour: these counts must never change.
 	w.is("messages", fmt.Sprint(counts), "map[0:534 1:466]")

@@ -108,8 +108,8 @@ func (m *routedTopology) compare(w *harness, d routingDice) int {
 	maps.DeleteFunc(reached, func(name string, _ bool) bool { return m.kinds[name] != "" })
 
 	var got []string
-	e := w.state.vhosts[1].exchanges[name]
-	for _, q := range w.state.route(e, keys[0], message, fromPublisher) {
+	e := stateOf(w.Machine).vhosts[1].exchanges[name]
+	for _, q := range stateOf(w.Machine).route(e, keys[0], message, fromPublisher) {
 		got = append(got, q.name)
 	}
 	if want := slices.Sorted(maps.Keys(reached)); !slices.Equal(slices.Sorted(slices.Values(got)), want) {
@@ -151,14 +151,14 @@ func TestIndexedRoutingEqualsTheNaiveMatcher(t *testing.T) {
 					m.change(w, d, queues)
 					m.change(w, d, queues)
 					routed += m.compare(w, d)
-					checkRoutingIndexes(t, w.state)
+					checkRoutingIndexes(t, stateOf(w.Machine))
 				}
 				w.is("some message was routed", routed > 0, true)
 				for _, b := range m.bindings {
 					w.do(DeleteBinding(b))
 				}
 				w.is("bindings left", w.Totals().Bindings, 0)
-				checkRoutingIndexes(t, w.state)
+				checkRoutingIndexes(t, stateOf(w.Machine))
 			})
 		}
 	}

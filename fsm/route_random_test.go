@@ -24,7 +24,7 @@ func identicalPublishes(exchange string, n int) []Command {
 }
 
 func (w *harness) lengthOf(queue string) int {
-	return int(w.state.vhosts[1].queues[queue].messages.Len())
+	return int(stateOf(w.Machine).vhosts[1].queues[queue].messages.Len())
 }
 
 func TestRandomSpreadsIdenticalMessages(t *testing.T) {

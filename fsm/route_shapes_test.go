@@ -117,7 +117,7 @@ func (s routeShape) publish(i int) *Publish {
 // routingSteps traces a message and returns the steps that it took.
 func routingSteps(m *Machine, p *Publish) (Trace, int) {
 	t := newTracer(p)
-	t.run(m.state, 0)
+	t.run(stateOf(m), 0)
 	return t.result, t.steps
 }
 

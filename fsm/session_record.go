@@ -30,7 +30,7 @@ func compareSessions(a, b Session) int {
 // SessionRecords returns all records, sorted by session.
 func (m *Machine) SessionRecords() []SessionRecord {
 	m.mu.RLock()
-	records := slices.Collect(maps.Values(m.state.records.byID))
+	records := slices.Collect(maps.Values(stateOf(m).records.byID))
 	m.mu.RUnlock()
 	slices.SortFunc(records, func(a, b SessionRecord) int { return compareSessions(a.Session, b.Session) })
 	return records
@@ -40,7 +40,7 @@ func (m *Machine) SessionRecords() []SessionRecord {
 // command that would create it. The caller must not modify the slices in a Source.
 func (m *Machine) ClientRecords() []RecordClient {
 	m.mu.RLock()
-	view := m.state.clients.View()
+	view := stateOf(m).clients.View()
 	m.mu.RUnlock()
 	return view.Sorted()
 }

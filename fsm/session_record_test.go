@@ -57,14 +57,14 @@ func TestLeaderResumedKeepsWhatRecordedSessionsHold(t *testing.T) {
 	w.is("messages after the claim ended", w.bodies(limited), "b")
 	w.do(ClientGone{Session: recorded})
 	w.is("queues at the end", w.queueNames(), []string{"limited"})
-	w.is("records and uploads at the end", len(w.SessionRecords())+w.state.uploads.Len(), 0)
+	w.is("records and uploads at the end", len(w.SessionRecords())+stateOf(w.Machine).uploads.Len(), 0)
 }
 
 func TestLeaderStartedEndsRecordedSessions(t *testing.T) {
 	w, limited := newSessionHarness(t)
 	w.term++
 	w.do(LeaderStarted{Leader: "n3"})
-	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads.Len()+len(w.ClaimedQueues()), 0)
+	w.is("records, uploads and claims", len(w.SessionRecords())+stateOf(w.Machine).uploads.Len()+len(w.ClaimedQueues()), 0)
 	w.is("messages", w.bodies(limited), "b")
 	w.is("queues left to drop", w.one(DropExclusive{Limit: 1}).Messages, uint64(1))
 	w.is("the oldest is dropped first", w.queueNames(), []string{"limited", "unrecorded"})
@@ -74,14 +74,14 @@ func TestMarkLateAffectsExistingRecordsOfOneHolder(t *testing.T) {
 	w, _ := newSessionHarness(t)
 	other, newer := Session{Term: 1, Number: 9}, Session{Term: 2, Number: 1}
 	w.do(OpenSession{Session: other, Holder: "n1"})
-	before := w.state.hash()
+	before := stateOf(w.Machine).hash()
 	w.do(MarkLate{Holder: "n2", Late: true})
-	w.is("the hash covers the flag", w.state.hash() != before, true)
+	w.is("the hash covers the flag", stateOf(w.Machine).hash() != before, true)
 	w.do(OpenSession{Session: recorded, Holder: "n2"}, OpenSession{Session: newer, Holder: "n2"})
 	w.reload()
 	w.is("records", w.SessionRecords(), []SessionRecord{{recorded, "n2", true}, {other, "n1", false}, {newer, "n2", false}})
 	w.do(MarkLate{Holder: "n2", Late: false}, ClientGone{Session: newer})
-	w.is("hash after the flag is cleared", w.state.hash(), before)
+	w.is("hash after the flag is cleared", stateOf(w.Machine).hash(), before)
 }
 
 func TestRestoreEndsTheSessionsOfBothClusters(t *testing.T) {
@@ -92,7 +92,7 @@ func TestRestoreEndsTheSessionsOfBothClusters(t *testing.T) {
 		w.is("restore", w.do(c, Steps{List: []Step{{Session: recorded, First: 1, Command: 0, Count: 1}}})[0].Message, "")
 		w.is("steps", w.observed.Steps, []Step{{Session: recorded, First: 1, Command: 0, Count: 1}})
 	}
-	w.is("records, uploads and claims", len(w.SessionRecords())+w.state.uploads.Len()+len(w.ClaimedQueues()), 0)
+	w.is("records, uploads and claims", len(w.SessionRecords())+stateOf(w.Machine).uploads.Len()+len(w.ClaimedQueues()), 0)
 	w.is("queues", w.queueNames(), []string{"limited"})
 }
 
@@ -107,10 +107,10 @@ func TestStepsReportOnlyEarlierCommands(t *testing.T) {
 	w, _ := newSessionHarness(t)
 	valid := []Step{{Session: recorded, First: 7, Command: 0, Count: 2}, {Session: unrecorded, First: 1, Command: 1, Count: 1}}
 	invalid := []Step{{Session: recorded, First: 1, Command: 0, Count: 3}, {Session: recorded, First: 1, Command: 2, Count: 1}, {Session: recorded, First: 1, Command: 0, Count: 0}, {Session: recorded, First: 1, Command: math.MaxUint32, Count: 2}}
-	before := w.state.hash()
+	before := stateOf(w.Machine).hash()
 	w.do(UseQueue{}, UseQueue{}, Steps{List: slices.Concat(invalid, valid, invalid)})
 	w.is("steps", w.observed.Steps, valid)
-	w.is("hash", w.state.hash(), before)
+	w.is("hash", stateOf(w.Machine).hash(), before)
 	w.do(UseQueue{})
 	w.is("steps of the next entry", len(w.observed.Steps), 0)
 }
@@ -206,12 +206,12 @@ func TestClientRecordsLastAsLongAsTheirSessions(t *testing.T) {
 	w.reload()
 	w.is("records", w.ClientRecords(), []RecordClient{{Session: recorded, Verifier: []byte("v"), Put: []Source{second, first}}})
 	w.is("owners without a record", len(w.Owners(1, 10)), 0)
-	w.is("bytes of uploads", w.state.uploads.Sum(), uint64(0))
+	w.is("bytes of uploads", stateOf(w.Machine).uploads.Sum(), uint64(0))
 
 	for name, end := range map[string]Command{"ClientGone": ClientGone{Session: recorded}, "LeaderStarted": LeaderStarted{}} {
 		w.do(RecordClient{Session: recorded, Verifier: []byte("v"), Put: []Source{first}}, end)
 		w.is("records after "+name, len(w.ClientRecords()), 0)
-		w.is("hash after "+name, w.state.clients.Sum(), uint64(0))
+		w.is("hash after "+name, stateOf(w.Machine).clients.Sum(), uint64(0))
 	}
 
 	w.do(RecordClient{Session: recorded, Verifier: []byte("v"), Put: []Source{first}})

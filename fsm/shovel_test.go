@@ -39,7 +39,7 @@ func TestShovelTiesSurviveSnapshotsAndRestores(t *testing.T) {
 	w.is("position in the deleted vhost", kept, false)
 	w.do(DeleteVhost{Name: "/"})
 	w.reload()
-	_, shovels, upstreams := w.state.parameters.View()
+	_, shovels, upstreams := stateOf(w.Machine).parameters.View()
 	w.is("records", len(shovels)+len(upstreams), 0)
 }
 

@@ -81,8 +81,8 @@ func (m *Machine) Uncollected() bool {
 func (m *Machine) Received() (all, recent uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	all = m.state.enqueuedBytes - m.state.copiedBytes
-	return all, all - m.state.writtenBytes
+	all = stateOf(m).enqueuedBytes - stateOf(m).copiedBytes
+	return all, all - stateOf(m).writtenBytes
 }
 
 // Close closes the message files. The machine must not be used afterwards.
@@ -104,7 +104,7 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 	}
 	// Large allocations can wait for the garbage collector, so they precede the lock.
 	m.mu.RLock()
-	n := len(m.state.queues) + len(m.state.pendingQueues())
+	n := len(stateOf(m).queues) + len(stateOf(m).pendingQueues())
 	m.mu.RUnlock()
 	n += n/16 + 16
 	queues, messages := make([]queueView, 0, n), make([]msgstore.QueueView, 0, n)
@@ -116,31 +116,31 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 	if err := m.files.Lost(); err != nil {
 		return nil, fmt.Errorf("cannot take a snapshot: messages are missing until the state is repaired from another node: %w", err)
 	}
-	return m.capture(queues, messages), nil
+	return captureSnapshot(m, queues, messages), nil
 }
 
-// capture implements takeSnapshot, appending to the given buffers. The caller must hold m.mu.
-func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *snapshot {
-	files, view := m.files, m.state.viewWithoutQueues()
+// captureSnapshot implements takeSnapshot, appending to the given buffers. The caller must hold m.mu.
+func captureSnapshot(m *Machine, queues []queueView, messages []msgstore.QueueView) *snapshot {
+	files, view := m.files, stateOf(m).viewWithoutQueues()
 	s := &snapshot{index: view.Index}
 	s.State, s.Files, s.Views, view.queues = view.pieces, files, messages, queues
 	add := func(q *queue) {
 		s.Views = append(s.Views, q.messages.View(q.number))
 		if q.messages.MemoryUsage().Index != q.memoryUsage.Index { // taking the view freed the queue's empty index
-			m.state.updateMemoryUsage(q)
+			stateOf(m).updateMemoryUsage(q)
 		}
 	}
-	for e := m.state.byNumber.Front(); e != nil; e = e.Next() {
+	for e := stateOf(m).byNumber.Front(); e != nil; e = e.Next() {
 		q := e.Value.(*queue)
 		view.queues = append(view.queues, q.view())
 		add(q)
 	}
-	for _, q := range m.state.pendingQueues() {
+	for _, q := range stateOf(m).pendingQueues() {
 		add(q)
 	}
-	s.KeepContents = m.state.memory.Contents <= m.bodyMemory()
-	s.ShareFiles = m.state.featureLevel >= feature.SharedFiles
-	s.ShareBodies = m.state.featureLevel >= feature.SharedBodies
+	s.KeepContents = stateOf(m).memory.Contents <= m.bodyMemory()
+	s.ShareFiles = stateOf(m).featureLevel >= feature.SharedFiles
+	s.ShareBodies = stateOf(m).featureLevel >= feature.SharedBodies
 	s.WithQueues = func(numbers []uint64, f func(int, *msgstore.Queue)) {
 		runtime.Gosched() // let a waiting Apply take the lock first
 		m.mu.Lock()
@@ -149,13 +149,13 @@ func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *sn
 			return // the state was replaced after the capture
 		}
 		for i, number := range numbers {
-			if q := m.state.storedQueue(number); q != nil {
+			if q := stateOf(m).storedQueue(number); q != nil {
 				f(i, &q.messages)
-				m.state.updateMemoryUsage(q)
+				stateOf(m).updateMemoryUsage(q)
 			}
 		}
 	}
-	state, received := m.state, m.state.enqueuedBytes-m.state.copiedBytes
+	state, received := stateOf(m), stateOf(m).enqueuedBytes-stateOf(m).copiedBytes
 	s.written = func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -165,7 +165,7 @@ func (m *Machine) capture(queues []queueView, messages []msgstore.QueueView) *sn
 	s.Memory = func() (used, budget uint64) {
 		m.mu.RLock()
 		defer m.mu.RUnlock()
-		return m.state.memory.Contents, m.bodyMemory()
+		return stateOf(m).memory.Contents, m.bodyMemory()
 	}
 	if files != nil {
 		files.Lease()

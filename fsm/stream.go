@@ -90,14 +90,11 @@ type StreamInfo struct {
 	Cursors             int
 }
 
-// stream returns the stream with the given number, or nil. The caller holds mu.
-func (m *Machine) stream(number uint64) *queue { return m.state.streams[number] }
-
 // Stream describes a stream in constant time. ok is false if there is no such stream.
 func (m *Machine) Stream(number uint64) (info StreamInfo, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q := m.stream(number)
+	q := stateOf(m).streams[number]
 	if q == nil {
 		return info, false
 	}
@@ -114,7 +111,7 @@ func (m *Machine) Stream(number uint64) (info StreamInfo, ok bool) {
 func (m *Machine) SeekStream(number uint64, at int64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.stream(number); q != nil {
+	if q := stateOf(m).streams[number]; q != nil {
 		return q.messages.SeekTime(at)
 	}
 	return 0
@@ -125,10 +122,10 @@ func (m *Machine) SeekStream(number uint64, at int64) uint64 {
 func (m *Machine) StreamEnd(number uint64) (next, published uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := m.stream(number); q != nil {
+	if q := stateOf(m).streams[number]; q != nil {
 		next = q.messages.NextSequence()
 	}
-	return next, m.state.counters.published
+	return next, stateOf(m).counters.published
 }
 
 // StreamRead is the result of ReadStream.
@@ -159,7 +156,7 @@ func (m *Machine) ReadStream(number, from uint64, count, bytes int, into []Messa
 		}
 		return out, next, loads
 	}
-	r.Messages, _, err = m.read(number, from, into[:0], list)
+	r.Messages, _, err = readMessages(m, number, from, into[:0], list)
 	return r, err
 }
 

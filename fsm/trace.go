@@ -96,7 +96,7 @@ func (m *Machine) trace(p *Publish, now int64, unique bool) (Trace, Result) {
 	t.result.Keys = slices.Clone(t.router.keys)
 	t.unique = unique
 	m.mu.RLock()
-	r := t.run(m.state, max(now, m.state.clock))
+	r := t.run(stateOf(m), max(now, stateOf(m).clock))
 	m.mu.RUnlock()
 	t.result.sort()
 	return t.result, r

@@ -83,7 +83,7 @@ func (w *harness) trace(p *Publish) Trace {
 // grownQueues returns the names of the queues that the last entry added messages to.
 func (w *harness) grownQueues() (names []string) {
 	for _, number := range w.observed.Grown {
-		names = append(names, w.state.queues[number].name)
+		names = append(names, stateOf(w.Machine).queues[number].name)
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "q") })
 }
@@ -105,9 +105,9 @@ func (w *harness) releaseDelayed() (names []string) {
 func (w *harness) fingerprint() string {
 	checkHash(w.T, w.Machine)
 	_, hash := w.Hash()
-	text := fmt.Sprint(hash, w.Totals(), w.state.router.round, w.state.router.matcher)
+	text := fmt.Sprint(hash, w.Totals(), stateOf(w.Machine).router.round, stateOf(w.Machine).router.matcher)
 	for _, x := range w.Exchanges(1) {
-		e := w.state.vhosts[1].exchanges[x.Name]
+		e := stateOf(w.Machine).vhosts[1].exchanges[x.Name]
 		text += fmt.Sprint(e.visited, e.traffic)
 		for _, b := range e.from {
 			if b.node != nil {

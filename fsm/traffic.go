@@ -52,7 +52,7 @@ func (c QueueChurn) since(before QueueChurn) QueueChurn {
 func (m *Machine) QueueChurn() QueueChurn {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.churn
+	return stateOf(m).churn
 }
 
 // ExchangeTraffic counts the messages that entered and left an exchange since this node loaded its
@@ -71,7 +71,7 @@ func (e *exchange) trafficInfo() ExchangeTraffic {
 func (m *Machine) ExchangeTraffic(vhost uint64, name string) ExchangeTraffic {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil && v.exchanges[name] != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil && v.exchanges[name] != nil {
 		return v.exchanges[name].trafficInfo()
 	}
 	return ExchangeTraffic{}
@@ -120,7 +120,7 @@ func scan[Key comparable, Object, Row any](m *Machine, number uint64, objects fu
 	}
 	m.mu.RLock()
 	defer flush()
-	s, seen := m.state, 0
+	s, seen := stateOf(m), 0
 	if s.vhosts[number] == nil {
 		return
 	}
@@ -130,7 +130,7 @@ func scan[Key comparable, Object, Row any](m *Machine, number uint64, objects fu
 		}
 		if seen++; seen%scanBatch == 0 {
 			flush()
-			if m.mu.RLock(); m.state != s {
+			if m.mu.RLock(); stateOf(m) != s {
 				return
 			}
 		}

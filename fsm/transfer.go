@@ -82,7 +82,7 @@ func (m *Machine) Keep() (release func()) {
 	entries := spool.New(opt)
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	m.buffer = &entryBuffer{from: m.state.index, entries: entries}
+	m.buffer = &entryBuffer{from: stateOf(m).index, entries: entries}
 	return func() {
 		m.applying.Lock()
 		m.buffer = nil
@@ -120,13 +120,13 @@ type replayer struct {
 
 func newReplayer(o Options, root *msgstore.Root, s *state, files *msgstore.Files) *replayer {
 	o.Observer, o.BodyMemory = nil, 1 // the state in use still occupies the body cache
-	return &replayer{machine: &Machine{options: o, root: root, state: s, files: files}}
+	return &replayer{machine: &Machine{options: o, root: root, opaqueState: s, files: files}}
 }
 
 // approach replays entries while the node keeps applying new ones, until few remain or the replay
 // stops gaining. This shortens the time for which finish blocks Apply.
 func (r *replayer) approach(b *entryBuffer) error {
-	if b == nil || r.machine.state.index < b.from {
+	if b == nil || stateOf(r.machine).index < b.from {
 		return nil
 	}
 	for left := b.entries.Bytes(); left > spoolMemoryBytes; {
@@ -144,7 +144,7 @@ func (r *replayer) approach(b *entryBuffer) error {
 // finish brings the state up to index, the last one that the node has applied. The caller must
 // block Apply.
 func (r *replayer) finish(b *entryBuffer, index uint64) error {
-	at := r.machine.state.index
+	at := stateOf(r.machine).index
 	if at >= index {
 		return nil
 	}
@@ -239,7 +239,7 @@ func (m *Machine) ExportIntact(open func(ExportHead) (io.Writer, error)) error {
 func (m *Machine) snapshotOutsideRestore() (s *snapshot, level uint16, err error) {
 	m.applying.Lock() // no entry is applied between the check and the snapshot
 	defer m.applying.Unlock()
-	if m.state.pending != nil {
+	if stateOf(m).pending != nil {
 		return nil, 0, errors.New("a restore is in progress")
 	}
 	s, err = m.takeSnapshot()

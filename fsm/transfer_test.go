@@ -103,7 +103,7 @@ func TestReplaceCatchesUpFromDisk(t *testing.T) {
 	if at, _ := m.Hash(); at != index || m.Totals().Messages != 16+index-1 {
 		t.Errorf("got %d messages at index %d, want %d at %d", m.Totals().Messages, at, 16+index-1, index)
 	}
-	if used := m.state.memory.Contents; used > 2*replayFlushBytes {
+	if used := stateOf(m).memory.Contents; used > 2*replayFlushBytes {
 		t.Errorf("the replayed messages use %d bytes of memory", used)
 	}
 	if _, err := os.Stat(path.Join(dir, spoolDir)); err == nil {

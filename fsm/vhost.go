@@ -151,7 +151,7 @@ func (v *vhost) settingsDigest() uint64 {
 func (m *Machine) VhostSettings(vhost uint64) (settings VhostSettings) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if v := m.state.vhosts[vhost]; v != nil {
+	if v := stateOf(m).vhosts[vhost]; v != nil {
 		settings = v.settings
 		settings.Tags = slices.Clone(settings.Tags)
 	}

@@ -126,8 +126,8 @@ func (s *state) findFullVhostForTx(c *Transaction) (*vhost, limitKind) {
 func (m *Machine) RefusesUpload(vhost, bytes uint64) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := m.state.vhosts[vhost]
-	return v != nil && m.state.checkUploadSize(v, bytes).Code != OK
+	v := stateOf(m).vhosts[vhost]
+	return v != nil && stateOf(m).checkUploadSize(v, bytes).Code != OK
 }
 
 func (s *state) checkUploadSize(v *vhost, bytes uint64) Result {

@@ -76,19 +76,19 @@ func (m *Machine) VhostUsages() []VhostUsage {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	streams := map[*vhost]uint64{}
-	for _, q := range m.state.streams {
+	for _, q := range stateOf(m).streams {
 		streams[q.vhost] += q.messages.StoredBytes()
 	}
-	list := make([]VhostUsage, 0, len(m.state.vhosts))
-	for _, v := range m.state.vhosts {
+	list := make([]VhostUsage, 0, len(stateOf(m).vhosts))
+	for _, v := range stateOf(m).vhosts {
 		u, of := &v.usage, &v.usage.topology.MemoryOf
 		list = append(list, VhostUsage{VhostInfo: VhostInfo{v.number, v.name},
 			StoredBytes: u.messages.Stored + u.qos0.Stored, StreamBytes: streams[v],
 			Messages: u.memory.Contents + u.memory.Index, Unwritten: u.memory.Unwritten,
 			Queues: of[footprint.Queues], Exchanges: of[footprint.Exchanges], Bindings: of[footprint.Bindings],
 			Policies: of[footprint.Policies], Cursors: of[footprint.Cursors],
-			Deduplication: m.state.dedup.VhostValues(v.number) * footprint.DedupValueBytes, Producers: m.state.producers.Bytes(v.number),
-			MQTT: m.state.mqttMemory(v)})
+			Deduplication: stateOf(m).dedup.VhostValues(v.number) * footprint.DedupValueBytes, Producers: stateOf(m).producers.Bytes(v.number),
+			MQTT: stateOf(m).mqttMemory(v)})
 	}
 	return list
 }
@@ -107,11 +107,11 @@ type VhostSize struct {
 func (m *Machine) VhostSize(vhost uint64) VhostSize {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	size := VhostSize{ClusterMemory: m.state.topologyMemory()}
-	if v := m.state.vhosts[vhost]; v != nil {
+	size := VhostSize{ClusterMemory: stateOf(m).topologyMemory()}
+	if v := stateOf(m).vhosts[vhost]; v != nil {
 		size.StoredBytes, size.TopologyBytes = v.usage.messages.Stored, v.usage.topology.Bytes
-		size.Messages, size.Alone = v.usage.messages.Count, len(m.state.vhosts) == 1
-		size.Memory = v.usage.topology.Memory + m.state.dedup.VhostValues(v.number)*footprint.DedupValueBytes + m.state.mqttMemory(v)
+		size.Messages, size.Alone = v.usage.messages.Count, len(stateOf(m).vhosts) == 1
+		size.Memory = v.usage.topology.Memory + stateOf(m).dedup.VhostValues(v.number)*footprint.DedupValueBytes + stateOf(m).mqttMemory(v)
 	}
 	return size
 }
@@ -125,7 +125,7 @@ func (m *Machine) Growth(c Command) uint64 {
 	m.precompile(c)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.state
+	s := stateOf(m)
 	switch c := c.(type) {
 	case PutQueue:
 		if v := s.vhosts[c.Vhost]; v != nil && v.queues[c.Name] == nil {
@@ -155,7 +155,7 @@ func (m *Machine) bindingGrowth(c PutBinding) uint64 {
 	c.Arguments = nil
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	b, r := m.state.resolveBinding(&c)
+	b, r := stateOf(m).resolveBinding(&c)
 	if r.Code != OK {
 		return 0
 	}

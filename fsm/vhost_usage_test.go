@@ -84,9 +84,9 @@ func TestVhostLimitsNeedTheirLevelAndAreRestored(t *testing.T) {
 		if !slices.Contains(VhostLimitNames(0), name) {
 			old.wantRefusal(old.one(PutLimit{Vhost: 1, Name: name}), "needs feature level 9")
 		}
-		before := w.state.sum
+		before := stateOf(w.Machine).sum
 		w.limit(name, uint64(n))
-		w.is(name+" changes the hash", w.state.sum != before, true)
+		w.is(name+" changes the hash", stateOf(w.Machine).sum != before, true)
 		want[name] = int64(n)
 	}
 	w.reload()
@@ -169,10 +169,10 @@ func TestStoredMessagesStopMultiplyingAtTwiceTheLimit(t *testing.T) {
 	copies := func() uint64 {
 		w.now += 2000
 		w.do(&DeadLetter{Queue: q, Sequence: 1, Message: p}, &Move{Queue: q, Messages: []Moved{{Sequence: 2, Message: p}}})
-		for d := range w.state.vhosts[1].allDelayQueues {
+		for d := range stateOf(w.Machine).vhosts[1].allDelayQueues {
 			w.do(&Release{Queue: d.number, Sequence: d.messages.Last(), Message: p})
 		}
-		return w.state.vhosts[1].queues["a"].messages.Len()
+		return stateOf(w.Machine).vhosts[1].queues["a"].messages.Len()
 	}
 	w.limit("max-stored-bytes", w.VhostSize(1).StoredBytes/3)
 	w.is("copies above twice the limit", copies(), uint64(0))
@@ -231,7 +231,7 @@ func TestTopologyLimitEvictsFromTheLargerWindows(t *testing.T) {
 	duplicate("small", 0)
 	for id := range 100 {
 		duplicate("large", id)
-		w.is("within the limit", w.state.dedup.Values() <= values, true)
+		w.is("within the limit", stateOf(w.Machine).dedup.Values() <= values, true)
 	}
 	w.is("remembered", []bool{duplicate("small", 0), duplicate("large", 70), duplicate("large", 0)}, []bool{true, true, false})
 }
@@ -241,6 +241,6 @@ func TestSnapshotDoesNotCopyLargeArguments(t *testing.T) {
 	w.queue("q")
 	w.do(PutBinding{Vhost: 1, Source: "amq.direct", Destination: "q", Arguments: encodeTable("a", strings.Repeat("x", 5000))})
 	w.reload()
-	b := w.state.vhosts[1].queues["q"].into[0]
-	w.is("shared", slices.ContainsFunc(w.state.view().pieces(), func(p []byte) bool { return &p[0] == &b.arguments[0] }), true)
+	b := stateOf(w.Machine).vhosts[1].queues["q"].into[0]
+	w.is("shared", slices.ContainsFunc(stateOf(w.Machine).view().pieces(), func(p []byte) bool { return &p[0] == &b.arguments[0] }), true)
 }

@@ -38,7 +38,7 @@ func (l stepLedger) watch(t *rapid.T, term uint64) *Watch {
 // check fails unless every arrival and removal was reported.
 func (l stepLedger) check(t *rapid.T, m *Machine) {
 	want := stepLedger{}
-	for _, q := range m.state.queues {
+	for _, q := range stateOf(m).queues {
 		for at, ok := q.messages.Next(0); ok && q.stream == nil; at, ok = q.messages.Next(at + 1) {
 			want[[2]uint64{q.number, at}] = true
 		}

@@ -9,6 +9,7 @@ import (
 	"go/types"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -105,8 +106,8 @@ func describeSource(t *testing.T, source string) []string {
 	return describe([]*types.Package{last})
 }
 
-// publicPackages loads the packages that other modules can import, as compiled for linux/amd64.
-func publicPackages(t *testing.T) []*types.Package {
+// compiledPackages returns the archives of the packages outside cmd for linux/amd64, by import path.
+func compiledPackages(t *testing.T) map[string]string {
 	t.Helper()
 	args := []string{"list", "-export", "-f", `{{if ne .Name "main"}}{{.ImportPath}} {{.Export}}{{end}}`}
 	for _, dir := range []string{"broker", "client", "cluster", "fsm", "protocol"} {
@@ -123,13 +124,25 @@ func publicPackages(t *testing.T) []*types.Package {
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
-	var exportFile string
-	loader := importer.ForCompiler(token.NewFileSet(), "gc", func(string) (io.ReadCloser, error) { return os.Open(exportFile) })
-	var packages []*types.Package
+	files := map[string]string{}
 	for line := range strings.Lines(string(output)) {
-		var name string
-		name, exportFile, _ = strings.Cut(strings.TrimSpace(line), " ")
-		if exportFile == "" || internal(name) {
+		if name, file, ok := strings.Cut(strings.TrimSpace(line), " "); ok {
+			files[name] = file
+		}
+	}
+	return files
+}
+
+// publicPackages loads the packages that other modules can import.
+func publicPackages(t *testing.T) []*types.Package {
+	t.Helper()
+	files := compiledPackages(t)
+	loader := importer.ForCompiler(token.NewFileSet(), "gc", func(name string) (io.ReadCloser, error) {
+		return os.Open(files[name])
+	})
+	var packages []*types.Package
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if internal(name) {
 			continue
 		}
 		p, err := loader.Import(name)
