@@ -167,7 +167,7 @@ func TestImageWithADanglingPermissionIsRefused(t *testing.T) {
 	for _, p := range []access.PermissionImage{{Vhost: 99, User: "u"}, {Vhost: 1, User: "missing"}} {
 		i, err := decodeImage(newAccessHarness(t).manifest().State)
 		must(t, err)
-		i.v4.Permissions = append(i.v4.Permissions, p)
+		i.accounts.Permissions = append(i.accounts.Permissions, p)
 		if _, err := i.state(nil); !errors.Is(err, store.ErrManifest) {
 			t.Errorf("%+v: got %v, want ErrManifest", p, err)
 		}

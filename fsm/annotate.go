@@ -75,16 +75,16 @@ func mergeAnnotations(messages []Message, annotations [][]byte) {
 	}
 }
 
-// sectionV14 is the state that image version 14 adds.
-type sectionV14 struct {
+// annotationsSection is the state that image version 14 adds.
+type annotationsSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
 	Annotations []annotation.Image // from version 19, followed by the entries of state.failures
 }
 
-// restoreSectionV14 adds the section to a state that has its queues, possibly without messages.
-func (s *state) restoreSectionV14(i *sectionV14) error {
+// restoreAnnotations adds the section to a state that has its queues, possibly without messages.
+func (s *state) restoreAnnotations(i *annotationsSection) error {
 	if len(i.Annotations) == 0 {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (s *state) restoreAnnotation(q *queue, a annotation.Image) bool {
 }
 
 // checkMessages returns an error unless the annotated messages of a verified image exist.
-func (i *sectionV14) checkMessages(queues map[uint64]*msgstore.Queue) error {
+func (i *annotationsSection) checkMessages(queues map[uint64]*msgstore.Queue) error {
 	for _, a := range i.Annotations {
 		if next, ok := queues[a.Queue].NextStored(a.Sequence); !ok || next != a.Sequence {
 			return imagecheck.Missing("queue", a.Queue, "annotated message", a.Sequence)

@@ -147,9 +147,9 @@ func (m *Machine) Cursors(stream uint64) (list []CursorInfo) {
 	return list
 }
 
-// sectionV9 is the state that image version 9 adds. Its encoded fields, and those of its rows, must
+// streamsSection is the state that image version 9 adds. Its encoded fields, and those of its rows, must
 // never change: see image_versions.go.
-type sectionV9 struct {
+type streamsSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
@@ -169,9 +169,9 @@ type cursorImage struct {
 
 func compareCursorImages(a, b cursorImage) int { return cmp.Compare(a.Number, b.Number) }
 
-// sectionV9 captures the section. The result shares only immutable data with the state.
-func (s *state) sectionV9() sectionV9 {
-	i := sectionV9{Trimmed: s.trimmed}
+// streamsSection captures the section. The result shares only immutable data with the state.
+func (s *state) streamsSection() streamsSection {
+	i := streamsSection{Trimmed: s.trimmed}
 	for _, q := range s.streams {
 		for _, c := range q.stream.cursors {
 			i.Cursors = append(i.Cursors, cursorImage{Queue: q.number, Number: c.number, Name: c.name, Next: c.next,
@@ -181,8 +181,8 @@ func (s *state) sectionV9() sectionV9 {
 	return i
 }
 
-// restoreSectionV9 adds the section to a state that has its queues.
-func (s *state) restoreSectionV9(i *sectionV9) error {
+// restoreStreams adds the section to a state that has its queues.
+func (s *state) restoreStreams(i *streamsSection) error {
 	s.trimmed = i.Trimmed
 	for _, c := range i.Cursors {
 		q := s.streams[c.Queue]

@@ -137,7 +137,7 @@ func (m *Machine) Draft() (Draft, error) {
 	m.mu.Unlock()
 	v := stateView{image: full.image, exchanges: full.exchanges, bindings: full.bindings}
 	v.access = full.access
-	v.Uploads, v.v6, v.v7 = nil, sectionV6{}, sectionV7{}
+	v.Uploads, v.restore, v.sessions = nil, restoreSection{}, sessionsSection{}
 	v.queues = slices.DeleteFunc(full.queues, func(q queueView) bool { return q.draining })
 	empty := make(map[uint64]*msgstore.Queue, len(v.queues))
 	for n := range v.queues {

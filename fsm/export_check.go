@@ -27,7 +27,7 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	if err != nil {
 		return nil, err
 	}
-	if i.v6.Restoring {
+	if i.restore.Restoring {
 		return nil, errors.New("it was taken while a restore was in progress")
 	}
 	c := imageCheck{image: i, vhostOf: map[uint64]uint64{}}
@@ -101,7 +101,7 @@ func (c *imageCheck) object(kind string, number, vhost uint64, name string, argu
 }
 
 func (c *imageCheck) checkGlobals() {
-	c.Require(max(c.LastNumber, c.v4.LastUser, c.Index, c.v6.IDOffset, uint64(c.Clock)) <= imagecheck.MaxNumber &&
+	c.Require(max(c.LastNumber, c.accounts.LastUser, c.Index, c.restore.IDOffset, uint64(c.Clock)) <= imagecheck.MaxNumber &&
 		c.LastStamp <= imagecheck.MaxCounter, "cluster", c.Cluster, "has a counter or a clock that is out of range")
 }
 
@@ -147,7 +147,7 @@ func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 		}
 	}
 	counts := map[uint64]int{}
-	for _, x := range c.v9.Cursors {
+	for _, x := range c.streams.Cursors {
 		c.object("cursor", x.Number, c.vhostOf[x.Queue], x.Name, nil)
 		c.Unique("cursor", x.Queue, x.Name)
 		counts[x.Queue]++

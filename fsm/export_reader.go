@@ -124,7 +124,7 @@ func OpenExport(r io.Reader) (*ExportReader, error) {
 	x.FileBytes += x.groups.FileBytes
 	x.groups.Visit = func(queue, sequence uint64) { delete(x.annotated[queue], sequence) }
 	x.Summary, x.annotated = summarize(i, m.Queues), map[uint64]map[uint64]bool{}
-	for _, a := range i.v14.Annotations {
+	for _, a := range i.annotated.Annotations {
 		if x.annotated[a.Queue] == nil {
 			x.annotated[a.Queue] = map[uint64]bool{}
 		}
@@ -137,9 +137,9 @@ func OpenExport(r io.Reader) (*ExportReader, error) {
 func summarize(i *image, queues []store.Queue) ExportSummary {
 	s := ExportSummary{Index: i.Index, Term: i.Term, Clock: i.Clock + i.v17.RealTime.Offset(i.Clock), Cluster: i.Cluster,
 		FeatureLevel: i.v3.FeatureLevel, Hash: i.Hash, Vhosts: len(i.Vhosts), Exchanges: len(i.Exchanges),
-		Bindings: len(i.Bindings), Policies: len(i.Policies), Users: len(i.v4.Users), Parameters: len(i.v5.Parameters),
-		MQTTSessions: len(i.v15.Sessions), RetainedMessages: len(i.v15.Retained),
-		Links: i.v5.Parameters.Links(), LinksHeld: i.v20.LinksHeld}
+		Bindings: len(i.Bindings), Policies: len(i.Policies), Users: len(i.accounts.Users), Parameters: len(i.v5.Parameters),
+		MQTTSessions: len(i.mqtt.Sessions), RetainedMessages: len(i.mqtt.Retained),
+		Links: i.v5.Parameters.Links(), LinksHeld: i.linkHold.LinksHeld}
 	for n, q := range i.Queues {
 		if q.Name != "" && !q.Lingers {
 			s.Queues++

@@ -53,24 +53,25 @@ type image struct {
 	Policies    policy.Images
 	Users       []userImage // only users that have limits
 
-	v3  sectionV3    // fields added by image version 3, encoded as a separate array
-	v4  access.Image // likewise for version 4
-	v5  sectionV5    // and for version 5
-	v6  sectionV6    // and for version 6
-	v7  sectionV7    // and for version 7
-	v9  sectionV9    // and for version 9; version 8 adds none
-	v10 sectionV10   // and for version 10
-	v11 sectionV11   // and for version 11
-	v14 sectionV14   // and for version 14; versions 12 and 13 add none
-	v15 sectionV15   // and for version 15
-	v16 sectionV16
-	v17 sectionV17
-	v19 sectionV19
-	v20 sectionV20
-	v22 clients.Image
-	v23 hold.Image
-
-	earlierTTLs []msgstore.EarlierTTLImage // version 24
+	// The sections, each encoded as a separate array; see eachSection. A section with several
+	// subjects is named for its version.
+	v3            sectionV3
+	accounts      access.Image
+	v5            sectionV5
+	restore       restoreSection
+	sessions      sessionsSection
+	streams       streamsSection
+	keptPolicies  keptPoliciesSection
+	v11           sectionV11
+	annotated     annotationsSection
+	mqtt          mqttSection
+	federation    federationSection
+	v17           sectionV17
+	mqttQueues    mqttQueuesSection
+	linkHold      linkHoldSection
+	nativeClients clients.Image
+	holds         hold.Image
+	earlierTTLs   []msgstore.EarlierTTLImage
 }
 
 type bootImage struct {
@@ -181,11 +182,11 @@ func (s *state) viewWithoutQueues() *stateView {
 		Cursor: [2]uint64{s.cursor.queue, s.cursor.sequence}}
 	i := &v.image
 	i.v3 = sectionV3{FeatureLevel: s.featureLevel, StrategyExempt: s.strategyExempt}
-	i.v5, i.v6, i.v9 = s.sectionV5(), s.sectionV6(), s.sectionV9()
+	i.v5, i.restore, i.streams = s.sectionV5(), s.restoreSection(), s.streamsSection()
 	i.v11.Matches = s.matchesImages()
 	i.v11.Limits = s.limitImages()
 	i.v17.RealTime = s.realTime
-	i.v23.Recovery = s.recovery
+	i.holds.Recovery = s.recovery
 	for _, n := range s.counters.all() {
 		i.Counters = append(i.Counters, *n)
 	}
@@ -219,16 +220,16 @@ func (v *stateView) complete() *image {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,
 			Durable: e.durable, AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments})
 	}
-	i.v9.Cursors = slices.SortedFunc(slices.Values(i.v9.Cursors), compareCursorImages)
+	i.streams.Cursors = slices.SortedFunc(slices.Values(i.streams.Cursors), compareCursorImages)
 	i.Users = slices.SortedFunc(slices.Values(i.Users), func(a, b userImage) int { return strings.Compare(a.Name, b.Name) })
 	i.Queues = make([]queueImage, len(v.queues))
 	for n := range v.queues {
 		i.Queues[n] = v.queues[n].image()
 		if record := v.queues[n].mqtt; record != nil {
-			i.v19.Queues = append(i.v19.Queues, *record)
+			i.mqttQueues.Queues = append(i.mqttQueues.Queues, *record)
 		}
 		if h := v.queues[n].hold; h != nil {
-			i.v23.Queues = append(i.v23.Queues, *h)
+			i.holds.Queues = append(i.holds.Queues, *h)
 		}
 		if l := v.queues[n].earlierTTLs; l != nil {
 			i.earlierTTLs = append(i.earlierTTLs, msgstore.EarlierTTLImage{Queue: i.Queues[n].Number, TTLs: l})
@@ -261,7 +262,7 @@ func (i *image) sort() {
 	slices.SortFunc(i.Uploads, func(a, b upload.Image) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})
-	slices.SortFunc(i.v7.Records, func(a, b sessionImage) int { return compareSessions(a.session(), b.session()) })
+	slices.SortFunc(i.sessions.Records, func(a, b sessionImage) int { return compareSessions(a.session(), b.session()) })
 }
 
 // pieces sorts and encodes the image. Equal states have equal encodings.
@@ -271,8 +272,8 @@ func (i *image) pieces() [][]byte {
 	for _, u := range i.Uploads {
 		b.Share(u.Parts...)
 	}
-	b.Share(i.v6.Parts...)
-	b.Share(i.v6.Image)
+	b.Share(i.restore.Parts...)
+	b.Share(i.restore.Image)
 	e := msgpack.NewEncoder(b)
 	e.UseCompactInts(true)
 	if err := i.eachSection(i.Version, e.Encode); err != nil {
@@ -375,13 +376,13 @@ func (i *image) newWriter() *pieces.Writer {
 	for at := range i.Bindings {
 		add(bindingImageBytes+len(i.Bindings[at].Key), i.Bindings[at].Arguments)
 	}
-	for at := range i.v14.Annotations {
-		add(annotationImageBytes, i.v14.Annotations[at].Fields)
+	for at := range i.annotated.Annotations {
+		add(annotationImageBytes, i.annotated.Annotations[at].Fields)
 	}
-	for _, m := range i.v15.Sessions {
+	for _, m := range i.mqtt.Sessions {
 		add(queueImageBytes+len(m.Client)+len(m.Will.Topic)+len(m.Will.Properties)+bindingImageBytes*len(m.Subscriptions), m.Will.Body)
 	}
-	for _, m := range i.v15.Retained {
+	for _, m := range i.mqtt.Retained {
 		add(queueImageBytes+len(m.Topic)+len(m.Properties), m.Body)
 	}
 	w.Grow(n)

@@ -23,7 +23,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 	s.index, s.term, s.clock, s.cluster, s.leader = i.Index, i.Term, i.Clock, i.Cluster, i.Leader
 	s.featureLevel, s.strategyExempt = i.v3.FeatureLevel, i.v3.StrategyExempt
 	s.lastNumber, s.producers.LastStamp = i.LastNumber, i.LastStamp
-	s.recovery = i.v23.Recovery
+	s.recovery = i.holds.Recovery
 	s.cursor = dropCursor{i.Cursor[0], i.Cursor[1]}
 	if s.realTime = i.v17.RealTime; !s.realTime.Load(s.clock) {
 		return fmt.Errorf("%w: the clock offsets are invalid", store.ErrManifest)
@@ -80,7 +80,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 			return fmt.Errorf("%w: queue %d has invalid earlier TTLs", store.ErrManifest, e.Queue)
 		}
 	}
-	ofMQTT, holds := i.v19.queues(), i.v23.ByNumber()
+	ofMQTT, holds := i.mqttQueues.queues(), i.holds.ByNumber()
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]
 		if v == nil {
@@ -98,7 +98,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince, hold: holds[q.Number],
 			pendingClaims: q.Awaited, draining: q.Lingers, marks: marks[q.Number], mqtt: ofMQTT[q.Number], messages: *m})
 	}
-	if err := s.pairQueues(&i.v19); err != nil {
+	if err := s.pairQueues(&i.mqttQueues); err != nil {
 		return err
 	}
 	for _, b := range i.Bindings {
@@ -109,11 +109,11 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		}
 		s.insertBinding(object)
 	}
-	if err := s.restoreSectionV9(&i.v9); err != nil {
+	if err := s.restoreStreams(&i.streams); err != nil {
 		return err
 	}
 	if err := s.loadAfterTopology(i); err != nil {
 		return err
 	}
-	return s.restoreSectionV6(&i.v6, queues)
+	return s.restorePending(&i.restore, queues)
 }

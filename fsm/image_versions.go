@@ -29,8 +29,8 @@ type sectionV3 struct {
 	StrategyExempt []uint64
 }
 
-// sectionV10 is the state that image version 10 adds.
-type sectionV10 struct {
+// keptPoliciesSection is the state that image version 10 adds.
+type keptPoliciesSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
@@ -49,8 +49,8 @@ type sectionV11 struct {
 	ProducerVhosts []uint64 // one for each of image.Producers
 }
 
-// sectionV16 is the state that image version 16 adds.
-type sectionV16 struct {
+// federationSection is the state that image version 16 adds.
+type federationSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
@@ -66,8 +66,8 @@ type sectionV17 struct {
 	Marks    []marks.Image
 }
 
-// sectionV20 is the state that image version 20 adds.
-type sectionV20 struct {
+// linkHoldSection is the state that image version 20 adds.
+type linkHoldSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
@@ -77,9 +77,27 @@ type sectionV20 struct {
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
-	for added, section := range [...]any{0: i, 3: &i.v3, 4: &i.v4, 5: &i.v5, 6: &i.v6, 7: &i.v7, 9: &i.v9, 10: &i.v10,
-		11: &i.v11, 14: &i.v14, 15: &i.v15, 16: &i.v16, 17: &i.v17, 19: &i.v19, 20: &i.v20, 22: &i.v22, 23: &i.v23,
-		24: &i.earlierTTLs} {
+	sections := [...]any{
+		0:  i,
+		3:  &i.v3,
+		4:  &i.accounts,
+		5:  &i.v5,
+		6:  &i.restore,
+		7:  &i.sessions,
+		9:  &i.streams,
+		10: &i.keptPolicies,
+		11: &i.v11,
+		14: &i.annotated,
+		15: &i.mqtt,
+		16: &i.federation,
+		17: &i.v17,
+		19: &i.mqttQueues,
+		20: &i.linkHold,
+		22: &i.nativeClients,
+		23: &i.holds,
+		24: &i.earlierTTLs,
+	}
+	for added, section := range sections {
 		if section != nil && added <= int(version) {
 			if err := code(section); err != nil {
 				return err

@@ -9,8 +9,8 @@ import (
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
-// sectionV15 is the state that image version 15 adds.
-type sectionV15 struct {
+// mqttSection is the state that image version 15 adds.
+type mqttSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
@@ -18,8 +18,8 @@ type sectionV15 struct {
 	Retained []retained.Message
 }
 
-// restoreSectionV15 adds the section to a state that has its queues.
-func (s *state) restoreSectionV15(i *sectionV15, former []mqttsession.Former, held []int64) error {
+// restoreMQTT adds the section to a state that has its queues.
+func (s *state) restoreMQTT(i *mqttSection, former []mqttsession.Former, held []int64) error {
 	for n, m := range i.Sessions {
 		if n < len(former) {
 			m.SetFormer(former[n])
@@ -44,7 +44,7 @@ func (s *state) restoreSectionV15(i *sectionV15, former []mqttsession.Former, he
 	return nil
 }
 
-func (i *sectionV15) renumber(base uint64) {
+func (i *mqttSection) renumber(base uint64) {
 	for n := range i.Sessions {
 		m := &i.Sessions[n]
 		m.Vhost += base
@@ -57,17 +57,17 @@ func (i *sectionV15) renumber(base uint64) {
 	}
 }
 
-// sectionV19 is the state that image version 19 adds.
-type sectionV19 struct {
+// mqttQueuesSection is the state that image version 19 adds.
+type mqttQueuesSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
 	Queues []mqttsession.Queue  // by number
-	Former []mqttsession.Former // one for each of sectionV15.Sessions
+	Former []mqttsession.Former // one for each of mqttSection.Sessions
 }
 
 // queues returns copies of the records by queue number.
-func (i *sectionV19) queues() map[uint64]*mqttsession.Queue {
+func (i *mqttQueuesSection) queues() map[uint64]*mqttsession.Queue {
 	records := make(map[uint64]*mqttsession.Queue, len(i.Queues))
 	for _, q := range i.Queues {
 		records[q.Number] = &q
@@ -76,7 +76,7 @@ func (i *sectionV19) queues() map[uint64]*mqttsession.Queue {
 }
 
 // pairQueues links the restored queues for QoS 0 to their parents.
-func (s *state) pairQueues(i *sectionV19) error {
+func (s *state) pairQueues(i *mqttQueuesSection) error {
 	for _, record := range i.Queues {
 		q := s.queues[record.Number]
 		if q == nil {
@@ -96,7 +96,7 @@ func (s *state) pairQueues(i *sectionV19) error {
 	return nil
 }
 
-func (i *sectionV19) renumber(base uint64) {
+func (i *mqttQueuesSection) renumber(base uint64) {
 	for n := range i.Queues {
 		q := &i.Queues[n]
 		q.Number += base

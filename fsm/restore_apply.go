@@ -279,9 +279,9 @@ func (s *state) abortRestore() {
 	s.pending = nil
 }
 
-// sectionV6 is the state that image version 6 adds. Its encoded fields must never change: see
+// restoreSection is the state that image version 6 adds. Its encoded fields must never change: see
 // image_versions.go.
-type sectionV6 struct {
+type restoreSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
@@ -295,9 +295,9 @@ type sectionV6 struct {
 	Queues         []uint64
 }
 
-// sectionV6 captures the section. The result shares only immutable data with the state.
-func (s *state) sectionV6() sectionV6 {
-	i := sectionV6{IDOffset: s.idOffset}
+// restoreSection captures the section. The result shares only immutable data with the state.
+func (s *state) restoreSection() restoreSection {
+	i := restoreSection{IDOffset: s.idOffset}
 	if p := s.pending; p != nil {
 		i.Restoring, i.Base, i.Received = true, p.base, p.received
 		i.Parts, i.Image = p.buffer.Parts(), p.image
@@ -308,7 +308,7 @@ func (s *state) sectionV6() sectionV6 {
 	return i
 }
 
-func (s *state) restoreSectionV6(i *sectionV6, queues map[uint64]*msgstore.Queue) error {
+func (s *state) restorePending(i *restoreSection, queues map[uint64]*msgstore.Queue) error {
 	if s.idOffset = i.IDOffset; !i.Restoring {
 		return nil
 	}

@@ -28,9 +28,9 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 		return err
 	}
 	target := s.view()
-	target.v4 = target.access.Image()
-	i.renumber(p.base, target.v4.LastUser)
-	if err := i.v14.checkMessages(queues); err != nil {
+	target.accounts = target.access.Image()
+	i.renumber(p.base, target.accounts.LastUser)
+	if err := i.annotated.checkMessages(queues); err != nil {
 		return err
 	}
 	if s.featureLevel >= feature.RestoredClusterName {
@@ -54,7 +54,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	for s.featureLevel < target.v3.FeatureLevel {
 		s.raiseFeatureLevel(s.featureLevel + 1)
 	}
-	s.parameters.HoldLinks((c.HoldLinks || i.v20.LinksHeld) && i.v5.Parameters.Links() > 0)
+	s.parameters.HoldLinks((c.HoldLinks || i.linkHold.LinksHeld) && i.v5.Parameters.Links() > 0)
 	s.resetQueues(true)
 	s.restartRestoredMQTT()
 	if s.featureLevel >= feature.Hold {
@@ -106,9 +106,9 @@ func (i *image) renumber(base, userBase uint64) {
 	for n := range i.v5.Settings {
 		i.v5.Settings[n].Vhost += base
 	}
-	for n := range i.v9.Cursors {
-		i.v9.Cursors[n].Queue += base
-		i.v9.Cursors[n].Number += base
+	for n := range i.streams.Cursors {
+		i.streams.Cursors[n].Queue += base
+		i.streams.Cursors[n].Number += base
 	}
 	for n := range i.v11.Limits {
 		i.v11.Limits[n].Vhost += base
@@ -124,7 +124,7 @@ func (i *image) renumber(base, userBase uint64) {
 func (i *image) keepClusterName() {
 	const name = "cluster_name"
 	named := slices.ContainsFunc(i.v5.Parameters, func(p parameters.Image) bool { return p.Vhost == 0 && p.Name == name })
-	if !named && i.Cluster != "" && len(i.v16.Upstreams) > 0 {
+	if !named && i.Cluster != "" && len(i.federation.Upstreams) > 0 {
 		i.v5.Parameters = append(i.v5.Parameters, parameters.Image{Name: name, Value: strconv.QuoteToASCII(i.Cluster)})
 	}
 }
@@ -132,12 +132,12 @@ func (i *image) keepClusterName() {
 // keepCluster replaces what belongs to the exporting cluster or its connections with the target's.
 func (i *image) keepCluster(target *image) {
 	// Later messages get higher IDs than any message of either cluster.
-	lastID := max(i.Index+i.v6.IDOffset, target.Index+target.v6.IDOffset)
-	i.v6.IDOffset = lastID + 1 - target.Index
+	lastID := max(i.Index+i.restore.IDOffset, target.Index+target.restore.IDOffset)
+	i.restore.IDOffset = lastID + 1 - target.Index
 	i.Index, i.Term = target.Index, target.Term
-	i.v23.Recovery = target.v23.Recovery
+	i.holds.Recovery = target.holds.Recovery
 	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
-	i.Cursor, i.Uploads, i.v7, i.v22.Records = [2]uint64{}, nil, sectionV7{}, nil
+	i.Cursor, i.Uploads, i.sessions, i.nativeClients.Records = [2]uint64{}, nil, sessionsSection{}, nil
 	for _, p := range target.v5.Parameters {
 		if p.Vhost == 0 && p.Name == LoadRecordParameter {
 			i.v5.Parameters = append(i.v5.Parameters, p)
@@ -154,6 +154,6 @@ func (i *image) keepUsers(target *image, defaultUser string) {
 	for _, v := range target.Vhosts {
 		vhosts[v.Number] = named[v.Name]
 	}
-	i.v4.Keep(&target.v4, vhosts, defaultUser)
+	i.accounts.Keep(&target.accounts, vhosts, defaultUser)
 	i.Users = slices.Concat(target.Users, i.Users)
 }

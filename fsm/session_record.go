@@ -130,9 +130,9 @@ func (s *state) applySteps(list []Step) {
 	s.entry.steps = list
 }
 
-// sectionV7 is the state that image version 7 adds. Its encoded fields, and those of its rows, must
+// sessionsSection is the state that image version 7 adds. Its encoded fields, and those of its rows, must
 // never change: see image_versions.go.
-type sectionV7 struct {
+type sessionsSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
@@ -150,14 +150,14 @@ type sessionImage struct {
 
 func (i sessionImage) session() Session { return Session{Term: i.Term, Number: i.Number} }
 
-func (t *sessionRecords) view() (i sectionV7) {
+func (t *sessionRecords) view() (i sessionsSection) {
 	for id, r := range t.byID {
 		i.Records = append(i.Records, sessionImage{Term: id.Term, Number: id.Number, Holder: r.Holder, Late: r.Late})
 	}
 	return i
 }
 
-func (t *sessionRecords) load(i *sectionV7) {
+func (t *sessionRecords) load(i *sessionsSection) {
 	for _, r := range i.Records {
 		t.put(SessionRecord{Session: r.session(), Holder: r.Holder, Late: r.Late})
 	}

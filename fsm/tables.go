@@ -81,40 +81,40 @@ type tablesView struct {
 
 // view copies the small tables into i, and returns the others.
 func (t *tables) view(i *image) tablesView {
-	i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams = t.parameters.View()
-	i.v20.LinksHeld = t.parameters.LinksHeld()
-	i.Policies, i.v10.Kept = t.policies.View()
-	i.v7, i.Uploads = t.records.view(), t.uploads.View()
+	i.v5.Parameters, i.v11.Shovels, i.federation.Upstreams = t.parameters.View()
+	i.linkHold.LinksHeld = t.parameters.LinksHeld()
+	i.Policies, i.keptPolicies.Kept = t.policies.View()
+	i.sessions, i.Uploads = t.records.view(), t.uploads.View()
 	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
 		t.mqttSessions.View(), t.retained.View(), t.clients.View()}
 }
 
 // addTo completes a copy of the image that view has filled. It needs no lock.
 func (v *tablesView) addTo(i *image) {
-	i.v4, i.Windows = v.access.Image(), v.windows.Images()
-	i.v5.Parameters, i.v7.Records = i.v5.Parameters.Sorted(), slices.Clone(i.v7.Records)
-	i.v22 = v.clients.Image()
+	i.accounts, i.Windows = v.access.Image(), v.windows.Images()
+	i.v5.Parameters, i.sessions.Records = i.v5.Parameters.Sorted(), slices.Clone(i.sessions.Records)
+	i.nativeClients = v.clients.Image()
 	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
-	i.v14.Annotations = append(v.annotations.Images(), v.failures.Images()...)
-	i.v15 = sectionV15{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
-	for n := range i.v15.Sessions {
-		i.v19.Former = append(i.v19.Former, i.v15.Sessions[n].Former())
-		i.v23.Sessions = append(i.v23.Sessions, i.v15.Sessions[n].HeldUntil())
+	i.annotated.Annotations = append(v.annotations.Images(), v.failures.Images()...)
+	i.mqtt = mqttSection{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
+	for n := range i.mqtt.Sessions {
+		i.mqttQueues.Former = append(i.mqttQueues.Former, i.mqtt.Sessions[n].Former())
+		i.holds.Sessions = append(i.holds.Sessions, i.mqtt.Sessions[n].HeldUntil())
 	}
 }
 
 // loadBeforeTopology loads the tables that need only the vhosts.
 func (t *tables) loadBeforeTopology(i *image) error {
-	t.records.load(&i.v7)
-	t.clients.Load(&i.v22)
-	t.parameters.HoldLinks(i.v20.LinksHeld)
-	if err := t.access.Load(&i.v4); err != nil {
+	t.records.load(&i.sessions)
+	t.clients.Load(&i.nativeClients)
+	t.parameters.HoldLinks(i.linkHold.LinksHeld)
+	if err := t.access.Load(&i.accounts); err != nil {
 		return err
 	}
-	if err := t.parameters.Load(i.v5.Parameters, i.v11.Shovels, i.v16.Upstreams); err != nil {
+	if err := t.parameters.Load(i.v5.Parameters, i.v11.Shovels, i.federation.Upstreams); err != nil {
 		return err
 	}
-	return t.policies.Load(i.Policies, i.v10.Kept, i.v3.FeatureLevel)
+	return t.policies.Load(i.Policies, i.keptPolicies.Kept, i.v3.FeatureLevel)
 }
 
 // loadAfterTopology loads the other tables, once the exchanges and queues exist.
@@ -128,40 +128,40 @@ func (s *state) loadAfterTopology(i *image) error {
 		return err
 	}
 	s.uploads.Load(i.Uploads)
-	if err := s.restoreSectionV14(&i.v14); err != nil {
+	if err := s.restoreAnnotations(&i.annotated); err != nil {
 		return err
 	}
-	return s.restoreSectionV15(&i.v15, i.v19.Former, i.v23.Sessions)
+	return s.restoreMQTT(&i.mqtt, i.mqttQueues.Former, i.holds.Sessions)
 }
 
 // checkTables validates what loading the tables of a backup would not.
 func (c *imageCheck) checkTables() {
 	c.Policies.Check(&c.Report)
 	c.Windows.Check(&c.Report)
-	c.v10.Kept.Check(&c.Report, c.LastNumber)
+	c.keptPolicies.Kept.Check(&c.Report, c.LastNumber)
 	c.checkProducers()
-	c.v4.Check(&c.Report, c.v3.FeatureLevel)
+	c.accounts.Check(&c.Report, c.v3.FeatureLevel)
 }
 
 func (i *image) renumberTables(base, userBase uint64) {
-	i.v4.Renumber(base, userBase)
+	i.accounts.Renumber(base, userBase)
 	i.v5.Parameters.Renumber(base)
 	i.v11.Shovels.Renumber(base)
-	i.v16.Upstreams.Renumber(base)
+	i.federation.Upstreams.Renumber(base)
 	i.Policies.Renumber(base)
-	i.v10.Kept.Renumber(base)
+	i.keptPolicies.Kept.Renumber(base)
 	i.Windows.Renumber(base)
 	for n, vhost := range i.v11.ProducerVhosts {
 		if vhost != producer.Unscoped {
 			i.v11.ProducerVhosts[n] += base
 		}
 	}
-	for n := range i.v14.Annotations {
-		i.v14.Annotations[n].Queue += base
+	for n := range i.annotated.Annotations {
+		i.annotated.Annotations[n].Queue += base
 	}
-	i.v15.renumber(base)
-	i.v19.renumber(base)
-	i.v23.Renumber(base)
+	i.mqtt.renumber(base)
+	i.mqttQueues.renumber(base)
+	i.holds.Renumber(base)
 	for n := range i.earlierTTLs {
 		i.earlierTTLs[n].Queue += base
 	}
