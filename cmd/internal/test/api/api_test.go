@@ -31,7 +31,10 @@ func TestReleasedAPI(t *testing.T) {
 			t.Errorf("a new signature mentions an internal type: %s", line)
 		}
 	}
-	if *update {
+	for _, pkg := range newPublicPackages(current, released) {
+		t.Errorf("%s is a new public package; move it below an internal directory", pkg)
+	}
+	if *update && !t.Failed() {
 		if err := os.WriteFile("added.txt", []byte(strings.Join(append(added, ""), "\n")), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -42,6 +45,28 @@ func TestReleasedAPI(t *testing.T) {
 	}
 	for _, line := range without(listed, added) {
 		t.Errorf("in added.txt, but not an addition; run with -update: %s", line)
+	}
+}
+
+// newPublicPackages returns the importable packages that have lines in current but none in released.
+func newPublicPackages(current, released []string) []string {
+	packagesOf := func(lines []string) (names []string) {
+		for _, line := range lines {
+			if name, _, _ := strings.Cut(strings.TrimPrefix(line, "pkg "), ","); !internal(name) {
+				names = append(names, name)
+			}
+		}
+		slices.Sort(names)
+		return slices.Compact(names)
+	}
+	return without(packagesOf(current), packagesOf(released))
+}
+
+func TestNewPublicPackagesAreFound(t *testing.T) {
+	current := []string{"pkg a, func F()", "pkg a, func G()", "pkg a/b, func F()", "pkg a/b, func G()",
+		"pkg a/internal/c, type T struct"}
+	if got, want := newPublicPackages(current, current[:1]), []string{"a/b"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
