@@ -163,7 +163,7 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 	if err := s.leadership.verify(ctx); err != nil {
 		return false, err
 	}
-	source, awaitRecord := useSource(s, d, false, false)
+	source, awaitRecord := s.useSource(d, false, false)
 	if source != nil {
 		defer source.CountUsers(-1)
 		if err := awaitRecord(ctx); err != nil {

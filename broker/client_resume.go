@@ -24,7 +24,7 @@ const (
 //
 // Unless Resume fails, it calls answer before any delivery, with the response and the reported
 // channels if they are open.
-func Resume(ctx context.Context, s *Session, f *native.Resume, answer func(*native.ResumeOK, []*Channel)) error {
+func (s *Session) Resume(ctx context.Context, f *native.Resume, answer func(*native.ResumeOK, []*Channel)) error {
 	if s.record.Load() != nil {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a connection may send resume only once")
 	}
@@ -49,10 +49,10 @@ func Resume(ctx context.Context, s *Session, f *native.Resume, answer func(*nati
 	if late { // the removal of its shared sources must precede new ones
 		_ = l.system.Wait(ctx) // it fails only if the connection or the leadership is ending
 	}
-	review := clientsession.Review(f, former.Put, reviewEnv(s))
+	review := clientsession.Review(f, former.Put, s.reviewEnv())
 	response := &native.ResumeOK{Resumed: true, Consumers: review.Consumers, Deliveries: review.Deliveries}
 	var channels []*Channel
-	if err := admitReport(s, review.Channels); err != nil {
+	if err := s.admitReport(review.Channels); err != nil {
 		response, review.Kept = &native.ResumeOK{Reason: err.Error()}, nil
 	} else if channels = l.adoptClient(s, review.Channels, sources); late {
 		response.Reason = reasonClientLate
@@ -62,7 +62,7 @@ func Resume(ctx context.Context, s *Session, f *native.Resume, answer func(*nati
 	return nil
 }
 
-func reviewEnv(s *Session) clientsession.ReviewEnv {
+func (s *Session) reviewEnv() clientsession.ReviewEnv {
 	l := s.leadership
 	return clientsession.ReviewEnv{Machine: l.machine, Dispatcher: l.existingDispatcher,
 		MayRead: func(queue string) bool { return s.permitConsuming(queue) == nil },
@@ -76,12 +76,12 @@ func reviewEnv(s *Session) clientsession.ReviewEnv {
 
 // admitReport returns an error if the limits do not allow the reported channels and consumers.
 // Unlike a holder, a client could report more than it had.
-func admitReport(s *Session, channels []link.ChannelState) error {
+func (s *Session) admitReport(channels []link.ChannelState) error {
 	var objects []quota.Object
 	for _, ch := range channels {
 		objects = append(objects, quota.Channel())
 		for _, c := range ch.Consumers {
-			objects = append(objects, consumerObject(s, c.Consumer.Arguments, false, true))
+			objects = append(objects, s.consumerObject(c.Consumer.Arguments, false, true))
 		}
 	}
 	for _, o := range objects {

@@ -96,7 +96,7 @@ func ownerOf(s *Session) fsm.Session {
 }
 
 // consumerObject is quota.Consumer for a consumer of the session.
-func consumerObject(s *Session, arguments []byte, first, counted bool) quota.Object {
+func (s *Session) consumerObject(arguments []byte, first, counted bool) quota.Object {
 	o := quota.Consumer(arguments, first, counted)
 	if s.record.Load() != nil {
 		return quota.WithSource(o)
@@ -106,7 +106,7 @@ func consumerObject(s *Session, arguments []byte, first, counted bool) quota.Obj
 
 // useSource returns what issues the tickets for a get or a new consumer, and the function that must
 // return before the first delivery. Both are nil unless the client can resume its session.
-func useSource(s *Session, d *dispatch.Dispatcher, consumer, exclusive bool) (*clientsession.Source, func(context.Context) error) {
+func (s *Session) useSource(d *dispatch.Dispatcher, consumer, exclusive bool) (*clientsession.Source, func(context.Context) error) {
 	r := s.record.Load()
 	if r == nil {
 		return nil, nil
@@ -160,7 +160,7 @@ func unackedQueues(channels []*Channel) map[uint64]bool {
 
 // Suspend is Session.Close for a node that is shutting down. If the client can resume the session,
 // it leaves the session's queues and deliveries to the next leader.
-func Suspend(s *Session) {
+func (s *Session) Suspend() {
 	l := s.leadership
 	if s.record.Load() == nil || l.isClosed() {
 		s.Close()

@@ -154,7 +154,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if ch.readsQoS0(&want) {
 		_, name = ch.session.machine.MQTTQueues(ch.session.Vhost.Number, name)
 	}
-	_, d, err := findDispatcher(ctx, ch.session, name)
+	_, d, err := ch.session.findDispatcher(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	}
 	c := ch.newConsumer(d, want, id)
 	_, others := d.Counts()
-	c.object = consumerObject(ch.session, want.Arguments, others == 0, !c.Unlimited)
+	c.object = ch.session.consumerObject(want.Arguments, others == 0, !c.Unlimited)
 	if err := ch.session.admitObject(c.object); err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 		c.timeout = ch.session.leadership.ackTimeout(d.Queue().Number, want.Timeout)
 	}
 	if !d.IsStream() || options.Cursor != "" { // without a cursor, the client only needs its position
-		c.source, c.AwaitRecord = useSource(ch.session, d, true, c.Exclusive)
+		c.source, c.AwaitRecord = ch.session.useSource(d, true, c.Exclusive)
 		defer c.source.CountUsers(-1)
 	}
 	ch.mu.Lock()

@@ -230,7 +230,7 @@ func (c *adoptedConsumer) addTo(ch *Channel, sub *link.Subscription) {
 		if len(arguments) == 0 && sub.Stream != nil { // they may have been too large to keep
 			arguments = sub.Stream.Expression
 		}
-		c.object = consumerObject(ch.session, arguments, false, !c.Unlimited)
+		c.object = ch.session.consumerObject(arguments, false, !c.Unlimited)
 		ch.session.countObject(c.object, 1)
 		ch.addConsumer(c.consumer)
 	}

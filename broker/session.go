@@ -334,19 +334,19 @@ func (s *Session) queue(name string) (fsm.QueueInfo, error) {
 
 // findQueue is like findDispatcher, but waits while absent clients may hold the queue's messages.
 func (s *Session) findQueue(ctx context.Context, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error) {
-	q, d, err := findDispatcher(ctx, s, name)
+	q, d, err := s.findDispatcher(ctx, name)
 	if err != nil || !d.IsHeld() {
 		return q, d, err
 	}
 	if err := d.AwaitRelease(ctx); err != nil {
 		return q, nil, err
 	}
-	return findDispatcher(ctx, s, name)
+	return s.findDispatcher(ctx, name)
 }
 
 // findDispatcher is like Session.queue, but also returns the queue's dispatcher. It verifies
 // leadership before it reports NotFound.
-func findDispatcher(ctx context.Context, s *Session, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error) {
+func (s *Session) findDispatcher(ctx context.Context, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error) {
 	q, err := s.queue(name)
 	if err == nil {
 		if d := s.leadership.dispatcher(q.Number); d != nil {

@@ -208,7 +208,7 @@ func (s *state) dispatch(c Command) Result {
 	case *OpenSession:
 		s.applyOpenSession(c)
 	case *RecordClient:
-		recordClient(s, c)
+		s.recordClient(c)
 	case *MarkLate:
 		s.records.markLate(c)
 	case *MemberBoots:
@@ -312,7 +312,7 @@ func (s *state) dispatch(c Command) Result {
 	case *BeginRestore:
 		return s.applyBeginRestore(c)
 	case *RecordRecovery:
-		return applyRecordRecovery(s, c)
+		return s.applyRecordRecovery(c)
 	case *RestorePart, *RestoreImage, *RestoreMessages, *RestoreShared, *FinishRestore:
 		return refuse(PreconditionFailed, "the restore was aborted")
 	case *FoundCluster:

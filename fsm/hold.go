@@ -9,7 +9,7 @@ import (
 
 // beginHold holds all queues, streams and MQTT sessions. It must precede the requeuing of claimed
 // messages.
-func beginHold(s *state, now int64) {
+func (s *state) beginHold(now int64) {
 	until := now + hold.Period
 	for _, q := range sortedQueues(s.queues) {
 		if q.isDelayQueue() || q.stream != nil && q.messages.Len() == 0 {
@@ -26,12 +26,12 @@ func beginHold(s *state, now int64) {
 	s.ttlChanged = true
 }
 
-func applyRecordRecovery(s *state, c *RecordRecovery) Result {
+func (s *state) applyRecordRecovery(c *RecordRecovery) Result {
 	if c.ID == s.recovery {
 		return Result{}
 	}
 	s.recovery = strings.Clone(c.ID)
-	beginHold(s, s.clock)
+	s.beginHold(s.clock)
 	return Result{Created: true}
 }
 

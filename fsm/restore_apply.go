@@ -169,7 +169,7 @@ func (s *state) dispatchRestoring(c Command) Result {
 	case *RestoreMessages:
 		err = s.applyRestoreMessages(c.Queue, p.take(c.Bytes))
 	case *RestoreShared:
-		err = applyRestoreShared(s, p.take(c.Bytes))
+		err = s.applyRestoreShared(p.take(c.Bytes))
 	case *FinishRestore:
 		err = s.applyFinishRestore(c)
 	default:
@@ -251,7 +251,7 @@ func (s *state) applyRestoreMessages(number uint64, b []byte) error {
 	return err
 }
 
-func applyRestoreShared(s *state, b []byte) error {
+func (s *state) applyRestoreShared(b []byte) error {
 	p, changed := s.pending, map[uint64]*queue{}
 	memory, err := msgstore.ImportGroups(b, exportLimits, func(number uint64) *msgstore.Queue {
 		q := changed[number]

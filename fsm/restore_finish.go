@@ -58,7 +58,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	s.resetQueues(true)
 	s.restartRestoredMQTT()
 	if s.featureLevel >= feature.Hold {
-		beginHold(s, now)
+		s.beginHold(now)
 	}
 	s.unclaimAll()
 	for _, q := range sortedQueues(s.queues) {

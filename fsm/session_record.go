@@ -112,7 +112,7 @@ func (s *state) applyOpenSession(c *OpenSession) {
 	}
 }
 
-func recordClient(s *state, c *RecordClient) {
+func (s *state) recordClient(c *RecordClient) {
 	if s.clients.Has(c.Session) || len(c.Verifier) > 0 && !s.records.has(c.Session) {
 		s.applyOpenSession(&OpenSession{Session: c.Session})
 		s.clients.Apply(c)

@@ -13,7 +13,7 @@ func (n *connection) resume(f *native.Resume) {
 			"PRECONDITION_FAILED - resume must directly follow the first channel.open")
 		return
 	}
-	err := broker.Resume(n.Context(), n.session, f, func(response *native.ResumeOK, channels []*broker.Channel) {
+	err := n.session.Resume(n.Context(), f, func(response *native.ResumeOK, channels []*broker.Channel) {
 		for _, b := range channels {
 			n.channels[b.ID] = newChannel(b, n)
 		}
@@ -30,7 +30,7 @@ func (n *connection) resume(f *native.Resume) {
 func (n *connection) closeSession() {
 	select {
 	case <-n.server.front.Closing():
-		broker.Suspend(n.session)
+		n.session.Suspend()
 	default:
 		n.session.Close()
 	}
