@@ -197,6 +197,10 @@ func (i *Importer) applyAlone(ctx context.Context, v fsm.VhostInfo, c fsm.Comman
 func (i *Importer) auditChange(p pendingChange, err error) {
 	vhost := slog.String("vhost", p.vhost)
 	switch c := p.command.(type) {
+	case fsm.CreateVhost:
+		for _, step := range c.Setup {
+			i.auditChange(pendingChange{c.Name, step}, err)
+		}
 	case fsm.PutUser:
 		i.Audit("user.put", err, slog.String("name", c.Name), slog.Bool("password_changed", !c.KeepPassword),
 			slog.String("tags", strings.Join(c.Tags, ",")))

@@ -444,21 +444,15 @@ func (s *Session) PutVhost(ctx context.Context, name string) (err error) {
 		return errorf(fsm.PreconditionFailed,
 			"PRECONDITION_FAILED - a vhost name must have 1 to %d bytes, got %d", fsm.MaxNameBytes, len(name))
 	}
-	_, existed := s.machine.Vhost(name)
-	if _, err := s.submissions.Call(ctx, fsm.PutVhost{Name: name}); err != nil {
+	creator := ""
+	if user := s.permit.Access(); user.IsStored() {
+		creator = user.Name
+	}
+	create, rest := s.leadership.defaults.VhostCreation(s.machine, name, creator)
+	if r, err := s.submissions.Call(ctx, create); err != nil || !r.Created || len(rest) == 0 {
 		return err
 	}
-	if changes := s.leadership.defaults.NewVhost(name); !existed && changes != nil {
-		if err := s.leadership.newImporter(s.submissions).Apply(context.WithoutCancel(ctx), changes); err != nil {
-			return err
-		}
-	}
-	v, _ := s.machine.Vhost(name)
-	if user := s.permit.Access(); !existed && user.IsStored() {
-		_, err = s.submissions.Call(ctx, fsm.PutPermission{Vhost: v.Number, User: user.Name,
-			Configure: auth.MatchAll, Write: auth.MatchAll, Read: auth.MatchAll})
-	}
-	return err
+	return s.leadership.newImporter(s.submissions).Apply(context.WithoutCancel(ctx), rest)
 }
 
 // DeleteVhost deletes a virtual host with its contents and ends its sessions, possibly including

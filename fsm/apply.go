@@ -159,6 +159,8 @@ func (s *state) dispatch(c Command) Result {
 	switch c := c.(type) {
 	case *PutVhost:
 		return s.applyPutVhost(c)
+	case *CreateVhost:
+		return s.applyCreateVhost(c)
 	case *DeleteVhost:
 		return s.applyDeleteVhost(c)
 	case *PutExchange:

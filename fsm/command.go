@@ -83,6 +83,7 @@ type (
 	OpenSession           = command.OpenSession
 	MarkLate              = command.MarkLate
 	RecordRecovery        = command.RecordRecovery
+	CreateVhost           = command.CreateVhost
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
 	Steps                 = command.Steps
@@ -190,6 +191,7 @@ const (
 	OpOpenSession           = command.OpOpenSession
 	OpMarkLate              = command.OpMarkLate
 	OpRecordRecovery        = command.OpRecordRecovery
+	OpCreateVhost           = command.OpCreateVhost
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps

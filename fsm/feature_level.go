@@ -49,6 +49,7 @@ var featureLevels = []featureLevel{
 	20: {imageVersion: 22, hashVersion: 23},
 	21: {imageVersion: 23, hashVersion: 24},
 	22: {imageVersion: 24, hashVersion: 25},
+	23: {imageVersion: 25, hashVersion: 26},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.

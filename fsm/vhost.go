@@ -52,6 +52,29 @@ func (s *state) applyPutVhost(c *PutVhost) Result {
 	return Result{Created: true}
 }
 
+func (s *state) applyCreateVhost(c *CreateVhost) Result {
+	created := s.applyPutVhost(&PutVhost{Name: c.Name})
+	if !created.Created {
+		return created
+	}
+	number := s.vhostNames[c.Name].number
+	for _, step := range c.Setup {
+		switch step := step.(type) {
+		case *PutLimit:
+			step.Vhost = number
+		case *PutPolicy:
+			step.Vhost = number
+		case *PutPermission:
+			step.Vhost = number
+		}
+		if r := s.dispatch(step); r.Code != OK {
+			s.applyDeleteVhost(&DeleteVhost{Name: c.Name})
+			return r
+		}
+	}
+	return created
+}
+
 func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	v := s.vhostNames[c.Name]
 	if v == nil {

@@ -93,6 +93,7 @@ const (
 	OpRestoreShared         Opcode = 119
 	OpRecordClient          Opcode = 120
 	OpRecordRecovery        Opcode = 121
+	OpCreateVhost           Opcode = 122
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -193,6 +194,7 @@ func init() {
 		OpRestoreShared:         {level: 18, decode: decodeRestoreShared},
 		OpRecordClient:          {level: 20, decode: decodeRecordClient},
 		OpRecordRecovery:        {level: feature.Hold, decode: decodeRecordRecovery},
+		OpCreateVhost:           {level: feature.VhostSetup, decode: decodeCreateVhost, once: true},
 	}
 }
 
@@ -204,6 +206,9 @@ func RequiredLevel(c Command) uint16 {
 	case *RaiseFeatureLevel:
 		return RequiredLevel(*c)
 	case Once:
+		if c.Command != nil && c.Command.opcode() == OpCreateVhost {
+			return feature.VhostSetup
+		}
 		if c.Vhost != 0 {
 			return levelOnceVhost
 		}

@@ -19,6 +19,37 @@ func decodePutVhost(d *Decoder) Command {
 	return &PutVhost{Name: d.Str()}
 }
 
+// CreateVhost is like PutVhost, but also sets up a vhost that it creates. If a command of Setup is
+// refused, the vhost is not created.
+type CreateVhost struct {
+	Name  string
+	Setup []Command // PutLimit, PutPolicy and PutPermission, whose field Vhost is ignored
+}
+
+func (CreateVhost) opcode() Opcode { return OpCreateVhost }
+
+func (c CreateVhost) appendTo(b []byte) []byte {
+	b = wire.AppendArray(wire.AppendString(wire.AppendArray(b, 2), c.Name), len(c.Setup))
+	for _, step := range c.Setup {
+		b = Append(b, step)
+	}
+	return b
+}
+
+func decodeCreateVhost(d *Decoder) Command {
+	d.ExpectArray(2)
+	c := &CreateVhost{Name: d.Str()}
+	for n := d.Array(); n > 0 && !d.Failed(); n-- {
+		switch op := Opcode(d.Byte()); op {
+		case OpPutLimit, OpPutPolicy, OpPutPermission:
+			c.Setup = append(c.Setup, opcodes[op].decode(d))
+		default:
+			d.Fail()
+		}
+	}
+	return c
+}
+
 // DeleteVhost removes a virtual host and everything in it. It fails with NotFound if the virtual
 // host does not exist.
 type DeleteVhost struct{ Name string }

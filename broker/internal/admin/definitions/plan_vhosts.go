@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -33,19 +32,16 @@ func (p *planner) createVhosts() (entries []*entry) {
 	}
 	p.eachOrLater(vhosts, &entries, func(e *entry) (done bool) {
 		e.name = e.label("name")
-		p.change(e, "", always(fsm.PutVhost{Name: e.name}))
-		if e.outcome == created && p.defaults.NewVhost != nil {
-			for _, c := range p.defaults.NewVhost(e.name) {
+		creator := p.importer // as in RabbitMQ, a user who creates a vhost gets full access to it
+		if p.isDefault(creator) || granted[e.name+"\x00"+creator] {
+			creator = ""
+		}
+		create, rest := p.defaults.VhostCreation(p.draft.Machine, e.name, creator)
+		p.change(e, "", always(create))
+		if e.outcome == created {
+			for _, c := range rest {
 				p.change(e, e.name, c.Command)
 			}
-		}
-		// As in RabbitMQ, a user who creates a vhost gets full access to it.
-		if user := p.importer; e.outcome == created && user != "" && !p.isDefault(user) &&
-			!granted[e.name+"\x00"+user] {
-			p.change(e, e.name, func(vhost uint64) fsm.Command {
-				return fsm.PutPermission{Vhost: vhost, User: user,
-					Configure: auth.MatchAll, Write: auth.MatchAll, Read: auth.MatchAll}
-			})
 		}
 		return !e.ok()
 	}, "name")

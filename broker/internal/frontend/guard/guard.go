@@ -120,7 +120,7 @@ func changed(what string) error {
 func withOnce(ctx context.Context, vhost uint64, g *native.Guard, request native.Frame, keepFrom uint64) context.Context {
 	op := opcodes[request.FrameType()]
 	return proposer.WithRewrite(ctx, func(c fsm.Command) fsm.Command {
-		if fsm.OpcodeOf(c) != op {
+		if got := fsm.OpcodeOf(c); got != op && (got != fsm.OpCreateVhost || op != fsm.OpPutVhost) {
 			return c
 		}
 		if purge, ok := c.(fsm.Purge); ok && keepFrom < math.MaxInt64 {

@@ -134,6 +134,7 @@ var brokerOpcodes = map[string]string{
 	"LeaderStarted":       "a leadership begins",
 	"LeaderResumed":       "a leadership begins",
 	"RecordRecovery":      "the first leadership after a recovery begins",
+	"CreateVhost":         "replaces a PutVhost that was already permitted",
 	"MarkLate":            "a node has not reported its sessions to a new leader",
 	"OpenSession":         "records a connection that was admitted",
 	"RecordClient":        "records what a session was permitted to consume, for the next leader",

@@ -217,11 +217,12 @@ func TestOnlyNewSettingsNeedTheirFeatureLevel(t *testing.T) {
 // deposing is a node that gives up its leadership when it is to propose a marked entry.
 type deposing struct {
 	broker.Node
+	mark   string
 	depose func(broker.Node)
 }
 
 func (d deposing) Propose(entry []byte, done func(error)) {
-	if bytes.Contains(entry, []byte("queue-1000")) {
+	if bytes.Contains(entry, []byte(d.mark)) {
 		d.depose(d.Node)
 	}
 	d.Node.Propose(entry, done)
@@ -238,7 +239,7 @@ func TestLeaderChangeInterruptsImportRetryably(t *testing.T) {
 		}
 	}, func(c *server.Config) {
 		c.WrapNode = func(n broker.Node, _ *broker.Broker) broker.Node {
-			return deposing{n, func(n broker.Node) {
+			return deposing{n, "queue-1000", func(n broker.Node) {
 				if !deposed {
 					deposed = true
 					_ = n.TransferLeadership(context.Background())

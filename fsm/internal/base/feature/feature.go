@@ -141,4 +141,7 @@ const (
 	EarlierTTL = 22
 	// RabbitMQDefaults is the level from which the parameter for them does not prevent a restore.
 	RabbitMQDefaults = 22
+
+	// VhostSetup is the level from which one command creates a vhost with its defaults.
+	VhostSetup = 23
 )
