@@ -202,6 +202,15 @@ func TestDataIsOnTheInnermostVolume(t *testing.T) {
 	}
 }
 
+func TestWarrensDataKeepsItsMeaningOfDots(t *testing.T) {
+	for existing, want := range map[string]bool{"rabbit@a/quorum/a": true, "warren/identity": false} {
+		text := files{"rabbitmq.conf": ""}.translate(t, WarrenServe, "RABBITMQ_MNESIA_BASE="+files{existing: ""}.write(t))
+		if got := strings.Contains(text, "mqtt-dots="); got != want {
+			t.Errorf("with %s, mqtt-dots is set: got %t, want %t", existing, got, want)
+		}
+	}
+}
+
 // FuzzConfig checks that an entry reads the same when it is written back, and that nothing panics.
 func FuzzConfig(f *testing.F) {
 	for text := range examples {

@@ -25,8 +25,10 @@ func (t *translator) defaultUser() {
 		t.seed(user, password)
 		return
 	}
-	t.set("mqtt-dots", "separator", entry{})
-	t.note(entry{key: "mqtt-dots"}, "is as in RabbitMQ; remove it if the data comes from Warren, which records its own choice")
+	if !holdsWarren(t.site.DataDir()) {
+		t.set("mqtt-dots", "separator", entry{})
+		t.note(entry{key: "mqtt-dots"}, "is as in RabbitMQ; remove it if the data comes from Warren, which records its own choice")
+	}
 	if user != guest {
 		t.set("default-user", user, t.entries["default_user"])
 	}
