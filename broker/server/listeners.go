@@ -73,40 +73,54 @@ type furtherPort struct {
 // SetListeners replaces Config.Listeners, which must not be nil. Established AMQP, MQTT and STOMP
 // connections stay open. After an error, the listeners are unchanged.
 func (s *Server) SetListeners(want []Listener) error {
-	return s.ports.further.replace(want, func(l Listener) (*listener.Listener, error) {
-		if err := l.Check(s.config.ClientTLS); err != nil {
-			return nil, err
-		}
-		rules := s.ports.rules(new(l.spec()), s.ports.secure, s.config.ClientTLS.mode() == ClientTLSRequire)
-		rules.AnyOrigin = strings.HasPrefix(l.Protocol, "web-") && len(s.config.WebSocketOrigins) == 0
-		return s.listen(l.Addr, rules, "address")
-	})
+	_, err := s.ports.further.replace(want, s.listenFurther)
+	return err
 }
 
-func (f *furtherPorts) replace(want []Listener, listen func(Listener) (*listener.Listener, error)) error {
+// ReplaceListeners is like SetListeners, but disconnects the clients of the listeners that it removes.
+func (s *Server) ReplaceListeners(want []Listener) error {
+	closed, err := s.ports.further.replace(want, s.listenFurther)
+	for _, socket := range closed { // also after an error, since a reopened port does not know these clients
+		socket.Disconnect()
+	}
+	return err
+}
+
+func (s *Server) listenFurther(l Listener) (*listener.Listener, error) {
+	if err := l.Check(s.config.ClientTLS); err != nil {
+		return nil, err
+	}
+	rules := s.ports.rules(new(l.spec()), s.ports.secure, s.config.ClientTLS.mode() == ClientTLSRequire)
+	rules.AnyOrigin = strings.HasPrefix(l.Protocol, "web-") && len(s.config.WebSocketOrigins) == 0
+	return s.listen(l.Addr, rules, "address")
+}
+
+type listenFunc func(Listener) (*listener.Listener, error)
+
+func (f *furtherPorts) replace(want []Listener, listen listenFunc) (closed []*listener.Listener, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stopped {
-		return errors.New("the node is stopping")
+		return nil, errors.New("the node is stopping")
 	}
 	// A port that moves to another address must close first.
 	var removed []Listener
 	f.open = slices.DeleteFunc(f.open, func(p furtherPort) bool {
 		unwanted := !slices.Contains(want, p.Listener)
 		if unwanted {
-			removed = append(removed, p.Listener)
+			removed, closed = append(removed, p.Listener), append(closed, p.socket)
 			_ = p.socket.Close()
 		}
 		return unwanted
 	})
 	if err := f.add(want, listen); err != nil {
-		return errors.Join(err, f.add(removed, listen))
+		return closed, errors.Join(err, f.add(removed, listen))
 	}
-	return nil
+	return closed, nil
 }
 
 // add opens all of the listeners that are not open, or none.
-func (f *furtherPorts) add(want []Listener, listen func(Listener) (*listener.Listener, error)) error {
+func (f *furtherPorts) add(want []Listener, listen listenFunc) error {
 	var added []furtherPort
 	for _, l := range want {
 		if slices.ContainsFunc(f.open, func(p furtherPort) bool { return p.Listener == l }) {

@@ -177,7 +177,7 @@ func (l *localNode) setPlugins(plugins []string, account string) (warnings []str
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.node.SetListeners(config.ParseListeners(t.Settings["listen"].Values)); err != nil {
+	if err := l.node.ReplaceListeners(config.ParseListeners(t.Settings["listen"].Values)); err != nil {
 		return nil, err
 	}
 	l.info.Plugins = plugins

@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"bufio"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/test/proctest"
@@ -146,4 +149,30 @@ func TestConvertedSettingsKeepTheirMeaning(t *testing.T) {
 		got.VhostDefaults != `[{"vhosts":"^\\d,\"","limits":{"max-queues":1}}]` {
 		t.Errorf("got the problems %v with %+v, %+v and %+v", got.Problems(), got.Definitions, got.Metrics, got.Web)
 	}
+}
+
+func TestDisablingAPluginDisconnectsItsClients(t *testing.T) {
+	t.Parallel()
+	s := newRabbitSite(t, "")
+	s.write("ENABLED_PLUGINS_FILE", "[rabbitmq_stomp].")
+	defer s.start()()
+	other, ch := s.channel()
+	defer other.Close()
+	conn, err := net.Dial("tcp", s.stomp)
+	must(t, err)
+	defer conn.Close()
+	must(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = io.WriteString(conn, "CONNECT\nlogin:guest\npasscode:guest\n\n\x00")
+	must(t, err)
+	if frame, err := bufio.NewReader(conn).ReadString(0); !strings.HasPrefix(frame, "CONNECTED") {
+		t.Fatalf("got the frame %q and the error %v, want CONNECTED", frame, err)
+	}
+
+	plugins := s.server()
+	plugins.Args = []string{"rabbitmq-plugins", "disable", "rabbitmq_stomp"}
+	must(t, plugins.Run())
+	if _, err := io.ReadAll(conn); os.IsTimeout(err) {
+		t.Error("the STOMP client is still connected")
+	}
+	must(t, ch.Qos(1, 0, false))
 }

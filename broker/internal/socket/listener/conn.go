@@ -136,7 +136,7 @@ func (c *conn) CloseWrite() error {
 // Close closes the connection without waiting for the client.
 func (c *conn) Close() error {
 	if !c.closed.Swap(true) {
-		c.listener.open.Add(-1)
+		c.listener.release(c)
 		if c.opened.Load() && c.tls != nil {
 			c.tls.notifyClose()
 		}

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"sync/atomic"
+	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/cluster/ratelog"
@@ -42,21 +42,24 @@ type Port struct {
 type Listener struct {
 	net.Listener
 	port Port
-	open atomic.Int64 // connections that are not closed
+
+	mu   sync.Mutex
+	open map[*conn]struct{} // connections that are not closed; nil after Disconnect
+
 	// Each kind of refusal has its own limiter, so that a frequent one does not hide the others.
 	plainLog, tlsLog, proxyLog, limitLog ratelog.Limiter
 }
 
 // New returns a listener that applies p to the connections of l.
 func New(l net.Listener, p Port) *Listener {
-	return &Listener{Listener: l, port: p, plainLog: ratelog.Limiter{Burst: maxWarnings},
+	return &Listener{Listener: l, port: p, open: map[*conn]struct{}{}, plainLog: ratelog.Limiter{Burst: maxWarnings},
 		tlsLog: ratelog.Limiter{Burst: maxWarnings}, proxyLog: ratelog.Limiter{Burst: maxWarnings}}
 }
 
 // Accept returns the next connection without reading from it.
 func (l *Listener) Accept() (net.Conn, error) {
 	socket, err := l.Listener.Accept()
-	for err == nil && l.port.MaxConnections > 0 && l.open.Load() >= int64(l.port.MaxConnections) {
+	for err == nil && l.port.MaxConnections > 0 && l.countOpen() >= l.port.MaxConnections {
 		l.logRefusal(&l.limitLog, "refused a connection", socket.RemoteAddr(), "the port has reached its limit of connections")
 		_ = socket.Close()
 		socket, err = l.Listener.Accept()
@@ -64,14 +67,43 @@ func (l *Listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.open.Add(1)
 	c := &conn{Conn: socket, listener: l}
 	at := &endpoints{remote: socket.RemoteAddr(), local: socket.LocalAddr()}
 	if source, listed := findProxy(l.port.Proxies, at.remote); listed {
 		c.proxy, at.remote = source, netio.ProxyAddr(source)
 	}
 	c.endpoints.Store(at)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open == nil {
+		_ = socket.Close()
+		return nil, net.ErrClosed
+	}
+	l.open[c] = struct{}{}
 	return c, nil
+}
+
+// Disconnect closes the sockets that a closed listener has accepted.
+func (l *Listener) Disconnect() {
+	l.mu.Lock()
+	open := l.open
+	l.open = nil
+	l.mu.Unlock()
+	for c := range open {
+		_ = c.Conn.Close()
+	}
+}
+
+func (l *Listener) countOpen() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.open)
+}
+
+func (l *Listener) release(c *conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.open, c)
 }
 
 func (l *Listener) logPlain(peer net.Addr) {
