@@ -51,8 +51,16 @@ func TestExamplesRun(t *testing.T) {
 			if !isServe(examples[0]) {
 				s.startNode("warren serve")
 			}
-			for _, command := range examples {
-				s.runExample(command)
+			for _, block := range codeBlock.FindAllStringSubmatch(page, -1) {
+				for _, command := range commands(block[0], "sh") {
+					s.runExample(command)
+				}
+				if block[1] == "console" {
+					s.runTranscript(block[2])
+				}
+			}
+			if name == routingPage {
+				s.requireEmptyQueues()
 			}
 		})
 	}
@@ -146,6 +154,33 @@ func (s *shell) runExample(command string) {
 	if err != nil || !strings.Contains(output, want) {
 		s.t.Fatalf("%s: error %v, want success and output with %q; got:\n%s", command, err, want, output)
 	}
+}
+
+// errorLine matches output that ends with an error of the warren command.
+var errorLine = regexp.MustCompile(`(?m)^warren: .*\z`)
+
+// runTranscript runs each line that starts with "$ ", and compares its output with the lines below.
+func (s *shell) runTranscript(transcript string) {
+	s.awaitNodes()
+	for _, step := range strings.Split("\n"+transcript, "\n$ ")[1:] {
+		command, want, _ := strings.Cut(strings.TrimSpace(step), "\n")
+		output, err := s.run(command)
+		if got := strings.TrimSpace(output); got != want {
+			s.t.Fatalf("%s printed:\n%s\nwant:\n%s", command, got, want)
+		}
+		if wantFailure := errorLine.MatchString(want); (err != nil) != wantFailure {
+			s.t.Fatalf("%s: got error %v, want failure: %v", command, err, wantFailure)
+		}
+	}
+}
+
+func (s *shell) mustRun(command string) string {
+	s.t.Helper()
+	output, err := s.run(command)
+	if err != nil {
+		s.t.Fatalf("%s: %v\n%s", command, err, output)
+	}
+	return output
 }
 
 func (s *shell) run(command string) (string, error) {
