@@ -11,6 +11,7 @@ import (
 
 var (
 	link        = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	webAddress  = regexp.MustCompile(`https://[^)\s]+`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
@@ -64,11 +65,21 @@ func TestPathsInPagesExist(t *testing.T) {
 	}
 }
 
+// withoutForeignLinks removes the links to other projects, which have docs directories of their own.
+func withoutForeignLinks(text string) string {
+	return webAddress.ReplaceAllStringFunc(text, func(target string) string {
+		if !strings.Contains(target, "/warrenmq/") {
+			return ""
+		}
+		return target
+	})
+}
+
 func TestPagesAndRulesCitedInCodeExist(t *testing.T) {
 	pages := readFiles(t, ".md")
 	page := regexp.MustCompile(`(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 	for name, source := range readFiles(t) {
-		for _, m := range page.FindAllStringSubmatch(source, -1) {
+		for _, m := range page.FindAllStringSubmatch(withoutForeignLinks(source), -1) {
 			if cited, anchor := pages[m[1]], m[2]; cited == "" || anchor != "" && !slices.Contains(anchors(cited), anchor) {
 				t.Errorf("%s cites %s, which does not exist", name, m[0])
 			}
