@@ -51,6 +51,8 @@ type Config struct {
 	StrictIPv4 bool
 	// MaxAMQPConnections limits the sockets of each AMQP port. Zero means no such limit.
 	MaxAMQPConnections int
+	// NoLinks keeps this node from running shovels and federation links.
+	NoLinks bool
 
 	HTTP HTTP // how the HTTP ports appear to browsers and proxies
 

@@ -28,7 +28,7 @@ func newShovels(b *broker.Broker, c *Config, unwritten func() uint64) *shovels {
 	links := federation.NewPlanner(b.ClusterName, int64(c.Memory.InFlight), c.Logger)
 	return &shovels{done: make(chan struct{}), links: links, runner: shovel.New(shovel.Config{Broker: b, Dial: dial,
 		Logger: c.Logger, Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, Memory: int(c.Memory.InFlight),
-		Unwritten: unwritten, MaxUnwritten: c.Memory.Unwritten,
+		Unwritten: unwritten, MaxUnwritten: c.Memory.Unwritten, Disabled: c.NoLinks,
 		Managed: links.Plan, Spool: newSpool(c, "shovel-spool")})}
 }
 

@@ -39,6 +39,7 @@ type Config struct {
 	MaxMessage uint64       // largest body that is taken from a remote source, in bytes
 	Memory     int          // bytes for the messages that all shovels hold
 	Spool      *spool.Spool // for deliveries beyond Memory; may be nil
+	Disabled   bool         // shovels and links are listed as stopped, and never connect
 
 	// Managed, which may be nil, lists the managed shovels whenever the parameters may have changed. One
 	// keeps running while its pointer is listed, which must not outlast a leadership. Calls do not overlap.
@@ -198,6 +199,9 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 	}
 	if stopCause != "" {
 		invalid = errors.New("stopped: " + stopCause + "; " + setAgain(p.Component))
+	}
+	if r.config.Disabled {
+		invalid = errors.New("stopped: the leader runs with --no-links")
 	}
 	// The hold is read after the parameter, so it cannot be from before the restore that set both.
 	held := invalid == nil && watch.State().LinksHeld()
