@@ -71,7 +71,8 @@ func FuzzIdentityEncoding(f *testing.F) {
 		if id.UnmarshalBinary(data) != nil {
 			return
 		}
-		if id.IsEmbedded() || id.IsToken() != (id.token != nil) {
+		// A stored user has a token too if the token only served to log in.
+		if id.IsEmbedded() || id.IsToken() && id.token == nil || id.kind == anonymousClient && id.token != nil {
 			t.Fatalf("decoded %+v", id)
 		}
 		expectRoundTrip(t, &id)

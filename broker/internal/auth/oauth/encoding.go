@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"errors"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth/strlist"
 )
@@ -28,7 +29,8 @@ func (t *Token) UnmarshalBinary(data []byte) error {
 	if decoded.Expires.UnmarshalBinary([]byte(fields[1])) != nil {
 		return errEncoding
 	}
-	decoded.Expires = decoded.Expires.UTC()
+	// Package time accepts nanoseconds that are out of range.
+	decoded.Expires = time.Unix(decoded.Expires.Unix(), int64(decoded.Expires.Nanosecond())).UTC()
 	if decoded.Tags, err = strlist.Split(fields[2]); err != nil {
 		return errEncoding
 	}
