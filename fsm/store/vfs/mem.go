@@ -151,6 +151,9 @@ func (op dataOp) apply(data []byte) []byte {
 	if op.bytes == nil && int64(len(data)) > end {
 		return data[:end]
 	}
+	if end > int64(cap(data)) { // append grows a large slice by only a quarter
+		data = append(make([]byte, 0, max(end, 2*int64(cap(data)))), data...)
+	}
 	if op.off == int64(len(data)) {
 		return append(data, op.bytes...)
 	}

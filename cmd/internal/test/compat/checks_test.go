@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -176,5 +178,6 @@ func checkTimersFired(s *session) {
 }
 
 func checkAbandoned(s *session) {
-	await(s.t, "the abandoned auto-delete queue to be deleted", func() bool { return !s.hasQueue("auto-delete") })
+	slowly := proctest.Poller{Timeout: timeout, Interval: time.Second} // each poll lists all queues
+	slowly.Await(s.t, "the abandoned auto-delete queue to be deleted", func() bool { return !s.hasQueue("auto-delete") })
 }

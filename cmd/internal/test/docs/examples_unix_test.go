@@ -47,6 +47,7 @@ func TestExamplesRun(t *testing.T) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := newShell(t)
 			if !isServe(examples[0]) {
 				s.startNode("warren serve")

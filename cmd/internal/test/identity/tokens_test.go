@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -87,12 +88,19 @@ func (i *issuer) settings(t *testing.T) string {
 }
 
 func (i *issuer) check(t *testing.T, n node) {
-	for _, c := range i.tokens {
+	logins := make([]login, len(i.tokens))
+	var dialing sync.WaitGroup // a refusal takes three seconds
+	for at, c := range i.tokens {
+		token := i.sign(t, c.claims)
+		dialing.Go(func() { logins[at] = n.logIn(token) })
+	}
+	dialing.Wait()
+	for at, c := range i.tokens {
 		want := c.want
 		if n.isRabbitMQ {
 			want = cmp.Or(c.rabbit, want)
 		}
-		if got := n.rights(t, i.sign(t, c.claims)); got != want {
+		if got := n.rights(t, logins[at]); got != want {
 			t.Errorf("%s: %s allows %q, want %q", i.name, c.claims, got, want)
 		}
 	}
@@ -112,11 +120,23 @@ func (i *issuer) sign(t *testing.T, more string) string {
 	return token
 }
 
+// login is the outcome of connecting with a token.
+type login struct {
+	token string
+	conn  *amqp.Connection
+	err   error
+}
+
+func (n node) logIn(token string) login {
+	conn, err := amqp.DialConfig("amqp://"+n.amqp, amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Password: token}}})
+	return login{token, conn, err}
+}
+
 // rights lists the operations that a token allows, and then the user and tags that the management API
 // reports for it.
-func (n node) rights(t *testing.T, token string) string {
+func (n node) rights(t *testing.T, l login) string {
 	var allowed []string
-	conn, err := amqp.DialConfig("amqp://"+n.amqp, amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Password: token}}})
+	token, conn, err := l.token, l.conn, l.err
 	if err == nil {
 		defer conn.Close()
 		for _, operation := range operations {

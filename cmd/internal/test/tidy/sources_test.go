@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -40,6 +41,14 @@ func (s source) imports() []string {
 
 func sources(t *testing.T) []source {
 	t.Helper()
+	all, err := parseSources()
+	if err != nil || len(all) < 50 {
+		t.Fatalf("found %d source files, want at least 50 (error: %v)", len(all), err)
+	}
+	return all
+}
+
+var parseSources = sync.OnceValues(func() ([]source, error) {
 	var all []source
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -67,11 +76,8 @@ func sources(t *testing.T) []source {
 		all = append(all, source{filepath.ToSlash(relative), text, file, set})
 		return nil
 	})
-	if err != nil || len(all) < 50 {
-		t.Fatalf("found %d source files, want at least 50 (error: %v)", len(all), err)
-	}
-	return all
-}
+	return all, err
+})
 
 // selectors calls visit for each expression in s of the form pkg.name.
 func (s source) selectors(visit func(pkg, name string, at token.Position)) {
