@@ -80,6 +80,9 @@ func checkAccess(t *testing.T, n *node, level uint16) {
 func checkStoredAccess(t *testing.T, m *fsm.Machine, level uint16) {
 	tags := map[string][]string{"guest": {"administrator", lateVhost}}
 	permissions := []fsm.PermissionInfo{{Vhost: "/", User: "guest", Configure: ".*", Write: ".*", Read: ".*"}}
+	if level >= levelVhostSetup {
+		permissions = append(permissions, fsm.PermissionInfo{Vhost: "set-up", User: "guest", Configure: ".*", Write: ".*", Read: ".*"})
+	}
 	var topics []fsm.TopicPermissionInfo
 	for _, vhost := range []string{earlyVhost, lateVhost} {
 		hashed, imported := vhost+"-hashed", vhost+"-imported"

@@ -121,6 +121,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkUnseen(t, n, level)
 	checkHeld(t, n, level)
 	checkEarlierTTL(t, n, level)
+	checkVhostSetup(t, n.Machine(), level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)
