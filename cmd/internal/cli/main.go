@@ -159,7 +159,7 @@ func exitStatus(err error, stderr io.Writer) int {
 
 // parserFor returns a parser for only the command that args name, because building all commands takes
 // longer than running most of them. The parser has all commands if args name none, for hidden commands
-// such as the one that completes words, and if a WARREN_ variable may belong to another command.
+// such as the one that completes words, and if serve or doctor would report another command's variable.
 func parserFor(args []string, std Streams) (*kong.Kong, error) {
 	var others []string
 	all := reflect.TypeFor[commands]()
@@ -171,7 +171,7 @@ func parserFor(args []string, std Streams) (*kong.Kong, error) {
 	}
 	if len(others) < all.NumField() {
 		parser, err := newParser(std, kong.IgnoreFields(`^commands\.(`+strings.Join(others, "|")+`)$`))
-		if err != nil || len(config.UnknownVariables(&kong.Context{Kong: parser}, os.Environ())) == 0 {
+		if err != nil || !readsSettings(args[0]) || len(config.UnknownVariables(&kong.Context{Kong: parser}, os.Environ())) == 0 {
 			return parser, err
 		}
 	}
@@ -197,14 +197,23 @@ func runCommand(command *kong.Context, std Streams) error {
 			return err
 		}
 	}
-	if name := command.Command(); name != "serve" && name != "doctor" { // These two report them with the settings.
+	if !readsSettings(command.Command()) {
 		for _, v := range config.UnknownVariables(command, os.Environ()) {
-			if v.Similar != "" {
+			if v.Similar != "" && !isKnownVariable(v.Name, std) {
 				warn(std.Err, v.String())
 			}
 		}
 	}
 	return command.Run()
+}
+
+// readsSettings reports whether a command reads a node's settings, and reports unknown variables itself.
+func readsSettings(command string) bool { return command == "serve" || command == "doctor" }
+
+// isKnownVariable reports whether any command reads a WARREN_ variable.
+func isKnownVariable(name string, std Streams) bool {
+	parser, err := newParser(std)
+	return err == nil && len(config.UnknownVariables(&kong.Context{Kong: parser}, []string{name})) == 0
 }
 
 // parsedCommand returns the part of an invalid command line that names a command, so that the error

@@ -29,8 +29,16 @@ func TestParserOfOneCommandPrintsTheSameHelp(t *testing.T) {
 		}
 	}
 
-	t.Setenv("WARREN_DATA_DIR", t.TempDir())
-	if parser, err := parserFor([]string{"list"}, std); err != nil || len(parser.Model.Children) != len(full.Model.Children) {
-		t.Errorf("with a variable of serve, the parser lacks commands (error %v)", err)
+	t.Setenv("WARREN_SERVERS", "127.0.0.1:1")
+	if parser, err := parserFor([]string{"serve"}, std); err != nil || len(parser.Model.Children) != len(full.Model.Children) {
+		t.Errorf("with a variable of clients, the parser of serve lacks commands (error %v)", err)
+	}
+}
+
+func TestVariablesOfOtherCommandsAreKnown(t *testing.T) {
+	for name, want := range map[string]bool{"WARREN_DATA_DIR": true, "WARREN_SERVERS": true, "WARREN_SERVER": false} {
+		if got := isKnownVariable(name, Streams{}); got != want {
+			t.Errorf("%s is known: got %t, want %t", name, got, want)
+		}
 	}
 }
