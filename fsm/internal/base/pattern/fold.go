@@ -17,7 +17,7 @@ const wideRange = 1024
 var (
 	// re2Token matches a leading token of RE2 syntax other than a class. Its group holds any flags.
 	re2Token = regexp.MustCompile(`^(?s)(?:\(\?([imsU-]*)[:)]|\(\?P?<\w+>|\\Q.*?(?:\\E|$)|` +
-		`\\[pPx]\{[^}]*\}?|\\x..|\\[pP]?.|.)`)
+		`\\[pPx]\{[^}]*\}?|\\x..?|\\[pP]?.|.)`)
 	// leadingItem matches the next item of a class. Its group holds the end of a range.
 	leadingItem = regexp.MustCompile(`^(?s)(?:\[:.*?:\]|\\[pP](?:\{[^}]*\}|.)|\\[dDsSwW]|` +
 		`(?:` + classChar + `|\])(?:-(` + classChar + `))?)`)

@@ -169,7 +169,7 @@ func FuzzCompile(f *testing.F) {
 			return
 		}
 		want := p.MatchString(name)
-		if _, err := regexp.Compile(text); p.Extended() != (err != nil) {
+		if _, err := regexp.Compile(text); p.Extended() != (err != nil || p.large) {
 			t.Fatalf("%q: extended is %t, but regexp returns %v", text, p.Extended(), err)
 		}
 		if !p.Extended() {
