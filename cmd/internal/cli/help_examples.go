@@ -13,9 +13,10 @@ warren get orders`,
 	"serve": `# One node, for clients on this host. The console is at 127.0.0.1:15672.
 warren serve
 
-# The first of three nodes. Change --node-id and --bind for the other two.
+# The first of three nodes, with the certificates from warren tls init.
 warren serve --node-id n1 --bind 10.0.0.1 --bootstrap-expect 3 \
-  --join 10.0.0.1,10.0.0.2,10.0.0.3
+  --join 10.0.0.1,10.0.0.2,10.0.0.3 --tls-dir warren-tls/n1 \
+  --default-user admin --default-password-file admin.password
 
 # A node with its settings in a file, whose keys are the names of the flags.
 warren serve --config warren.toml`,
