@@ -140,8 +140,12 @@ warren restore --from /mnt/archive --identity-file archive.key \
 	"migrate": `warren migrate --from https://admin@rabbit.example.com:15671 \
   --from-password-file rabbit.password --dry-run`,
 
+	"recover": `warren recover --data-dir /var/lib/warren --dry-run
+
+# Rehearse on a copy. Then start it with --no-links and without --join.
+warren recover --data-dir copy-of-n1`,
+
 	"links release":  `warren links release`,
-	"recover":        `warren recover --data-dir /var/lib/warren --dry-run`,
 	"convert-config": `warren convert-config /etc/rabbitmq/rabbitmq.conf`,
 
 	"bench": `# Publish with confirms to a temporary cluster of three nodes.
