@@ -71,8 +71,14 @@ warren consume events --offset first`,
 	"declare queue":    `warren declare queue orders --durable`,
 	"declare stream":   `warren declare stream events --max-age 7D`,
 	"declare vhost":    `warren declare vhost staging`,
-	"bind":             `warren bind shop orders --key 'order.*'`,
-	"unbind":           `warren unbind shop test-orders --key 'order.*'`,
+
+	"bind": `# A topic exchange compares the routing key with a pattern.
+warren bind shop orders --key 'order.*'
+
+# A headers exchange ignores keys, and compares headers with the arguments.
+warren bind amq.headers orders --argument x-match=all --argument size=large`,
+
+	"unbind": `warren unbind shop test-orders --key 'order.*'`,
 
 	"set limit":  `warren set limit max-queues 1000 --vhost staging`,
 	"set policy": `warren set policy test-ttl '^test-' message-ttl=60000 --apply-to queues`,
