@@ -74,3 +74,32 @@ need_node() {
 	command -v micromamba >/dev/null || { echo "these checks need Node.js 20.19 or later, with npm"; exit 1; }
 	retry micromamba create -qy -p "$cache/node" -c conda-forge nodejs
 }
+
+# need_conda DIRECTORY PROGRAMS PACKAGE… installs packages from conda-forge in $cache/DIRECTORY, unless
+# all the programs are there, and puts them on PATH.
+need_conda() {
+	local dir=$cache/$1 program
+	PATH=$dir/bin:$PATH
+	for program in $2; do
+		[ ! -x "$dir/bin/$program" ] || continue
+		command -v micromamba >/dev/null || { echo "this step needs micromamba, to install ${*:3}" >&2; exit 1; }
+		retry micromamba create -qy -p "$dir" -c conda-forge "${@:3}"
+		return
+	done
+}
+
+# need_kubernetes puts Helm, kubectl, etcd and the programs of Kubernetes on PATH.
+need_kubernetes() {
+	need_conda kubernetes 'helm kubectl kubelet kube-apiserver etcd' kubernetes-helm=4 kubernetes-{server,client,node}=1.34 etcd
+}
+
+# need_base_image sets BASE_IMAGE to an archive of Debian's root file system. It is the base of the
+# image with RabbitMQ's commands, built here so that no registry is needed.
+need_base_image() {
+	export BASE_IMAGE=$cache/bookworm.tar
+	[ ! -e "$BASE_IMAGE" ] || return 0
+	need_packages mmdebstrap debian-archive-keyring
+	mkdir -p "$cache"
+	retry unshare --mount mmdebstrap --quiet --variant apt --format tar bookworm "$BASE_IMAGE.$$"
+	mv "$BASE_IMAGE.$$" "$BASE_IMAGE"
+}

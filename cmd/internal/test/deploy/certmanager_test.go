@@ -1,4 +1,4 @@
-//go:build deploy && linux
+//go:build kubernetes && linux
 
 package deploy
 
@@ -86,18 +86,18 @@ func (s certManagerSpec) issue(t *testing.T, ca map[string][]byte) map[string][]
 
 func TestCertManagerExample(t *testing.T) {
 	t.Parallel()
-	k := newKubelet(newRelease(t, "warren", "certificates"), "cluster.local")
-	issueCertificates(k.release)
-	secrets := k.secrets()
+	r := newRelease(t, "warren", "certificates")
+	issueCertificates(r)
+	secrets := r.secrets()
 	for _, ca := range []string{"warren-nodes-ca", "warren-server-ca"} {
-		check(t, request(http.MethodPost, k.path("configmaps"),
+		check(t, request(http.MethodPost, r.path("configmaps"),
 			object{"metadata": object{"name": ca}, "data": object{"ca.crt": string(secrets[ca]["tls.crt"])}}, nil))
 	}
-	k.helm("--values", certManagerExample+"values.yaml")
-	nodes, _ := k.rollOut()
+	r.helm("--values", certManagerExample+"values.yaml")
+	nodes, _ := r.rollOut()
 	expectMembers(t, nodes[0], 3)
-	app := defaultApplication(k.release)
+	app := defaultApplication(r)
 	app.tls = &tls.Config{RootCAs: certPool(secrets["warren-server-ca"]["tls.crt"]), ServerName: "warren"}
-	app.publish(k.endpoints("warren", 5671))
-	app.expectNothingLost(k.endpoints("warren", 5671)[0])
+	app.publish(r.endpoints("warren", 5671))
+	app.expectNothingLost(r.endpoints("warren", 5671)[0])
 }

@@ -1,4 +1,4 @@
-//go:build deploy && linux
+//go:build (deploy || kubernetes) && linux
 
 package deploy
 
@@ -25,8 +25,7 @@ func certPool(pem []byte) *x509.CertPool {
 	return pool
 }
 
-// An application is a RabbitMQ client that remembers which messages were confirmed. It cannot
-// resolve the nodes' names.
+// An application is a RabbitMQ client that remembers which messages were confirmed.
 type application struct {
 	t              *testing.T
 	user, password string

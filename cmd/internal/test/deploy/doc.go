@@ -1,7 +1,9 @@
-// Package deploy tests the Helm chart and the compose file. The tests need Linux, root and the build
-// tag deploy; .ci/deploy installs what they use and runs them. WARREN_BINARY is the binary to test.
+// Package deploy tests the images, the compose file and the Helm chart. The tests need Linux and root.
+// WARREN_BINARY is the binary to test.
 //
-// Docker Compose runs the image on Podman. Helm and the Kubernetes control plane are real too, but the
-// tests take the place of the kubelet: they run each pod as a process with its own network namespace,
-// root directory and user.
+// With the build tag deploy, they render the chart's templates, and run the images on Podman.
+// .ci/deploy installs what they use and runs them.
+//
+// With the build tag kubernetes, they install the chart. They run on the node of the cluster that
+// .ci/kubernetes starts, where they reach its pods, its services and its DNS.
 package deploy

@@ -1,11 +1,10 @@
-//go:build deploy && linux
+//go:build kubernetes && linux
 
 package deploy
 
 import (
 	"crypto/tls"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,16 +20,16 @@ import (
 func defaultApplication(r release) *application {
 	secrets := r.secrets()
 	return &application{t: r.t, user: "warren", password: string(secrets["warren-auth"]["password"]),
-		tls: &tls.Config{RootCAs: certPool(secrets["warren-tls"]["ca.crt"]), ServerName: "warren." + r.namespace + ".svc"}}
+		tls: &tls.Config{RootCAs: certPool(secrets["warren-tls"]["ca.crt"]), ServerName: "warren." + r.ns + ".svc"}}
 }
 
 func TestDefaultClusterSurvivesNewAddresses(t *testing.T) {
 	t.Parallel()
-	k := newKubelet(newRelease(t, "warren", "addresses"), "cluster.local")
-	k.helm()
-	first, _ := k.rollOut()
-	app := defaultApplication(k.release)
-	app.publish(k.endpoints("warren", 5671))
+	r := newRelease(t, "warren", "addresses")
+	r.helm()
+	first, _ := r.rollOut()
+	app := defaultApplication(r)
+	app.publish(r.endpoints("warren", 5671))
 	expectLoginRequired(t, first[0])
 	status := expectMembers(t, first[1], 3)
 	for _, m := range status.Members {
@@ -40,48 +39,50 @@ func TestDefaultClusterSurvivesNewAddresses(t *testing.T) {
 	}
 
 	t.Log("a drain may evict one pod, but not a second")
-	evict := func(c *container) error {
-		return request(http.MethodPost, k.path("pods/"+c.name+"/eviction"),
-			object{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": object{"name": c.name}}, nil)
-	}
-	eventually(t, func() error { return evict(first[0]) })
-	wantError(t, evict(first[1]), "disruption budget")
-	nodes, _ := k.rollOut()
+	eventually(t, first[0].evict)
+	wantError(t, first[1].evict(), "disruption budget")
+	nodes, _ := r.rollOut()
 
 	t.Log("all addresses change at once")
-	k.crash(nodes...)
-	nodes, _ = k.rollOut()
-	app.publish(k.endpoints("warren", 5671))
+	crashed := nodes
+	r.crash(crashed...)
+	nodes, _ = r.rollOut()
+	for i, p := range nodes {
+		if p.Status.PodIP == crashed[i].Status.PodIP {
+			t.Errorf("%s kept its address", p.Metadata.Name)
+		}
+	}
+	app.publish(r.endpoints("warren", 5671))
 
 	t.Log("an upgrade replaces the pods one by one")
-	k.helm("--set", "settings.consumer-timeout=30m")
-	upgraded, leastReady := k.rollOut()
-	if leastReady != 2 || slices.ContainsFunc(nodes, (*container).running) {
+	r.helm("--set", "settings.consumer-timeout=30m")
+	upgraded, leastReady := r.rollOut()
+	if leastReady != 2 || slices.ContainsFunc(nodes, pod.running) {
 		t.Errorf("the upgrade must replace every pod and keep two ready; it kept %d", leastReady)
 	}
 	app.tls = nil
-	app.publish(k.endpoints("warren", 5672))
+	app.publish(r.endpoints("warren", 5672))
 	if id := expectMembers(t, upgraded[2], 3).ClusterID; id != status.ClusterID {
 		t.Errorf("cluster %s became %s", status.ClusterID, id)
 	}
-	app.expectNothingLost(k.endpoints("warren", 5672)[0])
+	app.expectNothingLost(r.endpoints("warren", 5672)[0])
 }
 
 func TestScaling(t *testing.T) {
 	t.Parallel()
-	k := newKubelet(newRelease(t, "warren", "scaling"), "cluster.local")
-	k.helm("--set", "replicaCount=1")
-	nodes, _ := k.rollOut()
-	first, app := nodes[0], defaultApplication(k.release)
+	r := newRelease(t, "warren", "scaling")
+	r.helm("--set", "replicaCount=1")
+	nodes, _ := r.rollOut()
+	first, app := nodes[0], defaultApplication(r)
 	id := expectMembers(t, first, 1).ClusterID
-	app.publish(k.endpoints("warren", 5671))
+	app.publish(r.endpoints("warren", 5671))
 	expect := func(members int) {
 		t.Helper()
-		k.rollOut()
+		r.rollOut()
 		if !first.running() || expectMembers(t, first, members).ClusterID != id {
 			t.Fatalf("scaling to %d restarted the first pod or formed another cluster", members)
 		}
-		app.publish(k.endpoints("warren", 5671))
+		app.publish(r.endpoints("warren", 5671))
 	}
 	remove := func(args ...string) {
 		t.Helper()
@@ -91,21 +92,21 @@ func TestScaling(t *testing.T) {
 		})
 	}
 
-	k.helm("--set", "replicaCount=5")
+	r.helm("--set", "replicaCount=5")
 	expect(5)
 
-	k.helm("--set", "replicaCount=3")
-	k.rollOut()
+	r.helm("--set", "replicaCount=3")
+	r.rollOut()
 	remove("warren-4")
 	remove("warren-3")
 	expect(3)
 
-	wantError(t, k.tryHelm("--set", "replicaCount=1"), "leaves no majority")
+	wantError(t, r.tryHelm("--set", "replicaCount=1"), "leaves no majority")
 	remove("warren-2", "--force")
 	remove("warren-1", "--force")
-	k.helm("--set", "replicaCount=1,allowMajorityLoss=true")
+	r.helm("--set", "replicaCount=1,allowMajorityLoss=true")
 	expect(1)
-	app.expectNothingLost(k.endpoints("warren", 5671)[0])
+	app.expectNothingLost(r.endpoints("warren", 5671)[0])
 }
 
 // The names are as long as Kubernetes allows, and all credentials come from existing Secrets.
@@ -113,7 +114,7 @@ func TestLongNamesAndExistingSecrets(t *testing.T) {
 	t.Parallel()
 	const domain = "k8s.production.example.com"
 	name := strings.Repeat("n", 52)
-	k := newKubelet(newRelease(t, strings.Repeat("r", 53), strings.Repeat("s", 63)), domain)
+	r := newRelease(t, strings.Repeat("r", 53), strings.Repeat("s", 63))
 
 	pki := filepath.Join(t.TempDir(), "pki")
 	run(t, os.Getenv("WARREN_BINARY"), "tls", "init", "--dir", pki, "node=mq.example.com")
@@ -122,52 +123,52 @@ func TestLongNamesAndExistingSecrets(t *testing.T) {
 		check(t, err)
 		return data
 	}
-	k.createSecret("login", map[string][]byte{"secret": []byte("from a secret\n")})
-	k.createSecret("server", map[string][]byte{"tls.crt": file("cert.pem"), "tls.key": file("key.pem"), "ca.crt": file("ca.pem")})
-	k.createSecret("nodes", map[string][]byte{"tls.crt": file("cluster-cert.pem"), "tls.key": file("cluster-key.pem"),
+	r.createSecret("login", map[string][]byte{"secret": []byte("from a secret\n")})
+	r.createSecret("server", map[string][]byte{"tls.crt": file("cert.pem"), "tls.key": file("key.pem"), "ca.crt": file("ca.pem")})
+	r.createSecret("nodes", map[string][]byte{"tls.crt": file("cluster-cert.pem"), "tls.key": file("cluster-key.pem"),
 		"ca.crt": file("cluster-ca.pem"), "gossip.keys": file("gossip.keys")})
-	k.createSecret("topology", map[string][]byte{"export": []byte(`{"queues": [{"vhost": "/", "name": "declared"}]}`)})
-	k.helm("--values", "testdata/existing.yaml", "--set", "fullnameOverride="+name+",clusterDomain="+domain)
-	if secrets := k.secrets(); len(secrets) != 4 {
+	r.createSecret("topology", map[string][]byte{"export": []byte(`{"queues": [{"vhost": "/", "name": "declared"}]}`)})
+	r.helm("--values", "testdata/existing.yaml", "--set", "fullnameOverride="+name+",clusterDomain="+domain)
+	if secrets := r.secrets(); len(secrets) != 4 {
 		t.Errorf("the chart added Secrets: there are %d", len(secrets))
 	}
 
-	nodes, _ := k.rollOut()
+	nodes, _ := r.rollOut()
 	expectMembers(t, nodes[0], 3)
 	expectQueue(t, nodes[1], "declared")
 	app := &application{t: t, user: "admin", password: "from a secret",
 		tls: &tls.Config{RootCAs: certPool(file("ca.pem")), ServerName: "mq.example.com"}}
-	app.publish(k.endpoints(name, 5671))
-	app.expectNothingLost(k.endpoints(name, 5671)[0])
+	app.publish(r.endpoints(name, 5671))
+	app.expectNothingLost(r.endpoints(name, 5671)[0])
 
 	app.tls = nil
-	if app.withChannel(nodes[0].ip+":5672", func(*amqp.Channel) error { return nil }) == nil {
+	if app.withChannel(nodes[0].Status.PodIP+":5672", func(*amqp.Channel) error { return nil }) == nil {
 		t.Error("a client logged in without TLS")
 	}
-	if addresses := k.endpoints(name, 5672); addresses != nil {
+	if addresses := r.endpoints(name, 5672); addresses != nil {
 		t.Errorf("the service offers AMQP without TLS at %v", addresses)
 	}
 }
 
 func TestUnusualValuesReachTheNode(t *testing.T) {
 	t.Parallel()
-	k := newKubelet(newRelease(t, "warren", "unusual"), "cluster.local")
-	k.helm("--values", "testdata/unusual.yaml")
-	nodes, _ := k.rollOut()
+	r := newRelease(t, "warren", "unusual")
+	r.helm("--values", "testdata/unusual.yaml")
+	nodes, _ := r.rollOut()
 	expectQueue(t, nodes[0], `{{ .Release.Name }} $(HOME) "ü"`)
 	app := &application{t: t, user: "$(WARREN_NODE_ID)$$", password: ` p@ss: "$(x)" 'y' \n #ü {{`}
-	app.publish(k.endpoints("warren", 5672))
+	app.publish(r.endpoints("warren", 5672))
 
 	t.Log("a new password restarts the node")
-	k.helm("--values", "testdata/unusual.yaml", "--set", "auth.password=12345678")
-	k.rollOut()
+	r.helm("--values", "testdata/unusual.yaml", "--set", "auth.password=12345678")
+	r.rollOut()
 	app.password = "12345678"
-	app.publish(k.endpoints("warren", 5672))
+	app.publish(r.endpoints("warren", 5672))
 }
 
-func expectQueue(t *testing.T, node *container, name string) {
+func expectQueue(t *testing.T, node pod, name string) {
 	t.Helper()
-	if out := node.warren(t, "list", "queues", "--json"); !strings.Contains(out, fmt.Sprintf("%q", name)) {
+	if out := node.warren("list", "queues", "--json"); !strings.Contains(out, fmt.Sprintf("%q", name)) {
 		t.Errorf("the definitions did not create the queue %s: %s", name, out)
 	}
 }
@@ -175,62 +176,56 @@ func expectQueue(t *testing.T, node *container, name string) {
 // These are the steps of docs/operate/kubernetes.md.
 func TestBackupAndRecovery(t *testing.T) {
 	t.Parallel()
-	k := newKubelet(newRelease(t, "warren", "recovery"), "cluster.local")
-	k.helm()
-	nodes, _ := k.rollOut()
-	app := defaultApplication(k.release)
-	app.publish(k.endpoints("warren", 5671))
-	backup := nodes[0].warren(t, "backup", "--to", "-")
+	r := newRelease(t, "warren", "recovery")
+	r.helm()
+	nodes, _ := r.rollOut()
+	app := defaultApplication(r)
+	app.publish(r.endpoints("warren", 5671))
+	backup := nodes[0].warren("backup", "--to", "-")
 
-	k.helm("--set", "stopped=true")
-	k.rollOut()
-	k.helm("--set", "stopped=true,recover.claim=data-warren-1")
-	k.expectJob("nothing was changed")
-	k.helm("--set", "stopped=true,recover.claim=data-warren-1,recover.confirm=true")
-	k.expectJob("recovered as cluster")
-	k.deleteClaims("data-warren-0", "data-warren-2")
-	k.helm()
-	nodes, _ = k.rollOut()
+	r.helm("--set", "stopped=true")
+	r.rollOut()
+	r.helm("--set", "stopped=true,recover.claim=data-warren-1")
+	r.expectJob("warren-preview-1", "nothing was changed")
+	r.helm("--set", "stopped=true,recover.claim=data-warren-1,recover.confirm=true")
+	r.expectJob("warren-recover-1", "recovered as cluster")
+	r.deleteClaims("data-warren-0", "data-warren-2")
+	r.helm()
+	nodes, _ = r.rollOut()
 	expectMembers(t, nodes[0], 3)
-	app.expectNothingLost(k.endpoints("warren", 5671)[0])
+	app.expectNothingLost(r.endpoints("warren", 5671)[0])
 
 	t.Log("all volumes are lost")
-	k.helm("--set", "stopped=true")
-	k.rollOut()
-	k.deleteClaims("data-warren-0", "data-warren-1", "data-warren-2")
-	k.helm()
-	nodes, _ = k.rollOut()
+	r.helm("--set", "stopped=true")
+	r.rollOut()
+	r.deleteClaims("data-warren-0", "data-warren-1", "data-warren-2")
+	r.helm()
+	nodes, _ = r.rollOut()
 	_, err := nodes[0].exec(backup, "/warren", "restore", "--from", "-")
 	check(t, err)
-	app.expectNothingLost(k.endpoints("warren", 5671)[0])
+	app.expectNothingLost(r.endpoints("warren", 5671)[0])
 }
 
 // The archive is a directory on the archiver's own volume, because the pods reach no S3 service.
 func TestArchiverPod(t *testing.T) {
 	t.Parallel()
-	k := newKubelet(newRelease(t, "warren", "archive"), "cluster.local")
+	r := newRelease(t, "warren", "archive")
 	// Without the setting, adding the archiver would restart the node.
 	const values = "replicaCount=1,tls.required=true,settings.log-retention-bytes=auto"
-	k.helm("--set", values)
-	nodes, _ := k.rollOut()
-	nodes[0].warren(t, "declare", "queue", "orders", "--durable")
-	nodes[0].warren(t, "publish", "", "orders", "--body", "archived")
+	r.helm("--set", values)
+	nodes, _ := r.rollOut()
+	nodes[0].warren("declare", "queue", "orders", "--durable")
+	nodes[0].warren("publish", "", "orders", "--body", "archived")
 	key, public, err := archive.NewKey()
 	check(t, err)
-	k.helm("--set", values+",archive.to=/state/archive,archive.flags={--timeout=1m},archive.encryptTo={"+public+"}")
+	r.helm("--set", values+",archive.to=/state/archive,archive.flags={--timeout=1m},archive.encryptTo={"+public+"}")
+	archivers, _ := r.rollOutSet("warren-archive")
 	eventually(t, func() error {
-		k.sync()
-		archiver := k.running["warren-archive-0"]
-		if archiver == nil {
-			return fmt.Errorf("there is no archiver; events: %s", k.warnings())
-		} else if !archiver.ready {
-			return fmt.Errorf("the archiver is not ready; events: %s", k.warnings())
-		}
-		_, err := archiver.exec(key, "/warren", "restore", "--from=/state/archive", "--identity-file", "-",
+		_, err := archivers[0].exec(key, "/warren", "restore", "--from=/state/archive", "--identity-file", "-",
 			"--queue=orders", "--into=restored")
 		return err
 	})
-	if got := nodes[0].warren(t, "get", "restored"); !strings.Contains(got, "archived") {
+	if got := nodes[0].warren("get", "restored"); !strings.Contains(got, "archived") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -3,29 +3,17 @@
 package deploy
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
-	"time"
-
-	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
-const (
-	repository = "../../../.."
-
-	// patience limits every wait.
-	patience = 2 * time.Minute
-
-	// scratchVariable names the directory for temporary files. It is set only in the isolated process.
-	scratchVariable = "DEPLOY_TEST_SCRATCH"
-)
+// scratchVariable names the directory for temporary files. It is set only in the isolated process.
+const scratchVariable = "DEPLOY_TEST_SCRATCH"
 
 var scratch = os.Getenv(scratchVariable)
 
@@ -55,8 +43,7 @@ func isolate() error {
 	defer os.RemoveAll(dir)
 	// The shell is process 1, and reaps the container engine's orphans.
 	cmd := exec.Command("bash", append([]string{"-c", `"$0" "$@"; exit`}, os.Args...)...)
-	cmd.Env = append(os.Environ(), scratchVariable+"="+dir, "TMPDIR="+dir, "HOME="+dir,
-		"KUBECONFIG="+filepath.Join(dir, "kubeconfig"))
+	cmd.Env = append(os.Environ(), scratchVariable+"="+dir, "TMPDIR="+dir, "HOME="+dir)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL,
 		Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
@@ -71,7 +58,8 @@ func runIsolated(m *testing.M) error {
 		return fmt.Errorf("mount /proc: %w", err)
 	}
 	syscall.Umask(0o022)
-	if err := errors.Join(createBridge(), isolateEngine()); err != nil {
+	_, err := output(exec.Command("ip", "link", "set", "lo", "up"))
+	if err := errors.Join(err, isolateEngine()); err != nil {
 		return err
 	}
 	if m.Run() != 0 {
@@ -80,39 +68,13 @@ func runIsolated(m *testing.M) error {
 	return nil
 }
 
-// output runs a command and returns its standard output. The error includes its standard error.
-func output(cmd *exec.Cmd) (string, error) {
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if err := cmd.Run(); err != nil {
-		return stdout.String(), fmt.Errorf("%s: %w\n%s%s", strings.Join(cmd.Args, " "), err, &stdout, &stderr)
+func startDaemon(program string, args ...string) error {
+	log, err := os.Create(filepath.Join(scratch, program+".log"))
+	if err != nil {
+		return err
 	}
-	return stdout.String(), nil
-}
-
-func run(t *testing.T, program string, args ...string) string {
-	t.Helper()
-	out, err := output(exec.Command(program, args...))
-	check(t, err)
-	return out
-}
-
-var check = proctest.Must
-
-func wantError(t *testing.T, err error, text string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), text) {
-		t.Fatalf("got %v, want an error with %q", err, text)
-	}
-}
-
-var (
-	poller     = proctest.Poller{Timeout: patience, Interval: 200 * time.Millisecond}
-	eventually = poller.Eventually
-)
-
-// tail returns the end of a log file.
-func tail(path string) string {
-	text, _ := os.ReadFile(path)
-	return string(text[max(0, len(text)-4000):])
+	defer log.Close()
+	cmd := exec.Command(program, args...)
+	cmd.Stdout, cmd.Stderr = log, log
+	return cmd.Start()
 }

@@ -5,7 +5,6 @@ package deploy
 import (
 	"encoding/base64"
 	"fmt"
-	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -54,25 +53,6 @@ func TestSecretSettingsAreNotInThePod(t *testing.T) {
 		"mountPath: /etc/warren/ldap-bind,", `secretName: "directory"`, `{key: "key", path: password}`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("with ldap.existingSecret, the output lacks %s", want)
-		}
-	}
-}
-
-func TestServicePublishesChosenPorts(t *testing.T) {
-	t.Parallel()
-	r := newRelease(t, "warren", "ports")
-	r.helm(append(valuesFile(t, `{service: {type: LoadBalancer, externalTrafficPolicy: Local, ports: [amqp]},
-  ldap: {existingSecret: directory}, settings: {token: a}}`), quick...)...)
-	for name, want := range map[string]string{"warren": "{Local [{5672}]}", "warren-headless": "{15672}"} {
-		var service struct {
-			Spec struct {
-				ExternalTrafficPolicy string
-				Ports                 []struct{ Port int }
-			}
-		}
-		check(t, request(http.MethodGet, "/api/v1/namespaces/ports/services/"+name, nil, &service))
-		if got := fmt.Sprint(service.Spec); !strings.Contains(got, want) {
-			t.Errorf("%s is %s, want %s", name, got, want)
 		}
 	}
 }
