@@ -89,6 +89,9 @@ func TestClusterJudgesEachMemberByItsOwnFigures(t *testing.T) {
 	verify(t, find(t, results, "older", Clock), Skipped, "release")
 	verify(t, find(t, results, "silent", Fsync), Skipped, "in time")
 	verify(t, find(t, results, "stopped", Peers), Fail, "does not answer")
+	if remedy := find(t, results, "stopped", Peers).Remedy; !strings.Contains(remedy, "warren cluster remove stopped") {
+		t.Errorf("the remedy %q does not name the removal", remedy)
+	}
 
 	c.Status.Leader, c.DiagnosticsErr = "", errors.New("refused")
 	results = c.Check(now)

@@ -80,14 +80,8 @@ func quorumWithout(self string, status native.ClusterStatus, target uint64) (q q
 		switch {
 		case m.ID == self:
 			q.selfVotes = true
-		case m.State == native.StateUnreachable:
-			q.problems = append(q.problems, m.ID+" is unreachable")
-		case m.DiskStall != "":
-			q.problems = append(q.problems, m.ID+" has a stalled disk")
-		case m.LeftBehind():
-			q.problems = append(q.problems, m.ID+" has a full disk")
-		case m.Quarantine != "":
-			q.problems = append(q.problems, m.ID+" is quarantined")
+		case m.Unavailable() != "":
+			q.problems = append(q.problems, m.ID+" "+m.Unavailable())
 		case m.StateHashIndex < target:
 			q.behind = append(q.behind, fmt.Sprintf("%s has applied entry %d of %d", m.ID, m.StateHashIndex, target))
 		default:

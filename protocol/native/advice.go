@@ -115,7 +115,8 @@ func (s *ClusterStatus) Advice() string {
 		return "publishing is blocked: " + strings.Join(alarms, "; ")
 	case len(missing) > 0:
 		return fmt.Sprintf("%s is the leader, but there is no answer from %s: start the stopped nodes, or "+
-			"restore network connectivity to them; if a node is running, its log says why it takes no part", s.Leader, names)
+			"restore network connectivity to them; if a node is running, its log says why it takes no part; "+
+			"if it is gone for good, remove it with warren cluster remove", s.Leader, names)
 	case len(storage) > 0:
 		return strings.Join(storage, "; ")
 	case len(behind) > 0:

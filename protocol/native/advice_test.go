@@ -35,6 +35,7 @@ func TestAdvice(t *testing.T) {
 		"former member":     {"", []MemberStatus{former, gone2, gone3}, "move its data directory aside"},
 		"election":          {"", []MemberStatus{follower, n2, gone3}, "wait a few seconds for an election"},
 		"one is missing":    {"n1", []MemberStatus{n1, n2, gone3}, "n1 is the leader, but there is no answer from n3: start"},
+		"one is gone":       {"n1", []MemberStatus{n1, n2, gone3}, "warren cluster remove"},
 		"disk":              {"n1", []MemberStatus{n1, gone2, full}, "blocked: node 'n3': low on disk (7 MiB free)"},
 		"storage":           {"n1", []MemberStatus{n1, n2, cramped}, "node 'n3': needs space"},
 		"one is far behind": {"n1", []MemberStatus{n1, n2, late}, "wait for n3 to catch up"},

@@ -63,6 +63,22 @@ type MemberStatus struct {
 // LeftBehind reports whether the member's disk is full and the majority continues without it.
 func (m *MemberStatus) LeftBehind() bool { return m.Short != "" && m.Alarm == "" }
 
+// Unavailable returns why the member cannot help to form a majority, such as "is unreachable", or ""
+// if it can once it has caught up.
+func (m *MemberStatus) Unavailable() string {
+	switch {
+	case m.State == StateUnreachable:
+		return "is unreachable"
+	case m.DiskStall != "":
+		return "has a stalled disk"
+	case m.LeftBehind():
+		return "has a full disk"
+	case m.Quarantine != "":
+		return "is quarantined"
+	}
+	return ""
+}
+
 func (m *MemberStatus) fields(c *codec) {
 	outer, ok := c.beginNested(23)
 	if !ok {

@@ -158,9 +158,12 @@ readinessProbe:
   periodSeconds: 5
   timeoutSeconds: 4
   failureThreshold: 4
-# How long a deleted pod keeps serving while the service stops sending it new connections. Ignored
-# before Kubernetes 1.30.
+# How long a deleted pod keeps serving while the service stops sending it new connections. Pods that
+# are deleted together also need this time to notice each other.
 preStopSeconds: 5
+# How much longer a deleted pod keeps running if the majority needs it. 0 turns that off, and before
+# Kubernetes 1.30 also preStopSeconds.
+quorumWaitSeconds: 600
 # The time to stop after that. Must exceed the setting close-within.
 terminationGracePeriodSeconds: 30
 

@@ -73,21 +73,23 @@ func TestMemoryFollowsResources(t *testing.T) {
 }
 
 func TestOptionalFields(t *testing.T) {
-	const sleep = "preStop: sleep: {seconds: 5}"
+	const sleep, guard = "preStop: sleep: {seconds: 5}", "prepare-stop, --delay=5s, --max-wait=600s]"
 	for _, c := range []struct {
 		flags  string
 		want   []string
 		absent string
 	}{
-		{"--kube-version=1.30.2-eks-1", []string{sleep, "GracePeriodSeconds: 35"}, "configMap:"},
-		{"--kube-version=1.29.9", []string{"GracePeriodSeconds: 30"}, "preStop"},
-		{"--set=preStopSeconds=0", []string{"GracePeriodSeconds: 30"}, "preStop"},
+		{"--kube-version=1.29.9", []string{guard, "GracePeriodSeconds: 635"}, "sleep:"},
+		{"--kube-version=1.30.2-eks-1 --set=quorumWaitSeconds=0", []string{sleep, "GracePeriodSeconds: 35"}, "configMap:"},
+		{"--kube-version=1.29.9 --set=quorumWaitSeconds=0", []string{"GracePeriodSeconds: 30"}, "preStop"},
+		{"--set=preStopSeconds=0,quorumWaitSeconds=0", []string{"GracePeriodSeconds: 30"}, "preStop"},
 		// helm upgrade --reuse-values leaves values unset that the installed chart lacked.
-		{"--set=preStopSeconds=null,clusterTLS.caKey=null", []string{`"ca.crt", path: cluster-ca.pem`}, "preStop"},
+		{"--set=preStopSeconds=null,quorumWaitSeconds=null,clusterTLS.caKey=null",
+			[]string{`"ca.crt", path: cluster-ca.pem`, "--delay=0s, --max-wait=600s", "GracePeriodSeconds: 630"}, "sleep:"},
 		{"--set=tls.caConfigMap=a,tls.caKey=a.pem,clusterTLS.caConfigMap=b,clusterTLS.caKey=b.pem,serviceMonitor.enabled=true",
 			[]string{`ca: configMap: {name: "a", key: "a.pem"}`, "/etc/warren/tls-ca/a.pem", `"b" items: - {key: "b.pem"`}, "ca.crt"},
 	} {
-		out, err := template("--values=testdata/existing.yaml", c.flags)
+		out, err := template(append(strings.Fields(c.flags), "--values=testdata/existing.yaml")...)
 		check(t, err)
 		out = strings.Join(strings.Fields(out), " ")
 		if strings.Contains(out, c.absent) || slices.ContainsFunc(c.want, func(s string) bool { return !strings.Contains(out, s) }) {

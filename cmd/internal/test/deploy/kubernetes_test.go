@@ -95,11 +95,18 @@ func TestScaling(t *testing.T) {
 	r.helm("--set", "replicaCount=5")
 	expect(5)
 
-	r.helm("--set", "replicaCount=3")
-	r.rollOut()
-	remove("warren-4")
-	remove("warren-3")
+	notes := r.helm("--set", "replicaCount=3")
+	nodes, _ = r.rollOut()
+	t.Log("an evicted pod stays until the stopped members are removed, as the notes describe")
+	eventually(t, nodes[2].evict)
+	nodes[2].expectToStay(app)
+	_, removal, _ := strings.Cut(notes, "until you remove them:\n")
+	removal, _, _ = strings.Cut(removal, "\n\n")
+	run(t, "sh", "-ec", removal)
 	expect(3)
+	if claims := r.kubectl("get", "pvc", "--output=name"); strings.Count(claims, "\n") != 3 {
+		t.Errorf("want three claims after the commands\n%s\ngot\n%s", removal, claims)
+	}
 
 	wantError(t, r.tryHelm("--set", "replicaCount=1"), "leaves no majority")
 	remove("warren-2", "--force")

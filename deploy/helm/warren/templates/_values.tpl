@@ -69,6 +69,12 @@ auto
 {{- end }}
 {{- end }}
 
+{{/* replicaCount before this upgrade, or 0. */}}
+{{- define "warren.installedReplicas" -}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-members" (include "warren.fullname" .)) }}
+{{- dig "data" "WARREN_BOOTSTRAP_EXPECT" "0" $installed }}
+{{- end }}
+
 {{/* Fails on combinations of values that the schema cannot explain. */}}
 {{- define "warren.validate" -}}
 {{- $password := include "warren.password" . }}
@@ -101,8 +107,7 @@ auto
 {{- fail (printf "podLabels must not set %s, which selects the pods" $label) }}
 {{- end }}
 {{- end }}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-members" (include "warren.fullname" .)) }}
-{{- $before := dig "data" "WARREN_BOOTSTRAP_EXPECT" "0" $installed | int }}
+{{- $before := include "warren.installedReplicas" . | int }}
 {{- $after := int .Values.replicaCount }}
 {{- if and (le (mul $after 2) $before) (not .Values.allowMajorityLoss) }}
 {{- fail (printf "going from %d to %d replicas leaves no majority; remove the other members first with \"warren cluster remove --force\", then set allowMajorityLoss=true" $before $after) }}

@@ -1,6 +1,8 @@
 {{- include "warren.validate" . }}
 {{- $name := include "warren.fullname" . }}
-{{- $preStop := semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version | ternary (int .Values.preStopSeconds) 0 }}
+{{- /* helm upgrade --reuse-values leaves quorumWaitSeconds unset if the installed chart lacked it. */}}
+{{- $quorumWait := kindIs "invalid" .Values.quorumWaitSeconds | ternary 600 .Values.quorumWaitSeconds | int }}
+{{- $preStop := or (gt $quorumWait 0) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) | ternary (int .Values.preStopSeconds) 0 }}
 {{- $caDirectory := empty .Values.tls.caConfigMap | ternary "/etc/warren/tls" "/etc/warren/tls-ca" }}
 {{- $definitions := include "warren.definitionsSecret" . -}}
 apiVersion: apps/v1
@@ -32,7 +34,7 @@ spec:
         {{- with .Values.podAnnotations }}{{ include "warren.textMap" . | nindent 8 }}{{ end }}
     spec:
       {{- include "warren.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: {{ add $preStop .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ add $preStop $quorumWait .Values.terminationGracePeriodSeconds }}
       affinity: {{- include "warren.affinity" . | nindent 8 }}
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{- toYaml . | nindent 8 }}
@@ -41,7 +43,12 @@ spec:
         - name: warren
           {{- include "warren.container" . | nindent 10 }}
           args: [serve]
-          {{- if $preStop }}
+          {{- if $quorumWait }}
+          lifecycle:
+            preStop:
+              exec:
+                command: [/warren, cluster, prepare-stop, --delay={{ $preStop }}s, --max-wait={{ $quorumWait }}s]
+          {{- else if $preStop }}
           lifecycle:
             preStop:
               sleep: {seconds: {{ $preStop }}}

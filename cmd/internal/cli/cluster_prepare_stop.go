@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/cmd/internal/host/config"
+	"github.com/warrenmq/warren/cmd/internal/host/stopguard"
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+type clusterPrepareStop struct {
+	HTTP         string        `name:"http" env:"WARREN_HTTP_ADDR" default:"127.0.0.1:15672" placeholder:"HOST:PORT" help:"HTTP address of the node on this host. The default follows WARREN_BIND."`
+	Delay        time.Duration `default:"5s" help:"Least time to wait. It must be long enough for another node to finish stopping."`
+	MaxWait      time.Duration `default:"10m" help:"How long to wait for the other nodes after --delay, before the command fails."`
+	Port         uint16        `default:"5691" help:"Port on which this command tells the same command on other hosts that the node is about to stop."`
+	User         string        `env:"WARREN_USER" help:"User to log in as, if the cluster's status needs a login."`
+	PasswordFile string        `env:"WARREN_PASSWORD_FILE" placeholder:"FILE" help:"File with that user's password."`
+	connectTLS
+}
+
+// Run waits until the node may stop. It reads the status without a login if it can, because a new
+// password may be the reason for the restart.
+func (p *clusterPrepareStop) Run(ctx context.Context, command *kong.Context, std Streams) (err error) {
+	if !config.IsGiven(command, "http") {
+		p.HTTP = config.OnBoundHost(p.HTTP)
+	}
+	if p.Delay < 0 || p.MaxWait < 0 {
+		return usageErrorf("--delay and --max-wait must not be negative")
+	}
+	if err := checkHTTPAddress(p.HTTP); err != nil {
+		return err
+	}
+	node := nodeClient{address: dialAddress(p.HTTP), fallback: credentials{user: p.User}}
+	if node.login.tls, err = p.tlsConfig(); err != nil {
+		return err
+	}
+	if p.PasswordFile != "" {
+		if node.fallback.password, err = readSecretFile("--password-file", p.PasswordFile); err != nil {
+			return err
+		}
+	}
+	port := strconv.Itoa(int(p.Port))
+	if listener, err := net.Listen("tcp", ":"+port); err != nil {
+		warn(std.Err, "other nodes cannot see that this one is about to stop: "+err.Error())
+	} else {
+		defer stopguard.Announce(listener)()
+	}
+	return stopguard.Guard{
+		Status: func(ctx context.Context) (status native.ClusterStatus, err error) {
+			ctx, cancel := context.WithTimeout(ctx, statusQueryTimeout)
+			defer cancel()
+			err = node.get(ctx, "/v1/cluster", &status)
+			return status, err
+		},
+		IsStopping: func(ctx context.Context, m native.MemberStatus) bool {
+			// The gossip address needs no DNS, from which helm uninstall removes the pods.
+			host, _, _ := net.SplitHostPort(m.Gossip)
+			return stopguard.Probe(ctx, net.JoinHostPort(host, port))
+		},
+		Report: func(reason string) { _ = printLine(std.Err, "waiting: %s", reason) },
+		Delay:  p.Delay, MaxWait: p.MaxWait,
+	}.Wait(ctx)
+}

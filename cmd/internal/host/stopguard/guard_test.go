@@ -1,0 +1,213 @@
+package stopguard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+const (
+	delay    = 5 * time.Second
+	maxWait  = 10 * time.Minute
+	stopTime = 2 * time.Second // from the end of a guard until its node is unreachable
+)
+
+// A cluster has a leader while a majority of its members runs.
+type cluster struct {
+	mu       sync.Mutex
+	members  []native.MemberStatus
+	guarded  map[string]bool
+	electing bool
+	err      error
+}
+
+func newCluster(size int, down ...int) *cluster {
+	c := &cluster{guarded: map[string]bool{}}
+	for i := range size {
+		c.members = append(c.members, native.MemberStatus{ID: fmt.Sprint("n", i), State: native.StateFollower, StateHashIndex: 100})
+	}
+	for _, i := range down {
+		c.members[i].State = native.StateUnreachable
+	}
+	return c
+}
+
+func (c *cluster) change(do func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	do()
+}
+
+func (c *cluster) status(self string) (native.ClusterStatus, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, running := native.ClusterStatus{NodeID: self}, 0
+	for _, m := range c.members {
+		s.Members = append(s.Members, m)
+		if m.State != native.StateUnreachable {
+			running++
+		}
+	}
+	if running > len(c.members)/2 && !c.electing {
+		s.Leader = "a leader"
+	}
+	return s, c.err
+}
+
+// stop runs the guard of member i, and then stops the member. It returns how long the guard took.
+func (c *cluster) stop(ctx context.Context, i int) (time.Duration, error) {
+	id, began := fmt.Sprint("n", i), time.Now()
+	c.change(func() { c.guarded[id] = true })
+	err := Guard{
+		Status: func(context.Context) (native.ClusterStatus, error) { return c.status(id) },
+		IsStopping: func(_ context.Context, m native.MemberStatus) (guarded bool) {
+			c.change(func() { guarded = c.guarded[m.ID] })
+			return guarded
+		},
+		Report: func(string) {}, Delay: delay, MaxWait: maxWait,
+	}.Wait(ctx)
+	took := time.Since(began)
+	c.change(func() { c.guarded[id] = false })
+	poll.Sleep(ctx, stopTime)
+	c.change(func() { c.members[i].State = native.StateUnreachable })
+	return took, err
+}
+
+func TestOneGuard(t *testing.T) {
+	const gaveUp = delay + maxWait
+	for name, c := range map[string]struct {
+		cluster *cluster
+		change  func(*cluster)
+		took    time.Duration
+		err     string
+	}{
+		"healthy":            {cluster: newCluster(3), took: delay},
+		"one of five down":   {cluster: newCluster(5, 1), took: delay},
+		"one voter":          {cluster: newCluster(1), took: delay},
+		"two voters":         {cluster: newCluster(2), took: delay},
+		"the last node":      {cluster: newCluster(3, 1, 2), took: delay},
+		"no leader":          {cluster: newCluster(5, 1, 2, 3), took: electionTime},
+		"one of three down":  {cluster: newCluster(3, 1), took: gaveUp, err: "n1 is unreachable"},
+		"two of five down":   {cluster: newCluster(5, 3, 4), took: gaveUp, err: "n3 is unreachable, n4 is unreachable"},
+		"a follower lags":    {newCluster(3), func(c *cluster) { c.members[1].StateHashIndex = 7 }, gaveUp, "n1 is catching up"},
+		"a stalled disk":     {newCluster(3), func(c *cluster) { c.members[2].DiskStall = "fsync" }, gaveUp, "n2 has a stalled disk"},
+		"not a voter":        {newCluster(4, 1), func(c *cluster) { c.members[0].State = native.StateNonvoter }, delay, ""},
+		"a nonvoter is idle": {newCluster(4, 1), func(c *cluster) { c.members[3].State = native.StateNonvoter }, gaveUp, "n1 is"},
+		"no answer":          {newCluster(3), func(c *cluster) { c.err = errors.New("refused") }, electionTime, "refused"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				if c.change != nil {
+					c.change(c.cluster)
+				}
+				took, err := c.cluster.stop(t.Context(), 0)
+				if took != c.took {
+					t.Errorf("the guard took %v, want %v", took, c.took)
+				}
+				if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
+					t.Errorf("got the error %v, want %q", err, c.err)
+				}
+			})
+		})
+	}
+}
+
+func TestGuardOutlastsAnElectionAndEndsWhenTheMemberReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(3, 1)
+		time.AfterFunc(time.Minute, func() { c.change(func() { c.electing = true }) })
+		time.AfterFunc(time.Minute+electionTime/2, func() { c.change(func() { c.electing = false }) })
+		time.AfterFunc(2*time.Minute, func() { c.change(func() { c.members[1].State = native.StateFollower }) })
+		if took, err := c.stop(t.Context(), 0); err != nil || took < 2*time.Minute || took > 2*time.Minute+pollInterval {
+			t.Errorf("the guard returned %v after %v, want nil after two minutes", err, took)
+		}
+	})
+}
+
+func TestFollowersMayTrailABusyLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		g := Guard{Delay: delay, MaxWait: catchUpTime + pollInterval, Report: func(string) {},
+			IsStopping: func(context.Context, native.MemberStatus) bool { return false },
+			Status: func(context.Context) (native.ClusterStatus, error) {
+				s, err := newCluster(3).status("n0")
+				for i := range s.Members { // by one and by two seconds
+					s.Members[i].StateHashIndex = uint64(time.Since(began).Milliseconds() + int64(2-i)*1000)
+				}
+				return s, err
+			}}
+		if err := g.Wait(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// stopInTurn starts the members' guards at an interval, and returns how many gave up.
+func stopInTurn(t *testing.T, c *cluster, interval time.Duration, members ...int) (gaveUp int) {
+	var guards sync.WaitGroup
+	for _, i := range members {
+		guards.Go(func() {
+			if _, err := c.stop(t.Context(), i); err != nil {
+				c.change(func() { gaveUp++ })
+			}
+		})
+		poll.Sleep(t.Context(), interval)
+	}
+	guards.Wait()
+	return gaveUp
+}
+
+func TestGuardsThatOverlap(t *testing.T) {
+	for name, c := range map[string]struct {
+		size       int
+		down, stop []int
+		wait       int // the number of guards that must not pass
+	}{
+		"two of three":             {size: 3, stop: []int{0, 1}, wait: 1},
+		"two of three, descending": {size: 3, stop: []int{1, 0}, wait: 1},
+		"two of five":              {size: 5, stop: []int{4, 3}},
+		"two of five, one down":    {size: 5, down: []int{0}, stop: []int{4, 3}, wait: 1},
+		"three of five":            {size: 5, stop: []int{2, 4, 3}, wait: 1},
+		"all three":                {size: 3, stop: []int{0, 1, 2}},
+		"all five":                 {size: 5, stop: []int{4, 3, 2, 1, 0}},
+		"all that run":             {size: 3, down: []int{0}, stop: []int{1, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for interval := time.Duration(0); interval < 2*delay; interval += 700 * time.Millisecond {
+				synctest.Test(t, func(t *testing.T) {
+					if got := stopInTurn(t, newCluster(c.size, c.down...), interval, c.stop...); got != c.wait {
+						t.Errorf("with %v between the guards, %d waited to the end, want %d", interval, got, c.wait)
+					}
+				})
+			}
+		})
+	}
+}
+
+func TestProbeFindsOnlyAGuard(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := listener.Addr().String()
+	if Probe(t.Context(), address) {
+		t.Error("a silent listener was taken for a guard")
+	}
+	defer Announce(listener)()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for !Probe(ctx, address) { // a probe may time out on a busy machine
+		if ctx.Err() != nil {
+			t.Fatal("the guard was not found")
+		}
+	}
+}
