@@ -23,6 +23,7 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 			return l, nil
 		}
 		failed.keepRefusals(previous)
+		failed.keepDialErrors(previous)
 		previous = failed
 		final := c.finalError(failed, last)
 		var minPause time.Duration

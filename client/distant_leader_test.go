@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -75,4 +77,30 @@ func TestReconnectionWaitsForABusyLeader(t *testing.T) {
 			t.Errorf("the leader is %q after %d handshakes, want node 0 after one", leader, n)
 		}
 	})
+}
+
+// Through a port forward to a follower, the leader's advertised name may not resolve.
+func TestErrorSaysWhyTheLeaderCannotBeReached(t *testing.T) {
+	for _, lookup := range []time.Duration{0, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			f := startFake(t, 0)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			_, err := Dial(ctx, []string{"1"}, WithDialer(func(ctx context.Context, node string) (net.Conn, error) {
+				if node == "1" {
+					return f.pipe(ctx, node)
+				}
+				select {
+				case <-time.After(lookup):
+					return nil, &net.DNSError{Err: "no such host", Name: node}
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				}
+			}))
+			const want = "the leader is 0, which cannot be reached from here: dial 0: lookup 0: no such host"
+			if !errors.Is(err, ErrNoLeader) || !strings.Contains(err.Error(), want) {
+				t.Errorf("with a lookup of %v, got %v, want %q", lookup, err, want)
+			}
+		})
+	}
 }

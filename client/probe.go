@@ -2,6 +2,8 @@ package client
 
 import (
 	"errors"
+	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -51,12 +53,21 @@ func (p failedProbe) rank() int {
 	return 2
 }
 
-// cause returns the most informative error, and the latest among equals.
+// cause returns the most informative error, and the latest among equals. If that only names the
+// leader, it adds why the leader failed.
 func (all failedProbes) cause() error {
 	var best failedProbe
 	for _, p := range all {
 		if best.err == nil || p.rank() >= best.rank() {
 			best = p
+		}
+	}
+	if f, ok := errors.AsType[*notLeaderError](best.err); ok && f.reason == "" {
+		for _, p := range all {
+			if p.addr == f.leader && !has[*notLeaderError](p.err) {
+				// The leader's error is not wrapped, because it must not end the search.
+				return fmt.Errorf("%w, which cannot be reached from here: %v", best.err, p.err)
+			}
 		}
 	}
 	return best.err
@@ -139,6 +150,18 @@ func (all failedProbes) keepRefusals(previous failedProbes) {
 		}
 		for _, earlier := range previous {
 			if earlier.addr == p.addr && errors.Is(earlier.err, ErrAccessRefused) {
+				all[i].err = earlier.err
+			}
+		}
+	}
+}
+
+// keepDialErrors replaces the result of each unfinished attempt with the reason that its address could
+// not be reached in the previous round, if any. A lookup or a dial may take longer than a round.
+func (all failedProbes) keepDialErrors(previous failedProbes) {
+	for i, p := range all {
+		for _, earlier := range previous {
+			if p.cancelled && earlier.addr == p.addr && has[net.Error](earlier.err) {
 				all[i].err = earlier.err
 			}
 		}

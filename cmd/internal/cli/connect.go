@@ -220,6 +220,9 @@ func (t *target) explain(err error) error {
 		return nil
 	case errors.Is(err, context.DeadlineExceeded) && strings.Contains(lastDialError(err), "LDAP directory is unavailable"):
 		return fmt.Errorf("could not log in within %v%s", t.Timeout, lastDialError(err))
+	case errors.Is(err, context.DeadlineExceeded) && strings.Contains(lastDialError(err), "cannot be reached from here"):
+		return fmt.Errorf("%w was found within %v through %s%s; if the leader is running, give --servers an address "+
+			"that leads to it, such as a port forward", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastDialError(err))
 	case errors.Is(err, client.ErrNoLeader) && errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastDialError(err))
 	case errors.Is(err, client.ErrNotAllowed) && strings.Contains(err.Error(), "vhost "+t.Vhost+" not found"):
