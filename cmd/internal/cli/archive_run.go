@@ -34,6 +34,7 @@ type runArchiver struct {
 	ChainEvery   time.Duration `default:"10m" help:"Least time between two bases that each begin a new chain after a gap."`
 	SpoolBytes   int64         `type:"size" default:"4GiB" help:"Most log to keep in --state-dir while the store is slow or unavailable."`
 	MetricsAddr  string        `nonempty:"" placeholder:"HOST:PORT" help:"Address on which to serve Prometheus metrics at /metrics, and readiness at /healthz/ready (default: none)."`
+	LogFormat    string        `env:"WARREN_LOG_FORMAT" values:"text,json" default:"text" help:"Log format: text, or json, which omits the progress of a base."`
 	s3Flags
 	sseFlags
 }
@@ -48,6 +49,8 @@ func (c *runArchiver) check() error {
 		return usageErrorf("--log-every and --keep must not be negative")
 	case c.SpoolBytes < 1<<20:
 		return usageErrorf("--spool-bytes must be at least 1MiB")
+	case !c.logsJSON() && c.LogFormat != "" && !strings.EqualFold(c.LogFormat, "text"):
+		return usageErrorf("--log-format must be text or json")
 	case c.To == standardStream:
 		return usageErrorf("--to must be a directory or s3://BUCKET/PREFIX")
 	}
@@ -60,12 +63,17 @@ func (c *runArchiver) check() error {
 	return c.checkTimeout()
 }
 
+func (c *runArchiver) logsJSON() bool { return strings.EqualFold(c.LogFormat, "json") }
+
 // Run archives until it is interrupted.
 func (c *runArchiver) Run(ctx context.Context, command *kong.Context, std Streams) (err error) {
 	std.Err = &logWriter{to: std.Err}
 	config := archive.Config{Cluster: &archivedCluster{target: &c.adminTarget, rate: c.Rate}, StateDir: c.StateDir,
 		Logger: c.logger(std), Progress: progressOn(c.messages(std)),
 		BaseEvery: c.BaseEvery, LogEvery: c.LogEvery, ChainEvery: c.ChainEvery, Keep: c.Keep, SpoolBytes: c.SpoolBytes}
+	if c.logsJSON() {
+		config.Logger, config.Progress = slog.New(slog.NewJSONHandler(std.Err, c.logOptions())), nil
+	}
 	if err = c.checkScope(command); err != nil {
 		return err
 	}
@@ -124,11 +132,14 @@ func serveMetricsAt(address string, metrics http.Handler) (stop func(), err erro
 
 // logger returns the log of a command that runs until it is stopped. --quiet leaves its warnings.
 func (t *backupTarget) logger(std Streams) *slog.Logger {
-	level := slog.LevelInfo
+	return slog.New(slog.NewTextHandler(std.Err, t.logOptions()))
+}
+
+func (t *backupTarget) logOptions() *slog.HandlerOptions {
 	if t.Quiet {
-		level = slog.LevelWarn
+		return &slog.HandlerOptions{Level: slog.LevelWarn}
 	}
-	return slog.New(slog.NewTextHandler(std.Err, &slog.HandlerOptions{Level: level}))
+	return nil
 }
 
 // archivedCluster implements archive.Cluster.

@@ -193,6 +193,7 @@ func TestArchiveUsageErrors(t *testing.T) {
 		run + "a": "--no-encryption",
 		run + "a --encrypt-to AGE-SECRET-KEY-1HIDDEN":       "public key",
 		run + "a --no-encryption --base-every 0":            "at least 1s",
+		run + "a --no-encryption --log-format xml":          "text or json",
 		run + "s3:/a --no-encryption":                       "s3://BUCKET",
 		restore + " --standby --promote-file no/dir":        "--promote-file",
 		run + "gs://a --no-encryption":                      "s3://BUCKET",

@@ -133,8 +133,13 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 			optional += "; " + port.name + " " + port.address
 		}
 	}
-	fmt.Fprintf(std.Out, "warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s\n", server.Version(),
+	line := fmt.Sprintf("warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s", server.Version(),
 		node.NativeAddr(), cmp.Or(node.AMQPAddr(), "none"), cmp.Or(node.HTTPAddr(), "none"), s.RaftAddr, s.GossipAddr, s.DataDir, optional)
+	if s.LogFormat == "json" { // at every log level, since scripts wait for this line
+		slog.New(slog.NewJSONHandler(std.Out, nil)).Info(line)
+	} else {
+		fmt.Fprintln(std.Out, line)
+	}
 	fmt.Fprint(std.Out, s.Hints(node.NativeAddr(), node.AMQPAddr(), node.AMQPSAddr(), node.HTTPAddr()))
 	return node, nil
 }

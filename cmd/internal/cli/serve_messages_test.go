@@ -1,10 +1,15 @@
 package cli
 
 import (
+	"bufio"
+	"context"
+	"encoding/json"
 	"os"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 func TestLogOfAFirstStartAndAStop(t *testing.T) {
@@ -27,5 +32,42 @@ func TestForeignBindAddressIsBlamed(t *testing.T) {
 	_, failure, status := try("", "serve", "--data-dir", t.TempDir(), "--bind", "192.0.2.1")
 	if status == 0 || !strings.Contains(failure, "--bind: cannot listen on 192.0.2.1") || strings.Contains(failure, "-addr") {
 		t.Errorf("status %d: %s", status, failure)
+	}
+}
+
+// firstLines runs a command until it has written a line that contains last, and returns its output.
+func firstLines(t *testing.T, last string, args ...string) (lines []string) {
+	t.Helper()
+	exe, err := os.Executable()
+	must(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	cmd := exec.CommandContext(ctx, exe, args...)
+	cmd.Env = append(os.Environ(), asProgram+"=1", "WARREN_LOG_FORMAT=json")
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	cmd.Stderr = cmd.Stdout
+	must(t, cmd.Start())
+	defer func() { cancel(); _ = cmd.Wait() }()
+	for scanner := bufio.NewScanner(out); scanner.Scan(); {
+		if lines = append(lines, scanner.Text()); strings.Contains(scanner.Text(), last) {
+			return lines
+		}
+	}
+	t.Fatalf("no line has %q: %q", last, lines)
+	return nil
+}
+
+func TestJSONLogHasNoPlainLines(t *testing.T) {
+	node := startNode(t, anyPorts(t.TempDir())...)
+	for last, args := range map[string][]string{
+		"listens: native": append([]string{"serve"}, anyPorts(t.TempDir())...),
+		"stored a base": {"archive", "run", "--servers", node.native, "--to", t.TempDir(), "--state-dir", t.TempDir(),
+			"--no-encryption"},
+	} {
+		for _, line := range firstLines(t, last, args...) {
+			if !json.Valid([]byte(line)) {
+				t.Errorf("warren %s wrote %q", args[0], line)
+			}
+		}
 	}
 }

@@ -111,6 +111,8 @@ func TestArchiveValues(t *testing.T) {
 		{`extraEnv: [{name: ` + retention + `, value: auto}]`, retention, 1},
 		{`settings: {log-store: bolt}`, retention, 0},
 		{`archive: {to: ""}`, retention, 0},
+		{`{}`, `WARREN_LOG_FORMAT, value: "json"`, 1},
+		{`settings: {log-format: text}`, `WARREN_LOG_FORMAT, value: "text"`, 1},
 		{`{}`, "mountPath: /tmp", 2},
 		{`extraVolumeMounts: [{name: own, mountPath: /tmp/}]`, "mountPath: /tmp", 2},
 	} {

@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"crypto/tls"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -234,5 +235,12 @@ func TestArchiverPod(t *testing.T) {
 	})
 	if got := nodes[0].warren("get", "restored"); !strings.Contains(got, "archived") {
 		t.Errorf("got %q", got)
+	}
+	for _, name := range []string{"warren-0", "warren-archive-0"} {
+		for line := range strings.Lines(r.kubectl("logs", name)) {
+			if !json.Valid([]byte(line)) {
+				t.Errorf("the log of %s has a line that is not JSON: %s", name, line)
+			}
+		}
 	}
 }

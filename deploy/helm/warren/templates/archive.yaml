@@ -13,6 +13,10 @@
 {{- range until (int .Values.replicaCount) }}
 {{- $servers = append $servers (printf "%s-%d.%s:5670" $nodes . (include "warren.podDomain" $)) }}
 {{- end }}
+{{- $logFormat := "json" }}
+{{- range $key, $value := .Values.settings }}
+{{- if and $value (eq (lower $key | replace "_" "-") "log-format") }}{{ $logFormat = $value }}{{ end }}
+{{- end }}
 {{- $ownCA := and .Values.tls.enabled .Values.tls.caKey }}
 {{- $pod := include "warren.pod" . | fromYaml }}
 {{- with $archive.serviceAccountName }}{{ $_ := set $pod "serviceAccountName" . }}{{ end }}
@@ -59,6 +63,7 @@ spec:
           {{- end }}
           env:
             - {name: WARREN_SERVERS, value: {{ join "," $servers | quote }}}
+            - {name: WARREN_LOG_FORMAT, value: {{ quote $logFormat }}}
             - {name: WARREN_USER, value: {{ include "warren.username" . | replace "$" "$$" | toJson }}}
             - {name: WARREN_PASSWORD_FILE, value: /etc/warren/login/password}
             {{- if .Values.tls.enabled }}
