@@ -79,7 +79,7 @@ func TestApplyingTemplatesKeepsCredentials(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t, "warren", "gitops")
 	render := func(flags ...string) string {
-		out, err := template(append(flags, "--namespace", r.ns)...)
+		out, err := template(append(flags, "--skip-tests", "--namespace", r.ns)...)
 		check(t, err)
 		return out
 	}

@@ -148,6 +148,7 @@ func TestLongNamesAndExistingSecrets(t *testing.T) {
 		tls: &tls.Config{RootCAs: certPool(file("ca.pem")), ServerName: "mq.example.com"}}
 	app.publish(r.endpoints(name, 5671))
 	app.expectNothingLost(r.endpoints(name, 5671)[0])
+	check(t, r.test())
 
 	app.tls = nil
 	if app.withChannel(nodes[0].Status.PodIP+":5672", func(*amqp.Channel) error { return nil }) == nil {
@@ -166,6 +167,7 @@ func TestUnusualValuesReachTheNode(t *testing.T) {
 	expectQueue(t, nodes[0], `{{ .Release.Name }} $(HOME) "ü"`)
 	app := &application{t: t, user: "$(WARREN_NODE_ID)$$", password: ` p@ss: "$(x)" 'y' \n #ü {{`}
 	app.publish(r.endpoints("warren", 5672))
+	check(t, r.test())
 
 	t.Log("a new password restarts the node")
 	r.helm("--values", "testdata/unusual.yaml", "--set", "auth.password=12345678")
@@ -179,6 +181,41 @@ func expectQueue(t *testing.T, node pod, name string) {
 	if out := node.warren("list", "queues", "--json"); !strings.Contains(out, fmt.Sprintf("%q", name)) {
 		t.Errorf("the definitions did not create the queue %s: %s", name, out)
 	}
+}
+
+func TestHelmTest(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t, "warren", "tested")
+	r.helm("--set", "replicaCount=1,service.ports={amqps}")
+	nodes, _ := r.rollOut()
+	check(t, r.test())
+	if got := nodes[0].warren("get", "warren-helm-test"); !strings.Contains(got, "test") {
+		t.Errorf("got %q, want the test's message", got)
+	}
+
+	t.Log("the test fails if its message is refused")
+	nodes[0].warren("set", "policy", "full", "^warren-helm-test$", "max-length=0", "overflow=reject-publish")
+	wantError(t, r.test(), "Failed")
+}
+
+// These are the steps of docs/operate/kubernetes.md.
+func TestReplacingAVolume(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t, "warren", "volume")
+	r.helm()
+	r.rollOut()
+	app := defaultApplication(r)
+	app.publish(r.endpoints("warren", 5671))
+	volume := func() string { return r.kubectl("get", "pvc", "data-warren-0", "--output=jsonpath={.spec.volumeName}") }
+	lost := volume()
+	r.kubectl("delete", "pvc", "data-warren-0", "--wait=false")
+	r.kubectl("delete", "pod", "warren-0")
+	nodes, _ := r.rollOut()
+	if volume() == lost {
+		t.Error("the pod has its old volume")
+	}
+	expectMembers(t, nodes[0], 3)
+	app.expectNothingLost(nodes[0].Status.PodIP + ":5671")
 }
 
 // These are the steps of docs/operate/kubernetes.md.

@@ -42,6 +42,12 @@ func (r release) helm(flags ...string) string {
 	return out
 }
 
+// test runs helm test.
+func (r release) test() error {
+	_, err := output(exec.Command("helm", "test", r.name, "--namespace", r.ns))
+	return err
+}
+
 // fullName returns the name of the nodes' StatefulSet, which sorts before the archiver's.
 func (r release) fullName() string {
 	r.t.Helper()

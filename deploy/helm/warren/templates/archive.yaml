@@ -17,7 +17,6 @@
 {{- range $key, $value := .Values.settings }}
 {{- if and $value (eq (lower $key | replace "_" "-") "log-format") }}{{ $logFormat = $value }}{{ end }}
 {{- end }}
-{{- $ownCA := and .Values.tls.enabled .Values.tls.caKey }}
 {{- $pod := include "warren.pod" . | fromYaml }}
 {{- with $archive.serviceAccountName }}{{ $_ := set $pod "serviceAccountName" . }}{{ end }}
 {{- $container := set (include "warren.container" . | fromYaml) "resources" ($archive.resources | default dict) }}
@@ -64,14 +63,7 @@ spec:
           env:
             - {name: WARREN_SERVERS, value: {{ join "," $servers | quote }}}
             - {name: WARREN_LOG_FORMAT, value: {{ quote $logFormat }}}
-            - {name: WARREN_USER, value: {{ include "warren.username" . | replace "$" "$$" | toJson }}}
-            - {name: WARREN_PASSWORD_FILE, value: /etc/warren/login/password}
-            {{- if .Values.tls.enabled }}
-            - {name: WARREN_TLS_CA, value: {{ empty $ownCA | ternary "/etc/ssl/certs/ca-certificates.crt" "/etc/warren/login/ca.pem" }}}
-            {{- with .Values.tls.serverName }}
-            - {name: WARREN_TLS_SERVER_NAME, value: {{ quote . }}}
-            {{- end }}
-            {{- end }}
+            {{- include "warren.loginEnv" . | nindent 12 }}
           ports:
             - {name: metrics, containerPort: 15694}
           # A restart does not repair a store, so there is no liveness probe.
@@ -86,20 +78,7 @@ spec:
             {{- with $archive.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - {name: warren-tmp, emptyDir: {}}
-        - name: login
-          projected:
-            defaultMode: 288  # 0440
-            sources:
-              - secret:
-                  name: {{ include "warren.authSecret" . | quote }}
-                  items:
-                    - {key: {{ include "warren.authSecretKey" . | quote }}, path: password}
-              {{- if $ownCA }}
-              - {{ empty .Values.tls.caConfigMap | ternary "secret" "configMap" }}:
-                  name: {{ .Values.tls.caConfigMap | default (include "warren.tlsSecret" .) | quote }}
-                  items:
-                    - {key: {{ quote .Values.tls.caKey }}, path: ca.pem}
-              {{- end }}
+        {{- include "warren.loginVolume" . | nindent 8 }}
         {{- with $archive.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - apiVersion: v1

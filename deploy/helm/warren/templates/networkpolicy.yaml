@@ -18,6 +18,10 @@ spec:
         {{- end }}
       {{- with .Values.networkPolicy.clientsFrom }}
       from: {{- toYaml . | nindent 8 }}
+        - podSelector:
+            matchLabels:
+              {{- include "warren.releaseLabels" $ | nindent 14 }}
+              app.kubernetes.io/component: test
         {{- if ($.Values.archive).to }}
         - podSelector:
             matchLabels:
