@@ -5,12 +5,13 @@
 // itself on a port, and looks for the guards of the other voters:
 //
 //   - A guard does not count on a stopping voter whose ID sorts after its own, so that one goes first.
-//   - If every running voter is stopping, the whole cluster is being stopped, and no guard waits.
+//   - If every running voter is stopping, the whole cluster is being stopped, and all guards soon end.
 package stopguard
 
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -24,8 +25,9 @@ const (
 	// Under load every follower trails the leader. One counts as caught up if it has applied what
 	// any member had applied up to catchUpTime earlier.
 	catchUpTime = 2 * time.Second
-	// electionTime is how long a guard waits while the node knows no leader or does not answer.
-	electionTime = 10 * time.Second
+	// settleTime is how long waiting must seem pointless before a guard ends. An election or a member
+	// that is briefly silent makes it seem so too.
+	settleTime = 10 * time.Second
 )
 
 // A Guard watches one node.
@@ -48,14 +50,14 @@ type Guard struct {
 func (g Guard) Wait(ctx context.Context) error {
 	began := time.Now()
 	v := view{stopping: map[string]bool{}}
-	lastLeader, reported := began, ""
+	lastUseful, reported := began, ""
 	for {
 		status, err := g.Status(ctx)
 		if err == nil {
 			v.update(ctx, status, g.IsStopping)
 		}
-		if err == nil && status.Leader != "" {
-			lastLeader = time.Now()
+		if err == nil && v.waitingHelps() {
+			lastUseful = time.Now()
 		}
 		if waited := time.Since(began) - g.Delay; waited >= 0 {
 			reason := v.reasonToWait()
@@ -63,7 +65,7 @@ func (g Guard) Wait(ctx context.Context) error {
 				reason = err.Error()
 			}
 			switch {
-			case reason == "" || time.Since(lastLeader) >= electionTime:
+			case reason == "" || time.Since(lastUseful) >= settleTime:
 				return err
 			case waited >= g.MaxWait:
 				return fmt.Errorf("gave up after %v: %s", g.MaxWait, reason)
@@ -114,10 +116,17 @@ func (v *view) update(ctx context.Context, status native.ClusterStatus, isStoppi
 	}
 }
 
+// waitingHelps reports whether there is a leader, and another voter that will keep running.
+func (v *view) waitingHelps() bool {
+	return v.status.Leader != "" && slices.ContainsFunc(v.status.Members, func(m native.MemberStatus) bool {
+		return m.ID != v.status.NodeID && m.State != native.StateNonvoter && m.State != native.StateUnreachable && !v.stopping[m.ID]
+	})
+}
+
 // reasonToWait returns "" if the node may stop.
 func (v *view) reasonToWait() string {
 	var problems []string
-	voters, staying, selfVotes := 0, 0, false
+	voters, selfVotes := 0, false
 	for _, m := range v.status.Members {
 		if m.State == native.StateNonvoter {
 			continue
@@ -126,9 +135,6 @@ func (v *view) reasonToWait() string {
 		if m.ID == v.status.NodeID {
 			selfVotes = true
 			continue
-		}
-		if m.State != native.StateUnreachable && !v.stopping[m.ID] {
-			staying++
 		}
 		switch {
 		case m.Unavailable() != "":
@@ -140,7 +146,7 @@ func (v *view) reasonToWait() string {
 		}
 	}
 	switch {
-	case !selfVotes || voters < 3 || staying == 0:
+	case !selfVotes || voters < 3:
 		return ""
 	case v.status.Leader == "":
 		return "no leader is known"

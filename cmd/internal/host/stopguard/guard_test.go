@@ -94,15 +94,15 @@ func TestOneGuard(t *testing.T) {
 		"one of five down":   {cluster: newCluster(5, 1), took: delay},
 		"one voter":          {cluster: newCluster(1), took: delay},
 		"two voters":         {cluster: newCluster(2), took: delay},
-		"the last node":      {cluster: newCluster(3, 1, 2), took: delay},
-		"no leader":          {cluster: newCluster(5, 1, 2, 3), took: electionTime},
+		"the last node":      {cluster: newCluster(3, 1, 2), took: settleTime},
+		"no leader":          {cluster: newCluster(5, 1, 2, 3), took: settleTime},
 		"one of three down":  {cluster: newCluster(3, 1), took: gaveUp, err: "n1 is unreachable"},
 		"two of five down":   {cluster: newCluster(5, 3, 4), took: gaveUp, err: "n3 is unreachable, n4 is unreachable"},
 		"a follower lags":    {newCluster(3), func(c *cluster) { c.members[1].StateHashIndex = 7 }, gaveUp, "n1 is catching up"},
 		"a stalled disk":     {newCluster(3), func(c *cluster) { c.members[2].DiskStall = "fsync" }, gaveUp, "n2 has a stalled disk"},
 		"not a voter":        {newCluster(4, 1), func(c *cluster) { c.members[0].State = native.StateNonvoter }, delay, ""},
 		"a nonvoter is idle": {newCluster(4, 1), func(c *cluster) { c.members[3].State = native.StateNonvoter }, gaveUp, "n1 is"},
-		"no answer":          {newCluster(3), func(c *cluster) { c.err = errors.New("refused") }, electionTime, "refused"},
+		"no answer":          {newCluster(3), func(c *cluster) { c.err = errors.New("refused") }, settleTime, "refused"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -125,10 +125,22 @@ func TestGuardOutlastsAnElectionAndEndsWhenTheMemberReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(3, 1)
 		time.AfterFunc(time.Minute, func() { c.change(func() { c.electing = true }) })
-		time.AfterFunc(time.Minute+electionTime/2, func() { c.change(func() { c.electing = false }) })
+		time.AfterFunc(time.Minute+settleTime/2, func() { c.change(func() { c.electing = false }) })
 		time.AfterFunc(2*time.Minute, func() { c.change(func() { c.members[1].State = native.StateFollower }) })
 		if took, err := c.stop(t.Context(), 0); err != nil || took < 2*time.Minute || took > 2*time.Minute+pollInterval {
 			t.Errorf("the guard returned %v after %v, want nil after two minutes", err, took)
+		}
+	})
+}
+
+// On a busy host, a member may miss a status request. That must not look like the end of the cluster.
+func TestGuardOutlastsABriefSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(3, 1)
+		time.AfterFunc(time.Minute, func() { c.change(func() { c.members[2].State = native.StateUnreachable }) })
+		time.AfterFunc(time.Minute+settleTime/2, func() { c.change(func() { c.members[2].State = native.StateFollower }) })
+		if took, _ := c.stop(t.Context(), 0); took != delay+maxWait {
+			t.Errorf("the guard took %v, want %v", took, delay+maxWait)
 		}
 	})
 }
