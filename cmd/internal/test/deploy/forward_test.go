@@ -4,11 +4,11 @@ package deploy
 
 import (
 	"bufio"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 )
 
@@ -38,26 +38,25 @@ func TestCommandLineThroughAPortForward(t *testing.T) {
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "WARREN_USER=warren", "WARREN_PASSWORD="+password)
 		return output(cmd)
 	}
-	var leader, follower string
-	for _, m := range expectMembers(t, nodes[0], 3).Members {
-		if m.State == "leader" {
-			leader = m.ID
-		} else {
-			follower = m.ID
-		}
+	expect := func(want *regexp.Regexp, args ...string) {
+		t.Helper()
+		eventually(t, func() error {
+			if err := nodes[0].lead(); err != nil {
+				return err
+			}
+			out, err := outside(args...)
+			if got := fmt.Sprint(out, err); !want.MatchString(got) {
+				return fmt.Errorf("got %q, want %q", got, want)
+			}
+			return nil
+		})
 	}
 
-	_, err := outside("list", "queues", "--servers", r.forward(follower, "5670"))
-	for _, want := range []string{"cannot be reached from here", "lookup " + leader + ".warren-headless", "port forward"} {
-		wantError(t, err, want)
-	}
+	expect(regexp.MustCompile(`cannot be reached from here: .*lookup warren-0\.warren-headless.*port forward`),
+		"list", "queues", "--servers", r.forward("warren-1", "5670"))
 
-	servers := "--servers=" + r.forward(leader, "5670")
-	_, err = outside("declare", "queue", "forwarded", servers)
-	check(t, err)
-	if out, err := outside("list", "queues", servers); !strings.Contains(out, "forwarded") {
-		t.Errorf("got %q and %v, want the queue", out, err)
-	}
-	_, err = outside("backup", "--http", r.forward(leader, "15672"), "--to", "warren.backup")
-	check(t, err)
+	leader, succeeds := r.forward("warren-0", "5670"), regexp.MustCompile(`<nil>$`)
+	expect(succeeds, "declare", "queue", "forwarded", "--servers", leader)
+	expect(regexp.MustCompile(`forwarded`), "list", "queues", "--servers", leader)
+	expect(succeeds, "backup", "--http", r.forward("warren-0", "15672"), "--to", "warren.backup")
 }

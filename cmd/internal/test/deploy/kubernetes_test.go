@@ -88,6 +88,9 @@ func TestScaling(t *testing.T) {
 	remove := func(args ...string) {
 		t.Helper()
 		eventually(t, func() error {
+			if err := first.lead(); err != nil {
+				return err
+			}
 			_, err := first.exec("", append([]string{"/warren", "cluster", "remove"}, args...)...)
 			return err
 		})

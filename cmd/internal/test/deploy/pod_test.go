@@ -84,6 +84,12 @@ func (p pod) warren(args ...string) string {
 	return out
 }
 
+// lead makes the pod's node the leader. On a busy machine it may not remain so.
+func (p pod) lead() error {
+	_, err := p.exec("", "/warren", "cluster", "transfer-leader", p.Metadata.Name)
+	return err
+}
+
 // evict deletes the pod as a drain does, unless the disruption budget forbids it.
 func (p pod) evict() error {
 	return request(http.MethodPost, p.in.path("pods/"+p.Metadata.Name+"/eviction"),

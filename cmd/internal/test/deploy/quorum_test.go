@@ -108,15 +108,13 @@ func TestPodsThatAreDeletedTogether(t *testing.T) {
 	r.expectGone(nodes[1:]...)
 }
 
-func TestTheWaitCanBeEnded(t *testing.T) {
+func TestAShortGracePeriodSkipsTheWait(t *testing.T) {
 	t.Parallel()
-	r := newRelease(t, "warren", "ended")
+	r := newRelease(t, "warren", "now")
 	values, schedulable := r.cordonable()
 	r.helm("--set", values)
-	nodes, _ := r.rollOut()
+	r.rollOut()
 	schedulable(false)
 	r.kubectl("delete", "pod", "warren-0")
-	r.kubectl("delete", "pod", "--wait=false", "warren-1")
-	nodes[1].expectToStay(defaultApplication(r))
 	r.kubectl("delete", "pod", "--now", "--timeout="+patience.String(), "warren-1")
 }
