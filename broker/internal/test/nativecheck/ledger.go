@@ -141,6 +141,25 @@ func (l *ledger) drained() (ok bool) {
 	return ok
 }
 
+// workersProgress rises with each step towards drained.
+func (l *ledger) workersProgress() (n int) {
+	l.locked(func() { n = l.answered + len(l.done) })
+	return n
+}
+
+// subscribersProgress rises with each step towards subscribersReached. Later messages do not count,
+// because one subscriber may receive them while another is stuck.
+func (l *ledger) subscribersProgress(message int) (n int) {
+	l.locked(func() {
+		for _, s := range l.sessions {
+			if s.subscribes() {
+				n += min(s.latest, message) + 1
+			}
+		}
+	})
+	return n
+}
+
 // subscribersReached reports whether each subscriber has received a message or a later one.
 func (l *ledger) subscribersReached(message int) (ok bool) {
 	l.locked(func() {

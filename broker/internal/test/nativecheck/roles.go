@@ -149,7 +149,7 @@ func (c *consumer) run(ctx context.Context, handle bool) {
 		c.w.report(c.session.name+" stopped consuming", err)
 	}
 	if c.failed.Load() { // the Loss is reported only when the connection is ready again
-		c.w.await(c.session.name+" to reconnect", c.isReady)
+		c.w.await(c.session.name+" to reconnect", func() int { return 0 }, c.isReady)
 	}
 }
 

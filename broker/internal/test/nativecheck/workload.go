@@ -34,7 +34,7 @@ type Config struct {
 	Seed     uint64
 	History  *history.History // receives violations and the event log
 	Pace     time.Duration    // mean pause between messages
-	Patience time.Duration    // limits each wait that no fault can prolong
+	Patience time.Duration    // limits each wait without progress that no fault can prolong
 }
 
 // Workload is a publisher, two subscribers and three workers.
@@ -92,23 +92,32 @@ func (w *Workload) Finish() {
 	// A gap shows only when a later message arrives, and a queue that was lost may miss several.
 	var next int
 	w.ledger.locked(func() { next = len(w.ledger.published) })
-	w.await("the native subscribers to receive a new message", func() (ok bool) {
+	progress := func() int { return w.ledger.subscribersProgress(next) }
+	w.await("the native subscribers to receive a new message", progress, func() (ok bool) {
 		w.ledger.locked(func() { ok = len(w.ledger.published) > next })
 		return ok && w.ledger.subscribersReached(next)
 	})
 	w.stopProducing()
 	w.publisher.Wait()
-	w.await("the native workers to drain their queue", w.ledger.drained)
+	w.await("the native workers to drain their queue", w.ledger.workersProgress, w.ledger.drained)
 	w.stopConsuming()
 	w.consumers.Wait()
 	w.deleteTopology()
 }
 
-func (w *Workload) await(what string, condition func() bool) {
-	ctx, cancel := context.WithTimeout(w.running, w.config.Patience)
-	defer cancel()
-	if !poll(ctx, retryPause, condition) {
-		w.report("waiting for "+what, ctx.Err())
+// await waits for a condition until progress has not risen for Config.Patience. progress must have an
+// upper bound, so that the wait ends.
+func (w *Workload) await(what string, progress func() int, condition func() bool) {
+	for !condition() {
+		before := progress()
+		ctx, cancel := context.WithTimeout(w.running, w.config.Patience)
+		advanced := poll(ctx, retryPause, func() bool { return condition() || progress() > before })
+		err := ctx.Err()
+		cancel()
+		if !advanced {
+			w.report("waiting for "+what, err)
+			return
+		}
 	}
 }
 
