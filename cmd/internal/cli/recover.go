@@ -146,9 +146,15 @@ func printSurvivor(out io.Writer, dir string, s *server.Survivor) error {
 	for _, warning := range survivorWarnings(s, role == "voter") {
 		fmt.Fprintf(&text, "\nwarning: %s\n", printable.Text(warning, ""))
 	}
-	_, err := fmt.Fprintln(out, text.String())
+	_, err := fmt.Fprintln(out, text.String()+copyNote)
 	return err
 }
+
+// copyNote is always printed, because a copy cannot be told from the original.
+const copyNote = `
+note: if this directory is a temporary copy, as for a rehearsal, serve it with --no-links and without
+--join. Its shovels and federation links would otherwise take messages from other brokers.
+`
 
 // survivorWarnings returns what matters for the choice between this directory and another.
 func survivorWarnings(s *server.Survivor, voter bool) (warnings []string) {

@@ -100,12 +100,14 @@ func TestFirstReleaseFixturesCanBeRecovered(t *testing.T) {
 			s := newSurvivor(t, "a4ee144", v)
 			check(t, os.RemoveAll(filepath.Join(s.dir, "stable")))
 			s.expectRecover(0, "cluster:     "+s.ClusterID, "--data-dir", s.dir, "--dry-run", "--yes")
+			s.expectRecover(0, "--no-links", "--data-dir", s.dir, "--dry-run")
 			s.expectRecover(2, "confirm it with --yes", "--data-dir", s.dir)
 			s.answer = "no\n"
 			s.expectRecover(1, "cancelled", "--data-dir", s.dir)
 			s.answer = "Yes\r\n"
 			s.expectRecover(0, recovered, "--data-dir", s.dir)
 			s.expectRecover(0, "nothing to recover", "--data-dir", s.dir, "--yes")
+			s.expectRecover(0, "--no-links", "--data-dir", s.dir, "--yes")
 			s.expectAllState(v)
 		})
 	}
