@@ -52,8 +52,6 @@ func (p *clusterPrepareStop) Run(ctx context.Context, command *kong.Context, std
 	}
 	return stopguard.Guard{
 		Status: func(ctx context.Context) (status native.ClusterStatus, err error) {
-			ctx, cancel := context.WithTimeout(ctx, statusQueryTimeout)
-			defer cancel()
 			err = node.get(ctx, "/v1/cluster", &status)
 			return status, err
 		},

@@ -28,6 +28,10 @@ const (
 	// settleTime is how long waiting must seem pointless before a guard ends. An election or a member
 	// that is briefly silent makes it seem so too.
 	settleTime = 10 * time.Second
+	// statusTimeout is long, because the majority may need a node on an overloaded host.
+	statusTimeout = 30 * time.Second
+	// lastAnswerTime limits how far a request may run past Guard.MaxWait.
+	lastAnswerTime = 4 * time.Second
 )
 
 // A Guard watches one node.
@@ -50,14 +54,18 @@ type Guard struct {
 func (g Guard) Wait(ctx context.Context) error {
 	began := time.Now()
 	v := view{stopping: map[string]bool{}}
-	lastUseful, reported := began, ""
-	for {
-		status, err := g.Status(ctx)
+	var pointlessSince time.Time // zero while waiting helps
+	for reported := ""; ; {
+		asking, cancel := context.WithTimeout(ctx, min(statusTimeout, g.Delay+g.MaxWait+lastAnswerTime-time.Since(began)))
+		status, err := g.Status(asking)
+		cancel()
 		if err == nil {
 			v.update(ctx, status, g.IsStopping)
 		}
 		if err == nil && v.waitingHelps() {
-			lastUseful = time.Now()
+			pointlessSince = time.Time{}
+		} else if pointlessSince.IsZero() {
+			pointlessSince = time.Now()
 		}
 		if waited := time.Since(began) - g.Delay; waited >= 0 {
 			reason := v.reasonToWait()
@@ -65,7 +73,7 @@ func (g Guard) Wait(ctx context.Context) error {
 				reason = err.Error()
 			}
 			switch {
-			case reason == "" || time.Since(lastUseful) >= settleTime:
+			case reason == "" || !pointlessSince.IsZero() && time.Since(pointlessSince) >= settleTime:
 				return err
 			case waited >= g.MaxWait:
 				return fmt.Errorf("gave up after %v: %s", g.MaxWait, reason)

@@ -145,6 +145,31 @@ func TestGuardOutlastsABriefSilence(t *testing.T) {
 	})
 }
 
+func TestGuardWithANodeThatAnswersSlowly(t *testing.T) {
+	for answerTime, want := range map[time.Duration]time.Duration{
+		statusTimeout / 2: delay + maxWait,
+		time.Hour:         2*statusTimeout + pollInterval,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began, c := time.Now(), newCluster(3, 1)
+			// One slow answer says that there is no leader.
+			time.AfterFunc(time.Minute, func() { c.change(func() { c.electing = true }) })
+			time.AfterFunc(time.Minute+answerTime, func() { c.change(func() { c.electing = false }) })
+			err := Guard{Delay: delay, MaxWait: maxWait, Report: func(string) {},
+				IsStopping: func(context.Context, native.MemberStatus) bool { return false },
+				Status: func(ctx context.Context) (native.ClusterStatus, error) {
+					if !poll.Sleep(ctx, answerTime) {
+						return native.ClusterStatus{}, ctx.Err()
+					}
+					return c.status("n0")
+				}}.Wait(t.Context())
+			if took := time.Since(began); err == nil || took < want || took > want+lastAnswerTime {
+				t.Errorf("with answers after %v, the guard returned %v after %v, want an error after %v", answerTime, err, took, want)
+			}
+		})
+	}
+}
+
 func TestFollowersMayTrailABusyLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
