@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -62,8 +61,13 @@ func template(flags ...string) (string, error) {
 	return output(exec.Command("helm", append([]string{"template", "warren", chart}, flags...)...))
 }
 
+// valuesFile does not use t.TempDir, whose name may have a comma, at which Helm splits it. The
+// temporary directory is removed after all tests.
 func valuesFile(t *testing.T, text string) (flags []string) {
-	path := filepath.Join(t.TempDir(), "values.yaml")
-	check(t, os.WriteFile(path, []byte(text), 0o600))
-	return []string{"--values", path}
+	f, err := os.CreateTemp("", "values")
+	check(t, err)
+	_, err = f.WriteString(text)
+	check(t, err)
+	check(t, f.Close())
+	return []string{"--values", f.Name()}
 }
