@@ -77,7 +77,7 @@ func checkFlagOrder(t *testing.T, command *kong.Node, help string) {
 	shared := strings.Fields("tls tls-ca tls-client-cert tls-client-key tls-server-name tls-client-key-password-file")
 	if slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == "servers" }) {
 		shared = append(shared, strings.Fields("servers http vhost user password password-file token token-file timeout")...)
-	} else if command.Name != "health" {
+	} else if command.Name != "health" && command.Name != "prepare-stop" {
 		shared = nil
 	}
 	got, want := map[string]string{}, map[string]string{}
