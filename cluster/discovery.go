@@ -29,7 +29,7 @@ func (n *Node) startDiscovery(names *resolve.Cache) error {
 	}
 	g, err := gossip.Start(n.self(), gossip.Options{
 		Addr: n.config.GossipAddr, Advertise: n.config.GossipAdvertise, Join: n.config.Join,
-		Encryption: n.config.TLS.gossipOptions(), Names: names, Logger: n.log,
+		Encryption: n.config.TLS.gossipOptions(), Admit: n.config.TLS.peerFilter(n.log), Names: names, Logger: n.log,
 	})
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ func (n *Node) open() error {
 	n.streams = transport.NewStreams(n.ctx, transport.StreamOptions{
 		Listener: listener, Network: c.peerNetwork(names), Identity: n.identity, Book: n.book, BootID: n.boot,
 		Membership: membershipHooks{n}, ProbeTimeout: 3 * c.Timing.Election, Logger: n.log,
-		TLS: c.TLS.transportOptions(), Spawn: n.spawn,
+		TLS: c.TLS.transportOptions(), Admit: c.TLS.peerFilter(n.log), Spawn: n.spawn,
 	})
 	n.streams.Handle(transport.KindRequest, n.serveRequest)
 	n.static = peer.Member{

@@ -5,9 +5,13 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
 
 	"github.com/warrenmq/warren/cluster/internal/gossip"
 	"github.com/warrenmq/warren/cluster/internal/transport"
+	"github.com/warrenmq/warren/cluster/ratelog"
 )
 
 // TLSMode selects how far traffic between nodes is encrypted. Nodes in the same or adjacent modes
@@ -38,6 +42,13 @@ type TLS struct {
 	// GossipKeys returns one or more AES keys of 16, 24 or 32 bytes. The first one encrypts, and all
 	// decrypt. It is not used with Config.Discovery.
 	GossipKeys func() [][]byte
+
+	// Secret names the shared secret from which the credentials were derived, if there is one, such
+	// as "Erlang cookie". Errors about other credentials then refer to it.
+	Secret string
+	// ShortSecret means that the secret could be guessed offline from a certificate or a packet. The
+	// node then answers only peers with loopback, private and carrier-grade NAT addresses.
+	ShortSecret bool
 }
 
 func (t TLS) check(needsGossipKeys bool) error {
@@ -60,12 +71,40 @@ func (t TLS) transportOptions() *transport.TLS {
 		return nil
 	}
 	return &transport.TLS{Certificate: t.Certificate, Roots: t.Roots,
-		Dial: t.Mode != TLSAccept, Require: t.Mode == TLSRequire}
+		Dial: t.Mode != TLSAccept, Require: t.Mode == TLSRequire, Mismatch: t.mismatch()}
 }
 
 func (t TLS) gossipOptions() *gossip.Encryption {
 	if t.Mode == TLSOff {
 		return nil
 	}
-	return &gossip.Encryption{Keys: t.GossipKeys, Send: t.Mode != TLSAccept, Require: t.Mode == TLSRequire}
+	return &gossip.Encryption{Keys: t.GossipKeys, Send: t.Mode != TLSAccept, Require: t.Mode == TLSRequire,
+		Mismatch: t.mismatch()}
+}
+
+// mismatch returns the cause and remedy of other credentials, or "" if they come from files.
+func (t TLS) mismatch() string {
+	if t.Secret == "" {
+		return ""
+	}
+	return "the other node has another " + t.Secret + ", or belongs to another cluster: give all nodes the same " +
+		t.Secret + ", and restart them"
+}
+
+// peerFilter returns the function that admits the source of a connection or packet.
+func (t TLS) peerFilter(log *slog.Logger) func(net.Addr) bool {
+	if !t.ShortSecret {
+		return func(net.Addr) bool { return true }
+	}
+	var refusals ratelog.Limiter
+	carrierGrade := netip.MustParsePrefix("100.64.0.0/10")
+	return func(from net.Addr) bool {
+		source, _ := netip.ParseAddrPort(from.String()) // the zero value is refused
+		if ip := source.Addr().Unmap(); ip.IsLoopback() || ip.IsPrivate() || carrierGrade.Contains(ip) {
+			return true
+		}
+		refusals.Warn(log, "refused a peer with a public address", "remote", from.String(),
+			"reason", "the "+t.Secret+" is short enough to be guessed; give all nodes a long, random one")
+		return false
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -108,5 +109,22 @@ func TestInvalidTLSConfigIsRefused(t *testing.T) {
 		if _, err := (Config{TLS: credentials}).withDefaults(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestShortSecretAdmitsOnlyPrivateAddresses(t *testing.T) {
+	log := &logFlag{text: "the cookie is short"}
+	admit := TLS{Secret: "cookie", ShortSecret: true}.peerFilter(slog.New(slog.NewTextHandler(log, nil)))
+	for ip, want := range map[string]bool{"127.0.0.9": true, "::1": true, "10.1.2.3": true, "::ffff:172.16.0.1": true, "fd00::1": true,
+		"192.168.0.1": true, "100.127.0.1": true, "100.128.0.1": false, "192.0.2.1": false, "2001:db8::1": false, "169.254.0.1": false} {
+		if got := admit(&net.UDPAddr{IP: net.ParseIP(ip), Port: 1}); got != want {
+			t.Errorf("%s: got %v, want %v", ip, got, want)
+		}
+	}
+	if !log.seen.Load() {
+		t.Error("no refusal was logged")
+	}
+	if !(TLS{Secret: "cookie"}).peerFilter(nil)(&net.TCPAddr{IP: net.ParseIP("192.0.2.1")}) {
+		t.Error("a long secret refuses a public address")
 	}
 }

@@ -139,7 +139,7 @@ func (g *Gossip) startAt(ip netip.Addr) error {
 	if ip.IsValid() {
 		mc.AdvertiseAddr = ip.String()
 	}
-	list, err := create(&mc)
+	list, err := create(&mc, g.admit)
 	if err != nil {
 		return err
 	}

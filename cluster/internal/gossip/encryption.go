@@ -20,9 +20,10 @@ const keyCheckInterval = time.Second
 
 // Encryption configures the encryption of gossip. Encrypted messages are always accepted.
 type Encryption struct {
-	Keys    func() [][]byte // returns the current AES keys; the first one encrypts
-	Send    bool            // outgoing messages are encrypted
-	Require bool            // incoming messages must be encrypted
+	Keys     func() [][]byte // returns the current AES keys; the first one encrypts
+	Send     bool            // outgoing messages are encrypted
+	Require  bool            // incoming messages must be encrypted
+	Mismatch string          // explains a message with another key; "" if the keys come from a file
 }
 
 func (e *Encryption) configure(mc *memberlist.Config) error {
@@ -109,6 +110,7 @@ func explainMismatch(text string) string {
 // that show mismatched encryption.
 type libraryLog struct {
 	log         *slog.Logger
+	wrongKey    string // replaces the constant of that name, unless it is ""
 	mismatchLog ratelog.Limiter
 }
 
@@ -124,6 +126,9 @@ func (l *libraryLog) Write(p []byte) (int, error) {
 // warnOfMismatch logs a warning and returns true if text is an error about encryption.
 func (l *libraryLog) warnOfMismatch(text, remote string) bool {
 	reason := explainMismatch(text)
+	if reason == wrongKey && l.wrongKey != "" {
+		reason = l.wrongKey
+	}
 	if reason != "" {
 		l.mismatchLog.Warn(l.log, "cannot gossip with another node", "remote", remote, "reason", reason)
 	}

@@ -5,6 +5,7 @@ import (
 	"log"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,7 @@ const gossipLabel = "warren" // memberlist rejects packets without this label, s
 type Gossip struct {
 	config    *memberlist.Config // copied for each memberlist instance
 	advertise endpoint           // its host is "" if the listen address is advertised
+	admit     func(from net.Addr) bool
 	names     *resolve.Cache
 	log       *slog.Logger
 	library   *libraryLog
@@ -50,11 +52,12 @@ type Gossip struct {
 
 // Options configures Start.
 type Options struct {
-	Addr       string         // listen address
-	Advertise  string         // address that peers use; "" derives it from Addr
-	Join       []string       // addresses to join; may include this node's own
-	Encryption *Encryption    // nil for plain text only
-	Names      *resolve.Cache // may be nil if all hosts are IP addresses
+	Addr       string                   // listen address
+	Advertise  string                   // address that peers use; "" derives it from Addr
+	Join       []string                 // addresses to join; may include this node's own
+	Encryption *Encryption              // nil for plain text only
+	Admit      func(from net.Addr) bool // selects the streams and packets to read; nil for all
+	Names      *resolve.Cache           // may be nil if all hosts are IP addresses
 	Logger     *slog.Logger
 }
 
@@ -66,7 +69,7 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 		return nil, err
 	}
 	g := &Gossip{log: opt.Logger.With("from", "gossip"), names: opt.Names, meta: meta, address: opt.Advertise,
-		changed: make(chan struct{}, 1), alive: map[string]peer.Member{}}
+		admit: opt.Admit, changed: make(chan struct{}, 1), alive: map[string]peer.Member{}}
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = self.Server + "#" + strconv.FormatUint(self.Boots, 10)
 	mc.ProbeInterval, mc.ProbeTimeout, mc.SuspicionMult = 300*time.Millisecond, 150*time.Millisecond, 3
@@ -75,6 +78,7 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 	g.library = &libraryLog{log: g.log}
 	mc.Logger = log.New(g.library, "", 0)
 	if opt.Encryption != nil {
+		g.library.wrongKey = opt.Encryption.Mismatch
 		if err := opt.Encryption.configure(mc); err != nil {
 			return nil, err
 		}
@@ -116,8 +120,8 @@ func (g *Gossip) current() *memberlist.Memberlist {
 	return g.list
 }
 
-func create(mc *memberlist.Config) (*memberlist.Memberlist, error) {
-	l, err := listen(mc)
+func create(mc *memberlist.Config, admit func(net.Addr) bool) (*memberlist.Memberlist, error) {
+	l, err := listen(mc, admit)
 	if err != nil {
 		return nil, err
 	}

@@ -27,6 +27,7 @@ const bindAttempts = 10
 // receives against encryption version 0.
 type listener struct {
 	*memberlist.NetTransport
+	admit   func(from net.Addr) bool // nil admits all
 	open    *connlimit.Set
 	streams chan net.Conn
 	packets chan *memberlist.Packet
@@ -36,7 +37,7 @@ type listener struct {
 }
 
 // listen binds the address in mc. If its port is 0, listen stores the chosen one.
-func listen(mc *memberlist.Config) (*listener, error) {
+func listen(mc *memberlist.Config, admit func(net.Addr) bool) (*listener, error) {
 	config := &memberlist.NetTransportConfig{BindAddrs: []string{mc.BindAddr}, BindPort: mc.BindPort, Logger: mc.Logger}
 	t, err := memberlist.NewNetTransport(config)
 	for try := 1; err != nil && mc.BindPort == 0 && try < bindAttempts; try++ {
@@ -48,7 +49,7 @@ func listen(mc *memberlist.Config) (*listener, error) {
 	if mc.BindPort == 0 {
 		mc.BindPort, mc.AdvertisePort = t.GetAutoBindPort(), t.GetAutoBindPort()
 	}
-	l := &listener{NetTransport: t, open: connlimit.New(maxStreams), streams: make(chan net.Conn),
+	l := &listener{NetTransport: t, admit: admit, open: connlimit.New(maxStreams), streams: make(chan net.Conn),
 		packets: make(chan *memberlist.Packet), stop: make(chan struct{})}
 	l.done.Go(l.forwardStreams)
 	l.done.Go(l.forwardPackets)
@@ -59,6 +60,10 @@ func (l *listener) forwardStreams() {
 	for {
 		select {
 		case c := <-l.NetTransport.StreamCh():
+			if l.admit != nil && !l.admit(c.RemoteAddr()) {
+				_ = c.Close()
+				continue
+			}
 			l.open.Add(c)
 			guarded := &guardedStream{Conn: c, start: len(labelHeader)}
 			select {
@@ -76,6 +81,9 @@ func (l *listener) forwardPackets() {
 	for {
 		select {
 		case p := <-l.NetTransport.PacketCh():
+			if l.admit != nil && !l.admit(p.From) {
+				continue
+			}
 			p.Buf = guardPacket(p.Buf)
 			select {
 			case l.packets <- p:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 )
 
 // tlsFirstByte is the first byte of a TLS connection. That of a plain one is prefaceMagic[0].
@@ -63,6 +64,9 @@ func drain(c net.Conn) {
 // logTLSError logs err and returns true if it concerns TLS, rather than a lost connection.
 func (s *Streams) logTLSError(c net.Conn, nodeID string, err error) bool {
 	reason := explainTLS(err, s.tls.Certificate())
+	if s.tls.Mismatch != "" && strings.HasSuffix(reason, remedyCA) {
+		reason = s.tls.Mismatch
+	}
 	if reason != "" {
 		s.logTLSProblem(c, nodeID, reason)
 	}

@@ -68,7 +68,8 @@ type Handler func(from peer.Member, c net.Conn)
 type StreamOptions struct {
 	Listener     net.Listener // closed by Shutdown
 	Network      Network
-	TLS          *TLS // nil for plain text only
+	TLS          *TLS                     // nil for plain text only
+	Admit        func(from net.Addr) bool // selects the inbound connections to answer; nil for all
 	Identity     *peer.Identity
 	Book         *peer.AddressBook
 	BootID       [16]byte // identifies this process
@@ -162,6 +163,10 @@ func (s *Streams) Serve() {
 			case <-time.After(50 * time.Millisecond):
 				continue
 			}
+		}
+		if s.opt.Admit != nil && !s.opt.Admit(c.RemoteAddr()) {
+			_ = c.Close()
+			continue
 		}
 		// Connections that have not sent their handshake message hold at most half of the handshake
 		// slots, so the select below waits only for handshakes that are making progress.

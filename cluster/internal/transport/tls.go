@@ -20,8 +20,9 @@ const (
 type TLS struct {
 	Certificate func() *tls.Certificate
 	Roots       func() *x509.CertPool
-	Dial        bool // outbound connections use TLS
-	Require     bool // inbound connections must use TLS
+	Dial        bool   // outbound connections use TLS
+	Require     bool   // inbound connections must use TLS
+	Mismatch    string // explains a certificate from another CA; "" if the credentials come from files
 }
 
 // credentials holds what derives from one certificate and one set of CAs. Session tickets and their

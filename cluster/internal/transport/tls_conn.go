@@ -35,6 +35,9 @@ type tlsConn struct {
 	readMu, writeMu sync.Mutex // held for a whole Read or Write
 }
 
+// Authenticated marks a connection whose peer has proved that it is a node.
+func (c *tlsConn) Authenticated() {}
+
 // Read waits for one record, and then adds those that have already arrived.
 func (c *tlsConn) Read(b []byte) (int, error) {
 	c.readMu.Lock()

@@ -1,4 +1,5 @@
-// Package pki creates and rotates a cluster's certificates and gossip key for warren tls.
+// Package pki creates and rotates a cluster's certificates and gossip key for warren tls, and
+// derives them from an Erlang cookie for rabbitmq-server; see [FromCookie].
 //
 // An Authority manages one directory:
 //
