@@ -52,8 +52,10 @@ var _ proposer.TrackingNode = (*cluster.Node)(nil)
 type Config struct {
 	Logger *slog.Logger
 	// NodeName replaces the name under which this node reports itself; see Broker.NodeName. Other
-	// nodes do not learn it, so it suits only a single node.
+	// nodes do not learn it, so they need a PeerName that agrees.
 	NodeName string
+	// PeerName, if set, returns the name of another node, by its ID. It must not block.
+	PeerName func(id string) string
 	// AuditEvery is how often the leader writes its state hash to the log. The default is 10 s.
 	AuditEvery time.Duration
 	// AbandonedAfter is how long an auto-delete queue that lost its consumers in a leader change
@@ -395,6 +397,9 @@ func (b *Broker) Self() (cluster.Member, string) { return b.node.Self(), b.origi
 func (b *Broker) NodeName(id string) string {
 	if b.config.NodeName != "" && id == b.node.Self().NodeID {
 		return b.config.NodeName
+	}
+	if b.config.PeerName != nil {
+		return b.config.PeerName(id)
 	}
 	return nodeinfo.NamePrefix + id
 }

@@ -118,3 +118,6 @@ func (s *Server) ServeHeld(h *holder.Holder, c net.Conn) { s.front.ServeConn(c, 
 // cancelled first, it closes their sockets. Later calls of ServeConn close their connection
 // immediately.
 func (s *Server) Close(ctx context.Context) { s.front.Close(ctx) }
+
+// Interrupt starts to close the current connections as Close does. The server keeps serving.
+func (s *Server) Interrupt() { s.front.Interrupt() }

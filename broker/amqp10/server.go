@@ -126,3 +126,6 @@ func (s *Server) Close(ctx context.Context) {
 	s.cancel()
 	s.front.Close(ctx)
 }
+
+// Interrupt starts to close the current connections as Close does. The server keeps serving.
+func (s *Server) Interrupt() { s.front.Interrupt() }

@@ -8,9 +8,9 @@ func clusterRoutes() []route {
 		{get, "whoami", anyTag, (*call).whoami},
 		{get, "cluster-name", anyTag, (*call).clusterName},
 		{get, "confirm-latency", monitoring, (*call).confirmLatency},
-		{get, "nodes", monitoring, (*call).nodes},
-		{get, "nodes/{node}", monitoring, (*call).node},
-		{get, "nodes/{node}/memory", monitoring, (*call).nodeMemory},
+		{get, "nodes", seeNodes, (*call).nodes},
+		{get, "nodes/{node}", seeNodes, (*call).node},
+		{get, "nodes/{node}/memory", seeNodes, (*call).nodeMemory},
 		{get, "aliveness-test/{vhost}", useAlivenessQueue, (*call).aliveness},
 		{post, "exchanges/{vhost}/{exchange}/publish", publishToExchange, (*call).publish},
 

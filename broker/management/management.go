@@ -142,7 +142,7 @@ func (c *call) serve() (err error) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), limit)
 	defer cancel()
 	c.ctx = ctx
-	if !route.needs.leaderless {
+	if _, local := httpauth.LocalAdministrator(c.r); !route.needs.leaderless && !(local && route.needs.localOnAnyNode) {
 		if c.inspection, err = c.Broker.InspectAs(ctx, c.identity); err != nil {
 			return err
 		}

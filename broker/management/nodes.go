@@ -86,14 +86,20 @@ func (c *call) endpoints() (listeners, contexts []object) {
 	reports := c.reports(overviewReportTimeout)
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		name := c.Broker.NodeName(id)
-		for _, l := range reports[id].Listeners {
-			host, port := splitHostPort(l.Address)
-			listeners = append(listeners, object{"node": name, "protocol": l.Protocol, "ip_address": host,
-				"port": port, "socket_opts": object{}, "tls": l.TLS})
-		}
+		listeners = append(listeners, listenersOf(name, reports[id].Listeners)...)
 		contexts = append(contexts, contextsOf(name, reports[id].Listeners)...)
 	}
 	return listeners, contexts
+}
+
+func listenersOf(name string, listeners []nodeinfo.Listener) []object {
+	list := []object{}
+	for _, l := range listeners {
+		host, port := splitHostPort(l.Address)
+		list = append(list, object{"node": name, "protocol": l.Protocol, "ip_address": host,
+			"port": port, "socket_opts": object{}, "tls": l.TLS})
+	}
+	return list
 }
 
 // contextsOf describes the HTTP applications of a node. RabbitMQ gives their ports as strings.
@@ -125,6 +131,11 @@ func (c *call) members() ([]member, error) {
 	work.Go(func() { reports = c.reports(nodesReportTimeout) })
 	status, err := c.Status(c.ctx)
 	work.Wait()
+	if self, _ := c.Broker.Self(); !slices.ContainsFunc(status.Members, func(m native.MemberStatus) bool { return m.ID == self.NodeID }) {
+		joining := native.MemberStatus{ID: self.NodeID, State: native.StateNonvoter, Version: self.Version}
+		joining.Alarm, joining.Short = c.Broker.Alarm()
+		status.Members = append(status.Members, joining)
+	}
 	members := make([]member, len(status.Members))
 	for i, m := range status.Members {
 		members[i] = member{m, c.Broker.NodeName(m.ID), reports[m.ID]}
@@ -154,7 +165,7 @@ var authMechanisms = []object{
 }
 
 func (m *member) object() object {
-	o := object{"name": m.name, "type": "disc", "running": m.running()}
+	o := object{"name": m.name, "type": "disc", "running": m.running(), "node_id": m.ID}
 	if !m.running() {
 		return o
 	}
@@ -162,10 +173,10 @@ func (m *member) object() object {
 		"partitions":   []string{}, // Raft never lets the sides of a network partition diverge
 		"applications": []object{{"name": "warren", "description": "Warren", "version": m.Version}},
 		"contexts":     contextsOf(m.name, m.report.Listeners), "enabled_plugins": []string{}, "cluster_links": []object{},
-		"rates_mode": "basic", "exchange_types": exchangeTypes, "auth_mechanisms": authMechanisms, "being_drained": false,
+		"rates_mode": "basic", "exchange_types": exchangeTypes, "auth_mechanisms": authMechanisms, "being_drained": m.report.Drained,
 		"rabbitmq_version": compatibleVersion, "erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(),
 		"mem_alarm": lowMemory(m.Short), "disk_free_alarm": lowDisk(m.Short),
-		"node_id": m.ID, "disk_free": m.DiskFree, "disk_free_limit": m.MinDiskFree,
+		"listeners": listenersOf(m.name, m.report.Listeners), "disk_free": m.DiskFree, "disk_free_limit": m.MinDiskFree,
 	})
 	if m.report.Figures == nil {
 		return o

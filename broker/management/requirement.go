@@ -12,10 +12,11 @@ import (
 // or looks anything up. The broker session then checks what depends on the body, such as a
 // dead-letter exchange or a binding key. The zero value admits no user.
 type requirement struct {
-	role       auth.Role
-	onPath     func(*call) error // checks the objects that the path names; may be nil
-	leaderless bool              // any node serves the route; its default timeout is healthTimeout
-	text       string            // the permission in docs/reference/routes.md, if role does not say it all
+	role           auth.Role
+	onPath         func(*call) error // checks the objects that the path names; may be nil
+	leaderless     bool              // any node serves the route; its default timeout is healthTimeout
+	localOnAnyNode bool              // any node serves the route to its local administrators, also without a leader
+	text           string            // the permission in docs/reference/routes.md, if role does not say it all
 
 	// These replace the defaults if they are not zero, once the user has met the requirement.
 	maxBody int64         // bytes in the request body, a whole number of MiB
@@ -27,6 +28,7 @@ var (
 	anyTag        = requirement{role: auth.Management}
 	healthCheck   = requirement{role: auth.Management, leaderless: true}
 	monitoring    = requirement{role: auth.Monitoring}
+	seeNodes      = requirement{role: auth.Monitoring, localOnAnyNode: true}
 	administrator = requirement{role: auth.Administrator}
 	policymaker   = requirement{role: auth.Policymaker, text: "tag policymaker and vhost access", onPath: (*call).permitContents}
 	// ownerOrAdministrator leaves the check to the session, which knows who owns a connection.

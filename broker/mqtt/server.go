@@ -61,3 +61,6 @@ func (s *Server) Serve(l net.Listener) { s.front.Serve(l) }
 
 // Close closes the connections and waits for them. If ctx ends first, it closes their sockets.
 func (s *Server) Close(ctx context.Context) { s.front.Close(ctx) }
+
+// Interrupt starts to close the current connections as Close does. The server keeps serving.
+func (s *Server) Interrupt() { s.front.Interrupt() }

@@ -2,7 +2,8 @@
 // connection to this node's AMQP front end if that can resume it after a leader change (see
 // [ResumingFront]), or if this node is the leader. Otherwise it forwards the connection's bytes to
 // the leader through the Raft port. A connection that arrives while no leader is known waits for
-// one before this choice is made. [Web] forwards HTTP requests to the leader.
+// one before this choice is made. [Web] forwards HTTP requests to the leader, and
+// [Server.ServeNative] the native clients that cannot reach it themselves.
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.
 //

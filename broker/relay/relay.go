@@ -23,6 +23,9 @@ const (
 	streamHTTPTLS cluster.StreamKind = 22
 	// streamAMQPCertificate is like streamAMQPTLS, and also describes the client's certificate.
 	streamAMQPCertificate cluster.StreamKind = 23
+	// streamHTTPAdmin carries the requests of local administrators, and needs TLS between the nodes.
+	streamHTTPAdmin cluster.StreamKind = 30
+	streamNative    cluster.StreamKind = 31
 )
 
 // Limits and timeouts of a Server.

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -12,10 +13,12 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"net/url"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/cluster"
@@ -45,18 +48,33 @@ const tlsHeader = "Warren-Tls"
 // tlsHostSuffix marks the host name of a request that needs a stream of kind streamHTTPTLS.
 const tlsHostSuffix = ".tls"
 
+// accountHeader carries the escaped name of a local administrator, who gets full access. Followers pass
+// on their clients' headers, so it is trusted only on authenticated streams of kind streamHTTPAdmin.
+const accountHeader = "Warren-Account"
+
+// adminHostSuffix marks the host name of a request that needs a stream of kind streamHTTPAdmin.
+const adminHostSuffix = ".admin"
+
+// isAuthenticated reports whether the other end of a stream has proved that it is a node.
+func isAuthenticated(c net.Conn) bool {
+	_, ok := c.(interface{ Authenticated() })
+	return ok
+}
+
+var errNoNodeTLS = errors.New("a follower forwards a local administrator's request only with TLS between nodes")
+
 // webStream is an inbound stream that carries HTTP requests.
 type webStream struct {
 	net.Conn
-	from    string // ID of the node that opened the stream
-	withTLS bool   // the stream's kind is streamHTTPTLS
+	from string // ID of the node that opened the stream
+	kind cluster.StreamKind
 }
 
 // CloseWrite shuts down the sending side of the stream.
 func (s webStream) CloseWrite() error { return netio.CloseWrite(s.Conn) }
 
-// tlsStreamKey is the context key of the webStream.withTLS of a request's stream.
-type tlsStreamKey struct{}
+// streamKindKey is the context key of the kind of a request's stream.
+type streamKindKey struct{}
 
 // Web is an HTTP handler that serves requests locally on the leader and proxies them to the leader,
 // through the Raft port, on other nodes. It is safe for concurrent use.
@@ -94,7 +112,11 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 			r.Out.Header.Del("Idempotency-Key")
 			r.Out.Header.Del("X-Idempotency-Key")
 			r.Out.Header.Del(tlsHeader)
-			if info := netio.TLSFrom(r.In.Context()); info != nil {
+			r.Out.Header.Del(accountHeader)
+			if account, ok := httpauth.LocalAdministrator(r.In); ok {
+				r.Out.Header.Set(accountHeader, url.PathEscape(account))
+				r.Out.URL.Host += adminHostSuffix
+			} else if info := netio.TLSFrom(r.In.Context()); info != nil {
 				r.Out.Header.Set(tlsHeader, base64.StdEncoding.EncodeToString(appendTLSInfo(nil, info)))
 				r.Out.URL.Host += tlsHostSuffix
 			}
@@ -107,6 +129,10 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 		ErrorHandler: func(rw http.ResponseWriter, r *http.Request, err error) {
 			l.Debug("failed to proxy HTTP request to the leader", "error", err)
 			reason := "the leader is unreachable from this node"
+			if errors.Is(err, errNoNodeTLS) {
+				writeUnavailable(rw, errNoNodeTLS.Error())
+				return
+			}
 			if out, ok := rw.(*waitingWriter); ok && out.evicted.Load() {
 				rw.Header().Set("Connection", "close") // the rest of the body is not read
 				reason = fairshare.ErrEvicted.Error()
@@ -122,17 +148,26 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 		MaxHeaderBytes: webMaxHeaderBytes + 1024, ErrorLog: log.New(io.Discard, "", 0)}
 	w.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		s := c.(webStream)
-		return context.WithValue(netio.WithRelay(ctx, s.from), tlsStreamKey{}, s.withTLS)
+		return context.WithValue(netio.WithRelay(ctx, s.from), streamKindKey{}, s.kind)
 	}
-	n.HandleStream(streamHTTPTLS, func(from cluster.Member, c net.Conn) { w.queue.put(webStream{c, from.NodeID, true}) })
-	n.HandleStream(streamHTTP, func(from cluster.Member, c net.Conn) { w.queue.put(webStream{c, from.NodeID, false}) })
+	for _, kind := range []cluster.StreamKind{streamHTTPAdmin, streamHTTPTLS, streamHTTP} {
+		n.HandleStream(kind, func(from cluster.Member, c net.Conn) {
+			if kind == streamHTTPAdmin && !isAuthenticated(c) {
+				_ = c.Close()
+				return
+			}
+			w.queue.put(webStream{c, from.NodeID, kind})
+		})
+	}
 	w.work.Go(func() { _ = w.server.Serve(w.queue) })
 	return w
 }
 
 // ServeHTTP handles a client's request locally or proxies it to the leader.
 func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	w.watchShutdown(r)
+	if _, local := httpauth.LocalAdministrator(r); !local { // its server is not one of the node's
+		w.watchShutdown(r)
+	}
 	server, here := w.findLeader(r.Context())
 	switch {
 	case here:
@@ -204,6 +239,7 @@ func (w *Web) findLeader(ctx context.Context) (server string, here bool) {
 func (w *Web) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	name, _, _ := strings.Cut(address, ":")
 	name, forTLS := strings.CutSuffix(name, tlsHostSuffix)
+	name, forAdmin := strings.CutSuffix(name, adminHostSuffix)
 	server, err := hex.DecodeString(name)
 	if err != nil {
 		return nil, err
@@ -220,7 +256,14 @@ func (w *Web) dial(ctx context.Context, _, address string) (net.Conn, error) {
 		c, _, err := w.tlsStreams.dial(ctx, string(server))
 		return c, err
 	}
-	return w.node.DialStream(ctx, string(server), streamHTTP)
+	if !forAdmin {
+		return w.node.DialStream(ctx, string(server), streamHTTP)
+	}
+	c, err := w.node.DialStream(ctx, string(server), streamHTTPAdmin)
+	if err == nil && !isAuthenticated(c) {
+		return nil, errors.Join(errNoNodeTLS, c.Close())
+	}
+	return c, err
 }
 
 // serveProxied handles a request proxied by another node. It never proxies the request again, which
@@ -239,15 +282,23 @@ func (w *Web) serveProxied(rw http.ResponseWriter, r *http.Request) {
 	}
 	r = r.WithContext(netio.WithTLS(r.Context(), forwardedTLS(r)))
 	r.Header.Del(tlsHeader)
+	if account, err := url.PathUnescape(r.Header.Get(accountHeader)); err == nil && streamKindOf(r) == streamHTTPAdmin {
+		r = httpauth.AsLocalAdministrator(r, account)
+	}
 	if r.Header.Get(extendHeader) != "" {
 		rw = grantingWriter{rw}
 	}
 	w.local.ServeHTTP(rw, r)
 }
 
+func streamKindOf(r *http.Request) cluster.StreamKind {
+	kind, _ := r.Context().Value(streamKindKey{}).(cluster.StreamKind)
+	return kind
+}
+
 // forwardedTLS returns the TLS details that another node added to a request, or nil.
 func forwardedTLS(r *http.Request) *netio.TLSInfo {
-	if trusted, _ := r.Context().Value(tlsStreamKey{}).(bool); !trusted {
+	if streamKindOf(r) != streamHTTPTLS {
 		return nil
 	}
 	info, _ := readTLSInfo(base64.NewDecoder(base64.StdEncoding, strings.NewReader(r.Header.Get(tlsHeader))))

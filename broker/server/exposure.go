@@ -24,7 +24,8 @@ type reachability struct {
 	anonymous    bool   // clients on any host may act without a login
 	guest        bool   // the default user has the password "guest", also for other hosts
 	clusterTLS   cluster.TLSMode
-	proxied      bool // a load balancer forwards other hosts to the client ports, wherever they listen
+	shortSecret  string // names the source of the credentials between nodes, if it could be guessed
+	proxied      bool   // a load balancer forwards other hosts to the client ports, wherever they listen
 
 	// These two are likely oversights, and are reported even if every port is on loopback.
 	bypass  bool // anonymous access is only the default, and bypasses the cluster's passwords
@@ -43,8 +44,8 @@ func (s *Server) exposure() string {
 		clients: s.ports.bound.widened(s.ports.further.bound()),
 		raft:    cmp.Or(c.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.GossipAddr, cluster.DefaultGossipAddr),
 		anonymous: s.broker.AnonymousAccess() == "any", guest: s.broker.GuestExposed(),
-		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode),
-		proxied:    s.config.ClientTLS.proxied(), bypass: s.broker.AnonymousBypassesPasswords(),
+		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode), shortSecret: shortSecret(c.TLS),
+		proxied: s.config.ClientTLS.proxied(), bypass: s.broker.AnonymousBypassesPasswords(),
 		renamed: cmp.Or(s.config.Broker.DefaultUser, auth.Guest) != auth.Guest,
 	}.exposure()
 }
@@ -102,7 +103,18 @@ func (p reachability) exposure() string {
 		problems = append(problems, "other hosts can join the cluster and read all messages through "+open+
 			" ("+nextTLSStep(p.clusterTLS)+")")
 	}
+	if open != "" && p.shortSecret != "" {
+		problems = append(problems, "hosts on private networks can guess the short "+p.shortSecret+" through "+open+
+			", and then control the cluster (restart all nodes with a long, random one)")
+	}
 	return strings.Join(problems, "; ")
+}
+
+func shortSecret(t cluster.TLS) string {
+	if t.ShortSecret {
+		return t.Secret
+	}
+	return ""
 }
 
 func nextTLSStep(mode cluster.TLSMode) string {

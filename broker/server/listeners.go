@@ -73,17 +73,23 @@ type furtherPort struct {
 // SetListeners replaces Config.Listeners, which must not be nil. Established AMQP, MQTT and STOMP
 // connections stay open. After an error, the listeners are unchanged.
 func (s *Server) SetListeners(want []Listener) error {
-	_, err := s.ports.further.replace(want, s.listenFurther)
+	_, err := s.replaceFurther(want)
 	return err
 }
 
 // ReplaceListeners is like SetListeners, but disconnects the clients of the listeners that it removes.
 func (s *Server) ReplaceListeners(want []Listener) error {
-	closed, err := s.ports.further.replace(want, s.listenFurther)
+	closed, err := s.replaceFurther(want)
 	for _, socket := range closed { // also after an error, since a reopened port does not know these clients
 		socket.Disconnect()
 	}
 	return err
+}
+
+func (s *Server) replaceFurther(want []Listener) (closed []*listener.Listener, err error) {
+	s.ports.gate.mu.Lock()
+	defer s.ports.gate.mu.Unlock()
+	return s.ports.further.replace(want, s.listenFurther)
 }
 
 func (s *Server) listenFurther(l Listener) (*listener.Listener, error) {
@@ -163,6 +169,15 @@ func (f *furtherPorts) close() {
 	defer f.mu.Unlock()
 	f.stopped = true
 	closePorts(f.open)
+}
+
+func (f *furtherPorts) sockets() (list []*listener.Listener) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, p := range f.open {
+		list = append(list, p.socket)
+	}
+	return list
 }
 
 // bound returns the open listeners, with the addresses that they got.

@@ -26,7 +26,10 @@ func (s *Server) managedNode() management.Node {
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
 		r.Access = accessDigests(&s.config.Broker, s.config.OAuth, s.config.LDAP)
 		r.Recent, r.Traffic = new(s.recentDelays()), s.broker.TrafficSummary()
-		r.Problems = s.localProblems()
+		r.Problems, r.Drained = s.localProblems(), s.ports.gate.drained.Load()
+		if !s.ports.gate.isOpen() {
+			r.Listeners = slices.DeleteFunc(r.Listeners, nodeinfo.Listener.IsMessaging)
+		}
 		return r
 	}
 	s.node.SetDescription(func() []byte { return report().Encode() })

@@ -68,7 +68,7 @@ var portTable = [portCount]portSpec{
 		notTLS:    refusal.NativeReply(native.Head{}, tlsIsOff),
 		address:   func(c *Config) string { return c.NativeAddr },
 		announced: func(a cluster.Addresses) string { return a.Native },
-		serve:     func(s *Server, l *listener.Listener) { _ = s.native.Serve(l) },
+		serve:     (*Server).serveNative,
 		close:     func(s *Server, ctx context.Context) { s.native.Close(ctx) },
 	},
 	amqpsPort: {

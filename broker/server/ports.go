@@ -34,6 +34,7 @@ type clientPorts struct {
 	certificates *tlsconfig.Store // nil if TLS is off
 	secure       *listener.TLS    // nil if TLS is off
 	further      furtherPorts
+	gate         messagingGate
 }
 
 // openPorts loads the TLS files and binds the listeners. The caller closes them after an error.
@@ -49,7 +50,8 @@ func (s *Server) openPorts() error {
 	if store == nil && s.config.STOMP.TLSAddr != "" {
 		return errors.New("--stomps-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
 	}
-	p.certificates = store
+	p.certificates, p.gate.failed = store, make(chan error, 1)
+	p.gate.awaitsReady.Store(s.config.ListenWhenReady)
 	if store != nil {
 		p.secure = listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.user)
 		p.secure.MinVersion, p.secure.MaxChain = c.MinVersion, c.MaxClientChain
@@ -90,7 +92,7 @@ func (p *clientPorts) rules(spec *portSpec, secure *listener.TLS, required bool)
 }
 
 // listen binds the listener of a port. setting names what to change if that fails.
-func (s *Server) listen(address string, p listener.Port, setting string) (*listener.Listener, error) {
+func (s *Server) listen(address string, p listener.Port, setting string) (_ *listener.Listener, err error) {
 	listen := func(a string) (net.Listener, error) { return net.Listen("tcp", a) }
 	if n := s.config.Cluster.Network; n != nil {
 		listen = n.Listen
@@ -101,10 +103,26 @@ func (s *Server) listen(address string, p listener.Port, setting string) (*liste
 	if strings.HasPrefix(p.Protocol, "amqp") {
 		p.MaxConnections = s.config.MaxAMQPConnections
 	}
-	l, err := listen(address)
+	socket := func(address string) (net.Listener, error) {
+		l, err := listen(address)
+		if err != nil {
+			return nil, fmt.Errorf("listen for %s clients on %s: %w; choose another %s or stop the "+
+				"process that uses the address", p.Protocol, address, err, setting)
+		}
+		return l, nil
+	}
+	var l net.Listener
+	switch p.Protocol {
+	case portTable[nativePort].name, portTable[httpPort].name, portTable[metricsPort].name:
+		l, err = socket(address)
+	default:
+		messaging := listener.NewSuspended(address, socket)
+		if l = messaging; s.ports.gate.isOpen() {
+			err = messaging.Resume()
+		}
+	}
 	if err != nil {
-		return nil, fmt.Errorf("listen for %s clients on %s: %w; choose another %s or stop the "+
-			"process that uses the address", p.Protocol, address, err, setting)
+		return nil, err
 	}
 	p.Proxies, p.HTTPProxies, p.Log = s.config.ClientTLS.ProxyFrom, s.config.ClientTLS.ForwardedFrom, s.log
 	p.Refused = func() { s.broker.Rejected() } // the broker is created after the listeners

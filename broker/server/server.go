@@ -49,6 +49,10 @@ type Config struct {
 	Listeners []Listener
 	// StrictIPv4 makes a port for clients on 0.0.0.0 accept only IPv4, instead of IPv6 too.
 	StrictIPv4 bool
+	// ListenWhenReady keeps the ports for AMQP, MQTT and STOMP closed until the node is first ready, for
+	// probes that only connect. The node is then also not ready while its cluster has at most half of
+	// Cluster.BootstrapExpect members, because the other nodes may serve a cluster of their own.
+	ListenWhenReady bool
 	// MaxAMQPConnections limits the sockets of each AMQP port. Zero means no such limit.
 	MaxAMQPConnections int
 	// NoLinks keeps this node from running shovels and federation links.
@@ -239,7 +243,8 @@ func (s *Server) open() (err error) {
 	c.Cluster.Report, c.Cluster.ObserveApply = s.report, s.broker.ObserveApply
 	c.Cluster.Clients = cluster.Addresses{Native: cmp.Or(c.NativeAdvertise, s.NativeAddr()),
 		AMQP: cmp.Or(c.AMQPAdvertise, s.AMQPAddr()), HTTP: cmp.Or(c.HTTPAdvertise, s.HTTPAddr())}
-	if c.Cluster.BootstrapExpect <= 1 && len(c.Cluster.Join) == 0 { // the command line finds the API by this address
+	// The command line finds the API by this address. A wildcard leads it to the node on its own host.
+	if c.Cluster.BootstrapExpect <= 1 && len(c.Cluster.Join) == 0 || !isRemote(c.Cluster.Clients.Native) {
 		c.Cluster.Clients.HTTP = cmp.Or(c.Cluster.Clients.HTTP, s.ports.further.addressOf(httpPort))
 	}
 	if s.node, err = cluster.Open(c.Cluster); err != nil {
@@ -310,6 +315,9 @@ func (s *Server) Run(ctx context.Context) error {
 			work.Go(func() { portTable[id].serve(s, l) })
 		}
 	}
+	if s.config.ListenWhenReady {
+		work.Go(func() { s.listenWhenReady(serving) })
+	}
 	s.ports.further.start(func(p furtherPort) { work.Go(func() { p.spec().serve(s, p.socket) }) })
 	if s.ports.bound.widened(s.config.Listeners)[httpPort] != "" {
 		work.Go(func() { s.feedTimeline(serving) })
@@ -374,6 +382,8 @@ func (s *Server) wait(ctx context.Context) error {
 		return &exitError{ExitDisk, s.explainFullDisk(s.node.Err())}
 	case <-s.watch.Hung():
 		return &exitError{ExitDisk, s.watch.Err()}
+	case err := <-s.ports.gate.failed:
+		return err
 	case err := <-s.definitionsFailed():
 		return definitionsFailure(err)
 	case err := <-s.fatal:

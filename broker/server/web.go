@@ -2,7 +2,7 @@ package server
 
 import (
 	"context"
-	"errors"
+	"io"
 	"net/http"
 	"path"
 	"strings"
@@ -24,6 +24,11 @@ type HTTP struct {
 	CORSMaxAge  time.Duration // how long a browser may remember that
 }
 
+const (
+	formedPath  = "/api/health/checks/reached-target-cluster-size"
+	membersPath = "/v1/cluster/members/"
+)
+
 // newWeb returns the HTTP server and the relay that forwards management requests to the leader.
 // Health, status and metrics are always served locally.
 func (s *Server) newWeb() (*http.Server, *relay.Web) {
@@ -39,7 +44,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log,
 		Shovels: s.shovels.runner, Node: node, Stopping: stopping.Done()})
 	leader := relay.NewWeb(s.broker, s.node, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.EscapedPath() == httpapi.TransferLeaderPath {
+		if path := r.URL.EscapedPath(); path == httpapi.TransferLeaderPath || strings.HasPrefix(path, membersPath) {
 			own.ServeHTTP(w, r)
 		} else {
 			here.ServeHTTP(w, r)
@@ -49,9 +54,12 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	s.sharers.Store(&[]sharer{s.broker, leader, here.(sharer)})
 	routes := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
+		case path == formedPath && (r.Method == http.MethodGet || r.Method == http.MethodHead):
+			s.serveFormed(w)
 		case management.Local(path):
 			here.ServeHTTP(w, r)
-		case strings.HasPrefix(path, "/api/") || path == httpapi.TransferLeaderPath:
+		case strings.HasPrefix(path, "/api/") || path == httpapi.TransferLeaderPath,
+			strings.HasPrefix(path, membersPath) && s.hiddenLeader() != "":
 			// Avoid ServeMux, which would rewrite names such as ".." in the path.
 			leader.ServeHTTP(w, r)
 		default:
@@ -64,15 +72,16 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	return web, leader
 }
 
-// ready returns nil when this node can serve clients and counts towards the majority.
-func (s *Server) ready(ctx context.Context) error {
-	if err := s.node.Ready(ctx); err != nil {
-		return err
+// serveFormed answers, without a login, whether this node belongs to a cluster. RabbitMQ's Cluster
+// Operator restarts a pod that fails this check for five minutes, so it ignores catching up.
+func (s *Server) serveFormed(w http.ResponseWriter) {
+	w.Header().Set("Content-Type", "application/json")
+	body := `{"status":"ok"}`
+	if s.node.ClusterID() == "" {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		body = `{"status":"failed","reason":"this node is waiting for the other nodes to form a cluster"}`
 	}
-	if s.node.Leadership().Local && !s.broker.Where().Serving {
-		return errors.New("this node is the new leader and is not serving clients yet")
-	}
-	return s.definitionsReady()
+	_, _ = io.WriteString(w, body) // fails if the client has left
 }
 
 func (s *Server) serveWeb(l *listener.Listener) {
@@ -96,10 +105,15 @@ func serveHTTP(l *listener.Listener, handler http.Handler, exempt func(*http.Req
 }
 
 // Administer serves a request to the management API for a local client that the caller has
-// authenticated. The client gets full access, and its changes are audited under name. The request is
-// not forwarded, so this node must be the leader.
+// authenticated. The client gets full access, and its changes are audited under name. A follower
+// forwards the request to the leader, which accepts it only over TLS between nodes.
 func (s *Server) Administer(w http.ResponseWriter, r *http.Request, name string) {
-	s.api.ServeHTTP(w, httpauth.AsLocalAdministrator(r, name))
+	r = httpauth.AsLocalAdministrator(r, name)
+	if path := r.URL.EscapedPath(); management.Local(path) || strings.HasPrefix(path+"/", "/api/nodes/") {
+		s.api.ServeHTTP(w, r)
+	} else {
+		s.management.ServeHTTP(w, r)
+	}
 }
 
 func (s *Server) closeWeb(ctx context.Context) {

@@ -74,6 +74,15 @@ func (a *Acceptor) Done(c net.Conn) {
 	a.work.Done()
 }
 
+// Interrupt starts the graceful close of the current connections. Later ones are accepted.
+func (a *Acceptor) Interrupt() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, stop := range a.sockets {
+		stop()
+	}
+}
+
 // Close stops the connections and waits for them. If ctx ends first, it closes their sockets.
 func (a *Acceptor) Close(ctx context.Context) {
 	a.mu.Lock()

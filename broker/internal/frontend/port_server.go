@@ -89,6 +89,9 @@ func (s *PortServer) Close(ctx context.Context) {
 	s.acceptor.Close(ctx)
 }
 
+// Interrupt is that of Server.
+func (s *PortServer) Interrupt() { s.server.Interrupt() }
+
 // TakeTurn waits for a turn or the end of ctx. Turns limit how many clients of a vhost connect,
 // subscribe or close at once. Thousands do after a network failure, and would otherwise queue ahead
 // of all other work for the CPU, the link and the log.

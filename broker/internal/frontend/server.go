@@ -94,3 +94,6 @@ func (s *Server) Closing() <-chan struct{} { return s.acceptor.Context().Done() 
 // Close interrupts the connections and waits for them to finish. If ctx ends first, it closes their
 // sockets. Later connections are closed immediately.
 func (s *Server) Close(ctx context.Context) { s.acceptor.Close(ctx) }
+
+// Interrupt is like Close, but does not wait, and the server keeps accepting connections.
+func (s *Server) Interrupt() { s.acceptor.Interrupt() }

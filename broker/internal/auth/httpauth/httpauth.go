@@ -57,6 +57,14 @@ func AsLocalAdministrator(r *http.Request, name string) *http.Request {
 	return r
 }
 
+// LocalAdministrator returns the name that was given to AsLocalAdministrator.
+func LocalAdministrator(r *http.Request) (name string, ok bool) {
+	if id, ok := r.Context().Value(localKey{}).(*auth.Identity); ok {
+		return id.Name, true
+	}
+	return "", false
+}
+
 // Login checks a request's credentials. A request without any is refused, but is neither logged nor
 // counted as a failed login: many clients send credentials only after a 401.
 func Login(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
@@ -78,7 +86,7 @@ func Login(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
 // LoginOrAnonymous is like Login, but attempts an anonymous login for a request without
 // credentials. Wrong credentials never fall back to anonymous access.
 func LoginOrAnonymous(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
-	if hasCredentials(r) {
+	if _, local := LocalAdministrator(r); local || hasCredentials(r) {
 		return Login(a, r)
 	}
 	return authenticate(a, r, auth.Login{Method: auth.Anonymously})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,6 +40,9 @@ type Report struct {
 
 	// Traffic is the latest sample of a leader. Followers and older releases omit it.
 	Traffic traffic.Summary `json:"traffic,omitzero"`
+
+	// Drained means that the node has closed its messaging ports on request. Older releases omit it.
+	Drained bool `json:"drained,omitempty"`
 
 	// Collect sets ClockOffset to how far Time is ahead of the local clock, within ClockError.
 	ClockOffset, ClockError time.Duration `json:"-"`
@@ -156,4 +160,9 @@ func Collect(ctx context.Context, c Cluster) map[string]Report {
 	}
 	work.Wait()
 	return reports
+}
+
+// IsMessaging reports whether the listener is for AMQP, MQTT or STOMP.
+func (l Listener) IsMessaging() bool {
+	return slices.Contains([]string{AMQP, AMQPS, MQTT, MQTTS, STOMP, STOMPS}, l.Protocol)
 }

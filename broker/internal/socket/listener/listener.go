@@ -59,7 +59,7 @@ func New(l net.Listener, p Port) *Listener {
 // Accept returns the next connection without reading from it.
 func (l *Listener) Accept() (net.Conn, error) {
 	socket, err := l.Listener.Accept()
-	for err == nil && l.port.MaxConnections > 0 && l.countOpen() >= l.port.MaxConnections {
+	for err == nil && l.port.MaxConnections > 0 && l.Connections() >= l.port.MaxConnections {
 		l.logRefusal(&l.limitLog, "refused a connection", socket.RemoteAddr(), "the port has reached its limit of connections")
 		_ = socket.Close()
 		socket, err = l.Listener.Accept()
@@ -94,7 +94,17 @@ func (l *Listener) Disconnect() {
 	}
 }
 
-func (l *Listener) countOpen() int {
+// CloseConnections closes the sockets that the listener has accepted so far.
+func (l *Listener) CloseConnections() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.open {
+		_ = c.Conn.Close()
+	}
+}
+
+// Connections returns the number of accepted connections that are not closed.
+func (l *Listener) Connections() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.open)

@@ -1,0 +1,115 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/socket/listener"
+	"github.com/warrenmq/warren/cluster"
+)
+
+const (
+	// drainGrace is how long the clients of a drained node have to answer the close of their connection.
+	drainGrace = 3 * time.Second
+	// portPollInterval is how often the node checks whether it is ready to open its ports, or whether
+	// their clients have left.
+	portPollInterval = 10 * time.Millisecond
+)
+
+// messagingGate says whether the ports for AMQP, MQTT and STOMP listen.
+type messagingGate struct {
+	mu sync.Mutex // held while the ports open or close, and while the fields below change
+
+	awaitsReady atomic.Bool // see Config.ListenWhenReady
+	drained     atomic.Bool
+	failed      chan error // capacity 1; receives why a port did not open once the node was ready
+}
+
+func (g *messagingGate) isOpen() bool { return !g.awaitsReady.Load() && !g.drained.Load() }
+
+// messagingListeners returns the listeners that the gate controls.
+func (p *clientPorts) messagingListeners() []*listener.Listener {
+	return slices.DeleteFunc(append(p.further.sockets(), p.listeners[:]...), func(l *listener.Listener) bool {
+		return l == nil || suspendable(l) == nil
+	})
+}
+
+func suspendable(l *listener.Listener) *listener.Suspendable {
+	s, _ := l.Listener.(*listener.Suspendable)
+	return s
+}
+
+// setMessaging opens or closes the messaging ports. The caller holds gate.mu.
+func (p *clientPorts) setMessaging(open bool) (err error) {
+	for _, l := range p.messagingListeners() {
+		if open {
+			err = errors.Join(err, suspendable(l).Resume())
+		} else {
+			err = errors.Join(err, suspendable(l).Suspend())
+		}
+	}
+	return err
+}
+
+// listenWhenReady opens the messaging ports once the node is ready, or returns when ctx ends.
+func (s *Server) listenWhenReady(ctx context.Context) {
+	for s.caughtUp(ctx) != nil {
+		select {
+		case <-time.After(portPollInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+	g := &s.ports.gate
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := s.ports.setMessaging(!g.drained.Load()); err != nil {
+		g.failed <- err
+		return
+	}
+	g.awaitsReady.Store(false)
+}
+
+// Drain hands over leadership, and closes the ports for AMQP, MQTT and STOMP and their connections. The
+// node keeps voting. The ports are closed even if Drain returns an error, until Revive is called.
+func (s *Server) Drain(ctx context.Context) error {
+	g := &s.ports.gate
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.drained.Store(true)
+	err := s.ports.setMessaging(false)
+	if len(s.node.Voters()) > 1 {
+		if failed := s.broker.HandOver(cluster.WithTransferReason(ctx, "drain")); failed != nil {
+			err = errors.Join(err, fmt.Errorf("the ports are closed, but the node is still the leader: %w", failed))
+		}
+	}
+	s.amqp.amqp091.Interrupt()
+	s.amqp.amqp10.Interrupt()
+	s.mqtt.Interrupt()
+	s.stomp.Interrupt()
+	deadline := time.Now().Add(drainGrace)
+	for _, l := range s.ports.messagingListeners() {
+		for l.Connections() > 0 && ctx.Err() == nil && time.Now().Before(deadline) {
+			time.Sleep(portPollInterval)
+		}
+		l.CloseConnections()
+	}
+	return err
+}
+
+// Revive opens the ports that Drain has closed. After an error, the node is still drained.
+func (s *Server) Revive() error {
+	g := &s.ports.gate
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := s.ports.setMessaging(!g.awaitsReady.Load()); err != nil {
+		return errors.Join(err, s.ports.setMessaging(false))
+	}
+	g.drained.Store(false)
+	return nil
+}
