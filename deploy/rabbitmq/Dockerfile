@@ -34,6 +34,6 @@ ENV HOME=/var/lib/rabbitmq RABBITMQ_HOME=/opt/rabbitmq LANG=C.UTF-8 \
 # As in RabbitMQ's image, only the entry point changes the user.
 ENV RABBITMQ_KEEP_USER=true
 VOLUME /var/lib/rabbitmq
-EXPOSE 5671 5672 15671 15672 15691 15692
+EXPOSE 4369 5671 5672 15671 15672 15691 15692 25672
 ENTRYPOINT ["docker-entrypoint.sh"]
 CMD ["rabbitmq-server"]

@@ -5,13 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
 
 	"github.com/warrenmq/warren/broker/diagnosis"
+	"github.com/warrenmq/warren/cmd/internal/cli/rabbitctl"
 	"github.com/warrenmq/warren/cmd/internal/host/config"
 	"github.com/warrenmq/warren/cmd/internal/host/doctor"
+	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 )
 
 type doctorCommand struct {
@@ -84,7 +89,7 @@ func (d *doctorCommand) explainLDAPUser(ctx context.Context, out io.Writer) (err
 func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) []diagnosis.Result {
 	d.AssumeService()
 	problems := d.Problems()
-	results, settings := doctor.Settings(problems, d.Warnings()), d.Config(nil, "")
+	results, settings := doctor.Settings(problems, d.ownWarnings(ctx)), d.Config(nil, "")
 	if len(problems) == 0 {
 		results = append(results, doctor.LDAP(ctx, settings.LDAP)...) // has its own timeout
 	}
@@ -110,6 +115,17 @@ func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, re
 		results = append(results, doctor.Joining(ctx, settings)...)
 	}
 	return results
+}
+
+// ownWarnings leaves out those about RabbitMQ's variables if rabbitmq-server runs with them.
+func (d *doctorCommand) ownWarnings(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
+	defer cancel()
+	site, err := rabbitconf.Locate(os.Environ())
+	if err == nil {
+		_, err = rabbitctl.Describe(ctx, site)
+	}
+	return slices.DeleteFunc(slices.Clone(d.Warnings()), func(w string) bool { return err == nil && strings.Contains(w, " RABBITMQ_") })
 }
 
 // checkRemote checks the cluster in --http or --servers. It returns only usage errors.

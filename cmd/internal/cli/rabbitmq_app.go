@@ -120,7 +120,8 @@ func (a *appRunner) handle(ctx context.Context, path string) (action string, err
 	case running:
 		return "", errors.New("the node is running; run rabbitmqctl stop_app first")
 	case a.hadPeers:
-		return "", errors.New("the data belongs to a cluster with other nodes; use warren cluster remove, or warren recover")
+		return "", errors.New("the data belongs to a cluster with other nodes; to replace this node, stop it and move " +
+			a.dataDir + " away; if the majority is lost, use warren recover")
 	}
 	return "node.reset", resetData(a.dataDir)
 }

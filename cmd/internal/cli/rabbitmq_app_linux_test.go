@@ -160,7 +160,11 @@ func TestRabbitMQCommandsOfHooksSucceed(t *testing.T) {
 	s.ctl("set_log_level loud", 65, "debug")
 	s.run("rabbitmq-queues", "check_if_node_is_quorum_critical", 0, "")
 	s.run("rabbitmq-upgrade", "await_online_quorum_plus_one", 0, "")
-	s.run("rabbitmq-upgrade", "drain", 64, "stop_app")
+	s.run("rabbitmq-upgrade", "drain", 0, "")
+	s.ctl("check_protocol_listener amqp", 69, "No active listener")
+	s.run("rabbitmq-upgrade", "revive", 0, "")
+	s.ctl("check_protocol_listener amqp", 0, "A listener for protocol amqp is running on node rabbit@localhost.\n")
+	s.run("rabbitmq-queues", "grow", 64, "every node has every queue")
 	if log := stop(); !strings.Contains(log, "node stopped") || strings.Contains(log, "became leader") {
 		t.Errorf("the log level did not change from error to info:\n%s", log)
 	}

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
@@ -26,6 +27,7 @@ import (
 type localNode struct {
 	config  *rabbitconf.Config
 	initial rabbitconf.Translation
+	cluster *clusterSettings // nil if the node has no ports for peers
 
 	logLevel slog.LevelVar
 	running  context.Context // ends when the node is told to stop; set before node
@@ -42,7 +44,11 @@ type localNode struct {
 // local applications.
 var socketPeer = net.IPv4(127, 255, 255, 254)
 
-const stillLoading = "the node is loading its data"
+const (
+	stillLoading = "the node is loading its data"
+	// readyTimeout limits how long a follower waits for its leader before it describes itself as not ready.
+	readyTimeout = 2 * time.Second
+)
 
 // newLocalNode reads and translates a site's configuration.
 func newLocalNode(site rabbitconf.Site) (_ *localNode, err error) {
@@ -62,7 +68,12 @@ func newLocalNode(site rabbitconf.Site) (_ *localNode, err error) {
 		return nil, err
 	}
 	l.info.ConfigFiles = l.config.Files
-	l.initial, err = l.translate(l.info.Plugins)
+	if l.initial, err = l.translate(l.info.Plugins); err != nil {
+		return nil, err
+	}
+	if l.cluster, err = newClusterSettings(site, l.initial.Cluster); l.cluster != nil {
+		l.info.Name, l.info.Clustered = string(l.cluster.Self), true
+	}
 	return l, err
 }
 
@@ -84,6 +95,9 @@ func (l *localNode) attach(node *server.Server, log *slog.Logger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.node, l.log = node, log
+	if l.cluster != nil {
+		l.cluster.node.Store(node)
+	}
 }
 
 func (l *localNode) current() (*server.Server, adminsocket.Node) {
@@ -96,8 +110,19 @@ func (l *localNode) describe(ctx context.Context) adminsocket.Node {
 	node, info := l.current()
 	if node == nil {
 		info.NotReady = cmp.Or(info.NotReady, stillLoading)
-	} else if err := node.Ready(ctx); err != nil {
+		return info
+	}
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	if err := node.Ready(ctx); err != nil {
 		info.NotReady = err.Error()
+	}
+	raft, totals := node.Node(), node.Machine().Totals()
+	info.State = &adminsocket.NodeState{ID: raft.Self().NodeID, ClusterName: node.Broker().ClusterName(),
+		Formed: raft.ClusterID() != "", Voters: len(raft.Voters()),
+		Connections: int(node.Broker().Stats().Connections), Queues: totals.Queues, Vhosts: totals.Vhosts}
+	if info.Clustered { // only the leader has that count, and it covers all nodes
+		info.State.Connections, _ = node.Broker().Sockets()
 	}
 	return info
 }
@@ -110,8 +135,21 @@ func (l *localNode) serveHTTP(w http.ResponseWriter, r *http.Request, account st
 	switch route := r.Method + " " + r.URL.Path; {
 	case route == "GET "+adminsocket.NodePath:
 		_ = out.Encode(l.describe(r.Context()))
+	case route == "GET "+adminsocket.PeersPath:
+		_ = out.Encode(l.cluster.missingPeers(r.Context()))
 	case node == nil:
 		fail(http.StatusServiceUnavailable, l.describe(r.Context()).NotReady)
+	case route == "POST "+adminsocket.DrainPath:
+		auditLocal(l.log, "node.drain", account)
+		if err := node.Drain(r.Context()); err != nil {
+			fail(http.StatusConflict, err.Error())
+		}
+	case route == "POST "+adminsocket.RevivePath:
+		if err := node.Revive(); err != nil {
+			fail(http.StatusConflict, err.Error())
+		} else {
+			auditLocal(l.log, "node.revive", account)
+		}
 	case route == "POST "+adminsocket.LoginPath:
 		var login adminsocket.Login
 		if err := in.Decode(&login); err != nil {

@@ -48,7 +48,7 @@ func restartAsOwnerOf(dir string) error {
 	return fmt.Errorf("run as user %d, who owns %s: %w", owner.Uid, dir, err)
 }
 
-// detach starts the node in the background, and waits until it is ready.
+// detach starts the node in the background, and waits until it is ready or needs other nodes to start.
 func detach(ctx context.Context, site rabbitconf.Site) error {
 	program, err := os.Executable()
 	if err != nil {
@@ -71,7 +71,8 @@ func detach(ctx context.Context, site rabbitconf.Site) error {
 			text, _ := io.ReadAll(io.NewSectionReader(log, start, 64<<10))
 			return exitError{max(1, status.ExitStatus()), fmt.Errorf("the node did not start; %s has:\n%s", log.Name(), bytes.TrimSpace(text))}
 		}
-		if node, err := rabbitctl.Describe(ctx, site); err == nil && node.PID == child.Process.Pid && node.NotReady == "" {
+		if node, err := rabbitctl.Describe(ctx, site); err == nil && node.PID == child.Process.Pid &&
+			(node.NotReady == "" || rabbitctl.MissingPeers(ctx, site) != "") {
 			return nil
 		}
 	}

@@ -32,11 +32,12 @@ const rabbitMQServer = "rabbitmq-server"
 
 const rabbitMQServerHelp = `Usage: rabbitmq-server [start] [-detached]
 
-Runs a single node of Warren %s with RabbitMQ's variables, rabbitmq.conf and enabled_plugins.
-With -detached, it returns when the node is ready. See docs/start/replacing-rabbitmq.md.
+Runs a node of Warren %s with RabbitMQ's variables, rabbitmq.conf and enabled_plugins.
+With -detached, it returns when the node is ready, or needs other nodes of its cluster to start.
+See docs/start/replacing-rabbitmq.md.
 `
 
-// serveAsRabbitMQ runs a single node with RabbitMQ's configuration.
+// serveAsRabbitMQ runs a node with RabbitMQ's configuration.
 func serveAsRabbitMQ(ctx context.Context, args []string, std Streams) error {
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "start" })
 	switch strings.TrimLeft(strings.Join(args, " "), "-") {
@@ -64,8 +65,9 @@ func serveAsRabbitMQ(ctx context.Context, args []string, std Streams) error {
 	if len(args) > 0 {
 		return detach(ctx, site)
 	}
-	app := &appRunner{site: site, dataDir: site.DataDir(), out: std.Out, requests: make(chan appRequest), state: serveState{expect: 1}}
+	app := &appRunner{site: site, dataDir: site.DataDir(), out: std.Out, requests: make(chan appRequest)}
 	app.local.Store(local)
+	app.state.needsPeers = func(ctx context.Context) bool { return app.local.Load().cluster.missingPeers(ctx) != "" }
 	ctx, app.exit = context.WithCancelCause(ctx)
 	defer app.exit(nil)
 	closeSocket, err := adminsocket.Serve(app.dataDir, app.serveHTTP)
@@ -137,17 +139,29 @@ func (s *serve) openLocalNode(local *localNode, log *slog.Logger) (*server.Serve
 		c.Listeners = append([]server.Listener{}, c.Listeners...) // plugins can add some
 		c.AMQPAdvertise, c.HTTPAdvertise = "", ""                 // the API then shows the interfaces, as in RabbitMQ
 		c.Broker.NodeName = local.info.Name
-		config.Isolate(&c.Cluster)
+		if local.cluster == nil {
+			config.Isolate(&c.Cluster)
+		} else {
+			local.cluster.apply(c)
+		}
 		local.alarms = alarmSettings{budget: c.Memory.Budget,
 			memory: alarmSetting{limit: c.Memory.Budget}, disk: alarmSetting{limit: c.MinDiskFree}}
 	})
-	if failed, ok := errors.AsType[exitError](err); ok {
-		keys := strings.NewReplacer("--amqp-addr", "port in listeners.tcp", "--amqps-addr", "port in listeners.ssl",
-			"--http-addr", "management.tcp.port", "listen for http clients", "listen for http clients (management.tcp.port)",
-			"--native-addr", "WARREN_NATIVE_ADDR", "--load-definitions", "load_definitions")
-		return nil, exitError{failed.status, errors.New(keys.Replace(err.Error()))}
+	return node, inRabbitMQTerms(err)
+}
+
+// inRabbitMQTerms replaces the flags in a node's error with the settings from which they came.
+func inRabbitMQTerms(err error) error {
+	failed, ok := errors.AsType[exitError](err)
+	if !ok {
+		return err
 	}
-	return node, err
+	keys := strings.NewReplacer("--amqp-addr", "port in listeners.tcp", "--amqps-addr", "port in listeners.ssl",
+		"--http-addr", "management.tcp.port", "listen for http clients", "listen for http clients (management.tcp.port)",
+		"--native-addr", "WARREN_NATIVE_ADDR", "--load-definitions", "load_definitions", "--raft-addr", "RABBITMQ_DIST_PORT",
+		"--gossip-addr or stop the process that uses it",
+		"ERL_EPMD_PORT on all nodes, or stop Erlang's epmd, which uses that port (systemctl disable --now epmd.socket epmd)")
+	return exitError{failed.status, errors.New(keys.Replace(err.Error()))}
 }
 
 // runLocalNode runs the attached node, and announces when it is ready.
@@ -162,7 +176,7 @@ func (s *serve) runLocalNode(ctx context.Context, local *localNode, out io.Write
 			s.announce(node, out, len(rabbitconf.ActivePlugins(local.describe(waiting).Plugins)))
 		}
 	})
-	return run(ctx, node)
+	return inRabbitMQTerms(run(ctx, node))
 }
 
 // announce logs the lines for which scripts wait, whatever the log level.

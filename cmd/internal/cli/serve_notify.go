@@ -16,6 +16,7 @@ const stopMargin = 10 * time.Second
 // serveState describes the node of warren serve to systemd.
 type serveState struct {
 	expect     int                           // --bootstrap-expect
+	needsPeers func(context.Context) bool    // if set, it replaces the rule that uses expect
 	opening    atomic.Bool                   // the node is opening its data directory
 	node       atomic.Pointer[server.Server] // nil until that has ended
 	appStopped atomic.Bool                   // a nil node is due to rabbitmqctl stop_app
@@ -51,6 +52,9 @@ func (s *serveState) get(ctx context.Context) systemd.State {
 	voters := len(raft.Voters())
 	state := systemd.State{Status: "not ready: " + err.Error(),
 		NeedsPeers: leadership.Server == "" && (voters > 1 || voters == 0 && s.expect > 1)}
+	if s.needsPeers != nil {
+		state.NeedsPeers = s.needsPeers(ctx)
+	}
 	if !raft.Replayed() {
 		applied, _ := node.Machine().Applied()
 		state.Loading, s.applied = applied > s.applied, applied

@@ -40,6 +40,12 @@ func Describe(ctx context.Context, site rabbitconf.Site) (node adminsocket.Node,
 	return node, err
 }
 
+// MissingPeers returns why a site's node cannot become ready until other nodes start, or "".
+func MissingPeers(ctx context.Context, site rabbitconf.Site) (reason string) {
+	_ = connect(site).Get(ctx, adminsocket.PeersPath, &reason) // a node that does not answer waits for nobody
+	return reason
+}
+
 var errDown = errors.New("it is not running")
 
 // reach updates c.node. It fails unless the node is the one that the user has named.

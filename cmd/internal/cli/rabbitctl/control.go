@@ -22,8 +22,8 @@ func controlCommands() []command {
 		{"force_reset", "Resetting node {node} ...", anyNode, (*call).reset},
 		{"set_vm_memory_high_watermark [absolute] LIMIT", "Setting the memory limit of node {node} ...", readyNode, (*call).setMemoryLimit},
 		{"set_disk_free_limit [mem_relative] LIMIT", "Setting the free disk space limit of node {node} ...", readyNode, (*call).setDiskLimit},
-		{"eval [SET_ALARM|CLEAR_ALARM...]", "", noNode, (*call).eval},
-		{"set_log_level LEVEL", `Setting log level to "{0}" ...`, readyNode, (*call).setLogLevel},
+		{"eval [SET_ALARM|CLEAR_ALARM|REACHED_TARGET_CLUSTER_SIZE...]", "", noNode, (*call).eval},
+		{"set_log_level LEVEL", `Setting log level to "{0}" ...`, loadedNode, (*call).setLogLevel},
 	}
 }
 
@@ -90,13 +90,22 @@ func (c *call) setAlarm(alarm adminsocket.Alarm) error {
 	return err
 }
 
-// eval recognizes the two expressions with which client libraries' tests raise and clear an alarm.
+// eval recognizes the two expressions with which client libraries' tests raise and clear an alarm, and
+// the startup probe of RabbitMQ's Cluster Operator.
 func (c *call) eval() error {
+	expression := strings.Join(strings.Fields(c.arg(0)), "")
+	if expression == "rabbit_nodes:reached_target_cluster_size()." {
+		if err := c.reach(); err != nil {
+			return err
+		}
+		c.line(strconv.FormatBool(c.node.State != nil && c.node.State.Formed))
+		return nil
+	}
 	const alarm = `\{resource_limit,(memory|disk),node\(\)\}`
 	pattern := regexp.MustCompile(`^rabbit_alarm:(?:set_alarm\(\{` + alarm + `,\[\]\}\)|clear_alarm\(` + alarm + `\))\.$`)
-	match := pattern.FindStringSubmatch(strings.Join(strings.Fields(c.arg(0)), ""))
+	match := pattern.FindStringSubmatch(expression)
 	if match == nil {
-		return unsupported(c.program, c.command)
+		return c.unsupported()
 	}
 	if err := c.reach(); err != nil {
 		return err

@@ -2,6 +2,7 @@ package rabbitctl
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -10,23 +11,24 @@ import (
 )
 
 const (
-	running  = "RabbitMQ on node {node} is fully booted and running" // scripts search for these words
-	noAlarms = "Node {node} reported no alarms, local or clusterwide"
-	alone    = "Node {node} is a single node, so no other node depends on it"
+	running     = "RabbitMQ on node {node} is fully booted and running" // scripts search for these words
+	noAlarms    = "Node {node} reported no alarms, local or clusterwide"
+	notCritical = "Node {node} can stop: no majority depends on it"
+	alone       = "Node {node} is a single node, so no other node depends on it"
 )
 
 func healthCommands() []command {
 	const banner = "Checking the Warren node {node} ..."
 	ready := func(usage, result string) command {
 		return command{usage, banner, settledNode, func(c *call) error {
-			if c.node.Stopped {
-				return c.notReady()
+			if c.node.NotReady != "" {
+				return c.passIfPeersAreMissing()
 			}
 			return c.passed(result)
 		}}
 	}
 	check := func(usage, name, result string) command {
-		return command{usage, banner, readyNode, func(c *call) error { return c.checkHealth(result, append([]string{name}, c.args...)...) }}
+		return command{usage, banner, loadedNode, func(c *call) error { return c.checkHealth(result, append([]string{name}, c.args...)...) }}
 	}
 	state := func(usage string, ifReady bool) command {
 		return command{usage, banner, anyNode, func(c *call) error {
@@ -48,10 +50,10 @@ func healthCommands() []command {
 		{"ping", banner, settledNode, func(c *call) error { return c.passed("Ping succeeded") }},
 		ready("check_running", running),
 		ready("node_health_check", "Health check passed"),
-		check("check_if_node_is_quorum_critical", "node-is-quorum-critical", alone),
-		check("check_if_node_is_mirror_sync_critical", "node-is-quorum-critical", alone),
-		check("await_online_quorum_plus_one", "node-is-quorum-critical", alone),
-		check("await_online_synchronized_mirror", "node-is-quorum-critical", alone),
+		{"check_if_node_is_quorum_critical", banner, loadedNode, (*call).checkQuorum},
+		{"await_online_quorum_plus_one", banner, settledNode, (*call).awaitQuorumPlusOne},
+		{"check_if_node_is_mirror_sync_critical", banner, loadedNode, (*call).checkMirrors},
+		{"await_online_synchronized_mirror", banner, loadedNode, (*call).checkMirrors},
 		state("is_running", true),
 		state("is_booting", false),
 		check("check_alarms", "alarms", noAlarms),
@@ -59,19 +61,19 @@ func healthCommands() []command {
 		check("check_virtual_hosts", "virtual-hosts", "Node {node} reported all vhosts as running"),
 		check("check_port_listener PORT", "port-listener", "A listener for port {0} is running on node {node}."),
 		check("check_protocol_listener PROTOCOL", "protocol-listener", "A listener for protocol {0} is running on node {node}."),
-		{"check_certificate_expiration [--within=N] [--unit=UNIT]", banner, readyNode, func(c *call) error {
+		{"check_certificate_expiration [--within=N] [--unit=UNIT]", banner, loadedNode, func(c *call) error {
 			return c.checkHealth("No certificate of node {node} expires within that time", "certificate-expiration",
 				cmp.Or(c.flags["within"], "4"), cmp.Or(c.flags["unit"], "weeks"))
 		}},
-		{"check_port_connectivity [--address=IP]", banner, readyNode, (*call).checkPorts},
-		{"alarms", banner, readyNode, (*call).alarms},
-		{"listeners", banner, readyNode, (*call).listeners},
+		{"check_port_connectivity [--address=IP]", banner, loadedNode, (*call).checkPorts},
+		{"alarms", banner, loadedNode, (*call).alarms},
+		{"listeners", banner, loadedNode, (*call).listeners},
 	}
 }
 
 // passed reports the success of a check. As in RabbitMQ, -s omits that there are no alarms or peers.
 func (c *call) passed(result string) error {
-	if c.has("silent") && !c.isJSON() && (strings.HasSuffix(c.command, "alarms") || result == alone) {
+	if c.has("silent") && !c.isJSON() && (strings.HasSuffix(c.command, "alarms") || result == alone || result == notCritical) {
 		return nil
 	}
 	return c.report(result)
@@ -84,10 +86,55 @@ func (c *call) checkHealth(result string, segments ...string) error {
 	return c.passed(result)
 }
 
+// passIfPeersAreMissing lets a node that is not ready pass if it waits for other nodes, which an ordered
+// start would otherwise never reach.
+func (c *call) passIfPeersAreMissing() error {
+	if reason := MissingPeers(c.ctx, c.site); reason != "" {
+		return c.report("The Warren node {node} is waiting for other nodes to start: " + reason)
+	}
+	return c.notReady()
+}
+
+func (c *call) checkMirrors() error {
+	if c.node.Clustered {
+		return c.passed("Node {node} has no mirrored queues")
+	}
+	return c.passed(alone)
+}
+
+func (c *call) checkQuorum() error {
+	if c.node.Clustered {
+		return c.checkHealth(notCritical, "node-is-quorum-critical")
+	}
+	return c.checkHealth(alone, "node-is-quorum-critical")
+}
+
+// awaitQuorumPlusOne waits until the majority no longer needs this node. Fewer than three voters never
+// have one to spare, so it does not wait for them.
+func (c *call) awaitQuorumPlusOne() error {
+	return c.retry(func() error {
+		switch state := c.node.State; {
+		case c.node.Stopped:
+			return failure{exitUsage, c.notReady().Error()}
+		case state == nil:
+			return c.notReady()
+		case c.node.Clustered && state.Voters < 3:
+			return c.passed("Node {node} has fewer than two other voters, so waiting cannot keep a majority")
+		}
+		return c.checkQuorum()
+	})
+}
+
 func (c *call) checkPorts() error {
+	if c.node.NotReady != "" {
+		return c.passIfPeersAreMissing()
+	}
 	s, err := c.survey()
 	if err != nil {
 		return err
+	}
+	if s.drained() {
+		return errors.New("the node is drained, so its messaging ports are closed; run rabbitmq-upgrade revive")
 	}
 	var ports []int
 	for _, l := range s.listeners {

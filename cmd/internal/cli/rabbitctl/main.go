@@ -51,7 +51,8 @@ type need int
 const (
 	readyNode     need = iota
 	exclusiveNode      // and no other such command runs
-	settledNode        // which is ready, or stopped by stop_app
+	settledNode        // which is ready, or stopped by stop_app; in a cluster, anyNode
+	loadedNode         // which is ready; in a cluster, it only has to have loaded its data
 	anyNode            // which may be starting
 	noNode
 )
@@ -80,7 +81,7 @@ func commandsOf(program string) []command {
 		return pluginCommands()
 	}
 	return slices.Concat(nodeCommands(), healthCommands(), userCommands(), vhostCommands(), parameterCommands(),
-		objectCommands(), listCommands(), controlCommands())
+		objectCommands(), listCommands(), controlCommands(), clusterCommands())
 }
 
 // Main runs a command line of a program, and returns the exit status.
@@ -119,7 +120,7 @@ func (c *call) run(args []string) (err error) {
 	case c.command == "":
 		return failure{exitUsage, c.help(commands)}
 	case i < 0:
-		return unsupported(c.program, c.command)
+		return c.unsupported()
 	case c.has("help"):
 		c.line(c.help(commands[i : i+1]))
 		return nil
@@ -146,8 +147,14 @@ func (c *call) execute(command command) (err error) {
 			return err
 		}
 	}
+	if command.needs == readyNode || command.needs == exclusiveNode {
+		if err := c.awaitElection(); err != nil {
+			return err
+		}
+	}
 	switch {
-	case command.needs == anyNode, command.needs == settledNode && c.node.Stopped:
+	case command.needs == anyNode, command.needs == settledNode && (c.node.Stopped || c.node.Clustered):
+	case command.needs == loadedNode && c.node.Clustered && c.node.State != nil:
 	case c.node.Stopped:
 		return failure{exitUsage, c.notReady().Error()}
 	case c.node.NotReady != "":

@@ -21,18 +21,11 @@ const (
 
 func nodeCommands() []command {
 	return []command{
-		{"status [--unit=UNIT]", "Status of node {node} ...", readyNode, (*call).status},
-		{"cluster_status", "Cluster status of node {node} ...", readyNode, (*call).clusterStatus},
+		{"status [--unit=UNIT]", "Status of node {node} ...", loadedNode, (*call).status},
 		{"version", "", noNode, (*call).version},
 		{"server_version", "Asking node {node} for its RabbitMQ version...", anyNode, (*call).version},
 		{"await_startup", "", noNode, (*call).await},
 		{"wait [PIDFILE] [--pid=PID]", "Waiting for the Warren node {node} ...", noNode, (*call).await},
-		{"await_online_nodes COUNT", "Waiting for {0} nodes ...", noNode, func(c *call) error {
-			if c.args[0] != "1" {
-				return failure{exitUsage, "rabbitmq-server runs a single node; run a cluster with warren serve --join"}
-			}
-			return c.await()
-		}},
 		{"stop [PIDFILE] [--idempotent]", "Stopping and halting node {node} ...", noNode, (*call).stop},
 		{"shutdown [--wait] [--no-wait]", "Shutting down the Warren node {node} ...", noNode, (*call).stop},
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -79,6 +80,9 @@ func (c *call) closeAll() error {
 	rows, err := get[[]object](c, segments...)
 	if err != nil {
 		return ifMissing(err, noVhost(exitData, c.vhost()))
+	}
+	if c.node.Clustered && !c.has("global") {
+		rows = slices.DeleteFunc(rows, func(row object) bool { return row.text("node") != c.node.Name })
 	}
 	if limit > 0 {
 		rows = rows[:min(len(rows), int(limit))]

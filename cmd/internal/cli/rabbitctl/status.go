@@ -39,30 +39,45 @@ func (a alarm) String() string {
 	return map[string]string{"memory": "Memory", "disk": "Free disk space"}[a.Resource] + " alarm on node " + a.Node
 }
 
-// survey is the state of the node.
+// survey is the state of one member.
 type survey struct {
-	node, overview object
-	listeners      []listener
-	alarms         []alarm
+	name      string
+	node      object
+	listeners []listener
+	alarms    []alarm
 }
 
-func (c *call) survey() (s survey, err error) {
+func (s survey) running() bool { return s.node.text("running") == "true" }
+func (s survey) drained() bool { return s.node.text("being_drained") == "true" }
+
+// members returns the state of all members, which needs no leader.
+func (c *call) members() (list []survey, err error) {
 	nodes, err := get[[]object](c, "nodes")
-	if err != nil || len(nodes) == 0 {
-		return s, cmp.Or(err, errors.New("the node does not report its state"))
+	for _, node := range nodes {
+		list = append(list, surveyOf(node))
 	}
-	s.node, s.alarms = nodes[0], []alarm{}
+	return list, err
+}
+
+// survey returns the state of this node.
+func (c *call) survey() (survey, error) {
+	members, err := c.members()
+	if i := slices.IndexFunc(members, func(s survey) bool { return s.running() && s.node.text("node_id") == c.node.State.ID }); i >= 0 {
+		return members[i], nil
+	}
+	return survey{}, cmp.Or(err, errors.New("the node does not report its state"))
+}
+
+func surveyOf(node object) survey {
+	s := survey{name: node.text("name"), node: node, alarms: []alarm{}, listeners: []listener{}}
 	for _, a := range [][2]string{{"mem_alarm", "memory"}, {"disk_free_alarm", "disk"}} {
-		if s.node.text(a[0]) == "true" {
-			s.alarms = append(s.alarms, alarm{c.node.Name, "resource_limit", a[1]})
+		if node.text(a[0]) == "true" {
+			s.alarms = append(s.alarms, alarm{s.name, "resource_limit", a[1]})
 		}
 	}
-	if s.overview, err = get[object](c, "overview"); err != nil {
-		return s, err
-	}
-	rows, err := parseJSON[[]object](s.overview.text("listeners"))
+	rows, _ := parseJSON[[]object](node.text("listeners")) // a stopped node has none
 	for _, row := range rows {
-		l := listener{Node: c.node.Name, Interface: row.text("ip_address"), Port: int(row.number("port")), Protocol: row.text("protocol")}
+		l := listener{Node: s.name, Interface: row.text("ip_address"), Port: int(row.number("port")), Protocol: row.text("protocol")}
 		if strings.Contains(l.Interface, ":") {
 			l.Interface = "[" + l.Interface + "]"
 		}
@@ -71,7 +86,7 @@ func (c *call) survey() (s survey, err error) {
 			s.listeners = append(s.listeners, l)
 		}
 	}
-	return s, err
+	return s
 }
 
 func (o object) number(key string) int64 {
@@ -95,16 +110,15 @@ func (c *call) status() error {
 		return failure{exitUsage, "--unit must be bytes, kb, mb or gb"}
 	}
 	s, err := c.survey()
-	vhosts, failed := get[[]object](c, "vhosts")
-	if err := cmp.Or(err, failed); err != nil {
+	if err != nil {
 		return err
 	}
-	n, totals, plugins := s.node, s.overview.child("object_totals"), rabbitconf.ActivePlugins(c.node.Plugins)
+	n, totals, plugins := s.node, c.node.State, rabbitconf.ActivePlugins(c.node.Plugins)
 	uptime := n.number("uptime") / 1000
 	if c.isJSON() {
 		c.printJSON(object{"product_name": encode("Warren"), "product_version": encode(c.Version),
 			"rabbitmq_version": n["rabbitmq_version"], "erlang_version": n["erlang_version"], "os": encode("Linux"),
-			"pid": encode(c.node.PID), "uptime": encode(uptime), "is_under_maintenance": encode(false),
+			"pid": encode(c.node.PID), "uptime": encode(uptime), "is_under_maintenance": encode(s.drained()),
 			"active_plugins": encode(plugins), "enabled_plugin_file": encode(c.node.PluginsFile),
 			"data_directory": encode(c.site.DataDir()), "config_files": encode(append([]string{}, c.node.ConfigFiles...)),
 			"log_files": encode([]string{"<stdout>"}), "alarms": encode(s.alarms), "listeners": encode(s.listeners),
@@ -112,16 +126,16 @@ func (c *call) status() error {
 			"disk_free": n["disk_free"], "disk_free_limit": n["disk_free_limit"],
 			"file_descriptors": encode(object{"total_used": n["fd_used"], "total_limit": n["fd_total"],
 				"sockets_used": n["sockets_used"], "sockets_limit": n["sockets_total"]}),
-			"totals": encode(object{"connection_count": totals["connections"], "queue_count": totals["queues"],
-				"virtual_host_count": encode(len(vhosts))})})
+			"totals": encode(object{"connection_count": encode(totals.Connections), "queue_count": encode(totals.Queues),
+				"virtual_host_count": encode(totals.Vhosts)})})
 		return nil
 	}
 	size := func(key string) string {
 		return strconv.FormatFloat(math.Round(float64(n.number(key))/scale*1e4)/1e4, 'f', -1, 64) + " " + unit
 	}
-	c.printSections("Runtime", fmt.Sprintf("OS PID: %d\nOS: Linux\nUptime (seconds): %d\nIs under maintenance?: false\n"+
+	c.printSections("Runtime", fmt.Sprintf("OS PID: %d\nOS: Linux\nUptime (seconds): %d\nIs under maintenance?: %t\n"+
 		"Product name: Warren\nProduct version: %s\nRabbitMQ version: %s\nNode name: %s",
-		c.node.PID, uptime, c.Version, n.text("rabbitmq_version"), clean(c.node.Name)),
+		c.node.PID, uptime, s.drained(), c.Version, n.text("rabbitmq_version"), clean(c.node.Name)),
 		"Plugins", "Enabled plugin file: "+clean(c.node.PluginsFile)+"\nEnabled plugins:", lines(" * ", plugins),
 		"Data directory", "Node data directory: "+clean(c.site.DataDir()),
 		"Config files", lines(" * ", c.node.ConfigFiles),
@@ -129,41 +143,29 @@ func (c *call) status() error {
 		"Memory", "Total memory used: "+size("mem_used")+"\nMemory high watermark setting: "+size("mem_limit"),
 		"File Descriptors", "Total: "+n.text("fd_used")+", limit: "+n.text("fd_total"),
 		"Free Disk Space", "Low free disk space watermark: "+size("disk_free_limit")+"\nFree disk space: "+size("disk_free"),
-		"Totals", fmt.Sprintf("Connection count: %s\nQueue count: %s\nVirtual host count: %d", totals["connections"], totals["queues"], len(vhosts)),
+		"Totals", fmt.Sprintf("Connection count: %d\nQueue count: %d\nVirtual host count: %d", totals.Connections, totals.Queues, totals.Vhosts),
 		"Listeners", lines("", s.listeners))
 	return nil
 }
 
 func (c *call) printSections(paragraphs ...string) { c.line(strings.Join(paragraphs, "\n\n")) }
 
-func (c *call) clusterStatus() error {
-	s, err := c.survey()
-	switch name := c.node.Name; {
-	case err != nil:
-	case c.isJSON():
-		c.printJSON(object{"cluster_name": s.overview["cluster_name"], "disk_nodes": encode([]string{name}), "ram_nodes": encode([]string{}),
-			"running_nodes": encode([]string{name}), "alarms": encode(s.alarms), "partitions": encode(object{}),
-			"listeners": encode(object{name: encode(s.listeners)}), "versions": encode(object{name: encode(object{
-				"rabbitmq_name": encode("Warren"), "rabbitmq_version": s.node["rabbitmq_version"]})})})
-	default:
-		name = clean(name)
-		c.printSections("Basics", "Cluster name: "+clean(s.overview.text("cluster_name")), "Disk Nodes", name, "Running Nodes", name,
-			"Versions", name+": Warren "+c.Version, "Alarms", lines("", s.alarms), "Network Partitions", "(none)",
-			"Listeners", lines("Node: "+name+", ", s.listeners))
-	}
-	return err
-}
-
+// alarms lists those of all nodes, because each can block this node's publishers.
 func (c *call) alarms() error {
-	switch s, err := c.survey(); {
+	members, err := c.members()
+	all := []alarm{}
+	for _, m := range members {
+		all = append(all, m.alarms...)
+	}
+	switch {
 	case err != nil:
 		return err
 	case c.isJSON():
-		c.printJSON(object{"result": encode("ok"), "node": encode(c.node.Name), "alarms": encode(s.alarms)})
-	case len(s.alarms) == 0:
+		c.printJSON(object{"result": encode("ok"), "node": encode(c.node.Name), "alarms": encode(all)})
+	case len(all) == 0:
 		return c.report(noAlarms)
 	default:
-		c.line(lines("", s.alarms))
+		c.line(lines("", all))
 	}
 	return nil
 }

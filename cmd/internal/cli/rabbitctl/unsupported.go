@@ -1,18 +1,22 @@
 package rabbitctl
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 )
 
 // alternatives has the patterns of RabbitMQ's other commands, and what to do instead.
 var alternatives = [][2]string{
 	{"eval eval_file exec remote_shell observer erlang_* runtime_* force_gc maybe_stuck hipe_compile",
 		"Warren does not run Erlang; use the other commands, such as authenticate_user, or the management API"},
-	{"*cluster* force_boot *peers", "rabbitmq-server runs a single node; run a cluster with warren serve --join, and manage it with warren cluster"},
-	{"suspend_listeners resume_listeners drain revive", "use rabbitmqctl stop_app and start_app"},
-	{"rebalance grow shrink *_member post_upgrade", "rabbitmq-server runs a single node, which has every queue; remove the command"},
+	{"force_boot", "start a majority of the nodes; if they are lost, use warren recover"},
+	{"*cluster* *peers", "list the nodes in rabbitmq.conf, and use cluster_status and forget_cluster_node"},
+	{"suspend_listeners resume_listeners", "use rabbitmq-upgrade drain and revive"},
+	{"grow shrink *_member", "every node has every queue; remove the command"},
 	{"environment os_env", "warren convert-config prints the settings"},
 	{"rotate_logs log_*", "Warren logs to standard output; use the logs of the container or of the service"},
 	{"*shovel*", "use shovel_status, list_parameters and clear_parameter"},
@@ -24,7 +28,8 @@ var alternatives = [][2]string{
 	{"report memory_breakdown certificates tls_versions cipher_suites check_*", "use status, or warren doctor"},
 }
 
-func unsupported(program, name string) error {
+func (c *call) unsupported() error {
+	program, name := c.program, c.command
 	advice := "see " + program + " help, and warren --help for Warren's own commands"
 	for _, a := range slices.Backward(alternatives) {
 		for pattern := range strings.FieldsSeq(a[0]) {
@@ -33,5 +38,17 @@ func unsupported(program, name string) error {
 			}
 		}
 	}
-	return failure{exitUsage, "Command '" + name + "' not found.\nWarren's " + program + " does not have it: " + advice + "."}
+	if advice += "."; name == "join_cluster" {
+		advice = c.joinAdvice()
+	}
+	return failure{exitUsage, "Command '" + name + "' not found.\nWarren's " + program + " does not have it: " + advice}
+}
+
+// joinAdvice returns the settings that replace a script with join_cluster.
+func (c *call) joinAdvice() string {
+	site, _ := rabbitconf.Locate(c.Variables) // the name has a default
+	return "remove the script, give all nodes the same Erlang cookie, and list all of them in each rabbitmq.conf:\n" +
+		"cluster_formation.classic_config.nodes.1 = " + cmp.Or(c.arg(0), "rabbit@HOST") + "\n" +
+		"cluster_formation.classic_config.nodes.2 = " + site.NodeName() + "\n" +
+		"cluster_formation.classic_config.nodes.3 = rabbit@THIRD-HOST"
 }

@@ -27,12 +27,15 @@ const (
 	NodePath    = "/node"    // GET returns a Node
 	StopPath    = "/stop"    // POST stops the node; the socket closes last
 	PluginsPath = "/plugins" // PUT takes the names of the enabled plugins, and returns warnings
+	PeersPath   = "/peers"   // GET returns why a node that is not ready needs other nodes to start, or ""
 	LoginPath   = "/login"   // POST checks a Login, and answers 401 if it is refused
 
 	// These take a POST, and answer when they have taken effect.
 	StopAppPath  = "/app/stop"  // closes the ports and the data directory; the process and the socket remain
 	StartAppPath = "/app/start" // reads the settings, and opens them again
 	ResetPath    = "/app/reset" // deletes the data, between those two
+	DrainPath    = "/drain"     // closes the messaging ports and their connections, and hands over leadership
+	RevivePath   = "/revive"    // opens those ports again
 	AlarmPath    = "/alarm"     // takes an Alarm, and returns warnings
 	LogLevelPath = "/log-level" // takes a slog.Level
 )
@@ -57,6 +60,15 @@ type Node struct {
 	PluginsFile string
 	Plugins     []string // the enabled ones
 	ConfigFiles []string
+	Clustered   bool       // it has ports for peers
+	State       *NodeState // nil until the data is loaded, and while Stopped
+}
+
+// NodeState is what a node knows without a leader.
+type NodeState struct {
+	ID, ClusterName                     string
+	Formed                              bool // it belongs to a cluster
+	Voters, Connections, Queues, Vhosts int
 }
 
 // Dir returns the private directory of the socket.

@@ -191,6 +191,9 @@ func (s *erlangSettings) convertItem(key string, n int, item term) bool {
 	return s.convert(key+"."+strconv.Itoa(n+1), item)
 }
 
+// erlangVariables hold the arguments of the node's Erlang runtime.
+var erlangVariables = []string{"SERVER_ERL_ARGS", "SERVER_ADDITIONAL_ERL_ARGS", "SERVER_START_ARGS"}
+
 // erlangArgument matches the start of the settings of one of the node's applications.
 var erlangArgument = regexp.MustCompile(`(?:^|\s)-(rabbit\w*|kernel)\s`)
 
@@ -198,9 +201,9 @@ var erlangFlag = regexp.MustCompile(`(?:^|\s)[+-][a-zA-Z]\w*`)
 
 // readErlangArguments reads the arguments of the form -APPLICATION KEY VALUE..., and reports the others.
 func (c *Config) readErlangArguments() {
-	for _, name := range []string{"SERVER_ERL_ARGS", "SERVER_ADDITIONAL_ERL_ARGS", "SERVER_START_ARGS"} {
+	for _, name := range erlangVariables {
 		s := newErlangSettings(func(int) string { return variablePrefix + name })
-		text, others := c.site.variable(name), ""
+		text, others := setCookie.ReplaceAllString(c.site.variable(name), " "), ""
 		for at := erlangArgument.FindStringSubmatchIndex(text); at != nil; at = erlangArgument.FindStringSubmatchIndex(text) {
 			others += text[:at[0]] + " "
 			application := text[at[2]:at[3]]

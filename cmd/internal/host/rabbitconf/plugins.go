@@ -16,10 +16,11 @@ const pluginPrefix = "rabbitmq_"
 const (
 	providedPlugins = `amqp1_0 auth_backend_cache auth_backend_ldap auth_backend_oauth2 auth_mechanism_ssl
 		consistent_hash_exchange delayed_message_exchange event_exchange exchange_federation federation federation_common
-		federation_management federation_prometheus management management_agent message_deduplication mqtt prometheus
-		queue_federation random_exchange shovel shovel_management shovel_prometheus stomp web_dispatch web_mqtt web_stomp`
+		federation_management federation_prometheus management management_agent message_deduplication mqtt
+		peer_discovery_common peer_discovery_k8s prometheus queue_federation random_exchange shovel shovel_management
+		shovel_prometheus stomp web_dispatch web_mqtt web_stomp`
 	absentPlugins = `auth_backend_http auth_backend_internal_loopback aws jms_topic_exchange lvc_exchange message_timestamp
-		peer_discovery_aws peer_discovery_common peer_discovery_consul peer_discovery_etcd peer_discovery_k8s
+		peer_discovery_aws peer_discovery_consul peer_discovery_etcd
 		recent_history_exchange sharding stream stream_management top tracing trust_store web_mqtt_examples web_stomp_examples`
 )
 
@@ -56,7 +57,7 @@ func PluginNote(name string) (_ Note, ok bool) {
 // ActivePlugins returns those of the enabled plugins and their dependencies that Warren provides.
 func ActivePlugins(enabled []string) []string {
 	dependencies := [][2]string{{"web_mqtt_examples", "web_mqtt"}, {"web_mqtt", "mqtt"},
-		{"web_stomp_examples", "web_stomp"}, {"web_stomp", "stomp"},
+		{"web_stomp_examples", "web_stomp"}, {"web_stomp", "stomp"}, {"peer_discovery_k8s", "peer_discovery_common"},
 		{"shovel_management", "shovel management"}, {"shovel_prometheus", "shovel prometheus"},
 		{"federation_management", "federation management"}, {"federation_prometheus", "federation prometheus"},
 		{"management", "management_agent web_dispatch"}, {"prometheus", "management_agent web_dispatch"}}

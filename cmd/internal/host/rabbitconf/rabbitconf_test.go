@@ -41,6 +41,9 @@ func (f files) translate(t *testing.T, target Target, env ...string) string {
 		for name, s := range result.Settings {
 			text += name + "=" + strings.Join(s.Values, ",") + "\n"
 		}
+		if c := result.Cluster; c != nil {
+			text += fmt.Sprintf("%s in %q joins %v\n", c.Self, c.Domain, c.Peers())
+		}
 		for _, n := range result.Notes {
 			text += map[bool]string{true: "error: ", false: "note: "}[n.Fatal] + n.String() + "\n"
 		}
@@ -119,7 +122,7 @@ func TestSettingsForLoginsTLSAndClusteringAreNeverIgnored(t *testing.T) {
 		"web_stomp.use_http_auth = true", "web_stomp.proxy_protocol = true", "web_stomp.ssl.crl_check = true",
 		"ssl_options.crl_check = true", "ssl_options.ciphers.1 = a", "ssl_options.versions.1 = tlsv1.1", "ssl_options.verfy = verify_peer",
 		"ssl_options.fail_if_no_peer_cert = true", "ssl_options.verify = peer", "definitions.https.url = https://a", "loopback_user = none",
-		"cluster_formation.peer_discovery_backend = k8s", "cluster_formation.classic_config.nodes.1 = rabbit@far.example"} {
+		"cluster_formation.peer_discovery_backend = k8s", "cluster_formation.peer_discovery_backend = dns", "cluster_formation.aws.region = a"} {
 		expect(t, line, files{"rabbitmq.conf": withTLS + line}.translate(t, RabbitMQServer), "error: rabbitmq.conf:4: "+strings.Fields(line)[0])
 	}
 }
@@ -215,6 +218,9 @@ func TestWarrensDataKeepsItsMeaningOfDots(t *testing.T) {
 func FuzzConfig(f *testing.F) {
 	for text := range examples {
 		f.Add(text)
+	}
+	for _, c := range clusterExamples {
+		f.Add(c.settings)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		entries, _ := parse("f", text)

@@ -59,17 +59,14 @@ func rules() []rule {
 		only("definitions.import_backend", "local_filesystem local rabbit_definitions_import_local_filesystem", useLocalDefinitions),
 		refused("definitions.https.* definitions.tls.*", useLocalDefinitions),
 		{"definitions.skip_if_unchanged definitions.hashing.algorithm", "`rabbitmq-server` skips unchanged definitions; `warren serve` does not", (*translator).skipUnchanged},
-		{"cluster_formation.classic_config.nodes.*", "`--join`, `--bootstrap-expect`; `rabbitmq-server` refuses other nodes", nil},
-		only("cluster_formation.peer_discovery_backend", "classic_config rabbit_peer_discovery_classic_config", clusterAdvice),
-		refused("cluster_formation.*", clusterAdvice),
-		{"cluster_partition_handling", "Always `pause_minority`, which makes no difference to one node", func(t *translator, e entry) {
+		{"cluster_partition_handling", "Always `pause_minority`", func(t *translator, e entry) {
 			if t.choice(e.key, "pause_minority", "autoheal", "ignore") != "pause_minority" {
 				t.note(e, "changed to pause_minority, because only a majority of Warren's nodes serves clients")
 			}
 		}},
 		refused("cluster_partition_handling.*", "remove the line"),
 		only("prevent_startup_if_node_was_reset", "false", "remove the line"),
-	}, vhostRules(), webRules(), tuningRules())
+	}, clusterRules(), vhostRules(), webRules(), tuningRules())
 }
 
 // findRule returns the first row that matches a key, or nil.

@@ -2,7 +2,6 @@ package rabbitconf
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"path"
 	"regexp"
@@ -37,6 +36,8 @@ type Translation struct {
 	// These are for server.Definitions, and have no flags.
 	Seed          string
 	SkipUnchanged bool
+
+	Cluster *Cluster // for RabbitMQServer; nil if the node opens no ports for peers
 }
 
 // Target is the command that a translation is for.
@@ -44,7 +45,7 @@ type Target int
 
 // The targets.
 const (
-	RabbitMQServer Target = iota // a single node, whose plugins can change while it runs
+	RabbitMQServer Target = iota // a node whose plugins can change while it runs
 	WarrenServe
 )
 
@@ -192,23 +193,4 @@ func (t *translator) note(e entry, reason string) {
 
 func (t *translator) refuse(e entry, reason string) {
 	t.Notes = append(t.Notes, Note{Where: e.where, Key: e.key, Reason: reason, Fatal: true})
-}
-
-const clusterAdvice = "run a cluster with warren serve --join; warren convert-config prints its settings"
-
-// cluster translates a fixed list of nodes.
-func (t *translator) cluster() {
-	nodes := t.all("cluster_formation.classic_config.nodes.*")
-	if len(nodes) == 0 || len(nodes) == 1 && IsNode(nodes[0].value, t.site.NodeName()) {
-		return
-	}
-	if t.target == RabbitMQServer {
-		t.refuse(nodes[0], "rabbitmq-server runs a single node; "+clusterAdvice)
-		return
-	}
-	for _, e := range nodes {
-		t.add("join", e.value[strings.IndexByte(e.value, '@')+1:], e)
-	}
-	t.set("bootstrap-expect", fmt.Sprint(len(nodes)), nodes[0])
-	t.note(nodes[0], "each node also needs bind, advertise and tls-dir; see docs/start/production.md")
 }

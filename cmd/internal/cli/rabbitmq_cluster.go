@@ -1,0 +1,100 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/server"
+	raft "github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cmd/internal/host/pki"
+	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
+)
+
+// peerProbeTimeout limits resolving a node's host, and connecting to it.
+const peerProbeTimeout = time.Second
+
+// clusterSettings is what a node of rabbitmq-server needs to form a cluster.
+type clusterSettings struct {
+	*rabbitconf.Cluster
+	credentials raft.TLS
+	node        atomic.Pointer[server.Server] // nil until the node has opened
+}
+
+// newClusterSettings returns nil if list is nil.
+func newClusterSettings(site rabbitconf.Site, list *rabbitconf.Cluster) (*clusterSettings, error) {
+	if list == nil {
+		return nil, nil
+	}
+	cookie, err := site.Cookie()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), peerProbeTimeout)
+	defer cancel()
+	own, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", list.Self.Host()) // a pod's name may not resolve yet
+	isRemote := func(n rabbitconf.NodeName) bool { return n != list.Self && !n.IsLoopback() }
+	if len(own) > 0 && !slices.ContainsFunc(own, func(ip netip.Addr) bool { return !ip.IsLoopback() }) &&
+		slices.ContainsFunc(list.Nodes, isRemote) {
+		return nil, fmt.Errorf("the host of %s resolves only to the loopback address %s, which other nodes cannot reach; "+
+			"give it this host's network address in /etc/hosts or in DNS", list.Self, own[0].Unmap())
+	}
+	credentials, err := pki.FromCookie(cookie, list.Domain)
+	return &clusterSettings{Cluster: list, credentials: credentials}, err
+}
+
+// apply makes the node form its cluster. With WARREN_TLS_DIR, the server replaces the cookie's credentials.
+func (s *clusterSettings) apply(c *server.Config) {
+	c.Cluster.Join, c.Cluster.BootstrapExpect, c.Cluster.TLS = s.Peers(), len(s.Nodes), s.credentials
+	c.ListenWhenReady, c.Broker.PeerName = true, s.peerName
+}
+
+func (s *clusterSettings) peerName(id string) string {
+	host, node := "", s.node.Load()
+	if node != nil && !slices.ContainsFunc(s.Nodes, func(n rabbitconf.NodeName) bool { return n.ID() == id }) {
+		for _, m := range node.Node().Members() {
+			if m.NodeID == id {
+				host, _, _ = net.SplitHostPort(m.Raft)
+			}
+		}
+	}
+	return string(s.NameOf(id, host))
+}
+
+// missingPeers returns why too few nodes run for this one to become ready, or "" if enough do. It asks
+// the peers' ports: gossip knows no peer in a node's first moments, nor one with another cookie.
+func (s *clusterSettings) missingPeers(ctx context.Context) string {
+	if s == nil || s.node.Load() == nil {
+		return ""
+	}
+	node := s.node.Load().Node()
+	need, task := len(s.Nodes), "form a cluster"
+	switch voters := len(node.Voters()); {
+	case voters > 0 && len(node.Members()) <= need/2: // see server.Config.ListenWhenReady
+		need = need/2 + 1
+	case node.Leadership().Server != "":
+		return ""
+	case voters > 0:
+		need, task = voters/2+1, "elect a leader"
+	}
+	var present atomic.Int32
+	var dials sync.WaitGroup
+	for _, address := range s.Peers() {
+		dials.Go(func() {
+			if c, err := (&net.Dialer{Timeout: peerProbeTimeout}).DialContext(ctx, "tcp", address); err == nil {
+				present.Add(1)
+				_ = c.Close()
+			}
+		})
+	}
+	dials.Wait()
+	if running := int(present.Load()) + 1; running < need {
+		return fmt.Sprintf("it takes %d nodes to %s, and it has found %d", need, task, running)
+	}
+	return ""
+}
