@@ -16,13 +16,18 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 )
 
-// peerProbeTimeout limits resolving a node's host, and connecting to it.
-const peerProbeTimeout = time.Second
+const (
+	// peerProbeTimeout limits resolving a node's host, and connecting to it.
+	peerProbeTimeout = time.Second
+	// gossipSettleTime is how long after its start a node takes gossip to know the running members.
+	gossipSettleTime = 5 * time.Second
+)
 
 // clusterSettings is what a node of rabbitmq-server needs to form a cluster.
 type clusterSettings struct {
 	*rabbitconf.Cluster
 	credentials raft.TLS
+	opened      time.Time                     // set before node
 	node        atomic.Pointer[server.Server] // nil until the node has opened
 }
 
@@ -73,14 +78,14 @@ func (s *clusterSettings) missingPeers(ctx context.Context) string {
 		return ""
 	}
 	node := s.node.Load().Node()
-	need, task := len(s.Nodes), "form a cluster"
+	need, task, electing := len(s.Nodes), "form a cluster", false
 	switch voters := len(node.Voters()); {
 	case voters > 0 && len(node.Members()) <= need/2: // see server.Config.ListenWhenReady
 		need = need/2 + 1
 	case node.Leadership().Server != "":
 		return ""
 	case voters > 0:
-		need, task = voters/2+1, "elect a leader"
+		need, task, electing = voters/2+1, "elect a leader", true
 	}
 	var present atomic.Int32
 	var dials sync.WaitGroup
@@ -93,7 +98,11 @@ func (s *clusterSettings) missingPeers(ctx context.Context) string {
 		})
 	}
 	dials.Wait()
-	if running := int(present.Load()) + 1; running < need {
+	running := int(present.Load()) + 1
+	if p := node.Presence(); electing && running < len(s.Nodes) && time.Since(s.opened) > gossipSettleTime {
+		running = min(running, p.Voters-p.AbsentVoters) // a node that has lost its volume runs, but cannot vote
+	}
+	if running < need {
 		return fmt.Sprintf("it takes %d nodes to %s, and it has found %d", need, task, running)
 	}
 	return ""

@@ -193,6 +193,7 @@ func TestRabbitMQClusterStartsInOrderAndNeverFormsTwice(t *testing.T) {
 	first.expectProbes(false, false)
 	nodes[1].launch()
 	nodes[1].await("cluster_status", 0, "Running Nodes\n\n"+nodes[1].name+"\n\n")
+	nodes[1].await("check_running", 0, "it takes 2 nodes to elect a leader, and it has found 1")
 	nodes[1].expectProbes(false, true)
 	nodes[2].launch()
 	awaitRabbitCluster(nodes)

@@ -96,6 +96,7 @@ func (l *localNode) attach(node *server.Server, log *slog.Logger) {
 	defer l.mu.Unlock()
 	l.node, l.log = node, log
 	if l.cluster != nil {
+		l.cluster.opened = time.Now()
 		l.cluster.node.Store(node)
 	}
 }
@@ -119,7 +120,7 @@ func (l *localNode) describe(ctx context.Context) adminsocket.Node {
 	}
 	raft, totals := node.Node(), node.Machine().Totals()
 	info.State = &adminsocket.NodeState{ID: raft.Self().NodeID, ClusterName: node.Broker().ClusterName(),
-		Formed: raft.ClusterID() != "", Voters: len(raft.Voters()),
+		Formed: raft.ClusterID() != "", HasLeader: raft.Leadership().Server != "", Voters: len(raft.Voters()),
 		Connections: int(node.Broker().Stats().Connections), Queues: totals.Queues, Vhosts: totals.Vhosts}
 	if info.Clustered { // only the leader has that count, and it covers all nodes
 		info.State.Connections, _ = node.Broker().Sockets()

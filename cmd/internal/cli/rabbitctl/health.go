@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -16,6 +17,10 @@ const (
 	notCritical = "Node {node} can stop: no majority depends on it"
 	alone       = "Node {node} is a single node, so no other node depends on it"
 )
+
+// leaderlessTimeout is how long a node without a leader waits before it stops. The last pod of a cluster
+// that is being stopped would otherwise wait for the Operator's whole grace period, which is a week.
+const leaderlessTimeout = 30 * time.Second
 
 func healthCommands() []command {
 	const banner = "Checking the Warren node {node} ..."
@@ -112,6 +117,7 @@ func (c *call) checkQuorum() error {
 // awaitQuorumPlusOne waits until the majority no longer needs this node. Fewer than three voters never
 // have one to spare, so it does not wait for them.
 func (c *call) awaitQuorumPlusOne() error {
+	led := time.Now()
 	return c.retry(func() error {
 		switch state := c.node.State; {
 		case c.node.Stopped:
@@ -120,6 +126,10 @@ func (c *call) awaitQuorumPlusOne() error {
 			return c.notReady()
 		case c.node.Clustered && state.Voters < 3:
 			return c.passed("Node {node} has fewer than two other voters, so waiting cannot keep a majority")
+		case state.HasLeader:
+			led = time.Now()
+		case time.Since(led) > leaderlessTimeout:
+			return failure{exitUnavailable, "the cluster has no leader, so there is no majority to keep"}
 		}
 		return c.checkQuorum()
 	})

@@ -68,6 +68,7 @@ type Node struct {
 type NodeState struct {
 	ID, ClusterName                     string
 	Formed                              bool // it belongs to a cluster
+	HasLeader                           bool
 	Voters, Connections, Queues, Vhosts int
 }
 

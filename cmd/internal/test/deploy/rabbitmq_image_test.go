@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -22,13 +23,24 @@ const (
 	clientPath = "/client" // of this test binary in a container
 )
 
+var rabbitMQImageBuild sync.Mutex
+
+// buildRabbitMQImage builds warren-rabbitmq, unless another test has done so.
+func buildRabbitMQImage(t *testing.T) {
+	startEngine(t)
+	rabbitMQImageBuild.Lock()
+	defer rabbitMQImageBuild.Unlock()
+	if exec.Command("podman", "image", "exists", "warren-rabbitmq").Run() != nil {
+		run(t, "podman", "import", proctest.Env(t, "BASE_IMAGE"), baseImage)
+		buildImage(t, "rabbitmq", "warren-rabbitmq")
+	}
+}
+
 // TestRabbitMQImage runs the examples of a script, each of which sets up a broker as users of
 // RabbitMQ's image do.
 func TestRabbitMQImage(t *testing.T) {
 	t.Parallel()
-	startEngine(t)
-	run(t, "podman", "import", proctest.Env(t, "BASE_IMAGE"), baseImage)
-	buildImage(t, "rabbitmq", "warren-rabbitmq")
+	buildRabbitMQImage(t)
 	run(t, "podman", "network", "create", "--disable-dns", "--subnet", "10.78.0.0/24", "examples")
 	self, err := os.Executable()
 	check(t, err)
