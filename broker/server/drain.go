@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/socket/listener"
 	"github.com/warrenmq/warren/cluster"
 )
@@ -36,6 +37,13 @@ func (g *messagingGate) isOpen() bool { return !g.awaitsReady.Load() && !g.drain
 func (p *clientPorts) messagingListeners() []*listener.Listener {
 	return slices.DeleteFunc(append(p.further.sockets(), p.listeners[:]...), func(l *listener.Listener) bool {
 		return l == nil || suspendable(l) == nil
+	})
+}
+
+// isMessaging reports whether the gate controls a listener of the node's report.
+func isMessaging(l nodeinfo.Listener) bool {
+	return slices.ContainsFunc(portTable[:], func(spec portSpec) bool {
+		return spec.messaging && slices.Contains([]string{spec.plainAs, spec.secureAs}, l.Protocol)
 	})
 }
 

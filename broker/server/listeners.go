@@ -96,9 +96,10 @@ func (s *Server) listenFurther(l Listener) (*listener.Listener, error) {
 	if err := l.Check(s.config.ClientTLS); err != nil {
 		return nil, err
 	}
-	rules := s.ports.rules(new(l.spec()), s.ports.secure, s.config.ClientTLS.mode() == ClientTLSRequire)
+	spec := l.spec()
+	rules := s.ports.rules(&spec, s.ports.secure, s.config.ClientTLS.mode() == ClientTLSRequire)
 	rules.AnyOrigin = strings.HasPrefix(l.Protocol, "web-") && len(s.config.WebSocketOrigins) == 0
-	return s.listen(l.Addr, rules, "address")
+	return s.listen(&spec, l.Addr, rules, "address")
 }
 
 type listenFunc func(Listener) (*listener.Listener, error)

@@ -28,7 +28,7 @@ func (s *Server) managedNode() management.Node {
 		r.Recent, r.Traffic = new(s.recentDelays()), s.broker.TrafficSummary()
 		r.Problems, r.Drained = s.localProblems(), s.ports.gate.drained.Load()
 		if !s.ports.gate.isOpen() {
-			r.Listeners = slices.DeleteFunc(r.Listeners, nodeinfo.Listener.IsMessaging)
+			r.Listeners = slices.DeleteFunc(r.Listeners, isMessaging)
 		}
 		return r
 	}

@@ -47,6 +47,7 @@ type portSpec struct {
 	refusePlain       func(c net.Conn, reason string)
 	noTickets         bool // see listener.Port
 
+	messaging   bool   // Drain closes the port; see also Config.ListenWhenReady
 	readOnly    bool   // no client can make changes through the port
 	anonymousAs string // names the port in warnings, if it can serve clients without a login
 
@@ -72,14 +73,14 @@ var portTable = [portCount]portSpec{
 		close:     func(s *Server, ctx context.Context) { s.native.Close(ctx) },
 	},
 	amqpsPort: {
-		name: "amqps", secureAs: nodeinfo.AMQPS, hostOnly: true,
+		name: "amqps", messaging: true, secureAs: nodeinfo.AMQPS, hostOnly: true,
 		tlsRemedy: "connect with amqps://", refusePlain: refusal.AMQP,
 		address:   func(c *Config) string { return c.ClientTLS.AMQPSAddr },
 		announced: func(a cluster.Addresses) string { return a.AMQP },
 		serve:     func(s *Server, l *listener.Listener) { _ = s.relay.Serve(l) },
 	},
 	amqpPort: {
-		name: "amqp", plainAs: nodeinfo.AMQP, securePort: amqpsPort, title: "AMQP",
+		name: "amqp", messaging: true, plainAs: nodeinfo.AMQP, securePort: amqpsPort, title: "AMQP",
 		notTLS: amqp091.ProtocolHeader[:], refusePlain: refusal.AMQP,
 		address:   func(c *Config) string { return c.AMQPAddr },
 		announced: func(a cluster.Addresses) string { return a.AMQP },
@@ -87,14 +88,14 @@ var portTable = [portCount]portSpec{
 		close:     func(s *Server, ctx context.Context) { s.amqp.close(ctx); s.relay.Close(ctx) },
 	},
 	mqttsPort: {
-		name: "mqtts", secureAs: nodeinfo.MQTTS, hostOnly: true,
+		name: "mqtts", messaging: true, secureAs: nodeinfo.MQTTS, hostOnly: true,
 		tlsRemedy: "connect with mqtts:// or wss://", refusePlain: refusal.MQTT,
 		address:   func(c *Config) string { return c.MQTT.TLSAddr },
 		announced: func(a cluster.Addresses) string { return a.AMQP },
 		serve:     func(s *Server, l *listener.Listener) { s.mqtt.Serve(l) },
 	},
 	mqttPort: {
-		name: "mqtt", plainAs: nodeinfo.MQTT, securePort: mqttsPort, title: "MQTT", hostOnly: true,
+		name: "mqtt", messaging: true, plainAs: nodeinfo.MQTT, securePort: mqttsPort, title: "MQTT", hostOnly: true,
 		notTLS: []byte(mqttNotTLS), refusePlain: refusal.MQTT,
 		address:   func(c *Config) string { return c.MQTT.Addr },
 		announced: func(a cluster.Addresses) string { return a.AMQP },
@@ -102,7 +103,7 @@ var portTable = [portCount]portSpec{
 		close:     func(s *Server, ctx context.Context) { s.mqtt.Close(ctx) },
 	},
 	stompsPort: {
-		name: "stomps", secureAs: nodeinfo.STOMPS, hostOnly: true,
+		name: "stomps", messaging: true, secureAs: nodeinfo.STOMPS, hostOnly: true,
 		noTickets: true, // stomp.py corrupts its CONNECT if its other thread reads a ticket meanwhile
 		tlsRemedy: "connect with TLS or wss://", refusePlain: refusal.STOMP,
 		address:   func(c *Config) string { return c.STOMP.TLSAddr },
@@ -110,7 +111,7 @@ var portTable = [portCount]portSpec{
 		serve:     func(s *Server, l *listener.Listener) { s.stomp.Serve(l) },
 	},
 	stompPort: {
-		name: "stomp", plainAs: nodeinfo.STOMP, securePort: stompsPort, title: "STOMP", hostOnly: true,
+		name: "stomp", messaging: true, plainAs: nodeinfo.STOMP, securePort: stompsPort, title: "STOMP", hostOnly: true,
 		notTLS: refusal.STOMPError("this port does not use TLS"), refusePlain: refusal.STOMP,
 		address:   func(c *Config) string { return c.STOMP.Addr },
 		announced: func(a cluster.Addresses) string { return a.AMQP },

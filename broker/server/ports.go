@@ -61,7 +61,7 @@ func (s *Server) openPorts() error {
 			continue
 		}
 		spec := &portTable[id]
-		l, err := s.listen(address, p.rules(spec, p.secure, c.mode() == ClientTLSRequire), "--"+spec.name+"-addr")
+		l, err := s.listen(spec, address, p.rules(spec, p.secure, c.mode() == ClientTLSRequire), "--"+spec.name+"-addr")
 		if err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ func (p *clientPorts) rules(spec *portSpec, secure *listener.TLS, required bool)
 }
 
 // listen binds the listener of a port. setting names what to change if that fails.
-func (s *Server) listen(address string, p listener.Port, setting string) (_ *listener.Listener, err error) {
+func (s *Server) listen(spec *portSpec, address string, p listener.Port, setting string) (_ *listener.Listener, err error) {
 	listen := func(a string) (net.Listener, error) { return net.Listen("tcp", a) }
 	if n := s.config.Cluster.Network; n != nil {
 		listen = n.Listen
@@ -112,14 +112,13 @@ func (s *Server) listen(address string, p listener.Port, setting string) (_ *lis
 		return l, nil
 	}
 	var l net.Listener
-	switch p.Protocol {
-	case portTable[nativePort].name, portTable[httpPort].name, portTable[metricsPort].name:
-		l, err = socket(address)
-	default:
-		messaging := listener.NewSuspended(address, socket)
-		if l = messaging; s.ports.gate.isOpen() {
-			err = messaging.Resume()
+	if spec.messaging {
+		gated := listener.NewSuspended(address, socket)
+		if l = gated; s.ports.gate.isOpen() {
+			err = gated.Resume()
 		}
+	} else {
+		l, err = socket(address)
 	}
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -160,9 +159,4 @@ func Collect(ctx context.Context, c Cluster) map[string]Report {
 	}
 	work.Wait()
 	return reports
-}
-
-// IsMessaging reports whether the listener is for AMQP, MQTT or STOMP.
-func (l Listener) IsMessaging() bool {
-	return slices.Contains([]string{AMQP, AMQPS, MQTT, MQTTS, STOMP, STOMPS}, l.Protocol)
 }

@@ -175,7 +175,8 @@ func expectWarrenCommands(t *testing.T, s rabbitService) {
 	run(t, proctest.Binary(t), append([]string{"doctor"}, remote...)...)
 }
 
-// expectPublicPeerRefused checks that a node with a short cookie shows its certificate only to private addresses.
+// expectPublicPeerRefused checks that a node with a short cookie shows its certificate only to
+// private addresses.
 func expectPublicPeerRefused(t *testing.T, s rabbitService) {
 	t.Helper()
 	const public = "192.0.2.79"
