@@ -53,7 +53,8 @@ func newClusterSettings(site rabbitconf.Site, list *rabbitconf.Cluster) (*cluste
 	return &clusterSettings{Cluster: list, credentials: credentials}, err
 }
 
-// apply makes the node form its cluster. With WARREN_TLS_DIR, the server replaces the cookie's credentials.
+// apply makes the node form its cluster. With WARREN_TLS_DIR, the server replaces the cookie's
+// credentials.
 func (s *clusterSettings) apply(c *server.Config) {
 	c.Cluster.Join, c.Cluster.BootstrapExpect, c.Cluster.TLS = s.Peers(), len(s.Nodes), s.credentials
 	c.ListenWhenReady, c.Broker.PeerName = true, s.peerName

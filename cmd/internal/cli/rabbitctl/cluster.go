@@ -1,6 +1,7 @@
 package rabbitctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,8 +114,8 @@ func (c *call) forget() error {
 
 func (c *call) clusterStatus() error {
 	members, err := c.members()
-	if err != nil {
-		return err
+	if err != nil || len(members) == 0 {
+		return cmp.Or(err, errNoState)
 	}
 	all, running, alarms := []string{}, []string{}, []alarm{}
 	listeners, versions, maintenance := object{}, object{}, object{}

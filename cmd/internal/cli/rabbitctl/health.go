@@ -122,9 +122,10 @@ func (c *call) awaitQuorumPlusOne() error {
 		switch state := c.node.State; {
 		case c.node.Stopped:
 			return failure{exitUsage, c.notReady().Error()}
+		case !c.node.Clustered:
 		case state == nil:
 			return c.notReady()
-		case c.node.Clustered && state.Voters < 3:
+		case state.Voters < 3:
 			return c.passed("Node {node} has fewer than two other voters, so waiting cannot keep a majority")
 		case state.HasLeader:
 			led = time.Now()

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 )
 
@@ -39,6 +40,8 @@ func (a alarm) String() string {
 	return map[string]string{"memory": "Memory", "disk": "Free disk space"}[a.Resource] + " alarm on node " + a.Node
 }
 
+var errNoState = errors.New("the node does not report its state")
+
 // survey is the state of one member.
 type survey struct {
 	name      string
@@ -53,19 +56,35 @@ func (s survey) drained() bool { return s.node.text("being_drained") == "true" }
 // members returns the state of all members, which needs no leader.
 func (c *call) members() (list []survey, err error) {
 	nodes, err := get[[]object](c, "nodes")
+	if len(nodes) > 0 && c.node.State == nil {
+		err = c.completeOlderNode(nodes[0])
+	}
 	for _, node := range nodes {
 		list = append(list, surveyOf(node))
 	}
 	return list, err
 }
 
+// completeOlderNode adds what a node of 0.4.0 does not report. Such a node keeps running
+// after an upgrade of its package.
+func (c *call) completeOlderNode(node object) error {
+	overview, err := get[object](c, "overview")
+	vhosts, failed := get[[]object](c, "vhosts")
+	totals := overview.child("object_totals")
+	node["name"], node["listeners"] = encode(c.node.Name), overview["listeners"]
+	c.node.State = &adminsocket.NodeState{ID: node.text("node_id"), ClusterName: overview.text("cluster_name"),
+		Connections: int(totals.number("connections")), Queues: int(totals.number("queues")), Vhosts: len(vhosts)}
+	return cmp.Or(err, failed)
+}
+
 // survey returns the state of this node.
 func (c *call) survey() (survey, error) {
 	members, err := c.members()
-	if i := slices.IndexFunc(members, func(s survey) bool { return s.running() && s.node.text("node_id") == c.node.State.ID }); i >= 0 {
+	isSelf := func(s survey) bool { return s.running() && s.node.text("node_id") == c.node.State.ID }
+	if i := slices.IndexFunc(members, isSelf); i >= 0 && err == nil {
 		return members[i], nil
 	}
-	return survey{}, cmp.Or(err, errors.New("the node does not report its state"))
+	return survey{}, cmp.Or(err, errNoState)
 }
 
 func surveyOf(node object) survey {

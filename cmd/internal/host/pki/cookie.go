@@ -29,8 +29,9 @@ const minCookieBytes = 20
 // FromCookie derives the credentials between nodes from their Erlang cookie. Clusters with different
 // domains get different credentials. The node's own key is new at each call.
 //
-// The cookie is the only secret that RabbitMQ's set-ups give to all nodes. Any host that reaches a node
-// can test guesses offline, so PBKDF2 stretches it. The salt cannot depend on the list of nodes, which grows.
+// The cookie is the only secret that RabbitMQ's set-ups give to all nodes. Any host that reaches a
+// node can test guesses offline, so PBKDF2 stretches it. The salt cannot depend on the list of nodes,
+// which grows.
 func FromCookie(cookie, domain string) (cluster.TLS, error) {
 	stretched, err := pbkdf2.Key(sha256.New, cookie, []byte(cookieSalt+domain), cookieRounds, cookieKeyBytes)
 	if err != nil {

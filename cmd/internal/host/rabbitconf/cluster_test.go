@@ -85,7 +85,7 @@ func TestMembersAreNamedByIDOrHost(t *testing.T) {
 
 func TestCookieSources(t *testing.T) {
 	const arguments = "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="
-	dir := files{"home/.erlang.cookie": "\ufefffile\r\n", "usual/.erlang.cookie": "usual", "empty/.erlang.cookie": "\n"}.write(t)
+	dir := files{"home/.erlang.cookie": "\ufefffile \r\n\r\n", "usual/.erlang.cookie": "usual", "empty/.erlang.cookie": "\n"}.write(t)
 	for _, c := range []struct {
 		home, usual, want string
 		env               []string

@@ -14,7 +14,7 @@ var setCookie = regexp.MustCompile(`(?:^|\s)-setcookie\s+(?:'([^']*)'|"([^"]*)"|
 
 // Cookie returns the secret that the nodes of a cluster share. No error contains it.
 func (s Site) Cookie() (string, error) {
-	if cookie := strings.TrimRight(s.variable("ERLANG_COOKIE"), "\r\n"); cookie != "" {
+	if cookie := strings.TrimSpace(s.variable("ERLANG_COOKIE")); cookie != "" {
 		return cookie, nil
 	}
 	for _, name := range erlangVariables {
@@ -29,7 +29,7 @@ func (s Site) Cookie() (string, error) {
 		file = usual
 		text, err = readText(file)
 	}
-	if text = strings.TrimRight(text, "\n"); err == nil && text != "" {
+	if text = strings.TrimSpace(text); err == nil && text != "" {
 		return text, nil
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("read the Erlang cookie: %w; make the file readable for the node's user", err)
