@@ -130,7 +130,7 @@ func asCertificates(list []nodeinfo.Validity) (certificates []httpapi.Certificat
 
 // validity summarizes the certificates for clients and for other nodes, either of which may be nil.
 // advertised holds the addresses that clients dial.
-func validity(clients *tlsconfig.Store, nodes *tls.Certificate, advertised cluster.Addresses) (list []nodeinfo.Validity) {
+func validity(clients *tlsconfig.Store, nodes *tls.Certificate, self cluster.Member) (list []nodeinfo.Validity) {
 	add := func(use string, wrongHost bool, chain ...*x509.Certificate) {
 		if len(chain) > 0 && chain[0] != nil {
 			first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
@@ -140,9 +140,11 @@ func validity(clients *tlsconfig.Store, nodes *tls.Certificate, advertised clust
 	}
 	if clients != nil {
 		pair := clients.Certificate()
-		wrongHost := slices.ContainsFunc([]string{advertised.Native, advertised.AMQP, advertised.HTTP}, func(address string) bool {
+		wrongHost := slices.ContainsFunc([]string{self.Clients.Native, self.Clients.AMQP, self.Clients.HTTP}, func(address string) bool {
 			host, _, err := net.SplitHostPort(address)
-			return err == nil && pair.Leaf.VerifyHostname(host) != nil
+			// A wildcard is not dialed. Loopback is dialed only by local commands, unless Raft is there too.
+			local := net.ParseIP(host).IsUnspecified() || !isRemote(address) && isRemote(self.Raft)
+			return err == nil && !local && pair.Leaf.VerifyHostname(host) != nil
 		})
 		add("clients", wrongHost, tlsconfig.Chain(pair)...)
 		add("client CA", false, clients.LastRoot())
@@ -165,6 +167,7 @@ func (c Config) Certificates() ([]httpapi.Certificate, error) {
 	if get := c.Cluster.TLS.Certificate; get != nil {
 		nodes = get()
 	}
-	return asCertificates(validity(clients, nodes, cluster.Addresses{Native: cmp.Or(c.NativeAdvertise, c.NativeAddr),
-		AMQP: cmp.Or(c.AMQPAdvertise, c.AMQPAddr), HTTP: cmp.Or(c.HTTPAdvertise, c.HTTPAddr)})), nil
+	advertised := cluster.Addresses{Native: cmp.Or(c.NativeAdvertise, c.NativeAddr),
+		AMQP: cmp.Or(c.AMQPAdvertise, c.AMQPAddr), HTTP: cmp.Or(c.HTTPAdvertise, c.HTTPAddr)}
+	return asCertificates(validity(clients, nodes, cluster.Member{Clients: advertised})), nil
 }

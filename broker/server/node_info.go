@@ -22,7 +22,7 @@ func (s *Server) managedNode() management.Node {
 	meter, listeners := nodeinfo.NewMeter(), s.listeners()
 	report := func() nodeinfo.Report {
 		r := meter.Report(slices.Concat(listeners, s.ports.further.describe()), s.figures())
-		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self().Clients)
+		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self())
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
 		r.Access = accessDigests(&s.config.Broker, s.config.OAuth, s.config.LDAP)
 		r.Recent, r.Traffic = new(s.recentDelays()), s.broker.TrafficSummary()

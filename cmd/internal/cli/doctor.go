@@ -88,8 +88,9 @@ func (d *doctorCommand) explainLDAPUser(ctx context.Context, out io.Writer) (err
 // cluster follow, unless the caller makes them.
 func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) []diagnosis.Result {
 	d.AssumeService()
-	problems := d.Problems()
-	results, settings := doctor.Settings(problems, d.ownWarnings(ctx)), d.Config(nil, "")
+	problems, asRabbitMQ := d.Problems(), !dirGiven && d.runsAsRabbitMQ(ctx)
+	warnings := slices.DeleteFunc(d.Warnings(), func(w string) bool { return asRabbitMQ && strings.Contains(w, " RABBITMQ_") })
+	results, settings := doctor.Settings(problems, warnings), d.Config(nil, "")
 	if len(problems) == 0 {
 		results = append(results, doctor.LDAP(ctx, settings.LDAP)...) // has its own timeout
 	}
@@ -101,6 +102,8 @@ func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, re
 		running = busy || err != nil
 	}
 	switch {
+	case !running && asRabbitMQ && !remote:
+		return append(results, doctor.Unreachable(errors.New("rabbitmq-server runs, but does not answer at "+d.HTTPAddr)))
 	case !running:
 		return append(results, doctor.Host(ctx, settings, len(problems) == 0)...)
 	case remote:
@@ -117,15 +120,15 @@ func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, re
 	return results
 }
 
-// ownWarnings leaves out those about RabbitMQ's variables if rabbitmq-server runs with them.
-func (d *doctorCommand) ownWarnings(ctx context.Context) []string {
+// runsAsRabbitMQ reports whether rabbitmq-server runs with this process's environment.
+func (d *doctorCommand) runsAsRabbitMQ(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
 	site, err := rabbitconf.Locate(os.Environ())
 	if err == nil {
 		_, err = rabbitctl.Describe(ctx, site)
 	}
-	return slices.DeleteFunc(slices.Clone(d.Warnings()), func(w string) bool { return err == nil && strings.Contains(w, " RABBITMQ_") })
+	return err == nil
 }
 
 // checkRemote checks the cluster in --http or --servers. It returns only usage errors.
