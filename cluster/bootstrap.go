@@ -24,6 +24,7 @@ type bootstrapper struct {
 	expect         int      // Config.BootstrapExpect
 	join           []string // Config.Join
 	joinPeers      int      // number of addresses in join that are not this node's
+	list           nodeList
 	identity       *peer.Identity
 	book           *peer.AddressBook
 	raft           *raft.Raft
@@ -126,11 +127,13 @@ func (b *bootstrapper) initialVoters() []string {
 	if (len(out) > b.expect || b.joinPeers >= b.expect) && !b.isSettled(out) {
 		return nil
 	}
-	out = out[:b.expect] // take the smallest node IDs; the other nodes join later
 	if out[0] != b.server {
 		return nil
 	}
-	return out
+	if b.list.size > 0 {
+		return b.list.founders(present)
+	}
+	return out[:b.expect] // take the smallest node IDs; the other nodes join later
 }
 
 // bootstrapSettleTime is how long the set of present nodes must stay unchanged before a bootstrap

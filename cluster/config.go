@@ -45,6 +45,10 @@ type Config struct {
 
 	BootstrapExpect int      // number of initial voters; 1 bootstraps a single node
 	Join            []string // gossip addresses to join; may include this node's own
+	// ListedAs, if set, returns a member's name in a fixed list of BootstrapExpect nodes, or "" if it is
+	// not listed. Only the member's ID may be known. A cluster then forms only from the listed nodes,
+	// and a new member replaces a stopped one of the same name. It must not block.
+	ListedAs func(Member) string
 
 	Timing        Timing
 	LogStore      string // "segments" (default) or "bolt"

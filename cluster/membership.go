@@ -106,14 +106,16 @@ func (n *Node) logForeignNodes(previous string) string {
 func (n *Node) addMembers() {
 	// Discard old probes, because the node may have changed since it answered.
 	maps.DeleteFunc(n.probes, func(_ string, probe *statusProbe) bool { return time.Since(probe.began) > 2*probeTimeout })
-	for _, m := range n.book.Alive() {
+	present := n.book.Alive()
+	mayGrow := n.config.nodeList().mayGrow(n.ClusterID(), len(n.raft.servers()), present)
+	for _, m := range present {
 		if n.ctx.Err() != nil {
 			return
 		}
 		switch server := n.raft.find(m.Server); {
 		case m.Server == n.server:
 		case server == nil:
-			if n.wantsToJoin(m) {
+			if mayGrow && n.wantsToJoin(m) {
 				// Remove earlier non-voters with this node ID. A node that repeatedly loses its
 				// data before its promotion would otherwise leave a member behind each time.
 				n.removeReplaced(m, raft.Nonvoter)
@@ -190,7 +192,7 @@ func (n *Node) promote(m peer.Member) {
 	if !ok || committed == 0 || r.LastIndex < committed || r.CommitIndex+1024 < committed || r.Quarantined != "" {
 		return
 	}
-	if !n.removeReplaced(m, raft.Voter, raft.Nonvoter) {
+	if !n.removeReplaced(m, raft.Voter, raft.Nonvoter) || !n.removePredecessor(m) {
 		return
 	}
 	if n.changeConfiguration("promote "+m.NodeID+" to voter", func() raft.Future {
@@ -219,6 +221,18 @@ func (n *Node) removeReplaced(m peer.Member, suffrages ...raft.ServerSuffrage) b
 		}
 	}
 	return true
+}
+
+// removePredecessor removes the stopped member whose place in Config.ListedAs m takes, if there is one.
+func (n *Node) removePredecessor(m peer.Member) bool {
+	server := n.config.nodeList().predecessor(exportMember(m), n.Members())
+	if server == "" || server == n.server || n.isReachable(n.ctx, server) {
+		return true
+	}
+	n.log.Info("removing a replaced server", "node", m.NodeID, "server", server)
+	return n.changeConfiguration("remove the replaced server of "+m.NodeID, func() raft.Future {
+		return n.raft.RemoveServer(raft.ServerID(server), 0, configChangeTimeout)
+	})
 }
 
 // changeConfiguration runs a Raft configuration change and reports whether it succeeded. The

@@ -123,7 +123,7 @@ func (n *Node) open() error {
 	n.bootstrap = &bootstrapper{
 		log: n.log, duplicateIDLog: &n.duplicateIDLog, server: n.server,
 		expect: c.BootstrapExpect, join: c.Join, joinPeers: c.maxJoinPeers(n.gossipAddress()),
-		identity: n.identity, book: n.book, raft: n.raft.Raft, empty: &n.empty,
+		list: c.nodeList(), identity: n.identity, book: n.book, raft: n.raft.Raft, empty: &n.empty,
 		onBootstrap: n.notifyRaftChanged,
 	}
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.observeRaft))

@@ -46,6 +46,7 @@ func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) f
 // report and each scrape of the metrics, so a source must be cheap and must not wait.
 func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.majorityWait()...)
+	list = append(list, s.minorityOfList()...)
 	list = append(list, s.corruptionProblems()...)
 	list = append(list, s.replicationProblems()...)
 	list = append(list, s.shortages()...)

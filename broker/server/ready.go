@@ -3,6 +3,9 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 )
 
 // Ready returns nil when the node can serve clients and counts towards the majority, as
@@ -34,9 +37,26 @@ func (s *Server) caughtUp(ctx context.Context) error {
 	if s.node.Leadership().Local && !s.broker.Where().Serving {
 		return errors.New("this node is the new leader and is not serving clients yet")
 	}
-	if c := &s.config; c.ListenWhenReady && len(s.node.Members()) <= c.Cluster.BootstrapExpect/2 {
-		return errors.New("this node's data belongs to a cluster that lacks a majority of the listed nodes; clusters " +
-			"never merge, so start the others with empty data directories")
+	if problems := s.minorityOfList(); problems != nil {
+		return errors.New(problems[0].Summary + "; " + problems[0].Advice)
 	}
 	return s.definitionsReady()
+}
+
+// minorityOfList reports a cluster with at most half of the listed nodes. It must not serve clients,
+// because the other nodes may serve a cluster of their own.
+func (s *Server) minorityOfList() []nodeinfo.Problem {
+	c := &s.config.Cluster
+	if c.ListedAs == nil || !s.running.Load() {
+		return nil
+	}
+	members, totals := len(s.node.Members()), s.machine.Totals()
+	if members == 0 || members > c.BootstrapExpect/2 {
+		return nil
+	}
+	return []nodeinfo.Problem{{Critical: true, Runbook: "a-node-is-not-ready",
+		Summary: fmt.Sprintf("the cluster of node %s has only %d of the %d listed nodes, with %d queues and %d messages",
+			s.node.Self().NodeID, members, c.BootstrapExpect, totals.Queues, totals.Messages),
+		Advice: "it adds the others once they all run and are empty; clusters never merge, so if another node has data too, " +
+			"keep the cluster with your messages, and move the other data directory away"}}
 }

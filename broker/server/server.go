@@ -50,8 +50,7 @@ type Config struct {
 	// StrictIPv4 makes a port for clients on 0.0.0.0 accept only IPv4, instead of IPv6 too.
 	StrictIPv4 bool
 	// ListenWhenReady keeps the ports for AMQP, MQTT and STOMP closed until the node is first ready, for
-	// probes that only connect. The node is then also not ready while its cluster has at most half of
-	// Cluster.BootstrapExpect members, because the other nodes may serve a cluster of their own.
+	// probes that only connect.
 	ListenWhenReady bool
 	// MaxAMQPConnections limits the sockets of each AMQP port. Zero means no such limit.
 	MaxAMQPConnections int

@@ -139,7 +139,7 @@ func TestLibraryLinesAreDebugOnly(t *testing.T) {
 }
 
 func TestInboundStreamsAreBounded(t *testing.T) {
-	l, err := listen(&memberlist.Config{BindAddr: "127.0.0.1", Logger: slog.NewLogLogger(slog.DiscardHandler, 0)})
+	l, err := listen(&memberlist.Config{BindAddr: "127.0.0.1", Logger: slog.NewLogLogger(slog.DiscardHandler, 0)}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -58,11 +58,15 @@ func newClusterSettings(site rabbitconf.Site, list *rabbitconf.Cluster) (*cluste
 func (s *clusterSettings) apply(c *server.Config) {
 	c.Cluster.Join, c.Cluster.BootstrapExpect, c.Cluster.TLS = s.Peers(), len(s.Nodes), s.credentials
 	c.ListenWhenReady, c.Broker.PeerName = true, s.peerName
+	c.Cluster.ListedAs = func(m raft.Member) string {
+		host, _, _ := net.SplitHostPort(m.Raft)
+		return string(s.Listed(m.NodeID, host))
+	}
 }
 
 func (s *clusterSettings) peerName(id string) string {
 	host, node := "", s.node.Load()
-	if node != nil && !slices.ContainsFunc(s.Nodes, func(n rabbitconf.NodeName) bool { return n.ID() == id }) {
+	if node != nil && s.Listed(id, "") == "" {
 		for _, m := range node.Node().Members() {
 			if m.NodeID == id {
 				host, _, _ = net.SplitHostPort(m.Raft)
@@ -81,8 +85,7 @@ func (s *clusterSettings) missingPeers(ctx context.Context) string {
 	node := s.node.Load().Node()
 	need, task, electing := len(s.Nodes), "form a cluster", false
 	switch voters := len(node.Voters()); {
-	case voters > 0 && len(node.Members()) <= need/2: // see server.Config.ListenWhenReady
-		need = need/2 + 1
+	case voters > 0 && len(node.Members()) <= need/2: // it grows only when all listed nodes run
 	case node.Leadership().Server != "":
 		return ""
 	case voters > 0:

@@ -241,16 +241,23 @@ func TestRabbitMQNodeGrowsIntoAClusterButNeverMerges(t *testing.T) {
 		m.write("CONFIG_FILE", m.settings+m.list)
 	}
 	nodes[0].launch()
-	nodes[0].await("check_running", 0, "it takes 2 nodes to form a cluster")
+	nodes[0].await("check_running", 0, "it takes 3 nodes to form a cluster")
 	nodes[1].launch()
+	nodes[2].launch()
 	for _, m := range nodes[:2] {
-		m.await("check_running", 69, "clusters never merge")
+		m.await("check_running", 69, "only 1 of the 3 listed nodes, with 1 queues and 1 messages")
 		m.expectProbes(false, true)
 	}
+	nodes[2].expectProbes(false, false)
 	nodes[1].kill()
 	nodes[1].empty()
 	nodes[1].launch()
-	nodes[2].launch()
+	awaitRabbitCluster(nodes)
+	nodes[2].expectMembers(nodes...)
+
+	nodes[0].kill() // it has the ID that it generated as a single node
+	nodes[0].empty()
+	nodes[0].launch()
 	awaitRabbitCluster(nodes)
 	nodes[2].expectMembers(nodes...)
 	nodes[2].await("list_queues", 0, "orders\t1\n")

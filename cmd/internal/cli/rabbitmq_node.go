@@ -118,6 +118,9 @@ func (l *localNode) describe(ctx context.Context) adminsocket.Node {
 	if err := node.Ready(ctx); err != nil {
 		info.NotReady = err.Error()
 	}
+	if info.NotReady != "" && info.Clustered && node.Node().Leadership().Server == "" {
+		info.NotReady += "; if the other nodes run, look for a wrong cookie in the log, and run warren doctor"
+	}
 	raft, totals := node.Node(), node.Machine().Totals()
 	info.State = &adminsocket.NodeState{ID: raft.Self().NodeID, ClusterName: node.Broker().ClusterName(),
 		Formed: raft.ClusterID() != "", HasLeader: raft.Leadership().Server != "", Voters: len(raft.Voters()),

@@ -48,6 +48,9 @@ func restartAsOwnerOf(dir string) error {
 	return fmt.Errorf("run as user %d, who owns %s: %w", owner.Uid, dir, err)
 }
 
+// joinTimeout is how long detach waits for a node that finds its peers, but cannot join them.
+const joinTimeout = 30 * time.Second
+
 // detach starts the node in the background, and waits until it is ready or needs other nodes to start.
 func detach(ctx context.Context, site rabbitconf.Site) error {
 	program, err := os.Executable()
@@ -65,15 +68,20 @@ func detach(ctx context.Context, site rabbitconf.Site) error {
 	if err := child.Start(); err != nil {
 		return err
 	}
-	for poll.Sleep(ctx, 10*time.Millisecond) {
+	for progressed := time.Now(); poll.Sleep(ctx, 10*time.Millisecond); {
 		var status syscall.WaitStatus
 		if pid, _ := syscall.Wait4(child.Process.Pid, &status, syscall.WNOHANG, nil); pid > 0 {
 			text, _ := io.ReadAll(io.NewSectionReader(log, start, 64<<10))
 			return exitError{max(1, status.ExitStatus()), fmt.Errorf("the node did not start; %s has:\n%s", log.Name(), bytes.TrimSpace(text))}
 		}
-		if node, err := rabbitctl.Describe(ctx, site); err == nil && node.PID == child.Process.Pid &&
-			(node.NotReady == "" || rabbitctl.MissingPeers(ctx, site) != "") {
+		switch node, err := rabbitctl.Describe(ctx, site); {
+		case err != nil, node.PID != child.Process.Pid:
+		case node.NotReady == "", rabbitctl.MissingPeers(ctx, site) != "":
 			return nil
+		case !node.Clustered, node.State == nil, node.State.HasLeader && node.State.Voters > 1: // loading or catching up
+			progressed = time.Now()
+		case time.Since(progressed) > joinTimeout:
+			return fmt.Errorf("the node keeps running and logs to %s, but is not ready: %s", log.Name(), node.NotReady)
 		}
 	}
 	return ctx.Err()

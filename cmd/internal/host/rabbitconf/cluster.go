@@ -75,11 +75,19 @@ func (n NodeName) isValid() bool {
 	return name != "" && n.ID() != "" && (isWord(host, ".-") || net.ParseIP(host) != nil)
 }
 
-// NameOf returns the name of a member. host is where its peers reach it, or "" if that is unknown.
-func (c *Cluster) NameOf(id, host string) NodeName {
-	i := slices.IndexFunc(c.Nodes, func(n NodeName) bool { return n.ID() == id || strings.EqualFold(n.Host(), host) })
-	if i >= 0 {
+// Listed returns the listed name of a member, or "". host is where its peers reach it, or "" if that is
+// unknown.
+func (c *Cluster) Listed(id, host string) NodeName {
+	if i := slices.IndexFunc(c.Nodes, func(n NodeName) bool { return n.ID() == id || strings.EqualFold(n.Host(), host) }); i >= 0 {
 		return c.Nodes[i]
+	}
+	return ""
+}
+
+// NameOf is like Listed, but also names a member that is not listed.
+func (c *Cluster) NameOf(id, host string) NodeName {
+	if name := c.Listed(id, host); name != "" {
+		return name
 	}
 	name, _, _ := strings.Cut(string(c.Self), "@") // the list has grown since this node started
 	return NodeName(name + "@" + cmp.Or(host, strings.TrimSuffix(id+"."+c.Domain, ".")))
