@@ -56,7 +56,7 @@ func TestEveryRunningNodeHasItsFigures(t *testing.T) {
 
 		stopped.Stop()
 		name := "warren@" + stopped.ID
-		c.Expect("GET", "/api/nodes", "", 200, `{"name":"`+name+`","running":false,"type":"disc"}`)
+		c.Expect("GET", "/api/nodes", "", 200, `{"name":"`+name+`","node_id":"`+stopped.ID+`","running":false,"type":"disc"}`)
 		c.Expect("GET", "/api/nodes/"+name+"/memory", "", 200, "not_available")
 		c.Expect("GET", "/api/healthchecks/node/"+name, "", 200, "unreachable")
 		c.Expect("GET", "/api/nodes/warren@n4/memory", "", 404, "")
