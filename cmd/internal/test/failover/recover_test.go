@@ -158,7 +158,7 @@ func TestVolumeSnapshotErasesNoMessage(t *testing.T) {
 	c.check(errors.Join(os.RemoveAll(copied.dir), os.Rename(copied.dir+".copy", copied.dir)))
 	c.Start(others...)
 	c.Ready()
-	for c.Leader().Metric("warren_raft_term") < term { // otherwise the good node may lead, and the others stop
+	for c.Leader().Metric("warren_raft_term") <= term { // otherwise the good node may lead, and the others stop
 		leader := c.Leader()
 		leader.Stop()
 		leader.Start()
