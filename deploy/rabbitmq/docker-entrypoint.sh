@@ -1,7 +1,7 @@
 #!/bin/sh
 # Without RABBITMQ_KEEP_USER, rabbitmq-server runs as the owner of its data directory. The engine creates
 # a missing mount point for root, and a node that a script of root has started leaves root's files. This
-# script gives both away. It changes none of RabbitMQ's data.
+# script gives both away. It changes none of RabbitMQ's files.
 set -eu
 
 # reown DIRECTORY gives root's files in a data directory to the owner of that directory, or of its parent.
@@ -22,7 +22,10 @@ if [ "${1-}" = rabbitmq-server ] && [ "$(id -u)" = 0 ]; then
 		reown "$dir/warren"
 	done
 	reown "${WARREN_DATA_DIR-}"
-	cookie=/var/lib/rabbitmq/.erlang.cookie # RabbitMQ's image does the same with a mounted one
-	[ ! -O $cookie ] || chown -h rabbitmq:rabbitmq $cookie 2>/dev/null || true
+	# Often only root can read a mounted cookie. It applies unless a variable gives one.
+	cookie=/var/lib/rabbitmq/.erlang.cookie
+	if [ -f $cookie ] && [ ! -L $cookie ] && ! env | grep -q '^RABBITMQ_SERVER_.*-setcookie'; then
+		export RABBITMQ_ERLANG_COOKIE="${RABBITMQ_ERLANG_COOKIE:-$(cat $cookie || true)}"
+	fi
 fi
 exec "$@"

@@ -57,6 +57,7 @@ type rabbitProject struct {
 func newRabbitProject(t *testing.T) rabbitProject {
 	p := rabbitProject{t, t.TempDir()}
 	check(t, os.CopyFS(p.dir, os.DirFS("testdata/rabbitmq-cluster")))
+	check(t, os.Chmod(filepath.Join(p.dir, "cookie"), 0o400))
 	run(t, "sed", "-i", "s/image: rabbitmq:4-management/image: warren-rabbitmq/", filepath.Join(p.dir, "compose.yaml"))
 	return p
 }

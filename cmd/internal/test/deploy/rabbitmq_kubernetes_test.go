@@ -26,7 +26,7 @@ func importRabbitMQImage(t *testing.T) {
 func TestRabbitMQStatefulSetGrowsAndRolls(t *testing.T) {
 	t.Parallel()
 	importRabbitMQImage(t)
-	manifests, err := os.ReadFile("testdata/rabbitmq-statefulset.yaml")
+	manifests, err := os.ReadFile("testdata/rabbitmq-cluster/statefulset.yaml")
 	check(t, err)
 	n, app := newNamespace(t, "rabbitmq", "restricted"), &application{t: t, user: "app", password: "secret"}
 	scale := func(replicas int) []pod {

@@ -21,7 +21,11 @@ services:
   mq3:
     <<: *node
     hostname: mq3
-    volumes: ["./rabbitmq.conf:/etc/rabbitmq/rabbitmq.conf:ro", "mq3:/var/lib/rabbitmq"]
+    environment: {RABBITMQ_DEFAULT_USER: app, RABBITMQ_DEFAULT_PASS: secret} # its cookie is in a file
+    volumes:
+      - ./rabbitmq.conf:/etc/rabbitmq/rabbitmq.conf:ro
+      - mq3:/var/lib/rabbitmq
+      - ./cookie:/var/lib/rabbitmq/.erlang.cookie:ro
     depends_on: {mq2: {condition: service_healthy}}
 
 networks:
