@@ -223,6 +223,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyConsumerPresence(c)
 	case *DeleteUnused:
 		return s.applyDeleteUnused(c)
+	case *PauseQueue:
+		return s.applyPauseQueue(c)
 	case *UseQueue:
 		s.applyUseQueue(c)
 	case *BodyPart:

@@ -84,6 +84,7 @@ type (
 	MarkLate              = command.MarkLate
 	RecordRecovery        = command.RecordRecovery
 	CreateVhost           = command.CreateVhost
+	PauseQueue            = command.PauseQueue
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
 	Steps                 = command.Steps
@@ -192,6 +193,7 @@ const (
 	OpMarkLate              = command.OpMarkLate
 	OpRecordRecovery        = command.OpRecordRecovery
 	OpCreateVhost           = command.OpCreateVhost
+	OpPauseQueue            = command.OpPauseQueue
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps

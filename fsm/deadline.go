@@ -26,7 +26,7 @@ func (q *queue) deadlines() (d Deadlines, ok bool) {
 	if q.timed {
 		d.Expiry = q.messages.NextExpiry()
 	}
-	if q.rules.Expires > 0 && !q.inUse {
+	if q.rules.Expires > 0 && !q.inUse && !q.paused {
 		d.Unused, d.UnusedSince = q.unusedDeadline(), q.unusedSince
 	}
 	return d, d.Expiry != 0 || d.Unused != 0

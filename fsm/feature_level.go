@@ -50,6 +50,7 @@ var featureLevels = []featureLevel{
 	21: {imageVersion: 23, hashVersion: 24},
 	22: {imageVersion: 24, hashVersion: 25},
 	23: {imageVersion: 25, hashVersion: 26},
+	24: {imageVersion: 26, hashVersion: 27},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.
@@ -69,6 +70,7 @@ const (
 	LevelSTOMP           = feature.STOMP
 	LevelClients         = feature.Clients
 	LevelHold            = feature.Hold
+	LevelWorkQueues      = feature.WorkQueues
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

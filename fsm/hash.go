@@ -55,6 +55,9 @@ func (q *queue) digestWithoutMessages() uint64 {
 	if q.pendingClaims != 0 {
 		h = digest.Mix(h, q.pendingClaims)
 	}
+	if q.paused {
+		h = digest.Bools(h, true)
+	}
 	return q.messages.EarlierTTLs().Mix(q.hold.Mix(q.mqtt.Mix(q.marks.Mix(h))))
 }
 

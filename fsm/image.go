@@ -72,6 +72,7 @@ type image struct {
 	nativeClients clients.Image
 	holds         hold.Image
 	earlierTTLs   []msgstore.EarlierTTLImage
+	workQueues    workQueuesSection
 }
 
 type bootImage struct {
@@ -234,6 +235,9 @@ func (v *stateView) complete() *image {
 		if l := v.queues[n].earlierTTLs; l != nil {
 			i.earlierTTLs = append(i.earlierTTLs, msgstore.EarlierTTLImage{Queue: i.Queues[n].Number, TTLs: l})
 		}
+		if v.queues[n].paused {
+			i.workQueues.Paused = append(i.workQueues.Paused, i.Queues[n].Number)
+		}
 		if set := v.queues[n].marks; set != nil {
 			i.v17.Marks = append(i.v17.Marks, set.Image(i.Queues[n].Number))
 		}
@@ -259,6 +263,7 @@ func (i *image) sort() {
 		return cmp.Or(strings.Compare(a.Key, b.Key), bytes.Compare(a.Arguments, b.Arguments))
 	})
 	slices.SortFunc(i.v17.Marks, func(a, b marks.Image) int { return cmp.Compare(a.Queue, b.Queue) })
+	slices.Sort(i.workQueues.Paused)
 	slices.SortFunc(i.Uploads, func(a, b upload.Image) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})
@@ -291,6 +296,7 @@ type queueView struct {
 	mark, redeliveryMark, pendingClaims uint64
 	unusedSince                         int64
 	hadConsumer, inUse, draining        bool
+	paused                              bool
 	arrivals                            msgstore.Arrivals
 	marks                               *marks.Set
 	mqtt                                *mqttsession.Queue
@@ -302,7 +308,7 @@ func (q *queue) view() queueView {
 	return queueView{fixed: q, mark: q.mark, redeliveryMark: q.redeliveryMark, pendingClaims: q.pendingClaims,
 		unusedSince: q.unusedSince, hadConsumer: q.hadConsumer, inUse: q.inUse, draining: q.draining,
 		arrivals: q.messages.Arrivals(), marks: q.marks, mqtt: q.mqtt.Clone(), hold: q.hold,
-		earlierTTLs: q.messages.EarlierTTLs()}
+		earlierTTLs: q.messages.EarlierTTLs(), paused: q.paused}
 }
 
 func (v *queueView) image() queueImage {

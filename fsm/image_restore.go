@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
@@ -92,7 +93,8 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		if !m.RestoreArrivals(q.Arrivals) {
 			return fmt.Errorf("%w: queue %d has invalid arrival times", store.ErrManifest, q.Number)
 		}
-		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable,
+		_, paused := slices.BinarySearch(i.workQueues.Paused, q.Number)
+		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable, paused: paused,
 			exclusive: q.Exclusive, autoDelete: q.AutoDelete,
 			arguments: q.Arguments, owner: Session{Term: q.OwnerTerm, Number: q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
 			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince, hold: holds[q.Number],

@@ -74,6 +74,14 @@ type linkHoldSection struct {
 	LinksHeld bool
 }
 
+// workQueuesSection is the state that image version 26 adds.
+type workQueuesSection struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Paused []uint64 // queue numbers, ascending
+}
+
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
@@ -96,6 +104,7 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 		22: &i.nativeClients,
 		23: &i.holds,
 		24: &i.earlierTTLs,
+		26: &i.workQueues,
 	}
 	for added, section := range sections {
 		if section != nil && added <= int(version) {

@@ -249,7 +249,7 @@ func (q *queue) info() QueueInfo {
 		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.Len(),
 		MessageBytes: q.messages.Bytes(), Limited: q.rules.Limited(), Claimed: claimed, FirstLive: q.firstRetained(),
 		Next: q.messages.NextSequence(), Mark: q.mark,
-		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse,
+		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, Paused: q.paused,
 		UnusedSince: q.unusedSince, Duplicates: q.window.Duplicates(), Governed: governedBy(q.policies, q.policyDefinition)}
 }
 
@@ -275,7 +275,7 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	defer m.mu.RUnlock()
 	var unused []UnusedQueue
 	for _, q := range stateOf(m).expiring {
-		if !q.inUse && q.unusedDeadline() <= now {
+		if !q.inUse && !q.paused && q.unusedDeadline() <= now {
 			unused = append(unused, UnusedQueue{q.number, q.unusedSince})
 		}
 	}

@@ -31,7 +31,7 @@ type Applied struct {
 	Dying     []uint64 // queues with new messages awaiting dead-lettering, without duplicates
 	Deadly    []Deadly // the commands that left messages awaiting dead-lettering, in order
 	Overfull  bool     // a queue exceeds its length limits; see Machine.Overfull
-	Limited   []uint64 // queues whose length limits changed
+	Limited   []uint64 // queues whose length limits or DeliveryRules changed
 	Resources bool     // the limits of a vhost or a user changed
 	// Access is set if a user, a permission, an adoption or the AccessDefaults changed, or if a
 	// vhost was deleted.
@@ -108,6 +108,7 @@ type QueueInfo struct {
 	UnusedSince  int64  // time of the last use in Unix ms; 0 while in use
 	Duplicates   uint64 // number of messages dropped as duplicates
 	Governed
+	Paused bool // see PauseQueue
 }
 
 // BindingInfo describes a binding.

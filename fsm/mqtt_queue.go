@@ -74,6 +74,7 @@ func (q *queue) restrictMQTTRules() {
 	if q.forQoS0 {
 		q.rules.Limits = arguments.Limits{Length: -1, Bytes: -1}
 	}
+	q.rules.Delivery, q.rules.DeliverAtHeader = nil, ""
 	q.rules.Expires = q.mqtt.Expires(q.rules.Expires)
 }
 

@@ -77,6 +77,7 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if !existed {
 		before = arguments.Limits{Length: -1, Bytes: -1}
 	}
+	delivery := q.deliveryRules()
 	q.rules, q.policyDefinition = r.rules, r.policyDefinition
 	if q.mqtt != nil {
 		q.restrictMQTTRules()
@@ -97,6 +98,8 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	}
 	if q.rules.Limits != before && (q.rules.Limited() || before.Limited()) {
 		s.limitsChanged(q)
+	} else if existed && q.deliveryRules() != delivery {
+		s.entry.limited = append(s.entry.limited, q.number)
 	}
 	if q.stream != nil {
 		s.noteStreamSize(q)

@@ -196,6 +196,7 @@ type queue struct {
 	inUse          bool
 	unusedSince    int64  // time of the last use in Unix ms; 0 while in use
 	pendingClaims  uint64 // number of future messages reserved for waiting consumers; see Claim
+	paused         bool   // see PauseQueue
 	draining       bool   // deleted, but still has messages awaiting dead-lettering
 	messages       msgstore.Queue
 	stream         *streamState       // nil unless the queue is a stream

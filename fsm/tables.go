@@ -162,6 +162,9 @@ func (i *image) renumberTables(base, userBase uint64) {
 	i.mqtt.renumber(base)
 	i.mqttQueues.renumber(base)
 	i.holds.Renumber(base)
+	for n := range i.workQueues.Paused {
+		i.workQueues.Paused[n] += base
+	}
 	for n := range i.earlierTTLs {
 		i.earlierTTLs[n].Queue += base
 	}

@@ -94,6 +94,7 @@ const (
 	OpRecordClient          Opcode = 120
 	OpRecordRecovery        Opcode = 121
 	OpCreateVhost           Opcode = 122
+	OpPauseQueue            Opcode = 123
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -195,6 +196,7 @@ func init() {
 		OpRecordClient:          {level: 20, decode: decodeRecordClient},
 		OpRecordRecovery:        {level: feature.Hold, decode: decodeRecordRecovery},
 		OpCreateVhost:           {level: feature.VhostSetup, decode: decodeCreateVhost, once: true},
+		OpPauseQueue:            {level: feature.WorkQueues, decode: decodePauseQueue},
 	}
 }
 

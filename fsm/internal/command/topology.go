@@ -152,6 +152,24 @@ func decodeUseQueue(d *Decoder) Command {
 	return &UseQueue{Queue: d.Uint()}
 }
 
+// PauseQueue stops or resumes the deliveries of a queue. It is refused for a stream and for the
+// queue of an MQTT client.
+type PauseQueue struct {
+	Queue  uint64
+	Paused bool
+}
+
+func (PauseQueue) opcode() Opcode { return OpPauseQueue }
+
+func (c PauseQueue) appendTo(b []byte) []byte {
+	return wire.AppendBool(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Paused)
+}
+
+func decodePauseQueue(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &PauseQueue{Queue: d.Uint(), Paused: d.Bool()}
+}
+
 // DestinationKind tells whether a binding's destination is a queue or an exchange.
 type DestinationKind uint8
 

@@ -5,6 +5,8 @@ package drain
 import (
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/leader/keyindex"
 )
 
 // Window is how long a queue or consumer must make no progress to count as stuck.
@@ -21,7 +23,7 @@ type State string
 const (
 	Empty         State = "empty"
 	Draining      State = "draining"       // nothing holds messages back
-	Waiting       State = "waiting"        // only retry delays or TTLs do
+	Waiting       State = "waiting"        // only retry delays, TTLs, a pause or limits on deliveries do
 	Offline       State = "client_offline" // the queue belongs to MQTT clients, none of which is connected
 	Busy          State = "busy"           // messages wait for consumers, none of which is stuck
 	PartlyStalled State = "partly_stalled" // some messages are stuck while others are processed
@@ -58,6 +60,12 @@ const (
 	RetryPending         Cause = "retry_pending"
 	TTLPending           Cause = "ttl_pending"
 	TTLOverdue           Cause = "ttl_overdue"
+	Paused               Cause = "paused"
+	RateLimit            Cause = "rate_limit"
+	UnackedLimit         Cause = "unacked_limit"
+	KeyRateLimit         Cause = "key_rate_limit"
+	KeyUnackedLimit      Cause = "key_unacked_limit"
+	KeyIndexFull         Cause = "key_index_full"
 	CursorBehind         Cause = "cursor_behind"
 	CursorOvertaken      Cause = "cursor_overtaken"
 )
@@ -68,7 +76,7 @@ type Reason struct {
 	Stuck     bool // the messages are not expected to move unless something changes
 	Messages  uint64
 	Consumers int
-	Groups    int
+	Groups    int // message groups or, for KeyRateLimit and KeyUnackedLimit, fair keys
 	Cursors   int
 	RetryAt   time.Time
 	Detail    string
@@ -93,4 +101,5 @@ type Report struct {
 	Reasons []Reason // stuck ones first
 	// OldestUnacked is the age of the oldest delivery that an eligible consumer has not settled.
 	OldestUnacked time.Duration
+	Keys          *keyindex.Summary // nil unless a fair-key is in effect
 }

@@ -144,4 +144,8 @@ const (
 
 	// VhostSetup is the level from which one command creates a vhost with its defaults.
 	VhostSetup = 23
+
+	// WorkQueues is the level from which a queue can be paused, policies can limit and schedule its
+	// deliveries, and delayed messages can have IDs.
+	WorkQueues = 24
 )

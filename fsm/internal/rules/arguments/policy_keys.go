@@ -30,6 +30,7 @@ var (
 	inUserPolicy    = keyScope{0, neverAllowed}
 	inOperatorLater = keyScope{0, feature.PluginKeys}
 	inUserLater     = keyScope{feature.PluginKeys, neverAllowed}
+	forWorkQueues   = keyScope{feature.WorkQueues, neverAllowed}
 )
 
 // policyKeys lists all accepted policy keys.
@@ -54,6 +55,12 @@ var policyKeys = []policyKey{
 	{"deduplication-size", inUserPolicy, isIntegerIn(1, maxDeduplicationSize), "deduplication size", ""},
 	{"x-message-deduplication", inUserLater, isBoolean, "boolean", ""},
 	{"max-age", inUserLater, isInterval, "max age; use a number and one of Y, M, D, h, m and s", ""},
+	{"delivery-rate", forWorkQueues, isRate, "delivery-rate; " + rateExample, ""},
+	{"max-unacked", forWorkQueues, isIntegerIn(1, unlimited), "max-unacked; " + countExample, ""},
+	{"fair-key", forWorkQueues, isHeader, "fair-key; use routing-key or a header's name, such as tenant", ""},
+	{"delivery-rate-per-key", forWorkQueues, isRate, "delivery-rate-per-key; " + rateExample, ""},
+	{"max-unacked-per-key", forWorkQueues, isIntegerIn(1, unlimited), "max-unacked-per-key; " + countExample, ""},
+	{"deliver-at-header", forWorkQueues, isHeader, "deliver-at-header; use a header's name, such as eta", ""},
 	// Stored policies may have any value for these; see FederationKey.
 	{"federation-upstream", inUserLater, anyValue, "", ""},
 	{"federation-upstream-set", inUserLater, anyValue, "", ""},
@@ -126,7 +133,7 @@ func CheckDefinition(definition []byte, operator bool, level uint16) command.Res
 			return command.Invalid("Validation failed: duplicate setting '%s'", f.Name)
 		}
 	}
-	return command.Result{}
+	return checkFairKey(fields)
 }
 
 func checkPolicySetting(f *table.Field, operator bool, level uint16) command.Result {

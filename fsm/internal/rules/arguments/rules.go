@@ -19,7 +19,9 @@ type Rules struct {
 	OverrideDeadKey   bool // route dead letters by DeadKey instead of their own keys
 	RetainDeadLetters bool // keep dead letters until a queue accepts them (at-least-once)
 	Limits
-	Retry Retry
+	Retry           Retry
+	Delivery        *Delivery // immutable; nil if the policy has none of its keys
+	DeliverAtHeader string    // the header that holds a message's due time; "" if none
 }
 
 // Settings combines the arguments of a queue or an exchange with its effective policy.
@@ -83,6 +85,7 @@ func (s *Settings) Rules() (r Rules) {
 	r.Expires = s.Integer("x-expires")
 	r.DeliveryLimit = s.Integer("x-delivery-limit")
 	r.Retry = s.Retry()
+	r.Delivery, r.DeliverAtHeader = s.delivery(r.Limited()), s.policyText("deliver-at-header")
 	r.DeadExchange, r.DeadLetter = s.Text("x-dead-letter-exchange")
 	r.DeadKey, r.OverrideDeadKey = s.Text("x-dead-letter-routing-key")
 	// As in RabbitMQ, at-least-once dead-lettering requires reject-publish overflow.
