@@ -10,7 +10,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/test/testenv"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -445,6 +444,7 @@ func TestGroupsIgnoreDelayedRetry(t *testing.T) {
 func TestRemovedMessagesDoNotBlockGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startNode(t, Config{}).connect()
+		w.session.leadership.dispatchEnv.Indexes.Limit = 0 // each queue keeps only its first 16 KiB
 		w.declare(Queue{Name: "q", Arguments: byHeader})
 		slow, other := w.channel(1), w.channel(2)
 		slow.Qos(1, false)
@@ -453,7 +453,7 @@ func TestRemovedMessagesDoNotBlockGroups(t *testing.T) {
 		w.next("slow", "a 0")
 		w.consume(other, Consumer{Queue: "q", Tag: "other"})
 		flood := func(properties []byte) {
-			list := slices.Repeat([]Publication{{RoutingKey: "q", Properties: properties}}, dispatch.MaxAside)
+			list := slices.Repeat([]Publication{{RoutingKey: "q", Properties: properties}}, 20_000)
 			check(t, w.session.Publish(testContext(t), list, CompleterFunc(func(fsm.Result) {})))
 		}
 		expiring := append(grouped("a"), "\x041000"...)

@@ -30,7 +30,11 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 	f := drain.Facts{Traffic: s.Traffic, DeadLetters: l.sweeper.Retained(q.Number), Now: time.Now(),
 		DeadLetterAt: i.localTime(s.Usage.DeadLetterAt), HadConsumer: q.HadConsumer, Offline: offline}
 	f.DeadLetters.Messages = min(f.DeadLetters.Messages, s.Usage.Dying.Messages)
-	if d := l.existingDispatcher(q.Number); d != nil {
+	d := l.existingDispatcher(q.Number)
+	if d == nil && i.machine.DeliveryRules(q.Number) != (fsm.DeliveryRules{}) {
+		d = l.dispatcher(q.Number)
+	}
+	if d != nil {
 		f.Obstacles = d.Obstacles()
 		f.NextRetry = i.localTime(f.Obstacles.NextDue)
 		f.Consumers = i.describeConsumers(f.Obstacles.Eligible)

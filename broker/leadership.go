@@ -318,7 +318,7 @@ func (l *leadership) closeDeleted(numbers []uint64) {
 	}
 }
 
-// limitsChanged handles a change of a queue's limits. If the queue now has a length limit, its
+// limitsChanged handles a change of a queue's limits or delivery rules. If the queue now has a length limit, its
 // dispatcher starts to claim messages in the log before delivering them, so that the limit cannot
 // drop them.
 func (l *leadership) limitsChanged(number uint64) {
@@ -326,6 +326,7 @@ func (l *leadership) limitsChanged(number uint64) {
 	if d == nil {
 		return
 	}
+	d.UpdateRules()
 	if info, ok := l.machine.QueueByNumber(number); ok && info.Limited {
 		d.StartClaiming()
 	}

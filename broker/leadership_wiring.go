@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -137,6 +138,7 @@ func (b *Broker) newDispatchEnv(l *leadership) *dispatch.Env {
 		Clock:            &b.clock,
 		Logger:           b.log,
 		Outgoing:         b.outgoing,
+		Indexes:          fairshare.Memory{Limit: cmp.Or(b.config.Watermarks.Budget, 1<<30) / 16},
 		System:           l.system,
 		Claims:           l.proposer.NewPriorityQueue(),
 		Consumers:        &b.stats.consumers,

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/rules/arguments"
+import (
+	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+)
 
 // DeliveryRules holds what restricts and orders the deliveries of a queue. The leader enforces it.
 type DeliveryRules = arguments.Delivery
@@ -42,4 +46,54 @@ func (s *state) applyPauseQueue(c *PauseQueue) Result {
 		s.entry.limited = append(s.entry.limited, q.number)
 	}
 	return Result{}
+}
+
+// maxKeyText is the length in bytes at which MessageKey.Text is cut.
+const maxKeyText = 64
+
+// MessageKey is the value of a message's fair-key.
+type MessageKey struct {
+	Sequence uint64
+	Key      Group  // zero if the message lacks the header
+	Text     string // the start of the value; may share memory with the message
+	Priority uint8  // effective priority level in the queue
+	Size     int    // of the body
+}
+
+// ReadKeys is like Read, but returns only the keys of the messages, and reads no large body. by is a
+// header's name or GroupByRoutingKey. bytes limits what is read.
+func (m *Machine) ReadKeys(number, from uint64, count, bytes int, by string) (keys []MessageKey, next uint64, err error) {
+	var messages []Message
+	next = from
+	err = listAndLoad(m, number, &messages, func(q *queue) (loads []msgstore.PendingRead) {
+		keys = keys[:0]
+		messages, next, loads = q.messages.ListHeads(from, count, bytes, func(code uint8, size int) {
+			keys = append(keys, MessageKey{Priority: q.rules.Level(code), Size: size})
+		})
+		for i := range messages {
+			keys[i].Sequence = messages[i].Sequence
+		}
+		return loads
+	})
+	if err != nil && !isPartial(err) {
+		return nil, from, err
+	}
+	intact := keys[:0]
+	for _, k := range keys {
+		if n := len(intact); n < len(messages) && messages[n].Sequence == k.Sequence {
+			k.Key, _ = Grouping{by}.Of(&messages[n])
+			k.Text = keyText(&messages[n], by)
+			intact = append(intact, k)
+		}
+	}
+	return intact, next, err
+}
+
+func keyText(m *Message, by string) string {
+	text := m.RoutingKey
+	if by != GroupByRoutingKey {
+		tag, value, _ := table.Header(m.Properties, by)
+		text = (&table.Field{Tag: tag, Value: value[:min(len(value), maxKeyText)]}).Text()
+	}
+	return text[:min(len(text), maxKeyText)]
 }

@@ -187,11 +187,25 @@ func DecodeFrame(b []byte, r *Record) (size int, problem string) { return decode
 // DecodeStored is like DecodeFrame, but also accepts a record that refers to its body.
 func DecodeStored(b []byte, r *Record) (size int, problem string) { return decodeFrame(b, r, true) }
 
+// DecodeHead decodes the output of AppendHead, and reports whether it could. It cannot verify the
+// checksum, which covers the body too.
+func DecodeHead(b []byte, r *Record) bool {
+	if len(b) <= frameHeaderSize {
+		return false
+	}
+	_, problem := decodePayload(b[frameHeaderSize:], r, false)
+	return problem == ""
+}
+
 func decodeFrame(b []byte, r *Record, mayRefer bool) (size int, problem string) {
 	p, problem := openFrame(b)
 	if problem != "" {
 		return 0, problem
 	}
+	return decodePayload(p, r, mayRefer)
+}
+
+func decodePayload(p []byte, r *Record, mayRefer bool) (size int, problem string) {
 	refers := mayRefer && p[0] == kindReference
 	if p[0] != kindRecord && !refers || len(p) < recordHeaderSize {
 		return 0, "expected a record frame"

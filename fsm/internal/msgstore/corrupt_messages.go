@@ -105,7 +105,7 @@ func (q *Queue) ListOnDisk(from uint64, count int) (out []Message, next uint64, 
 			return false
 		}
 		if s.file != 0 || !s.inMemory() {
-			loads = append(loads, PendingRead{len(out), *s})
+			loads = append(loads, PendingRead{at: len(out), slot: *s})
 			out, bytes = append(out, s.message(sequence)), bytes+int(s.length)
 		}
 		return true

@@ -68,7 +68,7 @@ func (s *Snapshot) writeGroups(out *streamWriter, p *StreamPlan) error {
 func (w *groupWriter) add(first *mergedMessage, _ int, copies []byte) error {
 	msg := first.slot.message(first.sequence)
 	if first.slot.needsLoad(&msg) {
-		w.loads[first.queue] = append(w.loads[first.queue], PendingRead{len(w.contents), first.slot})
+		w.loads[first.queue] = append(w.loads[first.queue], PendingRead{at: len(w.contents), slot: first.slot})
 	}
 	before := len(w.heads)
 	w.heads = appendGroupHead(w.heads, copies)

@@ -23,6 +23,23 @@ const (
 type PendingRead struct {
 	at   int // index of the message in the slice that was listed
 	slot slot
+	head bool // the body is not needed; see ListHeads
+}
+
+// maxVerifiedBody is the size of a body beyond which ListHeads leaves it out of the record's read.
+const maxVerifiedBody = 16 << 10
+
+// isPartial reports whether the read ends before the body in the record.
+func (l *PendingRead) isPartial() bool {
+	return l.head && l.slot.segment == 0 && l.slot.body > maxVerifiedBody
+}
+
+func (l *PendingRead) extent() store.Extent {
+	e := l.slot.extent()
+	if l.isPartial() {
+		e.To -= int64(l.slot.body)
+	}
+	return e
 }
 
 // Load reads the pending contents of a queue's listed messages into out. The queue need not be
@@ -57,7 +74,7 @@ func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) erro
 	var records, bodies []fileRange
 	for i := range loads {
 		if s := &loads[i].slot; s.content == nil {
-			records = append(slices.Grow(records, len(loads)-i), fileRange{i, source{queue: queue, number: s.file}, s.extent()})
+			records = append(slices.Grow(records, len(loads)-i), fileRange{i, source{queue: queue, number: s.file}, loads[i].extent()})
 		} else {
 			b := &s.content.logged
 			bodies = append(bodies, fileRange{i, source{log: b.entry.File}, extentAt(b.start(), b.length)})
@@ -66,14 +83,18 @@ func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) erro
 	err := readRanges(dir, records, func(at *fileRange, frame []byte) error {
 		var r store.Record
 		s, msg := &loads[at.load].slot, &out[loads[at.load].at]
-		if err := dir.Decode(frame, queue, s.file, at.From, msg.Sequence, &r); err != nil {
-			return err
+		if !loads[at.load].isPartial() {
+			if err := dir.Decode(frame, queue, s.file, at.From, msg.Sequence, &r); err != nil {
+				return err
+			}
+		} else if !store.DecodeHead(frame, &r) {
+			return at.corruption(dir, "record has invalid fields")
 		}
 		if r.Hash != s.hash {
 			return at.corruption(dir, "record belongs to a different message")
 		}
 		contentOf(&r).copyTo(msg)
-		if ref := r.Reference; ref.Segment != 0 {
+		if ref := r.Reference; ref.Segment != 0 && !loads[at.load].head {
 			bodies = append(bodies, fileRange{at.load, source{queue: store.Segments, number: ref.Segment}, extentAt(ref.Offset, ref.Length)})
 		}
 		return nil
@@ -173,7 +194,7 @@ func (f *Files) wholeRecords(queue uint64, c *chunk, slots []slot, which slotSet
 		}
 		out, loads = out[:0], loads[:0]
 		for bytes := 0; i >= 0 && !slots[i].inMemory() && bytes < streamBufferBytes; i = which.from(i + 1) {
-			loads = append(loads, PendingRead{len(out), slots[i]})
+			loads = append(loads, PendingRead{at: len(out), slot: slots[i]})
 			out = append(out, slots[i].message(c.first()+uint64(i)))
 			bytes += int(slots[i].length)
 		}

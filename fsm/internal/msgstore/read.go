@@ -20,7 +20,7 @@ func (q *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count
 	for sequence, ok := find(next); ok && count > 0 && bytes > 0; sequence, ok = find(next) {
 		where, position, _ := q.at(sequence)
 		c := q.chunks[where]
-		s := &cache.slots(c)[position]
+		s := cache.slot(c, position)
 		if len(out) > len(into) && s.listedBytes() > bytes {
 			break
 		}
@@ -30,6 +30,29 @@ func (q *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count
 		}
 		out = append(out, msg)
 		next, count, bytes = sequence+1, count-1, bytes-s.listedBytes()
+	}
+	return out, next, loads
+}
+
+// ListHeads is like List, but the messages may lack their bodies, and bytes limits only what must be
+// read. The other fields of a message with a large body are not verified. listed is called with the
+// priority level and the body size of each message.
+func (q *Queue) ListHeads(from uint64, count, bytes int, listed func(code uint8, size int)) (out []Message, next uint64, loads []PendingRead) {
+	next = max(from, 1)
+	out = make([]Message, 0, min(uint64(count), q.last+1-min(next, q.last+1)))
+	var cache SlotCache
+	for sequence, ok := q.Next(next); ok && len(out) < count && bytes > 0; sequence, ok = q.Next(next) {
+		where, position, _ := q.at(sequence)
+		s := cache.slot(q.chunks[where], position)
+		if s.content == nil {
+			l := PendingRead{at: len(out), slot: *s, head: true}
+			e := l.extent()
+			loads, bytes = append(loads, l), bytes-int(e.To-e.From)
+		} else {
+			bytes -= len(s.content.Properties)
+		}
+		listed(levelCode(s.state), int(s.body))
+		out, next = append(out, s.message(sequence)), sequence+1
 	}
 	return out, next, loads
 }

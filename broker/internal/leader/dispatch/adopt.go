@@ -72,6 +72,9 @@ func (d *Dispatcher) finishAdoption(consumers []*Consumer) {
 	if d.groups != nil {
 		d.groups.sortAdopted()
 	}
+	if d.fair != nil {
+		d.fair.unacked = d.unacked.runs(&runSet{})
+	}
 	if d.claims != nil {
 		d.adoptClaims()
 	} else {

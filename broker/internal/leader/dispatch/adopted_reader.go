@@ -41,7 +41,7 @@ func (d *Dispatcher) readAroundAdopted(r *reader, code uint8) (list []fsm.Messag
 // is requeued, the cursor finds it in its position, and it must not be put back. The caller holds
 // mu.
 func (d *Dispatcher) isUnread(sequence uint64) bool {
-	if sequence > d.lastAdopted {
+	if d.fair != nil || sequence > d.lastAdopted { // see putBack
 		return false
 	}
 	code := d.levelOf(sequence)

@@ -73,9 +73,23 @@ func (d *Dispatcher) countCredit(c *Consumer) {
 }
 
 // capacity returns how many messages must be claimed for consumers with a prefetch count (bounded)
-// and for those without (unbounded). A consumer counts even if its output buffer is full. The
-// caller holds mu.
+// and for those without (unbounded). A limit on deliveries acts as a prefetch count. The caller
+// holds mu.
 func (d *Dispatcher) capacity() (bounded, unbounded int) {
+	bounded, unbounded = d.consumerCapacity()
+	if d.limits == nil {
+		return bounded, unbounded
+	}
+	allowed := min(d.allowed(d.lead())+d.requeuing.n, d.allowedInTime(d.lead()))
+	if allowed < bounded+unbounded {
+		return allowed, 0
+	}
+	return bounded, unbounded
+}
+
+// consumerCapacity is capacity without the limits. A consumer counts even if its output buffer is
+// full. The caller holds mu.
+func (d *Dispatcher) consumerCapacity() (bounded, unbounded int) {
 	claims := d.claims
 	if d.single {
 		if next := d.nextActive(); next != claims.sole {
@@ -321,6 +335,9 @@ func (d *Dispatcher) StartClaiming() {
 // consumers have credit for. The caller holds mu.
 func (d *Dispatcher) startClaiming() {
 	machine, number := d.env.Machine, d.queue.Number
+	if d.fair != nil {
+		d.restartReading("")
+	}
 	d.claims = newClaimState()
 	if requeuing := d.requeuing.runs(&runSet{}); len(requeuing) > 0 {
 		d.claims.floor = requeuing[len(requeuing)-1].To + 1
@@ -341,6 +358,24 @@ func (d *Dispatcher) startClaiming() {
 		d.countCredit(c)
 	}
 	d.balance()
+}
+
+// stopClaiming releases all claims of a queue whose length limit is gone, because a fair-key does
+// not deliver in their order. The caller holds mu.
+func (d *Dispatcher) stopClaiming() {
+	if d.claims == nil {
+		return
+	}
+	for _, c := range d.consumers.all() {
+		c.leavePool()
+	}
+	withdraw := &fsm.Claim{Queue: d.queue.Number, Less: maxClaims + UnboundedClaims}
+	d.submitClaims(d.claimCommand(withdraw, func(int) {
+		if d.claims == nil {
+			d.dropClaims()
+		}
+	}))
+	d.claims = nil
 }
 
 // IsLimited reports whether the queue has a length limit, so that deliveries must be claimed in the

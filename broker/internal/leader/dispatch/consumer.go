@@ -80,8 +80,8 @@ func (c *Consumer) SetPrefetch(limit uint32) {
 }
 
 // deliver passes a message to the sink. It returns false if the consumer was cancelled, or another
-// queue has used the window's credit since the consumer was picked. The caller holds the
-// dispatcher's lock.
+// queue has used the window's credit, or the queue was paused since the consumer was picked. The
+// caller holds the dispatcher's lock.
 //
 // With ackFirst, the acknowledgement for an auto-ack consumer is submitted before the delivery, so
 // it precedes in the log anything that the client publishes in response. A queue that deduplicates
@@ -90,7 +90,7 @@ func (c *Consumer) SetPrefetch(limit uint32) {
 func (c *Consumer) deliver(m *fsm.Message, age time.Duration, ackFirst bool) bool {
 	c.window.mu.Lock()
 	defer c.window.mu.Unlock()
-	if c.cancelled || !c.hasCredit() {
+	if c.cancelled || !c.hasCredit() || c.Dispatcher.paused.Load() {
 		return false
 	}
 	c.UseCredit()

@@ -8,7 +8,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// run is the delivery loop. It returns when the queue has no consumers or the leadership ends.
+// run is the delivery loop. It returns when the queue has no consumers and no keys to scan, or the
+// leadership ends.
 func (d *Dispatcher) run() {
 	retry := time.NewTimer(time.Hour)
 	defer retry.Stop()
@@ -37,13 +38,13 @@ func (d *Dispatcher) run() {
 func (d *Dispatcher) deliverAll() bool {
 	for {
 		d.mu.Lock()
-		if d.closed || d.consumers.n == 0 {
+		if d.closed || d.consumers.n == 0 && (d.fair == nil || !d.unfinished) {
 			d.running = false
 			d.stalls.set(false, time.Since(d.env.Began))
 			d.mu.Unlock()
 			return false
 		}
-		if !d.deliverBatch() {
+		if idle := d.consumers.n == 0; !d.deliverBatch() && !idle {
 			d.env.watchers.notify(d.queue.Number)
 			return true
 		}
@@ -57,7 +58,7 @@ const recheckBytes = 4 << 10
 // caller holds mu, and deliverBatch releases it.
 func (d *Dispatcher) deliverBatch() (more bool) {
 	age := time.Since(d.env.Began) // read once for the whole batch
-	d.overBudget, d.atEnd, d.marks.waiting = false, false, false
+	d.overBudget, d.atEnd, d.marks.waiting, d.unfinished = false, false, false, false
 	d.stalls.set(false, age)
 	var autoAcked []uint64
 	var ackFirst, asked bool // see Consumer.deliver; looked up for the first auto-ack delivery
@@ -69,11 +70,21 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 	if d.claims != nil {
 		d.claims.blocked = false
 	}
-	before, drained := d.delivered, false
-	for range ReadAheadCount {
+	count := ReadAheadCount
+	if d.fair != nil {
+		if scanned := d.scanKeys(); d.unfinished { // the scan must outrun the deliveries
+			count = min(count, 1+scanned/4)
+		}
+	}
+	before, drained, withheld := d.delivered, false, false
+	for range count {
+		if withheld = d.limits != nil && d.allowed(0) == 0; withheld {
+			more = false
+			break
+		}
 		c := d.pick()
 		if c == nil {
-			d.stalls.set(true, age)
+			d.stalls.set(d.consumers.n > 0 && !d.paused.Load(), age)
 			more = false
 			break
 		}
@@ -99,18 +110,16 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			outgoing.ReleaseAs(owner, size)
 			break
 		}
-		d.lastSize = len(m.Body)
 		if c == turn {
 			d.consumers.advance(c)
 		}
-		d.unacked.add(m.Sequence)
-		d.delivered++
+		d.countDelivery(&m)
 		if c.acksItself() && !asked {
 			ackFirst, asked = d.env.Machine.DeduplicatesQueued(d.queue.Number), true
 		}
 		delivered := c.deliver(&m, age, ackFirst)
 		outgoing.ReleaseAs(owner, size)
-		if !delivered { // the consumer was cancelled or lost its credit after pick
+		if !delivered { // the consumer was cancelled or lost its credit, or the queue was paused
 			if d.claims != nil {
 				d.claims.reserved++
 			}
@@ -122,10 +131,13 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 			autoAcked = append(autoAcked, m.Sequence)
 		}
 	}
-	d.governor.Delivered(int(d.delivered-before), drained && !d.marks.waiting)
+	if d.limits != nil {
+		d.limits.withheld = withheld
+	}
+	d.governor.Delivered(int(d.delivered-before), withheld || drained && !d.marks.waiting && !d.unfinished)
 	d.renewMarks(int(d.delivered-before), drained && d.atEnd)
 	if d.draining != nil {
-		d.finishDrains(drained)
+		d.finishDrains(drained, withheld)
 	}
 	if d.claims != nil {
 		d.claimForDelivery()
@@ -134,6 +146,7 @@ func (d *Dispatcher) deliverBatch() (more bool) {
 		d.Settle(d.env.System, fsm.Acknowledge, nil, autoAcked...)
 		d.autoAcked = d.env.System.Position()
 	}
+	more = more || d.unfinished
 	d.mu.Unlock()
 	return more
 }
@@ -176,7 +189,7 @@ func (d *Dispatcher) Flush(ctx context.Context) error {
 
 // pick returns the next consumer that can take a message, or nil. The caller holds mu.
 func (d *Dispatcher) pick() *Consumer {
-	if d.frozen > 0 || d.stream != nil {
+	if d.frozen > 0 || d.stream != nil || d.allowed(0) == 0 {
 		return nil
 	}
 	if d.single {
@@ -226,6 +239,9 @@ func (d *Dispatcher) take() (m fsm.Message, ok bool) {
 	if d.claims != nil {
 		return d.takeClaimed()
 	}
+	if d.fair != nil {
+		return d.takeFair()
+	}
 	d.releaseDeferred()
 	for {
 		m, status := d.front(false)
@@ -254,7 +270,7 @@ func (d *Dispatcher) readFailed(err error) {
 
 // retryDelay returns how soon the delivery loop must run again even without a wake-up, or 0 if it
 // need not. A retry is needed after a read error, and while messages wait for the output budget,
-// for their retry delay or for their group's consumer.
+// for their retry delay, for a rate or for the memory of an index.
 func (d *Dispatcher) retryDelay() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -265,10 +281,21 @@ func (d *Dispatcher) retryDelay() time.Duration {
 		return max(time.Until(d.retryAt), corruptionRetry/10)
 	case d.overBudget:
 		return connio.ReserveRetry
-	case d.groups != nil && d.groups.aside >= MaxAside:
-		return asideInterval
-	case d.corrupt.n > 0 && len(d.deferred) == 0:
-		return corruptionRetry
 	}
-	return d.untilDeferred()
+	delay := sooner(d.untilDeferred(), sooner(d.untilAllowed(), d.untilNextKey()))
+	if d.index.IsFull() {
+		delay = sooner(delay, pruneInterval)
+	}
+	if d.corrupt.n > 0 {
+		delay = sooner(delay, corruptionRetry)
+	}
+	return delay
+}
+
+// sooner returns the shorter of two delays, of which 0 means never.
+func sooner(a, b time.Duration) time.Duration {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
 }

@@ -18,6 +18,7 @@ func (d *Dispatcher) Demand(limit int) (credit int, present bool) {
 	if q, _ := d.env.Machine.QueueByNumber(d.queue.Number); q.Messages > uint64(d.unacked.n)+uint64(len(d.deferred)) {
 		return 0, true
 	}
+	limit = min(limit, d.allowed(0))
 	// Messages that arrive just as their consumer leaves must fit into the queue.
 	if room, drops := d.env.Machine.DropsBeyond(d.queue.Number, 2*d.lastSize); drops {
 		limit = int(min(int64(limit), max(room, 1)))

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/limit/consumerlag"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -17,7 +18,8 @@ type Env struct {
 	Machine  *fsm.Machine
 	Clock    *proposer.Clock
 	Logger   *slog.Logger
-	Outgoing *connio.Budget // output budget for large messages
+	Outgoing *connio.Budget   // output budget for large messages
+	Indexes  fairshare.Memory // for the lists of fair keys and groups
 
 	System *proposer.Queue // submission queue for consumer presence and auto-acks
 	Claims *proposer.Queue // submission queue for claims and marks; must come from NewPriorityQueue
@@ -62,6 +64,7 @@ type Dispatcher struct {
 	signal chan struct{} // capacity 1; wakes the delivery loop
 
 	suspended atomic.Int32         // calls of Suspend that Resume has not undone
+	paused    atomic.Bool          // see UpdateRules
 	hold      atomic.Pointer[hold] // nil unless Hold is in effect; written with mu held
 
 	mu        combiningLock
@@ -86,6 +89,12 @@ type Dispatcher struct {
 	lastAdopted   uint64            // highest sequence that Adopt made unacknowledged; 0 for none
 	autoAcked     uint64            // position of the last auto-ack command in Env.System
 	groups        *groups           // nil unless the queue has message groups
+
+	limits     *deliveryLimits // nil unless the queue has fsm.DeliveryRules
+	fair       *fairKeys       // nil unless it has a fair-key
+	index      fairshare.Share // the memory of fair or groups
+	lastPruned time.Time       // see pruneIndex
+	unfinished bool            // this batch has stopped listing messages only to release mu
 
 	zeroTTLMark uint64 // messages with a TTL of zero up to this sequence are expired
 	ttlVersion  uint64 // Machine.LifetimesVersion when the buffered messages were read
@@ -132,7 +141,12 @@ func New(env *Env, q fsm.QueueInfo) *Dispatcher {
 	if q.Stream() {
 		d.stream = newStream()
 	}
-	d.groups = newGroups(d)
+	d.groups, d.index = newGroups(d), env.Indexes.NewShare(q.Vhost)
+	if q.Paused || len(q.Definition) > 0 {
+		rules := env.Machine.DeliveryRules(q.Number)
+		d.paused.Store(rules.Paused)
+		d.setRules(rules)
+	}
 	d.unacked.total = env.unacked.join(q.Vhost)
 	return d
 }
@@ -196,6 +210,8 @@ func (d *Dispatcher) Close(deleted bool) {
 			d.marks.timer.Stop()
 		}
 		d.env.unacked.leave(&d.unacked)
+		d.fair = nil
+		d.index.Resize(0)
 		consumers := d.consumers.all()
 		d.consumers, d.active, d.reported = roundRobin{}, nil, nil
 		d.env.Consumers.Add(-int64(len(consumers)))

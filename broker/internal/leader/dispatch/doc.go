@@ -6,7 +6,8 @@
 // message is unacknowledged until its settlement is applied, and is not delivered again meanwhile.
 // A requeued message regains its original position. Consumer priorities, single active consumers,
 // message priorities, message groups, TTLs and retry delays are all handled here.
-// A consumer may have LinkCredit instead of a prefetch count.
+// A consumer may have LinkCredit instead of a prefetch count. The queue's fsm.DeliveryRules may pause
+// or limit all deliveries (deliveryLimits), and make the keys of its messages take turns (fairKeys).
 //
 // Deliveries are not written to the log. Two kinds of commands make that safe. A delivery mark
 // (rule 11) covers messages before they are delivered, so that a new leader flags them
@@ -26,7 +27,7 @@
 // and unacknowledged deliveries. Hold keeps the queue as it is until their clients have reported
 // them.
 //
-// Each Dispatcher runs one goroutine while it has consumers. Locks are taken in this order: the
+// Each Dispatcher runs one goroutine while it has consumers or scans for keys. Locks are taken in this order: the
 // dispatcher's, a stream reader's, a window's, the proposer's. A dispatcher may hold its lock during
 // a disk read, so methods that run when a result arrives queue their work instead of waiting for the
 // lock.

@@ -44,11 +44,12 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 		d.marks.waiting = false
 		m, ok, retry, err := d.takeForGet(ctx, w)
 		if ok {
-			d.unacked.add(m.Sequence)
-			d.delivered++
+			d.countDelivery(&m)
 			d.marks.countRecent(1)
 			d.renewMarks(1, false)
-			d.lastSize = len(m.Body)
+			if d.limits != nil { // the consumers' claims and timers depend on the limits
+				d.Wake()
+			}
 			q, unacked := d.lengths()
 			deliver(&m, q, unacked)
 			d.mu.Unlock()
@@ -57,10 +58,15 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 		}
 		d.env.Outgoing.Release(reserved)
 		retry = retry || d.marks.waiting || d.frozen > 0
-		readErr := d.readErr
+		readErr, unfinished := d.readErr, d.unfinished && d.allowed(0) > 0
 		d.mu.Unlock()
 		if d.env.superseded() { // the queue may not be empty
 			return GetResult{}, proposer.NotLeaderError()
+		}
+		if unfinished && !retry && readErr == nil && err == nil {
+			if err = ctx.Err(); err == nil {
+				continue
+			}
 		}
 		if err != nil || readErr != nil || !retry {
 			return GetResult{ReadErr: readErr}, err
@@ -103,6 +109,10 @@ func (d *Dispatcher) RetryRead() {
 func (d *Dispatcher) lockWithBudget(ctx context.Context, full func() bool) (reserved int, err error) {
 	for {
 		d.mu.Lock()
+		if d.unfinished = false; d.fair != nil { // the scan decides which message is next
+			d.scanKeys()
+			d.continueScan()
+		}
 		if size := d.nextSize(); !full() && d.env.Outgoing.ReserveFor(d.queue.Number, size) {
 			return size, nil
 		}
@@ -121,6 +131,9 @@ func (d *Dispatcher) lockWithBudget(ctx context.Context, full func() bool) (rese
 // once the commands in flight are applied. The caller holds mu, which may be released meanwhile.
 func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, ok, retry bool, err error) {
 	claims := d.claims
+	if d.closed || d.allowed(0) == 0 {
+		return m, false, false, nil
+	}
 	if claims == nil {
 		m, ok = d.takeUnlimitedForGet(w)
 		return m, ok, false, nil
@@ -146,8 +159,11 @@ func (d *Dispatcher) takeForGet(ctx context.Context, w *Window) (m fsm.Message, 
 		} else if ok, err = d.claimForGet(ctx, m.Sequence); err != nil {
 			return m, false, false, err
 		}
+		if d.claims != claims { // stopClaiming has run meanwhile
+			return m, false, true, nil
+		}
 	}
-	if !d.isMarked(&m) {
+	if !d.isMarked(&m) || d.allowed(0) == 0 {
 		claims.reserved++
 		d.putBack(m.Sequence)
 		d.balance()

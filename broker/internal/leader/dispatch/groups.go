@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/leader/keyindex"
 	"github.com/warrenmq/warren/broker/internal/leader/minheap"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -21,7 +22,7 @@ type groups struct {
 	waiting    map[holder]*groupHeap
 	adopted    []Holding         // adopted deliveries whose groups are not known yet, by ascending sequence
 	aside      int               // number of messages that were read but must wait for their group
-	lastPruned time.Time         // when pruneAside last ran
+	bytes      int               // estimated memory of those messages and their groups
 	canTake    func(holder) bool // the argument of the last call of next
 }
 
@@ -34,12 +35,27 @@ type holder any
 type group struct {
 	name      fsm.Group
 	named     bool
-	holder    holder     // recipient of the group's unacknowledged messages; nil if there are none
-	unacked   int        // delivered messages whose settlement is not applied yet
-	requeuing int        // requeues in flight, which suspend the group's deliveries
-	aside     []uint64   // sequences of the group's messages that wait for delivery, ascending
-	heap      *groupHeap // the heap that contains the group; nil if no message waits or a requeue is in flight
-	index     int        // the group's position in its heap
+	holder    holder        // recipient of the group's unacknowledged messages; nil if there are none
+	unacked   int           // delivered messages whose settlement is not applied yet
+	requeuing int           // requeues in flight, which suspend the group's deliveries
+	aside     keyindex.List // the group's messages that wait for delivery
+	heap      *groupHeap    // the heap that contains the group; nil if no message waits or a requeue is in flight
+	index     int           // the group's position in its heap
+}
+
+// groupBytes estimates the memory of a group with waiting messages, apart from their list.
+const groupBytes = 200
+
+// changeAside calls change with a group's waiting messages, and updates what depends on them.
+func (gs *groups) changeAside(g *group, change func(*keyindex.List)) {
+	count := func(sign int) {
+		gs.aside += sign * g.aside.Len()
+		gs.bytes += sign * (g.aside.Bytes() + groupBytes*min(g.aside.Len(), 1))
+	}
+	count(-1)
+	change(&g.aside)
+	count(1)
+	gs.reindex(g)
 }
 
 func newGroups(d *Dispatcher) *groups {
@@ -84,15 +100,21 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 		return nil, m
 	}
 	gs.setAsideRequeued()
-	for d.readErr == nil && !d.marks.waiting {
+	for steps, bytes := 0, 0; d.readErr == nil && !d.marks.waiting; steps++ {
+		if steps == scanCount || bytes > ReadAheadBytes {
+			d.unfinished = true
+			break
+		}
 		if g = gs.oldest(canTake); g != nil {
 			if gs.takeAside(g, &m) {
 				return g, m
 			}
 			continue
 		}
-		if gs.aside >= MaxAside && !gs.pruneAside() {
-			break
+		if !d.index.Resize(gs.bytes) {
+			if d.pruneIndex(); !d.index.Resize(gs.bytes) {
+				break
+			}
 		}
 		var ok bool
 		if m, ok = d.take(); !ok {
@@ -103,13 +125,14 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 			return g, m
 		}
 		gs.setAside(g, m.Sequence)
+		bytes += len(m.Body)
 	}
 	return nil, m
 }
 
 // isReady reports whether a new message of a group could be delivered now.
 func (gs *groups) isReady(g *group) bool {
-	return len(g.aside) == 0 && g.requeuing == 0 && (g.holder == nil || gs.canTake(g.holder))
+	return g.aside.Len() == 0 && g.requeuing == 0 && (g.holder == nil || gs.canTake(g.holder))
 }
 
 // mustSetAside reports whether an unread message would have to wait for its group.
@@ -134,7 +157,7 @@ func (gs *groups) oldest(canTake func(holder) bool) (g *group) {
 		g = gs.free.groups[0]
 	}
 	for h, waiting := range gs.waiting {
-		if oldest := waiting.groups[0]; (g == nil || oldest.aside[0] < g.aside[0]) && canTake(h) {
+		if oldest := waiting.groups[0]; (g == nil || oldest.aside.First() < g.aside.First()) && canTake(h) {
 			g = oldest
 		}
 	}
@@ -157,20 +180,14 @@ func (gs *groups) groupOf(m *fsm.Message) *group {
 
 // setAside keeps a message until its group can be delivered.
 func (gs *groups) setAside(g *group, sequence uint64) {
-	at, found := slices.BinarySearch(g.aside, sequence)
-	if found {
-		return
-	}
-	g.aside = slices.Insert(g.aside, at, sequence)
-	gs.aside++
-	gs.reindex(g)
+	gs.changeAside(g, func(l *keyindex.List) { l.Add(sequence) })
 }
 
 // takeAside reads a group's first waiting message into m. ok is false if the message is gone,
 // expired, unreadable or not marked yet.
 func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	d := gs.dispatcher
-	read, live, err := d.reread(g.aside[0])
+	read, live, err := d.reread(g.aside.First())
 	if err != nil {
 		d.readFailed(err)
 		return false
@@ -179,11 +196,7 @@ func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 		d.markNow(read.Sequence)
 		return false
 	}
-	if g.aside = g.aside[1:]; len(g.aside) == 0 {
-		g.aside = nil
-	}
-	gs.aside--
-	gs.reindex(g)
+	gs.changeAside(g, (*keyindex.List).RemoveFirst)
 	if !live {
 		return false
 	}
@@ -195,22 +208,12 @@ func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	return true
 }
 
-// pruneAside drops purged and expired messages from those waiting for a busy consumer, and reports
-// whether fewer than MaxAside remain. It scans at most once per asideInterval.
-func (gs *groups) pruneAside() (hasCapacity bool) {
-	if time.Since(gs.lastPruned) < asideInterval {
-		return false
+// prune removes the first waiting messages of each group for as long as they are gone. A message
+// without a group key never waits for a particular consumer.
+func (gs *groups) prune(gone func(sequence uint64) bool) {
+	for _, g := range gs.named {
+		gs.changeAside(g, func(l *keyindex.List) { l.Prune(gone) })
 	}
-	gs.lastPruned = time.Now()
-	for _, g := range gs.named { // a message without a group key never waits for a particular consumer
-		gs.aside -= len(g.aside)
-		if g.aside = slices.DeleteFunc(g.aside, gs.dispatcher.isGone); len(g.aside) == 0 {
-			g.aside = nil
-		}
-		gs.aside += len(g.aside)
-		gs.reindex(g)
-	}
-	return gs.aside < MaxAside
 }
 
 // setAsideRequeued moves requeued messages from the reader to their groups.
@@ -269,7 +272,7 @@ func (gs *groups) settled(sequence uint64, kind fsm.SettleKind) {
 func (gs *groups) reindex(g *group) {
 	var in *groupHeap
 	switch {
-	case len(g.aside) == 0 || g.requeuing > 0:
+	case g.aside.Len() == 0 || g.requeuing > 0:
 	case g.holder == nil:
 		in = &gs.free
 	default:
@@ -293,7 +296,7 @@ func (gs *groups) reindex(g *group) {
 		}
 		g.heap = in
 	}
-	if g.named && g.unacked == 0 && len(g.aside) == 0 {
+	if g.named && g.unacked == 0 && g.aside.Len() == 0 {
 		delete(gs.named, g.name)
 	}
 }
@@ -309,7 +312,7 @@ func (h *groupHeap) oldestAside(n int) (sequences []uint64) {
 	oldest := make([]*group, min(n, len(h.groups)))
 	for i := range oldest {
 		g := byOldestAside.Pop(&h.groups)
-		oldest[i], sequences = g, append(sequences, g.aside[:min(n-i, len(g.aside))]...)
+		oldest[i], sequences = g, g.aside.AppendLowest(sequences, n-i)
 	}
 	for _, g := range oldest {
 		byOldestAside.Push(&h.groups, g)
@@ -319,6 +322,6 @@ func (h *groupHeap) oldestAside(n int) (sequences []uint64) {
 }
 
 var byOldestAside = minheap.Order[*group]{
-	Less:   func(a, b *group) bool { return a.aside[0] < b.aside[0] },
+	Less:   func(a, b *group) bool { return a.aside.First() < b.aside.First() },
 	Placed: func(g *group, i int) { g.index = i },
 }

@@ -6,9 +6,6 @@ const (
 	// ReadAheadCount and ReadAheadBytes bound one read of messages from the replicated state.
 	ReadAheadCount = 256
 	ReadAheadBytes = 1 << 20
-	// MaxAside is how many messages may wait for their group's busy consumer before a dispatcher
-	// stops reading the queue.
-	MaxAside = 16384
 	// MaxStreamUnacked bounds a client's unacknowledged deliveries from streams, apart from one batch
 	// per consumer. Prefetch counts do not, because each new consumer may get the same messages again.
 	MaxStreamUnacked = 1 << 20
@@ -18,6 +15,8 @@ const (
 	maxFlushBatches = 16   // delivery batches per Flush
 	maxMarked       = 8192 // messages that are marked ahead of their delivery (rule 11)
 	releaseStep     = 4096 // claims that one command releases
+	scanCount       = 1024 // messages that one batch lists by key or group without delivering them
+	knownKeysCount  = 16   // earlier deliveries whose keys are read together
 
 	// The lists of expired and of delayed messages are pruned when they grow to twice their length
 	// after the last pruning, plus this many entries.
@@ -53,5 +52,6 @@ const (
 	leaseRetry      = 5 * time.Millisecond   // interval between checks of an expired leader lease
 	corruptionRetry = 5 * time.Second        // interval between reads of a corrupt queue
 	maxDeferredWait = 200 * time.Millisecond // longest interval between checks for ended retry delays
-	asideInterval   = time.Second            // interval between scans for removed messages in groups
+	pruneInterval   = time.Second            // interval between searches for removed messages in an index
+	minRateWait     = time.Millisecond       // shortest wait for a delivery rate
 )

@@ -140,11 +140,12 @@ func (c *Consumer) finishDrain(empty bool) bool {
 }
 
 // finishDrains completes the drains that have nothing to wait for after a batch. starved says that
-// the batch ended because a ready consumer got no message. The caller holds mu.
-func (d *Dispatcher) finishDrains(starved bool) {
+// the batch ended because a ready consumer got no message, and withheld that it ended at a limit or a
+// pause. The caller holds mu.
+func (d *Dispatcher) finishDrains(starved, withheld bool) {
 	d.drainWaits = false
 	gs := d.groups
-	empty := starved && d.readErr == nil && !d.marks.waiting && (d.atEnd || gs != nil && gs.aside >= MaxAside) &&
+	empty := starved && d.readErr == nil && !d.marks.waiting && (d.atEnd || gs != nil && d.index.IsFull() && !d.unfinished) &&
 		!d.env.superseded()
 	for c := range d.draining {
 		if p := c.Link.drain.Load(); p != nil && !d.env.ledSince(p.began) {
@@ -153,7 +154,7 @@ func (d *Dispatcher) finishDrains(starved bool) {
 		}
 		standby := d.single && d.nextActive() != c
 		c.window.mu.Lock()
-		if c.finishDrain(standby || empty && (gs == nil || gs.waiting[c] == nil)) {
+		if c.finishDrain(standby || withheld || empty && (gs == nil || gs.waiting[c] == nil)) {
 			delete(d.draining, c)
 		}
 		c.window.mu.Unlock()

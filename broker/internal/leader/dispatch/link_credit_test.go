@@ -5,6 +5,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -68,4 +69,32 @@ func TestDrainWaitsForAThawUnlessCancelled(t *testing.T) {
 		a.publish(2, nil)
 		a.want(otherSink, 2, 3, 4)
 	})
+}
+
+func TestDrainFinishesAtALimit(t *testing.T) {
+	for name, definition := range map[string]amqp091.Map{
+		"rate": {"delivery-rate": "1/h"}, "unacknowledged": {"max-unacked": int32(1)},
+		"per key": {"fair-key": "k", "max-unacked-per-key": int32(1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAdoption(t, nil, func(a *adoption) {
+				for level := range uint16(fsm.LevelWorkQueues) {
+					a.call(fsm.RaiseFeatureLevel{Level: level + 1})
+				}
+				a.call(fsm.PutPolicy{Vhost: 1, Name: "p", ApplyTo: "queues", Definition: amqptest.Table(a.t, definition)})
+				a.d.UpdateRules()
+				c, sink := a.joinWithLink()
+				a.publish(3, nil)
+				c.SetLimit(9)
+				drained := false
+				c.Drain(a.t.Context(), func() { drained = true })
+				if a.want(sink, 1); !drained {
+					a.t.Error("the drain has not finished")
+				}
+				if credit, _ := a.d.Demand(10); credit != 0 {
+					a.t.Errorf("got a demand of %d, want 0", credit)
+				}
+			})
+		})
+	}
 }

@@ -23,9 +23,12 @@ type markDemand struct {
 
 func (s *markDemand) restart(size int) { s.size, s.taken, s.settled = size, 0, 0 }
 
+// horizon returns the time for which a mark is requested before it is needed.
+func (s *markDemand) horizon() time.Duration { return markHorizon + min(s.latency, maxMarkLatency) }
+
 // countRecent adds n to recent, and returns it.
 func (s *markDemand) countRecent(n int) float64 {
-	now, horizon := time.Now(), markHorizon+min(s.latency, maxMarkLatency)
+	now, horizon := time.Now(), s.horizon()
 	s.recent, s.recentAt = s.recent*math.Exp(-now.Sub(s.recentAt).Seconds()/horizon.Seconds())+float64(n), now
 	return s.recent
 }
@@ -40,8 +43,10 @@ func (d *Dispatcher) wantedMarks() int {
 	return min(max(n, 1), maxMarked)
 }
 
-// credit returns how many messages the consumers could take now, up to maxMarked. The caller holds mu.
-func (d *Dispatcher) credit() (n int) {
+// credit returns how many messages the consumers could take soon, up to maxMarked. The caller holds mu.
+func (d *Dispatcher) credit() int { return min(d.consumerCredit(), d.allowed(d.lead())) }
+
+func (d *Dispatcher) consumerCredit() (n int) {
 	if d.single {
 		if c := d.nextActive(); c != nil {
 			return c.credit()
@@ -60,7 +65,7 @@ func (d *Dispatcher) credit() (n int) {
 // holds mu.
 func (d *Dispatcher) markForConsumer(c *Consumer) {
 	if s := &d.marks; d.stream == nil && !(d.single && d.consumers.n > 0) {
-		d.markAhead(min(max(s.size-s.taken, 0)+c.credit(), maxMarked), 0)
+		d.markAhead(min(max(s.size-s.taken, 0)+c.credit(), maxMarked, d.allowed(d.lead())), 0)
 	}
 }
 
@@ -69,7 +74,7 @@ func (d *Dispatcher) markForConsumer(c *Consumer) {
 func (d *Dispatcher) renewMarks(delivered int, consumerWaits bool) {
 	s := &d.marks
 	s.taken, s.active = s.taken+delivered, s.active+delivered
-	if 3*max(s.taken, s.settled) > s.size ||
+	if 3*max(s.taken, s.settled) > s.size || s.size == 0 && d.limits != nil && d.limits.withheld && d.credit() > 0 ||
 		consumerWaits && !s.latest().has(d.env.Machine.LastSequence(d.queue.Number)+1) {
 		d.markAhead(d.wantedMarks(), 0)
 	}
@@ -104,7 +109,7 @@ func (d *Dispatcher) checkMarks() {
 		if n := max(d.wantedMarks(), active); 2*n < s.size-s.taken {
 			d.reduceMarks(n, true)
 		}
-	case d.groups != nil && d.groups.aside >= MaxAside: // credit cannot be used
+	case d.groups != nil && d.index.IsFull(): // credit cannot be used
 		d.reduceMarks(0, false)
 		return
 	default:

@@ -69,6 +69,7 @@ func (d *Dispatcher) markAhead(n int, due uint64) {
 	if d.closed || d.stream != nil || d.env.withdrawn.Load() > 0 {
 		return
 	}
+	n = min(n, d.allowedInTime(d.lead()))
 	d.marks.restart(n)
 	d.watchMarks()
 	if next := d.nextDeliveries(n, due, true); !d.marks.latest().contains(next) {
@@ -79,6 +80,9 @@ func (d *Dispatcher) markAhead(n int, due uint64) {
 // nextDeliveries predicts the next n first deliveries, and adds the message due unless that is 0. busy
 // adds those that could take their place. The caller holds mu.
 func (d *Dispatcher) nextDeliveries(n int, due uint64, busy bool) runList {
+	if d.fair != nil {
+		return d.nextFairDeliveries(n, due, busy)
+	}
 	runs, found, last := d.env.Machine.Upcoming(d.queue.Number, func(code uint8) uint64 {
 		r := d.readerOf(code)
 		if len(r.ahead) > 0 {
@@ -139,6 +143,7 @@ func (d *Dispatcher) reduceMarks(n int, busy bool) {
 	if d.closed || len(d.marks.latest()) == 0 || machine.FeatureLevel() < fsm.LevelMarkRuns {
 		return
 	}
+	n = min(n, d.allowedInTime(d.lead()))
 	next := d.nextDeliveries(n, 0, busy)
 	unused := d.unusedMarks(next)
 	if len(unused) == 0 ||

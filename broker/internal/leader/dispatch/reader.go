@@ -58,7 +58,11 @@ func (d *Dispatcher) levelOf(sequence uint64) uint8 {
 
 // putBack makes a message that was already read deliverable again. The caller holds mu.
 func (d *Dispatcher) putBack(sequence uint64) {
-	bySequence.Push(&d.readerOf(d.levelOf(sequence)).requeued, sequence)
+	if d.fair == nil {
+		bySequence.Push(&d.readerOf(d.levelOf(sequence)).requeued, sequence)
+	} else if sequence < d.fair.cursor { // the scan finds a later one
+		bySequence.Push(&d.requeued, sequence)
+	}
 }
 
 // isGone reports whether a message has left the queue or is waiting to be dead-lettered.
@@ -69,9 +73,7 @@ func (d *Dispatcher) isGone(sequence uint64) bool {
 // dropAllReadAhead discards the read-ahead of all levels, whose messages may be gone. The caller
 // holds mu.
 func (d *Dispatcher) dropAllReadAhead() {
-	if d.groups != nil {
-		d.groups.lastPruned = time.Time{}
-	}
+	d.lastPruned = time.Time{}
 	d.reader.dropReadAhead()
 	if d.levels != nil {
 		for _, r := range d.levels.others {
@@ -88,6 +90,7 @@ func (d *Dispatcher) ReleaseIfIdle() {
 			d.dropAllReadAhead()
 		}
 		d.lastDelivered = d.delivered
+		d.releaseIndex()
 	})
 }
 
@@ -258,6 +261,8 @@ var bySequence = minheap.Order[uint64]{Less: cmp.Less[uint64]}
 // caller holds mu.
 func (d *Dispatcher) nextSize() int {
 	switch {
+	case d.fair != nil:
+		return d.nextFairSize()
 	case d.groups != nil && d.groups.aside > 0: // the next message may be one that waited for its group
 		return d.lastSize
 	case d.levels == nil:

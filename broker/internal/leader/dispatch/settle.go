@@ -201,10 +201,10 @@ func (d *Dispatcher) Settled(kind fsm.SettleKind, sequences []uint64, consumers 
 		}
 		releaseCredit(consumers)
 		d.noteSettled(len(sequences))
-		if kind.Requeues() {
+		if kind.Requeues() || d.limits != nil {
 			d.balance()
 		}
-		if kind.Requeues() || d.groups != nil {
+		if kind.Requeues() || d.groups != nil || d.limits != nil {
 			d.Wake()
 		}
 	})
@@ -229,5 +229,8 @@ func (d *Dispatcher) untrack(sequence uint64, kind fsm.SettleKind) {
 	}
 	if d.groups != nil {
 		d.groups.settled(sequence, kind)
+	}
+	if d.fair != nil {
+		d.fair.Settle(sequence, d.age())
 	}
 }

@@ -50,9 +50,12 @@ func Diagnose(f *Facts) (r Report) {
 		ready: uint64(f.Traffic.Current[traffic.Ready]), unacked: uint64(f.Traffic.Current[traffic.Unacked])}
 	d.deferred = min(uint64(f.Obstacles.Deferred), d.ready)
 	d.checkQueue()
-	d.checkGroups()
-	d.checkConsumers()
-	d.checkSettlements()
+	if !f.Obstacles.Paused { // consumers may be stopped or stuck during a pause
+		d.checkGroups()
+		d.checkConsumers()
+		d.checkSettlements()
+	}
+	d.checkLimits()
 	d.checkDeadLetters()
 	if d.deferred > 0 {
 		d.add(Reason{Cause: RetryPending, Messages: d.deferred, RetryAt: f.NextRetry})
@@ -67,7 +70,7 @@ func Diagnose(f *Facts) (r Report) {
 	for _, c := range f.Consumers {
 		r.OldestUnacked = max(r.OldestUnacked, c.Oldest)
 	}
-	r.State = d.state()
+	r.State, r.Keys = d.state(), f.Obstacles.Keys
 	return r
 }
 
@@ -95,7 +98,10 @@ func (d *diagnosis) state() State {
 	return Draining
 }
 
-func waitsForConsumers(r Reason) bool { return r.Cause != RetryPending && r.Cause != TTLPending }
+func waitsForConsumers(r Reason) bool {
+	return !slices.Contains([]Cause{RetryPending, TTLPending, Paused, RateLimit, UnackedLimit, KeyRateLimit,
+		KeyUnackedLimit}, r.Cause)
+}
 
 func (d *diagnosis) hasWorkingConsumer() bool {
 	notReading := slices.ContainsFunc(d.reasons, func(r Reason) bool { return r.Stuck && r.Cause == NotReading })
@@ -112,7 +118,7 @@ func (d *diagnosis) checkQueue() {
 	if d.Obstacles.Unreadable {
 		d.add(Reason{Cause: Unreadable, Stuck: true, Messages: d.ready})
 	}
-	if len(d.Consumers) == 0 && !d.polled {
+	if len(d.Consumers) == 0 && !d.polled && !d.Obstacles.Paused {
 		d.add(d.withoutConsumer())
 	}
 	if d.Obstacles.OverBudget {
@@ -132,6 +138,35 @@ func (d *diagnosis) withoutConsumer() Reason {
 		return Reason{Cause: TTLOverdue, Stuck: true, Messages: d.ready, RetryAt: d.DeadLetterAt}
 	}
 	return Reason{Cause: TTLPending, Messages: d.ready, RetryAt: d.DeadLetterAt}
+}
+
+// checkLimits adds the waits that the operator intends, and that for the memory of an index.
+func (d *diagnosis) checkLimits() {
+	o, waiting := &d.Obstacles, d.ready-d.deferred
+	if o.Paused {
+		d.add(Reason{Cause: Paused, Messages: d.ready})
+	}
+	if o.Paused || waiting == 0 {
+		return
+	}
+	if o.AtUnackedLimit {
+		d.add(Reason{Cause: UnackedLimit, Messages: waiting})
+	}
+	if o.NextAllowed > 0 {
+		d.add(Reason{Cause: RateLimit, Messages: waiting, RetryAt: d.Now.Add(o.NextAllowed)})
+	}
+	if k := o.BlockedKeys; k.Messages > 0 {
+		d.add(Reason{Cause: KeyUnackedLimit, Messages: min(uint64(k.Messages), waiting), Groups: k.Keys})
+	}
+	if k := o.SpacedKeys; k.Messages > 0 {
+		d.add(Reason{Cause: KeyRateLimit, Messages: min(uint64(k.Messages), waiting), Groups: k.Keys})
+	}
+	if unlisted := waiting - min(uint64(o.Aside), waiting); o.IndexFull {
+		if o.Keys != nil {
+			unlisted = min(o.Keys.Unscanned, waiting)
+		}
+		d.add(Reason{Cause: KeyIndexFull, Messages: unlisted})
+	}
 }
 
 func (d *diagnosis) checkGroups() {

@@ -1,5 +1,12 @@
-// Package keyindex lists the waiting messages of a queue by key, and lets the keys take turns.
 package keyindex
+
+import (
+	"cmp"
+	"slices"
+)
+
+// maxLargest is the number of keys that a Summary names.
+const maxLargest = 10
 
 // Summary describes the keys of a queue.
 type Summary struct {
@@ -13,4 +20,33 @@ type KeyInfo struct {
 	Text             string // the first 64 bytes of the value, which need not be valid UTF-8
 	Missing          bool   // this is the key of the messages that lack the header
 	Waiting, Unacked int
+}
+
+// Summarize visits every key. It leaves Unscanned to the caller.
+func (r *Rotation) Summarize() *Summary {
+	s := &Summary{Keys: len(r.keys)}
+	for _, k := range r.keys {
+		info := KeyInfo{Missing: k.id == ID{}, Waiting: int(k.waiting), Unacked: int(k.unacked)}
+		if !info.Missing {
+			info.Text = k.text
+		}
+		if info.Waiting+info.Unacked == 0 || len(s.Largest) == maxLargest && bySize(info, s.Largest[maxLargest-1]) >= 0 {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(s.Largest, info, bySize)
+		s.Largest = slices.Insert(s.Largest[:min(len(s.Largest), maxLargest-1)], at, info)
+	}
+	return s
+}
+
+func bySize(a, b KeyInfo) int {
+	return cmp.Or(b.Waiting-a.Waiting, b.Unacked-a.Unacked, cmp.Compare(a.Text, b.Text))
+}
+
+// Withheld counts the keys that have reached a limit, and their waiting messages.
+type Withheld struct{ Keys, Messages int }
+
+// Withheld returns what waits for the interval, and what for MaxUnacked.
+func (r *Rotation) Withheld() (spaced, blocked Withheld) {
+	return Withheld{min(r.spaced.keys, r.spaced.messages), r.spaced.messages}, Withheld{r.blocked.keys, r.blocked.messages}
 }
