@@ -48,6 +48,14 @@ func (s *state) applyPauseQueue(c *PauseQueue) Result {
 	return Result{}
 }
 
+// ReadEach is like Read for the live messages among ascending sequences.
+func (m *Machine) ReadEach(number uint64, sequences []uint64, bytes int, into []Message) ([]Message, error) {
+	out, _, err := readMessages(m, number, 0, into, func(q *queue, into []Message) ([]Message, uint64, []msgstore.PendingRead) {
+		return q.messages.ListEach(sequences, bytes, into)
+	})
+	return out, err
+}
+
 // maxKeyText is the length in bytes at which MessageKey.Text is cut.
 const maxKeyText = 64
 

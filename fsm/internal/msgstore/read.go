@@ -13,6 +13,18 @@ func (q *Queue) ListLevel(code uint8, from uint64, count, bytes int, into []Mess
 	return q.listBy(func(from uint64) (uint64, bool) { return q.NextInLevel(code, from) }, from, count, bytes, into)
 }
 
+// ListEach is like List for the live messages among ascending sequences.
+func (q *Queue) ListEach(sequences []uint64, bytes int, into []Message) (out []Message, next uint64, loads []PendingRead) {
+	return q.listBy(func(from uint64) (uint64, bool) {
+		for ; len(sequences) > 0; sequences = sequences[1:] {
+			if _, _, live := q.at(sequences[0]); live && sequences[0] >= from {
+				return sequences[0], true
+			}
+		}
+		return 0, false
+	}, 1, len(sequences), bytes, into)
+}
+
 // listBy is like List, but uses find to select the next sequence.
 func (q *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []PendingRead) {
 	out, next = into, max(from, 1)

@@ -20,7 +20,8 @@ type fairKeys struct {
 	step    int       // messages in its next read; fewer than scanCount after the index was full
 	behind  bool      // the scan has not reached the end of the queue
 	unacked []fsm.Run // earlier deliveries whose keys are not known yet
-	large   bool      // the scan has seen a body that needs the output budget
+	largest int       // body size since the rotation was last empty
+	ahead   scatteredReader
 
 	summary    *keyindex.Summary
 	summarized time.Time
@@ -68,7 +69,9 @@ func (d *Dispatcher) scanKeys() (n int) {
 	d.retryCorrupt()
 	d.releaseDeferred()
 	f.Advance(d.age())
-	d.pruneIndex()
+	if d.pruneIndex(); f.Len() == 0 {
+		f.largest = 0
+	}
 	for ; len(f.unacked)+len(d.requeued) > 0; n++ {
 		if d.unfinished = n >= ReadAheadCount; d.unfinished || !d.readKnownKeys() {
 			return n
@@ -101,7 +104,7 @@ func (d *Dispatcher) scanKeys() (n int) {
 
 func (f *fairKeys) add(k fsm.MessageKey, now time.Duration) {
 	f.Add(k.Key, k.Text, k.Sequence, k.Priority, now)
-	f.large = f.large || k.Size > connio.LargeBody
+	f.largest = max(f.largest, k.Size)
 }
 
 // readKnownKeys reads the keys of some earlier deliveries, or else of one requeued message. It returns
@@ -162,16 +165,18 @@ func (d *Dispatcher) takeFair() (m fsm.Message, ok bool) {
 			f.Skip(d.age())
 			continue
 		}
-		m, live, err := d.reread(sequence)
+		m, live, err := d.readTurn(sequence)
 		switch {
 		case err != nil:
 			d.readFailed(err)
 			return m, false
 		case !live || d.skipIfUntimely(&m):
+			f.ahead.remove(sequence)
 			f.Skip(d.age())
 		case d.mustWaitForMark(&m, false):
 			return m, false
 		default:
+			f.ahead.remove(sequence)
 			f.Deliver(d.age())
 			return m, true
 		}
@@ -186,7 +191,7 @@ func (d *Dispatcher) nextFairSize() int {
 	if sequence == 0 {
 		return 0
 	}
-	if !d.fair.large {
+	if d.fair.largest <= connio.LargeBody {
 		return min(d.lastSize, connio.LargeBody)
 	}
 	return d.env.Machine.NextKeptSize(d.queue.Number, sequence)

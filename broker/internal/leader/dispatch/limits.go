@@ -12,11 +12,16 @@ const (
 	// ExpireStep is the number of messages that one Expire command removes.
 	ExpireStep = 4096
 
+	scatteredBytes = 2 << 20 // bodies and messages in a scatteredReader
+
 	maxFlushBatches = 16   // delivery batches per Flush
 	maxMarked       = 8192 // messages that are marked ahead of their delivery (rule 11)
-	releaseStep     = 4096 // claims that one command releases
-	scanCount       = 1024 // messages that one batch lists by key or group without delivering them
-	knownKeysCount  = 16   // earlier deliveries whose keys are read together
+	// maxScatteredMarks replaces maxMarked for a fair-key. The replicated state keeps 4,096 runs, and
+	// beyond that also marks the messages between them.
+	maxScatteredMarks = 2048
+	releaseStep       = 4096 // claims that one command releases
+	scanCount         = 1024 // messages that one batch lists by key or group without delivering them
+	knownKeysCount    = 16   // earlier deliveries whose keys are read together
 
 	// The lists of expired and of delayed messages are pruned when they grow to twice their length
 	// after the last pruning, plus this many entries.

@@ -69,12 +69,20 @@ func (d *Dispatcher) markAhead(n int, due uint64) {
 	if d.closed || d.stream != nil || d.env.withdrawn.Load() > 0 {
 		return
 	}
-	n = min(n, d.allowedInTime(d.lead()))
+	n = d.markable(n)
 	d.marks.restart(n)
 	d.watchMarks()
 	if next := d.nextDeliveries(n, due, true); !d.marks.latest().contains(next) {
 		d.submitMarks(next, d.unusedMarks(next))
 	}
+}
+
+// markable returns how many of the next n deliveries may be marked now. The caller holds mu.
+func (d *Dispatcher) markable(n int) int {
+	if d.fair != nil {
+		n = min(n, maxScatteredMarks)
+	}
+	return min(n, d.allowedInTime(d.lead()))
 }
 
 // nextDeliveries predicts the next n first deliveries, and adds the message due unless that is 0. busy
@@ -143,7 +151,7 @@ func (d *Dispatcher) reduceMarks(n int, busy bool) {
 	if d.closed || len(d.marks.latest()) == 0 || machine.FeatureLevel() < fsm.LevelMarkRuns {
 		return
 	}
-	n = min(n, d.allowedInTime(d.lead()))
+	n = d.markable(n)
 	next := d.nextDeliveries(n, 0, busy)
 	unused := d.unusedMarks(next)
 	if len(unused) == 0 ||
@@ -157,7 +165,11 @@ func (d *Dispatcher) reduceMarks(n int, busy bool) {
 // submitMarks submits the command that replaces the latest marks. It waits to share a log entry, and
 // precedes the publishes in it. The caller holds mu.
 func (d *Dispatcher) submitMarks(next, unused runList) {
-	var c fsm.Command = &fsm.MarkRuns{Queue: d.queue.Number, Add: next, Remove: unused}
+	added := next
+	if d.fair != nil { // each message may be a run, and most are marked already
+		added = slices.DeleteFunc(slices.Clone(next), func(r fsm.Run) bool { return d.marks.latest().contains(runList{r}) })
+	}
+	var c fsm.Command = &fsm.MarkRuns{Queue: d.queue.Number, Add: added, Remove: unused}
 	if d.env.Machine.FeatureLevel() < fsm.LevelMarkRuns {
 		c = fsm.Mark{Queue: d.queue.Number, Upto: next[len(next)-1].To}
 	}

@@ -73,7 +73,9 @@ func (d *Dispatcher) isGone(sequence uint64) bool {
 // dropAllReadAhead discards the read-ahead of all levels, whose messages may be gone. The caller
 // holds mu.
 func (d *Dispatcher) dropAllReadAhead() {
-	d.lastPruned = time.Time{}
+	if d.lastPruned = (time.Time{}); d.fair != nil {
+		d.fair.ahead = scatteredReader{}
+	}
 	d.reader.dropReadAhead()
 	if d.levels != nil {
 		for _, r := range d.levels.others {
