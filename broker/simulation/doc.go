@@ -23,6 +23,9 @@
 // kinds of client, with faults that mostly change the leader. A run of ten seeds or more fails if
 // either kind survived too few leader changes; -v prints the numbers.
 //
+// Two work queues have fair keys, and one of them has every limit on deliveries and is paused. Their
+// workers check the limits and the turns against the deliveries that they could acknowledge.
+//
 // Every eighth seed of TestSeeds and TestFailovers adds the clients of package mqttcheck, whose closes
 // are judged in the same way. With -mqtt, every seed does.
 package simulation

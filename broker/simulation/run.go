@@ -83,7 +83,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 			n.clients = append(n.clients, name)
 			w.Publish(name, next())
 		}
-		for i, q := range append(w.queueNames(func(p plan) bool { return p.consumed && p.name != steady && p.name != jobQueue }), plainQueues[0]) {
+		for i, q := range append(w.queueNames(func(p plan) bool { return p.consumed && !p.ownConsumer }), plainQueues[0]) {
 			w.Consume(fmt.Sprintf("s%d", i+1), q, next())
 		}
 		n.clients = append(n.clients, "g1")
@@ -102,6 +102,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		w.replay("r1", "r2", next())
 		w.publishBursts("b1", next())
 		w.runJobs("j1", next())
+		w.runWorkQueues("w1", next())
 	}
 	if duration > 0 {
 		if !c.nativeOnly {

@@ -44,15 +44,8 @@ func (w *Workload) consumeThroughout(name, queue string, prefetch uint32, work t
 			return
 		}
 		defer a.conn.Close(w.waiting)
-		for prefetch > 0 && a.ch.Qos(w.consuming, prefetch, false) != nil && w.consuming.Err() == nil {
-			pause(w.consuming, poll)
-		}
-		consumer, err := a.ch.Consume(w.consuming, queue, client.ConsumeOptions{})
-		for err != nil && w.consuming.Err() == nil {
-			pause(w.consuming, poll)
-			consumer, err = a.ch.Consume(w.consuming, queue, client.ConsumeOptions{})
-		}
-		if err != nil {
+		consumer := w.subscribe(a, queue, prefetch)
+		if consumer == nil {
 			return
 		}
 		for {
@@ -72,4 +65,17 @@ func (w *Workload) consumeThroughout(name, queue string, prefetch uint32, work t
 			}
 		}
 	})
+}
+
+// subscribe tries to start a consumer until it succeeds. It returns nil if the consuming phase ends.
+func (w *Workload) subscribe(a *agent, queue string, prefetch uint32) *client.Consumer {
+	for prefetch > 0 && a.ch.Qos(w.consuming, prefetch, false) != nil && w.consuming.Err() == nil {
+		pause(w.consuming, poll)
+	}
+	for ; w.consuming.Err() == nil; pause(w.consuming, poll) {
+		if consumer, err := a.ch.Consume(w.consuming, queue, client.ConsumeOptions{}); err == nil {
+			return consumer
+		}
+	}
+	return nil
 }

@@ -21,9 +21,10 @@ type plan struct {
 	name      string
 	arguments map[string]any
 	history.Rules
-	consumed bool // the queue is consumed throughout the run, not only at the end
-	polled   bool // the queue is also read with basic.get
-	limit    int  // maximum number of ready messages; 0 means unlimited
+	consumed    bool // the queue is consumed throughout the run, not only at the end
+	ownConsumer bool // by a long-lived consumer of its own
+	polled      bool // the queue is also read with basic.get
+	limit       int  // maximum number of ready messages; 0 means unlimited
 }
 
 // Names of the queues that the workload treats specially.
@@ -66,9 +67,12 @@ func choosePlans(r *rand.Rand) (plans []plan) {
 		plans = append(plans, plan{name: q, consumed: true, polled: true})
 	}
 	plans = append(plans, plan{name: deadQueue, consumed: true, Rules: history.Rules{Unordered: true}}, plan{name: visitedQueue},
-		plan{name: steady, consumed: true, Rules: history.Rules{Awaited: true}})
+		plan{name: steady, consumed: true, ownConsumer: true, Rules: history.Rules{Awaited: true}})
 	plans = append(plans, plan{name: backlogQueue, polled: true},
-		plan{name: jobQueue, consumed: true, Rules: history.Rules{MaxMarked: maxMarkedJobs}})
+		plan{name: jobQueue, consumed: true, ownConsumer: true, Rules: history.Rules{MaxMarked: maxMarkedJobs}})
+	for _, q := range []string{meteredQueue, fairQueue} {
+		plans = append(plans, plan{name: q, consumed: true, ownConsumer: true, Rules: history.Rules{Unordered: true}})
+	}
 	for _, i := range r.Perm(len(featureQueues))[:3] {
 		plans = append(plans, featureQueues[i])
 	}
