@@ -3,9 +3,11 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
+	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -27,7 +29,11 @@ func (s *state) applyAnnotate(c *Annotate) Result {
 	if !live || uint64(q.messages.Deliveries(c.Sequence)) != c.DeliveryCount {
 		return Result{}
 	}
-	fields := annotation.Merge(s.annotations.Get(q.annotationKey(c.Sequence)), c.Fields, q.vhost.usage.headers)
+	var ignored []string
+	if s.featureLevel >= feature.WorkQueues { // they would act when a shovel publishes the message
+		ignored = []string{delayid.Header, delayid.CancelHeader}
+	}
+	fields := annotation.Merge(s.annotations.Get(q.annotationKey(c.Sequence)), c.Fields, q.vhost.usage.headers, ignored...)
 	if len(fields) == 0 {
 		return Result{}
 	}

@@ -125,7 +125,7 @@ func (s *state) deferCopies(queues []*queue, p *Publish, body []byte) []*queue {
 			s.insertQueue(&queue{number: s.nextNumber(), vhost: q.vhost, durable: true, unusedSince: s.clock,
 				arguments: arguments})
 		}
-		s.appendDelayed(q.deferral, p, body, 0)
+		s.appendDelayed(q.deferral, p, body, 0, "")
 		s.counters.delayed++
 		s.touch(q.deferral)
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/deliverat"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 // A delayed message waits in a delay queue and is routed when it is due, using the bindings that
@@ -17,6 +19,17 @@ import (
 
 // delayHeader is the name x-delay as encoded in a field table, with its length prefix.
 var delayHeader = []byte("\x07x-delay")
+
+// mentionsDelay reports, without decoding the properties, whether they might have x-delay, x-delay-id
+// or x-delay-cancel.
+func mentionsDelay(properties []byte) bool {
+	return table.HasHeaders(properties) && bytes.Contains(properties, delayHeader[1:])
+}
+
+// obeysDelayHeader reports whether e delays the messages that have x-delay.
+func (e *exchange) obeysDelayHeader() bool {
+	return !e.vhost.settings.DelayByExchange || e.kind == route.DelayedMessage
+}
 
 // delayOf returns the message's delay in ms, or 0 if it has no valid delay.
 func delayOf(properties []byte) int64 {
@@ -76,7 +89,12 @@ func negateDelay(properties []byte, level uint16) []byte {
 func (s *state) delayRouted(p *Publish, body []byte) (q *queue) {
 	for _, e := range s.router.delays {
 		q = s.delayQueueOf(e)
-		s.appendDelayed(q, p, body, s.router.delay)
+		s.appendDelayed(q, p, body, s.router.delay, s.router.deliverAt)
+		if s.router.identified {
+			if previous := s.identifyLast(q, s.router.id); previous != 0 {
+				s.discardOneDelayed(q, previous, "a message with the same x-delay-id replaced it")
+			}
+		}
 		if q == e.vhost.delayed {
 			s.countDelayed(e.vhost, e.name, 1)
 		}
@@ -86,15 +104,16 @@ func (s *state) delayRouted(p *Publish, body []byte) (q *queue) {
 	return q
 }
 
-// appendDelayed appends a message that is due in ms milliseconds to the delay queue q.
-func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64) {
+// appendDelayed appends a message that is due in ms milliseconds to the delay queue q. deliverAt
+// names the header whose time that is, if any.
+func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64, deliverAt string) {
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties,
 		Body: body, ID: s.messageID(s.entry.position)}
 	s.entry.position++
 	s.entry.bodies.Complete(c)
 	q.messages.Append(c, max(s.clock, 1)+ms)
-	s.steps.delayed(q, c.ID, ms)
+	s.steps.delayed(q, c.ID, ms, deliverAt)
 	s.enqueuedBytes += c.Size()
 }
 
@@ -147,11 +166,15 @@ func (s *state) applyRelease(c *Release) Result {
 		queues = s.route(e, p.RoutingKey, p.Properties, fromDelay)
 		s.steps.routed(&s.router)
 	}
+	awaited := awaitedHeader(e, queues, p.Properties)
+	if awaited != "" { // the offset of real time may have been corrected since the publish
+		if ms := deliverat.Delay(p.Properties, awaited, s.realNow()); ms > 0 {
+			return s.delayAgain(q, c, body, ms, awaited)
+		}
+	}
 	if !q.vhost.mayCopy(len(queues)) ||
 		slices.ContainsFunc(queues, func(q *queue) bool { return q.wouldDrop(p.Properties, uint64(len(body)), s.clock) }) {
-		s.appendDelayed(q, p, body, q.retryDelay())
-		s.removeDelayed(q, c.Sequence)
-		return Result{Messages: 1}
+		return s.delayAgain(q, c, body, q.retryDelay(), "")
 	}
 	if e != nil {
 		s.countRoute(len(queues))
@@ -168,7 +191,10 @@ func (s *state) applyRelease(c *Release) Result {
 	}
 	if len(queues) > 0 {
 		m := s.newContent(len(body))
-		properties := negateDelay(p.Properties, s.featureLevel)
+		properties := p.Properties
+		if s.featureLevel < feature.WorkQueues || awaited == "" && delayOf(properties) > 0 {
+			properties = negateDelay(properties, s.featureLevel)
+		}
 		*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
 		s.entry.bodies.Complete(m)
@@ -183,6 +209,16 @@ func (s *state) applyRelease(c *Release) Result {
 		s.countDelayed(q.vhost, p.Exchange, -1)
 	}
 	return Result{Messages: 1, Routed: routed}
+}
+
+// delayAgain replaces a due message of q with one that has the same ID and is due in ms milliseconds.
+func (s *state) delayAgain(q *queue, c *Release, body []byte, ms int64, deliverAt string) Result {
+	s.appendDelayed(q, &c.Message, body, ms, deliverAt)
+	if id, ok := s.delayIDs.At(q.number, c.Sequence); ok {
+		s.identifyLast(q, id)
+	}
+	s.removeDelayed(q, c.Sequence)
+	return Result{Messages: 1}
 }
 
 func (s *state) removeDelayed(q *queue, sequence uint64) {

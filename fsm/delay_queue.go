@@ -106,6 +106,8 @@ func (s *state) forgetDelayQueue(q *queue) {
 		v.deferrals.remove(q)
 	}
 	v.delayOrder.set(q, 0)
+	s.delayIDs.DeleteQueue(q.number)
+	q.messages.StopWatching()
 	// Have the leader check the vhost now, so that it keeps no deadline of a deleted vhost.
 	s.entry.deadlines = append(s.entry.deadlines, Deadlines{Queue: q.number, Vhost: v.number, Release: 1})
 }

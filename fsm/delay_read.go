@@ -142,3 +142,16 @@ func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
 	}
 	return counts
 }
+
+// DelayQueue returns the internal queue of the messages that an exchange delays. ok is false if the
+// exchange does not exist or has never delayed one.
+func (m *Machine) DelayQueue(vhost uint64, exchange string) (info QueueInfo, ok bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if v := stateOf(m).vhosts[vhost]; v != nil {
+		if q := v.delayQueues[v.exchanges[exchange]]; q != nil {
+			return q.info(), true
+		}
+	}
+	return QueueInfo{}, false
+}

@@ -52,6 +52,9 @@
 // queues. A message that waits for a retry instead keeps its position, and its due time is stored
 // with its delivery count.
 //
+// A table maps the hash of each x-delay-id to its message. Unlike a deduplication window it never
+// evicts, because a replaced message would then be delivered. A new ID beyond a limit is refused.
+//
 // # Restoring a backup
 //
 // An [ExportReader] turns another cluster's export into commands, which load it beside the state

@@ -45,7 +45,7 @@ func (s *state) applyPublishEvent(c *PublishEvent) Result {
 	}
 	p := &Publish{Vhost: e.vhost.number, Exchange: EventExchange, RoutingKey: c.RoutingKey, Properties: c.Properties}
 	s.steps.begin(MessagePublished, "", e.vhost, p, nil)
-	routed, _, _ := s.routeAndEnqueue(e, p, nil)
+	routed, _, _ := s.storeRouted(e, p, s.route(e, p.RoutingKey, p.Properties, fromPublisher), nil)
 	s.steps.end(Result{})
 	return Result{Routed: routed}
 }

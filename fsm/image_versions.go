@@ -7,6 +7,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 	"github.com/warrenmq/warren/fsm/internal/tables/marks"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
@@ -79,7 +80,8 @@ type workQueuesSection struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
-	Paused []uint64 // queue numbers, ascending
+	Paused   []uint64 // queue numbers, ascending
+	DelayIDs []delayid.Image
 }
 
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
@@ -159,7 +160,12 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 	}
 	s.touch(q)
 	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(c.Runs))
-	s.counters.discarded += n
+	if q.isDelayQueue() && s.featureLevel >= feature.WorkQueues {
+		q.messages.PruneSchedule()
+		s.counters.delayedDiscarded += n
+	} else {
+		s.counters.discarded += n
+	}
 	s.steps.removed(MessageDeleted, "it was selected for deletion", q, c.Runs, n)
 	return Result{Messages: n}
 }

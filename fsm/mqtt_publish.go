@@ -117,8 +117,12 @@ func isRetainable(topic string, properties []byte) bool {
 	return mqtt.Valid(topic) && len(properties) <= maxPropertyBytes
 }
 
-// putRetained replaces a topic's retained message, or deletes it if the body is empty.
+// putRetained replaces a topic's retained message, or deletes it if the body is empty. A
+// cancellation does neither.
 func (s *state) putRetained(p *Publish) {
+	if s.cancels(p.Properties) {
+		return
+	}
 	s.steps.retained(p)
 	m := retained.Message{Vhost: p.Vhost, Topic: strings.Clone(mqtt.FromKey(p.RoutingKey)),
 		Properties: bytes.Clone(p.Properties), Body: p.Body, Stored: max(s.clock, 1)}

@@ -101,7 +101,7 @@ func (s *state) publishExcept(p *Publish, w *withholding) (result Result) {
 		return r
 	}
 	e.traffic.countIn(s.clock)
-	if s.checkDuplicate(e.publishWindow(), nil, p.Properties) {
+	if window := e.publishWindow(); window != nil && !s.cancels(p.Properties) && s.checkDuplicate(window, nil, p.Properties) {
 		if len(p.Producer) > 0 {
 			s.recordPublish(known, e.vhost, p, 1)
 		}
@@ -110,9 +110,15 @@ func (s *state) publishExcept(p *Publish, w *withholding) (result Result) {
 	if r = s.checkVhostBytes(e, p); r.Code != OK {
 		return r
 	}
+	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
+	if s.router.identified && !s.entry.capacityChecked {
+		if r = s.checkDelayID(new(newDelayIDs)); r.Code != OK {
+			return r
+		}
+	}
 	s.entry.refusedBy = nil
 	died := s.counters.died
-	routed, refused, longest := s.routeAndEnqueue(e, p, w)
+	routed, refused, longest := s.storeRouted(e, p, queues, w)
 	s.enforceDedupLimit(e.vhost)
 	if r = (Result{Routed: routed}); refused == 0 {
 		s.counters.published++
@@ -135,16 +141,18 @@ func (s *state) publishExcept(p *Publish, w *withholding) (result Result) {
 	return r
 }
 
-// routeAndEnqueue appends the message to its destination queues, except those that are full or drop
-// it as a duplicate, and to the delay queues of the exchanges that delay it. routed counts the
-// delay queues, deferred copies and the queues that dropped it as a duplicate too. longest is the
-// accepting queue with the most bytes.
-func (s *state) routeAndEnqueue(e *exchange, p *Publish, w *withholding) (routed uint32, refused int, longest *queue) {
+// storeRouted appends the message that was just routed to its queues, except those that are full or
+// drop it as a duplicate, and to the delay queues of the exchanges that delay it. routed counts the
+// delay queues, deferred copies and the queues that dropped it as a duplicate too, or what a
+// cancellation has removed. longest is the accepting queue with the most bytes.
+func (s *state) storeRouted(e *exchange, p *Publish, queues []*queue, w *withholding) (routed uint32, refused int, longest *queue) {
 	body := s.uploads.Body(p)
-	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
 	s.countRoute(len(queues))
 	if s.steps.routing {
 		s.steps.routed(&s.router)
+	}
+	if s.router.cancels {
+		return s.cancelDelayed(e, p), 0, nil
 	}
 	if w != nil {
 		queues = w.filter(queues, uint64(len(body)))
@@ -318,6 +326,10 @@ func (s *state) applyTransaction(c *Transaction) Result {
 	if full, limit := s.findFullVhostForTx(c); full != nil {
 		s.uploads.DropTransaction(c)
 		return refuse(QueueFull, "the transaction's messages would exceed the limit of vhost '%s' (%s)", full.name, limitTable[limit].name)
+	}
+	if r := s.checkDelayIDsForTx(c); r.Code != OK {
+		s.uploads.DropTransaction(c)
+		return r
 	}
 	s.entry.capacityChecked = true
 	defer func() { s.entry.capacityChecked = false }()

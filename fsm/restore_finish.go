@@ -33,6 +33,9 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	if err := i.annotated.checkMessages(queues); err != nil {
 		return err
 	}
+	if err := checkIdentifiedMessages(i.workQueues.DelayIDs, queues); err != nil {
+		return err
+	}
 	if s.featureLevel >= feature.RestoredClusterName {
 		i.keepClusterName()
 	}

@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 )
 
 // router holds the scratch space for routing one message. It is reused for the next message.
@@ -23,9 +25,14 @@ type router struct {
 
 	// What the last message met besides queues. See state.route.
 	delay     int64       // the message's delay in ms; 0 if no exchange may delay it
+	deliverAt string      // the header that gave the delay; "" for x-delay
 	delays    []*exchange // exchanges that delay it, in order of number
 	passed    []*exchange // x-message-deduplication exchanges that have not seen it
 	duplicate []*exchange // x-message-deduplication exchanges that have
+
+	cancels    bool       // it is a cancellation, which reaches nothing
+	identified bool       // a publisher has given it an ID, and it is delayed
+	id         delayid.ID // valid if identified
 
 	hasMQTT    bool     // queues includes one of MQTT
 	unselected int      // queues that selectMQTTQueues has removed
@@ -62,10 +69,14 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 	if r.estimating { // the place is not known yet
 		r.place = digest.Mix(0, r.round)
 	}
-	if from == fromPublisher || from != fromDelay && e != nil && e.vhost.settings.DelayByExchange {
+	r.visit(e)
+	mentioned := from != fromDelay && mentionsDelay(properties)
+	if r.cancels = mentioned && from == fromPublisher && s.cancels(properties); r.cancels {
+		return r.queues
+	}
+	if mentioned && (from == fromPublisher || e != nil && e.vhost.settings.DelayByExchange) {
 		r.delay = delayOf(properties)
 	}
-	r.visit(e)
 	for i := 0; i < len(r.exchanges) && !r.matcher.Exhausted(); i++ {
 		e := r.exchanges[i]
 		e.traffic.reached = r.reached()
@@ -79,6 +90,15 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 	if len(r.delays) > 1 {
 		slices.SortFunc(r.delays, func(a, b *exchange) int { return cmp.Compare(a.number, b.number) })
 	}
+	if from != fromPublisher || r.estimating { // an estimate assumes that the time in a header has passed
+		return r.queues
+	}
+	if header := deliverAtHeader(r.queues); header != "" && len(r.delays) == 0 {
+		r.delayUntilHeader(header, properties, s.realNow())
+	}
+	if mentioned && len(r.delays) > 0 && s.featureLevel >= feature.WorkQueues {
+		r.id, r.identified = delayid.Of(delayid.Header, key, properties)
+	}
 	return r.queues
 }
 
@@ -87,7 +107,7 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 func (r *router) pass(e *exchange, properties []byte, from origin, now int64) (diverted bool) {
 	found := false
 	switch {
-	case r.delay > 0 && (!e.vhost.settings.DelayByExchange || e.kind == route.DelayedMessage):
+	case r.delay > 0 && e.obeysDelayHeader():
 		r.delays = append(r.delays, e)
 		return false
 	case e.routes != route.Deduplicating || from == fromMove || r.estimating:
@@ -112,6 +132,7 @@ func (r *router) reset(key string, properties []byte) {
 	}
 	r.queues, r.exchanges, r.hasMQTT, r.unselected = r.queues[:0], r.exchanges[:0], false, 0
 	r.delay, r.delays, r.passed, r.duplicate = 0, r.delays[:0], r.passed[:0], r.duplicate[:0]
+	r.deliverAt, r.identified = "", false
 }
 
 // older returns the queue that was created first. Callers use it to choose between queues in the

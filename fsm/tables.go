@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/internal/tables/clients"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
+	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
@@ -31,6 +32,7 @@ type tables struct {
 	failures     annotation.Table // see settle.go
 	mqttSessions mqttsession.Table
 	retained     retained.Table
+	delayIDs     delayid.Table
 }
 
 func (s *state) initTables() {
@@ -55,7 +57,8 @@ func (s *state) initTables() {
 
 func (t *tables) hashSum() uint64 {
 	return t.access.Sum() + t.parameters.Sum() + t.policies.Sum() + t.records.sum + t.dedup.Sum() + t.uploads.Sum() +
-		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum() + t.clients.Sum()
+		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum() + t.clients.Sum() +
+		t.delayIDs.Sum()
 }
 
 // deleteVhost skips the tables whose rows belong to a session, an exchange or a queue.
@@ -77,6 +80,7 @@ type tablesView struct {
 	mqttSessions          keyed.View[mqttsession.Session]
 	retained              keyed.View[retained.Message]
 	clients               clients.View
+	delayIDs              delayid.View
 }
 
 // view copies the small tables into i, and returns the others.
@@ -86,14 +90,14 @@ func (t *tables) view(i *image) tablesView {
 	i.Policies, i.keptPolicies.Kept = t.policies.View()
 	i.sessions, i.Uploads = t.records.view(), t.uploads.View()
 	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
-		t.mqttSessions.View(), t.retained.View(), t.clients.View()}
+		t.mqttSessions.View(), t.retained.View(), t.clients.View(), t.delayIDs.View()}
 }
 
 // addTo completes a copy of the image that view has filled. It needs no lock.
 func (v *tablesView) addTo(i *image) {
 	i.accounts, i.Windows = v.access.Image(), v.windows.Images()
 	i.v5.Parameters, i.sessions.Records = i.v5.Parameters.Sorted(), slices.Clone(i.sessions.Records)
-	i.nativeClients = v.clients.Image()
+	i.nativeClients, i.workQueues.DelayIDs = v.clients.Image(), v.delayIDs.Images()
 	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
 	i.annotated.Annotations = append(v.annotations.Images(), v.failures.Images()...)
 	i.mqtt = mqttSection{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
@@ -131,6 +135,9 @@ func (s *state) loadAfterTopology(i *image) error {
 	if err := s.restoreAnnotations(&i.annotated); err != nil {
 		return err
 	}
+	if err := s.restoreDelayIDs(i.workQueues.DelayIDs); err != nil {
+		return err
+	}
 	return s.restoreMQTT(&i.mqtt, i.mqttQueues.Former, i.holds.Sessions)
 }
 
@@ -158,6 +165,9 @@ func (i *image) renumberTables(base, userBase uint64) {
 	}
 	for n := range i.annotated.Annotations {
 		i.annotated.Annotations[n].Queue += base
+	}
+	for n := range i.workQueues.DelayIDs {
+		i.workQueues.DelayIDs[n].Queue += base
 	}
 	i.mqtt.renumber(base)
 	i.mqttQueues.renumber(base)

@@ -15,6 +15,7 @@ const (
 	TraceUnmatched TraceOutcome = "unmatched" // no binding matches
 	TraceInternal  TraceOutcome = "internal"  // the exchange refuses publishers
 	TraceStopped   TraceOutcome = "stopped"   // the trace reached its work limit at this exchange
+	TraceCancel    TraceOutcome = "cancel"    // the message cancels a delayed one, and is not routed
 	TraceDuplicate TraceOutcome = "duplicate" // deduplication drops the message
 	TraceEnqueued  TraceOutcome = "enqueued"
 	TraceFull      TraceOutcome = "full" // a length limit refuses the message

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/deliverat"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
@@ -61,15 +62,34 @@ func (t *tracer) run(s *state, now int64) Result {
 		t.stopAt(s.vhosts[t.message.Vhost].exchanges[t.message.Exchange], TraceInternal)
 	case r.Code != OK:
 		return r
+	case s.cancels(t.message.Properties):
+		t.stopAt(e, TraceCancel)
 	case !t.unique && e.publishWindow().Has(t.message.Properties, now):
 		t.stopAt(e, TraceDuplicate)
 		t.result.Deduplicated++
 	default:
 		t.route(e, fromPublisher)
+		t.delayUntilHeader(now + s.realTime.Offset(now))
 	}
 	t.result.ExchangeCount = len(t.pending)
 	t.result.Truncated = t.result.Truncated || t.result.Incomplete || len(t.pending) > len(t.result.Exchanges)
 	return Result{}
+}
+
+// delayUntilHeader moves the whole route behind a delay, if deliver-at-header causes one at the real
+// time now.
+func (t *tracer) delayUntilHeader(now int64) {
+	header, r := deliverAtHeader(t.router.queues), &t.result
+	if header == "" || r.Delay > 0 {
+		return
+	}
+	r.Delay = deliverat.Delay(t.message.Properties, header, now)
+	for i := range r.Exchanges {
+		r.Exchanges[i].Delays, r.Exchanges[i].AfterDelay = r.Delay > 0 && i == 0, r.Delay > 0 && i > 0
+	}
+	for i := range r.Queues {
+		r.Queues[i].AfterDelay = r.Delay > 0
+	}
 }
 
 // stopAt records a message that the first exchange does not route.
@@ -220,6 +240,7 @@ func (t *tracer) reachQueue(q *queue) (listed, repeat bool) {
 	if listed, repeat = t.reached[q.number]; repeat {
 		return listed, true
 	}
+	t.router.queues = append(t.router.queues, q)
 	outcome, count := TraceEnqueued, &t.result.Enqueued
 	if !t.unique && q.window.Has(t.message.Properties, t.now) {
 		outcome, count = TraceDuplicate, &t.result.Duplicates

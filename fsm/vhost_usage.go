@@ -55,7 +55,7 @@ func (b *binding) size() footprint.Size {
 
 // topologyMemory estimates the bytes that no snapshot can move out of memory.
 func (s *state) topologyMemory() uint64 {
-	return s.topology.Memory + s.dedup.Values()*footprint.DedupValueBytes +
+	return s.topology.Memory + s.dedup.Values()*footprint.DedupValueBytes + s.delayIDs.Bytes() +
 		s.mqttSessions.Total()[keyed.Memory] + s.retained.Total()[keyed.Memory]
 }
 
@@ -84,7 +84,7 @@ func (m *Machine) VhostUsages() []VhostUsage {
 		u, of := &v.usage, &v.usage.topology.MemoryOf
 		list = append(list, VhostUsage{VhostInfo: VhostInfo{v.number, v.name},
 			StoredBytes: u.messages.Stored + u.qos0.Stored, StreamBytes: streams[v],
-			Messages: u.memory.Contents + u.memory.Index, Unwritten: u.memory.Unwritten,
+			Messages: u.memory.Contents + u.memory.Index + stateOf(m).delayIDs.VhostBytes(v.number), Unwritten: u.memory.Unwritten,
 			Queues: of[footprint.Queues], Exchanges: of[footprint.Exchanges], Bindings: of[footprint.Bindings],
 			Policies: of[footprint.Policies], Cursors: of[footprint.Cursors],
 			Deduplication: stateOf(m).dedup.VhostValues(v.number) * footprint.DedupValueBytes, Producers: stateOf(m).producers.Bytes(v.number),
@@ -96,8 +96,8 @@ func (m *Machine) VhostUsages() []VhostUsage {
 // VhostSize is the size of a vhost, in bytes.
 type VhostSize struct {
 	StoredBytes, TopologyBytes uint64 // what max-stored-bytes and max-topology-bytes limit
-	// Memory estimates the memory of the vhost's topology, deduplication values and MQTT state, and
-	// ClusterMemory that of all vhosts.
+	// Memory estimates the memory of the vhost's topology, deduplication values, IDs of delayed
+	// messages and MQTT state, and ClusterMemory that of all vhosts.
 	Memory, ClusterMemory uint64
 	Messages              uint64 // what max-messages limits
 	Alone                 bool   // the cluster has no other vhost
@@ -111,7 +111,8 @@ func (m *Machine) VhostSize(vhost uint64) VhostSize {
 	if v := stateOf(m).vhosts[vhost]; v != nil {
 		size.StoredBytes, size.TopologyBytes = v.usage.messages.Stored, v.usage.topology.Bytes
 		size.Messages, size.Alone = v.usage.messages.Count, len(stateOf(m).vhosts) == 1
-		size.Memory = v.usage.topology.Memory + stateOf(m).dedup.VhostValues(v.number)*footprint.DedupValueBytes + stateOf(m).mqttMemory(v)
+		size.Memory = v.usage.topology.Memory + stateOf(m).dedup.VhostValues(v.number)*footprint.DedupValueBytes + stateOf(m).mqttMemory(v) +
+			stateOf(m).delayIDs.VhostBytes(v.number)
 	}
 	return size
 }

@@ -181,9 +181,11 @@ func (r *stepRecorder) appended(event MessageEvent, reason string, q *queue, id 
 	}
 }
 
-func (r *stepRecorder) delayed(q *queue, id [2]uint64, ms int64) {
+func (r *stepRecorder) delayed(q *queue, id [2]uint64, ms int64, deliverAt string) {
 	switch {
 	case !r.routing:
+	case deliverAt != "":
+		r.appended(MessageDelayed, fmt.Sprintf("the time in header '%s' is %d ms ahead", deliverAt, ms), q, id)
 	case q.target != nil || r.steps[r.at].Event == MessageReleased:
 		r.appended(MessageDelayed, "a destination is full", q, id)
 	default:

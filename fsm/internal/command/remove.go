@@ -59,7 +59,7 @@ func decodeTrim(d *Decoder) Command {
 }
 
 // DeleteMessages removes the live messages in Runs, none of which may be unacknowledged (rule 3).
-// Result.Messages is the number removed.
+// Result.Messages is the number removed. From feature level 24, Queue may hold delayed messages.
 type DeleteMessages struct {
 	Queue uint64
 	Runs  []Run

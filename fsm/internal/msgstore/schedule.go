@@ -145,8 +145,16 @@ func (q *Queue) EnableSchedule() {
 	q.schedule.heapify()
 }
 
-// PruneSchedule drops removed messages from the front of the schedule.
+// minRebuilt is the number of removed messages up to which a schedule is not rebuilt.
+const minRebuilt = 64
+
+// PruneSchedule drops removed messages from the front of the schedule, and all of them once they are
+// more than half of it.
 func (q *Queue) PruneSchedule() {
+	if uint64(len(*q.schedule)) > 2*q.count+minRebuilt {
+		*q.schedule = slices.Clone(slices.DeleteFunc(*q.schedule, func(a dueTime) bool { return !q.isLive(a.sequence) }))
+		q.schedule.heapify()
+	}
 	for len(*q.schedule) > 0 && !q.isLive((*q.schedule)[0].sequence) {
 		q.schedule.pop()
 	}

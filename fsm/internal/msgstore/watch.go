@@ -17,6 +17,9 @@ func (q *Queue) Watch(sequence uint64, removed func(sequence uint64)) {
 	q.watch.sequences.Add(sequence)
 }
 
+// StopWatching ends all watches without a call.
+func (q *Queue) StopWatching() { q.watch = nil }
+
 // HasWatched reports whether any message is watched.
 func (q *Queue) HasWatched() bool { return q.watch != nil }
 

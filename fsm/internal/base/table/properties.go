@@ -18,13 +18,14 @@ const (
 	expirationFlag      = 1 << 8
 	messageIDFlag       = 1 << 7
 	timestampFlag       = 1 << 6
+	userIDFlag          = 1 << 4
 )
 
 // MaxExpiration is the longest valid expiration: ten years in ms.
 const MaxExpiration = 315_360_000_000
 
 // propertyAt returns the byte range of a property, including its length prefix. It supports the
-// properties up to timestamp. For an absent property it returns the empty range where the property
+// properties up to user-id. For an absent property it returns the empty range where the property
 // would be. ok is false if p is malformed up to that point.
 func propertyAt(p []byte, flag uint16) (from, to int, ok bool) {
 	if len(p) < 2 {
@@ -66,6 +67,9 @@ func CorrelationID(p []byte) []byte { return shortString(p, correlationIDFlag) }
 
 // MessageID returns the message-id property, or nil if there is none.
 func MessageID(p []byte) []byte { return shortString(p, messageIDFlag) }
+
+// UserID returns the user-id property, or nil if there is none.
+func UserID(p []byte) []byte { return shortString(p, userIDFlag) }
 
 func shortString(p []byte, flag uint16) []byte {
 	if from, to, ok := propertyAt(p, flag); ok && from < to {

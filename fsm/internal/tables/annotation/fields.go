@@ -53,14 +53,15 @@ func (p Protected) allows(name string) bool {
 }
 
 // Merge returns a new table, sorted by name, with the last value of each name in old and added. Of
-// added, it ignores reserved and protected names, and everything from the first malformed field.
-func Merge(old, added []byte, protected Protected) (merged []byte) {
+// added, it ignores reserved, protected and ignored names, and everything from the first malformed
+// field.
+func Merge(old, added []byte, protected Protected, ignored ...string) (merged []byte) {
 	fields, _ := table.Parse(old, nil)
 	kept := len(fields)
 	fields, _ = table.Parse(added, fields)
 	latest := map[string]*table.Field{}
 	for i := range fields {
-		if f := &fields[i]; i < kept || protected.allows(f.Name) {
+		if f := &fields[i]; i < kept || protected.allows(f.Name) && !slices.Contains(ignored, f.Name) {
 			latest[f.Name] = f
 		}
 	}

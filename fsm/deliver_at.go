@@ -1,0 +1,38 @@
+package fsm
+
+import "github.com/warrenmq/warren/fsm/internal/rules/deliverat"
+
+// The policy key deliver-at-header belongs to queues, because the default exchange takes no policy.
+// The exchange to which the message was published delays it, as it would for x-delay.
+
+// deliverAtHeader returns the header that all the queues name, or "".
+func deliverAtHeader(queues []*queue) string {
+	if len(queues) == 0 || queues[0].rules.DeliverAtHeader == "" {
+		return ""
+	}
+	for _, q := range queues[1:] {
+		if q.rules.DeliverAtHeader != queues[0].rules.DeliverAtHeader {
+			return ""
+		}
+	}
+	return queues[0].rules.DeliverAtHeader
+}
+
+// delayUntilHeader replaces the route of a message with a delay at its first exchange, if the time in
+// the header is still ahead. now is the real time in Unix ms.
+func (r *router) delayUntilHeader(header string, properties []byte, now int64) {
+	if ms := deliverat.Delay(properties, header, now); ms > 0 {
+		r.delay, r.deliverAt, r.delays = ms, header, append(r.delays, r.exchanges[0])
+		// The message passes the other exchanges when it is due. They must not remember it before.
+		r.queues, r.exchanges, r.passed, r.duplicate = r.queues[:0], r.exchanges[:1], r.passed[:0], r.duplicate[:0]
+	}
+}
+
+// awaitedHeader returns the header for whose time a message has waited at e, or "". queues are its
+// destinations. e may be nil if there are none.
+func awaitedHeader(e *exchange, queues []*queue, properties []byte) string {
+	if header := deliverAtHeader(queues); header != "" && !(e.obeysDelayHeader() && delayOf(properties) > 0) {
+		return header
+	}
+	return ""
+}
