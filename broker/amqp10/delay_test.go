@@ -25,3 +25,15 @@ func TestAnnotationsDelayAMessage(t *testing.T) {
 		}
 	})
 }
+
+// A cancellation that finds nothing does not mean that the link's queue is gone.
+func TestDelayedMessagesAreReplacedAndCancelled(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		sender, l := s.sender("/queues/q"), s.receiver("q").grant(9)
+		for _, m := range [][2]string{{"a", "replaced"}, {"b", "cancelled"}, {"a", "last"}} {
+			c.equal(sender.send(amqp.Message{Value: m[1], Annotations: amqp.Annotations{"x-opt-delivery-delay": 5000, "x-delay-id": m[0]}}), "accepted")
+		}
+		cancel := amqp.Message{ApplicationProperties: table{"x-delay-cancel": "b"}}
+		c.equal([]any{sender.send(cancel), sender.send(cancel), l.next().Value}, []any{"accepted", "released", "last"})
+	})
+}

@@ -13,7 +13,10 @@ import (
 )
 
 // serialMask keeps a link's serial between the delivery ID and the flags of a publish's token.
-const serialMask = 1<<30 - 1
+const serialMask = 1<<29 - 1
+
+// cancellation is the flag in the token of a publish with x-delay-cancel.
+const cancellation = 1 << 61
 
 var (
 	nullBody  = amqp10.TypeAMQPValue.Describe(nil)
@@ -58,6 +61,9 @@ func (l *inbound) publish(r receipt, p *frontend.Message) error {
 	p.Token = uint64(l.serial)<<32 | uint64(r.id) | frontend.Returned
 	if r.settled {
 		p.Token ^= frontend.Returned | frontend.Unconfirmed
+	}
+	if convert.IsCancellation(p.Properties) {
+		p.Token |= cancellation
 	}
 	if n := l.session.conn; n.broker.HasAlarm() {
 		n.mu.Lock()
@@ -188,7 +194,7 @@ func (s *session) answerPublish(token uint64, rejection amqp10.Value, routed boo
 		l.answerLocked(r, rejection)
 	case routed:
 		l.answerLocked(r, accepted)
-	case l.kind == fixedTarget && l.address.isQueue():
+	case l.kind == fixedTarget && l.address.isQueue() && token&cancellation == 0:
 		l.failLocked(queueDeleted(l.address.key))
 	default:
 		l.answerLocked(r, released)

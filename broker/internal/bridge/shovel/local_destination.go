@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -122,7 +123,7 @@ func hasCC(m *message) bool { return len(fsm.RoutingKeysInHeaders(m.properties))
 func mayMissQueue(m *message) bool {
 	delay, _ := m.properties.Headers().Lookup("x-delay")
 	ms, isNumber := delay.Int()
-	return hasCC(m) || delay.Tag != 0 && (!isNumber || ms > 0)
+	return hasCC(m) || convert.IsCancellation(m.properties) || delay.Tag != 0 && (!isNumber || ms > 0)
 }
 
 // check refuses what the protocol front ends refuse.
@@ -207,7 +208,7 @@ func (d *localDestination) publish(ctx context.Context, batch []*message, list [
 		switch {
 		case part.Code != fsm.OK:
 			err = &broker.Error{Code: part.Code, Message: part.Message}
-		case part.Routed == 0 && d.to.Queue != "":
+		case part.Routed == 0 && d.to.Queue != "" && !convert.IsCancellation(batch[i].properties):
 			err = fmt.Errorf("queue %q: %w", d.to.Queue, errNoQueue)
 		default:
 			batch[i].confirmed = true

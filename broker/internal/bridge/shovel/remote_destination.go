@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel/amqpclient"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -186,7 +187,7 @@ func (d *remoteDestination) publish(ctx context.Context, batch []*message) error
 	list := make([]amqpclient.Publication, len(batch))
 	for i, m := range batch {
 		list[i] = amqpclient.Publication{Exchange: m.exchange, RoutingKey: m.routingKey,
-			Mandatory: d.to.Queue != "", Properties: m.properties, Body: m.body}
+			Mandatory: d.to.Queue != "" && !convert.IsCancellation(m.properties), Properties: m.properties, Body: m.body}
 	}
 	var writing sync.WaitGroup
 	defer writing.Wait()

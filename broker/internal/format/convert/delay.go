@@ -1,10 +1,12 @@
 package convert
 
 import (
+	"bytes"
 	"math"
 	"strconv"
 	"time"
 
+	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 
@@ -12,6 +14,17 @@ const (
 	delayHeader = "x-delay"
 	maxDelay    = 315_360_000_000 // ten years in ms; a longer x-delay would have no effect
 )
+
+// IsCancellation reports whether stored properties have the header x-delay-cancel. Such a publish is
+// unroutable if no delayed message matches, which does not mean that its queue is missing.
+func IsCancellation(properties amqp091.PropertyBytes) bool {
+	const name = "x-delay-cancel"
+	if !bytes.Contains(properties, []byte(name)) { // most messages need no parsing
+		return false
+	}
+	v, found := properties.Headers().Lookup(name)
+	return found && v.Tag != 'V'
+}
 
 // scheduledDelay returns the x-delay that replaces a message's own because of its annotations, or 0.
 // A positive x-delay comes first. A negative one only shows that an earlier delay is over.

@@ -98,6 +98,18 @@ func TestHeadersOfPlugins(t *testing.T) {
 	})
 }
 
+// A cancellation that finds nothing does not mean that the queue is gone.
+func TestDelayedMessagesAreReplacedAndCancelled(t *testing.T) {
+	run(t, func(c *cluster) {
+		k := c.connect()
+		k.send("SEND >q x-delay:2000 x-delay-id:1|replaced", "SEND >q x-delay:2000 x-delay-id:2|cancelled",
+			"SEND >q x-delay:2000 x-delay-id:1|last", "SEND >q x-delay-cancel:2", "SEND >q x-delay-cancel:2 receipt:r").expect("RECEIPT r")
+		k.send("BEGIN transaction:t", "SEND >q x-delay-cancel:2 transaction:t", "COMMIT transaction:t receipt:c").expect("RECEIPT c")
+		pass(3 * time.Second)
+		equal(c, c.drain("q"), "last")
+	})
+}
+
 func headersOf(m received) string {
 	var lines []string
 	for _, h := range m.Headers {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/frontend/stomp/frame"
 	"github.com/warrenmq/warren/fsm"
@@ -53,7 +54,8 @@ func (n *connection) publish(f *frame.Frame) error {
 		declare, receipt := n.declaration(q), a.receipt
 		n.channel.Do(len(q.Arguments), func() error { return attribute(declare(n.channel.Context()), receipt) })
 	}
-	if d.prefix == toQueue || d.prefix == toExisting && (t != nil || a.receipt.Name != "") {
+	if (d.prefix == toQueue || d.prefix == toExisting && (t != nil || a.receipt.Name != "")) &&
+		!convert.IsCancellation(m.Properties) {
 		a.queue = d.key
 	}
 	if t != nil {
