@@ -9,6 +9,20 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
+// Headers that name a delayed message by an ID, which is a string or an integer. The header x-delay
+// delays a message, as does the header that a queue's deliver-at-header policy names.
+//
+// A replacement or cancellation must have the same exchange, routing key, CC and BCC keys and UserID
+// as the waiting message. Both need feature level 24, and both work in a transaction.
+const (
+	// DelayIDHeader makes a delayed message replace the waiting one with the same ID, if there is one.
+	DelayIDHeader = "x-delay-id"
+	// DelayCancelHeader makes a publish remove the waiting message with the given ID, instead of being
+	// stored. If there is none, [Confirmation.Routed] is 0, and a mandatory publish fails with
+	// [ErrReturned].
+	DelayCancelHeader = "x-delay-cancel"
+)
+
 // A Message is a body with its AMQP properties. Properties with a zero value are not sent.
 //
 // A header value may have a type that [native.Table] lists, or be a named boolean, number or string,

@@ -36,5 +36,5 @@ func TestGoClientSnippets(t *testing.T) {
 	h := buildProgram(t, string(formatted))
 	h.start("node", "warren serve")
 	h.await("warren health")
-	h.run("./program", "stored in 1 queue\n9.99\nstopped\n")
+	h.run("./program", "stored in 1 queue\ncancelled 1 message\n9.99\nstopped\n")
 }
