@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -41,6 +42,9 @@ type Peek struct {
 	Room     int    // approximate maximum size of the answer; a single message may exceed it
 
 	BodyOffset uint64 // bytes to leave out at the start of each body
+	// Delayed makes Queue the name of an exchange, and reads the messages that it delays. They are
+	// Deferred, and NotBefore is their due time.
+	Delayed bool
 }
 
 // MessageState is the delivery state of a message in a queue.
@@ -96,31 +100,24 @@ type Peeked struct {
 // may have left the queue since. Peek scans a bounded number of messages, so with a filter it may
 // return fewer than the limit, or none, while Next is not 0.
 func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
-	if err := s.permit.Queue(auth.Read, p.Queue); err != nil {
-		return nil, err
-	}
-	if err := browse.Check(&p.Filter); err != nil {
-		return nil, err
-	}
-	if err := s.readBarrier(ctx); err != nil {
-		return nil, err
-	}
-	info, err := s.queue(p.Queue)
+	info, err := s.peekSource(ctx, &p)
 	if err != nil {
 		return nil, err
 	}
 	r := peekScan{p: p, limit: maxPeeked, budget: maxPeekBytes, out: &Peeked{Next: max(p.From, 1), Last: info.Next - 1}}
+	byTopic := p.Delayed && s.permit.Access().LimitsTopics(p.Queue)
+	selectsAll := browse.MatchesAll(&p.Filter) && !byTopic
 	if p.Limit > 0 && p.Limit < maxPeeked {
 		r.limit = int(p.Limit)
 	}
 	if p.Room > 0 {
 		r.budget = min(p.Room, maxPeekBytes)
 	}
-	if browse.MatchesAll(&p.Filter) && p.Skip > 0 {
+	if selectsAll && p.Skip > 0 {
 		r.out.Next, r.out.Skipped = s.machine.SkipKept(info.Number, r.out.Next, p.Skip)
 	}
 	count := dispatch.ReadAheadCount
-	if browse.MatchesAll(&p.Filter) {
+	if selectsAll {
 		count = min(count, r.limit)
 	}
 	for scanned, bytes, full := 0, 0, false; scanned < browse.MaxScanned && bytes < browse.MaxScannedBytes; {
@@ -131,7 +128,9 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 		kept, next := batch.Kept, batch.Next
 		for i := 0; i < len(kept) && !full; i++ {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
-			full = !r.add(&kept[i])
+			if !byTopic || s.permit.MayReadKeys(p.Queue, &kept[i].Message) {
+				full = !r.add(&kept[i])
+			}
 		}
 		s.leadership.reader.Release(batch.Reserved)
 		if full {
@@ -150,6 +149,24 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 		}
 	}
 	return r.out, ctx.Err()
+}
+
+// peekSource checks a request, and returns the queue to read once it has every confirmed message.
+func (s *Session) peekSource(ctx context.Context, p *Peek) (fsm.QueueInfo, error) {
+	err := s.permit.Queue(auth.Read, p.Queue)
+	if p.Delayed {
+		err = s.permit.Delayed(p.Queue)
+	}
+	if err = cmp.Or(err, browse.Check(&p.Filter)); err != nil {
+		return fsm.QueueInfo{}, err
+	}
+	if err := s.readBarrier(ctx); err != nil {
+		return fsm.QueueInfo{}, err
+	}
+	if p.Delayed {
+		return s.leadership.reader.DelayQueue(s.Vhost, p.Queue)
+	}
+	return s.queue(p.Queue)
 }
 
 // peekScan is the state of a running Peek.
@@ -180,6 +197,8 @@ func (r *peekScan) add(m *fsm.Kept) bool {
 		return false
 	}
 	switch {
+	case r.p.Delayed:
+		out.State, out.NotBefore, out.Expires = Deferred, m.Expires, 0
 	case m.Dying:
 		out.State = Dying
 	case m.Deferred:

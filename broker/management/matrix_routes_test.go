@@ -82,7 +82,7 @@ func refill(m *matrix) { m.publish("vhome", "vhome-q") }
 
 // entries lists the matrix's requests. Every route needs at least one.
 var entries = slices.Concat(objectEntries, clusterEntries, definitionsEntries, settingsEntries, shovelEntries,
-	federationEntries, backupEntries, traceEntries, cursorEntries, mqttEntries)
+	federationEntries, backupEntries, traceEntries, cursorEntries, mqttEntries, delayedEntries)
 
 var objectEntries = []entry{
 	read("overview", "overview", tagged, "Warren"),

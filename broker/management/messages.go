@@ -225,6 +225,11 @@ func (c *call) peekMessages() error {
 	if err != nil {
 		return err
 	}
+	return c.peek(v.Name, broker.Peek{Queue: q.Name}, isStream(&q))
+}
+
+// peek completes p from the query, and responds with its messages.
+func (c *call) peek(vhost string, p broker.Peek, stream bool) (err error) {
 	query := c.r.URL.Query()
 	b := body{}
 	for _, name := range []string{"offset", "limit", "truncate", "from", "body_offset"} {
@@ -232,7 +237,7 @@ func (c *call) peekMessages() error {
 			b[name] = query.Get(name)
 		}
 	}
-	p := broker.Peek{Queue: q.Name, Filter: filterOf(query.Get("key"), query.Get("body"), query["header"]), Room: maxMessageBytes}
+	p.Filter, p.Room = filterOf(query.Get("key"), query.Get("body"), query["header"]), maxMessageBytes
 	numbers := map[string]int{"offset": 0, "limit": 100, "truncate": defaultPeekBytes, "from": 0, "body_offset": 0}
 	for name := range numbers {
 		if numbers[name], err = b.number(name, numbers[name], 1<<53); err != nil {
@@ -244,7 +249,7 @@ func (c *call) peekMessages() error {
 	if err := c.acquire(messagesSlot); err != nil {
 		return err
 	}
-	return c.withSession(v.Name, func(s *broker.Session) error {
+	return c.withSession(vhost, func(s *broker.Session) error {
 		got, err := s.Peek(c.ctx, p)
 		if err != nil {
 			return err
@@ -252,7 +257,7 @@ func (c *call) peekMessages() error {
 		items := make([]object, len(got.Messages))
 		var viewer amqp10Viewer
 		for i := range got.Messages {
-			if items[i] = peekedObject(&got.Messages[i]); isStream(&q) {
+			if items[i] = peekedObject(&got.Messages[i]); stream {
 				items[i]["stream_offset"] = got.Messages[i].StreamOffset()
 			}
 			if m := &got.Messages[i]; p.BodyOffset == 0 {
@@ -317,7 +322,11 @@ func (c *call) moveMessages() error {
 	if err := b.move(&m); err != nil {
 		return err
 	}
-	return c.withSession(v.Name, func(s *broker.Session) error {
+	return c.moveStep(v.Name, m)
+}
+
+func (c *call) moveStep(vhost string, m broker.Move) error {
+	return c.withSession(vhost, func(s *broker.Session) error {
 		got, err := s.Move(c.ctx, m)
 		if err != nil {
 			return err
@@ -346,14 +355,10 @@ func (b body) move(m *broker.Move) (err error) {
 	if m.Target, known = targets[target]; !known {
 		return badRequest("target must be queue, exchange, first_queue, first_exchange or nowhere, not %.40q", target)
 	}
-	var key, inBody string
-	for name, to := range map[string]*string{"to": &m.To, "to_key": &m.Key, "key": &key, "body": &inBody} {
+	for name, to := range map[string]*string{"to": &m.To, "to_key": &m.Key} {
 		if *to, err = b.text(name, ""); err != nil {
 			return err
 		}
-	}
-	if b["body"] == "" {
-		return badRequest("body must not be empty; leave it out to select messages with any body")
 	}
 	if m.To != "" && m.Target != broker.TargetQueue && m.Target != broker.TargetExchange {
 		return badRequest("to does not apply to target %s", target)
@@ -366,6 +371,20 @@ func (b body) move(m *broker.Move) (err error) {
 	}
 	if len(m.Key) > fsm.MaxNameBytes {
 		return badRequest("to_key must not exceed %d bytes", fsm.MaxNameBytes)
+	}
+	return b.selection(m)
+}
+
+// selection fills m with the parameters that do not depend on its target.
+func (b body) selection(m *broker.Move) (err error) {
+	var key, inBody string
+	for name, to := range map[string]*string{"key": &key, "body": &inBody} {
+		if *to, err = b.text(name, ""); err != nil {
+			return err
+		}
+	}
+	if b["body"] == "" {
+		return badRequest("body must not be empty; leave it out to select messages with any body")
 	}
 	var headers []string
 	switch list := b["headers"].(type) {

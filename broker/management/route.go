@@ -25,7 +25,8 @@ type route struct {
 // routes returns the routing table. The first route that matches the method and the path wins.
 func routes() []route {
 	return slices.Concat(clusterRoutes(), objectRoutes(), vhostRoutes(), parameterRoutes(), userRoutes(),
-		definitionsRoutes(), shovelRoutes(), federationRoutes(), backupRoutes(), traceRoutes(), cursorRoutes(), mqttRoutes())
+		definitionsRoutes(), shovelRoutes(), federationRoutes(), backupRoutes(), traceRoutes(), cursorRoutes(), mqttRoutes(),
+		delayedRoutes())
 }
 
 // objectRoutes returns the routes for connections and for the contents of vhosts.

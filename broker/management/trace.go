@@ -121,8 +121,8 @@ func traceOutcome(t *fsm.Trace) string {
 		return string(fsm.TraceFull)
 	case t.Duplicates+t.Deduplicated > 0:
 		return string(fsm.TraceDuplicate)
-	case t.Exchanges[0].Outcome == fsm.TraceInternal:
-		return string(fsm.TraceInternal)
+	case t.Exchanges[0].Outcome == fsm.TraceInternal, t.Exchanges[0].Outcome == fsm.TraceCancel:
+		return string(t.Exchanges[0].Outcome)
 	}
 	return "unroutable"
 }

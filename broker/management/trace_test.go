@@ -37,6 +37,7 @@ func TestRouteTellsWhereAMessageWouldGo(t *testing.T) {
 			{"amq.default", message("q", "{}"), 200, `{"outcome":"routed"`},
 			{"amq.default", `{"routing_key":"full"}`, 200, `{"outcome":"full"`},
 			{"amq.default", `{"routing_key":"amq.rabbitmq.reply-to.a"}`, 200, `{"outcome":"direct_reply"`},
+			{"in", `{"routing_key":"a.b","properties":{"headers":{"x-delay-cancel":"7"}}}`, 200, `{"outcome":"cancel"`},
 			{"missing", "", 404, ""},
 			{"in", `{"routing_key":1}`, 400, "routing_key must be a string"},
 			{"in", `{"routingKey":"a"}`, 400, "write routing_key"},

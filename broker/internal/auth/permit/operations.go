@@ -164,6 +164,21 @@ func (c *Checker) BindingSource(source, key string) error {
 	return cmp.Or(c.Exchange(auth.Read, source), c.Topic(auth.Read, source, key), c.permitEvents(source))
 }
 
+// Delayed checks that the user may read and delete the messages that an exchange delays. Those of the
+// default exchange are for any queue. The caller also checks each message with MayReadKeys.
+func (c *Checker) Delayed(exchange string) error {
+	if exchange == "" {
+		return cmp.Or(c.Require(auth.Administrator), c.Exchange(auth.Read, exchange))
+	}
+	return cmp.Or(c.Exchange(auth.Read, exchange), c.permitEvents(exchange))
+}
+
+// MayReadKeys reports whether the user's topic permissions cover all routing keys of a message.
+func (c *Checker) MayReadKeys(exchange string, m *fsm.Message) bool {
+	refused := func(key string) bool { return c.Topic(auth.Read, exchange, key) != nil }
+	return !refused(m.RoutingKey) && !slices.ContainsFunc(fsm.RoutingKeysInHeaders(m.Properties), refused)
+}
+
 // permitEvents checks a binding from the event exchange, whose events concern every vhost.
 func (c *Checker) permitEvents(source string) error {
 	if source != fsm.EventExchange || c.Vhost.Name != fsm.EventVhost ||

@@ -15,6 +15,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
+// corruptReason formats Moved.Reason for the sequence of a corrupt message.
+const corruptReason = "INTERNAL_ERROR - message %d is corrupt; remove it with 'warren delete messages --corrupt'"
+
 // deleteCorrupt performs one step of a Move with TargetCorruptNowhere. It reads every message, so it
 // deletes none that is readable now. Upto carries the number of the queue in which to continue.
 func (m *Step) deleteCorrupt(ctx context.Context) (*Moved, error) {
@@ -140,7 +143,6 @@ func (m *Step) handleCorrupt(ctx context.Context, matched []fsm.Kept, corrupt []
 		return matched, m.removeCorrupt(ctx, corrupt)
 	}
 	m.out.Matched += uint64(len(corrupt))
-	m.keep(uint64(len(corrupt)), fmt.Sprintf("INTERNAL_ERROR - message %d is corrupt; remove it with "+
-		"'warren delete messages --corrupt'", corrupt[0]))
+	m.keep(uint64(len(corrupt)), fmt.Sprintf(corruptReason, corrupt[0]))
 	return matched, nil
 }

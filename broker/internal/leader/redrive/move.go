@@ -34,6 +34,7 @@ type Move struct {
 	Limit   uint64 // maximum number of messages to move; 0 for no limit
 	DryRun  bool   // count the messages without moving them
 	Evict   bool   // let a full destination drop messages, instead of stopping at its limit
+	Delayed bool   // Queue names an exchange, whose delayed messages are deleted with TargetNowhere
 }
 
 // Moved is the result of one step of a Move. Matched messages that are not counted in Moved, Held
@@ -84,6 +85,9 @@ func (m *Step) audit(moved *Moved, err error) {
 		action = "messages.redrive"
 	case TargetNowhere, TargetCorruptNowhere:
 		action = "messages.delete"
+	}
+	if m.Delayed {
+		action = "messages.delete_delayed"
 	}
 	if moved != nil {
 		count = moved.Moved

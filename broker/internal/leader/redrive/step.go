@@ -64,6 +64,9 @@ func (m *Step) Run(ctx context.Context) (*Moved, error) {
 }
 
 func (m *Step) perform(ctx context.Context) (*Moved, error) {
+	if m.Delayed {
+		return m.deleteDelayed(ctx)
+	}
 	if m.Target == TargetCorruptNowhere {
 		return m.deleteCorrupt(ctx)
 	}

@@ -1,0 +1,79 @@
+package management_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
+)
+
+const (
+	topicPath     = "/api/exchanges/%2F/amq.topic"
+	delayedPath   = topicPath + "/delayed"
+	deleteDelayed = delayedPath + "/delete"
+)
+
+// delay publishes a message to amq.topic that waits for an hour, with further headers.
+func delay(c webtest.Client, key, headers string) {
+	c.Expect("POST", topicPath+"/publish", message(key, `{"headers":{"x-delay":3600000`+headers+`}}`), 200, `"routed":true`)
+}
+
+func TestDelayedMessagesAreListedAndDeleted(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.relayed.As(webtest.Root)
+		c.Expect("GET", delayedPath, "", 200, `{"last":0,"messages":[],"next":0`)
+		c.Expect("POST", deleteDelayed, "", 200, `"moved":0,"next":0`)
+		due := time.Now().Add(time.Hour).UTC().Format("2006-01-02T15:04")
+		for i := range 600 {
+			delay(w.root, fmt.Sprint("k.", i%2), fmt.Sprintf(`,"x-delay-id":%d`, i))
+		}
+		c.Expect("GET", delayedPath+"?limit=1", "", 200, `"not_before":"`+due)
+		c.Expect("GET", delayedPath+"?offset=599", "", 200, `"sequence":600,"state":"deferred"`)
+		c.Expect("GET", delayedPath+"?header=x-delay-id=7&key=*.1", "", 200, `"sequence":8,`)
+		c.Expect("GET", "/api/exchanges/%2F/missing/delayed", "", 404, "")
+		for body, want := range map[string]string{`{"keys":"k.0"}`: "unknown key", `{"key":null}`: "null", `{"limit":-1}`: "limit",
+			`{"target":"queue"}`: "unknown key", `{"headers":"a"}`: "list of strings"} {
+			c.Expect("POST", deleteDelayed, body, 400, want)
+		}
+		c.Expect("POST", deleteDelayed+"?key=k.0", "", 400, "unknown query parameter")
+		c.Expect("POST", deleteDelayed, `{"dry_run":true,"key":"k.0"}`, 200, `"moved":300,"next":0`)
+		c.Expect("POST", deleteDelayed, `{"key":"k.0","limit":200}`, 200, `"moved":200,"next":0`)
+		c.Expect("POST", deleteDelayed, `{"key":"k.0"}`, 200, `"moved":100,"next":0`)
+		c.Expect("GET", topicPath, "", 200, `"messages_delayed":300`)
+		for id, found := range []string{"false", "true"} {
+			cancel := message(fmt.Sprint("k.", id), fmt.Sprintf(`{"headers":{"x-delay-cancel":"%d"}}`, id))
+			c.Expect("POST", topicPath+"/publish", cancel, 200, `"routed":`+found)
+		}
+	})
+}
+
+func TestTopicPermissionsProtectDelayedMessages(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.root.PutUser("tenant", "management")
+		w.root.Permit("%2F", "tenant", "", ".*", ".*")
+		w.root.Must("PUT", "/api/topic-permissions/%2F/tenant", `{"exchange":"amq.topic","write":"^own$","read":"^own$"}`)
+		delay(w.root, "other", `,"x-delay-id":"a"`)
+		delay(w.root, "own", `,"x-delay-id":"a","BCC":["other"]`)
+		c := w.direct.As("tenant")
+		c.Expect("GET", delayedPath+"?offset=1", "", 200, `"messages":[],"next":0,"skipped":0`)
+		c.Expect("POST", deleteDelayed, "", 200, `"matched":0,"moved":0`)
+		c.Expect("POST", topicPath+"/publish", message("other", `{"headers":{"x-delay-cancel":"a"}}`), 401, "")
+		c.Expect("POST", topicPath+"/publish", message("own", `{"headers":{"x-delay-cancel":"a","BCC":["other"]}}`), 401, "")
+		c.Expect("POST", topicPath+"/publish", message("own", `{"headers":{"x-delay-cancel":"a"}}`), 200, `"routed":false`)
+		delay(c, "own", `,"x-delay-id":"a"`)
+		c.Expect("GET", delayedPath, "", 200, `"sequence":3,`)
+		c.Expect("POST", deleteDelayed, "", 200, `"matched":1,"moved":1`)
+		w.root.Expect("GET", topicPath, "", 200, `"messages_delayed":2`)
+	})
+}
+
+func TestDeletingDelayedMessagesNeedsItsLevel(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		delay(w.root, "k", "")
+		w.root.Expect("GET", delayedPath, "", 200, `"sequence":1,`)
+		w.root.Expect("POST", deleteDelayed, "", 400, "needs feature level 24")
+	}, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelWorkQueues - 1)) })
+}
