@@ -10,7 +10,7 @@ type deleteCommand struct {
 	Exchange deleteExchange `cmd:"" help:"Delete an exchange and its bindings."`
 	Queue    deleteQueue    `cmd:"" help:"Delete a queue with its messages and bindings."`
 	Limit    deleteLimit    `cmd:"" help:"Remove a virtual host or user limit."`
-	Messages deleteMessages `cmd:"" help:"Delete selected messages from a queue."`
+	Messages deleteMessages `cmd:"" help:"Delete selected messages from a queue, or those that an exchange delays."`
 	Policy   deletePolicy   `cmd:"" help:"Delete a policy."`
 	Vhost    deleteVhost    `cmd:"" help:"Delete a virtual host and everything in it."`
 

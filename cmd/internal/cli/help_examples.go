@@ -39,7 +39,11 @@ warren serve --config warren.toml`,
 warren publish '' orders --body hello --mandatory
 
 # To the exchange shop, with a routing key and a header.
-warren publish shop order.paid --body '{"id":42}' --header customer=7`,
+warren publish shop order.paid --body '{"id":42}' --header customer=7
+
+# A delayed message that replaces an earlier one, and its cancellation.
+warren publish '' orders --body hi --header x-delay=1h --header x-delay-id=7
+warren publish '' orders --body '' --header x-delay-cancel=7`,
 
 	"consume": `# Take ten messages from a queue.
 warren consume orders --count 10
@@ -47,8 +51,12 @@ warren consume orders --count 10
 # Read a stream from its beginning.
 warren consume events --offset first`,
 
+	"peek": `warren peek orders --header customer=7 --limit 5
+
+# The messages that the default exchange delays for the queue reminders.
+warren peek --delayed '' --key reminders`,
+
 	"get":     `warren get orders --requeue`,
-	"peek":    `warren peek orders --header customer=7 --limit 5`,
 	"trace":   `warren trace --exchange shop --key 'order.*' --duration 30s`,
 	"move":    `warren move orders --to later --header customer=7 --dry-run`,
 	"redrive": `warren redrive failed-orders --limit 100 --dry-run`,
@@ -90,10 +98,11 @@ warren bind amq.headers orders --argument x-match=all --argument size=large`,
 	"set topic-permission": `warren set topic-permission billing shop \
   --write '^invoice\.' --read '^order\.'`,
 
-	"delete exchange":         `warren delete exchange test-shop --if-unused`,
-	"delete queue":            `warren delete queue test-orders --if-empty`,
-	"delete limit":            `warren delete limit max-queues --vhost staging`,
-	"delete messages":         `warren delete messages orders --header customer=7 --dry-run`,
+	"delete exchange": `warren delete exchange test-shop --if-unused`,
+	"delete queue":    `warren delete queue test-orders --if-empty`,
+	"delete limit":    `warren delete limit max-queues --vhost staging`,
+	"delete messages": `warren delete messages orders --header customer=7 --dry-run
+warren delete messages --delayed shop --key 'order.*' --dry-run`,
 	"delete policy":           `warren delete policy test-ttl`,
 	"delete vhost":            `warren delete vhost test-run`,
 	"delete user":             `warren delete user test-user`,

@@ -37,7 +37,7 @@ type commands struct {
 	Publish publish      `cmd:"" group:"messages" help:"Publish messages, and fail unless all are confirmed."`
 	Consume consume      `cmd:"" group:"messages" destructive:"" help:"Print and acknowledge the messages of a queue or stream as they arrive."`
 	Get     get          `cmd:"" group:"messages" destructive:"" help:"Print and acknowledge one message from a queue."`
-	Peek    peek         `cmd:"" group:"messages" help:"Show a queue's messages without consuming them."`
+	Peek    peek         `cmd:"" group:"messages" help:"Show a queue's messages without consuming them, or those that an exchange delays."`
 	Trace   traceCommand `cmd:"" group:"messages" help:"Print what happens to messages, step by step, as it happens."`
 	Move    move         `cmd:"" group:"messages" destructive:"" help:"Move messages to another queue or an exchange."`
 	Redrive redrive      `cmd:"" group:"messages" destructive:"" help:"Move the messages of a dead-letter queue back to the queues that first dead-lettered them."`

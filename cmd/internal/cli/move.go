@@ -17,22 +17,21 @@ const (
 
 // moveFlags holds the flags shared by move, redrive and delete messages.
 type moveFlags struct {
-	target
 	Limit  *uint64 `placeholder:"N" help:"Process at most N messages (default: all that are queued at the start)."`
 	DryRun bool    `help:"Count the matching messages and show a sample without changing anything."`
 }
 
 // run moves or deletes messages, reports progress on standard error and prints a summary. verb is
 // "move" or "delete", and route names the source and destination for the summary.
-func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb, route string) error {
+func (m *moveFlags) run(ctx context.Context, std Streams, at *target, want client.Move, verb, route string) error {
 	want.DryRun = m.DryRun
 	if m.Limit != nil {
 		if want.Limit = *m.Limit; want.Limit == 0 {
 			warn(std.Err, "--limit 0 sets no limit")
 		}
 	}
-	return m.withConnection(ctx, func(conn *client.Connection) error {
-		steps, touch, stop := m.idleTimeout(ctx)
+	return at.withConnection(ctx, func(conn *client.Connection) error {
+		steps, touch, stop := at.idleTimeout(ctx)
 		defer stop()
 		shown := time.Now()
 		sum, err := conn.Move(steps, want, func(t client.Tally) {
@@ -43,7 +42,7 @@ func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb
 			}
 		})
 		if err != nil {
-			if err = m.explain(err); sum.Moved > 0 && !m.DryRun {
+			if err = at.explain(err); sum.Moved > 0 && !m.DryRun {
 				err = fmt.Errorf("%w (already %sd %d messages %s; none was lost or duplicated)", err, verb, sum.Moved, route)
 			}
 			return err
@@ -74,7 +73,7 @@ func (m *moveFlags) run(ctx context.Context, std Streams, want client.Move, verb
 			t.message(p)
 			return nil
 		}); err != nil {
-			return m.explain(err)
+			return at.explain(err)
 		}
 		return t.flush()
 	})
@@ -102,6 +101,7 @@ type evictFlag struct {
 }
 
 type move struct {
+	target
 	moveFlags
 	evictFlag
 	filter
@@ -124,10 +124,11 @@ func (m *move) Run(ctx context.Context, std Streams) error {
 	case m.ToKey != "":
 		return usageErrorf("--to-key %s: requires --to-exchange", m.ToKey)
 	}
-	return m.run(ctx, std, want, "move", fmt.Sprintf("from queue %s to %s", m.Queue, to))
+	return m.run(ctx, std, &m.target, want, "move", fmt.Sprintf("from queue %s to %s", m.Queue, to))
 }
 
 type redrive struct {
+	target
 	moveFlags
 	evictFlag
 	filter
@@ -147,13 +148,15 @@ func (r *redrive) Run(ctx context.Context, std Streams) error {
 	case r.Original:
 		want.Target, to = native.MoveToFirstExchange, "their original exchanges"
 	}
-	return r.run(ctx, std, want, "move", fmt.Sprintf("from queue %s to %s", r.Queue, to))
+	return r.run(ctx, std, &r.target, want, "move", fmt.Sprintf("from queue %s to %s", r.Queue, to))
 }
 
 type deleteMessages struct {
+	adminTarget
 	moveFlags
 	filter
-	Queue   string `arg:"" optional:"" help:"Queue name. Required unless --corrupt is given."`
+	delayedFlag
+	Queue   string `arg:"" optional:"" help:"Queue name. Required unless --delayed or --corrupt is given."`
 	Corrupt bool   `help:"Delete only the messages that are corrupt on disk and that no node can repair. Without a queue, search the whole virtual host."`
 	All     bool   `help:"Allow deleting every message. Required unless --header, --key, --limit or --corrupt is given."`
 }
@@ -169,13 +172,16 @@ func (d *deleteMessages) Run(ctx context.Context, std Streams) error {
 	if d.Corrupt {
 		return d.deleteCorrupt(ctx, std)
 	}
-	if d.Queue == "" {
+	if d.Queue == "" && d.Delayed == nil {
 		return usageErrorf("delete messages requires a queue name or --corrupt")
 	}
 	if len(d.Header) == 0 && d.Key == nil && d.Limit == nil && !d.All {
 		return usageErrorf("delete messages requires --header, --key, --limit or --all")
 	}
-	return d.run(ctx, std, client.Move{Queue: d.Queue, Target: native.MoveToNowhere, Filter: d.filter.filter()},
+	if d.Delayed != nil {
+		return d.deleteDelayed(ctx, std)
+	}
+	return d.run(ctx, std, &d.target, client.Move{Queue: d.Queue, Target: native.MoveToNowhere, Filter: d.filter.filter()},
 		"delete", "from queue "+d.Queue)
 }
 
@@ -183,10 +189,13 @@ func (d *deleteMessages) deleteCorrupt(ctx context.Context, std Streams) error {
 	if len(d.Header) > 0 || d.Key != nil {
 		return usageErrorf("--corrupt cannot be combined with --header or --key")
 	}
+	if d.Delayed != nil {
+		return usageErrorf("--corrupt cannot be combined with --delayed; without a queue, it also searches delayed messages")
+	}
 	from := "queue " + d.Queue
 	if d.Queue == "" {
 		from = "the virtual host"
 	}
-	return d.run(ctx, std, client.Move{Queue: d.Queue, Target: native.MoveCorruptToNowhere},
+	return d.run(ctx, std, &d.target, client.Move{Queue: d.Queue, Target: native.MoveCorruptToNowhere},
 		"delete", "with corrupt content from "+from)
 }

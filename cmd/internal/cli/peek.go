@@ -37,9 +37,10 @@ func (f *filter) filter() client.Filter {
 const previewRunes = 40
 
 type peek struct {
-	target
+	adminTarget
 	filter
-	Queue    string `arg:"" help:"Queue name."`
+	delayedFlag
+	Queue    string `arg:"" optional:"" help:"Queue name. Required unless --delayed is given."`
 	Offset   uint64 `placeholder:"N" help:"Number of messages to skip."`
 	Limit    uint64 `default:"20" help:"Maximum number of messages to show; 0 shows all."`
 	Truncate uint32 `type:"size" default:"65536" help:"Maximum bytes of each body to show with --json."`
@@ -50,6 +51,12 @@ type peek struct {
 func (p *peek) Run(ctx context.Context, command *kong.Context, std Streams) error {
 	if hasFlag(command, "truncate") && !p.JSON {
 		warn(std.Err, "--truncate has no effect without --json")
+	}
+	if p.Delayed != nil {
+		return p.peekDelayed(ctx, std)
+	}
+	if p.Queue == "" {
+		return usageErrorf("peek requires a queue name or --delayed")
 	}
 	return p.withConnection(ctx, func(conn *client.Connection) error {
 		ctx, touch, stop := p.idleTimeout(ctx)

@@ -71,13 +71,23 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 		return err
 	}
 	note := ""
-	if sum.unrouted > 0 {
+	if p.cancels() && sum.unrouted > 0 {
+		note = fmt.Sprintf(" (%d cancelled nothing)", sum.unrouted)
+		warn(std.Err, errNothingCancelled.Error()+"; --mandatory makes this an error")
+	} else if sum.unrouted > 0 {
 		note = fmt.Sprintf(" (%d not routed to any queue)", sum.unrouted)
 		warn(std.Err, fmt.Sprintf("%d of %d messages reached no queue: check the exchange and the routing key; "+
 			"--mandatory makes this an error", sum.unrouted, sum.confirmed))
 	}
 	_, err = fmt.Fprintf(std.Out, "confirmed %d%s\n", sum.confirmed, note)
 	return err
+}
+
+var errNothingCancelled = errors.New("no delayed message has this exchange, routing key and ID")
+
+func (p *publish) cancels() bool {
+	_, found := p.Header[client.DelayCancelHeader]
+	return found
 }
 
 func (p *publish) send(ctx context.Context, ch *client.Channel, m client.Message, sum *confirms) error {
@@ -120,6 +130,9 @@ func (c *confirms) wait(ctx context.Context, p *publish, limit int) error {
 		waiting, cancel := context.WithTimeout(ctx, p.Timeout)
 		got, err := c.waiting[0].Wait(waiting)
 		cancel()
+		if p.cancels() && errors.Is(err, client.ErrReturned) {
+			return errNothingCancelled
+		}
 		if err != nil {
 			return p.explain(err)
 		}
