@@ -11,6 +11,7 @@ import { badge, button, facts, grid, keyValues, section } from '../../ui/layout.
 import { exchangeLink, policyLink } from '../../ui/links.js';
 import { bindingsSection } from '../bindings/section.js';
 import { publishDialog } from '../messages/publish.js';
+import { delayedSection } from './delayed.js';
 import { exchangeHeading } from './heading.js';
 import { alternateOf, describeType, features } from './kinds.js';
 
@@ -45,6 +46,10 @@ export default async function exchangeView(page) {
       async (signal) => (latest = await load(signal)),
       (x) => grid(section('Details', details(x)), rates(x)),
     ),
+    first.messages_delayed > 0 &&
+      rights.read &&
+      (name !== '' || page.is('administrator')) &&
+      delayedSection(page, vhost, shownName),
     bindingsSection(page, { vhost, name, kind: 'source', rights }),
     name !== '' && bindingsSection(page, { vhost, name, kind: 'destination', rights }),
   ];

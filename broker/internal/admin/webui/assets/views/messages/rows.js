@@ -85,10 +85,10 @@ export function messageTable(source, messages, open) {
 }
 
 /** @param {string} text */
-const oneLine = (text) => h('div', { class: 'mono one-line' }, visible(text));
+export const oneLine = (text) => h('div', { class: 'mono one-line' }, visible(text));
 
 /** @param {Message} message */
-function preview(message) {
+export function preview(message) {
   const body = message.amqp10_body;
   const known = body ? contentOf(body) : payloadOf(message);
   const data = known.subarray(0, PREVIEW_BYTES);

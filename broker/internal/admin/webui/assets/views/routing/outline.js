@@ -71,6 +71,8 @@ function verdict({ outcome, totals, exchanges, incomplete }) {
       return `The message would be refused: ${totals.full === 1 ? 'its queue is' : 'its queues are'} full.`;
     case 'duplicate':
       return 'The message would be dropped as a duplicate.';
+    case 'cancel':
+      return 'The message would not be stored: it cancels the delayed message that x-delay-cancel names.';
     case 'internal':
       return 'The message would be refused: clients cannot publish to an internal exchange.';
     case 'direct_reply':

@@ -103,6 +103,7 @@ function exchangeNote(x, delay) {
     unmatched: nothing,
     duplicate: 'duplicate',
     internal: 'internal',
+    cancel: 'cancellation',
     stopped: 'not traced',
   };
   const delayed = x.type !== x.routes_as && !x.delays;
@@ -117,7 +118,7 @@ function exchangeNote(x, delay) {
 
 /** @param {TracedExchange} x */
 function skipReason(x) {
-  if (x.outcome === 'duplicate' || x.outcome === 'internal') return 'not reached';
+  if (['duplicate', 'internal', 'cancel'].includes(x.outcome)) return 'not reached';
   if (x.routes_as === FEDERATION) return 'hop limit or loop';
   return /-(hash|random)$/.test(x.routes_as) ? 'not chosen' : 'no match';
 }

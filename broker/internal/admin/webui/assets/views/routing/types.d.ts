@@ -3,7 +3,15 @@ import type { DestinationType } from '../bindings/types.js';
 
 /** The response of POST api/exchanges/{v}/{x}/route. */
 export interface Trace {
-  outcome: 'routed' | 'unroutable' | 'full' | 'duplicate' | 'internal' | 'direct_reply' | 'unknown';
+  outcome:
+    | 'routed'
+    | 'unroutable'
+    | 'full'
+    | 'duplicate'
+    | 'internal'
+    | 'cancel'
+    | 'direct_reply'
+    | 'unknown';
   routing_keys: string[];
   delay: number;
   exchanges: TracedExchange[];
@@ -17,7 +25,7 @@ export interface TracedExchange {
   name: string;
   type: string;
   routes_as: string;
-  outcome: 'matched' | 'unmatched' | 'duplicate' | 'internal' | 'stopped';
+  outcome: 'matched' | 'unmatched' | 'duplicate' | 'internal' | 'cancel' | 'stopped';
   delays: boolean;
   after_delay: boolean;
   alternate: {
