@@ -103,6 +103,8 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		w.publishBursts("b1", next())
 		w.runJobs("j1", next())
 		w.runWorkQueues("w1", next())
+		n.clients = append(n.clients, "d1")
+		w.reschedule("d1", rand.New(rand.NewPCG(seed, 5)))
 	}
 	if duration > 0 {
 		if !c.nativeOnly {
