@@ -122,6 +122,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkHeld(t, n, level)
 	checkEarlierTTL(t, n, level)
 	checkVhostSetup(t, n.Machine(), level)
+	checkWorkQueues(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)
@@ -138,6 +139,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.serve()
 	n.inEachVhost(t, checkTimersFired, checkAbandoned)
 	n.inEachImported(t, level, checkImportedDelays)
+	checkScheduledArrived(t, n, level)
 	n.inEachWithStreams(t, level, checkStreamsAged)
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, checkMQTTTimersFired)

@@ -62,6 +62,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeRecovery(t, w, v)
 	writeEarlierTTL(t, w)
 	writeVhostSetup(t, w, v)
+	writeWorkQueues(t, w, v)
 	writeAnnotations(t, w, v)
 	writeRequeues(t, w, v)
 	writeClients(t, w, v)
