@@ -318,9 +318,9 @@ func (l *leadership) closeDeleted(numbers []uint64) {
 	}
 }
 
-// limitsChanged handles a change of a queue's limits or delivery rules. If the queue now has a length limit, its
-// dispatcher starts to claim messages in the log before delivering them, so that the limit cannot
-// drop them.
+// limitsChanged handles a change of a queue's limits or delivery rules. If the queue now has a
+// length limit, its dispatcher starts to claim messages in the log before delivering them, so that
+// the limit cannot drop them.
 func (l *leadership) limitsChanged(number uint64) {
 	d := l.existingDispatcher(number)
 	if d == nil {

@@ -93,7 +93,7 @@ var mutants = []mutant{
 	{"max-unacked is off by one", "broker/internal/leader/dispatch/rules.go",
 		"max(l.MaxUnacked-d.unacked.n, 0)", "max(l.MaxUnacked+1-d.unacked.n, 0)"},
 	{"delivery rate is doubled", "broker/internal/leader/dispatch/rules.go",
-		"l.spacing.Take(l.Interval, ", "l.spacing.Take(l.Interval/2, "},
+		"Take(time.Duration(l.Interval), ", "Take(time.Duration(l.Interval/2), "},
 	{"pause does not reach the dispatcher", "broker/internal/leader/dispatch/rules.go",
 		"	d.paused.Store(rules.Paused)\n", "	d.paused.Store(false)\n"},
 	{"max-unacked-per-key is off by one", "broker/internal/leader/keyindex/rotation.go",

@@ -33,7 +33,8 @@ func (d *Dispatcher) setFairKey(rules fsm.DeliveryRules) {
 		d.restartReading(rules.FairKey)
 	}
 	if d.fair != nil {
-		d.fair.SetLimits(keyindex.Limits{Interval: rules.IntervalPerKey, MaxUnacked: rules.MaxUnackedPerKey}, d.age())
+		limits := keyindex.Limits{Interval: time.Duration(rules.IntervalPerKey), MaxUnacked: rules.MaxUnackedPerKey}
+		d.fair.SetLimits(limits, d.age())
 	}
 }
 

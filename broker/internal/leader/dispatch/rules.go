@@ -68,7 +68,7 @@ func (d *Dispatcher) allowedInTime(lead time.Duration) int {
 	case l == nil || l.Interval == 0:
 		return math.MaxInt32
 	default:
-		return l.spacing.Allowed(l.Interval, d.age(), lead)
+		return l.spacing.Allowed(time.Duration(l.Interval), d.age(), lead)
 	}
 }
 
@@ -81,7 +81,7 @@ func (d *Dispatcher) countDelivery(m *fsm.Message) {
 	d.delivered++
 	d.lastSize = len(m.Body)
 	if l := d.limits; l != nil && l.Interval > 0 {
-		l.spacing.Take(l.Interval, d.age())
+		l.spacing.Take(time.Duration(l.Interval), d.age())
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
@@ -12,8 +11,8 @@ import (
 
 // Delivery holds what restricts and orders the deliveries of a queue. A zero field sets no limit.
 type Delivery struct {
-	Paused                       bool          // not from a policy; see command.PauseQueue
-	Interval, IntervalPerKey     time.Duration // between deliveries
+	Paused                       bool  // not from a policy; see command.PauseQueue
+	Interval, IntervalPerKey     int64 // between deliveries, in ns
 	MaxUnacked, MaxUnackedPerKey int
 	FairKey                      string // a header's name, or routing-key
 	// IgnoredKey is the policy's fair-key if the queue has groups or a length limit. FairKey and the
@@ -27,24 +26,24 @@ const (
 	countExample = "use a whole number from 1, such as 20"
 )
 
-// parseRate returns the time between deliveries at a rate such as 100/m, rounded up, or 0 if the
-// rate is malformed.
-func parseRate(text string) time.Duration {
+// parseRate returns the time in ns between deliveries at a rate such as 100/m, rounded up, or 0 if
+// the rate is malformed.
+func parseRate(text string) int64 {
 	number, unit, _ := strings.Cut(text, "/")
 	n, err := strconv.ParseUint(strings.TrimSpace(number), 10, 32)
 	if err != nil || n == 0 || n > maxRate {
 		return 0
 	}
-	var period time.Duration
+	var seconds int64
 	switch strings.TrimSpace(unit) {
 	case "s", "S":
-		period = time.Second
+		seconds = 1
 	case "m", "M":
-		period = time.Minute
+		seconds = 60
 	case "h", "H":
-		period = time.Hour
+		seconds = 3600
 	}
-	return (period + time.Duration(n) - 1) / time.Duration(n)
+	return (seconds*1e9 + int64(n) - 1) / int64(n)
 }
 
 func isRate(f *table.Field) bool { return isText(f) && parseRate(string(f.Value)) > 0 }

@@ -18,7 +18,7 @@ var rates = map[string]time.Duration{
 
 func TestParseRate(t *testing.T) {
 	for text, want := range rates {
-		if got := parseRate(text); got != want {
+		if got := time.Duration(parseRate(text)); got != want {
 			t.Errorf("%q: got %v, want %v", text, got, want)
 		}
 	}
@@ -29,7 +29,7 @@ func FuzzParseRate(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if got := parseRate(text); got != 0 && (got < time.Microsecond || got > time.Hour) {
+		if got := time.Duration(parseRate(text)); got != 0 && (got < time.Microsecond || got > time.Hour) {
 			t.Errorf("%q: got %v", text, got)
 		}
 	})
