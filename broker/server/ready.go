@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 )
 
@@ -34,11 +36,11 @@ func (s *Server) caughtUp(ctx context.Context) error {
 	if err := s.node.Ready(ctx); err != nil {
 		return err
 	}
-	if s.node.Leadership().Local && !s.broker.Where().Serving {
-		return errors.New("this node is the new leader and is not serving clients yet")
-	}
 	if problems := s.minorityOfList(); problems != nil {
 		return errors.New(problems[0].Summary + "; " + problems[0].Advice)
+	}
+	if s.node.Leadership().Local && !s.broker.Where().Serving {
+		return errors.New("this node is the new leader and is not serving clients yet")
 	}
 	return s.definitionsReady()
 }
@@ -59,4 +61,23 @@ func (s *Server) minorityOfList() []nodeinfo.Problem {
 			s.node.Self().NodeID, members, c.BootstrapExpect, totals.Queues, totals.Messages),
 		Advice: "it adds the others once they all run and are empty; clusters never merge, so if another node has data too, " +
 			"keep the cluster with your messages, and move the other data directory away"}}
+}
+
+// requireMajorityOfList keeps a leader from serving while minorityOfList reports its cluster. It then
+// accepts no message on any port and runs no link, so that an operator may discard its data.
+func (s *Server) requireMajorityOfList() {
+	next := s.config.Broker.Prepare
+	s.config.Broker.Prepare = func(ctx context.Context, i *broker.Importer, cold bool) error {
+		for s.minorityOfList() != nil {
+			select {
+			case <-time.After(portPollInterval):
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		if next == nil {
+			return nil
+		}
+		return next(ctx, i, cold)
+	}
 }

@@ -165,6 +165,9 @@ func New(c Config) (*Server, error) {
 	if err := s.openDefinitions(); err != nil {
 		return nil, err
 	}
+	if c.Cluster.ListedAs != nil {
+		s.requireMajorityOfList()
+	}
 	if err := s.openWatched(); err != nil {
 		return nil, err
 	}

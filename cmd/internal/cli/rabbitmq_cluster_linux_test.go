@@ -241,7 +241,12 @@ func TestRabbitMQNodeGrowsIntoAClusterButNeverMerges(t *testing.T) {
 		m.write("CONFIG_FILE", m.settings+m.list)
 	}
 	nodes[0].launch()
-	nodes[0].await("check_running", 0, "it takes 3 nodes to form a cluster")
+	for _, probe := range []string{"check_running", "check_port_connectivity"} {
+		nodes[0].await(probe, 0, "it takes 3 nodes to form a cluster")
+	}
+	nodes[0].ctl("check_local_alarms", 0, "")
+	nodes[0].await("cluster_status", 0, "Running Nodes\n\n"+nodes[0].name+"\n\n")
+	nodes[0].await("list_queues", 69, "only 1 of the 3 listed nodes")
 	nodes[1].launch()
 	nodes[2].launch()
 	for _, m := range nodes[:2] {
