@@ -56,9 +56,7 @@ func (p *clusterPrepareStop) Run(ctx context.Context, command *kong.Context, std
 			return status, err
 		},
 		IsStopping: func(ctx context.Context, m native.MemberStatus) bool {
-			// The gossip address needs no DNS, from which helm uninstall removes the pods.
-			host, _, _ := net.SplitHostPort(m.Gossip)
-			return stopguard.Probe(ctx, net.JoinHostPort(host, port))
+			return stopguard.Probe(ctx, stopguard.Address(m, port))
 		},
 		Report: func(reason string) { _ = printLine(std.Err, "waiting: %s", reason) },
 		Delay:  p.Delay, MaxWait: p.MaxWait,

@@ -293,6 +293,7 @@ func TestRabbitMQCommandsWorkOnAFollower(t *testing.T) {
 	follower.write("more.json", `{"queues": [{"name": "imported", "vhost": "/", "durable": true}]}`)
 	for _, line := range []string{"add_user a b", "set_user_tags a monitoring", "add_vhost v", "set_permissions -p v a x y z",
 		"authenticate_user a b", "change_password a c", `set_policy p . {"max-length":9}`, `set_vhost_limits {"max-queues":9}`,
+		`set_policy w ^w {"delivery-rate":"9/m","max-unacked":9,"fair-key":"1","deliver-at-header":"eta"}`,
 		"set_global_parameter x 1", "import_definitions " + follower.dir + "/more.json", "export_definitions -", "purge_queue imported",
 		"delete_queue imported", "list_connections", "list_channels", "list_bindings", "list_exchanges", "list_consumers", "listeners",
 		"alarms", "check_alarms", "check_virtual_hosts", "check_port_connectivity", "check_if_node_is_quorum_critical",
@@ -317,6 +318,61 @@ func TestRabbitMQCommandsWorkOnAFollower(t *testing.T) {
 	follower.await("forget_cluster_node "+other.name, 0, "")
 	follower.expectMembers(nodes[:2]...)
 	follower.await("await_online_quorum_plus_one -t 604800", 0, "fewer than two")
+}
+
+// lineWriter passes each write to a channel, unless that is full.
+type lineWriter chan string
+
+func (w lineWriter) Write(line []byte) (int, error) {
+	select {
+	case w <- string(line):
+	default:
+	}
+	return len(line), nil
+}
+
+func TestRabbitMQNodesThatStopTogetherKeepTheMajority(t *testing.T) {
+	t.Parallel()
+	nodes := newRabbitCluster(t)
+	for _, m := range nodes {
+		m.launch()
+	}
+	awaitRabbitCluster(nodes)
+	nodes[0].await("check_if_node_is_quorum_critical", 0, "")
+	passed, reasons := make(chan *rabbitMember, 2), make(lineWriter, 100)
+	for _, m := range nodes[1:] {
+		go func() {
+			env := rabbitctl.Env{Variables: m.env, Out: io.Discard, Err: reasons}
+			if rabbitctl.Main("rabbitmq-upgrade", []string{"await_online_quorum_plus_one", "-t", "120"}, env) != 0 {
+				m = nil
+			}
+			passed <- m
+		}()
+	}
+	first := <-passed
+	for reason := ""; !strings.Contains(reason, "stops first"); {
+		select {
+		case reason = <-reasons:
+		case <-passed:
+			t.Fatal("both commands have ended, but the majority can spare only one node")
+		}
+	}
+	first.kill()
+	for reason := ""; !strings.Contains(reason, "is unreachable"); {
+		select {
+		case reason = <-reasons:
+		case <-passed:
+			t.Fatal("the second command has ended while the first node is down")
+		}
+	}
+	first.launch()
+	if <-passed == nil {
+		t.Error("the second command has failed, although the first node is back")
+	}
+
+	nodes[1].kill()
+	nodes[2].kill()
+	nodes[0].await("await_online_quorum_plus_one -t 604800", 69, "no majority to keep")
 }
 
 func TestRabbitMQClusterExplainsWhyANodeDoesNotStart(t *testing.T) {

@@ -143,6 +143,9 @@ func (l *localNode) serveHTTP(w http.ResponseWriter, r *http.Request, account st
 		_ = out.Encode(l.cluster.missingPeers(r.Context()))
 	case node == nil:
 		fail(http.StatusServiceUnavailable, l.describe(r.Context()).NotReady)
+	case route == "GET "+adminsocket.ClusterPath:
+		status, _ := node.Broker().Status(r.Context()) // never fails: a silent member is reported as unreachable
+		_ = out.Encode(status)
 	case route == "POST "+adminsocket.DrainPath:
 		auditLocal(l.log, "node.drain", account)
 		if err := node.Drain(r.Context()); err != nil {

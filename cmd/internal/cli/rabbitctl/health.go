@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 const (
@@ -17,10 +16,6 @@ const (
 	notCritical = "Node {node} can stop: no majority depends on it"
 	alone       = "Node {node} is a single node, so no other node depends on it"
 )
-
-// leaderlessTimeout is how long a node without a leader waits before it stops. The last pod of a cluster
-// that is being stopped would otherwise wait for the Operator's whole grace period, which is a week.
-const leaderlessTimeout = 30 * time.Second
 
 func healthCommands() []command {
 	const banner = "Checking the Warren node {node} ..."
@@ -112,28 +107,6 @@ func (c *call) checkQuorum() error {
 		return c.checkHealth(notCritical, "node-is-quorum-critical")
 	}
 	return c.checkHealth(alone, "node-is-quorum-critical")
-}
-
-// awaitQuorumPlusOne waits until the majority no longer needs this node. Fewer than three voters never
-// have one to spare, so it does not wait for them.
-func (c *call) awaitQuorumPlusOne() error {
-	led := time.Now()
-	return c.retry(func() error {
-		switch state := c.node.State; {
-		case c.node.Stopped:
-			return failure{exitUsage, c.notReady().Error()}
-		case !c.node.Clustered:
-		case state == nil:
-			return c.notReady()
-		case state.Voters < 3:
-			return c.passed("Node {node} has fewer than two other voters, so waiting cannot keep a majority")
-		case state.HasLeader:
-			led = time.Now()
-		case time.Since(led) > leaderlessTimeout:
-			return failure{exitUnavailable, "the cluster has no leader, so there is no majority to keep"}
-		}
-		return c.checkQuorum()
-	})
 }
 
 func (c *call) checkPorts() error {

@@ -28,6 +28,7 @@ const (
 	StopPath    = "/stop"    // POST stops the node; the socket closes last
 	PluginsPath = "/plugins" // PUT takes the names of the enabled plugins, and returns warnings
 	PeersPath   = "/peers"   // GET returns why a node that is not ready needs other nodes to start, or ""
+	ClusterPath = "/cluster" // GET returns the cluster's status, as /v1/cluster does
 	LoginPath   = "/login"   // POST checks a Login, and answers 401 if it is refused
 
 	// These take a POST, and answer when they have taken effect.

@@ -6,12 +6,24 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/protocol/native"
 )
 
 // banner tells a guard from another listener, such as the proxy of a service mesh.
 const banner = "warren: this node is about to stop\n"
 
 const probeTimeout = time.Second
+
+// DefaultPort is the port on which guards announce themselves.
+const DefaultPort = "5691"
+
+// Address returns where a member's guard announces itself. The gossip address needs no DNS, from which
+// helm uninstall removes the pods.
+func Address(m native.MemberStatus, port string) string {
+	host, _, _ := net.SplitHostPort(m.Gossip)
+	return net.JoinHostPort(host, port)
+}
 
 // Announce answers Probe on the listener until stop is called, which closes it.
 func Announce(listener net.Listener) (stop func()) {
