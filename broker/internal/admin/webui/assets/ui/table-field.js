@@ -6,7 +6,7 @@ import { asText, parseExact } from '../lib/json.js';
 import { button } from './layout.js';
 
 /** @typedef {'string' | 'number' | 'boolean' | 'JSON'} ValueType */
-/** @typedef {{key: string, type: ValueType, label: string, example?: string}} Preset */
+/** @typedef {{key: string, type: ValueType, label: string, example?: string, help?: string}} Preset */
 /** @typedef {{element: HTMLElement, entry: () => [string, Json] | undefined}} Row */
 
 /** @type {ValueType[]} */
@@ -31,6 +31,8 @@ export function tableField(label, { value = {}, presets = [], hint } = {}) {
       addEmpty.focus();
       list.dispatchEvent(new Event('input', { bubbles: true }));
     });
+    const help = presets.find((preset) => preset.key === key)?.help;
+    if (help) row.element.append(h('small', { class: 'muted help' }, help));
     rows.add(row);
     list.append(row.element);
     return row;

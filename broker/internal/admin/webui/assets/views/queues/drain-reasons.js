@@ -21,6 +21,7 @@ const otherCursors = ({ cursors = 1 }) =>
   cursors > 1 ? ` This also concerns ${plural(cursors - 1, 'other cursor')}.` : '';
 
 const FASTER = 'Add consumers if the backlog keeps growing.';
+const RAISE = 'More consumers do not help. Raise the limit if the backlog keeps growing.';
 const UNSTICK =
   'Unless a message takes this long to process, check that the application acknowledges every ' +
   'message. Closing its connection requeues what it holds.';
@@ -158,6 +159,54 @@ const WORDINGS = [
       label: 'Retry pending',
       cause: `${subject(r.messages, 'requeued message', 'waits', 'wait')} for a retry delay.`,
       advice: `The next one is due at ${dateTime(r.next_retry)}.`,
+    }),
+  ],
+  [
+    'paused',
+    (r) => ({
+      label: 'Paused',
+      cause: `${subject(r.messages, 'message', 'waits', 'wait')}, and none is delivered until the queue is resumed.`,
+      advice: 'The queue still accepts messages, and TTLs keep running.',
+    }),
+  ],
+  [
+    'rate_limit',
+    (r) => ({
+      label: 'Rate limit',
+      cause: `${subject(r.messages, 'message', 'waits', 'wait')} for the policy’s delivery-rate.`,
+      advice: RAISE,
+    }),
+  ],
+  [
+    'unacked_limit',
+    () => ({
+      label: 'Unacked limit',
+      cause: 'The queue has as many unacknowledged deliveries as the policy’s max-unacked allows.',
+      advice: RAISE,
+    }),
+  ],
+  [
+    'key_rate_limit',
+    (r) => ({
+      label: 'Key rate limit',
+      cause: `${plural(r.messages, 'message')} of ${plural(r.keys ?? 0, 'key')} must wait for the policy’s delivery-rate-per-key.`,
+      advice: RAISE,
+    }),
+  ],
+  [
+    'key_unacked_limit',
+    (r) => ({
+      label: 'Key unacked limit',
+      cause: `${subject(r.keys, 'key', 'has', 'have')} reached the policy’s max-unacked-per-key, with ${plural(r.messages, 'message')} waiting.`,
+      advice: RAISE,
+    }),
+  ],
+  [
+    'key_index_full',
+    (r) => ({
+      label: 'Key index full',
+      cause: `The index of keys has used its share of memory, so ${subject(r.messages, 'later message', 'waits', 'wait')} for earlier ones to leave.`,
+      advice: 'Use a key with fewer values, or raise --memory.',
     }),
   ],
   [

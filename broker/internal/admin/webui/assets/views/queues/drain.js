@@ -29,6 +29,7 @@ const STATES = {
  */
 function appearance({ state, reasons }, type) {
   if (type === 'stream' && state === 'draining') return ['Retaining', 'good'];
+  if (reasons[0]?.reason === 'paused') return ['Paused', 'warning'];
   if (reasons.length > 0 && reasons.every((r) => r.reason.startsWith('cursor_'))) {
     return [explain(reasons[0]).label, reasons[0].stuck ? 'danger' : 'info'];
   }
@@ -38,13 +39,24 @@ function appearance({ state, reasons }, type) {
 }
 
 /**
+ * Returns a queue's drain, in which a pause also shows while the queue is empty.
+ * @param {Partial<Pick<QueueRow, 'drain' | 'state'>>} queue
+ * @returns {Drain | undefined}
+ */
+function drainOf({ drain, state }) {
+  if (state !== 'paused' || drain?.state !== 'empty') return drain;
+  return { ...drain, state: 'waiting', reasons: [{ reason: 'paused', stuck: false, messages: 0 }] };
+}
+
+/**
  * Returns a queue's state for a list. The reason is named only if nothing is being processed, so
  * that a busy queue does not look like a stuck one.
- * @param {Pick<QueueRow, 'drain' | 'type'>} queue
+ * @param {Pick<QueueRow, 'drain' | 'type'> & {state?: string}} queue
  */
-export function drainBadge({ drain, type }) {
+export function drainBadge(queue) {
+  const drain = drainOf(queue);
   if (!drain) return MISSING;
-  const [label, tone] = appearance(drain, type);
+  const [label, tone] = appearance(drain, queue.type);
   if (drain.state === 'empty') return h('span', { class: 'muted' }, label);
   const wordings = drain.reasons.map((r) => explain(r));
   const named = ['stalled', 'waiting'].includes(drain.state) && wordings.length > 0;
@@ -58,10 +70,11 @@ export function drainBadge({ drain, type }) {
  * @param {QueueRow} queue
  * @param {string} calm is shown if there is no reason
  */
-export function drainNotice(page, { drain, type, holds_dead_letters }, calm) {
+export function drainNotice(page, queue, calm) {
+  const drain = drainOf(queue);
   if (!drain) return null;
-  const [label, tone] = appearance(drain, type);
-  const wordings = drain.reasons.map((r) => explain(r, holds_dead_letters));
+  const [label, tone] = appearance(drain, queue.type);
+  const wordings = drain.reasons.map((r) => explain(r, queue.holds_dead_letters));
   const causes = wordings.map(({ cause }) => cause).join(' ') || calm;
   const advice = [...new Set(wordings.map((wording) => wording.advice))].join(' ');
   // A working queue alternates between states, so they all take one paragraph. The notice has no

@@ -76,7 +76,17 @@ const columns = [
 ];
 
 const FIELDS = [
-  ...['name', 'vhost', 'type', 'durable', 'auto_delete', 'exclusive', 'arguments', 'drain'],
+  ...[
+    'name',
+    'vhost',
+    'type',
+    'state',
+    'durable',
+    'auto_delete',
+    'exclusive',
+    'arguments',
+    'drain',
+  ],
   ...['policy', 'operator_policy', 'effective_policy_definition', 'holds_dead_letters'],
   ...columns.flatMap((column) => (column.numeric && column.sort) || []),
 ];

@@ -14,6 +14,8 @@ import { cursorsSection, loadCursors } from './cursors.js';
 import { charts, consumers, settings, storage, totals } from './details.js';
 import { drainNotice } from './drain.js';
 import { queueHeading, redriveAction } from './heading.js';
+import { keysSection } from './keys.js';
+import { pauseButtons } from './pause.js';
 import { deleteDialog, purgeDialog } from './remove.js';
 import { streamContents, streamTotals } from './stream.js';
 
@@ -32,12 +34,16 @@ export default async function queueView(page) {
   const redrive = redriveAction(onDefaultExchange.write, () =>
     moveDialog({ vhost, queue: name, mode: 'redrive', onDone: () => page.refresh() }),
   );
+  const pausing = pauseButtons(page);
+  const mayPause = allowed.configure && type !== 'stream' && !name.startsWith('mqtt-subscription-');
+  const actions = buttons(page, type, allowed, onDefaultExchange.write, redrive);
   return [
-    queueHeading(type, vhost, name, buttons(page, type, allowed, onDefaultExchange.write, redrive)),
+    queueHeading(type, vhost, name, [actions[0], mayPause && pausing.elements, actions.slice(1)]),
     page.live(
       async (signal) => {
         const loaded = await load(vhost, name, signal);
         redrive.hidden = !loaded.queue.holds_dead_letters;
+        pausing.show(loaded.queue.state);
         return { ...loaded, cursors: loaded.queue.stream ? await loadCursors(page, signal) : [] };
       },
       ({ queue, delayed, cursors }) => [
@@ -45,6 +51,7 @@ export default async function queueView(page) {
         queue.stream ? streamTotals(queue, queue.stream) : totals(queue),
         grid(charts(queue)),
         queue.stream && cursorsSection(page, cursors, allowed.read),
+        queue.drain?.keys && keysSection(queue.drain.keys),
         consumers(queue),
         grid(settings(queue), queue.stream ? streamContents(queue, queue.stream) : storage(queue)),
       ],

@@ -8,6 +8,7 @@ export interface DrainReason {
   messages: number;
   consumers?: number;
   groups?: number;
+  keys?: number;
   cursors?: number;
   /** Unix time in milliseconds. */
   next_retry?: number;
@@ -30,6 +31,22 @@ export interface Drain {
   severity: number;
   reasons: DrainReason[];
   oldest_unacknowledged_ms?: number;
+  /** Absent unless a fair-key is in effect. */
+  keys?: FairKeys;
+}
+
+export interface FairKeys {
+  count: number;
+  unscanned: number;
+  /** Absent in lists, and without the read permission. */
+  largest?: FairKey[];
+}
+
+export interface FairKey {
+  /** Null for the messages without the header. */
+  key: string | null;
+  messages_ready: number;
+  messages_unacknowledged: number;
 }
 
 /** The fields of a queue that the list shows. */
@@ -37,6 +54,7 @@ export interface QueueRow {
   name: string;
   vhost: string;
   type: string;
+  state: string;
   durable: boolean;
   auto_delete: boolean;
   exclusive: boolean;
