@@ -1,10 +1,16 @@
 package management
 
-import "github.com/warrenmq/warren/broker/internal/leader/drain"
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/internal/leader/drain"
+	"github.com/warrenmq/warren/broker/internal/leader/keyindex"
+)
 
 // drainObject returns the drain field of a queue. It is an object, so that sort and columns
-// can select its parts.
-func drainObject(r drain.Report) object {
+// can select its parts. showKeys decides whether it has the values of fair keys, which are message
+// content.
+func drainObject(r drain.Report, showKeys func() bool) object {
 	reasons := make([]drainReason, len(r.Reasons))
 	for i, reason := range r.Reasons {
 		reasons[i] = newDrainReason(reason)
@@ -13,7 +19,30 @@ func drainObject(r drain.Report) object {
 	if ms := r.OldestUnacked.Milliseconds(); ms > 0 {
 		o["oldest_unacknowledged_ms"] = ms
 	}
+	if r.Keys != nil {
+		keys := object{"count": r.Keys.Keys, "unscanned": r.Keys.Unscanned}
+		if showKeys() {
+			keys["largest"] = newFairKeys(r.Keys.Largest)
+		}
+		o["keys"] = keys
+	}
 	return o
+}
+
+type fairKey struct {
+	Key     *string `json:"key"` // null for the messages without the header
+	Ready   int     `json:"messages_ready"`
+	Unacked int     `json:"messages_unacknowledged"`
+}
+
+func newFairKeys(list []keyindex.KeyInfo) []fairKey {
+	keys := make([]fairKey, len(list))
+	for i, k := range list {
+		if keys[i] = (fairKey{Ready: k.Waiting, Unacked: k.Unacked}); !k.Missing {
+			keys[i].Key = new(strings.ToValidUTF8(k.Text, "\uFFFD"))
+		}
+	}
+	return keys
 }
 
 type drainReason struct {
@@ -22,6 +51,7 @@ type drainReason struct {
 	Messages       uint64          `json:"messages"`
 	Consumers      int             `json:"consumers,omitempty"`
 	Groups         int             `json:"groups,omitempty"`
+	Keys           int             `json:"keys,omitempty"`
 	Cursors        int             `json:"cursors,omitempty"`
 	NextRetry      int64           `json:"next_retry,omitempty"` // Unix ms
 	Detail         string          `json:"detail,omitempty"`
@@ -39,6 +69,9 @@ type stuckConsumer struct {
 func newDrainReason(r drain.Reason) drainReason {
 	out := drainReason{Reason: r.Cause, Stuck: r.Stuck, Messages: r.Messages, Consumers: r.Consumers,
 		Groups: r.Groups, Cursors: r.Cursors, Detail: r.Detail}
+	if r.Cause == drain.KeyRateLimit || r.Cause == drain.KeyUnackedLimit {
+		out.Keys, out.Groups = r.Groups, 0
+	}
 	if !r.RetryAt.IsZero() {
 		out.NextRetry = r.RetryAt.UnixMilli()
 	}

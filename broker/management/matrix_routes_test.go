@@ -86,6 +86,9 @@ var entries = slices.Concat(objectEntries, clusterEntries, definitionsEntries, s
 
 var objectEntries = []entry{
 	read("overview", "overview", tagged, "Warren"),
+	{route: "PUT queues/{}/{}/pause", path: "queues/vhome/vhome-q/pause", allowed: may("c"), status: 204,
+		prepare: request("PUT", "queues/vhome/vhome-q/resume", "")},
+	repeat("queues/{}/{}/resume", "queues/vhome/vhome-q/resume", "", may("c")),
 	read("whoami", "whoami", tagged, "user."),
 	read("cluster-name", "cluster-name", tagged, "name"),
 	read("nodes", "nodes", monitors, "warren@n2"),

@@ -15,8 +15,8 @@ var queueKeys = map[string]func(*broker.QueueRow) sortKey{
 	"vhost":       func(q *broker.QueueRow) sortKey { return textKey(q.Vhost) },
 	"type":        func(q *broker.QueueRow) sortKey { return textKey(queueType(q)) },
 	"policy":      func(q *broker.QueueRow) sortKey { return textKey(q.Policy) },
-	"state":       func(*broker.QueueRow) sortKey { return sortKey{} }, // the same for all queues
-	"node":        func(*broker.QueueRow) sortKey { return sortKey{} },
+	"state":       func(q *broker.QueueRow) sortKey { return textKey(queueState(q)) },
+	"node":        func(*broker.QueueRow) sortKey { return sortKey{} }, // the same for all queues
 	"durable":     func(q *broker.QueueRow) sortKey { return boolKey(q.Durable) },
 	"auto_delete": func(q *broker.QueueRow) sortKey { return boolKey(q.AutoDelete) },
 	"exclusive":   func(q *broker.QueueRow) sortKey { return boolKey(q.Exclusive) },

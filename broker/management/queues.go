@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/jsontable"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -21,9 +22,16 @@ func queueType(q *broker.QueueRow) string {
 	return "classic"
 }
 
+func queueState(q *broker.QueueRow) string {
+	if q.Paused {
+		return "paused"
+	}
+	return "running"
+}
+
 // queueObject returns the fields of a queue that need no statistics.
 func (c *call) queueObject(q *broker.QueueRow, node string, w *figureWriter) object {
-	o := object{"name": q.Name, "vhost": q.Vhost, "node": node, "type": queueType(q), "state": "running",
+	o := object{"name": q.Name, "vhost": q.Vhost, "node": node, "type": queueType(q), "state": queueState(q),
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive, "arguments": fromTable(q.Arguments),
 		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition)}
 	exclusive, active := c.inspection.SoleConsumers(q)
@@ -52,7 +60,7 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 		if c.addStream(o, q); w.disabled {
 			return nil
 		}
-		return c.addQueueStatistics(o, q, w, nodes())
+		return c.addQueueStatistics(o, q, w, nodes(), func() bool { return false })
 	}
 	return l.respond(c)
 }
@@ -81,7 +89,7 @@ func (c *call) lookupQueue() (fsm.VhostInfo, broker.QueueRow, error) {
 }
 
 func (c *call) queue() error {
-	_, q, err := c.lookupQueue()
+	v, q, err := c.lookupQueue()
 	if err != nil {
 		return err
 	}
@@ -92,7 +100,8 @@ func (c *call) queue() error {
 	o := c.queueObject(&q, c.nodeName(), w)
 	c.addStream(o, &q)
 	if !w.disabled {
-		if err := c.addQueueStatistics(o, &q, w, c.replicas()); err != nil {
+		mayPeek := func() bool { return !q.Exclusive && c.inspection.Viewer().Access(v).Allows(auth.Read, q.Name) }
+		if err := c.addQueueStatistics(o, &q, w, c.replicas(), mayPeek); err != nil {
 			return err
 		}
 	}
@@ -162,4 +171,20 @@ func (c *call) purge() error {
 		}
 		return c.done(http.StatusNoContent)
 	})
+}
+
+// setPaused returns the handler that pauses a queue, or the one that resumes it.
+func setPaused(paused bool) handler {
+	return func(c *call) error {
+		v, q, err := c.lookupQueue()
+		if err != nil {
+			return err
+		}
+		return c.withSession(v.Name, func(s *broker.Session) error {
+			if err := s.SetPaused(c.ctx, q.Name, paused); err != nil {
+				return err
+			}
+			return c.done(http.StatusNoContent)
+		})
+	}
 }

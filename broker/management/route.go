@@ -52,6 +52,8 @@ func objectRoutes() []route {
 		{put, "queues/{vhost}/{queue}", configureQueue, (*call).putQueue},
 		{del, "queues/{vhost}/{queue}", configureQueue, deleteQueueOptions.guard((*call).deleteQueue)},
 		{del, "queues/{vhost}/{queue}/contents", readQueue, purgeOptions.guard((*call).purge)},
+		{put, "queues/{vhost}/{queue}/pause", configureQueue, singleOptions.guard(setPaused(true))},
+		{put, "queues/{vhost}/{queue}/resume", configureQueue, singleOptions.guard(setPaused(false))},
 		{post, "queues/{vhost}/{queue}/get", readQueue, (*call).getMessages},
 		{get, "queues/{vhost}/{queue}/messages", readQueue, (*call).peekMessages},
 		{post, "queues/{vhost}/{queue}/move", readQueue.and("write on the destination exchange or amq.default"),

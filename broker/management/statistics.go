@@ -73,14 +73,15 @@ func (c *call) replicas() (r replicas) {
 	return r
 }
 
-// addQueueStatistics adds to a queue's object the fields that disable_stats leaves out.
-func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter, nodes replicas) error {
+// addQueueStatistics adds to a queue's object the fields that disable_stats leaves out. See
+// drainObject for showKeys.
+func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter, nodes replicas, showKeys func() bool) error {
 	s := c.inspection.QueueStatistics(q)
 	w.add(o, s.Traffic, w.lengths, lengthFigures)
 	w.addMessageStats(o, s.Traffic, enqueueFigures, deliveryFigures)
 	addIdleSince(o, s.Traffic)
 	addQueueUsage(o, q, &s.Usage)
-	o["drain"] = drainObject(c.inspection.Drain(q, &s))
+	o["drain"] = drainObject(c.inspection.Drain(q, &s), showKeys)
 	capacity := rounded(s.Capacity)
 	o["consumers"], o["consumer_capacity"], o["consumer_utilisation"] = q.Consumers, capacity, capacity
 	if s.Usage.DeliveryLimit >= 0 {

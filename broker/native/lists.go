@@ -114,7 +114,7 @@ func queueRow(q broker.QueueRow) native.Row {
 	unacked := min(q.Held, q.Messages)
 	return &native.QueueRow{Vhost: q.Vhost, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
 		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Messages: q.Messages, Ready: q.Messages - unacked,
-		Unacknowledged: unacked, MessageBytes: q.MessageBytes, Consumers: uint32(q.Consumers)}
+		Unacknowledged: unacked, MessageBytes: q.MessageBytes, Consumers: uint32(q.Consumers), Paused: q.Paused}
 }
 
 func bindingRow(b fsm.BindingInfo) native.Row {

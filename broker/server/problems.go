@@ -51,6 +51,7 @@ func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.replicationProblems()...)
 	list = append(list, s.shortages()...)
 	list = append(list, s.fullVhosts()...)
+	list = append(list, s.ignoredKeys.problems()...)
 	list = append(list, s.clockProblems()...)
 	list = append(list, s.tokenProblems()...)
 	list = append(list, s.ldapProblems()...)

@@ -128,6 +128,8 @@ type Server struct {
 	recent     nodeinfo.Recent
 	summaries  traffic.Summaries
 
+	ignoredKeys ignoredKeys
+
 	loader *definitions.Loader // nil without Config.Definitions
 	tokens *oauth.Verifier     // nil without Config.OAuth
 	ldap   *ldap.Client        // nil without Config.LDAP
@@ -306,6 +308,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
 	work.Go(func() { s.watchDrops(serving) })
+	work.Go(func() { s.ignoredKeys.watch(serving, s.machine, func() bool { return s.node.Leadership().Local }) })
 	work.Go(func() { s.keepHistory(serving) })
 	work.Go(func() { s.watchDefinitions(serving) })
 	work.Go(func() { s.ports.watchCertificates(serving) })

@@ -162,10 +162,11 @@ type QueueRow struct {
 	Unacknowledged uint64 `json:"messages_unacknowledged"`
 	MessageBytes   uint64 `json:"message_bytes"`
 	Consumers      uint32 `json:"consumers"`
+	Paused         bool   `json:"-"`
 }
 
 func (r *QueueRow) fields(c *codec) {
-	c.begin(11)
+	c.begin(12)
 	c.string(&r.Vhost)
 	c.string(&r.Name)
 	c.bool(&r.Durable)
@@ -177,6 +178,7 @@ func (r *QueueRow) fields(c *codec) {
 	c.uint64(&r.Unacknowledged)
 	c.uint64(&r.MessageBytes)
 	c.uint32(&r.Consumers)
+	c.bool(&r.Paused)
 	c.end()
 }
 

@@ -115,6 +115,31 @@ tests:
               description: Consumers hold 20 messages in virtual host /, and have acknowledged none for 15 minutes.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-stalled
 
+  - name: a paused queue raises no alert until it is resumed
+    interval: 1m
+    input_series:
+      - series: warren_per_queue_paused{warren_cluster="a", vhost="/", queue="jobs"}
+        values: 1x40 0x20
+      - series: warren_per_queue_messages_ready{warren_cluster="a", vhost="/", queue="jobs"}
+        values: 7x60
+      - series: warren_per_queue_consumers{warren_cluster="a", vhost="/", queue="jobs"}
+        values: 0x60
+      - series: warren_per_queue_messages_unacked{warren_cluster="a", vhost="/", queue="jobs"}
+        values: 2x60
+      - series: warren_per_queue_acked_total{warren_cluster="a", vhost="/", queue="jobs"}
+        values: 0x60
+    alert_rule_test:
+      - {alertname: WarrenQueueWithoutConsumer, eval_time: 35m, exp_alerts: []}
+      - {alertname: WarrenQueueStalled, eval_time: 35m, exp_alerts: []}
+      - alertname: WarrenQueueStalled
+        eval_time: 58m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a, vhost: /, queue: jobs}
+            exp_annotations:
+              summary: Queue jobs in Warren cluster a is stalled
+              description: Consumers hold 2 messages in virtual host /, and have acknowledged none for 15 minutes.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-stalled
+
   - name: offline MQTT clients raise no alert, but a connected one that acknowledges nothing does
     interval: 1m
     input_series:

@@ -26,6 +26,13 @@ func queueBytes(q *queue) float64     { return float64(q.Bytes) }
 func queueConsumers(q *queue) float64 { return float64(q.Consumers) }
 func queueCapacity(q *queue) float64  { return q.Capacity }
 
+func queuePaused(q *queue) float64 {
+	if q.Paused {
+		return 1
+	}
+	return 0
+}
+
 func queueTraffic(q *queue) *traffic.Values { return &q.Traffic }
 
 // rest returns whole - part. The two are measured at different moments, so part may be larger.
@@ -92,6 +99,7 @@ var (
 		{"warren_per_queue_messages_unacked", "", unackedHelp, queueUnacked},
 		{"warren_per_queue_message_bytes", "", bytesHelp, queueBytes},
 		{"warren_per_queue_consumers", "", consumersHelp, queueConsumers},
+		{"warren_per_queue_paused", "", "1 while the queue is paused, otherwise 0.", queuePaused},
 	}
 	perQueueCounters = counters{
 		{"warren_per_queue_published_total", "", enqueuedHelp, sumOf(traffic.Publish)},

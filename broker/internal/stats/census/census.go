@@ -77,6 +77,7 @@ type Queue struct {
 	Number      uint64 // higher for a younger queue
 	Vhost, Name string // may be invalid UTF-8
 	Consumers   int
+	Paused      bool
 	Bytes       uint64 // of the bodies, including unacknowledged ones
 	FirstLive   uint64 // sequence of the oldest message
 	Traffic     traffic.Values

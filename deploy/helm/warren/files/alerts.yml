@@ -249,10 +249,11 @@ groups:
       # The queues of offline MQTT clients are exempt. To exempt others, add a matcher such as
       # queue!~".*[.]dlq" to the first metric.
       - alert: WarrenQueueWithoutConsumer
-        # Fires when a queue, other than an MQTT client's, has ready messages and no consumer.
+        # Fires when a queue that is neither paused nor an MQTT client's has ready messages and no consumer.
         expr: |-
           max by (warren_cluster, vhost, queue) (warren_per_queue_messages_ready{queue!~"mqtt-subscription-(?s:.*)"}) > 0
           and max by (warren_cluster, vhost, queue) (warren_per_queue_consumers) == 0
+          unless max by (warren_cluster, vhost, queue) (warren_per_queue_paused) == 1
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -261,10 +262,11 @@ groups:
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-has-no-consumer
 
       - alert: WarrenQueueStalled
-        # Fires when a queue has unacknowledged messages, and saw no acknowledgement in 5 minutes.
+        # Fires when a queue that is not paused has unacknowledged messages, and saw no acknowledgement in 5 minutes.
         expr: |-
           max by (warren_cluster, vhost, queue) (warren_per_queue_messages_unacked) > 0
           and sum by (warren_cluster, vhost, queue) (rate(warren_per_queue_acked_total[5m])) == 0
+          unless max by (warren_cluster, vhost, queue) (warren_per_queue_paused) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
