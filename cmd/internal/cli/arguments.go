@@ -86,6 +86,17 @@ func typeOfArgument(name string) argumentType {
 	return ""
 }
 
+// typeOfPolicyKey is typeOfArgument for the key of a policy.
+func typeOfPolicyKey(key string) argumentType {
+	switch key {
+	case "delivery-rate", "delivery-rate-per-key", "fair-key", "deliver-at-header":
+		return textArgument
+	case "max-unacked", "max-unacked-per-key":
+		return countArgument
+	}
+	return typeOfArgument(argumentName(key))
+}
+
 // parse converts a command-line value and reports whether it is valid for the type.
 func (t argumentType) parse(word string) (value any, ok bool) {
 	switch t {
@@ -161,7 +172,7 @@ func (a arguments) definition() (d definition) {
 
 func policyDefinition(settings map[string]string) (d definition) {
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		d.add(key, settings[key], typeOfArgument(argumentName(key)))
+		d.add(key, settings[key], typeOfPolicyKey(key))
 	}
 	return d
 }

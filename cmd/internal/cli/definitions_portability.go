@@ -36,7 +36,7 @@ type portableEntry struct {
 
 // Prefixes of the keys that RabbitMQ lacks, in all versions or in some.
 var (
-	ownPolicyKeys   = []string{"deduplication-", "delayed-retry-multiplier"}
+	ownPolicyKeys   = []string{"deduplication-", "delayed-retry-multiplier", "delivery-rate", "max-unacked", "fair-key", "deliver-at-header"}
 	ownArguments    = []string{"x-deduplication-window", "x-deduplication-size", "x-group-key", "x-delayed-retry-multiplier"}
 	ownShovelKeys   = []string{"dest-keep-route", "src-poll"}
 	newerPolicyKeys = []string{"delayed-retry-", "consumer-disconnected-timeout"}

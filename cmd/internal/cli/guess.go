@@ -27,6 +27,8 @@ var otherNames = map[string]string{
 	"publish":                     "send produce",
 	"consume":                     "receive subscribe",
 	"purge":                       "purge_queue",
+	"pause":                       "pause_queue suspend",
+	"resume":                      "resume_queue unpause",
 	"bind":                        "add_binding",
 	"unbind":                      "delete_binding",
 	"list queues":                 "list_streams",

@@ -96,7 +96,8 @@ type listQueues struct{ listFlags }
 // queueRow is a queue with its type: classic, quorum or stream.
 type queueRow struct {
 	native.QueueRow
-	Type string `json:"type"`
+	Type  string `json:"type"`
+	State string `json:"state"` // running or paused
 	// ClientOffline is set for a queue of MQTT clients, none of which is connected.
 	ClientOffline bool `json:"client_offline,omitempty"`
 }
@@ -106,7 +107,11 @@ func fetchQueues(conn *client.Connection, ctx context.Context, filter string) (l
 	for _, r := range got {
 		arguments, _ := native.DecodeTable(r.Arguments) // the column ARGUMENTS reports an error
 		kind, _ := arguments[queueTypeArgument].(string)
-		list = append(list, queueRow{r, cmp.Or(kind, "classic"), r.Consumers == 0 && strings.HasPrefix(r.Name, topic.QueuePrefix)})
+		state := "running"
+		if r.Paused {
+			state = "paused"
+		}
+		list = append(list, queueRow{r, cmp.Or(kind, "classic"), state, r.Consumers == 0 && strings.HasPrefix(r.Name, topic.QueuePrefix)})
 	}
 	return list, err
 }
@@ -117,7 +122,7 @@ func (l *listQueues) Run(ctx context.Context, std Streams) error {
 		[]string{"NAME", "READY", "UNACKED", "BYTES", "CONSUMERS", "FLAGS", "ARGUMENTS"}, func(r queueRow) []any {
 			return []any{r.Name, r.Ready, r.Unacknowledged, r.MessageBytes, r.Consumers,
 				joinFlags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete, "stream", r.Type == "stream",
-					"client-offline", r.ClientOffline),
+					"client-offline", r.ClientOffline, "paused", r.Paused),
 				argumentText(r.Arguments)}
 		})
 }

@@ -43,6 +43,10 @@ type commands struct {
 	Redrive redrive      `cmd:"" group:"messages" destructive:"" help:"Move the messages of a dead-letter queue back to the queues that first dead-lettered them."`
 	Purge   purge        `cmd:"" group:"messages" destructive:"" help:"Delete all messages that wait for delivery in a queue."`
 
+	Pause   pauseCommand   `cmd:"" group:"messages" destructive:"" help:"Stop a queue's deliveries. It still accepts messages, and its consumers stay connected."`
+	Resume  resumeCommand  `cmd:"" group:"messages" destructive:"" help:"Continue the deliveries of a paused queue."`
+	Explain explainCommand `cmd:"" group:"messages" help:"Show why a queue's messages wait, and the largest keys of its fair-key."`
+
 	List       list              `cmd:"" group:"objects" help:"List queues, exchanges and other objects."`
 	Declare    declare           `cmd:"" group:"objects" help:"Create an exchange, queue, stream or virtual host unless an identical one exists."`
 	Bind       bind              `cmd:"" group:"objects" help:"Bind a queue or exchange to an exchange."`
