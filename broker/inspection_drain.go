@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/drain"
+	"github.com/warrenmq/warren/broker/internal/leader/keyindex"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
@@ -28,13 +29,10 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 	}
 	l := i.leadership
 	f := drain.Facts{Traffic: s.Traffic, DeadLetters: l.sweeper.Retained(q.Number), Now: time.Now(),
-		DeadLetterAt: i.localTime(s.Usage.DeadLetterAt), HadConsumer: q.HadConsumer, Offline: offline}
+		DeadLetterAt: i.localTime(s.Usage.DeadLetterAt), HadConsumer: q.HadConsumer, Offline: offline,
+		Paused: q.Paused}
 	f.DeadLetters.Messages = min(f.DeadLetters.Messages, s.Usage.Dying.Messages)
-	d := l.existingDispatcher(q.Number)
-	if d == nil && i.machine.DeliveryRules(q.Number) != (fsm.DeliveryRules{}) {
-		d = l.dispatcher(q.Number)
-	}
-	if d != nil {
+	if d := l.existingDispatcher(q.Number); d != nil {
 		f.Obstacles = d.Obstacles()
 		f.NextRetry = i.localTime(f.Obstacles.NextDue)
 		f.Consumers = i.describeConsumers(f.Obstacles.Eligible)
@@ -43,7 +41,20 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 	if q.Stream() {
 		return drain.DiagnoseStream(&f, i.describeCursors(q.Number))
 	}
-	return drain.Diagnose(&f)
+	r := drain.Diagnose(&f)
+	r.Keys = func() *keyindex.Summary { return l.fairKeys(q.Number) }
+	return r
+}
+
+// fairKeys returns nil unless the queue has a fair-key.
+func (l *leadership) fairKeys(queue uint64) *keyindex.Summary {
+	if l.machine.DeliveryRules(queue).FairKey == "" {
+		return nil
+	}
+	if d := l.dispatcher(queue); d != nil {
+		return d.Keys()
+	}
+	return nil
 }
 
 func (i *Inspection) describeCursors(stream uint64) (described []drain.Cursor) {

@@ -265,7 +265,7 @@ func TestKeysTakeTurns(t *testing.T) {
 	withWorkQueue(t, Config{}, nil, func(q *workQueue) {
 		q.setPolicy(amqp091.Map{"fair-key": "g"})
 		q.publishGrouped("q", "a 1", "a 2", "a 3", "a 4", "b 1", "b 2", " 1", " 2")
-		keys := q.node.drainOf()().Keys
+		keys := q.node.drainOf()().Keys()
 		if keys.Keys != 3 || keys.Largest[0].Text != "a" || keys.Largest[0].Waiting != 4 || !keys.Largest[1].Missing {
 			q.t.Errorf("got the keys %+v", keys)
 		}
@@ -365,8 +365,8 @@ func TestFullIndexWaitsForMessagesToLeave(t *testing.T) {
 		ch := q.worker(100)
 		n := len(q.received(time.Second))
 		r := q.wantReasons(drain.Busy, drain.PrefetchFull, drain.KeyIndexFull)
-		if used := indexes.Used(); used > limit || r.Keys.Unscanned < messages/2 {
-			q.t.Errorf("the index uses %d of %d bytes, and %d messages are not scanned", used, limit, r.Keys.Unscanned)
+		if used := indexes.Used(); used > limit || r.Keys().Unscanned < messages/2 {
+			q.t.Errorf("the index uses %d of %d bytes, and %d messages are not scanned", used, limit, r.Keys().Unscanned)
 		}
 		for before := 0; n > before; {
 			check(q.t, ch.SettleTag(fsm.Acknowledge, 0, true))

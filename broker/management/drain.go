@@ -8,8 +8,8 @@ import (
 )
 
 // drainObject returns the drain field of a queue. It is an object, so that sort and columns
-// can select its parts. showKeys decides whether it has the values of fair keys, which are message
-// content.
+// can select its parts. Unless showKeys is nil, it counts the fair keys, which may read the queue.
+// showKeys then decides whether it has their values, which are message content.
 func drainObject(r drain.Report, showKeys func() bool) object {
 	reasons := make([]drainReason, len(r.Reasons))
 	for i, reason := range r.Reasons {
@@ -19,10 +19,13 @@ func drainObject(r drain.Report, showKeys func() bool) object {
 	if ms := r.OldestUnacked.Milliseconds(); ms > 0 {
 		o["oldest_unacknowledged_ms"] = ms
 	}
-	if r.Keys != nil {
-		keys := object{"count": r.Keys.Keys, "unscanned": r.Keys.Unscanned}
+	if showKeys == nil || r.Keys == nil {
+		return o
+	}
+	if summary := r.Keys(); summary != nil {
+		keys := object{"count": summary.Keys, "unscanned": summary.Unscanned}
 		if showKeys() {
-			keys["largest"] = newFairKeys(r.Keys.Largest)
+			keys["largest"] = newFairKeys(summary.Largest)
 		}
 		o["keys"] = keys
 	}

@@ -60,7 +60,7 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 		if c.addStream(o, q); w.disabled {
 			return nil
 		}
-		return c.addQueueStatistics(o, q, w, nodes(), func() bool { return false })
+		return c.addQueueStatistics(o, q, w, nodes(), nil)
 	}
 	return l.respond(c)
 }

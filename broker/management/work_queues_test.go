@@ -86,10 +86,11 @@ func TestOnlyReadersOfAQueueSeeItsKeys(t *testing.T) {
 			o.root.Permit("%2F", user, ".*", ".*", read)
 		}
 		o.relayed.As("reader").Expect("GET", jobsPath, "", http.StatusOK, largest)
-		for user, path := range map[string]string{"reader": "/api/queues", "writer": jobsPath} {
-			if got := o.relayed.As(user).Expect("GET", path, "", http.StatusOK, `"unscanned":0`); strings.Contains(got.Body, "largest") {
-				t.Errorf("%s sees the keys in %s: %s", user, path, got.Body)
-			}
+		if got := o.relayed.As("writer").Expect("GET", jobsPath, "", http.StatusOK, `"unscanned":0`); strings.Contains(got.Body, "largest") {
+			t.Errorf("a user without the read permission sees the keys: %s", got.Body)
+		}
+		if got := o.relayed.As("reader").Expect("GET", "/api/queues", "", http.StatusOK, "key_unacked_limit"); strings.Contains(got.Body, "unscanned") {
+			t.Errorf("a list has counted the keys: %s", got.Body)
 		}
 	})
 }

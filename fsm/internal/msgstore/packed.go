@@ -100,6 +100,7 @@ func (c *chunk) unpackOnly(slots []slot, wanted slotSet) {
 func (c *chunk) read(slots []slot, wanted slotSet) {
 	b, last := c.packed, wanted.last()
 	var s slot
+	var offset, size uint64 // of the last record; s.offset is set only when it is needed
 	for w, word := range c.packedSlots {
 		for ; word != 0; word &= word - 1 {
 			i := w*64 + bits.TrailingZeros64(word)
@@ -108,12 +109,14 @@ func (c *chunk) read(slots []slot, wanted slotSet) {
 			}
 			hash, differs := b[:8], b[8]
 			b = b[9:]
-			if s.offset = uint64(s.extent().To); differs != 0 {
+			if offset += size; differs != 0 {
+				s.offset = offset
 				b = s.readFields(differs, b)
+				offset, size = s.offset, uint64(s.length-s.omitted())
 			}
 			if wanted[w]&word&-word != 0 {
 				slots[i] = s
-				slots[i].hash = binary.LittleEndian.Uint64(hash)
+				slots[i].offset, slots[i].hash = offset, binary.LittleEndian.Uint64(hash)
 			}
 		}
 	}

@@ -231,21 +231,43 @@ func (d *Dispatcher) untilNextKey() time.Duration {
 	return 0
 }
 
-// summarizeKeys describes the keys, and has the scan continue even without consumers. A large
-// rotation is visited at most once per pruneInterval. The caller holds mu.
-func (d *Dispatcher) summarizeKeys() *keyindex.Summary {
+// Keys describes the queue's fair keys, or returns nil without a fair-key. It has the scan continue
+// even without consumers, and visits a large rotation at most once per pruneInterval. The result is
+// immutable.
+func (d *Dispatcher) Keys() *keyindex.Summary {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	f := d.fair
+	if f == nil {
+		return nil
+	}
 	if !d.running {
 		d.scanKeys()
 		d.continueScan()
 	}
 	if f.summary == nil || f.summary.Keys <= scanCount || time.Since(f.summarized) >= pruneInterval {
 		f.summary, f.summarized = f.Summarize(), time.Now()
-		if messages := d.env.Machine.Occupancy(d.queue.Number).Messages; f.behind {
-			f.summary.Unscanned = messages - min(messages, uint64(f.Len()+d.unacked.n+len(d.deferred)))
-		}
+		f.summary.Unscanned = d.unlisted()
 	}
 	return f.summary
+}
+
+// listed returns the number of messages in the lists of a queue with a fair-key or groups. The caller
+// holds mu.
+func (d *Dispatcher) listed() int {
+	if d.fair != nil {
+		return d.fair.Len()
+	}
+	return d.groups.aside
+}
+
+// unlisted estimates how many of the queue's other messages are waiting. The caller holds mu.
+func (d *Dispatcher) unlisted() uint64 {
+	if d.fair != nil && !d.fair.behind {
+		return 0
+	}
+	messages := d.env.Machine.Occupancy(d.queue.Number).Messages
+	return messages - min(messages, uint64(d.listed()+d.unacked.n+len(d.deferred)))
 }
 
 // continueScan starts the delivery loop if the scan needs it. The caller holds mu.
@@ -264,12 +286,7 @@ func (d *Dispatcher) pruneIndex() {
 		return
 	}
 	d.lastPruned = time.Now()
-	listed := 0
-	if d.fair != nil {
-		listed = d.fair.Len()
-	} else {
-		listed = d.groups.aside
-	}
+	listed := d.listed()
 	q, _ := d.env.Machine.QueueByNumber(d.queue.Number)
 	if listed == 0 || uint64(listed+d.unacked.n) <= q.Messages && !d.index.IsFull() {
 		return

@@ -24,20 +24,18 @@ type Obstacles struct {
 	Deferred int   // requeued messages whose retry delay has not ended
 	NextDue  int64 // when the first delay ends, in Unix ms on the log's clock
 
-	Paused         bool
 	NextAllowed    time.Duration // until the rate allows a delivery; 0 unless the rate withholds messages
 	AtUnackedLimit bool
 
-	Keys                    *keyindex.Summary // nil unless the queue has a fair-key; immutable
 	SpacedKeys, BlockedKeys keyindex.Withheld // at delivery-rate-per-key, and at max-unacked-per-key
-	IndexFull               bool              // no further messages are listed by key or group
+	Unlisted                uint64            // about how many messages wait because the index of keys or groups is full
 
 	OverBudget bool // the next message waits for the output budget
 	Unreadable bool // the last read of the queue failed
 }
 
 // Obstacles takes the snapshot. Its cost is proportional to the number of consumers and, after
-// deferred messages were removed, once to the number of those. See also summarizeKeys.
+// deferred messages were removed, once to the number of those.
 func (d *Dispatcher) Obstacles() (o Obstacles) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -64,14 +62,15 @@ func (d *Dispatcher) Obstacles() (o Obstacles) {
 		}
 	}
 	if l := d.limits; l != nil {
-		o.Paused, o.AtUnackedLimit = l.Paused, l.MaxUnacked > 0 && d.unacked.n >= l.MaxUnacked
+		o.AtUnackedLimit = l.MaxUnacked > 0 && d.unacked.n >= l.MaxUnacked
 		if wait := time.Duration(l.spacing) - d.age(); l.Interval > 0 && !o.AtUnackedLimit && (wait > 0 || l.withheld && d.running) {
 			o.NextAllowed = max(wait, minRateWait)
 		}
 	}
-	o.IndexFull = d.index.IsFull()
+	if d.index.IsFull() {
+		o.Unlisted = d.unlisted()
+	}
 	if d.fair != nil {
-		o.Keys, o.IndexFull = d.summarizeKeys(), d.index.IsFull() && d.fair.behind
 		o.SpacedKeys, o.BlockedKeys = d.fair.Withheld()
 	}
 	if d.hasRemovedDeferred() {

@@ -23,6 +23,7 @@ type Facts struct {
 	Now          time.Time
 	DeadLetterAt time.Time // when its TTL dead-letters the oldest ready message; zero if never
 	HadConsumer  bool
+	Paused       bool
 	Offline      bool // see the State of that name
 }
 
@@ -50,7 +51,7 @@ func Diagnose(f *Facts) (r Report) {
 		ready: uint64(f.Traffic.Current[traffic.Ready]), unacked: uint64(f.Traffic.Current[traffic.Unacked])}
 	d.deferred = min(uint64(f.Obstacles.Deferred), d.ready)
 	d.checkQueue()
-	if !f.Obstacles.Paused { // consumers may be stopped or stuck during a pause
+	if !f.Paused { // consumers may be stopped or stuck during a pause
 		d.checkGroups()
 		d.checkConsumers()
 		d.checkSettlements()
@@ -70,7 +71,7 @@ func Diagnose(f *Facts) (r Report) {
 	for _, c := range f.Consumers {
 		r.OldestUnacked = max(r.OldestUnacked, c.Oldest)
 	}
-	r.State, r.Keys = d.state(), f.Obstacles.Keys
+	r.State = d.state()
 	return r
 }
 
@@ -118,7 +119,7 @@ func (d *diagnosis) checkQueue() {
 	if d.Obstacles.Unreadable {
 		d.add(Reason{Cause: Unreadable, Stuck: true, Messages: d.ready})
 	}
-	if len(d.Consumers) == 0 && !d.polled && !d.Obstacles.Paused {
+	if len(d.Consumers) == 0 && !d.polled && !d.Paused {
 		d.add(d.withoutConsumer())
 	}
 	if d.Obstacles.OverBudget {
@@ -143,10 +144,10 @@ func (d *diagnosis) withoutConsumer() Reason {
 // checkLimits adds the waits that the operator intends, and that for the memory of an index.
 func (d *diagnosis) checkLimits() {
 	o, waiting := &d.Obstacles, d.ready-d.deferred
-	if o.Paused {
+	if d.Paused {
 		d.add(Reason{Cause: Paused, Messages: d.ready})
 	}
-	if o.Paused || waiting == 0 {
+	if d.Paused || waiting == 0 {
 		return
 	}
 	if o.AtUnackedLimit {
@@ -161,11 +162,8 @@ func (d *diagnosis) checkLimits() {
 	if k := o.SpacedKeys; k.Messages > 0 {
 		d.add(Reason{Cause: KeyRateLimit, Messages: min(uint64(k.Messages), waiting), Groups: k.Keys})
 	}
-	if unlisted := waiting - min(uint64(o.Aside), waiting); o.IndexFull {
-		if o.Keys != nil {
-			unlisted = min(o.Keys.Unscanned, waiting)
-		}
-		d.add(Reason{Cause: KeyIndexFull, Messages: unlisted})
+	if o.Unlisted > 0 {
+		d.add(Reason{Cause: KeyIndexFull, Messages: min(o.Unlisted, waiting)})
 	}
 }
 

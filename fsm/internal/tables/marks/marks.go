@@ -68,7 +68,7 @@ func (s *Set) Update(add, remove []run, m Messages) *Set {
 	if s == nil {
 		s = new(Set)
 	}
-	return newSet(compact(append(subtract(s.current, remove), add...), maxSequence, m), compact(s.earlier, maxSequence, m))
+	return newSet(compact(merge(subtract(s.current, remove), add), maxSequence, m), compact(s.earlier, maxSequence, m))
 }
 
 // EndTerm returns the set in which every marked message that exists counts as delivered.
@@ -77,6 +77,18 @@ func (s *Set) EndTerm(m Messages) *Set {
 		return nil
 	}
 	return newSet(nil, compact(slices.Concat(s.current, s.earlier), m.Last(), m))
+}
+
+// merge returns the runs of both lists. They ascend if each list does, which saves compact a sort.
+func merge(a, b []run) []run {
+	out := make([]run, 0, len(a)+len(b))
+	for len(a) > 0 && len(b) > 0 {
+		if b[0].From < a[0].From {
+			a, b = b, a
+		}
+		out, a = append(out, a[0]), a[1:]
+	}
+	return append(append(out, a...), b...)
 }
 
 // subtract returns a new list of the parts of runs that are outside remove.
