@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -119,13 +120,15 @@ func (q *workQueue) work(name string, r *rand.Rand, prefetch uint32, check func(
 		}
 		defer a.conn.Close(q.waiting)
 		consumer := q.subscribe(a, q.name, prefetch)
-		for consumer != nil && q.consuming.Err() == nil {
+		// Other publishers also use the queue. Only a message with a tenant shows that the policy is set.
+		for hasPolicy := false; consumer != nil && q.consuming.Err() == nil; {
 			hold := time.Duration(prefetch) * jobTime
 			if r.IntN(12) == 0 {
 				hold += 600 * time.Millisecond
 			}
 			deliveries, jobs := q.collect(a, consumer, hold)
-			checked := q.producing.Err() == nil
+			checked := hasPolicy && q.producing.Err() == nil
+			hasPolicy = hasPolicy || slices.ContainsFunc(jobs, func(j job) bool { return j.tenant != "" })
 			if jobs = q.acknowledge(deliveries, jobs); checked {
 				q.mu.Lock()
 				q.jobs = append(q.jobs, jobs...)
