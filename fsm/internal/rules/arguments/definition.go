@@ -101,6 +101,9 @@ func PolicyWarnings(definition []byte) (warnings []string) {
 	for i := range fields {
 		if k := findPolicyKey(fields[i].Name); k != nil && k.ignored != "" {
 			warnings = append(warnings, fmt.Sprintf("%s has no effect: %s", k.name, k.ignored))
+		} else if f := &fields[i]; (f.Name == "fair-key" || f.Name == "deliver-at-header") && isMistyped(string(f.Value)) {
+			warnings = append(warnings, fmt.Sprintf("%s has no effect unless messages have a header that is named "+
+				"exactly %q", f.Name, f.Value))
 		} else if fields[i].Name == "max-age" && !isInterval(&fields[i]) { // accepted below LevelStreams
 			warnings = append(warnings, "max-age has no effect: it is not a number followed by Y, M, D, h, m or s")
 		}

@@ -102,3 +102,9 @@ func (s *Settings) delivery(limited bool) *Delivery {
 	}
 	return new(d)
 }
+
+// isMistyped reports whether a header's name has spaces around it, or nearly is routing-key.
+func isMistyped(name string) bool {
+	return name != strings.TrimSpace(name) ||
+		name != "routing-key" && strings.EqualFold(strings.ReplaceAll(name, "_", "-"), "routing-key")
+}

@@ -58,3 +58,11 @@ func TestBadWorkQueuePolicyNamesTheKeyAndAnExample(t *testing.T) {
 		t.Errorf("below the feature level: got %q", r.Message)
 	}
 }
+
+func TestMistypedHeaderNameIsAWarning(t *testing.T) {
+	for name, want := range map[string]int{"tenant": 0, "routing-key": 0, " tenant": 1, "Routing-Key": 1, "routing_key": 1} {
+		if got := PolicyWarnings(table.AppendText(nil, "fair-key", name)); len(got) != want {
+			t.Errorf("%q: got the warnings %q, want %d", name, got, want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ package deliverat
 
 import (
 	"encoding/binary"
+	"math"
 	"strconv"
 	"strings"
 
@@ -14,7 +15,11 @@ import (
 // if the named header is missing, malformed, in the past or more than ten years ahead.
 func Delay(properties []byte, header string, now int64) int64 {
 	tag, value, _ := table.Header(properties, header)
-	at, ok := (&table.Field{Tag: tag, Value: value}).Integer()
+	field := table.Field{Tag: tag, Value: value}
+	at, ok := field.Integer()
+	if x, isFloat := field.Float(); isFloat && x > 0 && x < 1<<53 { // JavaScript has no other numbers
+		at, ok = int64(math.Ceil(x)), true
+	}
 	switch tag {
 	case 'S', 'x':
 		at, ok = parseText(value)
@@ -106,7 +111,8 @@ func (p *parser) fraction() (ms int64) {
 	}
 }
 
-// offset returns the offset from UTC in minutes.
+// offset returns the offset from UTC in minutes. It also accepts +0100 and +01, which strftime and SQL
+// print.
 func (p *parser) offset() int64 {
 	sign := int64(1)
 	switch {
@@ -117,6 +123,9 @@ func (p *parser) offset() int64 {
 	case !p.skip("+"):
 		p.failed = true
 	}
-	hours, minutes := p.number(2, 0, 23, ":"), p.number(2, 0, 59, "")
-	return sign * (hours*60 + minutes)
+	minutes := 60 * p.number(2, 0, 23, "")
+	if p.skip(":") || len(p.rest) > 0 {
+		minutes += p.number(2, 0, 59, "")
+	}
+	return sign * minutes
 }

@@ -2,6 +2,8 @@ package deliverat
 
 import (
 	"encoding/binary"
+	"errors"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +20,9 @@ func TestDelay(t *testing.T) {
 		"2027-01-03T12:00:05.250000+00:00": 5251,
 		"2027-01-03 17:30:05.2+05:30":      5201,
 		"2027-01-03t04:00:05-08:00":        5001,
+		"2027-01-03T17:30:05+0530":         5001,
+		"2027-01-03 13:00:05+01":           5001,
+		"2027-01-03T13:00:05+01:":          0,
 		"2027-01-03T12:00:00Z":             1,
 		"2027-01-03T11:59:59.999Z":         0,
 		"2027-01-03T12:00:05":              0, // no offset
@@ -41,6 +46,15 @@ func TestDelay(t *testing.T) {
 		}
 		if got := Delay(properties, "other", now); got != 0 {
 			t.Errorf("%#v: got a delay of %d ms from a missing header", value, got)
+		}
+	}
+}
+
+func TestFloatIsRoundedUp(t *testing.T) {
+	for ms, want := range map[float64]int64{104_999.5: 5001, 99_000: 0, math.NaN(): 0, math.Inf(1): 0} {
+		header := binary.BigEndian.AppendUint64([]byte("\x03etad"), math.Float64bits(ms))
+		if got := Delay(tabletest.Properties(header, 2), "eta", 100_000); got != want {
+			t.Errorf("%v: got a delay of %d ms, want %d", ms, got, want)
 		}
 	}
 }
@@ -73,7 +87,13 @@ func FuzzParseRFC3339(f *testing.F) {
 		if !ok || text[17:19] == "60" { // package time has no leap seconds
 			return
 		}
-		want, err := time.Parse(time.RFC3339, strings.ToUpper(text[:10]+"T"+text[11:]))
+		var want time.Time
+		err := errors.ErrUnsupported
+		for _, offset := range []string{"Z07:00", "Z0700", "Z07"} {
+			if err != nil {
+				want, err = time.Parse("2006-01-02T15:04:05"+offset, strings.ToUpper(text[:10]+"T"+text[11:]))
+			}
+		}
 		// Package time ignores the digits below a nanosecond.
 		if late := got - ceiling(want); err != nil || late != 0 && (late != 1 || len(text) <= len("2027-01-03T12:00:05.123456789Z")) {
 			t.Fatalf("%q: got %d, want %d and error %v", text, got, ceiling(want), err)
