@@ -21,13 +21,13 @@ const maxOtherDeliveries = 1024
 // messages.
 func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 	offline := q.Consumers == 0 && strings.HasPrefix(q.Name, topic.QueuePrefix)
+	l := i.leadership
 	if q.Messages == 0 && s.Usage.Dying.Messages == 0 && !q.Stream() {
 		if offline {
 			return drain.Report{State: drain.Offline}
 		}
-		return drain.Report{State: drain.Empty}
+		return drain.Report{State: drain.Empty, Keys: func() *keyindex.Summary { return l.fairKeys(q) }}
 	}
-	l := i.leadership
 	f := drain.Facts{Traffic: s.Traffic, DeadLetters: l.sweeper.Retained(q.Number), Now: time.Now(),
 		DeadLetterAt: i.localTime(s.Usage.DeadLetterAt), HadConsumer: q.HadConsumer, Offline: offline,
 		Paused: q.Paused}
@@ -42,16 +42,19 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 		return drain.DiagnoseStream(&f, i.describeCursors(q.Number))
 	}
 	r := drain.Diagnose(&f)
-	r.Keys = func() *keyindex.Summary { return l.fairKeys(q.Number) }
+	r.Keys = func() *keyindex.Summary { return l.fairKeys(q) }
 	return r
 }
 
-// fairKeys returns nil unless the queue has a fair-key.
-func (l *leadership) fairKeys(queue uint64) *keyindex.Summary {
-	if l.machine.DeliveryRules(queue).FairKey == "" {
+// fairKeys returns nil unless the queue ignores its fair-key, or has one and messages.
+func (l *leadership) fairKeys(q *QueueRow) *keyindex.Summary {
+	switch rules := l.machine.DeliveryRules(q.Number); {
+	case rules.IgnoredKey != "":
+		return &keyindex.Summary{Ignored: true}
+	case rules.FairKey == "" || q.Messages == 0:
 		return nil
 	}
-	if d := l.dispatcher(queue); d != nil {
+	if d := l.dispatcher(q.Number); d != nil {
 		return d.Keys()
 	}
 	return nil

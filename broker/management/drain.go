@@ -24,7 +24,9 @@ func drainObject(r drain.Report, showKeys func() bool) object {
 	}
 	if summary := r.Keys(); summary != nil {
 		keys := object{"count": summary.Keys, "unscanned": summary.Unscanned}
-		if showKeys() {
+		if summary.Ignored {
+			keys["ignored"] = true
+		} else if showKeys() {
 			keys["largest"] = newFairKeys(summary.Largest)
 		}
 		o["keys"] = keys

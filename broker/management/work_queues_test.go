@@ -111,6 +111,7 @@ func TestIgnoredFairKeyIsAProblem(t *testing.T) {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		}
+		w.root.Expect("GET", jobsPath, "", http.StatusOK, `"ignored":true`)
 		w.root.Must("DELETE", jobsPath, "")
 		w.root.Must("DELETE", "/api/queues/%2F/grouped", "")
 		if got := problems(); strings.Contains(got, "fair-key") {

@@ -21,7 +21,7 @@ var reasonMeanings = map[string]string{
 	"unacked_limit":           "the queue has reached max-unacked",
 	"key_rate_limit":          "delivery-rate-per-key spaces the deliveries of their keys",
 	"key_unacked_limit":       "their keys have reached max-unacked-per-key",
-	"key_index_full":          "the index of keys is full, so later messages wait for earlier ones",
+	"key_index_full":          "the index of keys is full; raise --memory or use fewer keys",
 	"no_consumer":             "the queue has no consumer",
 	"client_offline":          "the MQTT client is offline",
 	"prefetch_full":           "consumers have reached their prefetch count",
@@ -70,6 +70,7 @@ const explainedColumns = "state,messages_ready,messages_unacknowledged,consumers
 
 type fairKeys struct {
 	Count, Unscanned uint64
+	Ignored          bool
 	Largest          []struct {
 		Key     *string // nil for the messages without the header
 		Ready   uint64  `json:"messages_ready"`
@@ -136,7 +137,10 @@ func (k *fairKeys) print(out io.Writer) error {
 	if k == nil {
 		return nil
 	}
-	fmt.Fprintf(out, "\n%d keys", k.Count)
+	if k.Ignored {
+		return printLine(out, "fair-key and the limits per key are ignored: the queue has a length limit or message groups")
+	}
+	fmt.Fprintf(out, "\nkeys: %d", k.Count)
 	if k.Unscanned > 0 {
 		fmt.Fprintf(out, ", and about %d messages whose key is not known yet", k.Unscanned)
 	}

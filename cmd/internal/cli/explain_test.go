@@ -9,14 +9,14 @@ import (
 func TestExplanationPrintsKeysAsText(t *testing.T) {
 	for keys, want := range map[string]string{
 		`{"count":3,"largest":[{"key":"b\u001b[2J","messages_ready":2},{"key":""},{"key":null,"messages_unacknowledged":1}]}`: `
-3 keys
+keys: 3
 KEY          READY  UNACKED
 "b\x1b[2J"   2      0
 ""           0      0
 (no header)  0      1
 `,
 		`{"count":3,"unscanned":7}`: `
-3 keys, and about 7 messages whose key is not known yet; only users who may read the queue see their values
+keys: 3, and about 7 messages whose key is not known yet; only users who may read the queue see their values
 `,
 	} {
 		var k fairKeys

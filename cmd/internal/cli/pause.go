@@ -19,6 +19,7 @@ func (t *queueTarget) connect(ctx context.Context) (api *adminapi.Client, path s
 	if t.Queue == "" {
 		return nil, "", usageErrorf("the name of the queue is empty")
 	}
+	t.tag = "management"
 	api, err = t.admin(ctx)
 	return api, adminapi.Path("queues", t.Vhost, t.Queue), err
 }

@@ -245,6 +245,7 @@ func (d *Dispatcher) Keys() *keyindex.Summary {
 		d.scanKeys()
 		d.continueScan()
 	}
+	d.pruneIndex()
 	if f.summary == nil || f.summary.Keys <= scanCount || time.Since(f.summarized) >= pruneInterval {
 		f.summary, f.summarized = f.Summarize(), time.Now()
 		f.summary.Unscanned = d.unlisted()
@@ -278,24 +279,31 @@ func (d *Dispatcher) continueScan() {
 	}
 }
 
-// pruneIndex drops purged, deleted and expired messages from the front of each key or group. It does so
-// at most once per pruneInterval, and only if the index is full or lists more than the queue has. The
-// caller holds mu.
+// pruneIndex drops purged, deleted and expired messages from the lists, at most once per pruneInterval.
+// It visits all messages only if they are few or a sixteenth is gone, and otherwise the first of each
+// list. The caller holds mu.
 func (d *Dispatcher) pruneIndex() {
 	if time.Since(d.lastPruned) < pruneInterval {
 		return
 	}
 	d.lastPruned = time.Now()
-	listed := d.listed()
 	q, _ := d.env.Machine.QueueByNumber(d.queue.Number)
-	if listed == 0 || uint64(listed+d.unacked.n) <= q.Messages && !d.index.IsFull() {
+	listed := d.listed()
+	excess := listed + d.unacked.n - int(q.Messages)
+	if listed == 0 || excess <= 0 && !d.index.IsFull() {
 		return
 	}
 	gone := func(sequence uint64) bool { return sequence < q.FirstLive || d.isGone(sequence) }
+	prune := func(l *keyindex.List) { l.Prune(gone) }
+	if excess > 0 && listed/16 <= max(excess, scanCount) {
+		prune = func(l *keyindex.List) { l.PruneAll(gone) }
+	}
 	if d.fair != nil {
-		d.fair.Prune(gone, d.age())
-	} else {
-		d.groups.prune(gone)
+		d.fair.Prune(prune, d.age())
+		return
+	}
+	for _, g := range d.groups.named { // a message without a group key never waits for a particular consumer
+		d.groups.changeAside(g, prune)
 	}
 }
 

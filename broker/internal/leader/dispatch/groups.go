@@ -208,14 +208,6 @@ func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	return true
 }
 
-// prune removes the first waiting messages of each group for as long as they are gone. A message
-// without a group key never waits for a particular consumer.
-func (gs *groups) prune(gone func(sequence uint64) bool) {
-	for _, g := range gs.named {
-		gs.changeAside(g, func(l *keyindex.List) { l.Prune(gone) })
-	}
-}
-
 // setAsideRequeued moves requeued messages from the reader to their groups.
 func (gs *groups) setAsideRequeued() {
 	d := gs.dispatcher

@@ -29,6 +29,7 @@ type Obstacles struct {
 
 	SpacedKeys, BlockedKeys keyindex.Withheld // at delivery-rate-per-key, and at max-unacked-per-key
 	Unlisted                uint64            // about how many messages wait because the index of keys or groups is full
+	Intervals               int               // keys in that index whose interval is running, also without messages
 
 	OverBudget bool // the next message waits for the output budget
 	Unreadable bool // the last read of the queue failed
@@ -72,6 +73,7 @@ func (d *Dispatcher) Obstacles() (o Obstacles) {
 	}
 	if d.fair != nil {
 		o.SpacedKeys, o.BlockedKeys = d.fair.Withheld()
+		o.Intervals = d.fair.Spaced()
 	}
 	if d.hasRemovedDeferred() {
 		d.pruneDeferred()

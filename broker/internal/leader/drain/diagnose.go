@@ -1,6 +1,7 @@
 package drain
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -163,7 +164,11 @@ func (d *diagnosis) checkLimits() {
 		d.add(Reason{Cause: KeyRateLimit, Messages: min(uint64(k.Messages), waiting), Groups: k.Keys})
 	}
 	if o.Unlisted > 0 {
-		d.add(Reason{Cause: KeyIndexFull, Messages: min(o.Unlisted, waiting)})
+		r := Reason{Cause: KeyIndexFull, Stuck: d.halted && o.NextAllowed == 0, Messages: min(o.Unlisted, waiting)}
+		if o.Intervals > 0 {
+			r.Detail = fmt.Sprintf("%d keys stay in it until their interval of delivery-rate-per-key ends", o.Intervals)
+		}
+		d.add(r)
 	}
 }
 

@@ -63,7 +63,7 @@ func TestPredictionMatchesTheTurns(t *testing.T) {
 		for _, sequence := range got {
 			r.Settle(sequence, 0)
 		}
-		if r.Prune(func(uint64) bool { return true }, 0); r.Bytes() != 0 || r.Len() != 0 || len(r.keys) != 0 {
+		if r.Prune(func(l *List) { l.PruneAll(func(uint64) bool { return true }) }, 0); r.Bytes() != 0 || r.Len() != 0 || len(r.keys) != 0 {
 			t.Fatalf("seed %d: an emptied rotation has %d bytes, %d messages and %d keys", seed, r.Bytes(), r.Len(), len(r.keys))
 		}
 	}

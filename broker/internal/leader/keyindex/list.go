@@ -81,6 +81,17 @@ func (l *List) Prune(gone func(sequence uint64) bool) {
 	}
 }
 
+// PruneAll removes every sequence that is gone.
+func (l *List) PruneAll(gone func(sequence uint64) bool) {
+	var kept List
+	for ; l.n > 0; l.RemoveFirst() {
+		if first := l.First(); !gone(first) {
+			kept.Add(first)
+		}
+	}
+	*l = kept
+}
+
 // AppendLowest appends n of the lowest sequences, or all if there are fewer. The choice among those
 // that were added out of order is approximate.
 func (l *List) AppendLowest(to []uint64, n int) []uint64 {

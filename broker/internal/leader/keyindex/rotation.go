@@ -168,11 +168,11 @@ func (r *Rotation) Settle(sequence uint64, now time.Duration) {
 	}
 }
 
-// Prune removes the first messages of each key for as long as they are gone.
-func (r *Rotation) Prune(gone func(sequence uint64) bool, now time.Duration) {
+// Prune calls prune with each list of waiting messages, to remove those that are gone.
+func (r *Rotation) Prune(prune func(*List), now time.Duration) {
 	for _, k := range r.keys {
 		for i := len(k.levels) - 1; i >= 0; i-- {
-			r.shorten(k, i, func(l *List) { l.Prune(gone) })
+			r.shorten(k, i, prune)
 		}
 		r.place(k, now)
 	}

@@ -10,6 +10,7 @@ const maxLargest = 10
 
 // Summary describes the keys of a queue.
 type Summary struct {
+	Ignored   bool      // the queue ignores its fair-key, and the other fields are zero
 	Keys      int       // with waiting or unacknowledged messages, or with a running interval
 	Unscanned uint64    // about how many messages have no known key yet
 	Largest   []KeyInfo // up to maxLargest keys, those with the most waiting messages first
@@ -42,6 +43,9 @@ func (r *Rotation) Summarize() *Summary {
 func bySize(a, b KeyInfo) int {
 	return cmp.Or(b.Waiting-a.Waiting, b.Unacked-a.Unacked, cmp.Compare(a.Text, b.Text))
 }
+
+// Spaced returns the number of keys whose interval is running.
+func (r *Rotation) Spaced() int { return r.spaced.keys }
 
 // Withheld counts the keys that have reached a limit, and their waiting messages.
 type Withheld struct{ Keys, Messages int }

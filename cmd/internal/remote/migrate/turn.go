@@ -97,5 +97,6 @@ func (t *turn) stalled(now time.Time, limit time.Duration, consumed bool) string
 			"to another broker (see --from-amqp)"
 	}
 	return fmt.Sprintf("the shovel made no progress for %v: %s", limit,
-		cmp.Or(t.status.Reason, t.depth.refusal, "check both brokers for alarms"))
+		cmp.Or(t.status.Reason, t.depth.refusal,
+			"check both brokers for alarms, and the source queue for a pause or a delivery-rate"))
 }

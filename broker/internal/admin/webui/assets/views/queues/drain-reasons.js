@@ -205,7 +205,7 @@ const WORDINGS = [
     'key_index_full',
     (r) => ({
       label: 'Key index full',
-      cause: `The index of keys has used its share of memory, so ${subject(r.messages, 'later message', 'waits', 'wait')} for earlier ones to leave.`,
+      cause: `The index of keys has used its share of memory, so ${subject(r.messages, 'later message', 'waits', 'wait')}${r.detail ? `: ${r.detail}` : ' for earlier ones to leave'}.`,
       advice: 'Use a key with fewer values, or raise --memory.',
     }),
   ],

@@ -20,7 +20,13 @@ const COLUMNS = [
 ];
 
 /** @param {FairKeys} keys */
-export function keysSection({ count: total, unscanned, largest }) {
+export function keysSection({ count: total, unscanned, largest, ignored }) {
+  if (ignored) {
+    const text =
+      'The queue ignores fair-key and the limits per key, because it has a length limit or ' +
+      'message groups.';
+    return section('Largest keys', [h('p', {}, text)]);
+  }
   return section('Largest keys', [
     h(
       'p',

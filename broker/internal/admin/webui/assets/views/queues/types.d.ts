@@ -38,7 +38,8 @@ export interface Drain {
 export interface FairKeys {
   count: number;
   unscanned: number;
-  /** Absent in lists, and without the read permission. */
+  ignored?: boolean;
+  /** Absent without the read permission. */
   largest?: FairKey[];
 }
 
