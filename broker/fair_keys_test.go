@@ -69,7 +69,7 @@ func TestPrioritiesAndRetriesApplyWithinAKey(t *testing.T) {
 		q.want("b 1")
 		check(q.t, ch.SettleTag(fsm.Acknowledge, 0, true))
 		q.want("b 2")
-		time.Sleep(time.Second)
+		q.advance(time.Second)
 		q.want("b 0")
 	})
 }
@@ -92,13 +92,13 @@ func TestLimitsOfOneKeyDelayNoOther(t *testing.T) {
 		q.publishGrouped("q", "c 1")
 		q.want("c 1")
 		check(q.t, ch.SettleTag(fsm.Acknowledge, 0, true))
-		time.Sleep(30 * time.Second) // the empty key is remembered
+		q.advance(30 * time.Second) // the empty key is remembered
 		q.publishGrouped("q", "c 2", "d 1")
 		q.want("d 1")
 		q.wantReasons(drain.Waiting, drain.KeyRateLimit)
-		time.Sleep(29 * time.Second)
+		q.advance(29 * time.Second)
 		q.want("")
-		time.Sleep(time.Second)
+		q.advance(time.Second)
 		q.want("c 2")
 	})
 }
@@ -154,7 +154,7 @@ func TestKeysDoNotCountRemovedMessages(t *testing.T) {
 		q.flood("a", 20)
 		q.node.drainOf()().Keys()
 		q.apply(&fsm.DeleteMessages{Queue: q.number, Runs: []fsm.Run{{From: 5, To: 14}}})
-		time.Sleep(time.Second)
+		q.advance(time.Second)
 		if keys := q.node.drainOf()().Keys(); keys.Largest[0].Waiting != 10 {
 			q.t.Errorf("got %+v, want 10 waiting messages", keys)
 		}

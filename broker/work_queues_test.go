@@ -78,10 +78,15 @@ func (q *workQueue) flood(g string, n int) {
 	check(q.t, q.session.submissions.Wait(testContext(q.t)))
 }
 
+// advance lets virtual time pass, and waits until the node is idle.
+func (q *workQueue) advance(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
 // received returns the deliveries that arrive within a time.
 func (q *workQueue) received(within time.Duration) (list []Delivery) {
-	time.Sleep(within)
-	synctest.Wait()
+	q.advance(within)
 	for len(q.delivered) > 0 {
 		list = append(list, <-q.delivered)
 	}
