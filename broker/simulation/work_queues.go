@@ -28,7 +28,7 @@ const (
 
 	fairPrefetch = 2
 	// maxOvertaking is how many messages of the backlog may pass a confirmed one of a new tenant: those
-	// that were on their way, and one turn under each of a few leaders.
+	// that were in flight, and one turn under each of a few leaders.
 	maxOvertaking = 4 * fairPrefetch
 )
 
