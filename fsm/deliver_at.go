@@ -36,3 +36,17 @@ func awaitedHeader(e *exchange, queues []*queue, properties []byte) string {
 	}
 	return ""
 }
+
+// mayAwaitMessages reports whether deliver-at-header may be delaying messages for q. Apply cannot tell
+// where delayed messages will go without reading files.
+func (q *queue) mayAwaitMessages() bool {
+	if q.rules.DeliverAtHeader == "" {
+		return false
+	}
+	for _, delayed := range q.vhost.delayQueues {
+		if delayed.messages.Len() > 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -127,3 +127,23 @@ func TestMovesIgnoreSchedulingHeaders(t *testing.T) {
 	w.releaseDue(9)
 	w.is("queued", w.bodies(to), "moved waiting")
 }
+
+func TestDeleteIfEmptyKeepsAQueueWhoseMessagesAreNotDue(t *testing.T) {
+	for level, deletes := range map[uint16]bool{LevelWorkQueues: true, MaxFeatureLevel(): false} {
+		w := newHarnessAt(t, level)
+		q := w.queue("q")
+		w.queue("other")
+		w.do(deliverAtPolicy("q", "eta"), withHeaders("", "q", "later", "eta", isoformat((w.now+500)*1000)))
+		w.is("another queue", w.one(DeleteQueue{Vhost: 1, Name: "other", IfEmpty: true}), Result{})
+		r := w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true})
+		if deletes { // as old logs replay
+			w.is("below the level", r, Result{})
+			continue
+		}
+		w.wantRefusal(r, "deliver-at-header")
+		w.releaseDue(501)
+		w.is("when it is due", w.bodies(q), "later")
+		w.do(Purge{Queue: q})
+		w.is("without delayed messages", w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true}), Result{})
+	}
+}

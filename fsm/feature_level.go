@@ -51,6 +51,7 @@ var featureLevels = []featureLevel{
 	22: {imageVersion: 24, hashVersion: 25},
 	23: {imageVersion: 25, hashVersion: 26},
 	24: {imageVersion: 26, hashVersion: 27},
+	25: {imageVersion: 27, hashVersion: 28},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.

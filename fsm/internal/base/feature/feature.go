@@ -148,4 +148,8 @@ const (
 	// WorkQueues is the level from which a queue can be paused, policies can limit and schedule its
 	// deliveries, and delayed messages can have IDs.
 	WorkQueues = 24
+
+	// ScheduledCount is the level from which a queue with deliver-at-header is not empty while messages
+	// may be due for it.
+	ScheduledCount = 25
 )
