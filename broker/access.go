@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -118,10 +119,24 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 	return nil
 }
 
-// PermitPublish returns an error unless the user may publish m. Publish, Submit and Commit refuse
-// all their messages if one is not permitted, so a front end calls it to refuse a single message.
+// PermitPublish returns an error unless the user may publish m, and the feature level allows its
+// headers. Publish, Submit and Commit refuse all their messages if one is not permitted, so a front end
+// calls it to refuse a single message.
 func (s *Session) PermitPublish(m *Publication) error {
-	err := s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties)
+	return s.traceRefusal(m, s.permitPublish(m.Exchange, m.RoutingKey, m.Properties))
+}
+
+func (s *Session) permitPublish(exchange, key string, properties []byte) error {
+	err := s.permit.Publish(exchange, key, properties)
+	if err == nil && s.machine.FeatureLevel() < fsm.LevelWorkQueues && convert.UsesDelayID(properties) {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - replacing or cancelling a delayed message needs "+
+			"feature level %d: upgrade every node and unset --max-feature-level", fsm.LevelWorkQueues)
+	}
+	return err
+}
+
+// traceRefusal returns err, and shows it in traces unless it is nil.
+func (s *Session) traceRefusal(m *Publication, err error) error {
 	if err != nil {
 		s.leadership.tracing.Refused(s.traced, m.Exchange, m.RoutingKey, m.Properties, err.Error())
 	}

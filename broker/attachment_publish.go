@@ -121,7 +121,7 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 
 // checkPublish repeats the checks that the holder's front end made with its cache.
 func (s *Session) checkPublish(m *link.Publication) error {
-	if err := s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties); err != nil {
+	if err := s.permitPublish(m.Exchange, m.RoutingKey, m.Properties); err != nil {
 		return err
 	}
 	if _, found := s.FindExchange(m.Exchange); !found {

@@ -29,8 +29,8 @@ func (s *Session) enqueue(ctx context.Context, queue string, messages []Publicat
 	c := &fsm.Enqueue{Queue: queue, Messages: make([]fsm.Publish, len(messages))}
 	for i := range messages {
 		m := &messages[i]
-		if err := s.PermitPublish(&Publication{RoutingKey: queue, Properties: m.Properties}); err != nil {
-			return 0, err
+		if err := s.permit.Publish("", queue, m.Properties); err != nil {
+			return 0, s.traceRefusal(&Publication{RoutingKey: queue, Properties: m.Properties}, err)
 		}
 		c.Messages[i] = fsm.Publish{Vhost: s.Vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey,
 			Properties: m.Properties, Body: m.Body, Upload: m.Upload, Session: s.ID}

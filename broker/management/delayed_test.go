@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 const (
@@ -76,4 +77,25 @@ func TestDeletingDelayedMessagesNeedsItsLevel(t *testing.T) {
 		w.root.Expect("GET", delayedPath, "", 200, `"sequence":1,`)
 		w.root.Expect("POST", deleteDelayed, "", 400, "needs feature level 24")
 	}, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelWorkQueues - 1)) })
+}
+
+// Storing them would report success although the waiting message is still delivered.
+func TestReplacementAndCancellationNeedTheirLevel(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const refusal = "replacing or cancelling a delayed message needs feature level 24: " +
+			"upgrade every node and unset --max-feature-level"
+		o := observed{w, w.root}
+		ch := o.amqp("/").Channel(1)
+		o.backlog(ch, "q", 0, nil)
+		for _, headers := range []string{`{"x-delay-cancel":"a"}`, `{"x-delay-id":"a","x-delay":1}`} {
+			w.root.Expect("POST", "/api/exchanges/%2F/amq.default/publish", message("q", `{"headers":`+headers+`}`), 400, refusal)
+		}
+		ch.PutWith("", "q", "not delayed", amqp091.Properties{Headers: amqp091.Map{"x-delay-id": "a"}})
+		ch.PutWith("", "q", "", amqp091.Properties{Headers: amqp091.Map{"x-delay-cancel": "a"}})
+		ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, refusal)
+		advance(time.Second)
+		o.get("queues/%2F/q").expect("messages=1")
+	}, func(c *server.Config) {
+		c.AMQPAddr, c.Cluster.MaxFeatureLevel = c.Cluster.NodeID+":5672", new(uint16(fsm.LevelWorkQueues-1))
+	})
 }

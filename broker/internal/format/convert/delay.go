@@ -26,6 +26,18 @@ func IsCancellation(properties amqp091.PropertyBytes) bool {
 	return found && v.Tag != 'V'
 }
 
+// UsesDelayID reports whether a publish with these properties cancels a delayed message, or is delayed
+// by x-delay and replaces one.
+func UsesDelayID(properties amqp091.PropertyBytes) bool {
+	if !bytes.Contains(properties, []byte(delayHeader+"-")) {
+		return false
+	}
+	id, found := properties.Headers().Lookup("x-delay-id")
+	delay, delayed := properties.Headers().Lookup(delayHeader)
+	ms, isNumber := delay.Int()
+	return IsCancellation(properties) || found && id.Tag != 'V' && delayed && (ms > 0 || !isNumber)
+}
+
 // scheduledDelay returns the x-delay that replaces a message's own because of its annotations, or 0.
 // A positive x-delay comes first. A negative one only shows that an earlier delay is over.
 func scheduledDelay(m *amqp10.Message) uint64 {

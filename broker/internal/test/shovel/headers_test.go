@@ -1,13 +1,11 @@
 package shovel_test
 
 import (
-	"cmp"
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
-	"github.com/warrenmq/warren/broker/server"
-	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -80,22 +78,23 @@ func TestDelayDoesNotHideADeletedDestination(t *testing.T) {
 	})
 }
 
-// A source below fsm.LevelWorkQueues stores cancellations, as other brokers do.
+// Other brokers store cancellations. Here the source gets one without a publish.
 func TestCancellationThatFindsNothingDoesNotStopAShovel(t *testing.T) {
-	levels := map[string][2]uint16{ // at home, and at the other site
-		pull: {fsm.LevelWorkQueues, fsm.LevelWorkQueues - 1},
-		push: {fsm.LevelWorkQueues - 1, fsm.LevelWorkQueues},
-	}
-	for kind, level := range levels {
-		elsewhere := func(c *server.Config) { c.Cluster.MaxFeatureLevel = cmp.Or(c.Cluster.MaxFeatureLevel, &level[1]) }
-		onRoutesWith(t, elsewhere, []string{kind}, func(t *testing.T, r *route) {
-			r.from.PutWith("", "in", "cancellation", withHeaders(amqp091.Map{"x-delay-cancel": "a"}))
-			r.from.Fill("in", "after")
-			r.start()
-			r.home.awaitStatus(status{State: "running", Forwarded: 2})
-			expectQueue(t, r.to, "out", []string{"after"})
-		}, func(c *server.Config) { c.Cluster.MaxFeatureLevel = &level[0] })
-	}
+	onRoutes(t, []string{pull, push}, func(t *testing.T, r *route) {
+		s, err := r.source.Leader().Broker().Operate(broker.Client{}, "/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		p := amqptest.Properties(t, withHeaders(amqp091.Map{"x-delay-cancel": "a"}))
+		if _, err := s.Enqueue(t.Context(), "in", []broker.Publication{{Properties: p}}); err != nil {
+			t.Fatal(err)
+		}
+		r.from.Fill("in", "after")
+		r.start()
+		r.home.awaitStatus(status{State: "running", Forwarded: 2})
+		expectQueue(t, r.to, "out", []string{"after"})
+	})
 }
 
 func TestDelayDeduplicationAndGroupHeaders(t *testing.T) {
