@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/internode/historysync"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/internode/repair"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
@@ -235,6 +236,7 @@ func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	b.wallClocks.Attach(node, &b.clock)
 	b.control.attach(node, machine)
 	b.repairer.Attach(node, machine)
+	historysync.Serve(node, &b.stats.history)
 	b.flow.SetHoldings(b.holdings)
 	b.flow.Attach(node, machine.FeatureLevel)
 }
@@ -274,6 +276,7 @@ func (b *Broker) Run(ctx context.Context) {
 	background.Go(func() { b.repairer.Run(ctx) })
 	background.Go(func() { b.flow.WatchWatermarks(ctx) })
 	background.Go(func() { b.flow.ReportAlarms(ctx) })
+	background.Go(func() { historysync.Run(ctx, b.node, &b.stats.history) })
 	lastLed, predecessor := time.Now(), "" // when this node last knew of a leader, and of which
 	for ctx.Err() == nil {
 		change := b.node.LeadershipChanged()

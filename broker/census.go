@@ -75,6 +75,7 @@ func (i *Inspection) censusQueues(yield func(*census.Queue) bool) {
 				s := i.QueueStatistics(&row)
 				q.Traffic, q.Usage, q.Capacity = s.Traffic.Current, s.Usage, s.Capacity
 			}
+			q.Age = l.queues.Age(q.Number, &q.Usage)
 			l.queueOffsets.AddTo(&q.Traffic, q.Number)
 			_, exists := i.machine.QueueByNumber(q.Number) // deletion resets the counters
 			if !l.isCounted() || exists && !yield(&q) {

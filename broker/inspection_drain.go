@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/drain"
 	"github.com/warrenmq/warren/broker/internal/leader/keyindex"
+	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
@@ -43,7 +44,29 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 	}
 	r := drain.Diagnose(&f)
 	r.Keys = func() *keyindex.Summary { return l.fairKeys(q) }
+	r.Forecast = q.forecast(s.Traffic, s.OldestReadyAge)
 	return r
+}
+
+func (q *QueueRow) forecast(r *traffic.Report, age time.Duration) drain.Forecast {
+	if q.Paused {
+		return drain.Forecast{}
+	}
+	return drain.Predict(r, age, q.Consumers)
+}
+
+// Forecast returns the age of the oldest ready message in a queue that ListQueues has returned, and
+// either the time until the queue is empty, which is 0 if unknown, or that it is falling behind.
+func (s *Session) Forecast(q *QueueRow) (age, emptyIn time.Duration, fallingBehind bool) {
+	if q.Messages <= q.Held {
+		return 0, 0, false
+	}
+	age = s.leadership.queues.MeasureAge(q.Number)
+	if age == 0 {
+		return 0, 0, false
+	}
+	f := q.forecast(s.leadership.queueTraffic(q, time.Time{}), age)
+	return age, f.EmptyIn, f.FallingBehind
 }
 
 // fairKeys returns nil unless the queue ignores its fair-key, or has one and messages.

@@ -99,12 +99,36 @@ type QueueStatistics struct {
 	Usage   fsm.QueueUsage // Held and HeldInMemory describe the unacknowledged messages
 	// Capacity is the share of the recent time in which the queue could deliver a message at once.
 	Capacity float64
+	// OldestReadyAge is how long the oldest ready message has waited, without intended delays.
+	OldestReadyAge time.Duration
 }
 
 // QueueTraffic returns QueueStatistics.Traffic alone.
 func (i *Inspection) QueueTraffic(q *QueueRow) *traffic.Report {
-	v := q.values(i.leadership.existingDispatcher(q.Number))
-	return i.report(traffic.Queue, q.Number, i.localTime(i.machine.QueueCreated(q.Number)), v)
+	return i.leadership.queueTraffic(q, i.localTime(i.machine.QueueCreated(q.Number)))
+}
+
+func (l *leadership) queueTraffic(q *QueueRow, born time.Time) *traffic.Report {
+	v := q.values(l.existingDispatcher(q.Number))
+	return l.sampler.Recorder.Report(time.Now(), born, v, traffic.Key{Kind: traffic.Queue, Number: q.Number})
+}
+
+// TotalHistory returns a sample per minute since from, oldest first, also of earlier leaders. It covers
+// the cluster or, without the monitoring tag, the viewer's vhosts.
+func (i *Inspection) TotalHistory(from time.Time) []TrafficSummary {
+	if i.viewer.Is(auth.Monitoring) {
+		return i.sampler.History.Summaries(from, time.Now(), traffic.Total)
+	}
+	var vhosts []uint64
+	for _, v := range i.Vhosts() {
+		vhosts = append(vhosts, v.Number)
+	}
+	return i.sampler.History.Summaries(from, time.Now(), traffic.Vhost, vhosts...)
+}
+
+// QueueHistory is like TotalHistory for one queue.
+func (i *Inspection) QueueHistory(q *QueueRow, from time.Time) []TrafficSummary {
+	return i.sampler.History.Summaries(from, time.Now(), traffic.Queue, q.Number)
 }
 
 // values returns the counts of a queue. d is its dispatcher, or nil if it has none.
@@ -120,11 +144,8 @@ func (q *QueueRow) values(d *dispatch.Dispatcher) (v traffic.Values) {
 
 // QueueStatistics measures a queue. Its cost is proportional to the unacknowledged messages.
 func (i *Inspection) QueueStatistics(q *QueueRow) QueueStatistics {
-	var unacked []fsm.Run
-	if d := i.leadership.existingDispatcher(q.Number); d != nil {
-		unacked = d.HeldRuns()
-	}
-	s := QueueStatistics{Traffic: i.QueueTraffic(q), Usage: i.machine.QueueUsage(q.Number, unacked)}
+	s := QueueStatistics{Traffic: i.QueueTraffic(q), Usage: i.leadership.queues.Usage(q.Number)}
+	s.OldestReadyAge = i.leadership.queues.Age(q.Number, &s.Usage)
 	switch {
 	case q.Consumers == 0:
 	case s.Traffic.Current[traffic.Ready] == 0 && s.Traffic.Previous()[traffic.Ready] == 0: // no message had to wait

@@ -71,7 +71,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.queues = &metering.Queues{Machine: b.machine, Clock: &b.clock, Dispatcher: l.existingDispatcher,
 		Dispatchers: l.dispatchersByQueue, Delivered: l.dispatchEnv.Unacked}
 	l.sampler = &metering.Sampler{Machine: b.machine, Ledger: &l.ledger, Queues: l.queues, Heads: l.heads,
-		Clients: l.sampleClients}
+		Clients: l.sampleClients, History: &b.stats.history, Term: number}
 	return l
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 )
 
-// TrafficSummary is one sample of the whole cluster's backlog, message rates and confirm latency.
+// TrafficSummary is one sample of a backlog, its message rates and the confirm latency.
 type TrafficSummary = traffic.Summary
 
 // TrafficSummary returns the latest sample. It is zero unless this node leads and has measured rates.

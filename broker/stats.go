@@ -89,6 +89,7 @@ type counters struct {
 	apply                                          latency.Histogram
 	log                                            proposer.Stats
 	totals                                         census.Totals
+	history                                        traffic.History
 
 	queues metering.QueueCounters // at the end of the last leadership; only leadership.run uses it
 }

@@ -21,6 +21,9 @@ type QueueUsage struct {
 	// DeadLetterAt is when that message expires and is dead-lettered, in Unix ms. It is 0 without a
 	// TTL or without a dead-letter exchange.
 	DeadLetterAt int64
+	// ReadySince is the earliest time at which a message outside those runs arrived or ends its retry
+	// delay, in Unix ms. It is approximate but never too early, and 0 without one and for a stream.
+	ReadySince int64
 }
 
 // measureStep is the number of messages that QueueUsage measures each time it holds the lock.
@@ -52,6 +55,9 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 	u = QueueUsage{Created: q.created, Memory: memory.Contents + memory.Index, InMemory: Amount(stored.Cached),
 		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(unacked),
 		Dying: Amount{q.messages.DyingLen(), q.messages.DyingBytes()}, DeliveryLimit: q.rules.DeliveryLimit}
+	if q.stream == nil {
+		u.ReadySince = q.messages.ReadySince(unacked)
+	}
 	if q.rules.DeadLetter && u.FirstUnheld != 0 {
 		at, _ := q.messages.ExpiryOf(u.FirstUnheld)
 		u.DeadLetterAt = max(at, -at)

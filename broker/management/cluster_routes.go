@@ -5,6 +5,7 @@ package management
 func clusterRoutes() []route {
 	return []route{
 		{get, "overview", anyTag, (*call).overview},
+		{get, "history", anyTag, (*call).totalHistory},
 		{get, "whoami", anyTag, (*call).whoami},
 		{get, "cluster-name", anyTag, (*call).clusterName},
 		{get, "confirm-latency", monitoring, (*call).confirmLatency},

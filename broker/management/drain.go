@@ -19,6 +19,12 @@ func drainObject(r drain.Report, showKeys func() bool) object {
 	if ms := r.OldestUnacked.Milliseconds(); ms > 0 {
 		o["oldest_unacknowledged_ms"] = ms
 	}
+	if f := r.Forecast; f.Behind > 0 {
+		o["behind_seconds"], o["falling_behind"] = wholeSeconds(f.Behind), f.FallingBehind
+	}
+	if d := r.Forecast.EmptyIn; d > 0 {
+		o["empty_in_seconds"] = wholeSeconds(d)
+	}
 	if showKeys == nil || r.Keys == nil {
 		return o
 	}

@@ -89,6 +89,8 @@ var objectEntries = []entry{
 	{route: "PUT queues/{}/{}/pause", path: "queues/vhome/vhome-q/pause", allowed: may("c"), status: 204,
 		prepare: request("PUT", "queues/vhome/vhome-q/resume", "")},
 	repeat("queues/{}/{}/resume", "queues/vhome/vhome-q/resume", "", may("c")),
+	read("history", "history", tagged, "samples"),
+	read("queues/{}/{}/history", "queues/vhome/vhome-held/history", seesContents, "samples"),
 	read("whoami", "whoami", tagged, "user."),
 	read("cluster-name", "cluster-name", tagged, "name"),
 	read("nodes", "nodes", monitors, "warren@n2"),

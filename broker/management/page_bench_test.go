@@ -49,6 +49,8 @@ func benchmarkReads(b *testing.B, n *node) {
 		{"by-messages", "/api/queues" + page + "&sort=messages&sort_reverse=true"},
 		{"by-rate", "/api/queues" + page + "&sort=message_stats.publish_details.rate&sort_reverse=true"},
 		{"by-state", "/api/queues" + page + "&sort=drain.severity&sort_reverse=true"},
+		{"by-age", "/api/queues" + page + "&sort=oldest_ready_age_seconds&sort_reverse=true"},
+		{"behind", "/api/queues" + page + "&sort=drain.behind_seconds&sort_reverse=true"},
 		{"search", "/api/queues" + page + "&sort=name&search=ERS.12"},
 		{"regex", "/api/queues" + page + "&sort=name&search=12$&use_regex=true"},
 		{"bindings-by-destination", "/api/bindings" + page + "&sort=destination"},

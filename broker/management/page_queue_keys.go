@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/leader/drain"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -29,7 +30,7 @@ var queueKeys = map[string]func(*broker.QueueRow) sortKey{
 }
 
 // queueSortKey is the listResponse.key of queues. It covers queueKeys, the counters, the rates, the
-// figures on storage and streams, and the severity of the drain state.
+// figures on storage and streams, the severity of the drain state, and the ages.
 func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
 	if read := queueKeys[field]; read != nil {
 		return read
@@ -38,6 +39,26 @@ func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
 		return func(q *broker.QueueRow) sortKey {
 			s := c.inspection.QueueStatistics(q)
 			return integerKey(int64(c.inspection.Drain(q, &s).State.Severity()))
+		}
+	}
+	if field == "oldest_ready_age_seconds" && !c.figureWriter.disabled {
+		return func(q *broker.QueueRow) sortKey {
+			if isStream(q) {
+				return sortKey{}
+			}
+			return integerKey(wholeSeconds(c.inspection.QueueStatistics(q).OldestReadyAge))
+		}
+	}
+	if field == "drain.behind_seconds" && !c.figureWriter.disabled {
+		return func(q *broker.QueueRow) sortKey {
+			if q.Messages <= q.Held || q.Paused {
+				return sortKey{}
+			}
+			s := c.inspection.QueueStatistics(q)
+			if behind := drain.Predict(s.Traffic, s.OldestReadyAge, q.Consumers).Behind; behind > 0 {
+				return integerKey(wholeSeconds(behind))
+			}
+			return sortKey{}
 		}
 	}
 	if name, ok := strings.CutPrefix(field, "stream."); ok {

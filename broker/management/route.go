@@ -58,6 +58,7 @@ func objectRoutes() []route {
 		{get, "queues/{vhost}/{queue}/messages", readQueue, (*call).peekMessages},
 		{post, "queues/{vhost}/{queue}/move", readQueue.and("write on the destination exchange or amq.default"),
 			moveOptions.guard((*call).moveMessages)},
+		{get, "queues/{vhost}/{queue}/history", seeContents, (*call).queueHistory},
 		{get, "queues/{vhost}/{queue}/bindings", seeContents, (*call).queueBindings},
 
 		{get, "exchanges", anyTag, (*call).exchanges},

@@ -81,6 +81,9 @@ func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter,
 	w.addMessageStats(o, s.Traffic, enqueueFigures, deliveryFigures)
 	addIdleSince(o, s.Traffic)
 	addQueueUsage(o, q, &s.Usage)
+	if !isStream(q) {
+		o["oldest_ready_age_seconds"] = wholeSeconds(s.OldestReadyAge)
+	}
 	o["drain"] = drainObject(c.inspection.Drain(q, &s), showKeys)
 	capacity := rounded(s.Capacity)
 	o["consumers"], o["consumer_capacity"], o["consumer_utilisation"] = q.Consumers, capacity, capacity
@@ -154,3 +157,5 @@ func (c *call) addChannelStatistics(o object, row *broker.ChannelRow) error {
 	addIdleSince(o, r)
 	return w.err()
 }
+
+func wholeSeconds(d time.Duration) int64 { return int64(d / time.Second) }

@@ -72,7 +72,7 @@ func listRows(ctx context.Context, s *broker.Session, kind, filter string) (rows
 		return converted(list, err, exchangeRow)
 	case native.ListQueues:
 		list, err := s.ListQueues(ctx, filter)
-		return converted(list, err, queueRow)
+		return converted(list, err, func(q broker.QueueRow) native.Row { return queueRow(s, &q) })
 	case native.ListBindings:
 		list, err := s.ListBindings(ctx, filter)
 		return converted(list, err, bindingRow)
@@ -110,11 +110,13 @@ func exchangeRow(e fsm.ExchangeInfo) native.Row {
 		Internal: e.Internal, Arguments: e.Arguments}
 }
 
-func queueRow(q broker.QueueRow) native.Row {
+func queueRow(s *broker.Session, q *broker.QueueRow) native.Row {
+	age, emptyIn, fallingBehind := s.Forecast(q)
 	unacked := min(q.Held, q.Messages)
 	return &native.QueueRow{Vhost: q.Vhost, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
 		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Messages: q.Messages, Ready: q.Messages - unacked,
-		Unacknowledged: unacked, MessageBytes: q.MessageBytes, Consumers: uint32(q.Consumers), Paused: q.Paused}
+		Unacknowledged: unacked, MessageBytes: q.MessageBytes, Consumers: uint32(q.Consumers), Paused: q.Paused,
+		OldestReadyAgeSeconds: uint64(age.Seconds()), EmptyInSeconds: uint64(emptyIn.Seconds()), FallingBehind: fallingBehind}
 }
 
 func bindingRow(b fsm.BindingInfo) native.Row {

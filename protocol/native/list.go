@@ -163,10 +163,15 @@ type QueueRow struct {
 	MessageBytes   uint64 `json:"message_bytes"`
 	Consumers      uint32 `json:"consumers"`
 	Paused         bool   `json:"-"`
+
+	// Older brokers leave these zero.
+	OldestReadyAgeSeconds uint64 `json:"oldest_ready_age_seconds"`
+	EmptyInSeconds        uint64 `json:"empty_in_seconds,omitempty"` // an estimate; 0 if there is none
+	FallingBehind         bool   `json:"falling_behind,omitempty"`
 }
 
 func (r *QueueRow) fields(c *codec) {
-	c.begin(12)
+	c.begin(15)
 	c.string(&r.Vhost)
 	c.string(&r.Name)
 	c.bool(&r.Durable)
@@ -179,6 +184,9 @@ func (r *QueueRow) fields(c *codec) {
 	c.uint64(&r.MessageBytes)
 	c.uint32(&r.Consumers)
 	c.bool(&r.Paused)
+	c.uint64(&r.OldestReadyAgeSeconds)
+	c.uint64(&r.EmptyInSeconds)
+	c.bool(&r.FallingBehind)
 	c.end()
 }
 

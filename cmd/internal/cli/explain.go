@@ -54,6 +54,7 @@ type queueExplanation struct {
 	Ready      uint64 `json:"messages_ready"`
 	Unacked    uint64 `json:"messages_unacknowledged"`
 	Consumers  int
+	Age        uint64                     `json:"oldest_ready_age_seconds"`
 	Definition map[string]json.RawMessage `json:"effective_policy_definition"`
 	Drain      struct {
 		State   string
@@ -62,11 +63,14 @@ type queueExplanation struct {
 			Stuck          bool
 			Messages       uint64
 		}
-		Keys *fairKeys
+		Keys          *fairKeys
+		EmptyIn       uint64 `json:"empty_in_seconds"`
+		FallingBehind bool   `json:"falling_behind"`
 	}
 }
 
-const explainedColumns = "state,messages_ready,messages_unacknowledged,consumers,effective_policy_definition,drain"
+const explainedColumns = "state,messages_ready,messages_unacknowledged,consumers,oldest_ready_age_seconds," +
+	"effective_policy_definition,drain"
 
 type fairKeys struct {
 	Count, Unscanned uint64
@@ -106,6 +110,13 @@ func (q *queueExplanation) printSummary(out io.Writer, name string) error {
 		state = q.State
 	}
 	err := printLine(out, "queue %s: %s, %d ready, %d unacknowledged, %d consumers", name, state, q.Ready, q.Unacked, q.Consumers)
+	switch {
+	case err != nil:
+	case q.Drain.FallingBehind:
+		err = printLine(out, "falling behind: the oldest ready message has waited %s", roughSeconds(q.Age))
+	case q.Drain.EmptyIn > 0:
+		err = printLine(out, "empty in about %s: the oldest ready message has waited %s", roughSeconds(q.Drain.EmptyIn), roughSeconds(q.Age))
+	}
 	if err != nil || len(q.Definition) == 0 {
 		return err
 	}

@@ -119,12 +119,33 @@ func fetchQueues(conn *client.Connection, ctx context.Context, filter string) (l
 // Run lists queues.
 func (l *listQueues) Run(ctx context.Context, std Streams) error {
 	return printRows(ctx, &l.listFlags, std.Out, fetchQueues,
-		[]string{"NAME", "READY", "UNACKED", "BYTES", "CONSUMERS", "FLAGS", "ARGUMENTS"}, func(r queueRow) []any {
+		[]string{"NAME", "READY", "UNACKED", "BYTES", "CONSUMERS", "OLDEST", "EMPTY-IN", "FLAGS", "ARGUMENTS"}, func(r queueRow) []any {
 			return []any{r.Name, r.Ready, r.Unacknowledged, r.MessageBytes, r.Consumers,
+				roughSeconds(r.OldestReadyAgeSeconds), forecastText(r.EmptyInSeconds, r.FallingBehind),
 				joinFlags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete, "stream", r.Type == "stream",
 					"client-offline", r.ClientOffline, "paused", r.Paused),
 				argumentText(r.Arguments)}
 		})
+}
+
+// roughSeconds formats a duration with at most two units, or returns "-" for 0.
+func roughSeconds(n uint64) string {
+	switch {
+	case n == 0:
+		return "-"
+	case n < 60:
+		return fmt.Sprintf("%ds", n)
+	case n < 3600:
+		return fmt.Sprintf("%dm%02ds", n/60, n%60)
+	}
+	return fmt.Sprintf("%dh%02dm", n/3600, n%3600/60)
+}
+
+func forecastText(emptyInSeconds uint64, fallingBehind bool) string {
+	if fallingBehind {
+		return "falling behind"
+	}
+	return roughSeconds(emptyInSeconds)
 }
 
 type listExchanges struct{ listFlags }

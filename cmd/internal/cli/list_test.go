@@ -1,8 +1,12 @@
 package cli
 
 import (
+	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 func TestListMarksTheQueuesOfOfflineMQTTClients(t *testing.T) {
@@ -11,5 +15,26 @@ func TestListMarksTheQueuesOfOfflineMQTTClients(t *testing.T) {
 	expectOutput(t, "list queues mqtt --json", 0, `"client_offline": true`)
 	if out := warren(t, "", "list", "queues"); strings.Count(out, "client-offline") != 1 {
 		t.Errorf("want one queue with the flag client-offline: %s", out)
+	}
+}
+
+func TestListShowsTheAgeOfAWaitingMessage(t *testing.T) {
+	nodeWithQueue(t)
+	warren(t, "", "declare", "queue", "late")
+	warren(t, "", "publish", "", "late", "--body", "m")
+	aged := regexp.MustCompile(`(?m)^late +1 +0 +1 +0 +\d+s +-`)
+	proctest.Poller{Timeout: time.Minute, Interval: 100 * time.Millisecond}.Await(t, "an age", func() bool {
+		return aged.MatchString(warren(t, "", "list", "queues"))
+	})
+}
+
+func TestForecastText(t *testing.T) {
+	for seconds, want := range map[uint64]string{0: "-", 59: "59s", 61: "1m01s", 3600: "1h00m", 90_119: "25h01m"} {
+		if got := forecastText(seconds, false); got != want {
+			t.Errorf("%d s: got %q, want %q", seconds, got, want)
+		}
+	}
+	if got := forecastText(0, true); got != "falling behind" {
+		t.Errorf("got %q for a growing backlog", got)
 	}
 }

@@ -99,6 +99,8 @@ var (
 		{"warren_per_queue_messages_unacked", "", unackedHelp, queueUnacked},
 		{"warren_per_queue_message_bytes", "", bytesHelp, queueBytes},
 		{"warren_per_queue_consumers", "", consumersHelp, queueConsumers},
+		{"warren_per_queue_oldest_ready_age_seconds", "", "How long the oldest ready message has waited, without intended delays.",
+			func(q *queue) float64 { return q.Age.Truncate(time.Second).Seconds() }},
 		{"warren_per_queue_paused", "", "1 while the queue is paused, otherwise 0.", queuePaused},
 	}
 	perQueueCounters = counters{

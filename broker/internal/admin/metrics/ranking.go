@@ -59,11 +59,16 @@ func backlog(q *census.Queue) uint64 {
 }
 
 // top returns up to limit of the highest ranking queues in the wanted vhosts, and how many others
-// those vhosts have. Counting consumers ranks a queue that keeps up above an unused one.
+// those vhosts have. Counting consumers ranks a queue that keeps up above an unused one. Counting the
+// seconds by which they are behind keeps a short but slow queue visible.
 func (r *ranking) top(now time.Time, queues iter.Seq[*census.Queue], wanted func(vhost string) bool,
 	limit int) (chosen []*census.Queue, omitted int) {
 	return highest(r, now, queues, limit, func(q *census.Queue) rank {
-		return rank{number: q.Number, size: backlog(q) + uint64(q.Consumers), wanted: wanted(q.Vhost)}
+		size := backlog(q)
+		if q.Consumers > 0 {
+			size += uint64(q.Consumers) + uint64(q.Age/time.Second)
+		}
+		return rank{number: q.Number, size: size, wanted: wanted(q.Vhost)}
 	})
 }
 

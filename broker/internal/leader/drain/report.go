@@ -101,6 +101,7 @@ type Report struct {
 	Reasons []Reason // stuck ones first
 	// OldestUnacked is the age of the oldest delivery that an eligible consumer has not settled.
 	OldestUnacked time.Duration
+	Forecast      Forecast
 	// Keys, unless it is nil, describes the fair keys or returns nil. It may read the queue.
 	Keys func() *keyindex.Summary
 }

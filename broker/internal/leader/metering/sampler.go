@@ -16,22 +16,31 @@ type Sampler struct {
 	Heads   *Heads
 	// Clients passes the counts of every connection and channel to put.
 	Clients func(put func(kind traffic.Kind, number uint64, v traffic.Values))
+	History *traffic.History // the node's, which outlives this leadership
+	Term    uint64
 
 	Recorder traffic.Recorder
+	period   openPeriod
 }
 
 // Run samples the counts of all objects at regular intervals until ctx ends. The first
 // sample is the baseline, so what the state counted before this leadership appears in no rate.
 func (s *Sampler) Run(ctx context.Context) {
 	for {
-		s.Recorder.Sample(time.Now(), s.collect)
-		s.Heads.expire(time.Now())
+		s.Sample(time.Now())
 		select {
 		case <-time.After(traffic.NextSample(time.Now())):
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// Sample takes one sample. It must not run concurrently with itself or with Run.
+func (s *Sampler) Sample(now time.Time) {
+	s.Recorder.Sample(now, s.collect)
+	s.recordPeriod(now)
+	s.Heads.expire(now)
 }
 
 // collect passes the values of every object to record.

@@ -69,31 +69,41 @@ func (s *series) record(sample int, v *Values) {
 
 // forget drops the changes made by the samples up to the given number.
 func (s *series) forget(upto int) {
-	for len(s.changes) > 0 {
-		if sample, _ := binary.Uvarint(s.changes); int(sample) > upto {
-			return
-		}
-		_, _, s.changes = cutChange(s.changes)
+	if s.changes = s.changesAfter(upto); len(s.changes) == 0 {
+		s.changes = nil
 	}
-	s.changes = nil
+}
+
+// changesAfter returns the part of changes that the samples after the given one have made.
+func (s *series) changesAfter(number int) []byte {
+	b := s.changes
+	for len(b) > 0 {
+		sample, n := binary.Uvarint(b)
+		if int(sample) > number {
+			break
+		}
+		set, k := binary.Uvarint(b[n:])
+		b = b[n+k:]
+		for left := bits.OnesCount64(set); left > 0; b = b[1:] {
+			if b[0] < 0x80 { // the last byte of a varint
+				left--
+			}
+		}
+	}
+	return b
 }
 
 // addTo adds the object's values at consecutive samples to the elements of into. first is the
 // number of the sample for into[0].
 func (s *series) addTo(into []Values, first int) {
 	value, _ := cutValues([]byte(s.last))
-	var later []byte // the changes after the first sample
-	for b := s.changes; len(b) > 0; {
-		sample, difference, rest := cutChange(b)
-		if sample > first {
-			if later == nil {
-				later = b
-			}
-			for m := range value {
-				value[m] -= difference[m]
-			}
+	later := s.changesAfter(first)
+	for b := later; len(b) > 0; {
+		var difference Values
+		_, difference, b = cutChange(b)
+		for m := range value {
+			value[m] -= difference[m]
 		}
-		b = rest
 	}
 	for i := range into {
 		if sample, _ := binary.Uvarint(later); len(later) > 0 && int(sample) == first+i {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Summary is one sample of a whole cluster. Nodes exchange it as JSON, so its keys must keep their
-// meaning.
+// Summary is one sample of a cluster, a vhost or a queue. Nodes exchange it as JSON, so its keys must
+// keep their meaning.
 type Summary struct {
 	Timestamp int64 `json:"timestamp"` // Unix ms; 0 if there is no sample
 	Backlog   int64 `json:"backlog,omitempty"`
@@ -23,6 +23,10 @@ type Summary struct {
 	// Confirm latency; 0 without a publish.
 	P50Seconds float32 `json:"p50_seconds,omitempty"`
 	P99Seconds float32 `json:"p99_seconds,omitempty"`
+
+	// Only in a History, where a sample describes a period that ends at Timestamp.
+	Seconds               float32 `json:"seconds,omitempty"`
+	OldestReadyAgeSeconds uint32  `json:"oldest_ready_age_seconds,omitempty"`
 }
 
 // Summary describes the latest sample, without latencies. It is zero until there are two.

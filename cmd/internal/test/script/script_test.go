@@ -170,6 +170,21 @@ func (w *scriptEnv) warren(args []string, input string) string {
 	for line := range strings.Lines(failure.String()) {
 		out.WriteString("! " + line)
 	}
+	return withoutAges(out.String())
+}
+
+// withoutAges removes the columns of "warren list queues" that depend on the test's speed.
+func withoutAges(table string) string {
+	from, to := strings.Index(table, "OLDEST  EMPTY-IN"), strings.Index(table, "FLAGS")
+	if from < 0 {
+		return table
+	}
+	var out strings.Builder
+	for line := range strings.Lines(table) {
+		row := []rune(strings.TrimSuffix(line, "\n"))
+		kept := string(row[:min(from, len(row))]) + string(row[min(to, len(row)):])
+		out.WriteString(strings.TrimRight(kept, " ") + "\n")
+	}
 	return out.String()
 }
 
