@@ -111,3 +111,17 @@ declare global {
     isRawJSON?: (value: unknown) => value is RawNumber;
   }
 }
+
+/** A minute of a history that outlives a leader. Rates are per second, and zeros are absent. */
+export interface HistorySample {
+  /** The end of the minute, in Unix milliseconds. */
+  timestamp: number;
+  backlog?: number;
+  unacked?: number;
+  published?: number;
+  delivered?: number;
+  acked?: number;
+  redelivered?: number;
+  unroutable?: number;
+  oldest_ready_age_seconds?: number;
+}

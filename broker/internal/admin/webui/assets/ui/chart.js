@@ -16,6 +16,8 @@ import { MISSING, count, dateTime } from '../lib/format.js';
  * @property {boolean} [binary] puts the ticks at powers of two, for bytes
  * @property {string} [empty] shown if there is no value
  * @property {string} [note] a few words on what is measured
+ * @property {number} [maxGap] replaces MAX_GAP_MS
+ * @property {boolean} [complete] the series need none of the points that were drawn before
  */
 
 const WIDTH = 600;
@@ -24,6 +26,8 @@ const MAX_STEPS = 4;
 const MIN_SPAN_MS = 60_000;
 /** Points that are further apart are not joined, as across an outage. */
 const MAX_GAP_MS = 15_000;
+/** Times are shown with their dates if a chart covers more than this. */
+const UNDATED_MS = 6 * 3_600_000;
 
 /**
  * The time that the user points at. It is kept here because a live region renders its charts again.
@@ -78,7 +82,9 @@ export function ratePoints(details) {
 export function chart(loaded) {
   const { title } = loaded;
   const latest = Math.max(...loaded.series.map((s) => s.points.at(-1)?.[0] ?? 0));
-  const series = loaded.series.map((s) => withDrawnPoints(title, s, latest));
+  const series = loaded.series.map((s) =>
+    loaded.complete ? s : withDrawnPoints(title, s, latest),
+  );
   const options = { ...loaded, series };
   const times = [...new Set(series.flatMap((s) => s.points.map(([time]) => time)))];
   times.sort((a, b) => a - b);
@@ -87,7 +93,7 @@ export function chart(loaded) {
       'figcaption',
       {},
       h('h2', {}, title),
-      h('small', { class: 'muted' }, clock(selected()) || options.note),
+      h('small', { class: 'muted' }, clock(selected(), times) || options.note),
     ),
     legend(options, selected() ?? latest, selected() !== undefined),
     values(series).length > 0
@@ -107,8 +113,17 @@ export function chart(loaded) {
 
 /** @typedef {(event: Event, time: number | undefined) => void} Select */
 
-/** @param {number | undefined} time */
-const clock = (time) => (time === undefined ? '' : dateTime(time).slice(-'00:00:00'.length));
+/**
+ * @param {number | undefined} time
+ * @param {number[]} times those of the chart, ascending
+ */
+function clock(time, times) {
+  if (time === undefined) return '';
+  const dated = times[times.length - 1] - times[0] > UNDATED_MS;
+  return dated
+    ? dateTime(time).slice('0000-'.length, -':00'.length)
+    : dateTime(time).slice(-'00:00:00'.length);
+}
 
 /** @param {Series[]} series */
 const values = (series) => series.flatMap((s) => s.points.flatMap(([, value]) => value ?? []));
@@ -142,7 +157,8 @@ function legend({ series, format = count }, time, announce) {
  * @param {number | undefined} selected
  * @param {Select} select
  */
-function plot({ title, series, binary, format = count }, times, selected, select) {
+function plot(options, times, selected, select) {
+  const { title, series, binary, format = count, maxGap = MAX_GAP_MS } = options;
   const last = times[times.length - 1];
   const first = Math.min(times[0], last - MIN_SPAN_MS);
   const ticks = axisTicks(values(series), binary);
@@ -155,7 +171,7 @@ function plot({ title, series, binary, format = count }, times, selected, select
     points.map(([time, value], i) => {
       if (value === null) return '';
       const at = `${x(time)} ${y(value)}`;
-      const joined = points[i - 1]?.[1] != null && time - points[i - 1][0] <= MAX_GAP_MS;
+      const joined = points[i - 1]?.[1] != null && time - points[i - 1][0] <= maxGap;
       return joined ? `L${at}` : `M${at}h0`; // h0 draws a lone point
     });
 
@@ -189,7 +205,10 @@ function plot({ title, series, binary, format = count }, times, selected, select
       ticks.map((tick) => format(tick)),
     ),
     drawing,
-    axis('x-axis', [first, (first + last) / 2, last].map(clock)),
+    axis(
+      'x-axis',
+      [first, (first + last) / 2, last].map((time) => clock(time, times)),
+    ),
   );
 }
 

@@ -2,24 +2,38 @@
 /** @import { ClusterEvent, Health } from './types.js' */
 import { get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
-import { heading, section } from '../../ui/layout.js';
+import {
+  DAY,
+  HOUR,
+  RECENT,
+  chosenRange,
+  historyCharts,
+  loadHistory,
+  rangeButtons,
+} from '../../ui/history.js';
+import { grid, heading, section } from '../../ui/layout.js';
 import { emptyState } from '../../ui/states.js';
+import { behindSection, loadBehind } from './behind.js';
 import { diagnosis, eventSection, fromLeader, problemList } from './health.js';
 import { loadProcesses, memberTable, otherConsoles } from './members.js';
-import { stalledLoader, stalledSection } from './stalled.js';
+import { loadStalled, stalledSection } from './stalled.js';
 import { activity, loadTraffic, totals } from './traffic.js';
 import { transferButton } from './transfer.js';
+
+const RANGES = [RECENT, HOUR, DAY];
+/** Finding the worst queues makes the leader examine every queue. */
+const QUEUES_INTERVAL_MS = 30_000;
 
 /** @type {View} */
 export default function overviewView(page) {
   const subtitle = !page.is('monitoring') && 'Your vhosts and your own connections';
-  const loadStalled = stalledLoader();
+  const loadQueues = queuesLoader();
   /** @type {Health | undefined} */
   let health;
   return [
     heading('Overview', { subtitle }),
     page.live(
-      (signal) => load(page, loadStalled, signal),
+      (signal) => load(page, loadQueues, signal),
       (data) => {
         health = data.health;
         return render(page, data);
@@ -29,35 +43,72 @@ export default function overviewView(page) {
   ];
 }
 
+/** Returns a function that loads the queues that need attention, and reuses its result for a while. */
+function queuesLoader() {
+  /** @type {[Awaited<ReturnType<typeof loadStalled>>, Awaited<ReturnType<typeof loadBehind>>]} */
+  let lists = [[], []];
+  let due = 0;
+  return async (/** @type {AbortSignal} */ signal) => {
+    if (performance.now() >= due) {
+      lists = [await loadStalled(signal), await loadBehind(signal)];
+      due = performance.now() + QUEUES_INTERVAL_MS;
+    }
+    return lists;
+  };
+}
+
 /**
  * @param {Page} page
- * @param {ReturnType<typeof stalledLoader>} loadStalled
+ * @param {ReturnType<typeof queuesLoader>} loadQueues
  * @param {AbortSignal} signal
  */
-async function load(page, loadStalled, signal) {
+async function load(page, loadQueues, signal) {
   const monitoring = page.is('monitoring');
   /** @type {Health | undefined} */
   const health = page.session.status_access ? await get('v1/problems', { signal }) : undefined;
   const cluster = health?.cluster;
-  const [traffic, stalled, processes, events] = await Promise.all([
+  const range = chosenRange(page, RANGES);
+  const [traffic, history, queues, processes, events] = await Promise.all([
     fromLeader(cluster, () => loadTraffic(monitoring, signal)),
-    fromLeader(cluster, () => loadStalled(signal)),
+    range === RECENT
+      ? undefined
+      : fromLeader(cluster, () => loadHistory('api/history', range, signal)),
+    fromLeader(cluster, () => loadQueues(signal)),
     monitoring ? fromLeader(cluster, () => loadProcesses(signal)) : undefined,
     monitoring && health
       ? /** @type {Promise<ClusterEvent[]>} */ (get('v1/events', { signal }))
       : [],
   ]);
-  return { health, traffic, stalled: stalled.data ?? [], processes: processes?.data, events };
+  const [stalled, behind] = queues.data ?? [[], []];
+  return {
+    health,
+    traffic,
+    range,
+    history: history?.data ?? [],
+    stalled,
+    behind,
+    processes: processes?.data,
+    events,
+  };
 }
 
 /**
  * @param {Page} page
  * @param {Awaited<ReturnType<typeof load>>} data
  */
-function render(page, { health, traffic, stalled, processes, events }) {
+function render(page, { health, traffic, range, history, stalled, behind, processes, events }) {
   const own = health?.cluster.members.find((m) => m.id === health.cluster.node_id);
+  const ranges = rangeButtons(page, RANGES, range);
+  const longer = range !== RECENT && historyCharts(history);
   const figures = traffic.data
-    ? [totals(traffic.data.overview), stalledSection(stalled), activity(traffic.data, own?.amqp)]
+    ? [
+        totals(traffic.data.overview),
+        behindSection(behind),
+        stalledSection(stalled),
+        longer
+          ? [ranges, grid(longer.rates, longer.backlog)]
+          : activity(traffic.data, ranges, own?.amqp),
+      ]
     : emptyState('No message figures', traffic.failure);
   if (!health) return figures;
   const { problems, cluster } = health;

@@ -12,8 +12,6 @@ import { drainBadge } from '../queues/drain.js';
 
 /** @typedef {Pick<QueueRow, 'name' | 'vhost' | 'type' | 'consumers'> & {messages: number, drain?: Drain}} Row */
 
-/** Sorting by severity makes the leader examine every queue. */
-const INTERVAL_MS = 30_000;
 const SHOWN = 5;
 /** The API ranks a stuck consumer and a missing one alike, so more are loaded than shown. */
 const LOADED = 50;
@@ -35,22 +33,14 @@ const COLUMNS = [
 ];
 
 /**
- * Returns a function that loads the queues, worst first, and reuses its result for INTERVAL_MS.
- * Queues without a consumer come last, because that is often intended.
- * @returns {(signal: AbortSignal) => Promise<Row[]>}
+ * Loads the queues, worst first. Those without a consumer come last, because that is often intended.
+ * @param {AbortSignal} signal
  */
-export function stalledLoader() {
-  /** @type {Row[]} */
-  let rows = [];
-  let due = 0;
-  return async (signal) => {
-    if (performance.now() < due) return rows;
-    /** @type {Paged<Row>} */
-    const { items } = await get('api/queues', { query: QUERY, signal });
-    due = performance.now() + INTERVAL_MS;
-    rows = items.filter((q) => q.drain?.reasons.some((reason) => reason.stuck));
-    return rows.sort((a, b) => rank(b) - rank(a) || b.messages - a.messages);
-  };
+export async function loadStalled(signal) {
+  /** @type {Paged<Row>} */
+  const { items } = await get('api/queues', { query: QUERY, signal });
+  const rows = items.filter((q) => q.drain?.reasons.some((reason) => reason.stuck));
+  return rows.sort((a, b) => rank(b) - rank(a) || b.messages - a.messages);
 }
 
 /** @param {Row} queue */

@@ -103,9 +103,10 @@ export function totals({ object_totals: objects, queue_totals: messages }) {
 /**
  * Returns the charts, or the first steps if the broker is unused.
  * @param {Traffic} traffic
+ * @param {HTMLElement} ranges the buttons above the charts
  * @param {string} [amqp] the address at which clients can connect
  */
-export function activity({ overview, counters, latency }, amqp) {
+export function activity({ overview, counters, latency }, ranges, amqp) {
   if (counters?.length === 0) return noVhostState();
   const {
     object_totals: objects,
@@ -132,7 +133,7 @@ export function activity({ overview, counters, latency }, amqp) {
   const occurred = rates.map(({ points }) => points.some(([, value]) => value));
   if (objects.queues + objects.connections === 0 && !occurred.includes(true))
     return firstSteps(amqp);
-  return h(
+  const charts = h(
     'div',
     { class: 'thirds' },
     chart({
@@ -153,6 +154,7 @@ export function activity({ overview, counters, latency }, amqp) {
     }),
     latency && latencyChart(latency, earlier, times),
   );
+  return [ranges, charts];
 }
 
 /**

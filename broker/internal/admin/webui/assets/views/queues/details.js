@@ -1,11 +1,9 @@
 // The cards of a queue's page.
 
-/** @import { Details } from '../../lib/types.js' */
 /** @import { Queue } from './types.js' */
 import { h } from '../../lib/dom.js';
 import { bytes, count, dateTime, duration, plural, rate } from '../../lib/format.js';
 import { withQuery } from '../../lib/url.js';
-import { chart, gaugePoints, ratePoints } from '../../ui/chart.js';
 import { facts, keyValues, section, tiles } from '../../ui/layout.js';
 import { connectionLink, link, policyLink } from '../../ui/links.js';
 import { emptyState } from '../../ui/states.js';
@@ -19,8 +17,13 @@ const MAX_CONSUMERS = 20;
 export function totals(queue) {
   const stats = queue.message_stats;
   const oldest = queue.drain?.oldest_unacknowledged_ms;
+  const age = queue.oldest_ready_age_seconds;
   return tiles([
-    { label: 'Ready', value: count(queue.messages_ready), note: bytes(queue.message_bytes_ready) },
+    {
+      label: 'Ready',
+      value: count(queue.messages_ready),
+      note: age ? `Oldest: ${duration(age * 1000)}` : bytes(queue.message_bytes_ready),
+    },
     {
       label: 'Unacked',
       value: count(queue.messages_unacknowledged),
@@ -31,35 +34,6 @@ export function totals(queue) {
     { label: 'Delivered', value: rate(stats?.deliver_get_details?.rate ?? 0) },
     { label: 'Acked', value: rate(stats?.ack_details?.rate ?? 0) },
   ]);
-}
-
-/** @param {Queue} queue */
-export function charts(queue) {
-  const stats = queue.message_stats;
-  /** @type {[string, Details | undefined][]} */
-  const counters = [
-    ['Published', stats?.publish_details],
-    ['Delivered', stats?.deliver_get_details],
-    ['Acked', stats?.ack_details],
-    ['Redelivered', stats?.redeliver_details],
-  ];
-  const ready = gaugePoints(queue.messages_ready_details);
-  return [
-    chart({
-      title: queue.stream ? 'Retained messages' : 'Backlog',
-      series: queue.stream
-        ? [{ name: 'Retained', points: ready }]
-        : [
-            { name: 'Ready', points: ready },
-            { name: 'Unacked', points: gaugePoints(queue.messages_unacknowledged_details) },
-          ],
-    }),
-    chart({
-      title: 'Message rates',
-      format: rate,
-      series: counters.map(([name, details]) => ({ name, points: ratePoints(details) })),
-    }),
-  ];
 }
 
 /** @param {Queue} queue */

@@ -4,7 +4,7 @@
 /** @import { Tone } from '../../lib/types.js' */
 /** @import { Drain, QueueRow } from './types.js' */
 import { h } from '../../lib/dom.js';
-import { MISSING } from '../../lib/format.js';
+import { MISSING, duration } from '../../lib/format.js';
 import { badge } from '../../ui/layout.js';
 import { explain } from './drain-reasons.js';
 import { stuckConsumers } from './stuck.js';
@@ -21,13 +21,34 @@ const STATES = {
 };
 
 /**
+ * A queue with a stuck reason falls behind too, but that reason says more.
+ * @param {Drain} drain
+ */
+export const isFallingBehind = (drain) =>
+  Boolean(drain.falling_behind) && !drain.reasons.some((r) => r.stuck);
+
+/**
+ * Returns the sentences on where the backlog is heading, or '' if the queue is not behind.
+ * @param {Drain} drain
+ */
+function forecast({ behind_seconds: age, falling_behind: falling, empty_in_seconds: left }) {
+  if (!age) return '';
+  const waited = `The oldest ready message has waited ${duration(age * 1000)}`;
+  if (falling) return `${waited}, and the backlog is not shrinking. `;
+  if (!left) return `${waited}. `;
+  return `${waited}. At the recent rates, the queue is empty in about ${duration(left * 1000)}. `;
+}
+
+/**
  * Returns the label and tone of a state. A queue without consumers is often intended, as for dead
  * letters, so it is only a warning. A stream is not meant to drain.
  * @param {Drain} drain
  * @param {string} type of the queue
  * @returns {[label: string, tone: Tone]}
  */
-function appearance({ state, reasons }, type) {
+function appearance(drain, type) {
+  const { state, reasons } = drain;
+  if (isFallingBehind(drain)) return ['Falling behind', 'warning'];
   if (type === 'stream' && state === 'draining') return ['Retaining', 'good'];
   if (reasons[0]?.reason === 'paused') return ['Paused', 'warning'];
   if (reasons.length > 0 && reasons.every((r) => r.reason.startsWith('cursor_'))) {
@@ -59,7 +80,8 @@ export function drainBadge(queue) {
   const [label, tone] = appearance(drain, queue.type);
   if (drain.state === 'empty') return h('span', { class: 'muted' }, label);
   const wordings = drain.reasons.map((r) => explain(r));
-  const named = ['stalled', 'waiting'].includes(drain.state) && wordings.length > 0;
+  const named =
+    ['stalled', 'waiting'].includes(drain.state) && wordings.length > 0 && !isFallingBehind(drain);
   const title = wordings.map(({ cause }) => cause).join('\n');
   return badge(named ? wordings[0].label : label, tone, title && `${label}. ${title}`);
 }
@@ -75,7 +97,8 @@ export function drainNotice(page, queue, calm) {
   if (!drain) return null;
   const [label, tone] = appearance(drain, queue.type);
   const wordings = drain.reasons.map((r) => explain(r, queue.holds_dead_letters));
-  const causes = wordings.map(({ cause }) => cause).join(' ') || calm;
+  const outlook = forecast(drain);
+  const causes = outlook + wordings.map(({ cause }) => cause).join(' ') || calm;
   const advice = [...new Set(wordings.map((wording) => wording.advice))].join(' ');
   // A working queue alternates between states, so they all take one paragraph. The notice has no
   // role, because screen readers would announce each new count.

@@ -2,7 +2,7 @@
 /** @import { Column } from '../../lib/types.js' */
 /** @import { QueueRow } from './types.js' */
 import { h } from '../../lib/dom.js';
-import { count, rate } from '../../lib/format.js';
+import { MISSING, count, duration, rate } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { button, heading, vhostOnPhone } from '../../ui/layout.js';
 import { queueLink } from '../../ui/links.js';
@@ -68,6 +68,13 @@ const columns = [
   { label: 'Vhost', sort: 'vhost', optional: true, cell: (q) => q.vhost },
   { label: 'State', sort: 'drain.severity', descending: true, cell: (q) => drainBadge(q) },
   countColumn('Ready', 'messages_ready'),
+  {
+    label: 'Oldest',
+    sort: 'oldest_ready_age_seconds',
+    numeric: true,
+    optional: true,
+    cell: (q) => figure(q.oldest_ready_age_seconds ?? 0, (s) => (s ? duration(s * 1000) : MISSING)),
+  },
   countColumn('Unacked', 'messages_unacknowledged'),
   countColumn('Consumers', 'consumers'),
   rateColumn('Published', 'publish'),

@@ -6,12 +6,14 @@ import { plural } from '../../lib/format.js';
 import { rightsOn } from '../../lib/session.js';
 import { path } from '../../lib/url.js';
 import { historyQuery } from '../../ui/chart.js';
+import { chosenRange, rangeButtons } from '../../ui/history.js';
 import { button, grid } from '../../ui/layout.js';
 import { bindingsSection } from '../bindings/section.js';
 import { moveDialog } from '../messages/move.js';
 import { publishDialog } from '../messages/publish.js';
+import { RANGES, charts, loadQueueHistory } from './charts.js';
 import { cursorsSection, loadCursors } from './cursors.js';
-import { charts, consumers, settings, storage, totals } from './details.js';
+import { consumers, settings, storage, totals } from './details.js';
 import { drainNotice } from './drain.js';
 import { queueHeading, redriveAction } from './heading.js';
 import { keysSection } from './keys.js';
@@ -44,12 +46,16 @@ export default async function queueView(page) {
         const loaded = await load(vhost, name, signal);
         redrive.hidden = !loaded.queue.holds_dead_letters;
         pausing.show(loaded.queue.state);
-        return { ...loaded, cursors: loaded.queue.stream ? await loadCursors(page, signal) : [] };
+        const range = chosenRange(page, RANGES);
+        const history = await loadQueueHistory(loaded.queue, range, signal);
+        const cursors = loaded.queue.stream ? await loadCursors(page, signal) : [];
+        return { ...loaded, range, history, cursors };
       },
-      ({ queue, delayed, cursors }) => [
+      ({ queue, delayed, range, history, cursors }) => [
         drainNotice(page, queue, outlook(queue, delayed)),
         queue.stream ? streamTotals(queue, queue.stream) : totals(queue),
-        grid(charts(queue)),
+        rangeButtons(page, RANGES, range),
+        grid(charts(queue, range, history)),
         queue.stream && cursorsSection(page, cursors, allowed.read),
         queue.drain?.keys && keysSection(queue.drain.keys),
         consumers(queue),

@@ -31,6 +31,10 @@ export interface Drain {
   severity: number;
   reasons: DrainReason[];
   oldest_unacknowledged_ms?: number;
+  /** Present if clients consume the queue, and its oldest ready message has waited 30 s. */
+  behind_seconds?: number;
+  falling_behind?: boolean;
+  empty_in_seconds?: number;
   /** Absent unless a fair-key is in effect. */
   keys?: FairKeys;
 }
@@ -65,6 +69,8 @@ export interface QueueRow {
   effective_policy_definition: JsonObject;
   messages_ready: number;
   messages_unacknowledged: number;
+  /** Absent for a stream, and while the leader runs an older release. */
+  oldest_ready_age_seconds?: number;
   consumers: number;
   message_stats?: MessageStats;
   /** Absent while the leader runs an older release. */

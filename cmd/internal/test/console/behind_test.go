@@ -1,0 +1,76 @@
+//go:build browser
+
+package console
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// fallBehind publishes ten messages per second to a queue, and consumes one, until the test ends.
+func (c *cluster) fallBehind(queue string) {
+	ch := c.channel("slow worker")
+	must(c.t, ch.Qos(1, 0, false))
+	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
+	must(c.t, err)
+	ctx, stop := context.WithCancel(c.t.Context())
+	var running sync.WaitGroup
+	c.t.Cleanup(func() { stop(); running.Wait() })
+	running.Go(func() {
+		for n, tick := 1, time.Tick(100*time.Millisecond); ctx.Err() == nil; n++ {
+			_ = ch.PublishWithContext(ctx, "", queue, false, false, amqp.Publishing{}) // a failure shows on the pages
+			if <-tick; n%10 == 0 {
+				select {
+				case d := <-deliveries:
+					_ = d.Ack(false)
+				case <-ctx.Done():
+				}
+			}
+		}
+	})
+}
+
+func TestOperatorFindsABacklogAndABurstAfterALeaderChange(t *testing.T) {
+	c := startCluster(t, 3)
+	c.api("PUT", "queues/%2F/"+segment(markup), `{"durable":true}`)
+	c.api("PUT", "queues/%2F/burst", `{"durable":true}`)
+	c.fallBehind(markup)
+	ch := c.channel("burst")
+	for range 500 {
+		must(t, ch.PublishWithContext(t.Context(), "", "burst", false, false, amqp.Publishing{}))
+	}
+	c.awaitAPI("queues/%2F/burst/history", `"backlog":500`)
+	c.api("DELETE", "queues/%2F/burst/contents", "")
+
+	b := c.open(0)
+	b.expectStatus(503) // a poll may coincide with the change of leader
+	before := c.leaderOf(0)
+	b.visit("#/")
+	b.click("Transfer leadership")
+	b.submit("Transfer")
+	b.see("The leader changed from " + before)
+	c.awaitAPI("queues/%2F/"+segment(markup), `"falling_behind":true`)
+
+	b.visit("#/queues")
+	b.see(markup+" / Falling behind", "Oldest")
+	b.capture("behind-list")
+	b.visit("#/")
+	b.see("Queues that are behind", markup+" / Falling behind")
+	b.click("1 day")
+	b.see("peak of each minute")
+	b.until(`() => /Ready peaked at [5-9]\d\d/.test(document.querySelector('[aria-label=Backlog] [role=img]')?.ariaLabel)`)
+	b.capture("behind-overview")
+	b.click(markup)
+	b.see("Falling behind. The oldest ready message has waited", "the backlog is not shrinking", "Oldest: ")
+	b.click("1 hour")
+	b.see("Oldest ready message Age")
+	b.capture("behind-queue")
+
+	b.visit("#/queues/%2F/burst")
+	b.until(`() => document.querySelector('[aria-label*="Ready peaked at 500"]') !== null`)
+	b.capture("burst-queue")
+}
