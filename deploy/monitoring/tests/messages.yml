@@ -59,6 +59,46 @@ tests:
               description: The queues have grown for 30 minutes, now by 10 messages per second.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-backlog-grows
 
+  - name: a consumed and a polled queue fall behind and catch up; dead letters and a paused queue wait
+    interval: 1m
+    input_series:
+      - series: warren_per_queue_oldest_ready_age_seconds{warren_cluster="a", instance="a1", vhost="/", queue="jobs"}
+        values: 0+60x12 stale
+      - series: warren_per_queue_oldest_ready_age_seconds{warren_cluster="a", instance="a2", vhost="/", queue="jobs"}
+        values: _x13 780+60x7 0x9
+      - series: warren_per_queue_consumers{warren_cluster="a", vhost="/", queue="jobs"}
+        values: 1x30
+      - series: warren_per_queue_oldest_ready_age_seconds{warren_cluster="a", vhost="/", queue="polled"}
+        values: 0+60x20 0x9
+      - series: warren_per_queue_acked_total{warren_cluster="a", vhost="/", queue="polled"}
+        values: 0+10x30
+      - series: warren_per_queue_oldest_ready_age_seconds{warren_cluster="a", vhost="/", queue="dead"}
+        values: 0+60x30
+      - series: warren_per_queue_consumers{warren_cluster="a", vhost="/", queue="dead"}
+        values: 0x30
+      - series: warren_per_queue_oldest_ready_age_seconds{warren_cluster="a", vhost="/", queue="paused"}
+        values: 0+60x30
+      - series: warren_per_queue_consumers{warren_cluster="a", vhost="/", queue="paused"}
+        values: 1x30
+      - series: warren_per_queue_paused{warren_cluster="a", vhost="/", queue="paused"}
+        values: 1x30
+    alert_rule_test:
+      - {alertname: WarrenQueueBehind, eval_time: 15m, exp_alerts: []}
+      - alertname: WarrenQueueBehind
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a, vhost: /, queue: jobs}
+            exp_annotations:
+              summary: Queue jobs in Warren cluster a is behind
+              description: Its oldest ready message has waited 17m 0s in virtual host /.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-behind
+          - exp_labels: {severity: warning, warren_cluster: a, vhost: /, queue: polled}
+            exp_annotations:
+              summary: Queue polled in Warren cluster a is behind
+              description: Its oldest ready message has waited 17m 0s in virtual host /.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-behind
+      - {alertname: WarrenQueueBehind, eval_time: 22m, exp_alerts: []}
+
   - name: only one queue has messages and no consumer, across a leader change
     interval: 1m
     input_series:

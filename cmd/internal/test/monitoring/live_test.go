@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,7 +36,7 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	loaded.fillStream(t, "events", 5, "billing")
 	idle.fill(t, "held", 3)
 	idle.hold(t, 0, "held")
-	p := startPrometheus(t, loaded, idle)
+	p := startPrometheus(t, directory+"alerts.yml", loaded, idle)
 	v := view{p, readDashboard(t), loaded}
 
 	t.Log("the nodes are healthy, and the consumers of held acknowledge nothing")
@@ -87,6 +90,28 @@ func TestDashboardAndAlertsFollowACluster(t *testing.T) {
 	loaded.hold(t, leader, "held")
 	loaded.load(t, leader)
 	p.awaitAlerts(t, held, idleHeld, abandoned, overtaken)
+}
+
+// The rule is the shipped one, with seconds in place of its minutes.
+func TestAlertOfAQueueThatIsBehindFiresAndClears(t *testing.T) {
+	t.Parallel()
+	rules := readRules(t)
+	r := rules[slices.IndexFunc(rules, func(r rule) bool { return r.Alert == "WarrenQueueBehind" })]
+	file := filepath.Join(t.TempDir(), "alerts.yml")
+	quick := fmt.Sprintf("groups: [{name: quick, rules: [{alert: %s, for: 2s, expr: %q}]}]",
+		r.Alert, strings.Replace(r.Expr, "> 600", "> 5", 1))
+	check(t, os.WriteFile(file, []byte(quick), 0o600))
+	c := startCluster(t, "slow", 3)
+	c.fill(t, "dead", 1)
+	c.fill(t, "jobs", 2*prefetch)
+	c.hold(t, 0, "jobs")
+	p := startPrometheus(t, file, c)
+	const behind = "WarrenQueueBehind slow jobs"
+	eventually(t, func() error { _, err := p.query(`ALERTS{alertstate="firing"}`); return err })
+	p.awaitAlerts(t, behind)
+
+	check(t, c.api.Do(t.Context(), http.MethodDelete, adminapi.Path("queues", "/", "jobs", "contents"), nil, nil))
+	p.awaitAlerts(t)
 }
 
 // checkMetrics checks the nodes' output with promtool, and that it has every metric of the rules.

@@ -47,8 +47,8 @@ type prometheus string
 
 // startPrometheus runs the example configuration with shorter intervals and the clusters as targets.
 // The last cluster gets an archiver and a standby.
-func startPrometheus(t *testing.T, clusters ...*cluster) prometheus {
-	rules, err := filepath.Abs(directory + "alerts.yml")
+func startPrometheus(t *testing.T, rulesFile string, clusters ...*cluster) prometheus {
+	rules, err := filepath.Abs(rulesFile)
 	check(t, err)
 	example := string(read(t, directory+"prometheus.yml"))
 	head, _, found := strings.Cut(example, "- targets:")

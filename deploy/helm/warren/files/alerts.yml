@@ -246,6 +246,24 @@ groups:
           description: The queues have grown for 30 minutes, now by {{ $value | humanize }} messages per second.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-backlog-grows
 
+      # Lower the threshold for queues that must be quick. To exempt a queue for batches, add a matcher
+      # such as queue!="reports" to the first metric.
+      - alert: WarrenQueueBehind
+        # Fires when a ready message has waited over 10 minutes in a queue that is consumed and not paused.
+        expr: |-
+          max by (warren_cluster, vhost, queue) (warren_per_queue_oldest_ready_age_seconds) > 600
+          and (
+            max by (warren_cluster, vhost, queue) (warren_per_queue_consumers) > 0
+            or sum by (warren_cluster, vhost, queue) (rate(warren_per_queue_acked_total[5m])) > 0
+          )
+          unless max by (warren_cluster, vhost, queue) (warren_per_queue_paused) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Queue {{ $labels.queue }} in Warren cluster {{ $labels.warren_cluster }} is behind
+          description: 'Its oldest ready message has waited {{ $value | humanizeDuration }} in virtual host {{ $labels.vhost }}.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#a-queue-is-behind
+
       # The queues of offline MQTT clients are exempt. To exempt others, add a matcher such as
       # queue!~".*[.]dlq" to the first metric.
       - alert: WarrenQueueWithoutConsumer
