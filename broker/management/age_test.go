@@ -1,11 +1,16 @@
 package management_test
 
 import (
+	"fmt"
 	"net/http"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -117,5 +122,45 @@ func TestAgeLeavesOutIntendedDelaysAndUnacknowledgedMessages(t *testing.T) {
 		age("ttl", "=0")
 		age("polled", "~50")
 		o.get("queues/%2F/stream").expect("!oldest_ready_age_seconds")
+	})
+}
+
+func TestListingAgesReadsNoMessageFile(t *testing.T) {
+	const queues, snapshotBytes = 20, 64 << 10
+	var reads atomic.Int64
+	inWorld(t, func(t *testing.T, w *world) {
+		o := observed{w, w.root}
+		ch := o.amqp("/").Channel(1)
+		for i := range queues {
+			o.backlog(ch, fmt.Sprint(i), 0, nil)
+			ch.PutWith("", fmt.Sprint(i), "body", amqp091.Properties{DeliveryMode: amqp091.Persistent})
+		}
+		ch.Put("", "0", strings.Repeat("x", snapshotBytes))
+		advance(15 * time.Second)
+		for _, n := range o.Nodes { // afterwards, the messages are only in files
+			n.Stop()
+		}
+		for _, n := range o.Nodes {
+			n.Restart()
+		}
+		o.api = o.Client("192.0.2.4", o.Leader()).As("root")
+		advance(10 * time.Second)
+		reads.Store(0)
+		o.get("queues?sort=oldest_ready_age_seconds&columns=oldest_ready_age_seconds,drain,messages_paged_out").
+			expect("19.oldest_ready_age_seconds>5 19.messages_paged_out=1")
+		if n := reads.Load(); n > 0 {
+			t.Errorf("listing the ages read %d times", n)
+		}
+		if o.get("queues?columns=head_message_timestamp"); reads.Load() < queues {
+			t.Errorf("counted %d reads for the timestamps of %d queues", reads.Load(), queues)
+		}
+	}, func(c *server.Config) {
+		c.AMQPAddr, c.Cluster.SnapshotBytes = c.Cluster.NodeID+":5672", snapshotBytes
+		c.Cluster.Files = vfs.Hook(c.Cluster.Files, func(op vfs.Op, _ string, size int, call func(int) error) error {
+			if op == vfs.OpRead {
+				reads.Add(1)
+			}
+			return call(size)
+		})
 	})
 }

@@ -47,6 +47,7 @@ var (
 // figureWriter adds figures to the objects of one response, as its query asks for them.
 type figureWriter struct {
 	disabled, queueTotals bool // disable_stats and enable_queue_totals
+	headFields            bool // the query needs a field for which a queue's oldest message is read
 
 	// The requested histories. A zero Span means none.
 	lengths, messageRates, dataRates, churnRates traffic.Span
@@ -61,6 +62,7 @@ func (c *call) figures() (*figureWriter, error) {
 	}
 	q := c.r.URL.Query()
 	w := &figureWriter{disabled: queryFlag(q, "disable_stats"), queueTotals: queryFlag(q, "enable_queue_totals")}
+	w.headFields = needsField(q, "head_message_timestamp") || needsField(q, "holds_dead_letters")
 	for _, p := range []struct {
 		prefix string
 		span   *traffic.Span

@@ -1,10 +1,19 @@
 package management
 
-import "strings"
+import (
+	"net/url"
+	"strings"
+)
 
 // one responds with a single object, reduced to the requested columns.
 func (c *call) one(o object) error {
 	return c.ok(columnsOf(o, c.r.URL.Query().Get("columns")))
+}
+
+// needsField reports whether a query may show, or sort by, the field with the given name.
+func needsField(query url.Values, name string) bool {
+	columns := query.Get("columns")
+	return columns == "" || strings.Contains(columns, name) || strings.Contains(query.Get("sort"), name)
 }
 
 // hasFields reports whether o has the top-level fields of the comma-separated names.

@@ -94,11 +94,13 @@ func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter,
 	if isStream(q) {
 		o["readers"] = object{c.nodeName(): q.Consumers} // the leader reads for all consumers
 	}
-	if timestamp, ok := c.inspection.HeadTimestamp(c.ctx, q, &s.Usage); ok {
-		o["head_message_timestamp"] = timestamp
-	}
-	if c.inspection.HoldsDeadLetters(c.ctx, q) {
-		o["holds_dead_letters"] = true
+	if w.headFields {
+		if timestamp, ok := c.inspection.HeadTimestamp(c.ctx, q, &s.Usage); ok {
+			o["head_message_timestamp"] = timestamp
+		}
+		if c.inspection.HoldsDeadLetters(c.ctx, q) {
+			o["holds_dead_letters"] = true
+		}
 	}
 	if q.Exclusive {
 		if owner, ok := c.inspection.OwnerClient(q.QueueInfo); ok {
