@@ -49,7 +49,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	l.links.resumption, l.links.outgoing = &b.resumption, b.outgoing
 	l.links.serving, l.links.members = make(chan struct{}), map[string]*member{}
 	l.clients.byDigest, l.clients.byOwner = map[clientsession.Digest]*Session{}, map[fsm.Session]*Session{}
-	l.tracing = b.newTracing(number, l.verify)
+	l.tracing = b.newTracing(number, l.verify, l.existingDispatcher)
 	l.proposer = b.newProposer(l, batch)
 	l.system = l.proposer.NewSystemQueue()
 	l.dispatchEnv = b.newDispatchEnv(l)
@@ -75,9 +75,16 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 	return l
 }
 
-func (b *Broker) newTracing(term uint64, verify func(context.Context) error) *follow.Hub {
+func (b *Broker) newTracing(term uint64, verify func(context.Context) error,
+	dispatcher func(queue uint64) *dispatch.Dispatcher) *follow.Hub {
 	env := follow.Env{Term: term, SetWatch: b.machine.SetWatch, Verify: verify,
 		SpanRate: b.config.SpanRate, Dropped: &b.stats.traceDropped}
+	env.Consumers = func(queue uint64) (n int) {
+		if d := dispatcher(queue); d != nil {
+			_, n = d.Counts()
+		}
+		return n
+	}
 	if export := b.config.ExportSpan; export != nil {
 		env.ExportSpan = func(s follow.Span) { export(Span(s)) }
 	}

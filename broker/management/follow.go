@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/follow"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 const (
@@ -28,7 +29,8 @@ const (
 var (
 	followMessages = requirement{role: auth.Monitoring, onPath: (*call).permitContents, timeout: transferTimeout,
 		text: "tag monitoring and vhost access; each step needs read on its queue or exchange"}
-	followOptions = options{texts: []string{"exchange", "queue", "key", "header", "message_id", "trace_id", "body", "duration"}}
+	followOptions = options{texts: []string{"exchange", "queue", "key", "header", "message_id", "correlation_id",
+		"trace_id", "body", "duration"}}
 )
 
 // follow streams the steps of the matching messages until the client disconnects.
@@ -118,8 +120,11 @@ func parseFollowQuery(query url.Values) (q broker.FollowQuery, err error) {
 			return q, badRequest("header must be NAME=VALUE or NAME, but has no name")
 		}
 	}
-	if !browse.MatchesAll(&filter) {
-		q.Matches = func(m *fsm.Message) bool { return browse.Matches(&filter, m) }
+	if want := query.Get("correlation_id"); want != "" || !browse.MatchesAll(&filter) {
+		q.Matches = func(m *fsm.Message) bool { // a trace does not apply this to private messages
+			id, _ := amqp091.PropertyBytes(m.Properties).Value(amqp091.PropertyCorrelationID)
+			return (want == "" || want == string(id)) && browse.Matches(&filter, m)
+		}
 	}
 	q.Describe = func(m *fsm.Message, size int) []byte { return contentJSON(m, size, q.Body) }
 	return q, browse.Check(&filter)

@@ -46,3 +46,24 @@ func TestTraceShowsPrivateContentsOnlyToAdministrators(t *testing.T) {
 		}
 	})
 }
+
+func TestTraceKeepsPrivateCorrelationIDs(t *testing.T) {
+	inTracedWorld(t, func(w tracedWorld) {
+		w.root.PutUser("monitor", "monitoring")
+		w.root.Permit("%2F", "monitor", "", "", ".*")
+		w.ch.Declare(&amqp091.QueueDeclare{Queue: "own", Exclusive: true})
+		monitor, guess := w.follow("monitor", ""), w.follow("monitor", "correlation_id=pin")
+		root := w.follow(webtest.Root, "correlation_id=pin")
+		w.ch.PutWith("", "own", "", amqp091.Properties{CorrelationID: "pin"})
+		w.ch.Drain("own")
+		steps := []string{"published", "stored own", "delivered own", "acknowledged own"}
+		for trace, want := range map[*liveTrace]string{monitor: "", root: "pin"} {
+			for _, r := range trace.expect(steps...) {
+				if r.CorrelationID != want {
+					w.t.Errorf("%s has the correlation ID %q, want %q", r.Event, r.CorrelationID, want)
+				}
+			}
+		}
+		guess.expect()
+	})
+}

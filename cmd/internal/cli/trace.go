@@ -21,6 +21,8 @@ import (
 const (
 	maxTraceLine = 64 << 20               // bytes
 	tracePause   = 250 * time.Millisecond // before each reconnection
+
+	celeryEvents, celeryHeartbeat = "celeryev", "worker.heartbeat" // an exchange and a routing key
 )
 
 var errTraceLost = errors.New("the connection was lost")
@@ -30,15 +32,17 @@ type traceCommand struct {
 	Exchange *string `placeholder:"NAME" help:"Select messages that pass this exchange; amq.default is the default exchange."`
 	Queue    string  `nonempty:"" placeholder:"NAME" help:"Select messages that pass through this queue."`
 	filter
-	MessageID string        `name:"message-id" nonempty:"" placeholder:"ID" help:"Select messages with this message_id property."`
-	TraceID   string        `name:"trace-id" nonempty:"" placeholder:"HEX" help:"Select messages whose traceparent header has this trace ID."`
-	Body      uint32        `type:"size" placeholder:"BYTES" help:"Show each message's headers and this many bytes of its body, up to 4KiB."`
-	Count     uint64        `placeholder:"N" help:"Stop after this many steps (default: no limit)."`
-	Duration  time.Duration `default:"10m" help:"Stop after this time; 0 means no limit."`
-	JSON      bool          `name:"json" help:"Print each step or gap as one line of JSON."`
+	MessageID     string        `name:"message-id" nonempty:"" placeholder:"ID" help:"Select messages with this message_id property."`
+	CorrelationID string        `name:"correlation-id" nonempty:"" placeholder:"ID" help:"Select messages with this correlation_id property, such as a request and its reply."`
+	TraceID       string        `name:"trace-id" nonempty:"" placeholder:"HEX" help:"Select messages whose traceparent header has this trace ID."`
+	Body          uint32        `type:"size" placeholder:"BYTES" help:"Show each message's headers and this many bytes of its body, up to 4KiB."`
+	Count         uint64        `placeholder:"N" help:"Stop after this many steps (default: no limit)."`
+	Duration      time.Duration `default:"10m" help:"Stop after this time; 0 means no limit."`
+	JSON          bool          `name:"json" help:"Print each step or gap as one line of JSON."`
 }
 
-// Run prints steps until a limit is reached or the command is interrupted.
+// Run prints steps until a limit is reached or the command is interrupted, and then the messages that
+// still wait.
 func (c *traceCommand) Run(ctx context.Context, std Streams) error {
 	if c.Duration < 0 {
 		return usageErrorf("--duration %v: must not be negative", c.Duration)
@@ -49,7 +53,9 @@ func (c *traceCommand) Run(ctx context.Context, std Streams) error {
 	c.tag = "monitoring"
 	api, err := c.admin(ctx)
 	if err == nil {
-		err = (&traceRun{traceCommand: c, std: std}).follow(ctx, api)
+		run := &traceRun{traceCommand: c, std: std}
+		err = run.follow(ctx, api)
+		run.waiting.print(std.Err)
 	}
 	if ctx.Err() != nil {
 		return nil
@@ -66,7 +72,7 @@ func (c *traceCommand) query(remaining time.Duration) url.Values {
 		query.Set("exchange", cmp.Or(*c.Exchange, "amq.default"))
 	}
 	for name, value := range map[string]string{"queue": c.Queue, "key": c.filter.filter().Key,
-		"message_id": c.MessageID, "trace_id": c.TraceID} {
+		"message_id": c.MessageID, "correlation_id": c.CorrelationID, "trace_id": c.TraceID} {
 		if value != "" {
 			query.Set(name, value)
 		}
@@ -74,17 +80,26 @@ func (c *traceCommand) query(remaining time.Duration) url.Values {
 	return query
 }
 
+// omits reports whether a record is a step of a Celery worker's heartbeat in the text of a whole
+// vhost's trace. Each worker sends one every 2 s, and each other worker receives it.
+func (c *traceCommand) omits(r *traceRecord) bool {
+	return r.Exchange == celeryEvents && r.RoutingKey == celeryHeartbeat && r.Event != "gap" && !c.JSON &&
+		c.Exchange == nil && c.Key == nil && len(c.Header) == 0 && c.Queue+c.MessageID+c.CorrelationID+c.TraceID == ""
+}
+
 // traceRun is the state of a trace across its connections.
 type traceRun struct {
 	*traceCommand
 	std      Streams
 	steps    uint64
+	waiting  waitingMessages
 	last     time.Time // of the last line
 	deadline time.Time // zero until the first response, and without --duration
 	stopped  bool      // the leader has sent all steps up to the deadline
 	started  bool      // the first connection became active
 	afterGap bool      // the last line was a gap for all messages
 	outage   error     // why the trace is disconnected, or nil
+	omitting bool      // the user has been told that Celery's heartbeats are omitted
 }
 
 // follow prints the trace, and reconnects whenever it is lost. The leader ends it after --duration,
@@ -166,7 +181,15 @@ func (r *traceRun) print(line []byte) (err error) {
 	if err := json.Unmarshal(line, &record); err != nil || record.Event == "" {
 		return fmt.Errorf("the response is not a trace: %.80q", bytes.TrimSpace(line))
 	}
-	r.last, r.afterGap = record.Time, record.Event == "gap" && record.Message+record.Queue+record.Exchange == ""
+	r.last, r.afterGap = record.Time, record.interruptsAll()
+	if r.omits(&record) {
+		if !r.omitting {
+			_ = printLine(r.std.Err, "warren: omitting Celery's heartbeats; --exchange %s shows them", celeryEvents)
+		}
+		r.omitting = true
+		return nil
+	}
+	r.waiting.add(record)
 	switch record.Event {
 	case "heartbeat":
 		return nil

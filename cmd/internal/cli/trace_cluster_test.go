@@ -72,6 +72,17 @@ func TestTraceExplainsMissingMessages(t *testing.T) {
 	}
 }
 
+func TestInterruptedTraceListsWaitingMessages(t *testing.T) {
+	nodeWithQueue(t)
+	trace := startTrace(t, "--correlation-id task-7")
+	runLines(t, "publish '' q --body x --property correlation-id=other", "publish '' q --body x --property correlation-id=task-7")
+	const step = `stored +q  \(no consumer\) .* correlation task-7$`
+	trace.await(step)
+	must(t, trace.cmd.Process.Signal(os.Interrupt))
+	trace.await("still wait or are unacknowledged: 1$")
+	trace.await(step)
+}
+
 func TestTraceResumesAfterTheLeaderDies(t *testing.T) {
 	r := startLocal(t, t.TempDir(), false)
 	t.Setenv("WARREN_SERVERS", r.native)

@@ -15,10 +15,12 @@ type traceRecord struct {
 	Event, Message          string
 	Exchange, Queue, Reason string
 	MessageID               string   `json:"message_id"`
+	CorrelationID           string   `json:"correlation_id"`
 	RoutingKey              string   `json:"routing_key"`
 	DeliveryCount           uint64   `json:"delivery_count"`
 	ElapsedMS               *float64 `json:"elapsed_ms"`
 	Count                   uint64
+	Untracked               bool
 	To                      []string
 	Client                  *struct{ Name, User, Peer string }
 	Content                 *traceContent
@@ -32,6 +34,11 @@ type traceContent struct {
 }
 
 func (r *traceRecord) clock() string { return r.Time.Local().Format("15:04:05.000") }
+
+// interruptsAll reports whether the record is a gap in which any message may have had steps.
+func (r *traceRecord) interruptsAll() bool {
+	return r.Event == "gap" && r.Message+r.Queue+r.Exchange == ""
+}
 
 // text returns the record as one line, which the caller must escape.
 func (r *traceRecord) text(withContent bool) string {
@@ -61,6 +68,7 @@ func (r *traceRecord) text(withContent bool) string {
 	add(r.Count == 1, "[1 message]")
 	add(r.Count > 1, fmt.Sprintf("[%d messages]", r.Count))
 	add(r.Message != "" && place != "", "["+strings.TrimSuffix(r.Message+" "+r.MessageID, " ")+"]")
+	add(r.CorrelationID != "", "correlation "+r.CorrelationID)
 	if withContent && r.Content != nil {
 		parts = append(parts, r.Content.parts()...)
 	}

@@ -60,6 +60,7 @@ func scriptedTrace(t *testing.T, responses ...string) string {
 func TestTraceFailures(t *testing.T) {
 	runSteps(t,
 		step{scriptedTrace(t, "404 Not Found"), 1, "", "upgrade every node"},
+		step{scriptedTrace(t, `400 unknown query parameter \"correlation_id\"`) + " --correlation-id 7", 1, "", "upgrade every node"},
 		step{scriptedTrace(t, "429 too many"), 1, "", "too many"},
 		step{scriptedTrace(t, "<html>\n"), 1, "", "not a trace"},
 		step{scriptedTrace(t, traceStart+`{"event":"sto`, "404 no queue q"), 1, "connection was lost", "no queue q"},

@@ -32,6 +32,7 @@ type Env struct {
 	Term       uint64
 	SetWatch   func(*fsm.Watch)
 	Verify     func(context.Context) error // confirms the leadership
+	Consumers  func(queue uint64) int      // called without the locks that reports take
 	ExportSpan func(Span)                  // nil for no spans
 	SpanRate   int                         // messages per second; 0 for the default
 	Dropped    *atomic.Uint64              // counts the steps and messages that a limit omits

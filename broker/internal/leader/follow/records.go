@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // Record is a line of a trace. docs/reference/management-api.md describes its fields.
@@ -21,6 +22,7 @@ type Record struct {
 	ID            string           `json:"id,omitempty"`
 	Count         uint64           `json:"count,omitempty"`
 	MessageID     string           `json:"message_id,omitempty"`
+	CorrelationID string           `json:"correlation_id,omitempty"`
 	TraceID       string           `json:"trace_id,omitempty"`
 	Exchange      string           `json:"exchange,omitempty"`
 	RoutingKey    string           `json:"routing_key,omitempty"`
@@ -67,6 +69,17 @@ func (b *recordBuilder) selects(m *fsm.Message, passed []string) bool {
 	return (b.mayReadContent || b.query.Matches == nil) && b.query.selects(m, passed)
 }
 
+// newMessage adds the correlation ID, which is as private as the other properties.
+func (b *recordBuilder) newMessage(s *step) *message {
+	m := newMessage(s)
+	if b.mayReadContent {
+		id, _ := amqp091.PropertyBytes(s.Message.Properties).Value(amqp091.PropertyCorrelationID)
+		m.correlation = string(id)
+	}
+	return m
+}
+
+// gap reports that any followed message may lack steps. Other gaps name a message or a place.
 func (b *recordBuilder) gap(at time.Time, reason string) {
 	b.emit(&Record{Time: at, Event: "gap", Reason: reason})
 }
@@ -77,7 +90,7 @@ func (b *recordBuilder) show(s *step, place fsm.MessagePlace, e *entry, r Record
 		return
 	}
 	r.Time, r.Message, r.MessageID, r.Reason = s.time, b.format(e.label), e.id, withoutCode(r.Reason)
-	r.Exchange, r.RoutingKey, r.Queue = auth.ExchangeName(e.exchange), e.key, queueOf(place)
+	r.Exchange, r.RoutingKey, r.Queue, r.CorrelationID = auth.ExchangeName(e.exchange), e.key, queueOf(place), e.correlation
 	if e.copyID[0] != 0 {
 		r.ID = b.format(e.copyID)
 	}
@@ -116,7 +129,8 @@ func (b *recordBuilder) routed(s *step) {
 	// This gap does not depend on the filter, or it would reveal the headers of unreadable messages.
 	if s.Omitted > 0 && whole && !b.reportedFanOut && !b.viewer.mayRead(s.Place, newMessage(s)) {
 		b.reportedFanOut = true
-		b.gap(s.time, "some messages reach more queues than a trace follows; trace one queue to see all of its messages")
+		b.emit(&Record{Time: s.time, Event: "gap", Message: b.format(s.label),
+			Reason: "some messages reach more queues than a trace follows; trace one queue to see all of its messages"})
 	}
 	if !whole {
 		i := slices.IndexFunc(outcomes, func(o fsm.MessageOutcome) bool { return b.query.includes(o.Place) })
@@ -128,7 +142,7 @@ func (b *recordBuilder) routed(s *step) {
 	if source == nil && !b.selects(s.Message, s.Exchanges) && !b.selects(s.Original, nil) {
 		return
 	}
-	m := newMessage(s)
+	m := b.newMessage(s)
 	head, r := &entry{message: m}, Record{Event: s.Event, Client: s.client, Reason: s.Reason}
 	if source != nil {
 		m.label, m.shown, head.copyID, head.since = source.label, source.shown, source.copyID, source.since
@@ -141,7 +155,7 @@ func (b *recordBuilder) routed(s *step) {
 	b.show(s, s.Place, head, r)
 	for _, o := range outcomes {
 		e := &entry{message: m, copyID: o.ID}
-		b.show(s, o.Place, e, Record{Event: o.Event, Reason: o.Reason})
+		b.show(s, o.Place, e, b.arrival(o))
 		e.since = s.time
 		b.table.put(s.Vhost.Number, o.Place, o.Sequence, e)
 		if o.Place.Stream && o.Sequence != 0 && !(b.query.includes(o.Place) && b.query.selects(s.Message, nil)) &&
@@ -155,6 +169,18 @@ func (b *recordBuilder) routed(s *step) {
 		b.show(s, s.Place, &entry{message: m}, Record{Event: "gap",
 			Reason: fmt.Sprintf("the trace follows only %d of the message's %d copies", len(outcomes), len(outcomes)+s.Omitted)})
 	}
+}
+
+// arrival begins the record of an outcome. The consumers are counted now, shortly after the step.
+func (b *recordBuilder) arrival(o fsm.MessageOutcome) Record {
+	r := Record{Event: o.Event, Reason: o.Reason}
+	if o.Event == fsm.MessageStored {
+		r.Untracked = !isTracked(o.Place, o.Sequence)
+		if r.Reason == "" && b.env.Consumers(o.Place.Queue) == 0 {
+			r.Reason = "no consumer"
+		}
+	}
+	return r
 }
 
 // discarded handles a message that has reached no queue, and whose properties are unknown.
@@ -194,7 +220,7 @@ func (b *recordBuilder) delivered(s *step) {
 		if !b.query.includes(s.Place) || !b.selects(m, nil) {
 			return
 		}
-		e = &entry{message: newMessage(s), copyID: m.ID}
+		e = &entry{message: b.newMessage(s), copyID: m.ID}
 		b.table.put(s.Vhost.Number, s.Place, m.Sequence, e)
 	}
 	b.show(s, s.Place, e, Record{Event: delivered, Client: s.client, Consumer: s.consumer, DeliveryCount: m.DeliveryCount,

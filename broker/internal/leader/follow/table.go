@@ -20,6 +20,7 @@ const (
 // message is what an output remembers of a message since it was last routed.
 type message struct {
 	exchange, key, id, expiration string
+	correlation                   string       // set only by a trace whose user may read the properties
 	context                       traceContext // for spans, the parent is the route's span if there is one
 	label                         [2]uint64
 	shown                         bool // the trace has shown its content
@@ -34,7 +35,7 @@ func newMessage(s *step) *message {
 }
 
 func (m *message) weight() int {
-	return 1 + (len(m.exchange)+len(m.key)+len(m.id)+len(m.expiration))/weightBytes
+	return 1 + (len(m.exchange)+len(m.key)+len(m.id)+len(m.correlation)+len(m.expiration))/weightBytes
 }
 
 // entry is a followed copy of a message.

@@ -127,6 +127,51 @@ func TestTraceExplainsLostMessages(t *testing.T) {
 	b.awaitCount("article", 1)
 }
 
+func TestTraceSelectsATaskAndEndsWithWhatWaits(t *testing.T) {
+	c := startCluster(t, 1)
+	for _, queue := range []string{"tasks", "replies"} {
+		c.declareTraced(queue, "")
+	}
+	c.declareTraced("log", `"x-queue-type":"stream"`)
+	channel, id := c.channel("shop"), markup+strings.Repeat("7", 150)
+	b := c.open(0)
+	b.visit("#/exchanges/%2F/amq.topic/trace")
+	b.fill("Correlation ID", id)
+	b.click("Start trace")
+	b.see("No message has matched yet", "--correlation-id '")
+	must(t, channel.Publish("amq.topic", "replies", false, false, amqp.Publishing{CorrelationId: "other"}))
+	for _, key := range []string{"tasks", "log", "replies"} {
+		must(t, channel.Publish("amq.topic", key, false, false, amqp.Publishing{CorrelationId: id}))
+	}
+	b.see("Stored replies: no consumer", "· Correlation ID "+id)
+	_, _, err := channel.Get("tasks", true)
+	must(t, err)
+	b.see("Acknowledged tasks")
+	b.awaitCount("article", 3)
+	b.click("Stop trace")
+	b.see("Still waiting or unacknowledged: 1 on this page")
+	b.until(`() => document.querySelector('.trace .notice.info').textContent.includes('replies: no consumer')`)
+	b.checkLayouts("trace-waiting")
+}
+
+func TestGapForOlderMessagesLeavesTracedOnesAlone(t *testing.T) {
+	c := startCluster(t, 1)
+	c.declareTraced("busy", "")
+	c.declareTraced("orders", "")
+	c.api("POST", "exchanges/%2F/amq.topic/publish", `{"routing_key":"busy","properties":{},"payload":"","payload_encoding":"string"}`)
+	b := c.open(0)
+	b.startTrace("#/exchanges/%2F/amq.topic/trace")
+	must(t, c.channel("shop").Publish("amq.topic", "orders", false, false, amqp.Publishing{}))
+	b.see("Stored orders")
+	c.api("DELETE", "queues/%2F/busy/contents", "")
+	b.see("earlier messages in 'busy'")
+	b.click("Stop trace")
+	b.see("Stopped.")
+	if text := b.eval(`() => document.querySelector('article').textContent`); strings.Contains(text, "after a gap") {
+		t.Errorf("a fully observed message is shown as %q", text)
+	}
+}
+
 func TestTraceShowsAGapAndReconnects(t *testing.T) {
 	c := startCluster(t, 3)
 	c.declareTraced("orders", "")

@@ -19,6 +19,14 @@ const FAILURES = ['unroutable', 'refused', 'rejected', 'expired', 'dropped', 'de
 /** @param {Step} step */
 export const isFailure = (step) => FAILURES.includes(step.event);
 
+/**
+ * Reports whether any message may have had steps during a gap. A gap that names a queue or an
+ * exchange, but no message, is about messages that the trace does not follow.
+ * @param {Step} step
+ */
+export const interruptsAll = ({ event, message, queue, exchange }) =>
+  event === 'gap' && !message && !queue && !exchange;
+
 export class Recording {
   /** @type {Map<string, Traced>} */
   messages = new Map();
@@ -52,8 +60,17 @@ export class Recording {
   /** @param {Step} gap */
   #interrupt(gap) {
     for (const [label, message] of this.messages) {
-      if (gap.message ? gap.message === label : expectsSteps(message)) this.#append(message, gap);
+      const affected = interruptsAll(gap) ? expectsSteps(message) : gap.message === label;
+      if (affected) this.#append(message, gap);
     }
+  }
+
+  /** Returns the last step of each copy that is known to be queued, delayed or unacknowledged. */
+  waiting() {
+    return [...this.messages.values()]
+      .flatMap(({ steps }) => lanesOf(steps).flatMap(({ marks }) => marks.slice(-1)))
+      .filter(({ step, phase }) => phase && phase !== 'unknown' && !step.untracked)
+      .map(({ step }) => step);
   }
 
   /**
@@ -119,9 +136,9 @@ function expectsSteps({ steps }) {
  * @param {Step} step
  * @returns {Phase | undefined}
  */
-function phaseAfter({ event, queue, to }) {
+function phaseAfter({ event, queue, to, untracked }) {
   if (event === 'delayed') return 'delay';
-  if (event === 'delivered') return 'delivery';
+  if (event === 'delivered') return untracked ? undefined : 'delivery';
   const waits =
     event === 'stored' || event === 'requeued' || (event === 'released' && queue && !to);
   return waits ? 'waiting' : undefined;
@@ -148,7 +165,7 @@ export function lanesOf(steps) {
     lanes.set(`${isQueue} ${name}`, lane);
     const last = lane.marks.at(-1);
     if (last) last.until = step;
-    lane.marks.push({ step, phase: step.untracked ? undefined : phaseAfter(step) });
+    lane.marks.push({ step, phase: phaseAfter(step) });
   }
   return [...lanes.values()];
 }

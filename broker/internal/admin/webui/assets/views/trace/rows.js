@@ -15,6 +15,8 @@ import { visible } from '../messages/visible.js';
 import { MAX_FAILED, MAX_MESSAGES, isFailure, lanesOf } from './recording.js';
 import { clock, legend, timeline } from './timeline.js';
 
+const MAX_WAITING_LISTED = 20;
+
 /** @param {Child} content */
 const muted = (content) => h('span', { class: 'muted' }, content);
 
@@ -37,6 +39,13 @@ const summary = (step) => [
   ' ',
   place(step),
   step.reason && [': ', visible(step.reason)],
+];
+
+/** @type {(step: Step) => Child} */
+const identifiers = ({ message, message_id, correlation_id }) => [
+  ` · ${message}`,
+  message_id && [' · ID ', visible(message_id)],
+  correlation_id && [' · Correlation ID ', visible(correlation_id)],
 ];
 
 /** @param {Step} step */
@@ -80,11 +89,7 @@ export function messageRow(message, open, ontoggle) {
       'header',
       {},
       h('h2', {}, first.routing_key ? visible(first.routing_key) : muted('Empty routing key')),
-      muted([
-        clock(first),
-        ` · ${first.message}`,
-        first.message_id && [' · ID ', visible(first.message_id)],
-      ]),
+      muted([clock(first), identifiers(steps.findLast((step) => step.correlation_id) ?? first)]),
       h(
         'div',
         { class: 'actions' },
@@ -149,20 +154,35 @@ function bodyOf({ payload, payload_encoding = 'string', payload_bytes: size }) {
   ];
 }
 
+/** @type {(tone: string, title: string, lines: Child[]) => Child} */
+const box = (tone, title, lines) =>
+  lines.length > 0 &&
+  h(
+    'div',
+    { class: `notice ${tone}` },
+    h('strong', {}, title),
+    lines.map((line) => h('div', {}, line)),
+  );
+
+/**
+ * Lists the page's messages that had not left their queues when the trace ended.
+ * @param {Recording} recording
+ */
+export function stillWaiting(recording) {
+  const steps = recording.waiting();
+  const lines = steps
+    .slice(0, MAX_WAITING_LISTED)
+    .map((step) => [muted(clock(step)), ' ', summary(step), muted(identifiers(step))]);
+  const more = steps.length - lines.length;
+  const title = `Still waiting or unacknowledged: ${count(steps.length)} on this page`;
+  return box('info', title, more > 0 ? [...lines, `and ${count(more)} more`] : lines);
+}
+
 /**
  * Says what the rows do not show. The figures change too often for a live region.
  * @param {Recording} recording
  */
 export function remarks({ notes, discarded, messages }) {
-  /** @type {(tone: string, title: string, lines: Child[]) => Child} */
-  const box = (tone, title, lines) =>
-    lines.length > 0 &&
-    h(
-      'div',
-      { class: `notice ${tone}` },
-      h('strong', {}, title),
-      lines.map((line) => h('div', {}, line)),
-    );
   const gaps = [...notes.values()].filter((step) => step.event === 'gap');
   const older = [...notes.values()].filter((step) => step.event !== 'gap');
   const totals = [...discarded].map(([event, n]) => `${count(n)} ${event}`).join(', ');

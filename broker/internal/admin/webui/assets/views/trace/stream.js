@@ -5,6 +5,7 @@
 import { ApiError, request, retrying } from '../../lib/api.js';
 import { parseExact } from '../../lib/json.js';
 import { path } from '../../lib/url.js';
+import { interruptsAll } from './recording.js';
 
 /** The server sends a heartbeat after 5 s without a line. */
 const SILENCE_MS = 15_000;
@@ -40,7 +41,7 @@ export async function follow(vhost, query, signal, onStep, onFailure) {
     } finally {
       clearTimeout(timer);
       close();
-      if (last && (last.event !== 'gap' || last.message) && !signal.aborted) {
+      if (last && !interruptsAll(last) && !signal.aborted) {
         onStep({ time: last.time, event: 'gap', reason: 'the connection to the node was lost' });
       }
     }

@@ -16,7 +16,7 @@ import { filterField } from '../messages/filter.js';
 import { visible } from '../messages/visible.js';
 import { queueHeading } from '../queues/heading.js';
 import { Recording } from './recording.js';
-import { messageRow, remarks } from './rows.js';
+import { messageRow, remarks, stillWaiting } from './rows.js';
 import { follow } from './stream.js';
 
 const DURATION_MINUTES = 10;
@@ -63,6 +63,10 @@ function traceForm(page, source, output) {
     { withBody: false },
   );
   const messageId = textField('Message ID', { value: param('message_id'), placeholder: 'Any' });
+  const correlationId = textField('Correlation ID', {
+    value: param('correlation_id'),
+    placeholder: 'Any',
+  });
   const traceId = textField('Trace ID', {
     value: param('trace_id'),
     placeholder: 'Any, or 32 hex digits',
@@ -77,6 +81,7 @@ function traceForm(page, source, output) {
     key: match.value().key,
     header: match.value().headers,
     message_id: messageId.value(),
+    correlation_id: correlationId.value(),
     trace_id: traceId.value().trim(),
     body: body.value(),
   });
@@ -84,7 +89,14 @@ function traceForm(page, source, output) {
     'fieldset',
     { class: 'field trace-filter' },
     match.element,
-    h('div', { class: 'form-row' }, messageId.element, traceId.element, body.element),
+    h(
+      'div',
+      { class: 'form-row' },
+      messageId.element,
+      correlationId.element,
+      traceId.element,
+      body.element,
+    ),
   );
   const toggle = h('button', { type: 'submit', class: 'primary' }, 'Start trace');
   const command = h('code', { class: 'muted', title: 'The same trace on the command line' });
@@ -191,7 +203,7 @@ function run(vhost, query, trace) {
   const draw = () => {
     drawTimer = 0;
     if (!list.isConnected) return;
-    update(top, status(), remarks(recording));
+    update(top, status(), trace.signal.aborted && stillWaiting(recording), remarks(recording));
     const deadline = performance.now() + DRAW_BUDGET_MS;
     for (const message of recording.changed) {
       drawRow(message);

@@ -14,6 +14,7 @@ export interface Step {
   /** Instead of message: the number of messages from before the trace that the step concerns. */
   count?: number;
   message_id?: string;
+  correlation_id?: string;
   trace_id?: string;
   exchange?: string;
   routing_key?: string;
