@@ -16,6 +16,7 @@ type OTLP struct {
 	Endpoint string      `json:"-"` // an http:// or https:// URL; an empty path means /v1/traces
 	Headers  http.Header `json:"-"` // sent with each request
 	CAFile   string      // PEM certificates that verify the collector; "" uses the system's
+	Service  string      // the spans' service.name; "" means warren
 }
 
 // Validate returns an error if the endpoint or the CA file is unusable. It contacts no server.
@@ -51,7 +52,9 @@ func (s *Server) runBroker(ctx context.Context) {
 	if s.spans != nil {
 		exporting, stop := context.WithCancel(context.Background())
 		defer stop()
-		work.Go(func() { s.spans.Run(exporting, s.node.Self().NodeID, s.config.Cluster.Version) })
+		from := otlp.Source{Service: s.config.OTLP.Service, Node: s.node.Self().NodeID, Version: s.config.Cluster.Version,
+			Cluster: s.broker.ClusterName}
+		work.Go(func() { s.spans.Run(exporting, from) })
 	}
 	s.broker.Run(ctx)
 }

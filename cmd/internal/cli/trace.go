@@ -34,7 +34,7 @@ type traceCommand struct {
 	filter
 	MessageID     string        `name:"message-id" nonempty:"" placeholder:"ID" help:"Select messages with this message_id property."`
 	CorrelationID string        `name:"correlation-id" nonempty:"" placeholder:"ID" help:"Select messages with this correlation_id property, such as a request and its reply."`
-	TraceID       string        `name:"trace-id" nonempty:"" placeholder:"HEX" help:"Select messages whose traceparent header has this trace ID."`
+	TraceID       string        `name:"trace-id" nonempty:"" placeholder:"HEX" help:"Select messages whose traceparent or MT-Activity-Id header has this trace ID."`
 	Body          uint32        `type:"size" placeholder:"BYTES" help:"Show each message's headers and this many bytes of its body, up to 4KiB."`
 	Count         uint64        `placeholder:"N" help:"Stop after this many steps (default: no limit)."`
 	Duration      time.Duration `default:"10m" help:"Stop after this time; 0 means no limit."`

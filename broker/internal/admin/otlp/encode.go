@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -34,14 +35,22 @@ func clean(text string) string {
 	return strings.ToValidUTF8(strings.Clone(text[:min(len(text), maxTextBytes)]), "\uFFFD")
 }
 
+// Source identifies the node that exports spans.
+type Source struct {
+	Service       string // "" means warren
+	Node, Version string
+	Cluster       func() string // the name can change while the node runs
+}
+
 // encode returns the request for a batch of sanitized spans.
-func encode(batch []*broker.Span, node, version string) []byte {
+func encode(batch []*broker.Span, from Source) []byte {
 	scope := &trace.ScopeSpans{Scope: &common.InstrumentationScope{Name: "warren"}}
 	for _, s := range batch {
 		scope.Spans = append(scope.Spans, convert(s))
 	}
-	source := &resource.Resource{Attributes: []*common.KeyValue{attribute("service.name", "warren"),
-		attribute("service.version", clean(version)), attribute("service.instance.id", clean(node))}}
+	source := &resource.Resource{Attributes: []*common.KeyValue{
+		attribute("service.name", clean(cmp.Or(from.Service, "warren"))), attribute("service.version", clean(from.Version)),
+		attribute("service.instance.id", clean(from.Node)), attribute("warren.cluster", clean(from.Cluster()))}}
 	body, _ := proto.Marshal(&service.ExportTraceServiceRequest{ // fails only for invalid UTF-8
 		ResourceSpans: []*trace.ResourceSpans{{Resource: source, ScopeSpans: []*trace.ScopeSpans{scope}}}})
 	return body

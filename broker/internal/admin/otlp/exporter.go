@@ -63,7 +63,7 @@ func (e *Exporter) countDrops(n int, cause string) {
 }
 
 // Run sends spans until ctx ends, and then the remaining ones for at most flushTimeout.
-func (e *Exporter) Run(ctx context.Context, node, version string) {
+func (e *Exporter) Run(ctx context.Context, from Source) {
 	defer e.collector.transport.CloseIdleConnections()
 	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
 	var deadline sync.WaitGroup
@@ -87,7 +87,7 @@ func (e *Exporter) Run(ctx context.Context, node, version string) {
 			batch := e.buffer.take()
 			more = e.buffer.bytes > 0
 			e.mu.Unlock()
-			if len(batch) > 0 && !e.deliver(ctx, requests, encode(batch, node, version), len(batch)) {
+			if len(batch) > 0 && !e.deliver(ctx, requests, encode(batch, from), len(batch)) {
 				e.log.Warn("spans were not exported before shutdown")
 				return
 			}

@@ -53,7 +53,10 @@ func start(t *testing.T, f responder) (e *Exporter, stop func() string) {
 	e = New(c, slog.New(slog.NewTextHandler(&log, nil)))
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { e.Run(ctx, "n1", "1.0"); close(done) }()
+	go func() {
+		e.Run(ctx, Source{Node: "n1", Version: "1.0", Cluster: func() string { return "east" }})
+		close(done)
+	}()
 	stop = func() string { cancel(); <-done; return log.String() }
 	t.Cleanup(func() { stop() })
 	return e, stop

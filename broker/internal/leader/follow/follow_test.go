@@ -24,9 +24,12 @@ func FuzzTraceparent(f *testing.F) {
 	form := regexp.MustCompile(`(?s)^([[:xdigit:]]{2})-([[:xdigit:]]{32})-([[:xdigit:]]{16})-[[:xdigit:]]([[:xdigit:]])(-.*)?$`)
 	f.Fuzz(func(t *testing.T, text string) {
 		isSampled([]byte(text))
-		p := amqptest.Properties(t, amqp091.Properties{Headers: amqp091.Map{"other-traceparent": sampledParent[:54] + "0", "traceparent": text}})
-		if isSampled(p) != parseTraceparent([]byte(text)).sampled {
-			t.Errorf("isSampled is wrong for %q", text)
+		for _, headers := range []amqp091.Map{{"traceparent": text}, {"traceparent": []byte(text)},
+			{massTransitHeader: text}, {massTransitHeader: []byte(text)}} {
+			headers["other-traceparent"] = sampledParent[:54] + "0"
+			if isSampled(amqptest.Properties(t, amqp091.Properties{Headers: headers})) != parseTraceparent([]byte(text)).sampled {
+				t.Errorf("isSampled is wrong for %q", headers)
+			}
 		}
 		got, m := parseTraceparent([]byte(text)), form.FindStringSubmatch(strings.ToLower(strings.TrimSpace(text)))
 		valid := m != nil && m[1] != "ff" && (m[1] != "00" || m[5] == "") && strings.Trim(m[2], "0") != "" && strings.Trim(m[3], "0") != ""
@@ -35,6 +38,16 @@ func FuzzTraceparent(f *testing.F) {
 			t.Errorf("%q gives %+v", text, got)
 		}
 	})
+}
+
+func TestValidTraceparentPrecedesMassTransitHeader(t *testing.T) {
+	unsampled := "00-" + strings.Repeat("f", 32) + "-0123456789abcdef-00"
+	for traceparent, used := range map[string]string{unsampled: unsampled, "invalid": sampledParent} {
+		p := amqptest.Properties(t, amqp091.Properties{Headers: amqp091.Map{"traceparent": traceparent, "MT-Activity-Id": sampledParent}})
+		if got, want := contextOf(p), parseTraceparent([]byte(used)); got != want || isSampled(p) != want.sampled {
+			t.Errorf("with the traceparent %q: got %+v and sampled %v, want %+v", traceparent, got, isSampled(p), want)
+		}
+	}
 }
 
 func withParent(t *testing.T, text string) *fsm.Message {

@@ -14,10 +14,18 @@ type traceContext struct {
 	sampled bool
 }
 
-// isSampled runs twice for every message. It parses the headers only if they contain the name, and
-// that is not followed by the usual encoding of a context without the sampled flag.
+// massTransitHeader is where MassTransit puts what other clients put in traceparent.
+const massTransitHeader = "MT-Activity-Id"
+
+// isSampled runs twice for every message, so it parses the headers only if it has to.
 func isSampled(properties []byte) bool {
-	const name, start, length = "raceparent", "S\x00\x00\x00\x3700-", 5 + 0x37
+	return (maySample(properties, "raceparent") || maySample(properties, massTransitHeader)) && contextOf(properties).sampled
+}
+
+// maySample reports whether the properties contain a name that is not followed by the usual encoding
+// of a context without the sampled flag.
+func maySample(properties []byte, name string) bool {
+	const start, length = "S\x00\x00\x00\x3700-", 5 + 0x37
 	for rest := properties; ; rest = rest[length:] {
 		at := bytes.Index(rest, []byte(name))
 		if at < 0 {
@@ -25,21 +33,28 @@ func isSampled(properties []byte) bool {
 		}
 		rest = rest[at+len(name):]
 		if len(rest) < length || string(rest[:len(start)]) != start || rest[length-1] != '0' && rest[length-1] != '2' {
-			return contextOf(properties).sampled
+			return true
 		}
 	}
 }
 
-// contextOf returns the context in a message's traceparent header. It does not allocate.
-func contextOf(properties []byte) traceContext {
+// contextOf returns the context in a message's traceparent header or, if that has none, in
+// MassTransit's. The value is a string or a byte array. It does not allocate.
+func contextOf(properties []byte) (fallback traceContext) {
 	for name, value := range amqp091.PropertyBytes(properties).Headers().All() {
-		// Carriers that are modelled on HTTP's capitalise the name.
-		if string(name) == "traceparent" || string(name) == "Traceparent" {
-			text, _ := value.Text()
-			return parseTraceparent(text)
+		if value.Tag != 'S' && value.Tag != 'x' {
+			continue
+		}
+		switch string(name) {
+		case "traceparent", "Traceparent": // carriers that are modelled on HTTP's capitalise the name
+			if c := parseTraceparent(value.Raw); c != (traceContext{}) {
+				return c
+			}
+		case massTransitHeader:
+			fallback = parseTraceparent(value.Raw)
 		}
 	}
-	return traceContext{}
+	return fallback
 }
 
 // parseTraceparent parses VERSION-TRACE-PARENT-FLAGS. Versions after 00 may append further fields.

@@ -30,7 +30,8 @@ type Tracing struct {
 }
 
 func (t *Tracing) otlp() server.OTLP {
-	return server.OTLP{Endpoint: strings.TrimSpace(t.OTLPEndpoint), Headers: t.otlpHeaders, CAFile: t.OTLPCA}
+	return server.OTLP{Endpoint: strings.TrimSpace(t.OTLPEndpoint), Headers: t.otlpHeaders, CAFile: t.OTLPCA,
+		Service: strings.TrimSpace(os.Getenv("OTEL_SERVICE_NAME"))}
 }
 
 func (t *Tracing) checkTracing(c *check) {

@@ -82,3 +82,10 @@ func FuzzHeadersFile(f *testing.F) {
 		}
 	})
 }
+
+func TestServiceNameComesFromTheEnvironment(t *testing.T) {
+	t.Setenv("OTEL_SERVICE_NAME", "broker-east")
+	if got := new(Tracing).otlp().Service; got != "broker-east" {
+		t.Errorf("got the service %q, want broker-east", got)
+	}
+}
