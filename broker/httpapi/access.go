@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 )
 
 // Access decides which clients may use the endpoints. *broker.Broker implements it.
@@ -16,6 +18,11 @@ type Access interface {
 	StatusNeedsLogin() bool
 	PermitStatus(id *auth.Identity) error
 	RemoveAs(ctx context.Context, id *auth.Identity, client broker.Client, nodeID string, force bool) error
+}
+
+// userResolver is an Access that knows the users' tags.
+type userResolver interface {
+	Principal(*auth.Identity) (*auth.Principal, error)
 }
 
 // requirement checks what a route requires of its client, and returns the login if it needs one.
@@ -29,13 +36,35 @@ func (a *api) statusLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
 	if a.Access == nil || !a.Access.StatusNeedsLogin() {
 		return nil, nil
 	}
+	return a.localLogin(r, a.Access.PermitStatus)
+}
+
+// profileLogin requires the administrator tag, whatever the node's settings. It needs no leader either.
+func (a *api) profileLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
+	if _, ok := a.Access.(userResolver); !ok {
+		return nil, &httpauth.Failure{Status: http.StatusServiceUnavailable, Code: "unavailable",
+			Reason: "profiles need an administrator, and this server has no users"}
+	}
+	return a.localLogin(r, a.permitProfiles)
+}
+
+func (a *api) permitProfiles(id *auth.Identity) error {
+	user, err := a.Access.(userResolver).Principal(id)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(permit.Require(user, auth.Administrator), a.Access.PermitStatus(id))
+}
+
+// localLogin logs the client in, and checks its user on this node's state.
+func (a *api) localLogin(r *http.Request, check func(*auth.Identity) error) (*auth.Identity, *httpauth.Failure) {
 	id, failure := httpauth.Login(a.Access, r)
 	if failure != nil {
 		return nil, failure
 	}
-	err := a.Access.PermitStatus(id)
+	err := check(id)
 	if err != nil && a.barrier(r.Context()) == nil { // a follower may not have applied a new tag yet
-		err = a.Access.PermitStatus(id)
+		err = check(id)
 	}
 	if err != nil {
 		return nil, refused(err)
@@ -48,9 +77,7 @@ func (a *api) monitors(r *http.Request) bool {
 	if a.Access == nil || a.Access.StatusNeedsLogin() {
 		return true
 	}
-	users, ok := a.Access.(interface {
-		Principal(*auth.Identity) (*auth.Principal, error)
-	})
+	users, ok := a.Access.(userResolver)
 	id, failure := httpauth.Login(a.Access, r)
 	if !ok || failure != nil {
 		return false

@@ -29,6 +29,7 @@ type class uint8
 const (
 	open   class = iota
 	status       // needs the monitoring tag if the status needs a login
+	admin        // needs an administrator
 	change       // needs an administrator or anonymous access
 )
 
@@ -49,6 +50,7 @@ var entries = map[string]struct {
 	"GET /metrics":                      {"/metrics", status},
 	"GET /metrics/per-object":           {"/metrics/per-object", status},
 	"GET /metrics/detailed":             {"/metrics/detailed", status},
+	"GET /debug/pprof/{name...}":        {"/debug/pprof/threadcreate", admin},
 	"DELETE /v1/cluster/members/{node}": {members + "FOLLOWER", change},
 	"POST /v1/cluster/transfer-leader":  {httpapi.TransferLeaderPath, change},
 }
@@ -146,6 +148,8 @@ func (w *world) tryRoutes(t *testing.T, c caller, node *nodetest.Node, statusLog
 			}
 		case e.class == status && statusLogin && !c.monitors:
 			want = 401
+		case e.class == admin && !strings.HasPrefix(c.user, "administrator-"):
+			want = 401
 		case e.class == change && !c.removes:
 			path, want = path+"?force=true", 401
 		case e.class == change && node == w.leader:
@@ -182,6 +186,28 @@ func TestStatusLoginNeedsNoLeader(t *testing.T) {
 			client.Expect("GET", path, "", 401, "Login failed")
 		}
 		client.Expect("GET", "/healthz/live", "", 200, "live")
+	})
+}
+
+func TestProfilesNeedNoLeader(t *testing.T) {
+	inWorld(t, "any", false, func(t *testing.T, w *world) {
+		const path = "/debug/pprof/goroutine?debug=1"
+		w.root.PutUser("watcher", "monitoring")
+		client := w.Client(remote, w.followers[0])
+		client.As("watcher").Expect("GET", path, "", 401, "administrator")
+		w.followers[1].Stop()
+		time.Sleep(5 * time.Second)
+		w.leader.Stop()
+		time.Sleep(30 * time.Second)
+		root := client.As(webtest.Root)
+		root.Expect("GET", path, "", 200, "goroutine profile: total")
+		root.Expect("GET", "/debug/pprof/", "", 200, "heap\n")
+		root.Expect("GET", "/debug/pprof/cmdline", "", 404, "no profile")
+		root.Expect("GET", "/debug/pprof/profile?seconds=301", "", 400, "from 1 to 300")
+		root.Expect("GET", "/debug/pprof/heap?seconds=5", "", 400, "does not apply")
+		root.Expect("POST", path, "", 405, "use GET")
+		client.As("watcher").Expect("GET", path, "", 401, "administrator")
+		client.Expect("GET", path, "", 401, "Login failed")
 	})
 }
 

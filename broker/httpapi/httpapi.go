@@ -52,7 +52,7 @@ type Config struct {
 	// Remove removes a member from the cluster. It succeeds only on the leader.
 	Remove func(ctx context.Context, nodeID string) error
 	// Access checks logins, and removes members in place of Remove. If it is nil, no endpoint needs
-	// a login.
+	// a login, and profiles are not served.
 	Access Access
 	// OpenConsole serves the console's page to all clients, and never with the status report.
 	OpenConsole bool
@@ -71,8 +71,9 @@ type Config struct {
 // api holds the handlers. It is immutable after New.
 type api struct {
 	Config
-	metrics http.Handler
-	origin  *http.CrossOriginProtection
+	metrics  http.Handler
+	origin   *http.CrossOriginProtection
+	profiles chan struct{} // holds a value for each profile in progress
 }
 
 // handler serves a request. id is the client's login, or nil if the route needed none.
@@ -100,6 +101,7 @@ func (a *api) routes() []route {
 		{http.MethodGet, metrics.Path, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
 		{http.MethodGet, metrics.PerObjectPath, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
 		{http.MethodGet, metrics.DetailedPath, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
+		{http.MethodGet, "/debug/pprof/{name...}", a.profileLogin, a.profile},
 		{http.MethodDelete, "/v1/cluster/members/{node}", a.changeLogin, a.remove},
 		{http.MethodPost, TransferLeaderPath, a.changeLogin, a.transferLeader},
 	}
@@ -111,7 +113,8 @@ func forAnyone(serve http.HandlerFunc) handler {
 }
 
 func newAPI(c Config) *api {
-	return &api{Config: c, origin: http.NewCrossOriginProtection(), metrics: newMetrics(c)}
+	return &api{Config: c, origin: http.NewCrossOriginProtection(), metrics: newMetrics(c),
+		profiles: make(chan struct{}, maxProfiles)}
 }
 
 // New returns the handler for all endpoints. It is safe for concurrent use. Each handler has its

@@ -114,6 +114,7 @@ dt{font-family:monospace}
 <dt><a href="/v1/cluster">/v1/cluster</a><dd>members, leader, term, indexes and state hashes, as JSON
 <dt><a href="/v1/diagnostics">/v1/diagnostics</a><dd>each member's clock offset, fsync time, file limit and certificates, as JSON
 <dt><a href="/metrics">/metrics</a><dd>Prometheus metrics
+<dt><a href="/debug/pprof/">/debug/pprof/</a><dd>this node's Go profiles; requires an administrator
 <dt><a href="/api/overview">/api</a><dd>a subset of RabbitMQ's management API; requires a login
 </dl>
 </html>

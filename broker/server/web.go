@@ -25,12 +25,13 @@ type HTTP struct {
 }
 
 const (
-	formedPath  = "/api/health/checks/reached-target-cluster-size"
-	membersPath = "/v1/cluster/members/"
+	formedPath   = "/api/health/checks/reached-target-cluster-size"
+	membersPath  = "/v1/cluster/members/"
+	profilesPath = "/debug/pprof/"
 )
 
 // newWeb returns the HTTP server and the relay that forwards management requests to the leader.
-// Health, status and metrics are always served locally.
+// Health, status, metrics and profiles are always served locally.
 func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	node := s.managedNode()
 	figures := s.diagnostics(node)
@@ -62,6 +63,11 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 			strings.HasPrefix(path, membersPath) && s.hiddenLeader() != "":
 			// Avoid ServeMux, which would rewrite names such as ".." in the path.
 			leader.ServeHTTP(w, r)
+		case strings.HasPrefix(path, profilesPath):
+			ctx, cancel := context.WithCancel(r.Context())
+			defer cancel()
+			defer context.AfterFunc(stopping, cancel)() // a shutdown would wait for a CPU profile
+			own.ServeHTTP(w, r.WithContext(ctx))
 		default:
 			own.ServeHTTP(w, r)
 		}
