@@ -20,8 +20,9 @@ import (
 )
 
 type doctorCommand struct {
-	JSON   bool `name:"json" help:"Print JSON instead of a table."`
-	Strict bool `help:"Fail on warnings too."`
+	JSON   bool   `name:"json" help:"Print JSON instead of a table."`
+	Strict bool   `help:"Fail on warnings too."`
+	Report string `nonempty:"" placeholder:"FILE" help:"Also write a zip file for a bug report, with the findings, the settings, and the status, metrics and profiles of the nodes that you name. It holds no secrets or message contents. Profiles need an administrator."`
 
 	LDAPExplain             string `name:"ldap-explain" placeholder:"USER" help:"Show this user's LDAP entry, groups and rights instead of checking the node."`
 	LDAPExplainPasswordFile string `name:"ldap-explain-password-file" placeholder:"FILE" help:"File with the password of the user in --ldap-explain, which is then checked too. Required if users search the directory as themselves."`
@@ -43,6 +44,9 @@ func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Stre
 		return err
 	}
 	if d.LDAPExplain != "" || d.LDAPExplainPasswordFile != "" {
+		if d.Report != "" {
+			return usageErrorf("--report cannot be combined with --ldap-explain")
+		}
 		return d.explainLDAPUser(ctx, std.Out)
 	}
 	login, err := d.credentials()
@@ -51,8 +55,9 @@ func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Stre
 	}
 	remote := len(d.HTTP) > 0 || config.IsGiven(command, "servers")
 	var results []diagnosis.Result
+	var running bool
 	if !remote || config.AnyGiven(command) {
-		results = d.checkOwnNode(ctx, login, remote, config.IsGiven(command, "data-dir"))
+		results, running = d.checkOwnNode(ctx, login, remote, config.IsGiven(command, "data-dir"))
 	}
 	if remote {
 		more, err := d.checkRemote(ctx, login)
@@ -64,7 +69,16 @@ func (d *doctorCommand) Run(ctx context.Context, command *kong.Context, std Stre
 	if ctx.Err() != nil {
 		return d.explain(ctx.Err())
 	}
-	return d.report(std.Out, results)
+	failure := d.report(std.Out, results)
+	if d.Report == "" {
+		return failure
+	}
+	bug := bugReport{results: results, settings: d.Shareable(command), timeout: d.Timeout}
+	bug.collect(ctx, d.reportedNodes(ctx, login, remote, running, &bug))
+	if ctx.Err() != nil {
+		return d.explain(ctx.Err())
+	}
+	return errors.Join(failure, bug.write(d.Report, std.Err))
 }
 
 // explainLDAPUser reports what the directory says about one user.
@@ -86,7 +100,7 @@ func (d *doctorCommand) explainLDAPUser(ctx context.Context, out io.Writer) (err
 
 // checkOwnNode checks the node that the settings describe. If it is running, the checks of its
 // cluster follow, unless the caller makes them.
-func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) []diagnosis.Result {
+func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, remote, dirGiven bool) (_ []diagnosis.Result, running bool) {
 	d.AssumeService()
 	problems, asRabbitMQ := d.Problems(), !dirGiven && d.runsAsRabbitMQ(ctx)
 	warnings := slices.DeleteFunc(d.Warnings(), func(w string) bool { return asRabbitMQ && strings.Contains(w, " RABBITMQ_") })
@@ -96,28 +110,28 @@ func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, re
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
-	running := len(problems) == 0 && isNode(ctx, dialAddress(d.HTTPAddr))
+	running = len(problems) == 0 && isNode(ctx, dialAddress(d.HTTPAddr))
 	if running && dirGiven { // the default is relative, so it need not be the node's
 		busy, err := doctor.InUse(d.DataDir)
 		running = busy || err != nil
 	}
 	switch {
 	case !running && asRabbitMQ && !remote:
-		return append(results, doctor.Unreachable(errors.New("rabbitmq-server runs, but does not answer at "+d.HTTPAddr)))
+		return append(results, doctor.Unreachable(errors.New("rabbitmq-server runs, but does not answer at "+d.HTTPAddr))), false
 	case !running:
-		return append(results, doctor.Host(ctx, settings, len(problems) == 0)...)
+		return append(results, doctor.Host(ctx, settings, len(problems) == 0)...), false
 	case remote:
-		return results
+		return results, true
 	}
 	cluster, err := ownNode(settings, login, d.TLS).inspect(ctx)
 	if err != nil {
-		return append(results, doctor.Unreachable(err))
+		return append(results, doctor.Unreachable(err)), true
 	}
 	results = append(results, cluster.Check(time.Now())...)
 	if len(cluster.Status.Members) == 0 {
 		results = append(results, doctor.Joining(ctx, settings)...)
 	}
-	return results
+	return results, true
 }
 
 // runsAsRabbitMQ reports whether rabbitmq-server runs with this process's environment.

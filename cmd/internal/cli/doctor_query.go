@@ -84,27 +84,40 @@ func trustOnly(config *tls.Config, leaf *x509.Certificate) {
 	}
 }
 
-// get decodes the JSON at a path into the value that into points to.
-func (n nodeClient) get(ctx context.Context, path string, into any) error {
+// open returns the successful response for a path. The caller must close its body.
+func (n nodeClient) open(ctx context.Context, path string) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, httpURL(n.login.tls, n.address, path), nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	n.login.authorize(request)
 	response, err := doDirect(request, n.login.tls)
 	if err != nil {
-		return fmt.Errorf("no response from %s: %w", n.address, err)
+		return nil, fmt.Errorf("no response from %s: %w", n.address, err)
+	}
+	if response.StatusCode == http.StatusOK {
+		return response, nil
 	}
 	defer response.Body.Close()
 	switch code := response.StatusCode; {
 	case code == http.StatusUnauthorized && n.fallback.user != "" && request.Header.Get("Authorization") == "":
 		n.login.user, n.login.password = n.fallback.user, n.fallback.password
-		return n.get(ctx, path, into)
+		return n.open(ctx, path)
 	case code == http.StatusNotFound:
-		return fmt.Errorf("%s has no %s; it may run an older release", n.address, path)
-	case code != http.StatusOK:
-		return fmt.Errorf("%s refused the request: %s", n.address, refusalText(response))
+		return nil, fmt.Errorf("%s has no %s; it may run an older release", n.address, path)
+	case code == http.StatusConflict:
+		return nil, fmt.Errorf("%s is already recording a CPU profile", n.address)
 	}
+	return nil, fmt.Errorf("%s refused the request: %s", n.address, refusalText(response))
+}
+
+// get decodes the JSON at a path into the value that into points to.
+func (n nodeClient) get(ctx context.Context, path string, into any) error {
+	response, err := n.open(ctx, path)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(response.Body, maxStatusBytes)).Decode(into); err != nil {
 		return fmt.Errorf("invalid response from %s: %w", n.address, err)
 	}
@@ -125,14 +138,21 @@ func inspectNative(ctx context.Context, address string, login *credentials) (c d
 	if c.Status, err = client.StatusOf(ctx, address, append(login.options(), client.WithName("warren tool"))...); err != nil {
 		return c, err
 	}
-	err = errors.New("the node advertises no HTTP address")
-	if i := slices.IndexFunc(c.Status.Members, func(m native.MemberStatus) bool { return m.ID == c.Status.NodeID && m.HTTP != "" }); i >= 0 {
-		err = nodeClient{address: c.Status.Members[i].HTTP, login: *login}.get(ctx, "/v1/diagnostics", &c.Diagnostics)
+	if address, err = ownHTTP(c.Status); err == nil {
+		err = nodeClient{address: address, login: *login}.get(ctx, "/v1/diagnostics", &c.Diagnostics)
 	}
 	if err != nil {
 		c.DiagnosticsErr = fmt.Errorf("%w (see --http)", err)
 	}
 	return c, nil
+}
+
+// ownHTTP returns the HTTP address of the node that has reported a status.
+func ownHTTP(s native.ClusterStatus) (string, error) {
+	if i := slices.IndexFunc(s.Members, func(m native.MemberStatus) bool { return m.ID == s.NodeID && m.HTTP != "" }); i >= 0 {
+		return s.Members[i].HTTP, nil
+	}
+	return "", errors.New("the node advertises no HTTP address")
 }
 
 // firstCluster inspects all addresses at once. It returns the first answer that has a leader and
