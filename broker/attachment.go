@@ -215,6 +215,7 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		a.replyTaken(replyID{*n.Origin, n.Number}, *n.Outcome)
 	case n.Kind == link.Count && n.Counts != nil:
 		a.count(ch, n.Counts)
+		s.waits.Merge(n.Waits)
 		for _, d := range n.Discards {
 			ReportDiscard(s, d.Event, d.Reason, d.Address...)
 		}

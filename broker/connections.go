@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
@@ -34,7 +35,7 @@ const (
 	StateRunning  = "running"
 	StateBlocking = "blocking" // a resource alarm would block the connection's next publish
 	StateBlocked  = "blocked"  // a resource alarm is blocking one of the connection's publishes
-	StateFlow     = "flow"     // throttled near a watermark or by max-publish-rate
+	StateFlow     = "flow"     // publishes wait, or have just waited, for another reason
 	StateClosing  = "closing"
 )
 
@@ -43,6 +44,7 @@ type ConnectionRow struct {
 	Name, Vhost string
 	Client      Client
 	State       string
+	Wait        string // the reason for StateBlocked or StateFlow, as in Stats.PublishWaitSeconds
 	Channels    int
 	Connected   int64 // Unix milliseconds
 
@@ -52,18 +54,21 @@ type ConnectionRow struct {
 func (s *Session) row() ConnectionRow {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state := StateRunning
+	state, wait := StateRunning, waits.None
+	throttling := s.waits.Throttling()
 	switch {
 	case s.closed:
 		state = StateClosing
-	case s.admission.Blocked.Load() > 0:
-		state = StateBlocked
+	case s.waits.IsWaiting(waits.Alarm):
+		state, wait = StateBlocked, waits.Alarm
 	case s.flow.Blocked():
 		state = StateBlocking
-	case s.admission.Throttled.Load() > 0, s.admission.Paced():
-		state = StateFlow
+	case throttling != waits.None:
+		state, wait = StateFlow, throttling
+	case s.admission.Paced():
+		state, wait = StateFlow, waits.NearAlarm
 	}
-	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state,
+	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state, Wait: wait.String(),
 		Channels: len(s.channels), Connected: s.Connected.UnixMilli(), session: s}
 }
 

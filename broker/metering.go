@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/leader/metering"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 )
 
@@ -60,6 +61,7 @@ func (s *Session) countsAsClosed() bool {
 // connection's output buffer. A front end calls it once, before it can call Close.
 func (s *Session) MeterSocket(socket *traffic.Socket, out *Outgoing) {
 	s.meters.SetSocket(&metering.Socket{Meter: &socket.Meter, Out: out})
+	connio.SetWaits(out, &s.waits)
 }
 
 // countPublishes counts messages that the session submits.

@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/limit/flow"
 	"github.com/warrenmq/warren/broker/internal/limit/quota"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -74,6 +75,7 @@ type Session struct {
 	submissions *proposer.Queue
 	ended       chan struct{} // closed when the session ends
 	admission   flow.Admission
+	waits       waits.Account
 	exchanges   exchangeCache
 	permit      *permit.Checker
 	traced      *follow.Client // the client as traces show it

@@ -65,7 +65,7 @@ func (l *leadership) unopenedSession(client Client, vhost fsm.VhostInfo) *Sessio
 // newSession returns a session that the caller passes to admit or readmit.
 func (l *leadership) newSession(client Client, r Receiver, kind sessionKind) *Session {
 	s := l.unopenedSession(client, fsm.VhostInfo{})
-	s.mqttID = client.mqttID()
+	s.mqttID, s.waits.Totals = client.mqttID(), &l.stats.waits
 	s.Connected, s.operator, s.receiver = time.Now(), kind == operatorSession, r
 	s.submissions, s.replyBudget = l.proposer.NewQueue(), connio.NewReplyBudget(l.replyBacklog)
 	s.ended, s.channels = make(chan struct{}), map[uint32]*Channel{}
@@ -135,7 +135,7 @@ func (s *Session) bindVhost() {
 		Vhost: s.Vhost, MQTTID: s.mqttID, Operator: s.operator, FindExchange: s.FindExchange})
 	s.traced = follow.NewClient(s.Vhost, cmp.Or(c.Name, s.mqttID), c.User, c.Peer, c.Protocol)
 	s.admission = flow.Admission{Controller: l.flow, Account: s.submissions.Account(), Rates: &l.rates,
-		User: c.User, Vhost: s.Vhost.Number, Unlimited: s.operator, Ended: s.ended}
+		User: c.User, Vhost: s.Vhost.Number, Unlimited: s.operator, Ended: s.ended, Waits: &s.waits}
 }
 
 // tenant returns the owner of the session's share of maxSessions. An operator has its own, so that it
@@ -155,9 +155,10 @@ func (l *leadership) register(s *Session) {
 	}
 	s.startMetering(&l.ledger)
 	l.uploads.Register(&s.uploads, largebody.Owner{ID: s.ID, Serial: s.serial, Vhost: s.Vhost,
-		Operator: s.operator, Submissions: s.submissions, Throttled: &s.admission.Throttled, Ended: s.ended, Evict: s.evict})
+		Operator: s.operator, Submissions: s.submissions, Waits: &s.waits, Ended: s.ended, Evict: s.evict})
 	l.sessions[s.ID] = s
-	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Client: s.traced, Routed: &s.meters.Totals.Routed}
+	owner := proposer.Owner{User: s.Client.User, Vhost: s.Vhost.Number, Client: s.traced, Waits: &s.waits,
+		Routed: &s.meters.Totals.Routed}
 	if a := s.attachment; a != nil {
 		a.spent.Owner = &connio.Owner{Vhost: s.Vhost.Name, Evict: s.evict, MQTT: s.mqttID != ""}
 		a.context, a.cancel = context.WithCancel(l.links.context)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -30,7 +31,9 @@ type BodyPool interface {
 func (b *Broker) DeliveryPool() BodyPool { return b.outgoing.Large }
 
 // Throttled reports whether a publish waits for a rate limit, or for its turn to be uploaded.
-func (s *Session) Throttled() bool { return s.admission.Throttled.Load() > 0 }
+func (s *Session) Throttled() bool {
+	return s.waits.IsWaiting(waits.RateLimit) || s.waits.IsWaiting(waits.LargeMessages)
+}
 
 // showsConsumersTo reports whether a user may see the session's consumers. Those of a shovel are
 // visible to all who manage the vhost whose messages it takes.

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/metering"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/broker/internal/stats/census"
 	"github.com/warrenmq/warren/broker/internal/stats/latency"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
@@ -23,6 +24,8 @@ type Stats struct {
 	Connections, Channels, Consumers, Views int64
 
 	Blocked bool // an alarm is blocking publishes
+	// PublishWaitSeconds is how long connections' publishes have waited, by reason.
+	PublishWaitSeconds map[string]float64
 
 	// Publishes, Confirms and Returned count the messages that were submitted, confirmed and
 	// returned as unroutable.
@@ -90,6 +93,7 @@ type counters struct {
 	log                                            proposer.Stats
 	totals                                         census.Totals
 	history                                        traffic.History
+	waits                                          waits.Totals
 
 	queues metering.QueueCounters // at the end of the last leadership; only leadership.run uses it
 }
@@ -124,6 +128,7 @@ func (b *Broker) Stats() Stats {
 		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
 	s.Blocked, s.ClockOffset = b.flow.Blocked(), b.wallClocks.Offset()
+	s.PublishWaitSeconds = c.waits.Seconds()
 	if b.machine != nil {
 		corruption := b.machine.Corruption(0)
 		s.CorruptMessages, s.Corruptions = corruption.Messages, corruption.Found

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/admin/metrics"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -100,6 +102,8 @@ var (
 	wait      = desc("propose_wait_seconds", "Time from submitting a command until its log entry is proposed to Raft.")
 	lost      = desc("connections_not_resumed_total", "AMQP connections on this node that were closed because they could not resume under a leader. "+
 		"The reason is no_leader, late (also after lost contact), outcome_unknown or refused.", "reason")
+	publishWait = desc("publish_wait_seconds_total", "Time for which connections had a publish waiting while this node was the leader, "+
+		"including waits in progress. The reasons are "+strings.Join(waits.Names(), ", ")+".", "reason")
 
 	appliedMetrics = []metric[applied]{
 		gauge("raft_applied_index", "Index of the last log entry applied on this node.", func(a *applied) float64 { return float64(a.index) }),
@@ -204,7 +208,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (f *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{buildInfo, raftState, commit, apply, wait, lost} {
+	for _, d := range []*prometheus.Desc{buildInfo, raftState, commit, apply, wait, lost, publishWait} {
 		ch <- d
 	}
 	describe(ch, appliedMetrics)
@@ -243,6 +247,9 @@ func (f *collector) Collect(ch chan<- prometheus.Metric) {
 		r := &s.Resumable
 		for reason, n := range map[string]uint64{"no_leader": r.NoLeader, "late": r.Late, "outcome_unknown": r.OutcomeUnknown, "refused": r.Refused} {
 			ch <- prometheus.MustNewConstMetric(lost, prometheus.CounterValue, float64(n), reason)
+		}
+		for _, reason := range waits.Names() {
+			ch <- prometheus.MustNewConstMetric(publishWait, prometheus.CounterValue, s.PublishWaitSeconds[reason], reason)
 		}
 		ch <- histogram(commit, s.Commit)
 		ch <- histogram(apply, s.Apply)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -33,6 +34,10 @@ func connection(r *broker.ConnectionRow, node string) object {
 		"channels":           r.Channels, "channel_max": r.Client.ChannelMax, "frame_max": r.Client.FrameMax,
 		"timeout": int(r.Client.Heartbeat.Seconds()), "connected_at": r.Connected, "type": "network",
 		"client_properties": fromTable(r.Client.Properties)}
+	if r.Wait != "" {
+		e := waits.Explain(r.Wait)
+		o["wait"] = object{"reason": e.Name, "description": e.Description, "advice": e.Advice}
+	}
 	if id, found := amqp091.Table(r.Client.Properties).Lookup("container_id"); found { // of an AMQP 1.0 client
 		o["container_id"] = string(id.Raw)
 	}

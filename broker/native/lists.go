@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
@@ -130,8 +131,10 @@ func consumerRow(c broker.ConsumerRow) native.Row {
 }
 
 func connectionRow(c broker.ConnectionRow) native.Row {
+	wait := waits.Explain(c.Wait)
 	return &native.ConnectionRow{ID: c.Name, ClientName: c.Client.Name, Peer: c.Client.Peer, Vhost: c.Vhost,
-		User: c.Client.User, Protocol: c.Client.Protocol, Channels: uint32(c.Channels), ConnectedAt: uint64(c.Connected)}
+		User: c.Client.User, Protocol: c.Client.Protocol, Channels: uint32(c.Channels), ConnectedAt: uint64(c.Connected),
+		State: c.State, Wait: wait.Description, Advice: wait.Advice}
 }
 
 func policyRow(p fsm.PolicyInfo) native.Row {

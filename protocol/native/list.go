@@ -248,10 +248,15 @@ type ConnectionRow struct {
 	Protocol    string `json:"protocol"` // native or amqp 0-9-1
 	Channels    uint32 `json:"channels"`
 	ConnectedAt uint64 `json:"connected_at"` // Unix time in ms
+	// State is running, flow, blocking, blocked or closing. It is empty if the leader is older.
+	State string `json:"state"`
+	// Wait says in words why the connection's publishes wait, and Advice what to do about it.
+	Wait   string `json:"wait,omitempty"`
+	Advice string `json:"advice,omitempty"`
 }
 
 func (r *ConnectionRow) fields(c *codec) {
-	c.begin(8)
+	c.begin(11)
 	c.string(&r.ID)
 	c.string(&r.ClientName)
 	c.string(&r.Peer)
@@ -260,6 +265,9 @@ func (r *ConnectionRow) fields(c *codec) {
 	c.string(&r.Protocol)
 	c.uint32(&r.Channels)
 	c.uint64(&r.ConnectedAt)
+	c.string(&r.State)
+	c.string(&r.Wait)
+	c.string(&r.Advice)
 	c.end()
 }
 

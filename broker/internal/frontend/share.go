@@ -24,7 +24,7 @@ func (c *Conn) ClaimSocket(vhost, user string, open func() error) (err error) {
 	}
 	b.Greeted(c.socket.Conn)
 	connio.SetOwner(c.Out, &connio.Owner{Vhost: vhost, Evict: c.evict, MQTT: c.Protocol.IsMQTT()})
-	c.partial = connio.NewPartial(c.waiting, vhost, func() { c.interrupt(errorf(Forced, TooManyPartials)) })
+	c.partial = connio.NewPartial(c.waiting, c.Out, vhost, func() { c.interrupt(errorf(Forced, TooManyPartials)) })
 	return nil
 }
 

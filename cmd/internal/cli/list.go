@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -197,11 +198,19 @@ type listConnections struct{ listFlags }
 // Run lists client connections.
 func (l *listConnections) Run(ctx context.Context, command *kong.Context, std Streams) error {
 	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).Connections, func(r native.ConnectionRow) string { return r.Vhost })
-	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, fetch,
-		[]string{"ID", "CLIENT", "PEER", "VHOST", "USER", "PROTOCOL", "CHANNELS", "SINCE"}, func(r native.ConnectionRow) []any {
+	advice := map[string]string{} // by the reason for a wait
+	err := l.administer(ctx, rowPrinter(&l.listFlags, std.Out, fetch,
+		[]string{"ID", "CLIENT", "PEER", "VHOST", "USER", "PROTOCOL", "CHANNELS", "SINCE", "STATE"}, func(r native.ConnectionRow) []any {
+			if r.Wait != "" {
+				r.State, advice[r.Wait] = r.State+" ("+r.Wait+")", r.Advice
+			}
 			return []any{r.ID, r.ClientName, r.Peer, r.Vhost, r.User, r.Protocol, r.Channels,
-				time.UnixMilli(int64(r.ConnectedAt)).UTC().Format(time.RFC3339)}
+				time.UnixMilli(int64(r.ConnectedAt)).UTC().Format(time.RFC3339), r.State}
 		}))
+	for _, wait := range slices.Sorted(maps.Keys(advice)) {
+		warn(std.Err, "publishes wait because "+wait+". "+advice[wait])
+	}
+	return err
 }
 
 // httpList is listFlags for the lists that only the management API has.

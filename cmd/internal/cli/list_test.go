@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
@@ -36,5 +37,19 @@ func TestForecastText(t *testing.T) {
 	}
 	if got := forecastText(0, true); got != "falling behind" {
 		t.Errorf("got %q for a growing backlog", got)
+	}
+}
+
+func TestListSaysWhyAPublisherWaits(t *testing.T) {
+	node := nodeWithQueue(t)
+	warren(t, "", "set", "limit", "max-publish-rate", "1")
+	ch := amqptest.Dial(t, node.amqp).Channel(1)
+	for range 100 {
+		ch.Put("", "q", "x")
+	}
+	expectOutput(t, "consume q --count 2 --wait 1m", 0, "x") // the second has waited
+	out := expectOutput(t, "list connections", 0, "flow (a rate limit is reached)")
+	if !strings.Contains(out, "Raise max-publish-rate") {
+		t.Errorf("got no advice in %q", out)
 	}
 }

@@ -36,6 +36,7 @@ func (c *counters) send() {
 		Confirmed: c.confirmed.Swap(0), Refused: c.refused.Swap(0),
 		Returned: c.returned.Swap(0), Dropped: c.dropped.Swap(0),
 		Uncommitted: c.uncommitted.Load(), Unfinished: s.unfinished.Load(), Socket: socket}}
+	n.Waits = s.waits.Take()
 	s.mu.Lock()
 	open, u, vhost, protocol := s.accepts(), s.uplink, s.vhost.Number, s.client.Protocol
 	n.Discards = s.discards.take(s.log.head, s.log.tail())

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 )
 
 const (
@@ -92,11 +93,15 @@ func (s *Session) admit(ctx context.Context, n int) error {
 		if reason == "" {
 			return nil
 		}
+		s.waits.Begin(waits.Alarm)
 		select {
 		case <-changed:
 		case <-s.ended:
 		case <-ctx.Done():
-			return ctx.Err()
+		}
+		s.waits.End(waits.Alarm)
+		if err := ctx.Err(); err != nil {
+			return err
 		}
 		if !s.holder.Blocked() {
 			return nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -95,7 +96,10 @@ func (s *Session) awaitCapacity(ctx context.Context) error {
 		if s.bytes < maxBytes && s.log.len() < maxOperations && (s.bytes == 0 || h.inFlight.Load() < h.maxInFlight) {
 			return nil
 		}
-		if err := s.awaitChange(ctx); err != nil {
+		s.waits.Begin(waits.InFlight)
+		err := s.awaitChange(ctx)
+		s.waits.End(waits.InFlight)
+		if err != nil {
 			return err
 		}
 	}

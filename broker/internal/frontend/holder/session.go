@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -32,6 +33,7 @@ type Session struct {
 	discards   discards
 	socket     atomic.Pointer[socket] // nil until MeterSocket
 	unfinished atomic.Int64
+	waits      waits.Account // those on this node, until the leader is told
 	inOutbox   atomic.Bool
 
 	sending    sync.Mutex // keeps operations in order on the link, and guards the next two fields

@@ -66,13 +66,14 @@ type socket struct {
 // MeterSocket is broker.Session.MeterSocket.
 func (s *Session) MeterSocket(conn *traffic.Socket, out *broker.Outgoing) {
 	s.socket.Store(&socket{meter: &conn.Meter, out: out})
+	connio.SetWaits(out, &s.waits)
 }
 
 // meterSockets has the sessions send their counts if the leader's are out of date.
 func (h *Holder) meterSockets() {
 	for _, s := range h.list() {
 		k := s.socket.Load()
-		if k != nil && (k.meter.Values() != traffic.Values{} || k.out.Buffered() > 0 || k.pending.Load() > 0) {
+		if s.waits.HasUntaken() || k != nil && (k.meter.Values() != traffic.Values{} || k.out.Buffered() > 0 || k.pending.Load() > 0) {
 			h.outbox.countLater(&s.counters)
 		}
 	}

@@ -59,7 +59,8 @@ func (l remoteLeader) Notify(lane uint64, n *Notice) {
 		return
 	}
 	c := n.Counts
-	if n.Kind != Count || c == nil || lane == 0 || n.Discards != nil { // typeCount has neither Protocol nor Discards
+	// typeCount has no Protocol, Discards or Waits.
+	if n.Kind != Count || c == nil || lane == 0 || n.Discards != nil || n.Waits != nil {
 		sendMap(l.stream, lane, typeNotice, n)
 		return
 	}

@@ -45,8 +45,9 @@ type Notice struct {
 	Settings *Settings
 	Counts   *Counts
 	Limit    *Limit
-	Discards []Discard // with Count; older releases neither send nor read them
-	Protocol string    // a protocols.Protocol.Name; older releases send none, and mean AMQP 0-9-1
+	Discards []Discard       // with Count; older releases neither send nor read them
+	Waits    []time.Duration // with Count, by waits.Reason; older releases neither send nor read them
+	Protocol string          // a protocols.Protocol.Name; older releases send none, and mean AMQP 0-9-1
 }
 
 // Limit sets the link credit of a consumer, and stops its drain if one is running. It is answered

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/broker/internal/limit/flow"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -74,7 +75,7 @@ type Owner struct {
 	Vhost       fsm.VhostInfo
 	Operator    bool // is never evicted
 	Submissions *proposer.Queue
-	Throttled   *atomic.Int32 // raised while an upload waits
+	Waits       *waits.Account
 	Ended       <-chan struct{}
 	Evict       func(reason string) // ends the session
 }
@@ -135,8 +136,8 @@ func (a *Account) Admit(ctx context.Context, upload, total uint64, source Source
 	if done {
 		return err
 	}
-	a.owner.Throttled.Add(1) // shows the connection's state as flow
-	defer a.owner.Throttled.Add(-1)
+	a.owner.Waits.Begin(waits.LargeMessages)
+	defer a.owner.Waits.End(waits.LargeMessages)
 	for ; !done; done, err = g.tryAdmit(ctx, a, upload, total, source) {
 		select {
 		case <-time.After(admissionRetry):

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/leader/follow"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -20,6 +21,7 @@ type Owner struct {
 	User   string
 	Vhost  uint64
 	Client *follow.Client // may be nil
+	Waits  *waits.Account // may be nil
 	// Routed, unless nil, counts the queues that the client's publishes reach.
 	Routed *atomic.Uint64
 	// Session and Progress are set for a resumable session. Progress is called with the number of the

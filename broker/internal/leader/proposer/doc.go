@@ -13,8 +13,8 @@
 // client.
 //
 // One mutex guards a Proposer and all of its queues. Callers may hold their own locks. Only the
-// Pacer's and the state machine's are taken under it, and it is released before Prepare functions
-// and Completers run.
+// Pacer's, the state machine's and those of package waits are taken under it, and it is released
+// before Prepare functions and Completers run.
 //
 // # When an entry is cut
 //

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/warrenmq/warren/broker/internal/leader/follow"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -304,6 +305,7 @@ func (p *Proposer) Close() {
 			unwritten.waiters = append(unwritten.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size})
 		}
 		q.items, q.head, q.open = nil, 0, nil
+		q.setDelay(waits.None)
 	}
 	p.active, p.delayed = nil, nil
 	for _, w := range slices.Concat(unknown.waiters, unwritten.waiters) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/format/failure"
 	"github.com/warrenmq/warren/broker/internal/limit/flow"
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -41,6 +42,7 @@ type Queue struct {
 	lastOther   uint64 // position of the last command that is not a publish
 	destination destination
 	counted     countPositions
+	delayedFor  waits.Reason // why the queue missed its last turn
 }
 
 // NewQueue returns a submission queue for a client.
@@ -123,7 +125,9 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 	}
 	p.mu.Lock()
 	for wait && !p.closed && !q.sealed && !q.hasCapacity() {
+		q.owner.Waits.Begin(waits.InFlight)
 		q.awaitChange(ctx)
+		q.owner.Waits.End(waits.InFlight)
 		if ctx.Err() != nil {
 			p.mu.Unlock()
 			return ctx.Err()

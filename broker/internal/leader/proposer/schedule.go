@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -102,8 +103,20 @@ const (
 	served    turnEnd = iota // it has had its share, or is empty
 	tooLarge                 // its next command does not fit, and begins the next entry
 	tooCostly                // its vhost must wait for the next entry
-	delayed                  // its next command must wait for the disk, for memory or for consumers
+	delayed                  // its next command must wait for the disk or for memory
+	yielded                  // its next command must wait for consumers
 )
+
+var delayReasons = [...]waits.Reason{delayed: waits.DiskBehind, yielded: waits.ConsumersBehind}
+
+// setDelay reports why the queue waits until its next turn. The caller holds mu.
+func (q *Queue) setDelay(r waits.Reason) {
+	if r != q.delayedFor {
+		q.owner.Waits.End(q.delayedFor)
+		q.owner.Waits.Begin(r)
+		q.delayedFor = r
+	}
+}
 
 // cut takes submissions until the entry is full. The caller holds mu.
 func (p *Proposer) cut(into []Submission, pr *proposal) []Submission {
@@ -154,10 +167,11 @@ func (p *Proposer) rotate(t *tenant, end turnEnd) {
 	} else {
 		t.queues = t.queues[1:]
 	}
+	q.setDelay(delayReasons[end])
 	switch {
 	case q.head == len(q.items):
 		q.active, q.items, q.head = false, q.items[:0], 0
-	case end == delayed:
+	case end == delayed, end == yielded:
 		p.delay(q)
 	default:
 		t.queues = append(t.queues, q)
@@ -167,7 +181,7 @@ func (p *Proposer) rotate(t *tenant, end turnEnd) {
 // takeTurn moves up to TurnBytes of a queue's commands to the entry.
 func (p *Proposer) takeTurn(e *entry, q *Queue) turnEnd {
 	if q.mustYield() {
-		return delayed
+		return yielded
 	}
 	for limit := e.bytes + TurnBytes; q.head < len(q.items) && (q.priority || e.bytes < limit) && !e.full; {
 		s := &q.items[q.head]

@@ -3,7 +3,10 @@ package connio
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 )
 
 // Limits of an Outgoing, in bytes.
@@ -31,7 +34,8 @@ type Outgoing struct {
 	drained   func()        // called by Run, without locks, when Writable becomes true again
 	idle      time.Duration // idle time after which heartbeat is called
 	heartbeat func()
-	budget    *Budget // shared by all connections; may be nil
+	budget    *Budget                       // shared by all connections; may be nil
+	waits     atomic.Pointer[waits.Account] // see SetWaits
 
 	mu         sync.Mutex
 	owner      *Owner        // may be nil

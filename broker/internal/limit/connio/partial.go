@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 )
 
 const (
@@ -40,6 +42,7 @@ type Partial struct {
 	all    *Partials
 	vhost  string
 	queued *vhostBytes // of waiting requests
+	out    *Outgoing   // see SetWaits
 	evict  func()
 
 	// The reader writes these fields with all.mu held.
@@ -49,13 +52,21 @@ type Partial struct {
 	spent   time.Duration // in earlier reads since the change
 }
 
-// NewPartial returns an empty account for w's connection. evict closes that, and must not block.
-func NewPartial(w *Waiting, vhost string, evict func()) *Partial {
+// NewPartial returns an empty account for the connection of w and out. evict closes that, and must
+// not block.
+func NewPartial(w *Waiting, out *Outgoing, vhost string, evict func()) *Partial {
 	if w.budget == nil || w.budget.Partials.Limit == 0 {
 		return nil
 	}
 	w.join(vhost)
-	return &Partial{all: &w.budget.Partials, vhost: vhost, queued: &w.budget.queued, evict: evict}
+	return &Partial{all: &w.budget.Partials, vhost: vhost, queued: &w.budget.queued, out: out, evict: evict}
+}
+
+// SetWaits names the account in which the Partial of out's connection records its waits.
+func SetWaits(out *Outgoing, a *waits.Account) {
+	if out != nil {
+		out.waits.Store(a)
+	}
 }
 
 // BeginRead records the bytes that the connection holds. If they have grown, it waits until the vhost
@@ -138,6 +149,9 @@ func (a *Partial) mustWait(v *vhostPartials) bool {
 func (p *Partials) isFull(v *vhostPartials) bool { return uint64(v.units)*partialUnit > p.Limit }
 
 func (a *Partial) wait(ctx context.Context, v *vhostPartials) {
+	account := a.out.waits.Load()
+	account.Begin(waits.IncompleteMessages)
+	defer account.End(waits.IncompleteMessages)
 	select {
 	case v.line <- struct{}{}:
 		defer func() { <-v.line }()

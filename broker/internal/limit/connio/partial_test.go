@@ -15,7 +15,7 @@ func TestBlockedPublishesStopOnlyTheirVhostsLargeMessages(t *testing.T) {
 		budget.Partials = Partials{Limit: limit, IsShared: func() bool { return false }}
 		publish := func(vhost string, blocked func()) {
 			w := NewWaiting(budget)
-			a := NewPartial(w, vhost, func() { t.Error("a client was closed for the node's delay") })
+			a := NewPartial(w, new(Outgoing), vhost, func() { t.Error("a client was closed for the node's delay") })
 			for bytes := 0; bytes <= size; bytes += partialUnit {
 				a.BeginRead(t.Context(), bytes)
 				time.Sleep(time.Millisecond)

@@ -3,6 +3,8 @@ package flow
 import (
 	"context"
 	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/internal/limit/waits"
 )
 
 // Admission decides when one session may publish. Safe for concurrent use once its fields are set.
@@ -14,9 +16,7 @@ type Admission struct {
 	Vhost      uint64
 	Unlimited  bool            // no rate limit applies
 	Ended      <-chan struct{} // closed when the session ends; waits then return nil
-
-	Blocked   atomic.Int32 // publishes blocked by an alarm
-	Throttled atomic.Int32 // publishes waiting for a rate limit, or for their turn to be uploaded
+	Waits      *waits.Account  // may be nil
 }
 
 // Paced reports whether the session is throttled near a watermark.
@@ -30,14 +30,19 @@ func (a *Admission) Gated() bool {
 
 // WaitForCapacity waits while the session is throttled near a watermark or publishes are blocked.
 func (a *Admission) WaitForCapacity(ctx context.Context) error {
-	if err := a.Controller.pacer.Wait(ctx, a.Account, a.Ended); err != nil {
-		return err
+	if a.Paced() {
+		a.Waits.Begin(waits.NearAlarm)
+		err := a.Controller.pacer.Wait(ctx, a.Account, a.Ended)
+		a.Waits.End(waits.NearAlarm)
+		if err != nil {
+			return err
+		}
 	}
 	if !a.Controller.Blocked() {
 		return nil
 	}
-	a.Blocked.Add(1)
-	defer a.Blocked.Add(-1)
+	a.Waits.Begin(waits.Alarm)
+	defer a.Waits.End(waits.Alarm)
 	return a.Controller.Wait(ctx, a.Ended)
 }
 
@@ -64,9 +69,9 @@ func (a *Admission) Wait(ctx context.Context, n int) error {
 		if r == nil || r.TryTake(n) {
 			continue
 		}
-		a.Throttled.Add(1)
+		a.Waits.Begin(waits.RateLimit)
 		err := r.Wait(ctx, n, a.Ended)
-		a.Throttled.Add(-1)
+		a.Waits.End(waits.RateLimit)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@
 
 /** @import { Page } from '../../lib/page.js' */
 /** @import { Tone } from '../../lib/types.js' */
+/** @import { Connection, Wait } from './types.js' */
 import { h } from '../../lib/dom.js';
 import { MISSING, bytes } from '../../lib/format.js';
 import { badge, notice } from '../../ui/layout.js';
@@ -19,7 +20,7 @@ const STATES = new Map([
     {
       label: 'Throttled',
       tone: 'warning',
-      cause: 'Publishes are slowed down by a rate limit, or because memory or disk space is short.',
+      cause: 'Publishes wait. The connection’s page says why.',
     },
   ],
   [
@@ -66,10 +67,10 @@ export function clientLabel(name, provided = clientAddress(name)) {
 }
 
 /**
- * @param {Node} link
+ * @param {Node} main
  * @param {string | false | undefined} note
  */
-const withNote = (link, note) => [link, note && h('div', { class: 'muted' }, h('small', {}, note))];
+const withNote = (main, note) => [main, note && h('div', { class: 'muted' }, h('small', {}, note))];
 
 /**
  * Links to a connection by the name that its client provided, or else by the client's address.
@@ -79,6 +80,9 @@ export function connectionCell({ name, user_provided_name: provided }) {
   const link = connectionLink(name, clientLabel(name, provided));
   return withNote(link, provided && clientAddress(name));
 }
+
+/** @param {Pick<Connection, 'state' | 'wait'>} connection */
+export const stateCell = ({ state, wait }) => withNote(stateBadge(state), wait?.description);
 
 /**
  * Is like connectionCell for a channel.
@@ -104,8 +108,10 @@ export const byteRate = (perSecond) => (perSecond == null ? MISSING : `${bytes(p
 /**
  * Explains a state other than "running".
  * @param {string} state
+ * @param {Wait} [wait]
  */
-export function stateNotice(state) {
+export function stateNotice(state, wait) {
   const known = STATES.get(state);
-  return known && notice(known.tone, h('strong', {}, `${known.label}. `), known.cause);
+  const cause = wait ? `Publishes wait because ${wait.description}. ${wait.advice}` : known?.cause;
+  return known && notice(known.tone, h('strong', {}, `${known.label}. `), cause);
 }

@@ -44,7 +44,7 @@ export default async function connectionView(page) {
 /** @param {Connection} c */
 function describe(c) {
   return [
-    stateNotice(c.state),
+    stateNotice(c.state, c.wait),
     tiles([
       { label: hasSessions(c) ? 'Sessions' : 'Channels', value: count(c.channels) },
       {

@@ -6,10 +6,10 @@ import { dateTime } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { badge, heading } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
-import { byteRate, connectionCell, scopeNote, stateBadge } from './cells.js';
+import { byteRate, connectionCell, scopeNote, stateCell } from './cells.js';
 
 const FIELDS =
-  'name,user_provided_name,vhost,user,state,protocol,ssl,channels,connected_at,' +
+  'name,user_provided_name,vhost,user,state,wait,protocol,ssl,channels,connected_at,' +
   'recv_oct_details.rate,send_oct_details.rate';
 
 /** @type {Column<Connection>[]} */
@@ -17,7 +17,7 @@ const columns = [
   { label: 'Connection', sort: 'user_provided_name', cell: connectionCell },
   { label: 'User', sort: 'user', cell: (c) => c.user },
   { label: 'Vhost', sort: 'vhost', optional: true, cell: (c) => c.vhost },
-  { label: 'State', sort: 'state', cell: (c) => stateBadge(c.state) },
+  { label: 'State', sort: 'state', cell: stateCell },
   {
     label: 'Protocol',
     sort: 'protocol',

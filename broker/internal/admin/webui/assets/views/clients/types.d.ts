@@ -1,11 +1,19 @@
 import type { Details, Json, JsonObject, MessageStats } from '../../lib/types.js';
 
+/** Why a connection's publishes wait. */
+export interface Wait {
+  reason: string;
+  description: string;
+  advice: string;
+}
+
 export interface Connection {
   name: string;
   user_provided_name?: string;
   user: string;
   vhost: string;
   state: string;
+  wait?: Wait;
   node: string;
   protocol: string;
   auth_mechanism: string;
