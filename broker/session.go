@@ -350,6 +350,9 @@ func (s *Session) findQueue(ctx context.Context, name string) (fsm.QueueInfo, *d
 // leadership before it reports NotFound.
 func (s *Session) findDispatcher(ctx context.Context, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error) {
 	q, err := s.queue(name)
+	if err == nil && !dispatch.IsTarget(ctx, q.Number) {
+		err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - the queue has another id; it was deleted and declared again")
+	}
 	if err == nil {
 		if d := s.leadership.dispatcher(q.Number); d != nil {
 			return q, d, nil

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"strconv"
 	"sync"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/jsontable"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -34,6 +36,7 @@ func (c *call) queueObject(q *broker.QueueRow, node string, w *figureWriter) obj
 	o := object{"name": q.Name, "vhost": q.Vhost, "node": node, "type": queueType(q), "state": queueState(q),
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive, "arguments": fromTable(q.Arguments),
 		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition)}
+	o["id"] = q.Number
 	exclusive, active := c.inspection.SoleConsumers(q)
 	o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = orNull(exclusive), orNull(active)
 	if !w.disabled || w.queueTotals {
@@ -86,6 +89,19 @@ func (c *call) lookupQueue() (fsm.VhostInfo, broker.QueueRow, error) {
 		return v, q, errNotFound
 	}
 	return v, q, nil
+}
+
+// queueToChange is lookupQueue with the condition if-id, which tells a queue from a later one of the
+// same name.
+func (c *call) queueToChange() (fsm.VhostInfo, broker.QueueRow, error) {
+	if ids := c.r.URL.Query()["if-id"]; ids != nil {
+		id, err := strconv.ParseUint(ids[0], 10, 64)
+		if err != nil || len(ids) > 1 {
+			return fsm.VhostInfo{}, broker.QueueRow{}, badRequest("if-id must be given once, with the id of a queue")
+		}
+		c.ctx = dispatch.WithTarget(c.ctx, id)
+	}
+	return c.lookupQueue()
 }
 
 func (c *call) queue() error {
@@ -147,7 +163,7 @@ func (c *call) putQueue() error {
 }
 
 func (c *call) deleteQueue() error {
-	v, q, err := c.lookupQueue()
+	v, q, err := c.queueToChange()
 	if err != nil {
 		return err
 	}
@@ -161,7 +177,7 @@ func (c *call) deleteQueue() error {
 }
 
 func (c *call) purge() error {
-	v, q, err := c.lookupQueue()
+	v, q, err := c.queueToChange()
 	if err != nil {
 		return err
 	}
@@ -176,7 +192,7 @@ func (c *call) purge() error {
 // setPaused returns the handler that pauses a queue, or the one that resumes it.
 func setPaused(paused bool) handler {
 	return func(c *call) error {
-		v, q, err := c.lookupQueue()
+		v, q, err := c.queueToChange()
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/warrenmq/warren/client"
 )
@@ -40,24 +41,27 @@ func (d *deleteExchange) Run(ctx context.Context, std Streams) error {
 }
 
 type deleteQueue struct {
-	target
-	Name     string `arg:"" help:"Queue name."`
-	IfUnused bool   `help:"Delete the queue only if it has no consumers."`
-	IfEmpty  bool   `help:"Delete the queue only if it has no messages."`
+	queueSelection
+	IfUnused bool `help:"Delete the queue only if it has no consumers."`
+	IfEmpty  bool `help:"Delete the queue only if it has no messages."`
 }
 
 // Run deletes the queue.
 func (d *deleteQueue) Run(ctx context.Context, std Streams) error {
+	if d.Matching != "" {
+		return d.changeMatching(ctx, std, queueAction{verb: "delete", done: "deleted", method: http.MethodDelete,
+			streams: true, ifEmpty: d.IfEmpty, ifUnused: d.IfUnused})
+	}
 	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
-		before := findQueue(ctx, ch, d.Name)
-		n, err := ch.DeleteQueue(ctx, d.Name, d.IfUnused, d.IfEmpty)
+		before := findQueue(ctx, ch, d.Queue)
+		n, err := ch.DeleteQueue(ctx, d.Queue, d.IfUnused, d.IfEmpty)
 		if err != nil {
 			return err
 		}
 		if before == absent && n == 0 {
-			return printLine(std.Out, "virtual host %s has no queue %s; nothing was deleted", d.Vhost, d.Name)
+			return printLine(std.Out, "virtual host %s has no queue %s; nothing was deleted", d.Vhost, d.Queue)
 		}
-		return printLine(std.Out, "deleted queue %s with %d ready messages", d.Name, n)
+		return printLine(std.Out, "deleted queue %s with %d ready messages", d.Queue, n)
 	})
 }
 
@@ -77,12 +81,14 @@ func (d *deleteVhost) Run(ctx context.Context, std Streams) error {
 }
 
 type purge struct {
-	target
-	Queue string `arg:"" help:"Queue name."`
+	queueSelection
 }
 
 // Run purges the queue.
 func (p *purge) Run(ctx context.Context, std Streams) error {
+	if p.Matching != "" {
+		return p.changeMatching(ctx, std, queueAction{verb: "purge", done: "purged", method: http.MethodDelete, suffix: "/contents"})
+	}
 	return p.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		n, err := ch.Purge(ctx, p.Queue)
 		if err != nil {

@@ -84,14 +84,14 @@ type fairKeys struct {
 
 // Run prints why the queue's messages wait.
 func (e *explainCommand) Run(ctx context.Context, std Streams) error {
-	api, path, err := e.connect(ctx)
+	api, path, err := e.connectToQueue(ctx, e.Queue)
 	if err != nil {
 		return err
 	}
 	var encoded json.RawMessage
 	switch err := api.Get(ctx, path+"?columns="+explainedColumns, &encoded); {
 	case adminapi.Status(err) == http.StatusNotFound:
-		return e.errMissing()
+		return e.errNoQueue(e.Queue)
 	case err != nil:
 		return err
 	case e.JSON:

@@ -61,7 +61,10 @@ warren peek --delayed '' --key reminders`,
 	"move":    `warren move orders --to later --header customer=7 --dry-run`,
 	"redrive": `warren redrive failed-orders --limit 100 --dry-run`,
 	"purge":   `warren purge test-orders`,
-	"pause":   `warren pause test-orders`,
+	"pause": `warren pause test-orders
+
+# All queues whose name starts with "test-", without being asked.
+warren pause --matching '^test-' --yes`,
 	"resume":  `warren resume test-orders`,
 	"explain": `warren explain orders`,
 
@@ -102,8 +105,11 @@ warren bind amq.headers orders --argument x-match=all --argument size=large`,
   --write '^invoice\.' --read '^order\.'`,
 
 	"delete exchange": `warren delete exchange test-shop --if-unused`,
-	"delete queue":    `warren delete queue test-orders --if-empty`,
-	"delete limit":    `warren delete limit max-queues --vhost staging`,
+	"delete queue": `warren delete queue test-orders --if-empty
+
+# All queues whose name starts with "tmp.", after a preview.
+warren delete queue --matching '^tmp\.'`,
+	"delete limit": `warren delete limit max-queues --vhost staging`,
 	"delete messages": `warren delete messages orders --header customer=7 --dry-run
 warren delete messages --delayed shop --key 'order.*' --dry-run`,
 	"delete policy":           `warren delete policy test-ttl`,

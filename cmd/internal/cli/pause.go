@@ -14,47 +14,50 @@ type queueTarget struct {
 	Queue string `arg:"" help:"Queue name."`
 }
 
-// connect returns a client of the management API, and the path of the queue.
-func (t *queueTarget) connect(ctx context.Context) (api *adminapi.Client, path string, err error) {
-	if t.Queue == "" {
+// connectToQueue returns a client of the management API, and the path of a queue.
+func (t *adminTarget) connectToQueue(ctx context.Context, queue string) (api *adminapi.Client, path string, err error) {
+	if queue == "" {
 		return nil, "", usageErrorf("the name of the queue is empty")
 	}
 	t.tag = "management"
 	api, err = t.admin(ctx)
-	return api, adminapi.Path("queues", t.Vhost, t.Queue), err
+	return api, adminapi.Path("queues", t.Vhost, queue), err
 }
 
-func (t *queueTarget) errMissing() error {
-	return fmt.Errorf("no queue %s in virtual host %s", t.Queue, t.Vhost)
+func (t *adminTarget) errNoQueue(queue string) error {
+	return fmt.Errorf("no queue %s in virtual host %s", queue, t.Vhost)
 }
 
-// change pauses or resumes the queue, and prints the result.
-func (t *queueTarget) change(ctx context.Context, std Streams, action, result string) error {
-	api, path, err := t.connect(ctx)
+// setPaused pauses or resumes the selected queues, and prints the result.
+func (s *queueSelection) setPaused(ctx context.Context, std Streams, verb, done string) error {
+	if s.Matching != "" {
+		return s.changeMatching(ctx, std, queueAction{verb: verb, done: done, method: http.MethodPut, suffix: "/" + verb})
+	}
+	api, path, err := s.connectToQueue(ctx, s.Queue)
 	if err != nil {
 		return err
 	}
-	switch err := api.Change(ctx, http.MethodPut, path+"/"+action, nil, nil); {
+	switch err := api.Change(ctx, http.MethodPut, path+"/"+verb, nil, nil); {
 	case err == nil:
-		return printLine(std.Out, result, t.Queue)
+		return printLine(std.Out, "%s queue %s", done, s.Queue)
 	case adminapi.Status(err) != http.StatusNotFound:
 		return err
 	case api.Get(ctx, path, nil) == nil:
-		return fmt.Errorf("the leader cannot %s queues; upgrade every node", action)
+		return fmt.Errorf("the leader cannot %s queues; upgrade every node", verb)
 	}
-	return t.errMissing()
+	return s.errNoQueue(s.Queue)
 }
 
-type pauseCommand struct{ queueTarget }
+type pauseCommand struct{ queueSelection }
 
-// Run pauses the queue.
+// Run pauses the queues.
 func (p *pauseCommand) Run(ctx context.Context, std Streams) error {
-	return p.change(ctx, std, "pause", "paused queue %s")
+	return p.setPaused(ctx, std, "pause", "paused")
 }
 
-type resumeCommand struct{ queueTarget }
+type resumeCommand struct{ queueSelection }
 
-// Run resumes the queue.
+// Run resumes the queues.
 func (r *resumeCommand) Run(ctx context.Context, std Streams) error {
-	return r.change(ctx, std, "resume", "resumed queue %s")
+	return r.setPaused(ctx, std, "resume", "resumed")
 }

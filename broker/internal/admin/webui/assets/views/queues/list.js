@@ -10,6 +10,7 @@ import { pagedList } from '../../ui/list.js';
 import { declareDialog } from './declare.js';
 import { drainBadge } from './drain.js';
 import { featureBadges } from './features.js';
+import { matchingButton } from './matching.js';
 
 /**
  * @param {string} label
@@ -102,7 +103,9 @@ const FIELDS = [
 export default function queuesView(page) {
   const declare = () => declareDialog(page.query.get('vhost'));
   return [
-    heading('Queues', { actions: button('Declare queue', declare, { kind: 'primary' }) }),
+    heading('Queues', {
+      actions: [matchingButton(page), button('Declare queue', declare, { kind: 'primary' })],
+    }),
     pagedList(page, {
       noun: 'queues',
       path: 'api/queues',
