@@ -260,6 +260,9 @@ func (c *call) peek(vhost string, p broker.Peek, stream bool) (err error) {
 			if items[i] = peekedObject(&got.Messages[i]); stream {
 				items[i]["stream_offset"] = got.Messages[i].StreamOffset()
 			}
+			if queryFlag(query, "encoded_properties") {
+				items[i]["encoded_properties"] = base64.StdEncoding.EncodeToString(got.Messages[i].Properties)
+			}
 			if m := &got.Messages[i]; p.BodyOffset == 0 {
 				viewer.addBody(items[i], m.Properties, m.Body, m.BodyBytes)
 			}

@@ -29,7 +29,11 @@ const (
 	maxExpiration     = 315_360_000_000 // milliseconds: ten years
 )
 
-var errNoConfirm = unavailable("the message was not confirmed in time, and may or may not be enqueued")
+var (
+	errNoConfirm       = unavailable("the message was not confirmed in time, and may or may not be enqueued")
+	errLargeProperties = &httpError{http.StatusRequestEntityTooLarge, errorBody{"bad_request",
+		"the encoded properties exceed " + strconv.Itoa(native.MaxPropertyBytes) + " bytes; use fewer headers"}}
+)
 
 // publish publishes one message, and responds once it is replicated.
 func (c *call) publish() error {
@@ -179,7 +183,9 @@ func (c *call) publication(exchange string) (m broker.Publication, err error) {
 		return m, err
 	}
 	missing := slices.DeleteFunc([]string{"properties", "routing_key", "payload", "payload_encoding"},
-		func(name string) bool { return b[name] != nil })
+		func(name string) bool {
+			return b[name] != nil || name == "properties" && b["encoded_properties"] != nil
+		})
 	if len(missing) > 0 {
 		return m, badRequest("key missing: %s", strings.Join(missing, ", "))
 	}
@@ -202,6 +208,10 @@ func (c *call) publication(exchange string) (m broker.Publication, err error) {
 func (b body) envelope() (key string, properties []byte, err error) {
 	if key, err = b.shortText("routing_key"); err != nil {
 		return "", nil, err
+	}
+	if b["encoded_properties"] != nil {
+		properties, err = b.copiedProperties()
+		return key, properties, err
 	}
 	fields, err := b.nested("properties")
 	if err == nil {
@@ -257,8 +267,7 @@ func (b body) messageProperties() ([]byte, error) {
 			properties = properties.AppendWith(nil, property, append([]byte{}, value...))
 		}
 		if max(len(value), len(properties)) > native.MaxPropertyBytes {
-			return nil, &httpError{http.StatusRequestEntityTooLarge, errorBody{"bad_request",
-				"the encoded properties exceed " + strconv.Itoa(native.MaxPropertyBytes) + " bytes; use fewer headers"}}
+			return nil, errLargeProperties
 		}
 	}
 	if err := properties.Check(); err != nil {

@@ -13,6 +13,7 @@ import { exchangeName } from '../../ui/links.js';
 import { emptyState } from '../../ui/states.js';
 import { toast } from '../../ui/toast.js';
 import { queueHeading, redriveAction } from '../queues/heading.js';
+import { copyDialog } from './copy.js';
 import { canRedrive } from './deaths.js';
 import { detailDialog } from './detail.js';
 import { NO_FILTER, filterField } from './filter.js';
@@ -110,9 +111,9 @@ function filterForm(page) {
  * @param {Page} page
  * @param {Source} source
  * @param {Message} message
- * @param {boolean} mayRedrive
+ * @param {boolean} mayPublish
  */
-function openMessage(page, source, message, mayRedrive) {
+function openMessage(page, source, message, mayPublish) {
   const { sequence, state } = message;
   /** @param {MoveMode} mode */
   const moveThis = (mode) => () => {
@@ -123,9 +124,16 @@ function openMessage(page, source, message, mayRedrive) {
     (state === 'ready' || state === 'deferred') && [
       button('Delete', moveThis('delete'), { kind: 'danger' }),
       button('Move', moveThis('move')),
-      mayRedrive && canRedrive(message, source.queue) && button('Redrive', moveThis('redrive')),
+      mayPublish && canRedrive(message, source.queue) && button('Redrive', moveThis('redrive')),
     ];
-  const dialog = detailDialog(source, message, actions);
+  const copy = () => {
+    dialog.close();
+    void copyDialog(page, source, message);
+  };
+  const dialog = detailDialog(source, message, [
+    actions,
+    mayPublish && button('Edit a copy', copy),
+  ]);
   page.setQuery({ message: sequence });
   dialog.addEventListener('close', () => page.setQuery({ message: '' }));
 }

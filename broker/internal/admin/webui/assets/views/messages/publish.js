@@ -4,6 +4,7 @@
 import { post } from '../../lib/api.js';
 import { h, update } from '../../lib/dom.js';
 import { count, dateTime } from '../../lib/format.js';
+import { asText } from '../../lib/json.js';
 import { path, withQuery } from '../../lib/url.js';
 import { formDialog } from '../../ui/dialog.js';
 import { checkField, numberField, selectField, textArea, textField } from '../../ui/fields.js';
@@ -100,9 +101,12 @@ function outcomeNotice(routed, number, trace) {
   return notice(routed ? 'good' : 'warning', h('div', {}, result), time);
 }
 
-/** @returns {Field<JsonObject>} the properties that are filled in, but for headers and mode */
-function propertiesField() {
-  /** @type {Map<string, Field<string | number | undefined>>} */
+/**
+ * @param {JsonObject} [initial]
+ * @returns {Field<JsonObject>} the properties that are filled in, but for headers and mode
+ */
+export function propertiesField(initial = {}) {
+  /** @type {Map<string, Field<string | number | undefined> & {control: HTMLInputElement}>} */
   const fields = new Map();
   for (const [name, label] of PROPERTY_LABELS) {
     if (name === 'priority') fields.set(name, numberField(label, { min: 0, max: 255 }));
@@ -111,6 +115,7 @@ function propertiesField() {
     else if (name === 'expiration') fields.set(name, textField(label, { hint: 'Milliseconds' }));
     else if (name !== 'delivery_mode') fields.set(name, textField(label));
   }
+  for (const [name, { control }] of fields) control.value = asText(initial[name] ?? '');
   const element = h(
     'details',
     {},

@@ -36,6 +36,8 @@ export interface Message {
   not_before?: string;
   holder?: Holder;
   properties: { headers?: JsonObject } & { [name: string]: Json };
+  /** The properties as AMQP 0-9-1 encodes them, in Base64, if the request asks for them. */
+  encoded_properties?: string;
   payload: string;
   payload_encoding: 'string' | 'base64';
   /** The size of the whole body, of which payload may be a part. */
