@@ -29,7 +29,9 @@ func (o observed) expectBurst(path string, want float64) {
 
 func TestHistoryOutlivesEveryNodeOfARollingRestart(t *testing.T) {
 	observeForMinutes(t, func(t *testing.T, o observed) {
-		o.backlog(o.amqp("/").Channel(1), "q", 200, nil)
+		publisher := o.amqp("/")
+		o.backlog(publisher.Channel(1), "q", 200, nil)
+		publisher.Close() // or it would delay its node's shutdown
 		advance(traffic.Interval)
 		o.api.Must(http.MethodDelete, "/api/queues/%2F/q/contents", "")
 		advance(traffic.Interval) // the period is still open
@@ -40,7 +42,7 @@ func TestHistoryOutlivesEveryNodeOfARollingRestart(t *testing.T) {
 		for _, n := range append(o.followers[:0:0], o.leader, o.followers[1], o.followers[0]) {
 			n.Restart()
 			o.Leader()
-			advance(2 * traffic.Interval)
+			advance(500 * time.Millisecond) // as when a script continues once the node is ready
 		}
 		o.api = o.Client("192.0.2.4", o.leader).As(webtest.Root)
 		advance(traffic.PeriodLength)

@@ -24,6 +24,8 @@ const (
 	// firstLevel is the highest feature level of the first release that serves the stream.
 	firstLevel = 25
 
+	firstRetry = 50 * time.Millisecond // a node that has just started may not know its peers yet
+
 	// timeout limits one request. The next one continues after the last complete period.
 	timeout         = 5 * time.Second
 	maxRequestBytes = 1 << 20
@@ -35,6 +37,7 @@ type Node interface {
 	Self() cluster.Member
 	Members() []cluster.Member
 	Leadership() cluster.Leadership
+	LeadershipChanged() <-chan struct{}
 	HandleStream(cluster.StreamKind, func(cluster.Member, net.Conn))
 	DialStream(ctx context.Context, server string, kind cluster.StreamKind) (net.Conn, error)
 }
@@ -61,26 +64,36 @@ func Serve(node Node, h *traffic.History) {
 }
 
 // Run adds what other nodes have to h, until ctx ends. A follower keeps asking the leader. A leader asks
-// each member once, because it may have restarted, or missed the last samples of its predecessor.
+// each member once, because it may have restarted, or missed the last samples of its predecessor. Both
+// begin as soon as the leader is known, since a rolling restart may be about to stop the next node.
 func Run(ctx context.Context, node Node, h *traffic.History) {
-	asked := map[string]bool{} // the members that have answered this node as the leader of term
-	var term uint64
-	for {
+	for ctx.Err() == nil {
+		copyUntil(ctx, node.LeadershipChanged(), node, h)
+	}
+}
+
+// copyUntil does the work of Run for one leadership.
+func copyUntil(ctx context.Context, changed <-chan struct{}, node Node, h *traffic.History) {
+	answered := map[string]bool{}
+	for retry := firstRetry; ; retry = min(2*retry, 2*traffic.Interval) {
+		l, complete := node.Leadership(), true
+		for _, m := range node.Members() {
+			wanted := m.Server == l.Server || l.Local && !answered[m.Server]
+			if wanted && m.Server != node.Self().Server {
+				answered[m.Server] = m.Commands >= firstLevel && fetch(ctx, node, m.Server, h) == nil
+				complete = complete && answered[m.Server]
+			}
+		}
+		wait := traffic.NextSample(time.Now()) + traffic.Interval/5 // just after a sample
+		if !complete {
+			wait = min(wait, retry)
+		}
 		select {
-		case <-time.After(traffic.NextSample(time.Now()) + traffic.Interval/5): // just after a sample
+		case <-time.After(wait):
+		case <-changed:
+			return
 		case <-ctx.Done():
 			return
-		}
-		l := node.Leadership()
-		if l.Term != term {
-			term = l.Term
-			clear(asked)
-		}
-		for _, m := range node.Members() {
-			wanted := m.Server == l.Server || l.Local && !asked[m.Server]
-			if wanted && m.Server != node.Self().Server && m.Commands >= firstLevel {
-				asked[m.Server] = fetch(ctx, node, m.Server, h) == nil
-			}
 		}
 	}
 }
