@@ -35,15 +35,19 @@ func (c *cluster) fallBehind(queue string) {
 }
 
 func TestOperatorFindsABacklogAndABurstAfterALeaderChange(t *testing.T) {
+	const burstInBacklog = `() => {
+		const label = document.querySelector('[aria-label=Backlog] [role=img]')?.ariaLabel ?? '';
+		return Number(/Ready peaked at ([\d,]+)/.exec(label)?.[1].replaceAll(',', '')) >= 5000;
+	}`
 	c := startCluster(t, 3)
 	c.api("PUT", "queues/%2F/"+segment(markup), `{"durable":true}`)
 	c.api("PUT", "queues/%2F/burst", `{"durable":true}`)
 	c.fallBehind(markup)
 	ch := c.channel("burst")
-	for range 500 {
+	for range 5000 {
 		must(t, ch.PublishWithContext(t.Context(), "", "burst", false, false, amqp.Publishing{}))
 	}
-	c.awaitAPI("queues/%2F/burst/history", `"backlog":500`)
+	c.awaitAPI("queues/%2F/burst/history", `"backlog":5000`)
 	c.api("DELETE", "queues/%2F/burst/contents", "")
 
 	b := c.open(0)
@@ -62,7 +66,7 @@ func TestOperatorFindsABacklogAndABurstAfterALeaderChange(t *testing.T) {
 	b.see("Queues that are behind", markup+" / Falling behind")
 	b.click("1 day")
 	b.see("peak of each minute")
-	b.until(`() => /Ready peaked at [5-9]\d\d/.test(document.querySelector('[aria-label=Backlog] [role=img]')?.ariaLabel)`)
+	b.until(burstInBacklog)
 	b.capture("behind-overview")
 	b.click(markup)
 	b.see("Falling behind. The oldest ready message has waited", "the backlog is not shrinking", "Oldest: ")
@@ -71,6 +75,17 @@ func TestOperatorFindsABacklogAndABurstAfterALeaderChange(t *testing.T) {
 	b.capture("behind-queue")
 
 	b.visit("#/queues/%2F/burst")
-	b.until(`() => document.querySelector('[aria-label*="Ready peaked at 500"]') !== null`)
+	b.until(`() => document.querySelector('[aria-label*="Ready peaked at 5,000"]') !== null`)
 	b.capture("burst-queue")
+
+	// A leader that has restarted since the burst has no samples of its own from that time.
+	must(t, b.page.Navigate("about:blank"))
+	c.restartFirstWith()
+	await(t, "n1 to lead", func() bool {
+		c.try(1, "POST", "/v1/cluster/transfer-leader", `{"node":"n1"}`) // refused until n1 has caught up
+		return c.leaderOf(1) == "n1"
+	})
+	b = c.open(0)
+	b.visit("#/")
+	b.until(burstInBacklog)
 }

@@ -70,9 +70,7 @@ async function load(page, loadQueues, signal) {
   const range = chosenRange(page, RANGES);
   const [traffic, history, queues, processes, events] = await Promise.all([
     fromLeader(cluster, () => loadTraffic(monitoring, signal)),
-    range === RECENT
-      ? undefined
-      : fromLeader(cluster, () => loadHistory('api/history', range, signal)),
+    fromLeader(cluster, () => loadHistory('api/history', range, signal)),
     fromLeader(cluster, () => loadQueues(signal)),
     monitoring ? fromLeader(cluster, () => loadProcesses(signal)) : undefined,
     monitoring && health
@@ -84,7 +82,7 @@ async function load(page, loadQueues, signal) {
     health,
     traffic,
     range,
-    history: history?.data ?? [],
+    history: history.data ?? [],
     stalled,
     behind,
     processes: processes?.data,
@@ -107,7 +105,7 @@ function render(page, { health, traffic, range, history, stalled, behind, proces
         stalledSection(stalled),
         longer
           ? [ranges, grid(longer.rates, longer.backlog)]
-          : activity(traffic.data, ranges, own?.amqp),
+          : activity(traffic.data, history, ranges, own?.amqp),
       ]
     : emptyState('No message figures', traffic.failure);
   if (!health) return figures;

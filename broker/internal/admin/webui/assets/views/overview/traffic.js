@@ -1,12 +1,13 @@
 // The overview's totals and charts.
 
-/** @import { MessageStats, Paged } from '../../lib/types.js' */
+/** @import { HistorySample, MessageStats, Paged } from '../../lib/types.js' */
 /** @import { Point } from '../../ui/chart.js' */
 /** @import { LatencyHistory, Overview, RateName, Summary, Traffic } from './types.js' */
 import { ApiError, get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { count, duration, plural, rate } from '../../lib/format.js';
 import { chart, gaugePoints, historyQuery, ratePoints } from '../../ui/chart.js';
+import { COARSE_GAP_MS } from '../../ui/history.js';
 import { section, tiles } from '../../ui/layout.js';
 import { link } from '../../ui/links.js';
 import { noVhostState } from '../../ui/states.js';
@@ -103,23 +104,26 @@ export function totals({ object_totals: objects, queue_totals: messages }) {
 /**
  * Returns the charts, or the first steps if the broker is unused.
  * @param {Traffic} traffic
+ * @param {HistorySample[]} history fills in the time before the leader's node has samples
  * @param {HTMLElement} ranges the buttons above the charts
  * @param {string} [amqp] the address at which clients can connect
  */
-export function activity({ overview, counters, latency }, ranges, amqp) {
+export function activity({ overview, counters, latency }, history, ranges, amqp) {
   if (counters?.length === 0) return noVhostState();
   const {
     object_totals: objects,
     queue_totals: messages,
     earlier_samples: earlier = [],
   } = overview;
-  /** @type {(field: keyof Summary, points: Point[]) => Point[]} */
-  const continued = (field, points) => [
-    ...earlier.map((s) => /** @type {Point} */ ([s.timestamp, s[field] ?? 0])),
-    ...points,
-  ];
   const ready = gaugePoints(messages.messages_backlog_details ?? messages.messages_ready_details);
   const times = ready.map(([time]) => time);
+  const coarse = history.filter((s) => s.timestamp < (earlier[0]?.timestamp ?? times[0]));
+  const maxGap = coarse.length > 0 ? COARSE_GAP_MS : undefined;
+  /** @type {(field: keyof Summary & keyof HistorySample, points: Point[]) => Point[]} */
+  const continued = (field, points) => [
+    ...[...coarse, ...earlier].map((s) => /** @type {Point} */ ([s.timestamp, s[field] ?? 0])),
+    ...points,
+  ];
   const rates = RATES.map(([name, field, keys]) => ({
     name,
     points: continued(
@@ -138,12 +142,14 @@ export function activity({ overview, counters, latency }, ranges, amqp) {
     { class: 'thirds' },
     chart({
       title: 'Message rates',
+      maxGap,
       series: counters ? rates.filter((_, i) => i < USUAL_RATES || occurred[i]) : [],
       format: rate,
       empty: counters ? undefined : 'Each vhost’s page has its rates',
     }),
     chart({
       title: 'Backlog',
+      maxGap,
       series: [
         { name: 'Ready', points: continued('backlog', ready) },
         {
