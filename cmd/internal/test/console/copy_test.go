@@ -32,13 +32,14 @@ func TestOperatorPublishesACopyOfADeadLetter(t *testing.T) {
 		bytes.Repeat([]byte{0xff, 0, '\r', '\n'}, 5000), // exceeds the part that a list shows
 		bytes.Repeat([]byte("\ufeffé\n"), 5000),
 		[]byte("a\r\nb"),
+		[]byte("a\r\nb\nc"),
 	}
 	for _, body := range bodies {
 		must(t, ch.Publish("", "jobs", false, false, amqp.Publishing{Headers: headers, Body: body,
 			CorrelationId: "\xff\n", Priority: 3, DeliveryMode: amqp.Persistent}))
 		must(t, next().Reject(false))
 	}
-	c.awaitAPI("queues/%2F/dead", `"messages":4`)
+	c.awaitAPI("queues/%2F/dead", `"messages":5`)
 
 	b := c.open(0)
 	for i, body := range bodies {
@@ -49,6 +50,9 @@ func TestOperatorPublishesACopyOfADeadLetter(t *testing.T) {
 			b.checkLayouts("copy")
 			body = []byte(`{"customer":7}`)
 			b.fill("Body", string(body))
+		}
+		if string(body) == "a\r\nb" {
+			b.seeNo("Base64")
 		}
 		b.submit("Publish copy")
 		got := next()
@@ -62,5 +66,5 @@ func TestOperatorPublishesACopyOfADeadLetter(t *testing.T) {
 			t.Errorf("message %d: got the properties %q, %d, %d", i+1, got.CorrelationId, got.Priority, got.DeliveryMode)
 		}
 	}
-	c.awaitAPI("queues/%2F/dead", `"messages":4`)
+	c.awaitAPI("queues/%2F/dead", `"messages":5`)
 }

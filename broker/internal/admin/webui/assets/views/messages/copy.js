@@ -103,14 +103,19 @@ async function configuredHeaders(vhost, { queue, exchange }, signal) {
 }
 
 /**
- * Returns a body as text if a text area keeps and shows all of it, and otherwise as Base64.
+ * Returns a body as text if a text area keeps and shows all of it, and otherwise as Base64. Its
+ * payload function restores the line breaks, which a text area changes to LF.
  * @param {Uint8Array} body
+ * @returns {{text: string, encoding: string, payload: (edited: string) => string}}
  */
 function editable(body) {
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(body);
-  if (!/(?![\t\n])[\p{Cc}\uFFFD]/u.test(text)) return { text, encoding: 'string' };
+  const lineBreak = text.includes('\r\n') ? '\r\n' : '\n';
+  if (!text.split(lineBreak).some((line) => /(?!\t)[\p{Cc}\uFFFD]/u.test(line))) {
+    return { text, encoding: 'string', payload: (edited) => edited.replaceAll('\n', lineBreak) };
+  }
   const binary = Array.from(body, (byte) => String.fromCharCode(byte)).join('');
-  return { text: btoa(binary), encoding: 'base64' };
+  return { text: btoa(binary), encoding: 'base64', payload: (edited) => edited.replace(/\s/g, '') };
 }
 
 /**
@@ -159,7 +164,7 @@ function openForm(page, source, message, origin, wholeBody, configured) {
   const dropped = Object.keys(headers).filter((n) => DROPPED.test(n) || configured.includes(n));
   const kept = Object.entries(headers).filter(([name]) => !dropped.includes(name));
   const shown = kept.filter(([name]) => /^[^\r\n\uFFFD]+$/.test(name)); // an input holds no others
-  const { text, encoding } = editable(wholeBody);
+  const { text, encoding, payload } = editable(wholeBody);
   const destination = destinationField(origin);
   const body = textArea(encoding === 'base64' ? 'Body (Base64)' : 'Body', { value: text });
   const headersField = tableField('Headers', {
@@ -181,7 +186,7 @@ function openForm(page, source, message, origin, wholeBody, configured) {
     /** @type {{routed: boolean}} */
     const { routed } = await post(target, {
       routing_key: key,
-      payload: encoding === 'base64' ? body.value().replace(/\s/g, '') : body.value(),
+      payload: payload(body.value()),
       payload_encoding: encoding,
       encoded_properties: message.encoded_properties ?? '',
       patch: {

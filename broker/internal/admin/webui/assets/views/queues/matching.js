@@ -57,7 +57,7 @@ const ACTIONS = {
     done: 'Deleted',
     method: 'DELETE',
     suffix: '',
-    effect: 'This permanently deletes the queues and their messages, and cancels their consumers.',
+    effect: 'This permanently deletes the queues and their messages, and cancels any consumers.',
   },
 };
 /** @typedef {keyof typeof ACTIONS} Verb */
