@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
@@ -72,6 +73,9 @@ type queueExplanation struct {
 const explainedColumns = "state,messages_ready,messages_unacknowledged,consumers,oldest_ready_age_seconds," +
 	"effective_policy_definition,drain"
 
+// longWait is the age from which a message's wait is worth mentioning.
+const longWait = time.Minute
+
 type fairKeys struct {
 	Count, Unscanned uint64
 	Ignored          bool
@@ -116,6 +120,8 @@ func (q *queueExplanation) printSummary(out io.Writer, name string) error {
 		err = printLine(out, "falling behind: the oldest ready message has waited %s", roughSeconds(q.Age))
 	case q.Drain.EmptyIn > 0:
 		err = printLine(out, "empty in about %s: the oldest ready message has waited %s", roughSeconds(q.Drain.EmptyIn), roughSeconds(q.Age))
+	case q.Age >= uint64(longWait.Seconds()):
+		err = printLine(out, "the oldest ready message has waited %s", roughSeconds(q.Age))
 	}
 	if err != nil || len(q.Definition) == 0 {
 		return err

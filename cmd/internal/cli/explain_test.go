@@ -27,3 +27,18 @@ keys: 3, and about 7 messages whose key is not known yet; only users who may rea
 		}
 	}
 }
+
+func TestExplanationGivesTheAge(t *testing.T) {
+	for queue, want := range map[string]string{
+		`{"oldest_ready_age_seconds":90}`:                                 "\nthe oldest ready message has waited 1m30s\n",
+		`{"oldest_ready_age_seconds":40,"drain":{"falling_behind":true}}`: "\nfalling behind: the oldest ready message has waited 40s\n",
+		`{"oldest_ready_age_seconds":40,"drain":{"empty_in_seconds":7}}`:  "\nempty in about 7s: the oldest ready message has waited 40s\n",
+	} {
+		var q queueExplanation
+		var out strings.Builder
+		must(t, json.Unmarshal([]byte(queue), &q))
+		if must(t, q.printSummary(&out, "q")); !strings.HasSuffix(out.String(), want) {
+			t.Errorf("%s: got %q, want the ending %q", queue, &out, want)
+		}
+	}
+}
