@@ -420,7 +420,7 @@ func TestSpansAcrossALeaderChange(t *testing.T) {
 		w.put("typo", amqp091.Map{"traceparent": parent + "1"})
 		w.put("q", amqp091.Map{"traceparent": parent + "1"})
 		w.put("q", amqp091.Map{"traceparent": parent + "0"})
-		w.put("q", amqp091.Map{"traceparent": []byte(parent + "1")})
+		w.put("q", amqp091.Map{"traceparent": []any{parent + "1"}})
 		w.ch.Nack(w.ch.MustGet("q").Tag, false, true)
 		w.ch.Nack(w.ch.MustGet("q").Tag, false, false)
 		w.ch.Drain("q")
