@@ -71,6 +71,19 @@ export async function loadHistory(target, range, signal) {
   }
 }
 
+/** A leader takes its first sample this long after its sampled_since. */
+const FIRST_SAMPLE_MS = 2500;
+
+/**
+ * Returns the samples that precede finer ones, each with a timestamp before theirs.
+ * @param {HistorySample[]} samples
+ * @param {number} since where the finer ones begin, such as their sampled_since
+ */
+export const samplesBefore = (samples, since) =>
+  samples
+    .filter((s) => s.timestamp <= since + FIRST_SAMPLE_MS)
+    .map((s) => ({ ...s, timestamp: Math.min(s.timestamp, since - 1) }));
+
 /** @type {(samples: HistorySample[], field: Field) => Point[]} */
 export const historyPoints = (samples, field) => samples.map((s) => [s.timestamp, s[field] ?? 0]);
 

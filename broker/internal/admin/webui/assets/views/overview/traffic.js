@@ -7,7 +7,7 @@ import { ApiError, get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { count, duration, plural, rate } from '../../lib/format.js';
 import { chart, gaugePoints, historyQuery, ratePoints } from '../../ui/chart.js';
-import { COARSE_GAP_MS } from '../../ui/history.js';
+import { COARSE_GAP_MS, samplesBefore } from '../../ui/history.js';
 import { section, tiles } from '../../ui/layout.js';
 import { link } from '../../ui/links.js';
 import { noVhostState } from '../../ui/states.js';
@@ -115,9 +115,10 @@ export function activity({ overview, counters, latency }, history, ranges, amqp)
     queue_totals: messages,
     earlier_samples: earlier = [],
   } = overview;
-  const ready = gaugePoints(messages.messages_backlog_details ?? messages.messages_ready_details);
+  const backlog = messages.messages_backlog_details ?? messages.messages_ready_details;
+  const ready = gaugePoints(backlog);
   const times = ready.map(([time]) => time);
-  const coarse = history.filter((s) => s.timestamp < (earlier[0]?.timestamp ?? times[0]));
+  const coarse = samplesBefore(history, earlier[0]?.timestamp ?? backlog?.sampled_since ?? 0);
   const maxGap = coarse.length > 0 ? COARSE_GAP_MS : undefined;
   /** @type {(field: keyof Summary & keyof HistorySample, points: Point[]) => Point[]} */
   const continued = (field, points) => [

@@ -14,6 +14,7 @@ import {
   historyCharts,
   historyPoints,
   loadHistory,
+  samplesBefore,
 } from '../../ui/history.js';
 
 export const RANGES = [RECENT, HOUR];
@@ -33,7 +34,7 @@ export async function loadQueueHistory(queue, range, signal) {
     range,
     signal,
   );
-  return range === RECENT ? history.filter((s) => s.timestamp < since) : history;
+  return range === RECENT ? samplesBefore(history, since) : history;
 }
 
 /**
