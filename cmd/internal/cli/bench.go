@@ -51,6 +51,12 @@ type bench struct {
 	driver *driver.Driver // nil in warren itself
 }
 
+// benchNeighbour is the second process of a mixed workload.
+type benchNeighbour struct{}
+
+// Run publishes until bench kills the process.
+func (benchNeighbour) Run(ctx context.Context) error { return loadgen.RunNeighbour(ctx) }
+
 // ballastBytes is the size of an allocation that makes the load generator's garbage collector run
 // less often. It is never touched, so it uses no physical memory. Collection would take CPU from
 // nodes on the same host, and amqp091-go allocates several times per message.
@@ -59,13 +65,14 @@ const ballastBytes = 32 << 20
 // workloadNames lists the named workloads for help and error messages.
 func workloadNames() string {
 	names := []string{}
-	for _, w := range slices.Concat(loadgen.Workloads, loadgen.PatternWorkloads) {
+	for _, w := range slices.Concat(loadgen.Workloads, loadgen.PatternWorkloads, loadgen.Mixed) {
 		names = append(names, fmt.Sprintf("%s (%s)", w.Name, w.About))
 	}
 	group := func(name string, of []loadgen.Workload) string {
 		return fmt.Sprintf("%s (%s to %s)", name, of[0].Name, of[len(of)-1].Name)
 	}
-	return strings.Join(append(names, group("all", loadgen.Workloads), group("waiting", loadgen.Waiting)), "; ")
+	names = append(names, group("all", loadgen.Workloads), group("waiting", loadgen.Waiting), group("mixed", loadgen.Mixed))
+	return strings.Join(names, "; ")
 }
 
 // Run runs the benchmark. It fails if a message is lost or a client reports an error.
@@ -118,7 +125,7 @@ func (b *bench) check(workloads []loadgen.Workload) error {
 	if err := b.checkTimeout(); err != nil {
 		return err
 	}
-	if err := b.selectPatternProtocol(workloads); err != nil {
+	if err := b.selectProtocol(workloads); err != nil {
 		return err
 	}
 	if b.CoalesceWrites && b.Protocol != "amqp" && len(b.Against) == 0 {
@@ -148,17 +155,19 @@ func (b *bench) check(workloads []loadgen.Workload) error {
 	return nil
 }
 
-// selectPatternProtocol selects AMQP for patterns, unless that would change another workload or the
-// meaning of --servers.
-func (b *bench) selectPatternProtocol(workloads []loadgen.Workload) error {
-	i := slices.IndexFunc(workloads, func(w loadgen.Workload) bool { return w.Pattern != "" })
-	mixed := slices.ContainsFunc(workloads, func(w loadgen.Workload) bool { return w.Pattern == "" })
+// selectProtocol selects AMQP for the workloads that need it, unless that would change another workload
+// or the meaning of --servers.
+func (b *bench) selectProtocol(workloads []loadgen.Workload) error {
+	i := slices.IndexFunc(workloads, func(w loadgen.Workload) bool { return w.NeedsAMQP() })
+	mixed := slices.ContainsFunc(workloads, func(w loadgen.Workload) bool { return !w.NeedsAMQP() })
 	switch {
 	case i < 0:
 	case b.driver != nil:
 		return usageErrorf("--workload %s: the %s client does not support it", workloads[i].Name, b.driver.Name)
 	case b.Permissions:
 		return usageErrorf("--workload %s: cannot be combined with --permissions", workloads[i].Name)
+	case b.tlsRequested() && slices.ContainsFunc(workloads, func(w loadgen.Workload) bool { return w.Neighbour != nil }):
+		return usageErrorf("--workload %s: a neighbour cannot be combined with --tls", b.Workload)
 	case b.Protocol == "amqp" || len(b.Against) > 0:
 	case mixed || b.Local == 0 && len(b.URL) == 0:
 		return usageErrorf("--workload %s: requires --protocol amqp", workloads[i].Name)
@@ -176,6 +185,8 @@ func (b *bench) workloads() ([]loadgen.Workload, error) {
 			all = append(all, loadgen.Workloads...)
 		} else if name == "waiting" {
 			all = append(all, loadgen.Waiting...)
+		} else if name == "mixed" {
+			all = append(all, loadgen.Mixed...)
 		} else if w, ok := loadgen.Named(name); ok {
 			all = append(all, w)
 		} else {

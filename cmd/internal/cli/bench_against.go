@@ -48,7 +48,7 @@ func (t turn) supported() bool {
 	case classicColumn:
 		return pattern != "" && pattern != loadgen.Idle
 	case "warren", "nats", "nats-synced":
-		return pattern == ""
+		return !t.workload.NeedsAMQP()
 	}
 	return true
 }

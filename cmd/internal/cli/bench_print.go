@@ -13,7 +13,7 @@ func printResult(out io.Writer, w loadgen.Workload, r loadgen.Result) error {
 	if w.Name != "" {
 		fmt.Fprintf(out, "%s: %s\n", w.Name, w.About)
 	}
-	if w.Pattern != "" {
+	if w.NeedsAMQP() {
 		_, err := fmt.Fprintf(out, "%s\n\n", strings.Join(loadgen.FormatMetrics(&r), "; "))
 		return err
 	}

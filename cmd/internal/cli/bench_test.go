@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"encoding/json"
 	"os"
 	"runtime"
 	"strings"
 	"testing"
+
+	loadgen "github.com/warrenmq/warren/cmd/internal/tools/bench"
 )
 
 func TestBenchReportsWriteCoalescing(t *testing.T) {
@@ -54,6 +57,23 @@ func TestBenchRunsEveryPattern(t *testing.T) {
 	expectOutput(t, load+" --rate 0.001", 1, "no operation was measured")
 }
 
+func TestBenchMeasuresLightTrafficBesideANeighbour(t *testing.T) {
+	t.Setenv(asProgram, "1")
+	load := "bench --workload light,light-steady --duration 200ms --timeout 1m --json --url amqp://" + nodeWithQueue(t).amqp
+	var report struct{ Results []loadgen.Result }
+	if err := json.Unmarshal([]byte(expectOutput(t, load, 0, "results")), &report); err != nil || len(report.Results) != 2 {
+		t.Fatalf("got %d results and the error %v, want 2 results", len(report.Results), err)
+	}
+	for _, r := range report.Results {
+		if r.Delivered == 0 || r.EndToEndMS.P50 == 0 {
+			t.Errorf("%s: %d deliveries with a median of %v ms, want some", r.Workload, r.Delivered, r.EndToEndMS.P50)
+		}
+		if beside := r.Workload != "light"; (r.Load.Neighbour != nil) != beside || !beside && r.NeighbourPerSecond != 0 {
+			t.Errorf("%s: the neighbour is %+v, with %v messages/s", r.Workload, r.Load.Neighbour, r.NeighbourPerSecond)
+		}
+	}
+}
+
 func TestBenchDelaysFsyncsAndLinks(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("requires Linux")
@@ -85,6 +105,8 @@ func TestBenchRejectsConflictingFlags(t *testing.T) {
 		"--local 1 --workload w1,get":            "requires --protocol amqp",
 		"--local 1 --workload get --queue q":     "does not support --queue",
 		"--workload idle --url " + url:           "requires a local cluster",
+		"--workload mixed":                       "requires --protocol amqp",
+		"--local 1 --workload mixed --tls":       "cannot be combined with --tls",
 		"--reuse":                                "require --against",
 		"--workload w10b":                        "requires a local cluster",
 		"--connect=-1":                           "must be between 1 and",

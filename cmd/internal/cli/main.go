@@ -76,6 +76,8 @@ type commands struct {
 
 	Complete    completeWords `cmd:"" group:"other" name:"__complete" hidden:""`
 	FaultyServe faultyServe   `cmd:"" group:"other" name:"serve-badly" hidden:""`
+
+	BenchNeighbour benchNeighbour `cmd:"" group:"other" hidden:""`
 }
 
 // exit is a panic value that carries an exit status out of Kong, which would otherwise call

@@ -46,7 +46,14 @@ type Load struct {
 	AckEach bool `json:"ack_each,omitempty"`
 	// Pattern, if set, is what each of the Publishers repeats. A Rate then makes the gaps random.
 	Pattern Pattern `json:"pattern,omitempty"`
+	// RandomGaps spreads the Rate over seeded exponential gaps instead of equal ones.
+	RandomGaps bool `json:"random_gaps,omitempty"`
+	// Neighbour, if not nil, publishes beside the measured traffic.
+	Neighbour *Neighbour `json:"neighbour,omitempty"`
 }
+
+// NeedsAMQP reports whether only the AMQP 0-9-1 client can generate the load.
+func (l *Load) NeedsAMQP() bool { return l.Pattern != "" || l.RandomGaps }
 
 // Options configures a run.
 type Options struct {

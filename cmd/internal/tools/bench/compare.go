@@ -81,7 +81,11 @@ var metrics = map[string][]Metric{
 	"p100": {confirmed, consumed, share, endP50},
 	"p250": {confirmed, consumed, share, endP50},
 	"":     {confirmed, consumed, cpu, written},
+
+	"light": {endP50, endP99},
 }
+
+var neighbourRate = Metric{"neighbour's messages/s", false, func(r *Result) float64 { return r.NeighbourPerSecond }}
 
 // The metrics of patterns.
 var (
@@ -97,6 +101,8 @@ var (
 func (r *Result) reported() []Metric {
 	all, median := metrics[r.Workload], confirmP50
 	switch {
+	case r.Load.Neighbour != nil:
+		return []Metric{endP50, endP99, neighbourRate}
 	case r.IdleCPU != nil:
 		return []Metric{leaderCPU, followerCPU}
 	case r.Operations != nil:

@@ -31,6 +31,15 @@ func (r *run) traffic(ctx context.Context, result *Result) error {
 	if err != nil {
 		return err
 	}
+	var beside *neighbour
+	if r.o.Neighbour != nil {
+		beside, stop, err = r.startNeighbour(ctx)
+		defer stop()
+		if err != nil {
+			r.closeAll(publishers)
+			return err
+		}
+	}
 	before, began := r.sampleUsage(), r.now()
 	if r.o.Backlog > 0 {
 		r.publishBacklog(ctx, publishers, result)
@@ -42,6 +51,11 @@ func (r *run) traffic(ctx context.Context, result *Result) error {
 		result.ConfirmedPerSecond = float64(r.confirmed.Load()) / result.Seconds
 		result.ConsumedPerSecond = float64(r.consumed.Load()) / result.Seconds
 		wait()
+	}
+	if beside != nil {
+		if result.NeighbourPerSecond, err = beside.rate(ctx); err != nil {
+			return err
+		}
 	}
 	if r.o.Consumers > 0 && !r.o.AckEach {
 		r.awaitDeliveries(ctx)
@@ -112,14 +126,18 @@ func (r *run) openPublishers(ctx context.Context) ([]Publisher, error) {
 	for i := range r.o.Publishers {
 		p, err := r.openPublisher(ctx, i)
 		if err != nil {
-			for _, p := range all {
-				r.close(p)
-			}
+			r.closeAll(all)
 			return nil, err
 		}
 		all = append(all, p)
 	}
 	return all, nil
+}
+
+func (r *run) closeAll(publishers []Publisher) {
+	for _, p := range publishers {
+		r.close(p)
+	}
 }
 
 // startPublishers starts the publishing phase and returns a function that waits for the last

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,10 +59,16 @@ func (r *run) publish(p Publisher, number uint64, inFlight chan<- pending, slots
 		interval = 1e9 * float64(r.o.Publishers) / r.o.Rate
 		start += int64(interval * float64(number) / float64(r.o.Publishers)) // Stagger the publishers.
 	}
+	random, intervals := rand.New(rand.NewPCG(1, number)), 0.0
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for sequence, end := uint64(0), r.share(number); sequence < end && r.publishing.Err() == nil; sequence++ {
-		due := start + int64(interval*float64(sequence))
+		due := start + int64(interval*intervals)
+		if r.o.RandomGaps {
+			intervals += random.ExpFloat64()
+		} else {
+			intervals++
+		}
 		if interval > 0 {
 			if ahead := due - r.now(); ahead > 0 {
 				timer.Reset(time.Duration(ahead))

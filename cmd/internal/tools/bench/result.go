@@ -48,6 +48,9 @@ type Result struct {
 	// at least once. It is nil for other protocols, whose clients reconnect by themselves.
 	Disconnected *int `json:"disconnected,omitempty"`
 
+	// NeighbourPerSecond is the growth of the queue of Load.Neighbour, in messages.
+	NeighbourPerSecond float64 `json:"neighbour_per_second,omitempty"`
+
 	// RestartMS is the time from when all nodes had stopped to the first delivery.
 	RestartMS float64 `json:"restart_to_first_message_ms,omitempty"`
 

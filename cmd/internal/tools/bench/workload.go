@@ -80,7 +80,7 @@ func Named(name string) (Workload, bool) {
 	if name == "" {
 		return Workload{Load: defaultLoad}, true
 	}
-	for _, w := range slices.Concat(Workloads, PatternWorkloads) {
+	for _, w := range slices.Concat(Workloads, PatternWorkloads, Mixed) {
 		if w.Name == name {
 			return w, true
 		}
