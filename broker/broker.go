@@ -70,8 +70,8 @@ type Config struct {
 	// ReplyMemory bounds the bytes of direct replies that wait for slow requesters, over all
 	// connections. The default is MaxInFlight.
 	ReplyMemory int
-	// EntryBytes is the size at which a log entry is full. A larger command gets an entry of its
-	// own. The default is 1000 KiB; other values are for tests.
+	// EntryBytes is the size at which a log entry is full. A larger command shares its entry with at
+	// most a few small ones. The default is 1000 KiB; other values are for tests.
 	EntryBytes int
 	// Overlap allows a full log entry to be proposed while the previous one is still in flight,
 	// even when messages are being consumed. It is for tests.

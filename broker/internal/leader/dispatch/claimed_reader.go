@@ -101,7 +101,7 @@ func (d *Dispatcher) claimForDelivery() {
 	switch {
 	case !claims.blocked:
 	case claims.adding > 0:
-		d.env.Claims.Flush()
+		d.flushClaims()
 	case claims.removing == 0 && d.requeuing.n == 0 && claims.reserved > 0:
 		// The next message became ready without taking a claim: it was requeued, or the queue's
 		// limit was removed.

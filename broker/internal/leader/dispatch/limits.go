@@ -16,6 +16,7 @@ const (
 
 	maxFlushBatches = 16   // delivery batches per Flush
 	maxMarked       = 8192 // messages that are marked ahead of their delivery (rule 11)
+	lightCredit     = 256  // prefetch counts of all consumers of a queue, up to which they are light traffic
 	// maxScatteredMarks replaces maxMarked for a fair-key. The replicated state keeps 4,096 runs, and
 	// beyond that also marks the messages between them.
 	maxScatteredMarks = 2048

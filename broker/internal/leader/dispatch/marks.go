@@ -61,7 +61,17 @@ func (d *Dispatcher) markNow(sequence uint64) {
 	if d.marks.waiting = true; !d.marks.latest().has(sequence) {
 		d.markAhead(d.wantedMarks()+1, sequence)
 	}
-	d.env.Claims.Flush()
+	d.flushClaims()
+}
+
+// flushClaims has the marks and claims that a delivery waits for proposed. Consumers with little credit
+// get only that many messages per entry, so they need short entries. The caller holds mu.
+func (d *Dispatcher) flushClaims() {
+	if d.consumers.n <= lightCredit && d.unacked.n+d.consumerCredit() <= lightCredit {
+		d.env.Claims.Expedite()
+	} else {
+		d.env.Claims.Flush()
+	}
 }
 
 // markAhead has the next n messages marked, and the message due unless that is 0. The caller holds mu.

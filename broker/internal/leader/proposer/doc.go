@@ -29,8 +29,16 @@
 //     2,000 messages/s. RPC messages are due at once.
 //   - Acknowledgements and other commands that no client waits for are due after 10 ms.
 //
-// A full entry may overlap the previous one when there are no consumers, or when messages average
-// 16 KiB or more.
+// # How large an entry is
+//
+// A command waits for the entry in flight and then for its own. A queue is light if it has had at most
+// 32 KiB and 31 publishes in flight for a second, and bulk otherwise. While clients wait for light
+// queues beside bulk ones, entries are short: they are sized to commit in four times the time of a
+// small entry, or in 4 ms if that is longer. A limit in bytes would cost too much with slow disks or
+// links. Light queues that a short entry has not reached share one further turn.
+//
+// Otherwise entries are full, and one may overlap the previous one when there are no consumers, or when
+// messages average 16 KiB or more.
 //
 // A client that publishes in bulk to one queue misses its turns while that queue's consumerlag.Governor
 // holds publishers back for its consumers.

@@ -30,6 +30,8 @@ type waiter struct {
 type proposal struct {
 	number    uint64
 	waiters   []waiter
+	bytes     int  // of its commands
+	shortened bool // it is a short entry, and had no capacity for all commands
 	large     bool // its commands average at least largeCommandBytes
 	alone     bool // no entry may overlap it, because it is costly or changes the cost of later commands
 	proposed  time.Time
@@ -43,8 +45,8 @@ type proposal struct {
 //
 // Normally one entry is in flight at a time, and commands that arrive meanwhile are batched into
 // the next. A full entry may overlap the previous one, so that disk writes and replication run in
-// parallel. That is disabled while small messages are being consumed, because acknowledgements would
-// wait for both entries and snapshots would write more bodies.
+// parallel. That is disabled while entries are short, and while small messages are being consumed,
+// because acknowledgements would wait for both entries and snapshots would write more bodies.
 //
 // An entry is proposed only after Raft has accepted the previous one. Raft could otherwise refuse
 // the first and commit the second, and resent publishes would end up behind later ones.
@@ -67,6 +69,7 @@ type Proposer struct {
 	holding  map[*Queue]struct{} // queues with publishes announced by Hold; guarded by mu
 	schedule
 	linger
+	entrySize
 
 	steps    fsm.Steps  // scratch space of Run
 	progress []progress // scratch space of DeliverResults
@@ -116,6 +119,7 @@ func (p *Proposer) Run() {
 		cut = p.cut(cut[:0], pr)
 		p.noteCut()
 		if len(cut) == 0 { // only delayed commands were waiting
+			*pr = proposal{waiters: pr.waiters}
 			p.spare = append(p.spare, pr)
 			p.signalEnd()
 			p.mu.Unlock()
@@ -142,7 +146,7 @@ func (p *Proposer) due() bool {
 	}
 	if len(p.inFlight) > 0 {
 		return len(p.inFlight) < maxProposals && p.indexed == p.number &&
-			p.uncut >= p.options.EntryBytes && !p.inFlight[0].alone &&
+			p.uncut >= p.options.EntryBytes && !p.inFlight[0].alone && !p.isShort(time.Now()) &&
 			(p.options.Overlap || p.inFlight[0].large || time.Since(p.lastSettle) > activityWindow)
 	}
 	return p.uncut >= maxLingerBytes || p.hasLingered()

@@ -39,7 +39,8 @@ type Queue struct {
 	responses  promptness
 	pipeline
 
-	lastOther   uint64 // position of the last command that is not a publish
+	bulkAt      time.Time // when it last had much in flight
+	lastOther   uint64    // position of the last command that is not a publish
 	destination destination
 	counted     countPositions
 	delayedFor  waits.Reason // why the queue missed its last turn
@@ -144,8 +145,9 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 	case wait && q.sealed:
 		return ErrSealed
 	}
-	now := time.Now()
+	now, awaited := time.Now(), false
 	for i := range subs {
+		awaited = awaited || subs[i].isAwaited()
 		if s := &subs[i]; s.Settlement != nil {
 			s.Size, q.open = s.Settlement.Size(), s.Settlement
 		} else if _, ok := s.Command.(*fsm.Transaction); ok {
@@ -165,6 +167,10 @@ func (q *Queue) Submit(ctx context.Context, wait bool, subs ...Submission) error
 		if s := subs[i].Settlement; s == nil || s.Kind() != fsm.Acknowledge {
 			q.visible = q.sent
 		}
+	}
+	p.noteLoad(q, now)
+	if awaited && q.account != nil { // the broker's own commands are not urgent
+		p.noteWait(q, now)
 	}
 	q.reserve(len(subs))
 	q.items = append(q.items, subs...)
@@ -203,6 +209,17 @@ func (q *Queue) Merge(merge func(open Mergeable) (bytes int, ok bool)) bool {
 func (q *Queue) Flush() {
 	q.proposer.mu.Lock()
 	defer q.proposer.mu.Unlock()
+	if q.active {
+		q.proposer.flush()
+	}
+}
+
+// Expedite is like Flush, for commands that a client with little in flight waits for. It also keeps
+// the next entries short.
+func (q *Queue) Expedite() {
+	q.proposer.mu.Lock()
+	defer q.proposer.mu.Unlock()
+	q.proposer.noteWait(q, time.Now())
 	if q.active {
 		q.proposer.flush()
 	}

@@ -87,6 +87,7 @@ func (p *Proposer) countAnswers(pr *proposal, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.returns.begin(pr, now)
+	p.noteCommit(pr, now)
 	for i := range pr.waiters {
 		if w := &pr.waiters[i]; w.publish {
 			w.queue.unconfirmed--

@@ -88,13 +88,17 @@ type entry struct {
 	*proposal
 	commands  []Submission
 	costs     fsm.Estimator
-	bytes     int
 	work      int64 // without that of minor commands
 	copyBytes int64
-	full      bool
+	begun     bool // it has a command of a queue without priority; the first may be of any size
+	closed    bool // no command may follow
+
+	maxBytes, maxCommands int
 
 	diskBehind bool // see isDiskBehind
 }
+
+func (e *entry) isFull() bool { return e.closed || len(e.commands) >= e.maxCommands }
 
 // turnEnd is the reason why a queue added no further command in its turn.
 type turnEnd uint8
@@ -126,13 +130,29 @@ func (p *Proposer) cut(into []Submission, pr *proposal) []Submission {
 	}
 	e := entry{proposal: pr, commands: into, costs: p.options.Machine.Estimator(maxCopies), diskBehind: p.isDiskBehind()}
 	p.cuts++
+	if now := time.Now(); p.isShort(now) {
+		p.cutShort(&e, now)
+	} else {
+		e.maxBytes, e.maxCommands = p.options.EntryBytes, maxEntryCommands
+		p.takeTurns(&e)
+	}
+	pr.alone = e.costs.Close() || e.work > maxEntryWork/2
+	pr.large = e.bytes >= len(e.commands)*largeCommandBytes
+	if len(p.active) == 0 {
+		p.dueAt = time.Time{}
+	}
+	return e.commands
+}
+
+// takeTurns serves the tenants, and the queues of each, round robin until the entry is full.
+func (p *Proposer) takeTurns(e *entry) {
 	var first, last []*tenant // that get no further turn in this entry, by their place in the next
 	turns := 0
-	for ; turns < len(p.active) && !e.full; turns++ {
+	for ; turns < len(p.active) && !e.isFull(); turns++ {
 		t := p.active[turns]
 		q := t.queues[0]
 		head := q.head
-		end := p.takeTurn(&e, q)
+		end := p.takeTurn(e, q)
 		if end == tooLarge || q.priority && q.head < len(q.items) {
 			break
 		}
@@ -150,12 +170,6 @@ func (p *Proposer) cut(into []Submission, pr *proposal) []Submission {
 		}
 	}
 	p.active = append(slices.Replace(p.active, 0, turns, first...), last...)
-	pr.alone = e.costs.Close() || e.work > maxEntryWork/2
-	pr.large = e.bytes >= len(e.commands)*largeCommandBytes
-	if len(p.active) == 0 {
-		p.dueAt = time.Time{}
-	}
-	return e.commands
 }
 
 // rotate ends the turn of a tenant's first queue.
@@ -167,6 +181,13 @@ func (p *Proposer) rotate(t *tenant, end turnEnd) {
 	} else {
 		t.queues = t.queues[1:]
 	}
+	if p.endTurn(q, end) {
+		t.queues = append(t.queues, q)
+	}
+}
+
+// endTurn reports whether a queue stays in line after its turn.
+func (p *Proposer) endTurn(q *Queue, end turnEnd) bool {
 	q.setDelay(delayReasons[end])
 	switch {
 	case q.head == len(q.items):
@@ -174,8 +195,9 @@ func (p *Proposer) rotate(t *tenant, end turnEnd) {
 	case end == delayed, end == yielded:
 		p.delay(q)
 	default:
-		t.queues = append(t.queues, q)
+		return true
 	}
+	return false
 }
 
 // takeTurn moves up to TurnBytes of a queue's commands to the entry.
@@ -183,12 +205,12 @@ func (p *Proposer) takeTurn(e *entry, q *Queue) turnEnd {
 	if q.mustYield() {
 		return yielded
 	}
-	for limit := e.bytes + TurnBytes; q.head < len(q.items) && (q.priority || e.bytes < limit) && !e.full; {
+	for limit := e.bytes + TurnBytes; q.head < len(q.items) && (q.priority || e.bytes < limit) && !e.isFull(); {
 		s := &q.items[q.head]
 		if s.Settlement != nil {
 			s.Size = s.Settlement.Size()
 		}
-		if e.bytes > 0 && e.bytes+s.Size > p.options.EntryBytes {
+		if e.bytes+s.Size > e.maxBytes && (e.begun || q.priority && e.bytes > 0) {
 			return tooLarge
 		}
 		if p.mustDelay(e, q, s.fanOut) { // saves another estimate
@@ -231,7 +253,7 @@ func (p *Proposer) take(e *entry, q *Queue) {
 	e.waiters = append(e.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size,
 		publish: s.isPublish(), awaited: s.isAwaited(), commit: commit || deferring, yields: q.mayYield()})
 	e.bytes += s.Size
-	e.full = s.Last || len(e.commands) == maxEntryCommands
+	e.begun, e.closed = e.begun || !q.priority, s.Last
 	p.uncut -= s.Size
 	if q.open != nil && q.open == s.Settlement {
 		q.open = nil

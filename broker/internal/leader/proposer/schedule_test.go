@@ -192,7 +192,7 @@ func TestVhostThatOutrunsTheDiskWaitsBeforeTheAlarm(t *testing.T) {
 			flood[i].Publish.RoutingKey = "0"
 		}
 		f.submit(busyVhost, flood...)
-		for range 20 {
+		for range len(flood) {
 			f.submit(f.quietVhost, publishes(f.quietVhost, "amq.fanout", 1, 100)...)
 			if got, _ := f.next(); got[f.quietVhost] != 1 {
 				t.Fatalf("the entry has the commands %v", got)
