@@ -5,6 +5,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -40,6 +41,7 @@ type settings struct {
 	rabbitMQ         bool
 	mosquitto        string // executable
 	mqtt, stomp      bool   // Warren has these ports
+	nodes            int    // of Warren; 0 for systems.Size
 	rounds           int
 	duration         time.Duration
 	workloads        string
@@ -51,6 +53,7 @@ type settings struct {
 	messages         int   // 0 for the measurement's default
 	sizes            []int // body sizes in a stream; nil for the measurement's default
 	readers          int
+	idle             idleSettings
 	serveFlags       []string // added to Warren's serve command
 }
 
@@ -76,6 +79,8 @@ var measurements = map[string]measurement{
 
 	"stomp-load":    {measureSTOMPLoad, 3, 3 * time.Second},
 	"stomp-clients": {measureSTOMPClients, 3, 0},
+
+	"subscribers-memory": {measureSubscribersMemory, 3, 5 * time.Second},
 
 	"stream":           {measureStream, 3, 0},
 	"stream-isolation": {measureIsolation, 5, 2 * time.Second},
@@ -135,6 +140,7 @@ func run(ctx context.Context, args []string) error {
 		return err
 	})
 	flags.IntVar(&s.readers, "readers", 1000, "stream-readers: number of consumers")
+	s.idle.register(flags)
 	_ = flags.Parse(args[1:]) // exits on error
 	switch {
 	case flags.NArg() > 0:
@@ -164,8 +170,8 @@ func (s settings) systems() ([]systems.System, error) {
 		if err != nil {
 			return nil, err
 		}
-		system := systems.Warren(systems.WarrenOptions{Executable: path, Size: systems.Size, AMQP: true, MQTT: s.mqtt,
-			STOMP: s.stomp, Flags: s.serveFlags})
+		system := systems.Warren(systems.WarrenOptions{Executable: path, Size: cmp.Or(s.nodes, systems.Size), AMQP: true,
+			MQTT: s.mqtt, STOMP: s.stomp, Flags: s.serveFlags})
 		system.Name = w.name
 		all = append(all, system)
 	}

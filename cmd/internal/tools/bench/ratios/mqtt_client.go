@@ -21,7 +21,8 @@ type mqttClient struct {
 	resumed bool // the broker had the session
 }
 
-// dialMQTT logs in as guest, to a persistent session. The connection closes when ctx ends.
+// dialMQTT logs in as guest. The session is persistent unless login has CleanStart. The connection
+// closes when ctx ends.
 func dialMQTT(ctx context.Context, address string, login mqtt.Login) (*mqttClient, error) {
 	socket, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -33,7 +34,10 @@ func dialMQTT(ctx context.Context, address string, login mqtt.Login) (*mqttClien
 	c.in.Version = mqtt.V5
 	login.User, login.Password, login.HasUser, login.HasPassword = "guest", "guest", true, true
 	p := mqtt.Packet{Type: mqtt.Connect, Login: &login}
-	p.Properties = p.Properties.WithUint(mqtt.SessionExpiry, 3600).WithUint(mqtt.ReceiveMaximum, systems.MQTTWindow)
+	p.Properties = p.Properties.WithUint(mqtt.ReceiveMaximum, systems.MQTTWindow)
+	if !login.CleanStart {
+		p.Properties = p.Properties.WithUint(mqtt.SessionExpiry, 3600)
+	}
 	c.send(&p)
 	err = c.expect(mqtt.Connack)
 	c.resumed = c.packet.SessionPresent

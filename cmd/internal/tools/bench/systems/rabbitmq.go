@@ -39,6 +39,18 @@ func RabbitMQFrom(scripts string) (System, error) {
 	}}, nil
 }
 
+// RabbitMQWithPlugins is like RabbitMQFrom, with the given number of nodes and the plugins for MQTT
+// and STOMP.
+func RabbitMQWithPlugins(scripts string, size int) (System, error) {
+	installed, err := findRabbitMQ(scripts)
+	installed.size, installed.plugins = size, "rabbitmq_mqtt,rabbitmq_stomp"
+	return System{Name: "rabbitmq", start: func(ctx context.Context, delays Delays) (*Cluster, error) {
+		return installed.launch(ctx, delays, func(r *rabbitMQ, ctx context.Context) error {
+			return r.startWithPlugin(ctx, &r.MQTT, &r.STOMP)
+		})
+	}}, err
+}
+
 // ManagedRabbitMQ is a single RabbitMQ node with the management plugin. Its user is guest.
 type ManagedRabbitMQ struct {
 	AMQP, HTTP string   // addresses
@@ -87,6 +99,7 @@ type rabbitMQ struct {
 	server, control, epmd string // paths of the executables
 	plugins, config       string // a comma-separated list, and lines to add to rabbitmq.conf
 	env                   []string
+	size                  int // number of nodes
 }
 
 // defaultScripts returns the directory of the first rabbitmq-server in PATH. If there is none, or
@@ -114,7 +127,7 @@ func findRabbitMQ(scripts string) (rabbitMQ, error) {
 		return rabbitMQ{}, errors.New("RabbitMQ is not installed: rabbitmq-server, rabbitmqctl and epmd must be in PATH (on " +
 			"Debian: apt-get install rabbitmq-server)")
 	}
-	return rabbitMQ{server: server, control: control, epmd: epmd}, nil
+	return rabbitMQ{server: server, control: control, epmd: epmd, size: Size}, nil
 }
 
 // launch creates a cluster from a copy of the installation, and calls startNodes for it.
@@ -161,13 +174,13 @@ func (r *rabbitMQ) startEPMD(ctx context.Context) error {
 }
 
 func (r *rabbitMQ) startCluster(ctx context.Context) error {
-	addresses, err := loopback.Addresses(2 * Size)
+	addresses, err := loopback.Addresses(2 * r.size)
 	if err != nil {
 		return err
 	}
 	protocol := &bench.AMQP{Quorum: true}
 	var clients []string
-	for i := range Size {
+	for i := range r.size {
 		if err := r.configureNode(i, addresses[2*i], addresses[2*i+1]); err != nil {
 			return err
 		}
@@ -179,13 +192,18 @@ func (r *rabbitMQ) startCluster(ctx context.Context) error {
 	return r.form(ctx, clients)
 }
 
-// startWithPlugin is startCluster, and also chooses and awaits the addresses of a plugin's listeners.
-func (r *rabbitMQ) startWithPlugin(ctx context.Context, addresses *[]string) (err error) {
-	if *addresses, err = loopback.Addresses(Size); err == nil {
-		err = r.startCluster(ctx)
+// startWithPlugin is startCluster, and also chooses and awaits the addresses of plugins' listeners.
+func (r *rabbitMQ) startWithPlugin(ctx context.Context, listeners ...*[]string) (err error) {
+	for _, addresses := range listeners {
+		if *addresses, err = loopback.Addresses(r.size); err != nil {
+			return err
+		}
 	}
-	for i := 0; i < Size && err == nil; i++ {
-		err = awaitListening(ctx, r.nodes[i], (*addresses)[i])
+	err = r.startCluster(ctx)
+	for _, addresses := range listeners {
+		for i := 0; i < r.size && err == nil; i++ {
+			err = awaitListening(ctx, r.nodes[i], (*addresses)[i])
+		}
 	}
 	return err
 }
@@ -249,8 +267,8 @@ func (r *rabbitMQ) checkMembers(ctx context.Context) error {
 	if err := json.Unmarshal(out, &status); err != nil {
 		return fmt.Errorf("%w in %s", err, out)
 	}
-	if len(status.Running) != Size {
-		return fmt.Errorf("the cluster has the nodes %v, want %d nodes", status.Running, Size)
+	if len(status.Running) != r.size {
+		return fmt.Errorf("the cluster has the nodes %v, want %d nodes", status.Running, r.size)
 	}
 	r.Version = status.Versions[status.Running[0]].RabbitMQ
 	return nil
@@ -308,7 +326,7 @@ func (r *rabbitMQ) awaitReplicas(ctx context.Context, clients []string, queue st
 		}
 	}
 	for { // rabbitmqctl takes long enough to need no pause
-		if q, err := r.describe(ctx, queue); err != nil || len(q.Online) == Size {
+		if q, err := r.describe(ctx, queue); err != nil || len(q.Online) == r.size {
 			return err
 		}
 	}
