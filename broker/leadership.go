@@ -66,6 +66,8 @@ type leadership struct {
 	failed      chan struct{} // closed by fail or restart
 	failOnce    sync.Once
 	work        sync.WaitGroup // all goroutines of the leadership
+	starting    sync.Mutex     // a leaf
+	stopped     bool           // like closed, but guarded by starting
 
 	mu          sync.Mutex
 	closed      bool                            // guarded by mu
@@ -231,7 +233,10 @@ func (l *leadership) close() {
 		l.mu.Unlock()
 		return
 	}
+	l.starting.Lock()
 	l.cancel() // first, so that attachments pass on no error that the following steps cause
+	l.stopped = true
+	l.starting.Unlock()
 	l.closed = true
 	dispatchers, sessions := slices.Collect(maps.Values(l.dispatchers)), slices.Collect(maps.Values(l.sessions))
 	session := l.lastSession
@@ -255,11 +260,11 @@ func (l *leadership) isClosed() bool {
 }
 
 // start runs f in a goroutine that is awaited when the leadership ends. It does nothing once the
-// leadership is closed.
+// leadership is closed. The caller may hold any lock.
 func (l *leadership) start(f func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.closed { // the proposer is still running, so work.Wait has not returned
+	l.starting.Lock()
+	defer l.starting.Unlock()
+	if !l.stopped { // the proposer is still running, so work.Wait has not returned
 		l.work.Go(f)
 	}
 }

@@ -8,45 +8,44 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// run is the delivery loop. It returns when the queue has no consumers and no keys to scan, or the
-// leadership ends.
+// run is the delivery loop. It returns when it has been idle for a while, the dispatcher is closed or
+// the leadership ends.
 func (d *Dispatcher) run() {
-	retry := time.NewTimer(time.Hour)
-	defer retry.Stop()
+	connio.GrowStack()
 	for {
-		if d.env.mayDeliver() {
-			if !d.deliverAll() {
+		retry, closed := leaseRetry, false
+		switch {
+		case d.stream != nil:
+			retry, closed = 0, d.wakeReaders()
+		case d.env.mayDeliver():
+			retry, closed = d.deliverAll()
+		}
+		switch {
+		case closed:
+			return
+		case retry == 0:
+			if !d.loop.Wait(d.env.Ended) {
 				return
 			}
-			if delay := d.retryDelay(); delay > 0 {
-				retry.Reset(delay)
-			}
-		} else {
-			retry.Reset(leaseRetry)
-		}
-		select {
-		case <-d.signal:
-		case <-retry.C:
-		case <-d.env.Ended:
+		case !d.loop.Sleep(retry, d.env.Ended) && d.env.hasEnded():
 			return
 		}
 	}
 }
 
-// deliverAll delivers as many messages as possible. It returns false if the delivery loop must end
-// because no consumers are left.
-func (d *Dispatcher) deliverAll() bool {
+// deliverAll delivers as many messages as possible, and returns retryDelay.
+func (d *Dispatcher) deliverAll() (retry time.Duration, closed bool) {
 	for {
 		d.mu.Lock()
-		if d.closed || d.consumers.n == 0 && (d.fair == nil || !d.unfinished) {
-			d.running = false
+		if closed = d.closed; closed || d.consumers.n == 0 && (d.fair == nil || !d.unfinished) {
+			d.running.Store(false)
 			d.stalls.set(false, time.Since(d.env.Began))
 			d.mu.Unlock()
-			return false
+			return 0, closed
 		}
 		if idle := d.consumers.n == 0; !d.deliverBatch() && !idle {
 			d.env.watchers.notify(d.queue.Number)
-			return true
+			return d.retryDelay(), false
 		}
 	}
 }

@@ -32,7 +32,7 @@ type Env struct {
 	Ended <-chan struct{} // closed when the leadership ends
 	// LeaseValid reports whether the leader may deliver without a verification (rule 10).
 	LeaseValid func() bool
-	// Go runs a function on a goroutine that the leadership waits for.
+	// Go runs a function on a goroutine that the leadership waits for. It may be called with any locks.
 	Go func(func())
 	// ReportCorruption is called when a queue cannot be read. It must not block.
 	ReportCorruption func()
@@ -44,6 +44,15 @@ type Env struct {
 	replays     replayLimits
 	watchers    demandWatchers
 	withdrawn   atomic.Int32 // calls of WithdrawMarks that are not undone
+}
+
+func (e *Env) hasEnded() bool {
+	select {
+	case <-e.Ended:
+		return true
+	default:
+		return false
+	}
 }
 
 // superseded reports whether the state has an entry of a later leader. Ended is closed only afterwards.
@@ -61,7 +70,9 @@ type Dispatcher struct {
 	single bool          // x-single-active-consumer is set
 	quorum bool          // x-queue-type is quorum
 	stream *stream       // nil unless x-queue-type is stream
-	signal chan struct{} // capacity 1; wakes the delivery loop
+
+	loop    connio.Worker
+	running atomic.Bool // the delivery loop has consumers or keys to scan; written with mu held
 
 	suspended atomic.Int32         // calls of Suspend that Resume has not undone
 	paused    atomic.Bool          // see UpdateRules
@@ -69,7 +80,6 @@ type Dispatcher struct {
 
 	mu        combiningLock
 	closed    bool
-	running   bool // the delivery loop is running
 	consumers roundRobin
 	active    *Consumer     // the single active consumer; nil until the next delivery
 	reported  *Consumer     // the consumer that was last told that it is active
@@ -128,7 +138,6 @@ func New(env *Env, q fsm.QueueInfo) *Dispatcher {
 		queue:       q,
 		single:      q.SingleActiveConsumer(),
 		quorum:      q.Quorum(),
-		signal:      make(chan struct{}, 1),
 		reader:      reader{cursor: q.FirstLive},
 		zeroTTLMark: q.Next - 1,
 	}
@@ -184,9 +193,8 @@ func (d *Dispatcher) AreUnacked(sequences []uint64) []bool {
 
 // Wake makes the delivery loop check for deliverable messages. It does not block.
 func (d *Dispatcher) Wake() {
-	select {
-	case d.signal <- struct{}{}:
-	default:
+	if d.running.Load() && d.loop.Wake() {
+		d.env.Go(d.run)
 	}
 }
 

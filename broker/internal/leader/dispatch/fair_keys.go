@@ -241,7 +241,7 @@ func (d *Dispatcher) Keys() *keyindex.Summary {
 	if f == nil {
 		return nil
 	}
-	if !d.running {
+	if !d.running.Load() {
 		d.scanKeys()
 		d.continueScan()
 	}
@@ -273,9 +273,9 @@ func (d *Dispatcher) unlisted() uint64 {
 
 // continueScan starts the delivery loop if the scan needs it. The caller holds mu.
 func (d *Dispatcher) continueScan() {
-	if d.fair != nil && d.unfinished && !d.running && !d.closed {
-		d.running = true
-		d.env.Go(d.run)
+	if d.fair != nil && d.unfinished && !d.running.Load() && !d.closed {
+		d.running.Store(true)
+		d.Wake()
 	}
 }
 

@@ -108,17 +108,12 @@ func (d *Dispatcher) startDeliveries(added ...*Consumer) {
 		return
 	}
 	d.reportActive(added...)
-	loop := d.run
 	if d.stream != nil {
-		loop = d.runStream
 		for _, c := range added {
 			d.addReader(c.Reader)
 		}
 	}
-	if !d.running {
-		d.running = true
-		d.env.Go(loop)
-	}
+	d.running.Store(true)
 	d.Wake()
 }
 

@@ -64,7 +64,7 @@ func (d *Dispatcher) Obstacles() (o Obstacles) {
 	}
 	if l := d.limits; l != nil {
 		o.AtUnackedLimit = l.MaxUnacked > 0 && d.unacked.n >= l.MaxUnacked
-		if wait := time.Duration(l.spacing) - d.age(); l.Interval > 0 && !o.AtUnackedLimit && (wait > 0 || l.withheld && d.running) {
+		if wait := time.Duration(l.spacing) - d.age(); l.Interval > 0 && !o.AtUnackedLimit && (wait > 0 || l.withheld && d.running.Load()) {
 			o.NextAllowed = max(wait, minRateWait)
 		}
 	}

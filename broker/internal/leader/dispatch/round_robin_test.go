@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -59,7 +60,14 @@ func TestRoundRobinEqualsScanOfList(t *testing.T) {
 func TestUnparkWakesOnlyQueuesThatWaited(t *testing.T) {
 	w := NewWindow(new(sync.Mutex))
 	w.limit = 1
-	busy, waiting, idle := New(&Env{}, fsm.QueueInfo{}), New(&Env{}, fsm.QueueInfo{}), New(&Env{}, fsm.QueueInfo{})
+	counted := func(wakeUps *int) *Dispatcher {
+		var d *Dispatcher
+		d = New(&Env{Go: func(func()) { *wakeUps, d.loop = *wakeUps+1, connio.Worker{} }}, fsm.QueueInfo{})
+		d.running.Store(true)
+		return d
+	}
+	var waitingWakeUps, idleWakeUps int
+	busy, waiting, idle := counted(new(int)), counted(&waitingWakeUps), counted(&idleWakeUps)
 	holder, waiter := idleConsumer(busy, w), idleConsumer(waiting, w)
 	idleConsumer(idle, w)
 	for range 2 {
@@ -68,9 +76,9 @@ func TestUnparkWakesOnlyQueuesThatWaited(t *testing.T) {
 			t.Fatal("picked a consumer of a full window")
 		}
 		holder.ReleaseCredit()
-		if len(waiting.signal) != 1 || len(idle.signal) != 0 || waiting.consumers.pick() != waiter {
-			t.Fatalf("the waiting queue got %d wake-ups and the idle one %d", len(waiting.signal), len(idle.signal))
+		if waitingWakeUps != 1 || idleWakeUps != 0 || waiting.consumers.pick() != waiter {
+			t.Fatalf("the waiting queue got %d wake-ups and the idle one %d", waitingWakeUps, idleWakeUps)
 		}
-		<-waiting.signal
+		waitingWakeUps = 0
 	}
 }

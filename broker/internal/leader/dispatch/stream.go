@@ -36,24 +36,16 @@ func (d *Dispatcher) Missed() uint64 {
 	return d.stream.missed.Load()
 }
 
-// runStream replaces the delivery loop of a stream. It wakes the readers that wait for new messages,
-// so that Wake costs the same for any number of them.
-func (d *Dispatcher) runStream() {
-	for {
-		select {
-		case <-d.signal:
-		case <-d.env.Ended:
-			return
-		}
-		close(*d.stream.grown.Swap(new(make(chan struct{}))))
-		d.mu.Lock()
-		d.running = !d.closed && d.consumers.n > 0
-		running := d.running
-		d.mu.Unlock()
-		if !running {
-			return
-		}
+// wakeReaders is the delivery loop's work for a stream. It wakes the readers that wait for new
+// messages, so that Wake costs the same for any number of them.
+func (d *Dispatcher) wakeReaders() (closed bool) {
+	close(*d.stream.grown.Swap(new(make(chan struct{}))))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.consumers.n == 0 {
+		d.running.Store(false)
 	}
+	return d.closed
 }
 
 // JoinStream is Join for a stream. It creates the consumer's cursor through the submission queue
@@ -132,7 +124,6 @@ func (d *Dispatcher) addReader(r *StreamReader) {
 // of the reader's session. The caller holds mu.
 func (d *Dispatcher) removeReader(r *StreamReader, client *proposer.Queue) {
 	close(r.stopped)
-	d.Wake() // runStream may have to end
 	c := r.cursor
 	if c == nil {
 		return

@@ -7,8 +7,8 @@
 // others. Bodies above LargeBody have no such minimum: a Pool admits them in turn, and an Outgoing
 // writes them by reference.
 //
-// The owner of an Outgoing calls Run on a goroutine of its own. Requests starts a goroutine while
-// it has work. No other lock is taken while one of this package is held, except a Pool's.
+// An Outgoing and Requests each have a goroutine only while they have work; a Worker does that for
+// any loop. No other lock is taken while one of this package is held, except a Pool's.
 // Pending.AppendPending, Large.Unwanted and the functions passed to Append run under the Outgoing's
 // lock.
 package connio

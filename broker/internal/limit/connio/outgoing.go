@@ -26,16 +26,16 @@ const writeTimeout = 30 * time.Second
 // bufferRetention is how long a large buffer is kept after it was last needed.
 const bufferRetention = time.Second
 
-// Outgoing is a connection's output buffer. Any goroutine may append to it. Run writes everything
-// that has accumulated in as few calls as possible, without waiting for more. Safe for concurrent
-// use.
+// Outgoing is a connection's output buffer. Any goroutine may append to it. Its writer writes
+// everything that has accumulated in as few calls as possible, without waiting for more. Safe for
+// concurrent use.
 type Outgoing struct {
-	conn      net.Conn
-	drained   func()        // called by Run, without locks, when Writable becomes true again
-	idle      time.Duration // idle time after which heartbeat is called
-	heartbeat func()
-	budget    *Budget                       // shared by all connections; may be nil
-	waits     atomic.Pointer[waits.Account] // see SetWaits
+	conn    net.Conn
+	drained func()                        // called by the writer, without locks, when Writable becomes true again
+	budget  *Budget                       // shared by all connections; may be nil
+	waits   atomic.Pointer[waits.Account] // see SetWaits
+	writer  Worker
+	ended   atomic.Pointer[func(error)] // nil until Start
 
 	mu         sync.Mutex
 	owner      *Owner        // may be nil
@@ -51,14 +51,17 @@ type Outgoing struct {
 	lastFilled time.Time // when a large buffer was last needed
 	throttled  bool
 	closed     bool
-	signal     chan struct{} // capacity 1; wakes the goroutine that writes the buffer
-	written    chan struct{} // closed and replaced after each write
+	written    chan struct{} // closed after the next write; nil without waiters
+
+	idle      time.Duration // time without a write after which heartbeat is called
+	heartbeat func()
+	beats     *time.Timer // nil without heartbeats
+	lastWrite time.Time   // when the socket was given the last chunk, or Beat was called
 }
 
 // NewOutgoing returns an empty output buffer for conn. budget and drained may be nil.
 func NewOutgoing(conn net.Conn, budget *Budget, drained func()) *Outgoing {
-	return &Outgoing{conn: conn, budget: budget, drained: drained,
-		signal: make(chan struct{}, 1), written: make(chan struct{})}
+	return &Outgoing{conn: conn, budget: budget, drained: drained}
 }
 
 // SetOwner names the connection of o. Call it before the first delivery. It is not a method, because
@@ -159,13 +162,6 @@ func (o *Outgoing) collect() {
 	o.pending = o.pending[:0]
 }
 
-func (o *Outgoing) wake() {
-	select {
-	case o.signal <- struct{}{}:
-	default:
-	}
-}
-
 // Writable reports whether the buffer can take more deliveries for consumers.
 func (o *Outgoing) Writable() bool {
 	o.mu.Lock()
@@ -200,11 +196,15 @@ func (o *Outgoing) WaitForRoom(done <-chan struct{}) {
 	for {
 		o.mu.Lock()
 		full := !o.closed && (o.waiting() >= MaxBuffered || len(o.buf) >= 2*minBuffered && o.budget.isOverrunBy(o.owner))
-		written := o.written
-		o.mu.Unlock()
 		if !full {
+			o.mu.Unlock()
 			return
 		}
+		if o.written == nil {
+			o.written = make(chan struct{})
+		}
+		written := o.written
+		o.mu.Unlock()
 		select {
 		case <-time.After(time.Second): // other connections may have freed the budget
 		case <-written:
@@ -214,146 +214,20 @@ func (o *Outgoing) WaitForRoom(done <-chan struct{}) {
 	}
 }
 
-// Beat arranges for heartbeat to be called whenever nothing has been written for the duration idle.
-// A duration of zero disables heartbeats.
-func (o *Outgoing) Beat(idle time.Duration, heartbeat func()) {
-	o.mu.Lock()
-	o.idle, o.heartbeat = idle, heartbeat
-	o.mu.Unlock()
-	o.wake()
-}
-
-// Run writes buffered data until a write fails, or until Close has been called and the buffer is
-// empty.
-func (o *Outgoing) Run() error {
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
-	for {
-		o.mu.Lock()
-		o.collect() // even before a large message, since more of them may follow without a gap
-		if len(o.large) > 0 {
-			o.mu.Unlock()
-			if err := o.writeLarge(); err != nil {
-				return err
-			}
-			continue
-		}
-		b, closed, idle, heartbeat := o.buf, o.closed, o.idle, o.heartbeat
-		o.buf, o.spare, o.writing = o.spare[:0], nil, len(b)
-		o.mu.Unlock()
-		if len(b) == 0 {
-			o.mu.Lock()
-			if o.shouldKeep(b) {
-				o.spare = b
-			}
-			large := max(cap(o.buf), cap(o.spare)) > smallBuffer
-			o.mu.Unlock()
-			if closed {
-				return nil
-			}
-			o.await(timer, large, idle, heartbeat)
-			continue
-		}
-		err := o.write(b)
-		o.finishWrite(b, err)
-		if err != nil {
-			return err
-		}
+// wakeWaiters makes the callers of WaitForRoom check again. The caller holds mu.
+func (o *Outgoing) wakeWaiters() {
+	if o.written != nil {
+		close(o.written)
+		o.written = nil
 	}
 }
 
-// await waits for a wake-up, or until it has called heartbeat after idle. With large, it meanwhile
-// releases the buffers that stay unused.
-func (o *Outgoing) await(timer *time.Timer, large bool, idle time.Duration, heartbeat func()) {
-	passes := func(d time.Duration) bool {
-		timer.Reset(d)
-		select {
-		case <-o.signal:
-			return false
-		case <-timer.C:
-			return true
-		}
-	}
-	if large && (idle <= 0 || idle > bufferRetention) {
-		if !passes(bufferRetention) {
-			return
-		}
-		idle -= bufferRetention
-		o.mu.Lock()
-		if o.spare = nil; len(o.buf) == 0 {
-			o.buf = nil
-		}
-		o.mu.Unlock()
-	}
-	if idle <= 0 {
-		<-o.signal
-	} else if passes(idle) && heartbeat != nil {
-		heartbeat()
-	}
-}
-
-// write writes all of b. The timeout applies to each chunk, so a slow client only needs to make
-// progress.
-func (o *Outgoing) write(b []byte) error {
-	for len(b) > 0 {
-		now := time.Now()
-		o.mu.Lock()
-		o.writeBegan = now
-		o.mu.Unlock()
-		_ = o.conn.SetWriteDeadline(now.Add(writeTimeout))
-		n, err := o.conn.Write(b[:min(len(b), writeChunk)])
-		if err != nil {
-			return err
-		}
-		b = b[n:]
-	}
-	return nil
-}
-
-func (o *Outgoing) finishWrite(b []byte, err error) {
-	o.mu.Lock()
-	o.writing, o.writeBegan = 0, time.Time{}
-	if o.shouldKeep(b) {
-		o.spare = b[:0]
-	}
-	if err != nil {
-		o.closed, o.buf, o.pending = true, nil, nil
-		o.dropLarge(len(o.large))
-	}
-	o.account()
-	drained := o.throttled && o.waiting() < highWater
-	if drained {
-		o.throttled = false
-	}
-	close(o.written)
-	o.written = make(chan struct{})
-	o.mu.Unlock()
-	if drained && o.drained != nil {
-		o.drained()
-	}
-}
-
-// shouldKeep reports whether a buffer is worth reusing. Large buffers are kept only while they are
-// needed, or every connection that once had a backlog would retain megabytes. The caller holds mu.
-func (o *Outgoing) shouldKeep(b []byte) bool {
-	switch {
-	case cap(b) <= smallBuffer:
-		return true
-	case cap(b) > maxSpareBuffer:
-		return false
-	case len(b) >= cap(b)/8:
-		o.lastFilled = time.Now()
-		return true
-	}
-	return time.Since(o.lastFilled) < bufferRetention
-}
-
-// Close makes Run return once the data appended so far is written.
+// Close ends the writer once the data appended so far is written.
 func (o *Outgoing) Close() {
 	o.mu.Lock()
 	o.closed = true
-	close(o.written)
-	o.written = make(chan struct{})
+	o.stopHeartbeats()
+	o.wakeWaiters()
 	o.mu.Unlock()
 	o.wake()
 }
