@@ -51,12 +51,27 @@ func newConnection(s *Server, c *frontend.Conn) *connection {
 
 // run serves the connection until its closing handshake is over.
 func (n *connection) run() {
-	if end := n.handshake(); end != nil {
+	var refusal *closure
+	open := false
+	err := n.RunReader(func() error {
+		if !open {
+			if refusal = n.handshake(); refusal != nil {
+				return nil
+			}
+			open = true
+		}
+		return n.read()
+	})
+	if refusal != nil {
 		n.Cancel()
-		n.finish(n.withCause(end))
+		n.finish(n.withCause(refusal))
 		return
 	}
-	end := n.read()
+	n.close(n.closureFor(err))
+}
+
+// close releases the session of an open connection, and performs the closing handshake.
+func (n *connection) close(end *closure) {
 	if end == disconnected {
 		n.stopDeliveries()
 		n.Out.Close()
@@ -80,15 +95,17 @@ func (n *connection) run() {
 	n.finish(end)
 }
 
-// read handles frames until an error or connection.close, and returns how to close the connection.
-func (n *connection) read() *closure {
+// read handles frames until the connection is idle, or until an error or connection.close.
+func (n *connection) read() error {
 	for {
+		n.MayIdle = true
 		f, err := n.reader.Next()
+		n.MayIdle = false
 		if err == nil {
 			err = n.serve(f)
 		}
 		if err != nil {
-			return n.closureFor(err)
+			return err
 		}
 	}
 }

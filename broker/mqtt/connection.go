@@ -81,18 +81,26 @@ func newConnection(s *Server, c *frontend.Conn) *connection {
 	return n
 }
 
-func (n *connection) run() {
+func (n *connection) run() { n.close(n.RunReader(n.read)) }
+
+// read handles packets until the connection is idle or must close.
+func (n *connection) read() (err error) {
 	var p mqtt.Packet
-	err := n.reader.Next(&p)
-	n.version = n.reader.Version
-	if err == nil {
-		err = n.connect(&p)
+	if !n.connected {
+		err = n.reader.Next(&p)
+		n.version = n.reader.Version
+		if err == nil {
+			err = n.connect(&p)
+		}
 	}
 	for packets := 1; err == nil; packets++ {
 		if packets%yieldEvery == 0 {
 			runtime.Gosched()
 		}
-		if err = n.reader.Next(&p); err == nil {
+		n.MayIdle = true
+		err = n.reader.Next(&p)
+		n.MayIdle = false
+		if err == nil {
 			n.adapt(&p)
 			err = n.serve(&p)
 		}
@@ -100,7 +108,7 @@ func (n *connection) run() {
 			err = cmp.Or(err, frontend.ErrInterrupted)
 		}
 	}
-	n.close(err)
+	return err
 }
 
 // serve handles one packet. A returned error closes the connection.

@@ -8,13 +8,17 @@ import (
 )
 
 const (
-	smallBuffer = 4 << 10  // size of the buffer that each Reader owns
-	largeBuffer = 64 << 10 // size of the pooled buffer used under load
+	smallBuffer = 4 << 10  // size of the buffer used without load
+	largeBuffer = 64 << 10 // size of the buffer used under load
 	readAhead   = 64 << 10 // bytes first allocated for a payload beyond those received; then it doubles
 )
 
-// largeBuffers is shared by all Readers, so that idle connections do not hold a large buffer.
-var largeBuffers = sync.Pool{New: func() any { return new([largeBuffer]byte) }}
+// The buffers are shared by all Readers, so that idle connections hold no large one, and none at all
+// after a read has timed out.
+var (
+	smallBuffers = sync.Pool{New: func() any { return new([smallBuffer]byte) }}
+	largeBuffers = sync.Pool{New: func() any { return new([largeBuffer]byte) }}
+)
 
 // Frame is a frame header.
 type Frame struct {
@@ -32,8 +36,8 @@ type Reader struct {
 
 	buffer  []byte // the small or the large buffer; buffer[at:end] is unread
 	at, end int
-	full    bool // the last read filled the buffer, so more data is probably waiting
-	small   *[smallBuffer]byte
+	full    bool               // the last read filled the buffer, so more data is probably waiting
+	small   *[smallBuffer]byte // nil until it is needed
 	large   *[largeBuffer]byte // nil while the small buffer is in use
 	rest    uint32             // unread bytes of the current payload
 	open    bool               // the current frame's end byte is still unread
@@ -41,8 +45,7 @@ type Reader struct {
 
 // NewReader returns a Reader that accepts frames of up to frameMax bytes; see SetFrameMax.
 func NewReader(source io.Reader, frameMax uint32) *Reader {
-	r := &Reader{source: source, small: new([smallBuffer]byte)}
-	r.buffer = r.small[:]
+	r := &Reader{source: source}
 	r.SetFrameMax(frameMax)
 	return r
 }
@@ -197,6 +200,9 @@ func (r *Reader) fill(n int) error {
 	for r.Buffered() < n {
 		got, err := r.read(r.buffer[r.end:])
 		if err != nil {
+			if err != io.EOF && r.Buffered() == 0 && !r.open { // the connection may be idle
+				r.releaseBuffers()
+			}
 			return err
 		}
 		r.end += got
@@ -212,10 +218,26 @@ func (r *Reader) resizeBuffer() {
 	case r.full && r.large == nil:
 		r.large = largeBuffers.Get().(*[largeBuffer]byte)
 		r.buffer = r.large[:]
-	case !r.full && r.large != nil:
-		largeBuffers.Put(r.large)
+	case !r.full:
+		if r.large != nil {
+			largeBuffers.Put(r.large)
+		}
+		if r.small == nil {
+			r.small = smallBuffers.Get().(*[smallBuffer]byte)
+		}
 		r.large, r.buffer = nil, r.small[:]
 	}
+}
+
+// releaseBuffers returns the buffers, which must be empty, to their pools.
+func (r *Reader) releaseBuffers() {
+	if r.small != nil {
+		smallBuffers.Put(r.small)
+	}
+	if r.large != nil {
+		largeBuffers.Put(r.large)
+	}
+	r.small, r.large, r.buffer, r.full = nil, nil, nil, false
 }
 
 // read reads at least one byte from the source or returns an error.

@@ -36,7 +36,18 @@ func (b *buffer) fill() error {
 	free := (*b.space)[len(b.data):]
 	n, err := io.ReadAtLeast(b.source, free, 1)
 	b.data, b.filled = (*b.space)[:len(b.data)+n], n == len(free)
+	if err != nil && err != io.EOF && len(b.data) == 0 { // the connection may be idle
+		release(b.space)
+		b.space, b.data = nil, nil
+	}
 	return err
+}
+
+// release returns a space, which may be nil, to its pool.
+func release(space *[]byte) {
+	if space != nil && len(*space) <= busyBuffer {
+		poolOf(len(*space)).Put(space)
+	}
 }
 
 // resize moves the data to the start of a space of that size.
@@ -55,7 +66,5 @@ func (b *buffer) resize(size int) {
 		b.space = new(make([]byte, size))
 	}
 	b.data = append((*b.space)[:0], b.data...)
-	if old != nil && len(*old) <= busyBuffer {
-		poolOf(len(*old)).Put(old)
-	}
+	release(old)
 }

@@ -42,6 +42,8 @@ type backendSession interface {
 	sendSettlements()
 	Settled(ctx context.Context) error
 	Ended() <-chan struct{}
+	// watch has changed called, with any locks, after the alarm changes and when the session ends.
+	watch(c *Conn, changed func())
 	Reason() string
 	Close()
 

@@ -25,6 +25,24 @@ type directSession struct{ *broker.Session }
 
 func (s directSession) VhostName() string { return s.Vhost.Name }
 
+func (s directSession) watch(c *Conn, changed func()) {
+	_, alarm := c.backend.Flow()
+	c.Go(func() {
+		for {
+			select {
+			case <-alarm:
+				_, alarm = c.backend.Flow()
+				changed()
+			case <-s.Ended():
+				changed()
+				return
+			case <-c.context.Done():
+				return
+			}
+		}
+	})
+}
+
 func (s directSession) sendSettlements() {}
 
 func (s directSession) openChannel(id uint32) (backendChannel, error) {

@@ -40,6 +40,8 @@ func (s holderSession) permitPublish(exchange, routingKey string, properties []b
 	return s.PermitPublish(&broker.Publication{Exchange: exchange, RoutingKey: routingKey, Properties: properties})
 }
 
+func (s holderSession) watch(_ *Conn, changed func()) { holder.Watch(s.Session, changed) }
+
 func (s holderSession) sendSettlements() { holder.SendSettlements(s.Session) }
 
 type holderChannel struct{ *holder.Channel }

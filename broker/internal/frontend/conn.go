@@ -32,6 +32,9 @@ type Conn struct {
 	Out *broker.Outgoing
 	// BeforeRead, if set, is called ahead of each read from the socket.
 	BeforeRead func()
+	// MayIdle allows a read to return [ErrIdle]. The reader sets it while it waits for a frame, if it
+	// runs in [Conn.RunReader] and can repeat that wait.
+	MayIdle bool
 	// Protocol starts as Options.Protocol. The reader may set another version before Login.
 	Protocol protocols.Protocol
 
@@ -42,7 +45,7 @@ type Conn struct {
 	waiting *broker.Waiting
 	context context.Context
 	cancel  context.CancelFunc
-	written chan struct{}  // closed when the writer has exited
+	written chan struct{}  // closed when the writer has finished
 	work    sync.WaitGroup // all goroutines but the reader
 
 	// Only the reader uses these fields.
@@ -77,17 +80,8 @@ func (c *Conn) run(serve func(*Conn)) {
 	defer c.options.Broker.Greeted(c.socket.Conn)
 	defer c.unclaimSocket()
 	c.written = make(chan struct{})
-	c.work.Go(func() {
-		defer close(c.written)
-		err := c.Out.Run()
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			c.options.Logger.Warn("closing connection", "peer", c.Peer(), "reason", "the client does not read what it is sent")
-		}
-		if err != nil || c.options.EndsWithOutput {
-			c.cancel() // wakes the reader, which may be waiting for a blocked publish
-			_ = c.socket.Close()
-		}
-	})
+	c.work.Add(1)
+	connio.Start(c.Out, c.finishWriting)
 	timeout := c.options.HandshakeTimeout
 	if socket, ok := c.socket.Conn.(interface{ Elapsed() time.Duration }); ok { // see preface.Replay
 		timeout -= socket.Elapsed()
@@ -110,23 +104,17 @@ func (c *Conn) run(serve func(*Conn)) {
 	c.Wait()
 }
 
-// Read reads from the socket. If there is a session, it first submits what is batched, and
-// waits while the client has too much unread output. It returns os.ErrDeadlineExceeded after a
-// timeout, and [ErrInterrupted] once there is a [Conn.Failure].
-func (c *Conn) Read(b []byte) (int, error) {
-	defer c.partial.EndRead()
-	return c.reads.Read(b)
-}
-
-func (c *Conn) prepareRead() {
-	if c.BeforeRead != nil {
-		c.BeforeRead()
+// finishWriting is called by the writer after its last write.
+func (c *Conn) finishWriting(err error) {
+	defer c.work.Done()
+	defer close(c.written)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.options.Logger.Warn("closing connection", "peer", c.Peer(), "reason", "the client does not read what it is sent")
 	}
-	if c.session != nil {
-		c.session.Flush()
-		c.WaitForCapacity()
+	if err != nil || c.options.EndsWithOutput {
+		c.cancel() // wakes the reader, which may be waiting for a blocked publish
+		_ = c.socket.Close()
 	}
-	c.partial.BeginRead(c.context, c.buffered)
 }
 
 // FinishHandshake lifts the limits on new connections. Afterwards, a read fails if nothing arrives

@@ -45,6 +45,8 @@ type Session struct {
 	txBytes     atomic.Int64 // bytes published in uncommitted transactions
 	interrupted atomic.Bool
 
+	checking sync.Mutex // held by check; precedes all other locks
+
 	mu       sync.Mutex          // guards the fields below
 	channels map[uint32]*Channel // only the reader adds entries
 	blocked  bool                // as last reported to the handler
@@ -64,7 +66,8 @@ func (c *Conn) Open(id *auth.Identity, client broker.Client, vhost string, h Han
 	c.session = &Session{conn: c, backend: b, alarms: c.backend, limits: c.options.Broker, handler: h,
 		channels: map[uint32]*Channel{}}
 	c.Attach(b)
-	c.Go(c.session.watch)
+	b.watch(c, c.session.checkLater)
+	c.session.checkLater()
 	return c.session, nil
 }
 
@@ -154,27 +157,29 @@ func (s *Session) hasEnded() bool {
 	}
 }
 
-// watch follows the alarms, and interrupts the connection when the session ends.
-func (s *Session) watch() {
-	for {
-		reason, changed := s.alarms.Flow()
-		if h, ok := s.handler.(AlarmHandler); ok {
-			h.AlarmChanged()
-		}
-		if reason == "" {
-			s.setBlocked("")
-		} else {
-			s.abortBlockedPublishes()
-			s.blockIfQueued()
-		}
-		select {
-		case <-s.backend.Ended():
-			s.conn.interrupt(s.endError())
-			return
-		case <-changed:
-		case <-s.conn.context.Done():
-			return
-		}
+// checkLater starts the watcher. It does not block.
+func (s *Session) checkLater() { s.conn.Go(s.check) }
+
+// check is the watcher. It applies the current alarm, and interrupts the connection if the session has
+// ended.
+func (s *Session) check() {
+	s.checking.Lock()
+	defer s.checking.Unlock()
+	if s.conn.context.Err() != nil {
+		return
+	}
+	reason, _ := s.alarms.Flow()
+	if h, ok := s.handler.(AlarmHandler); ok {
+		h.AlarmChanged()
+	}
+	if reason == "" {
+		s.setBlocked("")
+	} else {
+		s.abortBlockedPublishes()
+		s.blockIfQueued()
+	}
+	if s.hasEnded() {
+		s.conn.interrupt(s.endError())
 	}
 }
 

@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -52,6 +53,31 @@ func (a *alarm) setLocked(reason, short string) {
 	a.blocked.Store(reason != "")
 	close(a.changed)
 	a.changed = make(chan struct{})
+}
+
+// Watch has changed called after each change of the alarm, and when s ends. changed must not block or
+// call the holder. Watch is not a method, because those of Session are public.
+func Watch(s *Session, changed func()) { s.watcher.Store(&changed) }
+
+func (s *Session) notifyWatcher() {
+	if changed := s.watcher.Load(); changed != nil {
+		(*changed)()
+	}
+}
+
+// reportAlarms tells the watchers of all sessions about changes of the alarm, until ctx ends.
+func (h *Holder) reportAlarms(ctx context.Context) {
+	for {
+		_, changed := h.Flow()
+		for _, s := range h.list() {
+			s.notifyWatcher()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // Flow is broker.Broker.Flow on the leader.

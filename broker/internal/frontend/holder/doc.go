@@ -12,7 +12,8 @@
 //
 // Run resumes sessions, ends them after too long a pause, and sends the operations that arise while
 // the leader's messages are handled. A session has a goroutine while direct replies wait for memory.
-// During a pause, another goroutine asks whether the leader is waiting for a snapshot.
+// One goroutine tells the sessions' watchers about alarms. During a pause, another asks whether the
+// leader is waiting for a snapshot.
 //
 // Session.sending is held while calling the leader, so it precedes all of the broker's locks.
 // Session.mu follows them, and is never held while calling the leader. The front end's Receiver and

@@ -91,6 +91,7 @@ func New(o Options) *Holder {
 func (h *Holder) Run(ctx context.Context) {
 	h.work.Go(func() { h.outbox.run(ctx) })
 	h.work.Go(func() { h.watchSnapshotWait(ctx) })
+	h.work.Go(func() { h.reportAlarms(ctx) })
 	check, trim := time.NewTicker(checkInterval), time.NewTicker(trimInterval)
 	defer check.Stop()
 	defer trim.Stop()

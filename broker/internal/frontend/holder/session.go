@@ -35,6 +35,7 @@ type Session struct {
 	unfinished atomic.Int64
 	waits      waits.Account // those on this node, until the leader is told
 	inOutbox   atomic.Bool
+	watcher    atomic.Pointer[func()] // see Watch
 
 	sending    sync.Mutex // keeps operations in order on the link, and guards the next two fields
 	publishes  link.Publishes
@@ -219,6 +220,7 @@ func (s *Session) endLocked(reason string) {
 	s.calls, s.earlierCalls = nil, nil
 	s.resetWindow()
 	close(s.ended)
+	s.notifyWatcher()
 	h := s.holder
 	h.mu.Lock()
 	delete(h.sessions, s.lane)

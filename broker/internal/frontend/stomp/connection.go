@@ -59,20 +59,28 @@ func newConnection(s *Server, c *frontend.Conn) *connection {
 	w := writer{c.Out, c.UsesWebSocket(), s.config.BinaryWebSocket}
 	n := &connection{Conn: c, writer: w, server: s, answers: answers{writer: w}, reader: frame.NewReader(c, maxConnectBytes),
 		transactions: map[string]*transaction{}, subscriptions: map[string]*subscription{}, cumulative: cumulativeDeliveries{}}
-	c.BeforeRead = func() { c.ReportBuffered(n.reader.HeadBytes() + n.bodyBytes) }
+	c.BeforeRead = func() {
+		c.ReportBuffered(n.reader.HeadBytes() + n.bodyBytes)
+		c.MayIdle = c.MayIdle && n.reader.HeadBytes() == 0 // Next starts a frame anew
+	}
 	return n
 }
 
 func (n *connection) run() {
-	var f frame.Frame
-	err := n.connect(&f)
-	for frames := 1; err == nil; frames++ {
-		if frames%yieldEvery == 0 {
-			runtime.Gosched()
+	f, connected := new(frame.Frame), false
+	err := n.RunReader(func() (err error) {
+		if !connected {
+			err, connected = n.connect(f), true
 		}
-		err = n.next(&f)
-	}
-	n.close(err, receiptOf(&f))
+		for frames := 1; err == nil; frames++ {
+			if frames%yieldEvery == 0 {
+				runtime.Gosched()
+			}
+			err = n.next(f)
+		}
+		return err
+	})
+	n.close(err, receiptOf(f))
 }
 
 // next reads and handles one frame. A returned error closes the connection.
@@ -84,8 +92,9 @@ func (n *connection) next(f *frame.Frame) error {
 		case <-n.Context().Done():
 		}
 	}
-	n.bodyBytes = 0
+	n.bodyBytes, n.MayIdle = 0, true
 	err := n.reader.Next(f)
+	n.MayIdle = false
 	if err == nil && f.Command != "SEND" {
 		err = n.reader.SkipBody(maxHeadBytes)
 	}

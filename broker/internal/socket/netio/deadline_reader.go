@@ -16,16 +16,28 @@ const stallGrace = 100 * time.Millisecond
 // ErrInterrupted is returned by Read between calls of Interrupt and Resume.
 var ErrInterrupted = errors.New("interrupted")
 
+// ErrIdle is returned by Read when the time given to IdleAfter has passed without input.
+var ErrIdle = errors.New("idle")
+
 // DeadlineReader reads from a connection with an absolute deadline or an idle timeout. One
-// goroutine at a time may call Read; the other methods are safe for concurrent use.
+// goroutine at a time may call Read, IdleAfter or AwaitInput; the other methods are safe for
+// concurrent use.
 type DeadlineReader struct {
 	conn       net.Conn
 	beforeRead func()
+
+	// Only the reading goroutine uses these fields.
+	idleAfter time.Duration // of the next read; 0 means never
+	waited    time.Duration // by the read that returned ErrIdle
+	ahead     [30]byte      // ahead[at:end] was received by AwaitInput; most heartbeats and acks fit
+	at, end   uint8
+	aheadErr  error // follows those bytes
 
 	mu          sync.Mutex    // guards the fields below
 	deadline    time.Time     // applies to all reads; zero means none
 	idleTimeout time.Duration // applies to each read if there is no deadline; 0 means none
 	interrupted bool
+	shortened   bool // the socket has the deadline of IdleAfter
 }
 
 // NewDeadlineReader returns a reader of conn without time limits. It calls beforeRead ahead of
@@ -37,11 +49,45 @@ func NewDeadlineReader(conn net.Conn, beforeRead func()) *DeadlineReader {
 // Read implements io.Reader. It returns [os.ErrDeadlineExceeded] when a time limit has expired.
 func (r *DeadlineReader) Read(b []byte) (int, error) {
 	r.beforeRead()
-	if err := r.arm(); err != nil {
+	idleAfter := r.idleAfter
+	r.idleAfter = 0
+	if r.at < r.end {
+		n := copy(b, r.ahead[r.at:r.end])
+		r.at += uint8(n)
+		return n, nil
+	}
+	if err := r.aheadErr; err != nil {
+		r.aheadErr = nil
+		return 0, err
+	}
+	return r.read(b, idleAfter, 0)
+}
+
+// IdleAfter makes the next Read return ErrIdle if nothing arrives for d, unless that has a deadline or
+// a shorter idle timeout. The function beforeRead may call it.
+func (r *DeadlineReader) IdleAfter(d time.Duration) { r.idleAfter = d }
+
+// AwaitInput continues the Read that returned ErrIdle, without its buffer. The next Read returns the
+// outcome.
+func (r *DeadlineReader) AwaitInput() {
+	n, err := r.read(r.ahead[:], 0, r.waited)
+	r.at, r.end, r.aheadErr = 0, uint8(n), err
+}
+
+// read reads from the socket. waited is the part of the idle timeout that has passed.
+func (r *DeadlineReader) read(b []byte, idleAfter, waited time.Duration) (int, error) {
+	shortened, err := r.arm(idleAfter, waited)
+	if err != nil {
 		return 0, err
 	}
 	n, err := r.conn.Read(b)
-	if errors.Is(err, os.ErrDeadlineExceeded) && r.armGrace() {
+	switch {
+	case !errors.Is(err, os.ErrDeadlineExceeded):
+	case shortened && n > 0:
+		err = nil
+	case shortened:
+		r.waited, err = idleAfter, ErrIdle
+	case r.armGrace():
 		n, err = r.conn.Read(b)
 	}
 	if err != nil && err != io.EOF {
@@ -54,19 +100,26 @@ func (r *DeadlineReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// arm sets the socket's deadline for the next read.
-func (r *DeadlineReader) arm() error {
+// arm sets the socket's deadline for the next read, and reports whether that is idleAfter.
+func (r *DeadlineReader) arm(idleAfter, waited time.Duration) (shortened bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	restore := r.shortened
+	r.shortened = false
 	switch {
 	case r.interrupted:
-		return ErrInterrupted
+		err = ErrInterrupted
 	case !r.deadline.IsZero():
-		return r.conn.SetReadDeadline(r.deadline)
+		err = r.conn.SetReadDeadline(r.deadline)
+	case idleAfter > 0 && (r.idleTimeout == 0 || idleAfter < r.idleTimeout):
+		r.shortened = true
+		_ = r.conn.SetReadDeadline(time.Now().Add(idleAfter)) // the read tells why that has failed
 	case r.idleTimeout > 0:
-		return r.conn.SetReadDeadline(time.Now().Add(r.idleTimeout))
+		err = r.conn.SetReadDeadline(time.Now().Add(r.idleTimeout - waited))
+	case restore:
+		_ = r.conn.SetReadDeadline(time.Time{})
 	}
-	return nil
+	return r.shortened, err
 }
 
 // armGrace extends an expired idle timeout by stallGrace and reports whether the read should be

@@ -61,6 +61,9 @@ func (r *Reader) fill() error {
 	}
 	n, err := io.ReadAtLeast(r.source, r.buffer[:size], 1)
 	r.buffer, r.unread = r.buffer[:n], r.buffer[:n]
+	if err != nil { // the connection may be idle
+		r.buffer, r.unread = nil, nil
+	}
 	return err
 }
 
@@ -73,6 +76,9 @@ func (r *Reader) Next(f *Frame) error {
 		r.head, f.Headers = nil, nil
 	}
 	readErr := r.readHead()
+	if readErr != nil && len(r.head) == 0 {
+		r.head, f.Headers = nil, nil
+	}
 	if err := cmp.Or(readErr, r.parseHead(f)); err != nil {
 		return err
 	}
