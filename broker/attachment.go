@@ -17,7 +17,7 @@ type attachment struct {
 	link    *memberLink
 	lane    uint64
 	session *Session
-	context context.Context // of its requests; ends with the attachment
+	context context.Context // ends with the attachment
 	cancel  context.CancelFunc
 
 	spent   connio.RemoteBuffer // cost of the deliveries, less the credit beyond link.InitialCredit
@@ -38,7 +38,7 @@ type attachment struct {
 	finished uint64     // commands of the session that are applied
 	awaiting []awaited  // ascending
 	gated    bool
-	requests map[uint64]context.CancelFunc // those that are running, by operation
+	requests map[uint64]context.CancelFunc // those that are running, by operation; nil without any
 	replies  replyRouting
 }
 
@@ -59,8 +59,7 @@ func (ch *attachedChannel) discards(op uint64) bool {
 type awaited struct{ position, op uint64 }
 
 func (k *memberLink) newAttachment(lane uint64) *attachment {
-	a := &attachment{link: k, lane: lane, channels: map[uint32]*attachedChannel{},
-		requests: map[uint64]context.CancelFunc{}}
+	a := &attachment{link: k, lane: lane, channels: map[uint32]*attachedChannel{}}
 	if k.stream != nil { // the buffers of this node's clients charge the budget themselves
 		a.spent.Budget = k.leadership.links.outgoing
 	}
@@ -264,6 +263,7 @@ func (a *attachment) releaseLocked() {
 	}
 	a.released = true
 	a.cancel()
+	a.abortAll()
 	a.session.Close()
 	a.spent.Close()
 	a.endCheck()

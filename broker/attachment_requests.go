@@ -101,8 +101,12 @@ func (a *attachment) request(r *link.Request) {
 	default:
 		a.endCheck()
 		ch := a.withOthers(a.channels[r.Channel], r.Operations)
-		ctx, cancel := context.WithCancel(a.context)
+		// A child of a.context would leave a map in it. The attachment's release aborts the request.
+		ctx, cancel := context.WithCancel(a.session.leadership.links.context)
 		a.mu.Lock()
+		if a.requests == nil {
+			a.requests = map[uint64]context.CancelFunc{}
+		}
 		a.requests[r.Op] = cancel
 		a.mu.Unlock()
 		a.session.leadership.start(func() {
@@ -126,6 +130,18 @@ func (a *attachment) abort(op uint64) {
 	if cancel := a.requests[op]; cancel != nil {
 		cancel()
 		delete(a.requests, op)
+	}
+	if len(a.requests) == 0 {
+		a.requests = nil
+	}
+}
+
+// abortAll cancels the running requests. The caller holds handling.
+func (a *attachment) abortAll() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, cancel := range a.requests {
+		cancel()
 	}
 }
 

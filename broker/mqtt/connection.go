@@ -45,8 +45,8 @@ type connection struct {
 	batch      *filterBatch // the next packet of its type may join it; nil after a publish
 
 	// The channel's worker owns these fields.
-	consumers map[string]bool // by tag
-	upgraded  bool            // the session uses fsm.LevelMQTTQueues
+	consumers consumerSet
+	upgraded  bool // the session uses fsm.LevelMQTTQueues
 
 	statusUpdates sync.Once
 
@@ -64,7 +64,7 @@ var (
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
 	n := &connection{Conn: c, server: s, reader: mqtt.NewReader(c, maxConnect), writer: writer{buffer: c.Out, maxPacket: largestPacket}}
-	n.reader.MaxBuffered, n.consumers = fsm.MaxInlineBody, map[string]bool{}
+	n.reader.MaxBuffered = fsm.MaxInlineBody
 	n.in = inbound{writer: &n.writer, steps: &n.steps}
 	n.out = outbound{writer: &n.writer, steps: &n.steps, paused: true, warn: n.warn, strictText: s.config.StrictText}
 	n.out.wake = func() {

@@ -54,7 +54,7 @@ func (n *connection) upgrade() error {
 	}
 	defer n.takeTurn()()
 	n.upgraded = true
-	return n.consumeAll(n.consumers[sessionTag], fsm.DefaultMQTTQoS0Bytes)
+	return n.consumeAll(n.consumers.has(sessionTag), fsm.DefaultMQTTQoS0Bytes)
 }
 
 // sleep returns false if the connection ends first.

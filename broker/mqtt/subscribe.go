@@ -242,6 +242,31 @@ func (n *connection) commit(requests []*filterRequest, unsubscribe bool) (outcom
 	return outcomes, nil
 }
 
+// consumerSet holds the tags of a connection's consumers. Most connections need no map for that.
+type consumerSet struct {
+	own, ownQoS0 bool
+	shared       map[string]bool
+}
+
+var sessionQoS0Tag = frontend.QoS0Tag(sessionTag)
+
+func (s *consumerSet) has(tag string) bool {
+	return tag == sessionTag && s.own || tag == sessionQoS0Tag && s.ownQoS0 || s.shared[tag]
+}
+
+func (s *consumerSet) add(tag string) {
+	switch {
+	case tag == sessionTag:
+		s.own = true
+	case tag == sessionQoS0Tag:
+		s.ownQoS0 = true
+	case s.shared == nil:
+		s.shared = map[string]bool{tag: true}
+	default:
+		s.shared[tag] = true
+	}
+}
+
 // consume starts the consumers for a filter that it lacks.
 func (n *connection) consume(filter string) error {
 	tag := sessionTag
@@ -249,14 +274,14 @@ func (n *connection) consume(filter string) error {
 		tag = filter
 	}
 	for i, tag := range [...]string{tag, frontend.QoS0Tag(tag)} {
-		if n.consumers[tag] || i > 0 && !n.upgraded {
+		if n.consumers.has(tag) || i > 0 && !n.upgraded {
 			continue
 		}
 		c := broker.Consumer{Queue: topic.Queue(n.client, filter), Tag: tag, AutoAck: i > 0}
 		if err := n.channel.Consume(n.Context(), c, func(string) {}); err != nil {
 			return err
 		}
-		n.consumers[tag] = true
+		n.consumers.add(tag)
 	}
 	return nil
 }
@@ -264,9 +289,9 @@ func (n *connection) consume(filter string) error {
 // cancelShared ends the consumers of a filter if it is shared.
 func (n *connection) cancelShared(filter string) (err error) {
 	for _, tag := range [...]string{filter, frontend.QoS0Tag(filter)} {
-		if topic.IsShared(filter) && n.consumers[tag] && err == nil {
+		if topic.IsShared(filter) && n.consumers.has(tag) && err == nil {
 			err = n.channel.Cancel(n.Context(), tag)
-			delete(n.consumers, tag)
+			delete(n.consumers.shared, tag)
 		}
 	}
 	return err

@@ -84,7 +84,7 @@ func (s *Session) OpenChannel(number uint32, h ChannelHandler) (*Channel, error)
 	c := &Channel{Topology: b.topology(), Consumers: b, number: number, session: s, backend: b, handler: h,
 		requests: s.conn.NewRequests()}
 	c.context, c.cancel = context.WithCancel(s.conn.context)
-	c.publishing, c.stopPublishing = context.WithCancel(c.context)
+	c.publishing, c.stopPublishing = context.WithCancel(s.conn.context) // a child would cost c.context a map
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.channels[number] = c

@@ -93,6 +93,7 @@ func (c *Channel) Remove() {
 	s := c.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	c.stopPublishing()
 	if s.channels[c.number] == c {
 		delete(s.channels, c.number)
 	}

@@ -68,6 +68,9 @@ func (s *Session) call(ctx context.Context, c *call) (*link.Answer, error) {
 		return nil, s.endError()
 	}
 	c.request.Op, c.answered = s.log.tail(), make(chan struct{})
+	if s.calls == nil {
+		s.calls = map[uint64]*call{}
+	}
 	s.calls[c.request.Op] = c
 	s.push(callOp, nil).answered = true
 	s.mu.Unlock()
@@ -100,6 +103,9 @@ func (s *Session) answer(a *link.Answer) {
 		return
 	}
 	delete(s.calls, a.Op)
+	if len(s.calls) == 0 {
+		s.calls = nil
+	}
 	if c.accept != nil && a.Code == fsm.OK {
 		c.accept(a)
 	}

@@ -7,9 +7,6 @@ type fifo[T any] struct {
 	head  uint64 // position of the first element
 }
 
-// keptCapacity is the number of elements for which trim keeps memory.
-const keptCapacity = 16
-
 func (f *fifo[T]) len() int { return len(f.items) - f.skip }
 
 // tail returns the position of the next element.
@@ -47,7 +44,7 @@ func (f *fifo[T]) pop(n int) {
 
 // trim frees the memory of an empty queue.
 func (f *fifo[T]) trim() {
-	if f.len() == 0 && cap(f.items) > keptCapacity {
+	if f.len() == 0 {
 		f.items = nil
 	}
 }

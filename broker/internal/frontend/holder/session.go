@@ -60,16 +60,16 @@ type Session struct {
 	lost     uint64        // the first operation that was unanswered when the session ended
 	changed  chan struct{} // closed when operations leave the log; nil without waiters
 
-	log               fifo[operation] // by number, from the first that is unanswered
-	sent              uint64          // the next operation to send
-	applied           uint64          // the last operation that link.Holder.Applied has covered
-	awaitsReceipts    bool            // nothing may be sent until the leader has returned the receipts
-	bytes             int             // of the unanswered publishes
-	unansweredReplies int             // direct replies among them
-	busy              bool            // the log was used since the last trim
-	calls             map[uint64]*call
-	earlierCalls      []uint64       // unanswered calls that have left the log and must be sent again
-	settling          fifo[delivery] // the deliveries of unanswered settlements, in order
+	log               fifo[operation]  // by number, from the first that is unanswered
+	sent              uint64           // the next operation to send
+	applied           uint64           // the last operation that link.Holder.Applied has covered
+	awaitsReceipts    bool             // nothing may be sent until the leader has returned the receipts
+	bytes             int              // of the unanswered publishes
+	unansweredReplies int              // direct replies among them
+	busy              bool             // the log was used since the last trim
+	calls             map[uint64]*call // may be nil
+	earlierCalls      []uint64         // unanswered calls that have left the log and must be sent again
+	settling          fifo[delivery]   // the deliveries of unanswered settlements, in order
 
 	channels map[uint32]*Channel // including those whose close is unanswered
 	credit   deliveryCredit
@@ -80,7 +80,7 @@ type Session struct {
 // newSession returns a session that the leader does not know yet.
 func (h *Holder) newSession(ctx context.Context, r broker.Receiver) *Session {
 	s := &Session{holder: h, created: time.Now(), context: ctx, receiver: r, ended: make(chan struct{}),
-		sent: 1, calls: map[uint64]*call{}, channels: map[uint32]*Channel{},
+		sent: 1, channels: map[uint32]*Channel{},
 		credit: deliveryCredit{left: link.InitialCredit, window: link.InitialCredit}}
 	s.log.head, s.counters.session = 1, s
 	h.mu.Lock()

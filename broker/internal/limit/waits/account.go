@@ -23,7 +23,11 @@ type Account struct {
 
 	untaken atomic.Bool // Take has something to return
 
-	mu      sync.Mutex
+	mu       sync.Mutex
+	*history // nil until the first wait
+}
+
+type history struct {
 	at      time.Time              // up to which share and waited are counted
 	waiting [reasons]int32         // calls of Begin without End
 	share   [reasons]float32       // of the recent time
@@ -54,6 +58,9 @@ func (a *Account) current() Reason {
 
 // advance counts the time since its last call, and returns the current reason. The caller holds mu.
 func (a *Account) advance() Reason {
+	if a.history == nil {
+		a.history = new(history)
+	}
 	now, current := time.Now(), a.current()
 	elapsed := now.Sub(a.at)
 	kept := float32(math.Exp(-elapsed.Seconds() / decayTime.Seconds()))
@@ -72,7 +79,7 @@ func (a *Account) advance() Reason {
 func (a *Account) IsWaiting(r Reason) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.waiting[r] > 0
+	return a.history != nil && a.waiting[r] > 0
 }
 
 // Throttling returns the main reason for the connection's current and recent waits, or None. It
@@ -80,7 +87,7 @@ func (a *Account) IsWaiting(r Reason) bool {
 func (a *Account) Throttling() Reason {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.at.IsZero() {
+	if a.history == nil {
 		return None
 	}
 	a.advance()
