@@ -107,7 +107,7 @@ func TestNoCancellationOnClosedChannel(t *testing.T) {
 		ch.expire(w.session.leadership.age() + time.Hour)
 	}()
 	eventually(t, "the consumer is removed",
-		func() bool { ch.mu.Lock(); defer ch.mu.Unlock(); return len(ch.consumers) == 0 })
+		func() bool { ch.mu.Lock(); defer ch.mu.Unlock(); return ch.consumers.Len() == 0 })
 	ch.Close()
 	w.channel(1)
 	disp.Probe().Unlock()

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -28,7 +29,7 @@ type attachment struct {
 	released       bool
 	closeOp        uint64 // the holder's link.Close, whose receipt tells the end from a forced one
 	recordPosition uint64 // of the command that records the session, which no client waits for
-	channels       map[uint32]*attachedChannel
+	channels       smallmap.Map[uint32, *attachedChannel]
 	holds          []func() // see Session.HoldPublish
 	checked        func()   // ends the hold for the publish that the holder last checked; may be nil
 
@@ -59,7 +60,7 @@ func (ch *attachedChannel) discards(op uint64) bool {
 type awaited struct{ position, op uint64 }
 
 func (k *memberLink) newAttachment(lane uint64) *attachment {
-	a := &attachment{link: k, lane: lane, channels: map[uint32]*attachedChannel{}}
+	a := &attachment{link: k, lane: lane}
 	if k.stream != nil { // the buffers of this node's clients charge the budget themselves
 		a.spent.Budget = k.leadership.links.outgoing
 	}
@@ -166,7 +167,7 @@ func (k *memberLink) Settle(lane uint64, s *link.Settlement) {
 		return
 	}
 	defer a.handling.Unlock()
-	if ch := a.channels[s.Channel]; ch != nil && (s.Auto || !ch.discards(s.Op)) {
+	if ch := a.channels.Get(s.Channel); ch != nil && (s.Auto || !ch.discards(s.Op)) {
 		ch.settleRuns(s.Kind, s.Tags, s.Auto)
 	}
 	a.answerWhenApplied(s.Op)
@@ -183,14 +184,14 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		return
 	}
 	defer a.handling.Unlock()
-	s, ch := a.session, a.channels[n.Channel]
+	s, ch := a.session, a.channels.Get(n.Channel)
 	switch {
 	case n.Kind == link.Close:
 		a.close(n.Op)
 		return
 	case n.Kind == link.CloseChannel && ch != nil:
 		ch.Close()
-		delete(a.channels, n.Channel)
+		a.channels.Delete(n.Channel)
 	case n.Kind == link.DropUpload:
 		s.discardUpload(n.Number)
 	case n.Kind == link.Configure && ch != nil && n.Settings != nil:

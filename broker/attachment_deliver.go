@@ -115,7 +115,7 @@ func (a *attachment) setLimit(ch *attachedChannel, m *link.Limit) {
 	}
 	if ch != nil {
 		ch.mu.Lock()
-		c := ch.consumers[m.Tag]
+		c := ch.consumers.Get(m.Tag)
 		found := c != nil && c.id == m.Consumer && c.Link != nil
 		if found {
 			c.endDrain()

@@ -26,7 +26,7 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 		return
 	}
 	defer a.handling.Unlock()
-	s, ch := a.session, a.channels[p.Channel]
+	s, ch := a.session, a.channels.Get(p.Channel)
 	unconfirmed := ch != nil && !ch.confirms()
 	scratch := submissionPool.Get().(*[]proposer.Submission)
 	subs, messages := (*scratch)[:0], 0

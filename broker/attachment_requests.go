@@ -90,17 +90,17 @@ func (a *attachment) request(r *link.Request) {
 	case r.Kind == link.OpenChannel:
 		ch, err := a.session.Channel(r.Channel)
 		if err == nil {
-			a.channels[r.Channel] = &attachedChannel{Channel: ch}
+			a.channels.Set(r.Channel, &attachedChannel{Channel: ch})
 		}
 		a.answer(r, nil, err)
 	case r.Kind == link.CheckPublish && r.Publication != nil:
 		answer, err := a.check(r.Publication)
 		a.answer(r, answer, err)
-	case r.Kind.ChangesTopology() && a.channels[r.Channel].discards(r.Op):
+	case r.Kind.ChangesTopology() && a.channels.Get(r.Channel).discards(r.Op):
 		a.answer(r, &link.Answer{Code: link.Discarded}, nil)
 	default:
 		a.endCheck()
-		ch := a.withOthers(a.channels[r.Channel], r.Operations)
+		ch := a.withOthers(a.channels.Get(r.Channel), r.Operations)
 		// A child of a.context would leave a map in it. The attachment's release aborts the request.
 		ctx, cancel := context.WithCancel(a.session.leadership.links.context)
 		a.mu.Lock()

@@ -54,13 +54,13 @@ func countTags(runs []fsm.Run) (n int) {
 // They are looked up before a later operation can reuse their numbers. The caller holds handling.
 func (a *attachment) withOthers(ch *attachedChannel, list []link.Operation) *attachedChannel {
 	for _, o := range list {
-		if ch == nil || o.Channel == 0 || a.channels[o.Channel] == nil {
+		if ch == nil || o.Channel == 0 || a.channels.Get(o.Channel) == nil {
 			continue
 		}
 		if ch.others == nil {
 			ch = &attachedChannel{Channel: ch.Channel, others: map[uint32]*Channel{}}
 		}
-		ch.others[o.Channel] = a.channels[o.Channel].Channel
+		ch.others[o.Channel] = a.channels.Get(o.Channel).Channel
 	}
 	return ch
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/unacked"
+	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -87,7 +88,7 @@ type Channel struct {
 	uncommitted map[*Held]struct{}          // deliveries settled in an uncommitted transaction
 	reserved    map[uint64]unacked.Delivery // like uncommitted, for the open transaction of a resumable session; by tag
 	window      *dispatch.Window            // tracks how many more deliveries the prefetch counts allow
-	consumers   map[string]*consumer
+	consumers   smallmap.Map[string, *consumer]
 	replies     replyConsumer
 	prefetch    uint32        // prefetch count for new consumers
 	minTimeout  time.Duration // shortest ack timeout of any consumer so far; 0 if none
@@ -97,7 +98,7 @@ type Channel struct {
 }
 
 func newChannel(id uint32, s *Session) *Channel {
-	ch := &Channel{ID: id, session: s, consumers: map[string]*consumer{}}
+	ch := &Channel{ID: id, session: s}
 	ch.window = dispatch.NewWindow(&ch.mu)
 	ch.serial, ch.opened = s.leadership.ledger.OpenChannel(&s.meters, &ch.meter, s.countsAsOpened()), time.Now()
 	return ch
@@ -121,7 +122,7 @@ func (ch *Channel) Qos(count uint32, perChannel bool) {
 func (ch *Channel) SetPrefetch(tag string, count uint32) error {
 	ch.mu.Lock()
 	defer ch.window.UnlockAndClaim()
-	c := ch.consumers[tag]
+	c := ch.consumers.Get(tag)
 	switch {
 	case c == nil:
 		return errorf(fsm.NotFound, "NOT_FOUND - no consumer '%s' on channel %d", tag, ch.ID)
@@ -248,15 +249,15 @@ func (ch *Channel) Close() {
 	}
 	ch.closed = true
 	consumers := ch.consumers
-	for _, c := range consumers {
+	for c := range consumers.Values() {
 		ch.window.Remove(&c.Consumer)
 		c.report(fsm.EventConsumerDeleted)
 		ch.session.countObject(c.object, -1)
 		c.source.CountUsers(-1)
 	}
-	ch.session.consumers.Add(-int64(len(consumers)))
+	ch.session.consumers.Add(-int64(consumers.Len()))
 	// A concurrent Consume sees that the channel is closed and removes its own consumer.
-	ch.consumers = map[string]*consumer{}
+	ch.consumers = smallmap.Map[string, *consumer]{}
 	ch.endReplies()
 	var requeued, unseen unacked.Set
 	rest := &requeued
@@ -290,7 +291,7 @@ func (ch *Channel) Close() {
 		ch.traceRequeue(&t, "the channel closed before the application saw the message")
 		t.Settler.Settle(ch.session.submissions, ch.allowedKind(fsm.Unseen), nil, t.Sequences()...)
 	}
-	for _, c := range consumers {
+	for c := range consumers.Values() {
 		ch.session.leave(c)
 	}
 	ch.session.removeChannel(ch)

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"sync"
 
@@ -97,7 +96,7 @@ func (l *leadership) consumers(keep ConnectionFilter) (list []*consumer) {
 func (ch *Channel) appendConsumers(list []*consumer) []*consumer {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	return slices.AppendSeq(list, maps.Values(ch.consumers))
+	return slices.AppendSeq(list, ch.consumers.Values())
 }
 
 // listConsumers sorts consumers by vhost, queue, tag, connection name and channel, and lists them.

@@ -168,7 +168,7 @@ func (s *Session) Suspend() {
 	}
 	for _, ch := range s.listChannels() {
 		ch.mu.Lock()
-		for _, c := range ch.consumers {
+		for c := range ch.consumers.Values() {
 			ch.window.Remove(&c.Consumer)
 		}
 		ch.mu.Unlock()

@@ -69,7 +69,7 @@ func (s *Session) row() ConnectionRow {
 		state, wait = StateFlow, waits.NearAlarm
 	}
 	return ConnectionRow{Name: s.Name(), Vhost: s.Vhost.Name, Client: s.Client, State: state, Wait: wait.String(),
-		Channels: len(s.channels), Connected: s.Connected.UnixMilli(), session: s}
+		Channels: s.channels.Len(), Connected: s.Connected.UnixMilli(), session: s}
 }
 
 // Connections lists the connections of all vhosts whose client name or address contains filter.
@@ -226,7 +226,7 @@ func (ch *Channel) row() ChannelRow {
 	for h := range ch.uncommitted {
 		uncommitted += h.deliveries.Len()
 	}
-	return ChannelRow{Session: c.Name, Client: c.Client, Vhost: c.Vhost, Number: ch.ID, Consumers: len(ch.consumers),
+	return ChannelRow{Session: c.Name, Client: c.Client, Vhost: c.Vhost, Number: ch.ID, Consumers: ch.consumers.Len(),
 		Prefetch: ch.prefetch, Limit: ch.window.Limit(), Unacked: ch.unacked.Len(), Held: uncommitted, Mode: ch.mode,
 		State: c.State, Unconfirmed: ch.unconfirmed(), Uncommitted: int(ch.publishes.uncommitted.Load()), channel: ch}
 }

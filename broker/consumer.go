@@ -272,7 +272,7 @@ func (ch *Channel) checkNewConsumer(tag string) error {
 	switch {
 	case ch.closed:
 		return errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is closed", ch.ID)
-	case ch.consumers[tag] != nil || ch.replies.address != "" && ch.replies.tag == tag:
+	case ch.consumers.Get(tag) != nil || ch.replies.address != "" && ch.replies.tag == tag:
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - attempt to reuse consumer tag '%s'", tag)
 	case ch.session.consumers.Load() >= maxConsumers:
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - reached maximum (%d) of consumers per connection", maxConsumers)
@@ -282,7 +282,7 @@ func (ch *Channel) checkNewConsumer(tag string) error {
 
 // addConsumer registers a consumer with the channel. The caller holds mu.
 func (ch *Channel) addConsumer(c *consumer) {
-	ch.consumers[c.tag] = c
+	ch.consumers.Set(c.tag, c)
 	ch.window.Add(&c.Consumer)
 	ch.session.consumers.Add(1)
 	c.source.CountUsers(1)
@@ -294,8 +294,8 @@ func (ch *Channel) addConsumer(c *consumer) {
 func (ch *Channel) removeConsumer(c *consumer) {
 	ch.window.Remove(&c.Consumer)
 	c.endDrain()
-	if ch.consumers[c.tag] == c {
-		delete(ch.consumers, c.tag)
+	if ch.consumers.Get(c.tag) == c {
+		ch.consumers.Delete(c.tag)
 		c.report(fsm.EventConsumerDeleted)
 		ch.session.consumers.Add(-1)
 		c.source.CountUsers(-1)
@@ -318,7 +318,7 @@ func listedArguments(arguments []byte) []byte {
 // unknown tag is not an error.
 func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 	ch.mu.Lock()
-	c := ch.consumers[tag]
+	c := ch.consumers.Get(tag)
 	ch.mu.Unlock()
 	if c != nil {
 		if err := ch.session.deliverPublished(ctx, c.Dispatcher); err != nil {
@@ -326,7 +326,7 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 		}
 	}
 	ch.mu.Lock()
-	c = ch.consumers[tag]
+	c = ch.consumers.Get(tag)
 	if c != nil {
 		ch.removeConsumer(c)
 	} else if ch.replies.tag == tag {
@@ -363,7 +363,7 @@ func (ch *Channel) cancelConsumer(c *consumer, why Cancellation) {
 func (ch *Channel) dropConsumer(c *consumer) bool {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	known := ch.consumers[c.tag] == c && !ch.closed
+	known := ch.consumers.Get(c.tag) == c && !ch.closed
 	ch.removeConsumer(c)
 	return known
 }

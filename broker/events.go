@@ -58,7 +58,7 @@ func (c *consumer) report(kind fsm.EventKind) {
 // during the join. The caller holds the channel's mu.
 func (c *consumer) reportJoined() {
 	c.report(fsm.EventConsumerCreated)
-	if c.channel.consumers[c.tag] != c {
+	if c.channel.consumers.Get(c.tag) != c {
 		c.report(fsm.EventConsumerDeleted)
 	}
 }

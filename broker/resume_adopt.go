@@ -101,7 +101,7 @@ func (l *leadership) rebuild(sessions []resumed) *adoption {
 		for i := range s.state.Channels {
 			if state := &s.state.Channels[i]; !s.released {
 				ch, expired := t.addChannel(s.session, state)
-				s.channels[ch.ID] = &attachedChannel{Channel: ch, refused: state.Refused}
+				s.channels.Set(ch.ID, &attachedChannel{Channel: ch, refused: state.Refused})
 				s.expired(ch.ID, expired)
 			}
 		}

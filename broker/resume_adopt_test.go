@@ -17,7 +17,7 @@ func (w *testClient) resume(queues ...string) resumed {
 		ch.Consumers = append(ch.Consumers, link.Subscription{ID: uint64(i + 1), Number: d.Queue().Number,
 			Consumer: link.Consumer{Queue: name, Tag: name}})
 	}
-	a := &attachment{session: w.session, channels: map[uint32]*attachedChannel{}}
+	a := &attachment{session: w.session}
 	return resumed{a, &link.SessionState{Channels: []link.ChannelState{ch}}}
 }
 

@@ -100,7 +100,7 @@ func (c *consumer) mayRead() bool {
 func (ch *Channel) joinedConsumers() (list []*consumer) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	for _, c := range ch.consumers {
+	for c := range ch.consumers.Values() {
 		if c.joined {
 			list = append(list, c)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/limit/flow"
 	"github.com/warrenmq/warren/broker/internal/limit/quota"
+	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
 	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
@@ -93,10 +94,10 @@ type Session struct {
 	replyBudget *connio.ReplyBudget
 
 	mu       sync.Mutex
-	closed   bool                // guarded by mu
-	reason   string              // why the broker or an operator ended the session; guarded by mu
-	channels map[uint32]*Channel // guarded by mu
-	owns     bool                // the session may own exclusive queues or uploads; guarded by mu
+	closed   bool                           // guarded by mu
+	reason   string                         // why the broker or an operator ended the session; guarded by mu
+	channels smallmap.Map[uint32, *Channel] // guarded by mu
+	owns     bool                           // the session may own exclusive queues or uploads; guarded by mu
 	// autoAcked is the position in the broker's own submission queue up to which commands must be
 	// applied to cover the auto-acks of the session's former consumers. Guarded by mu.
 	autoAcked uint64
@@ -214,9 +215,9 @@ func (s *Session) Channel(id uint32) (_ *Channel, err error) {
 	switch {
 	case s.closed:
 		return nil, notServing(s.leadership.node)
-	case s.channels[id] != nil:
+	case s.channels.Get(id) != nil:
 		return nil, errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is already open", id)
-	case len(s.channels) >= maxChannels:
+	case s.channels.Len() >= maxChannels:
 		return nil, errorf(fsm.NotAllowed, "NOT_ALLOWED - a connection may have at most %d channels", maxChannels)
 	}
 	return s.addChannel(id), nil
@@ -225,7 +226,7 @@ func (s *Session) Channel(id uint32) (_ *Channel, err error) {
 // addChannel opens a channel that the caller has counted. The caller holds mu.
 func (s *Session) addChannel(id uint32) *Channel {
 	ch := newChannel(id, s)
-	s.channels[id] = ch
+	s.channels.Set(id, ch)
 	s.reportChannel(fsm.EventChannelCreated, id)
 	s.stats.channels.Add(1)
 	return ch
@@ -234,8 +235,8 @@ func (s *Session) addChannel(id uint32) *Channel {
 func (s *Session) removeChannel(ch *Channel) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.channels[ch.ID] == ch {
-		delete(s.channels, ch.ID)
+	if s.channels.Get(ch.ID) == ch {
+		s.channels.Delete(ch.ID)
 		s.reportChannel(fsm.EventChannelClosed, ch.ID)
 		s.stats.channels.Add(-1)
 		s.countObject(quota.Channel(), -1)
@@ -261,7 +262,7 @@ func (s *Session) Drained() {
 func (s *Session) listChannels() []*Channel {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.channels))
+	return slices.Collect(s.channels.Values())
 }
 
 // leave removes a consumer from its dispatcher. If that deletes an auto-delete queue, it returns

@@ -68,7 +68,7 @@ func (l *leadership) newSession(client Client, r Receiver, kind sessionKind) *Se
 	s.mqttID, s.waits.Totals = client.mqttID(), &l.stats.waits
 	s.Connected, s.operator, s.receiver = time.Now(), kind == operatorSession, r
 	s.submissions, s.replyBudget = l.proposer.NewQueue(), connio.NewReplyBudget(l.replyBacklog)
-	s.ended, s.channels = make(chan struct{}), map[uint32]*Channel{}
+	s.ended = make(chan struct{})
 	return s
 }
 

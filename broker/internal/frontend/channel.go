@@ -87,7 +87,7 @@ func (s *Session) OpenChannel(number uint32, h ChannelHandler) (*Channel, error)
 	c.publishing, c.stopPublishing = context.WithCancel(s.conn.context) // a child would cost c.context a map
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.channels[number] = c
+	s.channels.Set(number, c)
 	return c, nil
 }
 

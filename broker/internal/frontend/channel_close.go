@@ -94,8 +94,8 @@ func (c *Channel) Remove() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.stopPublishing()
-	if s.channels[c.number] == c {
-		delete(s.channels, c.number)
+	if s.channels.Get(c.number) == c {
+		s.channels.Delete(c.number)
 	}
 }
 

@@ -3,7 +3,6 @@ package frontend
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
 )
 
 // Handler is a protocol's side of a session. Other goroutines call it with locks held, so no method
@@ -47,10 +47,10 @@ type Session struct {
 
 	checking sync.Mutex // held by check; precedes all other locks
 
-	mu       sync.Mutex          // guards the fields below
-	channels map[uint32]*Channel // only the reader adds entries
-	blocked  bool                // as last reported to the handler
-	draining bool                // reading has stopped, but queued requests still run
+	mu       sync.Mutex                     // guards the fields below
+	channels smallmap.Map[uint32, *Channel] // only the reader adds entries
+	blocked  bool                           // as last reported to the handler
+	draining bool                           // reading has stopped, but queued requests still run
 }
 
 // Open starts the connection's only session. [Conn.Describe] completes client.
@@ -63,8 +63,7 @@ func (c *Conn) Open(id *auth.Identity, client broker.Client, vhost string, h Han
 	if err != nil {
 		return nil, err
 	}
-	c.session = &Session{conn: c, backend: b, alarms: c.backend, limits: c.options.Broker, handler: h,
-		channels: map[uint32]*Channel{}}
+	c.session = &Session{conn: c, backend: b, alarms: c.backend, limits: c.options.Broker, handler: h}
 	c.Attach(b)
 	b.watch(c, c.session.checkLater)
 	c.session.checkLater()
@@ -86,21 +85,21 @@ func (s *Session) UpdateSecret(secret string) error {
 func (s *Session) Channel(number uint32) *Channel {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.channels[number]
+	return s.channels.Get(number)
 }
 
 // Channels returns the channels whose numbers are in use, in no particular order.
 func (s *Session) Channels() []*Channel {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.channels))
+	return slices.Collect(s.channels.Values())
 }
 
 // ChannelCount returns how many channel numbers are in use.
 func (s *Session) ChannelCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.channels)
+	return s.channels.Len()
 }
 
 // Drain waits for the requests received so far, and cancels the connection's context. Publishes
@@ -188,7 +187,7 @@ func (s *Session) check() {
 func (s *Session) abortBlockedPublishes() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, c := range s.channels {
+	for c := range s.channels.Values() {
 		if s.draining || !c.IsOpen() {
 			c.stopPublishing()
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
 )
 
 // Channel is a channel of a resumable session. Unless stated otherwise, its methods are those of
@@ -19,9 +20,9 @@ type Channel struct {
 	settings  link.Settings
 	lastTag   uint64
 	unacked   unacked
-	taken     map[uint64]delivery  // settled in an uncommitted transaction, by tag
-	consumers map[uint64]*consumer // by ID
-	byTag     map[string]*consumer
+	taken     map[uint64]delivery             // settled in an uncommitted transaction, by tag
+	consumers smallmap.Map[uint64, *consumer] // by ID
+	byTag     smallmap.Map[string, *consumer]
 	replies   replyConsumer
 }
 
@@ -32,7 +33,7 @@ func (s *Session) Channel(number uint32) (*Channel, error) {
 	ch.counters.session, ch.counters.channel = s, number
 	_, err := s.call(s.context, &call{request: link.Request{Kind: link.OpenChannel, Channel: number},
 		accept: func(*link.Answer) {
-			s.channels[number] = ch
+			s.channels.Set(number, ch)
 			if s.closing {
 				ch.markClosed()
 			}
@@ -60,7 +61,7 @@ func (ch *Channel) Close() {
 // is answered, so that a new leader can finish it. The caller holds the session's mu.
 func (ch *Channel) markClosed() {
 	ch.closed = true
-	for _, c := range ch.consumers {
+	for c := range ch.consumers.Values() {
 		c.credit.endWait()
 	}
 	ch.endReplies()
@@ -103,12 +104,10 @@ func (ch *Channel) Consume(ctx context.Context, want broker.Consumer, started fu
 		if a.Subscription == nil {
 			return
 		}
-		if ch.consumers == nil {
-			ch.consumers, ch.byTag = map[uint64]*consumer{}, map[string]*consumer{}
-		}
 		c := &consumer{Subscription: *a.Subscription}
 		c.credit = ch.newCredit(c)
-		ch.consumers[c.ID], ch.byTag[c.Consumer.Tag] = c, c
+		ch.consumers.Set(c.ID, c)
+		ch.byTag.Set(c.Consumer.Tag, c)
 		started(c.Consumer.Tag)
 	}})
 	return err
@@ -118,7 +117,7 @@ func (ch *Channel) Consume(ctx context.Context, want broker.Consumer, started fu
 func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 	s := ch.session
 	s.mu.Lock()
-	c := ch.byTag[tag]
+	c := ch.byTag.Get(tag)
 	if c != nil {
 		c.Leaving = true
 	}
@@ -142,15 +141,15 @@ func (ch *Channel) retire(c *consumer) {
 		if c.Stream != nil {
 			c.Stream.Filter, c.Stream.Expression = nil, nil // its deliveries may keep the consumer for long
 		}
-		delete(ch.consumers, c.ID)
-		delete(ch.byTag, c.Consumer.Tag)
+		ch.consumers.Delete(c.ID)
+		ch.byTag.Delete(c.Consumer.Tag)
 	}
 }
 
 // cancelled handles a consumer that the leader cancelled on its own initiative. The caller holds the
 // session's mu.
 func (ch *Channel) cancelled(e *link.Event) {
-	c := ch.consumers[e.Number]
+	c := ch.consumers.Get(e.Number)
 	if c == nil {
 		return
 	}

@@ -71,7 +71,7 @@ type ActivityWatcher interface {
 // reportActivity handles the event link.Activity. The caller holds the session's mu.
 func (ch *Channel) reportActivity(e *link.Event) {
 	w, ok := ch.session.receiver.(ActivityWatcher)
-	if c := ch.consumers[e.Number]; ok && c != nil && !ch.closed {
+	if c := ch.consumers.Get(e.Number); ok && c != nil && !ch.closed {
 		w.Activity(ch.number, c.Consumer.Tag, e.On)
 	}
 }

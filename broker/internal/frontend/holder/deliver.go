@@ -19,7 +19,7 @@ func (s *Session) Drained() {
 // deliver passes a message to the client. The leader requeues one that the client cannot be given,
 // when it closes the channel. The caller holds mu.
 func (s *Session) deliver(d *link.Delivery) {
-	switch ch := s.channels[d.Channel]; {
+	switch ch := s.channels.Get(d.Channel); {
 	case d.Tag == 0:
 		s.receiveReply(ch, d)
 	case d.Consumer == 0:
@@ -28,8 +28,8 @@ func (s *Session) deliver(d *link.Delivery) {
 			c.deliver(&got)
 		}
 		s.answer(&link.Answer{Op: d.Op})
-	case ch != nil && !ch.closed && ch.consumers[d.Consumer] != nil:
-		ch.deliverTo(ch.consumers[d.Consumer], d)
+	case ch != nil && !ch.closed && ch.consumers.Get(d.Consumer) != nil:
+		ch.deliverTo(ch.consumers.Get(d.Consumer), d)
 	}
 	s.credit.left -= d.Cost()
 	s.renewCredit()

@@ -67,7 +67,7 @@ func (ch *Channel) newCredit(c *consumer) *linkCredit {
 
 // creditOf returns the credit of a consumer, or nil. The caller holds the session's mu.
 func (ch *Channel) creditOf(tag string) *linkCredit {
-	switch c := ch.byTag[tag]; {
+	switch c := ch.byTag.Get(tag); {
 	case ch.closed:
 	case c != nil:
 		return c.credit

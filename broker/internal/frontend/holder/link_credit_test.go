@@ -27,7 +27,8 @@ func (l *silentLeader) Settle(uint64, *link.Settlement) {
 func TestLimitsAreCoalescedAndBounded(t *testing.T) {
 	leader, c := new(silentLeader), new(consumer)
 	s := &Session{holder: new(Holder), uplink: &uplink{leader: leader}, ready: true}
-	ch := &Channel{session: s, byTag: map[string]*consumer{"c": c}}
+	ch := &Channel{session: s}
+	ch.byTag.Set("c", c)
 	EnableCredit(ch)
 	c.credit = ch.newCredit(c)
 	limit := uint64(0)

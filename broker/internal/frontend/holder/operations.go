@@ -192,7 +192,7 @@ func (s *Session) noteApplied(upto uint64) {
 		case op.kind == settleOp:
 			s.settling.pop(op.count)
 		case op.notice.Kind == link.CloseChannel:
-			delete(s.channels, op.notice.Channel)
+			s.channels.Delete(op.notice.Channel)
 		case op.notice.Kind == link.Close:
 			closed = true
 		}

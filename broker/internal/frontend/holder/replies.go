@@ -220,7 +220,7 @@ func (s *Session) closeMustWait() bool {
 // flushReplies delivers waiting replies while the connection takes them. The caller holds mu.
 func (s *Session) flushReplies() {
 	if s.replies.budget != nil {
-		for _, ch := range s.channels {
+		for ch := range s.channels.Values() {
 			ch.flushReplies()
 		}
 	}

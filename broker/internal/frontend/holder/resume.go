@@ -156,7 +156,7 @@ func (s *Session) state(now time.Duration) link.SessionState {
 	}
 	state := link.SessionState{Lane: s.lane, ID: s.id, Recorded: s.recorded, After: s.unansweredAfter(), Identity: s.identity,
 		Client: s.client, Vhost: s.vhost, Connected: s.connected, Spent: int64(link.InitialCredit - s.credit.left)}
-	for _, ch := range s.channels {
+	for ch := range s.channels.Values() {
 		state.Channels = append(state.Channels, ch.state(settling[ch], now))
 	}
 	return state
@@ -197,7 +197,7 @@ func (ch *Channel) state(settling []*delivery, now time.Duration) link.ChannelSt
 	}
 	slices.SortFunc(state.Holdings, func(a, b link.Holding) int { return cmp.Compare(a.Tag, b.Tag) })
 	state.Holdings = withoutRedelivered(state.Holdings, cursors)
-	for _, c := range ch.consumers {
+	for c := range ch.consumers.Values() {
 		subscription := c.state()
 		subscription.Leaving = subscription.Leaving || ch.closed
 		state.Consumers = append(state.Consumers, subscription)

@@ -2,7 +2,6 @@ package holder
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
 	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -71,7 +71,7 @@ type Session struct {
 	earlierCalls      []uint64         // unanswered calls that have left the log and must be sent again
 	settling          fifo[delivery]   // the deliveries of unanswered settlements, in order
 
-	channels map[uint32]*Channel // including those whose close is unanswered
+	channels smallmap.Map[uint32, *Channel] // including those whose close is unanswered
 	credit   deliveryCredit
 	replies  replyInbox
 	limits   *limitQueue // nil until EnableCredit
@@ -80,7 +80,7 @@ type Session struct {
 // newSession returns a session that the leader does not know yet.
 func (h *Holder) newSession(ctx context.Context, r broker.Receiver) *Session {
 	s := &Session{holder: h, created: time.Now(), context: ctx, receiver: r, ended: make(chan struct{}),
-		sent: 1, channels: map[uint32]*Channel{},
+		sent:   1,
 		credit: deliveryCredit{left: link.InitialCredit, window: link.InitialCredit}}
 	s.log.head, s.counters.session = 1, s
 	h.mu.Lock()
@@ -177,14 +177,14 @@ func (s *Session) Reason() string {
 // Close closes the channels and ends the session. Settled waits until that is applied.
 func (s *Session) Close() {
 	s.mu.Lock()
-	channels := slices.Collect(maps.Values(s.channels))
+	channels := slices.Collect(s.channels.Values())
 	s.mu.Unlock()
 	for _, ch := range channels {
 		ch.counters.sendPending()
 	}
 	s.counters.send()
 	s.mu.Lock()
-	for _, ch := range s.channels {
+	for ch := range s.channels.Values() {
 		ch.markClosed()
 	}
 	s.pushNotice(&link.Notice{Kind: link.Close})
@@ -214,7 +214,7 @@ func (s *Session) endLocked(reason string) {
 	}
 	s.log.pop(s.log.len())
 	s.settling.pop(s.settling.len())
-	for _, ch := range s.channels {
+	for ch := range s.channels.Values() {
 		ch.markClosed()
 	}
 	s.calls, s.earlierCalls = nil, nil
@@ -238,7 +238,7 @@ func (s *Session) endError() *broker.Error {
 
 // handleEvent handles an event for the session. The caller holds mu.
 func (s *Session) handleEvent(e *link.Event) {
-	switch ch := s.channels[e.Channel]; {
+	switch ch := s.channels.Get(e.Channel); {
 	case e.Kind == link.End:
 		s.holder.stats.countLoss(e.Loss, 1)
 		s.endLocked(e.Reason)
@@ -261,9 +261,9 @@ func (s *Session) handleEvent(e *link.Event) {
 		w, _ := s.receiver.(ExpiryWatcher)
 		ch.unacked.removeLeaderTags(e.Tags, w)
 	case e.Kind == link.Skipped:
-		ch.consumers[e.Number].skippedTo(e.Next)
-	case e.Kind == link.Restamped && ch.consumers[e.Number] != nil:
-		ch.consumers[e.Number].Stamp = e.Stamp
+		ch.consumers.Get(e.Number).skippedTo(e.Next)
+	case e.Kind == link.Restamped && ch.consumers.Get(e.Number) != nil:
+		ch.consumers.Get(e.Number).Stamp = e.Stamp
 	}
 }
 
@@ -280,7 +280,7 @@ func (s *Session) trim() {
 	if !s.busy {
 		s.log.trim()
 		s.settling.trim()
-		for _, ch := range s.channels {
+		for ch := range s.channels.Values() {
 			ch.unacked.trim()
 		}
 		if s.sending.TryLock() {
