@@ -101,7 +101,8 @@ func (a *attachment) request(r *link.Request) {
 	default:
 		a.endCheck()
 		ch := a.withOthers(a.channels.Get(r.Channel), r.Operations)
-		// A child of a.context would leave a map in it. The attachment's release aborts the request.
+		// A child of a.context would leave a map in it. The attachment's release aborts the
+		// request.
 		ctx, cancel := context.WithCancel(a.session.leadership.links.context)
 		a.mu.Lock()
 		if a.requests == nil {

@@ -13,8 +13,8 @@ const (
 	readAhead   = 64 << 10 // bytes first allocated for a payload beyond those received; then it doubles
 )
 
-// The buffers are shared by all Readers, so that idle connections hold no large one, and none at all
-// after a read has timed out.
+// The buffers are shared by all Readers, so that idle connections hold no large one, and none at
+// all after a read has timed out.
 var (
 	smallBuffers = sync.Pool{New: func() any { return new([smallBuffer]byte) }}
 	largeBuffers = sync.Pool{New: func() any { return new([largeBuffer]byte) }}

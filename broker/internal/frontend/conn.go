@@ -32,8 +32,8 @@ type Conn struct {
 	Out *broker.Outgoing
 	// BeforeRead, if set, is called ahead of each read from the socket.
 	BeforeRead func()
-	// MayIdle allows a read to return [ErrIdle]. The reader sets it while it waits for a frame, if it
-	// runs in [Conn.RunReader] and can repeat that wait.
+	// MayIdle allows a read to return [ErrIdle]. The reader sets it while it waits for a frame, if
+	// it runs in [Conn.RunReader] and can repeat that wait.
 	MayIdle bool
 	// Protocol starts as Options.Protocol. The reader may set another version before Login.
 	Protocol protocols.Protocol

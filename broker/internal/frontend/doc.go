@@ -18,11 +18,11 @@
 //
 // # Goroutines and locks
 //
-// A connection has a reader, which runs the protocol's function. With [Conn.RunReader], that only waits
-// for input, and a second goroutine takes the reader's role while frames arrive. The others exist only
-// while they have work: the connection's writer, a channel's worker for queued requests, and a
-// session's watcher after an alarm has changed or the session has ended. Only the reader may call
-// methods, unless their comments say otherwise.
+// A connection has a reader, which runs the protocol's function. With [Conn.RunReader], that only
+// waits for input, and a second goroutine takes the reader's role while frames arrive. The others
+// exist only while they have work: the connection's writer, a channel's worker for queued requests,
+// and a session's watcher after an alarm has changed or the session has ended. Only the reader may
+// call methods, unless their comments say otherwise.
 //
 // The lock order is the backend session's locks, Acceptor.mu, Conn.mu, Session.mu, the lock of
 // Conn.Out. Channel.mu and uploads.mu are leaves. queuedSettlements.mu precedes all of them.

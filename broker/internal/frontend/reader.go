@@ -8,9 +8,9 @@ import (
 // ErrIdle is returned by [Conn.Read] if [Conn.MayIdle] is set and no input has arrived for a while.
 var ErrIdle = netio.ErrIdle
 
-// RunReader calls read as the connection's reader, and returns its error. After [ErrIdle], it waits for
-// input and calls read again. Each call has a new goroutine, so that an idle connection does not keep
-// the stack that its requests have grown.
+// RunReader calls read as the connection's reader, and returns its error. After [ErrIdle], it waits
+// for input and calls read again. Each call has a new goroutine, so that an idle connection does
+// not keep the stack that its requests have grown.
 func (c *Conn) RunReader(read func() error) error {
 	for {
 		result := make(chan error, 1)

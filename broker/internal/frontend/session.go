@@ -159,8 +159,8 @@ func (s *Session) hasEnded() bool {
 // checkLater starts the watcher. It does not block.
 func (s *Session) checkLater() { s.conn.Go(s.check) }
 
-// check is the watcher. It applies the current alarm, and interrupts the connection if the session has
-// ended.
+// check is the watcher. It applies the current alarm, and interrupts the connection if the session
+// has ended.
 func (s *Session) check() {
 	s.checking.Lock()
 	defer s.checking.Unlock()

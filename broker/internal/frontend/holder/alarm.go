@@ -55,8 +55,8 @@ func (a *alarm) setLocked(reason, short string) {
 	a.changed = make(chan struct{})
 }
 
-// Watch has changed called after each change of the alarm, and when s ends. changed must not block or
-// call the holder. Watch is not a method, because those of Session are public.
+// Watch has changed called after each change of the alarm, and when s ends. changed must not block
+// or call the holder. Watch is not a method, because those of Session are public.
 func Watch(s *Session, changed func()) { s.watcher.Store(&changed) }
 
 func (s *Session) notifyWatcher() {

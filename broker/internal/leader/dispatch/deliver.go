@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// run is the delivery loop. It returns when it has been idle for a while, the dispatcher is closed or
-// the leadership ends.
+// run is the delivery loop. It returns when it has been idle for a while, the dispatcher is closed
+// or the leadership ends.
 func (d *Dispatcher) run() {
 	connio.GrowStack()
 	for {

@@ -32,7 +32,8 @@ type Env struct {
 	Ended <-chan struct{} // closed when the leadership ends
 	// LeaseValid reports whether the leader may deliver without a verification (rule 10).
 	LeaseValid func() bool
-	// Go runs a function on a goroutine that the leadership waits for. It may be called with any locks.
+	// Go runs a function on a goroutine that the leadership waits for. It may be called with any
+	// locks.
 	Go func(func())
 	// ReportCorruption is called when a queue cannot be read. It must not block.
 	ReportCorruption func()

@@ -27,8 +27,8 @@
 // and unacknowledged deliveries. Hold keeps the queue as it is until their clients have reported
 // them.
 //
-// A Dispatcher has a goroutine only while it has work or a retry is due; see connio.Worker. Locks are
-// taken in this order: the dispatcher's, a stream reader's, a window's, the proposer's. A dispatcher
-// may hold its lock during a disk read, so methods that run when a result arrives queue their work
-// instead of waiting for the lock.
+// A Dispatcher has a goroutine only while it has work or a retry is due; see connio.Worker. Locks
+// are taken in this order: the dispatcher's, a stream reader's, a window's, the proposer's. A
+// dispatcher may hold its lock during a disk read, so methods that run when a result arrives queue
+// their work instead of waiting for the lock.
 package dispatch

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Linger is the least time for which a goroutine without work waits before it exits. It saves a busy
-// connection or queue from starting one per message.
+// Linger is the least time for which a goroutine without work waits before it exits. It saves a
+// busy connection or queue from starting one per message.
 const Linger = 100 * time.Millisecond
 
-// Worker wakes a goroutine that exists only while it has work, so that an idle owner keeps no stack.
-// The zero value has no goroutine. Safe for concurrent use.
+// Worker wakes a goroutine that exists only while it has work, so that an idle owner keeps no
+// stack. The zero value has no goroutine. Safe for concurrent use.
 type Worker struct {
 	running atomic.Pointer[workerState] // nil without a goroutine
 }

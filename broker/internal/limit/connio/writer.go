@@ -44,8 +44,8 @@ func (o *Outgoing) runWriter() {
 	}
 }
 
-// writeAll writes until the buffer is empty. It reports whether o was closed by then, and whether it
-// keeps a large buffer.
+// writeAll writes until the buffer is empty. It reports whether o was closed by then, and whether
+// it keeps a large buffer.
 func (o *Outgoing) writeAll() (closed, large bool, err error) {
 	for err == nil {
 		o.mu.Lock()

@@ -1,5 +1,6 @@
 // Package smallmap provides a map for collections that a connection keeps, such as its channels and
-// consumers. Those nearly always have one or two entries, and a Go map has space for at least eight.
+// consumers. Those nearly always have one or two entries, and a Go map has space for at least
+// eight.
 package smallmap
 
 import (

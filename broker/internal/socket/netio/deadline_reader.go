@@ -63,12 +63,12 @@ func (r *DeadlineReader) Read(b []byte) (int, error) {
 	return r.read(b, idleAfter, 0)
 }
 
-// IdleAfter makes the next Read return ErrIdle if nothing arrives for d, unless that has a deadline or
-// a shorter idle timeout. The function beforeRead may call it.
+// IdleAfter makes the next Read return ErrIdle if nothing arrives for d, unless that has a deadline
+// or a shorter idle timeout. The function beforeRead may call it.
 func (r *DeadlineReader) IdleAfter(d time.Duration) { r.idleAfter = d }
 
-// AwaitInput continues the Read that returned ErrIdle, without its buffer. The next Read returns the
-// outcome.
+// AwaitInput continues the Read that returned ErrIdle, without its buffer. The next Read returns
+// the outcome.
 func (r *DeadlineReader) AwaitInput() {
 	n, err := r.read(r.ahead[:], 0, r.waited)
 	r.at, r.end, r.aheadErr = 0, uint8(n), err

@@ -52,8 +52,8 @@ func (s *idleSettings) register(flags *flag.FlagSet) {
 	})
 }
 
-// measureSubscribersMemory measures how much idle subscribers raise the resident memory of all nodes.
-// Each sample has a new cluster, and ends -duration after the last client has subscribed.
+// measureSubscribersMemory measures how much idle subscribers raise the resident memory of all
+// nodes. Each sample has a new cluster, and ends -duration after the last client has subscribed.
 func measureSubscribersMemory(ctx context.Context, s settings, t *table) error {
 	if s.idle.clients < 1 {
 		return errors.New("-idle must be at least 1")
