@@ -33,7 +33,7 @@ type Queue struct {
 	sealed     bool          // the client has disconnected, so only cleanup commands are accepted
 	open       Mergeable     // the last settle command, while later settlements can merge into it
 	watched    int           // number of callers waiting on the channel changed
-	changed    chan struct{} // closed and replaced to wake the waiting callers
+	changed    chan struct{} // closed to wake the waiting callers; nil until one waits
 	owner      Owner         // constant once the queue is in use
 	held       heldPublishes
 	responses  promptness
@@ -48,13 +48,13 @@ type Queue struct {
 
 // NewQueue returns a submission queue for a client.
 func (p *Proposer) NewQueue() *Queue {
-	return &Queue{proposer: p, tenant: p.tenantOf(0), account: &flow.Account{}, changed: make(chan struct{})}
+	return &Queue{proposer: p, tenant: p.tenantOf(0), account: &flow.Account{}}
 }
 
 // NewSystemQueue returns a submission queue for the broker's own commands. It is exempt from
 // throttling and from Options.MaxInFlight.
 func (p *Proposer) NewSystemQueue() *Queue {
-	return &Queue{proposer: p, tenant: new(tenant), changed: make(chan struct{})}
+	return &Queue{proposer: p, tenant: new(tenant)}
 }
 
 // ForVhost returns a new system queue whose commands take their turns with those of a vhost.
@@ -66,7 +66,7 @@ func (q *Queue) ForVhost(vhost uint64) *Queue {
 
 // NewPriorityQueue returns a system queue whose commands precede all others in an entry.
 func (p *Proposer) NewPriorityQueue() *Queue {
-	return &Queue{proposer: p, tenant: new(tenant), priority: true, changed: make(chan struct{})}
+	return &Queue{proposer: p, tenant: new(tenant), priority: true}
 }
 
 // Account returns the account by which a client is throttled, or nil for the broker's own queues.
@@ -91,8 +91,10 @@ func (q *Queue) addBytes(n int) {
 // wake wakes all callers that are waiting for capacity or for commands to finish. The caller holds
 // mu.
 func (q *Queue) wake() {
-	close(q.changed)
-	q.changed = make(chan struct{})
+	if q.changed != nil {
+		close(q.changed)
+		q.changed = nil
+	}
 }
 
 // awaitChange stops delaying queued commands and waits until wake is called or ctx ends. The caller
@@ -101,6 +103,9 @@ func (q *Queue) awaitChange(ctx context.Context) {
 	p := q.proposer
 	q.watched++
 	p.flush()
+	if q.changed == nil {
+		q.changed = make(chan struct{})
+	}
 	changed := q.changed
 	p.mu.Unlock()
 	select {
@@ -241,7 +246,7 @@ func (q *Queue) reserve(n int) {
 	}
 }
 
-// spareCommands is the capacity that an idle queue may always keep.
+// spareCommands is the capacity that a queue in use may always keep.
 const spareCommands = 64
 
 // Trim releases the capacity that a past burst left behind. Call it periodically: a Submission is
@@ -249,7 +254,7 @@ const spareCommands = 64
 func (q *Queue) Trim() {
 	q.proposer.mu.Lock()
 	defer q.proposer.mu.Unlock()
-	if !q.active && cap(q.items) > 4*max(q.peak, spareCommands) {
+	if !q.active && (q.peak == 0 || cap(q.items) > 4*max(q.peak, spareCommands)) {
 		q.items = nil
 	}
 	q.peak = len(q.items)

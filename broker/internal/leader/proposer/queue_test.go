@@ -127,6 +127,9 @@ func TestTrimReleasesBurstCapacity(t *testing.T) {
 	if capacity := round(1); capacity > 4*spareCommands {
 		t.Errorf("got capacity %d after the bursts ended", capacity)
 	}
+	if capacity := round(0); capacity != 0 {
+		t.Errorf("got capacity %d in an idle queue, want 0", capacity)
+	}
 }
 
 func TestCommandAboveTheFeatureLevelIsNotProposed(t *testing.T) {
