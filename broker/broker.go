@@ -185,7 +185,7 @@ func New(c Config) *Broker {
 		c.EntryBytes = defaultEntryBytes
 	}
 	if c.MaxSockets <= 0 {
-		c.MaxSockets = defaultSockets
+		c.MaxSockets = fairshare.Scale(defaultSockets, c.Watermarks.Budget)
 	}
 	if c.DefaultUser == "" && c.DefaultPassword == "" {
 		c.DefaultUser, c.DefaultPassword = auth.Guest, auth.Guest
@@ -201,7 +201,7 @@ func New(c Config) *Broker {
 		log:          c.Logger,
 		clock:        proposer.Clock{Offset: c.ClockError},
 		socketShares: fairshare.NewCounter("client sockets", c.MaxSockets),
-		preHandshake: connlimit.New(maxPreHandshake),
+		preHandshake: connlimit.New(fairshare.Scale(maxPreHandshake, c.Watermarks.Budget)),
 		sessionLog:   sessionLog{Logger: c.Logger},
 		waiting:      connio.NewBudget(c.MaxInFlight),
 		outgoing:     connio.NewBudget(c.MaxInFlight),

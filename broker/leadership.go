@@ -208,6 +208,7 @@ func (l *leadership) begin(ctx context.Context, prepare prepareFunc) error {
 	l.adopt(sessions)
 	l.start(func() { l.clients.absent.Run(ctx) })
 	l.duties.RenewUnused(l.leaderless)
+	l.duties.ScaleLimits(ctx)
 	if prepare == nil {
 		return nil
 	}

@@ -6,13 +6,17 @@ import "time"
 const (
 	defaultEntryBytes = 1000 << 10
 	defaultInFlight   = 256 << 20
-	defaultSockets    = 131_072
+	defaultSockets    = 131_072 // see fairshare.Scale
+)
+
+// Base values of the limits that follow the memory budget: see fairshare.Scale.
+const (
+	maxSessions     = 65_536
+	maxPreHandshake = 16_384 // connections that have not completed their handshake
 )
 
 // Limits on what clients can allocate.
 const (
-	maxSessions        = 65_536
-	maxPreHandshake    = 16_384 // connections that have not completed their handshake
 	maxChannels        = 2047   // per session
 	maxConsumers       = 65_536 // per session
 	maxExchangesCached = 256    // per session

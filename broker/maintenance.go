@@ -8,8 +8,8 @@ import (
 )
 
 // maintain runs the leader's periodic tasks until ctx ends. It records new boot IDs (rule 13),
-// starts audits (rule 15), deletes abandoned auto-delete queues (rule 12), enforces
-// acknowledgement timeouts and token expiry, closes stalled connections and frees idle buffers.
+// starts audits (rule 15), deletes abandoned auto-delete queues (rule 12), scales limits,
+// enforces acknowledgement timeouts and token expiry, closes stalled connections and frees idle buffers.
 func (l *leadership) maintain(ctx context.Context) {
 	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
@@ -29,6 +29,7 @@ func (l *leadership) maintain(ctx context.Context) {
 		l.duties.RecordBoots()
 		if !l.restoring.Load() { // the restored queues have another clock
 			l.duties.DropAbandoned()
+			l.duties.ScaleLimits(ctx)
 		}
 		l.expireDeliveries()
 		if time.Since(releasedAt) >= idleInterval {

@@ -107,7 +107,7 @@ type Session struct {
 // can cause at will.
 type sessionLog struct {
 	*slog.Logger
-	ignoredArguments, replyDrops ratelog.Limiter
+	ignoredArguments, replyDrops, connectionLimit ratelog.Limiter
 }
 
 // Ended returns a channel that is closed when the session ends: because the leadership ended, an

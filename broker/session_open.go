@@ -95,8 +95,12 @@ func (l *leadership) admit(s *Session, id *auth.Identity, vhost string, kind ses
 	if err := s.admitObject(s.asObject()); err != nil {
 		return err
 	}
+	_, budget := l.flow.SmallestBudget()
+	l.sessionShares.SetLimit(fairshare.Scale(maxSessions, budget) + fairshare.MaxReserve)
 	if err := l.sessionShares.Take(s.tenant()); err != nil {
 		s.countObject(s.asObject(), -1)
+		l.log.connectionLimit.Warn(l.log.Logger, "rejected a client at the cluster's connection limit; "+fairshare.ScaleAdvice,
+			"error", err, "smallest_memory_mib", budget>>20)
 		return errorf(Overloaded, "OVERLOADED - %v; close connections", err)
 	}
 	l.register(s)

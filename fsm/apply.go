@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
@@ -239,6 +240,8 @@ func (s *state) dispatch(c Command) Result {
 		if s.entry.clock == s.clock { // otherwise it describes the clock from before a restore
 			s.realTime.Set(s.clock, c.Offset, c.Min, c.Max, c.First)
 		}
+	case *ScaleLimits:
+		s.scale = scale.Of(uint64(c.Percent))
 	case *PutLimit:
 		return s.applyPutLimit(c)
 	case *PutPolicy:

@@ -85,6 +85,7 @@ type (
 	RecordRecovery        = command.RecordRecovery
 	CreateVhost           = command.CreateVhost
 	PauseQueue            = command.PauseQueue
+	ScaleLimits           = command.ScaleLimits
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
 	Steps                 = command.Steps
@@ -194,6 +195,7 @@ const (
 	OpRecordRecovery        = command.OpRecordRecovery
 	OpCreateVhost           = command.OpCreateVhost
 	OpPauseQueue            = command.OpPauseQueue
+	OpScaleLimits           = command.OpScaleLimits
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps

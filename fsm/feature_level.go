@@ -52,6 +52,7 @@ var featureLevels = []featureLevel{
 	23: {imageVersion: 25, hashVersion: 26},
 	24: {imageVersion: 26, hashVersion: 27},
 	25: {imageVersion: 27, hashVersion: 28},
+	26: {imageVersion: 28, hashVersion: 29},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/base/pieces"
+	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/clients"
@@ -73,6 +74,7 @@ type image struct {
 	holds         hold.Image
 	earlierTTLs   []msgstore.EarlierTTLImage
 	workQueues    workQueuesSection
+	scale         scale.Factor
 }
 
 type bootImage struct {

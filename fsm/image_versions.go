@@ -107,6 +107,7 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 		23: &i.holds,
 		24: &i.earlierTTLs,
 		26: &i.workQueues,
+		28: &i.scale,
 	}
 	for added, section := range sections {
 		if section != nil && added <= int(version) {

@@ -110,7 +110,7 @@ func (s *state) checkRetain(p *Publish) Result {
 		return s.refuseIncomplete(v, p)
 	}
 	p.Body = s.uploads.Body(p)
-	return checkMQTTGrowth(s, &s.retained.Table, v, s.retainedGrowth(p), retained.Limits)
+	return checkMQTTGrowth(s, &s.retained.Table, v, s.retainedGrowth(p), retained.Limits, s.scale)
 }
 
 func isRetainable(topic string, properties []byte) bool {

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
@@ -47,14 +49,20 @@ func (s *state) checkMQTTSession(m *mqttsession.Session, declares bool) Result {
 	if !declares {
 		growth[keyed.Memory] = 0
 	}
-	return checkMQTTGrowth(s, &s.mqttSessions.Table, s.vhosts[m.Vhost], growth, mqttsession.Limits)
+	factor := s.scale
+	if growth[keyed.Count] == 0 && s.featureLevel >= feature.ScaledLimits {
+		// Sessions from before the limits were lowered still need their wills and packet IDs.
+		factor = max(factor, s.mqttSessions.NeededScale())
+	}
+	return checkMQTTGrowth(s, &s.mqttSessions.Table, s.vhosts[m.Vhost], growth, mqttsession.Limits, factor)
 }
 
 // checkMQTTGrowth compares each table with max-topology-bytes on its own, or publishing would make
 // connections and declarations fail.
-func checkMQTTGrowth[T any](s *state, t *keyed.Table[T], v *vhost, growth keyed.Usage, limits []keyed.Limit) Result {
-	if err := t.Check(v.number, growth, limits, len(s.vhosts) == 1); err != nil {
-		return refuse(QueueFull, "%v", err)
+func checkMQTTGrowth[T any](s *state, t *keyed.Table[T], v *vhost, growth keyed.Usage, limits []keyed.Limit,
+	factor scale.Factor) Result {
+	if err := t.Check(v.number, growth, limits, factor, len(s.vhosts) == 1); err != nil {
+		return refuse(QueueFull, "%v%s", err, scale.Advice(s.featureLevel))
 	}
 	if n := growth[keyed.Memory]; n > 0 && !v.limits.allows(limitTopologyBytes, t.Usage(v.number)[keyed.Memory]+n) {
 		return refuse(QueueFull, "the %s of vhost '%s' would exceed its max-topology-bytes", limits[0].Unit, v.name)

@@ -115,7 +115,8 @@ func (s *state) checkSubscription(m *mqttsession.Session, x MQTTSubscription, me
 	case memory > 0 && shared >= MaxMQTTSubscriptions && mqtt.IsShared(x.Filter) && s.featureLevel >= LevelMQTTQueues:
 		return refuse(QueueFull, "a session has at most %d shared subscriptions", MaxMQTTSubscriptions)
 	}
-	return checkMQTTGrowth(s, &s.mqttSessions.Table, s.vhosts[m.Vhost], keyed.Usage{keyed.Memory: memory}, mqttsession.Limits)
+	return checkMQTTGrowth(s, &s.mqttSessions.Table, s.vhosts[m.Vhost], keyed.Usage{keyed.Memory: memory},
+		mqttsession.Limits, s.scale)
 }
 
 // unsubscribe removes filters from m. It returns their results, and their subscriptions.

@@ -173,6 +173,71 @@ func TestVhostsShareTheLimitOnRetainedMessages(t *testing.T) {
 	w.is("copies", w.cost(subscribeMQTT(firstOwner, "#")).Copies, int64(56))
 }
 
+func TestLimitOnRetainedMessagesIsScaled(t *testing.T) {
+	w, body := newTarget(t), strings.Repeat("m", MaxInlineBody-100)
+	w.do(connectMQTT(firstOwner, 1, "c")...)
+	stored := 0
+	for _, step := range []struct {
+		percent uint16
+		want    int
+	}{{0, 64}, {110, 70}, {100, 70}} {
+		w.do(ScaleLimits{Percent: step.percent})
+		for w.one(retainMQTT(firstOwner, 1, fmt.Sprint(stored), body)).Code == OK {
+			stored++
+		}
+		w.is(fmt.Sprint("stored at ", step.percent), stored, step.want)
+	}
+	w.is("replacing", w.one(retainMQTT(firstOwner, 1, "0", body)).Code, OK)
+}
+
+func TestMQTTSessionsOutlastALowerLimit(t *testing.T) {
+	const sessions = 102_000
+	w, will := newTarget(t), MQTTWill{Topic: "will", Properties: properties(nil, 2), Body: make([]byte, 660)}
+	connect := func(owner uint64, client int) []Command {
+		id := Session{Term: 1, Number: owner}
+		return []Command{OpenSession{Session: id, Holder: "n1"},
+			ConnectMQTT{Owner: id, Vhost: 1, Client: fmt.Sprint(client), Expiry: 1000, Will: will}}
+	}
+	wantRefusal := func(limit int) {
+		t.Helper()
+		commands := connect(1<<30, -1)
+		w.do(commands[0])
+		want := fmt.Sprintf("%d MQTT sessions, and the rest is in use or reserved for others; the limit grows with "+
+			"the smallest --memory", limit)
+		if r := w.one(commands[1]); r.Code != QueueFull || !strings.Contains(r.Message, want) {
+			t.Fatalf("got %+v for a new session, want QueueFull with %q", r, want)
+		}
+	}
+	commands := []Command{ScaleLimits{Percent: 102}}
+	for n := range sessions {
+		commands = append(commands, connect(uint64(n+1), n)...)
+	}
+	w.do(commands...)
+	wantRefusal(sessions)
+
+	w.do(ScaleLimits{Percent: 100})
+	w.reload()
+	w.is("sessions", w.MQTTClients("/"), uint64(sessions))
+	wantRefusal(100_000)
+	// The wills of the other sessions alone exceed the base value of their limit.
+	w.do(DisconnectMQTT{Owner: firstOwner, Expiry: 1000}, ClientGone{Session: firstOwner})
+	w.do(connect(sessions+1, 0)...)
+	info, _ := w.MQTTSession(1, "0")
+	w.is("resumed, and will", []any{info.Resumed, info.WillTopic}, []any{true, "will"})
+}
+
+func TestScaleOfLimitsBelongsToTheCluster(t *testing.T) {
+	w, target := newTarget(t), newTarget(t)
+	before := stateOf(w.Machine).objectSum()
+	w.do(ScaleLimits{Percent: 400})
+	w.is("the hash covers it", stateOf(w.Machine).objectSum() != before, true)
+	w.reload()
+	w.is("after a reload", w.LimitScale(), uint16(400))
+	target.do(ScaleLimits{Percent: 200})
+	target.restoreFrom(w, FinishRestore{})
+	w.is("after a restore", target.LimitScale(), uint16(200))
+}
+
 func BenchmarkSubscribeMQTT(b *testing.B) {
 	for _, matches := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint(matches), func(b *testing.B) {

@@ -103,7 +103,7 @@ func (r *resourceLimits) mix(h uint64) uint64 {
 	return h
 }
 
-// maxLimitedUsers is the maximum number of users that can have limits.
+// maxLimitedUsers is the base value of the limit on users that have limits.
 const maxLimitedUsers = 65_536
 
 func (s *state) applyPutLimit(c *PutLimit) Result {
@@ -131,8 +131,9 @@ func (s *state) applyPutLimit(c *PutLimit) Result {
 		return refuse(PreconditionFailed, "max-publish-rate must be at least 1 message per second; delete the limit to allow any rate")
 	case c.Vhost == 0 && c.User == "":
 		return refuse(PreconditionFailed, "a user limit needs a user name")
-	case c.Vhost == 0 && c.Value >= 0 && s.userLimits[c.User] == (resourceLimits{}) && len(s.userLimits) >= maxLimitedUsers:
-		return refuse(PreconditionFailed, "cannot set limits for more than %d users", maxLimitedUsers)
+	case c.Vhost == 0 && c.Value >= 0 && s.userLimits[c.User] == (resourceLimits{}) &&
+		uint64(len(s.userLimits)) >= s.scale.Apply(maxLimitedUsers):
+		return refuse(PreconditionFailed, "cannot set limits for more than %d users", s.scale.Apply(maxLimitedUsers))
 	}
 	s.entry.resourcesChanged = true
 	if limits[kind] = 0; c.Value >= 0 {

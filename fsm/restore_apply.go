@@ -19,8 +19,8 @@ import (
 )
 
 // maxRestoreBuffer limits the bytes of consecutive RestorePart commands, and so an export's state
-// without its messages.
-const maxRestoreBuffer uint64 = 2 << 30
+// without its messages. It is scaled, but a snapshot cannot encode a pending image of 4 GiB.
+func (s *state) maxRestoreBuffer() uint64 { return min(s.scale.Apply(2<<30), 4000<<20) }
 
 // LoadRecordParameter is the global parameter in which the leader records the definitions that it
 // has loaded at startup. It does not keep a state from being empty, and a restore keeps it.
@@ -161,8 +161,8 @@ func (s *state) dispatchRestoring(c Command) Result {
 		return s.dispatch(c)
 	case *RestorePart:
 		p.received += uint64(len(c.Bytes))
-		if p.buffer.Add(c.Bytes); p.buffer.Received() > maxRestoreBuffer {
-			err = fmt.Errorf("its state without messages exceeds %d bytes", maxRestoreBuffer)
+		if p.buffer.Add(c.Bytes); p.buffer.Received() > s.maxRestoreBuffer() {
+			err = fmt.Errorf("its state without messages exceeds %d bytes", s.maxRestoreBuffer())
 		}
 	case *RestoreImage:
 		err = s.applyRestoreImage(p.take(c.Bytes))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/internal/tables/clients"
@@ -33,11 +34,20 @@ type tables struct {
 	mqttSessions mqttsession.Table
 	retained     retained.Table
 	delayIDs     delayid.Table
+	scale        scale.Factor
+}
+
+// LimitScale returns the percentage that the last ScaleLimits has set, or 100.
+func (m *Machine) LimitScale() uint16 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return uint16(stateOf(m).scale.Percent())
 }
 
 func (s *state) initTables() {
 	s.policies, s.dedup, s.records.byID = policy.NewTable(s.patterns), dedup.NewTable(), map[Session]SessionRecord{}
-	s.access = access.NewTable(access.Environment{VhostName: s.vhostName, Patterns: s.patterns, Changed: s.accessChanged})
+	s.access = access.NewTable(access.Environment{VhostName: s.vhostName, Patterns: s.patterns, Changed: s.accessChanged,
+		Scale: &s.scale})
 	record := func(kind EventKind) func(parameters.Key) {
 		return func(key parameters.Key) {
 			vhost, _ := s.vhostName(key.Vhost)
@@ -58,7 +68,7 @@ func (s *state) initTables() {
 func (t *tables) hashSum() uint64 {
 	return t.access.Sum() + t.parameters.Sum() + t.policies.Sum() + t.records.sum + t.dedup.Sum() + t.uploads.Sum() +
 		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum() + t.clients.Sum() +
-		t.delayIDs.Sum()
+		t.delayIDs.Sum() + t.scale.Sum()
 }
 
 // deleteVhost skips the tables whose rows belong to a session, an exchange or a queue.
@@ -88,7 +98,7 @@ func (t *tables) view(i *image) tablesView {
 	i.v5.Parameters, i.v11.Shovels, i.federation.Upstreams = t.parameters.View()
 	i.linkHold.LinksHeld = t.parameters.LinksHeld()
 	i.Policies, i.keptPolicies.Kept = t.policies.View()
-	i.sessions, i.Uploads = t.records.view(), t.uploads.View()
+	i.sessions, i.Uploads, i.scale = t.records.view(), t.uploads.View(), t.scale
 	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
 		t.mqttSessions.View(), t.retained.View(), t.clients.View(), t.delayIDs.View()}
 }
@@ -109,6 +119,7 @@ func (v *tablesView) addTo(i *image) {
 
 // loadBeforeTopology loads the tables that need only the vhosts.
 func (t *tables) loadBeforeTopology(i *image) error {
+	t.scale = i.scale
 	t.records.load(&i.sessions)
 	t.clients.Load(&i.nativeClients)
 	t.parameters.HoldLinks(i.linkHold.LinksHeld)

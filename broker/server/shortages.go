@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
 const (
@@ -31,6 +32,8 @@ func (s *Server) shortages() (list []nodeinfo.Problem) {
 			advice := "close the holder's slow or surplus connections, or set limits for it"
 			if strings.HasPrefix(summary, "publishes of vhost") {
 				advice = "publish less or to fewer queues, use a faster disk, or raise --memory"
+			} else if strings.HasPrefix(summary, "connections to the cluster") {
+				advice += "; " + fairshare.ScaleAdvice
 			}
 			list = append(list, nodeinfo.Problem{Summary: summary, Runbook: "clients-wait-for-a-shared-resource",
 				Advice: advice})

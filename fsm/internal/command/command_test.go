@@ -51,7 +51,7 @@ func samples() []Command {
 		&Settle{9, Unseen, runs},
 		&Move{9, []Moved{}, true}, &BeginRestore{true}, &FinishRestore{"guest", false, true}, &RecordRecovery{"id"},
 		&CreateVhost{"v", []Command{&PutLimit{Name: "max-queues", Value: 300}, &PutPermission{User: "u", Read: ".*"}}},
-		&PauseQueue{9, true},
+		&PauseQueue{9, true}, &ScaleLimits{300},
 		&OpenSession{s, "n1"}, &MarkLate{"n1", true}, &LeaderResumed{"n1", boots},
 		&Steps{[]Step{{s, 1 << 33, 0, 300}, {Session{2, 1}, 1, 300, 1}}}, &Steps{},
 		&PutCursor{9, "c", 300, true}, &AdvanceCursor{9, "c", 10, 1 << 33}, &DeleteCursor{9, "c"},

@@ -95,6 +95,7 @@ const (
 	OpRecordRecovery        Opcode = 121
 	OpCreateVhost           Opcode = 122
 	OpPauseQueue            Opcode = 123
+	OpScaleLimits           Opcode = 124
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -197,6 +198,7 @@ func init() {
 		OpRecordRecovery:        {level: feature.Hold, decode: decodeRecordRecovery},
 		OpCreateVhost:           {level: feature.VhostSetup, decode: decodeCreateVhost, once: true},
 		OpPauseQueue:            {level: feature.WorkQueues, decode: decodePauseQueue},
+		OpScaleLimits:           {level: feature.ScaledLimits, decode: decodeScaleLimits},
 	}
 }
 

@@ -4,12 +4,14 @@
 package term
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -40,6 +42,7 @@ type Duties struct {
 	Began      time.Time
 
 	AbandonedAfter time.Duration // see DropAbandoned
+	SmallestBudget func() (node string, bytes uint64)
 	// StartLinks is called once the term's first entry is applied, and whenever the feature level may
 	// have risen.
 	StartLinks func()
@@ -57,5 +60,18 @@ func (d *Duties) DropAbandoned() {
 	before := d.Clock.Now() - d.AbandonedAfter.Milliseconds()
 	for _, n := range m.AbandonedQueues(before, DropStep) {
 		d.System.Post(fsm.DeleteUnused{Queue: n, Since: before})
+	}
+}
+
+// ScaleLimits makes the limits that apply enforces follow the smallest memory budget, once the feature
+// level allows it. It is called periodically, so a failure needs no handling.
+func (d *Duties) ScaleLimits(ctx context.Context) {
+	node, budget := d.SmallestBudget()
+	c := fsm.ScaleLimits{Percent: fairshare.ScalePercent(budget)}
+	if c.Percent == d.Machine.LimitScale() || d.Machine.CheckFeatureLevel(c).Code != fsm.OK {
+		return
+	}
+	if _, err := d.System.Call(ctx, c); err == nil {
+		d.Logger.Info("scaled the cluster's limits to the smallest memory budget", "percent", c.Percent, "node", node)
 	}
 }

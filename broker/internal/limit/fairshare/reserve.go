@@ -50,9 +50,9 @@ func (t Tenant) String() string {
 // Counter divides a resource that is refused rather than waited for. Safe for concurrent use.
 type Counter struct {
 	resource string
-	limit    int
 
 	mu      sync.Mutex
+	limit   int
 	used    int
 	held    map[Tenant]int
 	refused time.Time
@@ -61,6 +61,13 @@ type Counter struct {
 // NewCounter returns a Counter for limit units of a resource, whose name is a plural.
 func NewCounter(resource string, limit int) *Counter {
 	return &Counter{resource: resource, limit: limit, held: map[Tenant]int{}}
+}
+
+// SetLimit replaces the limit. Units beyond it stay charged.
+func (c *Counter) SetLimit(limit int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.limit = limit
 }
 
 // Take charges one unit to t, or returns an error that names no other tenant.

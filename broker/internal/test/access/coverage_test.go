@@ -125,6 +125,7 @@ var brokerOpcodes = map[string]string{
 	"Claim":               "precedes a delivery to a permitted consumer",
 	"Mark":                "precedes a delivery to a permitted consumer",
 	"MarkRuns":            "precedes a delivery to a permitted consumer",
+	"ScaleLimits":         "the smallest memory budget changes",
 	"ClockOffset":         "a leadership begins, or a wall clock jumps",
 	"ConsumerPresence":    "follows a permitted consume or its end",
 	"UseQueue":            "a get or a passive declaration renews x-expires",

@@ -152,4 +152,8 @@ const (
 	// ScheduledCount is the level from which a queue with deliver-at-header is not empty while messages
 	// may be due for it.
 	ScheduledCount = 25
+
+	// ScaledLimits is the level from which the leader can raise the limits on MQTT sessions, retained
+	// messages and users.
+	ScaledLimits = 26
 )

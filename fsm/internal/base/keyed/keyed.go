@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/ordered"
+	"github.com/warrenmq/warren/fsm/internal/base/scale"
 )
 
 // Usage is what rows take of each resource. The table's owner defines those after Memory.
@@ -129,8 +130,8 @@ func (t *Table[T]) Growth(vhost uint64, r *Row[T]) Usage {
 
 // Limit bounds one resource in the cluster.
 type Limit struct {
-	Index int // in a Usage
-	Max   uint64
+	Index int    // in a Usage
+	Max   uint64 // the base value
 	Unit  string // a plural
 }
 
@@ -143,8 +144,9 @@ const (
 )
 
 // Check returns an error if a vhost may not grow. alone says that the cluster has no other vhost.
-func (t *Table[T]) Check(vhost uint64, growth Usage, limits []Limit, alone bool) error {
+func (t *Table[T]) Check(vhost uint64, growth Usage, limits []Limit, factor scale.Factor, alone bool) error {
 	for _, l := range limits {
+		l.Max = factor.Apply(l.Max)
 		n, held := growth[l.Index], t.Usage(vhost)[l.Index]
 		reserve := min(l.Max/reserveShare, held)
 		if alone {

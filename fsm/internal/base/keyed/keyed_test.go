@@ -11,7 +11,7 @@ func TestLimitsLeaveSomeForOtherVhosts(t *testing.T) {
 		var table Table[int]
 		got := make([]int, 3)
 		for vhost := range uint64(3) {
-			for ; table.Check(vhost, Usage{1}, []Limit{{Max: 8000}}, alone && vhost == 0) == nil; got[vhost]++ {
+			for ; table.Check(vhost, Usage{1}, []Limit{{Max: 8000}}, 0, alone && vhost == 0) == nil; got[vhost]++ {
 				table.Set(vhost, &Row[int]{Name: fmt.Sprint(got[vhost]), Usage: Usage{1}})
 			}
 		}

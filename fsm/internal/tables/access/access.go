@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
+	"github.com/warrenmq/warren/fsm/internal/base/scale"
 )
 
 // Table holds the users and their permissions. It is empty below feature level 2.
@@ -34,6 +35,7 @@ type Environment struct {
 	VhostName func(number uint64) (name string, exists bool)
 	Patterns  *pattern.Cache
 	Changed   func(Change)
+	Scale     *scale.Factor // of the limits on users and permissions
 }
 
 // Change reports that a user or one of its permissions was set or deleted.

@@ -8,12 +8,13 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/pattern"
+	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/command"
 )
 
 // newTable returns a table for which every vhost exists.
 func newTable(changed func(Change)) Table {
-	return NewTable(Environment{Patterns: new(pattern.Cache), Changed: changed,
+	return NewTable(Environment{Patterns: new(pattern.Cache), Changed: changed, Scale: new(scale.Factor),
 		VhostName: func(number uint64) (string, bool) { return fmt.Sprint(number), true }})
 }
 
@@ -69,6 +70,16 @@ func TestUsersAndPermissionsAreLimitedInNumber(t *testing.T) {
 	} {
 		if r, want := step.result, step.refusal; (r.Code == command.OK) != (want == "") || !strings.Contains(r.Message, want) {
 			t.Errorf("step %d: got %+v, want the refusal %q", i, r, want)
+		}
+	}
+	*s.env.Scale = scale.Of(101)
+	for kind, r := range map[string]command.Result{
+		"user":             s.PutUser(&command.PutUser{Name: "scaled"}),
+		"permission":       s.PutPermission(&command.PutPermission{Vhost: 1, User: "scaled"}, feature.Users),
+		"topic permission": s.PutTopicPermission(&command.PutTopicPermission{Vhost: 1, User: "scaled"}, feature.Users),
+	} {
+		if r.Code != command.OK {
+			t.Errorf("got %+v for a %s after the limits were scaled, want no refusal", r, kind)
 		}
 	}
 }

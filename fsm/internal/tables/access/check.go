@@ -43,9 +43,9 @@ func (t *Table) checkPutUser(c *command.PutUser) command.Result {
 	if r := checkPassword(c.Algorithm, c.Hash); r.Code != command.OK && !c.KeepPassword {
 		return r
 	}
-	if t.users[c.Name] == nil && len(t.users) >= command.MaxUsers {
+	if limit := t.env.Scale.Apply(command.MaxUsers); t.users[c.Name] == nil && uint64(len(t.users)) >= limit {
 		return command.Invalid("cannot create user '%s': the cluster has reached the "+
-			"limit of %d users; delete one first", c.Name, command.MaxUsers)
+			"limit of %d users; delete one first", c.Name, limit)
 	}
 	return command.Result{}
 }
@@ -90,11 +90,11 @@ func (t *Table) checkPermission(vhost uint64, key permissionKey, p patterns, lev
 	if key.vhost, r = t.vhostForUser(vhost, key.user); r.Code != command.OK {
 		return nil, r
 	}
-	kind, limit := "permissions", command.MaxPermissions
+	kind, limit := "permissions", t.env.Scale.Apply(command.MaxPermissions)
 	if key.topic {
-		kind, limit = "topic permissions", command.MaxTopicPermissions
+		kind, limit = "topic permissions", t.env.Scale.Apply(command.MaxTopicPermissions)
 	}
-	if t.find(key) == nil && t.permissionRows(key.topic).Len() >= limit {
+	if t.find(key) == nil && uint64(t.permissionRows(key.topic).Len()) >= limit {
 		return nil, command.Invalid("cannot set %s for user '%s': the cluster has reached "+
 			"the limit of %d %[1]s; delete some first", kind, key.user, limit)
 	}

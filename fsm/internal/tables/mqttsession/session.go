@@ -35,9 +35,11 @@ const (
 	subscriptionOverhead = 64
 )
 
+const maxSessions = 100_000 // the base value
+
 // Limits are the cluster's limits on sessions.
 var Limits = []keyed.Limit{
-	{Index: keyed.Count, Max: 100_000, Unit: "MQTT sessions"},
+	{Index: keyed.Count, Max: maxSessions, Unit: "MQTT sessions"},
 	{Index: willBytes, Max: 64 << 20, Unit: "bytes of wills"},
 	{Index: packetIDBytes, Max: 16 << 20, Unit: "bytes of QoS 2 packet IDs"},
 }

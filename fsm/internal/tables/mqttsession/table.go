@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
+	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -44,6 +45,11 @@ func (t *Table) IsReliable(vhost uint64, filter string) bool {
 
 // Connected returns how many sessions of a vhost have a connection.
 func (t *Table) Connected(vhost uint64) uint64 { return t.Usage(vhost)[connections] }
+
+// NeededScale returns the smallest factor whose limit allows the present number of sessions.
+func (t *Table) NeededScale() scale.Factor {
+	return scale.Of((t.Total()[keyed.Count]*100 + maxSessions - 1) / maxSessions)
+}
 
 // QueueNames returns a function that yields the main queues that a vhost's sessions have now. That
 // function needs no lock.
