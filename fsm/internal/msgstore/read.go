@@ -27,9 +27,22 @@ func (q *Queue) ListEach(sequences []uint64, bytes int, into []Message) (out []M
 
 // listBy is like List, but uses find to select the next sequence.
 func (q *Queue) listBy(find func(from uint64) (uint64, bool), from uint64, count, bytes int, into []Message) (out []Message, next uint64, loads []PendingRead) {
+	first, ok := find(max(from, 1))
+	if !ok {
+		return into, max(from, 1), nil
+	}
+	return q.listFrom(find, first, from, count, bytes, into)
+}
+
+// listFrom continues listBy at the first sequence that find has returned. Its cache takes 12 KiB of
+// stack, which the reader of an empty queue must not need.
+//
+//go:noinline
+func (q *Queue) listFrom(find func(from uint64) (uint64, bool), first, from uint64, count, bytes int,
+	into []Message) (out []Message, next uint64, loads []PendingRead) {
 	out, next = into, max(from, 1)
 	var cache SlotCache
-	for sequence, ok := find(next); ok && count > 0 && bytes > 0; sequence, ok = find(next) {
+	for sequence, ok := first, true; ok && count > 0 && bytes > 0; sequence, ok = find(next) {
 		where, position, _ := q.at(sequence)
 		c := q.chunks[where]
 		s := cache.slot(c, position)
