@@ -49,6 +49,7 @@ type settings struct {
 	backlog          int
 	connections      int
 	subscriptions    int
+	fleet            int
 	exclusive        bool
 	messages         int   // 0 for the measurement's default
 	sizes            []int // body sizes in a stream; nil for the measurement's default
@@ -76,6 +77,7 @@ var measurements = map[string]measurement{
 
 	"mqtt-subscribe": {measureMQTTSubscribe, 3, 0},
 	"mqtt-stalled":   {measureMQTTStalled, 1, 0},
+	"subscribers":    {measureSubscribers, 3, 0},
 
 	"stomp-load":    {measureSTOMPLoad, 3, 3 * time.Second},
 	"stomp-clients": {measureSTOMPClients, 3, 0},
@@ -108,6 +110,9 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 2 && args[0] == probeCommand {
 		return runProbeCommand(ctx, args[1])
 	}
+	if len(args) == 4 && args[0] == subscribersCommand {
+		return runSubscribersCommand(ctx, args[1], args[2], args[3])
+	}
 	if len(args) == 0 || measurements[args[0]].run == nil {
 		return fmt.Errorf("the first argument must be one of %s", strings.Join(slices.Sorted(maps.Keys(measurements)), ", "))
 	}
@@ -132,6 +137,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&s.backlog, "backlog", 200_000, "load: messages in a workload that has a backlog")
 	flags.IntVar(&s.connections, "connections", 10_000, "resume, mqtt, stomp-clients: number of connections")
 	flags.IntVar(&s.subscriptions, "subscriptions", 15_000, "mqtt-subscribe: number of subscriptions")
+	flags.IntVar(&s.fleet, "fleet", 50_000, "subscribers: number of clients in the larger sample")
 	flags.BoolVar(&s.exclusive, "exclusive", false, "resume: give each connection an exclusive queue")
 	flags.IntVar(&s.messages, "messages", 0, "streams, mqtt-stalled: number of messages, instead of the measurement's own")
 	flags.Func("size", "streams: body size in bytes, instead of the measurement's own; repeatable", func(text string) error {
@@ -151,6 +157,8 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("-rounds, -backlog, -connections and -readers must be at least 1")
 	case s.subscriptions < 10:
 		return errors.New("-subscriptions must be at least 10")
+	case s.fleet < 30:
+		return errors.New("-fleet must be at least 30")
 	case s.messages != 0 && s.messages < shortLength:
 		return fmt.Errorf("-messages must be at least %d", shortLength)
 	}
