@@ -17,6 +17,10 @@ const (
 	// the election.
 	lostLeaderWait = 500 * time.Millisecond
 	holderWait     = 2 * time.Second
+	// A holder that has answered gets sessionWait more for each session of the cluster, up to
+	// maxHolderWait, because reports take that long to build and decode on busy nodes.
+	sessionWait   = 200 * time.Microsecond
+	maxHolderWait = time.Minute
 )
 
 // The reasons for which a leader ends a resumable session.
@@ -46,7 +50,7 @@ func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionR
 	l.links.mu.Lock()
 	members := maps.Clone(l.links.members)
 	l.links.mu.Unlock()
-	began := time.Now()
+	began, longest := time.Now(), min(holderWait+time.Duration(len(records))*sessionWait, maxHolderWait)
 	var sessions []resumed
 	for _, server := range sortedKeys(byHolder) {
 		m, records := members[server], byHolder[server]
@@ -54,7 +58,7 @@ func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionR
 			l.system.Post(fsm.MarkLate{Holder: server, Late: true})
 			continue
 		}
-		k, late := l.awaitReport(ctx, m, began)
+		k, late := l.awaitReport(ctx, m, began, longest)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -75,11 +79,12 @@ func (l *leadership) collectSessions(ctx context.Context, records []fsm.SessionR
 
 // awaitReport returns the member's link once it has a report. It returns nil if the member is late,
 // and also if it is gone, as is a nil member.
-func (l *leadership) awaitReport(ctx context.Context, m *member, began time.Time) (k *memberLink, late bool) {
+func (l *leadership) awaitReport(ctx context.Context, m *member, began time.Time,
+	longest time.Duration) (k *memberLink, late bool) {
 	if m == nil {
 		return nil, false
 	}
-	for _, limit := range []time.Duration{lostLeaderWait, holderWait} {
+	for _, limit := range []time.Duration{lostLeaderWait, holderWait, longest} {
 		select {
 		case <-time.After(time.Until(began.Add(limit))):
 		case <-ctx.Done():
@@ -89,7 +94,7 @@ func (l *leadership) awaitReport(ctx context.Context, m *member, began time.Time
 		if len(m.first) > 0 { // a report that has arrived counts even if the time is up
 			return <-m.first, false
 		}
-		if m.server == l.predecessor && !l.hasHeard(m) {
+		if (m.server == l.predecessor || limit == holderWait) && !l.hasHeard(m) {
 			break
 		}
 	}

@@ -14,12 +14,17 @@ const (
 	// maxSnapshotPause replaces maxPause for established sessions while the leader reports that it is
 	// waiting for a follower's snapshot. No other node could serve their clients either.
 	maxSnapshotPause = time.Minute
-	// maxShutdownPause replaces both while the node stops. It exceeds a stream's ping interval.
+	// maxResumePause does so while a new leader is linked but not ready. The time that it needs to resume
+	// the sessions grows with their number in the whole cluster.
+	maxResumePause = 5 * time.Minute
+	// maxShutdownPause replaces all while the node stops. It exceeds a stream's ping interval.
 	maxShutdownPause = 1500 * time.Millisecond
 
 	checkInterval         = 250 * time.Millisecond // of the pause's length
 	snapshotCheckInterval = 2 * time.Second        // at which the leader is asked during a pause
 )
+
+const reasonNotServing = "the new leader has not begun to serve clients; connect again later"
 
 // snapshotWait is a leader's report that it cannot commit until a node has installed a snapshot.
 type snapshotWait struct {
@@ -64,11 +69,14 @@ func (h *Holder) watchSnapshotWait(ctx context.Context) {
 // limitPause ends the sessions that have waited too long for a leader.
 func (h *Holder) limitPause() {
 	h.mu.RLock()
-	u := h.uplink
+	u, served := h.uplink, h.served
 	h.mu.RUnlock()
 	pause := time.Since(h.lastServed())
 	newLimit, knownLimit, reason := maxPause, maxPause, reasonNoLeader
-	// A report counts as contact with the leader, so a node that is cut off still waits only maxPause.
+	// Both cases need recent contact with the leader, so a node that is cut off still waits only maxPause.
+	if u != served && time.Since(u.lastContact()) < min(pause, maxPause) {
+		knownLimit, reason = maxResumePause, reasonNotServing
+	}
 	if w := h.snapshotWait.Load(); w != nil && time.Since(w.asked) < min(pause, maxPause) {
 		knownLimit = maxSnapshotPause
 		reason = "the leader is waiting for node " + w.nodeID + " to install a snapshot; connect again later"

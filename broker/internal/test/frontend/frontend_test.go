@@ -32,6 +32,8 @@ type lineCluster struct {
 	servers map[*nodetest.Node]*frontend.Server
 	memory  atomic.Uint64                        // raises the alarm above 1000
 	script  atomic.Pointer[func(*frontend.Conn)] // if set, serves the next connection instead
+
+	reportDelay atomic.Int64 // the time.Duration that a leader's own holder takes for its report
 }
 
 func withLineCluster(t *testing.T, test func(t *testing.T, c *lineCluster)) {
@@ -57,7 +59,7 @@ func withProtocol(t *testing.T, protocol func(*frontend.Conn), test func(t *test
 // first election.
 func (c *lineCluster) serve(n *nodetest.Node, protocol func(*frontend.Conn)) {
 	h := holder.New(holder.Options{Node: n.Node()})
-	n.Broker().SetHolder(h)
+	n.Broker().SetHolder(slowHolder{h, &c.reportDelay})
 	l, err := c.Net.Machine(n.ID).Listen(n.ID + linePort)
 	if err != nil {
 		c.t.Fatal(err)
