@@ -98,6 +98,7 @@ type leadership struct {
 	replies     replies
 	uploads     *largebody.Gate
 	hasTimeouts atomic.Bool                     // some consumer has had an acknowledgement timeout
+	hasTokens   atomic.Bool                     // some session has logged in with a token
 	rates       atomic.Pointer[flow.RateLimits] // nil if no rate is limited; written with mu held
 }
 

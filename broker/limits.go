@@ -31,3 +31,10 @@ const (
 	idleInterval        = 10 * time.Second      // interval at which idle dispatchers free their read-ahead buffers
 	maintenanceInterval = time.Second
 )
+
+// After it has visited all sessions, maintenance omits that for one interval per sessionsPerInterval of
+// them, so that its share of the CPU does not grow with their number.
+const (
+	sessionsPerInterval = 10_000
+	maxSkippedIntervals = 29
+)

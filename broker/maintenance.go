@@ -14,7 +14,7 @@ func (l *leadership) maintain(ctx context.Context) {
 	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
 	l.auditor.Start()
-	releasedAt := time.Now()
+	releasedAt, skip := time.Now(), 0
 	for {
 		select {
 		case <-tick.C:
@@ -32,18 +32,16 @@ func (l *leadership) maintain(ctx context.Context) {
 			l.duties.ScaleLimits(ctx)
 		}
 		l.expireDeliveries()
-		if time.Since(releasedAt) >= idleInterval {
-			releasedAt = time.Now()
-			for _, d := range l.allDispatchers() {
-				d.ReleaseIfIdle()
-			}
-			for _, s := range l.listSessions() {
-				if r := s.record.Load(); r != nil {
-					r.Trim()
-				}
+		l.expireTokens()
+		var sessions []*Session
+		if skip--; skip < 0 {
+			sessions = l.listSessions()
+			skip = min(len(sessions)/sessionsPerInterval, maxSkippedIntervals)
+			if time.Since(releasedAt) >= idleInterval {
+				releasedAt = time.Now()
+				l.releaseIdle(sessions)
 			}
 		}
-		sessions := l.listSessions()
 		l.uploads.EvictStalled(func(yield func(*largebody.Account) bool) {
 			for _, s := range sessions {
 				if !yield(&s.uploads) {
@@ -53,11 +51,30 @@ func (l *leadership) maintain(ctx context.Context) {
 		}, l.age())
 		for _, s := range sessions {
 			s.submissions.Trim()
-			s.checkExpiry()
 			if r := s.record.Load(); r != nil {
 				r.CatchUp()
 			}
 		}
 		l.auditor.Tick()
+	}
+}
+
+func (l *leadership) releaseIdle(sessions []*Session) {
+	for _, d := range l.allDispatchers() {
+		d.ReleaseIfIdle()
+	}
+	for _, s := range sessions {
+		if r := s.record.Load(); r != nil {
+			r.Trim()
+		}
+	}
+}
+
+// expireTokens ends the sessions whose tokens have expired.
+func (l *leadership) expireTokens() {
+	if l.hasTokens.Load() {
+		for _, s := range l.listSessions() {
+			s.checkExpiry()
+		}
 	}
 }

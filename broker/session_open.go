@@ -157,6 +157,9 @@ func (l *leadership) register(s *Session) {
 	if s.serial = l.lastSession; s.ID == (fsm.Session{}) {
 		s.ID = fsm.Session{Term: l.term, Number: s.serial}
 	}
+	if auth.HasToken(s.permit.Identity()) {
+		l.hasTokens.Store(true)
+	}
 	s.startMetering(&l.ledger)
 	l.uploads.Register(&s.uploads, largebody.Owner{ID: s.ID, Serial: s.serial, Vhost: s.Vhost,
 		Operator: s.operator, Submissions: s.submissions, Waits: &s.waits, Ended: s.ended, Evict: s.evict})

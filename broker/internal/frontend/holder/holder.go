@@ -141,7 +141,7 @@ const (
 func (h *Holder) list() []*Session {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return slices.Collect(maps.Values(h.sessions))
+	return slices.AppendSeq(make([]*Session, 0, len(h.sessions)), maps.Values(h.sessions))
 }
 
 // NoteApplied implements link.Local. It keeps the highest index, because a node that lags behind

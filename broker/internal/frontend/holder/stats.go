@@ -14,6 +14,10 @@ import (
 const (
 	// socketInterval is how often the leader gets the traffic of a socket that is in use.
 	socketInterval = time.Second
+	// Finding those sockets means visiting all, so a holder skips an interval for each socketsPerInterval
+	// of them. After maxSkipped, the leader's next sample would lack their traffic.
+	socketsPerInterval = 10_000
+	maxSkipped         = 4
 	// maxLinkSilence is how long a silent link counts as up. It is twice a stream's ping interval.
 	maxLinkSilence = 2 * time.Second
 )
@@ -21,6 +25,7 @@ const (
 // stats holds the counters behind link.Stats.
 type stats struct {
 	sendingLate sync.Mutex // serializes the counts of closed sessions, which share lane 0
+	skipped     int        // calls of meterSockets since its last visit; used only by Run
 
 	mu     sync.Mutex // taken last
 	values link.Stats
@@ -71,6 +76,11 @@ func (s *Session) MeterSocket(conn *traffic.Socket, out *broker.Outgoing) {
 
 // meterSockets has the sessions send their counts if the leader's are out of date.
 func (h *Holder) meterSockets() {
+	if h.stats.skipped < min(h.Stats().Held/socketsPerInterval, maxSkipped) {
+		h.stats.skipped++
+		return
+	}
+	h.stats.skipped = 0
 	for _, s := range h.list() {
 		k := s.socket.Load()
 		if s.waits.HasUntaken() || k != nil && (k.meter.Values() != traffic.Values{} || k.out.Buffered() > 0 || k.pending.Load() > 0) {

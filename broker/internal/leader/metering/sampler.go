@@ -21,15 +21,25 @@ type Sampler struct {
 
 	Recorder traffic.Recorder
 	period   openPeriod
+
+	visited int // the objects of the last sample
 }
+
+// Run skips one sample for each objectsPerInterval objects, so that its share of the CPU does not grow
+// with their number. An MQTT subscriber has four: a connection, a channel and two queues.
+const (
+	objectsPerInterval = 250_000
+	maxSkipped         = 5
+)
 
 // Run samples the counts of all objects at regular intervals until ctx ends. The first
 // sample is the baseline, so what the state counted before this leadership appears in no rate.
 func (s *Sampler) Run(ctx context.Context) {
 	for {
 		s.Sample(time.Now())
+		skipped := time.Duration(min(s.visited/objectsPerInterval, maxSkipped)) * traffic.Interval
 		select {
-		case <-time.After(traffic.NextSample(time.Now())):
+		case <-time.After(traffic.NextSample(time.Now()) + skipped):
 		case <-ctx.Done():
 			return
 		}
@@ -46,9 +56,11 @@ func (s *Sampler) Sample(now time.Time) {
 // collect passes the values of every object to record.
 func (s *Sampler) collect(record func(traffic.Key, *traffic.Values)) {
 	began := time.Now()
+	s.visited = 0
 	var v traffic.Values // declared once, because it escapes to the heap
 	put := func(kind traffic.Kind, number uint64, values traffic.Values) {
 		v = values
+		s.visited++
 		record(traffic.Key{Kind: kind, Number: number}, &v)
 	}
 	s.Clients(put)
