@@ -74,6 +74,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkStateAtCrash(t, n.Machine())
 	checkResumableAtCrash(t, n.Machine())
 	checkClientsAtCrash(t, n.Machine())
+	checkLimitScale(t, n.Machine(), level)
 	n.serve()
 	await(t, "the newest feature level", func() bool { return n.Machine().FeatureLevel() == fsm.MaxFeatureLevel() })
 	observe(t, n.endpoint).expect(t, "after opening", r.Objects)
@@ -143,6 +144,18 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.inEachWithStreams(t, level, checkStreamsAged)
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, checkMQTTTimersFired)
+	}
+}
+
+// checkLimitScale checks the scale that follows from the --memory in startWriter.
+func checkLimitScale(t *testing.T, m *fsm.Machine, level uint16) {
+	const levelScaledLimits = 26
+	want := uint16(100)
+	if level >= levelScaledLimits {
+		want = 125
+	}
+	if got := m.LimitScale(); got != want {
+		t.Errorf("the limits are scaled to %d%%, want %d%%", got, want)
 	}
 }
 

@@ -145,7 +145,7 @@ func startWriter(t *testing.T, binary string, v variant) *writer {
 		snapshotBytes = "3MiB" // more than one run of the scenario writes
 	}
 	n := proctest.New(t, binary, 1, "--log-store", v.logStore, "--snapshot-log-bytes", snapshotBytes,
-		"--segment-size", "1MiB", "--min-disk-free", "0", "--disk-timeout", "1m")
+		"--segment-size", "1MiB", "--min-disk-free", "0", "--disk-timeout", "1m", "--memory", "5GiB")
 	check(t, n.EnableMQTT())
 	check(t, n.StartAll())
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
