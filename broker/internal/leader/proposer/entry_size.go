@@ -30,7 +30,8 @@ type entrySize struct {
 	waitedAt   time.Time
 	lastBulkAt time.Time // the latest bulkAt of any queue
 
-	limit int // bytes that commit in the target time
+	limit  int // bytes that commit in the target time
+	weight int // of limit, in entries; below limitSmoothing only at first
 
 	// The commit times of the latest small entries. The shortest met the least competition for CPUs.
 	samples  [32]time.Duration
@@ -77,7 +78,8 @@ func (s *entrySize) noteCommit(pr *proposal, now time.Time) {
 	if took < target { // it may have ended early because the next command was large
 		fitting = max(fitting, float64(s.limit))
 	}
-	s.limit += (int(min(fitting, float64(4*max(pr.bytes, s.limit)))) - s.limit) / limitSmoothing
+	s.weight = min(s.weight+1, limitSmoothing)
+	s.limit += (int(min(fitting, float64(4*max(pr.bytes, s.limit)))) - s.limit) / s.weight
 }
 
 // cutShort fills a short entry. The caller holds mu.
