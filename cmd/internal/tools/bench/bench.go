@@ -127,10 +127,12 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	}
 
 	remove, err := r.declare(ctx)
+	if err == nil || ctx.Err() != nil { // after another error, the cluster is probably unreachable
+		defer remove()
+	}
 	if err != nil {
 		return Result{}, err
 	}
-	defer remove()
 	r.begin = time.Now() // origin of the timestamps in messages
 	progressCtx, stop := context.WithCancel(ctx)
 	var reporter sync.WaitGroup

@@ -32,12 +32,12 @@ type Neighbour struct {
 
 // Mixed lists the workloads that measure light traffic, alone and beside each neighbour.
 var Mixed = []Workload{
-	{"light", "20 queues, 200 messages/s at random times", lightBeside(nil)},
-	{"light-steady", "the same beside 1,000 messages/s of 1 KiB", lightBeside(&Neighbour{1 << 10, 1000})},
-	{"light-import", "beside an unlimited import of 1 KiB messages", lightBeside(&Neighbour{1 << 10, 0})},
-	{"light-import-64k", "beside an unlimited import of 64 KiB messages", lightBeside(&Neighbour{64 << 10, 0})},
-	{"light-1m", "beside 10 messages/s of 1 MiB", lightBeside(&Neighbour{1 << 20, 10})},
-	{"light-12m", "beside 1 message/s of 12 MiB", lightBeside(&Neighbour{12 << 20, 1})},
+	{"light", "light traffic over AMQP: 20 queues, 200 messages/s at random times", lightBeside(nil)},
+	{"light-steady", "light traffic beside 1,000 messages/s of 1 KiB", lightBeside(&Neighbour{1 << 10, 1000})},
+	{"light-import", "light traffic beside an unlimited import of 1 KiB messages", lightBeside(&Neighbour{1 << 10, 0})},
+	{"light-import-64k", "light traffic beside an unlimited import of 64 KiB messages", lightBeside(&Neighbour{64 << 10, 0})},
+	{"light-1m", "light traffic beside 10 messages/s of 1 MiB", lightBeside(&Neighbour{1 << 20, 10})},
+	{"light-12m", "light traffic beside 1 message/s of 12 MiB", lightBeside(&Neighbour{12 << 20, 1})},
 }
 
 func lightBeside(n *Neighbour) Load {
