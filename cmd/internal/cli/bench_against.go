@@ -20,7 +20,7 @@ func (b *bench) compare(ctx context.Context, std Streams, workloads []loadgen.Wo
 	if err != nil {
 		return err
 	}
-	results, failed := b.runRounds(ctx, std, slices.Repeat(turns, b.Repeat))
+	results, failed := b.runRounds(ctx, std, repeatRound(turns, b.Repeat))
 	if len(results) == 0 {
 		return failed
 	}
@@ -82,6 +82,23 @@ func (b *bench) planRound(workloads []loadgen.Workload) (columns []string, turns
 		return nil, nil, usageErrorf("--skip leaves nothing to run")
 	}
 	return columns, turns, nil
+}
+
+// repeatRound returns the turns of n rounds. Every second round reverses the order of the systems
+// within each workload, because the first to follow a lighter workload can be a quarter slower.
+func repeatRound(round []turn, n int) (turns []turn) {
+	var reversed []turn
+	first := 0 // of the current workload
+	for i, t := range round {
+		if t.workload.Name != round[first].workload.Name {
+			first = i
+		}
+		reversed = slices.Insert(reversed, first, t)
+	}
+	for i := range n {
+		turns = append(turns, [2][]turn{round, reversed}[i%2]...)
+	}
+	return turns
 }
 
 // runRounds runs all rounds of a comparison. It returns the results collected so far even if it is

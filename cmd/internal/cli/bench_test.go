@@ -49,6 +49,23 @@ func TestBenchComparesWithABaseline(t *testing.T) {
 	expectOutput(t, compare+",baseline,warren-amqp", 2, "nothing to run")
 }
 
+func TestBenchAlternatesTheOrderOfSystems(t *testing.T) {
+	const forward, backward = "a:w1 b:w1 c:w1 a:w2 c:w2", "c:w1 b:w1 a:w1 c:w2 a:w2"
+	var round []turn
+	for cell := range strings.FieldsSeq(forward) {
+		var next turn
+		next.system.Name, next.workload.Name, _ = strings.Cut(cell, ":")
+		round = append(round, next)
+	}
+	var cells []string
+	for _, next := range repeatRound(round, 3) {
+		cells = append(cells, next.system.Name+":"+next.workload.Name)
+	}
+	if got, want := strings.Join(cells, " "), forward+" "+backward+" "+forward; got != want {
+		t.Errorf("the order is %s, want %s", got, want)
+	}
+}
+
 func TestBenchRunsEveryPattern(t *testing.T) {
 	load := "bench --workload waiting,random-arrivals --duration 20ms --timeout 1m --url amqp://" + nodeWithQueue(t).amqp
 	if out := expectOutput(t, load, 0, "p99"); strings.Count(out, "operations/s") != 11 {
