@@ -31,6 +31,13 @@ func expectOutput(t *testing.T, line string, status int, want string) string {
 	return out
 }
 
+func runLines(t *testing.T, lines ...string) {
+	t.Helper()
+	for _, line := range lines {
+		warren(t, "", words(line+" --timeout 1m")...)
+	}
+}
+
 func TestHeaderTypeInference(t *testing.T) {
 	nodeWithQueue(t)
 	expectOutput(t, `publish amq.fanout --body x --header zip=01234 --header tel=+4930 --header a=-0 --header b=-7 --header c="5"`, 0, "confirmed 1")

@@ -30,13 +30,6 @@ func startTrace(t *testing.T, flags string) *localRun {
 	return r
 }
 
-func runLines(t *testing.T, lines ...string) {
-	t.Helper()
-	for _, line := range lines {
-		warren(t, "", words(line+" --timeout 1m")...)
-	}
-}
-
 func TestTraceExplainsMissingMessages(t *testing.T) {
 	node := nodeWithQueue(t)
 	runLines(t, "declare queue work --argument x-dead-letter-exchange=amq.fanout", "bind amq.topic work --key order.*.paid",
